@@ -1,30 +1,34 @@
-# What the image stands on: any Linux with `sh`, and `node` (20 or newer) on its PATH. A tag has the newest fixes;
-# releases add its digest.
+# The base image can be any Linux with `sh` and Node.js 20.15 or later on its PATH. The tag tracks the latest security
+# fixes, and release builds pin its digest.
 ARG BASE=node:24-bookworm-slim
-# Where it is built; that needs npm too.
+# The build stage also needs npm.
 ARG BUILD_BASE=${BASE}
 
-# All that is built is JavaScript, so one build does for every kind of processor.
+# The build output is only JavaScript, so one build serves every CPU architecture.
 FROM --platform=${BUILDPLATFORM} ${BUILD_BASE} AS build
 WORKDIR /build
 COPY package.json package-lock.json .npmrc ./
-# The secret is for registries that want more than npm's defaults, and stays out of the image:
-# docker build --secret id=npmrc,src=$HOME/.npmrc .
+COPY scripts/bundler-binding.mjs scripts/npm-command.mjs scripts/
+# The optional secret configures a private npm registry and isn't stored in the image:
+#   docker build --secret id=npmrc,src=$HOME/.npmrc .
 RUN --mount=type=secret,id=npmrc,target=/root/.npmrc \
-  npm ci --include=dev --include=optional --ignore-scripts
+  npm ci --include=dev --include=optional --ignore-scripts \
+  && node scripts/bundler-binding.mjs
 COPY tsconfig.json LICENSE ./
 COPY scripts/ scripts/
 COPY config/ config/
+COPY docs/runbooks.md docs/
+COPY proto/ proto/
 COPY src/ src/
-# What runs goes to /image, readable for every user whatever the modes of the files here.
+# Collect the runtime files in /image, and make them world-readable regardless of their modes in the checkout.
 RUN node scripts/build.mjs --with-packages \
   && npm prune --omit=dev --omit=optional --ignore-scripts --offline \
-  # Their code is in dist/. Names, versions and licences stay, for people and for scanners. re2js loads by need.
+  # Dependencies are bundled in dist/. Keep their manifests and licenses for scanners, and re2js, which loads lazily.
   && find node_modules -type f ! -name package.json ! -name .package-lock.json ! -iname 'licen[cs]e*' \
     ! -iname 'notice*' ! -path 'node_modules/re2js/*' -delete \
   && find node_modules -type d -empty -delete \
-  && mkdir -p /image/app /image/bin \
-  && cp -R package.json LICENSE config dist node_modules /image/app/ \
+  && mkdir -p /image/app /image/bin /image/state/snapshot \
+  && cp -R package.json LICENSE config dist node_modules proto /image/app/ \
   && cp scripts/image/ratelimit scripts/image/weir /image/bin/ \
   && chmod -R u=rwX,go=rX /image \
   && chmod 755 /image/bin/*
@@ -35,14 +39,16 @@ WORKDIR /app
 COPY --from=build /image/app/ ./
 # Manifests written for envoyproxy/ratelimit start /bin/ratelimit.
 COPY --from=build /image/bin/ /bin/
+# A new Docker volume for SNAPSHOT_DIR inherits the owner of its mount point.
+COPY --from=build --chown=1000:1000 /image/state/ /var/lib/weir/
 
-# An unprivileged user, by number so that Kubernetes can see that it is not root. Any other will do.
+# A numeric ID lets Kubernetes verify runAsNonRoot. The image works with any user ID.
 USER 1000:1000
 
 # HTTP (JSON, health), gRPC, debug, metrics.
 EXPOSE 8080 8081 6070 9090
 
-# Weir drains on SIGTERM: it turns unhealthy, finishes what it has, and ends.
+# On SIGTERM, Weir reports unhealthy, finishes in-flight calls and exits.
 STOPSIGNAL SIGTERM
 HEALTHCHECK --interval=10s --timeout=3s --start-period=10s --retries=3 \
   CMD ["/bin/weir", "health"]

@@ -1,9 +1,9 @@
-# Weir with a Redis, behind an Envoy in front of a small application:
+# Runs Weir, Redis, Envoy and a demo application. The fourth of these requests returns 429:
 #
 #   docker compose up --detach --wait
 #   for i in 1 2 3 4; do curl -si -H 'x-user-id: ann' localhost:10000 | head -1; done
 #
-# prints 200 three times and then 429. The limits are in envoy/limits; edits are in force within a second.
+# The limits are in envoy/limits. Weir reloads an edited file within a second.
 services:
   redis:
     image: redis:7
@@ -15,15 +15,17 @@ services:
     environment:
       REDIS_SOCKET_TYPE: tcp
       REDIS_URL: redis:6379
+      REDIS_TIMEOUT: 50ms # Half of the timeout in envoy/basic.yaml.
       LIMITS_DIRECTORY: /limits
       ADMIN_PORT: 6071
-    volumes: ["./envoy/limits:/limits:ro"]
+      SNAPSHOT_DIR: /var/lib/weir/snapshot # Keeps customer limits and overrides when Redis and Weir restart together.
+    volumes: ["./envoy/limits:/limits:ro", "snapshot:/var/lib/weir/snapshot"]
     mem_limit: 512m
-    # Ports of Envoy, and of Weir for requests and for debugging: they share an address.
+    # Envoy's listener, and Weir's HTTP and debug ports. The containers share a network namespace.
     ports: ["127.0.0.1:10000:10000", "127.0.0.1:8080:8080", "127.0.0.1:6070:6070"]
     depends_on: [redis]
 
-  # Envoy stands beside Weir, so that envoy/basic.yaml works as it is.
+  # Envoy shares Weir's network namespace, so envoy/basic.yaml works unchanged.
   envoy:
     image: envoyproxy/envoy:v1.40-latest
     command: [envoy, --config-path, /etc/envoy/weir.yaml]
@@ -31,10 +33,13 @@ services:
     network_mode: service:weir
     depends_on: [weir]
 
-  # In place of your own application.
+  # A placeholder for your application.
   application:
     image: weir
     build: .
     command: [node, -e, "require('node:http').createServer((_, answer) => answer.end('hello\\n')).listen(8000)"]
     network_mode: service:weir
     depends_on: [weir]
+
+volumes:
+  snapshot:

@@ -1,45 +1,48 @@
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { defineConfig } from 'vitest/config';
-import { wholeServiceTests } from './test/support/whole-service.ts';
+import { SummaryReporter } from './test/support/runner/summary-reporter.ts';
+import { classifyTestFiles } from './test/support/runner/test-files.ts';
+import { TIMING_RETRY } from './test/support/runner/timing-error.ts';
 
 const ROOT = fileURLToPath(new URL('.', import.meta.url));
-/** Tests wait for real servers, and for time to pass: eight at a time keep a machine of two cores busy. */
+/** Tests spend most of their time waiting, so it takes eight workers to keep two cores busy. */
 const WORKERS_MAX = 8;
-/** Whole services need more of it. */
+/** System tests need more CPU. */
 const SYSTEM_WORKERS_MAX = 5;
-/** Ends what hangs. A busy machine may take ten times as long as a quiet one, and no test fails for that. */
+/** This only ends hung tests. A busy machine may be 10× slower than an idle one. */
 const TEST_MS_MAX = 180_000;
-/** How long a test waits for an event that comes at once on a quiet machine. */
+/** The default timeout of `expect.poll`. */
 const EVENT_MS_MAX = 60_000;
-/** They look at when answers come. The long form measures: nothing may run beside it. */
+/** Fault tests check response times. The long form takes measurements, so it must run alone. */
 const FAULT_WORKERS_MAX = process.env['FAULTS'] === 'long' ? 1 : 3;
 const FAULTS = 'test/faults/*.test.ts';
-/** It takes all that the machine has. */
+/** This test saturates the machine. */
 const FLOOD = 'test/faults/flood.test.ts';
-/** A moment in which the machine stands still is no fault of Weir's: one of ours comes each time. */
-const TIMED_RETRIES = 2;
-/** Whole services as processes, and what simulates them or takes as long: `npm test` leaves them to a second command. */
+const { wholeService, extraPrograms } = classifyTestFiles(ROOT);
+/** Tests that start service processes, simulations and similarly slow tests. `npm run test:system` runs them. */
 const SYSTEM = [
-  ...wholeServiceTests(ROOT),
+  ...wholeService,
   'test/{integration,interop,simulation}/**/*.test.ts',
   'test/faults/rigs/*.test.ts',
-  'test/counters/promises.test.ts',
+  'test/counters/guarantees.test.ts',
   'test/counters/redis/several-limits.test.ts',
   'test/counters/redis/proxy/proxied-store.test.ts',
   'test/counters/redis/cluster/failover.test.ts',
   'test/peers/group/{identities,leaseless}.test.ts',
   'test/peers/transport/tls.test.ts',
-  'test/service/quota-tls.test.ts',
+  'test/service/tls/quota-tls.test.ts',
   'test/core/quota/model.test.ts',
   'test/monitoring/rules.test.ts',
-  'test/rules/{bad-files,new-key,reload-stall}.test.ts',
+  'test/config/**/{bad-files,new-key,reload-stall}.test.ts',
   'test/events/event-topologies.test.ts',
   'test/service/counter-stores.test.ts',
-  'test/bench.test.ts',
+  'test/{bench,lean}.test.ts',
 ];
-/** Mostly loops, which take several times as long while coverage is measured: CI runs them without it. */
+/** CPU-bound tests, which coverage slows down several times. CI runs them without coverage. */
 const LOOPS = [
+  'test/cli/sizing.test.ts',
+  'test/combinations/combinations.test.ts',
   'test/core/events/event-order.test.ts',
   'test/core/quota/ledger.property.test.ts',
   'test/core/raft/invariants.property.test.ts',
@@ -47,31 +50,44 @@ const LOOPS = [
   'test/counters/leased/leased-fleet.property.test.ts',
   'test/counters/memory/metered-counts.property.test.ts',
   'test/peers/storage/{crashes.property,raft-nodes}.test.ts',
-  'test/rules/parse-in-pieces.test.ts',
+  'test/config/parse-in-chunks.test.ts',
   'test/wire/http2/hpack/table-memory.test.ts',
   'test/wire/rls/decode-request.property.test.ts',
 ];
-/** They take seconds each, measured or not, so they run with the whole services. */
+/** These take seconds each even without coverage, so they run with the system tests. */
 const LONG = [
-  'test/rules/rule-book.test.ts',
+  'test/config/reload/rule-registry.test.ts',
   'test/telemetry/many-rules.test.ts',
   'test/wire/http2/memory.test.ts',
 ];
-/** They take a profile of their own process, which ends the measure of coverage there. */
-const PROFILED = ['test/admin/profiles.test.ts', 'test/workers/worker.test.ts'];
-/** What users install. Builds an image and packages, so it is not part of `npm test`. */
+/**
+ * In-process tests that need programs which `npm test` does not fetch, or that run for more than 20 s. They run with
+ * `npm run test:system`, and CI includes them in the coverage.
+ */
+const SLOW = [
+  ...extraPrograms,
+  'test/counters/redis/cluster/cluster-store.test.ts',
+  'test/peers/group/{membership,quota-group}.test.ts',
+];
+/** These profile their own process, which stops coverage collection in it. */
+const PROFILED = ['test/http/profiles.test.ts', 'test/workers/worker.test.ts'];
+/** Tests of the package and the image, which are too slow to build for `npm test`. */
 const SHIPPED = 'test/shipped/*.test.ts';
-/** A whole cluster. Built from its source the first time, so it is run by its own command alone. */
+/** These measure CPU time and memory, so they need an idle machine and have their own command. */
+const FOOTPRINT = 'test/footprint.test.ts';
+/** These need a Kubernetes cluster, which is built from source on first use, so they have their own command. */
 const KUBERNETES = 'test/kubernetes/*.test.ts';
 
-/** What `tests` has not. */
+/** The files excluded from the `tests` project. */
 const ELSEWHERE = [
   FAULTS,
   SHIPPED,
   KUBERNETES,
+  FOOTPRINT,
   ...SYSTEM,
   ...LOOPS,
   ...LONG,
+  ...SLOW,
   ...PROFILED,
   'test/bench/**',
   'node_modules/**',
@@ -81,7 +97,7 @@ export default defineConfig({
   test: {
     pool: 'forks',
     maxWorkers: WORKERS_MAX,
-    // The fault tests come when all others are done: they look at when answers come.
+    // The fault tests run after the others, because they check response times.
     projects: [
       {
         extends: true,
@@ -89,8 +105,18 @@ export default defineConfig({
           name: 'tests',
           include: ['test/**/*.test.ts'],
           exclude: ELSEWHERE,
-          // All files share a few processes, so each module is loaded a few times, not three hundred. A test ends what it
-          // starts, and puts back clocks and variables.
+          // Test files share processes, so that modules are loaded only a few times. Each test must stop what it
+          // starts, and restore clocks and environment variables.
+          isolate: false,
+          sequence: { groupOrder: 0 },
+        },
+      },
+      {
+        extends: true,
+        test: {
+          name: 'slow',
+          include: SLOW,
+          exclude: [FAULTS, SHIPPED, KUBERNETES, ...SYSTEM, ...LOOPS, ...LONG, ...PROFILED],
           isolate: false,
           sequence: { groupOrder: 0 },
         },
@@ -115,10 +141,9 @@ export default defineConfig({
         test: {
           name: 'system',
           include: SYSTEM,
-          exclude: [FAULTS, SHIPPED, KUBERNETES],
+          exclude: [FAULTS, SHIPPED, KUBERNETES, FOOTPRINT],
           isolate: false,
           maxWorkers: SYSTEM_WORKERS_MAX,
-          retry: TIMED_RETRIES,
           sequence: { groupOrder: 2 },
         },
       },
@@ -130,7 +155,6 @@ export default defineConfig({
           exclude: [FLOOD],
           isolate: false,
           maxWorkers: FAULT_WORKERS_MAX,
-          retry: TIMED_RETRIES,
           sequence: { groupOrder: 3 },
         },
       },
@@ -140,7 +164,6 @@ export default defineConfig({
           name: 'faults-alone',
           include: [FLOOD],
           maxWorkers: 1,
-          retry: TIMED_RETRIES,
           sequence: { groupOrder: 4 },
         },
       },
@@ -150,25 +173,31 @@ export default defineConfig({
       },
       {
         extends: true,
+        test: { name: 'footprint', include: [FOOTPRINT], sequence: { groupOrder: 6 } },
+      },
+      {
+        extends: true,
         test: { name: 'kubernetes', include: [KUBERNETES], sequence: { groupOrder: 5 } },
       },
     ],
-    // Compiled code of one run, and of one process, is used by the next.
+    // Reuse compiled code across runs and processes.
     fsModuleCache: true,
     env: { NODE_COMPILE_CACHE: join(ROOT, '.cache/compiled') },
+    // Only a failure inside `expectTiming` is retried (test/support/timing.ts).
+    retry: TIMING_RETRY,
     testTimeout: TEST_MS_MAX,
     hookTimeout: TEST_MS_MAX,
     expect: { poll: { timeout: EVENT_MS_MAX } },
-    globalSetup: ['test/support/global-setup.ts'],
-    setupFiles: ['test/support/end-children.ts'],
-    reporters: ['default', 'json'],
+    globalSetup: ['test/support/runner/global-setup.ts'],
+    setupFiles: ['test/support/runner/kill-children.ts', 'test/support/runner/capture-logs.ts'],
+    silent: 'passed-only',
+    reporters: [new SummaryReporter(), 'json'],
     outputFile: { json: '.cache/test-results.json' },
     coverage: {
       provider: 'v8',
       include: ['src/**/*.ts'],
-      // Run only as processes of their own, out of this measure's sight: main.ts by the tests that start
-      // Weir. The generated code is not ours to test.
-      exclude: ['src/gen/**', 'src/main.ts'],
+      // Coverage sees neither child processes, which run main.ts, nor the browser, which runs the console.
+      exclude: ['src/gen/**', 'src/main.ts', 'src/admin/console/page/**'],
       reporter: ['text-summary', 'json-summary'],
       reportsDirectory: '.cache/coverage',
       reportOnFailure: true,

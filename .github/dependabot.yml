@@ -1,4 +1,4 @@
-# Updates of what is pinned, as pull requests: one a week for each kind, and at once for a known hole.
+# Opens one pull request per ecosystem each week. Security updates are opened immediately.
 version: 2
 updates:
   - package-ecosystem: npm

@@ -1,14 +1,14 @@
-// An application to try limits with, on port 8000 or $PORT:
+// A demo upstream for trying out limits. It listens on $PORT (default: 8000).
 //
 //   node envoy/application.mjs
 //
-// Each answer says that it cost 1000 tokens. The request chooses the rest: `x-answer: 401` is the status, and
-// `x-seconds: 60` how long the answer takes.
+// Every response reports a cost of 1000 tokens. The request header `x-answer: 401` sets the response status, and
+// `x-seconds: 60` sets how long the response takes.
 import { createServer } from 'node:http';
 
-const server = createServer(({ headers }, answer) => {
-  answer.writeHead(Number(headers['x-answer'] ?? 200), { 'x-tokens-used': '1000' });
-  answer.flushHeaders();
-  setTimeout(() => answer.end(), Number(headers['x-seconds'] ?? 0) * 1000);
+const server = createServer(({ headers }, response) => {
+  response.writeHead(Number(headers['x-answer'] ?? 200), { 'x-tokens-used': '1000' });
+  response.flushHeaders();
+  setTimeout(() => response.end(), Number(headers['x-seconds'] ?? 0) * 1000);
 });
 server.listen(Number(process.env.PORT ?? 8000));

@@ -1,15 +1,15 @@
-# Requests limited by user, by tenant and by route.
+# Rate limits per user, per tenant and per route.
 #
-#   RUNTIME_ROOT=$PWD/envoy RUNTIME_APPDIRECTORY=limits npm start
+#   LIMITS_DIRECTORY=envoy/limits npm start
 #   envoy -c envoy/basic.yaml
 #
-# Limits: envoy/limits/basic.yaml. To change: the addresses of your application and of Weir.
+# The limits are in envoy/limits/basic.yaml. Change the cluster addresses to those of your application and Weir.
+#
+# The fourth of these requests returns 429:
 #
 #   for i in 1 2 3 4; do curl -si -H 'x-user-id: ann' http://localhost:10000/ | head -1; done
-#
-# prints 200 three times and then 429.
 admin:
-  # Statistics and debugging: never open it to the outside.
+  # Never expose Envoy's admin interface to untrusted networks.
   address: { socket_address: { address: 127.0.0.1, port_value: 9901 } }
 
 static_resources:
@@ -22,9 +22,9 @@ static_resources:
               typed_config:
                 "@type": type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager
                 stat_prefix: http
-                # A client can write x-forwarded-for itself, and spell a path in many ways: //login, /%6Cogin. With
-                # these lines that gets nobody past a limit.
-                use_remote_address: true # behind other proxies: docs/recipes.md#logins-of-each-address
+                # These four settings stop a client from bypassing a limit by forging x-forwarded-for or by spelling a
+                # path differently, such as //login or /%6Cogin.
+                use_remote_address: true # If Envoy is behind a proxy, see docs/guides/recipes.md.
                 normalize_path: true
                 merge_slashes: true
                 path_with_escaped_slashes_action: UNESCAPE_AND_REDIRECT
@@ -36,9 +36,9 @@ static_resources:
                         - match: { prefix: / }
                           route:
                             cluster: application
-                            # One descriptor each. An action that finds nothing (a header that was
-                            # not sent) drops its descriptor, and with none left Weir is not asked.
-                            # Routes with direct_response are never limited.
+                            # Each item produces one descriptor. If an action has no value, such as a missing header,
+                            # Envoy drops that descriptor. If none remain, Envoy doesn't call Weir. Routes with
+                            # direct_response are never rate limited.
                             rate_limits:
                               - actions:
                                   - request_headers:
@@ -52,25 +52,25 @@ static_resources:
                   - name: envoy.filters.http.ratelimit
                     typed_config:
                       "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimit
-                      domain: basic # the `domain:` of the limits file
-                      # How long a request may wait for the answer (Envoy's default is 20 ms). It takes one
-                      # or two; the rest is room for a retry, and the most that a request loses while the
-                      # service hangs.
+                      domain: basic # Must match `domain` in the limits file.
+                      # The maximum latency that the check adds to a request (default: 20 ms). A check usually takes 1
+                      # to 2 ms, and the rest leaves time for a retry. If Weir uses Redis, set REDIS_TIMEOUT to half of
+                      # this value: 50ms.
                       timeout: 0.1s
-                      # Without an answer `false` lets the request pass, so that a limiter in trouble does
-                      # not take the site down (cluster.application.ratelimit.failure_mode_allowed counts
-                      # them). `true` turns it away with status_on_error (500 if not set): for limits that
-                      # guard money, or a backend that would break.
+                      # `false` fails open: if the call to Weir fails, Envoy allows the request and increments
+                      # cluster.application.ratelimit.failure_mode_allowed. `true` fails closed with status_on_error
+                      # (default: 500). Use `true` for limits that protect spending or a fragile upstream.
                       failure_mode_deny: false
                       rate_limit_service:
                         transport_api_version: V3
                         grpc_service:
                           envoy_grpc: { cluster_name: weir }
-                          # Only failures before Weir saw the call are tried again, on another
-                          # replica: no hit counts twice, and a replica may stop unnoticed. At once: by default
-                          # Envoy waits for up to a second, and the request has passed by then.
-                          # Never fill the metadata `idempotency-key` from a header of the request: a
-                          # client that repeats its value would be counted once.
+                          # Retry on another replica only if Weir never saw the call, so that no hit is counted twice
+                          # and replicas can stop without errors. Envoy's default backoff of up to 1 s would outlast the
+                          # timeout.
+                          #
+                          # Never fill the `idempotency-key` metadata from a request header: a client that repeats the
+                          # value would be counted only once.
                           retry_policy:
                             retry_on: connect-failure,refused-stream,reset-before-request
                             num_retries: 3
@@ -91,13 +91,12 @@ static_resources:
               - endpoint:
                   address: { socket_address: { address: 127.0.0.1, port_value: 8000 } }
 
-    # Weir. Each Envoy worker keeps one HTTP/2 connection to each address it knows: name all replicas
-    # (in Kubernetes: the name of a headless Service), not one address in front of them, or one replica
-    # gets all the load.
+    # Each Envoy worker keeps one HTTP/2 connection per endpoint. List every replica (in Kubernetes, use the headless
+    # Service). Behind a single virtual IP address, one replica receives all the load.
     - name: weir
       type: STRICT_DNS
       connect_timeout: 0.25s
-      # Not LEAST_REQUEST: a replica that just went away has the fewest, and would draw the retries.
+      # Avoid LEAST_REQUEST: a replica that has just stopped has the fewest requests and would attract the retries.
       lb_policy: ROUND_ROBIN
       load_assignment:
         cluster_name: weir
@@ -109,10 +108,10 @@ static_resources:
         envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
           "@type": type.googleapis.com/envoy.extensions.upstreams.http.v3.HttpProtocolOptions
           explicit_http_config:
-            http2_protocol_options: # gRPC needs HTTP/2
-              connection_keepalive: { interval: 5s, timeout: 1s } # finds a peer that froze or vanished
-      # Weir says NOT_SERVING as soon as it is told to stop, while it still answers: replicas leave the
-      # rotation before they go. That counts at once; checks without an answer count from the third on.
+            http2_protocol_options: # gRPC requires HTTP/2.
+              connection_keepalive: { interval: 5s, timeout: 1s } # Detects a frozen or unreachable replica.
+      # A draining replica reports NOT_SERVING while it still serves calls, and Envoy removes it from rotation
+      # immediately. A replica that doesn't respond is removed after three failed checks.
       health_checks:
         - timeout: 0.5s
           interval: 1s
@@ -120,22 +119,22 @@ static_resources:
           unhealthy_threshold: 3
           healthy_threshold: 1
           grpc_health_check: { service_name: ratelimit }
-      # Takes a replica out for a second when it refuses connections, or leaves many calls at once without an
-      # answer. One that is slow or frozen is found by the health checks above: here each call that Envoy can
-      # send begins the count anew. An error that Weir answers takes no replica out: it is about one domain.
+      # Eject a replica for 1 s if it refuses connections or many concurrent calls to it time out. Slow or frozen
+      # replicas are left to the health checks, because every call that Envoy manages to send resets this failure count.
+      # Error responses don't eject a replica, because they concern a single domain.
       outlier_detection:
-        interval: 1s # how often Envoy looks whether the time is over
+        interval: 1s # How often Envoy checks whether an ejection has expired.
         split_external_local_origin_errors: true
         consecutive_local_origin_failure: 5
         enforcing_consecutive_5xx: 0
         enforcing_success_rate: 0
         max_ejection_percent: 100
         base_ejection_time: 1s
-      # With no replica left in the rotation all are asked: a slow one still counts, while a request that
-      # asks nobody passes without any limit. With 0 it would.
-      # And use what health checks found at once, not up to a second later, as is Envoy's default.
+      # If no replica is healthy, call all of them: a slow replica still counts requests. With a panic threshold of 0,
+      # Envoy would call none and fail open. update_merge_window: 0s applies health check results immediately instead of
+      # up to 1 s later.
       common_lb_config: { healthy_panic_threshold: { value: 1 }, update_merge_window: 0s }
-      # Envoy's defaults are too few: 3 retries for the moment in which a replica goes away, and 1,024 open
-      # calls to all replicas together. Beyond them it asks nobody, and requests pass (docs/overload.md).
+      # Envoy's defaults are too low: 3 concurrent retries when a replica stops, and 1,024 outstanding calls across all
+      # replicas. Beyond those, Envoy skips the call and fails open (docs/guides/high-availability.md#load-shedding).
       circuit_breakers:
         thresholds: [{ max_retries: 256, max_requests: 100000, max_pending_requests: 100000 }]

@@ -1,16 +1,16 @@
-# Quotas that choose where a request goes: the first service with tokens left gets it.
+# Quota-based routing: each request goes to the first service that has tokens left.
 #
-#   RUNTIME_ROOT=$PWD/envoy RUNTIME_APPDIRECTORY=limits RESPONSE_DYNAMIC_METADATA=true npm start
+#   LIMITS_DIRECTORY=envoy/limits RESPONSE_DYNAMIC_METADATA=true npm start
 #   envoy -c envoy/metadata-routing.yaml
 #
-# Limits: envoy/limits/metadata-routing.yaml. To change: the addresses of your application and of Weir.
+# The limits are in envoy/limits/metadata-routing.yaml. Change the cluster addresses to those of your application and
+# Weir.
 #
-# Rules in quota mode turn a request away only when all of them are used up. The metadata of the first
-# rule that still has room comes back as dynamic metadata (envoy.filters.http.ratelimit), here
-# `metadata: {service: service_1}`, and picks the route. When the response is done its tokens are charged
-# to that service's budget.
+# Rules in quota mode reject a request only when all of them are exhausted. Weir returns the metadata of the first rule
+# with remaining quota, such as `metadata: {service: service_1}`, as dynamic metadata (envoy.filters.http.ratelimit),
+# which selects the route. When the response completes, Envoy charges its tokens to that service's budget.
 admin:
-  # Statistics and debugging: never open it to the outside.
+  # Never expose Envoy's admin interface to untrusted networks.
   address: { socket_address: { address: 127.0.0.1, port_value: 9901 } }
 
 static_resources:
@@ -23,7 +23,7 @@ static_resources:
               typed_config:
                 "@type": type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager
                 stat_prefix: http
-                use_remote_address: true # this line and the next three: see basic.yaml
+                use_remote_address: true # basic.yaml explains these four settings.
                 normalize_path: true
                 merge_slashes: true
                 path_with_escaped_slashes_action: UNESCAPE_AND_REDIRECT
@@ -53,19 +53,19 @@ static_resources:
                             prefix: /
                             headers: [{ name: x-service, string_match: { exact: service_2 } }]
                           route: { cluster: service_2 }
-                        # Every request starts here and leaves for one of the two routes above, once its
-                        # service is known. Without an answer from Weir it stays: service_1 is the default.
+                        # Every request matches this route first, and moves to one of the two routes above once Weir has
+                        # selected a service. If the call to Weir fails, it goes to service_1.
                         - match: { prefix: / }
                           route: { cluster: service_1 }
                 http_filters:
                   - name: envoy.filters.http.ratelimit
                     typed_config:
                       "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimit
-                      domain: metadata-routing # the `domain:` of the limits file
+                      domain: metadata-routing # Must match `domain` in the limits file.
                       timeout: 0.1s
-                      failure_mode_deny: false # without an answer the request passes: see basic.yaml
-                      # For all routes that have no rate_limits of their own. Asking costs nothing; the
-                      # charge comes when the response is done, and goes to the service that answered.
+                      failure_mode_deny: false # Fail open. See basic.yaml.
+                      # These apply to every route without its own rate_limits. The zero-hit checks are free. The
+                      # service that handled the request is charged when the response completes.
                       rate_limits:
                         - actions:
                             - generic_key: { descriptor_key: budget, descriptor_value: service_1 }
@@ -85,8 +85,8 @@ static_resources:
                             retry_on: connect-failure,refused-stream,reset-before-request
                             num_retries: 3
                             retry_back_off: { base_interval: 0.005s, max_interval: 10s }
-                  # Metadata to header, and then the route is chosen anew. What a client sends in that
-                  # header is dropped: it must not pick its service.
+                  # Copies the selected service to a header and recomputes the route. The client's own x-service header
+                  # is removed, so that clients can't choose a service.
                   - name: envoy.filters.http.lua
                     typed_config:
                       "@type": type.googleapis.com/envoy.extensions.filters.http.lua.v3.Lua
@@ -125,7 +125,7 @@ static_resources:
               - endpoint:
                   address: { socket_address: { address: 127.0.0.1, port_value: 8001 } }
 
-    # Takes over when the first has no tokens left.
+    # Receives requests when service_1 has no tokens left.
     - name: service_2
       type: STRICT_DNS
       connect_timeout: 1s
@@ -136,7 +136,7 @@ static_resources:
               - endpoint:
                   address: { socket_address: { address: 127.0.0.1, port_value: 8002 } }
 
-    # Weir (basic.yaml says more about this cluster).
+    # basic.yaml explains each setting of this cluster.
     - name: weir
       type: STRICT_DNS
       connect_timeout: 0.25s

@@ -1,11 +1,12 @@
-# One rule that replaces another, and one that is only tried out.
+# A rule that replaces another, and a rule in shadow mode.
 #
-#   RUNTIME_ROOT=$PWD/envoy RUNTIME_APPDIRECTORY=limits npm start
+#   LIMITS_DIRECTORY=envoy/limits npm start
 #   envoy -c envoy/replaces-and-shadow.yaml
 #
-# Limits: envoy/limits/replaces-and-shadow.yaml. To change: the addresses of your application and of Weir.
+# The limits are in envoy/limits/replaces-and-shadow.yaml. Change the cluster addresses to those of your application and
+# Weir.
 admin:
-  # Statistics and debugging: never open it to the outside.
+  # Never expose Envoy's admin interface to untrusted networks.
   address: { socket_address: { address: 127.0.0.1, port_value: 9901 } }
 
 static_resources:
@@ -18,7 +19,7 @@ static_resources:
               typed_config:
                 "@type": type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager
                 stat_prefix: http
-                use_remote_address: true # this line and the next three: see basic.yaml
+                use_remote_address: true # basic.yaml explains these four settings.
                 normalize_path: true
                 merge_slashes: true
                 path_with_escaped_slashes_action: UNESCAPE_AND_REDIRECT
@@ -44,9 +45,9 @@ static_resources:
                   - name: envoy.filters.http.ratelimit
                     typed_config:
                       "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimit
-                      domain: replaces-and-shadow # the `domain:` of the limits file
+                      domain: replaces-and-shadow # Must match `domain` in the limits file.
                       timeout: 0.1s
-                      failure_mode_deny: false # without an answer the request passes: see basic.yaml
+                      failure_mode_deny: false # Fail open. See basic.yaml.
                       rate_limit_service:
                         transport_api_version: V3
                         grpc_service:
@@ -71,7 +72,7 @@ static_resources:
               - endpoint:
                   address: { socket_address: { address: 127.0.0.1, port_value: 8000 } }
 
-    # Weir (basic.yaml says more about this cluster).
+    # basic.yaml explains each setting of this cluster.
     - name: weir
       type: STRICT_DNS
       connect_timeout: 0.25s

@@ -1,13 +1,14 @@
-# Limits that clients can see: x-ratelimit-* from Envoy, RateLimit-* from Weir, Retry-After.
+# Rate limit response headers: x-ratelimit-* and Retry-After from Envoy, and RateLimit-* from Weir.
 #
-#   RUNTIME_ROOT=$PWD/envoy RUNTIME_APPDIRECTORY=limits LIMIT_RESPONSE_HEADERS_ENABLED=true npm start
+#   LIMITS_DIRECTORY=envoy/limits LIMIT_RESPONSE_HEADERS_ENABLED=true npm start
 #   envoy -c envoy/response-headers.yaml
 #
-# Limits: envoy/limits/response-headers.yaml. To change: the addresses of your application and of Weir.
+# The limits are in envoy/limits/response-headers.yaml. Change the cluster addresses to those of your application and
+# Weir.
 #
-# Both sets of headers are shown here; one of them is enough.
+# This example enables both sets of headers. You need only one.
 admin:
-  # Statistics and debugging: never open it to the outside.
+  # Never expose Envoy's admin interface to untrusted networks.
   address: { socket_address: { address: 127.0.0.1, port_value: 9901 } }
 
 static_resources:
@@ -20,7 +21,7 @@ static_resources:
               typed_config:
                 "@type": type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager
                 stat_prefix: http
-                use_remote_address: true # this line and the next three: see basic.yaml
+                use_remote_address: true # basic.yaml explains these four settings.
                 normalize_path: true
                 merge_slashes: true
                 path_with_escaped_slashes_action: UNESCAPE_AND_REDIRECT
@@ -42,14 +43,14 @@ static_resources:
                   - name: envoy.filters.http.ratelimit
                     typed_config:
                       "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimit
-                      domain: response-headers # the `domain:` of the limits file
+                      domain: response-headers # Must match `domain` in the limits file.
                       timeout: 0.1s
-                      failure_mode_deny: false # without an answer the request passes: see basic.yaml
-                      # x-ratelimit-limit, -remaining and -reset, written by Envoy. The limit closest to
-                      # its end comes first, then all that hold:
+                      failure_mode_deny: false # Fail open. See basic.yaml.
+                      # Envoy adds x-ratelimit-limit, -remaining and -reset. The first header lists the limit closest to
+                      # exhaustion, then every matching limit:
                       #   2, 2;w=60;name="per-user", 1000;w=3600;name="free-plan"
                       enable_x_ratelimit_headers: DRAFT_VERSION_03
-                      # Retry-After on 429, the longest wait of all limits that are over. Needs Envoy 1.40.
+                      # Adds Retry-After to a 429, with the longest wait of all exceeded limits. Requires Envoy 1.40.
                       enable_retry_after_header: true
                       rate_limit_service:
                         transport_api_version: V3
@@ -75,7 +76,7 @@ static_resources:
               - endpoint:
                   address: { socket_address: { address: 127.0.0.1, port_value: 8000 } }
 
-    # Weir (basic.yaml says more about this cluster).
+    # basic.yaml explains each setting of this cluster.
     - name: weir
       type: STRICT_DNS
       connect_timeout: 0.25s

@@ -1,18 +1,18 @@
-# A quota of tokens: a request costs what its response says it cost.
+# A token budget: each request is charged the cost that its response reports.
 #
-#   RUNTIME_ROOT=$PWD/envoy RUNTIME_APPDIRECTORY=limits npm start
+#   LIMITS_DIRECTORY=envoy/limits npm start
 #   envoy -c envoy/token-quota.yaml
 #
-# Limits: envoy/limits/token-quota.yaml. To change: the addresses of your application and of Weir.
+# The limits are in envoy/limits/token-quota.yaml. Change the cluster addresses to those of your application and Weir.
 #
-# Weir is asked twice. On the request, with 0 hits: is there anything left? And when the response is done, with the
-# tokens it used. Nobody waits for the second answer, so the response that exceeds the budget is still delivered, and
-# the next request is refused. Requests that are under way at the same time all pass, and all are paid.
+# Envoy calls Weir twice: a zero-hit check when the request arrives, and a charge for the tokens used when the response
+# completes. Envoy doesn't wait for the second call, so the response that exceeds the budget is still delivered, and the
+# next request is rejected. Concurrent requests are all allowed and all charged.
 #
-# It needs a response that says its cost, here in the header x-tokens-used, and an x-user-id that clients cannot choose.
-# Every kind of limit will do: an algorithm, several limits, one on trial beside it, any `charge`.
+# The response must report its cost, here in the x-tokens-used header, and clients must not be able to choose x-user-id.
+# Any algorithm and any `charge` setting work, as do multiple limits and limits in shadow mode.
 admin:
-  # Statistics and debugging: never open it to the outside.
+  # Never expose Envoy's admin interface to untrusted networks.
   address: { socket_address: { address: 127.0.0.1, port_value: 9901 } }
 
 static_resources:
@@ -25,7 +25,7 @@ static_resources:
               typed_config:
                 "@type": type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager
                 stat_prefix: http
-                use_remote_address: true # this line and the next three: see basic.yaml
+                use_remote_address: true # basic.yaml explains these four settings.
                 normalize_path: true
                 merge_slashes: true
                 path_with_escaped_slashes_action: UNESCAPE_AND_REDIRECT
@@ -36,8 +36,8 @@ static_resources:
                       routes:
                         - match: { prefix: / }
                           route: { cluster: application }
-                          # hits_addend and apply_on_stream_done work here, not in the route's own
-                          # rate_limits.
+                          # hits_addend and apply_on_stream_done work in this per-route filter configuration, but not in
+                          # route.rate_limits.
                           typed_per_filter_config:
                             envoy.filters.http.ratelimit:
                               "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimitPerRoute
@@ -55,9 +55,9 @@ static_resources:
                   - name: envoy.filters.http.ratelimit
                     typed_config:
                       "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimit
-                      domain: token-quota # the `domain:` of the limits file
+                      domain: token-quota # Must match `domain` in the limits file.
                       timeout: 0.1s
-                      failure_mode_deny: false # without an answer the request passes: see basic.yaml
+                      failure_mode_deny: false # Fail open. See basic.yaml.
                       rate_limit_service:
                         transport_api_version: V3
                         grpc_service:
@@ -66,8 +66,8 @@ static_resources:
                             retry_on: connect-failure,refused-stream,reset-before-request
                             num_retries: 3
                             retry_back_off: { base_interval: 0.005s, max_interval: 10s }
-                  # The application reports its cost in a response header; an ext_proc filter that reads the
-                  # body would set the same metadata.
+                  # The application reports the cost in a response header. To read the cost from the body, use an
+                  # ext_proc filter that sets the same metadata.
                   - name: envoy.filters.http.header_to_metadata
                     typed_config:
                       "@type": type.googleapis.com/envoy.extensions.filters.http.header_to_metadata.v3.Config
@@ -91,7 +91,7 @@ static_resources:
               - endpoint:
                   address: { socket_address: { address: 127.0.0.1, port_value: 8000 } }
 
-    # Weir (basic.yaml says more about this cluster).
+    # basic.yaml explains each setting of this cluster.
     - name: weir
       type: STRICT_DNS
       connect_timeout: 0.25s

@@ -1,15 +1,16 @@
-# At most so many requests of a tenant at once, however long each takes: uploads, reports, streams.
+# A concurrency limit per tenant, for long-running requests such as uploads, reports and streams.
 #
-#   RUNTIME_ROOT=$PWD/envoy RUNTIME_APPDIRECTORY=limits npm start
+#   LIMITS_DIRECTORY=envoy/limits npm start
 #   envoy -c envoy/uploads.yaml
 #
-# Limits: envoy/limits/uploads.yaml. To change: the addresses of your application and of Weir.
+# The limits are in envoy/limits/uploads.yaml. Change the cluster addresses to those of your application and Weir.
 #
-# Weir is asked twice. On the request: is there a place? And when the request ends, Envoy gives the place back. Weir's
-# first answer says which place it is (metadata weir_place), and the second question names it. A refused request has no
-# place, so Envoy sends nothing at its end. Without the entry weir_place it would free somebody else's place.
+# Envoy calls Weir twice: to acquire a concurrency slot when the request arrives, and to release the slot when the
+# request ends. The first response identifies the slot in the metadata weir_place, and the second call sends that value
+# back. A rejected request has no slot, so Envoy skips the second call. Without the weir_place entry, a rejected request
+# would release another request's slot.
 admin:
-  # Statistics and debugging: never open it to the outside.
+  # Never expose Envoy's admin interface to untrusted networks.
   address: { socket_address: { address: 127.0.0.1, port_value: 9901 } }
 
 static_resources:
@@ -22,7 +23,7 @@ static_resources:
               typed_config:
                 "@type": type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager
                 stat_prefix: http
-                use_remote_address: true # this line and the next three: see basic.yaml
+                use_remote_address: true # basic.yaml explains these four settings.
                 normalize_path: true
                 merge_slashes: true
                 path_with_escaped_slashes_action: UNESCAPE_AND_REDIRECT
@@ -33,8 +34,8 @@ static_resources:
                       routes:
                         - match: { prefix: / }
                           route: { cluster: application }
-                          # hits_addend and apply_on_stream_done work here, not in the route's own
-                          # rate_limits.
+                          # hits_addend and apply_on_stream_done work in this per-route filter configuration, but not in
+                          # route.rate_limits.
                           typed_per_filter_config:
                             envoy.filters.http.ratelimit:
                               "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimitPerRoute
@@ -56,9 +57,9 @@ static_resources:
                   - name: envoy.filters.http.ratelimit
                     typed_config:
                       "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimit
-                      domain: uploads # the `domain:` of the limits file
+                      domain: uploads # Must match `domain` in the limits file.
                       timeout: 0.1s
-                      failure_mode_deny: false # without an answer the request passes: see basic.yaml
+                      failure_mode_deny: false # Fail open. See basic.yaml.
                       rate_limit_service:
                         transport_api_version: V3
                         grpc_service:
@@ -83,7 +84,7 @@ static_resources:
               - endpoint:
                   address: { socket_address: { address: 127.0.0.1, port_value: 8000 } }
 
-    # Weir (basic.yaml says more about this cluster).
+    # basic.yaml explains each setting of this cluster.
     - name: weir
       type: STRICT_DNS
       connect_timeout: 0.25s

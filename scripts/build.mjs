@@ -1,9 +1,8 @@
 /**
- * `npm run build`: puts src/ into dist/, anew each time, as a few files of JavaScript. Node takes a millisecond and
- * 50 KB for each file that it loads, and a start would load hundreds. What is loaded by need stays apart.
+ * `npm run build`: bundles src/ into a few JavaScript files in dist/. Each file costs Node about 1 ms and 50 KB to
+ * load, and an unbundled start would load hundreds. Lazily imported modules stay in separate files.
  *
- * npm's packages stay packages, so that `npm audit fix` mends them. `--with-packages` takes them in, for the image,
- * where nobody does that.
+ * npm packages stay external, so that `npm audit fix` can update them. `--with-packages` bundles them for the image.
  */
 import {
   chmodSync,
@@ -14,25 +13,28 @@ import {
   readFileSync,
   renameSync,
   rmSync,
+  writeFileSync,
 } from 'node:fs';
-import { dirname, extname, join, relative } from 'node:path';
+import { dirname, extname, isAbsolute, join, relative } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
+import { formatNotices } from './third-party-notices.mjs';
 
 const ROOT = join(dirname(fileURLToPath(import.meta.url)), '..');
 const SOURCE = join(ROOT, 'src');
 const DIST = join(ROOT, 'dist');
-/** What is started by its path: the service, the command, the thread that reads limits files. */
-const ENTRIES = ['main', 'cli/weir', 'rules/parse-thread'];
-/** Redis scripts, and the page of the admin port. */
-const ASSET_EXTENSIONS = ['.lua', '.html', '.css', '.js'];
+/** Modules that are started by path: the service, the CLI and the limits parser thread. */
+const ENTRIES = ['main', 'cli/weir', 'config/reload/parse-thread'];
+/** The Redis scripts and the console's static files. */
+const ASSET_EXTENSIONS = ['.lua', '.html', '.css', '.svg'];
+const CONSOLE = 'admin/console/page';
 
 /**
- * One file for each of these and all that it imports. So a start loads three of them, a check of health only the first, and
- * the thread only the first two.
+ * Each matching module is bundled with its imports into one chunk. The service loads all three chunks. The parser
+ * thread loads the first two, and a health check loads only the first.
  */
-const TOGETHER = [
+const CHUNK_GROUPS = [
   { name: 'settings', test: /settings\/read-settings\.ts$/, priority: 3 },
-  { name: 'limits', test: /rules\/limits-parser\.ts$/, priority: 2 },
+  { name: 'limits', test: /reload\/limits-parser\.ts$/, priority: 2 },
   { name: 'service', test: /src\/compose\.ts$/, priority: 1 },
 ];
 
@@ -40,9 +42,9 @@ export function hasBundler() {
   return existsSync(join(ROOT, 'node_modules/rolldown/package.json'));
 }
 
-/** Files that modules name by a path from their own place are in dist/ where they are in src/. */
-const places = {
-  name: 'places',
+/** Rewrites `import.meta.url`, so that asset paths relative to a module resolve in dist/ as they do in src/. */
+const moduleUrlPlugin = {
+  name: 'module-url',
   transform(code, id) {
     if (!id.startsWith(SOURCE) || !code.includes('import.meta.url')) return null;
     const module = id.slice(SOURCE.length + 1).replace(/\.ts$/, '');
@@ -52,39 +54,39 @@ const places = {
 };
 
 /**
- * Throws what is wrong with the code. Its types are looked at by `npm run check`. Each file that differs takes its place in
- * one step: services may run from there, and several builds may end at once.
+ * Throws on build errors, but does not check types. Each changed file is replaced atomically, because services may be
+ * running from dist/ and builds may run concurrently.
  *
- * `dist`: another folder, with `config` and `package.json` beside it.
+ * A custom `dist` needs `config` and `package.json` next to it.
  */
 export async function build({ withPackages = false, dist = DIST } = {}) {
-  const next = join(ROOT, `.cache/dist-${process.pid}`);
+  const staging = join(ROOT, `.cache/dist-${process.pid}`);
   try {
-    await write(next, withPackages);
-    const names = filesOf(next);
-    for (const name of names) put(join(next, name), join(dist, name));
-    for (const name of filesOf(dist)) {
+    await writeBundle(staging, withPackages);
+    const names = listFiles(staging);
+    for (const name of names) replaceIfChanged(join(staging, name), join(dist, name));
+    for (const name of listFiles(dist)) {
       if (!names.includes(name)) rmSync(join(dist, name), { force: true });
     }
   } finally {
-    rmSync(next, { recursive: true, force: true });
+    rmSync(staging, { recursive: true, force: true });
   }
 }
 
-/** Paths of all its files, from there. */
-function filesOf(folder) {
+/** Returns paths relative to `folder`. */
+function listFiles(folder) {
   return readdirSync(folder, { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile())
     .map(({ parentPath, name }) => relative(folder, join(parentPath, name)));
 }
 
-function put(file, place) {
-  if (existsSync(place) && readFileSync(place).equals(readFileSync(file))) return;
-  mkdirSync(dirname(place), { recursive: true });
-  renameSync(file, place);
+function replaceIfChanged(file, target) {
+  if (existsSync(target) && readFileSync(target).equals(readFileSync(file))) return;
+  mkdirSync(dirname(target), { recursive: true });
+  renameSync(file, target);
 }
 
-async function write(dist, withPackages) {
+async function writeBundle(dist, withPackages) {
   const { rolldown } = await import('rolldown');
   const bundle = await rolldown({
     cwd: ROOT,
@@ -92,24 +94,53 @@ async function write(dist, withPackages) {
     platform: 'node',
     external: withPackages ? [] : /^[^./]/,
     transform: { target: 'node20.15' },
-    plugins: [places],
+    plugins: [moduleUrlPlugin],
     checks: { ineffectiveDynamicImport: false },
-    onLog: (level, { message }) => {
-      if (level === 'warn') throw new Error(message);
-    },
+    onLog: failOnWarning,
   });
-  await bundle.write({
+  const { output } = await bundle.write({
     dir: dist,
-    // As deep as the folders of src/: a path to config/ or package.json leads there from both.
+    // Chunks sit one folder below dist/, like modules below src/, so relative paths to config/ and package.json still
+    // work.
     chunkFileNames: 'chunks/[name].js',
-    codeSplitting: { groups: TOGETHER },
-    // Traces of errors name lines and functions as they are in src/, without maps, which are larger than the code.
+    codeSplitting: { groups: CHUNK_GROUPS },
+    // The output is not minified, so stack traces are readable without source maps, which would be larger than the
+    // code.
     comments: false,
   });
+  const bundled = listBundledFiles([...output, ...(await writeConsole(dist))]);
+  writeFileSync(join(dist, 'THIRD_PARTY_NOTICES.txt'), formatNotices(bundled));
   for (const path of readdirSync(SOURCE, { recursive: true })) {
     if (ASSET_EXTENSIONS.includes(extname(path))) cpSync(join(SOURCE, path), join(dist, path));
   }
   chmodSync(join(dist, 'cli/weir.js'), 0o755);
+}
+
+/** Bundles the console for browsers, always with its packages. Returns the bundler's output. */
+async function writeConsole(dist) {
+  const { rolldown } = await import('rolldown');
+  const bundle = await rolldown({
+    cwd: ROOT,
+    input: join(SOURCE, CONSOLE, 'main.ts'),
+    platform: 'browser',
+    transform: { target: 'es2023' },
+    onLog: failOnWarning,
+  });
+  const file = join(dist, CONSOLE, 'page.js');
+  const { output } = await bundle.write({ file, minify: true });
+  cpSync(join(ROOT, 'docs/runbooks.md'), join(dist, CONSOLE, 'runbooks.md'));
+  return output;
+}
+
+function failOnWarning(level, { message }) {
+  if (level === 'warn') throw new Error(message);
+}
+
+/** A module without a path is a runtime helper that rolldown injects, so rolldown's license covers it. */
+function listBundledFiles(output) {
+  const rolldown = join(ROOT, 'node_modules/rolldown/package.json');
+  const ids = output.flatMap((chunk) => chunk.moduleIds ?? []);
+  return ids.map((id) => (isAbsolute(id) ? id : rolldown));
 }
 
 if (import.meta.url === pathToFileURL(process.argv[1] ?? '').href) {

@@ -1,14 +1,19 @@
 /**
- * `npm run check`: everything about the code that can be said without running the service. All stages
- * run, two at a time, whatever the others find; one line each, and the full output of those that fail.
+ * `npm run check`: runs all static checks, even if some fail. It prints one line per stage, and the full output of
+ * failed stages.
  */
 import { join } from 'node:path';
 import { checkDocs, checkProto } from './generated.mjs';
 import { fromConda } from './part-sources.mjs';
 import { installTools, ROOT, runTool } from './tools.mjs';
 
-/** As many as the smallest machine has cores. */
+/** The smallest supported machine has two cores. */
 const PARALLEL_MAX = 2;
+/**
+ * Limits tsc to one checker thread. Parallel checkers repeat each other's work, which doubles the CPU time, and another
+ * stage is using the other core.
+ */
+const ONE_CHECKER = ['--checkers', '1'];
 
 const ACTIONLINT = {
   'linux-64/actionlint-1.7.12-h8bc977c_0.conda':
@@ -24,12 +29,12 @@ async function lintWorkflows() {
   }
 }
 
-/** Slow ones first, so that the end is not a wait for one of them. */
+/** Slow stages come first, to shorten the total time. */
 const STAGES = [
   ['lint', () => runTool(['oxlint', '--type-aware', '--deny-warnings'])],
-  ['types', () => runTool(['tsc', '--noEmit', '-p', '.'])],
-  ['types of the page', () => runTool(['tsc', '-p', 'src/steer/page'])],
-  ['types of Node 20', () => runTool(['tsc', '-p', 'tools'])],
+  ['types', () => runTool(['tsc', '-p', '.', ...ONE_CHECKER])],
+  ['console types', () => runTool(['tsc', '-p', 'src/admin/console/page'])],
+  ['Node 20 types', () => runTool(['tsc', '-p', 'tools', ...ONE_CHECKER])],
   ['dead code', () => runTool(['knip', '--no-progress'])],
   [
     'architecture',
@@ -40,7 +45,7 @@ const STAGES = [
   ['generated code', checkProto],
   ['generated docs', checkDocs],
 ];
-// Its linter is pinned for such machines alone, and CI is one.
+// actionlint is pinned only for Linux on x64, which CI uses.
 if (process.platform === 'linux' && process.arch === 'x64')
   STAGES.push(['workflows', lintWorkflows]);
 

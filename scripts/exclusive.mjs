@@ -1,7 +1,7 @@
 /**
- * One process at a time: a lock file made by `link`, which is atomic and carries its owner's process
- * id from the first moment. A lock whose owner is gone, or that is older than its bound, is taken over.
- * Plain JavaScript for Node 20 without packages: it runs before anything is installed.
+ * A cross-process lock file. It is created with `link`, which is atomic, so the file always contains its owner's
+ * process ID. A lock is taken over if its owner has exited or it is too old.
+ * This file must run on Node 20 before `npm ci`, so it is JavaScript and imports no packages.
  */
 import {
   linkSync,
@@ -15,9 +15,9 @@ import {
 import { dirname } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 
-/** An install takes seconds to a few minutes; a lock older than this belongs to nobody. */
+/** An install takes a few minutes at most, so an older lock is stale. */
 const LOCK_AGE_MS_MAX = 15 * 60_000;
-/** How long to wait for another's install before giving up: a little more than a lock may live. */
+/** Slightly longer than a lock can live. */
 const WAIT_MS_MAX = LOCK_AGE_MS_MAX + 60_000;
 const POLL_MS = 100;
 
@@ -29,7 +29,7 @@ const POLL_MS = 100;
  * @param {() => T | Promise<T>} work
  * @returns {Promise<T>}
  */
-export async function exclusively(path, work) {
+export async function withFileLock(path, work) {
   await acquire(path);
   const release = () => rmSync(path, { force: true });
   process.once('exit', release);
@@ -43,24 +43,26 @@ export async function exclusively(path, work) {
 
 async function acquire(path) {
   mkdirSync(dirname(path), { recursive: true });
-  const ticket = `${path}.${process.pid}`;
-  writeFileSync(ticket, String(process.pid));
+  const pidFile = `${path}.${process.pid}`;
+  writeFileSync(pidFile, String(process.pid));
   try {
     const giveUpAt = Date.now() + WAIT_MS_MAX;
-    while (!tryLink(ticket, path)) {
+    while (!tryLink(pidFile, path)) {
       if (Date.now() > giveUpAt)
-        throw new Error(`another process holds ${path}; remove it if none runs`);
-      if (isStale(path)) takeAway(path);
+        throw new Error(
+          `timed out waiting for the lock ${path}; remove it if no install is running`,
+        );
+      if (isStale(path)) removeStaleLock(path);
       else await delay(POLL_MS);
     }
   } finally {
-    rmSync(ticket, { force: true });
+    rmSync(pidFile, { force: true });
   }
 }
 
-function tryLink(ticket, path) {
+function tryLink(pidFile, path) {
   try {
-    linkSync(ticket, path);
+    linkSync(pidFile, path);
     return true;
   } catch (error) {
     if (error.code === 'EEXIST') return false;
@@ -73,7 +75,7 @@ function isStale(path) {
     if (Date.now() - statSync(path).mtimeMs > LOCK_AGE_MS_MAX) return true;
     return !isAlive(Number(readFileSync(path, 'utf8')));
   } catch (error) {
-    if (error.code === 'ENOENT') return false; // released meanwhile: the next try decides
+    if (error.code === 'ENOENT') return false; // The lock was just released.
     throw error;
   }
 }
@@ -87,15 +89,17 @@ function isAlive(pid) {
   }
 }
 
-/** Moves first and looks again, so that a lock renewed in between goes back to its owner. */
-function takeAway(path) {
-  const aside = `${path}.stale.${process.pid}`;
+/**
+ * Moves the lock file aside and checks it again. If another process has just acquired the lock, the file is moved back.
+ */
+function removeStaleLock(path) {
+  const movedPath = `${path}.stale.${process.pid}`;
   try {
-    renameSync(path, aside);
+    renameSync(path, movedPath);
   } catch (error) {
     if (error.code === 'ENOENT') return;
     throw error;
   }
-  if (isStale(aside)) rmSync(aside, { force: true });
-  else renameSync(aside, path);
+  if (isStale(movedPath)) rmSync(movedPath, { force: true });
+  else renameSync(movedPath, path);
 }

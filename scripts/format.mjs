@@ -1,4 +1,4 @@
-/** `npm run format`: formats everything and sorts imports, as `npm run check` wants them. */
+/** `npm run format`: formats all files and sorts their imports. */
 import { installTools, runTool } from './tools.mjs';
 
 await installTools();

@@ -1,34 +1,25 @@
-/**
- * Writes what the docs show of the tables in src, whole pages and parts between markers, the JSON Schema of limits
- * files, the dashboards, and the alerts for Kubernetes.
- */
-import { readFileSync, writeFileSync } from 'node:fs';
+/** Generates the reference pages, the JSON Schema for limits files, the dashboards and the Kubernetes alert rules. */
+import { writeFileSync } from 'node:fs';
 import { writeDashboards } from './dashboards/files.ts';
-import { limitsSchema } from './docs/limits-schema.ts';
-import { metricsPage } from './docs/metrics-page.ts';
-import { redisErrorsTable } from './docs/redis-errors-page.ts';
-import { settingsPage } from './docs/settings-page.ts';
+import { renderAdminApiPage } from './docs/admin-api-page.ts';
+import { renderCliPage } from './docs/cli-page.ts';
+import { buildLimitsSchema } from './docs/limits-schema.ts';
+import { renderMetricsPage } from './docs/metrics-page.ts';
+import { renderRedisErrorsPage } from './docs/redis-errors-page.ts';
+import { renderSettingsPage } from './docs/settings-page.ts';
+import { writeEnvoyClusterTemplate } from './envoy-cluster.ts';
 import { writeRuleFiles } from './rule-files.ts';
 
 const docs = new URL('../docs/', import.meta.url);
-writeFileSync(new URL('settings.md', docs), settingsPage());
-writeFileSync(new URL('metrics.md', docs), metricsPage());
-writePart('failure.md', 'redis-errors', redisErrorsTable());
+writeFileSync(new URL('reference/settings.md', docs), renderSettingsPage());
+writeFileSync(new URL('reference/metrics.md', docs), renderMetricsPage());
+writeFileSync(new URL('reference/cli.md', docs), renderCliPage());
+writeFileSync(new URL('reference/redis-errors.md', docs), renderRedisErrorsPage());
+writeFileSync(new URL('reference/admin-api.md', docs), renderAdminApiPage());
 writeFileSync(
   new URL('../config/limits.schema.json', import.meta.url),
-  `${JSON.stringify(limitsSchema(), null, 2)}\n`,
+  `${JSON.stringify(buildLimitsSchema(), null, 2)}\n`,
 );
 writeDashboards(new URL('../', import.meta.url));
 writeRuleFiles(new URL('../', import.meta.url));
-
-/** Between `<!-- name: … -->` and `<!-- /name -->`, each on a line of its own. */
-function writePart(page: string, name: string, text: string): void {
-  const path = new URL(page, docs);
-  const whole = readFileSync(path, 'utf8');
-  const part = new RegExp(`(<!-- ${name}: [^\\n]* -->\\n)[^]*?(<!-- /${name} -->)`);
-  if (!part.test(whole)) throw new Error(`docs/${page} has no place for ${name}`);
-  writeFileSync(
-    path,
-    whole.replace(part, (_, start: string, end: string) => start + text + end),
-  );
-}
+writeEnvoyClusterTemplate(new URL('../', import.meta.url));

@@ -1,4 +1,4 @@
-/** `npm run generate`: writes all generated files anew. */
+/** `npm run generate`: rewrites all generated files. */
 import { generateDocs, generateProto } from './generated.mjs';
 import { installTools } from './tools.mjs';
 

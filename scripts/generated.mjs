@@ -1,7 +1,6 @@
 /**
- * What is generated and committed: the protobuf code (buf, from proto/), and what scripts/generate-docs.ts
- * makes: the parts of the docs that come from the program's own tables, dashboards, and the alerts for Kubernetes.
- * `npm run generate` writes all of it; `npm run check` makes it anew and compares.
+ * Writes and checks the generated files that are committed: the protobuf code and the output of
+ * scripts/generate-docs.ts. `npm run generate` writes them, and `npm run check` regenerates and compares them.
  */
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -9,8 +8,8 @@ import { join } from 'node:path';
 import { ROOT, runTool } from './tools.mjs';
 
 const DOCS_GENERATOR = 'scripts/generate-docs.ts';
-/** Where the docs generator may write, apart from the README. */
-const DOCS_FOLDERS = ['docs', 'config', 'monitoring', 'k8s/chart/dashboards', 'k8s/chart/rules'];
+/** The folders that the docs generator may write to, in addition to the README. */
+const DOCS_FOLDERS = ['docs', 'config', 'monitoring', 'k8s/chart'];
 const ADVICE = 'run `npm run generate` and commit the result';
 
 /** Writes src/gen below `outDir`. */
@@ -18,18 +17,17 @@ export function generateProto(outDir = ROOT) {
   return runTool(['buf', 'generate', '--output', outDir]);
 }
 
-/** Writes the generated parts of the docs, where there is a generator. */
 export function generateDocs() {
   if (!existsSync(join(ROOT, DOCS_GENERATOR))) return { ok: true, output: '' };
   return runTool(['node', DOCS_GENERATOR]);
 }
 
-/** Fails when src/gen is not what is made now. */
+/** Fails if src/gen is out of date. */
 export async function checkProto() {
   const outDir = mkdtempSync(join(tmpdir(), 'weir-generated-'));
   try {
-    const made = await generateProto(outDir);
-    if (!made.ok) return made;
+    const result = await generateProto(outDir);
+    if (!result.ok) return result;
     const fresh = readTree(join(outDir, 'src/gen'));
     return compare(readTree(join(ROOT, 'src/gen')), fresh);
   } finally {
@@ -37,16 +35,16 @@ export async function checkProto() {
   }
 }
 
-/** Fails when the docs generator would change a file; leaves the files as they were. */
+/** Fails if the docs generator would change a file. It restores any file that changed. */
 export async function checkDocs() {
   const before = readDocs();
-  const made = await generateDocs();
+  const result = await generateDocs();
   const after = readDocs();
   for (const [path, text] of after) {
     if (!before.has(path)) rmSync(path);
     else if (before.get(path) !== text) writeFileSync(path, before.get(path));
   }
-  return made.ok ? compare(before, after) : made;
+  return result.ok ? compare(before, after) : result;
 }
 
 function readDocs() {
@@ -58,7 +56,7 @@ function readDocs() {
   return new Map(files);
 }
 
-/** File names, relative to `folder`, with their text. */
+/** Returns the text of each file by its path relative to `folder`. */
 function readTree(folder) {
   if (!existsSync(folder)) return new Map();
   const entries = readdirSync(folder, { withFileTypes: true, recursive: true });

@@ -1,38 +1,38 @@
 /**
- * Installs the packages of package-lock.json when node_modules does not hold them, and makes sure that
- * `npm run` will use a Node that runs TypeScript. Called before `npm start`, `npm test` and the other
- * scripts, so that each works on a fresh clone. Plain JavaScript for Node 20 without packages.
+ * Installs missing packages, and ensures that `npm run` finds a Node that runs TypeScript. The npm scripts call this
+ * first, so that each works on a fresh clone.
+ * This file must run on Node 20 before `npm ci`, so it is JavaScript and imports no packages.
  *
- * What is installed is read from npm's own record, node_modules/.package-lock.json, which npm writes last:
- * an install of the user's own counts, and one that was cut short does not.
- * `--runtime` is content with the runtime's packages (a tree made with `npm ci --omit=dev`).
+ * The installed state comes from node_modules/.package-lock.json, which npm writes last. A manual install therefore
+ * counts, and an interrupted one does not. `--runtime` requires only the production dependencies.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
-import { exclusively } from './exclusive.mjs';
-import { fetchNode, hasNode } from './node-for-clone.mjs';
-import { npmCommand } from './npm-command.mjs';
+import { installBundlerBinding, lacksBundlerBinding } from './bundler-binding.mjs';
+import { withFileLock } from './exclusive.mjs';
+import { fetchNode, hasTypeScriptNode } from './node-for-clone.mjs';
+import { buildNpmCommand } from './npm-command.mjs';
 
 const ROOT = join(dirname(fileURLToPath(import.meta.url)), '..');
 
 /**
- * Paths of packages that the lock asks for and the installed tree lacks or has in another version.
+ * Returns the paths of locked packages that are missing or installed in another version.
  *
  * @param {object} lock package-lock.json
- * @param {object | null} installed node_modules/.package-lock.json; null when there is none
+ * @param {object | null} installed node_modules/.package-lock.json, or null if it is missing
  * @param {{ runtimeOnly: boolean }} options
  * @returns {string[]}
  */
-export function missingPackages(lock, installed, { runtimeOnly }) {
+export function findMissingPackages(lock, installed, { runtimeOnly }) {
   return Object.entries(lock.packages)
     .filter(([path, entry]) => path !== '' && !isOptional(entry) && !(runtimeOnly && entry.dev))
     .filter(([path, entry]) => installed?.packages[path]?.version !== entry.version)
     .map(([path]) => path);
 }
 
-/** Other platforms' binaries are optional: which of them belong here is npm's business. */
+/** Platform binaries are optional, and npm decides which ones to install. */
 function isOptional(entry) {
   return entry.optional === true || entry.devOptional === true || entry.peer === true;
 }
@@ -44,39 +44,41 @@ function readJson(path) {
 function isInstalled(runtimeOnly) {
   const lock = readJson(join(ROOT, 'package-lock.json'));
   const installed = readJson(join(ROOT, 'node_modules/.package-lock.json'));
-  return missingPackages(lock, installed, { runtimeOnly }).length === 0;
+  return findMissingPackages(lock, installed, { runtimeOnly }).length === 0;
 }
 
 function install() {
-  console.error('weir: installing packages (npm ci), once for this clone; this may take minutes');
+  console.error('weir: installing packages (npm ci) on first use; this may take a few minutes');
   const flags = [
     'ci',
     '--include=dev',
     '--include=optional',
-    // None of the packages needs any; the clone's own would compile it for a package.
+    // No dependency needs install scripts, and Weir's own `prepare` would run a full build.
     '--ignore-scripts',
     '--no-audit',
     '--no-fund',
     '--loglevel=error',
   ];
-  const [command, args] = npmCommand(flags);
-  // npm's report goes to stderr: what a script prints on stdout stays its own.
+  const [command, args] = buildNpmCommand(flags);
+  // npm's output goes to stderr, so that stdout has only the calling script's output.
   const result = spawnSync(command, args, { cwd: ROOT, stdio: ['ignore', 2, 2] });
   if (result.status === 0) return;
   const reason = result.error?.message ?? `exit code ${result.status ?? result.signal}`;
   throw new Error(
-    `npm ci failed (${reason}). Check that the npm registry can be reached, that this folder can be ` +
-      'written, and that package-lock.json is unchanged (git status); then run the command again.',
+    `npm ci failed (${reason}). Check that the npm registry is reachable, that this folder is ` +
+      'writable, and that package-lock.json is unchanged (git status). Then run the command again.',
   );
 }
 
 /** @param {{ runtimeOnly?: boolean }} [options] */
 export async function installPackages({ runtimeOnly = false } = {}) {
-  if (isInstalled(runtimeOnly) && hasNode()) return;
-  await exclusively(join(ROOT, '.cache/install-packages.lock'), () => {
-    // Another process may have done it while this one waited.
+  const needsBinding = () => !runtimeOnly && lacksBundlerBinding();
+  if (isInstalled(runtimeOnly) && !needsBinding() && hasTypeScriptNode()) return;
+  await withFileLock(join(ROOT, '.cache/install-packages.lock'), () => {
+    // Another process may have installed the packages while this one waited for the lock.
     if (!isInstalled(runtimeOnly)) install();
-    if (!hasNode()) fetchNode();
+    if (needsBinding()) installBundlerBinding();
+    if (!hasTypeScriptNode()) fetchNode();
   });
 }
 

@@ -1,17 +1,19 @@
-/** How to start npm from a script. Plain JavaScript for Node 20 without packages. */
+/**
+ * Starts npm from a script.
+ * This file must run on Node 20 before `npm ci`, so it is JavaScript and imports no packages.
+ */
 import { existsSync } from 'node:fs';
 
 /**
- * Program and arguments. Under npm its own script is used, run by this very Node, so that no other npm
- * of the PATH comes in between.
+ * Returns the program and its arguments. Under npm, it reuses the running npm and Node instead of those on the PATH.
  *
  * @param {string[]} args
  * @returns {[string, string[]]}
  */
-export function npmCommand(args) {
-  const own = process.env.npm_execpath;
-  if (own === undefined || !/npm-cli\.[cm]?js$/.test(own)) return ['npm', args];
-  // The clone's own Node is gone after an install that it ran.
+export function buildNpmCommand(args) {
+  const npmScript = process.env.npm_execpath;
+  if (npmScript === undefined || !/npm-cli\.[cm]?js$/.test(npmScript)) return ['npm', args];
+  // `npm ci` removes the Node in node_modules, even while it is running.
   const node = existsSync(process.execPath) ? process.execPath : 'node';
-  return [node, [own, ...args]];
+  return [node, [npmScript, ...args]];
 }

@@ -1,23 +1,26 @@
 /**
- * npm runs this before it packs Weir, which is also how it installs Weir from a git URL: dist/ is not in the
- * repository. It runs after `npm ci` in a clone, too, where it may lack the bundler (`--omit=dev`) and
- * nobody waits for dist/. Then it fetches the clone's Node as well, for the registry may be out of reach at the first start.
+ * Builds dist/, which is not in the repository. npm runs this script before packing Weir or installing it from a Git
+ * URL, and after `npm ci` in a clone. With `--omit=dev`, the bundler is missing and the build is skipped. After `npm
+ * ci`, the script also fetches a newer Node if needed, because the npm registry may be unreachable when Weir first
+ * starts.
  */
 import { build, hasBundler } from './build.mjs';
+import { installBundlerBinding } from './bundler-binding.mjs';
 import { installPackages } from './install-packages.mjs';
-import { fetchNode, hasNode } from './node-for-clone.mjs';
+import { fetchNode, hasTypeScriptNode } from './node-for-clone.mjs';
 
 const isPacking = ['pack', 'publish'].includes(process.env.npm_command ?? '');
 
 try {
   if (isPacking) await installPackages();
+  installBundlerBinding();
   if (hasBundler()) await build();
 } catch (error) {
   console.error(`weir: ${error.message}`);
   process.exitCode = 1;
 }
 
-if (process.env.npm_command === 'ci' && !hasNode()) {
+if (process.env.npm_command === 'ci' && !hasTypeScriptNode()) {
   try {
     fetchNode();
   } catch (error) {

@@ -1,11 +1,11 @@
-/** The alerts for Kubernetes: the one file of rules, as the Prometheus operator and the chart take it. */
+/** Generates the Prometheus Operator and Helm chart copies of the alert rules. */
 import { readFileSync, writeFileSync } from 'node:fs';
 
 const SOURCE = 'monitoring/prometheus/weir.rules.yml';
-const NOTE = `# Made from ${SOURCE} by \`npm run generate\`: edit that file.\n`;
-const OBJECT = `${NOTE}#
-# For the Prometheus operator. The kustomize component "monitoring" brings it, and gives the scrape job the name "weir";
-# Helm's chart has these rules itself.
+const NOTE = `# Generated from ${SOURCE} by \`npm run generate\`. Edit that file instead.\n`;
+const PROMETHEUS_RULE_HEADER = `${NOTE}#
+# For the Prometheus Operator. The kustomize component "monitoring" includes this file and names the scrape job "weir".
+# The Helm chart has its own copy of the rules.
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
@@ -14,11 +14,14 @@ metadata:
 spec:
 `;
 
-/** Writes both below `root`. */
+/** Writes both copies under `root`. */
 export function writeRuleFiles(root: URL): void {
   const text = readFileSync(new URL(SOURCE, root), 'utf8');
   const groups = text.slice(text.indexOf('\ngroups:\n') + 1);
   writeFileSync(new URL('k8s/chart/rules/weir.rules.yml', root), NOTE + groups);
   const nested = groups.replaceAll(/^(?=.)/gm, '  ');
-  writeFileSync(new URL('monitoring/kubernetes/prometheus-rule.yaml', root), OBJECT + nested);
+  writeFileSync(
+    new URL('monitoring/kubernetes/prometheus-rule.yaml', root),
+    PROMETHEUS_RULE_HEADER + nested,
+  );
 }

@@ -1,22 +1,21 @@
 /**
- * `npm run -s sbom` prints what the package brings along, as CycloneDX. `npm run -s sbom -- IMAGE` prints what an
- * image of this state of the code holds: the same packages, its Node, and the packages of its Debian. It asks
- * Docker, or Podman where there is none.
+ * `npm run -s sbom` prints the package's bill of materials as CycloneDX. `npm run -s sbom -- IMAGE` adds the Node and
+ * Debian packages of an image built from this commit. It uses Docker or, failing that, Podman.
  */
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { npmCommand } from './npm-command.mjs';
+import { buildNpmCommand } from './npm-command.mjs';
 import { fromPath } from './part-sources.mjs';
 
 const ROOT = join(dirname(fileURLToPath(import.meta.url)), '..');
-/** What npm and a container print is some hundred kilobytes. */
+/** The output is a few hundred KB. */
 const OUTPUT_BYTES_MAX = 64 * 2 ** 20;
 
-/** Runs in the image, which has `sh` and Node whatever its base is. */
-const INVENTORY = `
+/** A script that lists the installed packages. It runs inside the image, where Node is always available. */
+const INVENTORY_SCRIPT = `
 const { existsSync, readFileSync } = require('node:fs');
 const read = (path) => existsSync(path) ? readFileSync(path, 'utf8') : '';
 console.log(JSON.stringify({
@@ -27,7 +26,7 @@ console.log(JSON.stringify({
 
 const readJson = (name) => JSON.parse(readFileSync(join(ROOT, name), 'utf8'));
 
-function output(command, args, cwd = ROOT) {
+function runForOutput(command, args, cwd = ROOT) {
   const options = { cwd, encoding: 'utf8', maxBuffer: OUTPUT_BYTES_MAX };
   const { status, stdout, stderr, error } = spawnSync(command, args, options);
   if (status === 0) return stdout;
@@ -35,17 +34,17 @@ function output(command, args, cwd = ROOT) {
 }
 
 /**
- * The packages of package-lock.json that users get, with licences, hashes and who needs whom. npm is shown them alone:
- * told to omit those of developers, it omits whatever developers need too.
+ * Lists the production packages with their licenses, hashes and dependencies. npm gets a filtered lock file, because
+ * `--omit=dev` would also omit the packages that both production and development use.
  */
-function packageBom() {
+function buildPackageBom() {
   const { devDependencies: _, ...manifest } = readJson('package.json');
   const { packages, ...lock } = readJson('package-lock.json');
   const shipped = Object.entries(packages).filter(
     ([path, { dev, optional, devOptional }]) => path !== '' && !dev && !optional && !devOptional,
   );
   const temporary = mkdtempSync(join(tmpdir(), 'weir-sbom-'));
-  // npm names the whole by its folder.
+  // npm names the root component after its folder.
   const folder = join(temporary, manifest.name);
   try {
     mkdirSync(folder);
@@ -53,20 +52,24 @@ function packageBom() {
     lock.packages = Object.fromEntries([['', manifest], ...shipped]);
     writeFileSync(join(folder, 'package-lock.json'), JSON.stringify(lock));
     const flags = ['--package-lock-only', '--sbom-format=cyclonedx', '--sbom-type=application'];
-    const [command, args] = npmCommand(['sbom', ...flags]);
-    return JSON.parse(output(command, args, folder));
+    const [command, args] = buildNpmCommand(['sbom', ...flags]);
+    return JSON.parse(runForOutput(command, args, folder));
   } finally {
     rmSync(temporary, { recursive: true });
   }
 }
 
 function addImage(bom, image) {
-  const run = ['run', '--rm', '--network=none', '--entrypoint=node', image, '-e', INVENTORY];
-  const { npm, dpkg, node } = JSON.parse(output(fromPath('docker', 'podman'), run));
-  const named = new Set(bom.components.map(({ purl }) => purl));
-  const differing = [...named.symmetricDifference(new Set(Object.entries(npm).map(npmUrl)))];
+  const run = ['run', '--rm', '--network=none', '--entrypoint=node', image, '-e', INVENTORY_SCRIPT];
+  const { npm, dpkg, node } = JSON.parse(runForOutput(fromPath('docker', 'podman'), run));
+  const lockedPackageUrls = new Set(bom.components.map(({ purl }) => purl));
+  const differing = [
+    ...lockedPackageUrls.symmetricDifference(new Set(Object.entries(npm).map(toPackageUrl))),
+  ];
   if (differing.length > 0) {
-    throw new Error(`${image} was built from another package-lock.json: ${differing.join(', ')}`);
+    throw new Error(
+      `${image} was built from a different package-lock.json: ${differing.join(', ')}`,
+    );
   }
   bom.metadata.component.type = 'container';
   bom.components.push(component('application', 'node', node, `pkg:generic/node@${node}`));
@@ -79,8 +82,8 @@ function addImage(bom, image) {
   }
 }
 
-/** Of an entry of npm's lock: the path where the package is installed, and what is known of it. */
-function npmUrl([path, { version }]) {
+/** Returns the package URL of a lock file entry. */
+function toPackageUrl([path, { version }]) {
   const name = path.slice(path.lastIndexOf('node_modules/') + 'node_modules/'.length);
   return `pkg:npm/${name.replace('@', '%40')}@${version}`;
 }
@@ -90,7 +93,7 @@ function component(type, name, version, purl) {
 }
 
 try {
-  const bom = packageBom();
+  const bom = buildPackageBom();
   const [image] = process.argv.slice(2);
   if (image !== undefined) addImage(bom, image);
   console.log(JSON.stringify(bom, null, 2));

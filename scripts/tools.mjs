@@ -1,15 +1,14 @@
 /**
- * The tools of `npm run check` and `npm run generate`: formatter, linter, dead-code finder, buf. They live
- * in tools/ with a lock of their own: who installs, builds or packs Weir needs none of them.
+ * Installs and runs the formatter, the linter, knip and buf. They have their own lock file in tools/, because
+ * installing, building or packing Weir needs none of them.
  */
 import { spawn, spawnSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { basename, delimiter, dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { exclusively } from './exclusive.mjs';
-import { npmCommand } from './npm-command.mjs';
+import { withFileLock } from './exclusive.mjs';
+import { buildNpmCommand } from './npm-command.mjs';
 
-/** The project's folder. */
 export const ROOT = join(dirname(fileURLToPath(import.meta.url)), '..');
 const TOOLS = join(ROOT, 'tools');
 
@@ -25,43 +24,43 @@ function areInstalled(folder) {
   );
 }
 
-/** Installs the tools when any is absent or has another version than the folder's package.json says. */
+/** Installs the tools if any is missing or differs from the version in the folder's package.json. */
 export async function installTools(folder = TOOLS) {
   if (areInstalled(folder)) return;
   const name = relative(ROOT, folder);
-  await exclusively(join(ROOT, `.cache/install-${basename(folder)}.lock`), () => {
+  await withFileLock(join(ROOT, `.cache/install-${basename(folder)}.lock`), () => {
     if (areInstalled(folder)) return;
-    console.error(`weir: installing the tools of ${name}/package.json, once for this clone`);
+    console.error(`weir: installing the tools in ${name}/package.json on first use`);
     const flags = ['ci', '--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error'];
-    const [command, args] = npmCommand([...flags, '--include=optional', '--prefix', folder]);
+    const [command, args] = buildNpmCommand([...flags, '--include=optional', '--prefix', folder]);
     const result = spawnSync(command, args, { cwd: folder, stdio: ['ignore', 2, 2] });
     if (result.status !== 0 || !areInstalled(folder)) {
-      throw new Error('installing the tools failed: check that the npm registry can be reached');
+      throw new Error('installing the tools failed: check that the npm registry is reachable');
     }
   });
 }
 
-/** The environment in which the project's Node comes first on the PATH, then its tools. */
-export function toolsEnv() {
-  const own = [join(ROOT, 'node_modules/.bin'), join(TOOLS, 'node_modules/.bin')];
+/** Returns an environment whose PATH starts with the project's Node and tools. */
+export function buildToolsEnv() {
+  const binFolders = [join(ROOT, 'node_modules/.bin'), join(TOOLS, 'node_modules/.bin')];
   return {
     ...process.env,
     NO_COLOR: '1',
-    PATH: [...own, process.env.PATH ?? ''].join(delimiter),
+    PATH: [...binFolders, process.env.PATH ?? ''].join(delimiter),
   };
 }
 
 /**
- * Runs a tool in the project's folder.
+ * Runs a tool in the project's root.
  *
- * @param {string[]} words program and arguments
+ * @param {string[]} commandLine the program and its arguments
  * @returns {Promise<{ ok: boolean, output: string }>}
  */
 export function runTool([command, ...args]) {
   return new Promise((resolve) => {
     const child = spawn(command, args, {
       cwd: ROOT,
-      env: toolsEnv(),
+      env: buildToolsEnv(),
       stdio: ['ignore', 'pipe', 'pipe'],
     });
     const chunks = [];

@@ -1,193 +1,292 @@
 /**
- * Which concrete part stands behind which port: read this and you have seen them all. Rooms get what they
- * need as arguments. Parts of several pieces are put together by the file of `src/service` that is called.
+ * The composition root: chooses the implementation of each interface and connects the modules of one replica or worker.
+ * Factories that read the settings are in `src/service`. The supervisor has its own root,
+ * `workers/compose-supervisor.ts`.
  */
-import type { Audit } from './core/events/event.ts';
 import type { RuleSet } from './core/rules/rule-set.ts';
+import { BlockLoader } from './limiter/blocks/block-loader.ts';
 import { BrokenDomains } from './limiter/broken-domains.ts';
-import { Limiter } from './limiter/limiter.ts';
 import { hasRules, type RuleSource } from './limiter/rule-source.ts';
+import {
+  createOverrideController,
+  type OverrideController,
+} from './overrides/override-controller.ts';
 import { HealthState, type InitialHealth } from './rpc/health-state.ts';
-import type { RateLimitParts } from './rpc/should-rate-limit.ts';
-import { monotonicNow, wallNow } from './service/clocks.ts';
-import { counterStores } from './service/counter-stores.ts';
-import { decisionWatch } from './service/decision-log.ts';
-import { openEvents } from './service/events.ts';
-import { keepRequestsYoung } from './service/garbage.ts';
-import { grpcListenerOf, overloadOf } from './service/grpc-listener.ts';
-import { leasedNotice } from './service/leased-notice.ts';
+import type { RateLimitHandlerOptions } from './rpc/should-rate-limit.ts';
+import { monotonicNow, wallNow } from './runtime/clocks.ts';
+import { disablePretenuring } from './runtime/garbage.ts';
+import { version } from './runtime/version.ts';
+import {
+  createCustomerLimitFollower,
+  createReplicaFollower,
+  createReplication,
+  deferUntilAdminSeen,
+} from './service/admin-follower.ts';
+import { createCounterStores } from './service/counter-stores.ts';
+import { type Events, openEvents } from './service/events.ts';
+import { createGrpcListener, createOverloadControl } from './service/grpc-listener.ts';
 import type { Leasing } from './service/leasing.ts';
 import {
-  limiterOptions,
-  overLimitCacheOf,
-  pressedOptions,
-  rateLimitOptions,
+  buildRateLimitOptions,
+  createLimiter,
+  createOverLimitCache,
+  createUsageRecorder,
 } from './service/limiter-options.ts';
-import { compileOptions, limitsSource } from './service/limits-source.ts';
-import { writeLog } from './service/log-output.ts';
-import { registerMetrics, telemetryOf } from './service/metrics.ts';
-import { overWatch } from './service/over-watch.ts';
-import { type OverrideDesk, overrideDesk } from './service/override-desk.ts';
-import { requestLog } from './service/refusal-log.ts';
-import { rehearseOnce } from './service/rehearsal.ts';
-import { replicaOf } from './service/replica.ts';
+import { buildCompileOptions, createLimitsSource } from './service/limits-source.ts';
+import { createDecisionSampler } from './service/monitoring/decision-log.ts';
+import { createLeasedNotice } from './service/monitoring/leased-notice.ts';
+import { writeLog } from './service/monitoring/log-output.ts';
+import {
+  createTelemetry,
+  openStatsdReporter,
+  registerMetrics,
+} from './service/monitoring/metrics.ts';
+import { createThrottledLog } from './service/monitoring/rejection-log.ts';
+import { createTracer } from './service/monitoring/tracer.ts';
+import { createReplica } from './service/replica.ts';
+import type { ReplicaContext } from './service/replica-sync.ts';
 import { Service, type SideListener } from './service/service.ts';
-import { type AdminParts, adminListeners } from './service/side-listeners.ts';
-import { standingFeed } from './service/standing-feed.ts';
-import { statsdReporter } from './service/statsd.ts';
-import { tracerOf } from './service/tracer.ts';
-import { version } from './service/version.ts';
+import { createHttpListeners } from './service/side-listeners.ts';
+import { warmUpOnce } from './service/warm-up.ts';
 import { describeSettings } from './settings/describe-settings.ts';
 import type { Settings } from './settings/settings.ts';
 import { Logger } from './telemetry/logger.ts';
 import type { Telemetry } from './telemetry/telemetry.ts';
 import { NativeServer } from './wire/native/native-server.ts';
-import type { ComposedWorker, WorkerSide } from './workers/run-worker.ts';
+import type { ComposedWorker, WorkerContext } from './workers/run-worker.ts';
 
-/** `worker` is what a worker process has in place of ports and limits files of its own. */
+/** A single process needs only `service` and `logger`. The other fields are for a worker, and for tests. */
+export interface Composed extends ComposedWorker {
+  readonly service: Service;
+  readonly logger: Logger;
+  readonly overrideController: OverrideController;
+}
+
+/** With `worker`, the limits and the connections come from the supervisor instead of files and ports. */
 export async function compose(
   settings: Settings,
-  worker: WorkerSide | null = null,
+  worker: WorkerContext | null = null,
 ): Promise<Composed> {
-  keepRequestsYoung();
-  const logger = loggerOf(settings, worker);
-  const telemetry = await telemetryOf(settings, logger, settings.metrics.isEnabled);
-  const health = new HealthState(initialHealth(settings));
-  const events = await openEvents(settings, { logger, version, part: worker?.number ?? null });
-  const { audit, clock: hybrid } = events;
-  const around = { telemetry, logger, audit, hybrid, isWorker: worker !== null };
-  const stores = await counterStores(settings, around);
-  const { store, leasing } = stores;
-  const rules = await composeRules(settings, { ...around, health, leasing }, worker);
-  const overload = overloadOf(settings);
-  const overLimitCache = overLimitCacheOf(settings);
-  const desk = overrideDesk({ rules, overLimitCache, ...settings.counters }, { logger, audit });
-  const { inForce: overrides } = desk;
-  const brokenDomains = new BrokenDomains(settings.limits.failureMode);
-  const watch = decisionWatch(settings, logger);
-  const limiter = new Limiter({
-    rules,
-    store,
-    observer: telemetry,
-    overrides,
-    onlooker: watch,
-    brokenDomains,
-    overWatch: overWatch(settings, events.abuse, telemetry),
-    overLimitCache,
-    ...pressedOptions(settings, overload),
-    monotonicNow,
-    ...limiterOptions(settings, { ...around, events }),
+  disablePretenuring();
+  const isWorker = worker !== null;
+
+  // Logs, metrics and events, which everything else reports to.
+  const logger = createLogger(settings, worker);
+  const telemetry = await createTelemetry(settings, logger, settings.metrics.isEnabled);
+  const health = new HealthState(buildInitialHealth(settings));
+  const workerNumber = worker?.number ?? null;
+  const events = await openEvents(settings, { logger, version, workerNumber });
+  const { audit, clock: hybridClock } = events;
+
+  const limiting = await composeLimiter(settings, worker, { telemetry, logger, health, events });
+  const { rateLimit, rules, stores, overrideController, overload, sampler } = limiting;
+  const overrides = overrideController.active;
+
+  // The listeners.
+  const tracer = await createTracer(settings, telemetry, logger);
+  const { rpcServer, tlsReload } = await createGrpcListener(settings, {
+    rateLimit,
+    tracer,
+    health,
+    logger,
+    overload,
+    isWorker,
   });
-  const rateLimit: RateLimitParts = {
-    decider: limiter,
-    observer: telemetry,
-    refused: requestLog(logger, monotonicNow),
-    ...rateLimitOptions(settings),
-  };
-  const tracer = tracerOf(settings, telemetry, logger);
-  const rpcParts = { ...around, rateLimit, tracer, health, overload };
-  const listener = await grpcListenerOf(settings, rpcParts);
-  const measured = { rules, overLimitCache, overrides, brokenDomains, events, ...stores };
-  registerMetrics(telemetry, { ...measured, ...listener });
-  const replica = replicaOf(settings, { ...rpcParts, rules, stores, overrides, watch });
+  const replica = await createReplica(settings, {
+    rules,
+    stores,
+    overrides,
+    rateLimit,
+    tracer,
+    sampler,
+    health,
+    telemetry,
+  });
+  registerMetrics(telemetry, {
+    rules,
+    store: stores.store,
+    redis: stores.redis,
+    memory: stores.memory,
+    prepaid: stores.prepaid,
+    leased: stores.leased,
+    leasing: stores.leasing,
+    overLimitCache: limiting.overLimitCache,
+    overrides,
+    brokenDomains: limiting.brokenDomains,
+    events,
+    rpcServer,
+    tlsReload,
+  });
+
+  // The lifecycle. With workers, the supervisor reports to StatsD and logs the start.
+  const statsd = isWorker ? null : settings.metrics.statsd;
   const service = new Service({
     events,
     rules,
-    store,
-    quota: leasing,
+    store: stores.store,
+    requestLimits: stores.requestLimits,
+    quota: stores.leasing,
     health,
-    ...listener,
-    reporter: worker === null ? statsdReporter(settings.metrics.statsd, telemetry, logger) : null,
+    rpcServer,
+    tlsReload,
+    reporter: await openStatsdReporter(statsd, telemetry, logger),
     traces: tracer,
-    rehearse: () => rehearseOnce(settings, { overrides, hybrid }),
-    sideListeners: sideListenersOf(settings, { ...around, desk, replica, rules }),
+    warmUp: () => warmUpOnce(settings, { overrides, hybridClock }),
+    sideListeners: await createSideListeners(settings, isWorker, {
+      overrides: overrideController,
+      memory: stores.memory,
+      replica,
+      rules,
+      logger,
+      audit,
+      telemetry,
+    }),
     logger,
-    ...startAndStop(settings, worker),
+    needsStoreConnection: settings.health.needsStoreConnection,
+    drainDelayMs: settings.server.drainDelayMs,
+    drainTimeoutMs: settings.server.drainTimeoutMs,
+    description: isWorker ? null : { version, ...describeSettings(settings) },
   });
-  return {
-    service,
-    logger,
-    desk,
-    overrides,
+  const listener = rpcServer instanceof NativeServer ? rpcServer : null;
+  return { service, logger, overrideController, overrides, telemetry, health, replica, listener };
+}
+
+interface Observability {
+  readonly telemetry: Telemetry;
+  readonly logger: Logger;
+  readonly health: HealthState;
+  readonly events: Events;
+}
+
+async function composeLimiter(
+  settings: Settings,
+  worker: WorkerContext | null,
+  observability: Observability,
+) {
+  const { telemetry, logger, events } = observability;
+  const { audit, clock: hybridClock } = events;
+  const isWorker = worker !== null;
+  const stores = await createCounterStores(settings, {
     telemetry,
-    health,
-    replica,
-    listener: listener.rpcServer instanceof NativeServer ? listener.rpcServer : null,
+    logger,
+    audit,
+    hybridClock,
+    isWorker,
+  });
+  const { store, leasing, requestLimits } = stores;
+  const blockCode = new BlockLoader();
+  const rules = await createRuleSource(settings, worker, { leasing, blockCode }, observability);
+  const overLimitCache = createOverLimitCache(settings);
+  const overrideController = createOverrideController(
+    { rules, overLimitCache, nearLimitRatio: settings.counters.nearLimitRatio },
+    { logger, audit },
+  );
+  const brokenDomains = new BrokenDomains(settings.limits.failureMode);
+  const overload = createOverloadControl(settings);
+  const sampler = createDecisionSampler(settings, logger);
+  const limiter = await createLimiter(settings, {
+    rules,
+    store,
+    overrides: overrideController.active,
+    requestLimits,
+    overLimitCache,
+    brokenDomains,
+    decisionObserver: sampler,
+    pressure: overload,
+    usageRecorder: createUsageRecorder(settings, stores.backingStore, logger),
+    blockCode,
+    telemetry,
+    logger,
+    events,
+  });
+  const rateLimit: RateLimitHandlerOptions = {
+    decider: limiter,
+    observer: telemetry,
+    logFailure: createThrottledLog(logger, monotonicNow),
+    ...buildRateLimitOptions(settings),
+  };
+  return {
+    rateLimit,
+    rules,
+    stores,
+    overrideController,
+    overLimitCache,
+    brokenDomains,
+    overload,
+    sampler,
   };
 }
 
-function loggerOf(settings: Settings, worker: WorkerSide | null): Logger {
+function createLogger(settings: Settings, worker: WorkerContext | null): Logger {
   const fields = worker === null ? {} : { worker: worker.number };
   return new Logger({ ...settings.log, write: writeLog, now: wallNow, fields });
 }
 
-/** A worker's ports are its supervisor's. */
-function sideListenersOf(
+/**
+ * Builds the listeners and background tasks that run beside gRPC. A worker only keeps its customer limits up to date,
+ * because its supervisor has the HTTP ports and syncs the overrides.
+ */
+async function createSideListeners(
   settings: Settings,
-  { isWorker, ...parts }: AdminParts & { readonly isWorker: boolean },
-): SideListener[] {
-  const standing = standingFeed(settings, { overrides: parts.desk.inForce, logger: parts.logger });
-  return isWorker ? standing : [...standing, ...adminListeners(settings, parts)];
+  isWorker: boolean,
+  dependencies: Omit<ReplicaContext, 'replication'>,
+): Promise<SideListener[]> {
+  const context = { ...dependencies, replication: createReplication(dependencies.telemetry) };
+  const customerLimits = createCustomerLimitFollower(
+    settings,
+    context,
+    isWorker ? 'worker' : 'single',
+  );
+  if (isWorker) return deferUntilAdminSeen(settings, customerLimits);
+  const followers = [...customerLimits, ...createReplicaFollower(settings, context)];
+  const listeners = await createHttpListeners(settings, context);
+  return [...deferUntilAdminSeen(settings, followers), ...listeners];
 }
 
-/** What the service waits for when it starts, what it says then, and for how long it stops. */
-function startAndStop(settings: Settings, worker: WorkerSide | null) {
-  const { needsStoreConnection } = settings.health;
-  const { drainDelayMs, drainTimeoutMs } = settings.server;
-  const description = worker === null ? { version, ...describeSettings(settings) } : null;
-  return { needsStoreConnection, drainDelayMs, drainTimeoutMs, description };
-}
-
-/** A single process uses the first three; the rest is for a worker. */
-export interface Composed extends ComposedWorker {
-  readonly service: Service;
-  readonly logger: Logger;
-  readonly desk: OverrideDesk;
-}
-
-interface Around {
-  readonly telemetry: Telemetry;
-  readonly logger: Logger;
-  readonly audit: Audit;
-  readonly health: HealthState;
-  /** Null in a worker. */
-  readonly leasing: Leasing | null;
-}
-
-async function composeRules(
+async function createRuleSource(
   settings: Settings,
-  { telemetry, logger, audit, health, leasing }: Around,
-  worker: WorkerSide | null,
+  worker: WorkerContext | null,
+  { leasing, blockCode }: { readonly leasing: Leasing | null; readonly blockCode: BlockLoader },
+  { telemetry, logger, health, events: { audit } }: Observability,
 ): Promise<RuleSource> {
-  const notice = leasedNotice(settings, 1, logger);
+  // The function returns whether a rule set has leased limits, and warns about unsuitable settings. 1 is the worker
+  // count.
+  const checkLeasedLimits = createLeasedNotice(settings, 1, logger);
   const onLoaded = (set: RuleSet): void => {
     void telemetry.rulesLoaded(set);
-    if (worker === null && notice(set)) leasing?.expect(set);
-    const isBare = set.domains.size === 0 && set.brokenDomains.size === 0;
-    health.setRules(hasRules({ current: set, isSettled: source.isSettled === true }), isBare);
+    if (worker === null && checkLeasedLimits(set)) leasing?.prefetchShares(set);
+    const isEmpty = set.domains.size === 0 && set.brokenDomains.size === 0;
+    health.setRules(
+      hasRules({ current: set, isInitialized: source.isInitialized === true }),
+      isEmpty,
+    );
   };
-  const onSettled = (): void => health.setRules(true);
+  const onInitialized = (): void => health.setRules(true);
+  const prepare = async (set: RuleSet): Promise<void> => {
+    await leasing?.prepare(set);
+    await blockCode.prepare(set);
+  };
   const source: RuleSource =
     worker === null
-      ? await limitsSource(settings, {
+      ? await createLimitsSource(settings, {
           telemetry,
           logger,
           audit,
           onLoaded,
-          onSettled,
-          prepare: async (set) => leasing?.prepare(set),
+          onInitialized,
+          prepare,
         })
       : worker.rules({
-          compile: compileOptions(settings, telemetry),
+          compile: buildCompileOptions(settings, telemetry),
+          prepare,
           onCurrent: onLoaded,
-          onSettled,
+          onInitialized,
         });
   return source;
 }
 
-/** What health begins with, and whose absence it minds. */
-function initialHealth({ health, limits, redis }: Settings): InitialHealth {
-  // Envoy Gateway gives traffic to whatever /healthcheck calls healthy, and a server answers soon or not at all.
+function buildInitialHealth({ health, limits, redis }: Settings): InitialHealth {
+  // Envoy Gateway sends traffic as soon as /healthcheck passes, so with xDS the health check fails until limits arrive.
   const needsRules = health.needsLoadedDomain || limits.xds !== null;
   return { needsRules, hasRules: false, store: redis === null };
 }

@@ -1,19 +1,21 @@
-/** argv and environment to settings, settings to a service, signals to its end. */
+/** The server's entry point: reads the settings, starts the service and handles signals. */
 import { readSettings } from './settings/read-settings.ts';
 import type { Logger } from './telemetry/logger.ts';
-import { WORKER_ROLE, workerCount } from './workers/protocol.ts';
+import { resolveWorkerCount, WORKER_ROLE } from './workers/protocol.ts';
 
-/** The environment is wrong: nothing was started. */
-const EXIT_SETTINGS = 2;
-/** A port could not be had, or the end came by force. */
+const EXIT_INVALID_SETTINGS = 2;
+/** Startup failed, or the shutdown was forced. */
 const EXIT_FAILURE = 1;
-/** After the drain's own deadlines the process ends whatever still hangs. */
+/** The process exits this long after the drain deadlines, even if something still hangs. */
 const FORCE_EXIT_AFTER_MS = 5000;
 
-// Else Node opens a debugger, by which anybody on the machine could run code here.
+// Otherwise Node opens a debugger on SIGUSR1, through which any local user could run code.
 process.on('SIGUSR1', () => {});
 
-/** Before there is something to drain. A container's first process would ignore it, and serve until it is killed. */
+/**
+ * Until the service exists, there is nothing to drain, so a signal exits immediately. Without a handler, PID 1 in a
+ * container would ignore the signal.
+ */
 let onSignal = (_signal: string): void => process.exit(0);
 
 const result = readSettings(process.env);
@@ -21,19 +23,19 @@ const { notes, warnings } = result;
 if ('problems' in result) {
   for (const note of [...warnings, ...notes]) process.stderr.write(`weir: note: ${note}\n`);
   for (const problem of result.problems) process.stderr.write(`weir: ${problem}\n`);
-  process.exit(EXIT_SETTINGS);
+  process.exit(EXIT_INVALID_SETTINGS);
 }
 
 const { settings } = result;
 const { drainDelayMs, drainTimeoutMs } = settings.server;
 const stopMsMax = drainDelayMs + drainTimeoutMs + FORCE_EXIT_AFTER_MS;
-const workers = workerCount(settings);
-const [role, number] = process.argv.slice(2);
+const workers = resolveWorkerCount(settings);
+const [role, workerNumber] = process.argv.slice(2);
 if (role === WORKER_ROLE && process.send !== undefined) {
   const { runWorker } = await import('./workers/run-worker.ts');
   const { compose } = await import('./compose.ts');
-  const worker = { number: Number(number), stopMsMax };
-  await runWorker({ ...worker, compose: (side) => compose(settings, side) });
+  const worker = { number: Number(workerNumber), stopMsMax };
+  await runWorker({ ...worker, compose: (context) => compose(settings, context) });
 } else {
   for (const signal of ['SIGTERM', 'SIGINT', 'SIGHUP']) process.on(signal, () => onSignal(signal));
   try {
@@ -47,7 +49,7 @@ if (role === WORKER_ROLE && process.send !== undefined) {
 async function serve(): Promise<void> {
   const { compose } = await import('./compose.ts');
   const { service, logger } = await compose(settings);
-  prepare(logger, {
+  setUpProcess(logger, {
     stop: () => {
       setTimeout(() => process.exit(EXIT_FAILURE), stopMsMax).unref();
       void service.stop().then(() => process.exit(0));
@@ -61,17 +63,17 @@ async function supervise(): Promise<void> {
   const { composeSupervisor } = await import('./workers/compose-supervisor.ts');
   const launch = { workers, entry: new URL(import.meta.url), env: process.env };
   const { supervisor, logger } = await composeSupervisor(settings, launch);
-  prepare(logger, supervisor);
+  setUpProcess(logger, supervisor);
   process.exit(await supervisor.run());
 }
 
-/** Before either start: notes on the settings, and an ear for signals. */
-function prepare(logger: Logger, running: { stop(): void; kill(): void }): void {
+/** Logs the notes about the settings and installs the shutdown handler. */
+function setUpProcess(logger: Logger, running: { stop(): void; kill(): void }): void {
   for (const note of warnings) logger.announce('setting', { note }, 'WARN');
   for (const note of notes) logger.announce('setting', { note });
   onSignal = () => {
     onSignal = (signal) => {
-      logger.warn('second signal: ending at once', { signal });
+      logger.warn('received a second signal: exiting immediately', { signal });
       running.kill();
       process.exit(EXIT_FAILURE);
     };

@@ -1,162 +1,125 @@
-/**
- * The shape of the code: who imports whom, how large files are, what they may name and touch. First the
- * checkers are tried on small bad snippets, so that each is known to be able to fail; then the project.
- */
+/** Enforces the structure of the code. Each checker is first run on small bad examples, to show that it can fail. */
 import { readdirSync, readFileSync } from 'node:fs';
-import { dirname, join, relative, sep } from 'node:path';
+import { join, posix, relative, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
-import { LAYERS, layerProblems, layersOf, parseLayers } from './support/architecture/layers.ts';
-import { namesDefinedTwice } from './support/architecture/names.ts';
-import { FILE_RULES, type SourceFile } from './support/architecture/rules.ts';
-import { declarationsOf, importsOf, readSource } from './support/architecture/source-text.ts';
-import { wholeServiceTests } from './support/whole-service.ts';
+import {
+  findCycles,
+  findForbiddenImports,
+  getModule,
+  parseLayers,
+} from './support/architecture/layers.ts';
+import { FILE_RULES } from './support/architecture/rules.ts';
+import { listImports, type SourceFile } from './support/architecture/source-file.ts';
+import { classifyTestFiles } from './support/runner/test-files.ts';
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url));
-const FOLDERS = ['src', 'test', 'scripts'];
-
-function sourceFile(path: string, text: string): SourceFile {
-  return { path, text, source: readSource(text) };
-}
+const FILES_PER_FOLDER_MAX = 32;
 
 function readFolder(folder: string): SourceFile[] {
   return readdirSync(join(ROOT, folder), { withFileTypes: true, recursive: true })
     .filter((entry) => entry.isFile() && /\.(?:ts|mjs)$/.test(entry.name))
-    .map((entry) => join(entry.parentPath, entry.name))
-    .map((path) =>
-      sourceFile(relative(ROOT, path).replaceAll(sep, '/'), readFileSync(path, 'utf8')),
-    )
-    .filter(({ path }) => !path.startsWith('src/gen/'))
-    .toSorted((a, b) => (a.path < b.path ? -1 : 1));
+    .map((entry) => relative(ROOT, join(entry.parentPath, entry.name)).replaceAll(sep, '/'))
+    .filter((path) => !path.startsWith('src/gen/'))
+    .map((path) => ({ path, text: readFileSync(join(ROOT, path), 'utf8') }));
 }
 
-const files = FOLDERS.flatMap(readFolder);
+const sources = readFolder('src');
+const files = [...sources, ...readFolder('test'), ...readFolder('scripts')];
+const page = readFileSync(join(ROOT, 'docs/internals/architecture.md'), 'utf8');
 
-describe('reading source text', () => {
+describe('the import reader', () => {
   test.each([
-    ['line comment', "a; // import 'x'\nb;", 'a;              \nb;'],
-    ['block comment', 'a /* b\nc */ d', 'a     \n     d'],
-    ['string', 'f(\'a // b\', "c")', 'f(\'      \', " ")'],
-    ['escaped quote', "f('it\\'s') // x", "f('     ')     "],
-    ['template with code inside', '`a ${b(`c ${d} e`)} f` + g', '`  ${b(`  ${d}  `)}  ` + g'],
-    ['braces inside a substitution', '`${{ a: 1 }.a} x`', '`${{ a: 1 }.a}  `'],
-    ['regular expression', 'x.match(/[\'"`]/g); // y', 'x.match(/      g);     '],
-    ['division', 'a / b / c', 'a / b / c'],
-    ['regular expression after return', 'return /`/;', 'return / /;'],
-  ])('%s', (_name, text, code) => {
-    expect(readSource(text).code).toBe(code);
-  });
-
-  test('keeps strings apart from comments', () => {
-    expect(readSource("import 'a'; // import 'b'").uncommented.trim()).toBe("import 'a';");
-  });
-
-  test.each([
-    ["import { a } from './a.ts';", [{ target: './a.ts', isTypeOnly: false }]],
-    ["import type { A } from './a.ts';", [{ target: './a.ts', isTypeOnly: true }]],
-    ["import { type A, type B } from './a.ts';", [{ target: './a.ts', isTypeOnly: true }]],
-    ["import { type A, b } from './a.ts';", [{ target: './a.ts', isTypeOnly: false }]],
-    ["import {\n  a,\n  b,\n} from 'yaml';", [{ target: 'yaml', isTypeOnly: false }]],
-    ["import * as grpc from '@grpc/grpc-js';", [{ target: '@grpc/grpc-js', isTypeOnly: false }]],
-    ["export { a } from './a.ts';", [{ target: './a.ts', isTypeOnly: false }]],
-    ["export * from './a.ts';", [{ target: './a.ts', isTypeOnly: false }]],
-    ["import './a.ts';", [{ target: './a.ts', isTypeOnly: false }]],
-    ["await import('./a.ts');", [{ target: './a.ts', isTypeOnly: false }]],
-    ["new Worker(new URL('./w.ts', import.meta.url));", [{ target: './w.ts', isTypeOnly: false }]],
-    ["// import { a } from './a.ts';", []],
-  ])('finds the imports of %s', (text, imports) => {
-    expect(importsOf(readSource(text))).toEqual(imports);
-  });
-
-  test('finds declared names, not imported ones', () => {
-    const text = "import { type Foo } from 'x';\nexport class Bar {}\nconst baz = 'let qux';";
-    expect(declarationsOf(readSource(text)).map(({ name }) => name)).toEqual(['Bar', 'baz']);
+    ["import { a } from './a.ts';", 'src/a.ts', false],
+    ["import type { A } from './a.ts';", 'src/a.ts', true],
+    ["import { type A, type B } from './a.ts';", 'src/a.ts', true],
+    ["import { type A, b } from './a.ts';", 'src/a.ts', false],
+    ["import * as grpc from '@grpc/grpc-js';", '@grpc/grpc-js', false],
+    ["export { a } from './a.ts';", 'src/a.ts', false],
+    ["export * from './a.ts';", 'src/a.ts', false],
+    ["import './a.ts';", 'src/a.ts', false],
+    ["// é import './b.ts';\nawait import('./a.ts');", 'src/a.ts', false],
+  ])('reads %s', (text, target, isTypeOnly) => {
+    expect(listImports({ path: 'src/b.ts', text })).toMatchObject([{ target, isTypeOnly }]);
   });
 });
 
-describe('the checker of layers', () => {
+describe('the layer checker', () => {
   const layers = parseLayers(
     [
-      '| imports ▸ | core | runtime ports | limiter | gen | npm / node:* |',
-      '|---|---|---|---|---|---|',
-      '| core | yes | – | – | – | – |',
-      '| `counters`, rules | types | wire/rpc-server.ts | ports | – | config/, ioredis in counters/redis/, node:net |',
-      '| rpc | yes | wire/rls/ | yes | yes | node:* |',
-      '| compose.ts | yes | all | yes | yes | – |',
+      '## Layers',
+      '| Module | May import | Packages |',
+      '|---|---|---|',
+      '| `core` | | |',
+      '| `counters`, `config` | `core`, `limiter/counter-store.ts` | `node:*` |',
+      '| `counters/redis` | | `ioredis` |',
+      '| `compose.ts` | `*` | |',
     ].join('\n'),
   );
-  const importing = (file: string, ...imports: string[]): string[] =>
-    layerProblems(layers, file, importsOf(readSource(imports.join('\n'))));
+  const check = (path: string, text: string) =>
+    findForbiddenImports(layers, { path: `src/${path}`, text });
 
   test.each([
-    ['core/a.ts', "import { b } from './b.ts';"],
-    ['counters/a.ts', "import type { B } from '../core/b.ts';"],
-    ['rules/a.ts', "import { B } from '../limiter/rule-source.ts';"],
-    ['counters/redis/a.ts', "import { Redis } from 'ioredis';"],
-    ['counters/a.ts', "import { connect } from 'node:net';"],
-    ['rules/a.ts', "import schema from '../../config/a.json' with { type: 'json' };"],
-    ['counters/a.ts', "import { S } from '../wire/rpc-server.ts';"],
-    ['rpc/a.ts', "import { x } from '../wire/rls/x.ts';"],
-    ['rpc/a.ts', "import { x } from '../gen/x_pb.ts';"],
-    ['rpc/a.ts', "import { readFile } from 'fs/promises';"],
-    ['compose.ts', "import { x } from './wire/grpc-js/x.ts';"],
-  ])('%s may: %s', (file, line) => {
-    expect(importing(file, line)).toEqual([]);
+    ['core/a.ts', "import './b.ts';"],
+    ['counters/a.ts', "import '../core/b.ts';"],
+    ['config/a.ts', "import '../limiter/counter-store.ts';"],
+    ['counters/redis/a.ts', "import 'ioredis'; import '../../core/b.ts';"],
+    ['counters/a.ts', "import 'fs/promises';"],
+    ['compose.ts', "import './wire/grpc-js/x.ts';"],
+  ])('allows %s: %s', (path, text) => {
+    expect(check(path, text)).toEqual([]);
   });
 
   test.each([
-    ['core/a.ts', "import { x } from '../limiter/decide.ts';"],
-    ['core/a.ts', "import { x } from 'node:fs';"],
-    ['core/a.ts', "import x from 'yaml';"],
-    ['counters/a.ts', "import { b } from '../core/b.ts';"],
-    ['counters/a.ts', "import { L } from '../limiter/limiter.ts';"],
-    ['counters/a.ts', "import { Redis } from 'ioredis';"],
-    ['counters/a.ts', "import { x } from '../wire/grpc-js/x.ts';"],
-    ['counters/a.ts', "import { x } from '../gen/x_pb.ts';"],
-    ['rpc/a.ts', "import { x } from '../wire/grpc-js/x.ts';"],
-    ['compose.ts', "import Redis from 'ioredis';"],
-    ['counters/a.ts', "import x from '../../test/a.ts';"],
+    ['core/a.ts', "import type { X } from '../limiter/decide.ts';"],
+    ['core/a.ts', "import 'node:fs';"],
+    ['core/a.ts', "import 'yaml';"],
+    ['counters/a.ts', "import '../limiter/limiter.ts';"],
+    ['counters/a.ts', "import 'ioredis';"],
+    ['counters/a.ts', "import '../../test/a.ts';"],
+    ['compose.ts', "import 'ioredis';"],
+    ['compose.ts', 'await import(name);'],
     ['peers/a.ts', ''],
-  ])('%s may not: %s', (file, line) => {
-    expect(importing(file, line)).toHaveLength(1);
+  ])('rejects %s: %s', (path, text) => {
+    expect(check(path, text)).toHaveLength(1);
+  });
+
+  test('finds a cycle, but not a diamond', () => {
+    const diamond = [
+      ['a', 'b'],
+      ['a', 'c'],
+      ['b', 'd'],
+      ['c', 'd'],
+    ] as const;
+    expect(findCycles(diamond)).toEqual([]);
+    expect(findCycles([...diamond, ['d', 'b']])).toEqual(['b -> d -> b']);
   });
 });
 
-describe('the checker of files', () => {
-  test.each([
-    ['core knows no', 'src/core/a.ts', 'const now = Date.now();'],
-    ['core knows no', 'src/core/a.ts', 'const x = Math.random();'],
-    ['core knows no', 'src/core/a.ts', 'setTimeout(f, 1);'],
-    ['core knows no', 'src/core/a.ts', 'process.exit(1);'],
-    ['only the command line and', 'src/rpc/a.ts', "console.log('x');"],
-    ['only settings', 'src/rpc/a.ts', "process.env['X'];"],
-    ['modules export', 'src/rpc/a.ts', 'export default function a() {}'],
-    ['modules export', 'test/a.ts', 'export { a as default };'],
-    ['names say', 'src/redis-manager.ts', ''],
-    ['names say', 'src/common/a.ts', ''],
-    ['names say', 'src/a.ts', 'const limitsData = 1;'],
-    ['names say', 'src/a.ts', 'function handle() {}'],
-    ['names say', 'src/a.ts', 'class StoreImpl {}'],
-    ['names say', 'src/a.ts', 'interface IStore {}'],
-    ['names say', 'src/a.ts', 'type ServerInfo = string;'],
-    ['nothing in src', 'src/a.ts', '// TODO later'],
-    ['no test is narrowed', 'test/a.test.ts', "test.only('x', () => {});"],
-    ['no test is narrowed', 'test/a.test.ts', "vi.mock('x');"],
-  ])('%s …: finds %s %s', (rule, path, text) => {
-    const checker = FILE_RULES.find(({ name }) => name.startsWith(rule));
-    expect(checker?.appliesTo(path)).toBe(true);
-    expect(checker?.problems(sourceFile(path, text))).toHaveLength(1);
-  });
+describe('the file checker', () => {
+  const check = (path: string, text: string) =>
+    FILE_RULES.filter(({ appliesTo }) => appliesTo(path)).flatMap(({ findViolations }) =>
+      findViolations({ path, text }),
+    );
 
   test.each([
-    ['src/a.ts', 400],
-    ['src/compose.ts', 200],
-    ['src/main.ts', 80],
-  ])('%s may have %i lines and not one more', (path, lines) => {
-    const checker = FILE_RULES.find(({ name }) => name.startsWith('no file is longer'));
-    const found = (count: number) => checker?.problems(sourceFile(path, 'a;\n'.repeat(count)));
-    expect(found(lines)).toEqual([]);
-    expect(found(lines + 1)).toHaveLength(1);
+    ['src/core/a.ts', 'const now = Date.now();'],
+    ['src/core/a.ts', 'const x = Math.random();'],
+    ['src/core/a.ts', 'setTimeout(f, 1);'],
+    ['src/core/a.ts', 'process.exit(1);'],
+    ['src/rpc/a.ts', "console.log('x');"],
+    ['src/rpc/a.ts', "process.env['X'];"],
+    ['src/rpc/a.ts', 'export default function a() {}'],
+    ['test/a.ts', 'export { a as default };'],
+    ['src/redis-manager.ts', ''],
+    ['src/common/a.ts', ''],
+    ['src/a.ts', 'class StoreImpl {}'],
+    ['src/a.ts', 'interface IStore {}'],
+    ['src/a.ts', '// TODO later'],
+    ['test/a.test.ts', "test.only('x', () => {});"],
+    ['test/a.test.ts', "vi.mock('x');"],
+  ])('rejects %s: %s', (path, text) => {
+    expect(check(path, text)).toHaveLength(1);
   });
 
   test.each([
@@ -164,99 +127,74 @@ describe('the checker of files', () => {
     ['src/core/time.ts', "export const text = 'process.env';"],
     ['src/settings/a.ts', "process.env['X'];"],
     ['src/cli/a.ts', "console.log('x');"],
-    ['src/a.ts', 'const metadata = 1; function handleClose() {}'],
-    ['src/gauge.ts', "import { type Info } from 'x';"],
-  ])('leaves %s alone: %s', (path, text) => {
-    const rules = FILE_RULES.filter(({ appliesTo }) => appliesTo(path));
-    expect(rules.flatMap(({ problems }) => problems(sourceFile(path, text)))).toEqual([]);
-  });
-});
-
-describe('the checker of exported names', () => {
-  const twice = (...texts: string[]): string[] =>
-    namesDefinedTwice(texts.map((text, at) => sourceFile(`src/${at}.ts`, text)));
-
-  test.each([
-    ['export interface Entry {}', 'export class Entry {}'],
-    ['export type Entry = 1;', 'export abstract class Entry {}'],
-    ['export function Entry() {}', 'export async function Entry() {}'],
-  ])('finds %s beside %s', (one, other) => {
-    expect(twice(one, other)).toEqual(['Entry: src/0.ts, src/1.ts']);
-  });
-
-  test.each([
-    ['export const Entry = 1;\nexport type Entry = number;', ''],
-    ['export interface Entry {}', "export type { Entry } from './0.ts';"],
-    ['export interface Entry {}', 'interface Entry {}'],
-    ['export interface Entry {}', '// export class Entry {}'],
-  ])('leaves %s beside %s', (one, other) => {
-    expect(twice(one, other)).toEqual([]);
+  ])('allows %s: %s', (path, text) => {
+    expect(check(path, text)).toEqual([]);
   });
 });
 
 describe('the project', () => {
-  const layers = parseLayers(LAYERS);
+  const edges = sources.flatMap((file) =>
+    listImports(file)
+      .filter(({ isPackage }) => !isPackage)
+      .map(({ target }) => [file.path, target] as const),
+  );
 
-  test('tests that start the whole service are found', () => {
-    const found = wholeServiceTests(ROOT);
-    expect(found).toContain('test/integration/lifecycle.test.ts');
-    expect(found).not.toContain('test/architecture.test.ts');
+  test('imports follow the layer table', () => {
+    const layers = parseLayers(page);
+    expect(sources.length).toBeGreaterThan(0);
+    expect(sources.flatMap((file) => findForbiddenImports(layers, file))).toEqual([]);
   });
 
-  test('imports follow the table of layers', () => {
-    const inSrc = files.filter(({ path }) => path.startsWith('src/') && path.endsWith('.ts'));
-    const problems = inSrc.flatMap(({ path, source }) =>
-      layerProblems(layers, path.slice('src/'.length), importsOf(source)),
-    );
-    expect(inSrc.length).toBeGreaterThan(0);
-    expect(problems).toEqual([]);
+  test('files have no import cycles, not even through types', () => {
+    expect(findCycles(edges)).toEqual([]);
   });
 
-  test('no exported name of src has two meanings', () => {
-    expect(namesDefinedTwice(files.filter(({ path }) => path.startsWith('src/')))).toEqual([]);
+  test('modules have no import cycles', () => {
+    const between = edges
+      .filter(([, to]) => to.startsWith('src/'))
+      .map(([from, to]) => [getModule(from), getModule(to)] as const)
+      .filter(([from, to]) => from !== to);
+    expect(findCycles(between)).toEqual([]);
   });
 
-  test('no file of src imports a module whose name is worked out at run time', () => {
-    const dynamic = /\bimport\s*\(\s*(?!['"\s])/;
-    const found = files.filter(
-      ({ path, source }) => path.startsWith('src/') && dynamic.test(source.uncommented),
-    );
-    expect(found.map(({ path }) => path)).toEqual([]);
+  test(`no folder has more than ${FILES_PER_FOLDER_MAX} source files`, () => {
+    const folders = Map.groupBy(files, ({ path }) => posix.dirname(path));
+    const large = [...folders].filter(([, inside]) => inside.length > FILES_PER_FOLDER_MAX);
+    expect(large.map(([folder, { length }]) => `${folder}: ${length}`)).toEqual([]);
   });
 
-  test.each(FILE_RULES)('$name', ({ appliesTo, problems }) => {
-    const found = files
+  test.each(FILE_RULES)('$name', ({ appliesTo, findViolations }) => {
+    const violations = files
       .filter(({ path }) => appliesTo(path))
-      .flatMap((file) => problems(file).map((problem) => `${file.path}: ${problem}`));
-    expect(found).toEqual([]);
+      .flatMap((file) => findViolations(file).map((found) => `${file.path}: ${found}`));
+    expect(violations).toEqual([]);
+  });
+
+  test.each([
+    ['wholeService', 'test/integration/lifecycle.test.ts'],
+    ['extraPrograms', 'test/wire/native/h2spec.test.ts'],
+    ['seeded', 'test/wire/rls/fuzz.test.ts'],
+  ] as const)('the %s tests include %s', (kind, example) => {
+    const found = classifyTestFiles(ROOT)[kind];
+    expect(found).toContain(example);
+    expect(found).not.toContain('test/architecture.test.ts');
   });
 });
 
-describe('docs/ARCHITECTURE.md', () => {
-  const page = readFileSync(join(ROOT, 'docs/ARCHITECTURE.md'), 'utf8');
-  const sources = files.filter(({ path }) => path.startsWith('src/'));
-
-  test('shows the table of layers', () => {
-    expect(layersOf(page)).toBe(LAYERS);
+describe('the architecture page', () => {
+  test('names every folder of src', () => {
+    const folders = new Set(sources.map(({ path }) => posix.dirname(path).replace(/^src\/?/, '')));
+    expect(folders.size).toBeGreaterThan(1);
+    expect([...folders].filter((name) => name !== '' && !page.includes(`\`${name}\``))).toEqual([]);
   });
 
-  test('names every room of src', () => {
-    const rooms = new Set(sources.map(({ path }) => dirname(path).replace(/^src\/?/, '')));
-    const unnamed = [...rooms].filter((room) => room !== '' && !page.includes(`\`${room}\``));
-    expect(rooms.size).toBeGreaterThan(1);
-    expect(unnamed).toEqual([]);
-  });
-
-  test('draws every store of counters, and no other', () => {
-    const drawing = page.match(/^```\nlimiter\n[\s\S]*?^```/m)?.[0] ?? '';
-    const drawn = new Set(drawing.match(/\b[A-Z]\w+(?:Store|Gate)\b/g));
-    const stores = sources.flatMap(({ source }) =>
-      [
-        ...source.code.matchAll(
-          /^export class (\w+) (?:implements [^{]*\bCounterStore|extends StoreAround)\b/gm,
-        ),
-      ].map(([, name]) => name),
+  test('shows exactly the counter stores that exist', () => {
+    const diagram = page.match(/^```\w*\nlimiter\n[\s\S]*?^```/m)?.[0] ?? '';
+    const declaration =
+      /^export class (\w+) (?:implements [^{]*\bCounterStore|extends CounterStoreDecorator)\b/gm;
+    const stores = sources.flatMap(({ text }) =>
+      [...text.matchAll(declaration)].map(([, name]) => name),
     );
-    expect(drawn).toEqual(new Set(stores));
+    expect(new Set(diagram.match(/\b[A-Z]\w+(?:Store|Gate)\b/g))).toEqual(new Set(stores));
   });
 });

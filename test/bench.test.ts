@@ -1,15 +1,15 @@
-/** The bench's parts, each for a moment: that they work and what they give, never how long things take. */
-import { readFileSync } from 'node:fs';
+/** Smoke tests for the benchmark code. They check results, never timings. */
 import { expect, test } from 'vitest';
+import { runTotalCost } from './bench/cost/total-cost.ts';
 import { GOAL_TITLES, goalRows } from './bench/goals.ts';
 import { hasH2load } from './bench/h2load.ts';
 import { type Effort, measure, type Result } from './bench/measure.ts';
-import { firstSection, replaceMeasured } from './bench/page.ts';
-import { besideText, peerFrom, runBesidePeer, SHAPES } from './bench/peer.ts';
-import { GROUPS, type Group, type Scenario, scenarios, YARDSTICK } from './bench/scenario.ts';
-import { compared } from './bench/sizing.ts';
+import { formatComparison, parsePeer, runPeerComparison, SHAPES } from './bench/peer.ts';
+import { BASELINE, GROUPS, type Group, listScenarios, type Scenario } from './bench/scenario.ts';
+import { compareWithEstimate } from './bench/sizing.ts';
 import { header, line, markdown, ratio, row } from './bench/tables.ts';
 import { startTarget } from './bench/target.ts';
+import { SERVICE_MAIN } from './support/service.ts';
 
 const TINY: Effort = {
   warmUpMs: 20,
@@ -22,22 +22,22 @@ const TINY: Effort = {
   h2loadCalls: 200,
   connectionsMax: 20,
 };
-const ALL = scenarios();
+const ALL = listScenarios();
 
 function find(group: Group, name: string): Scenario {
-  const found = ALL.find((each) => each.group === group && each.name === name);
+  const found = ALL.find((candidate) => candidate.group === group && candidate.name === name);
   if (found === undefined) throw new Error(`no row ${name} in ${group}`);
   return found;
 }
 
 test.each<[string, Scenario, (keyof Result)[]]>([
-  ['calls always in flight', YARDSTICK, ['cpuUs', 'perSecond', 'cores']],
+  ['a closed loop', BASELINE, ['cpuUs', 'perSecond', 'cores']],
   [
-    'the same through Redis',
+    'a closed loop with Redis',
     find('matrix', 'Redis, 1 key, 8 descriptors'),
     ['cpuUs', 'redisCpuUs', 'perSecond'],
   ],
-  ['calls at a rate', find('rate', 'Weir, memory, 5,000 a second'), ['cpuUs', 'cores']],
+  ['a fixed rate', find('rate', 'Weir, memory, 5,000 requests/s'), ['cpuUs', 'cores']],
   ['idle connections', find('idle', 'Weir'), []],
 ])('measures %s', { skip: process.platform !== 'linux' }, async (_name, scenario, known) => {
   const [result] = (await measure([scenario], TINY)) as [Result];
@@ -48,30 +48,30 @@ test.each<[string, Scenario, (keyof Result)[]]>([
   expect(row(result, result, result.cpuUs)).toHaveLength(header(scenario.group).length);
 });
 
-test('measures by h2load, where it is', { skip: !hasH2load }, async () => {
-  const byH2load = find('sideBySide', 'Weir, memory, by h2load');
+test('measures with h2load if it is installed', { skip: !hasH2load }, async () => {
+  const byH2load = find('sideBySide', 'Weir, memory, driven by h2load');
   const [result] = await measure([byH2load], TINY);
   expect(result?.perSecond).toBeGreaterThan(0);
 });
 
-test('a call that is refused ends the measurement with the reason', async () => {
-  // Without a rule an answer has no limit, and is shorter than the generator was told.
-  const strange = { ...YARDSTICK, server: find('idle', 'Weir').server };
-  const traffic = { ...strange.traffic, rules: 0 };
-  await expect(measure([{ ...strange, traffic }], TINY)).rejects.toThrow('load generator: ');
+test('fails with the reason if a response is unexpected', async () => {
+  // Without rules, responses have no limit and are shorter than the generator expects.
+  const withoutRules = { ...BASELINE, server: find('idle', 'Weir').server };
+  const traffic = { ...withoutRules.traffic, rules: 0 };
+  await expect(measure([{ ...withoutRules, traffic }], TINY)).rejects.toThrow('load generator: ');
 });
 
-test('every group has rows, whose names differ, and the quick form most groups', () => {
-  expect(ALL[0]).toBe(YARDSTICK);
+test('every group has uniquely named scenarios, and the quick run uses less than a third', () => {
+  expect(ALL[0]).toBe(BASELINE);
   for (const group of Object.keys(GROUPS)) {
-    const names = ALL.filter((each) => each.group === group).map(({ name }) => name);
+    const names = ALL.filter((candidate) => candidate.group === group).map(({ name }) => name);
     expect(names.length).toBeGreaterThan(1);
     expect(new Set(names).size).toBe(names.length);
   }
   expect(ALL.filter(({ isQuick }) => isQuick).length).toBeLessThan(ALL.length / 3);
 });
 
-test('every goal is read from rows that there are, and is met or missed', () => {
+test('evaluates every goal from existing scenarios', () => {
   const latency = { p50: 1, p99: 2.5, p999: 3, p9999: 3, max: 3 };
   const sizes = { bytesPerConnection: 1, bytes: 1, redisBytes: 1, ownBytes: 1 };
   const numbers = { redisCpuUs: 1, perSecond: 1, cores: 0.2, latency, failed: 0, stalled: 0 };
@@ -90,75 +90,79 @@ test.each([
   [2, 2, '1.00'],
   [30, 15, '2.00'],
   [1, Number.NaN, '–'],
-])('%d of %d is written %s', (part, whole, text) => expect(ratio(part, whole)).toBe(text));
+])('formats the ratio of %d to %d as %s', (part, total, text) =>
+  expect(ratio(part, total)).toBe(text),
+);
 
-test('a table is the same on the terminal and on the page', () => {
+test('formats tables for the terminal and as Markdown', () => {
   expect(line(['name', '1.00'])).toMatch(/^ {2}name +1\.00$/);
   expect(markdown(['', 'n'], [['name', '1.00']])).toBe('|  | n |\n| --- | ---: |\n| name | 1.00 |');
 });
 
-const readPage = (path: string): string =>
-  readFileSync(new URL(`../${path}`, import.meta.url), 'utf8');
-
-test.each(['docs/performance.md', 'test/bench/results.md'])(
-  '%s keeps what is written by hand, and has its measured part replaced',
-  (path) => {
-    const page = readPage(path);
-    const once = replaceMeasured(page, 'first run');
-    const twice = replaceMeasured(once, 'second run');
-    expect(once).toContain('\n\nfirst run\n\n');
-    expect(twice).toBe(once.replace('first run', 'second run'));
-    expect(page.startsWith(twice.slice(0, twice.indexOf('<!--')))).toBe(true);
-    expect(() => replaceMeasured('a page', 'numbers')).toThrow('the page has no lines');
-  },
-);
-
-test('the manual has the first of the tables', () => {
-  const goals = firstSection('a machine\n\n### Goals\n\n| met |\n\n### Side by side\n\n| 1 |');
-  expect(goals).toBe('a machine\n\n### Goals\n\n| met |');
-  const [, measured = ''] = readPage('test/bench/results.md').split('begin -->\n\n');
-  expect(readPage('docs/performance.md')).toContain(firstSection(measured));
-});
-
 test('a peer and Weir get the same load', { skip: process.platform !== 'linux' }, async () => {
-  await using other = await startTarget(YARDSTICK, null);
-  const peer = peerFrom(`${other.host}:${other.port},${other.pid}`);
+  await using other = await startTarget(BASELINE, null);
+  const peer = parsePeer(`${other.host}:${other.port},${other.pid}`);
   const lines: string[] = [];
   const print = (text: string): number => lines.push(...text.split('\n'));
   const [shape] = SHAPES as [(typeof SHAPES)[number]];
-  await runBesidePeer(peer, { effort: TINY, print, shapes: [shape] });
+  await runPeerComparison(peer, { effort: TINY, print, shapes: [shape] });
   expect(lines).toContain(shape.name);
-  for (const title of ['CPU per request, µs', 'mean latency, µs', 'own memory after it, MiB']) {
-    const told = lines.find((each) => each.startsWith(`  ${title} `));
-    // Two ratios, and what they are made of.
-    expect(told).toMatch(/(?: +(?:1\/)?\d+\.\d+){5}$/);
+  for (const title of ['CPU per request, µs', 'mean latency, µs', 'private memory, MiB']) {
+    const printed = lines.find((candidate) => candidate.startsWith(`  ${title} `));
+    // Two ratios, followed by the three measurements.
+    expect(printed).toMatch(/(?: +(?:1\/)?\d+\.\d+){5}$/);
   }
 });
 
-test('ratios to the peer are told first', () =>
-  expect(besideText([10, 1, 20])).toEqual(['1/10.0', '2.00', '10.0', '1.00', '20.0']));
+test('lists the ratios to the peer first', () =>
+  expect(formatComparison([10, 1, 20])).toEqual(['1/10.0', '2.00', '10.0', '1.00', '20.0']));
 
-test('a peer may be on another machine, without its CPU', () =>
-  expect(peerFrom('rls.example:8081')).toEqual({ host: 'rls.example', port: 8081, pid: null }));
+test('accepts a remote peer without a PID', () =>
+  expect(parsePeer('rls.example:8081')).toEqual({
+    host: 'rls.example',
+    port: 8081,
+    pid: null,
+    redisPid: null,
+  }));
 
 test.each([
-  ['8081', "--peer: '8081' is not host:port,pid"],
-  ['a:1,x', "--peer: 'a:1,x' is not host:port,pid"],
-  ['a:1,999999999', '--peer: /proc has no process 999999999'],
-])('is told what is wrong with the peer %s', (text, problem) =>
-  expect(() => peerFrom(text)).toThrow(problem),
+  ['8081', "invalid --peer '8081': expected host:port,pid"],
+  ['a:1,x', "invalid --peer 'a:1,x': expected host:port,pid"],
+  ['a:1,999999999', 'invalid --peer: no process has the PID 999999999'],
+])('rejects the invalid peer %s', (text, problem) =>
+  expect(() => parsePeer(text)).toThrow(problem),
 );
 
-test('what a replica took is put beside the plan, as on a usual core', () => {
+test('compares normalized measurements with the estimate', () => {
   const load = { kind: 'rate', connections: 4, perSecond: 5000 } as const;
   const sizes = { bytesPerConnection: 1, bytes: 200e6, redisBytes: 15e6, ownBytes: 1 };
   const rest = { redisCpuUs: 1, perSecond: 1, cores: 1, latency: null, failed: 0, stalled: 0 };
-  const result = { scenario: { ...YARDSTICK, load }, cpuUs: 120, ...sizes, ...rest };
+  const result = { scenario: { ...BASELINE, load }, cpuUs: 120, ...sizes, ...rest };
   const usage = { cores: 0.25, bytes: 100e6, netBytesPerSecond: 0 };
   const need = { replica: usage, redis: { ...usage, servers: 1 }, leaderCallsPerSecond: 0 };
-  expect(compared(result, need, 2).map(({ seen, planned }) => [seen, planned])).toEqual([
+  expect(
+    compareWithEstimate(result, need, 2).map(({ measured, planned }) => [measured, planned]),
+  ).toEqual([
     [30, 25],
     [200, 100],
     [15, 100],
   ]);
+});
+
+test('measures the total cost on a cluster', { skip: process.platform !== 'linux' }, async () => {
+  const lines: string[] = [];
+  const options = {
+    main: SERVICE_MAIN,
+    peerCommand: null,
+    hasBaselineColumn: false,
+    rounds: 1,
+    roundMs: 20,
+    values: 100,
+    print: (text: string) => void lines.push(text),
+  };
+  await runTotalCost({ ...options, rows: ['redis-full'] });
+  expect(lines.find((text) => text.includes('full load, 3 nodes, Weir  '))).toMatch(
+    /Weir( +\d+\.\d+){4} .* 0$/,
+  );
+  await expect(runTotalCost({ ...options, rows: ['x'] })).rejects.toThrow("invalid --rows 'x'");
 });

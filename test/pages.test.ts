@@ -1,56 +1,97 @@
-/** The pages for people: what they link to is there, and so are the files that they name. */
+/** Checks the structure of the manual: links, file names, and that every example is either tested or marked. */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
-import { dirname, join, relative } from 'node:path';
+import { join, posix, relative, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
-import { anchorsOf } from './support/limits-page.ts';
+import { toAnchors } from './support/docs/limits-page.ts';
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url));
-/** They tell of the code: a file that was renamed must not stay in them. */
-const INNER_PAGES = /ARCHITECTURE|-internals/;
+const CODE_BLOCK = /^( *)```(\w*)[^\n]*\n[\s\S]*?^\1```/gm;
+/** Every command and configuration block on these pages needs a marker. */
+const GUIDE = /^(?:README\.md|docs\/(?:getting-started\/|guides\/|runbooks\.md))/;
+const MARKER = /<!-- (?:tested: (\S+)[^\n]*|not run: [^\n]+) -->\s*$/;
 
-const pages = ['.', 'docs'].flatMap((folder) =>
-  readdirSync(join(ROOT, folder))
-    .filter((name) => name.endsWith('.md'))
-    .map((name) => join(folder, name)),
-);
-const sources = ['src', 'test', 'scripts', 'config'].flatMap((folder) =>
-  readdirSync(join(ROOT, folder), { withFileTypes: true, recursive: true })
+/** The folders that users read or deploy. `test` is listed separately. */
+const FOLDERS = ['config', 'docs', 'envoy', 'k8s', 'monitoring', 'proto', 'scripts', 'src'];
+
+function listFiles(folder: string): string[] {
+  return readdirSync(join(ROOT, folder), { withFileTypes: true, recursive: folder !== '.' })
     .filter((entry) => entry.isFile())
-    .map((entry) => `/${relative(ROOT, join(entry.parentPath, entry.name))}`),
-);
-
-function textOf(page: string): string {
-  return readFileSync(join(ROOT, page), 'utf8').replaceAll(/^```[\s\S]*?^```/gm, '');
+    .map((entry) => relative(ROOT, join(entry.parentPath, entry.name)).replaceAll(sep, '/'));
 }
 
-function anchorsIn(page: string): string[] {
-  return anchorsOf([...textOf(page).matchAll(/^#+ (.*)$/gm)].map(([, heading = '']) => heading));
+const product = ['.', ...FOLDERS].flatMap(listFiles);
+const files = [...product, ...listFiles('test'), ...listFiles('.ci')];
+const pages = product.filter((path) => path.endsWith('.md'));
+
+const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8');
+const readProse = (page: string): string => read(page).replaceAll(CODE_BLOCK, '');
+
+function listLinks(page: string): string[] {
+  return [...readProse(page).matchAll(/\]\(([^)\s]+)\)/g)]
+    .map(([, link = '']) => link)
+    .filter((link) => !/^[a-z]+:/.test(link))
+    .map((link) => (link.startsWith('#') ? page + link : posix.join(posix.dirname(page), link)));
 }
 
-function isThere(page: string, link: string): boolean {
-  const [file = '', anchor] = link.split('#');
-  const target = file === '' ? page : join(dirname(page), file);
-  if (!existsSync(join(ROOT, target))) return false;
-  return anchor === undefined || anchorsIn(target).includes(anchor);
+function isBroken(link: string): boolean {
+  const [path = '', anchor] = link.split('#');
+  if (!existsSync(join(ROOT, path))) return true;
+  if (anchor === undefined) return false;
+  const headings = [...readProse(path).matchAll(/^#+ (.*)$/gm)].map(([, heading = '']) => heading);
+  return !toAnchors(headings).includes(anchor) && !read(path).includes(`<a id="${anchor}">`);
 }
 
 describe.each(pages)('%s', (page) => {
-  test('links to what is there', () => {
-    const links = [...textOf(page).matchAll(/\]\(([^)\s]+)\)/g)].map(([, link = '']) => link);
-    const own = links.filter((link) => !/^[a-z]+:/.test(link));
-    expect(own.filter((link) => !isThere(page, link))).toEqual([]);
+  test('has no broken links', () => {
+    expect(listLinks(page).filter(isBroken)).toEqual([]);
+  });
+
+  test('has no merge conflict markers', () => {
+    expect(read(page).match(/^[<>]{7} .*/gm) ?? []).toEqual([]);
   });
 
   test('has no text between the rows of a table', () => {
-    expect(textOf(page).match(/^[^|<\n].*\n\|.*/gm) ?? []).toEqual([]);
+    expect(readProse(page).match(/^[^|<\n].*\n\|.*/gm) ?? []).toEqual([]);
   });
 });
 
-describe.each(pages.filter((page) => INNER_PAGES.test(page)))('%s', (page) => {
-  test('names files that are there', () => {
-    const names = textOf(page).match(/(?<=`)[\w./-]+\.(?:ts|lua|txt|yaml)(?=`)/g) ?? [];
+test.each(pages.filter((page) => GUIDE.test(page)))(
+  '%s names the test of each example, or the reason why it is not run',
+  (page) => {
+    const text = read(page);
+    const unmarked = [...text.matchAll(CODE_BLOCK)].filter(({ 2: language, index }) => {
+      if (language === 'text' || language === 'mermaid') return false;
+      const marker = MARKER.exec(text.slice(0, index));
+      return marker === null || (marker[1] !== undefined && !files.includes(marker[1]));
+    });
+    expect(unmarked.map(([block]) => block)).toEqual([]);
+  },
+);
+
+test.each(pages.filter((page) => /^(?:docs\/internals\/|CONTRIBUTING)/.test(page)))(
+  '%s names only source files that exist',
+  (page) => {
+    const names = readProse(page).match(/(?<=`)[\w./-]+\.(?:ts|mjs|lua|txt|yaml)(?=`)/g) ?? [];
     expect(names.length).toBeGreaterThan(0);
-    expect(names.filter((name) => !sources.some((path) => path.endsWith(`/${name}`)))).toEqual([]);
-  });
+    expect(names.filter((name) => !files.some((path) => `/${path}`.endsWith(`/${name}`)))).toEqual(
+      [],
+    );
+  },
+);
+
+test('the README links to every page of the manual', () => {
+  const linked = new Set(listLinks('README.md').map((link) => link.split('#')[0]));
+  expect(pages.filter((page) => page.startsWith('docs/') && !linked.has(page))).toEqual([]);
+});
+
+test('messages, comments and alerts refer only to pages and anchors that exist', () => {
+  const broken = product
+    .filter((path) => !/\.(?:md|png)$/.test(path))
+    .flatMap((path) =>
+      (read(path).match(/\bdocs\/[\w/-]+\.md(?:#[\w-]+)?/g) ?? [])
+        .filter(isBroken)
+        .map((link) => `${path}: ${link}`),
+    );
+  expect(broken).toEqual([]);
 });

@@ -1,14 +1,14 @@
-# Publishes a tag such as v0.2.0: the package as a file of a GitHub release, the image in GitHub's registry, each with
-# a bill of materials and a signed record of its origin. Tag only what `.ci/run` has passed.
+# Publishes a tag such as v0.2.0: the package as a GitHub release asset and the image in GitHub's registry, each with
+# an SBOM and a signed provenance attestation. Tag only commits that have passed `.ci/run`.
 #
-# Users check what they got with `gh attestation verify`, and the image also with `cosign verify`.
+# Users verify the artifacts with `gh attestation verify`, and the image also with `cosign verify`.
 name: release
 
 on:
   push:
     tags: ["v*"]
 
-# Each job says what it needs more.
+# Jobs request any additional permissions themselves.
 permissions:
   contents: read
 
@@ -29,22 +29,22 @@ jobs:
         with:
           node-version: 24
           package-manager-cache: false
-      - name: The tag is the version of the package
+      - name: Check that the tag matches the package version
         run: test "$GITHUB_REF_NAME" = "v$(node -p 'require("./package.json").version')"
-      - name: Known holes in packages
+      - name: Audit the dependencies
         run: npm audit --omit=dev --audit-level=high
-      - name: The base image by its digest, and the name of ours
+      - name: Resolve the base image digest and the image name
         id: names
         run: |
           base=$(sed -n 's/^ARG BASE=//p' Dockerfile)
           digest=$(docker buildx imagetools inspect --format '{{.Manifest.Digest}}' "$base")
           echo "base=$base@$digest" >> "$GITHUB_OUTPUT"
           echo "image=ghcr.io/${GITHUB_REPOSITORY,,}" >> "$GITHUB_OUTPUT"
-      - name: The image
+      - name: Build the image
         env:
           BASE: ${{ steps.names.outputs.base }}
         run: docker build --build-arg "BASE=$BASE" --tag weir .
-      - name: Known holes in the image that an update would close
+      - name: Scan the image for fixable vulnerabilities
         uses: anchore/scan-action@e1165082ffb1fe366ebaf02d8526e7c4989ea9d2 # v7.4.0
         with:
           image: weir
@@ -59,7 +59,7 @@ jobs:
     permissions:
       contents: write # the release and its files
       packages: write # the image
-      id-token: write # who signs
+      id-token: write # keyless signing
       attestations: write
     env:
       IMAGE: ${{ needs.scan.outputs.image }}
@@ -73,11 +73,11 @@ jobs:
           package-manager-cache: false
       - uses: sigstore/cosign-installer@6f9f17788090df1f26f669e9d70d6ae9567deba6 # v4.1.2
 
-      - name: The package
+      - name: Build the package
         run: |
           npm pack
           npm run --silent sbom > weir.cdx.json
-      - name: The image, for two kinds of processors
+      - name: Build, push and sign the multi-platform image
         id: image
         env:
           BASE: ${{ needs.scan.outputs.base }}
@@ -85,7 +85,7 @@ jobs:
         run: |
           docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<< "$GITHUB_TOKEN"
           docker buildx create --use
-          # The records of its origin are made and signed below.
+          # The attestations are created and signed below.
           docker buildx build --push --platform linux/amd64,linux/arm64 --build-arg "BASE=$BASE" \
             --provenance=false --sbom=false --metadata-file image.json --tag "$IMAGE:${GITHUB_REF_NAME#v}" .
           digest=$(jq --raw-output '."containerimage.digest"' image.json)
@@ -93,23 +93,23 @@ jobs:
           npm run --silent sbom -- "$IMAGE@$digest" > weir-image.cdx.json
           cosign sign --yes "$IMAGE@$digest"
 
-      - name: Origin of the package
+      - name: Attest the package provenance
         uses: actions/attest@1e69f48acb82d1966a394da916b4c1698aa569d6 # v4.2.2
         with:
           subject-path: weir-*.tgz
-      - name: Contents of the package
+      - name: Attest the package SBOM
         uses: actions/attest@1e69f48acb82d1966a394da916b4c1698aa569d6 # v4.2.2
         with:
           subject-path: weir-*.tgz
           sbom-path: weir.cdx.json
-      - name: Origin of the image
+      - name: Attest the image provenance
         uses: actions/attest@1e69f48acb82d1966a394da916b4c1698aa569d6 # v4.2.2
         with:
           subject-name: ${{ env.IMAGE }}
           subject-digest: ${{ steps.image.outputs.digest }}
           push-to-registry: true
           create-storage-record: false
-      - name: Contents of the image
+      - name: Attest the image SBOM
         uses: actions/attest@1e69f48acb82d1966a394da916b4c1698aa569d6 # v4.2.2
         with:
           subject-name: ${{ env.IMAGE }}
@@ -118,7 +118,7 @@ jobs:
           push-to-registry: true
           create-storage-record: false
 
-      - name: The release
+      - name: Create the release
         env:
           GH_TOKEN: ${{ github.token }}
         run: |

@@ -1,35 +1,33 @@
 # yaml-language-server: $schema=../limits.schema.json
 #
-# The limits that `npm start` serves when no directory is configured, and a tour of what a limits file
-# can say. One file describes one domain: the `domain` that Envoy's rate limit filter sends.
+# Weir serves these example limits when no limits directory is configured. Each file defines one domain,
+# which must match the `domain` of Envoy's rate limit filter. The reference is docs/reference/limits.md.
 #
-# A descriptor is a list of entries, `key=value`. Each entry is looked up one level deeper. At a level,
-# in this order: the exact value, the smallest network around it, wildcards in the order of this file, then the key
-# without a value.
-# A limit applies to descriptors that END at its level. Try it:
+# A descriptor is a list of `key=value` entries. Weir looks up each entry one level deeper and applies the
+# last entry's limit. Each level tries the exact value, the smallest matching network, wildcards in file
+# order, and then the key without a value. To try it:
 #
 #   npm run weir -- explain --config config/limits example 'path=/checkout'
 #   npm run weir -- check config/limits
 
 domain: example
 
-# What is answered while the store of the counters (Redis) cannot be reached. Here at the top: for every
-# descriptor of this file that says nothing itself, instead of STORE_FAILURE_MODE.
-#   local   a share of the limit, in the process's own memory
-#   open    OK
-#   closed  over the limit
-#   error   the call fails, and Envoy's failure_mode_deny decides
-# This key is one of Weir's own: envoyproxy/ratelimit refuses a file that has it. docs/limits.md lists them all.
+# The failure mode during a Redis outage. It overrides STORE_FAILURE_MODE for this file.
+#   local   Each replica enforces its share of the limit in memory.
+#   open    Allow every request (fail open).
+#   closed  Reject every request (fail closed).
+#   error   Fail the call, so that Envoy's failure_mode_deny decides.
+# This is one of several Weir-only keys. envoyproxy/ratelimit rejects a file that contains one.
 on_store_failure: local
 
-# What a refused request uses up.
-#   left out        plain limits count it; those with an algorithm, or beside others on their descriptor, do not
-#   all             every limit counts it
-#   all_or_nothing  none does, also not those of its other descriptors
+# Whether a rejected request consumes quota.
+#   unset           Only fixed windows are charged. Nothing is if a rule has multiple limits or `concurrent`.
+#   all             Every limit is charged.
+#   all_or_nothing  No limit is charged, in any of the request's descriptors.
 # charge: all_or_nothing
 
 descriptors:
-  # A literal value: at most 5 checkouts a minute, all clients together. The name is shown to clients.
+  # An exact value: 5 checkouts per minute across all clients. Clients can see the name in headers.
   - key: path
     value: /checkout
     rate_limit:
@@ -37,20 +35,20 @@ descriptors:
       unit: minute
       requests_per_unit: 5
 
-  # The default of the same key: every path that nothing above or below names, each with its own counter.
+  # A key without a value matches every other path. Each path has its own counter.
   - key: path
     rate_limit:
       unit: second
       requests_per_unit: 100
 
-  # A wildcard: `*` stands for any run of characters. Every matching path has its own counter …
+  # A wildcard: `*` matches zero or more characters. Each matching path has its own counter.
   - key: path
     value: /api/*
     rate_limit:
       unit: minute
       requests_per_unit: 600
 
-  # unit_multiplier: a window of several units. 30 searches in each 10 minutes.
+  # unit_multiplier lengthens the window: 30 searches per 10 minutes.
   - key: path
     value: /search
     rate_limit:
@@ -58,8 +56,8 @@ descriptors:
       unit_multiplier: 10
       requests_per_unit: 30
 
-  # calendar: a month from the 1st, at midnight of timezone, which may stand at the top of the file, too. Without
-  # it a month is 30 days.
+  # A calendar month starts on the 1st, at midnight in `timezone`, which can also be set at the top level.
+  # Without `calendar`, a month is 30 days.
   - key: customer_month
     timezone: Europe/Berlin
     rate_limit:
@@ -67,15 +65,16 @@ descriptors:
       calendar: true
       requests_per_unit: 100000
 
-  # starts_on: a month from the day when the customer's contract began. Envoy sends it in the entry billing_day, as 15.
+  # A billing period starts on the day that Envoy sends in the billing_day entry, such as 15.
   - key: customer_budget
     rate_limit:
       unit: month
       starts_on: billing_day
       requests_per_unit: 100000
+      keep_periods: 3 # for weir usage --period previous
 
-  # token_bucket: requests pass evenly, here one in 6 seconds, and 3 at once after a pause. Another algorithm is
-  # sliding_window: no minute has more, wherever it begins.
+  # A token bucket allows one request every 6 s, with bursts of up to 3. The other algorithms are
+  # fixed_window (the default) and sliding_window, which enforces the limit over every 60 s interval.
   - key: path
     value: /export
     rate_limit:
@@ -83,20 +82,22 @@ descriptors:
       requests_per_unit: 10
       algorithm: token_bucket
       burst: 3
+      # After a rejection, keep rejecting for 15 minutes.
+      # block_for: 15m
 
-  # concurrent: 20 requests of a tenant at once. Envoy tells when one ends (envoy/uploads.yaml); one whose end gets
-  # lost does not count any more after 5 minutes.
+  # A concurrency limit: 20 requests in flight per tenant. Envoy reports when each one ends (see
+  # envoy/uploads.yaml). A slot that is never released expires after 5 minutes.
   - key: uploading_tenant
     concurrent: { requests: 20, expires: 5m }
 
-  # rate_limits: several limits, which must all admit a request. The last is on trial: it refuses nobody.
+  # Multiple limits must all allow a request. The last one is in shadow mode, so it rejects nothing.
   - key: user
     rate_limits:
       - { name: burst, unit: second, requests_per_unit: 20 }
       - { name: daily, unit: day, requests_per_unit: 10000 }
       - { name: next-year, unit: day, requests_per_unit: 5000, shadow_mode: true }
 
-  # … unless they share one: all downloads together.
+  # share_threshold makes all matching paths share one counter.
   - key: path
     value: /downloads/*
     share_threshold: true
@@ -104,8 +105,8 @@ descriptors:
       unit: hour
       requests_per_unit: 1000
 
-  # values: one rule for several values, each with its own counter.
-  # on_limit: what clients get besides the status 429 when this limit turns them away.
+  # `values` matches several values, each with its own counter.
+  # on_limit adds headers and a body to this limit's 429 responses.
   - key: plan
     values: [free, trial, student]
     rate_limit:
@@ -115,8 +116,8 @@ descriptors:
       headers: { x-plan: free }
       body: Too many requests. See https://example.com/limits
 
-  # Nested: descriptors with two entries, `tenant` and then `plan`. No limit for `tenant` alone.
-  # value_to_metric names each tenant in the metrics of the rules below it.
+  # Nested rules match descriptors with two entries, `tenant` and then `plan`. `tenant` alone has no limit.
+  # value_to_metric adds the tenant to the nested rules' metrics.
   - key: tenant
     value_to_metric: true
     descriptors:
@@ -130,33 +131,33 @@ descriptors:
         rate_limit:
           unit: day
           requests_per_unit: 1000000
-      # Never over the limit, and not counted in the store.
+      # An unlimited rule allows every request without counting it.
       - key: plan
         value: internal
         rate_limit:
           unlimited: true
 
-  # Banned: 0 requests, so every one is over the limit.
+  # A limit of 0 blocks this address.
   - key: remote_address
     value: 192.0.2.66
     rate_limit:
       unit: year
       requests_per_unit: 0
 
-  # cidr: all addresses in these networks. Of several rules the smallest network counts.
+  # cidr matches every address in these networks. If several rules match, the smallest network wins.
   - key: remote_address
     cidr: [10.0.0.0/8, 2001:db8::/32]
     rate_limit:
       unlimited: true
 
-  # detailed_metric: the request's own values in the metrics. Only where their number is bounded.
+  # detailed_metric adds the request's values to the metrics. Use it only for low-cardinality values.
   - key: remote_address
     detailed_metric: true
     rate_limit:
       unit: minute
       requests_per_unit: 300
 
-  # Shadow mode: counted and reported like any other, but always answered OK. To try a limit first.
+  # Shadow mode counts and reports requests but never rejects them. Use it to dry-run a limit.
   - key: method
     value: DELETE
     shadow_mode: true
@@ -164,7 +165,7 @@ descriptors:
       unit: minute
       requests_per_unit: 10
 
-  # replaces: when a request carries this descriptor too, the limit named `checkout` does not apply.
+  # If a request also matches this rule, the limit named `checkout` does not apply.
   - key: customer
     value: vip
     rate_limit:
@@ -174,8 +175,8 @@ descriptors:
       replaces:
         - name: checkout
 
-  # Quota mode: a request is over only when ALL its quota limits are. Here a customer may go on while
-  # either the monthly tokens or the week's burst has something left.
+  # Quota mode rejects a request only when all of its quota limits are exhausted. Here a customer can
+  # continue while either the monthly or the weekly budget has quota left.
   - key: tokens
     quota_mode: true
     rate_limit:
@@ -187,9 +188,9 @@ descriptors:
       unit: week
       requests_per_unit: 50000
 
-  # on_store_failure of a descriptor goes before that of the file, and holds for the descriptors below it
-  # too. Nobody may guess passwords while the store is away, not even a few.
-  # critical: never left out while a store that comes back is taken into use step by step.
+  # Logins fail closed, so that a Redis outage allows no password guessing. A descriptor's on_store_failure
+  # overrides the file's, and nested descriptors inherit it.
+  # Critical rules return to Redis first when it recovers.
   - key: login
     on_store_failure: closed
     critical: true
@@ -198,7 +199,7 @@ descriptors:
         rate_limit:
           unit: minute
           requests_per_unit: 5
-      # Below it, one that says otherwise.
+      # A nested descriptor can override the inherited keys.
       - key: captcha
         on_store_failure: open
         critical: false
@@ -206,9 +207,9 @@ descriptors:
           unit: minute
           requests_per_unit: 60
 
-  # quota: leased: a large, hot limit that replicas share without a call for each request: each gets slices
-  # of it and decides alone. Per second it is a rate, per longer unit a count in each window. A comment
-  # here, because replicas have to be told of each other first: see docs/global-quotas.md.
+  # A leased limit avoids a Redis call per request: each replica leases a share and decides locally. A
+  # per-second limit is a rate, and a longer unit is a count per window. This rule is commented out because
+  # the replicas must first be configured as peers. See docs/guides/global-quotas.md.
   # - key: tenant_calls
   #   value: big
   #   rate_limit:
@@ -216,7 +217,7 @@ descriptors:
   #     requests_per_unit: 1000000
   #     quota: leased
 
-  # metadata: any map, merged into the answer's dynamic metadata (RESPONSE_DYNAMIC_METADATA=true).
+  # With RESPONSE_DYNAMIC_METADATA=true, this map is merged into the response's dynamic metadata.
   - key: service
     value: search
     metadata:

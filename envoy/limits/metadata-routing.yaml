@@ -1,12 +1,12 @@
-# Limits for envoy/metadata-routing.yaml. Needs RESPONSE_DYNAMIC_METADATA=true.
+# Limits for envoy/metadata-routing.yaml. Requires RESPONSE_DYNAMIC_METADATA=true.
 #
-# All rules here are in quota mode: a request is turned away only when every quota it asks about is
-# used up. `metadata` of the rules that passed goes back to Envoy; where two rules set the same key,
+# Every rule is in quota mode, so a request is rejected only when all of its quotas are exhausted.
+# Weir returns the `metadata` of the rules that allowed the request. If two rules set the same key,
 # the descriptor that Envoy sent first wins.
 domain: metadata-routing
 descriptors:
-  # Token budgets of two services, charged when a response is done. Asking is free, so a budget is
-  # over only after a response that passed it: 1000 lets two responses of 1000 tokens through.
+  # Token budgets for two services, charged after each response. The check costs nothing and fails only
+  # once the budget is exceeded, so a budget of 1,000 allows two responses of 1,000 tokens.
   - key: budget
     value: service_1
     quota_mode: true
@@ -18,7 +18,7 @@ descriptors:
     metadata: { service: service_2 }
     rate_limit: { name: budget-2, unit: day, requests_per_unit: 2000 }
 
-  # Two plain quotas, both charged by every request: the larger one decides when the end is reached.
+  # Every request is charged to both quotas, so the larger one determines when rejections start.
   - key: calls
     value: small
     quota_mode: true

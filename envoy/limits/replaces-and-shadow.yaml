@@ -1,13 +1,13 @@
 # Limits for envoy/replaces-and-shadow.yaml.
 domain: replaces-and-shadow
 descriptors:
-  # A ban: no request passes.
+  # A limit of 0 blocks this client.
   - key: client
     value: crawler
     rate_limit: { name: banned, unit: minute, requests_per_unit: 0 }
 
-  # A partner key lifts the ban for its bearer, and only for requests that carry it: `banned` is then
-  # neither counted nor asked, and 2 a minute hold instead.
+  # Requests with this partner key are exempt from the block. `banned` is neither checked nor charged,
+  # and a limit of 2 per minute applies instead.
   - key: partner
     value: acme
     rate_limit:
@@ -17,7 +17,7 @@ descriptors:
       replaces:
         - name: banned
 
-  # A limit to be tried out: counted and shown in the metrics, but nobody is turned away by it.
+  # A limit in shadow mode rejects nothing, but appears in these metrics:
   #   ratelimit_service_rate_limit_over_limit{domain="replaces-and-shadow",key1="search"}
   #   ratelimit_service_rate_limit_shadow_mode{domain="replaces-and-shadow",key1="search"}
   - key: search

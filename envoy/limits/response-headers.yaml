@@ -1,4 +1,4 @@
-# Limits for envoy/response-headers.yaml. The names show up in x-ratelimit-limit.
+# Limits for envoy/response-headers.yaml. The names appear in x-ratelimit-limit.
 domain: response-headers
 descriptors:
   - key: user

@@ -1,4 +1,4 @@
-# Limits for envoy/token-quota.yaml: what counts is tokens, not requests.
+# Limits for envoy/token-quota.yaml. The limit counts LLM tokens, not requests.
 domain: token-quota
 descriptors:
   - key: user

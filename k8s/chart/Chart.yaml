@@ -1,8 +1,8 @@
 apiVersion: v2
 name: weir
-description: Envoy external rate limit service, in the place of envoyproxy/ratelimit
+description: Global rate limit service for Envoy, and a drop-in replacement for envoyproxy/ratelimit
 type: application
-version: 0.3.0
-appVersion: 0.3.0
+version: 0.4.0
+appVersion: 0.4.0
 kubeVersion: ">=1.27.0-0"
 keywords: [envoy, rate-limit, istio, envoy-gateway]

@@ -1,19 +1,18 @@
-# Every value of the chart. A name that is not here stops the install (values.schema.json).
+# This file lists every chart value. An unknown name fails the installation (see values.schema.json).
 
 image:
-  registry: ""             # put before the repository, with a slash between them
+  registry: ""             # Prepended to the repository, with a slash.
   repository: weir
-  tag: ""                  # the chart's appVersion when empty
-  digest: ""               # sha256:…; goes before the tag
+  tag: ""                  # Defaults to the chart's appVersion.
+  digest: ""               # sha256:… Takes precedence over the tag.
   pullPolicy: IfNotPresent
-imagePullSecrets: []       # - name: my-registry
+imagePullSecrets: []       # For example: [{ name: my-registry }]
 
-replicas: 2                # not used with autoscaling
+replicas: 2                # Ignored if autoscaling is enabled.
 
-# Limits files: what is limited. An edit is in force within a minute or so, when the kubelet has brought
-# it to the pods; no restart is needed.
+# The limits files. Weir reloads an edit without a restart once the kubelet has updated the volume, which takes about a minute.
 limits:
-  files:                   # file name: text
+  files:                   # Maps each file name to its contents.
     example.yaml: |
       domain: example
       descriptors:
@@ -22,54 +21,59 @@ limits:
           rate_limit: { unit: minute, requests_per_unit: 5 }
         - key: remote_address
           rate_limit: { unit: minute, requests_per_unit: 100 }
-  existingConfigMap: ""    # used in place of `files`
-  extraConfigMaps: []      # further ones, such as one for each team; no two may hold a file of one name
-  mergeDomains: false      # let several files carry rules of one domain
+  existingConfigMap: ""    # A ConfigMap to use instead of `files`.
+  extraConfigMaps: []      # Additional ConfigMaps, such as one per team. File names must be unique across all of them.
+  mergeDomains: false      # Allows several files to define rules for the same domain.
 
-# Where counters live. Without a URL every replica counts in its own memory, and admits the whole limit.
+# The counter store. If Redis is not configured, each replica counts in its own memory and allows the full limit.
 redis:
-  type: SINGLE             # SINGLE, SENTINEL, CLUSTER or PROXY
-  url: ""                  # host:port, or as docs/redis.md shows for the other types
-  existingSecret: ""       # a Secret with `url` (in place of the one above) and, if it has one, `auth`
+  type: SINGLE             # SINGLE, SENTINEL, CLUSTER or PROXY.
+  url: ""                  # host:port. For the other types, see docs/guides/redis.md.
+  existingSecret: ""       # A Secret with the keys `url` (used if redis.url is empty) and, optionally, `auth`.
   tls: false
-  caSecret: ""             # a Secret with the key ca.crt, when Redis has a certificate of your own authority
-  timeout: ""              # REDIS_TIMEOUT; 10ms when empty
+  caSecret: ""             # A Secret with ca.crt, if a private CA issued the Redis certificate.
+  # REDIS_TIMEOUT. Set it to half of the timeout of Envoy's rate limit filter. The default, 10ms, suits Envoy's default of
+  # 20 ms. The examples in envoy/ and k8s/gateways/ use 100 ms, so set 50ms with them.
+  timeout: ""
 
-# Settings of docs/settings.md, by their names. They go before what the chart sets.
+# With Redis, each pod keeps a snapshot of the customer limits and overrides (SNAPSHOT_DIR). By default it is in an emptyDir,
+# which survives a container restart but not the deletion of the pod.
+snapshot:
+  existingClaim: ""        # A ReadWriteMany PersistentVolumeClaim that all pods share, so that new pods also have the snapshot.
+
+# Environment variables from docs/reference/settings.md. They take precedence over those that the chart sets.
 settings: {}
   # LOG_LEVEL: INFO
   # LIMIT_RESPONSE_HEADERS_ENABLED: "true"
-extraEnv: []               # further variables in full, such as those with valueFrom
+extraEnv: []               # Additional EnvVar objects, such as those that use valueFrom.
 extraEnvFrom: []
 
-# Replicas that lend shares of limits with `quota: leased` (docs/global-quotas.md). They are pods of their own,
-# each with a disk. Their number is fixed for the life of the group.
+# Voters grant leases for limits with `quota: leased` (docs/guides/global-quotas.md). They run as separate pods, each with a
+# persistent volume. Their number can't change for the lifetime of the group.
 quota:
   voters:
     enabled: false
-    replicas: 3            # 1, 3 or 5
+    replicas: 3            # 1, 3 or 5.
     storage: 1Gi
-    storageClass: ""       # the cluster's default when empty
-  tlsSecret: ""            # Secret with tls.crt, tls.key and ca.crt for the speech among replicas
-  peerNames: ""            # names in the certificate of tlsSecret that replicas may show (QUOTA_PEER_NAMES)
-  insecure: false          # true: no TLS among them, where nobody else can reach them
+    storageClass: ""       # Defaults to the cluster's default storage class.
+  tlsSecret: ""            # A Secret with tls.crt, tls.key and ca.crt, for mTLS between replicas.
+  peerNames: ""            # The certificate names that replicas may present (QUOTA_PEER_NAMES).
+  insecure: false          # Disables TLS between replicas. Use it only on a trusted network.
 
-# TLS for Envoy's calls.
+# TLS on the gRPC port that Envoy calls.
 tls:
-  existingSecret: ""       # Secret with tls.crt and tls.key; ca.crt as well to ask Envoy for a certificate
-  clientCertificates: false # true: Envoy needs a certificate of ca.crt
+  existingSecret: ""       # A Secret with tls.crt and tls.key, plus ca.crt for mTLS.
+  clientCertificates: false # Enables mTLS: Envoy must present a certificate signed by ca.crt.
 
-# Certificates made by cert-manager, for Envoy's calls and for the speech among voters, in place of the two
-# Secrets above.
+# Lets cert-manager issue the certificates, instead of tls.existingSecret and quota.tlsSecret.
 certManager:
-  issuerRef: {}            # { kind: Issuer, name: my-issuer }
+  issuerRef: {}            # For example: { kind: Issuer, name: my-issuer }
 
 service:
   type: ClusterIP
   annotations: {}
 
-# Request a whole core (resources.requests.cpu: "1") when you turn this on: cpuPercent is that of the request, and 60 % of
-# 250m is 15 % of a core, far below what a replica can do.
+# If you enable autoscaling, request a whole core. cpuPercent is relative to the request, and 60% of 250m is only 15% of a core.
 autoscaling:
   enabled: false
   minReplicas: 2
@@ -77,45 +81,49 @@ autoscaling:
   cpuPercent: 60
 
 podDisruptionBudget:
-  enabled: true            # with two replicas or more
+  enabled: true            # Applies only with two or more replicas.
 
 resources:
+  # 250m fits small clusters and covers about 1,500 requests/s per replica. In production, request a whole core (cpu: "1"), so
+  # that other pods on the node can't delay responses. See docs/guides/sizing.md.
   requests: { cpu: 250m, memory: 256Mi }
-  limits: { memory: 512Mi } # no CPU limit: a replica that is held back answers late, and Envoy lets pass
+  # Don't set a CPU limit: a throttled replica responds late, and Envoy then fails open.
+  limits: { memory: 512Mi }
 
 metrics:
   podMonitor:
-    enabled: false         # needs the Prometheus operator
+    enabled: false         # Requires the Prometheus Operator.
     labels: {}
     interval: 15s
-  annotations: false       # prometheus.io/scrape and its like, for a Prometheus without the operator
-  dashboards: false        # a ConfigMap of dashboards, which Grafana's sidecar finds by its label grafana_dashboard
+  annotations: false       # Adds the prometheus.io/* annotations, for Prometheus without the Operator.
+  dashboards: false        # Creates a ConfigMap that Grafana's sidecar discovers by the grafana_dashboard label.
   prometheusRule:
-    enabled: false         # alerts; needs the Prometheus operator
-    labels: {}             # those by which your Prometheus finds rules, such as release: kube-prometheus-stack
-    job: ""                # the scrape job of this release; that of the PodMonitor when empty
-    runbooks: https://weir.example/docs/runbooks.md # where people find your copy of it; the dashboards link there too
+    enabled: false         # Creates the alert rules. Requires the Prometheus Operator.
+    labels: {}             # The labels that your Prometheus selects rules by, such as release: kube-prometheus-stack.
+    job: ""                # This release's scrape job. Defaults to the PodMonitor's job.
+    runbooks: https://weir.example/docs/runbooks.md # The URL of your copy of the runbooks. Alerts and dashboards link to it.
 
 networkPolicy:
   enabled: false
-  from: []                 # peers that may ask on port 8081; everybody when empty
-  metricsFrom: []          # peers that may read the metrics; everybody when empty
-  egress: []               # rules for what Weir may reach beside DNS, such as Redis; everything when empty
+  from: []                 # The peers that may call port 8081. Empty allows all.
+  metricsFrom: []          # The peers that may scrape metrics. Empty allows all.
+  egress: []               # Egress rules in addition to DNS, such as one for Redis. Empty allows all.
 
-# Time between "not ready" and the closing of ports. DNS may remember a pod for 30 s, and Envoy asks every 5 s.
+# How long a terminating pod keeps serving after it reports not ready. DNS can cache a pod's address for 30 s, and Envoy
+# resolves it every 5 s.
 drainDelaySeconds: 40
-connectionAge: 5m          # Envoy's connections are renewed so often, and spread over new replicas
+connectionAge: 5m          # Recycles Envoy's connections at this interval, so that new replicas receive traffic.
 
 podLabels: {}
 podAnnotations: {}
 nodeSelector: {}
 tolerations: []
 affinity: {}
-topologySpreadConstraints: [] # over zones and hosts, where there is a choice, when empty
+topologySpreadConstraints: [] # Defaults to a best-effort spread across zones and nodes.
 priorityClassName: ""
 serviceAccountName: ""
 volumes: []
 volumeMounts: []
-extraObjects: []           # further manifests, as templates
+extraObjects: []           # Additional manifests, rendered as templates.
 nameOverride: ""
 fullnameOverride: ""

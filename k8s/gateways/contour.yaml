@@ -1,13 +1,16 @@
-# Limits in Contour. Weir runs in namespace weir, as docs/deploying.md installs it.
+# Rate limiting for Contour.
 #
-# Contour must know the service. Add these lines to contour.yaml in the ConfigMap `contour`, and restart Contour:
+# Install Weir in the namespace weir (docs/guides/kubernetes.md) with --set limits.existingConfigMap=gateway-limits and
+# --set redis.timeout=50ms, which is half of the 100 ms timeout below.
+#
+# Register the service by adding these lines to contour.yaml in the `contour` ConfigMap, then restart Contour:
 #
 #   rateLimitService:
 #     extensionService: weir/weir
 #     domain: contour
 #     failOpen: true
 #
-# `failOpen: true` lets a request pass when Weir does not answer.
+# With `failOpen: true`, Envoy allows a request if the call to Weir fails.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -17,10 +20,10 @@ data:
   contour.yaml: |
     domain: contour
     descriptors:
-      # Each client address on its own.
+      # One counter per client IP address.
       - key: remote_address
         rate_limit: { unit: minute, requests_per_unit: 100 }
-      # Each user of the search on their own.
+      # One counter per user on the search route.
       - key: route
         value: search
         descriptors:
@@ -31,14 +34,14 @@ apiVersion: projectcontour.io/v1alpha1
 kind: ExtensionService
 metadata:
   name: weir
-  # An ExtensionService sees only Services of its own namespace.
+  # An ExtensionService can refer only to Services in its own namespace.
   namespace: weir
 spec:
   protocol: h2c
   services: [{ name: weir, port: 8081 }]
   loadBalancerPolicy: { strategy: RoundRobin }
   timeoutPolicy: { response: 100ms }
-  # By default Envoy asks nobody beyond 1,024 open calls to all pods together.
+  # By default, Envoy skips the call once 1,024 calls are outstanding across all pods.
   circuitBreakerPolicy: { maxRequests: 100000, maxPendingRequests: 100000 }
 ---
 apiVersion: projectcontour.io/v1
@@ -49,7 +52,7 @@ metadata:
 spec:
   virtualhost:
     fqdn: shop.example
-    # For all routes of the host that have no policy of their own.
+    # Applies to every route of this host that has no policy of its own.
     rateLimitPolicy:
       global:
         descriptors:

@@ -1,4 +1,7 @@
-# Limits in Emissary-ingress. Weir runs in namespace weir, as docs/deploying.md installs it.
+# Rate limiting for Emissary-ingress.
+#
+# Install Weir in the namespace weir (docs/guides/kubernetes.md) with --set limits.existingConfigMap=gateway-limits and
+# --set redis.timeout=50ms, which is half of the 100 ms timeout below.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -8,29 +11,29 @@ data:
   emissary.yaml: |
     domain: ambassador
     descriptors:
-      # Each client address on its own.
+      # One counter per client IP address.
       - key: remote_address
         rate_limit: { unit: minute, requests_per_unit: 100 }
-      # Each user of the search on their own.
+      # One counter per user on the search route.
       - key: route
         value: search
         descriptors:
           - key: user
             rate_limit: { unit: second, requests_per_unit: 5 }
 ---
-# Emissary takes one RateLimitService for all of its Mappings.
+# Emissary supports a single RateLimitService, which all Mappings share.
 apiVersion: getambassador.io/v3alpha1
 kind: RateLimitService
 metadata:
   name: weir
   namespace: emissary
 spec:
-  # Emissary looks the name up by DNS. The headless Service gives it every pod.
+  # Emissary resolves this name through DNS, and the headless Service returns every pod.
   service: weir-headless.weir:8081
   protocol_version: v3
   domain: ambassador
   timeout_ms: 100
-  # Lets a request pass when Weir does not answer.
+  # Fail open: allow the request if the call to Weir fails.
   failure_mode_deny: false
 ---
 apiVersion: getambassador.io/v3alpha1
@@ -43,7 +46,7 @@ spec:
   prefix: /search
   service: search
   labels:
-    # The domain above.
+    # This key must match the RateLimitService's domain.
     ambassador:
       - by_address:
           - remote_address: { key: remote_address }

@@ -1,13 +1,13 @@
-# The service that Envoy AI Gateway asks about each QuotaPolicy: values for Weir's chart. The name and the namespace
-# are those that AI Gateway looks for (quotaRateLimitServiceAddr in its own chart).
+# Values for Weir's chart that deploy the rate limit service for Envoy AI Gateway's QuotaPolicy. The name and namespace
+# match quotaRateLimitServiceAddr in AI Gateway's chart.
 #
 #   helm install quota k8s/chart --namespace envoy-gateway-system --values k8s/gateways/envoy-ai-gateway-values.yaml
 #
-# Limits on tokens in a BackendTrafficPolicy go through Envoy Gateway's service: see envoy-gateway-values.yaml.
+# Token limits in a BackendTrafficPolicy use Envoy Gateway's service instead. See envoy-gateway-values.yaml.
 fullnameOverride: envoy-ai-gateway-ratelimit
 redis:
   url: redis.redis-system.svc.cluster.local:6379
-  # AI Gateway waits 5 s for an answer, so there is time to wait for Redis.
+  # AI Gateway's timeout is 5 s, so Weir can wait longer for Redis.
   timeout: 500ms
 settings:
   # Limits come from AI Gateway's controller, not from files.

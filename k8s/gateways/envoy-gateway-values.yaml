@@ -1,20 +1,20 @@
-# Weir in the place of the service that Envoy Gateway runs for `rateLimit: { type: Global }`: values for Envoy
-# Gateway's own Helm chart. Your BackendTrafficPolicies stay as they are; Weir gets its limits from Envoy Gateway.
+# Values for Envoy Gateway's Helm chart that replace its global rate limit service with Weir. Your BackendTrafficPolicy
+# objects don't change: Weir receives their limits from Envoy Gateway over xDS.
 #
 #   helm upgrade eg oci://docker.io/envoyproxy/gateway-helm --namespace envoy-gateway-system \
 #     --reuse-values --values envoy-gateway-values.yaml
 #
-# Installed without Helm: put what stands below `envoyGateway` into the ConfigMap envoy-gateway-config, name the
-# image in rateLimitDeployment.container.image, and restart the Deployment envoy-gateway.
+# Without Helm, copy the contents of `envoyGateway` into the envoy-gateway-config ConfigMap, set
+# rateLimitDeployment.container.image, and restart the envoy-gateway Deployment.
 global:
   images:
     ratelimit:
-      # The line that puts Weir in place. The chart wants a registry before the first slash.
-      image: registry.example/weir:0.3.0
+      # Your Weir image. The chart requires a registry host before the first slash.
+      image: registry.example/weir:0.4.0
 config:
   envoyGateway:
     rateLimit:
-      # How long Envoy waits for Weir. Unset: 20ms.
+      # Envoy's timeout for calls to Weir (default: 20ms).
       timeout: 100ms
       backend:
         type: Redis
@@ -25,16 +25,16 @@ config:
           replicas: 2
           container:
             env:
-              # How long Weir waits for Redis; less than Envoy waits for Weir.
+              # Half of Envoy's timeout above.
               - { name: REDIS_TIMEOUT, value: 50ms }
-              # As many as there are replicas: change both together.
+              # Keep this equal to the number of replicas.
               - { name: LOCAL_LIMITER_REPLICAS, value: "2" }
-              # Envoys need it to hear that a pod goes.
+              # Gives Envoy time to learn that a pod is terminating.
               - { name: DRAIN_DELAY, value: 5s }
-              # Envoy's connections are renewed so often, and spread over new replicas.
+              # Recycles Envoy's connections, so that new replicas receive traffic.
               - { name: GRPC_MAX_CONNECTION_AGE, value: 5m }
               - { name: DEBUG_HOST, value: 127.0.0.1 }
-              # For `weir status` and the other commands, from the pod itself.
+              # Enables `weir status` and the other admin commands inside the pod.
               - { name: ADMIN_PORT, value: "6071" }
               - { name: JSON_ENDPOINT, value: loopback }
               - { name: IDEMPOTENCY_KEY_ENABLED, value: "false" }

@@ -1,12 +1,17 @@
-# Limits at an Istio ingress gateway: Envoy's own rate limit filter, put in by an EnvoyFilter. Weir runs in namespace
-# weir, as docs/deploying.md installs it. Istio balances over the pods of the Service itself, so it needs no headless
-# Service, and mutual TLS comes with it.
+# Adds Envoy's rate limit filter to an Istio ingress gateway. See docs/getting-started/istio.md.
 #
-# If you limit single paths, set `meshConfig.pathNormalization.normalization: DECODE_AND_MERGE_SLASHES` in Istio, too. By
-# default it lets //login past a limit on /login.
+# Install Weir in the namespace weir (docs/guides/kubernetes.md) with --set limits.existingConfigMap=gateway-limits and
+# --set redis.timeout=50ms, which is half of the 100 ms timeout below. Istio balances across the pods and provides mTLS,
+# so it doesn't need the headless Service.
 #
-# Istio passes the patches on to Envoy as they are: `istioctl proxy-status` and the gateway's log say
-# when it refused them.
+# Also apply istio-values.yaml. Without its proxyStatsMatcher, Istio drops Envoy's rate limit statistics and the
+# WeirBypassed alert cannot fire.
+#
+# If you limit individual paths, set `meshConfig.pathNormalization.normalization: DECODE_AND_MERGE_SLASHES` in Istio. By
+# default, //login bypasses a limit on /login.
+#
+# Istio passes these patches to Envoy unchanged. If Envoy rejects them, `istioctl proxy-status` and the gateway's log
+# report it.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -16,10 +21,10 @@ data:
   istio.yaml: |
     domain: istio
     descriptors:
-      # Each user on their own.
+      # One counter per user.
       - key: user
         rate_limit: { unit: minute, requests_per_unit: 100 }
-      # All routes together.
+      # One counter shared by all routes.
       - key: route
         value: api
         rate_limit: { unit: second, requests_per_unit: 5000 }
@@ -49,7 +54,7 @@ spec:
             "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimit
             domain: istio
             timeout: 0.1s
-            failure_mode_deny: false # lets a request pass when Weir does not answer
+            failure_mode_deny: false # Fail open if the call to Weir fails.
             rate_limit_service:
               transport_api_version: V3
               grpc_service:
@@ -60,7 +65,7 @@ spec:
                   retry_on: connect-failure,refused-stream,reset-before-request
                   num_retries: 3
                   retry_back_off: { base_interval: 0.005s, max_interval: 10s }
-    # What is asked, for all routes of all hosts of the gateway. One host: `vhost: { name: "shop.example:80" }`.
+    # The descriptors for every route of the gateway. To select one host, use `vhost: { name: "shop.example:80" }`.
     - applyTo: VIRTUAL_HOST
       match:
         context: GATEWAY
@@ -74,9 +79,9 @@ spec:
             - actions:
                 - generic_key: { descriptor_key: route, descriptor_value: api }
 ---
-# A pod that refuses connections, or leaves many calls at once without an answer, is out for a second, and for a second
-# more each time that it happens again. Calls that it refuses are tried again on another one. An error is an answer. With
-# no pod left all are asked. Istio checks no pod's health itself: a frozen one stays until its readiness probe fails.
+# Envoy ejects a pod that refuses connections or lets many concurrent calls time out: for 1 s, plus 1 s for each repeat.
+# Refused calls are retried on another pod, and error responses don't eject a pod. If every pod is ejected, Envoy calls
+# all of them. Istio has no active health checks, so a frozen pod stays in rotation until its readiness probe fails.
 apiVersion: networking.istio.io/v1
 kind: DestinationRule
 metadata:

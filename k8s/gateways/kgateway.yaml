@@ -1,4 +1,7 @@
-# Limits in kgateway. Weir runs in namespace weir, as docs/deploying.md installs it.
+# Rate limiting for kgateway.
+#
+# Install Weir in the namespace weir (docs/guides/kubernetes.md) with --set limits.existingConfigMap=gateway-limits and
+# --set redis.timeout=50ms, which is half of the 100 ms timeout below.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -8,10 +11,11 @@ data:
   kgateway.yaml: |
     domain: kgateway
     descriptors:
-      # Each client address on its own. With `externalTrafficPolicy: Cluster`, Kubernetes' default, it is that of a node.
+      # One counter per client IP address. With the default `externalTrafficPolicy: Cluster`, Envoy sees a node's
+      # address instead.
       - key: remote_address
         rate_limit: { unit: minute, requests_per_unit: 100 }
-      # Each user of the search on their own. kgateway uses the name of the header as key.
+      # One counter per user on the search route. kgateway uses the header name as the key.
       - key: route
         value: search
         descriptors:
@@ -28,7 +32,7 @@ spec:
   rateLimit:
     domain: kgateway
     timeout: 100ms
-    # Lets a request pass when Weir does not answer. Releases of kgateway differ in what they do without this line.
+    # Allow the request if the call to Weir fails. The default differs between kgateway releases.
     failOpen: true
     grpcService:
       backendRef: { name: weir, port: 8081 }
@@ -49,7 +53,7 @@ spec:
             - { type: Generic, generic: { key: route, value: search } }
             - { type: Header, header: x-user-id }
 ---
-# Lets policies of the namespace shop name the extension above.
+# Allows policies in the shop namespace to refer to the GatewayExtension.
 apiVersion: gateway.networking.k8s.io/v1beta1
 kind: ReferenceGrant
 metadata:

@@ -1,29 +1,29 @@
-# Who hears of Weir's alerts, and when. For Alertmanager 0.28 and newer.
+# Routing for Weir's alerts, for Alertmanager 0.28 and newer.
 #
-# Keys and addresses are in files beside this one, in secrets/. Delete the receivers that you do not use, and check the
+# Keys and webhook URLs are read from the secrets/ directory next to this file. Delete the receivers that you do not use, and check the
 # rest with `amtool check-config alertmanager.yml`.
 global:
   slack_api_url_file: secrets/slack-url
-  # Opsgenie ends on 5 April 2027. Its successor, Jira Service Management, takes the same messages at
-  # https://api.atlassian.com/jsm/ops/integration/ with the key of its own integration for Prometheus.
+  # Opsgenie shuts down on April 5, 2027. Its successor, Jira Service Management, accepts the same messages at
+  # https://api.atlassian.com/jsm/ops/integration/ with the key of its Prometheus integration.
   opsgenie_api_url: https://api.opsgenie.com/
   opsgenie_api_key_file: secrets/opsgenie-key
 templates: [weir.tmpl]
 
 route:
   receiver: chat
-  # One message for one incident, and not one for each alert.
+  # Send one notification per incident instead of one per alert.
   group_by: [service, job]
   group_wait: 30s
   group_interval: 5m
   repeat_interval: 12h
   routes:
-    # Somebody was called half an hour ago, and it still goes on. Delete this if PagerDuty or Opsgenie escalates for you.
+    # A page is still firing after 30 minutes. Delete this route if PagerDuty or Opsgenie escalates for you.
     - matchers: [severity="escalate"]
       receiver: second-line
       group_wait: 0s
       repeat_interval: 1h
-    # Somebody has to act now. The chat hears of it as well.
+    # Pages need immediate action. They also go to chat.
     - matchers: [severity="page"]
       receiver: on-call
       group_wait: 10s
@@ -32,12 +32,12 @@ route:
     - matchers: [severity="page"]
       receiver: chat
       group_wait: 10s
-    # What is over after minutes: nobody would hear of it in the morning.
+    # These tickets resolve within minutes, so muting them overnight would lose them.
     - matchers:
         - severity="ticket"
         - alertname=~"WeirDefect|WeirRestarts|WeirRedisForgot|WeirEventsLost|WeirSeriesOverflow|WeirCertificateNotTaken"
       receiver: chat
-    # Somebody has to look into it in working hours.
+    # Other tickets wait for working hours.
     - matchers: [severity="ticket"]
       receiver: chat
       mute_time_intervals: [quiet-hours]
@@ -45,13 +45,13 @@ route:
 time_intervals:
   - name: quiet-hours
     time_intervals:
-      # UTC. Add `location: Europe/Berlin` to each for another time zone.
+      # Times are in UTC. For another time zone, add a line such as `location: Europe/Berlin` to each interval.
       - weekdays: [saturday, sunday]
       - times:
           - { start_time: "00:00", end_time: "07:00" }
           - { start_time: "19:00", end_time: "24:00" }
 
-# What follows from something worse is not told.
+# Suppress alerts that are symptoms of a more severe alert.
 inhibit_rules:
   - source_matchers: [alertname="WeirGone"]
     target_matchers: [service="weir", alertname!="WeirGone", severity!="escalate"]

@@ -1,4 +1,4 @@
-# The dashboards as a ConfigMap that Grafana's sidecar finds, in the namespaces that it looks at.
+# Packages the dashboards as a ConfigMap. Deploy it in a namespace that Grafana's sidecar watches.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 configMapGenerator:

@@ -1,7 +1,7 @@
-# Made from monitoring/prometheus/weir.rules.yml by `npm run generate`: edit that file.
+# Generated from monitoring/prometheus/weir.rules.yml by `npm run generate`. Edit that file instead.
 #
-# For the Prometheus operator. The kustomize component "monitoring" brings it, and gives the scrape job the name "weir";
-# Helm's chart has these rules itself.
+# For the Prometheus Operator. The kustomize component "monitoring" includes this file and names the scrape job "weir".
+# The Helm chart has its own copy of the rules.
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
@@ -9,24 +9,24 @@ metadata:
   labels: { app.kubernetes.io/name: weir }
 spec:
   groups:
-    # What the service promises, as the share of good answers. Each threshold below follows from these numbers.
+    # Service level objectives (SLOs), as the fraction of good responses. The burn rate thresholds derive from them.
     - name: weir-objectives
       rules:
-        # Requests get a decision.
+        # Availability: requests get a decision.
         - record: weir_slo:objective:ratio
           expr: vector(0.999)
           labels: { slo: answers }
-        # Answers come while Envoy still waits.
+        # Latency: responses arrive before Envoy times out.
         - record: weir_slo:objective:ratio
           expr: vector(0.999)
           labels: { slo: latency }
-        # Decisions are made by the shared counters and not guessed. A failover takes seconds, and a guess hurts less
-        # than no answer: hence the lower number, which allows 3.6 hours in 30 days.
+        # Accuracy: decisions use the shared counters, not a fallback. A failover takes seconds and an approximate decision
+        # is better than none, so this objective is lower. It allows 3.6 hours in 30 days.
         - record: weir_slo:objective:ratio
           expr: vector(0.995)
           labels: { slo: exact }
 
-    # How much of that is broken, over several windows.
+    # Error ratios for each SLO, over several windows.
     - name: weir-errors
       rules:
         - record: weir_slo:requests:rate5m
@@ -38,7 +38,7 @@ spec:
         - record: weir_slo:requests:rate5m
           expr: sum by (job) (rate(weir_answer_duration_seconds_count{job="weir"}[5m]))
           labels: { slo: latency }
-        # 0.02 is the 20 ms that Envoy waits by default. For another `timeout` of its rate limit filter write 0.01, 0.025,
+        # 0.02 is Envoy's default timeout of 20 ms. If your rate limit filter has another `timeout`, use 0.01, 0.025,
         # 0.05 or 0.1.
         - record: weir_slo:errors:rate5m
           expr: |
@@ -53,7 +53,7 @@ spec:
           labels: { slo: exact }
         - record: weir_slo:errors:ratio_rate5m
           expr: weir_slo:errors:rate5m{job="weir"} / (weir_slo:requests:rate5m{job="weir"} > 0)
-        # Longer windows are means of the five-minute rates: some numbers each, however many replicas there are.
+        # Longer windows average the 5-minute rates, so their cost does not depend on the number of replicas.
         - record: weir_slo:errors:ratio_rate30m
           expr: |
             avg_over_time(weir_slo:errors:rate5m{job="weir"}[30m])
@@ -82,18 +82,18 @@ spec:
     - name: weir-budget
       interval: 5m
       rules:
-        # 1 is a whole budget for 30 days; below 0 the promise is broken.
+        # 1 is the full 30-day error budget. Below 0, the SLO is violated.
         - record: weir_slo:budget_left:ratio_30d
           expr: |
             1 - avg_over_time(weir_slo:errors:rate5m{job="weir"}[30d])
               / (avg_over_time(weir_slo:requests:rate5m{job="weir"}[30d]) > 0)
               / on (slo) group_left () (1 - weir_slo:objective:ratio)
 
-    # A burn rate of 1 spends the budget in 30 days, 14.4 spends a fiftieth of it in an hour. The shortest
-    # window ends a page within minutes of the trouble.
+    # A burn rate of 1 spends the budget in 30 days, and 14.4 spends 2% of it in an hour. The shortest
+    # window resolves a page within minutes of recovery.
     - name: weir-objective-alerts
       rules:
-        # There while somebody must act at once. Fewer than 15 bad answers in an hour wake nobody.
+        # Present while the burn rate needs immediate action. Up to 15 bad responses in an hour never page.
         - record: weir_slo:burn:page
           expr: |
             (
@@ -106,7 +106,7 @@ spec:
                 and weir_slo:errors:ratio_rate5m{job="weir"} > on (slo) group_left () (1 - weir_slo:objective:ratio)
               )
             ) and avg_over_time(weir_slo:errors:rate5m{job="weir"}[1h]) * 3600 > 15
-        # There while somebody should look into it in working hours.
+        # Present while the burn rate needs attention during working hours.
         - record: weir_slo:burn:ticket
           expr: |
             (
@@ -122,40 +122,40 @@ spec:
           expr: weir_slo:errors:ratio_rate5m{job="weir",slo="answers"} and on (job, slo) weir_slo:burn:page
           labels: { severity: page, service: weir }
           annotations:
-            summary: "In the last five minutes {{ $value | humanizePercentage }} of requests got no decision: Envoy lets them pass, or refuses them with failure_mode_deny"
+            summary: "In the last 5 minutes, {{ $value | humanizePercentage }} of requests got no decision. Envoy allows them unless failure_mode_deny is set"
             runbook_url: https://weir.example/docs/runbooks.md#answers-fail
         - alert: WeirAnswersFail
           expr: weir_slo:errors:ratio_rate1d{job="weir",slo="answers"} and on (job, slo) weir_slo:burn:ticket
           for: 15m
           labels: { severity: ticket, service: weir }
           annotations:
-            summary: "In the last day {{ $value | humanizePercentage }} of requests got no decision: Envoy lets them pass, or refuses them with failure_mode_deny"
+            summary: "In the last 24 hours, {{ $value | humanizePercentage }} of requests got no decision. Envoy allows them unless failure_mode_deny is set"
             runbook_url: https://weir.example/docs/runbooks.md#answers-fail
         - alert: WeirAnswersSlow
           expr: weir_slo:errors:ratio_rate5m{job="weir",slo="latency"} and on (job, slo) weir_slo:burn:page
           labels: { severity: page, service: weir }
           annotations:
-            summary: "In the last five minutes {{ $value | humanizePercentage }} of answers took longer than Envoy waits: these requests were not limited"
+            summary: "In the last 5 minutes, {{ $value | humanizePercentage }} of responses exceeded Envoy's timeout. Those requests were not rate limited"
             runbook_url: https://weir.example/docs/runbooks.md#answers-slow
         - alert: WeirAnswersSlow
           expr: weir_slo:errors:ratio_rate1d{job="weir",slo="latency"} and on (job, slo) weir_slo:burn:ticket
           for: 15m
           labels: { severity: ticket, service: weir }
           annotations:
-            summary: "In the last day {{ $value | humanizePercentage }} of answers took longer than Envoy waits: these requests were not limited"
+            summary: "In the last 24 hours, {{ $value | humanizePercentage }} of responses exceeded Envoy's timeout. Those requests were not rate limited"
             runbook_url: https://weir.example/docs/runbooks.md#answers-slow
         - alert: WeirAnswersDegraded
           expr: weir_slo:errors:ratio_rate5m{job="weir",slo="exact"} and on (job, slo) weir_slo:burn:page
           labels: { severity: page, service: weir }
           annotations:
-            summary: "In the last five minutes {{ $value | humanizePercentage }} of answers were given without the shared counters: limits are guessed"
+            summary: "In the last 5 minutes, {{ $value | humanizePercentage }} of decisions used a failure mode instead of the shared counters. Limits are approximate"
             runbook_url: https://weir.example/docs/runbooks.md#answers-degraded
         - alert: WeirAnswersDegraded
           expr: weir_slo:errors:ratio_rate1d{job="weir",slo="exact"} and on (job, slo) weir_slo:burn:ticket
           for: 15m
           labels: { severity: ticket, service: weir }
           annotations:
-            summary: "In the last day {{ $value | humanizePercentage }} of answers were given without the shared counters: limits are guessed"
+            summary: "In the last 24 hours, {{ $value | humanizePercentage }} of decisions used a failure mode instead of the shared counters. Limits are approximate"
             runbook_url: https://weir.example/docs/runbooks.md#answers-degraded
 
     - name: weir-replicas
@@ -165,9 +165,9 @@ spec:
           for: 1m
           labels: { severity: page, service: weir }
           annotations:
-            summary: "No replica of {{ $labels.job }} answers: Envoy gets no decisions"
+            summary: "All replicas of {{ $labels.job }} are down. Envoy gets no rate limit decisions"
             runbook_url: https://weir.example/docs/runbooks.md#gone
-        # Longer than a rolling update takes.
+        # The delay outlasts a rolling update.
         - alert: WeirReplicaDown
           expr: up{job="weir"} == 0
           for: 10m
@@ -181,9 +181,9 @@ spec:
             or sum by (job, instance) (increase(weir_worker_restarts_total{job="weir"}[1h])) > 2
           labels: { severity: ticket, service: weir }
           annotations:
-            summary: "{{ $labels.instance }} was restarted {{ printf \"%.0f\" $value }} times within an hour"
+            summary: "{{ $labels.instance }} restarted {{ printf \"%.0f\" $value }} times in the last hour"
             runbook_url: https://weir.example/docs/runbooks.md#restarts
-        # A process has one core.
+        # Each process can use one core.
         - alert: WeirSaturated
           expr: |
             sum by (job, instance) (rate(process_cpu_seconds_total{job="weir"}[5m]))
@@ -194,7 +194,7 @@ spec:
           for: 10m
           labels: { severity: ticket, service: weir }
           annotations:
-            summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its processor cores: answers will be late"
+            summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its CPU capacity. Latency will rise"
             runbook_url: https://weir.example/docs/runbooks.md#saturated
         - alert: WeirMemoryHigh
           expr: |
@@ -203,13 +203,13 @@ spec:
           for: 10m
           labels: { severity: ticket, service: weir }
           annotations:
-            summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of the memory that it may have"
+            summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its memory limit"
             runbook_url: https://weir.example/docs/runbooks.md#memory
         - alert: WeirDefect
           expr: sum by (job, instance) (increase(weir_internal_errors_total{job="weir"}[15m])) > 0
           labels: { severity: ticket, service: weir }
           annotations:
-            summary: "{{ $labels.instance }} met a defect of its own: its log has the details"
+            summary: "{{ $labels.instance }} had an internal error. See its log for details"
             runbook_url: https://weir.example/docs/runbooks.md#defect
         - record: weir:requests:increase1h
           expr: sum by (job) (increase(weir_answers_total{job="weir"}[1h]))
@@ -217,7 +217,7 @@ spec:
           expr: |
             sum by (job) (rate(process_cpu_seconds_total{job="weir"}[1h]))
               / (sum by (job) (rate(weir_answers_total{job="weir"}[1h])) > 0)
-        # Below some 300 requests a second the cost of an idle process is most of it.
+        # Below about 300 requests/s, idle CPU usage dominates the result.
         - alert: WeirDearer
           expr: |
             weir:cpu_per_request:seconds1h{job="weir"} > 1.5 * (weir:cpu_per_request:seconds1h{job="weir"} offset 1w)
@@ -225,12 +225,12 @@ spec:
           for: 1h
           labels: { severity: ticket, service: weir }
           annotations:
-            summary: "A request costs {{ $value | humanizeDuration }} of processor time, half as much again as a week ago"
+            summary: "CPU time per request is {{ $value | humanizeDuration }}, over 50% more than a week ago"
             runbook_url: https://weir.example/docs/runbooks.md#regression
 
     - name: weir-callers
       rules:
-        # Only Envoy can count what Weir never saw.
+        # Only Envoy can count the requests that never reached Weir.
         - alert: WeirBypassed
           expr: |
             sum(rate(envoy_cluster_ratelimit_error[5m]))
@@ -243,7 +243,7 @@ spec:
           for: 5m
           labels: { severity: page, service: weir, job: weir }
           annotations:
-            summary: "Envoy gets no answer for {{ $value | humanizePercentage }} of its requests: it lets them pass, or refuses them with failure_mode_deny"
+            summary: "{{ $value | humanizePercentage }} of Envoy's rate limit calls fail or time out. Envoy allows those requests unless failure_mode_deny is set"
             runbook_url: https://weir.example/docs/runbooks.md#bypassed
         - alert: WeirOverloaded
           expr: |
@@ -252,7 +252,7 @@ spec:
           for: 5m
           labels: { severity: page, service: weir }
           annotations:
-            summary: "Weir is asked for more than it can answer: {{ $value | humanizePercentage }} of requests got no decision, and Envoy lets them pass"
+            summary: "Weir is overloaded and shedding {{ $value | humanizePercentage }} of requests. Envoy allows them unless failure_mode_deny is set"
             runbook_url: https://weir.example/docs/runbooks.md#overloaded
         - alert: WeirRequestsRefused
           expr: |
@@ -262,9 +262,9 @@ spec:
           for: 15m
           labels: { severity: ticket, service: weir }
           annotations:
-            summary: "{{ $value | humanizePercentage }} of requests are refused as malformed: Envoy lets them pass"
+            summary: "{{ $value | humanizePercentage }} of rate limit requests are invalid. Envoy allows them unless failure_mode_deny is set"
             runbook_url: https://weir.example/docs/runbooks.md#requests-refused
-        # A scanner comes once, an Envoy comes back.
+        # The threshold and delay ignore port scans. A misconfigured Envoy keeps retrying.
         - alert: WeirCallersRefused
           expr: |
             sum by (job, cause) (increase(weir_refused_callers_total{job="weir"}[15m])) > 15
@@ -274,10 +274,10 @@ spec:
           for: 30m
           labels: { severity: ticket, service: weir }
           annotations:
-            summary: "Callers are turned away at the gRPC port ({{ $labels.cause }}): what they ask about is not limited"
+            summary: "Callers cannot connect to the gRPC port ({{ $labels.cause }}). Their requests are not rate limited"
             runbook_url: https://weir.example/docs/runbooks.md#callers-refused
-        # Two weeks before the end. Certificates that live for days only are renewed later than that, so there must also be
-        # less than a quarter left of their time. Replicas of 0.2.0 tell no beginning: there it is the longest time that was seen.
+        # Fires 14 days before expiry. Short-lived certificates are renewed later than that, so less than 25% of the lifetime
+        # must also remain. Version 0.2.0 reports no start time, so the longest observed validity stands in for the lifetime.
         - alert: WeirCertificateEnds
           expr: |
             min by (job, certificate) (weir_certificate_end_timestamp_seconds{job="weir"}) - time() < 14 * 86400
@@ -293,14 +293,15 @@ spec:
           for: 1h
           labels: { severity: ticket, service: weir }
           annotations:
-            summary: "The certificate {{ $labels.certificate }} ends in {{ $value | humanizeDuration }}, and has not been renewed"
+            summary: "The {{ $labels.certificate }} certificate expires in {{ $value | humanizeDuration }} and has not been renewed"
             runbook_url: https://weir.example/docs/runbooks.md#certificate
         - alert: WeirCertificateNotTaken
           expr: sum by (job, instance) (increase(weir_grpc_tls_reloads_total{job="weir",outcome="failed"}[15m])) > 0
           labels: { severity: ticket, service: weir }
           annotations:
-            summary: "{{ $labels.instance }} cannot use the new files of its certificate: the old one stays in force until it ends"
+            summary: "{{ $labels.instance }} failed to reload its TLS files and is still using the previous certificate"
             runbook_url: https://weir.example/docs/runbooks.md#certificate
+        # A payment that exceeds its limit receives OVER_LIMIT but rejects no request.
         - alert: WeirRefusesMuchMore
           expr: |
             sum by (job) (rate(weir_answers_total{job="weir",answer="over_limit"}[15m]))
@@ -308,16 +309,20 @@ spec:
             and sum by (job) (rate(weir_answers_total{job="weir",answer="over_limit"}[15m]))
               > 4 * sum by (job) (rate(weir_answers_total{job="weir",answer="over_limit"}[15m] offset 1d))
             and sum by (job) (increase(weir_answers_total{job="weir",answer="over_limit"}[15m])) > 100
+            unless (
+              sum by (job) (rate(weir_answers_total{job="weir",answer="over_limit"}[15m]))
+                - sum by (job) (rate(weir_payments_over_limit_total{job="weir"}[15m]))
+            ) / sum by (job) (rate(weir_answers_total{job="weir"}[15m])) <= 0.1
           for: 15m
           labels: { severity: ticket, service: weir }
           annotations:
-            summary: "{{ $value | humanizePercentage }} of requests are turned away, and more than four times as many as yesterday: abuse, or a limit that is too low"
+            summary: "{{ $value | humanizePercentage }} of requests are rejected, over 4 times as many as a day ago. Check for abuse or a limit that is too low"
             runbook_url: https://weir.example/docs/runbooks.md#much-turned-away
 
     - name: weir-rules
       rules:
-        # A replica without limits that nobody asks is no trouble: it waits for its files, or for the first policy of a
-        # management server.
+        # A replica without limits is harmless while it gets no traffic. It may be waiting for its files or for the first
+        # policy from an xDS control plane.
         - alert: WeirNoRules
           expr: |
             weir_rule_set_version{job="weir"} == 0
@@ -325,22 +330,22 @@ spec:
           for: 2m
           labels: { severity: page, service: weir }
           annotations:
-            summary: "{{ $labels.instance }} has no limits and is asked: nothing is limited"
+            summary: "{{ $labels.instance }} receives requests but has no limits loaded. Nothing is rate limited"
             runbook_url: https://weir.example/docs/runbooks.md#no-rules
         - alert: WeirDomainBroken
           expr: sum by (job, mode) (rate(weir_broken_domain_requests_total{job="weir"}[5m])) > 0
           for: 2m
           labels: { severity: page, service: weir }
           annotations:
-            summary: "The limits file of a domain is broken, and there are no earlier rules: its requests are answered by LIMITS_FAILURE_MODE ({{ $labels.mode }})"
+            summary: "A domain has an invalid limits file and no previous rules. LIMITS_FAILURE_MODE ({{ $labels.mode }}) decides its requests"
             runbook_url: https://weir.example/docs/runbooks.md#no-rules
-        # Time enough to mend a typo.
+        # The delay leaves time to fix a typo.
         - alert: WeirLimitsRefused
           expr: max by (job) (weir_limits_problems{job="weir"}) > 0
           for: 5m
           labels: { severity: ticket, service: weir }
           annotations:
-            summary: "Errors in the limits files: {{ $value }}. The rules before the edit stay in force"
+            summary: "Errors in the limits files: {{ $value }}. The previous rules are still active"
             runbook_url: https://weir.example/docs/runbooks.md#limits-refused
         # An edited ConfigMap reaches all pods within a minute or two.
         - alert: WeirRulesDiffer
@@ -350,15 +355,15 @@ spec:
           annotations:
             summary: "The replicas have {{ $value }} different rule sets"
             runbook_url: https://weir.example/docs/runbooks.md#rules-differ
-        # A typo asks all the time, a scanner once.
+        # The threshold and delay ignore one-off requests. A misspelled domain keeps recurring.
         - alert: WeirUnknownDomain
           expr: sum by (job, domain) (increase(weir_unmatched_descriptors_total{job="weir",cause="domain"}[15m])) > 10
           for: 30m
           labels: { severity: ticket, service: weir }
           annotations:
-            summary: "Envoy asks about the domain {{ $labels.domain }}, which no limits file has: nothing is limited there"
+            summary: "No limits file defines the domain {{ $labels.domain }}. Its requests are not rate limited"
             runbook_url: https://weir.example/docs/runbooks.md#unknown-domain
-        # Since the replicas were started. That some descriptors have no limit is usual: that none has one is not.
+        # Some unmatched descriptors are normal. This fires if none has matched since the replicas started.
         - alert: WeirNoRuleFits
           expr: |
             sum by (job, domain) (weir_unmatched_descriptors_total{job="weir",cause="rule"}) > 1000
@@ -368,19 +373,19 @@ spec:
           for: 1h
           labels: { severity: ticket, service: weir }
           annotations:
-            summary: "No rule of the domain {{ $labels.domain }} has ever fitted what Envoy asks about: nothing is limited there"
+            summary: "No request has matched a rule in the domain {{ $labels.domain }}. Its requests are not rate limited"
             runbook_url: https://weir.example/docs/runbooks.md#unknown-domain
         - alert: WeirManagementServerAway
           expr: max by (job) (weir_xds_connected{job="weir"}) == 0
           for: 10m
           labels: { severity: ticket, service: weir }
           annotations:
-            summary: "No replica reaches the management server: changes of limits do not arrive"
+            summary: "No replica is connected to the xDS control plane. Limits are not being updated"
             runbook_url: https://weir.example/docs/runbooks.md#management-server
 
     - name: weir-redis
       rules:
-        # The page for it is that of the objectives. This one names the server.
+        # The SLO alerts page for a Redis outage. This ticket identifies the server.
         - alert: WeirRedisAvoided
           expr: |
             min by (job, redis, node) (min_over_time(weir_breaker_closed{job="weir",class="check"}[1m])) == 0
@@ -388,7 +393,7 @@ spec:
           for: 5m
           labels: { severity: ticket, service: weir }
           annotations:
-            summary: "Redis{{ with $labels.node }} {{ . }}{{ end }} is not asked as usual: failure modes answer in its place"
+            summary: "Redis{{ with $labels.node }} {{ . }}{{ end }} is unavailable or slow. Failure modes are deciding requests"
             runbook_url: https://weir.example/docs/runbooks.md#redis
         - alert: WeirRedisForgot
           expr: |
@@ -396,19 +401,27 @@ spec:
             or sum by (job, redis) (increase(weir_redis_lost_hits_total{job="weir"}[15m])) > 0
           labels: { severity: ticket, service: weir }
           annotations:
-            summary: "Redis has lost counters: their limits began anew"
+            summary: "Redis lost data. The affected counters restarted at zero"
             runbook_url: https://weir.example/docs/runbooks.md#redis-forgot
-        # Half of the shortest window.
+        # The delay lets the replicas repair Redis first, which takes a few seconds.
+        - alert: WeirReplicationProblem
+          expr: max by (job, problem) (weir_replication_problem{job="weir"}) > 0
+          for: 15s
+          labels: { severity: ticket, service: weir }
+          annotations:
+            summary: "Customer limits or overrides are at risk: {{ $labels.problem }}"
+            runbook_url: https://weir.example/docs/runbooks.md#replication
+        # The threshold is half of the shortest window.
         - alert: WeirRedisClockOff
           expr: max by (job, node) (abs(weir_redis_clock_ahead_seconds{job="weir"})) > 0.5
           for: 10m
           labels: { severity: ticket, service: weir }
           annotations:
-            summary: "The clock of Redis {{ $labels.node }} is off by {{ $value | humanizeDuration }}: windows end at the wrong time"
+            summary: "The Redis clock on {{ $labels.node }} is skewed by {{ $value | humanizeDuration }}. Windows end at the wrong time"
             runbook_url: https://weir.example/docs/runbooks.md#clock
 
-    # Limits with `quota: leased`. Where there are none, nobody asks for shares of them, and a group without a leader hurts
-    # nobody.
+    # These alerts cover limits with `quota: leased`. Without such limits, no replica requests a lease, and a missing leader
+    # is harmless.
     - name: weir-quotas
       rules:
         # An election takes one to two seconds, and shares last for ten.
@@ -419,7 +432,7 @@ spec:
           for: 1m
           labels: { severity: page, service: weir }
           annotations:
-            summary: "Nobody grants shares of leased limits: within ten seconds failure modes answer"
+            summary: "The quota group has no leader. Leased limits fall back to their failure modes within 10 seconds"
             runbook_url: https://weir.example/docs/runbooks.md#quota-no-leader
         - alert: WeirQuotaLeaders
           expr: |
@@ -428,16 +441,16 @@ spec:
           for: 5m
           labels: { severity: ticket, service: weir }
           annotations:
-            summary: "{{ $value }} replicas each grant the whole of every leased limit"
+            summary: "{{ $value }} replicas act as quota leader, and each grants the full amount of every leased limit"
             runbook_url: https://weir.example/docs/runbooks.md#quota-leaders
-        # Never right.
+        # Either counter indicates corruption or a bug, so there is no delay.
         - alert: WeirQuotaBroken
           expr: |
             sum by (job) (increase(weir_quota_divergences_total{job="weir"}[15m])) > 0
             or sum by (job) (increase(weir_quota_excess_hits_total{job="weir"}[15m])) > 0
           labels: { severity: page, service: weir }
           annotations:
-            summary: "Two ledgers differ, or a replica spent more than it was granted: one of them is broken"
+            summary: "Quota ledgers have diverged, or a replica spent more than it was granted. Leased limits may be exceeded"
             runbook_url: https://weir.example/docs/runbooks.md#quota-broken
         - alert: WeirQuotaVoterMissing
           expr: |
@@ -447,15 +460,15 @@ spec:
           for: 10m
           labels: { severity: ticket, service: weir }
           annotations:
-            summary: "A voter of the quota group is missing, has failed or lags: without one more, nothing may be granted"
+            summary: "A quota voter is missing, failed or lagging. Losing another may break the quorum"
             runbook_url: https://weir.example/docs/runbooks.md#quota-voter
-        # A handshake that fails may be a scanner's.
+        # Failed handshakes are excluded because port scans cause them.
         - alert: WeirQuotaPeerRefused
           expr: sum by (job, cause) (increase(weir_quota_refused_peers_total{job="weir",cause!="handshake"}[15m])) > 15
           for: 15m
           labels: { severity: ticket, service: weir }
           annotations:
-            summary: "Voters turn a replica away ({{ $labels.cause }}): failure modes answer for its leased limits"
+            summary: "Quota voters are denying a replica ({{ $labels.cause }}). Its leased limits fall back to their failure modes"
             runbook_url: https://weir.example/docs/runbooks.md#quota-lapsed
         - alert: WeirQuotaUnsteady
           expr: max by (job) (weir_quota_term{job="weir"}) - max by (job) (weir_quota_term{job="weir"} offset 15m) >= 4
@@ -469,14 +482,14 @@ spec:
           for: 15m
           labels: { severity: ticket, service: weir }
           annotations:
-            summary: "Leased limits are counted in Redis, as there are too many or their keys are too long: some may admit twice as much"
+            summary: "Some leased counters fell back to Redis because there are too many or their keys are too long. They may allow twice their limit"
             runbook_url: https://weir.example/docs/runbooks.md#quota-untracked
         - alert: WeirClockOff
           expr: max by (job, instance) (weir_quota_clock{job="weir",state=~"off|passive|fenced"}) == 1
           for: 5m
           labels: { severity: ticket, service: weir }
           annotations:
-            summary: "The clock of {{ $labels.instance }} is off"
+            summary: "The clock on {{ $labels.instance }} is skewed"
             runbook_url: https://weir.example/docs/runbooks.md#clock
 
     - name: weir-records
@@ -486,18 +499,18 @@ spec:
           for: 10m
           labels: { severity: ticket, service: weir }
           annotations:
-            summary: "Metrics met their bound ({{ $labels.cause }}): new values are counted as \"other\""
+            summary: "Metrics reached a cardinality cap ({{ $labels.cause }}). New values are counted as \"other\""
             runbook_url: https://weir.example/docs/runbooks.md#cardinality
         - alert: WeirEventsLost
           expr: sum by (job, kind) (increase(weir_events_dropped_total{job="weir",reason="queue"}[15m])) > 0
           labels: { severity: ticket, service: weir }
           annotations:
-            summary: "Events of the kind {{ $labels.kind }} were dropped: the record has a gap"
+            summary: "Some {{ $labels.kind }} events were dropped. The event stream has a gap"
             runbook_url: https://weir.example/docs/runbooks.md#events-lost
 
     - name: weir-escalation
       rules:
-        # Half an hour after a page. alertmanager.yml sends it to the second line.
+        # Fires 30 minutes after a page. alertmanager.yml routes it to the secondary on-call.
         - alert: WeirUnresolved
           expr: |
             max by (job, service, incident) (
@@ -509,5 +522,5 @@ spec:
             )
           labels: { severity: escalate, service: weir }
           annotations:
-            summary: "{{ $labels.incident }} has gone on for {{ $value | humanizeDuration }}"
+            summary: "{{ $labels.incident }} has been active for {{ $value | humanizeDuration }}"
             runbook_url: https://weir.example/docs/runbooks.md#escalation

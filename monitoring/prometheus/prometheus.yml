@@ -1,10 +1,10 @@
-# Prometheus for Weir and the Envoy in front of it. compose.yaml beside it starts it; on one machine it is
+# Scrapes Weir and Envoy. monitoring/compose.yaml uses this file. To run Prometheus directly:
 #
 #   prometheus --config.file=monitoring/prometheus/prometheus.yml --storage.tsdb.retention.time=31d
 #
-# To change: the addresses. The job stays `weir`, as the alerts ask for it.
+# Change the target addresses as needed. Keep the job name `weir`, because the alerts select it.
 global:
-  # The data source in ../grafana/provisioning has to know it.
+  # Must match timeInterval of the data source in ../grafana/provisioning.
   scrape_interval: 15s
   evaluation_interval: 15s
 
@@ -15,11 +15,11 @@ alerting:
     - static_configs: [{ targets: ["localhost:9093"] }]
 
 scrape_configs:
-  # Every replica. In Kubernetes the chart's metrics.podMonitor finds them.
+  # List every replica. In Kubernetes, the chart's metrics.podMonitor discovers them.
   - job_name: weir
     static_configs: [{ targets: ["localhost:6070"] }]
 
-  # Every Envoy that asks Weir. It alone counts the requests that passed as no answer came in time.
+  # List every Envoy that calls Weir. Only Envoy counts the requests that it allowed after an error or a timeout.
   - job_name: envoy
     metrics_path: /stats/prometheus
     static_configs: [{ targets: ["localhost:9901"] }]

@@ -1,10 +1,10 @@
-# As weir.rules.test.yml, of what takes days: the rules are evaluated every four hours only.
+# Tests for alerts that need days of data. Unlike in weir.rules.test.yml, rules are evaluated only every 4 hours.
 rule_files: [weir.rules.yml]
 evaluation_interval: 4h
 group_eval_order: [weir-objectives, weir-errors, weir-objective-alerts]
 
 tests:
-  - name: a slow leak of one request in three hundred is a ticket
+  - name: a steady error ratio of 1 in 300 opens a ticket
     interval: 5m
     input_series:
       - { series: 'weir_answers_total{job="weir",instance="a",answer="ok",degraded="false"}', values: "0+29900x300" }
@@ -15,7 +15,7 @@ tests:
         expr: group by (alertname, severity) (ALERTS{alertstate="firing"})
         exp_samples: [{ labels: '{alertname="WeirAnswersFail", severity="ticket"}', value: 1 }]
 
-  - name: five times as many refusals as yesterday
+  - name: five times as many rejections as a day ago
     interval: 5m
     input_series:
       - { series: 'up{job="weir",instance="a"}', values: "1x390" }
@@ -27,7 +27,17 @@ tests:
         expr: group by (alertname, severity) (ALERTS{alertstate="firing"})
         exp_samples: [{ labels: '{alertname="WeirRefusesMuchMore", severity="ticket"}', value: 1 }]
 
-  - name: a request costs twice what it did a week ago
+  - name: payments over the limit are not rejected requests
+    interval: 5m
+    input_series:
+      - { series: 'up{job="weir",instance="a"}', values: "1x390" }
+      - { series: 'weir_answers_total{job="weir",instance="a",answer="ok",degraded="false"}', values: "0+30000x390" }
+      - { series: 'weir_answers_total{job="weir",instance="a",answer="over_limit",degraded="false"}', values: "0+1500x290 435000+7500x100" }
+      - { series: 'weir_payments_over_limit_total{job="weir",instance="a"}', values: "0x290 0+6000x100" }
+    promql_expr_test:
+      - { eval_time: 32h, expr: 'ALERTS{alertstate="firing"}', exp_samples: [] }
+
+  - name: CPU time per request doubled in a week
     interval: 15m
     input_series:
       - { series: 'up{job="weir",instance="a"}', values: "1x710" }
@@ -40,17 +50,17 @@ tests:
         exp_alerts:
           - exp_labels: { severity: ticket, service: weir, job: weir }
             exp_annotations:
-              summary: A request costs 20us of processor time, half as much again as a week ago
+              summary: CPU time per request is 20us, over 50% more than a week ago
               runbook_url: https://weir.example/docs/runbooks.md#regression
 
-  # Time begins at 0 here. One certificate was made for 30 days; the other lives for two and is renewed each day.
-  - name: a certificate that nobody renews is told of, one that lives for two days is not
+  # Time starts at 0. One certificate is valid for 30 days; the other is valid for 2 days and renewed daily.
+  - name: an unrenewed certificate alerts, but a short-lived one that is renewed does not
     interval: 1h
     input_series:
       - { series: 'up{job="weir",instance="a"}', values: "1x720" }
       - { series: 'weir_certificate_end_timestamp_seconds{job="weir",instance="a",certificate="grpc"}', values: "2592000x720" }
       - { series: 'weir_certificate_begin_timestamp_seconds{job="weir",instance="a",certificate="grpc"}', values: "0x720" }
-      # Of a replica of 0.2.0, which tells no beginning.
+      # A 0.2.0 replica, which reports no start time.
       - { series: 'weir_certificate_end_timestamp_seconds{job="weir",instance="b",certificate="http"}', values: "2592000x720" }
       - { series: 'weir_certificate_end_timestamp_seconds{job="weir",instance="a",certificate="peers"}', values: "172800x23 259200x23 345600x23 432000x23" }
       - { series: 'weir_certificate_begin_timestamp_seconds{job="weir",instance="a",certificate="peers"}', values: "0x23 86400x23 172800x23 259200x23" }
@@ -62,9 +72,9 @@ tests:
         exp_alerts:
           - exp_labels: { severity: ticket, service: weir, job: weir, certificate: grpc }
             exp_annotations:
-              summary: "The certificate grpc ends in 5d 0h 0m 0s, and has not been renewed"
+              summary: "The grpc certificate expires in 5d 0h 0m 0s and has not been renewed"
               runbook_url: https://weir.example/docs/runbooks.md#certificate
           - exp_labels: { severity: ticket, service: weir, job: weir, certificate: http }
             exp_annotations:
-              summary: "The certificate http ends in 5d 0h 0m 0s, and has not been renewed"
+              summary: "The http certificate expires in 5d 0h 0m 0s and has not been renewed"
               runbook_url: https://weir.example/docs/runbooks.md#certificate

@@ -1,11 +1,11 @@
-# `promtool test rules weir.rules.test.yml` tries the alerts on made-up metrics. Most tests list every alert that fires, so
-# an alert that speaks without a cause fails them, too.
+# `promtool test rules weir.rules.test.yml` tests the alerts with synthetic metrics. Most tests list every alert that fires, so
+# a false positive also fails them.
 rule_files: [weir.rules.yml]
 evaluation_interval: 1m
 
 tests:
-  # The objectives.
-  - name: one request in fifty without a decision pages within minutes, and says what to do
+  # SLOs.
+  - name: an error ratio of 2% pages within minutes and links to the runbook
     interval: 1m
     input_series:
       - { series: 'weir_answers_total{job="weir",instance="a",answer="ok",degraded="false"}', values: "0+5880x180" }
@@ -17,12 +17,12 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page, service: weir, job: weir, slo: answers }
             exp_annotations:
-              summary: "In the last five minutes 2% of requests got no decision: Envoy lets them pass, or refuses them with failure_mode_deny"
+              summary: "In the last 5 minutes, 2% of requests got no decision. Envoy allows them unless failure_mode_deny is set"
               runbook_url: https://weir.example/docs/runbooks.md#answers-fail
     promql_expr_test:
       - { eval_time: 10m, expr: 'round(weir_slo:budget_left:ratio_30d{slo="answers"}, 0.1)', exp_samples: [{ labels: '{job="weir", slo="answers"}', value: -19 }] }
 
-  - name: one failure in a service that is hardly asked wakes nobody, but a service that fails altogether does
+  - name: at low traffic, a single error does not page but a total failure does
     interval: 1m
     input_series:
       - { series: 'weir_answers_total{job="weir",instance="a",answer="ok",degraded="false"}', values: "0+5x60 300x60" }
@@ -32,12 +32,12 @@ tests:
       - { eval_time: 30m, expr: 'ALERTS{alertstate="firing"}', exp_samples: [] }
       - eval_time: 75m
         expr: group by (alertname, severity) (ALERTS{alertstate="firing"})
-        # With a day that was good the ticket would not be there. Alertmanager does not tell of it beside the page.
+        # The ticket fires only because there is no healthy history. Alertmanager inhibits it during the page.
         exp_samples:
           - { labels: '{alertname="WeirAnswersFail", severity="page"}', value: 1 }
           - { labels: '{alertname="WeirAnswersFail", severity="ticket"}', value: 1 }
 
-  - name: Redis is away for ten minutes - one page, one ticket that names the server, and both end
+  - name: a 10-minute Redis outage causes one page and one ticket that names the server, and both resolve
     interval: 1m
     input_series:
       - { series: 'weir_answers_total{job="weir",instance="a",answer="ok",degraded="false"}', values: "0+6000x60 360000x10 360000+6000x60" }
@@ -53,7 +53,7 @@ tests:
           - { labels: '{alertname="WeirRedisAvoided", severity="ticket"}', value: 1 }
       - { eval_time: 80m, expr: 'ALERTS{alertstate="firing",severity="page"}', exp_samples: [] }
 
-  - name: answers that come after Envoy has given up page as well
+  - name: responses that exceed Envoy's timeout page
     interval: 1m
     input_series:
       - { series: 'weir_answer_duration_seconds_count{job="weir",instance="a"}', values: "0+6000x60" }
@@ -67,8 +67,8 @@ tests:
           - { labels: '{alertname="WeirAnswersSlow", severity="page"}', value: 1 }
           - { labels: '{alertname="WeirAnswersSlow", severity="ticket"}', value: 1 }
 
-  # Fleets at rest.
-  - name: a fleet that nobody asks, without leased limits, with a management server that has no policies
+  # Idle fleets.
+  - name: an idle fleet without leased limits, whose xDS control plane has no policies
     interval: 1m
     input_series:
       - { series: 'up{job="weir",instance="a"}', values: "1x120" }
@@ -91,7 +91,7 @@ tests:
       - { eval_time: 120m, expr: 'ALERTS', exp_samples: [] }
 
   # Replicas.
-  - name: all replicas are gone, and then Prometheus knows of none; half an hour later the second line hears of it
+  - name: all replicas go down and then disappear from Prometheus; the page escalates after 30 minutes
     interval: 1m
     input_series:
       - { series: 'up{job="weir",instance="a"}', values: "1x10 0x10 _x60" }
@@ -102,7 +102,7 @@ tests:
         exp_alerts: &gone
           - exp_labels: { severity: page, service: weir, job: weir }
             exp_annotations:
-              summary: "No replica of weir answers: Envoy gets no decisions"
+              summary: "All replicas of weir are down. Envoy gets no rate limit decisions"
               runbook_url: https://weir.example/docs/runbooks.md#gone
       - { eval_time: 30m, alertname: WeirGone, exp_alerts: *gone }
       - { eval_time: 39m, alertname: WeirUnresolved, exp_alerts: [] }
@@ -111,10 +111,10 @@ tests:
         exp_alerts:
           - exp_labels: { severity: escalate, service: weir, job: weir, incident: WeirGone }
             exp_annotations:
-              summary: "WeirGone has gone on for 32m 0s"
+              summary: "WeirGone has been active for 32m 0s"
               runbook_url: https://weir.example/docs/runbooks.md#escalation
 
-  - name: one replica is down, one is busy, one is full, one restarts again and again, one has a defect
+  - name: replicas that are down, saturated, low on memory, restarting or reporting internal errors
     interval: 1m
     input_series:
       - { series: 'up{job="weir",instance="down"}', values: "0x60" }
@@ -139,7 +139,7 @@ tests:
           - { labels: '{alertname="WeirDefect", severity="ticket", instance="defect"}', value: 1 }
 
   # Callers.
-  - name: Envoy gets no answers, though Weir knows nothing of it
+  - name: Envoy's calls fail without reaching Weir
     interval: 1m
     input_series:
       - { series: 'up{job="weir",instance="a"}', values: "1x60" }
@@ -151,7 +151,7 @@ tests:
         expr: group by (alertname, severity, job) (ALERTS{alertstate="firing"})
         exp_samples: [{ labels: '{alertname="WeirBypassed", severity="page", job="weir"}', value: 1 }]
 
-  - name: more is asked than can be answered
+  - name: Weir sheds load
     interval: 1m
     input_series:
       - { series: 'up{job="weir",instance="a"}', values: "1x30" }
@@ -165,7 +165,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page, service: weir, job: weir }
             exp_annotations:
-              summary: "Weir is asked for more than it can answer: 9.091% of requests got no decision, and Envoy lets them pass"
+              summary: "Weir is overloaded and shedding 9.091% of requests. Envoy allows them unless failure_mode_deny is set"
               runbook_url: https://weir.example/docs/runbooks.md#overloaded
     promql_expr_test:
       - { eval_time: 10m, expr: 'ALERTS', exp_samples: [] }
@@ -175,7 +175,7 @@ tests:
           - { labels: '{alertname="WeirAnswersFail", severity="page"}', value: 1 }
           - { labels: '{alertname="WeirOverloaded", severity="page"}', value: 1 }
 
-  - name: callers without a certificate, callers beyond the bound, malformed requests, spoilt files; a scanner that came once
+  - name: missing client certificates, too many connections, invalid requests and invalid TLS files alert; a port scan does not
     interval: 1m
     input_series:
       - { series: 'up{job="weir",instance="a"}', values: "1x100" }
@@ -195,7 +195,7 @@ tests:
           - { labels: '{alertname="WeirCertificateNotTaken", severity="ticket"}', value: 1 }
 
   # Rules.
-  - name: a replica without rules is asked, and a domain is broken
+  - name: a replica without rules receives requests, and a domain is broken
     interval: 1m
     input_series:
       - { series: 'up{job="weir",instance="a"}', values: "1x20" }
@@ -209,7 +209,21 @@ tests:
           - { labels: '{alertname="WeirNoRules", severity="page"}', value: 1 }
           - { labels: '{alertname="WeirDomainBroken", severity="page"}', value: 1 }
 
-  - name: an edit is refused, and one replica has other rules
+  - name: a lasting replication problem on one replica alerts; one that the replicas repair does not
+    interval: 1m
+    input_series:
+      - { series: 'up{job="weir",instance="a"}', values: "1x20" }
+      - { series: 'weir_replication_problem{job="weir",instance="a",problem="customers_out_of_sync"}', values: "0x4 1 0x15" }
+      - { series: 'weir_replication_problem{job="weir",instance="a",problem="customers_lost"}', values: "0x9 1x10" }
+      - { series: 'weir_replication_problem{job="weir",instance="b",problem="customers_lost"}', values: "0x20" }
+    promql_expr_test:
+      - { eval_time: 5m, expr: 'ALERTS{alertstate="firing"}', exp_samples: [] }
+      - eval_time: 11m
+        expr: group by (alertname, problem) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - { labels: '{alertname="WeirReplicationProblem", problem="customers_lost"}', value: 1 }
+
+  - name: an edit is invalid, and one replica has different rules
     interval: 1m
     input_series:
       - { series: 'up{job="weir",instance="a"}', values: "1x60" }
@@ -224,7 +238,7 @@ tests:
           - { labels: '{alertname="WeirLimitsRefused", severity="ticket"}', value: 1 }
           - { labels: '{alertname="WeirRulesDiffer", severity="ticket"}', value: 1 }
 
-  - name: a domain that no file has, and one whose rules never fit; another has rules that fit sometimes
+  - name: an unknown domain and one whose rules never match alert; one whose rules sometimes match does not
     interval: 1m
     input_series:
       - { series: 'up{job="weir",instance="a"}', values: "1x120" }
@@ -243,7 +257,7 @@ tests:
           - { labels: '{alertname="WeirUnknownDomain", severity="ticket", domain="shpo"}', value: 1 }
           - { labels: '{alertname="WeirNoRuleFits", severity="ticket", domain="keys"}', value: 1 }
 
-  - name: the management server is away
+  - name: the xDS control plane is unavailable
     interval: 1m
     input_series:
       - { series: 'up{job="weir",instance="a"}', values: "1x30" }
@@ -254,7 +268,7 @@ tests:
         exp_samples: [{ labels: '{alertname="WeirManagementServerAway", severity="ticket"}', value: 1 }]
 
   # Redis.
-  - name: Redis has lost its data, and its clock is off; another has never been reached
+  - name: Redis has lost its data, and its clock is skewed; another Redis was never reachable
     interval: 1m
     input_series:
       - { series: 'up{job="weir",instance="a"}', values: "1x30" }
@@ -287,7 +301,7 @@ tests:
           - { labels: '{alertname="WeirQuotaNoLeader", severity="page"}', value: 1 }
           - { labels: '{alertname="WeirQuotaVoterMissing", severity="ticket"}', value: 1 }
 
-  - name: two leaders, a clock that is off, ledgers that differ, many elections, limits without room, a stranger
+  - name: two leaders, clock skew, diverged ledgers, frequent elections, untracked counters and a denied peer
     interval: 1m
     input_series:
       - { series: 'up{job="weir",instance="a"}', values: "1x60" }
@@ -312,8 +326,8 @@ tests:
           - { labels: '{alertname="WeirQuotaUntracked", severity="ticket"}', value: 1 }
           - { labels: '{alertname="WeirQuotaPeerRefused", severity="ticket"}', value: 1 }
 
-  # Records.
-  - name: metrics have met their bound, and events were dropped
+  # Metrics and events.
+  - name: metrics reached a cardinality cap, and events were dropped
     interval: 1m
     input_series:
       - { series: 'up{job="weir",instance="a"}', values: "1x60" }

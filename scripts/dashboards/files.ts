@@ -1,19 +1,19 @@
 /** Writes the dashboards where Grafana's provisioning, kustomize and the chart find them. */
 import { mkdirSync, writeFileSync } from 'node:fs';
-import { dashboardText } from './grafana.ts';
+import { renderDashboard } from './grafana.ts';
 import { INTERNALS } from './internals.ts';
 import { LIMITS } from './limits.ts';
 import { OVERVIEW } from './overview.ts';
 
-/** A chart can only read what lies inside of it. */
+/** A Helm chart can read only its own files, so it gets a copy. */
 const FOLDERS = ['monitoring/grafana/dashboards/', 'k8s/chart/dashboards/'];
 
-/** Writes all below `root`. */
+/** Writes all dashboards under `root`. */
 export function writeDashboards(root: URL): void {
   for (const folder of FOLDERS) {
     mkdirSync(new URL(folder, root), { recursive: true });
     for (const dashboard of [OVERVIEW, LIMITS, INTERNALS]) {
-      writeFileSync(new URL(`${folder}${dashboard.uid}.json`, root), dashboardText(dashboard));
+      writeFileSync(new URL(`${folder}${dashboard.uid}.json`, root), renderDashboard(dashboard));
     }
   }
 }

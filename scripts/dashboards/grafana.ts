@@ -1,6 +1,4 @@
-/**
- * The dashboards in Grafana's classic JSON. Kept to what Grafana 10 knows: newer ones change it as they load it.
- */
+/** Renders a dashboard as Grafana 10 classic JSON. Newer Grafana versions migrate it on load. */
 import {
   AnnotationQueryBuilder,
   DashboardBuilder,
@@ -14,25 +12,27 @@ import {
   VariableSort,
 } from '@grafana/grafana-foundation-sdk/dashboard';
 import type { Dashboard, Panel, Variable } from './panel.ts';
-import { thresholds, type VisualBuilder, visualOf } from './visuals.ts';
+import { buildThresholds, buildVisual, type VisualBuilder } from './visuals.ts';
 
-/** The last version of the classic model that Grafana 10 has. */
+/** The newest schema version that Grafana 10 supports. */
 const SCHEMA_VERSION = 39;
-/** Where the reader's copy of docs/runbooks.md is. The alerts name the same address, to be replaced in both. */
+/** A placeholder for the URL of docs/runbooks.md. Users replace it here and in the alerts. */
 const RUNBOOKS = 'https://weir.example/docs/runbooks.md';
 const TAG = 'weir';
-/** The reader's choice: a data source of a fixed name would tie the files to one Grafana. */
-const SOURCE = { type: 'prometheus', uid: '${datasource}' } as const;
+/**
+ * The data source is a dashboard variable, because a fixed one would tie the dashboards to one Grafana installation.
+ */
+const DATA_SOURCE = { type: 'prometheus', uid: '${datasource}' } as const;
 
-interface Choice {
+interface VariableQuery {
   readonly label: string;
   readonly query: string;
-  /** What All stands for; the values that were found when absent. */
+  /** The pattern that "All" expands to. Defaults to the discovered values. */
   readonly all?: string;
 }
 
-const VARIABLES: Record<Variable, Choice> = {
-  // All services that are Weir, not everything that Prometheus reads.
+const VARIABLES: Record<Variable, VariableQuery> = {
+  // Lists only the scrape jobs that run Weir.
   job: { label: 'Service', query: 'label_values(weir_build_info, job)' },
   domain: {
     label: 'Domain',
@@ -46,24 +46,23 @@ const VARIABLES: Record<Variable, Choice> = {
   },
 };
 
-/** Lines across all charts: what changed when the trouble began. */
-const MARKS = [
+/** Annotations on every chart, to correlate an incident with a change. */
+const ANNOTATIONS = [
   {
     name: 'Limits changed',
-    colour: 'blue',
+    color: 'blue',
     title: 'Limits changed',
-    expr: 'sum by (job) (changes(weir_rule_set_version{job=~"$job"}[1m])) > 0',
+    expr: 'sum by (job) (changes(weir_rule_set_version{job=~"$job"}[$__rate_interval])) > 0',
   },
   {
     name: 'Restarts',
-    colour: 'orange',
+    color: 'orange',
     title: 'Restart of {{instance}}',
-    expr: 'changes(process_start_time_seconds{job=~"$job"}[1m]) > 0',
+    expr: 'changes(process_start_time_seconds{job=~"$job"}[$__rate_interval]) > 0',
   },
 ] as const;
 
-/** The text of its file. */
-export function dashboardText(dashboard: Dashboard): string {
+export function renderDashboard(dashboard: Dashboard): string {
   const { uid, title, variables, rows } = dashboard;
   const builder = new DashboardBuilder(title)
     .uid(uid)
@@ -82,60 +81,61 @@ export function dashboardText(dashboard: Dashboard): string {
     .withVariable(
       new DatasourceVariableBuilder('datasource').label('Prometheus').type('prometheus'),
     );
-  for (const name of variables) builder.withVariable(variableOf(name));
-  for (const { name, colour, title: titleFormat, expr } of MARKS) {
-    const mark = new AnnotationQueryBuilder().name(name).datasource(SOURCE).enable(true);
-    builder.annotation(mark.iconColor(colour).expr(expr).titleFormat(titleFormat).step('15s'));
+  for (const name of variables) builder.withVariable(buildVariable(name));
+  for (const { name, color, title: titleFormat, expr } of ANNOTATIONS) {
+    const annotation = new AnnotationQueryBuilder().name(name).datasource(DATA_SOURCE).enable(true);
+    builder.annotation(annotation.iconColor(color).expr(expr).titleFormat(titleFormat).step('15s'));
   }
   let id = 0;
   for (const row of rows) {
     id += 1;
-    const rowBuilder = new RowBuilder(row.title).id(id).collapsed(row.isClosed === true);
+    const rowBuilder = new RowBuilder(row.title).id(id).collapsed(row.isCollapsed === true);
     const panels = row.panels.map((panel) => {
       id += 1;
-      return panelOf(panel).id(id);
+      return buildPanel(panel).id(id);
     });
-    // A closed row holds its panels; those of an open one follow it.
-    if (row.isClosed) for (const panel of panels) rowBuilder.withPanel(panel);
+    // Grafana nests the panels of a collapsed row, but lists those of an expanded row after it.
+    if (row.isCollapsed) for (const panel of panels) rowBuilder.withPanel(panel);
     builder.withRow(rowBuilder);
-    if (!row.isClosed) for (const panel of panels) builder.withPanel(panel);
+    if (!row.isCollapsed) for (const panel of panels) builder.withPanel(panel);
   }
   const model = { ...builder.build(), schemaVersion: SCHEMA_VERSION };
-  return `${JSON.stringify(model, inSight, 2)}\n`;
+  return `${JSON.stringify(model, omitMenuPlacement, 2)}\n`;
 }
 
-/** Without what newer Grafanas take as: hide this link in a menu. */
-function inSight(name: string, value: unknown): unknown {
+/** Drops the SDK's default link placement, which makes newer Grafana versions hide links in a menu. */
+function omitMenuPlacement(name: string, value: unknown): unknown {
   return name === 'placement' && value === 'inControlsMenu' ? undefined : value;
 }
 
-function panelOf(panel: Panel): VisualBuilder {
-  const { title, question, width, height, unit, judgement, decimals, min, max } = panel;
-  const builder = visualOf(panel)
+function buildPanel(panel: Panel): VisualBuilder {
+  const { title, question, width, height, unit, thresholds, decimals, min, max } = panel;
+  const builder = buildVisual(panel)
     .title(title)
     .description(question)
-    .datasource(SOURCE)
+    .datasource(DATA_SOURCE)
     .span(width)
     .height(height)
-    .unit(unit)
-    .thresholds(thresholds(judgement));
+    .thresholds(buildThresholds(thresholds));
+  // A default unit would make Grafana format a table's label columns as numbers.
+  if (panel.kind !== 'table') builder.unit(unit);
   if (decimals !== undefined) builder.decimals(decimals);
   if (min !== undefined) builder.min(min);
   if (max !== undefined) builder.max(max);
-  if (judgement.runbook !== null) {
-    const url = judgement.runbook === '' ? RUNBOOKS : `${RUNBOOKS}#${judgement.runbook}`;
-    const link = new DashboardLinkBuilder('What to do').type(DashboardLinkType.Link).url(url);
+  if (thresholds.runbook !== null) {
+    const url = thresholds.runbook === '' ? RUNBOOKS : `${RUNBOOKS}#${thresholds.runbook}`;
+    const link = new DashboardLinkBuilder('Runbook').type(DashboardLinkType.Link).url(url);
     builder.links([link.targetBlank(true)]);
   }
   return builder;
 }
 
-function variableOf(name: Variable): QueryVariableBuilder {
+function buildVariable(name: Variable): QueryVariableBuilder {
   const { label, query, all } = VARIABLES[name];
   const builder = new QueryVariableBuilder(name)
     .label(label)
     .query(query)
-    .datasource(SOURCE)
+    .datasource(DATA_SOURCE)
     .refresh(VariableRefresh.OnTimeRangeChanged)
     .sort(VariableSort.AlphabeticalAsc)
     .multi(true)

@@ -1,4 +1,4 @@
-/** What happens inside of a replica and between them: for whom the overview said where to look. */
+/** The drill-down dashboard for Redis, global quotas, the process, events and certificates. */
 import {
   type Dashboard,
   highIsGood,
@@ -11,17 +11,17 @@ import {
 
 const JOB = 'job=~"$job"';
 const REPLICA = `${JOB},instance=~"$instance"`;
-const NOW = '[$__rate_interval]';
+const RATE_INTERVAL = '[$__rate_interval]';
 const DAY_S = 86_400;
-const THIRD = { width: 8, height: 8 } as const;
-const QUARTER = { width: 6, height: 8 } as const;
+const THIRD_WIDTH = { width: 8, height: 8 } as const;
+const QUARTER_WIDTH = { width: 6, height: 8 } as const;
 
-function rate(metric: string, by: string, legend: string): Query {
-  return { expr: `sum by (${by}) (rate(${metric}{${REPLICA}}${NOW}))`, legend };
+function buildRateQuery(metric: string, by: string, legend: string): Query {
+  return { expr: `sum by (${by}) (rate(${metric}{${REPLICA}}${RATE_INTERVAL}))`, legend };
 }
 
-/** CPU of the replicas for each call that they answered. */
-function cpuOfRequest(offset = ''): string {
+/** CPU time per response, over all selected replicas. */
+function buildCpuPerRequestExpr(offset = ''): string {
   const sum = (metric: string): string => `sum(rate(${metric}{${REPLICA}}[5m]${offset}))`;
   return `${sum('process_cpu_seconds_total')} / (${sum('weir_answers_total')} > 0)`;
 }
@@ -32,42 +32,42 @@ const REDIS: Row = {
     {
       kind: 'timeseries',
       title: 'Calls and charges',
-      question: 'How well do requests travel together? Each call carries a batch of charges.',
-      ...THIRD,
+      question: 'How effective is batching? Each Redis call carries a batch of charges.',
+      ...THIRD_WIDTH,
       unit: 'ops',
       min: 0,
-      judgement: neutral(),
+      thresholds: neutral(),
       queries: [
-        rate('weir_redis_calls_total', 'redis', '{{redis}} calls'),
-        rate('weir_redis_charges_total', 'redis', '{{redis}} charges'),
+        buildRateQuery('weir_redis_calls_total', 'redis', '{{redis}} calls'),
+        buildRateQuery('weir_redis_charges_total', 'redis', '{{redis}} charges'),
       ],
     },
     {
       kind: 'timeseries',
-      title: 'Failures of Redis',
-      question: 'What goes wrong on the way?',
-      ...THIRD,
+      title: 'Redis errors',
+      question: 'Why do Redis calls fail?',
+      ...THIRD_WIDTH,
       unit: 'ops',
       min: 0,
-      judgement: neutral('redis'),
+      thresholds: neutral('redis'),
       queries: [
-        rate('weir_redis_timeouts_total', 'redis', '{{redis}} timeouts'),
-        rate('weir_redis_overloads_total', 'redis', '{{redis}} overloads'),
-        rate('weir_redis_reconnects_total', 'redis', '{{redis}} reconnects'),
+        buildRateQuery('weir_redis_timeouts_total', 'redis', '{{redis}} timeouts'),
+        buildRateQuery('weir_redis_overloads_total', 'redis', '{{redis}} overloads'),
+        buildRateQuery('weir_redis_reconnects_total', 'redis', '{{redis}} reconnects'),
         {
-          expr: `sum by (node, class) (rate(weir_redis_errors_total{${REPLICA}}${NOW})) > 0`,
+          expr: `sum by (node, class) (rate(weir_redis_errors_total{${REPLICA}}${RATE_INTERVAL})) > 0`,
           legend: '{{node}} {{class}}',
         },
       ],
     },
     {
       kind: 'timeseries',
-      title: 'Breakers opened',
-      question: 'Does a breaker open for moments that the state of the overview misses?',
-      ...THIRD,
+      title: 'Circuit breaker openings',
+      question: 'Do circuit breakers open too briefly to appear on the overview?',
+      ...THIRD_WIDTH,
       unit: 'none',
       min: 0,
-      judgement: neutral('redis'),
+      thresholds: neutral('redis'),
       queries: [
         {
           expr: `sum by (redis, node, class) (increase(weir_breaker_openings_total{${REPLICA}}[5m]))`,
@@ -77,11 +77,12 @@ const REDIS: Row = {
     },
     {
       kind: 'timeseries',
-      title: 'Clock of Redis',
-      question: 'Do windows end when they should? They go by the clock of Redis.',
-      ...THIRD,
+      title: 'Redis clock skew',
+      question:
+        'How far is the Redis clock from the replica clocks? Windows follow the Redis clock.',
+      ...THIRD_WIDTH,
       unit: 's',
-      judgement: lowIsGood(0.05, 0.5, 'clock'),
+      thresholds: lowIsGood(0.05, 0.5, 'clock'),
       queries: [
         {
           expr: `max by (node) (abs(weir_redis_clock_ahead_seconds{${REPLICA}}))`,
@@ -91,26 +92,26 @@ const REDIS: Row = {
     },
     {
       kind: 'timeseries',
-      title: 'Counted without Redis',
-      question: 'What became of hits that were admitted while Redis was away?',
-      ...THIRD,
+      title: 'Hits during outages',
+      question: 'Were hits that were allowed during a Redis outage charged afterward?',
+      ...THIRD_WIDTH,
       unit: 'ops',
       min: 0,
-      judgement: neutral('answers-degraded'),
+      thresholds: neutral('answers-degraded'),
       queries: [
-        rate('weir_local_hits_replayed_total', 'job', 'charged later'),
-        rate('weir_local_hits_lost_total', 'job', 'never charged'),
-        rate('weir_redis_lost_hits_total', 'redis', '{{redis}} lost them'),
+        buildRateQuery('weir_local_hits_replayed_total', 'job', 'charged later'),
+        buildRateQuery('weir_local_hits_lost_total', 'job', 'never charged'),
+        buildRateQuery('weir_redis_lost_hits_total', 'redis', 'lost by {{redis}}'),
       ],
     },
     {
       kind: 'timeseries',
-      title: 'Waiting for Redis',
-      question: 'Does work pile up?',
-      ...THIRD,
+      title: 'Redis queue length',
+      question: 'How many requests are queued for Redis?',
+      ...THIRD_WIDTH,
       unit: 'none',
       min: 0,
-      judgement: neutral('redis'),
+      thresholds: neutral('redis'),
       queries: [
         {
           expr: `sum by (node) (weir_redis_queued_requests{${REPLICA}})`,
@@ -123,53 +124,53 @@ const REDIS: Row = {
 
 const QUOTAS: Row = {
   title: 'Global quotas',
-  isClosed: true,
+  isCollapsed: true,
   panels: [
     {
       kind: 'timeseries',
       title: 'Leaders',
-      question: 'Is there one? With none, limits are kept by shares that run out.',
-      ...QUARTER,
+      question: 'Is there exactly one leader? Without one, shares expire and failure modes apply.',
+      ...QUARTER_WIDTH,
       unit: 'none',
       min: 0,
-      judgement: oneIsGood('quota-no-leader'),
+      thresholds: oneIsGood('quota-no-leader'),
       queries: [{ expr: `sum by (job) (weir_quota_leader{${JOB}})`, legend: '{{job}}' }],
     },
     {
       kind: 'timeseries',
       title: 'Voters',
-      question:
-        'Do all voters hear each other? With one less than half of them nothing is granted.',
-      ...QUARTER,
+      question: 'Can the voters reach each other? Grants require a majority.',
+      ...QUARTER_WIDTH,
       unit: 'none',
       min: 0,
-      judgement: neutral('quota-voter'),
+      thresholds: neutral('quota-voter'),
       queries: [
         {
-          // Whoever is no voter has no term, and hears nobody.
+          // Only voters have a Raft term above 0, so the filter excludes non-voters, which report no peers.
           expr: `min by (job) (weir_quota_peers{${JOB}} and on (job, instance) weir_quota_term{${JOB}} > 0) + 1`,
-          legend: 'heard',
+          legend: 'reachable',
         },
-        { expr: `max by (job) (weir_quota_voters{${JOB}})`, legend: 'of' },
+        { expr: `max by (job) (weir_quota_voters{${JOB}})`, legend: 'configured' },
       ],
     },
     {
       kind: 'timeseries',
-      title: 'Who decides leased limits',
-      question: 'Does leasing pay? The more shares decide, the fewer requests wait for the leader.',
-      ...QUARTER,
+      title: 'Leased limit decisions',
+      question:
+        'How are leased limits decided? Requests that a replica decides from its own share do not wait for the leader.',
+      ...QUARTER_WIDTH,
       unit: 'ops',
-      judgement: neutral('quota-lapsed'),
+      thresholds: neutral('quota-lapsed'),
       isStacked: true,
-      queries: [rate('weir_quota_decisions_total', 'result', '{{result}}')],
+      queries: [buildRateQuery('weir_quota_decisions_total', 'result', '{{result}}')],
     },
     {
       kind: 'timeseries',
-      title: 'Clocks of the voters',
-      question: 'Does a clock go astray? From 250 ms on a voter leaves leading to others.',
-      ...QUARTER,
+      title: 'Voter clock skew',
+      question: 'How far apart are the voter clocks? The warning threshold is 50 ms.',
+      ...QUARTER_WIDTH,
       unit: 's',
-      judgement: lowIsGood(0.05, 0.25, 'clock'),
+      thresholds: lowIsGood(0.05, 0.25, 'clock'),
       queries: [
         {
           expr: `max by (instance) (abs(weir_quota_peer_skew_seconds{${REPLICA}}))`,
@@ -182,16 +183,16 @@ const QUOTAS: Row = {
 
 const PROCESS: Row = {
   title: 'Process',
-  isClosed: true,
+  isCollapsed: true,
   panels: [
     {
       kind: 'timeseries',
       title: 'Memory',
-      question: 'Does it grow without end? At 100 % the process is ended.',
-      ...THIRD,
+      question: 'Is memory usage growing without bound? At 100%, the process is killed.',
+      ...THIRD_WIDTH,
       unit: 'percentunit',
       min: 0,
-      judgement: lowIsGood(0.8, 0.9, 'memory'),
+      thresholds: lowIsGood(0.8, 0.9, 'memory'),
       queries: [
         {
           expr:
@@ -204,11 +205,11 @@ const PROCESS: Row = {
     {
       kind: 'timeseries',
       title: 'Event loop lag, p99',
-      question: 'Is a process late by itself?',
-      ...THIRD,
+      question: 'Is the process itself adding latency?',
+      ...THIRD_WIDTH,
       unit: 's',
       min: 0,
-      judgement: lowIsGood(0.02, 0.05, 'saturated'),
+      thresholds: lowIsGood(0.02, 0.05, 'saturated'),
       queries: [
         {
           expr: `max by (instance) (nodejs_eventloop_lag_p99_seconds{${REPLICA}})`,
@@ -218,25 +219,25 @@ const PROCESS: Row = {
     },
     {
       kind: 'timeseries',
-      title: 'CPU for a request',
-      question: 'Did a release make requests dearer? Compare with the week before.',
-      ...THIRD,
+      title: 'CPU per request',
+      question: 'Has CPU time per request increased since last week?',
+      ...THIRD_WIDTH,
       unit: 's',
       min: 0,
-      judgement: neutral('regression'),
+      thresholds: neutral('regression'),
       queries: [
-        { expr: cpuOfRequest(), legend: 'now' },
-        { expr: cpuOfRequest(' offset 1w'), legend: 'a week ago' },
+        { expr: buildCpuPerRequestExpr(), legend: 'now' },
+        { expr: buildCpuPerRequestExpr(' offset 1w'), legend: 'a week ago' },
       ],
     },
     {
       kind: 'timeseries',
       title: 'Connections',
-      question: 'Do the Envoys spread over the replicas?',
-      ...THIRD,
+      question: 'Are Envoy’s connections balanced across replicas?',
+      ...THIRD_WIDTH,
       unit: 'none',
       min: 0,
-      judgement: neutral(),
+      thresholds: neutral(),
       queries: [
         {
           expr: `sum by (instance) (weir_grpc_connections{${REPLICA}})`,
@@ -246,15 +247,15 @@ const PROCESS: Row = {
     },
     {
       kind: 'timeseries',
-      title: 'Given up by callers',
-      question: 'Does Envoy cancel before the answer?',
-      ...THIRD,
+      title: 'Canceled calls',
+      question: 'Does Envoy cancel calls before Weir responds?',
+      ...THIRD_WIDTH,
       unit: 'ops',
       min: 0,
-      judgement: neutral('answers-slow'),
+      thresholds: neutral('answers-slow'),
       queries: [
         {
-          expr: `sum by (instance) (rate(weir_grpc_streams_total{${REPLICA},event="reset_by_peer"}${NOW}))`,
+          expr: `sum by (instance) (rate(weir_grpc_streams_total{${REPLICA},event="reset_by_peer"}${RATE_INTERVAL}))`,
           legend: '{{instance}}',
         },
       ],
@@ -262,11 +263,11 @@ const PROCESS: Row = {
     {
       kind: 'timeseries',
       title: 'Series',
-      question: 'Do metrics grow with the traffic?',
-      ...THIRD,
+      question: 'Is metric cardinality growing with traffic?',
+      ...THIRD_WIDTH,
       unit: 'none',
       min: 0,
-      judgement: neutral('cardinality'),
+      thresholds: neutral('cardinality'),
       queries: [
         {
           expr: `max by (instance) (scrape_samples_scraped{${REPLICA}})`,
@@ -277,39 +278,41 @@ const PROCESS: Row = {
   ],
 };
 
-const REST: Row = {
+const EVENTS_AND_CERTIFICATES: Row = {
   title: 'Events and certificates',
-  isClosed: true,
+  isCollapsed: true,
   panels: [
     {
       kind: 'timeseries',
       title: 'Events written',
-      question: 'How much is told to the audit, and of abuse?',
-      ...THIRD,
+      question: 'How many audit and abuse events are recorded?',
+      ...THIRD_WIDTH,
       unit: 'ops',
       min: 0,
-      judgement: neutral(),
-      queries: [rate('weir_events_written_total', 'kind', '{{kind}}')],
+      thresholds: neutral(),
+      queries: [buildRateQuery('weir_events_written_total', 'kind', '{{kind}}')],
     },
     {
       kind: 'timeseries',
-      title: 'Events lost',
-      question: 'Has the audit a gap?',
-      ...THIRD,
+      title: 'Events dropped',
+      question: 'Do the event streams have gaps?',
+      ...THIRD_WIDTH,
       unit: 'ops',
       min: 0,
-      judgement: neutral('events-lost'),
-      queries: [rate('weir_events_dropped_total', 'kind, reason', '{{kind}}: {{reason}}')],
+      thresholds: neutral('events-lost'),
+      queries: [
+        buildRateQuery('weir_events_dropped_total', 'kind, reason', '{{kind}}: {{reason}}'),
+      ],
     },
     {
       kind: 'bargauge',
-      title: 'Certificates end in',
-      question: 'Which has to be renewed? Two weeks leave ten working days.',
-      ...THIRD,
+      title: 'Time to certificate expiry',
+      question: 'Which certificates need renewal? The warning starts 14 days before expiry.',
+      ...THIRD_WIDTH,
       unit: 's',
       min: 0,
       max: 90 * DAY_S,
-      judgement: highIsGood(14 * DAY_S, 3 * DAY_S, 'certificate'),
+      thresholds: highIsGood(14 * DAY_S, 3 * DAY_S, 'certificate'),
       query: {
         expr: `min by (certificate) (weir_certificate_end_timestamp_seconds{${JOB}}) - time()`,
         legend: '{{certificate}}',
@@ -322,5 +325,5 @@ export const INTERNALS: Dashboard = {
   uid: 'weir-internals',
   title: 'Weir / Internals',
   variables: ['job', 'instance'],
-  rows: [REDIS, QUOTAS, PROCESS, REST],
+  rows: [REDIS, QUOTAS, PROCESS, EVENTS_AND_CERTIFICATES],
 };

@@ -1,106 +1,136 @@
-/** What do the limits do, to whom, and are they the ones that were written? */
+/** The dashboard for limit utilization, rejections and configuration status. */
 import { type Dashboard, lowIsGood, neutral, type Row } from './panel.ts';
 
 const JOB = 'job=~"$job"';
 const RULES = `${JOB},domain=~"$domain"`;
-/** Limits by the minute refuse in waves, which shorter ranges draw as a saw. */
-const CALM = '[5m]';
-const LIMIT = 'domain, rule, limit';
-const NAMED = '{{domain}} {{rule}} {{limit}}';
+/** Per-minute limits reject in bursts, which a shorter range would draw as a sawtooth. */
+const SMOOTHING_RANGE = '[5m]';
+const LIMIT_LABELS = 'domain, rule, limit';
+const LIMIT_LEGEND = '{{domain}} {{rule}} {{limit}}';
 
-const hits = (outcome = ''): string =>
-  `sum by (${LIMIT}) (rate(weir_rule_hits_total{${RULES}${outcome}}${CALM}))`;
-const FULLEST = `max by (${LIMIT}) (weir_rule_fullest_ratio{${RULES}})`;
-/** 80 % is where NEAR_LIMIT_RATIO begins to count, and beyond 100 % somebody is turned away. */
-const fullness = lowIsGood(0.8, 1, 'rule-exhausted');
+const buildHitsExpr = (outcome = ''): string =>
+  `sum by (${LIMIT_LABELS}) (rate(weir_rule_hits_total{${RULES}${outcome}}${SMOOTHING_RANGE}))`;
+const buildRejectionsExpr = (outcome: 'rejected' | 'shadowed'): string =>
+  `sum by (${LIMIT_LABELS}) (rate(weir_rule_rejections_total{${RULES},outcome="${outcome}"}${SMOOTHING_RANGE}))`;
+const PEAK_UTILIZATION = `max by (${LIMIT_LABELS}) (weir_rule_fullest_ratio{${RULES}})`;
+/** 80% is the default NEAR_LIMIT_RATIO. Above 100%, requests are rejected. */
+const utilizationThresholds = lowIsGood(0.8, 1, 'rule-exhausted');
 
-const NEAR: Row = {
-  title: 'Which limit is near its end?',
+const UTILIZATION: Row = {
+  title: 'Utilization',
   panels: [
     {
       kind: 'table',
-      title: 'Fullest counter of each limit',
+      title: 'Peak utilization by limit',
       question:
-        'Which limit is used up, by the one key that uses it most? Above 100 % somebody is turned away, ' +
-        'and the more the further demand is beyond the limit.',
+        'How much of each limit does its busiest key use? Above 100%, that key exceeds the limit. ' +
+        'Blocked keys and keys with their own override are excluded.',
       width: 24,
       height: 9,
       unit: 'none',
-      judgement: fullness,
+      thresholds: utilizationThresholds,
       labels: ['domain', 'rule', 'limit', 'mode'],
       columns: [
-        { name: 'Fullest', expr: FULLEST, unit: 'percentunit', decimals: 0, judgement: fullness },
+        {
+          name: 'Utilization',
+          expr: PEAK_UTILIZATION,
+          unit: 'percentunit',
+          decimals: 0,
+          thresholds: utilizationThresholds,
+        },
         {
           name: 'Limit',
-          expr: `max by (${LIMIT}, mode) (weir_rule_limit{${RULES}})`,
+          expr: `max by (${LIMIT_LABELS}, mode) (weir_rule_limit{${RULES}})`,
           unit: 'none',
           isHidden: true,
         },
-        { name: 'Hits/s', expr: hits(), unit: 'none', decimals: 2 },
-        { name: 'Turned away/s', expr: hits(',outcome="over"'), unit: 'none', decimals: 2 },
+        { name: 'Hits/s', expr: buildHitsExpr(), unit: 'none', decimals: 2 },
+        {
+          name: 'Rejected requests/s',
+          expr: buildRejectionsExpr('rejected'),
+          unit: 'none',
+          decimals: 2,
+        },
       ],
-      sortedBy: 'Fullest',
+      sortedBy: 'Utilization',
     },
     {
       kind: 'timeseries',
-      title: 'Fullest counter over time',
-      question: 'Is it a peak or a trend?',
+      title: 'Peak utilization over time',
+      question: 'Is high utilization a spike or a trend?',
       width: 12,
       height: 8,
       unit: 'percentunit',
       min: 0,
-      judgement: fullness,
-      queries: [{ expr: `topk(10, ${FULLEST})`, legend: NAMED }],
+      thresholds: utilizationThresholds,
+      queries: [{ expr: `topk(10, ${PEAK_UTILIZATION})`, legend: LIMIT_LEGEND }],
     },
     {
       kind: 'timeseries',
-      title: 'Turned away, by limit',
-      question: 'Which limit refuses most?',
+      title: 'Rejections by limit',
+      question:
+        'Which limits reject the most requests? A request that exceeds several limits counts for each.',
       width: 12,
       height: 8,
-      unit: 'ops',
+      unit: 'reqps',
       min: 0,
-      judgement: neutral('much-turned-away'),
+      thresholds: neutral('much-turned-away'),
       isStacked: true,
-      queries: [{ expr: `topk(10, ${hits(',outcome="over"')})`, legend: NAMED }],
+      queries: [{ expr: `topk(10, ${buildRejectionsExpr('rejected')})`, legend: LIMIT_LEGEND }],
     },
   ],
 };
 
-const WHO: Row = {
-  title: 'Who is turned away, and who would be?',
+const REJECTIONS: Row = {
+  title: 'Shadow mode and rejected keys',
   panels: [
     {
       kind: 'timeseries',
-      title: 'Would be turned away',
+      title: 'Shadow mode hits over limit',
       question:
-        'What would a limit on trial do? This share of its hits would be refused without shadow_mode.',
-      width: 12,
+        'What share of each shadow mode limit’s hits would be rejected if it were enforced?',
+      width: 8,
       height: 8,
       unit: 'percentunit',
       min: 0,
-      judgement: neutral(),
+      thresholds: neutral(),
       queries: [
         {
           expr:
-            `${hits(',outcome="shadowed"')} / (${hits()} > 0) ` +
-            `and on (${LIMIT}) weir_rule_limit{${RULES},mode="shadow"}`,
-          legend: NAMED,
+            `${buildHitsExpr(',outcome="shadowed"')} / (${buildHitsExpr()} > 0) ` +
+            `and on (${LIMIT_LABELS}) weir_rule_limit{${RULES},mode="shadow"}`,
+          legend: LIMIT_LEGEND,
         },
       ],
     },
     {
       kind: 'timeseries',
-      title: 'Who is turned away most',
-      question: 'Few keys, or many? Off until METRICS_LIMITED_KEYS_MAX says how many to show.',
-      width: 12,
+      title: 'Shadow mode rejections',
+      question: 'How many requests would each limit in shadow mode reject if it were enforced?',
+      width: 8,
       height: 8,
-      unit: 'ops',
+      unit: 'reqps',
       min: 0,
-      judgement: neutral('much-turned-away'),
+      thresholds: neutral(),
       queries: [
         {
-          expr: `topk(10, sum by (rule, key) (rate(weir_limited_key_hits_total{${JOB}}${CALM})))`,
+          expr: `${buildRejectionsExpr('shadowed')} and on (${LIMIT_LABELS}) weir_rule_limit{${RULES},mode="shadow"}`,
+          legend: LIMIT_LEGEND,
+        },
+      ],
+    },
+    {
+      kind: 'timeseries',
+      title: 'Most rejected keys',
+      question: 'Do rejections affect a few keys or many? Requires METRICS_LIMITED_KEYS_MAX.',
+      width: 8,
+      height: 8,
+      unit: 'reqps',
+      min: 0,
+      thresholds: neutral('much-turned-away'),
+      queries: [
+        {
+          expr: `topk(10, sum by (rule, key) (rate(weir_limited_key_rejections_total{${JOB}}${SMOOTHING_RANGE})))`,
           legend: '{{key}}',
         },
       ],
@@ -108,59 +138,93 @@ const WHO: Row = {
   ],
 };
 
-const WRITTEN: Row = {
-  title: 'Are the limits the ones that were written?',
+const CONFIGURATION: Row = {
+  title: 'Configuration',
   panels: [
     {
       kind: 'stat',
-      title: 'Problems at the last load',
-      question: 'Was an edit refused? Then the rules before it are still in force.',
+      title: 'Errors in last load',
+      question: 'Did the last edit contain errors? If so, the previous rules are still active.',
       width: 5,
       height: 4,
       unit: 'none',
-      judgement: lowIsGood(1, 1, 'limits-refused'),
+      thresholds: lowIsGood(1, 1, 'limits-refused'),
       expr: `max(weir_limits_problems{${JOB}})`,
     },
     {
       kind: 'stat',
-      title: 'Different rule sets',
-      question: 'Do all replicas have the same rules? An edit reaches them within a minute or two.',
+      title: 'Distinct rule sets',
+      question: 'Do all replicas have the same rules? An edit reaches them within 1 to 2 minutes.',
       width: 5,
       height: 4,
       unit: 'none',
-      judgement: lowIsGood(2, 2, 'rules-differ'),
+      thresholds: lowIsGood(2, 2, 'rules-differ'),
       expr: `max(count by (job) (count by (job, value) (count_values by (job) ("value", weir_rule_set_hash{${JOB}}))))`,
     },
     {
       kind: 'stat',
       title: 'Unknown domains',
       question:
-        'Does an Envoy name a domain that no limits file has? Then nothing limits its requests.',
+        'Does Envoy send a domain that no limits file defines? Its requests are not rate limited.',
       width: 5,
       height: 4,
       unit: 'ops',
-      judgement: lowIsGood(0.1, 1, 'unknown-domain'),
-      expr: `sum(rate(weir_unmatched_descriptors_total{${JOB},cause="domain"}${CALM})) or vector(0)`,
+      thresholds: lowIsGood(0.1, 1, 'unknown-domain'),
+      expr: `sum(rate(weir_unmatched_descriptors_total{${JOB},cause="domain"}${SMOOTHING_RANGE})) or vector(0)`,
     },
     {
       kind: 'stat',
       title: 'Rules',
-      question: 'How many are in force?',
+      question: 'How many rules are active?',
       width: 4,
       height: 4,
       unit: 'none',
-      judgement: neutral(),
+      thresholds: neutral(),
       expr: `sum(max by (domain) (weir_rules_loaded{${RULES}}))`,
     },
     {
       kind: 'stat',
-      title: 'Age of the rule set',
-      question: 'When was the last edit?',
+      title: 'Rule set age',
+      question: 'How long ago were the active rules loaded?',
       width: 5,
       height: 4,
       unit: 's',
-      judgement: neutral(),
+      thresholds: neutral(),
       expr: `time() - max(weir_rule_set_loaded_timestamp_seconds{${JOB}})`,
+    },
+  ],
+};
+
+const CUSTOMERS: Row = {
+  title: 'Customer limits and overrides',
+  panels: [
+    {
+      kind: 'timeseries',
+      title: 'Customer limits',
+      question: 'Do all replicas have the same number of customer limits?',
+      width: 12,
+      height: 6,
+      unit: 'none',
+      min: 0,
+      thresholds: neutral('replication'),
+      queries: [
+        { expr: `max(weir_standing_limits{${JOB}})`, legend: 'most' },
+        { expr: `min(weir_standing_limits{${JOB}})`, legend: 'fewest' },
+      ],
+    },
+    {
+      kind: 'timeseries',
+      title: 'Replication problems',
+      question:
+        'How many replicas are out of sync with Redis, report a loss, or have no usable snapshot?',
+      width: 12,
+      height: 6,
+      unit: 'none',
+      min: 0,
+      thresholds: lowIsGood(1, 1, 'replication'),
+      queries: [
+        { expr: `sum by (problem) (weir_replication_problem{${JOB}})`, legend: '{{problem}}' },
+      ],
     },
   ],
 };
@@ -169,5 +233,5 @@ export const LIMITS: Dashboard = {
   uid: 'weir-limits',
   title: 'Weir / Limits',
   variables: ['job', 'domain'],
-  rows: [NEAR, WHO, WRITTEN],
+  rows: [UTILIZATION, REJECTIONS, CONFIGURATION, CUSTOMERS],
 };

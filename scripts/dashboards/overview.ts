@@ -1,165 +1,181 @@
-/** Are callers served, since when, whose fault is it? In the order in which somebody asks at night. */
+/** The on-call dashboard. Rows follow the order of triage: symptoms, Envoy's view, causes, error budget. */
 import { type Dashboard, highIsGood, lowIsGood, neutral, type Row } from './panel.ts';
 
 const JOB = 'job=~"$job"';
-const NOW = '[$__rate_interval]';
-/** Limits by the minute refuse in waves, which shorter ranges draw as a saw. */
-const CALM = '[5m]';
-/** The caller's own faults are left out. */
-const ASKED = `(sum(rate(weir_answers_total{${JOB},answer!="refused"}${NOW})) > 0)`;
-/** As Envoy names its cluster of Weir in most set-ups. */
-const WEIR_CLUSTER = 'envoy_cluster_name=~"(?i).*(weir|rate.?limit).*"';
+const RATE_INTERVAL = '[$__rate_interval]';
+/** Per-minute limits reject in bursts, which a shorter range would draw as a sawtooth. */
+const SMOOTHING_RANGE = '[5m]';
+/** Excludes invalid requests, which are the caller's error. */
+const VALID_REQUESTS = `(sum(rate(weir_answers_total{${JOB},answer!="refused"}${RATE_INTERVAL})) > 0)`;
+/** Matches the usual names of Envoy's rate limit cluster. */
+const WEIR_CLUSTER = '"(?i).*(weir|rate.?limit).*"';
+/** Istio names the label `cluster_name` instead of `envoy_cluster_name`. */
+const CALL_TIME_BUCKETS =
+  `rate(envoy_cluster_upstream_rq_time_bucket{envoy_cluster_name=~${WEIR_CLUSTER}}${RATE_INTERVAL}) or ` +
+  `label_replace(rate(envoy_cluster_upstream_rq_time_bucket{cluster_name=~${WEIR_CLUSTER}}${RATE_INTERVAL}), ` +
+  '"envoy_cluster_name", "$1", "cluster_name", "(.*)")';
 
-/** Envoy waits 20 ms unless told otherwise. */
-const ENVOY_WAITS_S = 0.02;
+/** The default timeout of Envoy's rate limit filter. */
+const ENVOY_TIMEOUT_S = 0.02;
 
-function quantiles(bucket: string, by: string, name: string, ranks: readonly number[]) {
-  return ranks.map((rank) => ({
-    expr: `histogram_quantile(${rank}, sum by (${by}) (rate(${bucket}{${JOB}}${NOW})))`,
-    legend: `${name}p${rank * 100}`,
+function buildQuantileQueries(
+  bucket: string,
+  by: string,
+  name: string,
+  quantiles: readonly number[],
+) {
+  return quantiles.map((quantile) => ({
+    expr: `histogram_quantile(${quantile}, sum by (${by}) (rate(${bucket}{${JOB}}${RATE_INTERVAL})))`,
+    legend: `${name}p${quantile * 100}`,
   }));
 }
 
-/** Envoy has a counter only from its first count on. */
-function byEnvoy(outcome: string): string {
-  return `(sum(rate(envoy_cluster_ratelimit_${outcome}${NOW})) or vector(0))`;
+/** Defaults to 0, because Envoy exports a counter only after its first increment. */
+function buildEnvoyRateExpr(outcome: string): string {
+  return `(sum(rate(envoy_cluster_ratelimit_${outcome}${RATE_INTERVAL})) or vector(0))`;
 }
 
-const SERVED: Row = {
-  title: 'Are callers served?',
+const HEALTH: Row = {
+  title: 'Service health',
   panels: [
     {
       kind: 'stat',
       title: 'Requests',
-      question: 'How much is asked?',
+      question: 'How many rate limit requests does Weir receive?',
       width: 4,
       height: 4,
       unit: 'reqps',
-      judgement: neutral(),
-      expr: `sum(rate(weir_answers_total{${JOB}}${NOW})) or vector(0)`,
+      thresholds: neutral(),
+      expr: `sum(rate(weir_answers_total{${JOB}}${RATE_INTERVAL})) or vector(0)`,
     },
     {
       kind: 'stat',
-      title: 'Got a decision',
-      question: 'Does everybody get an answer?',
+      title: 'Availability',
+      question: 'What share of valid requests gets a decision instead of an error?',
       width: 4,
       height: 4,
       unit: 'percentunit',
       decimals: 2,
-      judgement: highIsGood(0.999, 0.99, 'answers-fail'),
-      expr: `1 - sum(rate(weir_answers_total{${JOB},answer=~"store_error|internal_error"}${NOW})) / ${ASKED}`,
+      thresholds: highIsGood(0.999, 0.99, 'answers-fail'),
+      expr: `1 - sum(rate(weir_answers_total{${JOB},answer=~"store_error|internal_error"}${RATE_INTERVAL})) / ${VALID_REQUESTS}`,
     },
     {
       kind: 'stat',
       title: 'Within 20 ms',
-      question: 'Does Envoy still wait when the answer comes? 20 ms is its default.',
+      question: 'What share of responses is faster than Envoy’s default timeout?',
       width: 4,
       height: 4,
       unit: 'percentunit',
       decimals: 2,
-      judgement: highIsGood(0.999, 0.99, 'answers-slow'),
+      thresholds: highIsGood(0.999, 0.99, 'answers-slow'),
       expr:
-        `sum(rate(weir_answer_duration_seconds_bucket{${JOB},le="${ENVOY_WAITS_S}"}${NOW})) / ` +
-        `(sum(rate(weir_answer_duration_seconds_count{${JOB}}${NOW})) > 0)`,
+        `sum(rate(weir_answer_duration_seconds_bucket{${JOB},le="${ENVOY_TIMEOUT_S}"}${RATE_INTERVAL})) / ` +
+        `(sum(rate(weir_answer_duration_seconds_count{${JOB}}${RATE_INTERVAL})) > 0)`,
     },
     {
       kind: 'stat',
-      title: 'By shared counters',
-      question: 'Are limits exact, or guessed while Redis is away?',
+      title: 'Exact decisions',
+      question: 'What share of decisions uses the shared counters instead of a failure mode?',
       width: 4,
       height: 4,
       unit: 'percentunit',
       decimals: 2,
-      judgement: highIsGood(0.995, 0.95, 'answers-degraded'),
-      expr: `1 - sum(rate(weir_answers_total{${JOB},degraded="true"}${NOW})) / ${ASKED}`,
+      thresholds: highIsGood(0.995, 0.95, 'answers-degraded'),
+      expr: `1 - sum(rate(weir_answers_total{${JOB},degraded="true"}${RATE_INTERVAL})) / ${VALID_REQUESTS}`,
     },
     {
       kind: 'stat',
-      title: 'Turned away',
-      question: 'How much of the traffic gets 429? That may be right: limits are there to bite.',
+      title: 'Rejected',
+      question:
+        'What share of all calls rejects a request with 429? Payments are not counted as rejections.',
       width: 4,
       height: 4,
       unit: 'percentunit',
       decimals: 1,
-      judgement: neutral('much-turned-away'),
+      thresholds: neutral('much-turned-away'),
       expr:
-        `sum(rate(weir_answers_total{${JOB},answer="over_limit"}${CALM})) / ` +
-        `(sum(rate(weir_answers_total{${JOB}}${CALM})) > 0)`,
+        `(sum(rate(weir_answers_total{${JOB},answer="over_limit"}${SMOOTHING_RANGE})) - ` +
+        `(sum(rate(weir_payments_over_limit_total{${JOB}}${SMOOTHING_RANGE})) or vector(0))) / ` +
+        `(sum(rate(weir_answers_total{${JOB}}${SMOOTHING_RANGE})) > 0)`,
     },
     {
       kind: 'stat',
       title: 'Alerts',
-      question: 'How many of Weir’s alerts fire now? Each has its own section in the runbooks.',
+      question: 'How many Weir alerts are firing? Each alert has a runbook.',
       width: 4,
       height: 4,
       unit: 'none',
-      judgement: lowIsGood(1, 2, ''),
+      thresholds: lowIsGood(1, 2, ''),
       expr: 'count(ALERTS{alertname=~"Weir.*",alertstate="firing"}) or vector(0)',
     },
     {
       kind: 'timeseries',
-      title: 'Answers',
-      question: 'What do callers get, and since when?',
+      title: 'Responses',
+      question:
+        'How does Weir respond? over_limit is a 429; refused is an invalid request, which Envoy allows by default.',
       width: 12,
       height: 8,
       unit: 'reqps',
-      judgement: neutral('answers-fail'),
+      thresholds: neutral('answers-fail'),
       isStacked: true,
       queries: [
         {
-          expr: `sum by (answer) (rate(weir_answers_total{${JOB}}${NOW}))`,
+          expr: `sum by (answer) (rate(weir_answers_total{${JOB}}${RATE_INTERVAL}))`,
           legend: '{{answer}}',
         },
       ],
     },
     {
       kind: 'timeseries',
-      title: 'Time to answer',
-      question: 'How far is it from the 20 ms that Envoy waits?',
+      title: 'Response latency',
+      question: 'How close is latency to Envoy’s default timeout of 20 ms?',
       width: 12,
       height: 8,
       unit: 's',
-      judgement: lowIsGood(0.01, ENVOY_WAITS_S, 'answers-slow'),
+      thresholds: lowIsGood(0.01, ENVOY_TIMEOUT_S, 'answers-slow'),
       isLogarithmic: true,
-      queries: quantiles('weir_answer_duration_seconds_bucket', 'le', '', [0.5, 0.99, 0.999]),
+      queries: buildQuantileQueries(
+        'weir_answer_duration_seconds_bucket',
+        'le',
+        '',
+        [0.5, 0.99, 0.999],
+      ),
     },
   ],
 };
 
 const SEEN_BY_ENVOY: Row = {
-  title: 'What did Envoy see? (where Prometheus reads it too)',
+  title: 'Envoy (requires Envoy metrics)',
   panels: [
     {
       kind: 'timeseries',
-      title: 'Let through unchecked',
+      title: 'Failed open',
       question:
-        'How many requests passed because no answer came in time? Weir cannot know: only Envoy counts them.',
+        'What share of requests did Envoy allow after an error or a timeout? Only Envoy can count these.',
       width: 12,
       height: 6,
       unit: 'percentunit',
       min: 0,
-      judgement: lowIsGood(0.001, 0.01, 'bypassed'),
+      thresholds: lowIsGood(0.001, 0.01, 'bypassed'),
       queries: [
         {
-          expr: `${byEnvoy('failure_mode_allowed')} / (${['ok', 'error', 'over_limit'].map(byEnvoy).join(' + ')} > 0)`,
-          legend: 'unchecked',
+          expr: `${buildEnvoyRateExpr('failure_mode_allowed')} / (${['ok', 'error', 'over_limit'].map(buildEnvoyRateExpr).join(' + ')} > 0)`,
+          legend: 'failed open',
         },
       ],
     },
     {
       kind: 'timeseries',
-      title: 'Time of a call, by Envoy',
+      title: 'Latency seen by Envoy',
       question:
-        'Is it the network? Weir and the way there together: far above “Time to answer” it is the way, or Envoy.',
+        'How long does a call take, including the network? If it far exceeds “Response latency”, check the network and Envoy.',
       width: 12,
       height: 6,
       unit: 'ms',
-      judgement: lowIsGood(10, 20, 'answers-slow'),
+      thresholds: lowIsGood(10, 20, 'answers-slow'),
       queries: [
         {
-          expr:
-            'histogram_quantile(0.99, sum by (le, envoy_cluster_name) ' +
-            `(rate(envoy_cluster_upstream_rq_time_bucket{${WEIR_CLUSTER}}${NOW})))`,
+          expr: `histogram_quantile(0.99, sum by (le, envoy_cluster_name) (${CALL_TIME_BUCKETS}))`,
           legend: '{{envoy_cluster_name}} p99',
         },
       ],
@@ -167,36 +183,36 @@ const SEEN_BY_ENVOY: Row = {
   ],
 };
 
-const REASONS: Row = {
-  title: 'Why not?',
+const CAUSES: Row = {
+  title: 'Redis and replicas',
   panels: [
     {
       kind: 'timeseries',
-      title: 'Answered in place of Redis',
-      question: 'Why are answers guessed?',
+      title: 'Fallback decisions',
+      question: 'Which failure modes are deciding instead of Redis, and why?',
       width: 8,
       height: 8,
       unit: 'ops',
       min: 0,
-      judgement: neutral('answers-degraded'),
+      thresholds: neutral('answers-degraded'),
       queries: [
-        { expr: `sum(rate(weir_degraded_charges_total{${JOB}}${NOW}))`, legend: 'all' },
+        { expr: `sum(rate(weir_degraded_charges_total{${JOB}}${RATE_INTERVAL}))`, legend: 'all' },
         {
-          expr: `sum by (mode, reason) (rate(weir_degraded_charges_total{${JOB}}${NOW})) > 0`,
+          expr: `sum by (mode, reason) (rate(weir_degraded_charges_total{${JOB}}${RATE_INTERVAL})) > 0`,
           legend: '{{mode}}: {{reason}}',
         },
       ],
     },
     {
       kind: 'timeseries',
-      title: 'Redis, time of a call',
-      question: 'Is it Redis? By default Weir waits 10 ms for it.',
+      title: 'Redis latency',
+      question: 'Is Redis slow? The default REDIS_TIMEOUT is 10 ms.',
       width: 8,
       height: 8,
       unit: 's',
-      judgement: lowIsGood(0.005, 0.01, 'redis'),
+      thresholds: lowIsGood(0.005, 0.01, 'redis'),
       isLogarithmic: true,
-      queries: quantiles(
+      queries: buildQuantileQueries(
         'weir_redis_call_duration_seconds_bucket',
         'le, redis',
         '{{redis}} ',
@@ -205,17 +221,17 @@ const REASONS: Row = {
     },
     {
       kind: 'timeseries',
-      title: 'CPU of a replica',
-      question: 'Is it Weir itself? 100 % is all that its processes can use, one core each.',
+      title: 'CPU per replica',
+      question: 'Is a replica saturated? 100% is one full core per process.',
       width: 8,
       height: 8,
       unit: 'percentunit',
       min: 0,
-      judgement: lowIsGood(0.7, 0.85, 'saturated'),
+      thresholds: lowIsGood(0.7, 0.85, 'saturated'),
       queries: [
         {
           expr:
-            `sum by (instance) (rate(process_cpu_seconds_total{${JOB}}${NOW})) / ` +
+            `sum by (instance) (rate(process_cpu_seconds_total{${JOB}}${RATE_INTERVAL})) / ` +
             `(sum by (instance) (weir_workers{${JOB},state="serving"}) or sum by (instance) (weir_build_info{${JOB}}))`,
           legend: '{{instance}}',
         },
@@ -223,14 +239,14 @@ const REASONS: Row = {
     },
     {
       kind: 'state-timeline',
-      title: 'Breakers',
-      question: 'Which server of Redis is not asked, and since when?',
+      title: 'Circuit breakers',
+      question: 'Which Redis servers have an open circuit breaker, and since when?',
       width: 10,
       height: 8,
       unit: 'none',
-      judgement: highIsGood(1, 1, 'redis'),
-      zero: 'open',
-      one: 'closed',
+      thresholds: highIsGood(1, 1, 'redis'),
+      zeroLabel: 'open',
+      oneLabel: 'closed',
       query: {
         expr: `min by (redis, node, class) (weir_breaker_closed{${JOB}})`,
         legend: '{{redis}} {{node}} {{class}}',
@@ -239,22 +255,22 @@ const REASONS: Row = {
     {
       kind: 'table',
       title: 'Replicas',
-      question: 'Is one of them different from the others?',
+      question: 'Does any replica differ from the others?',
       width: 14,
       height: 8,
       unit: 'none',
-      judgement: neutral('rules-differ'),
+      thresholds: neutral('rules-differ'),
       labels: ['instance'],
       columns: [
         {
           name: 'Up',
           expr: `max by (instance) (up{${JOB}})`,
           unit: 'none',
-          judgement: highIsGood(1, 1, 'gone'),
+          thresholds: highIsGood(1, 1, 'gone'),
         },
         {
           name: 'Requests/s',
-          expr: `sum by (instance) (rate(weir_answers_total{${JOB}}${NOW}))`,
+          expr: `sum by (instance) (rate(weir_answers_total{${JOB}}${RATE_INTERVAL}))`,
           unit: 'none',
           decimals: 1,
         },
@@ -274,19 +290,19 @@ const REASONS: Row = {
   ],
 };
 
-const PROMISED: Row = {
-  title: 'What did 30 days promise, and what is left?',
+const SLOS: Row = {
+  title: '30-day SLOs',
   panels: [
     {
       kind: 'bargauge',
       title: 'Error budget left',
-      question: 'May we take risks?',
+      question: 'How much of each SLO’s 30-day error budget remains?',
       width: 12,
       height: 6,
       unit: 'percentunit',
       min: 0,
       max: 1,
-      judgement: highIsGood(0.3, 0.1, 'error-budget'),
+      thresholds: highIsGood(0.3, 0.1, 'error-budget'),
       query: {
         expr: `clamp_min(weir_slo:budget_left:ratio_30d{${JOB}}, 0)`,
         legend: '{{slo}}',
@@ -294,13 +310,14 @@ const PROMISED: Row = {
     },
     {
       kind: 'timeseries',
-      title: 'Burn rate over an hour',
-      question: 'How fast is the budget spent? At 1 it lasts 30 days, at 14.4 two.',
+      title: 'Burn rate (1h)',
+      question:
+        'How fast is the error budget being spent? It lasts 30 days at a rate of 1, and 2 days at 14.4.',
       width: 12,
       height: 6,
       unit: 'none',
       min: 0,
-      judgement: lowIsGood(6, 14.4, 'error-budget'),
+      thresholds: lowIsGood(6, 14.4, 'error-budget'),
       queries: [
         {
           expr: `weir_slo:errors:ratio_rate1h{${JOB}} / on (slo) group_left () (1 - weir_slo:objective:ratio)`,
@@ -315,5 +332,5 @@ export const OVERVIEW: Dashboard = {
   uid: 'weir-overview',
   title: 'Weir / Overview',
   variables: ['job'],
-  rows: [SERVED, SEEN_BY_ENVOY, REASONS, PROMISED],
+  rows: [HEALTH, SEEN_BY_ENVOY, CAUSES, SLOS],
 };

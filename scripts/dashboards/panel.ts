@@ -1,58 +1,61 @@
-/** What a dashboard is made of: a table of questions, each with its query and what is too much. */
+/** The dashboard model: rows of panels, each with a question, queries and thresholds. */
 
-/** Grafana's names of the units in use. */
+/** Grafana unit IDs. */
 export type Unit = 'none' | 'reqps' | 'ops' | 'percentunit' | 's' | 'ms' | 'bytes' | 'hex';
 
-type Colour = 'green' | 'orange' | 'red' | 'blue';
+type Color = 'green' | 'orange' | 'red' | 'blue';
 
-/** From `from` up a value has this colour; the first step holds below all others. */
+/** The color of values at or above `from`. The first step is the base and has no `from`. */
 export interface Step {
   readonly from: number | null;
-  readonly colour: Colour;
+  readonly color: Color;
 }
 
-/** What a value means. Whatever can turn red names the section of docs/runbooks.md that says what to do. */
-export interface Judgement {
+/**
+ * `runbook` is an anchor in docs/runbooks.md, '' for the whole page, or null for no link. A panel that can turn red
+ * needs one.
+ */
+export interface Thresholds {
   readonly steps: readonly [Step, ...Step[]];
   readonly runbook: string | null;
 }
 
-/** Neither good nor bad by itself. */
-export function neutral(runbook: string | null = null): Judgement {
-  return { steps: [{ from: null, colour: 'blue' }], runbook };
+/** For informational values without thresholds. */
+export function neutral(runbook: string | null = null): Thresholds {
+  return { steps: [{ from: null, color: 'blue' }], runbook };
 }
 
-/** For shares of what went well: green from `good`, orange from `fair`, else red. */
-export function highIsGood(good: number, fair: number, runbook: string): Judgement {
+/** For success ratios: green from `good`, orange from `fair`, else red. */
+export function highIsGood(good: number, fair: number, runbook: string): Thresholds {
   return {
     steps: [
-      { from: null, colour: 'red' },
-      ...(fair < good ? [{ from: fair, colour: 'orange' } as const] : []),
-      { from: good, colour: 'green' },
+      { from: null, color: 'red' },
+      ...(fair < good ? [{ from: fair, color: 'orange' } as const] : []),
+      { from: good, color: 'green' },
     ],
     runbook,
   };
 }
 
-/** For times and failures: green, orange from `much`, red from `tooMuch`. */
-export function lowIsGood(much: number, tooMuch: number, runbook: string): Judgement {
+/** For latencies and errors: green, orange from `warning`, red from `critical`. */
+export function lowIsGood(warning: number, critical: number, runbook: string): Thresholds {
   return {
     steps: [
-      { from: null, colour: 'green' },
-      ...(much < tooMuch ? [{ from: much, colour: 'orange' } as const] : []),
-      { from: tooMuch, colour: 'red' },
+      { from: null, color: 'green' },
+      ...(warning < critical ? [{ from: warning, color: 'orange' } as const] : []),
+      { from: critical, color: 'red' },
     ],
     runbook,
   };
 }
 
-/** For what there must be exactly one of. */
-export function oneIsGood(runbook: string): Judgement {
+/** For a count that must be exactly 1. */
+export function oneIsGood(runbook: string): Thresholds {
   return {
     steps: [
-      { from: null, colour: 'red' },
-      { from: 1, colour: 'green' },
-      { from: 2, colour: 'red' },
+      { from: null, color: 'red' },
+      { from: 1, color: 'green' },
+      { from: 2, color: 'red' },
     ],
     runbook,
   };
@@ -60,49 +63,49 @@ export function oneIsGood(runbook: string): Judgement {
 
 export interface Query {
   readonly expr: string;
-  /** Name of a line, with labels as `{{label}}`. */
+  /** The series name, with labels as `{{label}}`. */
   readonly legend: string;
 }
 
-interface Subject {
+interface BasePanel {
   readonly title: string;
-  /** What a reader wants to know when they look here; shown as the panel's description. */
+  /** The question that the panel answers. Grafana shows it as the description. */
   readonly question: string;
-  /** Of the 24 columns of a row. */
+  /** In grid columns. A row is 24 columns wide. */
   readonly width: number;
   readonly height: number;
   readonly unit: Unit;
-  readonly judgement: Judgement;
-  /** As many as Grafana finds right when absent. */
+  readonly thresholds: Thresholds;
+  /** Grafana chooses the precision by default. */
   readonly decimals?: number;
   readonly min?: number;
   readonly max?: number;
 }
 
-/** One number, as it is now: an old one must never look like news of this moment. */
-export interface Figure extends Subject {
+/** A single value from an instant query, so that stale data never looks current. */
+export interface StatPanel extends BasePanel {
   readonly kind: 'stat';
   readonly expr: string;
 }
 
-export interface Bars extends Subject {
+export interface BarGaugePanel extends BasePanel {
   readonly kind: 'bargauge';
   readonly query: Query;
 }
 
-export interface Lines extends Subject {
+export interface TimeSeriesPanel extends BasePanel {
   readonly kind: 'timeseries';
   readonly queries: readonly Query[];
   readonly isStacked?: true;
   readonly isLogarithmic?: true;
 }
 
-/** Which of two states something was in, over time. */
-export interface States extends Subject {
+/** A timeline of a binary state. */
+export interface StateTimelinePanel extends BasePanel {
   readonly kind: 'state-timeline';
   readonly query: Query;
-  readonly zero: string;
-  readonly one: string;
+  readonly zeroLabel: string;
+  readonly oneLabel: string;
 }
 
 export interface Column {
@@ -110,35 +113,34 @@ export interface Column {
   readonly expr: string;
   readonly unit: Unit;
   readonly decimals?: number;
-  /** Colours the cells. */
-  readonly judgement?: Judgement;
-  /** It is asked for its labels alone. */
+  /** Colors the cells. */
+  readonly thresholds?: Thresholds;
+  /** The column is queried only for its labels. */
   readonly isHidden?: true;
 }
 
-/** Rows are made of all columns whose labels agree. */
-export interface Table extends Subject {
+/** Query results with equal labels are merged into one row. */
+export interface TablePanel extends BasePanel {
   readonly kind: 'table';
   /** Labels in the order of their columns. */
   readonly labels: readonly string[];
   readonly columns: readonly Column[];
-  /** Name of the column with the largest values first. */
+  /** The name of the column to sort by, in descending order. */
   readonly sortedBy?: string;
 }
 
-export type Panel = Figure | Bars | Lines | States | Table;
+export type Panel = StatPanel | BarGaugePanel | TimeSeriesPanel | StateTimelinePanel | TablePanel;
 
 export interface Row {
   readonly title: string;
-  /** Open when absent. */
-  readonly isClosed?: true;
+  readonly isCollapsed?: true;
   readonly panels: readonly Panel[];
 }
 
 export type Variable = 'job' | 'domain' | 'instance';
 
 export interface Dashboard {
-  /** Part of its address, so it never changes. */
+  /** Part of the dashboard URL, so it must never change. */
   readonly uid: string;
   readonly title: string;
   readonly variables: readonly Variable[];

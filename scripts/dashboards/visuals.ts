@@ -1,158 +1,218 @@
-/** How each kind of panel looks in Grafana. */
-import { PanelBuilder as BarsBuilder } from '@grafana/grafana-foundation-sdk/bargauge';
+/** The Grafana visualization for each kind of panel. */
+import { PanelBuilder as BarGaugeBuilder } from '@grafana/grafana-foundation-sdk/bargauge';
 import * as common from '@grafana/grafana-foundation-sdk/common';
 import {
   FieldColorBuilder,
   FieldColorModeId,
   MappingType,
+  SpecialValueMatch,
   ThresholdsConfigBuilder,
   ThresholdsMode,
+  type ValueMapping,
 } from '@grafana/grafana-foundation-sdk/dashboard';
 import { DataqueryBuilder, PromQueryFormat } from '@grafana/grafana-foundation-sdk/prometheus';
-import { PanelBuilder as FigureBuilder } from '@grafana/grafana-foundation-sdk/stat';
-import { PanelBuilder as StatesBuilder } from '@grafana/grafana-foundation-sdk/statetimeline';
+import { PanelBuilder as StatBuilder } from '@grafana/grafana-foundation-sdk/stat';
+import { PanelBuilder as StateTimelineBuilder } from '@grafana/grafana-foundation-sdk/statetimeline';
 import { PanelBuilder as TableBuilder } from '@grafana/grafana-foundation-sdk/table';
-import { PanelBuilder as LinesBuilder } from '@grafana/grafana-foundation-sdk/timeseries';
+import { PanelBuilder as TimeSeriesBuilder } from '@grafana/grafana-foundation-sdk/timeseries';
 import type {
-  Bars,
+  BarGaugePanel,
   Column,
-  Figure,
-  Judgement,
-  Lines,
   Panel,
   Query,
-  States,
+  StateTimelinePanel,
+  StatPanel,
   Step,
-  Table,
+  TablePanel,
+  Thresholds,
+  TimeSeriesPanel,
 } from './panel.ts';
 
 export type VisualBuilder =
-  | BarsBuilder
-  | FigureBuilder
-  | LinesBuilder
-  | StatesBuilder
+  | BarGaugeBuilder
+  | StatBuilder
+  | TimeSeriesBuilder
+  | StateTimelineBuilder
   | TableBuilder;
 
-/** Its queries and its looks, without what all kinds have in common. */
-export function visualOf(panel: Panel): VisualBuilder {
+/** Builds the queries and options that are specific to the panel's kind. */
+export function buildVisual(panel: Panel): VisualBuilder {
   switch (panel.kind) {
     case 'stat':
-      return figure(panel);
+      return buildStat(panel);
     case 'bargauge':
-      return bars(panel);
+      return buildBarGauge(panel);
     case 'timeseries':
-      return lines(panel);
+      return buildTimeSeries(panel);
     case 'state-timeline':
-      return states(panel);
+      return buildStateTimeline(panel);
     case 'table':
-      return table(panel);
+      return buildTable(panel);
   }
 }
 
-export function thresholds({ steps }: Judgement): ThresholdsConfigBuilder {
-  return new ThresholdsConfigBuilder().mode(ThresholdsMode.Absolute).steps(steps.map(stepOf));
+export function buildThresholds({ steps }: Thresholds): ThresholdsConfigBuilder {
+  return new ThresholdsConfigBuilder()
+    .mode(ThresholdsMode.Absolute)
+    .steps(steps.map(toThresholdStep));
 }
 
-const stepOf = ({ from, colour }: Step) => ({ value: from, color: colour });
-const last = () => new common.ReduceDataOptionsBuilder().calcs(['last']);
-const byThresholds = () => new FieldColorBuilder().mode(FieldColorModeId.Thresholds);
-/** A, B, C… */
-const refId = (at: number): string => String.fromCharCode(65 + at);
+/** Without this mapping, "No data" takes the color of the base threshold and looks healthy or failed. */
+const NO_VALUE_MAPPING: ValueMapping = {
+  type: MappingType.SpecialValue,
+  options: {
+    match: SpecialValueMatch.NullAndNan,
+    result: { text: 'No data', color: 'text', index: 0 },
+  },
+};
+/** Keeps the highest threshold line below the top edge of its chart. */
+const THRESHOLD_HEADROOM = 1.1;
+/** Without a maximum, Grafana extends the axis of an all-zero series to 10000%. */
+const PERCENT_SOFT_MAX = 0.01;
 
-const series = ({ expr, legend }: Query, at = 0): DataqueryBuilder =>
-  new DataqueryBuilder().refId(refId(at)).expr(expr).legendFormat(legend).range();
-const present = ({ expr, legend }: Query): DataqueryBuilder =>
+const toThresholdStep = ({ from, color }: Step) => ({ value: from, color });
+const reduceToLast = () => new common.ReduceDataOptionsBuilder().calcs(['last']);
+const byThresholds = () => new FieldColorBuilder().mode(FieldColorModeId.Thresholds);
+/** Grafana identifies the queries of a panel by the letters A, B, C and so on. */
+const refId = (index: number): string => String.fromCharCode(65 + index);
+
+const buildRangeQuery = ({ expr, legend }: Query, index = 0): DataqueryBuilder =>
+  new DataqueryBuilder().refId(refId(index)).expr(expr).legendFormat(legend).range();
+const buildInstantQuery = ({ expr, legend }: Query): DataqueryBuilder =>
   new DataqueryBuilder().refId('A').expr(expr).legendFormat(legend).instant();
 
-function figure({ expr }: Figure): FigureBuilder {
-  return new FigureBuilder()
+function buildStat({ expr }: StatPanel): StatBuilder {
+  return new StatBuilder()
     .graphMode(common.BigValueGraphMode.None)
     .colorMode(common.BigValueColorMode.Value)
-    .reduceOptions(last())
+    .reduceOptions(reduceToLast())
     .colorScheme(byThresholds())
-    .withTarget(present({ expr, legend: '' }));
+    .mappings([NO_VALUE_MAPPING])
+    .withTarget(buildInstantQuery({ expr, legend: '' }));
 }
 
-function bars({ query }: Bars): BarsBuilder {
-  return new BarsBuilder()
+function buildBarGauge({ query }: BarGaugePanel): BarGaugeBuilder {
+  // Grafana hides the legend of a single bar, but not its display name.
+  const name = query.legend.replaceAll(
+    /\{\{(\w+)\}\}/g,
+    (_, label) => `\${__field.labels.${label}}`,
+  );
+  return new BarGaugeBuilder()
     .displayMode(common.BarGaugeDisplayMode.Basic)
     .orientation(common.VizOrientation.Horizontal)
-    .reduceOptions(last())
+    .reduceOptions(reduceToLast())
     .colorScheme(byThresholds())
-    .withTarget(present(query));
+    .mappings([NO_VALUE_MAPPING])
+    .displayName(name)
+    .withTarget(buildInstantQuery(query));
 }
 
-function lines({ queries, judgement, isStacked, isLogarithmic }: Lines): LinesBuilder {
-  const builder = new LinesBuilder()
+function buildTimeSeries({
+  queries,
+  thresholds,
+  unit,
+  isStacked,
+  isLogarithmic,
+}: TimeSeriesPanel): TimeSeriesBuilder {
+  const builder = new TimeSeriesBuilder()
     .lineWidth(1)
     .fillOpacity(10)
-    .showPoints(common.VisibilityMode.Never)
+    // Only this mode draws a sample that lies between two gaps.
+    .showPoints(common.VisibilityMode.Auto)
     .legend(new common.VizLegendOptionsBuilder().showLegend(true))
     .tooltip(
       new common.VizTooltipOptionsBuilder()
         .mode(common.TooltipDisplayMode.Multi)
         .sort(common.SortOrder.Descending),
     );
-  if (judgement.steps.length > 1) {
+  if (thresholds.steps.length > 1) {
     const style = common.GraphThresholdsStyleMode.Dashed;
     builder.thresholdsStyle(new common.GraphThresholdsStyleConfigBuilder().mode(style));
   }
   if (isStacked) {
-    builder.stacking(new common.StackingConfigBuilder().mode(common.StackingMode.Normal));
+    builder.stacking(new common.StackingConfigBuilder().mode(common.StackingMode.Normal)).min(0);
   }
   if (isLogarithmic) {
     const scale = new common.ScaleDistributionConfigBuilder().type(common.ScaleDistribution.Log);
     builder.scaleDistribution(scale.log(10));
   }
-  for (const [at, query] of queries.entries()) builder.withTarget(series(query, at));
-  return builder;
+  for (const [index, query] of queries.entries()) builder.withTarget(buildRangeQuery(query, index));
+  // Grafana fits the axis to the data, which hides a threshold line until the data approaches it.
+  const threshold = thresholds.steps.at(-1)?.from ?? null;
+  if (threshold === null)
+    return unit === 'percentunit' ? builder.axisSoftMax(PERCENT_SOFT_MAX) : builder;
+  if (!isLogarithmic)
+    return builder.axisSoftMax(Number((threshold * THRESHOLD_HEADROOM).toPrecision(3)));
+  // A logarithmic axis ignores a soft maximum, so a constant series at the threshold extends the axis instead.
+  return builder
+    .withTarget(
+      buildRangeQuery({ expr: `vector(${threshold})`, legend: 'threshold' }, queries.length),
+    )
+    .overrideByName('threshold', [
+      { id: 'color', value: { mode: FieldColorModeId.Fixed, fixedColor: 'red' } },
+      { id: 'custom.fillOpacity', value: 0 },
+    ]);
 }
 
-function states({ query, zero, one }: States): StatesBuilder {
+function buildStateTimeline({
+  query,
+  zeroLabel,
+  oneLabel,
+}: StateTimelinePanel): StateTimelineBuilder {
   const options = {
-    0: { text: zero, color: 'red', index: 0 },
-    1: { text: one, color: 'green', index: 1 },
+    0: { text: zeroLabel, color: 'red', index: 0 },
+    1: { text: oneLabel, color: 'green', index: 1 },
   };
-  return new StatesBuilder()
-    .colorScheme(byThresholds())
+  // When colored by thresholds, a state timeline shows threshold labels and ignores its value mappings.
+  return new StateTimelineBuilder()
+    .colorScheme(new FieldColorBuilder().mode(FieldColorModeId.Fixed).fixedColor('gray'))
     .mappings([{ type: MappingType.ValueToText, options }])
-    .withTarget(series(query));
+    .withTarget(buildRangeQuery(query));
 }
 
-function table({ labels, columns, sortedBy }: Table): TableBuilder {
-  const valueOf = (at: number): string => `Value #${refId(at)}`;
-  const order = [...labels, ...columns.map((_, at) => valueOf(at))];
-  const hidden = ['Time', ...order.slice(labels.length).filter((_, at) => columns[at]?.isHidden)];
+function buildTable({ labels, columns, sortedBy }: TablePanel): TableBuilder {
+  const getValueField = (index: number): string => `Value #${refId(index)}`;
+  const order = [...labels, ...columns.map((_, index) => getValueField(index))];
+  const hidden = [
+    'Time',
+    ...order.slice(labels.length).filter((_, index) => columns[index]?.isHidden),
+  ];
   const builder = new TableBuilder()
-    // Rows whose labels agree become one, then columns get their names.
+    // Merge the rows that have equal labels, then rename the columns.
     .withTransformation({ id: 'merge', options: {} })
     .withTransformation({
       id: 'organize',
       options: {
         excludeByName: Object.fromEntries(hidden.map((name) => [name, true])),
-        indexByName: Object.fromEntries(order.map((name, at) => [name, at])),
-        renameByName: Object.fromEntries(columns.map(({ name }, at) => [valueOf(at), name])),
+        indexByName: Object.fromEntries(order.map((name, index) => [name, index])),
+        renameByName: Object.fromEntries(
+          columns.map(({ name }, index) => [getValueField(index), name]),
+        ),
       },
     });
   if (sortedBy !== undefined) {
     builder.sortBy([new common.TableSortByFieldStateBuilder().displayName(sortedBy).desc(true)]);
   }
-  for (const [at, column] of columns.entries()) {
-    const query = new DataqueryBuilder().refId(refId(at)).expr(column.expr).instant();
+  for (const [index, column] of columns.entries()) {
+    const query = new DataqueryBuilder().refId(refId(index)).expr(column.expr).instant();
     builder.withTarget(query.format(PromQueryFormat.Table));
-    builder.overrideByName(column.name, looksOf(column));
+    if (!column.isHidden) builder.overrideByName(column.name, buildColumnOverrides(column));
   }
   return builder;
 }
 
-function looksOf({ unit, decimals, judgement }: Column): { id: string; value: unknown }[] {
-  const looks: { id: string; value: unknown }[] = [{ id: 'unit', value: unit }];
-  if (decimals !== undefined) looks.push({ id: 'decimals', value: decimals });
-  if (judgement !== undefined) {
-    looks.push(
-      { id: 'thresholds', value: thresholds(judgement).build() },
+function buildColumnOverrides({
+  unit,
+  decimals,
+  thresholds,
+}: Column): { id: string; value: unknown }[] {
+  const overrides: { id: string; value: unknown }[] = [{ id: 'unit', value: unit }];
+  if (decimals !== undefined) overrides.push({ id: 'decimals', value: decimals });
+  if (thresholds !== undefined) {
+    overrides.push(
+      { id: 'thresholds', value: buildThresholds(thresholds).build() },
       { id: 'custom.cellOptions', value: { type: 'color-text' } },
     );
   }
-  return looks;
+  return overrides;
 }

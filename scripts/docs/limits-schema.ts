@@ -1,17 +1,21 @@
-/** The JSON Schema of a limits file, made from the table of fields. Editors get it as config/limits.schema.json. */
-import { docAt, FIELD_TABLE, type Field, type Level } from '../../src/rules/field-table.ts';
-import { isNeeded, mayBeNull } from '../../src/rules/fields.ts';
+/** Generates config/limits.schema.json, the JSON Schema for editors, from the field table. */
+import { FIELD_TABLE, getDescription } from '../../src/config/schema/field-table.ts';
+import type { Field, Level } from '../../src/config/schema/field-types.ts';
+import { isRequiredAt, mayBeNull } from '../../src/config/schema/fields.ts';
 
 type Schema = { readonly [keyword: string]: unknown };
 
-const OWN = " Weir's own key: envoyproxy/ratelimit refuses a file that has it.";
+const WEIR_ONLY_NOTE =
+  ' This is a Weir-only key: envoyproxy/ratelimit rejects a file that contains it.';
 
-/** YAML reads `10` and `yes` as these. */
+/** YAML parses unquoted text such as `10` and `yes` as other types. */
 const TEXT_TYPES = ['string', 'integer', 'boolean'];
 
-const NOT_WITH_UNLIMITED = FIELD_TABLE.filter(({ notWithUnlimited }) => notWithUnlimited);
+const NOT_WITH_UNLIMITED = FIELD_TABLE.filter(
+  ({ conflictsWithUnlimited }) => conflictsWithUnlimited,
+);
 
-/** Of `rate_limit` and the entries of `rate_limits`. */
+/** The constraints on `rate_limit` and on each item of `rate_limits`. */
 const LIMIT: Schema = {
   type: ['object', 'null'],
   if: {
@@ -19,74 +23,77 @@ const LIMIT: Schema = {
     properties: { unlimited: { const: true } },
     required: ['unlimited'],
   },
-  // oxlint-disable-next-line unicorn/no-thenable -- a word of JSON Schema
+  // oxlint-disable-next-line unicorn/no-thenable -- `then` is a JSON Schema keyword
   then: { not: { anyOf: NOT_WITH_UNLIMITED.map(({ name }) => ({ required: [name] })) } },
   else: { required: ['unit'] },
 };
 
-/** What is said of a map of each level besides its keys. */
+/** The schema of each level (a kind of YAML map in a limits file), apart from its properties. */
 const LEVELS: Readonly<Record<Exclude<Level, 'root' | 'other'>, Schema>> = {
   descriptor: {
-    description: 'What is said about one entry of a descriptor.',
+    description: 'A rule that matches one entry of a descriptor.',
     type: 'object',
     not: { required: ['rate_limit', 'rate_limits'] },
   },
   rate_limit: { description: 'Requests per unit of time, or unlimited.', ...LIMIT },
-  rate_limits: { description: 'One of several limits.', ...LIMIT },
+  rate_limits: { description: 'One limit in a rate_limits list.', ...LIMIT },
   replaces: { type: 'object', required: ['name'] },
   on_limit: { type: 'object' },
   concurrent: { type: 'object' },
 };
 
-export function limitsSchema(): Schema {
-  const definitions = Object.entries(LEVELS).map(([level, more]) => [
+export function buildLimitsSchema(): Schema {
+  const definitions = Object.entries(LEVELS).map(([level, levelSchema]) => [
     level,
-    { ...more, ...mapOf(level as Level) },
+    { ...levelSchema, ...buildMapSchema(level as Level) },
   ]);
   return {
     $schema: 'http://json-schema.org/draft-07/schema#',
     title: 'Weir limits file',
     description:
-      'The limits of one domain. Every file of the limits directory is read, whatever its name.',
+      'The limits of one domain. Every file in the limits directory is read, regardless of its name.',
     type: 'object',
-    ...mapOf('root'),
+    ...buildMapSchema('root'),
     definitions: Object.fromEntries(definitions),
   };
 }
 
-function mapOf(level: Level): Schema {
-  const fields = FIELD_TABLE.filter((field) => docAt(field, level) !== undefined);
+function buildMapSchema(level: Level): Schema {
+  const fields = FIELD_TABLE.filter((field) => getDescription(field, level) !== undefined);
   const required = fields.flatMap(({ name, isRequired }) => (isRequired ? [name] : []));
   return {
     ...(required.length > 0 && { required }),
     additionalProperties: false,
-    properties: Object.fromEntries(fields.map((field) => [field.name, valueOf(field, level)])),
+    properties: Object.fromEntries(
+      fields.map((field) => [field.name, buildPropertySchema(field, level)]),
+    ),
   };
 }
 
-function valueOf(field: Field, level: Level): Schema {
-  const description = `${docAt(field, level)}${field.isOwn ? OWN : ''}`;
-  return { description, ...typeOf(field, level) };
+function buildPropertySchema(field: Field, level: Level): Schema {
+  const description = `${getDescription(field, level)}${field.isWeirOnly ? WEIR_ONLY_NOTE : ''}`;
+  return { description, ...buildTypeSchema(field, level) };
 }
 
-function typeOf(field: Field, level: Level): Schema {
-  const { kind, inner, words, min, max } = field;
+function buildTypeSchema(field: Field, level: Level): Schema {
+  const { kind, innerLevel, words, min, max } = field;
   const orNull = mayBeNull(field, level) ? ['null'] : [];
-  const which = words === undefined ? {} : { pattern: inAnyCase(words), examples: words };
+  const wordSchema =
+    words === undefined ? {} : { pattern: buildCaseInsensitivePattern(words), examples: words };
   switch (kind) {
     case 'text':
-      return isNeeded(field, level)
-        ? { type: TEXT_TYPES, minLength: 1, ...which }
-        : { type: [...TEXT_TYPES, ...orNull], ...which };
+      return isRequiredAt(field, level)
+        ? { type: TEXT_TYPES, minLength: 1, ...wordSchema }
+        : { type: [...TEXT_TYPES, ...orNull], ...wordSchema };
     case 'word':
-      return { type: 'string', ...which };
+      return { type: 'string', ...wordSchema };
     case 'flag':
       return { type: ['boolean', ...orNull] };
     case 'number':
       return { type: ['integer', ...orNull], minimum: min, maximum: max };
     case 'list':
-      return { type: ['array', ...orNull], items: { $ref: `#/definitions/${inner}` } };
-    case 'texts':
+      return { type: ['array', ...orNull], items: { $ref: `#/definitions/${innerLevel}` } };
+    case 'strings':
       return { type: 'array', minItems: 1, items: { type: TEXT_TYPES, minLength: 1 } };
     case 'names':
       return {
@@ -94,17 +101,17 @@ function typeOf(field: Field, level: Level): Schema {
         additionalProperties: { type: [...TEXT_TYPES, 'null'] },
       };
     case 'map':
-      return { $ref: `#/definitions/${inner}` };
+      return { $ref: `#/definitions/${innerLevel}` };
     case 'free':
       return { type: ['object', ...orNull] };
   }
 }
 
-/** JSON Schema's patterns have no flag for it. */
-function inAnyCase(words: readonly string[]): string {
-  return `^(${words.map((word) => word.replaceAll(/[a-z]/g, eitherCase)).join('|')})$`;
+/** JSON Schema patterns have no case-insensitive flag. */
+function buildCaseInsensitivePattern(words: readonly string[]): string {
+  return `^(${words.map((word) => word.replaceAll(/[a-z]/g, toCaseInsensitiveClass)).join('|')})$`;
 }
 
-function eitherCase(letter: string): string {
+function toCaseInsensitiveClass(letter: string): string {
   return `[${letter.toUpperCase()}${letter}]`;
 }

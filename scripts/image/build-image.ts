@@ -1,9 +1,9 @@
-/** The project's Dockerfile, built on a base of this machine's own packages. */
+/** Builds the project's Dockerfile on a local base image. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { registryAuthority, registryUrl } from './machine-npm.ts';
+import { findRegistryCaFile, getRegistryUrl } from './machine-npm.ts';
 import type { Podman } from './podman.ts';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
@@ -11,23 +11,23 @@ const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 export async function buildImage(podman: Podman, base: string, name: string): Promise<void> {
   const folder = mkdtempSync(join(tmpdir(), 'weir-npmrc-'));
   const npmrc = join(folder, 'npmrc');
-  const authority = registryAuthority();
-  const lines = [`registry=${await registryUrl()}`];
+  const caFile = findRegistryCaFile();
+  const lines = [`registry=${await getRegistryUrl()}`];
   const mounts: string[] = [];
-  if (authority !== null) {
-    lines.push(`cafile=${authority}`);
-    mounts.push(`--volume=${authority}:${authority}:ro`);
+  if (caFile !== null) {
+    lines.push(`cafile=${caFile}`);
+    mounts.push(`--volume=${caFile}:${caFile}:ro`);
   }
   writeFileSync(npmrc, `${lines.join('\n')}\n`);
   try {
     await podman.run(
       'build',
-      // Commands of the build use this machine's network, so that they reach its registry.
+      // With chroot isolation, the build uses the host's network and can reach the npm registry.
       '--isolation=chroot',
-      // The other format knows no HEALTHCHECK.
+      // The OCI format does not support HEALTHCHECK.
       '--format=docker',
       '--pull=never',
-      // Steps that are kept for the next build are 0.4 GB each time.
+      // Cached layers would take 0.4 GB for each build.
       '--layers=false',
       `--build-arg=BASE=${base}`,
       `--secret=id=npmrc,src=${npmrc}`,

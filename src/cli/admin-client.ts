@@ -1,134 +1,219 @@
-/** How a command asks a running Weir: one method of `weir.admin.v1` after another, as JSON. */
+/** The typed client for the admin API of a running replica. */
 import { readFileSync } from 'node:fs';
-import type { Message } from '@bufbuild/protobuf';
-import type { Duration, Timestamp } from '@bufbuild/protobuf/wkt';
+import {
+  create,
+  type DescMessage,
+  type DescService,
+  fromJson,
+  type JsonObject,
+  type JsonValue,
+  type Message,
+  toJsonString,
+} from '@bufbuild/protobuf';
+import { FeatureSet_FieldPresence } from '@bufbuild/protobuf/wkt';
+import type { Client, Transport } from '@connectrpc/connect';
+import { formatDescriptor } from '../core/rules/parse-descriptor.ts';
+import type { Entry } from '../core/rules/request.ts';
+import type { AdminService } from '../gen/weir/admin/v1/admin_pb.ts';
 import { type Environment, readSettings } from '../settings/read-settings.ts';
-import { ExitCode, type Output } from './output.ts';
-import { isAddress, reasonOf } from './replica-address.ts';
+import type { Context } from './command.ts';
+import {
+  ApiError,
+  CommandError,
+  ConfigurationError,
+  InterruptedError,
+  NoResponseError,
+  UnsupportedMethodError,
+} from './errors.ts';
 
-/** Some answers take two seconds, in which rates are measured; others have Redis to ask. */
-const ANSWER_MS_MAX = 10_000;
+/** GetStatus and GetTop measure rates for 2 s, and other methods wait for Redis. */
+const TIMEOUT_MS = 10_000;
+const ADDRESS = /^(?:\[[\da-f:.]+\]|[\w.-]+):(\d{1,5})$/i;
+const PORT_MAX = 65_535;
+/** The names of the methods that change nothing. */
+const READ_METHOD = /^(?:Get|List|Tail|BeginImport|AddImportRows|AbortImport)/;
+/** The errors that occur before a request is sent. */
+const CONNECT_ERROR =
+  /^(?:ECONNREFUSED|ENOTFOUND|EAI_AGAIN|UND_ERR_CONNECT_TIMEOUT|bad port)$|CERT|TLS|SSL|VERIFY/;
+const OUTCOME_UNKNOWN = 'the change may have been applied: check before you repeat it';
 
-/** Options that all such commands have. */
-export const ADMIN_OPTIONS = {
-  server: { type: 'string' },
-  'token-file': { type: 'string' },
-  json: { type: 'boolean', default: false },
-} as const;
+export type AdminClient = Client<typeof AdminService>;
 
-export interface AdminOptions {
-  /** HOST:PORT, with `https://` before it where the port has TLS. Absent: the replica of this machine or container. */
-  readonly server?: string | undefined;
-  readonly 'token-file'?: string | undefined;
-  /** The answer as it comes, for programs. */
-  readonly json: boolean;
+export interface Connection {
+  readonly server: string | undefined;
+  readonly tokenFile: string | undefined;
 }
 
-/** A message of the API as its JSON has it: what is empty is left out. */
-export type Json<T> = T extends Timestamp | Duration
-  ? string
-  : T extends readonly (infer Each)[]
-    ? readonly Json<Each>[]
-    : T extends Message
-      ? FieldsOf<T> & ChoicesOf<T>
-      : T;
-type FieldsOf<T> = {
-  readonly [Name in Exclude<keyof T, keyof Message> as T[Name] extends { case: unknown }
-    ? never
-    : Name]?: Json<NonNullable<T[Name]>>;
-};
-/** One of these is there at most. */
-type ChoicesOf<T> = {
-  readonly [Choice in Extract<
-    T[keyof T],
-    { case: string; value: unknown }
-  > as Choice['case']]?: Choice['value'];
-};
+const receivedJson = new WeakMap<Message, JsonObject>();
 
-/** Asks it one method. Null: it did not answer, or refused, which has been told. */
-export type AskAdmin = <T extends object>(method: string, question: object) => Promise<T | null>;
+/**
+ * Returns a response as the server sent it, for `--json`. Encoding the message again would drop the fields of a newer
+ * server and invent zero values for the fields that an older server lacks.
+ */
+export function getReceivedJson(response: Message): JsonObject {
+  return receivedJson.get(response) ?? {};
+}
 
-/** Or the exit code, when it is not known whom to ask: that has been told. */
-export function adminClient(
-  { server, 'token-file': tokenFile }: AdminOptions,
-  { env, signal }: { readonly env: Environment; readonly signal: AbortSignal },
-  output: Output,
-): AskAdmin | ExitCode {
-  const tell = (text: string): ExitCode => {
-    output.complain(`weir: ${text}`);
-    return ExitCode.USAGE;
-  };
-  const address = server ?? env['WEIR_SERVER'] ?? ownAddress(env);
-  if (address === null) {
-    return tell('ADMIN_PORT is not set here: set it for the service, or name --server HOST:PORT');
-  }
-  if (!isAddress(address.replace(/^https?:\/\//, ''))) {
-    return tell(`'${address}' is no address: write HOST:PORT, such as localhost:6071`);
-  }
+/** Throws a ConfigurationError if the address or token is invalid. The client's methods throw a CommandError. */
+export async function connectAdmin(connection: Connection, context: Context): Promise<AdminClient> {
+  // Commands that only read files do not load this module.
+  const { AdminService: service } = await import('../gen/weir/admin/v1/admin_pb.ts');
+  return connectService(service, connection, context);
+}
+
+/**
+ * Like `connectAdmin`, for any service of the admin API. A call's own `signal` replaces the interrupt signal, so that a
+ * command can clean up after an interruption.
+ */
+export async function connectService<Service extends DescService>(
+  service: Service,
+  { server, tokenFile }: Connection,
+  { env, terminal }: Context,
+): Promise<Client<Service>> {
+  const address = server ?? env['WEIR_SERVER'] ?? findLocalAddress(env);
+  validateAddress(address, address.replace(/^https?:\/\//, ''));
   const headers: Record<string, string> = { 'content-type': 'application/json' };
-  const path = tokenFile ?? env['WEIR_TOKEN_FILE'];
-  if (path !== undefined) {
-    let token: string;
-    try {
-      token = readFileSync(path, 'utf8').trim();
-    } catch (error) {
-      return tell(`the token cannot be read: ${(error as Error).message}`);
-    }
-    if (!/^[\x21-\x7e]+$/.test(token)) return tell(`${path} is no token: it holds one word alone`);
-    headers['authorization'] = `Bearer ${token}`;
-  }
-  const url = /^https?:/.test(address) ? address : `http://${address}`;
-  return async <T extends object>(method: string, question: object): Promise<T | null> => {
-    try {
-      const response = await fetch(`${url}/weir.admin.v1.AdminService/${method}`, {
-        method: 'POST',
-        headers,
-        body: JSON.stringify(question),
-        redirect: 'manual',
-        signal: AbortSignal.any([AbortSignal.timeout(ANSWER_MS_MAX), signal]),
-      });
-      const answer = (await response.json().catch((error: Error) => {
-        throw error instanceof SyntaxError
-          ? new Error(`status ${response.status}, no JSON`)
-          : error;
-      })) as T & { readonly message?: unknown };
-      if (response.ok) return answer;
-      if (typeof answer.message !== 'string') throw new Error(`status ${response.status}`);
-      for (const line of answer.message.split('\n')) output.complain(`weir: ${line}`);
-    } catch (error) {
-      if (signal.aborted) return null;
-      const advice = 'is it the ADMIN_PORT of a running replica? DEBUG_PORT answers explain alone';
-      output.complain(`weir: ${address} does not answer (${reasonOf(error)}): ${advice}`);
-    }
-    return null;
+  const path = tokenFile ?? (env['WEIR_TOKEN_FILE'] || undefined);
+  if (path !== undefined) headers['authorization'] = `Bearer ${readToken(path)}`;
+  const { createClient } = await import('@connectrpc/connect');
+  return createClient(service, createTransport(address, headers, terminal.signal));
+}
+
+/** Implements unary calls of the Connect protocol. Connect's own transports do not expose the received JSON. */
+function createTransport(
+  address: string,
+  headers: Readonly<Record<string, string>>,
+  interrupt: AbortSignal,
+): Transport {
+  const baseUrl = /^https?:\/\//.test(address) ? address : `http://${address}`;
+  return {
+    async unary(...[method, signal = interrupt, timeoutMs = TIMEOUT_MS, , input]) {
+      const { parent: service } = method;
+      const request = create(method.input, input);
+      const body = toJsonString(method.input, request);
+      const isDryRun = 'validateOnly' in request && request.validateOnly === true;
+      const warnings = isDryRun || READ_METHOD.test(method.name) ? [] : [OUTCOME_UNKNOWN];
+      if (signal.aborted) throw new InterruptedError();
+      try {
+        const response = await fetch(`${baseUrl}/${service.typeName}/${method.name}`, {
+          method: 'POST',
+          headers,
+          body,
+          redirect: 'manual',
+          signal: AbortSignal.any([AbortSignal.timeout(timeoutMs), signal]),
+        });
+        // Release 0.3.0 has only AdminService, and responds to other paths in plain text.
+        const isUnknownPath =
+          response.status === 404 && !response.headers.get('content-type')?.includes('json');
+        if (isUnknownPath && service.name !== 'AdminService') {
+          await response.body?.cancel();
+          throw new UnsupportedMethodError(
+            `${address} does not support ${method.name}: use the ADMIN_PORT of a replica with Weir 0.4.0 or later`,
+          );
+        }
+        const json = await readJson(response, method.output);
+        const message = fromJson(method.output, json, { ignoreUnknownFields: true });
+        receivedJson.set(message, json);
+        const metadata = { header: response.headers, trailer: new Headers() };
+        return { stream: false, service, method, message, ...metadata };
+      } catch (error) {
+        if (error instanceof CommandError) throw error;
+        if (signal.aborted)
+          throw new InterruptedError(...warnings.map((text) => `interrupted, but ${text}`));
+        const cause = describeFetchError(error);
+        const mayHaveArrived = !(
+          error instanceof UnexpectedResponseError || CONNECT_ERROR.test(cause)
+        );
+        throw new NoResponseError(
+          `no response from the admin API at ${address} (${cause}). Check that this is the ADMIN_PORT of a running replica`,
+          ...(mayHaveArrived ? warnings : []),
+        );
+      }
+    },
+    stream: () => Promise.reject(new Error('the admin API has no streaming methods')),
   };
 }
 
-/** In lines for people, or as JSON. Why there is no answer was said when it was asked for. */
-export function printAnswer<T extends object>(
-  answer: T | null,
-  linesOf: (answer: T) => readonly string[],
-  json: boolean,
-  output: Output,
-): ExitCode {
-  if (answer === null) return ExitCode.FAILED;
-  if (json) return printJson(answer, output);
-  for (const line of linesOf(answer)) output.print(line);
-  return ExitCode.OK;
+/** The response is not from the admin API. */
+class UnexpectedResponseError extends Error {}
+
+/** Throws an ApiError for an error of the admin API. */
+async function readJson(response: Response, { fields }: DescMessage): Promise<JsonObject> {
+  const { ok, status } = response;
+  // A gateway in front of Weir can fail after it has forwarded the request.
+  const Failure = status === 502 || status === 504 ? Error : UnexpectedResponseError;
+  const json = (await response.json().catch((error: Error) => {
+    throw error instanceof SyntaxError ? new Failure(`status ${status}, no JSON`) : error;
+  })) as JsonValue;
+  const body = typeof json === 'object' && json !== null && !Array.isArray(json) ? json : {};
+  if (!ok) {
+    const { code, message } = body;
+    if (typeof message !== 'string') throw new Failure(`status ${status}`);
+    throw new ApiError(typeof code === 'string' ? code : 'unknown', message);
+  }
+  // Every release sends zero values too, so a response without any of them is from another kind of server.
+  const alwaysSent = fields.filter(
+    ({ presence }) => presence === FeatureSet_FieldPresence.IMPLICIT,
+  );
+  if (alwaysSent.length === 0 || fields.some(({ jsonName }) => jsonName in body)) return body;
+  throw new UnexpectedResponseError(`status ${status}, but the body is not a Weir response`);
 }
 
-/** The answer as JSON, for programs. */
-export function printJson(answer: object, output: Output): ExitCode {
-  for (const line of JSON.stringify(answer, null, 2).split('\n')) output.print(line);
-  return ExitCode.OK;
+function readToken(path: string): string {
+  if (path === '') throw new ConfigurationError('--token-file is empty: specify a file');
+  let token: string;
+  try {
+    token = readFileSync(path, 'utf8').trim();
+  } catch (error) {
+    throw new ConfigurationError(`cannot read the token file: ${(error as Error).message}`);
+  }
+  if (/^[\x21-\x7e]+$/.test(token)) return token;
+  throw new ConfigurationError(`invalid token file ${path}: it must contain only the token`);
 }
 
-/** In a container of the service, its variables are those of the command. */
-function ownAddress(env: Environment): string | null {
+/** Derives the admin address from the service's settings, which a command in the service's container also sees. */
+function findLocalAddress(env: Environment): string {
   const result = readSettings(env);
+  if ('problems' in result && env.ADMIN_PORT) {
+    throw new ConfigurationError(
+      `cannot determine the local admin port: ${result.problems[0]}. Correct the setting, or pass --server HOST:PORT`,
+    );
+  }
   const admin = 'problems' in result ? null : result.settings.server.admin;
-  if (admin === null) return null;
+  if (admin === null) {
+    throw new ConfigurationError(
+      'no server specified, and ADMIN_PORT is not set in this shell: pass --server HOST:PORT or set WEIR_SERVER. The replica must run with ADMIN_PORT',
+    );
+  }
   const { host, port, tls } = admin;
-  const all = { '0.0.0.0': '127.0.0.1', '::': '[::1]', '': '127.0.0.1' }[host];
-  return `${tls === null ? '' : 'https://'}${all ?? (host.includes(':') ? `[${host}]` : host)}:${port}`;
+  const loopback = { '0.0.0.0': '127.0.0.1', '::': '[::1]', '': '127.0.0.1' }[host];
+  return `${tls === null ? '' : 'https://'}${loopback ?? (host.includes(':') ? `[${host}]` : host)}:${port}`;
+}
+
+export function validateAddress(address: string, hostAndPort = address): void {
+  const port = Number(ADDRESS.exec(hostAndPort)?.[1] ?? 0);
+  if (port > 0 && port <= PORT_MAX) return;
+  throw new ConfigurationError(
+    `invalid address '${address}': expected HOST:PORT, such as localhost:6071`,
+  );
+}
+
+/** Returns the cause behind the generic message `fetch failed`. */
+export function describeFetchError(error: unknown): string {
+  const { cause = error } = error as Error;
+  const { code, message } = cause as NodeJS.ErrnoException;
+  return typeof code === 'string' ? code : message;
+}
+
+/** For example `shop user=ann`. */
+export function formatTarget({
+  domain = '',
+  rule = '',
+  entries = [],
+}: {
+  domain?: string;
+  rule?: string;
+  entries?: readonly Entry[];
+} = {}): string {
+  return [domain, formatDescriptor(entries), rule].filter((part) => part !== '').join(' ');
 }

@@ -1,33 +1,59 @@
-/** Where a command writes, and what it exits with. */
-import { visibleText } from '../core/visible-text.ts';
+/** The output streams of a command, and formatting that several commands share. */
+import { escapeInvisible } from '../core/visible-text.ts';
 
 export interface Output {
-  /** A line of the result. */
+  /** Writes a line to stdout. */
   readonly print: (line: string) => void;
-  /** A line about how the command was called. */
-  readonly complain: (line: string) => void;
+  /** Writes a line to stderr. */
+  readonly printError: (line: string) => void;
+  /**
+   * Writes unescaped data to stdout, and waits for a slow reader. Absent if stdout is a terminal, where all text must be
+   * escaped.
+   */
+  readonly write?: (text: string) => Promise<void>;
 }
 
-/** What a command prints holds text of others: it stays text in a terminal, and each line one line. */
-export function visibleOutput({ print, complain }: Output): Output {
+/** Escapes control characters, so that text from files and requests cannot control the terminal or forge a line. */
+export function escapeOutput({ print, printError, ...rest }: Output): Output {
   return {
-    print: (line) => print(visibleText(line)),
-    complain: (line) => complain(visibleText(line)),
+    ...rest,
+    print: (line) => print(escapeInvisible(line)),
+    printError: (line) => printError(escapeInvisible(line)),
   };
 }
 
-export const ExitCode = {
-  OK: 0,
-  /** The limits have errors, the descriptor has no answer, the voter could not start, Redis is away. */
-  FAILED: 1,
-  /** The command line makes no sense. */
-  USAGE: 2,
-} as const;
-export type ExitCode = (typeof ExitCode)[keyof typeof ExitCode];
+export function printLines(lines: readonly string[], output: Output): void {
+  for (const line of lines) output.print(line);
+}
 
-/** What was typed makes no sense, and why. */
-export function misuse(what: string, output: Output): ExitCode {
-  output.complain(`weir: ${what}`);
-  output.complain("Try 'weir --help'.");
-  return ExitCode.USAGE;
+/** Prints one page of a long listing. Awaiting each page keeps the listing from piling up in memory. */
+export async function printPage(lines: readonly string[], output: Output): Promise<void> {
+  if (output.write === undefined) printLines(lines, output);
+  else await output.write(lines.map((line) => `${escapeInvisible(line)}\n`).join(''));
+}
+
+/** Prints line by line, because the output escapes line breaks. */
+export function printJson(value: unknown, output: Output): void {
+  printLines(JSON.stringify(value, null, 2).split('\n'), output);
+}
+
+export const NOTHING_CHANGED = 'nothing was changed';
+
+/** Formats as `1,521`. */
+export function formatInteger(value: number): string {
+  return value.toLocaleString('en-US');
+}
+
+/** Formats as `1,521 customers`. */
+export function formatCount(count: number, noun: string): string {
+  return `${formatInteger(count)} ${noun}${count === 1 ? '' : 's'}`;
+}
+
+export function pluralize(count: number, noun: string): string {
+  return `${count} ${noun}${count === 1 ? '' : 's'}`;
+}
+
+/** Shows one decimal below 10: `3.6`, `18731`. */
+export function formatRate(rate: number): string {
+  return rate < 10 ? String(Math.round(10 * rate) / 10) : rate.toFixed(0);
 }

@@ -1,24 +1,28 @@
 /**
- * What a fleet needs, reckoned from a few measured numbers. docs/sizing.md says the same in words, and a test holds the two
- * together. `npm run bench -- --sizing` puts them beside runs of today's code.
+ * The cost model behind `weir plan`, which docs/guides/sizing.md links to. `npm run bench -- --sizing` compares the
+ * model with measurements of the current code, and `--cost --rows plan` checks its formula for clusters.
  *
- * Left out: peaks, requests that do not come evenly, other algorithms than fixed windows, TLS.
+ * The model ignores peaks, uneven arrivals, TLS, and algorithms other than the fixed window.
  */
+import { computeHoldMs, FULL_CALL_CHARGES, PACED_REQUESTS_MIN } from '../core/call-pacing.ts';
 import { SESSIONS_MAX, SHARES_MAX, SHARES_PER_SESSION_MAX } from '../core/quota/bounds.ts';
 import { QUOTA_DEFAULTS } from '../core/quota/options.ts';
 
-/** µs of one core, and bytes. */
-export const MEASURED = {
-  /** A request, besides its descriptors and the call of Redis. */
+/** CPU costs are in µs of one core. */
+const MEASURED_COSTS = {
+  /** Per request, excluding its descriptors and the Redis call. */
   requestUs: 6,
   descriptorUs: 5,
-  /** A replica wakes up for a request. With Redis it does so again for the reply. */
+  /** The cost of waking the event loop for a request. */
   wakeUs: 80,
-  callUs: 70,
-  /** Requests that come faster than so many a second go together, to Redis, too. */
+  /** The further cost of a wake-up with Redis, whose reply wakes the event loop again. */
+  redisWakeUs: 70,
+  /** The cost of each further call, if a batch goes to several cluster nodes. */
+  nodeCallUs: 12,
+  /** Above this many requests/s per replica, one wake-up handles several requests. */
   wakesPerSecondMax: 1500,
-  /** A call and each of its counters, in a Redis that is busy. An idle one takes longer, as it wakes up for each. */
-  redisCallUs: 22,
+  /** Measured in a busy Redis. An idle Redis takes longer, because it wakes up for each call. */
+  redisCallUs: 12,
   redisCounterUs: 2,
 
   replicaBytes: 140e6,
@@ -26,30 +30,29 @@ export const MEASURED = {
   redisBytes: 13e6,
   counterBytes: 146,
 
-  /** Both ways, without what TCP and TLS add. */
+  /** Both directions, excluding TCP and TLS overhead. */
   requestNetBytes: 110,
   descriptorNetBytes: 50,
   callNetBytes: 200,
   counterNetBytes: 45,
 } as const;
 
-/** Part of a core: above it requests begin to wait, and nothing is left for peaks. */
-export const BUSY_MAX = 0.6;
-/** A fleet whose limits are leased asks its leader a little more often than leases are renewed: a new window needs new shares. */
+/** Above this fraction of a core, requests queue and there is no headroom for peaks. */
+export const UTILIZATION_MAX = 0.6;
+/** Calls to the quota leader per lease renewal. It is above 1 because each new window also needs new shares. */
 export const LEADER_CALLS_RATIO = 1.15;
 
 const SECOND_US = 1e6;
 
-/** What an operator knows. */
 export interface FleetLoad {
   readonly requestsPerSecond: number;
   readonly descriptors: number;
-  /** So many of them have a leased limit, which takes nothing from Redis. */
+  /** The number of descriptors per request that have a leased limit and so do not use Redis. */
   readonly leased: number;
-  /** Counters in Redis that live at the same time, of all limits. */
+  /** The number of counters that exist in Redis at the same time. */
   readonly keys: number;
   readonly replicas: number;
-  /** Of Envoys, at each replica. */
+  /** Envoy connections per replica. */
   readonly connections: number;
 }
 
@@ -59,93 +62,138 @@ export interface Usage {
   readonly netBytesPerSecond: number;
 }
 
-export interface Need {
+export interface Estimate {
   readonly replica: Usage;
-  /** All servers together; null when every limit is leased. More than one are a cluster. */
+  /** The total of all servers, which form a cluster if there are several. Null if every limit is leased. */
   readonly redis: (Usage & { readonly servers: number }) | null;
-  /** What all replicas ask the one that leads. */
   readonly leaderCallsPerSecond: number;
 }
 
-/** Hash slots need as many primaries for a failover. */
+/** Redis Cluster needs 3 primaries for a failover. */
 const CLUSTER_MIN = 3;
+/** A cluster spreads its counters over this many bins, so further servers would stay idle. */
+export const CLUSTER_MAX = 256;
+/** The default REDIS_TIMEOUT. */
+const TIMEOUT_MS = 10;
 
-export function needOf(fleet: FleetLoad): Need {
-  const replica = replicaOf(fleet);
-  return { replica, redis: redisOf(fleet), leaderCallsPerSecond: leaderCallsOf(fleet) };
+type Traffic = Pick<FleetLoad, 'requestsPerSecond' | 'descriptors' | 'leased' | 'replicas'>;
+
+export function estimate(fleet: FleetLoad): Estimate {
+  const servers = countServers(fleet);
+  return {
+    replica: estimateReplica(fleet, servers),
+    redis: estimateRedis(fleet, servers),
+    leaderCallsPerSecond: estimateLeaderCalls(fleet),
+  };
 }
 
-/** So many that none is busy, and one that may fail. */
-export function replicasFor(fleet: Omit<FleetLoad, 'replicas'>): number {
-  const isBusy = (replicas: number): boolean =>
-    needOf({ ...fleet, replicas }).replica.cores > BUSY_MAX;
+/** Returns the fewest replicas that stay within UTILIZATION_MAX, plus one spare. */
+export function recommendReplicas(fleet: Omit<FleetLoad, 'replicas'>): number {
+  const isOverloaded = (replicas: number): boolean =>
+    estimate({ ...fleet, replicas }).replica.cores > UTILIZATION_MAX;
   let enough = 1;
-  while (isBusy(enough)) enough *= 2;
-  let few = enough >> 1;
-  while (enough - few > 1) {
-    const middle = (few + enough) >> 1;
-    if (isBusy(middle)) few = middle;
+  while (isOverloaded(enough)) enough *= 2;
+  let tooFew = enough >> 1;
+  while (enough - tooFew > 1) {
+    const middle = (tooFew + enough) >> 1;
+    if (isOverloaded(middle)) tooFew = middle;
     else enough = middle;
   }
   return enough + 1;
 }
 
-/** Counters of leased limits that each of so many replicas can have a share of. */
-export function leasedCountersMax(replicas: number): number {
+/** Returns how many leased counters every replica can hold a share of. */
+export function computeLeasedCountersMax(replicas: number): number {
   if (replicas > SESSIONS_MAX) return 0;
   return Math.min(SHARES_PER_SESSION_MAX, Math.floor(SHARES_MAX / replicas));
 }
 
-function replicaOf(fleet: FleetLoad): Usage {
+function estimateReplica(fleet: FleetLoad, servers: number): Usage {
   const { requestsPerSecond, replicas, descriptors, connections } = fleet;
   const requests = requestsPerSecond / replicas;
-  const wakes = wakesOf(fleet);
-  const calls = countersOf(fleet) === 0 ? 0 : wakes;
-  const { requestUs, descriptorUs, wakeUs, callUs, requestNetBytes, descriptorNetBytes } = MEASURED;
-  const us = requests * (requestUs + descriptors * descriptorUs) + wakes * wakeUs + calls * callUs;
+  const wakes = computeWakeUpRate(fleet);
+  const { batches, calls } = computeCallRates(fleet, servers);
+  const {
+    requestUs,
+    descriptorUs,
+    wakeUs,
+    redisWakeUs,
+    nodeCallUs,
+    requestNetBytes,
+    descriptorNetBytes,
+  } = MEASURED_COSTS;
+  const redisUs = calls === 0 ? 0 : wakes * redisWakeUs + (calls - batches) * nodeCallUs;
+  const us = requests * (requestUs + descriptors * descriptorUs) + wakes * wakeUs + redisUs;
   return {
     cores: us / SECOND_US,
-    bytes: MEASURED.replicaBytes + connections * MEASURED.connectionBytes,
+    bytes: MEASURED_COSTS.replicaBytes + connections * MEASURED_COSTS.connectionBytes,
     netBytesPerSecond:
       requests * (requestNetBytes + descriptors * descriptorNetBytes) +
-      redisNetBytes(calls, countersOf(fleet) / replicas),
+      computeRedisNetBytes(calls, computeRedisChargeRate(fleet) / replicas),
   };
 }
 
-function redisOf(fleet: FleetLoad): Need['redis'] {
-  const counters = countersOf(fleet);
-  if (counters === 0) return null;
-  const { redisCallUs, redisCounterUs } = MEASURED;
-  const coresFor = (calls: number): number =>
-    (calls * redisCallUs + counters * redisCounterUs) / SECOND_US;
-  const callsOfAll = wakesOf(fleet) * fleet.replicas;
-  const isCluster = coresFor(callsOfAll) > BUSY_MAX;
-  // Its servers have nearly every counter of a request apart.
-  const calls = isCluster ? counters : callsOfAll;
-  const cores = coresFor(calls);
-  const servers = isCluster ? Math.max(CLUSTER_MIN, Math.ceil(cores / BUSY_MAX)) : 1;
+function estimateRedis(fleet: FleetLoad, servers: number): Estimate['redis'] {
+  const chargesPerSecond = computeRedisChargeRate(fleet);
+  if (chargesPerSecond === 0) return null;
+  const { callsPerSecond, cores } = estimateRedisLoad(fleet, servers);
   return {
     servers,
     cores,
-    bytes: servers * MEASURED.redisBytes + fleet.keys * MEASURED.counterBytes,
-    netBytesPerSecond: redisNetBytes(calls, counters),
+    bytes: servers * MEASURED_COSTS.redisBytes + fleet.keys * MEASURED_COSTS.counterBytes,
+    netBytesPerSecond: computeRedisNetBytes(callsPerSecond, chargesPerSecond),
   };
 }
 
-function redisNetBytes(calls: number, counters: number): number {
-  return calls * MEASURED.callNetBytes + counters * MEASURED.counterNetBytes;
+/** Returns the fewest servers that stay within UTILIZATION_MAX, or CLUSTER_MAX if no number does. */
+function countServers(fleet: Traffic): number {
+  let servers = 1;
+  while (
+    servers < CLUSTER_MAX &&
+    estimateRedisLoad(fleet, servers).cores > servers * UTILIZATION_MAX
+  ) {
+    servers = Math.max(servers + 1, CLUSTER_MIN);
+  }
+  return servers;
 }
 
-/** Charged in Redis a second, by all replicas. */
-function countersOf({ requestsPerSecond, descriptors, leased }: FleetLoad): number {
+/** Returns the total load on this many servers. */
+export function estimateRedisLoad(
+  fleet: Traffic,
+  servers: number,
+): { readonly callsPerSecond: number; readonly cores: number } {
+  const { redisCallUs, redisCounterUs } = MEASURED_COSTS;
+  const callsPerSecond = computeCallRates(fleet, servers).calls * fleet.replicas;
+  const us = callsPerSecond * redisCallUs + computeRedisChargeRate(fleet) * redisCounterUs;
+  return { callsPerSecond, cores: us / SECOND_US };
+}
+
+/** Returns one replica's batches and calls per second. A batch makes one call to each server that has a counter in it. */
+function computeCallRates(fleet: Traffic, servers: number): { batches: number; calls: number } {
+  const charges = computeRedisChargeRate(fleet) / fleet.replicas;
+  if (charges === 0) return { batches: 0, calls: 0 };
+  const requests = fleet.requestsPerSecond / fleet.replicas;
+  const holdSeconds = computeHoldMs(servers, TIMEOUT_MS) / 1000;
+  const wakes = computeWakeUpRate(fleet);
+  // A hold starts with the first request after the previous batch, and ends early if its calls are full.
+  const held = Math.max(1 / (holdSeconds + 1 / requests), charges / servers / FULL_CALL_CHARGES);
+  const batches = requests * holdSeconds >= PACED_REQUESTS_MIN ? Math.min(held, wakes) : wakes;
+  const serversCalled = servers * (1 - (1 - 1 / servers) ** (charges / batches));
+  return { batches, calls: batches * serversCalled };
+}
+
+function computeRedisNetBytes(calls: number, counters: number): number {
+  return calls * MEASURED_COSTS.callNetBytes + counters * MEASURED_COSTS.counterNetBytes;
+}
+
+function computeRedisChargeRate({ requestsPerSecond, descriptors, leased }: Traffic): number {
   return requestsPerSecond * (descriptors - leased);
 }
 
-/** Of each replica, a second. */
-function wakesOf({ requestsPerSecond, replicas }: FleetLoad): number {
-  return Math.min(requestsPerSecond / replicas, MEASURED.wakesPerSecondMax);
+function computeWakeUpRate({ requestsPerSecond, replicas }: Traffic): number {
+  return Math.min(requestsPerSecond / replicas, MEASURED_COSTS.wakesPerSecondMax);
 }
 
-function leaderCallsOf({ replicas, leased }: FleetLoad): number {
+function estimateLeaderCalls({ replicas, leased }: FleetLoad): number {
   return leased === 0 ? 0 : (replicas * LEADER_CALLS_RATIO * 1000) / QUOTA_DEFAULTS.renewMs;
 }

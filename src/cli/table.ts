@@ -1,45 +1,47 @@
-/** Rows as aligned columns. In a terminal that is too narrow, long texts lose their middle. */
-import { visibleText } from '../core/visible-text.ts';
-
-export interface Table {
-  /** A number's column is `>` and its title: it stands at the right. */
-  readonly titles: readonly string[];
-  readonly rows: readonly (readonly string[])[];
-}
+/** Formats rows as aligned columns. In a narrow terminal, long cells are truncated in the middle. */
+import { escapeInvisible } from '../core/visible-text.ts';
 
 const GAP = '  ';
-/** What is shorter says nothing any more. */
+/** A shorter cell would be unrecognizable. */
 const TEXT_WIDTH_MIN = 12;
 
-/** `width`: columns of the terminal, Infinity for none. */
-export function tableLines({ titles, rows }: Table, width: number): string[] {
-  const isRight = titles.map((title) => title.startsWith('>'));
-  const all = [titles.map((title) => title.replace(/^>/, '')), ...rows].map((row) =>
-    row.map(visibleText),
+/** A header that starts with `>` makes its column right-aligned. */
+export function formatTable(
+  headers: readonly string[],
+  rows: readonly (readonly string[])[],
+  width = Infinity,
+): string[] {
+  const isRightAligned = headers.map((header) => header.startsWith('>'));
+  const allRows = [headers.map((header) => header.replace(/^>/, '')), ...rows].map((row) =>
+    row.map(escapeInvisible),
   );
-  const widths = titles.map((_, at) => Math.max(...all.map((row) => row[at]?.length ?? 0)));
+  const widths = headers.map((_, column) =>
+    Math.max(...allRows.map((row) => row[column]?.length ?? 0)),
+  );
   const gaps = GAP.length * (widths.length - 1);
   for (;;) {
-    const excess = widths.reduce((sum, each) => sum + each, gaps) - width;
-    const longest = widths.indexOf(Math.max(...widths.filter((_, at) => !isRight[at])));
-    const widest = widths[longest] ?? 0;
+    const excess = widths.reduce((sum, columnWidth) => sum + columnWidth, gaps) - width;
+    const widestColumn = widths.indexOf(
+      Math.max(...widths.filter((_, column) => !isRightAligned[column])),
+    );
+    const widest = widths[widestColumn] ?? 0;
     if (excess <= 0 || widest <= TEXT_WIDTH_MIN) break;
-    widths[longest] = Math.max(TEXT_WIDTH_MIN, widest - excess);
+    widths[widestColumn] = Math.max(TEXT_WIDTH_MIN, widest - excess);
   }
-  return all.map((row) =>
+  return allRows.map((row) =>
     row
-      .map((text, at) => {
-        const room = widths[at] ?? 0;
-        const shown = shortened(text, room);
-        return isRight[at] ? shown.padStart(room) : shown.padEnd(room);
+      .map((text, column) => {
+        const columnWidth = widths[column] ?? 0;
+        const cell = truncateMiddle(text, columnWidth);
+        return isRightAligned[column] ? cell.padStart(columnWidth) : cell.padEnd(columnWidth);
       })
       .join(GAP)
       .trimEnd(),
   );
 }
 
-function shortened(text: string, length: number): string {
+function truncateMiddle(text: string, length: number): string {
   if (text.length <= length) return text;
-  const begin = Math.ceil((length - 1) / 2);
-  return `${text.slice(0, begin)}…${text.slice(text.length - (length - 1 - begin))}`;
+  const headLength = Math.ceil((length - 1) / 2);
+  return `${text.slice(0, headLength)}…${text.slice(text.length - (length - 1 - headLength))}`;
 }

@@ -1,27 +1,18 @@
 #!/usr/bin/env node
-/** The command `weir`: the process around command-line.ts and the service. */
-import { readFileSync } from 'node:fs';
+/** The entry point of the `weir` command. It connects the CLI to the process. */
 import { userInfo } from 'node:os';
-import { ExitCode, type Output } from './output.ts';
-import { isFromHere } from './path-words.ts';
-import { serve } from './serve.ts';
-import { helpFor } from './usage.ts';
-import type { Terminal } from './watch.ts';
+import { isatty } from 'node:tty';
+import type { Context } from './command.ts';
+import { serve } from './commands/serve.ts';
+import { ExitCode } from './errors.ts';
 
-const packageFile = new URL('../../package.json', import.meta.url);
-const { version } = JSON.parse(readFileSync(packageFile, 'utf8')) as { version: string };
-
-const output: Output = {
-  print: (line) => console.log(line),
-  complain: (line) => console.error(line),
-};
-// Whoever reads has enough: `weir events | head`.
+// EPIPE means that the reader has closed the pipe, as in `weir events | head`.
 process.stdout.on('error', ({ code }: NodeJS.ErrnoException) =>
   process.exit(code === 'EPIPE' ? ExitCode.OK : ExitCode.FAILED),
 );
 
-/** Containers run as a number without a name. */
-function loginName(): string {
+/** Containers often run with a user ID that has no name. */
+function getLoginName(): string {
   try {
     return userInfo().username;
   } catch {
@@ -29,51 +20,78 @@ function loginName(): string {
   }
 }
 
-/** Once: a second signal ends the process as it always does. */
-function endSignal(): AbortSignal {
-  const end = new AbortController();
-  for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => end.abort());
-  return end.signal;
+/** Handles each signal once, so that a second one terminates the process. */
+function createInterruptSignal(): AbortSignal {
+  const controller = new AbortController();
+  for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => controller.abort());
+  return controller.signal;
 }
 
-function terminal(): Terminal {
+function writeData(text: string): Promise<void> {
+  return new Promise((resolve) => process.stdout.write(text, () => resolve()));
+}
+
+/** The line is cut to the terminal's width, because a wrapped line could not be erased. */
+function showProgress(line: string): void {
+  process.stderr.write(`\r\x1b[K${line.slice(0, (process.stderr.columns || 80) - 1)}`);
+}
+
+function createContext(colors: Partial<Context['output']> = {}): Context {
   const { isTTY, columns } = process.stdout;
+  let signal: AbortSignal | undefined;
   return {
-    width: isTTY ? columns : Number.POSITIVE_INFINITY,
-    // To the upper left corner, and nothing below.
-    clear: isTTY ? () => process.stdout.write('\x1b[H\x1b[J') : null,
-    signal: endSignal(),
+    env: process.env,
+    user: getLoginName(),
+    output: {
+      print: (line) => console.log(line),
+      printError: (line) => console.error(line),
+      ...(!isTTY && { write: writeData }),
+      ...colors,
+    },
+    ...(!isatty(0) && { openInput: () => process.stdin }),
+    terminal: {
+      ...(process.stderr.isTTY && { showProgress }),
+      width: isTTY ? columns : Number.POSITIVE_INFINITY,
+      clear: isTTY ? () => process.stdout.write('\x1b[H\x1b[J') : null,
+      // Created on first use: with signal handlers installed, Ctrl-C could not stop a synchronous command.
+      get signal() {
+        signal ??= createInterruptSignal();
+        return signal;
+      },
+    },
   };
 }
 
-const words = process.argv.slice(2);
-const { npm_lifecycle_event: script, npm_package_name: owner, INIT_CWD: typedIn } = process.env;
-// `npm run weir` of this repository: paths are meant from where it was typed, unless they lead nowhere from there.
-if (script === 'weir' && owner === 'weir' && typedIn !== undefined) {
-  if (!isFromHere(words, typedIn)) process.chdir(typedIn);
+const args = process.argv.slice(2);
+const {
+  npm_lifecycle_event: script,
+  npm_package_name: packageName,
+  INIT_CWD: callerCwd,
+} = process.env;
+// `npm run weir` changes to the repository, but the user's paths are usually relative to the original directory.
+if (script === 'weir' && packageName === 'weir' && callerCwd !== undefined) {
+  const { arePathsRelativeToCwd } = await import('./path-arguments.ts');
+  if (!arePathsRelativeToCwd(args, callerCwd)) process.chdir(callerCwd);
 }
 
-const [command, ...rest] = words;
-const isNpmStart = script === 'start' && owner === 'weir' && helpFor(words) === null;
+// `serve` and the frequently run `health` bypass the parser, so that they load neither commander nor the other
+// commands.
+const [command, ...rest] = args;
+const isNpmStart =
+  script === 'start' && packageName === 'weir' && !rest.includes('--help') && !rest.includes('-h');
 if (command === 'serve' && (rest.length === 0 || isNpmStart)) {
-  if (rest.length > 0) output.complain(`weir: ignored: ${rest.join(' ')}. Variables set Weir up`);
+  if (rest.length > 0) {
+    console.error(`weir: ignoring '${rest.join(' ')}': configure Weir with environment variables`);
+  }
   await serve();
 } else if (command === 'health' && rest.length === 0) {
-  // Run every few seconds: it loads no more than it needs.
-  const { askHealth } = await import('./health.ts');
-  process.exitCode = await askHealth(process.env, output);
+  const { execute } = await import('./command.ts');
+  const { healthCommand } = await import('./commands/health.ts');
+  process.exitCode = await execute(healthCommand, {}, createContext());
 } else {
-  const { asksFiles, asksReplica, run, runEvents, runExplainFrom } = await import(
-    './command-line.ts'
-  );
-  const { isAdminCommand, runAdmin } = await import('./admin-commands.ts');
-  const isHelp = helpFor(words) !== null;
-  if (command === 'events' && !isHelp) {
-    process.exitCode = await runEvents(rest, { env: process.env, signal: endSignal() }, output);
-  } else if (command === 'explain' && asksReplica(rest) && !isHelp) {
-    process.exitCode = await runExplainFrom(rest, output);
-  } else if (isAdminCommand(command ?? '') && !asksFiles(words) && !isHelp) {
-    const around = { env: process.env, user: loginName(), terminal: terminal() };
-    process.exitCode = await runAdmin(words, around, output);
-  } else process.exitCode = run(words, version, output);
+  if (['customer', 'override', 'usage'].includes(command ?? ''))
+    (await import('../runtime/garbage.ts')).preferSmallHeap();
+  const { runCli } = await import('./program.ts');
+  const { createColorOutput } = await import('./color.ts');
+  process.exitCode = await runCli(args, createContext(createColorOutput(process, args)));
 }

@@ -1,14 +1,13 @@
 /**
- * The three kinds of time. They are never mixed: windows are cut on the wall clock, deadlines and
- * timeouts on the monotonic clock, and both are compared by durations. Pure functions take `now`.
+ * Branded types that keep the kinds of time apart. Windows use the wall clock. Deadlines and timeouts use the monotonic
+ * clock.
  */
 declare const kind: unique symbol;
 
-/** Milliseconds since the Unix epoch, by the clock that decides windows (Redis's own, or the host's). */
+/** Milliseconds since the Unix epoch, on the clock that defines windows (the Redis clock or the host's). */
 export type WallMs = number & { readonly [kind]?: 'wall' };
 
-/** Milliseconds since an arbitrary start, never going back: deadlines, breakers, leases. */
+/** Milliseconds since an arbitrary start. This clock never goes back. */
 export type MonotonicMs = number & { readonly [kind]?: 'monotonic' };
 
-/** A length of time in milliseconds. */
 export type DurationMs = number & { readonly [kind]?: 'duration' };

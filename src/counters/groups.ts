@@ -1,90 +1,99 @@
-/** Groups of charges that a store makes itself, and what groups have in common in every store. */
+/** Helpers for charge groups that all stores share. */
 
 import { type Limit, NO_LIMIT } from '../core/rules/limit.ts';
 import { Unit } from '../core/rules/unit.ts';
 import { EPOCH_CALENDAR, type LimitWindow } from '../core/rules/window.ts';
-import { isOver } from '../core/verdict/is-over.ts';
+import { isOver } from '../core/verdict/reading.ts';
 import {
   type Charge,
   type ChargeGroup,
+  type ChargeListener,
   ChargePolicy,
   type CounterName,
+  type CounterStore,
 } from '../limiter/counter-store.ts';
-import { countAfter, countRead } from './count.ts';
+import { applyCharge, toReportedCount } from './count.ts';
 
-/** A group of a store's own: nobody waits for it, and nobody repeats it. */
-export function ownGroup(charges: readonly Charge[]): ChargeGroup {
+const IGNORE_RESULT: ChargeListener = { onComplete: () => {} };
+
+/** Creates a group that a store sends on its own behalf. It has no deadline and is never retried. */
+export function createInternalGroup(charges: readonly Charge[]): ChargeGroup {
   return { charges, policy: ChargePolicy.ALL, deadlineMs: 0, requestId: '', failure: null };
 }
 
 /**
- * Reads a counter and changes nothing; but as a group whose charges depend on one another, so that the store's
- * call tells it what became of calls without a reply.
+ * Creates a zero-hit group that makes Redis report whether it applied earlier calls that got no response. The group is
+ * all-or-nothing, because a plain read gets no such report.
  */
-export function questionGroup(name: CounterName, limit: Limit): ChargeGroup {
-  return { ...ownGroup([ownCharge(name, limit, 0)]), policy: ChargePolicy.ALL_OR_NOTHING };
+export function createOutcomeQuery(name: CounterName, limit: Limit): ChargeGroup {
+  return {
+    ...createInternalGroup([createInternalCharge(name, limit, 0)]),
+    policy: ChargePolicy.ALL_OR_NOTHING,
+  };
 }
 
-/** True when some charges of the group depend on what others read: it is charged as one step. */
+/** Whether some charges of the group depend on the readings of others, so that it must be charged atomically. */
 export function isDependent({ policy, charges }: ChargeGroup): boolean {
   if (policy === ChargePolicy.ALL_OR_NOTHING) return true;
   return policy === ChargePolicy.STOP_WHEN_OVER && charges.length > 1;
 }
 
-/** Refunds and critical rules go before others when there is not room for all. */
-export function isVital(groups: readonly ChargeGroup[]): boolean {
+/** Whether the groups include a refund or a critical rule, which are the last to be dropped under overload. */
+export function hasPriority(groups: readonly ChargeGroup[]): boolean {
   return groups.some(({ charges }) =>
     charges.some((charge) => charge.isRefund || charge.limit.isCritical),
   );
 }
 
 /**
- * What names a request's charges, for a retry to be known by: the caller's id and the counters, as
- * text without two readings. A refund is no retry of the charge that it is for, whose id it may bear;
- * what is given back is known as the charge that was made.
+ * Returns the key that identifies a retry: an unambiguous encoding of the request ID and the counters. A refund may
+ * reuse the ID of its charge, so it gets a separate key. A ROLLBACK gets the key of the charge that it reverts.
  */
-export function requestKey({ requestId, charges, policy }: ChargeGroup): string {
-  const isRefund = policy !== ChargePolicy.GIVE_BACK && charges.every((charge) => charge.isRefund);
+export function buildRetryKey({ requestId, charges, policy }: ChargeGroup): string {
+  const isRefund = policy !== ChargePolicy.ROLLBACK && charges.every((charge) => charge.isRefund);
   let key = `${isRefund ? '-' : ''}${requestId.length}:${requestId}`;
   for (const { limit, key: counter } of charges) {
-    key += `,${nameOf(limit.window)}${counter.length}:${counter}`;
+    key += `,${formatWindowName(limit.window)}${counter.length}:${counter}`;
   }
   return key;
 }
 
-/** By the number of their unit, 0.1.0 finds again those windows that it has. */
-function nameOf({ id, unit, times, epochSeconds }: LimitWindow): string | number {
-  return times === 1 && epochSeconds > 0 ? unit : id;
+/** Windows that Weir 0.1.0 supports are named by their unit, so that 0.1.0 replicas recognize the retry key. */
+function formatWindowName({ id, unit, multiplier, epochSeconds }: LimitWindow): string | number {
+  return multiplier === 1 && epochSeconds > 0 ? unit : id;
 }
 
 /**
- * ALL_OR_NOTHING, on the counters as `before` says they are: for each charge the count after it were
- * all made, and whether it would pass its limit. Charges of one counter add up.
+ * Simulates an ALL_OR_NOTHING group on the counts in `before`. Returns each charge's resulting count, and whether it
+ * would exceed a binding limit (one that can reject the request). Charges to the same counter add up.
  */
-export function tryOut(
+export function simulateCharges(
   charges: readonly Charge[],
   before: readonly number[],
 ): { readonly after: number; readonly isOver: boolean }[] {
   const counts = new Map<string, number>();
   return charges.map((charge, index) => {
     const { key, isRefund, isBinding, limit } = charge;
-    const count = countAfter(counts.get(key) ?? (before[index] as number), charge);
+    const count = applyCharge(counts.get(key) ?? (before[index] as number), charge);
     counts.set(key, count);
-    const after = countRead(count, charge);
+    const after = toReportedCount(count, charge);
     return { after, isOver: isBinding && isOver({ isRefund, after, limit }) };
   });
 }
 
-/** Of counters that belong to no rule. */
-export const HOURLY: Limit = Object.freeze({ ...NO_LIMIT, window: EPOCH_CALENDAR.of(Unit.HOUR) });
+/** The placeholder limit of counters that belong to no rule, such as health check keys. */
+export const HOURLY_LIMIT: Limit = Object.freeze({
+  ...NO_LIMIT,
+  window: EPOCH_CALENDAR.getWindow(Unit.HOUR),
+});
 
-/** A charge of a store's own: it must not be shed, and nobody is answered in its place. */
-export function ownCharge(name: CounterName, limit: Limit, hits: number): Charge {
-  const { key, scope, rest } = name;
+/** Creates a charge that a store makes on its own behalf. Load shedding never drops it, and it has no fallback. */
+export function createInternalCharge(name: CounterName, limit: Limit, hits: number): Charge {
+  const { key, scope, suffix } = name;
   return {
     key,
     scope,
-    rest,
+    suffix,
     limit: { ...limit, failureMode: 'error', isCritical: true, isLeased: false },
     hits,
     isRefund: false,
@@ -94,4 +103,18 @@ export function ownCharge(name: CounterName, limit: Limit, hits: number): Charge
     after: 0,
     resetMs: 0,
   };
+}
+
+/** Adds already decided hits to a counter, or refunds them if `hits` is negative. */
+export function changeCount(
+  store: CounterStore,
+  { key, scope, suffix }: CounterName,
+  limit: Limit,
+  hits: number,
+): void {
+  const charge = createInternalCharge({ key, scope, suffix }, limit, Math.abs(hits));
+  store.charge(
+    [createInternalGroup([hits < 0 ? { ...charge, isRefund: true } : charge])],
+    IGNORE_RESULT,
+  );
 }

@@ -1,44 +1,51 @@
 /**
- * What this process records: each happening gets a time of the hybrid clock and its kind's next number, and
- * is written in the background. Recording costs a few microseconds, never waits and never fails; what
- * cannot be written is dropped beyond a bound, counted, and seen by readers as a gap in the numbers.
+ * Records this process's events. Each gets a hybrid logical clock timestamp and a per-kind sequence number, and is
+ * written in the background. Recording never blocks or fails. Events that overflow the queue are dropped and counted,
+ * and readers see a gap in the sequence.
  */
 
-import { EVENT_KINDS, type EventKind, type Happening } from '../core/events/event.ts';
-import { cut, encodeEvent, INSTANCE_LENGTH_MAX } from '../core/events/event-codec.ts';
+import { EVENT_KINDS, type EventKind, type NewEvent } from '../core/events/event.ts';
+import {
+  encodeEvent,
+  INSTANCE_LENGTH_MAX,
+  truncateWellFormed,
+} from '../core/events/event-codec.ts';
 import type { HybridClock } from '../core/hlc/hybrid-clock.ts';
 import type { DurationMs, MonotonicMs, WallMs } from '../core/time.ts';
-import { EventLane } from './event-lane.ts';
-import type { EventSink } from './event-sink.ts';
+import { EventQueue, type EventSink } from './event-queue.ts';
 
-export interface EventLogParts {
+export interface EventLogDependencies {
   readonly instance: string;
   readonly clock: HybridClock;
   readonly wall: () => WallMs;
   readonly monotonic: () => MonotonicMs;
-  /** Uniform in [0, 1). */
+  /** Returns a uniform number in [0, 1). */
   readonly random: () => number;
   readonly sink: EventSink;
 }
 
-/** Two starts in one millisecond, of processes that share a name by mistake, are told apart by it. */
-const STARTS_PER_MS = 1024;
+/**
+ * `incarnation` identifies one run of a process. It combines the start time with a random number below this constant,
+ * in case two processes start in the same millisecond.
+ */
+const INCARNATIONS_PER_MS = 1024;
 
 export class EventLog {
   readonly instance: string;
   readonly incarnation: number;
-  readonly lanes: Readonly<Record<EventKind, EventLane>>;
-  readonly #parts: EventLogParts;
+  readonly queues: Readonly<Record<EventKind, EventQueue>>;
+  readonly #deps: EventLogDependencies;
   readonly #sequences: Record<EventKind, number> = { audit: 0, abuse: 0 };
 
-  constructor(parts: EventLogParts) {
-    const { instance, wall, monotonic, random, sink } = parts;
-    this.#parts = parts;
-    this.instance = cut(instance, INSTANCE_LENGTH_MAX);
-    this.incarnation = Math.floor(wall()) * STARTS_PER_MS + Math.floor(random() * STARTS_PER_MS);
-    this.lanes = {
-      audit: new EventLane('audit', sink, monotonic),
-      abuse: new EventLane('abuse', sink, monotonic),
+  constructor(deps: EventLogDependencies) {
+    const { instance, wall, monotonic, random, sink } = deps;
+    this.#deps = deps;
+    this.instance = truncateWellFormed(instance, INSTANCE_LENGTH_MAX);
+    this.incarnation =
+      Math.floor(wall()) * INCARNATIONS_PER_MS + Math.floor(random() * INCARNATIONS_PER_MS);
+    this.queues = {
+      audit: new EventQueue('audit', sink, monotonic),
+      abuse: new EventQueue('abuse', sink, monotonic),
     };
   }
 
@@ -47,10 +54,10 @@ export class EventLog {
     name,
     details,
     term = null,
-  }: Omit<Happening, 'term'> & {
+  }: Omit<NewEvent, 'term'> & {
     readonly term?: number | null;
   }): void => {
-    const { clock, wall } = this.#parts;
+    const { clock, wall } = this.#deps;
     const sequence = ++this.#sequences[kind];
     const fields = encodeEvent({
       kind,
@@ -62,15 +69,15 @@ export class EventLog {
       instance: this.instance,
       incarnation: this.incarnation,
     });
-    this.lanes[kind].push({ fields, term });
+    this.queues[kind].push({ fields, term });
   };
 
-  /** The way to the stream is free again. */
-  hurry(): void {
-    for (const kind of EVENT_KINDS) this.lanes[kind].hurry();
+  /** Call when the Redis connection becomes ready. */
+  flushNow(): void {
+    for (const kind of EVENT_KINDS) this.queues[kind].flushNow();
   }
 
-  async close(withinMs: DurationMs): Promise<void> {
-    await Promise.all(EVENT_KINDS.map((kind) => this.lanes[kind].close(withinMs)));
+  async close(timeoutMs: DurationMs): Promise<void> {
+    await Promise.all(EVENT_KINDS.map((kind) => this.queues[kind].close(timeoutMs)));
   }
 }

@@ -1,11 +1,11 @@
-/** How the Redis of the counters is connected to for what is no counter: one place for service and command. */
-import { slotOf } from '../counters/redis/cluster/slots.ts';
+/** Connection options for non-counter data in the counters' Redis, shared by the service and the CLI. */
+import { computeSlot } from '../counters/redis/cluster/slots.ts';
 import type { RedisAddress, RedisStoreOptions } from '../counters/redis/redis-options.ts';
-import { redisAddress, redisLogin } from '../settings/redis-address.ts';
+import { toRedisAddress, toRedisLogin } from '../settings/redis-address.ts';
 import type { EventSettings, RedisSettings, Settings } from '../settings/settings.ts';
-import { type EventKeys, eventKeys } from './event-keys.ts';
+import { buildEventKeys, type EventKeys } from './stream-entry.ts';
 
-export interface EventPlace {
+export interface EventStreamTarget {
   readonly redis: Pick<
     RedisStoreOptions,
     'address' | 'tls' | 'username' | 'password' | 'authFile' | 'iam' | 'db' | 'keyFormat'
@@ -13,26 +13,28 @@ export interface EventPlace {
   readonly keys: EventKeys;
 }
 
-export function eventPlace(
+export function resolveEventTarget(
   redis: RedisSettings,
   { stream }: EventSettings,
   { clusterId }: Settings['quota'],
-): EventPlace {
-  const keys = eventKeys(stream, clusterId, redis.target.kind === 'cluster' || redis.isProxy);
-  return { keys, redis: redisOfKey(redis, keys.streams.audit) };
+): EventStreamTarget {
+  const keys = buildEventKeys(stream, clusterId, redis.target.kind === 'cluster' || redis.isProxy);
+  return { keys, redis: resolveRedisForKey(redis, keys.streams.audit) };
 }
 
-/** The server that has the key. */
-export function redisOfKey(redis: RedisSettings, key: string): EventPlace['redis'] {
+/** Returns the options for connecting to the server that holds `key`. */
+export function resolveRedisForKey(redis: RedisSettings, key: string): EventStreamTarget['redis'] {
   const { target, tls, database } = redis;
   const address: RedisAddress =
-    target.kind === 'cluster' ? { seeds: target.nodes, slot: slotOf(key) } : redisAddress(target);
+    target.kind === 'cluster'
+      ? { seeds: target.nodes, slot: computeSlot(key) }
+      : toRedisAddress(target);
   return {
     address,
     tls,
-    ...redisLogin(redis),
+    ...toRedisLogin(redis),
     db: database,
-    // Of counters only.
+    // Required by the type, but unused because this connection handles no counters.
     keyFormat: 'exact',
   };
 }

@@ -1,130 +1,134 @@
 /**
- * From entries to events: decoded, each once, in the order in which they happened. Entries that are no
- * events are told and passed over. What an entry was for is over when it has been given out, or told: then
- * it may be acknowledged.
+ * Decodes stream entries into events, removes duplicates and emits them in timestamp order. Invalid entries are
+ * reported and skipped. An entry may be acknowledged once it has been emitted or reported.
  */
 
 import { EVENT_KINDS, type RecordedEvent } from '../core/events/event.ts';
 import { decodeEvent } from '../core/events/event-codec.ts';
 import { EventOrder } from '../core/events/event-order.ts';
-import { type EventCheck, RepetitionCheck, SequenceCheck } from '../core/events/sequence-check.ts';
+import { DuplicateCheck, type EventCheck, SequenceCheck } from '../core/events/sequence-check.ts';
 import type { DurationMs, WallMs } from '../core/time.ts';
-import type { StreamEntry } from './stream-entry.ts';
-import { msOf } from './stream-id.ts';
+import type { EntryRef, StreamEntry } from './stream-entry.ts';
+import { getIdTimeMs } from './stream-id.ts';
 import { PAGE_ENTRIES } from './stream-reader.ts';
 
-/** Writers wait a tenth of it; what cannot be written in time comes late anyway. */
+/**
+ * How long events are buffered for reordering: ten times the writers' batch interval. Events delayed for longer are
+ * emitted as late.
+ */
 export const ORDER_WINDOW_MS: DurationMs = 1000;
-
-export type EntryName = Pick<StreamEntry, 'kind' | 'id'>;
 
 export interface ReplayListener {
   readonly event: (event: RecordedEvent, id: string, isLate: boolean) => void;
-  /** Events of this one's source, both included, are not in the stream: dropped, fenced or lost. */
+  /**
+   * The process that recorded `event` also recorded sequence numbers `from` to `to` (inclusive), but the stream lacks
+   * them.
+   */
   readonly missing: (event: RecordedEvent, from: number, to: number) => void;
-  /** An entry that is no event, and why. */
-  readonly corrupt: (entry: EntryName, problem: string) => void;
+  readonly corrupt: (entry: EntryRef, problem: string) => void;
 }
 
 export interface EventReplayOptions {
   readonly windowMs: DurationMs;
-  /** Others read parts of the stream: what is missing here is not missing. */
+  /** True if other consumers read part of the stream. Sequence gaps are then not reported. */
   readonly isShared: boolean;
-  /** Events that are given out. */
   readonly countMax: number;
 }
 
 export class EventReplay {
   readonly #listener: ReplayListener;
   readonly #countMax: number;
-  readonly #order: EventOrder<EntryName>;
-  readonly #check: EventCheck;
-  /** Entries held back for their order. */
-  readonly #held = new Set<string>();
-  #done: EntryName[] = [];
-  #given = 0;
+  readonly #order: EventOrder<EntryRef>;
+  readonly #sequenceCheck: EventCheck;
+  /** Entries buffered for reordering. */
+  readonly #buffered = new Set<string>();
+  #finishedEntries: EntryRef[] = [];
+  #emittedCount = 0;
 
   constructor({ windowMs, isShared, countMax }: EventReplayOptions, listener: ReplayListener) {
     this.#listener = listener;
     this.#countMax = countMax;
     this.#order = new EventOrder(windowMs);
-    this.#check = isShared ? new RepetitionCheck() : new SequenceCheck();
+    this.#sequenceCheck = isShared ? new DuplicateCheck() : new SequenceCheck();
   }
 
-  /** As many were given out as were wanted. */
   get isComplete(): boolean {
-    return this.#given >= this.#countMax;
+    return this.#emittedCount >= this.#countMax;
   }
 
-  /** In the order of their streams. */
-  take(entries: readonly StreamEntry[]): void {
-    for (const entry of entries) if (!this.#held.has(nameText(entry))) this.#takeOne(entry);
-    this.#give(this.#order.take(readUntil(entries)));
+  /** `entries` must be in stream order. */
+  add(entries: readonly StreamEntry[]): void {
+    for (const entry of entries)
+      if (!this.#buffered.has(formatEntryName(entry))) this.#addEntry(entry);
+    this.#emit(this.#order.take(findReadHorizon(entries)));
   }
 
-  /** Nothing has come for the window's time, or the streams are at their end. */
-  settle(): void {
-    this.#give(this.#order.takeAll());
+  /** Emits all buffered events. Call at the end of the streams, or after they were idle for `windowMs`. */
+  flush(): void {
+    this.#emit(this.#order.takeAll());
   }
 
-  /** Those that are over, since the last call. */
-  takeDone(): EntryName[] {
-    const done = this.#done;
-    this.#done = [];
+  /** Returns the entries that became ready to acknowledge since the last call. */
+  takeFinishedEntries(): EntryRef[] {
+    const done = this.#finishedEntries;
+    this.#finishedEntries = [];
     return done;
   }
 
-  #takeOne({ kind, id, fields }: StreamEntry): void {
-    const name = { kind, id };
+  #addEntry({ kind, id, fields }: StreamEntry): void {
+    const entryRef = { kind, id };
     if (fields === null) {
-      this.#pass(name, 'it was trimmed before anybody acknowledged it');
+      this.#skip(entryRef, 'the entry was trimmed before it was acknowledged');
       return;
     }
     const decoded = decodeEvent(fields);
     if ('problem' in decoded) {
-      this.#pass(name, decoded.problem);
+      this.#skip(entryRef, decoded.problem);
       return;
     }
     const { event } = decoded;
     if (event.kind !== kind) {
-      this.#pass(name, `its kind ${event.kind} is not that of its stream`);
+      this.#skip(entryRef, `event kind ${event.kind} does not match the stream`);
       return;
     }
-    const sequenced = this.#check.note(event);
-    if (sequenced.kind === 'repeated') {
-      this.#done.push(name);
+    const sequenceResult = this.#sequenceCheck.observe(event);
+    if (sequenceResult.kind === 'repeated') {
+      this.#finishedEntries.push(entryRef);
       return;
     }
-    if (sequenced.kind === 'gap') this.#listener.missing(event, sequenced.from, sequenced.to);
-    this.#held.add(nameText(name));
-    this.#order.add(event, msOf(id), name);
+    if (sequenceResult.kind === 'gap')
+      this.#listener.missing(event, sequenceResult.from, sequenceResult.to);
+    this.#buffered.add(formatEntryName(entryRef));
+    this.#order.add(event, getIdTimeMs(id), entryRef);
   }
 
-  #pass(name: EntryName, problem: string): void {
-    this.#listener.corrupt(name, problem);
-    this.#done.push(name);
+  #skip(entryRef: EntryRef, problem: string): void {
+    this.#listener.corrupt(entryRef, problem);
+    this.#finishedEntries.push(entryRef);
   }
 
-  #give(ordered: ReturnType<EventOrder<EntryName>['take']>): void {
-    for (const { event, note, isLate } of ordered) {
-      this.#held.delete(nameText(note));
+  #emit(ordered: ReturnType<EventOrder<EntryRef>['take']>): void {
+    for (const { event, context, isLate } of ordered) {
+      this.#buffered.delete(formatEntryName(context));
       if (this.isComplete) continue;
-      this.#given += 1;
-      this.#listener.event(event, note.id, isLate);
-      this.#done.push(note);
+      this.#emittedCount += 1;
+      this.#listener.event(event, context.id, isLate);
+      this.#finishedEntries.push(context);
     }
   }
 }
 
-/** A stream with a whole page goes on behind it. */
-function readUntil(entries: readonly StreamEntry[]): WallMs {
+/**
+ * Returns the time up to which all streams have been read. A stream that returned PAGE_ENTRIES entries may have more.
+ */
+function findReadHorizon(entries: readonly StreamEntry[]): WallMs {
   const ends = EVENT_KINDS.flatMap((kind) => {
     const page = entries.filter((entry) => entry.kind === kind);
-    return page.length < PAGE_ENTRIES ? [] : [msOf((page.at(-1) as StreamEntry).id)];
+    return page.length < PAGE_ENTRIES ? [] : [getIdTimeMs((page.at(-1) as StreamEntry).id)];
   });
   return Math.min(...ends);
 }
 
-function nameText({ kind, id }: EntryName): string {
+function formatEntryName({ kind, id }: EntryRef): string {
   return `${kind} ${id}`;
 }

@@ -1,27 +1,26 @@
 /**
- * Reads the streams as one consumer of a group: the consumers of a group share the entries, and Redis keeps
- * of each what it was given until it acknowledges. So a consumer that starts again is given first what it
- * had not acknowledged, and what another left behind for `claimAfterMs` is taken over.
+ * Reads the event streams as a member of a Redis consumer group. Redis keeps delivered entries pending until they are
+ * acknowledged, so a restarted consumer first receives its own pending entries. Entries that another consumer has left
+ * pending for `claimAfterMs` are claimed.
  */
 
 import type { DurationMs } from '../core/time.ts';
-import type { RedisCommands } from '../counters/redis/redis-commands.ts';
-import { RedisCommandError } from '../counters/redis/redis-commands.ts';
-import type { EntryReader } from './replay-run.ts';
+import { RedisCommandError, type RedisCommands } from '../counters/redis/redis-commands.ts';
 import {
-  entriesByStream,
-  entriesOf,
-  listOf,
+  type EntryReader,
+  expectArray,
   type NamedStream,
+  parseEntries,
+  parseReadReply,
   type StreamEntry,
 } from './stream-entry.ts';
-import { FIRST_ID, idBefore } from './stream-id.ts';
+import { FIRST_ID, getPreviousId } from './stream-id.ts';
 import { FROM_NOW, PAGE_ENTRIES } from './stream-reader.ts';
 
 export interface GroupReaderOptions {
   readonly group: string;
   readonly consumer: string;
-  /** Where a group begins that is not there yet: an id, included, or FROM_NOW. */
+  /** Where a new group starts: an ID (inclusive) or FROM_NOW. */
   readonly from: string;
   readonly claimAfterMs: DurationMs;
 }
@@ -31,10 +30,10 @@ export class GroupReader implements EntryReader {
   readonly #streams: readonly NamedStream[];
   readonly #options: GroupReaderOptions;
   #isPrepared = false;
-  /** By key: up to where what is its own and not acknowledged was read; null: to the end. */
-  readonly #own = new Map<string, string | null>();
-  /** By key: where the search for what others left goes on. */
-  readonly #claims = new Map<string, string>();
+  /** By stream key, the last ID read from this consumer's pending entries. Null once all have been read. */
+  readonly #pendingCursors = new Map<string, string | null>();
+  /** The XAUTOCLAIM cursor, by stream key. */
+  readonly #claimCursors = new Map<string, string>();
 
   constructor(
     commands: RedisCommands,
@@ -46,17 +45,16 @@ export class GroupReader implements EntryReader {
     this.#options = options;
   }
 
-  /** Its own first, then what others left, then what is new. Rejects with a RedisCommandError. */
+  /** Reads own pending entries, then claimed ones, then new ones. Rejects with a RedisCommandError. */
   async read(): Promise<StreamEntry[]> {
     await this.#prepare();
-    const own = await this.#readOwn();
-    if (own.length > 0) return own;
+    const pending = await this.#readPending();
+    if (pending.length > 0) return pending;
     const claimed = await this.#claim();
     if (claimed.length > 0) return claimed;
     return this.#readGroup(this.#streams.map(() => '>'));
   }
 
-  /** They are done with, and given to nobody again. */
   async acknowledge(entries: readonly Pick<StreamEntry, 'kind' | 'id'>[]): Promise<void> {
     for (const { kind, key } of this.#streams) {
       const ids = entries.filter((entry) => entry.kind === kind).map(({ id }) => id);
@@ -66,7 +64,7 @@ export class GroupReader implements EntryReader {
     }
   }
 
-  /** After a failure: what was given and not acknowledged is given again. */
+  /** Call after a failure, so that unacknowledged entries are delivered again. */
   rewind(): void {
     this.#isPrepared = false;
   }
@@ -74,44 +72,44 @@ export class GroupReader implements EntryReader {
   async #prepare(): Promise<void> {
     if (this.#isPrepared) return;
     const { group, from } = this.#options;
-    const begin = from === FROM_NOW ? FROM_NOW : idBefore(from);
+    const startId = from === FROM_NOW ? FROM_NOW : getPreviousId(from);
     for (const { key } of this.#streams) {
       try {
         // oxlint-disable-next-line no-await-in-loop
-        await this.#commands.call('xgroup', ['CREATE', key, group, begin, 'MKSTREAM']);
+        await this.#commands.call('xgroup', ['CREATE', key, group, startId, 'MKSTREAM']);
       } catch (error) {
-        if (!isGroupThere(error)) throw error;
+        if (!isGroupExistsError(error)) throw error;
       }
-      this.#own.set(key, FIRST_ID);
-      this.#claims.set(key, FIRST_ID);
+      this.#pendingCursors.set(key, FIRST_ID);
+      this.#claimCursors.set(key, FIRST_ID);
     }
     this.#isPrepared = true;
   }
 
-  async #readOwn(): Promise<StreamEntry[]> {
-    const rest = this.#streams.filter(({ key }) => this.#own.get(key) !== null);
-    if (rest.length === 0) return [];
-    const ids = rest.map(({ key }) => this.#own.get(key) ?? FIRST_ID);
-    const entries = await this.#readGroup(ids, rest);
-    for (const { key, kind } of rest) {
+  async #readPending(): Promise<StreamEntry[]> {
+    const unread = this.#streams.filter(({ key }) => this.#pendingCursors.get(key) !== null);
+    if (unread.length === 0) return [];
+    const ids = unread.map(({ key }) => this.#pendingCursors.get(key) ?? FIRST_ID);
+    const entries = await this.#readGroup(ids, unread);
+    for (const { key, kind } of unread) {
       const last = entries.findLast((entry) => entry.kind === kind);
-      this.#own.set(key, last?.id ?? null);
+      this.#pendingCursors.set(key, last?.id ?? null);
     }
     return entries;
   }
 
-  /** One page of each stream; the search begins anew when it has come to its end. */
+  /** Claims up to PAGE_ENTRIES entries per stream. The cursor wraps around at the end. */
   async #claim(): Promise<StreamEntry[]> {
     const { group, consumer, claimAfterMs } = this.#options;
     const claimed: StreamEntry[] = [];
     for (const { key, kind } of this.#streams) {
-      const from = this.#claims.get(key) ?? FIRST_ID;
+      const from = this.#claimCursors.get(key) ?? FIRST_ID;
       const args = [key, group, consumer, claimAfterMs, from, 'COUNT', PAGE_ENTRIES];
       // oxlint-disable-next-line no-await-in-loop
-      const [next, entries, deleted] = listOf(await this.#commands.call('xautoclaim', args));
-      this.#claims.set(key, String(next));
-      claimed.push(...entriesOf(entries, kind));
-      // Redis 7 has taken them off the group's list already, and says which they were.
+      const [next, entries, deleted] = expectArray(await this.#commands.call('xautoclaim', args));
+      this.#claimCursors.set(key, String(next));
+      claimed.push(...parseEntries(entries, kind));
+      // Redis 7 removes trimmed entries from the pending list and returns their IDs.
       const trimmed = Array.isArray(deleted) ? deleted.map(String) : [];
       claimed.push(...trimmed.map((id) => ({ kind, id, fields: null })));
     }
@@ -122,10 +120,10 @@ export class GroupReader implements EntryReader {
     const { group, consumer } = this.#options;
     const keys = streams.map(({ key }) => key);
     const args = ['GROUP', group, consumer, 'COUNT', PAGE_ENTRIES, 'STREAMS', ...keys, ...ids];
-    return entriesByStream(await this.#commands.call('xreadgroup', args), streams);
+    return parseReadReply(await this.#commands.call('xreadgroup', args), streams);
   }
 }
 
-function isGroupThere(error: unknown): boolean {
-  return error instanceof RedisCommandError && error.refusal?.startsWith('BUSYGROUP') === true;
+function isGroupExistsError(error: unknown): boolean {
+  return error instanceof RedisCommandError && error.replyError?.startsWith('BUSYGROUP') === true;
 }

@@ -1,101 +1,90 @@
 /**
- * Reads until the streams are at their end, or on and on: entries into a replay, and what is over
- * acknowledged. What fails after it worked once is tried again for as long as it is followed.
+ * The read loop of `weir events`: feeds Redis Stream entries into an EventReplay and acknowledges those that it has
+ * emitted or skipped. In follow mode, Redis errors after the first successful read are retried indefinitely.
  */
 
 import type { DurationMs, MonotonicMs } from '../core/time.ts';
 import { RedisCommandError } from '../counters/redis/redis-commands.ts';
-import { pause } from '../waits.ts';
-import type { EntryName, EventReplay } from './event-replay.ts';
-import type { StreamEntry } from './stream-entry.ts';
+import { pause } from '../runtime/waits.ts';
+import type { EventReplay } from './event-replay.ts';
+import type { EntryReader, EntryRef } from './stream-entry.ts';
 
-/** Between two looks at streams that had nothing new. */
-const LOOK_MS: DurationMs = 200;
-/** Between two tries while Redis cannot be asked. */
+const POLL_INTERVAL_MS: DurationMs = 200;
 const RETRY_MS: DurationMs = 1000;
 
-export interface EntryReader {
-  /** None when there are no more for now. */
-  read(): Promise<readonly StreamEntry[]>;
-  /** After a failure: what is not certain to have been taken is read again. */
-  rewind(): void;
-  acknowledge(entries: readonly EntryName[]): Promise<void>;
-}
-
-export interface ReplayRunParts {
+export interface ReplayRunOptions {
   readonly reader: EntryReader;
   readonly replay: EventReplay;
-  /** Goes on at the end of the streams. */
+  /** Keeps polling at the end of the streams. */
   readonly isFollowing: boolean;
-  /** How long nothing must come before what is held back is given out. */
+  /** How long the streams must be idle before buffered events are emitted. */
   readonly windowMs: DurationMs;
-  /** Aborted: ends as if the streams did. */
+  /** Aborting ends the run normally, as the end of the streams does. */
   readonly signal: AbortSignal;
   readonly monotonic: () => MonotonicMs;
-  /** Redis cannot be asked; told once for each thing that it fails with. */
-  readonly onTrouble: (text: string) => void;
+  /** Called when Redis fails. Consecutive identical errors are reported once. */
+  readonly onError: (text: string) => void;
 }
 
 export class ReplayRun {
-  readonly #parts: ReplayRunParts;
+  readonly #options: ReplayRunOptions;
   #hasRead = false;
-  #trouble = '';
-  #newsAt: MonotonicMs = -Infinity;
-  /** Over, and not acknowledged yet. */
-  #done: EntryName[] = [];
+  #lastError = '';
+  #lastEntryAt: MonotonicMs = -Infinity;
+  #unacknowledged: EntryRef[] = [];
 
-  constructor(parts: ReplayRunParts) {
-    this.#parts = parts;
+  constructor(options: ReplayRunOptions) {
+    this.#options = options;
   }
 
-  /** Rejects with an Error for a person. */
+  /** Rejects with an Error whose message can be shown to the user. */
   async run(): Promise<void> {
-    const { replay, signal, isFollowing } = this.#parts;
+    const { replay, signal, isFollowing } = this.#options;
     while (!signal.aborted && !replay.isComplete) {
       // oxlint-disable-next-line no-await-in-loop
-      const pauseMs = await this.#look();
+      const pauseMs = await this.#poll();
       if (pauseMs > 0 && !isFollowing) break;
       // oxlint-disable-next-line no-await-in-loop
       if (pauseMs > 0) await pause(pauseMs, signal);
     }
-    replay.settle();
+    replay.flush();
     await this.#acknowledge();
   }
 
-  /** Resolves to how long to wait before the next. */
-  async #look(): Promise<DurationMs> {
-    const { reader, replay, monotonic, windowMs } = this.#parts;
+  /** Resolves to the delay before the next poll. */
+  async #poll(): Promise<DurationMs> {
+    const { reader, replay, monotonic, windowMs } = this.#options;
     try {
       const entries = await reader.read();
       this.#hasRead = true;
-      this.#trouble = '';
+      this.#lastError = '';
       const now = monotonic();
       if (entries.length > 0) {
-        this.#newsAt = now;
-        replay.take(entries);
-      } else if (now - this.#newsAt >= windowMs) replay.settle();
+        this.#lastEntryAt = now;
+        replay.add(entries);
+      } else if (now - this.#lastEntryAt >= windowMs) replay.flush();
       await this.#acknowledge();
-      return entries.length > 0 ? 0 : LOOK_MS;
+      return entries.length > 0 ? 0 : POLL_INTERVAL_MS;
     } catch (error) {
-      this.#failed(error as Error);
+      this.#handleError(error as Error);
       return RETRY_MS;
     }
   }
 
-  #failed(error: Error): void {
-    const { isFollowing, reader, onTrouble } = this.#parts;
-    // What never worked is set wrong.
+  #handleError(error: Error): void {
+    const { isFollowing, reader, onError } = this.#options;
+    // A failure before the first successful read indicates a configuration error.
     if (!isFollowing || !this.#hasRead || !(error instanceof RedisCommandError)) throw error;
     reader.rewind();
-    if (error.message === this.#trouble) return;
-    this.#trouble = error.message;
-    onTrouble(error.message);
+    if (error.message === this.#lastError) return;
+    this.#lastError = error.message;
+    onError(error.message);
   }
 
   async #acknowledge(): Promise<void> {
-    this.#done.push(...this.#parts.replay.takeDone());
-    if (this.#done.length === 0) return;
-    await this.#parts.reader.acknowledge(this.#done);
-    this.#done = [];
+    this.#unacknowledged.push(...this.#options.replay.takeFinishedEntries());
+    if (this.#unacknowledged.length === 0) return;
+    await this.#options.reader.acknowledge(this.#unacknowledged);
+    this.#unacknowledged = [];
   }
 }

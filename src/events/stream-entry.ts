@@ -1,46 +1,79 @@
-/** What Redis answers when entries are asked for, checked: a proxy may stand between. */
+/**
+ * The keys and entries of the Redis Streams that hold events. Replies are validated, because they may come from a Redis
+ * proxy.
+ */
 import type { EventKind } from '../core/events/event.ts';
 
 export interface StreamEntry {
   readonly kind: EventKind;
   readonly id: string;
-  /** Fields and values in turn; null: the entry was trimmed before it was acknowledged. */
+  /** Alternating names and values. Null if the entry was trimmed before it was acknowledged. */
   readonly fields: readonly string[] | null;
 }
 
-/** A stream that is read. */
 export interface NamedStream {
   readonly kind: EventKind;
   readonly key: string;
 }
 
-/** Reply of XREAD and XREADGROUP; nothing new is null. Throws an Error for what is no such reply. */
-export function entriesByStream(reply: unknown, streams: readonly NamedStream[]): StreamEntry[] {
+export type EntryRef = Pick<StreamEntry, 'kind' | 'id'>;
+
+export interface EntryReader {
+  /** Resolves to an empty array if there are no new entries. */
+  read(): Promise<readonly StreamEntry[]>;
+  /** Call after a failure, so that entries that may have been missed are read again. */
+  rewind(): void;
+  acknowledge(entries: readonly EntryRef[]): Promise<void>;
+}
+
+export interface EventKeys {
+  readonly streams: Readonly<Record<EventKind, string>>;
+  /**
+   * The key that holds the highest Raft term in which a quota leader has written an event. Events from earlier terms
+   * are dropped.
+   */
+  readonly fence: string;
+}
+
+/** Parses an XREAD or XREADGROUP reply, which is null if there are no new entries. Throws if it is malformed. */
+export function parseReadReply(reply: unknown, streams: readonly NamedStream[]): StreamEntry[] {
   if (reply === null) return [];
-  return listOf(reply).flatMap((its) => {
-    const [key, entries] = listOf(its);
-    const stream = streams.find((one) => one.key === key);
-    if (stream === undefined) throw notAReply();
-    return entriesOf(entries, stream.kind);
+  return expectArray(reply).flatMap((item) => {
+    const [key, entries] = expectArray(item);
+    const stream = streams.find((candidate) => candidate.key === key);
+    if (stream === undefined) throw createReplyError();
+    return parseEntries(entries, stream.kind);
   });
 }
 
-/** A list of entries; those that were deleted, null in it, are left out. */
-export function entriesOf(reply: unknown, kind: EventKind): StreamEntry[] {
-  return listOf(reply)
-    .filter((its) => its !== null)
-    .map((its) => {
-      const [id, fields] = listOf(its);
-      if (typeof id !== 'string') throw notAReply();
-      return { kind, id, fields: fields === null ? null : listOf(fields).map(String) };
+/** Skips deleted entries, which appear as null in the reply. */
+export function parseEntries(reply: unknown, kind: EventKind): StreamEntry[] {
+  return expectArray(reply)
+    .filter((item) => item !== null)
+    .map((item) => {
+      const [id, fields] = expectArray(item);
+      if (typeof id !== 'string') throw createReplyError();
+      return { kind, id, fields: fields === null ? null : expectArray(fields).map(String) };
     });
 }
 
-export function listOf(value: unknown): unknown[] {
+export function expectArray(value: unknown): unknown[] {
   if (Array.isArray(value)) return value;
-  throw notAReply();
+  throw createReplyError();
 }
 
-function notAReply(): Error {
-  return new Error('the reply is not one of Redis about a stream');
+function createReplyError(): Error {
+  return new Error('invalid reply to a Redis stream command');
+}
+
+/**
+ * In Redis Cluster the keys share a hash tag, so that one script can use them all. The fence key includes `clusterId`,
+ * because each quota group has its own terms.
+ */
+export function buildEventKeys(stream: string, clusterId: string, isCluster: boolean): EventKeys {
+  const name = isCluster ? `{${stream}}` : stream;
+  return {
+    streams: { audit: name, abuse: `${name}:abuse` },
+    fence: `${name}:term:${clusterId}`,
+  };
 }

@@ -1,46 +1,43 @@
-/** Ids of a stream's entries: milliseconds of Redis's clock and a number within them, `1795000000000-0`. */
+/** Stream entry IDs, such as `1795000000000-0`: milliseconds on the Redis clock and a sequence number. */
 
-/** Before all entries. */
+/** Sorts before every entry. */
 export const FIRST_ID = '0-0';
-/** The last number within a millisecond. */
-const LAST_NUMBER = '18446744073709551615';
+const SEQUENCE_MAX = '18446744073709551615';
 const ID = /^(\d{1,15})(?:-(\d{1,15}))?$/;
 const TIME = /^\d{4}-\d{2}-\d{2}(?:T\d{2}:\d{2}(?::\d{2}(?:\.\d{1,3})?)?(?:Z|[+-]\d{2}:\d{2}))?$/;
 
-/** What a person names: an id, its milliseconds alone, or a time such as 2026-11-24T10:00Z. Else null. */
-export function parseId(word: string): string | null {
-  const [, ms, number = '0'] = ID.exec(word) ?? [];
-  if (ms !== undefined) return `${Number(ms)}-${Number(number)}`;
-  const time = TIME.test(word) ? Date.parse(word) : Number.NaN;
+/** Accepts an ID, a millisecond timestamp or a time such as 2026-11-24T10:00Z. Returns null for anything else. */
+export function parseId(text: string): string | null {
+  const [, ms, sequence = '0'] = ID.exec(text) ?? [];
+  if (ms !== undefined) return `${Number(ms)}-${Number(sequence)}`;
+  const time = TIME.test(text) ? Date.parse(text) : Number.NaN;
   return time >= 0 ? `${time}-0` : null;
 }
 
-/** The id before: who asks for what follows it gets `id` too. */
-export function idBefore(id: string): string {
-  const [ms, number] = partsOf(id);
-  if (number > 0) return `${ms}-${number - 1}`;
-  return ms > 0 ? `${ms - 1}-${LAST_NUMBER}` : FIRST_ID;
+/** Returns the preceding ID, so that an exclusive read from it includes `id`. */
+export function getPreviousId(id: string): string {
+  const [ms, sequence] = splitId(id);
+  if (sequence > 0) return `${ms}-${sequence - 1}`;
+  return ms > 0 ? `${ms - 1}-${SEQUENCE_MAX}` : FIRST_ID;
 }
 
-/** So many milliseconds earlier. */
-export function idEarlier(id: string, ms: number): string {
-  return `${Math.max(0, msOf(id) - ms)}-0`;
+export function rewindId(id: string, ms: number): string {
+  return `${Math.max(0, getIdTimeMs(id) - ms)}-0`;
 }
 
-/** By Redis's clock: when the entry was written. */
-export function msOf(id: string): number {
-  return partsOf(id)[0];
+/** Returns when the entry was written, on the Redis clock. */
+export function getIdTimeMs(id: string): number {
+  return splitId(id)[0];
 }
 
-/** The later one. */
-export function laterId(a: string, b: string): string {
-  const [msA, numberA] = partsOf(a);
-  const [msB, numberB] = partsOf(b);
-  return msA > msB || (msA === msB && numberA >= numberB) ? a : b;
+export function maxId(a: string, b: string): string {
+  const [msA, sequenceA] = splitId(a);
+  const [msB, sequenceB] = splitId(b);
+  return msA > msB || (msA === msB && sequenceA >= sequenceB) ? a : b;
 }
 
-/** Numbers beyond 2^53 are of no entry that anybody writes. */
-function partsOf(id: string): [ms: number, number: number] {
-  const [ms = '', number = ''] = id.split('-');
-  return [Number(ms) || 0, Number(number) || 0];
+/** Loses precision above 2^53, which real entries never reach. */
+function splitId(id: string): [ms: number, sequence: number] {
+  const [ms = '', sequence = ''] = id.split('-');
+  return [Number(ms) || 0, Number(sequence) || 0];
 }

@@ -1,83 +1,95 @@
 /**
- * Reads the streams by itself, from a given entry on: each reader sees all. A failover may put a server in
- * charge that lacks what was read last, and numbers anew: after a failure it goes back a little, and what
- * comes again is known by its number.
+ * Reads the event streams without a consumer group, so every reader sees every entry. After a Redis failover, the new
+ * primary may lack the latest entries and assign lower IDs. The reader therefore rewinds after a failure, and
+ * EventReplay removes the resulting duplicates.
  */
 
 import type { DurationMs } from '../core/time.ts';
 import type { RedisCommands } from '../counters/redis/redis-commands.ts';
-import type { EntryReader } from './replay-run.ts';
-import { entriesByStream, entriesOf, type NamedStream, type StreamEntry } from './stream-entry.ts';
-import { FIRST_ID, idBefore, idEarlier, laterId } from './stream-id.ts';
+import {
+  type EntryReader,
+  type NamedStream,
+  parseEntries,
+  parseReadReply,
+  type StreamEntry,
+} from './stream-entry.ts';
+import { FIRST_ID, getPreviousId, maxId, rewindId } from './stream-id.ts';
 
-/** Entries of one stream in one reply: some 100 KiB. */
+/** Entries per stream in one reply, about 100 KiB. */
 export const PAGE_ENTRIES = 256;
-/** Beyond what the clocks of two servers differ by, and what a replica lags behind. */
+/** How far to rewind. Must exceed the clock skew between two Redis servers plus the replication lag. */
 const REWIND_MS: DurationMs = 10_000;
 
-/** The end of the streams: what comes from now on. */
+/** Starts at the end of the streams. */
 export const FROM_NOW = '$';
 
 interface Position extends NamedStream {
-  /** The entry to begin behind: nothing up to it is wanted. */
-  readonly first: string;
-  /** The last that was read. */
-  last: string;
+  /** Reading starts after this ID and never rewinds past it. */
+  readonly startAfterId: string;
+  lastReadId: string;
 }
 
 export class StreamReader implements EntryReader {
   readonly #commands: RedisCommands;
   readonly #streams: readonly NamedStream[];
   readonly #from: string;
-  /** Null before the first look. */
+  /** Null before the first read. */
   #positions: readonly Position[] | null = null;
 
-  /** `from`: an id, included, or FROM_NOW. */
+  /** `from` is an ID (inclusive) or FROM_NOW. */
   constructor(commands: RedisCommands, streams: readonly NamedStream[], from: string) {
     this.#commands = commands;
     this.#streams = streams;
     this.#from = from;
   }
 
-  /** The next entries, none when there are no more for now. Rejects with a RedisCommandError. */
+  /** Rejects with a RedisCommandError. */
   async read(): Promise<StreamEntry[]> {
-    this.#positions ??= await this.#begin();
+    this.#positions ??= await this.#findStartPositions();
     const positions = this.#positions;
-    const places = [...positions.map(({ key }) => key), ...positions.map(({ last }) => last)];
-    const reply = await this.#commands.call('xread', ['COUNT', PAGE_ENTRIES, 'STREAMS', ...places]);
-    const entries = entriesByStream(reply, this.#streams);
+    const keysAndIds = [
+      ...positions.map(({ key }) => key),
+      ...positions.map(({ lastReadId }) => lastReadId),
+    ];
+    const reply = await this.#commands.call('xread', [
+      'COUNT',
+      PAGE_ENTRIES,
+      'STREAMS',
+      ...keysAndIds,
+    ]);
+    const entries = parseReadReply(reply, this.#streams);
     for (const position of positions) {
       const last = entries.findLast(({ kind }) => kind === position.kind);
-      if (last !== undefined) position.last = last.id;
+      if (last !== undefined) position.lastReadId = last.id;
     }
     return entries;
   }
 
-  /** After a failure. */
   rewind(): void {
     for (const position of this.#positions ?? []) {
-      position.last = laterId(position.first, idEarlier(position.last, REWIND_MS));
+      position.lastReadId = maxId(position.startAfterId, rewindId(position.lastReadId, REWIND_MS));
     }
   }
 
-  /** Nothing is kept of who has read what. */
+  /** Without a group, Redis does not track what was read. */
   acknowledge(): Promise<void> {
     return Promise.resolve();
   }
 
-  async #begin(): Promise<Position[]> {
+  async #findStartPositions(): Promise<Position[]> {
     const positions: Position[] = [];
     for (const stream of this.#streams) {
-      // One question at a time is what the connection is for.
+      // The connection handles one command at a time.
       // oxlint-disable-next-line no-await-in-loop
-      const first = this.#from === FROM_NOW ? await this.#end(stream) : idBefore(this.#from);
-      positions.push({ ...stream, first, last: first });
+      const startAfterId =
+        this.#from === FROM_NOW ? await this.#findLastId(stream) : getPreviousId(this.#from);
+      positions.push({ ...stream, startAfterId, lastReadId: startAfterId });
     }
     return positions;
   }
 
-  async #end({ key, kind }: NamedStream): Promise<string> {
+  async #findLastId({ key, kind }: NamedStream): Promise<string> {
     const args = [key, '+', '-', 'COUNT', 1];
-    return entriesOf(await this.#commands.call('xrevrange', args), kind)[0]?.id ?? FIRST_ID;
+    return parseEntries(await this.#commands.call('xrevrange', args), kind)[0]?.id ?? FIRST_ID;
   }
 }

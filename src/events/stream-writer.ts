@@ -1,31 +1,36 @@
 /**
- * Events into the streams, over a connection of their own: they share neither a queue nor a deadline with
- * the counters. Whether a call that was lost was carried out is not known, so its batch comes again.
+ * Writes events to Redis over a dedicated connection, so they share no queue or deadline with the counters. A call that
+ * gets no reply may or may not have been executed, and its batch is retried.
  */
 import type { EventKind } from '../core/events/event.ts';
 import type { DurationMs } from '../core/time.ts';
-import type { ArgumentWriter } from '../counters/redis/command-writer.ts';
+import type { ArgumentWriter } from '../counters/redis/connection/command-writer.ts';
+import { RedisConnection } from '../counters/redis/connection/redis-connection.ts';
 import { Endpoint } from '../counters/redis/proxy/endpoint.ts';
-import { RedisConnection } from '../counters/redis/redis-connection.ts';
-import { completeOptions, type RedisStoreOptions } from '../counters/redis/redis-options.ts';
+import { type RedisStoreOptions, resolveRedisOptions } from '../counters/redis/redis-options.ts';
 import { loadScript } from '../counters/redis/scripts/load.ts';
-import type { EventKeys } from './event-keys.ts';
-import type { EventSink, WaitingEvent, WriteOutcome } from './event-sink.ts';
+import type { EncodedEvent, EventSink, WriteOutcome } from './event-queue.ts';
+import type { EventKeys } from './stream-entry.ts';
 
-/** Nobody waits for it; longer is a server that hangs. */
+/** A server that is silent for longer is considered hung. */
 const SILENCE_MAX_MS: DurationMs = 2000;
-/** Events can wait: a Redis that is down is not asked as often as by the counters. */
+/** Events can wait, so reconnection backs off further than it does for counters. */
 const RETRY_MS_MAX: DurationMs = 2000;
-/** Nothing says what is behind the address. */
-const ASKED = { keyPrefix: '', keyFormat: 'exact', isProxy: false, needsScripts: true } as const;
-const UNEXPECTED = 'UNEXPECTED reply to the script of events';
+/** With these options, the connection detects whether its address is a proxy. */
+const ENDPOINT_OPTIONS = {
+  keyPrefix: '',
+  keyFormat: 'exact',
+  isProxy: false,
+  needsScripts: true,
+} as const;
+const UNEXPECTED_REPLY_MESSAGE = 'UNEXPECTED reply from the append-events script';
 
 export interface StreamWriterOptions {
   readonly redis: RedisStoreOptions;
   readonly keys: EventKeys;
-  /** About how many entries a stream keeps. */
+  /** The approximate number of entries that a stream keeps. */
   readonly maxLength: number;
-  /** The way is free, again or for the first time. */
+  /** Called on every successful connect. */
   readonly onReady: () => void;
 }
 
@@ -36,12 +41,12 @@ export class StreamWriter implements EventSink {
   constructor(options: StreamWriterOptions) {
     this.#options = options;
     const { address } = options.redis;
-    const isSought = 'sentinels' in address || 'slot' in address;
-    const redis = completeOptions({
+    const isDiscovered = 'sentinels' in address || 'slot' in address;
+    const redis = resolveRedisOptions({
       ...options.redis,
       script: loadScript('append-events'),
-      // A proxy there may close the connection for what others answer.
-      endpoint: isSought ? null : new Endpoint(ASKED),
+      // A fixed address may be a proxy, which can close the connection on commands that Redis accepts.
+      endpoint: isDiscovered ? null : new Endpoint(ENDPOINT_OPTIONS),
       silenceMaxMs: SILENCE_MAX_MS,
       retryMaxMs: RETRY_MS_MAX,
     });
@@ -50,27 +55,27 @@ export class StreamWriter implements EventSink {
     });
   }
 
-  /** Connects in the background, for as long as it takes. */
+  /** Connects in the background and retries indefinitely. */
   start(): void {
-    // That it takes long is told by the connection's events.
+    // The connection reports its own failures through `onEvent`.
     this.#connection.start().catch(() => {});
   }
 
   write(
     kind: EventKind,
-    batch: readonly WaitingEvent[],
+    batch: readonly EncodedEvent[],
     done: (outcome: WriteOutcome) => void,
   ): void {
-    const late = setTimeout(() => this.#connection.drop(), SILENCE_MAX_MS).unref();
+    const timer = setTimeout(() => this.#connection.drop(), SILENCE_MAX_MS).unref();
     const end = (outcome: WriteOutcome): void => {
-      clearTimeout(late);
+      clearTimeout(timer);
       done(outcome);
     };
     this.#connection.call(
-      { command: 'events', encode: (to) => this.#encode(to, kind, batch) },
+      { command: 'events', encode: (writer) => this.#encode(writer, kind, batch) },
       {
-        replied: (reply) => end(this.#outcomeOf(reply, batch.length)),
-        failed: () => end({ kind: 'failed' }),
+        onReply: (reply) => end(this.#parseReply(reply, batch.length)),
+        onFailure: () => end({ kind: 'failed' }),
       },
     );
   }
@@ -79,25 +84,25 @@ export class StreamWriter implements EventSink {
     return this.#connection.close();
   }
 
-  #encode(to: ArgumentWriter, kind: EventKind, batch: readonly WaitingEvent[]): void {
+  #encode(writer: ArgumentWriter, kind: EventKind, batch: readonly EncodedEvent[]): void {
     const { keys, maxLength } = this.#options;
-    to.integer(2);
-    to.text(keys.streams[kind]);
-    to.text(keys.fence);
-    to.integer(maxLength);
-    to.integer(batch.length);
+    writer.integer(2);
+    writer.text(keys.streams[kind]);
+    writer.text(keys.fence);
+    writer.integer(maxLength);
+    writer.integer(batch.length);
     for (const { fields, term } of batch) {
-      to.text(term === null ? '' : String(term));
-      to.integer(fields.length);
-      for (const field of fields) to.text(field);
+      writer.text(term === null ? '' : String(term));
+      writer.integer(fields.length);
+      for (const field of fields) writer.text(field);
     }
   }
 
-  #outcomeOf(reply: unknown, count: number): WriteOutcome {
+  #parseReply(reply: unknown, count: number): WriteOutcome {
     if (typeof reply === 'number' && reply >= 0 && reply <= count) {
       return { kind: 'written', fenced: reply };
     }
-    this.#connection.noteRefusal(UNEXPECTED, 'events');
+    this.#connection.reportReplyError(UNEXPECTED_REPLY_MESSAGE, 'events');
     return { kind: 'failed' };
   }
 }

@@ -1,39 +1,41 @@
 /**
- * Requests for a domain whose limits files are all wrong and that has no earlier rules. They must not be let
- * through as those of an unknown domain are: somebody wrote limits for them.
+ * Handles requests for a broken domain: one whose limits files are invalid and that has no rules from an earlier load.
+ * Unlike an unknown domain, it is meant to be limited, so LIMITS_FAILURE_MODE decides its requests.
  */
 import type { Descriptor } from '../core/rules/request.ts';
 import { ANY_DOMAIN, type RuleSet } from '../core/rules/rule-set.ts';
-import { Code } from '../core/verdict/answer.ts';
 import { Check } from '../core/verdict/check.ts';
+import { Code } from '../core/verdict/response.ts';
 
-/** LIMITS_FAILURE_MODE. `error`: the call fails, and Envoy's `failure_mode_deny` decides. */
+/** LIMITS_FAILURE_MODE. With `error`, the call fails and Envoy's `failure_mode_deny` decides. */
 export const LIMITS_FAILURE_MODES = ['error', 'open', 'closed'] as const;
 export type LimitsFailureMode = (typeof LIMITS_FAILURE_MODES)[number];
 
 export class BrokenDomains {
   readonly mode: LimitsFailureMode;
-  /** Requests answered so. */
+  /** Requests for broken domains. */
   requests = 0;
-  /** Descriptors for which the mode answered. */
-  answered = 0;
+  /** Descriptors that were decided by `open` or `closed`. */
+  decidedDescriptors = 0;
 
   constructor(mode: LimitsFailureMode) {
     this.mode = mode;
   }
 
-  /** Whether a domain without rules is broken, not unknown; so is every one while nothing was ever loaded. */
+  /**
+   * Whether a domain without rules is broken rather than unknown. Before the first successful load, every domain is.
+   */
   has(domain: string, set: RuleSet | null): boolean {
     if (set === null) return true;
     const { brokenDomains: broken } = set;
     return broken.size > 0 && (broken.has(domain) || broken.has(ANY_DOMAIN));
   }
 
-  /** One for each descriptor; null: the call is to fail. Hits that are given back are always OK. */
-  answer(descriptors: readonly Descriptor[]): readonly Check[] | null {
+  /** Returns one check per descriptor, or null if the call must fail. Refunds are always OK. */
+  decide(descriptors: readonly Descriptor[]): readonly Check[] | null {
     this.requests += 1;
     if (this.mode === 'error') return null;
-    this.answered += descriptors.length;
+    this.decidedDescriptors += descriptors.length;
     return descriptors.map(({ isNegativeHits }) => {
       const check = new Check();
       check.degraded = 'limits';

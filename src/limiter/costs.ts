@@ -1,29 +1,29 @@
 /**
- * Costs that are known only afterwards, as those of a language model: the caller asks with 0 hits whether the request may
- * pass, and tells what it took when it is done. By then it is used up, so it must count, whatever room there is.
+ * Handles costs that are known only afterward, such as the tokens of a language model. The caller first sends a
+ * zero-hit check, which asks whether quota is left, and reports the cost when the work is done. That payment must be
+ * counted in full, even beyond the limit.
  *
- * Nothing in a request says that it is such a payment. So a cost that the caller names is one
- * - from the first 0 on that anybody has asked at the limit: who pays afterwards begins with that,
- * - if it is larger than the whole limit, and something is left: else nobody who names it would ever pass, and a budget of
- *   which nobody asks would never be used up,
- * - where the limits file says `charge: all`.
- * Any other cost is known before, and uses up nothing when it finds no room: who tries again and again still gets what
- * flows off.
+ * Nothing in a request identifies it as a payment. An explicit `hits_addend` is treated as one in any of these cases:
+ * - The rule is marked: it has recently received a zero-hit check at any replica (payment-markers.ts).
+ * - The cost exceeds the whole limit and some quota is left. Such a cost could otherwise never be counted.
+ * - The limits file specifies `charge: all`.
+ *
+ * Any other cost is known in advance, and is rejected if it exceeds the remaining quota.
  */
-import type { RuleStats } from '../core/counting/rule-stats.ts';
-import { HITS_UNSET, type RateLimitRequest } from '../core/rules/request.ts';
+import {
+  type Descriptor,
+  HITS_UNSET,
+  type RateLimitRequest,
+  resolveHits,
+} from '../core/rules/request.ts';
+import type { Rule } from '../core/rules/rule.ts';
 import { Check } from '../core/verdict/check.ts';
 import { ChargePolicy } from './counter-store.ts';
 import type { Decision } from './decision.ts';
-import { asksForPlace, handsBackPlace } from './in-flight.ts';
+import { isConcurrencyCheck, isSlotRelease } from './in-flight.ts';
+import type { MarkedRule, PaymentMarkers } from './payment-markers.ts';
 
-const WHOLE = ChargePolicy.ALL_OR_NOTHING;
-
-/** Limits that were asked with 0 hits, each by its statistics: they outlive a reload. */
-export type AskedFirst = Pick<WeakSet<RuleStats>, 'has' | 'add'>;
-
-/** Whether the caller says what it costs. Most do not. */
-export function namesCost({ descriptors, hitsAddend }: RateLimitRequest): boolean {
+export function hasAnyExplicitCost({ descriptors, hitsAddend }: RateLimitRequest): boolean {
   if (hitsAddend > 0) return true;
   for (let i = 0; i < descriptors.length; i++) {
     if (descriptors[i]?.hitsAddend !== HITS_UNSET) return true;
@@ -31,52 +31,118 @@ export function namesCost({ descriptors, hitsAddend }: RateLimitRequest): boolea
   return false;
 }
 
-/** Finds out which checks are payments, and which only ask whether there is room. */
-export function readCosts(decision: Decision, askedFirst: AskedFirst): void {
-  const { checks, descriptors, request, policy } = decision;
-  const isEnd = descriptors.some(handsBackPlace);
-  // A payment may bear the id of its question, and is no retry of it.
-  if (decision.requestId !== '') decision.requestId += saidCosts(decision);
-  for (const [index, check] of checks.entries()) {
-    const { rule, hits, isRefund } = check;
-    if (rule === null || rule.unlimited) continue;
-    if (hits === 0 && !isRefund) askedFirst.add(rule.stats);
-    const isNamed = request.hitsAddend > 0 || descriptors[index]?.hitsAddend !== HITS_UNSET;
-    const isPaidLater = isNamed && askedFirst.has(rule.stats);
-    // Many callers spell the default out: a cost of 1 says nothing.
-    if (asksForPlace(check)) takePlace(check, isEnd || (isPaidLater && hits > 1));
-    else if (!isRefund) readCost(check, { policy, isNamed, isPaidLater });
-    if (check.isPayment) decision.hasPayments = true;
-  }
+export function hasExplicitCost({ request, descriptors }: Decision, index: number): boolean {
+  return request.hitsAddend > 0 || descriptors[index]?.hitsAddend !== HITS_UNSET;
 }
 
-/** '' for refunds and the usual cost of 1: so they keep the id by which replicas of 0.2.0 know their retries. */
-function saidCosts({ checks }: Decision): string {
+/** The hits that the request specifies for the check at `index`. Later steps may change `check.hits`. */
+export function getRequestedHits({ request, descriptors }: Decision, index: number): number {
+  return resolveHits(descriptors[index] as Descriptor, request.hitsAddend);
+}
+
+/** Whether the check has a counter. */
+export function isLimited(check: Check): check is Check & { readonly rule: Rule } {
+  return check.rule !== null && !check.rule.unlimited;
+}
+
+/** Always false for a limit of 0, which blocks all requests and is not a budget that a payment can exhaust. */
+export function exceedsWholeLimit(hits: number, { limit }: Check): boolean {
+  return limit.capacity > 0 && hits > limit.capacity;
+}
+
+/** Whether a charge that exceeds the remaining quota consumes none of it, whatever the request's `ChargePolicy`. */
+export function isFreeWhenRejected({ limit }: Check): boolean {
+  return limit.window.isMetered || limit.isLeased;
+}
+
+/** With `keep_periods`, the marker decides whether a cost in a rejected call is recorded as allowed or as rejected. */
+export function needsMarkerForUsage({ rule }: Check): boolean {
+  return rule?.options.keptPeriods !== undefined;
+}
+
+/**
+ * Returns the rules whose payment markers must be read before the request is charged, or null. Usually a marker is read
+ * only after the store has declined to count a cost (dropped-costs.ts). That is too late if the request would take a
+ * concurrency slot, because a payment must not take one. It is also too late if the request has an idempotency key,
+ * because a second charge could count a retry twice.
+ */
+export function findMarkersToReadFirst(
+  decision: Decision,
+  markers: PaymentMarkers,
+): MarkedRule[] | null {
+  const { checks, descriptors, request, requestId, policy } = decision;
+  let rules: MarkedRule[] | null = null;
+  for (let index = 0; index < checks.length; index++) {
+    const check = checks[index] as Check;
+    if (!isLimited(check) || check.isRefund || check.hits === 0) continue;
+    const isNeeded = isConcurrencyCheck(check)
+      ? check.hits > 1 && !descriptors.some(isSlotRelease)
+      : requestId !== '' &&
+        (policy !== ChargePolicy.ALL || isFreeWhenRejected(check) || needsMarkerForUsage(check));
+    if (isNeeded && hasExplicitCost(decision, index) && !markers.has(request.domain, check.rule)) {
+      (rules ??= []).push(check.rule);
+    }
+  }
+  return rules;
+}
+
+/**
+ * Determines which checks are payments and which are zero-hit checks. Each zero-hit check marks its rule. Returns the
+ * rules whose markers are due to be written to the shared store, or null.
+ */
+export function classifyCosts(decision: Decision, markers: PaymentMarkers): MarkedRule[] | null {
+  const { checks, descriptors, request, policy } = decision;
+  const isEndOfStream = descriptors.some(isSlotRelease);
+  let rulesToWrite: MarkedRule[] | null = null;
+  // A payment may carry the same idempotency key as its zero-hit check. Appending the costs to the key keeps the
+  // payment from looking like a retry.
+  if (decision.requestId !== '') decision.requestId += formatCosts(decision);
+  for (const [index, check] of checks.entries()) {
+    if (!isLimited(check)) continue;
+    const { rule, hits, isRefund } = check;
+    if (hits === 0 && !isRefund && markers.set(request.domain, rule))
+      (rulesToWrite ??= []).push(rule);
+    const isExplicit = hasExplicitCost(decision, index);
+    const isMarked = isExplicit && hits > 0 && markers.has(request.domain, rule);
+    // Many clients send the default cost of 1 explicitly, so it is no sign of a payment.
+    if (isConcurrencyCheck(check)) classifySlot(check, isEndOfStream || (isMarked && hits > 1));
+    else if (!isRefund) classifyCost(check, { policy, isExplicit, isMarked });
+    if (check.isPayment) decision.hasPayments = true;
+  }
+  return rulesToWrite;
+}
+
+/**
+ * Returns the suffix for the idempotency key. The suffix is empty for refunds and the default cost. Release 0.2.0
+ * appends none, so such a retry has the same key on old and new replicas.
+ */
+function formatCosts({ checks }: Decision): string {
   if (checks.every(({ isRefund }) => isRefund)) return '';
   if (checks.every(({ hits, isRefund }) => hits === 1 && !isRefund)) return '';
   return ` ${checks.map(({ hits, isRefund }) => (isRefund ? -hits : hits)).join(' ')}`;
 }
 
-interface CostTerms {
+interface CostContext {
   readonly policy: ChargePolicy;
-  readonly isNamed: boolean;
-  readonly isPaidLater: boolean;
+  readonly isExplicit: boolean;
+  readonly isMarked: boolean;
 }
 
-function readCost(check: Check, { policy, isNamed, isPaidLater }: CostTerms): void {
-  const isFree = isFreeWhenRefused(check);
-  if (check.hits === 0) check.asksForRoom = policy === WHOLE || isFree;
-  else if (isPaidLater) check.isPayment = true;
-  else if (check.rule?.countsRefused) check.isPayment = policy !== ChargePolicy.ALL || isFree;
-  else if (isNamed && isBeyondAll(check)) {
+function classifyCost(check: Check, { policy, isExplicit, isMarked }: CostContext): void {
+  const isFree = isFreeWhenRejected(check);
+  if (check.hits === 0) check.requiresQuota = policy === ChargePolicy.ALL_OR_NOTHING || isFree;
+  else if (isMarked) check.isPayment = true;
+  else if (check.rule?.countsRejected) check.isPayment = policy !== ChargePolicy.ALL || isFree;
+  else if (isExplicit && exceedsWholeLimit(check.hits, check)) {
     check.isPayment = true;
-    // Else who never passes would keep others of the same counter out for ever.
-    check.asksForRoom = check.limit.window.isMetered;
+    // Count this cost only if some quota is left. Otherwise a client whose requests are all rejected could keep a
+    // shared counter exhausted forever.
+    check.requiresQuota = check.limit.window.isMetered;
   }
 }
 
-/** A request has one place, whatever it costs. Its payment has none, nor has what comes with its end. */
-function takePlace(check: Check, isPayment: boolean): void {
+/** A request takes one concurrency slot, whatever it costs. A payment or an end-of-stream call takes none. */
+function classifySlot(check: Check, isPayment: boolean): void {
   if (check.isRefund) check.hits = Math.min(1, check.hits);
   else {
     check.isRefund = isPayment;
@@ -84,33 +150,27 @@ function takePlace(check: Check, isPayment: boolean): void {
   }
 }
 
-/** Whether a charge that finds no room uses up nothing, also alone. */
-function isFreeWhenRefused({ limit }: Check): boolean {
-  return limit.window.isMetered || limit.isLeased;
-}
-
-/** A limit of 0 is closed, not used up. */
-function isBeyondAll({ hits, limit }: Check): boolean {
-  return limit.capacity > 0 && hits > limit.capacity;
-}
-
 /**
- * Where the charges of a request depend on one another, its payments do not: the store is asked for them first, as a group
- * of their own. One that must refuse the request leaves a question among the others, which is over where it was too much:
- * then they are not charged.
+ * For a request whose charges depend on each other, moves the payments into a separate group, which the store charges
+ * first. If a payment can reject the request, a zero-hit check of its counter stays in the original group. That check
+ * blocks the other charges if the payment has exceeded its limit.
  */
-export function partPayments(decision: Decision): void {
+export function separatePayments(decision: Decision): void {
   const { charges, deadlineMs, requestId, isLocal } = decision;
   const payments = charges.filter(({ isPayment }) => isPayment);
   if (payments.length === charges.length) decision.policy = ChargePolicy.ALL;
   else if (payments.length > 0) {
     const others = charges.filter(({ isPayment }) => !isPayment);
-    decision.charges = [...others, ...payments.filter(refusesOthers).map(questionOf)];
+    decision.charges = [
+      ...others,
+      ...payments.filter(canBlockOtherCharges).map(createZeroHitCheck),
+    ];
     decision.payments = {
       charges: payments,
       policy: ChargePolicy.ALL,
       deadlineMs,
-      // Its own: on one of several servers both groups may have the same counters.
+      // The two groups need different idempotency keys, because on one Redis Cluster node both may name the same
+      // counters.
       requestId: requestId === '' ? '' : `${requestId} paid`,
       isLocal,
       failure: null,
@@ -118,12 +178,16 @@ export function partPayments(decision: Decision): void {
   }
 }
 
-/** What is paid when all is done comes too late to refuse anything. */
-function refusesOthers(payment: Check): boolean {
-  return payment.isBinding && (payment.rule?.countsRefused === true || isBeyondAll(payment));
+/**
+ * Whether exceeding this payment's limit blocks the request's other charges. An ordinary payment does not, because the
+ * work is already done.
+ */
+function canBlockOtherCharges(payment: Check): boolean {
+  const { isBinding, rule, hits } = payment;
+  return isBinding && (rule?.countsRejected === true || exceedsWholeLimit(hits, payment));
 }
 
-function questionOf(payment: Check): Check {
-  const asksForRoom = payment.asksForRoom || payment.limit.isLeased;
-  return Object.assign(new Check(), payment, { hits: 0, isPayment: false, asksForRoom });
+function createZeroHitCheck(payment: Check): Check {
+  const requiresQuota = payment.requiresQuota || payment.limit.isLeased;
+  return Object.assign(new Check(), payment, { hits: 0, isPayment: false, requiresQuota });
 }

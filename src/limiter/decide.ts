@@ -1,35 +1,37 @@
-/** The limiter's own interface, as `src/rpc` sees it. */
+/** The interface through which `src/rpc` calls the limiter. */
 import type { RateLimitRequest } from '../core/rules/request.ts';
 import type { MonotonicMs } from '../core/time.ts';
-import type { Answer } from '../core/verdict/answer.ts';
+import type { RateLimitResponse } from '../core/verdict/response.ts';
 
-/** Why a request got no answer. */
+/** Why a request got no decision. */
 export interface DecisionFailure {
   /**
-   * - `service`: the request or the service's state is at fault (the reference's service_error).
-   * - `invalid`: the request breaks the API's own contract, e.g. an override with an unknown unit.
-   * - `store`: the counters could not be reached (the reference's redis_error).
+   * - `service`: Weir cannot serve the request (`service_error` in envoyproxy/ratelimit).
+   * - `invalid`: the request violates the API, for example with an unknown unit.
+   * - `store`: the counters are unavailable (`redis_error` in envoyproxy/ratelimit).
    */
   readonly kind: 'service' | 'invalid' | 'store';
-  /** What the caller is told. */
+  /** The error message for the caller. */
   readonly text: string;
-  /** With `store`: what was found out all the same. */
-  readonly answer?: Answer;
+  /** For `store`: the partial result. */
+  readonly response?: RateLimitResponse;
 }
 
-/** One of them is called once, during `decide` or later; `broke` may also follow a `decided` that threw. */
+/**
+ * Exactly one method is called, during `decide` or later. The exception: if `decided` throws, `crashed` is called too.
+ */
 export interface DecisionListener {
-  /** When the caller stops waiting; 0 when it named no time. */
+  /** When the caller stops waiting, or 0 for no deadline. */
   readonly deadlineMs: MonotonicMs;
-  /** The caller's id of the request, by which a retry is not charged again; '' for none. */
+  /** The idempotency key, which keeps a retry from being charged again, or ''. */
   readonly requestId: string;
-  decided(answer: Answer): void;
+  decided(response: RateLimitResponse): void;
   failed(failure: DecisionFailure): void;
-  /** The decision could not be made or told, by a defect of ours. Must not throw. */
-  broke(error: unknown): void;
+  /** Reports an unexpected exception, which is a bug in Weir. Must not throw. */
+  crashed(error: unknown): void;
 }
 
 export interface Decider {
-  /** Never throws. The request must not be changed afterwards. */
+  /** Never throws. The caller must not modify the request afterwards. */
   decide(request: RateLimitRequest, listener: DecisionListener): void;
 }

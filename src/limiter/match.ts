@@ -1,41 +1,46 @@
 /**
- * Step 1, from the request to its checks: which limits hold for it, and how many hits each is asked for. A descriptor
- * that no rule describes has a check, too: it has no rule, and says OK.
+ * Step 1: creates a check for each limit that applies to the request. A descriptor that matches no rule gets a check
+ * without a rule, which is always OK.
  */
 import type { DomainRules } from '../core/rules/domain-rules.ts';
-import type { RequiredKey } from '../core/rules/limits-file.ts';
 import {
   type Descriptor,
-  HITS_UNSET,
   type LimitOverride,
   type RateLimitRequest,
+  resolveHits,
 } from '../core/rules/request.ts';
+import type { RuleNode } from '../core/rules/rule-node.ts';
 import { isUnit } from '../core/rules/unit.ts';
-import { timesProblem } from '../core/rules/window.ts';
-import { Code } from '../core/verdict/answer.ts';
-import { Check } from '../core/verdict/check.ts';
-import { applyReplaces } from '../core/verdict/replaces.ts';
+import { findMultiplierProblem } from '../core/rules/window.ts';
+import { applyReplaces, Check } from '../core/verdict/check.ts';
+import { isBlockedCharge } from './blocked-customers.ts';
 import type { BrokenDomains } from './broken-domains.ts';
-import { type AskedFirst, namesCost, readCosts } from './costs.ts';
+import { hasAnyExplicitCost } from './costs.ts';
 import { ChargePolicy } from './counter-store.ts';
 import type { DecisionFailure } from './decide.ts';
 import type { Decision } from './decision.ts';
-import type { DomainOverride } from './domain-override.ts';
-import { asksForPlace, readPlaces, stripPlaces } from './in-flight.ts';
+import { isConcurrencyCheck, resolveSlotReleases, stripSlotToken } from './in-flight.ts';
 import type { Observer } from './observer.ts';
+import type { DomainOverride } from './override-source.ts';
+import { applyOverrides, type RequestLimitLog } from './request-limits.ts';
+import { createRejectedChecks, findMissingKey } from './required-keys.ts';
 import type { RuleSource } from './rule-source.ts';
 
 export interface MatchOptions {
   readonly rules: Pick<RuleSource, 'current'>;
   readonly brokenDomains: BrokenDomains;
   readonly observer: Observer;
-  readonly askedFirst: AskedFirst;
+  /**
+   * Records request-supplied limits for `weir explain` and `weir counter`. Absent where those commands cannot be used.
+   */
+  readonly requestLimits?: Pick<RequestLimitLog, 'record'>;
   /** STOP_CACHE_KEY_INCREMENT_WHEN_OVERLIMIT */
-  readonly stopsWhenOver: boolean;
-  /** A request lacks a key that its domain requires. */
-  readonly onKeyMissing?: (domain: string, key: string) => void;
-  /** Nobody says on which day the month of a request begins: `key` has none. */
-  readonly onStartMissing?: (domain: string, key: string) => void;
+  readonly stopsIncrementWhenOver: boolean;
+  /**
+   * Called if a rule's `starts_on` takes the billing day from the descriptor entry `key`, and that entry is missing or
+   * is not a valid day.
+   */
+  readonly onBillingDayMissing?: (domain: string, key: string) => void;
 }
 
 const NOT_LOADED: DecisionFailure = {
@@ -43,7 +48,7 @@ const NOT_LOADED: DecisionFailure = {
   text: 'no rate limit configuration loaded',
 };
 
-/** Writes the checks of the request, or returns why it gets none. */
+/** Sets `decision.checks`. Returns a failure if the request is invalid or its limits are not loaded. */
 export function match(
   decision: Decision,
   override: DomainOverride | null,
@@ -55,144 +60,152 @@ export function match(
   const domain = set?.domains.get(request.domain);
   if (domain !== undefined) {
     if (domain.requiredKeys !== null && override?.forced !== 'open') {
-      const missing = missingKey(request.descriptors, domain.requiredKeys);
-      if (missing !== null) options.onKeyMissing?.(domain.domain, missing.key);
-      if (missing?.isOpen === false) {
-        decision.checks = checksOfRefused(request);
-        decision.statuses = decision.checks;
-        return null;
-      }
+      decision.missingKey = findMissingKey(request, domain);
     }
-    const fault = matchRules(decision, domain, override, observer);
-    if (fault !== null) return { kind: 'invalid', text: fault };
-    if (domain.starts !== null) tellStart(decision.checks, domain, options);
-    if (domain.hasMarks) decision.hasMarks = true;
+    const error = matchRules(decision, domain, override, options);
+    if (error !== null) {
+      if (!decision.isRejectedForMissingKey) return { kind: 'invalid', text: error };
+      // Reject the request for its missing required key instead of returning an error, because Envoy would allow it
+      // after an error.
+      decision.checks = createRejectedChecks(request);
+      decision.statuses = decision.checks;
+      return null;
+    }
+    if (domain.customStartDays !== null && !decision.isRejectedForMissingKey) {
+      reportMissingBillingDay(decision.checks, domain, options);
+    }
+    if (domain.hasThresholds) decision.hasThresholds = true;
+    decision.keepsUsage = domain.keepsUsage;
     if (domain.hasReplaces) applyReplaces(decision.checks);
-    if (domain.countsInFlight) readPlaces(decision);
-    decision.policy = policyOf(decision, domain, options.stopsWhenOver);
-    if (domain.countsRefused || namesCost(request)) readCosts(decision, options.askedFirst);
+    if (domain.hasConcurrencyLimits) resolveSlotReleases(decision);
+    if (domain.hasBlocks) decision.hasBlocks = true;
+    decision.policy = choosePolicy(decision, domain, options.stopsIncrementWhenOver);
+    // A blocked customer's request must not charge the limits of its other descriptors either.
+    if (override !== null && override.forced !== 'open' && decision.checks.some(isBlockedCharge))
+      decision.policy = ChargePolicy.ALL_OR_NOTHING;
+    decision.hasCosts = domain.countsRejected || hasAnyExplicitCost(request);
     return null;
   }
   const checks = brokenDomains.has(request.domain, set)
-    ? brokenDomains.answer(request.descriptors)
-    : checksOfUnknown(request, observer);
+    ? brokenDomains.decide(request.descriptors)
+    : createUnknownDomainChecks(request, observer);
   if (checks === null) return NOT_LOADED;
   decision.checks = checks;
   decision.statuses = checks;
   return null;
 }
 
-/** The first that no descriptor has, one that refuses before one that does not. */
-function missingKey(
-  descriptors: readonly Descriptor[],
-  required: readonly RequiredKey[],
-): RequiredKey | null {
-  let open: RequiredKey | null = null;
-  for (const each of required) {
-    if (descriptors.some(({ entries }) => entries.some(({ key }) => key === each.key))) continue;
-    if (!each.isOpen) return each;
-    open ??= each;
-  }
-  return open;
-}
-
-/** Who gives hits back is not turned away. */
-function checksOfRefused({ descriptors }: RateLimitRequest): Check[] {
-  return descriptors.map(({ isNegativeHits }) => {
-    const check = new Check();
-    if (!isNegativeHits) check.code = Code.OVER_LIMIT;
-    return check;
-  });
-}
-
-/** Of a domain that nobody wrote limits for. */
-function checksOfUnknown({ domain, descriptors }: RateLimitRequest, observer: Observer): Check[] {
+function createUnknownDomainChecks(
+  { domain, descriptors }: RateLimitRequest,
+  observer: Observer,
+): Check[] {
   return descriptors.map(() => {
     observer.domainNotFound(domain);
     return new Check();
   });
 }
 
-/** Makes a check for each limit. Returns what is wrong with the request, or null. */
+/** Creates a check for each limit. Returns an error message if the request is invalid, and otherwise null. */
 function matchRules(
   decision: Decision,
   domain: DomainRules,
   override: DomainOverride | null,
-  observer: Observer,
+  options: MatchOptions,
 ): string | null {
   const { descriptors, hitsAddend } = decision.request;
   const checks = new Array<Check>(descriptors.length);
-  // Made only when a descriptor has several limits.
-  let asker: Descriptor[] | null = null;
+  // Allocated only if a descriptor has several limits.
+  let checkDescriptors: Descriptor[] | null = null;
   for (let i = 0; i < descriptors.length; i++) {
-    const asked = descriptors[i] as Descriptor;
-    const fault = asked.limit === null ? null : limitFault(asked.limit);
-    if (fault !== null) return `descriptors[${i}].limit.${fault}`;
-    const placeless = domain.countsInFlight ? stripPlaces(asked) : asked;
-    const descriptor = domain.read(placeless, override?.standing ?? null);
-    const check = newCheck(descriptor, hitsAddend);
-    const furtherLimits = domain.match(descriptor, check);
-    if (check.rule === null) observer.ruleNotFound(domain.domain);
-    // A limit that the request brings is the caller's own.
-    if (override !== null && descriptor.limit === null) {
-      override.scale(check, domain, descriptor.entries);
+    const original = descriptors[i] as Descriptor;
+    const error = original.limit === null ? null : validateSuppliedLimit(original.limit);
+    if (error !== null) return `descriptors[${i}].limit.${error}`;
+    const stripped = domain.hasConcurrencyLimits ? stripSlotToken(original) : original;
+    const descriptor = domain.extractStartDays(stripped, override?.customerLimits ?? null);
+    if (descriptor.limit !== null) {
+      const [first, ...further] = matchSuppliedLimit(domain, descriptor, override, options);
+      checks[i] = setHits(first as Check, descriptor, hitsAddend);
+      for (const check of further) {
+        checks.push(setHits(check, descriptor, hitsAddend));
+        (checkDescriptors ??= [...descriptors]).push(original);
+      }
+      continue;
     }
+    const check = setHits(new Check(), descriptor, hitsAddend);
+    const additionalLimits = domain.match(descriptor, check);
+    if (check.rule === null && !decision.isRejectedForMissingKey)
+      options.observer.ruleNotFound(domain.domain);
+    override?.applyLimits(check, domain, descriptor.entries);
     checks[i] = check;
-    for (const node of furtherLimits) {
-      const further = newCheck(descriptor, hitsAddend);
-      domain.matchAt(node, descriptor, further);
-      override?.scale(further, domain, descriptor.entries);
+    for (let j = 0; j < additionalLimits.length; j++) {
+      const further = setHits(new Check(), descriptor, hitsAddend);
+      domain.matchNode(additionalLimits[j] as RuleNode, descriptor, further);
+      override?.applyLimits(further, domain, descriptor.entries);
       checks.push(further);
-      asker ??= [...descriptors];
-      asker.push(asked);
+      checkDescriptors ??= [...descriptors];
+      checkDescriptors.push(original);
     }
   }
   decision.checks = checks;
-  if (asker !== null) decision.descriptors = asker;
+  if (checkDescriptors !== null) decision.descriptors = checkDescriptors;
   decision.statuses =
     checks.length === descriptors.length ? checks : checks.slice(0, descriptors.length);
   return null;
 }
 
-/** Once for a request, however many limits lack a day. They are counted all the same, from the 1st. */
-function tellStart(checks: readonly Check[], { domain }: DomainRules, options: MatchOptions): void {
+function matchSuppliedLimit(
+  domain: DomainRules,
+  descriptor: Descriptor,
+  override: DomainOverride | null,
+  { requestLimits }: MatchOptions,
+): Check[] {
+  const [check] = domain.matchEach(descriptor) as [Check];
+  requestLimits?.record(domain, descriptor, check);
+  return override === null ? [check] : applyOverrides(check, domain, descriptor, override);
+}
+
+/** Reports at most once per request. Without a billing day, a limit's period starts on the 1st. */
+function reportMissingBillingDay(
+  checks: readonly Check[],
+  { domain }: DomainRules,
+  options: MatchOptions,
+): void {
   for (const { rule } of checks) {
     const key = rule?.startsOn?.key ?? '';
     if (key === '') continue;
-    options.onStartMissing?.(domain, key);
+    options.onBillingDayMissing?.(domain, key);
     return;
   }
 }
 
-function newCheck({ hitsAddend, isNegativeHits }: Descriptor, hitsOfAll: number): Check {
-  const check = new Check();
-  check.hits = hitsAddend === HITS_UNSET ? Math.max(1, hitsOfAll) : hitsAddend;
-  check.isRefund = isNegativeHits;
+function setHits(check: Check, descriptor: Descriptor, requestHitsAddend: number): Check {
+  check.hits = resolveHits(descriptor, requestHitsAddend);
+  check.isRefund = descriptor.isNegativeHits;
   return check;
 }
 
-/** What is wrong with a limit that the request brings, or null. */
-function limitFault({ unit, unitMultiplier = 1 }: LimitOverride): string | null {
+/** Returns an error message if a request-supplied limit is invalid, and otherwise null. */
+function validateSuppliedLimit({ unit, unitMultiplier = 1 }: LimitOverride): string | null {
   if (!isUnit(unit)) {
-    return `unit: ${unit} is not a unit that can be counted, want 1 (SECOND) to 7 (WEEK)`;
+    return `unit: ${unit} is not a valid unit: expected 1 (SECOND) to 7 (WEEK)`;
   }
-  const problem = timesProblem(unit, unitMultiplier);
+  const problem = findMultiplierProblem(unit, unitMultiplier);
   return problem === null ? null : `unit_multiplier: ${unitMultiplier} ${problem}`;
 }
 
 /**
- * A request is charged whole or not at all where its domain wants that, where all limits of one descriptor must admit
- * it, and where it asks for a place in flight, which a refused request must not take.
+ * A request is all-or-nothing if its domain has `charge: all_or_nothing`, if a descriptor has several limits, or if it
+ * needs a concurrency slot, which a rejected request must not take.
  */
-function policyOf(
+function choosePolicy(
   { checks, request }: Decision,
   domain: DomainRules,
-  stopsWhenOver: boolean,
+  stopsIncrementWhenOver: boolean,
 ): ChargePolicy {
-  const isWhole =
-    domain.chargesWhole ||
+  const isAllOrNothing =
+    domain.isAllOrNothing ||
     checks.length > request.descriptors.length ||
-    (domain.countsInFlight && checks.some(asksForPlace));
-  if (isWhole) return ChargePolicy.ALL_OR_NOTHING;
-  return stopsWhenOver ? ChargePolicy.STOP_WHEN_OVER : ChargePolicy.ALL;
+    (domain.hasConcurrencyLimits && checks.some(isConcurrencyCheck));
+  if (isAllOrNothing) return ChargePolicy.ALL_OR_NOTHING;
+  return stopsIncrementWhenOver ? ChargePolicy.STOP_WHEN_OVER : ChargePolicy.ALL;
 }

@@ -1,21 +1,20 @@
-/** Port of the limiter: what it tells the outside about its work. Implemented in `src/telemetry`. */
+/** The interface through which the limiter reports to telemetry. `src/telemetry` implements it. */
 import type { RuleStats } from '../core/counting/rule-stats.ts';
 import type { StoreFailureCode } from './counter-store.ts';
 
 export interface Observer {
-  /** The counts of a path that limits files name: the same object ever after, bounded by the files. */
-  ruleStats(domain: string, path: string): RuleStats;
+  /** Returns the statistics of a path from a limits file. The same path always gives the same object. */
+  getRuleStats(domain: string, path: string): RuleStats;
   /**
-   * The counts of a path that holds values of a request (detailed metrics, overrides), made on first
-   * use. Bounded: beyond it every new path shares the domain's `other` counts.
+   * Returns the statistics of a path that contains request values (detailed metrics, request-supplied limits). Beyond a
+   * maximum, new paths share the domain's `other` statistics.
    */
-  callerStats(domain: string, path: string): RuleStats;
-  /** A descriptor named a domain that no limits file has. */
+  getCallerSuppliedStats(domain: string, path: string): RuleStats;
+  /** Called for each descriptor of a domain that has no limits file. */
   domainNotFound(domain: string): void;
-  /** A descriptor fits no rule of its domain, which has limits files. */
+  /** Called for each descriptor that matches no rule of a known domain. */
   ruleNotFound(domain: string): void;
-  /** The store could not serve a request. */
   storeFailed(code: StoreFailureCode): void;
-  /** SHADOW_MODE let a request through that was over. */
+  /** Called when SHADOW_MODE allows a request that is over its limit. */
   globalShadow(): void;
 }

@@ -1,29 +1,34 @@
-/** Port of the limiter: where the compiled rules come from. `src/rules` reads them from files. */
+/** The interface through which the limiter gets the compiled rules. `src/config` loads them from files. */
+
+import type { DomainRules } from '../core/rules/domain-rules.ts';
 import type { LimitsText, RuleSet } from '../core/rules/rule-set.ts';
 
-/** Why a replica without rules should get no traffic, for probes. */
-export const RULES_MISSING = 'no limits are loaded: the log and `weir check` say why';
+/** The reason that probes give for a replica without rules. */
+export const RULES_MISSING = 'no limits are loaded: see the log, or run `weir check`';
 
-/**
- * False while every domain is unknown: nothing valid was loaded, or no file is there. A source that says by
- * itself that there are none has them all.
- */
-export function hasRules({ current, isSettled }: Omit<RuleSource, 'start' | 'close'>): boolean {
-  return isSettled === true || (current !== null && current.domains.size > 0);
+/** True if at least one valid domain is loaded, or if `isInitialized` says that having no domains is intended. */
+export function hasRules({ current, isInitialized }: Omit<RuleSource, 'start' | 'close'>): boolean {
+  return isInitialized === true || (current !== null && current.domains.size > 0);
+}
+
+export function findDomain(
+  { current }: Pick<RuleSource, 'current'>,
+  domain: string,
+): DomainRules | undefined {
+  return current?.domains.get(domain);
 }
 
 export interface RuleSource {
   /**
-   * The files behind `current`, those of a domain in their order. Replaced as a whole. Absent, or empty, where nobody may
-   * ask for them.
+   * The files from which `current` was compiled, in order within each domain. Absent or empty if no API exposes them.
    */
   readonly texts?: readonly LimitsText[];
-  /** What is wrong with the newest limits, which are not in force; '' or absent when nothing is. */
-  readonly problem?: string;
-  /** The rules in force; null while nothing valid was ever loaded. Replaced as a whole, never changed. */
+  /** Why the newest limits were rejected. Null or absent if they are active. */
+  readonly problem?: string | null;
+  /** The active rules, or null before the first valid load. A reload replaces the whole set. */
   readonly current: RuleSet | null;
-  /** True when there is nothing to wait for, even without rules: a management server may have none. */
-  readonly isSettled?: boolean;
+  /** True if loading is complete even without rules, as when an xDS control plane has sent an empty configuration. */
+  readonly isInitialized?: boolean;
   /** Resolves after the first load, valid or not. */
   start(): Promise<void>;
   close(): Promise<void>;

@@ -1,7 +1,7 @@
 import type { Moment } from '../core/quota/lease-clock.ts';
 import type { MonotonicMs, WallMs } from '../core/time.ts';
 
-/** The clocks of the process, and its chance: tests have others. */
+/** Sources of time and randomness, which tests replace. */
 export interface Clocks {
   readonly monotonic: () => MonotonicMs;
   readonly wall: () => WallMs;
@@ -9,6 +9,6 @@ export interface Clocks {
   readonly random: () => number;
 }
 
-export function momentOf({ monotonic, wall }: Clocks): Moment {
+export function readMoment({ monotonic, wall }: Clocks): Moment {
   return { at: monotonic(), wall: wall() };
 }

@@ -1,89 +1,102 @@
 /**
- * Counts descriptors and entries before anything is made of them. A message within its bound on bytes
- * can name two million empty descriptors: decoding those held the process for 0.4 s to 3 s when it was
- * measured, and took 230 MB.
+ * Counts a request's descriptors and entries before they are decoded, and fails the request if there are too many. A
+ * message within the size limit can contain two million empty descriptors. Decoding those blocked the process for 0.4 s
+ * to 3 s and used 230 MB.
  */
 import type { JsonValue } from '@bufbuild/protobuf';
 import type { RequestBounds } from '../core/rules/request-bounds.ts';
 import { WireReader } from '../wire/rls/wire-reader.ts';
-import { beyondBound, type GrpcError } from './grpc-errors.ts';
+import { createTooLargeError, type GrpcError } from './grpc-errors.ts';
 
-/** Shorter messages are decoded at once: their objects are few, whatever they say. */
-export const COUNTED_BYTES_MIN = 4096;
+/** Shorter messages are decoded without counting, because they cannot produce many objects. */
+export const PRECHECK_BYTES_MIN = 4096;
 
-/** Tags: field number << 3 | wire type. */
-const REQUEST_DESCRIPTORS = 0x12;
-const DESCRIPTOR_ENTRIES = 0x0a;
+/** Protobuf tags: field number << 3 | wire type. */
+const DESCRIPTORS_TAG = 0x12;
+const ENTRIES_TAG = 0x0a;
 
-/** Counting never pauses, so one reader serves all. */
+/** Counting is synchronous, so all requests can share one reader. */
 const reader = new WireReader();
 
-/** What a message is refused for by its counts; null when they are within their bounds. */
-export function messageCountFault(bytes: Uint8Array, bounds: RequestBounds): GrpcError | null {
-  if (bytes.length < COUNTED_BYTES_MIN) return null;
+/** Returns an error if the message has too many descriptors or entries, otherwise null. */
+export function checkMessageCounts(bytes: Uint8Array, bounds: RequestBounds): GrpcError | null {
+  if (bytes.length < PRECHECK_BYTES_MIN) return null;
   try {
     reader.open(bytes);
-    const fault = descriptorsFault(countFields(REQUEST_DESCRIPTORS), bounds);
-    if (fault !== null) return fault;
+    const error = checkDescriptorCount(countFields(DESCRIPTORS_TAG), bounds);
+    if (error !== null) return error;
     reader.open(bytes);
-    return eachEntriesFault(bounds);
+    return checkAllEntryCounts(bounds);
   } finally {
     reader.close();
   }
 }
 
-/** The same for a body of JSON; anything but lists is left to the message's own parser. */
-export function jsonCountFault(json: JsonValue, bounds: RequestBounds): GrpcError | null {
-  const descriptors = listAt(json, 'descriptors');
-  const fault = descriptorsFault(descriptors.length, bounds);
-  if (fault !== null) return fault;
-  for (const [at, descriptor] of descriptors.entries()) {
-    const tooMany = entriesFault(at, listAt(descriptor, 'entries').length, bounds);
-    if (tooMany !== null) return tooMany;
+/** Like {@link checkMessageCounts}, for a JSON body. Values that are not arrays are left to the protobuf parser. */
+export function checkJsonCounts(json: JsonValue, bounds: RequestBounds): GrpcError | null {
+  const descriptors = getArrayField(json, 'descriptors');
+  const error = checkDescriptorCount(descriptors.length, bounds);
+  if (error !== null) return error;
+  for (const [index, descriptor] of descriptors.entries()) {
+    const entriesError = checkEntryCount(
+      index,
+      getArrayField(descriptor, 'entries').length,
+      bounds,
+    );
+    if (entriesError !== null) return entriesError;
   }
   return null;
 }
 
-export function descriptorsFault(count: number, bounds: RequestBounds): GrpcError | null {
+export function checkDescriptorCount(count: number, bounds: RequestBounds): GrpcError | null {
   const max = bounds.descriptorsMax;
   if (count <= max) return null;
-  return beyondBound('descriptors', `${count}`, max, 'REQUEST_DESCRIPTORS_MAX');
+  return createTooLargeError('descriptors', `${count}`, max, 'REQUEST_DESCRIPTORS_MAX');
 }
 
-export function entriesFault(at: number, count: number, bounds: RequestBounds): GrpcError | null {
+export function checkEntryCount(
+  index: number,
+  count: number,
+  bounds: RequestBounds,
+): GrpcError | null {
   const max = bounds.entriesMax;
   if (count <= max) return null;
-  return beyondBound(`descriptors[${at}].entries`, `${count}`, max, 'REQUEST_ENTRIES_MAX');
+  return createTooLargeError(
+    `descriptors[${index}].entries`,
+    `${count}`,
+    max,
+    'REQUEST_ENTRIES_MAX',
+  );
 }
 
-function eachEntriesFault(bounds: RequestBounds): GrpcError | null {
-  let at = 0;
+function checkAllEntryCounts(bounds: RequestBounds): GrpcError | null {
+  let index = 0;
   while (!reader.isAtEnd) {
     const tag = reader.tag();
-    if (tag !== REQUEST_DESCRIPTORS) {
+    if (tag !== DESCRIPTORS_TAG) {
       reader.skip(tag);
       continue;
     }
-    const outer = reader.enter();
-    const fault = entriesFault(at, countFields(DESCRIPTOR_ENTRIES), bounds);
-    if (fault !== null) return fault;
-    reader.leave(outer);
-    at += 1;
+    const outerEnd = reader.enter();
+    const error = checkEntryCount(index, countFields(ENTRIES_TAG), bounds);
+    if (error !== null) return error;
+    reader.leave(outerEnd);
+    index += 1;
   }
   return null;
 }
 
-function countFields(wanted: number): number {
+function countFields(wantedTag: number): number {
   let count = 0;
   while (!reader.isAtEnd) {
     const tag = reader.tag();
-    if (tag === wanted) count += 1;
+    if (tag === wantedTag) count += 1;
     reader.skip(tag);
   }
   return count;
 }
 
-function listAt(json: JsonValue | undefined, name: string): readonly JsonValue[] {
+function getArrayField(json: JsonValue | undefined, name: string): readonly JsonValue[] {
   if (typeof json !== 'object' || json === null || Array.isArray(json)) return [];
   const list = json[name];
   return Array.isArray(list) ? list : [];

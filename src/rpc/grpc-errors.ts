@@ -1,9 +1,9 @@
 /**
- * Every status that the service answers instead of a decision: one table, code and text.
+ * The gRPC errors that Weir returns instead of a decision.
  *
- * EMPTY_DOMAIN and EMPTY_DESCRIPTORS are the reference's own and callers may compare them. It gives
- * UNKNOWN to every error of its service, store errors included; only what it crashes on, or has no
- * bound for, is INVALID_ARGUMENT here.
+ * EMPTY_DOMAIN and EMPTY_DESCRIPTORS match envoyproxy/ratelimit, and clients may compare their messages.
+ * envoyproxy/ratelimit returns UNKNOWN for every error, including store errors. Weir returns INVALID_ARGUMENT only for
+ * requests that crash envoyproxy/ratelimit or exceed a size limit that only Weir has.
  */
 import type { DecisionFailure } from '../limiter/decide.ts';
 import { GrpcStatus } from '../wire/rpc-server.ts';
@@ -23,48 +23,47 @@ export const EMPTY_DESCRIPTORS: GrpcError = {
   text: 'rate limit descriptor list must not be empty',
 };
 
-/** Status of a failed decision, by its kind; its text is the decision's own. */
+/** The status code for each kind of failed decision. The failure supplies the message. */
 export const DECISION_STATUS: Readonly<Record<DecisionFailure['kind'], GrpcStatus>> = {
   service: GrpcStatus.UNKNOWN,
   store: GrpcStatus.UNAVAILABLE,
   invalid: GrpcStatus.INVALID_ARGUMENT,
 };
 
-/** Something of our own went wrong; the log has the details. */
+/** A bug in Weir. The log has the details. */
 export const INTERNAL_ERROR: GrpcError = { status: GrpcStatus.INTERNAL, text: 'internal error' };
 
 /**
- * Bytes that are no such message, or hold a number beyond what is counted exactly. INVALID_ARGUMENT
- * because the sender's bytes are at fault; INTERNAL, which gRPC libraries answer here, would read as
- * a defect of this service. Envoy treats all errors alike.
+ * The error for a message that cannot be decoded. gRPC libraries return INTERNAL here, which would suggest a bug in
+ * Weir although the client is at fault. Envoy treats all errors alike.
  */
-export function malformed(messageName: string, reason: string): GrpcError {
+export function createMalformedError(messageName: string, reason: string): GrpcError {
   return {
     status: GrpcStatus.INVALID_ARGUMENT,
     text: `malformed ${messageName}: ${reason}`,
   };
 }
 
-/** Something larger than its bound. `given` is how large, with its unit. */
-export function beyondBound(
+/** The error for a size or count above its maximum. `actual` includes the unit. */
+export function createTooLargeError(
   subject: string,
-  given: string,
+  actual: string,
   max: number,
   setting: string,
 ): GrpcError {
   return {
     status: GrpcStatus.INVALID_ARGUMENT,
-    text: `${subject}: ${given} given, at most ${max} (${setting})`,
+    text: `${subject}: ${actual} exceeds the maximum of ${max} (${setting})`,
   };
 }
 
-export function unknownService(service: string): GrpcError {
+export function createUnknownServiceError(service: string): GrpcError {
   return { status: GrpcStatus.NOT_FOUND, text: `unknown service '${service.slice(0, 100)}'` };
 }
 
-export function tooManyWatches(max: number): GrpcError {
+export function createTooManyWatchesError(max: number): GrpcError {
   return {
     status: GrpcStatus.RESOURCE_EXHAUSTED,
-    text: `health watches: ${max} open, at most ${max}`,
+    text: `too many health watches: the maximum is ${max}`,
   };
 }

@@ -1,20 +1,20 @@
 /**
- * Three answers about this instance.
+ * The three health signals of this replica.
  *
- * - `isReady`: it should get new traffic. GET /ready says so. Without rules it should not: it would let everything pass
- *   that other replicas limit.
- * - `isServing`: gRPC health, by which Envoy leaves a replica out. The same, but where there are no limits files at all:
- *   that is no fault, and requests pass.
- * - `isHealthy`: GET /healthcheck, which most manifests use as a liveness probe. Missing rules do not
- *   count there unless the operator asked for it, because a restart brings none.
+ * - `isReady` (GET /ready): the replica should receive new traffic. It is false without rules, because the
+ *   replica would allow requests that other replicas limit.
+ * - `isServing` (gRPC health, which Envoy checks): like `isReady`, but also true if there are no limits files
+ *   at all, which is not an error.
+ * - `isHealthy` (GET /healthcheck, usually the liveness probe): by default, it stays true without rules,
+ *   because a restart would not load any.
  *
- * Neither looks at the store unless the operator asked for that: without it the failure modes still limit.
- * Draining is final.
+ * By default, all three ignore a store outage, because the failure modes still enforce limits. Draining makes all three
+ * false for good.
  */
 import { RULES_MISSING } from '../limiter/rule-source.ts';
 
 export interface InitialHealth {
-  /** HEALTHY_WITH_AT_LEAST_ONE_CONFIG_LOADED: `isHealthy` is false without rules, too. */
+  /** HEALTHY_WITH_AT_LEAST_ONE_CONFIG_LOADED: `isHealthy` also requires rules. */
   readonly needsRules: boolean;
   readonly hasRules: boolean;
   readonly store: boolean;
@@ -22,25 +22,25 @@ export interface InitialHealth {
 
 export type HealthListener = (isServing: boolean) => void;
 
-/** Listeners are parts of the process, a handful. More is a leak, and `onChange` throws. */
+/** Only a few components listen. More listeners indicate a leak, so `onChange` throws. */
 const LISTENERS_MAX = 16;
 
 export class HealthState {
   readonly #needsRules: boolean;
   #hasRules: boolean;
-  #isBare = false;
-  #store: boolean;
+  #isUnconfigured = false;
+  #isStoreHealthy: boolean;
   #isDraining = false;
   readonly #listeners: HealthListener[] = [];
 
   constructor(initial: InitialHealth) {
     this.#needsRules = initial.needsRules;
     this.#hasRules = initial.hasRules;
-    this.#store = initial.store;
+    this.#isStoreHealthy = initial.store;
   }
 
   get isHealthy(): boolean {
-    return (this.#hasRules || !this.#needsRules) && this.#store && !this.#isDraining;
+    return (this.#hasRules || !this.#needsRules) && this.#isStoreHealthy && !this.#isDraining;
   }
 
   get isReady(): boolean {
@@ -48,45 +48,45 @@ export class HealthState {
   }
 
   get isServing(): boolean {
-    return this.isReady || (this.#isBare && this.isHealthy);
+    return this.isReady || (this.#isUnconfigured && this.isHealthy);
   }
 
-  /** '' when it is ready; else the reason, for people. */
+  /** The reason to show an operator, or '' if the replica is ready. */
   get whyNotReady(): string {
     if (this.#isDraining) return 'draining';
     if (!this.#hasRules) return RULES_MISSING;
-    return this.#store ? '' : 'no connection to Redis';
+    return this.#isStoreHealthy ? '' : 'no connection to Redis';
   }
 
-  /** Whether any domain has rules in force. `isBare`: none has, and no file is to blame. */
-  setRules(hasRules: boolean, isBare = false): void {
-    const before = this.isServing;
+  /** Records whether any domain has active rules. `isUnconfigured` means no rules and no invalid limits file. */
+  setRules(hasRules: boolean, isUnconfigured = false): void {
+    const wasServing = this.isServing;
     this.#hasRules = hasRules;
-    this.#isBare = isBare;
-    this.#announce(before);
+    this.#isUnconfigured = isUnconfigured;
+    this.#notifyIfChanged(wasServing);
   }
 
-  setStore(isHealthy: boolean): void {
-    const before = this.isServing;
-    this.#store = isHealthy;
-    this.#announce(before);
+  setStoreHealthy(isHealthy: boolean): void {
+    const wasServing = this.isServing;
+    this.#isStoreHealthy = isHealthy;
+    this.#notifyIfChanged(wasServing);
   }
 
   startDraining(): void {
-    const before = this.isServing;
+    const wasServing = this.isServing;
     this.#isDraining = true;
-    this.#announce(before);
+    this.#notifyIfChanged(wasServing);
   }
 
-  /** Called with each change of `isServing`, for as long as the state lives. */
+  /** Calls the listener whenever `isServing` changes. Listeners cannot be removed. */
   onChange(listener: HealthListener): void {
     if (this.#listeners.length >= LISTENERS_MAX) throw new Error('health: too many listeners');
     this.#listeners.push(listener);
   }
 
-  #announce(before: boolean): void {
-    const now = this.isServing;
-    if (now === before) return;
-    for (const listener of this.#listeners) listener(now);
+  #notifyIfChanged(wasServing: boolean): void {
+    const isServing = this.isServing;
+    if (isServing === wasServing) return;
+    for (const listener of this.#listeners) listener(isServing);
   }
 }

@@ -1,129 +1,133 @@
 /**
- * `/json`: the same question and answer as ShouldRateLimit, in protobuf's JSON form.
+ * `/json`: ShouldRateLimit in the protobuf JSON format.
  *
- * The body is turned into the message's bytes, and these are a call of ShouldRateLimit, so the two cannot
- * answer differently. As the reference it answers 400 for whatever the service refuses, the store's
- * failures included, and 429 for OVER_LIMIT.
+ * The body is converted to binary protobuf and passed to the gRPC handler, so the two cannot disagree. Like
+ * envoyproxy/ratelimit, the endpoint returns 429 for OVER_LIMIT and 400 for errors, including store failures.
  */
-import { fromBinary, fromJson, type JsonValue, toBinary, toJsonString } from '@bufbuild/protobuf';
-import { Code } from '../core/verdict/answer.ts';
-import { visibleText } from '../core/visible-text.ts';
+import { fromBinary, fromJsonString, toBinary, toJsonString } from '@bufbuild/protobuf';
+import { Code } from '../core/verdict/response.ts';
+import { escapeInvisible } from '../core/visible-text.ts';
 import type { RateLimitDescriptor } from '../gen/envoy/extensions/common/ratelimit/v3/ratelimit_pb.ts';
 import {
   RateLimitRequestSchema,
   RateLimitResponseSchema,
 } from '../gen/envoy/service/ratelimit/v3/rls_pb.ts';
 import { GrpcStatus, type UnaryHandler } from '../wire/rpc-server.ts';
-import type { CallTimes } from './answer-times.ts';
-import { jsonCountFault } from './count-guard.ts';
+import type { CallTimer } from './call-timer.ts';
+import { checkJsonCounts } from './count-guard.ts';
+import { parseRequestJson, TooManyValuesError } from './json-shape.ts';
 import type { RpcObserver } from './rpc-observer.ts';
-import { type RateLimitParts, shouldRateLimit } from './should-rate-limit.ts';
+import { createRateLimitHandler, type RateLimitHandlerOptions } from './should-rate-limit.ts';
 
-export interface JsonAnswer {
+export interface JsonResponse {
   readonly status: 200 | 400 | 403 | 429 | 500;
   readonly contentType: string;
   readonly body: string;
-  /** Why it is no decision; '' when it is one. */
-  readonly reason: string;
+  /** Why the request failed; null if the response is a decision. */
+  readonly reason: string | null;
 }
 
 const TEXT_TYPE = 'text/plain; charset=utf-8';
 
-/** A reason may quote the body that was sent. */
+/** The maximum length of an error reason, which may quote the request body. */
 const REASON_LENGTH_MAX = 300;
 
-export interface JsonParts extends RateLimitParts {
-  /** JSON_REFUNDS_AND_LIMITS; true when absent. */
-  readonly takesRefundsAndLimits?: boolean;
+export interface JsonEndpointOptions extends RateLimitHandlerOptions {
+  /** JSON_REFUNDS_AND_LIMITS: whether descriptors may set `is_negative_hits` or `limit`. Defaults to true. */
+  readonly allowsRefundsAndLimits?: boolean;
 }
 
-/** They are told by `jsonFinished`, with bodies that no call is made of. */
-const UNTIMED: CallTimes = { begun: () => {}, answered: () => {} };
+/** The handler's timer is disabled. `observer.jsonFinished` reports the latency, which includes unparsable bodies. */
+const NOOP_TIMER: CallTimer = { onStart: () => {}, onFinish: () => {} };
 
-/** Gives each body its answer. */
-export function jsonEndpoint(parts: JsonParts): (body: string) => Promise<JsonAnswer> {
-  // No proxy stands behind a refusal: nobody need be told of it.
-  const handler = shouldRateLimit({ ...parts, refused: () => {} }, UNTIMED);
+export function createJsonEndpoint(
+  options: JsonEndpointOptions,
+): (body: string) => Promise<JsonResponse> {
+  // Failures are not logged, because a `/json` client sees the error itself, whereas Envoy silently fails open.
+  const handler = createRateLimitHandler({ ...options, logFailure: () => {} }, NOOP_TIMER);
   return async (body) => {
-    const beganMs = performance.now();
-    const answer = await answerOf(body, handler, parts);
-    parts.observer.jsonFinished(performance.now() - beganMs);
-    return answer;
+    const startMs = performance.now();
+    const response = await handleBody(body, handler, options);
+    options.observer.jsonFinished(performance.now() - startMs);
+    return response;
   };
 }
 
-function answerOf(
+function handleBody(
   body: string,
   handler: UnaryHandler,
-  { bounds, observer, takesRefundsAndLimits = true }: JsonParts,
-): JsonAnswer | Promise<JsonAnswer> {
+  { bounds, observer, allowsRefundsAndLimits = true }: JsonEndpointOptions,
+): JsonResponse | Promise<JsonResponse> {
   let bytes: Uint8Array;
   try {
-    const json = JSON.parse(body) as JsonValue;
-    const tooMany = jsonCountFault(json, bounds);
-    if (tooMany !== null) return refused(badRequest(tooMany.text), observer);
-    const request = fromJson(RateLimitRequestSchema, json);
-    if (!takesRefundsAndLimits && request.descriptors.some(changesLimits)) {
-      return refused(FORBIDDEN, observer);
+    const countError = checkJsonCounts(parseRequestJson(body, bounds), bounds);
+    if (countError !== null)
+      return recordInvalidRequest(buildBadRequest(countError.text), observer);
+    // JSON.parse keeps the last of two equal keys. fromJsonString rejects them, as envoyproxy/ratelimit does.
+    const request = fromJsonString(RateLimitRequestSchema, body);
+    if (!allowsRefundsAndLimits && request.descriptors.some(hasRefundOrLimit)) {
+      return recordInvalidRequest(FORBIDDEN, observer);
     }
     bytes = toBinary(RateLimitRequestSchema, request);
   } catch (error) {
-    observer.answerMade('refused', false);
-    return badRequest((error as Error).message);
+    if (error instanceof TooManyValuesError)
+      return recordInvalidRequest(buildBadRequest(error.message), observer);
+    observer.responseSent('refused', false);
+    return buildBadRequest((error as Error).message);
   }
   return new Promise((resolve) => {
     handler(bytes, {
       deadlineMs: 0,
       requestId: '',
       arrivedMs: 0,
-      reply: (message) => resolve(decision(message)),
+      reply: (message) => resolve(toJsonResponse(message)),
       fail: (status, text) =>
-        resolve(status === GrpcStatus.INTERNAL ? serverError(text) : badRequest(text)),
+        resolve(status === GrpcStatus.INTERNAL ? buildServerError(text) : buildBadRequest(text)),
     });
   });
 }
 
-/** A refund opens a limit that is used up, and a limit in the request replaces the one in force. */
-function changesLimits({ isNegativeHits, limit }: RateLimitDescriptor): boolean {
+/** A refund restores used quota, and a limit in the request replaces the configured one. */
+function hasRefundOrLimit({ isNegativeHits, limit }: RateLimitDescriptor): boolean {
   return isNegativeHits || limit !== undefined;
 }
 
-const FORBIDDEN: JsonAnswer = {
+const FORBIDDEN: JsonResponse = {
   status: 403,
   contentType: TEXT_TYPE,
   body: 'Forbidden\n',
-  reason: 'is_negative_hits and limit are not taken here: JSON_REFUNDS_AND_LIMITS=false',
+  reason: 'is_negative_hits and limit are not allowed because JSON_REFUNDS_AND_LIMITS=false',
 };
 
-function decision(bytes: Uint8Array): JsonAnswer {
+function toJsonResponse(bytes: Uint8Array): JsonResponse {
   const message = fromBinary(RateLimitResponseSchema, bytes);
-  // The JSON is the reference's, which does not know it.
+  // envoyproxy/ratelimit does not have this field, and the JSON must match.
   for (const status of message.statuses) status.shadowOverLimit = false;
   return {
-    status: httpStatus(message.overallCode),
+    status: toHttpStatus(message.overallCode),
     contentType: 'application/json',
     body: toJsonString(RateLimitResponseSchema, message),
-    reason: '',
+    reason: null,
   };
 }
 
-function httpStatus(code: number): 200 | 429 | 500 {
+function toHttpStatus(code: number): 200 | 429 | 500 {
   if (code === Code.OK) return 200;
   return code === Code.OVER_LIMIT ? 429 : 500;
 }
 
-function refused(answer: JsonAnswer, observer: RpcObserver): JsonAnswer {
+function recordInvalidRequest(response: JsonResponse, observer: RpcObserver): JsonResponse {
   observer.serviceError();
-  observer.answerMade('refused', false);
-  return answer;
+  observer.responseSent('refused', false);
+  return response;
 }
 
-/** The first line is the reference's whole answer; the second says why. */
-function badRequest(reason: string): JsonAnswer {
-  const why = visibleText(reason.slice(0, REASON_LENGTH_MAX));
-  return { status: 400, contentType: TEXT_TYPE, body: `Bad Request\n${why}\n`, reason };
+/** The first line matches the body that envoyproxy/ratelimit returns. The second line adds the reason. */
+function buildBadRequest(reason: string): JsonResponse {
+  const visibleReason = escapeInvisible(reason.slice(0, REASON_LENGTH_MAX));
+  return { status: 400, contentType: TEXT_TYPE, body: `Bad Request\n${visibleReason}\n`, reason };
 }
 
-function serverError(reason: string): JsonAnswer {
+function buildServerError(reason: string): JsonResponse {
   return { status: 500, contentType: TEXT_TYPE, body: 'Internal Server Error\n', reason };
 }

@@ -1,6 +1,6 @@
 /**
- * gRPC server reflection, behind GRPC_REFLECTION: tells tools such as grpcurl which services there are and what their
- * messages look like, so that they need no .proto files.
+ * gRPC server reflection (GRPC_REFLECTION). It lets tools such as grpcurl discover services and messages without .proto
+ * files.
  */
 import {
   create,
@@ -19,73 +19,76 @@ import {
   ServerReflectionRequestSchema,
   ServerReflectionResponseSchema,
 } from '../gen/grpc/reflection/v1/reflection_pb.ts';
-import { type ConversationHandler, GrpcStatus } from '../wire/rpc-server.ts';
-import { malformed } from './grpc-errors.ts';
+import { type BidiHandler, GrpcStatus } from '../wire/rpc-server.ts';
+import { createMalformedError } from './grpc-errors.ts';
 
-/** Both have the same messages; older tools know the second alone. */
+/** Both versions use the same messages. Older tools only support v1alpha. */
 export const REFLECTION_METHODS = ['v1', 'v1alpha'].map(
   (version) => `/grpc.reflection.${version}.ServerReflection/ServerReflectionInfo`,
 );
 
 const FILES: readonly DescFile[] = [rateLimitFile, healthFile, reflectionFile];
 const SERVICES = FILES.flatMap((file) => file.services.map(({ typeName: name }) => ({ name })));
-const ALL_FILES = new Map(FILES.flatMap(withImports).map((file) => [file.proto.name, file]));
+const ALL_FILES = new Map(FILES.flatMap(listWithImports).map((file) => [file.proto.name, file]));
 const registry = createRegistry(...ALL_FILES.values());
 
-export const reflect: ConversationHandler = (bytes, call) => {
+export const handleReflection: BidiHandler = (bytes, call) => {
   let request: ServerReflectionRequest;
   try {
     request = fromBinary(ServerReflectionRequestSchema, bytes);
   } catch (error) {
-    const { status, text } = malformed('ServerReflectionRequest', (error as Error).message);
+    const { status, text } = createMalformedError(
+      'ServerReflectionRequest',
+      (error as Error).message,
+    );
     call.end(status, text);
     return;
   }
   const response = create(ServerReflectionResponseSchema, {
     validHost: request.host,
     originalRequest: request,
-    messageResponse: answerTo(request),
+    messageResponse: buildResponse(request),
   });
   call.send(toBinary(ServerReflectionResponseSchema, response));
 };
 
-type Answer = NonNullable<
+type MessageResponse = NonNullable<
   MessageInitShape<typeof ServerReflectionResponseSchema>['messageResponse']
 >;
 
-function answerTo({ messageRequest: asked }: ServerReflectionRequest): Answer {
-  switch (asked.case) {
+function buildResponse({ messageRequest: query }: ServerReflectionRequest): MessageResponse {
+  switch (query.case) {
     case 'listServices':
       return { case: 'listServicesResponse', value: { service: SERVICES } };
     case 'fileByFilename':
-      return fileAnswer(ALL_FILES.get(asked.value), `file ${asked.value}`);
+      return buildFileResponse(ALL_FILES.get(query.value), `file ${query.value}`);
     case 'fileContainingSymbol':
-      return fileAnswer(fileOf(asked.value), `symbol ${asked.value}`);
+      return buildFileResponse(findFileBySymbol(query.value), `symbol ${query.value}`);
     default:
-      return notFound('extension');
+      return buildNotFound('extension');
   }
 }
 
-/** Of a service or a message, or of a method or a field in one. */
-function fileOf(symbol: string): DescFile | undefined {
+/** Finds the file that declares a service, message, method or field. */
+function findFileBySymbol(symbol: string): DescFile | undefined {
   const parent = symbol.slice(0, Math.max(0, symbol.lastIndexOf('.')));
   return (registry.get(symbol) ?? registry.get(parent))?.file;
 }
 
-function fileAnswer(file: DescFile | undefined, what: string): Answer {
-  if (file === undefined) return notFound(what);
-  const fileDescriptorProto = withImports(file).map(({ proto }) =>
+function buildFileResponse(file: DescFile | undefined, subject: string): MessageResponse {
+  if (file === undefined) return buildNotFound(subject);
+  const fileDescriptorProto = listWithImports(file).map(({ proto }) =>
     toBinary(FileDescriptorProtoSchema, proto),
   );
   return { case: 'fileDescriptorResponse', value: { fileDescriptorProto } };
 }
 
-function notFound(what: string): Answer {
-  const value = { errorCode: GrpcStatus.NOT_FOUND, errorMessage: `there is no such ${what}` };
+function buildNotFound(subject: string): MessageResponse {
+  const value = { errorCode: GrpcStatus.NOT_FOUND, errorMessage: `${subject} not found` };
   return { case: 'errorResponse', value };
 }
 
-/** The file first, each once. */
-function withImports(file: DescFile): readonly DescFile[] {
-  return [...new Set([file, ...file.dependencies.flatMap(withImports)])];
+/** Returns the file, followed by its transitive imports without duplicates. */
+function listWithImports(file: DescFile): readonly DescFile[] {
+  return [...new Set([file, ...file.dependencies.flatMap(listWithImports)])];
 }

@@ -1,52 +1,52 @@
 /**
- * What is remembered of a request that is traced: its times and what was decided. Spans are made of it when it
- * has its answer, so tracing costs a request no more than a few readings of the clock.
+ * Records the timestamps and the decision of a traced request. Spans are built after the response is sent, so tracing
+ * adds only a few clock readings to the request.
  */
 import type { RateLimitRequest } from '../core/rules/request.ts';
 import type { MonotonicMs } from '../core/time.ts';
-import type { Answer } from '../core/verdict/answer.ts';
+import type { RateLimitResponse } from '../core/verdict/response.ts';
 import type { Decider, DecisionFailure, DecisionListener } from '../limiter/decide.ts';
-import type { ConnectionEnds, GrpcStatus, UnaryCall } from '../wire/rpc-server.ts';
+import type { ConnectionEndpoints, GrpcStatus, UnaryCall } from '../wire/rpc-server.ts';
 
 /** Why a request is traced. */
 export interface TraceOrigin {
-  /** Its headers name the caller's span, which is sampled; null: the request begins a trace. */
+  /** The gRPC call, if its headers name a sampled parent span. Null if the request starts a new trace. */
   readonly caller: UnaryCall | null;
-  /** 0 to 1: what the sampling rate was compared with. */
-  readonly chance: number;
+  /** The random number from 0 to 1 that was compared with the sampling rate. */
+  readonly random: number;
 }
 
 export interface RequestTracer {
-  /** Null when the request is not sampled, which costs nothing more. `call` is null for one without headers. */
-  originOf(call: UnaryCall | null): TraceOrigin | null;
-  /** The request has its answer. Returns at once, and never throws. */
+  /** Returns null if the request is not sampled. `call` is null for a `/json` request. */
+  sample(call: UnaryCall | null): TraceOrigin | null;
+  /** Called after the response is sent. Must not block or throw. */
   finished(trace: RequestTrace): void;
 }
 
 /** How a gRPC call ended. */
 export interface TracedStatus {
   readonly arrivedMs: MonotonicMs;
-  readonly ends: ConnectionEnds;
+  readonly endpoints: ConnectionEndpoints;
   readonly code: GrpcStatus;
   readonly text: string;
 }
 
-/** Stands between a decider and who asks it, for one request. */
+/** Sits between the handler and the limiter (`Decider`) for one request, and records the request and its outcome. */
 export class RequestTrace implements Decider, DecisionListener {
   readonly origin: TraceOrigin;
-  /** When its message was handed over. */
-  readonly beganMs: MonotonicMs = performance.now();
-  /** When it was charged, and when the counters had been read; 0 if that never was. */
+  /** When the handler received the message. */
+  readonly startMs: MonotonicMs = performance.now();
+  /** When the limiter was called (`chargedMs`) and when it returned its result (`readMs`); 0 if that never happened. */
   chargedMs: MonotonicMs = 0;
   readMs: MonotonicMs = 0;
-  answeredMs: MonotonicMs = 0;
-  /** Null when it was refused for what it is. */
+  respondedMs: MonotonicMs = 0;
+  /** Null if the request was invalid. */
   request: RateLimitRequest | null = null;
-  answer: Answer | null = null;
+  response: RateLimitResponse | null = null;
   failure: DecisionFailure | null = null;
-  /** Null for a request that came as JSON. */
+  /** Null for a `/json` request. */
   status: TracedStatus | null = null;
-  /** The answer to one that came as JSON. */
+  /** The response body of a `/json` request. */
   json = '';
   readonly #decider: Decider;
   #listener: DecisionListener | null = null;
@@ -71,20 +71,20 @@ export class RequestTrace implements Decider, DecisionListener {
     this.#decider.decide(request, this);
   }
 
-  decided(answer: Answer): void {
+  decided(response: RateLimitResponse): void {
     this.readMs = performance.now();
-    this.answer = answer;
-    this.#listener?.decided(answer);
+    this.response = response;
+    this.#listener?.decided(response);
   }
 
   failed(failure: DecisionFailure): void {
     this.readMs = performance.now();
     this.failure = failure;
-    this.answer = failure.answer ?? null;
+    this.response = failure.response ?? null;
     this.#listener?.failed(failure);
   }
 
-  broke(error: unknown): void {
-    this.#listener?.broke(error);
+  crashed(error: unknown): void {
+    this.#listener?.crashed(error);
   }
 }

@@ -1,18 +1,17 @@
-/** What the service tells the outside about its calls. Implemented in `src/telemetry`. */
+/** The events that the RPC handlers report. `src/telemetry` implements the observer. */
 
-/** Unary methods whose calls are counted, by the last part of their full name. */
+/** The unary methods whose calls are counted. */
 export type RpcMethodName = 'ShouldRateLimit' | 'Check';
 
 /**
- * What a ShouldRateLimit came to:
+ * The outcome of a ShouldRateLimit call. These values are metric labels.
  *
- * - `shadowed`: OK only thanks to shadow mode.
- * - `store_error`: no decision, as the counters could not be reached and the failure mode is `error`.
- * - `internal_error`: none by the service's own fault: a defect, no limits that could be read, or more
- *   calls than it can answer.
- * - `refused`: none by the caller's fault.
+ * - `shadowed`: allowed only because of shadow mode.
+ * - `store_error`: no decision, because the store was unavailable and the failure mode is `error`.
+ * - `internal_error`: no decision, because of a bug, overload, or rules that are not loaded.
+ * - `refused`: no decision, because the request was invalid.
  */
-export const ANSWER_KINDS = [
+export const RESPONSE_KINDS = [
   'ok',
   'over_limit',
   'shadowed',
@@ -20,32 +19,29 @@ export const ANSWER_KINDS = [
   'internal_error',
   'refused',
 ] as const;
-export type AnswerKind = (typeof ANSWER_KINDS)[number];
+export type ResponseKind = (typeof RESPONSE_KINDS)[number];
 
 export interface RpcObserver {
   /**
-   * A ShouldRateLimit has its answer, by gRPC or as JSON; called once for each. `isDegraded`: a failure mode
-   * answered for some descriptor of it. An operator's override is none.
+   * Called once per gRPC or JSON response, or once for `times` identical responses. `isDegraded` means that a failure
+   * mode decided at least one descriptor. An operator's override does not count as degraded.
    */
-  answerMade(kind: AnswerKind, isDegraded: boolean, times?: number): void;
-  /** How long one that came as JSON took; gRPC's are told by `requestFinished`. */
+  responseSent(kind: ResponseKind, isDegraded: boolean, times?: number): void;
+  /** Reports the latency of a `/json` request. gRPC calls use `requestFinished`. */
   jsonFinished(durationMs: number): void;
-  /**
-   * A request got no decision by its own fault or the service's:
-   * `call.should_rate_limit.service_error`.
-   */
+  /** Counts a request that was invalid or that the service failed to decide: `call.should_rate_limit.service_error`. */
   serviceError(): void;
-  /** A request was answered as over its limit because it was too large to be read. */
+  /** Counts a request that got OVER_LIMIT because it was too large to read. */
   requestTooLarge(): void;
-  /** A request got no decision for want of the store: `call.should_rate_limit.redis_error`. */
+  /** Counts a request that failed because of the store: `call.should_rate_limit.redis_error`. */
   storeError(): void;
-  /** A call of ShouldRateLimit has arrived; `requestFinished` follows. */
-  requestBegun(times?: number): void;
+  /** Called when a ShouldRateLimit call arrives. `requestFinished` follows. */
+  requestStarted(times?: number): void;
   /**
-   * A call was answered, whatever the answer, `durationMs` after its message was handed over:
-   * `ratelimit_service_total_requests` and `ratelimit_service_response_time`, label grpc_method.
+   * Called when a call ends, with a decision or an error. Feeds `ratelimit_service_total_requests` and
+   * `ratelimit_service_response_time`.
    */
   requestFinished(method: RpcMethodName, durationMs: number, times?: number): void;
-  /** An answer could not be made: a defect of ours, for the log. */
+  /** Logs a bug that prevented a response. */
   internalError(error: unknown): void;
 }

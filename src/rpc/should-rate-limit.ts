@@ -1,119 +1,146 @@
 /**
- * ShouldRateLimit: bytes to request, checks, decision, answer to bytes.
+ * The ShouldRateLimit handler: decodes and validates the request, calls the limiter (`decider`) and encodes the
+ * response.
  *
- * Its cost per call is one listener object; the rest is the codec's and the decider's. Whatever happens
- * the call is answered exactly once and its duration is reported.
+ * The handler itself allocates only one PendingDecision per call. Every call gets exactly one response and has its
+ * latency reported, even if something throws.
  */
 
 import type { RateLimitRequest } from '../core/rules/request.ts';
 import type { RequestBounds } from '../core/rules/request-bounds.ts';
-import { type Answer, Code } from '../core/verdict/answer.ts';
-import { PLACE_KEY } from '../core/verdict/places.ts';
+import { Code, type RateLimitResponse } from '../core/verdict/response.ts';
+import { SLOT_KEY } from '../core/verdict/slots.ts';
 import type { Decider, DecisionFailure, DecisionListener } from '../limiter/decide.ts';
 import { decodeRateLimitRequest } from '../wire/rls/decode-request.ts';
 import { encodeRateLimitResponse } from '../wire/rls/encode-response.ts';
-import { MalformedMessage } from '../wire/rls/malformed-message.ts';
-import type { Alike, UnaryCall, UnaryHandler } from '../wire/rpc-server.ts';
-import { countAnswer, countFailure } from './answer-kind.ts';
-import { AnswerTimes, type CallTimes } from './answer-times.ts';
-import { messageCountFault } from './count-guard.ts';
-import { DECISION_STATUS, type GrpcError, INTERNAL_ERROR, malformed } from './grpc-errors.ts';
-import { answerBytesMax, requestFault } from './request-bounds.ts';
-import type { RpcObserver } from './rpc-observer.ts';
+import { MalformedMessageError } from '../wire/rls/wire-reader.ts';
+import type { RepeatPolicy, UnaryCall, UnaryHandler } from '../wire/rpc-server.ts';
+import { BatchedCallTimer, type CallTimer } from './call-timer.ts';
+import { checkMessageCounts } from './count-guard.ts';
+import {
+  createMalformedError,
+  DECISION_STATUS,
+  type GrpcError,
+  INTERNAL_ERROR,
+} from './grpc-errors.ts';
+import { computeResponseBytesMax, validateRequest } from './request-bounds.ts';
+import type { ResponseKind, RpcObserver } from './rpc-observer.ts';
 
 export const SHOULD_RATE_LIMIT = '/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit';
 
-export interface RateLimitParts {
+export interface RateLimitHandlerOptions {
   readonly decider: Decider;
   readonly bounds: RequestBounds;
   readonly observer: RpcObserver;
-  /** Told why requests got no decision, or none by their limits; called as often as they come. */
-  readonly refused: (what: string, reason: string) => void;
-  /** SHADOW_MODE: nobody is turned away, whatever they sent. */
-  readonly isShadowForAll: boolean;
-  /** IDEMPOTENCY_KEY_ENABLED */
-  readonly takesRequestIds: boolean;
+  /** Logs a request that no rule decided, because it failed or was too large. Called for every such request. */
+  readonly logFailure: (message: string, reason: string) => void;
+  /** SHADOW_MODE: no request is rejected, not even an oversized one. */
+  readonly isGlobalShadowMode: boolean;
+  /**
+   * IDEMPOTENCY_KEY_ENABLED: the limiter receives the `idempotency-key` header, so that a retry is not charged twice.
+   */
+  readonly usesRequestIds: boolean;
 }
 
 /**
- * To a request that is too large to be read. Its proxy makes it of what a client sent, and lets the client
- * pass where it gets an error: so it is over its limit.
+ * The response to a request that is too large to read. Envoy builds the request from client input and fails open on an
+ * error, so an error would let a client bypass its limits.
  */
-const TOO_LARGE: Answer = {
+const TOO_LARGE: RateLimitResponse = {
   overallCode: Code.OVER_LIMIT,
   statuses: [],
   responseHeaders: null,
   requestHeaders: null,
   dynamicMetadata: null,
 };
-const TOO_LARGE_REASON = 'larger than REQUEST_MESSAGE_BYTES_MAX, or too many large ones at once';
-const TOO_LARGE_IN_SHADOW: Answer = { ...TOO_LARGE, overallCode: Code.OK, isShadowed: true };
+const TOO_LARGE_REASON =
+  'the message exceeds REQUEST_MESSAGE_BYTES_MAX, or too many large messages arrived concurrently';
+const TOO_LARGE_IN_SHADOW: RateLimitResponse = {
+  ...TOO_LARGE,
+  overallCode: Code.OK,
+  isShadowed: true,
+};
 
-/** The handler of SHOULD_RATE_LIMIT. It never throws. `times` is for callers whose calls are told apart. */
-export function shouldRateLimit(
-  parts: RateLimitParts,
-  times: CallTimes = new AnswerTimes(parts.observer),
+const RESPONSE_KIND_BY_FAILURE: Readonly<Record<DecisionFailure['kind'], ResponseKind>> = {
+  store: 'store_error',
+  service: 'internal_error',
+  invalid: 'refused',
+};
+
+/** Creates the handler, which never throws. Pass `timer` to measure the calls separately from gRPC calls. */
+export function createRateLimitHandler(
+  options: RateLimitHandlerOptions,
+  timer: CallTimer = new BatchedCallTimer(options.observer),
 ): UnaryHandler {
-  const { decider, bounds } = parts;
+  const { decider, bounds } = options;
   return (bytes, call) => {
-    const pending = new PendingDecision(call, parts, times);
+    const pending = new PendingDecision(call, options, timer);
     try {
       if (bytes.length > bounds.messageBytesMax) {
-        pending.decided(answerTooLarge(parts));
+        pending.decided(rejectTooLarge(options));
         return;
       }
-      const request = decodeWithin(bytes, bounds);
-      if ('status' in request) pending.refuse(request);
+      const request = decodeAndValidate(bytes, bounds);
+      if ('status' in request) pending.failInvalid(request);
       else decider.decide(request, pending);
     } catch (error) {
-      pending.broke(error);
+      pending.crashed(error);
     }
   };
 }
 
-/** The handler of calls of SHOULD_RATE_LIMIT whose message the listener did not take for its size. */
-export function tooLargeToRateLimit(parts: RateLimitParts): UnaryHandler {
-  const times = new AnswerTimes(parts.observer);
-  return (_nothing, call) => new PendingDecision(call, parts, times).decided(answerTooLarge(parts));
+/** Creates the handler for calls whose message the gRPC server discarded because of its size. */
+export function createTooLargeHandler(options: RateLimitHandlerOptions): UnaryHandler {
+  const timer = new BatchedCallTimer(options.observer);
+  return (_request, call) =>
+    new PendingDecision(call, options, timer).decided(rejectTooLarge(options));
 }
 
-/** The answer to a request that is too large, which is counted and told. */
-function answerTooLarge({ observer, refused, isShadowForAll }: RateLimitParts): Answer {
+/** Counts and logs an oversized request, and returns its response. */
+function rejectTooLarge({
+  observer,
+  logFailure,
+  isGlobalShadowMode,
+}: RateLimitHandlerOptions): RateLimitResponse {
   observer.requestTooLarge();
-  refused('a request was answered as over its limit', TOO_LARGE_REASON);
-  return isShadowForAll ? TOO_LARGE_IN_SHADOW : TOO_LARGE;
+  logFailure('rejected an oversized request with OVER_LIMIT', TOO_LARGE_REASON);
+  return isGlobalShadowMode ? TOO_LARGE_IN_SHADOW : TOO_LARGE;
 }
 
-/** The request, or what it is refused for. Throws only what is no fault of the bytes. */
-function decodeWithin(bytes: Uint8Array, bounds: RequestBounds): RateLimitRequest | GrpcError {
+/** Returns the request, or the error for an invalid one. Throws only on a bug. */
+function decodeAndValidate(bytes: Uint8Array, bounds: RequestBounds): RateLimitRequest | GrpcError {
   try {
-    const tooMany = messageCountFault(bytes, bounds);
-    if (tooMany !== null) return tooMany;
+    const countError = checkMessageCounts(bytes, bounds);
+    if (countError !== null) return countError;
     const request = decodeRateLimitRequest(bytes);
-    return requestFault(request, bounds) ?? request;
+    return validateRequest(request, bounds) ?? request;
   } catch (error) {
-    if (error instanceof MalformedMessage) return malformed('RateLimitRequest', error.message);
+    if (error instanceof MalformedMessageError)
+      return createMalformedError('RateLimitRequest', error.message);
     throw error;
   }
 }
 
-/** The answer without what it repeats of the request. The end of the request needs its place all the same. */
-function shortened(answer: Answer): Answer {
-  const place = answer.dynamicMetadata?.[PLACE_KEY];
-  return { ...answer, dynamicMetadata: place === undefined ? null : { [PLACE_KEY]: place } };
+/**
+ * Drops the metadata that echoes the request. Keeps `weir_place`, the slot ID that Envoy needs to release its
+ * concurrency slot.
+ */
+function dropEchoedMetadata(response: RateLimitResponse): RateLimitResponse {
+  const slotId = response.dynamicMetadata?.[SLOT_KEY];
+  return { ...response, dynamicMetadata: slotId === undefined ? null : { [SLOT_KEY]: slotId } };
 }
 
-/** A call between its message and its answer. */
+/** A call that is waiting for its decision. */
 class PendingDecision implements DecisionListener {
   readonly #call: UnaryCall;
-  readonly #parts: RateLimitParts;
-  readonly #times: CallTimes;
+  readonly #options: RateLimitHandlerOptions;
+  readonly #timer: CallTimer;
 
-  constructor(call: UnaryCall, parts: RateLimitParts, times: CallTimes) {
+  constructor(call: UnaryCall, options: RateLimitHandlerOptions, timer: CallTimer) {
     this.#call = call;
-    this.#parts = parts;
-    this.#times = times;
-    times.begun();
+    this.#options = options;
+    this.#timer = timer;
+    timer.onStart();
   }
 
   get deadlineMs(): number {
@@ -121,73 +148,104 @@ class PendingDecision implements DecisionListener {
   }
 
   get requestId(): string {
-    return this.#parts.takesRequestIds ? this.#call.requestId : '';
+    return this.#options.usesRequestIds ? this.#call.requestId : '';
   }
 
-  decided(answer: Answer): void {
+  decided(response: RateLimitResponse): void {
     let bytes: Uint8Array;
     try {
-      bytes = encodeRateLimitResponse(answer);
-      // What the request said is repeated there: a decision must not fail for it.
-      if (bytes.length > answerBytesMax(this.#parts.bounds)) {
-        bytes = encodeRateLimitResponse(shortened(answer));
+      bytes = encodeRateLimitResponse(response);
+      // The metadata echoes the request, and its size must not make the call fail.
+      if (bytes.length > computeResponseBytesMax(this.#options.bounds)) {
+        bytes = encodeRateLimitResponse(dropEchoedMetadata(response));
       }
     } catch (error) {
-      this.broke(error);
+      this.crashed(error);
       return;
     }
-    const { alike, unread } = answer;
-    if (unread !== undefined) this.#call.onUnread?.(unread);
-    if (alike === undefined || this.#call.replyAlike === undefined) this.#call.reply(bytes);
-    else this.#call.replyAlike(bytes, alike === 'first' ? alike : this.#countedToo(answer, alike));
-    countAnswer(answer, this.#parts.observer);
-    this.#times.answered(this.#call.arrivedMs);
+    const { repeatPolicy, onUndelivered } = response;
+    if (onUndelivered !== undefined) this.#call.onUnread?.(onUndelivered);
+    if (repeatPolicy === undefined || this.#call.replyWithPolicy === undefined)
+      this.#call.reply(bytes);
+    else
+      this.#call.replyWithPolicy(
+        bytes,
+        repeatPolicy === 'priority'
+          ? repeatPolicy
+          : this.#withResponseMetrics(response, repeatPolicy),
+      );
+    countResponse(response, this.#options.observer);
+    this.#timer.onFinish(this.#call.arrivedMs);
   }
 
-  /** Requests that get the answer unseen are answers made, as all others. */
-  #countedToo(answer: Answer, { counted, lastsMs }: Exclude<Alike, 'first'>): Alike {
-    const { observer } = this.#parts;
+  /**
+   * During overload, the gRPC server may reuse this response for identical requests without calling the handler. Wraps
+   * the policy so that those responses appear in the metrics too.
+   */
+  #withResponseMetrics(
+    response: RateLimitResponse,
+    { onReused, ttlMs }: Exclude<RepeatPolicy, 'priority'>,
+  ): RepeatPolicy {
+    const { observer } = this.#options;
     return {
-      lastsMs,
-      counted: (times) => {
-        observer.requestBegun(times);
-        counted(times);
-        countAnswer(answer, observer, times);
+      ttlMs,
+      onReused: (times) => {
+        observer.requestStarted(times);
+        onReused(times);
+        countResponse(response, observer, times);
         observer.requestFinished('ShouldRateLimit', 0, times);
       },
     };
   }
 
   failed(failure: DecisionFailure): void {
-    const { observer } = this.#parts;
+    const { observer } = this.#options;
     if (failure.kind === 'store') observer.storeError();
-    else this.#tell(failure.text);
+    else this.#reportServiceError(failure.text);
     countFailure(failure, observer);
     this.#fail({ status: DECISION_STATUS[failure.kind], text: failure.text });
   }
 
-  refuse(error: GrpcError): void {
-    const { remoteAddress: caller } = this.#call.ends ?? {};
-    this.#tell(caller === undefined ? error.text : `${error.text}, asked by ${caller}`);
-    this.#parts.observer.answerMade('refused', false);
+  failInvalid(error: GrpcError): void {
+    const { remoteAddress } = this.#call.endpoints ?? {};
+    this.#reportServiceError(
+      remoteAddress === undefined ? error.text : `${error.text} (client ${remoteAddress})`,
+    );
+    this.#options.observer.responseSent('refused', false);
     this.#fail(error);
   }
 
   #fail({ status, text }: GrpcError): void {
     this.#call.fail(status, text);
-    this.#times.answered(this.#call.arrivedMs);
+    this.#timer.onFinish(this.#call.arrivedMs);
   }
 
-  #tell(reason: string): void {
-    this.#parts.observer.serviceError();
-    this.#parts.refused('a request got no decision, so its proxy may let it pass', reason);
+  #reportServiceError(reason: string): void {
+    this.#options.observer.serviceError();
+    this.#options.logFailure(
+      'a request failed without a decision, so its proxy may fail open',
+      reason,
+    );
   }
 
-  broke(error: unknown): void {
-    const { observer } = this.#parts;
+  crashed(error: unknown): void {
+    const { observer } = this.#options;
     observer.internalError(error);
-    this.#tell(INTERNAL_ERROR.text);
-    observer.answerMade('internal_error', false);
+    this.#reportServiceError(INTERNAL_ERROR.text);
+    observer.responseSent('internal_error', false);
     this.#fail(INTERNAL_ERROR);
   }
+}
+
+function countResponse(response: RateLimitResponse, observer: RpcObserver, times = 1): void {
+  observer.responseSent(classifyResponse(response), response.usedFailureMode === true, times);
+}
+
+function countFailure({ kind, response }: DecisionFailure, observer: RpcObserver): void {
+  observer.responseSent(RESPONSE_KIND_BY_FAILURE[kind], response?.usedFailureMode === true);
+}
+
+function classifyResponse({ overallCode, isShadowed }: RateLimitResponse): ResponseKind {
+  if (overallCode === Code.OK) return isShadowed === true ? 'shadowed' : 'ok';
+  return overallCode === Code.OVER_LIMIT ? 'over_limit' : 'internal_error';
 }

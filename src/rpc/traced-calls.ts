@@ -1,50 +1,51 @@
-/** Handlers that trace the requests which are sampled, and hand all others to the handler as it is without. */
+/** Wraps handlers so that sampled requests are traced. Other requests go straight to the plain handler. */
 import type { MonotonicMs } from '../core/time.ts';
 import {
-  type ConnectionEnds,
+  type ConnectionEndpoints,
   GrpcStatus,
   type UnaryCall,
   type UnaryHandler,
 } from '../wire/rpc-server.ts';
-import { type JsonAnswer, type JsonParts, jsonEndpoint } from './json-endpoint.ts';
+import {
+  createJsonEndpoint,
+  type JsonEndpointOptions,
+  type JsonResponse,
+} from './json-endpoint.ts';
 import { RequestTrace, type RequestTracer } from './request-trace.ts';
-import type { RateLimitParts } from './should-rate-limit.ts';
+import type { RateLimitHandlerOptions } from './should-rate-limit.ts';
 
-/** `handlerOf` makes the handler of a method; with no tracer that is all. */
-export function traced(
-  handlerOf: (parts: RateLimitParts) => UnaryHandler,
-  parts: RateLimitParts,
-  tracer: RequestTracer | null,
+export function createTracedHandler(
+  createHandler: (options: RateLimitHandlerOptions) => UnaryHandler,
+  options: RateLimitHandlerOptions,
+  tracer: RequestTracer,
 ): UnaryHandler {
-  const handler = handlerOf(parts);
-  if (tracer === null) return handler;
+  const handler = createHandler(options);
   return (bytes, call) => {
-    const origin = tracer.originOf(call);
+    const origin = tracer.sample(call);
     if (origin === null) {
       handler(bytes, call);
       return;
     }
-    const trace = new RequestTrace(origin, parts.decider);
-    handlerOf({ ...parts, decider: trace })(bytes, new TracedCall(call, trace, tracer));
+    const trace = new RequestTrace(origin, options.decider);
+    createHandler({ ...options, decider: trace })(bytes, new TracedCall(call, trace, tracer));
   };
 }
 
-/** The same for `/json`, whose bodies have no headers that name a caller's span. */
-export function tracedJson(
-  parts: JsonParts,
-  tracer: RequestTracer | null,
-): (body: string) => Promise<JsonAnswer> {
-  const untraced = jsonEndpoint(parts);
-  if (tracer === null) return untraced;
+/** Creates the traced `/json` endpoint. Its requests never have a parent span. */
+export function createTracedJsonEndpoint(
+  options: JsonEndpointOptions,
+  tracer: RequestTracer,
+): (body: string) => Promise<JsonResponse> {
+  const untraced = createJsonEndpoint(options);
   return async (body) => {
-    const origin = tracer.originOf(null);
+    const origin = tracer.sample(null);
     if (origin === null) return untraced(body);
-    const trace = new RequestTrace(origin, parts.decider);
-    const answer = await jsonEndpoint({ ...parts, decider: trace })(body);
-    trace.json = answer.body;
-    trace.answeredMs = performance.now();
+    const trace = new RequestTrace(origin, options.decider);
+    const response = await createJsonEndpoint({ ...options, decider: trace })(body);
+    trace.json = response.body;
+    trace.respondedMs = performance.now();
     tracer.finished(trace);
-    return answer;
+    return response;
   };
 }
 
@@ -52,15 +53,15 @@ class TracedCall implements UnaryCall {
   readonly #call: UnaryCall;
   readonly #trace: RequestTrace;
   readonly #tracer: RequestTracer;
-  /** Read at once: a connection that has closed does not tell them. */
-  readonly #ends: ConnectionEnds;
+  /** Copied immediately, because a closed socket no longer reports its addresses. */
+  readonly #endpoints: ConnectionEndpoints;
 
   constructor(call: UnaryCall, trace: RequestTrace, tracer: RequestTracer) {
     this.#call = call;
     this.#trace = trace;
     this.#tracer = tracer;
-    const { localAddress, localPort, remoteAddress, remotePort } = call.ends ?? {};
-    this.#ends = { localAddress, localPort, remoteAddress, remotePort };
+    const { localAddress, localPort, remoteAddress, remotePort } = call.endpoints ?? {};
+    this.#endpoints = { localAddress, localPort, remoteAddress, remotePort };
   }
 
   get deadlineMs(): MonotonicMs {
@@ -91,10 +92,10 @@ class TracedCall implements UnaryCall {
 
   #finish(code: GrpcStatus, text: string): void {
     const trace = this.#trace;
-    // Later answers are ignored.
+    // Only the first `reply` or `fail` is sent, so only that one is traced.
     if (trace.status !== null) return;
-    trace.status = { arrivedMs: this.#call.arrivedMs, ends: this.#ends, code, text };
-    trace.answeredMs = performance.now();
+    trace.status = { arrivedMs: this.#call.arrivedMs, endpoints: this.#endpoints, code, text };
+    trace.respondedMs = performance.now();
     this.#tracer.finished(trace);
   }
 }

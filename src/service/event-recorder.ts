@@ -1,22 +1,24 @@
-/** Events in a stream of Redis: those of EVENTS_STREAM. */
+/** Records events to the Redis stream named by EVENTS_STREAM. */
 import { hostname } from 'node:os';
-import { AbuseWatch } from '../core/events/abuse-watch.ts';
+import { AbuseMonitor } from '../core/events/abuse-monitor.ts';
 import type { Audit } from '../core/events/event.ts';
 import { HybridClock } from '../core/hlc/hybrid-clock.ts';
 import type { DurationMs } from '../core/time.ts';
 import { ErrorCounts } from '../counters/redis/error-counts.ts';
 import { EventLog } from '../events/event-log.ts';
-import { eventPlace } from '../events/event-redis.ts';
+import { resolveEventTarget } from '../events/event-redis.ts';
 import { StreamWriter } from '../events/stream-writer.ts';
+import { monotonicNow, wallNow } from '../runtime/clocks.ts';
+import { Poller } from '../runtime/poller.ts';
 import type { EventSettings, RedisSettings, Settings } from '../settings/settings.ts';
+import type { Logger } from '../telemetry/logger.ts';
 import type { Telemetry } from '../telemetry/telemetry.ts';
-import { monotonicNow, wallNow } from './clocks.ts';
-import { eventStreamLog } from './event-logs.ts';
-import { registerEvents } from './event-metrics.ts';
-import type { Events, EventsParts } from './events.ts';
+import { createEventStreamLog } from './monitoring/event-logs.ts';
+import { registerEventMetrics } from './monitoring/event-metrics.ts';
 
+/** How often the abuse monitor checks for summaries that are due. */
 const SWEEP_MS: DurationMs = 1000;
-/** At the end what waits is written for so long at most: it is some milliseconds' work. */
+/** The deadline for the final flush, which normally takes a few milliseconds. */
 const STOP_MS_MAX: DurationMs = 500;
 
 export type RecordingSettings = Settings & {
@@ -24,29 +26,39 @@ export type RecordingSettings = Settings & {
   readonly redis: RedisSettings;
 };
 
-export class EventRecorder implements Events {
+export interface EventRecorderOptions {
+  readonly logger: Logger;
+  readonly version: string;
+  /** The worker number, or null in a single process or a supervisor. */
+  readonly workerNumber: number | null;
+}
+
+export class EventRecorder {
   readonly clock = new HybridClock();
   readonly log: EventLog;
-  readonly abuse: AbuseWatch;
+  readonly abuse: AbuseMonitor;
   readonly errors = new ErrorCounts();
   readonly audit: Audit;
   readonly #writer: StreamWriter;
   readonly #version: string;
-  #sweeper: NodeJS.Timeout | undefined;
+  readonly #sweeper = new Poller(() => this.abuse.sweep(monotonicNow()));
 
-  constructor(settings: RecordingSettings, { logger, version, part }: EventsParts) {
+  constructor(
+    settings: RecordingSettings,
+    { logger, version, workerNumber }: EventRecorderOptions,
+  ) {
     this.#version = version;
     const { events, redis, quota } = settings;
-    const place = eventPlace(redis, events, quota);
-    const onEvent = eventStreamLog(logger);
+    const destination = resolveEventTarget(redis, events, quota);
+    const onEvent = createEventStreamLog(logger);
     const sink = new StreamWriter({
-      redis: { ...place.redis, errors: this.errors, onEvent },
-      keys: place.keys,
+      redis: { ...destination.redis, errors: this.errors, onEvent },
+      keys: destination.keys,
       maxLength: events.maxLength,
-      onReady: () => log.hurry(),
+      onReady: () => log.flushNow(),
     });
     const log = new EventLog({
-      instance: instanceOf(settings, part),
+      instance: formatInstanceName(settings, workerNumber),
       clock: this.clock,
       wall: wallNow,
       monotonic: monotonicNow,
@@ -55,36 +67,38 @@ export class EventRecorder implements Events {
     });
     this.log = log;
     this.#writer = sink;
-    this.abuse = new AbuseWatch(log.record);
-    this.audit = (happening) => log.record({ kind: 'audit', ...happening });
+    this.abuse = new AbuseMonitor(log.record);
+    this.audit = (event) => log.record({ kind: 'audit', ...event });
   }
 
   register(telemetry: Telemetry): void {
-    registerEvents(telemetry, this);
+    registerEventMetrics(telemetry, this.log, this.abuse, this.errors);
   }
 
   /** Connects in the background. */
   start(): void {
     this.#writer.start();
-    this.#sweeper = setInterval(() => this.abuse.sweep(monotonicNow()), SWEEP_MS).unref();
+    this.#sweeper.start(SWEEP_MS);
     this.audit({ name: 'service-started', details: { version: this.#version, pid: process.pid } });
   }
 
-  /** The end has begun. */
-  stopping(): void {
+  recordStopping(): void {
     this.audit({ name: 'service-stopping', details: {} });
   }
 
-  /** Writes what waits, for half a second at most. Never rejects. */
+  /** Flushes pending events within STOP_MS_MAX. Never rejects. */
   async stop(): Promise<void> {
-    clearInterval(this.#sweeper);
+    this.#sweeper.stop();
     await this.log.close(STOP_MS_MAX);
     await this.#writer.close();
   }
 }
 
-/** A pod's name is its host's; QUOTA_NODE_ID is this replica's own among all. */
-function instanceOf({ quota }: Settings, part: number | null): string {
+/**
+ * Replicas in a quota group use their unique QUOTA_NODE_ID. Others use the host name, which in Kubernetes is the pod
+ * name.
+ */
+function formatInstanceName({ quota }: Settings, workerNumber: number | null): string {
   const name = quota.peers.length > 0 ? quota.nodeId : hostname();
-  return part === null ? name : `${name}/${part}`;
+  return workerNumber === null ? name : `${name}/${workerNumber}`;
 }

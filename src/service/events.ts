@@ -1,43 +1,39 @@
 /**
- * What the parts of this process record. Without EVENTS_STREAM nothing is kept, and only the hybrid clock runs, so that
- * replicas that do record stay in order with one another through this one.
+ * Audit and abuse events of this process. Without EVENTS_STREAM nothing is recorded, but the hybrid logical clock still
+ * runs: it passes timestamps between quota peers, which keeps their events ordered.
  */
-import type { AbuseWatch } from '../core/events/abuse-watch.ts';
+import type { AbuseMonitor } from '../core/events/abuse-monitor.ts';
 import { type Audit, NO_AUDIT } from '../core/events/event.ts';
 import { HybridClock } from '../core/hlc/hybrid-clock.ts';
 import type { Settings } from '../settings/settings.ts';
-import type { Logger } from '../telemetry/logger.ts';
 import type { Telemetry } from '../telemetry/telemetry.ts';
-import type { EventsPart } from './service.ts';
+import type { EventRecorderOptions } from './event-recorder.ts';
+import type { EventsLifecycle } from './service.ts';
 
-export interface Events extends EventsPart {
-  /** Orders what is recorded here and at other replicas. */
+export interface Events extends EventsLifecycle {
+  /** Orders events across replicas. */
   readonly clock: HybridClock;
   readonly audit: Audit;
-  /** Null: nothing is recorded. */
-  readonly abuse: AbuseWatch | null;
+  /** Null if events are not recorded. */
+  readonly abuse: AbuseMonitor | null;
   register(telemetry: Telemetry): void;
 }
 
-export interface EventsParts {
-  readonly logger: Logger;
-  readonly version: string;
-  /** Number of a worker; null: a process of its own, or the one that others work for. */
-  readonly part: number | null;
-}
-
-const NOTHING: Omit<Events, 'clock'> = {
+const DISABLED_EVENTS: Omit<Events, 'clock'> = {
   audit: NO_AUDIT,
   abuse: null,
   register: () => {},
   start: () => {},
-  stopping: () => {},
+  recordStopping: () => {},
   stop: () => Promise.resolve(),
 };
 
-export async function openEvents(settings: Settings, parts: EventsParts): Promise<Events> {
+export async function openEvents(
+  settings: Settings,
+  options: EventRecorderOptions,
+): Promise<Events> {
   const { events, redis } = settings;
-  if (events === null || redis === null) return { clock: new HybridClock(), ...NOTHING };
+  if (events === null || redis === null) return { clock: new HybridClock(), ...DISABLED_EVENTS };
   const { EventRecorder } = await import('./event-recorder.ts');
-  return new EventRecorder({ ...settings, events, redis }, parts);
+  return new EventRecorder({ ...settings, events, redis }, options);
 }

@@ -1,68 +1,121 @@
-/** The gRPC listener of the settings, with what it needs to take new certificates. */
+/** Builds the gRPC listener and its certificate reloader from the settings. */
+
+import {
+  DEFAULT_HEALTH_WATCHES_MAX,
+  HEALTH_CHECK,
+  HEALTH_LIST,
+  HEALTH_WATCH,
+  HealthService,
+} from '../rpc/health.ts';
 import type { HealthState } from '../rpc/health-state.ts';
 import type { RequestTracer } from '../rpc/request-trace.ts';
-import type { RateLimitParts } from '../rpc/should-rate-limit.ts';
+import {
+  createRateLimitHandler,
+  createTooLargeHandler,
+  type RateLimitHandlerOptions,
+  SHOULD_RATE_LIMIT,
+} from '../rpc/should-rate-limit.ts';
+import { monotonicNow } from '../runtime/clocks.ts';
 import type { Settings } from '../settings/settings.ts';
 import type { Logger } from '../telemetry/logger.ts';
-import { alwaysIdle, Overload } from '../wire/grpc/overload.ts';
+import { alwaysIdle, OverloadController } from '../wire/grpc/overload.ts';
 import { NativeServer } from '../wire/native/native-server.ts';
-import type { RpcServer } from '../wire/rpc-server.ts';
-import { monotonicNow } from './clocks.ts';
-import { errorLog } from './event-logs.ts';
-import { listenerOptions } from './listener-options.ts';
-import { overloadLog } from './overload-log.ts';
-import { refusalLog } from './refusal-log.ts';
-import { rpcMethods } from './rpc-methods.ts';
-import { readTls } from './tls-files.ts';
-import { TlsReload } from './tls-reload.ts';
+import type { RpcMethods, RpcServer, UnaryHandler } from '../wire/rpc-server.ts';
+import { buildListenerOptions } from './listener-options.ts';
+import { createErrorLog } from './monitoring/error-log.ts';
+import { createOverloadLog } from './monitoring/overload-log.ts';
+import { createRejectionLog } from './monitoring/rejection-log.ts';
+import { readTls } from './tls/tls-files.ts';
+import type { TlsReloader } from './tls/tls-reload.ts';
 
-export interface RpcParts {
-  readonly rateLimit: RateLimitParts;
+export interface GrpcDependencies {
+  readonly rateLimit: RateLimitHandlerOptions;
   readonly tracer: RequestTracer | null;
   readonly health: HealthState;
   readonly logger: Logger;
-  /** Only the native listener looks after it. */
-  readonly overload: Overload;
-  /** Another process accepts the connections. */
+  /** Only the native listener supports overload control. */
+  readonly overload: OverloadController;
+  /** In a worker, the supervisor accepts the connections. */
   readonly isWorker: boolean;
 }
 
 export interface GrpcListener {
   readonly rpcServer: RpcServer;
-  readonly tlsReload: TlsReload | null;
+  readonly tlsReload: TlsReloader | null;
 }
 
-/** With GRPC_OVERLOAD_CONTROL=false one that never begins. */
-export function overloadOf({ server }: Settings): Overload {
-  return server.overloadControl ? new Overload() : new Overload(alwaysIdle);
+/** With GRPC_OVERLOAD_CONTROL=false, overload is never detected. */
+export function createOverloadControl({ server }: Settings): OverloadController {
+  return server.overloadControl ? new OverloadController() : new OverloadController(alwaysIdle);
 }
 
-export async function grpcListenerOf(settings: Settings, parts: RpcParts): Promise<GrpcListener> {
-  const { rateLimit, tracer, health, logger, overload, isWorker } = parts;
-  const { grpcListener, grpcReflection, grpcTls: files, connectionsMax } = settings.server;
-  const tls = files === null ? null : readTls(files);
+export async function createGrpcListener(
+  settings: Settings,
+  deps: GrpcDependencies,
+): Promise<GrpcListener> {
+  const { rateLimit, tracer, health, logger, overload, isWorker } = deps;
+  const { grpcListener, grpcReflection, grpcTls: tlsFiles, connectionsMax } = settings.server;
+  const tls = tlsFiles === null ? null : readTls(tlsFiles);
   const options = {
-    ...listenerOptions(settings, tls),
-    methods: await rpcMethods(rateLimit, health, { tracer, hasReflection: grpcReflection }),
-    log: errorLog(logger),
-    refused: refusalLog('gRPC', logger, monotonicNow),
+    ...buildListenerOptions(settings),
+    methods: await createRpcMethods(rateLimit, health, { tracer, hasReflection: grpcReflection }),
+    log: createErrorLog(logger),
+    onRejection: createRejectionLog('gRPC', logger, monotonicNow),
   };
-  overload.onChange = overloadLog(overload, logger);
-  overload.onShed = (calls) => rateLimit.observer.answerMade('internal_error', false, calls);
+  overload.onChange = createOverloadLog(overload, logger);
+  overload.onShed = (calls) => rateLimit.observer.responseSent('internal_error', false, calls);
   if (grpcListener === 'grpc-js') {
     const { GrpcJsServer } = await import('../wire/grpc-js/grpc-js-server.ts');
-    return { rpcServer: new GrpcJsServer(options), tlsReload: null };
+    return { rpcServer: new GrpcJsServer({ ...options, tls }), tlsReload: null };
   }
   const rpcServer = new NativeServer({
     ...options,
     overload,
-    isHanded: isWorker,
+    tls: tls && new (await import('../wire/tls/tls-context.ts')).TlsContext(tls),
+    usesHandoff: isWorker,
     tuning: { connectionsMax },
   });
-  if (files === null || tls === null) return { rpcServer, tlsReload: null };
+  if (tlsFiles === null || tls === null) return { rpcServer, tlsReload: null };
+  const { TlsReloader: Reloader } = await import('./tls/tls-reload.ts');
   const apply = rpcServer.reloadTls.bind(rpcServer);
   return {
     rpcServer,
-    tlsReload: new TlsReload({ port: 'gRPC', files, inForce: tls, apply, logger }),
+    tlsReload: new Reloader({ port: 'gRPC', files: tlsFiles, initial: tls, apply, logger }),
   };
+}
+
+/** `tracer` is null if tracing is disabled. The reflection code is loaded only with GRPC_REFLECTION. */
+async function createRpcMethods(
+  rateLimit: RateLimitHandlerOptions,
+  state: HealthState,
+  { tracer, hasReflection }: { tracer: RequestTracer | null; hasReflection: boolean },
+): Promise<RpcMethods> {
+  const { observer } = rateLimit;
+  const health = new HealthService({ state, observer, watchesMax: DEFAULT_HEALTH_WATCHES_MAX });
+  return {
+    unary: new Map([
+      [SHOULD_RATE_LIMIT, await createHandler(createRateLimitHandler, rateLimit, tracer)],
+      [HEALTH_CHECK, health.check],
+      [HEALTH_LIST, health.list],
+    ]),
+    tooLarge: new Map([
+      [SHOULD_RATE_LIMIT, await createHandler(createTooLargeHandler, rateLimit, tracer)],
+    ]),
+    serverStreaming: new Map([[HEALTH_WATCH, health.watch]]),
+    ...(hasReflection && { bidiStreaming: await loadReflectionMethods() }),
+  };
+}
+
+async function createHandler(
+  create: (options: RateLimitHandlerOptions) => UnaryHandler,
+  options: RateLimitHandlerOptions,
+  tracer: RequestTracer | null,
+): Promise<UnaryHandler> {
+  if (tracer === null) return create(options);
+  return (await import('../rpc/traced-calls.ts')).createTracedHandler(create, options, tracer);
+}
+
+async function loadReflectionMethods(): Promise<NonNullable<RpcMethods['bidiStreaming']>> {
+  const { REFLECTION_METHODS, handleReflection } = await import('../rpc/reflection.ts');
+  return new Map(REFLECTION_METHODS.map((path) => [path, handleReflection]));
 }

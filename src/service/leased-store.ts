@@ -1,26 +1,34 @@
-/** What decides leased limits, from settings. */
-import { beginLeases } from '../counters/leased/leases.ts';
-import type { QuotaGroup } from '../peers/group/quota-group.ts';
-import type { Settings } from '../settings/settings.ts';
-import { monotonicNow, wallNow } from './clocks.ts';
-import type { LeasingParts } from './leasing.ts';
-import { TurnClock } from './turn-clock.ts';
+/** Connects the leased counter store to the quota group, the replicas that divide leased limits into shares. */
 
-/** Leased limits of the store are decided by shares from now on. */
-export function shareOut(
+import type { LeasedCounterStore } from '../counters/leased/leased-counter-store.ts';
+import { attachLeases } from '../counters/leased/leases.ts';
+import type { MemoryCounterStore } from '../counters/memory/memory-counter-store.ts';
+import type { QuotaGroup } from '../peers/group/quota-group.ts';
+import { monotonicNow, TurnClock, wallNow } from '../runtime/clocks.ts';
+import type { Settings } from '../settings/settings.ts';
+import type { QuotaGroupDependencies } from './quota-group.ts';
+
+export interface LeasingDependencies extends QuotaGroupDependencies {
+  readonly leased: LeasedCounterStore;
+  /** Holds the counters of the `local` failure mode. */
+  readonly memory: MemoryCounterStore;
+}
+
+/** From this call on, the store decides leased limits from this replica's shares. */
+export function enableLeases(
   settings: Settings,
   { lessee }: QuotaGroup,
-  { leased, store, memory }: LeasingParts,
+  { leased, store, memory }: LeasingDependencies,
 ): void {
   const { localReplicas } = settings.counters;
   const voters = settings.quota.peers.length;
-  beginLeases(leased, {
+  attachLeases(leased, {
     inner: store,
     shares: lessee,
     moment: new TurnClock(() => ({ at: monotonicNow(), wall: wallNow() })).now,
     monotonic: monotonicNow,
     decideMs: settings.quota.timeoutMs,
-    // There are at least as many replicas as voters.
+    // The local fallback divides each limit by the number of replicas, which is at least the number of voters.
     local: { store: memory, replicas: Math.max(localReplicas, voters), now: wallNow },
   });
 }

@@ -1,24 +1,22 @@
 /**
- * This replica's part in global quotas: what shares them out, and the shares that it holds. Both are much code, and most
- * replicas have no leased limit. So it is loaded at the start of a replica with peers, and of one without before its first
- * leased limit comes into force: until then there is nothing to lead, and nobody.
+ * This replica's role in leased limits: its quota group and the shares it holds. The code is large and most replicas
+ * have no leased limit, so it is loaded lazily: at startup if QUOTA_PEERS is set, and otherwise just before the first
+ * leased limit becomes active.
  */
-import { leasedQuota } from '../core/quota/leased-quota.ts';
-import { leasedCounters } from '../core/rules/leased-counters.ts';
+import { toLeasedQuota } from '../core/quota/quota.ts';
+import { listLeasedCounters } from '../core/rules/leased-counters.ts';
 import type { RuleSet } from '../core/rules/rule-set.ts';
-import type { LeasedCounterStore } from '../counters/leased/leased-counter-store.ts';
-import type { MemoryCounterStore } from '../counters/memory/memory-counter-store.ts';
 import type { QuotaGroup } from '../peers/group/quota-group.ts';
+import { monotonicNow } from '../runtime/clocks.ts';
 import type { Settings } from '../settings/settings.ts';
-import { monotonicNow } from './clocks.ts';
-import type { QuotaGroupParts } from './quota-group.ts';
-import type { QuotaPart } from './service.ts';
+import type { LeasingDependencies } from './leased-store.ts';
+import type { QuotaLifecycle } from './service.ts';
 
 /**
- * Loaded one after the other before the rest: a module comes with all that it imports in one turn of the event loop, and
- * requests wait that long. All at once take three times as long as the longest of these, which is grpc-js.
+ * These modules are imported one at a time, because a module and its imports load in a single event loop turn and block
+ * requests. Loading them in one step blocks 3× as long as the slowest stage, which is grpc-js.
  */
-const STAGES = [
+const LOAD_STAGES = [
   () => import('../peers/transport/peer-tls.ts'),
   () => import('../peers/transport/peer-link.ts'),
   () => import('../peers/transport/peer-server.ts'),
@@ -27,69 +25,67 @@ const STAGES = [
   () => import('../peers/group/quota-group.ts'),
 ] as const;
 
-/** Limits that are asked for before their first request: they must leave room for those that are hot. */
-const EXPECTED_MAX = 256;
+/**
+ * The maximum number of counters whose shares are requested before any traffic. A replica can lease a limited number of
+ * counters, and the rest of that capacity is left for busy ones.
+ */
+const PREFETCHED_COUNTERS_MAX = 256;
 
-export interface LeasingParts extends QuotaGroupParts {
-  readonly leased: LeasedCounterStore;
-  /** For failure mode `local`. */
-  readonly memory: MemoryCounterStore;
-}
-
-export class Leasing implements QuotaPart {
+export class Leasing implements QuotaLifecycle {
   readonly #settings: Settings;
-  readonly #parts: LeasingParts;
+  readonly #deps: LeasingDependencies;
   #group: QuotaGroup | null = null;
   #isServing = false;
 
-  constructor(settings: Settings, parts: LeasingParts) {
+  constructor(settings: Settings, deps: LeasingDependencies) {
     this.#settings = settings;
-    this.#parts = parts;
+    this.#deps = deps;
   }
 
-  /** Null before it is needed. */
+  /** Null until loaded. */
   get group(): QuotaGroup | null {
     return this.#group;
   }
 
-  /** Throws with the variable when a PEM file cannot be read. */
+  /** Throws if a PEM file cannot be read. */
   async load(): Promise<QuotaGroup> {
-    for (const stage of STAGES) {
+    for (const stage of LOAD_STAGES) {
       await stage();
       await new Promise(setImmediate);
     }
-    const { quotaGroup } = await import('./quota-group.ts');
-    const { shareOut } = await import('./leased-store.ts');
-    const group = quotaGroup(this.#settings, this.#parts);
-    shareOut(this.#settings, group, this.#parts);
+    const { createQuotaGroup } = await import('./quota-group.ts');
+    const { enableLeases } = await import('./leased-store.ts');
+    const group = createQuotaGroup(this.#settings, this.#deps);
+    enableLeases(this.#settings, group, this.#deps);
     this.#group = group;
     return group;
   }
 
-  /** To be called, and waited for, before rules come into force. */
+  /** Loads the quota group if the rule set needs it. Must be awaited before the rules become active. */
   async prepare({ domains }: RuleSet): Promise<void> {
     if (this.#group !== null) return;
     if (![...domains.values()].some(({ leased }) => leased.length > 0)) return;
     const group = await this.load();
     if (!this.#isServing) return;
     group.start().catch((error: Error) => {
-      const meanwhile = 'failure modes answer for leased limits';
-      const { logger } = this.#parts;
+      const meanwhile = 'leased limits use their failure modes';
+      const { logger } = this.#deps;
       logger.error('the quota group did not start', { error: error.message, meanwhile });
     });
   }
 
   /**
-   * Rules with leased limits are in force: a session is opened, and shares of the limits that the files name in full are
-   * asked for, so that a replica that starts amid traffic finds them there.
+   * Opens a session with the Raft leader and requests shares in advance, so that a replica that starts under load
+   * already has them. Covers only counters whose descriptor values are all literal in the limits file. Call when rules
+   * with leased limits become active.
    */
-  expect({ domains }: RuleSet): void {
+  prefetchShares({ domains }: RuleSet): void {
     if (this.#group === null) return;
     const { lessee } = this.#group;
     lessee.begin();
     const now = monotonicNow();
-    for (const { key, limit } of leasedCounters(domains.values(), EXPECTED_MAX)) {
-      lessee.track(key, leasedQuota(limit.capacity, limit.window.unit), now);
+    for (const { key, limit } of listLeasedCounters(domains.values(), PREFETCHED_COUNTERS_MAX)) {
+      lessee.track(key, toLeasedQuota(limit.capacity, limit.window.unit), now);
     }
   }
 

@@ -1,92 +1,165 @@
-/** What settings tell the limiter, and the call that asks it. */
-import type { AnswerHeaders } from '../core/verdict/headers.ts';
-import type { LimiterOptions } from '../limiter/limiter.ts';
+/** Builds the limiter, and the options of the ShouldRateLimit handler, from the settings. */
+import type { HeaderOptions } from '../core/verdict/headers.ts';
+import { getBlockMs } from '../limiter/blocks/block-marker.ts';
+import type { CounterStore } from '../limiter/counter-store.ts';
+import { Limiter, type LimiterOptions } from '../limiter/limiter.ts';
+import { NearWarnings } from '../limiter/near-warnings.ts';
 import { OverLimitCache } from '../limiter/over-limit-cache.ts';
-import type { RateLimitParts } from '../rpc/should-rate-limit.ts';
+import { UsageRecorder } from '../limiter/usage-recorder.ts';
+import type { RateLimitHandlerOptions } from '../rpc/should-rate-limit.ts';
+import { monotonicNow, wallNow } from '../runtime/clocks.ts';
 import type { Settings } from '../settings/settings.ts';
 import type { Logger } from '../telemetry/logger.ts';
 import type { Telemetry } from '../telemetry/telemetry.ts';
-import { monotonicNow, wallNow } from './clocks.ts';
 import type { Events } from './events.ts';
-import { markWatch } from './mark-watch.ts';
-import { requestLog } from './refusal-log.ts';
+import { createDroppedCostMonitor } from './monitoring/dropped-cost-monitor.ts';
+import { createOverLimitMonitor } from './monitoring/over-limit-monitor.ts';
+import { createThrottledLog } from './monitoring/rejection-log.ts';
+import { createThresholdMonitor } from './monitoring/threshold-monitor.ts';
 
-type FromSettings =
-  | 'stopsWhenOver'
-  | 'isShadowForAll'
-  | 'isQuotaForAll'
+type SettingsOptionName =
+  | 'stopsIncrementWhenOver'
+  | 'isGlobalShadowMode'
+  | 'isGlobalQuotaMode'
+  | 'nearWarnings'
   | 'addsMetadata'
-  | 'saysRetryAfter'
+  | 'addsRetryAfter'
   | 'headers'
   | 'wallNow'
+  | 'onPaymentOverLimit'
   | 'onKeyMissing'
-  | 'onStartMissing'
-  | 'marks';
+  | 'onBillingDayMissing'
+  | 'onCostDropped'
+  | 'sharedKeyPrefix'
+  | 'thresholds';
 
-interface Told {
-  readonly telemetry: Pick<Telemetry, 'keyMissing' | 'startMissing' | 'register'>;
+interface Reporters {
+  readonly telemetry: Telemetry;
   readonly events: Pick<Events, 'abuse'>;
   readonly logger: Pick<Logger, 'warn'>;
 }
 
-export function limiterOptions(
+/** Holds about 8,000 over-limit counters. That is enough, because the busiest ones are hit again within a second. */
+const OVERLOAD_CACHE_BYTES = 1_048_576;
+
+type LimiterDependencies = Pick<
+  LimiterOptions,
+  | 'rules'
+  | 'store'
+  | 'overrides'
+  | 'requestLimits'
+  | 'overLimitCache'
+  | 'brokenDomains'
+  | 'decisionObserver'
+  | 'pressure'
+  | 'usageRecorder'
+  | 'blockCode'
+>;
+
+export async function createLimiter(
   settings: Settings,
-  { telemetry, logger, events }: Told,
-): Pick<LimiterOptions, FromSettings> {
-  const log = requestLog(logger, monotonicNow);
+  { telemetry, logger, events, ...deps }: LimiterDependencies & Reporters,
+): Promise<Limiter> {
+  return new Limiter({
+    ...deps,
+    observer: telemetry,
+    overLimitMonitor: await createOverLimitMonitor(settings, events.abuse, telemetry),
+    // During overload, this cache rejects known over-limit clients without Redis. The memory store is fast enough
+    // without it.
+    overloadCache: settings.redis === null ? undefined : new OverLimitCache(OVERLOAD_CACHE_BYTES),
+    monotonicNow,
+    isFallbackScaled: settings.counters.localReplicas > 1,
+    onBlockStarted: (domain, check, shadow) => {
+      if (check.rule?.tally) check.rule.tally.blocks += 1;
+      events.abuse?.recordBlock(domain, check, { ms: getBlockMs(check), shadow }, monotonicNow());
+    },
+    ...buildLimiterOptions(settings, { telemetry, logger, events }),
+  });
+}
+
+/** The options that the real limiter shares with the temporary one in warm-up.ts. */
+export function buildLimiterOptions(
+  settings: Settings,
+  { telemetry, logger, events }: Reporters,
+): Pick<LimiterOptions, SettingsOptionName> {
+  const log = createThrottledLog(logger, monotonicNow);
   const { counters, modes, response } = settings;
+  const thresholds = createThresholdMonitor(telemetry, events.abuse);
   return {
-    stopsWhenOver: counters.stopIncrementWhenOver,
-    isShadowForAll: modes.shadow,
-    isQuotaForAll: modes.quota,
+    stopsIncrementWhenOver: counters.stopIncrementWhenOver,
+    isGlobalShadowMode: modes.shadow,
+    isGlobalQuotaMode: modes.quota,
+    nearWarnings: new NearWarnings({
+      keyPrefix: counters.keyPrefix,
+      wallNow,
+      onNear: thresholds.recordNearLimit,
+    }),
     addsMetadata: response.dynamicMetadata,
-    saysRetryAfter: response.retryAfter,
-    headers: headersOf(response),
+    addsRetryAfter: response.retryAfter,
+    headers: buildHeaderOptions(response),
     wallNow,
-    marks: markWatch(telemetry, events.abuse),
+    thresholds,
+    onPaymentOverLimit: () => telemetry.paymentOverLimit(),
+    sharedKeyPrefix: getSharedKeyPrefix(settings),
+    onCostDropped: createDroppedCostMonitor(telemetry, logger, monotonicNow),
     onKeyMissing: (domain, key) => {
       telemetry.keyMissing(domain);
-      log('a request lacks a key that its domain requires', `${domain}: ${key}`);
+      log('a request is missing a key that its domain requires', `${domain}: ${key}`);
     },
-    onStartMissing: (domain, key) => {
-      telemetry.startMissing(domain);
+    onBillingDayMissing: (domain, key) => {
+      telemetry.startDayMissing(domain);
       log(
-        'a request has no day on which its month begins: it counts from the 1st',
+        'a request is missing its starts_on day: counting from the 1st of the month',
         `${domain}: ${key}`,
       );
     },
   };
 }
 
-function headersOf(response: Settings['response']): AnswerHeaders | null {
+/** Returns CACHE_KEY_PREFIX if other processes share the counter store. */
+export function getSharedKeyPrefix({ redis, counters }: Settings): string | undefined {
+  return redis === null ? undefined : counters.keyPrefix;
+}
+
+function buildHeaderOptions(response: Settings['response']): HeaderOptions | null {
   const { headers, requestHeaders: request } = response;
   const { perUnitHeaders: perUnit, policyHeaders: policy } = response;
   if (headers === null && request === null && !perUnit && !policy) return null;
   return { response: headers, request, perUnit, policy };
 }
 
-/** Null where LOCAL_CACHE_SIZE_IN_BYTES is 0. */
-export function overLimitCacheOf({ counters }: Settings): OverLimitCache | null {
+/** Returns why usage can be neither listed nor kept with these settings, or null if it can. */
+export function findUsageObstacle({ counters, redis, redisPerSecond }: Settings): string | null {
+  if (counters.keyFormat === 'reference')
+    return 'with KEY_FORMAT=reference, counter keys are ambiguous';
+  if (counters.valueHashKeyPath !== '')
+    return 'with VALUE_HASH_KEY_FILE, counter keys do not identify customers';
+  return redis?.isProxy || redisPerSecond?.isProxy ? 'a Redis proxy cannot list keys' : null;
+}
+
+export function createUsageRecorder(
+  settings: Settings,
+  store: CounterStore,
+  logger: Reporters['logger'],
+): Pick<UsageRecorder, 'record'> {
+  const obstacle = findUsageObstacle(settings);
+  if (obstacle === null)
+    return new UsageRecorder({ store, keyPrefix: settings.counters.keyPrefix, wallNow });
+  const log = createThrottledLog(logger, monotonicNow);
+  return { record: () => log('keep_periods has no effect', obstacle) };
+}
+
+/** Returns null if LOCAL_CACHE_SIZE_IN_BYTES is 0. */
+export function createOverLimitCache({ counters }: Settings): OverLimitCache | null {
   const { overLimitCacheBytes: bytes } = counters;
   return bytes > 0 ? new OverLimitCache(bytes) : null;
 }
 
-/** Some 8,000 counters: those that are asked most are asked again within a second. */
-const PRESSED_CACHE_BYTES = 1_048_576;
+type HandlerSettings = Pick<
+  RateLimitHandlerOptions,
+  'bounds' | 'isGlobalShadowMode' | 'usesRequestIds'
+>;
 
-/** What holds while more requests come than can be answered. The memory store is as quick to ask as a cache. */
-export function pressedOptions(
-  { redis }: Settings,
-  pressure: { readonly isOn: boolean },
-): Pick<LimiterOptions, 'pressure' | 'pressedCache'> {
-  return {
-    pressure,
-    pressedCache: redis === null ? undefined : new OverLimitCache(PRESSED_CACHE_BYTES),
-  };
-}
-
-type CallSettings = Pick<RateLimitParts, 'bounds' | 'isShadowForAll' | 'takesRequestIds'>;
-
-export function rateLimitOptions({ bounds, modes }: Settings): CallSettings {
-  return { bounds, isShadowForAll: modes.shadow, takesRequestIds: modes.requestIds };
+export function buildRateLimitOptions({ bounds, modes }: Settings): HandlerSettings {
+  return { bounds, isGlobalShadowMode: modes.shadow, usesRequestIds: modes.requestIds };
 }

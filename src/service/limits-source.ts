@@ -1,90 +1,97 @@
-/** The rules as the settings want them: where limits files are, and how they are compiled. */
+/** Builds the rule source, which loads the limits files from disk or xDS, and the options for compiling their rules. */
+
+import type { CompileDomainOptions } from '../config/reload/compile-domain.ts';
+import { createDirectoryFeed } from '../config/reload/limits-feed.ts';
+import { type DescriptorTap, RuleRegistry } from '../config/reload/rule-registry.ts';
 import type { Audit } from '../core/events/event.ts';
 import {
-  exactKeyFormat,
-  hidingKeyFormat,
+  createExactKeyFormat,
+  createHashingKeyFormat,
+  createReferenceKeyFormat,
   type KeyFormat,
-  referenceKeyFormat,
 } from '../core/rules/key-format.ts';
 import type { RuleSet } from '../core/rules/rule-set.ts';
 import { Calendar } from '../core/rules/window.ts';
-import type { CompileDomainOptions } from '../rules/compile-domain.ts';
-import { directoryFeed } from '../rules/limits-feed.ts';
-import { type DescriptorTap, RuleBook } from '../rules/rule-book.ts';
+import { RuleSetHash } from '../inspect/rule-set-hash.ts';
+import { runMinorGc } from '../runtime/garbage.ts';
 import type { Settings } from '../settings/settings.ts';
 import type { Logger } from '../telemetry/logger.ts';
 import type { Telemetry } from '../telemetry/telemetry.ts';
-import { collectYoung } from './garbage.ts';
-import { hiddenValues } from './hidden-values.ts';
-import { loadListener } from './load-listener.ts';
-import { RuleSetHash } from './rule-set-hash.ts';
+import { createLoadListener } from './monitoring/load-listener.ts';
+import { getValueHasher } from './value-hasher.ts';
 
-export interface LimitsParts {
+export interface LimitsSourceDependencies {
   readonly telemetry: Telemetry;
   readonly logger: Logger;
   readonly audit: Audit;
   readonly onLoaded: (set: RuleSet) => void;
-  /** There is nothing more to wait for, even without limits. */
-  readonly onSettled: () => void;
+  /** Called when the initial load is complete, even if it found no limits. */
+  readonly onInitialized: () => void;
   readonly tap?: DescriptorTap;
-  /** As `prepare` of RuleBook. */
+  /** Awaited before a rule set becomes active. */
   readonly prepare?: (set: RuleSet) => Promise<void>;
 }
 
-export async function limitsSource(settings: Settings, parts: LimitsParts): Promise<RuleBook> {
+export async function createLimitsSource(
+  settings: Settings,
+  deps: LimitsSourceDependencies,
+): Promise<RuleRegistry> {
   const { xds, directory, watchRoot, ignoreDotFiles, mergeDomains, failureMode } = settings.limits;
-  const { telemetry, tap, prepare } = parts;
+  const { telemetry, tap, prepare } = deps;
   const hash = new RuleSetHash();
   telemetry.register('weir_rule_set_hash', () => hash.value);
   const onLoaded = (set: RuleSet): void => {
-    void hash.take(set);
-    parts.onLoaded(set);
+    void hash.update(set);
+    deps.onLoaded(set);
   };
-  const book = new RuleBook({
+  const registry = new RuleRegistry({
     feed:
       xds === null
-        ? directoryFeed({ directory: { path: directory, ignoreDotFiles }, watchRoot })
-        : (await import('./xds-source.ts')).xdsFeed(xds, {
-            ...parts,
+        ? createDirectoryFeed({ directory: { path: directory, ignoreDotFiles }, watchRoot })
+        : (await import('./xds-source.ts')).createXdsFeed(xds, {
+            ...deps,
             needsDomain: settings.health.needsLoadedDomain,
           }),
     merge: mergeDomains,
     keepsTexts: settings.server.admin !== null,
-    compile: compileOptions(settings, telemetry),
-    listener: loadListener({ ...parts, onLoaded, failureMode }),
+    compile: buildCompileOptions(settings, telemetry),
+    listener: createLoadListener({ ...deps, onLoaded, failureMode }),
     ...(tap !== undefined && { tap }),
     ...(prepare !== undefined && { prepare }),
   });
-  if (xds === null) registerRuntime(telemetry, book);
-  return book;
+  if (xds === null) registerRuntimeStats(telemetry, registry);
+  return registry;
 }
 
-/** By the names that the reference has for the folder of its limits files. */
-function registerRuntime(telemetry: Telemetry, book: RuleBook): void {
-  telemetry.registerPart('runtime.load_attempts', 'counter', () => book.attempts);
-  telemetry.registerPart('runtime.load_failures', 'counter', () => book.failures);
-  telemetry.registerPart('runtime.num_values', 'gauge', () => book.files);
+/** envoyproxy/ratelimit uses these stat names for its limits directory. */
+function registerRuntimeStats(telemetry: Telemetry, registry: RuleRegistry): void {
+  telemetry.registerComponentStat('runtime.load_attempts', 'counter', () => registry.attempts);
+  telemetry.registerComponentStat('runtime.load_failures', 'counter', () => registry.failures);
+  telemetry.registerComponentStat('runtime.num_values', 'gauge', () => registry.files);
 }
 
-function keyFormatOf(settings: Settings): KeyFormat {
+function selectKeyFormat(settings: Settings): KeyFormat {
   const { keyFormat, keyPrefix } = settings.counters;
-  const hide = hiddenValues(settings);
-  if (hide !== null) return hidingKeyFormat(keyPrefix, hide);
-  return (keyFormat === 'exact' ? exactKeyFormat : referenceKeyFormat)(keyPrefix);
+  const hashValue = getValueHasher(settings);
+  if (hashValue !== null) return createHashingKeyFormat(keyPrefix, hashValue);
+  return (keyFormat === 'exact' ? createExactKeyFormat : createReferenceKeyFormat)(keyPrefix);
 }
 
-export function compileOptions(settings: Settings, telemetry: Telemetry): CompileDomainOptions {
+export function buildCompileOptions(
+  settings: Settings,
+  telemetry: Telemetry,
+): CompileDomainOptions {
   const { counters } = settings;
-  const { nearLimitRatio, storeFailureMode, hidesMetricDots } = counters;
+  const { nearLimitRatio, storeFailureMode, replacesMetricDots } = counters;
   return {
-    keyFormat: keyFormatOf(settings),
+    keyFormat: selectKeyFormat(settings),
     calendar: new Calendar(counters.calendar),
     nearLimitRatio,
-    hidesMetricDots,
-    bindStats: (domain, path) => telemetry.ruleStats(domain, path),
-    bindTally: (domain, path, limit) => telemetry.ruleTally(domain, path, limit),
+    replacesMetricDots,
+    bindStats: (domain, path) => telemetry.getRuleStats(domain, path),
+    bindTally: (domain, path, limit) => telemetry.getRuleTally(domain, path, limit),
     failureMode: storeFailureMode,
-    bindCallerStats: (domain, path) => telemetry.callerStats(domain, path),
-    collectYoung,
+    bindCallerSuppliedStats: (domain, path) => telemetry.getCallerSuppliedStats(domain, path),
+    runMinorGc,
   };
 }

@@ -1,32 +1,31 @@
-/** What the settings say of the gRPC listener, whichever it is. */
-import { answerBytesMax } from '../rpc/request-bounds.ts';
+/** The options that the native and grpc-js gRPC listeners share. */
+import { computeResponseBytesMax } from '../rpc/request-bounds.ts';
 import type { Settings } from '../settings/settings.ts';
 import { TRACE_HEADERS } from '../telemetry/traces/sampling.ts';
-import type { RpcServerOptions } from '../wire/rpc-server-options.ts';
-import type { ServerTls } from '../wire/tls/server-tls.ts';
+import type { RpcServerOptions } from '../wire/rpc-server.ts';
 
 /**
- * The library answers larger messages with an error of its own, which lets a request pass. So it takes as
- * much as REQUEST_MESSAGE_BYTES_MAX can say, and what is beyond the setting is answered as over its limit.
+ * grpc-js returns an error for a message above its receive limit, and Envoy then fails open. So that limit is set to
+ * the highest valid REQUEST_MESSAGE_BYTES_MAX, and Weir itself responds OVER_LIMIT above the configured value.
  */
 const GRPC_JS_RECEIVE_BYTES_MAX = 67_108_864;
 
-export function listenerOptions(
-  { server, bounds, tracing }: Settings,
-  tls: ServerTls | null,
-): Omit<RpcServerOptions, 'methods' | 'log'> {
+export function buildListenerOptions({
+  server,
+  bounds,
+  tracing,
+}: Settings): Omit<RpcServerOptions, 'methods' | 'log' | 'tls'> {
   const { grpc } = server;
   return {
     listen: grpc.kind === 'unix' ? { socketPath: grpc.path } : grpc,
     receiveBytesMax:
       server.grpcListener === 'native' ? bounds.messageBytesMax : GRPC_JS_RECEIVE_BYTES_MAX,
-    sendBytesMax: answerBytesMax(bounds),
+    sendBytesMax: computeResponseBytesMax(bounds),
     concurrentStreamsMax: server.concurrentStreamsMax,
     connectionAgeMsMax: server.maxConnectionAgeMs,
     connectionAgeGraceMs: server.maxConnectionAgeGraceMs,
     keepaliveMs: server.keepaliveMs,
     keepaliveTimeoutMs: server.keepaliveTimeoutMs,
-    tls,
-    ...(tracing !== null && { askedHeaders: TRACE_HEADERS }),
+    ...(tracing !== null && { exposedHeaders: TRACE_HEADERS }),
   };
 }

@@ -1,6 +1,6 @@
 /**
- * The group that shares out global quotas, from settings. A replica without peers is a group of one: the same
- * code, with an election at once and heartbeats that cost nothing.
+ * Builds the quota group: the replicas that agree through Raft on their shares of leased limits. A replica without
+ * peers runs the same code as a group of one, which elects itself immediately.
  */
 import type { Audit } from '../core/events/event.ts';
 import type { HybridClock } from '../core/hlc/hybrid-clock.ts';
@@ -8,55 +8,55 @@ import { QUOTA_DEFAULTS } from '../core/quota/options.ts';
 import type { CounterStore } from '../limiter/counter-store.ts';
 import { SystemResolver } from '../peers/discovery/resolver.ts';
 import { QuotaGroup } from '../peers/group/quota-group.ts';
+import { monotonicNow, wallNow } from '../runtime/clocks.ts';
 import type { Settings } from '../settings/settings.ts';
 import type { Logger } from '../telemetry/logger.ts';
 import type { Telemetry } from '../telemetry/telemetry.ts';
-import { monotonicNow, wallNow } from './clocks.ts';
-import { GroupReport } from './group-report.ts';
-import { readPeerTls, watchPeerTls } from './quota-tls.ts';
-import { RecentErrors } from './recent-errors.ts';
+import { GroupReporter } from './monitoring/group-report.ts';
+import { RecentErrors } from './monitoring/recent-errors.ts';
+import { readPeerTls, watchPeerTls } from './tls/quota-tls.ts';
 
-/** T of Raft: an election takes 1 to 2 s, and a lease outlives three of them. */
-const ELECTION_MS = 1000;
-/** Of a group of one: nobody waits for its heartbeats. */
-const ALONE_ELECTION_MS = 60_000;
+/** The Raft election timeout. An election takes 1 to 2 s, and a lease outlasts three elections. */
+const ELECTION_TIMEOUT_MS = 1000;
+/** A group of one has no follower that needs heartbeats, so its timers can run rarely. */
+const SINGLE_NODE_ELECTION_TIMEOUT_MS = 60_000;
 
-export interface QuotaGroupParts {
+export interface QuotaGroupDependencies {
   readonly store: CounterStore;
   readonly telemetry: Telemetry;
   readonly logger: Logger;
   readonly audit: Audit;
-  readonly hybrid: HybridClock;
+  readonly hybridClock: HybridClock;
 }
 
-/** Throws with the variable when a PEM file cannot be read. Connects to nobody before its `start`. */
-export function quotaGroup(
+/** Throws if a PEM file cannot be read. The group opens no connections before `start`. */
+export function createQuotaGroup(
   { quota }: Settings,
-  { store, telemetry, logger, audit, hybrid }: QuotaGroupParts,
+  { store, telemetry, logger, audit, hybridClock }: QuotaGroupDependencies,
 ): QuotaGroup {
-  const { peers: voters, tls: files, peerNames, directory, listen, nodeId, clusterId } = quota;
-  const errors = new RecentErrors(() => telemetry.answered, monotonicNow);
-  const isAlone = voters.length === 0;
+  const { peers: voters, tls: tlsFiles, peerNames, directory, listen, nodeId, clusterId } = quota;
+  const errors = new RecentErrors(() => telemetry.requestTotals, monotonicNow);
+  const isSingleNode = voters.length === 0;
   const isVoter = voters.some(({ id }) => id === nodeId);
-  const report = new GroupReport({ logger, audit, nodeId, voters: voters.length, isVoter });
-  const tls = files === null ? null : readPeerTls(files);
+  const reporter = new GroupReporter({ logger, audit, nodeId, voters: voters.length, isVoter });
+  const tls = tlsFiles === null ? null : readPeerTls(tlsFiles);
   const group = new QuotaGroup({
     clusterId,
     nodeId,
     voters,
     listen,
     tls,
-    watchTls: files === null || tls === null ? null : watchPeerTls(files, tls, logger),
+    watchTls: tlsFiles === null || tls === null ? null : watchPeerTls(tlsFiles, tls, logger),
     peerNames,
     directory,
-    electionTimeoutMs: isAlone ? ALONE_ELECTION_MS : ELECTION_MS,
+    electionTimeoutMs: isSingleNode ? SINGLE_NODE_ELECTION_TIMEOUT_MS : ELECTION_TIMEOUT_MS,
     quota: QUOTA_DEFAULTS,
     clocks: { monotonic: monotonicNow, wall: wallNow, random: Math.random },
-    hybrid,
+    hybridClock,
     resolver: new SystemResolver(),
-    readings: () => ({ errorRatio: errors.ratio, isStoreHealthy: store.isHealthy }),
-    onEvent: report.note,
+    readHealth: () => ({ errorRatio: errors.ratio, isStoreHealthy: store.isHealthy }),
+    onEvent: reporter.report,
   });
-  group.lessee.onAnswer(() => report.session(group.lessee.session));
+  group.lessee.onResponse(() => reporter.reportSession(group.lessee.session));
   return group;
 }

@@ -1,220 +1,222 @@
 /**
- * The store of BACKEND_TYPE=redis. From the outside in: failure modes, then the choice between the two
- * Redis if there is a second one for limits per second, then for each of them breakers around what
- * speaks to its servers.
+ * Builds the store for BACKEND_TYPE=redis. From the outside in: failure modes, routing between the main and the
+ * per-second Redis, circuit breakers, and the Redis clients.
  */
-import { probeTimeoutOf } from '../core/breaker/options.ts';
+import { computeProbeTimeout } from '../core/breaker/options.ts';
 import type { Audit } from '../core/events/event.ts';
 import type { DurationMs } from '../core/time.ts';
-import { BreakerGate, type GateOptions } from '../counters/guarded/breaker-gate.ts';
+import {
+  CircuitBreakerStore,
+  type CircuitBreakerStoreOptions,
+} from '../counters/guarded/circuit-breaker-store.ts';
 import { GuardedCounterStore } from '../counters/guarded/guarded-counter-store.ts';
-import { KNOWN_COUNTERS_MAX } from '../counters/guarded/last-readings.ts';
+import { LAST_READINGS_MAX } from '../counters/guarded/last-readings.ts';
 import { MemoryCounterStore } from '../counters/memory/memory-counter-store.ts';
-import type { CallsLost } from '../counters/redis/acknowledged-calls.ts';
-import { clusterStore } from '../counters/redis/cluster/cluster-store.ts';
-import type { RedisClusterStore } from '../counters/redis/cluster/redis-cluster-store.ts';
+import { createClusterStore } from '../counters/redis/cluster/cluster-store.ts';
+import { PoolCounts } from '../counters/redis/connection/pool-counts.ts';
+import { readRedisTls } from '../counters/redis/connection/redis-tls.ts';
 import { ErrorCounts } from '../counters/redis/error-counts.ts';
-import { PoolCounts } from '../counters/redis/pool-counts.ts';
-import { proxiedStore } from '../counters/redis/proxy/proxied-store.ts';
-import type { RedisCounterStore } from '../counters/redis/redis-counter-store.ts';
-import { redisAddressText } from '../counters/redis/redis-options.ts';
-import { readRedisTls } from '../counters/redis/redis-tls.ts';
-import type { GiveBackCounts } from '../counters/split/give-back.ts';
-import { splitStore } from '../counters/split/per-second.ts';
-import type { SplitCounterStore } from '../counters/split/split-counter-store.ts';
+import { createProxiedStore } from '../counters/redis/proxy/proxied-store.ts';
+import { formatRedisAddress } from '../counters/redis/redis-options.ts';
+import {
+  createPerSecondSplit,
+  type SplitCounterStore,
+} from '../counters/split/split-counter-store.ts';
 import type { CounterStore } from '../limiter/counter-store.ts';
-import { redisAddress, redisLogin } from '../settings/redis-address.ts';
+import { monotonicNow, TurnClock, wallNow } from '../runtime/clocks.ts';
+import { LoopStallMonitor } from '../runtime/loop-stall.ts';
+import { toRedisAddress, toRedisLogin } from '../settings/redis-address.ts';
 import type { RedisSettings, Settings } from '../settings/settings.ts';
 import { DurationHistogram } from '../telemetry/duration-histogram.ts';
 import type { Logger } from '../telemetry/logger.ts';
 import type { Telemetry } from '../telemetry/telemetry.ts';
-import { monotonicNow, wallNow } from './clocks.ts';
-import { breakerReport, redisLog } from './event-logs.ts';
-import { LoopStallWatch } from './loop-stall.ts';
-import { memoryKeysMaxOf } from './memory-limit.ts';
-import { type RedisClockReading, RedisClockWatch } from './redis-clock-watch.ts';
-import { CLUSTER, registerRedis } from './redis-metrics.ts';
-import { RedisPings } from './redis-pings.ts';
-import { TurnClock } from './turn-clock.ts';
+import { createBreakerReporter, createRedisLog } from './monitoring/event-logs.ts';
+import { computeMemoryKeysMax } from './monitoring/memory-limit.ts';
+import { RedisClockMonitor, type RedisClockReading } from './monitoring/redis-clock-monitor.ts';
+import { CLUSTER, registerRedisMetrics } from './monitoring/redis-metrics.ts';
+import { RedisPings } from './monitoring/redis-pings.ts';
+import type { RedisBackend } from './redis-nodes.ts';
 
-/** How long the start waits for Redis before it goes on without. */
+/** How long startup waits for Redis before it continues without it. */
 const STORE_START_MS = 2000;
-/** A connection is dropped for silence only after every request on it has been answered. */
-const SILENCE_MARGIN_MS = 500;
-/** A call that takes this share of REDIS_TIMEOUT is slow, though it still counts. */
-const SLOW_SHARE = 0.8;
-/** A stall of ours that takes this share of the shortest timeout may be what made a call late. */
-const STALL_SHARE = 0.25;
+/** Added to REDIS_TIMEOUT, so that an unresponsive connection is dropped only after all its requests have timed out. */
+const UNRESPONSIVE_MARGIN_MS = 500;
+/** The circuit breaker counts a call as slow at this fraction of REDIS_TIMEOUT. The call's result is still used. */
+const SLOW_CALL_FRACTION = 0.8;
+/** An event loop stall longer than this fraction of the shortest Redis timeout can make a healthy Redis look slow. */
+const STALL_FRACTION = 0.25;
 
-/** Upper bounds of what a call is counted under: REDIS_TIMEOUT is 10 ms unless set, and Envoy waits for 20. */
-const CALL_BOUNDS_MS: readonly DurationMs[] = [0.1, 0.25, 0.5, 1, 2.5, 5, 10, 20, 50, 100, 1000];
-
-/** One server, or what finds it, and the breakers before it. */
-export interface RedisNode {
-  readonly address: string;
-  readonly store: RedisCounterStore;
-  readonly gate: BreakerGate;
-}
-
-/** The Redis of all limits, or that of the limits per second. */
-export interface RedisPart {
-  readonly name: 'main' | 'per_second';
-  readonly store: CounterStore;
-  readonly errors: ErrorCounts;
-  /** Of the script calls to all its servers. */
-  readonly callTimes: DurationHistogram;
-  readonly pool: PoolCounts;
-  /** What its servers had acknowledged and lost. */
-  readonly lost: CallsLost;
-  /** Null unless it is one. */
-  readonly cluster: RedisClusterStore | null;
-  /** Of groups whose counters are on several of its servers. */
-  readonly giveBacks: GiveBackCounts;
-  /** The breakers of a cluster as a whole; else null. */
-  readonly whole: BreakerGate | null;
-  /** Those known now. */
-  nodes(): readonly RedisNode[];
-}
+/** Latency histogram buckets. REDIS_TIMEOUT defaults to 10 ms, and Envoy waits 20 ms. */
+const LATENCY_BUCKETS_MS: readonly DurationMs[] = [
+  0.1, 0.25, 0.5, 1, 2.5, 5, 10, 20, 50, 100, 1000,
+];
 
 export interface RedisStore {
+  /** The outermost store, which applies the failure modes when Redis fails. */
   readonly guard: GuardedCounterStore;
-  /** Local shares: what is known of counters in Redis, and counted while it is away. */
+  /** The local fallback: last known Redis counts, plus the hits counted during an outage. */
   readonly memory: MemoryCounterStore;
-  readonly parts: readonly RedisPart[];
-  /** Null without a second Redis. */
+  readonly backends: readonly RedisBackend[];
+  /** Null without a per-second Redis. */
   readonly split: SplitCounterStore | null;
-  readonly stalls: LoopStallWatch;
-  /** Null unless `/ready` follows them. */
+  readonly stalls: LoopStallMonitor;
+  /** Null unless `/ready` depends on pings. */
   readonly pings: RedisPings | null;
-  /** Numbers of its servers. */
   register(telemetry: Telemetry): void;
-  /** Closes `guard`, and watches nothing any more. */
+  /** Closes `guard` and stops the monitors. */
   close(): Promise<void>;
 }
 
-export interface RedisStoreParts {
+export interface RedisStoreDependencies {
   readonly logger: Logger;
   readonly audit: Audit;
 }
 
-export function redisStore(settings: Settings, storeParts: RedisStoreParts): RedisStore {
-  const { logger, audit } = storeParts;
+export function createRedisStore(
+  settings: Settings,
+  storeDeps: RedisStoreDependencies,
+): RedisStore {
+  const { logger, audit } = storeDeps;
   const { redis, redisPerSecond, counters, health } = settings;
-  const used = [redis, redisPerSecond].filter((target) => target !== null);
-  const timeouts = used.map(({ timeoutMs }) => timeoutMs);
-  const stallMs = Math.min(...timeouts) * STALL_SHARE;
-  const stalls = new LoopStallWatch(monotonicNow, stallMs, Math.max(...timeouts));
-  const around = { counters, logger, audit, stalls, onRecovery: () => guard.replay.soon() };
-  const parts = used.map((target, index) =>
-    redisPart(index === 0 ? 'main' : 'per_second', target, around),
+  const configured = [redis, redisPerSecond].filter((target) => target !== null);
+  const timeouts = configured.map(({ timeoutMs }) => timeoutMs);
+  const stallMs = Math.min(...timeouts) * STALL_FRACTION;
+  const stalls = new LoopStallMonitor(monotonicNow, stallMs, Math.max(...timeouts));
+  const deps = { counters, logger, audit, stalls, onRecovery: () => guard.replay.schedule() };
+  const backends = configured.map((target, index) =>
+    createBackend(index === 0 ? 'main' : 'per_second', target, deps),
   );
-  const clocks = new RedisClockWatch(() => parts.flatMap(clocksOf), logger, audit);
+  const clockMonitor = new RedisClockMonitor(() => backends.flatMap(readClocks), logger, audit);
   const pings =
     health.pings &&
-    new RedisPings(parts, {
+    new RedisPings(backends, {
       ...health.pings,
       keyPrefix: counters.keyPrefix,
       monotonic: monotonicNow,
       logger,
     });
-  clocks.start();
+  clockMonitor.start();
   pings?.start();
-  // Windows of the reference's keys are this host's.
-  const aheadMs = counters.keyFormat === 'reference' ? () => 0 : () => clocks.aheadMs;
-  const [main, perSecond] = parts.map(({ store }) => store);
+  // With envoyproxy/ratelimit's key format, windows follow this host's clock.
+  const aheadMs = counters.keyFormat === 'reference' ? () => 0 : () => clockMonitor.aheadMs;
+  const [main, perSecond] = backends.map(({ store }) => store);
   const split =
     perSecond === undefined
       ? null
-      : splitStore({ main: main as CounterStore, perSecond, monotonic: monotonicNow });
-  // What was read or admitted in a window holds for that one, which ends when its store says so.
+      : createPerSecondSplit({ main: main as CounterStore, perSecond, monotonic: monotonicNow });
+  // The local fallback mirrors counters in Redis, so its windows must follow the same clock.
   const now = () => wallNow() + aheadMs();
   const memory = new MemoryCounterStore({
     now: new TurnClock(now).now,
-    keysMax: memoryKeysMaxOf(settings),
-    notedMax: KNOWN_COUNTERS_MAX,
+    keysMax: computeMemoryKeysMax(settings),
+    adoptedMax: LAST_READINGS_MAX,
   });
   const guard = new GuardedCounterStore({
     inner: split ?? (main as CounterStore),
     local: { store: memory, replicas: counters.localReplicas, now },
     monotonic: new TurnClock(monotonicNow).now,
     callMsMax: Math.max(...timeouts),
-    onUntold: (left) =>
-      logger.warn('stopped before redis was told of all hits', { counters: left }),
+    onUnreplayed: (pendingCounters) =>
+      logger.warn('stopped before all locally counted hits were written to Redis', {
+        counters: pendingCounters,
+      }),
   });
+  for (const store of [split, ...backends])
+    if (store) store.rollbacks.retrySlotRelease = guard.retrySlotRelease;
   const close = (): Promise<void> => {
     stalls.stop();
-    clocks.stop();
+    clockMonitor.stop();
     pings?.stop();
     return guard.close();
   };
-  const register = (telemetry: Telemetry): void => registerRedis(telemetry, { parts, split });
-  return { guard, memory, parts, split, stalls, pings, register, close };
+  const register = (telemetry: Telemetry): void => registerRedisMetrics(telemetry, backends, split);
+  return { guard, memory, backends, split, stalls, pings, register, close };
 }
 
-interface Around {
+interface BackendDependencies {
   readonly counters: Settings['counters'];
   readonly logger: Logger;
   readonly audit: Audit;
-  readonly stalls: LoopStallWatch;
+  readonly stalls: LoopStallMonitor;
   readonly onRecovery: () => void;
 }
 
-function redisPart(name: RedisPart['name'], redis: RedisSettings, around: Around): RedisPart {
+function createBackend(
+  name: RedisBackend['name'],
+  redis: RedisSettings,
+  deps: BackendDependencies,
+): RedisBackend {
   const errors = new ErrorCounts();
   const pool = new PoolCounts();
-  const callTimes = new DurationHistogram(false, CALL_BOUNDS_MS);
+  const callTimes = new DurationHistogram(false, LATENCY_BUCKETS_MS);
   const onCallEnded = (ms: DurationMs): void => {
     callTimes.observe(ms);
-    pool.took(ms);
+    pool.observeLatency(ms);
   };
   const { target, tls, database } = redis;
-  // Told at the start, by variable and file; later it is an error of the connection.
+  // Read the TLS files now, so that an unreadable one fails startup with its setting and path instead of causing
+  // connection errors.
   if (tls !== null) readRedisTls(tls);
-  const onEvent = redisLog(around.logger, name === 'per_second');
-  const options = { ...nodeOptions(redis, around), errors, pool, onEvent, onCallEnded };
+  const onEvent = createRedisLog(deps.logger, name === 'per_second');
+  const options = { ...buildNodeOptions(redis, deps), errors, pool, onEvent, onCallEnded };
   if (target.kind === 'cluster') {
-    const { cluster, store } = clusterStore(
+    const { cluster, store } = createClusterStore(
       {
         ...options,
         seeds: target.nodes,
-        gateOf: (node, address) => new BreakerGate(gateOptions(node, address, redis, around)),
+        allowsNodeCalls: redis.allowsNodeCalls,
+        createBreakerStore: (node, address) =>
+          new CircuitBreakerStore(buildBreakerOptions(node, address, redis, deps)),
       },
-      gateParts(CLUSTER, around),
+      buildBreakerDependencies(CLUSTER, deps),
     );
-    const { lost, giveBacks } = cluster;
+    const { lost, rollbacks } = cluster;
     const nodes = () => cluster.nodes();
-    return { name, store, errors, pool, callTimes, lost, cluster, giveBacks, whole: store, nodes };
+    return {
+      name,
+      store,
+      errors,
+      pool,
+      callTimes,
+      lost,
+      cluster,
+      rollbacks,
+      clusterBreaker: store,
+      nodes,
+    };
   }
-  const address = redisAddress(target);
-  const text = redisAddressText(address);
-  const { store, inner } = proxiedStore({ ...options, address, db: database }, redis.isProxy);
-  const gate = new BreakerGate(gateOptions(store, text, redis, around));
-  const node = { address: text, store: inner, gate };
+  const address = toRedisAddress(target);
+  const addressText = formatRedisAddress(address);
+  const { store, inner } = createProxiedStore({ ...options, address, db: database }, redis.isProxy);
+  const breakerStore = new CircuitBreakerStore(
+    buildBreakerOptions(store, addressText, redis, deps),
+  );
+  const node = { address: addressText, store: inner, breakerStore };
   const { lost } = inner;
-  const { giveBacks } = store;
-  const whole = { cluster: null, whole: null };
+  const { rollbacks } = store;
+  const noCluster = { cluster: null, clusterBreaker: null };
   return {
     name,
-    store: gate,
+    store: breakerStore,
     errors,
     pool,
     callTimes,
     lost,
-    giveBacks,
-    ...whole,
+    rollbacks,
+    ...noCluster,
     nodes: () => [node],
   };
 }
 
-/** What the stores of one server and of a cluster's nodes are told. */
-function nodeOptions(redis: RedisSettings, { counters }: Around) {
+/** The options shared by standalone and cluster node stores. */
+function buildNodeOptions(redis: RedisSettings, { counters }: BackendDependencies) {
   const { tls } = redis;
   return {
     tls,
-    ...redisLogin(redis),
+    ...toRedisLogin(redis),
     keyFormat: counters.keyFormat,
     timeoutMs: redis.timeoutMs,
-    silenceMaxMs: redis.timeoutMs + SILENCE_MARGIN_MS,
+    silenceMaxMs: redis.timeoutMs + UNRESPONSIVE_MARGIN_MS,
     keepAliveMs: redis.keepAliveMs,
     expirationJitterMaxSeconds: counters.expirationJitterMaxSeconds,
     now: wallNow,
@@ -225,45 +227,48 @@ function nodeOptions(redis: RedisSettings, { counters }: Around) {
   };
 }
 
-function gateOptions(
+function buildBreakerOptions(
   inner: CounterStore,
   address: string,
   { breakers, timeoutMs }: RedisSettings,
-  around: Around,
-): GateOptions {
-  const usual = { slowMs: timeoutMs * SLOW_SHARE, probeTimeoutMs: probeTimeoutOf(timeoutMs) };
+  deps: BackendDependencies,
+): CircuitBreakerStoreOptions {
+  const defaults = {
+    slowMs: timeoutMs * SLOW_CALL_FRACTION,
+    probeTimeoutMs: computeProbeTimeout(timeoutMs),
+  };
   return {
-    ...gateParts(address, around),
+    ...buildBreakerDependencies(address, deps),
     inner,
     breakers: {
-      check: { ...usual, ...breakers.check },
-      refund: { ...usual, ...breakers.refund },
-      peek: { ...usual, ...breakers.peek },
+      check: { ...defaults, ...breakers.check },
+      refund: { ...defaults, ...breakers.refund },
+      peek: { ...defaults, ...breakers.peek },
     },
   };
 }
 
-/** `address`: of the server, or CLUSTER. */
-function gateParts(address: string, around: Around) {
-  const { counters, stalls, onRecovery } = around;
-  const report = breakerReport(around, address);
+/** `address` is the server's address, or CLUSTER. */
+function buildBreakerDependencies(address: string, deps: BackendDependencies) {
+  const { counters, stalls, onRecovery } = deps;
+  const report = createBreakerReporter(deps, address);
   return {
     keyPrefix: counters.keyPrefix,
     monotonic: new TurnClock(monotonicNow).now,
     random: Math.random,
     wasStalledSince: (since) => stalls.wasStalledSince(since),
-    callBegins: () => stalls.callBegins(),
+    onCallStart: () => stalls.onCallStart(),
     onTransition: (name, transition) => {
       report(name, transition);
       if (transition.to === 'ramping' || transition.to === 'closed') onRecovery();
     },
-  } satisfies Partial<GateOptions>;
+  } satisfies Partial<CircuitBreakerStoreOptions>;
 }
 
-function clocksOf(part: RedisPart): RedisClockReading[] {
-  return part.nodes().map(({ address, store: { clockAhead } }) => ({
+function readClocks(backend: RedisBackend): RedisClockReading[] {
+  return backend.nodes().map(({ address, store: { clockOffset } }) => ({
     address,
-    aheadMs: clockAhead.ms,
-    uncertaintyMs: clockAhead.uncertaintyMs,
+    aheadMs: clockOffset.ms,
+    uncertaintyMs: clockOffset.uncertaintyMs,
   }));
 }

@@ -1,50 +1,76 @@
-/** What this process answers when it is asked: by its HTTP ports, or by its supervisor. */
-import { recordProfile } from '../admin/profile.ts';
-import type { Replica } from '../admin/replica.ts';
-import type { OverridesInForce } from '../limiter/overrides-in-force.ts';
+/** Implements the queries that the HTTP ports or the supervisor send to this process. */
+
+import type { DecisionSampler } from '../admin/live/decision-sampler.ts';
+import { mergeClusterCalls } from '../core/cluster-calls.ts';
+import { recordProfile } from '../http/profile.ts';
+import type { Replica } from '../http/replica.ts';
+import { formatQuotaLines } from '../inspect/quota-lines.ts';
 import type { RuleSource } from '../limiter/rule-source.ts';
+import type { ActiveOverrides } from '../overrides/active-overrides.ts';
 import type { HealthState } from '../rpc/health-state.ts';
+import { createJsonEndpoint } from '../rpc/json-endpoint.ts';
 import type { RequestTracer } from '../rpc/request-trace.ts';
-import type { RateLimitParts } from '../rpc/should-rate-limit.ts';
-import { tracedJson } from '../rpc/traced-calls.ts';
+import type { RateLimitHandlerOptions } from '../rpc/should-rate-limit.ts';
+import { monotonicNow } from '../runtime/clocks.ts';
 import type { Settings } from '../settings/settings.ts';
 import type { Telemetry } from '../telemetry/telemetry.ts';
-import { monotonicNow } from './clocks.ts';
-import { askCounters } from './counter-desk.ts';
 import type { CounterStores } from './counter-stores.ts';
-import type { DecisionWatch } from './decision-watch.ts';
-import { explainInForce } from './explain-in-force.ts';
-import { quotaLines } from './quota-lines.ts';
+import { getSharedKeyPrefix } from './limiter-options.ts';
 
-export interface ReplicaParts {
+export interface ReplicaDependencies {
   readonly rules: RuleSource;
   readonly stores: CounterStores;
-  readonly overrides: OverridesInForce;
-  readonly rateLimit: RateLimitParts;
-  /** Null when nothing is traced. */
+  readonly overrides: ActiveOverrides;
+  readonly rateLimit: RateLimitHandlerOptions;
+  /** Null if tracing is disabled. */
   readonly tracer: RequestTracer | null;
-  readonly watch: DecisionWatch;
+  readonly sampler: DecisionSampler;
   readonly health: HealthState;
   readonly telemetry: Telemetry;
 }
 
-export function replicaOf({ server }: Settings, parts: ReplicaParts): Replica {
-  const { rules, stores, overrides, rateLimit, tracer, watch, health, telemetry } = parts;
-  const { store, redis, leasing } = stores;
-  const { isShadowForAll } = rateLimit;
+export async function createReplica(
+  settings: Settings,
+  deps: ReplicaDependencies,
+): Promise<Replica> {
+  const { rules, stores, overrides, rateLimit, tracer, sampler, health, telemetry } = deps;
+  const { store, redis, leasing, requestLimits } = stores;
+  const { isGlobalShadowMode } = rateLimit;
+  const sharedKeyPrefix = getSharedKeyPrefix(settings);
+  const inspectDeps = {
+    rules,
+    store,
+    overrides,
+    requestLimits,
+    isGlobalShadowMode,
+    sharedKeyPrefix,
+  };
+  const jsonOptions = { ...rateLimit, ...settings.server.json };
   return {
-    json: tracedJson({ ...rateLimit, ...server.json }, tracer),
-    explain: (...asked) => explainInForce(...asked, { rules, store, overrides, isShadowForAll }),
-    counters: (question) => askCounters(question, { rules, store, overrides }),
-    live: (question) => Promise.resolve(watch.answer(question)),
+    json:
+      tracer === null
+        ? createJsonEndpoint(jsonOptions)
+        : (await import('../rpc/traced-calls.ts')).createTracedJsonEndpoint(jsonOptions, tracer),
+    explain: async (...args) => {
+      const { explainDescriptor } = await import('../inspect/explain-descriptor.ts');
+      return explainDescriptor(...args, inspectDeps);
+    },
+    counters: async (query) => {
+      const { inspectCounters } = await import('../inspect/inspect-counters.ts');
+      return inspectCounters(query, inspectDeps);
+    },
+    live: (query) => {
+      const calls = redis?.backends.map(({ cluster }) => cluster?.calls) ?? [];
+      return Promise.resolve({ ...sampler.poll(query), clusterCalls: mergeClusterCalls(calls) });
+    },
     profile: recordProfile,
-    isServing: () => health.isHealthy,
-    ailment: () => '',
-    role: () => leasing?.group?.status.raft?.role ?? '',
-    whyNotReady: () => health.whyNotReady,
-    isStoreSilent: () => redis?.pings?.isAnySilent === true,
-    statLines: () => telemetry.statLines(),
-    pageChunks: () => telemetry.pageChunks(),
-    quotaLines: leasing && (() => quotaLines(leasing.group, monotonicNow())),
+    isHealthy: () => health.isHealthy,
+    whyUnhealthy: () => null,
+    role: () => leasing?.group?.status.raft?.role ?? null,
+    whyNotReady: () => (health.isReady ? null : health.whyNotReady),
+    isStoreUnresponsive: () => redis?.pings?.isAnyUnresponsive === true,
+    listStatLines: () => telemetry.listStatLines(),
+    renderPageChunks: () => telemetry.renderPageChunks(),
+    quotaLines: leasing && (() => formatQuotaLines(leasing.group, monotonicNow())),
   };
 }

@@ -1,131 +1,137 @@
 /**
- * The life of a running Weir: parts start in an order in which each finds what it needs, and stop in the
- * order that loses no request.
+ * Starts the components in dependency order, and stops them in an order that loses no request.
  *
- * Start: rules, then the store, a rehearsal, then the ports, gRPC last: whoever can connect is answered by the rules.
- * A store that is not there does not keep the service from starting; health says so.
+ * Startup: the HTTP port for health probes, rules, counter store, warm-up, then the other ports. gRPC opens last, so no
+ * request arrives before the rules. An unavailable store does not prevent startup.
  *
- * Stop: health says NOT_SERVING, `drainDelayMs` later (time for Envoy to notice) the ports stop accepting
- * and calls in flight finish within `drainTimeoutMs`, then the store settles what it holds and closes. What
- * was recorded of all that is written last.
+ * Shutdown: health reports NOT_SERVING. After `drainDelayMs`, which gives Envoy time to notice, the ports close and
+ * calls in flight get `drainTimeoutMs` to finish. The store then flushes and closes. Events are flushed last.
  */
 
-import { errorText } from '../core/error-text.ts';
+import { getErrorMessage } from '../core/error-text.ts';
 import type { DurationMs } from '../core/time.ts';
 import type { CounterStore } from '../limiter/counter-store.ts';
 import type { RuleSource } from '../limiter/rule-source.ts';
 import type { HealthState } from '../rpc/health-state.ts';
+import { collectStartupGarbage } from '../runtime/garbage.ts';
+import { awaitWithin } from '../runtime/waits.ts';
 import type { Logger } from '../telemetry/logger.ts';
-import { within } from '../waits.ts';
 import type { RpcServer } from '../wire/rpc-server.ts';
-import { collectStart } from './garbage.ts';
-import type { TlsReload } from './tls-reload.ts';
+import type { TlsReloader } from './tls/tls-reload.ts';
 
-/** A listener beside gRPC. */
+/**
+ * A listener or background task that runs alongside the gRPC listener. `listen` resolves to the bound port, or 0 for a
+ * task.
+ */
 export interface SideListener {
+  /**
+   * Binds the port early for health probes, because loading the limits can outlast a liveness probe. `listen` is still
+   * called later.
+   */
+  listenForProbes?(): Promise<void>;
   listen(): Promise<number>;
   close(graceMs: DurationMs): Promise<void>;
 }
 
-/** This replica's part in the sharing out of global quotas. */
-export interface QuotaPart {
-  /** Rejects with a message for the operator when its port cannot be had. */
+/** This replica's membership in the quota group. */
+export interface QuotaLifecycle {
+  /** Rejects if the peer port cannot be bound. */
   start(): Promise<void>;
-  /** Gives back what it holds, and leadership. Never rejects. */
+  /** Releases this replica's shares and leadership. Never rejects. */
   stop(): Promise<void>;
 }
 
-/** What records the service's own life, and that of its parts. */
-export interface EventsPart {
+export interface EventsLifecycle {
   /** Connects in the background. */
   start(): void;
-  /** The drain has begun. */
-  stopping(): void;
-  /** Writes what waits, for a short time. Never rejects. */
+  recordStopping(): void;
+  /** Flushes pending events within a short deadline. Never rejects. */
   stop(): Promise<void>;
 }
 
-/** What sends metrics somewhere. */
-export interface ReporterPart {
+export interface MetricsPusher {
   start(): void;
-  /** Sends the last counts, for so long at most. Never rejects. */
+  /** Flushes within `graceMs`. Never rejects. */
   stop(graceMs: DurationMs): Promise<void>;
 }
 
-/** What sends traces somewhere. */
-export interface TracesPart {
-  /** Loads what it takes, which would keep requests waiting. Never rejects. */
+export interface TracingLifecycle {
+  /** Loads the exporter, which would otherwise block requests later. Never rejects. */
   start(): Promise<void>;
-  /** Sends the last spans, for so long at most. Never rejects. */
+  /** Flushes within `graceMs`. Never rejects. */
   stop(graceMs: DurationMs): Promise<void>;
 }
 
-export interface ServiceParts {
-  readonly events: EventsPart;
+export interface ServiceDependencies {
+  readonly events: EventsLifecycle;
   readonly rules: RuleSource;
   readonly store: CounterStore;
+  /** The record of request-supplied limits, which may hold a Redis connection. */
+  readonly requestLimits: { close(): void };
   /** Null in a worker process. */
-  readonly quota: QuotaPart | null;
+  readonly quota: QuotaLifecycle | null;
   readonly health: HealthState;
   readonly rpcServer: RpcServer;
-  /** Null unless metrics are sent somewhere, and in a worker process. */
-  readonly reporter: ReporterPart | null;
-  /** Null when nothing is traced. */
-  readonly traces: TracesPart | null;
-  /** Makes V8 compile the code that answers; where it fails the first answers may be late. */
-  readonly rehearse: () => Promise<void>;
-  /** Null without TLS, and where the listener cannot. */
-  readonly tlsReload: TlsReload | null;
+  /** Null without StatsD, and in a worker. */
+  readonly reporter: MetricsPusher | null;
+  /** Null if tracing is disabled. */
+  readonly traces: TracingLifecycle | null;
+  /** Makes V8 compile the request path. If it fails, the first responses may be slow. */
+  readonly warmUp: () => Promise<void>;
+  /** Null without TLS, and with the grpc-js listener. */
+  readonly tlsReload: TlsReloader | null;
   readonly sideListeners: readonly SideListener[];
   readonly logger: Logger;
-  /** REDIS_HEALTH_CHECK_ACTIVE_CONNECTION: losing the store later makes health fail too. */
+  /** REDIS_HEALTH_CHECK_ACTIVE_CONNECTION: the health check fails while the store is unavailable. */
   readonly needsStoreConnection: boolean;
   readonly drainDelayMs: DurationMs;
   readonly drainTimeoutMs: DurationMs;
-  /** What runs, for the line at start. Null in a worker: its supervisor says that, when the port is open. */
+  /** Fields for the `weir serves` log line. Null in a worker, because the supervisor logs that line. */
   readonly description: Readonly<Record<string, string | number | boolean>> | null;
 }
 
-/** When the ports are closed nobody waits for the store any more. */
+/** How long shutdown waits for the store and rule source to close. No request depends on them by then. */
 const CLOSE_MS_MAX = 2000;
-/** Giving back takes at most the last report, and an election for the successor. */
-const QUOTA_MS_MAX = 6000;
-/** A start under way waits for the store and the rehearsal; longer is a hang that a stop does not wait for. */
+/** Long enough to report the final usage of leased shares and to elect a new leader. */
+const QUOTA_STOP_MS_MAX = 6000;
+/** How long a shutdown waits for a startup in progress. */
 const START_MS_MAX = 5000;
-/** The last counts go to a server on the same network, or are given up. */
-export const REPORT_MS_MAX = 1000;
-/** The same for traces, within what the process has after its drain. */
-const TRACES_MS_MAX = 4000;
+/** Short, because the StatsD server is normally on the same network. */
+export const METRICS_FLUSH_MS_MAX = 1000;
+/** Must fit in the time between the drain and the forced exit. */
+const TRACES_FLUSH_MS_MAX = 4000;
 
 export class Service {
-  readonly #parts: ServiceParts;
+  readonly #deps: ServiceDependencies;
   #started: Promise<void> | null = null;
   #stopped: Promise<void> | null = null;
 
-  constructor(parts: ServiceParts) {
-    this.#parts = parts;
+  constructor(deps: ServiceDependencies) {
+    this.#deps = deps;
   }
 
-  /** Rejects with a message for the operator when a port cannot be had. */
+  /** Rejects if a port cannot be bound. */
   start(): Promise<void> {
     this.#started ??= this.#start();
     return this.#started;
   }
 
-  /** A stop that comes meanwhile ends the start at its next step. */
+  /** A concurrent `stop` aborts the startup at its next step. */
   async #start(): Promise<void> {
-    const { events, rules, quota, sideListeners, rpcServer, tlsReload } = this.#parts;
-    const { logger, description } = this.#parts;
+    const { events, rules, quota, sideListeners, rpcServer, tlsReload } = this.#deps;
+    const { logger, description } = this.#deps;
     events.start();
-    this.#parts.reporter?.start();
+    this.#deps.reporter?.start();
+    for (const listener of sideListeners) await listener.listenForProbes?.();
+    if (this.#stopped !== null) return;
     await rules.start();
     if (this.#stopped !== null) return;
     await this.#startStore();
     if (this.#stopped !== null) return;
-    await this.#parts.traces?.start();
-    await this.#rehearse();
+    await this.#deps.traces?.start();
+    await this.#warmUp();
     if (this.#stopped !== null) return;
-    collectStart();
+    collectStartupGarbage();
     await quota?.start();
     for (const listener of sideListeners) {
       if (this.#stopped !== null) return;
@@ -146,60 +152,61 @@ export class Service {
   }
 
   async #startStore(): Promise<void> {
-    const { store, health, logger, needsStoreConnection } = this.#parts;
+    const { store, health, logger, needsStoreConnection } = this.#deps;
     store.onHealth((isHealthy) => {
-      if (isHealthy || needsStoreConnection) health.setStore(isHealthy);
+      if (isHealthy || needsStoreConnection) health.setStoreHealthy(isHealthy);
     });
     try {
       await store.start();
-      health.setStore(true);
+      health.setStoreHealthy(true);
     } catch (error) {
-      const text = errorText(error);
-      const meanwhile = 'failure modes answer: see docs/failure.md';
-      logger.warn('the counter store is not there yet: serving without it', {
+      const text = getErrorMessage(error);
+      const meanwhile = 'failure modes apply: see docs/guides/high-availability.md';
+      logger.warn('the counter store is unavailable: starting without it', {
         error: text,
         meanwhile,
       });
-      // A replica that starts during an outage must get its share of the calls, as the others do.
-      if (!needsStoreConnection) health.setStore(true);
+      // A replica that starts during a Redis outage must pass its health check, as running replicas do.
+      if (!needsStoreConnection) health.setStoreHealthy(true);
     }
   }
 
-  async #rehearse(): Promise<void> {
-    // Without it there is little to rehearse, and a second time to wait for it.
-    if (!this.#parts.store.isHealthy) return;
+  async #warmUp(): Promise<void> {
+    // While the store is unavailable, a warm-up would exercise little code and wait for Redis again.
+    if (!this.#deps.store.isHealthy) return;
     try {
-      await this.#parts.rehearse();
+      await this.#deps.warmUp();
     } catch (error) {
-      const text = errorText(error);
-      this.#parts.logger.warn('the first answers may be late: no rehearsal', { error: text });
+      const text = getErrorMessage(error);
+      this.#deps.logger.warn('warm-up failed: the first responses may be slow', { error: text });
     }
   }
 
   async #stop(): Promise<void> {
-    const { events, rules, store, quota, health, rpcServer, sideListeners, logger } = this.#parts;
-    const { drainDelayMs, drainTimeoutMs } = this.#parts;
+    const { events, rules, store, quota, health, rpcServer, sideListeners, logger } = this.#deps;
+    const { drainDelayMs, drainTimeoutMs } = this.#deps;
     logger.announce('weir drains', { drainDelayMs, drainTimeoutMs });
-    events.stopping();
+    events.recordStopping();
     health.startDraining();
-    // A start that hangs in a load is freed by this; the rules in force stay.
+    // Closing the rule source unblocks a startup that hangs while loading limits. The active rules remain.
     const rulesClosed = rules.close();
-    if (this.#started !== null) await settledWithin([this.#started], START_MS_MAX);
+    if (this.#started !== null) await settleWithin([this.#started], START_MS_MAX);
     if (drainDelayMs > 0) await new Promise((resolve) => setTimeout(resolve, drainDelayMs));
-    this.#parts.tlsReload?.stop();
+    this.#deps.tlsReload?.stop();
     const results = await Promise.allSettled([
       rpcServer.drain(drainTimeoutMs),
       ...sideListeners.map((listener) => listener.close(drainTimeoutMs)),
     ]);
-    const traced = this.#parts.traces?.stop(TRACES_MS_MAX);
-    if (quota !== null) await settledWithin([quota.stop()], QUOTA_MS_MAX);
-    results.push(...(await settledWithin([store.close(), rulesClosed], CLOSE_MS_MAX)));
-    await this.#parts.reporter?.stop(REPORT_MS_MAX);
+    this.#deps.requestLimits.close();
+    const tracesFlushed = this.#deps.traces?.stop(TRACES_FLUSH_MS_MAX);
+    if (quota !== null) await settleWithin([quota.stop()], QUOTA_STOP_MS_MAX);
+    results.push(...(await settleWithin([store.close(), rulesClosed], CLOSE_MS_MAX)));
+    await this.#deps.reporter?.stop(METRICS_FLUSH_MS_MAX);
     await events.stop();
-    await traced;
+    await tracesFlushed;
     for (const result of results) {
       if (result.status === 'rejected') {
-        logger.error('a part did not stop cleanly', { error: String(result.reason) });
+        logger.error('a component did not stop cleanly', { error: String(result.reason) });
       }
     }
     logger.flush();
@@ -207,10 +214,10 @@ export class Service {
   }
 }
 
-/** What has settled when all have, or when time is up: then nothing. */
-async function settledWithin(
-  parts: readonly Promise<void>[],
+/** Returns the results, or an empty array on timeout. */
+async function settleWithin(
+  promises: readonly Promise<void>[],
   ms: DurationMs,
 ): Promise<PromiseSettledResult<void>[]> {
-  return (await within(Promise.allSettled(parts), ms)) ?? [];
+  return (await awaitWithin(Promise.allSettled(promises), ms)) ?? [];
 }

@@ -1,132 +1,134 @@
-/** The HTTP ports beside gRPC: requests as JSON, debugging, metrics. */
-import { BodyMemory } from '../admin/body-memory.ts';
-import type { ConnectionRoom } from '../admin/connection-room.ts';
-import { debugServer } from '../admin/debug-server.ts';
-import { httpServer } from '../admin/http-server.ts';
-import { isLoopback } from '../admin/json-route.ts';
-import { metricsServer } from '../admin/metrics-server.ts';
-import type { Replica } from '../admin/replica.ts';
-import type { Audit } from '../core/events/event.ts';
-import type { RuleSource } from '../limiter/rule-source.ts';
+/** Builds the HTTP, debug, metrics and admin listeners. */
+
+import { BodyMemory } from '../http/body-memory.ts';
+import type { ConnectionLimiter } from '../http/connection-limiter.ts';
+import { createDebugServer } from '../http/debug-server.ts';
+import { createHttpServer } from '../http/http-server.ts';
+import { createMetricsServer } from '../http/metrics-server.ts';
+import { formatRuleLines } from '../inspect/rule-lines.ts';
+import { wallNow } from '../runtime/clocks.ts';
 import type { Settings } from '../settings/settings.ts';
 import type { Logger } from '../telemetry/logger.ts';
-import { PAGE_CONTENT_TYPE, type Telemetry } from '../telemetry/telemetry.ts';
-import { CertificateWatch, watchedFiles } from './certificate-watch.ts';
-import { wallNow } from './clocks.ts';
-import { errorLog } from './event-logs.ts';
-import { HttpTls } from './http-tls.ts';
-import { registerCertificates, registerHttp } from './listener-metrics.ts';
-import type { OverrideDesk } from './override-desk.ts';
-import { ruleLines } from './rule-lines.ts';
+import { PAGE_CONTENT_TYPE } from '../telemetry/telemetry.ts';
+import { createErrorLog } from './monitoring/error-log.ts';
+import { registerCertificateMetrics, registerHttpMetrics } from './monitoring/listener-metrics.ts';
+import type { ReplicaContext } from './replica-sync.ts';
 import type { SideListener } from './service.ts';
-import { Steering } from './steering.ts';
+import { StartupGate } from './startup-gate.ts';
+import { listCertificateFiles } from './tls/certificate-files.ts';
 
-/** What the HTTP ports tell, whoever knows it: this process, or several. */
-export interface AdminParts {
-  readonly desk: OverrideDesk;
-  readonly replica: Replica;
-  readonly rules: RuleSource;
-  readonly logger: Logger;
-  readonly audit: Audit;
-  readonly telemetry: Pick<Telemetry, 'register' | 'totals'>;
-}
-
-/** Memory of large bodies that arrive, all together: 8 of the largest by default. */
+/** The minimum memory budget for incoming `/json` bodies: enough for 8 of the default maximum size. */
 const BODIES_BYTES_MIN = 8_388_608;
 
-export function adminListeners(settings: Settings, parts: AdminParts): SideListener[] {
-  const { replica, rules, logger, audit, telemetry } = parts;
+export async function createHttpListeners(
+  settings: Settings,
+  context: ReplicaContext,
+): Promise<SideListener[]> {
+  const { replica, rules, logger, audit, telemetry } = context;
   const { server, metrics, bounds } = settings;
-  const log = errorLog(logger);
-  const page = { contentType: PAGE_CONTENT_TYPE, chunks: () => replica.pageChunks() };
+  const log = createErrorLog(logger);
+  const metricsPage = { contentType: PAGE_CONTENT_TYPE, chunks: () => replica.renderPageChunks() };
   const bodies = new BodyMemory({
     bodyBytesMax: bounds.messageBytesMax,
     totalBytesMax: Math.max(BODIES_BYTES_MIN, 4 * bounds.messageBytesMax),
   });
-  const tls = server.httpTls === null ? null : new HttpTls(server.httpTls, logger);
-  const http = httpServer({
-    ...replica,
+  const tls =
+    server.httpTls && new (await import('./tls/http-tls.ts')).HttpTls(server.httpTls, logger);
+  const gate = new StartupGate();
+  const http = createHttpServer({
+    ...gate.guard(replica),
     address: { name: 'HTTP', setting: 'PORT', ...server.http },
     access: server.json.access,
     bodies,
-    ...(tls !== null && { tls: tls.options, clientFault: (socket) => tls.faultOf(socket) }),
+    ...(tls !== null && {
+      tls: tls.options,
+      checkClientCertificate: (socket) => tls.checkClient(socket),
+    }),
     log,
   });
-  const debug = debugServer({
+  const debug = createDebugServer({
     ...replica,
     address: { name: 'debug', setting: 'DEBUG_PORT', ...server.debug },
-    ruleLines: () => ruleLines(rules.current),
+    listRuleLines: () => formatRuleLines(rules.current),
+    allowedHosts: server.debugAllowedHosts,
     hasProfiles: server.debugProfiles,
     onProfile: (kind, seconds, address) => {
       const details = { kind, seconds, address };
-      logger.warn('somebody takes a profile at the debug port', details);
+      logger.warn('recording a profile requested on the debug port', details);
       audit({ name: 'profile-taken', details });
     },
-    metrics: metrics.isEnabled ? page : null,
+    metrics: metrics.isEnabled ? metricsPage : null,
     log,
   });
-  const ports = new Map<string, { readonly room: ConnectionRoom | null }>([
+  const ports = new Map<string, { readonly connections: ConnectionLimiter | null }>([
     ['http', http],
     ['debug', debug],
   ]);
-  const told = (listener: SideListener, name: string, port: number): SideListener =>
-    port === 0 ? tellingPort(listener, name, logger) : listener;
-  const listeners = [told(debug, 'debug', server.debug.port)];
+  const logIfEphemeral = (listener: SideListener, name: string, port: number): SideListener =>
+    port === 0 ? withPortLogging(listener, name, logger) : listener;
+  const listeners = [logIfEphemeral(debug, 'debug', server.debug.port)];
   if (metrics.address !== null) {
     const address = { name: 'metrics', setting: 'PROMETHEUS_ADDR', ...metrics.address };
-    const listener = metricsServer({ address, path: metrics.path, page, log });
+    const listener = createMetricsServer({ address, path: metrics.path, page: metricsPage, log });
     ports.set('metrics', listener);
-    listeners.push(told(listener, 'metrics', metrics.address.port));
+    listeners.push(logIfEphemeral(listener, 'metrics', metrics.address.port));
   }
   if (server.admin !== null) {
-    const steering = new Steering(settings, server.admin, parts);
-    ports.set('admin', steering);
-    listeners.push(told(steering, 'admin', server.admin.port));
+    const { AdminServer } = await import('./admin-server.ts');
+    const admin = new AdminServer(settings, server.admin, context);
+    ports.set('admin', admin);
+    listeners.push(logIfEphemeral(admin, 'admin', server.admin.port));
   }
-  // Last: who reads there that Weir is ready asks gRPC, which comes next.
-  listeners.push(told(tls === null ? http : tls.over(http), 'HTTP', server.http.port));
-  registerHttp(telemetry, ports, bodies, tls);
-  return [certificateWatch(settings, parts), ...listeners];
+  // The HTTP listener comes last, so that `/ready` succeeds only just before the gRPC port opens.
+  listeners.push(
+    logIfEphemeral(gate.wrap(tls === null ? http : tls.wrap(http)), 'HTTP', server.http.port),
+  );
+  registerHttpMetrics(telemetry, ports, bodies, tls);
+  return [await createCertificateMonitor(settings, context), ...listeners];
 }
 
-/** With PORT=0 and its like nobody could know the port otherwise. */
-function tellingPort(listener: SideListener, name: string, logger: Logger): SideListener {
+/** Logs the port that the system chose for port 0. */
+function withPortLogging(listener: SideListener, name: string, logger: Logger): SideListener {
   return {
+    listenForProbes: async () => listener.listenForProbes?.(),
     listen: async () => {
       const port = await listener.listen();
-      logger.announce('a free port was taken', { listener: name, port });
+      logger.announce('listening on an ephemeral port', { listener: name, port });
       return port;
     },
     close: (graceMs) => listener.close(graceMs),
   };
 }
 
-/** It has no port, and lives as long as those that do. */
-function certificateWatch(
+/** The monitor has no port, but shares the listeners' lifecycle. */
+async function createCertificateMonitor(
   settings: Settings,
-  { logger, telemetry }: Pick<AdminParts, 'logger' | 'telemetry'>,
-): SideListener {
-  const watch = new CertificateWatch(watchedFiles(settings), logger, wallNow);
-  registerCertificates(telemetry, watch);
+  { logger, telemetry }: Pick<ReplicaContext, 'logger' | 'telemetry'>,
+): Promise<SideListener> {
+  const files = listCertificateFiles(settings);
+  const code = files.length === 0 ? null : await import('./tls/certificate-monitor.ts');
+  const monitor = code && new code.CertificateMonitor(files, logger, wallNow);
+  registerCertificateMetrics(telemetry, monitor);
   return {
     listen: () => {
-      warnOfOpenJson(settings, logger);
-      watch.start();
+      warnIfJsonUnprotected(settings, logger);
+      monitor?.start();
       return Promise.resolve(0);
     },
     close: () => {
-      watch.stop();
+      monitor?.stop();
       return Promise.resolve();
     },
   };
 }
 
-/** Client certificates for gRPC keep nobody out who can ask the same at `/json`. */
-function warnOfOpenJson({ server }: Settings, logger: Logger): void {
+/** Requiring client certificates for gRPC is pointless if `/json` accepts the same requests without one. */
+function warnIfJsonUnprotected({ server }: Settings, logger: Logger): void {
   const { grpcTls, httpTls, json, http } = server;
-  const isOpen = json.access === 'on' && httpTls === null && !isLoopback(http.host);
-  if (grpcTls === null || grpcTls.clientCaPath === null || !isOpen) return;
-  logger.warn('gRPC asks for client certificates, but /json answers anybody', {
+  const isBoundToLoopback = /^(?:::1$|(?:::ffff:)?127\.)/.test(http.host);
+  const isUnprotected = json.access === 'on' && httpTls === null && !isBoundToLoopback;
+  if (grpcTls === null || grpcTls.clientCaPath === null || !isUnprotected) return;
+  logger.warn('gRPC requires client certificates, but /json accepts any client', {
     port: http.port,
     advice: 'set JSON_ENDPOINT=off (or loopback), or HTTP_SERVER_USE_TLS=true',
   });

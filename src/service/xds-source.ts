@@ -1,36 +1,38 @@
-/** Limits from a management server, put together from the settings: what is told of it, and where it is kept. */
+/**
+ * Builds the feed that loads limits from an xDS control plane, with its logging and metrics. A snapshot file keeps the
+ * received limits for the next start.
+ */
 
 import { readFileSync } from 'node:fs';
 import { rename, writeFile } from 'node:fs/promises';
-import { knownAuthorities } from '../counters/redis/system-authorities.ts';
-import type { LimitsFeed } from '../rules/limits-feed.ts';
+import type { LimitsFeed } from '../config/reload/limits-feed.ts';
+import { getDefaultCas } from '../counters/redis/connection/system-cas.ts';
+import { monotonicNow, wallNow } from '../runtime/clocks.ts';
+import { version } from '../runtime/version.ts';
 import type { XdsSettings } from '../settings/settings.ts';
 import type { Logger } from '../telemetry/logger.ts';
-import { byLabel } from '../telemetry/own-metrics.ts';
+import { byLabel } from '../telemetry/metric-registry.ts';
 import type { Telemetry } from '../telemetry/telemetry.ts';
-import { versionOf } from '../xds/exchange.ts';
+import { readSnapshotVersion } from '../xds/exchange.ts';
 import { XdsFeed } from '../xds/xds-feed.ts';
-import { monotonicNow, wallNow } from './clocks.ts';
-import { version } from './version.ts';
 
-/** Domains named in one line of the log. */
-const DOMAINS_NAMED_MAX = 20;
+const DOMAINS_LOGGED_MAX = 20;
 
-export interface XdsParts {
+export interface XdsFeedDependencies {
   readonly telemetry: Telemetry;
   readonly logger: Logger;
   readonly needsDomain: boolean;
-  /** The server has answered, or has nothing to say. */
-  readonly onSettled: () => void;
+  /** Called when the control plane has responded or has no limits to send. */
+  readonly onInitialized: () => void;
 }
 
-export function xdsFeed(settings: XdsSettings, parts: XdsParts): LimitsFeed {
+export function createXdsFeed(settings: XdsSettings, deps: XdsFeedDependencies): LimitsFeed {
   const { url, tls, headers, messageBytesMax, nodeId, nodeMetadata, snapshotPath } = settings;
-  const { telemetry, logger, needsDomain, onSettled } = parts;
+  const { telemetry, logger, needsDomain, onInitialized } = deps;
   const feed = new XdsFeed({
     server: {
       url,
-      tls: tls && { ...tls, systemAuthorities: () => knownAuthorities(tls.system) },
+      tls: tls && { ...tls, systemCas: () => getDefaultCas(tls.system) },
       headers: headers.map(([name, value]) => [name, value.reveal()]),
       messageBytesMax,
     },
@@ -41,60 +43,69 @@ export function xdsFeed(settings: XdsSettings, parts: XdsParts): LimitsFeed {
     monotonic: monotonicNow,
     needsDomain,
     events: {
-      connected: () => logger.info('connected to the management server', { server: url }),
-      lost: (reason, retryMs) => {
-        const effect = feed.hasLimits ? 'the last limits stay in force' : 'there are no limits yet';
-        logger.warn(`the management server is lost: ${effect}`, {
+      connected: () => logger.info('connected to the xDS control plane', { server: url }),
+      disconnected: (reason, retryMs) => {
+        const effect = feed.hasLimits ? 'keeping the previous limits' : 'no limits are loaded yet';
+        logger.warn(`the xDS control plane is unreachable: ${effect}`, {
           server: url,
           reason,
           retry: `${Math.round(retryMs)}ms`,
         });
       },
-      answered: (answered, outcome) =>
-        logger.info('the management server has answered', { version: answered, outcome }),
+      replied: (responseVersion, outcome) =>
+        logger.info('received a response from the xDS control plane', {
+          version: responseVersion,
+          outcome,
+        }),
       changed: (added, removed) =>
-        logger.info('domains have changed', { added: named(added), removed: named(removed) }),
-      settled: onSettled,
+        logger.info('domains have changed', {
+          added: formatDomains(added),
+          removed: formatDomains(removed),
+        }),
+      initialized: onInitialized,
     },
     snapshot: readSnapshot(snapshotPath, logger),
-    keep: (snapshot) => keepSnapshot(snapshotPath, snapshot, logger),
+    saveSnapshot: (snapshot) => saveSnapshot(snapshotPath, snapshot, logger),
   });
   telemetry.register('weir_xds_connected', () => (feed.isConnected ? 1 : 0));
   telemetry.register('weir_xds_stream_failures_total', () => feed.failures);
-  telemetry.register('weir_xds_answers_total', () => byLabel('outcome', feed.answers));
+  telemetry.register('weir_xds_answers_total', () => byLabel('outcome', feed.responseCounts));
   telemetry.register('weir_xds_last_answer_timestamp_seconds', () =>
-    feed.lastAnswerAt === null ? 0 : (wallNow() - (monotonicNow() - feed.lastAnswerAt)) / 1000,
+    feed.lastResponseAt === null ? 0 : (wallNow() - (monotonicNow() - feed.lastResponseAt)) / 1000,
   );
   return feed;
 }
 
-function named(domains: readonly string[]): string {
-  const more = domains.length - DOMAINS_NAMED_MAX;
-  const names = domains.slice(0, DOMAINS_NAMED_MAX).join(', ');
+function formatDomains(domains: readonly string[]): string {
+  const more = domains.length - DOMAINS_LOGGED_MAX;
+  const names = domains.slice(0, DOMAINS_LOGGED_MAX).join(', ');
   return more > 0 ? `${names} and ${more} more` : names;
 }
 
-/** Null for none, as at the first start, and for one without limits. */
+/** Returns null if there is no snapshot, as on the first start, or if it has no limits. */
 function readSnapshot(path: string, logger: Logger): Uint8Array | null {
   if (path === '') return null;
   try {
     const snapshot = readFileSync(path);
-    return versionOf(snapshot) === null ? null : snapshot;
+    return readSnapshotVersion(snapshot) === null ? null : snapshot;
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'ENOENT') {
-      logger.warn('the last limits cannot be read', { file: path, error: String(error) });
+      logger.warn('cannot read the xDS snapshot', { file: path, error: String(error) });
     }
     return null;
   }
 }
 
-/** Whole or not at all. Never rejects: limits are in force, whether they are kept or not. */
-async function keepSnapshot(path: string, snapshot: Uint8Array, logger: Logger): Promise<void> {
+/** Writes atomically. Never rejects, because the limits are active even if they cannot be saved. */
+async function saveSnapshot(path: string, snapshot: Uint8Array, logger: Logger): Promise<void> {
   if (path === '') return;
   try {
     await writeFile(`${path}.new`, snapshot, { mode: 0o600, flush: true });
     await rename(`${path}.new`, path);
   } catch (error) {
-    logger.warn('limits are not kept for the next start', { file: path, error: String(error) });
+    logger.warn('cannot save the xDS snapshot for the next start', {
+      file: path,
+      error: String(error),
+    });
   }
 }

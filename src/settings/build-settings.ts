@@ -1,61 +1,69 @@
 /**
- * Values by name to the grouped Settings. What only several variables together say is checked here.
+ * Groups the parsed environment variables into `Settings`, and checks the constraints that involve several variables. A
+ * problem prevents startup, while a note is only logged.
  */
 import type { RequestBounds } from '../core/rules/request-bounds.ts';
-import { accessOf } from './build-access.ts';
-import { eventsOf } from './build-events.ts';
-import { quotaOf } from './build-quota.ts';
-import { bothRedisOf } from './build-redis.ts';
-import { extraTagsOf, statsdOf } from './build-statsd.ts';
-import { tracingOf } from './build-tracing.ts';
-import { xdsOf } from './build-xds.ts';
-import type { Findings } from './findings.ts';
+import type { SettingsContext } from './context.ts';
+import { buildAccessSettings } from './groups/access.ts';
+import { buildQuotaSettings } from './groups/quota.ts';
+import { buildRedisSettings } from './groups/redis.ts';
+import {
+  buildEventSettings,
+  buildStatsdSettings,
+  buildTracingSettings,
+  parseExtraTags,
+} from './groups/telemetry.ts';
+import { buildXdsSettings } from './groups/xds.ts';
 import type { Address } from './row.ts';
-import { STREAMS_MAX } from './rows-server.ts';
+import { STREAMS_MAX } from './rows/server.ts';
 import type { Values } from './table.ts';
 
-/** The reference's own words for it. */
-const SINKS_PROBLEM =
+/** This text matches envoyproxy/ratelimit. */
+const MULTIPLE_SINKS_PROBLEM =
   'Error: unable to use more than one stats sink at the same time. ' +
   'Set one of USE_DOG_STATSD, USE_STATSD, USE_PROMETHEUS.';
 
-/** Where a checkout and an image both keep the limits that ship with Weir. */
-const SHIPPED_LIMITS = decodeURIComponent(new URL('../../config/limits', import.meta.url).pathname);
+/** The example limits, which have the same relative path in a checkout and in the image. */
+const EXAMPLE_LIMITS_DIRECTORY = decodeURIComponent(
+  new URL('../../config/limits', import.meta.url).pathname,
+);
 
-export function buildSettings(findings: Findings) {
-  const { values } = findings;
-  const backend = backendOf(findings);
-  const workers = workersOf(findings, backend);
+export function buildSettings(context: SettingsContext) {
+  const { values } = context;
+  const backend = selectBackend(context);
+  const workers = resolveWorkers(context, backend);
   const settings = {
-    server: { workers, ...serverOf(findings) },
+    server: { workers, ...buildServerSettings(context) },
     health: {
       needsLoadedDomain: values.HEALTHY_WITH_AT_LEAST_ONE_CONFIG_LOADED,
       needsStoreConnection: values.REDIS_HEALTH_CHECK_ACTIVE_CONNECTION,
-      pings: pingsOf(values, backend),
+      pings: buildPingSettings(values, backend),
     },
-    limits: limitsOf(findings),
+    limits: buildLimitsSettings(context),
     counters: {
-      ...countersOf(findings, backend),
-      /** Processes that share what a rule allows while Redis cannot serve: replicas x workers. */
+      ...buildCounterSettings(context, backend),
+      /** The number of processes that divide a limit during a Redis outage: replicas × workers. */
       localReplicas: values.LOCAL_LIMITER_REPLICAS * (workers === 'auto' ? 1 : workers),
     },
-    ...bothRedisOf(findings, backend),
-    quota: quotaOf(findings, backend),
-    events: eventsOf(findings, backend),
+    ...buildRedisSettings(context, backend),
+    /** '' if no snapshot is kept. */
+    snapshotDirectory: resolveSnapshotDirectory(context, backend),
+    quota: buildQuotaSettings(context, backend),
+    events: buildEventSettings(context, backend),
     modes: {
       shadow: values.SHADOW_MODE,
       quota: values.QUOTA_MODE,
-      /** Requests with the same `idempotency-key` are one. */
+      /** Requests with the same `idempotency-key` are counted once. */
       requestIds: values.IDEMPOTENCY_KEY_ENABLED,
     },
-    response: responseOf(values),
-    metrics: metricsOf(findings),
-    tracing: tracingOf(findings),
+    response: buildResponseSettings(values),
+    metrics: buildMetricsSettings(context),
+    tracing: buildTracingSettings(context),
     log: {
       level: values.LOG_LEVEL === 'WARNING' ? 'WARN' : values.LOG_LEVEL,
       format: values.LOG_FORMAT,
     },
-    bounds: boundsOf(values),
+    bounds: buildRequestBounds(values),
   } as const;
   const { server, metrics, quota } = settings;
   const listeners = {
@@ -66,12 +74,12 @@ export function buildSettings(findings: Findings) {
     QUOTA_LISTEN: quota.listen,
     PROMETHEUS_ADDR: metrics.address,
   };
-  checkPorts(listeners, findings.problems);
+  checkPorts(listeners, context.problems);
   return settings;
 }
 
-/** Of each Redis, which `/ready` follows; null: there are none. */
-function pingsOf(values: Values, backend: 'redis' | 'memory') {
+/** Returns the settings of the Redis pings for `/ready`, or null if they are disabled. */
+function buildPingSettings(values: Values, backend: 'redis' | 'memory') {
   const everyMs = Math.ceil(values.REDIS_HEALTH_CHECK_PING_INTERVAL);
   if (everyMs === 0 || backend === 'memory') return null;
   return {
@@ -80,48 +88,51 @@ function pingsOf(values: Values, backend: 'redis' | 'memory') {
   } as const;
 }
 
-function backendOf({ values, isSet }: Findings): 'redis' | 'memory' {
+function selectBackend({ values, isSet }: SettingsContext): 'redis' | 'memory' {
   if (values.BACKEND_TYPE !== '') return values.BACKEND_TYPE;
   return isSet('REDIS_URL') ? 'redis' : 'memory';
 }
 
-/** More than one where that keeps limits exact; `auto` is one where it does not. */
-function workersOf(
-  { values, problems, notes }: Findings,
+/**
+ * Several workers are allowed only if they can share the counters and the gRPC port. Otherwise, `auto` means 1 and a
+ * larger number is an error.
+ */
+function resolveWorkers(
+  { values, problems, notes }: SettingsContext,
   backend: 'redis' | 'memory',
 ): number | 'auto' {
-  const { WORKERS: asked } = values;
-  const obstacle = obstacleToWorkers(values, backend);
-  if (asked === 1 || obstacle === null) return asked;
-  if (asked === 'auto') notes.push(`WORKERS=auto is 1 here: ${obstacle}`);
-  else problems.push(`WORKERS=${asked} must be 1 here, or unset: ${obstacle}`);
+  const { WORKERS: requested } = values;
+  const reason = findSingleWorkerReason(values, backend);
+  if (requested === 1 || reason === null) return requested;
+  if (requested === 'auto') notes.push(`WORKERS=auto starts only 1 worker: ${reason}`);
+  else problems.push(`WORKERS=${requested} is not supported, so set it to 1: ${reason}`);
   return 1;
 }
 
-function obstacleToWorkers(values: Values, backend: 'redis' | 'memory'): string | null {
+function findSingleWorkerReason(values: Values, backend: 'redis' | 'memory'): string | null {
   if (backend === 'memory') {
     return (
-      'with counters in memory each process would count for itself, and limits would be as many ' +
-      'times too high; set REDIS_URL to count together'
+      'with counters in memory, each worker would allow the full limit; ' +
+      'set REDIS_URL to share the counters'
     );
   }
   if (values.QUOTA_PEERS !== '') {
-    return 'QUOTA_PEERS makes this process a replica with one name among its peers';
+    return 'QUOTA_PEERS requires a single process for each replica';
   }
   if (values.GRPC_LISTENER === 'grpc-js') {
-    return 'GRPC_LISTENER=grpc-js cannot share its port; use GRPC_LISTENER=native';
+    return 'GRPC_LISTENER=grpc-js cannot share its port between workers; use GRPC_LISTENER=native';
   }
   return null;
 }
 
-/** Node's HTTP/2 refuses their `:authority`, and tells nobody: Envoy lets pass what it asks about. */
-const ISTIO_UNSERVED =
-  'GRPC_LISTENER=grpc-js resets calls to clusters of Istio (outbound|8081||…): use GRPC_LISTENER=native there, or ' +
+/** Node's HTTP/2 server silently rejects the `:authority` of Istio clusters, and Envoy then allows the requests. */
+const ISTIO_NOTE =
+  'GRPC_LISTENER=grpc-js resets calls from Istio clusters (outbound|8081||…): with Istio, use GRPC_LISTENER=native or ' +
   'set `authority` as k8s/gateways/istio.yaml does';
 
-function serverOf(findings: Findings) {
-  const { values, notes } = findings;
-  if (values.GRPC_LISTENER === 'grpc-js') notes.push(ISTIO_UNSERVED);
+function buildServerSettings(context: SettingsContext) {
+  const { values, notes } = context;
+  if (values.GRPC_LISTENER === 'grpc-js') notes.push(ISTIO_NOTE);
   const grpc =
     values.GRPC_UDS === ''
       ? ({ kind: 'tcp', host: values.GRPC_HOST, port: values.GRPC_PORT } as const)
@@ -134,10 +145,10 @@ function serverOf(findings: Findings) {
     grpcReflection: values.GRPC_REFLECTION,
     overloadControl: values.GRPC_OVERLOAD_CONTROL,
     grpcListener: values.GRPC_LISTENER,
-    ...accessOf(findings),
+    ...buildAccessSettings(context),
     concurrentStreamsMax: values.GRPC_MAX_CONCURRENT_STREAMS || STREAMS_MAX,
-    connectionsMax: connectionsMaxOf(findings),
-    /** 0 is never, also of the ages below. */
+    connectionsMax: resolveConnectionsMax(context),
+    /** 0 disables keepalive pings. For the connection ages below, 0 means unlimited. */
     keepaliveMs: values.GRPC_KEEPALIVE_TIME,
     keepaliveTimeoutMs: values.GRPC_KEEPALIVE_TIMEOUT,
     maxConnectionAgeMs: values.GRPC_MAX_CONNECTION_AGE,
@@ -147,7 +158,13 @@ function serverOf(findings: Findings) {
   } as const;
 }
 
-function connectionsMaxOf({ values, isSet, notes }: Findings): number {
+function resolveSnapshotDirectory({ values, notes }: SettingsContext, backend: string): string {
+  if (backend === 'redis' || values.SNAPSHOT_DIR === '') return values.SNAPSHOT_DIR;
+  notes.push('SNAPSHOT_DIR has no effect without Redis');
+  return '';
+}
+
+function resolveConnectionsMax({ values, isSet, notes }: SettingsContext): number {
   if (values.GRPC_LISTENER === 'grpc-js' && isSet('GRPC_CONNECTIONS_MAX')) {
     notes.push('GRPC_CONNECTIONS_MAX has no effect with GRPC_LISTENER=grpc-js');
   }
@@ -156,36 +173,43 @@ function connectionsMaxOf({ values, isSet, notes }: Findings): number {
 
 interface LimitsDirectory {
   readonly directory: string;
-  /** Which variables named it; `shipped` when none did. */
+  /** The variables that set the directory, or `shipped` for the example limits. */
   readonly directoryFrom: 'shipped' | 'LIMITS_DIRECTORY' | 'RUNTIME' | 'xDS';
-  /** The symbolic link whose swap means "reload"; null: a change of a file in the directory does. */
+  /** A symbolic link whose replacement triggers a reload. If null, only file changes trigger one. */
   readonly watchRoot: string | null;
 }
 
-function limitsOf(findings: Findings) {
-  const { values } = findings;
-  const xds = xdsOf(findings);
+function buildLimitsSettings(context: SettingsContext) {
+  const { values } = context;
+  const xds = buildXdsSettings(context);
   return {
-    /** A management server in place of the directory. */
+    /** If set, limits come from an xDS control plane instead of the directory. */
     xds,
     ...(xds === null
-      ? directoryOf(findings)
+      ? resolveLimitsDirectory(context)
       : { directory: '', directoryFrom: 'xDS', watchRoot: null }),
     ignoreDotFiles: values.RUNTIME_IGNOREDOTFILES,
     mergeDomains: values.MERGE_DOMAIN_CONFIG,
-    /** For domains whose files are wrong and that have no rules. */
+    /** Determines the response for domains that have no rules because their files are invalid. */
     failureMode: values.LIMITS_FAILURE_MODE,
   } as const;
 }
 
-function directoryOf({ values, isSet, problems, notes }: Findings): LimitsDirectory {
-  const parts = ['RUNTIME_ROOT', 'RUNTIME_SUBDIRECTORY', 'RUNTIME_APPDIRECTORY'] as const;
-  const setParts = parts.filter((name) => isSet(name));
-  if (setParts.length > 0) {
+function resolveLimitsDirectory({
+  values,
+  isSet,
+  problems,
+  notes,
+}: SettingsContext): LimitsDirectory {
+  const variables = ['RUNTIME_ROOT', 'RUNTIME_SUBDIRECTORY', 'RUNTIME_APPDIRECTORY'] as const;
+  const setVariables = variables.filter((name) => isSet(name));
+  if (setVariables.length > 0) {
     if (isSet('LIMITS_DIRECTORY')) {
-      problems.push(`LIMITS_DIRECTORY and ${setParts.join(', ')} both name a directory: unset one`);
+      problems.push(
+        `LIMITS_DIRECTORY and ${setVariables.join(', ')} both set the limits directory: unset one`,
+      );
     }
-    const directory = parts.map((name) => values[name]).filter((part) => part !== '');
+    const directory = variables.map((name) => values[name]).filter((part) => part !== '');
     return {
       directory: directory.join('/').replaceAll(/\/{2,}/g, '/'),
       directoryFrom: 'RUNTIME',
@@ -199,45 +223,51 @@ function directoryOf({ values, isSet, problems, notes }: Findings): LimitsDirect
       watchRoot: null,
     };
   }
-  notes.push(`no limits directory is named: the shipped limits in ${SHIPPED_LIMITS} are used`);
-  return { directory: SHIPPED_LIMITS, directoryFrom: 'shipped', watchRoot: null };
+  notes.push(
+    `LIMITS_DIRECTORY is not set: using the example limits in ${EXAMPLE_LIMITS_DIRECTORY}`,
+  );
+  return { directory: EXAMPLE_LIMITS_DIRECTORY, directoryFrom: 'shipped', watchRoot: null };
 }
 
-function countersOf({ values, isSet, notes, problems }: Findings, backend: 'redis' | 'memory') {
+function buildCounterSettings(
+  { values, isSet, notes, problems }: SettingsContext,
+  backend: 'redis' | 'memory',
+) {
   if (values.VALUE_HASH_KEY_FILE !== '' && values.KEY_FORMAT === 'reference') {
     problems.push(
-      'VALUE_HASH_KEY_FILE needs KEY_FORMAT=exact: envoyproxy/ratelimit has no such keys',
+      'VALUE_HASH_KEY_FILE requires KEY_FORMAT=exact: envoyproxy/ratelimit does not support hashed keys',
     );
   }
   if (isSet('EXPIRATION_JITTER_MAX_SECONDS') && values.KEY_FORMAT === 'exact') {
-    notes.push('EXPIRATION_JITTER_MAX_SECONDS has no effect: keys end with their window');
+    notes.push(
+      'EXPIRATION_JITTER_MAX_SECONDS has no effect with KEY_FORMAT=exact: keys expire with their window',
+    );
   }
   return {
     backend,
     keyFormat: values.KEY_FORMAT,
     keyPrefix: values.CACHE_KEY_PREFIX,
-    /** '' shows values as they are. */
+    /** '' disables hashing. */
     valueHashKeyPath: values.VALUE_HASH_KEY_FILE,
     expirationJitterMaxSeconds: values.EXPIRATION_JITTER_MAX_SECONDS,
     nearLimitRatio: values.NEAR_LIMIT_RATIO,
-    /** `.` is `_` in statistics' names. */
-    hidesMetricDots: values.SANITIZE_DESCRIPTOR_METRIC_DOTS,
-    /** When windows begin. */
+    /** Replaces `.` with `_` in metric names. */
+    replacesMetricDots: values.SANITIZE_DESCRIPTOR_METRIC_DOTS,
     calendar: {
       months: values.USE_CALENDAR_MONTH_RATE_LIMIT,
       weekStart: values.WEEK_RATE_LIMIT_RESET_DAY,
       yearStart: values.USE_CALENDAR_YEAR_RATE_LIMIT ? values.YEAR_RATE_LIMIT_START_MONTH : null,
     },
     stopIncrementWhenOver: values.STOP_CACHE_KEY_INCREMENT_WHEN_OVERLIMIT,
-    /** 0 is off. */
+    /** 0 disables the cache. */
     overLimitCacheBytes: values.LOCAL_CACHE_SIZE_IN_BYTES,
-    /** Null: by the heap. */
+    /** If null, the maximum is derived from the heap size. */
     memoryKeysMax: values.MEMORY_KEYS_MAX || null,
     storeFailureMode: values.STORE_FAILURE_MODE,
   } as const;
 }
 
-function responseOf(values: Values) {
+function buildResponseSettings(values: Values) {
   return {
     dynamicMetadata: values.RESPONSE_DYNAMIC_METADATA,
     headers: values.LIMIT_RESPONSE_HEADERS_ENABLED
@@ -247,7 +277,7 @@ function responseOf(values: Values) {
           reset: values.LIMIT_RESET_HEADER,
         }
       : null,
-    /** For the request on its way to the upstream. */
+    /** Headers that Envoy adds to the upstream request. */
     requestHeaders: values.LIMIT_REQUEST_HEADERS_ENABLED
       ? {
           limit: values.LIMIT_REQUEST_LIMIT_HEADER,
@@ -261,34 +291,35 @@ function responseOf(values: Values) {
   } as const;
 }
 
-function metricsOf(findings: Findings) {
-  const { values, problems } = findings;
-  const tags = extraTagsOf(findings);
+function buildMetricsSettings(context: SettingsContext) {
+  const { values, problems } = context;
+  const tags = parseExtraTags(context);
   const sinks = [values.USE_DOG_STATSD, values.USE_STATSD, values.USE_PROMETHEUS];
-  if (!values.DISABLE_STATS && sinks.filter(Boolean).length > 1) problems.push(SINKS_PROBLEM);
+  if (!values.DISABLE_STATS && sinks.filter(Boolean).length > 1)
+    problems.push(MULTIPLE_SINKS_PROBLEM);
   if (!values.PROMETHEUS_PATH.startsWith('/')) {
-    problems.push('PROMETHEUS_PATH must begin with a slash; for example PROMETHEUS_PATH=/metrics');
+    problems.push('PROMETHEUS_PATH must start with a slash; for example PROMETHEUS_PATH=/metrics');
   }
   return {
     isEnabled: !values.DISABLE_STATS,
-    /** Where the page is served beside the debug port. */
+    /** A second address that serves metrics, in addition to the debug port. */
     address: values.USE_PROMETHEUS && !values.DISABLE_STATS ? values.PROMETHEUS_ADDR : null,
     path: values.PROMETHEUS_PATH,
     responseTimeAsMs: values.PROMETHEUS_RESPONSE_TIME_AS_MILLISECONDS,
     mapperPath: values.PROMETHEUS_MAPPER_YAML,
     tags,
-    statsd: statsdOf(findings, tags),
+    statsd: buildStatsdSettings(context, tags),
     seriesPerDomainMax: values.METRICS_SERIES_PER_DOMAIN_MAX,
     domainsMax: values.METRICS_DOMAINS_MAX,
     seriesMax: values.METRICS_SERIES_MAX,
-    /** Limits with metrics of their own. */
+    /** The number of limits that get their own metrics. */
     rulesMax: values.METRICS_RULES_MAX,
-    /** Counters that turn away most, to be named. */
+    /** The number of most frequently rejected keys to list. */
     limitedKeysMax: values.METRICS_LIMITED_KEYS_MAX,
   } as const;
 }
 
-function boundsOf(values: Values): RequestBounds {
+function buildRequestBounds(values: Values): RequestBounds {
   return {
     messageBytesMax: values.REQUEST_MESSAGE_BYTES_MAX,
     domainBytesMax: values.REQUEST_DOMAIN_BYTES_MAX,
@@ -298,9 +329,7 @@ function boundsOf(values: Values): RequestBounds {
   };
 }
 
-/**
- * Two listeners on one port would fail one after the other; said at once, by the variables' names.
- */
+/** Reports port conflicts by variable name, before any listener fails to bind. */
 function checkPorts(listeners: Readonly<Record<string, Address | null>>, problems: string[]): void {
   const names = new Map<number, string>();
   for (const [name, address] of Object.entries(listeners)) {

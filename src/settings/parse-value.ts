@@ -1,14 +1,16 @@
 /**
- * The text of one variable to its value, by the row's type. Bools, numbers and durations are read
- * as the reference's language reads them, except that octal-looking numbers are refused as unclear.
+ * Parses one environment variable according to the type in its row of the settings table. Booleans, numbers and
+ * durations follow Go's syntax, except that integers with a leading zero are rejected as ambiguous.
  */
-import { visibleText } from '../core/visible-text.ts';
+import { escapeInvisible, truncate } from '../core/visible-text.ts';
 import { formatDuration, parseGoDuration } from './go-duration.ts';
 import type { Address, Row } from './row.ts';
 
 export type Value = string | number | boolean | Address;
 
-/** `expected` completes the sentence "X must be …"; `text` replaces the sentence. */
+/**
+ * For an invalid value, `expected` completes the message "VARIABLE must be …", while `text` is a complete explanation.
+ */
 export type ParseResult =
   | { readonly value: Value }
   | { readonly expected: string }
@@ -22,24 +24,22 @@ const INT = /^[+-]?(?:0|[1-9]\d{0,15})$/;
 const FLOAT = /^[+-]?(?:\d{1,30}\.?\d{0,30}|\.\d{1,30})(?:[eE][+-]?\d{1,3})?$/;
 /** RFC 9110, section 5.6.2: token. */
 const HEADER_NAME = /^[!#$%&'*+\-.^_`|~0-9A-Za-z]{1,128}$/;
-/** Longest string or path: names and files, not contents. */
+/** Text settings hold names and paths, never file contents, so longer text is a mistake. */
 const TEXT_LENGTH_MAX = 4096;
-/** Most characters of a value shown in a problem. */
-const SHOWN_LENGTH_MAX = 80;
-/** Control characters break log lines and paths; none of our texts needs one. */
+const QUOTED_LENGTH_MAX = 80;
+/** Control characters would break log lines and paths. */
 // oxlint-disable-next-line no-control-regex
 const CONTROL = /[\u0000-\u001f\u007f]/;
 
-/** An empty text stands for the default, except where a string may be empty. */
 export function parseValue(row: Row, text: string): ParseResult {
   switch (row.type) {
     case 'bool':
       return parseBool(text);
     case 'int':
       if (row.word !== undefined && text.toLowerCase() === row.word) return { value: row.word };
-      return INT.test(text) ? inRange(row, Number(text)) : { expected: rangeText(row) };
+      return INT.test(text) ? checkRange(row, Number(text)) : { expected: describeRange(row) };
     case 'float':
-      return FLOAT.test(text) ? inRange(row, Number(text)) : { expected: rangeText(row) };
+      return FLOAT.test(text) ? checkRange(row, Number(text)) : { expected: describeRange(row) };
     case 'duration':
       return parseDuration(row, text);
     case 'enum':
@@ -55,19 +55,19 @@ export function parseValue(row: Row, text: string): ParseResult {
   }
 }
 
-/** What a value may be, in words: `a whole number from 0 to 65535`. */
-export function rangeText(row: Row): string {
+/** Describes the valid values, such as `a number from 0 to 1`. */
+export function describeRange(row: Row): string {
   const { type, min, max } = row;
   if (type === 'duration') {
     const [from, to] = [formatDuration(min ?? 0), formatDuration(max ?? 0)];
     return `a duration such as 500ms, 1m30s or 24h, from ${from} to ${to}`;
   }
-  const noun = type === 'int' ? 'a whole number without leading zeros' : 'a number';
+  const noun = type === 'int' ? 'an integer without leading zeros' : 'a number';
   const word = row.word === undefined ? '' : `, or ${row.word}`;
   return `${noun} from ${min} to ${max}${word}`;
 }
 
-/** A host and a port; the host may be empty, or an IPv6 address in brackets. */
+/** Parses `host:port`. The host may be empty or an IPv6 address in brackets. */
 export function splitHostPort(text: string): Address | null {
   const match = /^(\[[0-9A-Fa-f:.%]+\]|[^\s:/?#@[\]]*):(\d{1,5})$/.exec(text);
   if (match === null) return null;
@@ -84,32 +84,32 @@ function parseBool(text: string): ParseResult {
 
 function parseDuration(row: Row, text: string): ParseResult {
   const value = parseGoDuration(text);
-  return value === null ? { expected: rangeText(row) } : inRange(row, value);
+  return value === null ? { expected: describeRange(row) } : checkRange(row, value);
 }
 
-function inRange(row: Row, value: number): ParseResult {
+function checkRange(row: Row, value: number): ParseResult {
   if (value >= (row.min as number) && value <= (row.max as number)) return { value: value + 0 };
-  return { expected: rangeText(row) };
+  return { expected: describeRange(row) };
 }
 
 function parseEnum(row: Row, text: string): ParseResult {
-  const wanted = text.toLowerCase();
+  const lowercaseText = text.toLowerCase();
   const values = row.values as readonly string[];
-  const found = values.find((value) => value.toLowerCase() === wanted);
+  const found = values.find((value) => value.toLowerCase() === lowercaseText);
   if (found !== undefined) return { value: found };
-  for (const [refused, advice] of Object.entries(row.refusedValues ?? {})) {
-    if (refused.toLowerCase() === wanted) return { text: advice };
+  for (const [unsupported, advice] of Object.entries(row.unsupportedValues ?? {})) {
+    if (unsupported.toLowerCase() === lowercaseText) return { text: advice };
   }
   const allowed = values.length === 1 ? `${values[0]}` : `one of ${values.join(', ')}`;
   if (row.unknownText === undefined) return { expected: allowed };
-  const told = row.unknownText.replace('{value}', () => quotable(text));
-  return { text: `${told}; it must be ${allowed}` };
+  const message = row.unknownText.replace('{value}', () => sanitizeForMessage(text));
+  return { text: `${message}; it must be ${allowed}` };
 }
 
-/** The start of a foreign text, control characters escaped, to be put into a sentence. */
-export function quotable(text: string): string {
-  const cut = text.length > SHOWN_LENGTH_MAX ? `${text.slice(0, SHOWN_LENGTH_MAX)}…` : text;
-  return visibleText(JSON.stringify(cut).slice(1, -1));
+/** Truncates and escapes untrusted text for use in a message. */
+export function sanitizeForMessage(text: string): string {
+  const truncated = truncate(text, QUOTED_LENGTH_MAX);
+  return escapeInvisible(JSON.stringify(truncated).slice(1, -1));
 }
 
 function parseAddress(text: string): ParseResult {

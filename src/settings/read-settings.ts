@@ -1,12 +1,11 @@
 /**
- * The environment to Settings, or to all its problems at once. A problem names the variable, what
- * it was set to, what is allowed and what to do; a note tells what is accepted but has no effect
- * here. Neither ever shows a secret.
+ * Reads the environment into `Settings`, or reports all problems together. A problem prevents startup, and names the
+ * variable, its value and the fix. No message shows a secret.
  */
-import { visibleText } from '../core/visible-text.ts';
+import { escapeInvisible } from '../core/visible-text.ts';
 import { buildSettings } from './build-settings.ts';
-import { isOfOurs, nearestName } from './near-name.ts';
-import { parseValue, quotable, type Value } from './parse-value.ts';
+import { findClosestSetting, looksLikeSetting } from './misspelled-names.ts';
+import { parseValue, sanitizeForMessage, type Value } from './parse-value.ts';
 import type { Row, RowType } from './row.ts';
 import { Secret } from './secret.ts';
 import type { Settings } from './settings.ts';
@@ -14,20 +13,19 @@ import { SETTINGS_TABLE, type Values } from './table.ts';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
-/** Beside the settings or their problems: what has no effect here, and names that are probably mistyped. */
-interface Remarks {
+/** Notes report settings without effect. Warnings report probable mistakes, such as misspelled names. */
+interface Diagnostics {
   readonly notes: readonly string[];
   readonly warnings: readonly string[];
 }
 
-export type ReadResult = Remarks &
+export type ReadResult = Diagnostics &
   ({ readonly settings: Settings } | { readonly problems: readonly string[] });
 
-/** Most unknown names told of: an environment may hold anything. */
 const UNKNOWN_NAMES_MAX = 20;
-/** What Kubernetes puts into `NAME_PORT` for each Service `name` of the namespace. */
+/** Kubernetes sets `NAME_PORT` to such a URL for each Service in the namespace. */
 const SERVICE_LINK = /^(?:tcp|udp|sctp):\/\//;
-/** Types whose empty text is a value; for all others it stands for the default. */
+/** For these types, an empty variable means the empty string. For all other types, it selects the default. */
 const MAY_BE_EMPTY: ReadonlySet<RowType> = new Set(['string', 'path']);
 
 /** Never throws, and reads nothing but `env`. */
@@ -42,64 +40,64 @@ export function readSettings(env: Environment): ReadResult {
   }
   if (empty.length > 0) {
     const names = empty.map(({ name }) => name).join(', ');
-    notes.push(`set, but empty, so the default is used: ${names}`);
+    notes.push(`using the defaults for empty variables: ${names}`);
   }
   if (env.REDIS_URL === '' && values.BACKEND_TYPE === '') {
     warnings.push(
-      'REDIS_URL is set, but empty: counters are in memory, so each replica admits a whole limit',
+      'REDIS_URL is empty: counters are in memory, so each replica allows the full limit',
     );
   }
-  tellUnknown(env, notes, warnings);
+  reportUnknownVariables(env, notes, warnings);
   const settings = buildSettings({
     values: values as unknown as Values,
     isSet: (name) => (env[name] ?? '') !== '',
-    textOf: (name) => env[name] ?? '',
+    getEnv: (name) => env[name] ?? '',
     problems,
     notes,
   });
-  const remarks = { notes, warnings };
+  const diagnostics = { notes, warnings };
   return problems.length > 0
-    ? { problems, ...remarks }
-    : { settings: frozen(settings), ...remarks };
+    ? { problems, ...diagnostics }
+    : { settings: deepFreeze(settings), ...diagnostics };
 }
 
-interface Lists {
+interface MessageLists {
   readonly problems: string[];
   readonly notes: string[];
 }
 
-/** The value of a row; after a problem its default, so that reading goes on. */
-function readRow(row: Row, text: string | undefined, { problems, notes }: Lists): Value {
-  const byDefault = defaultOf(row);
-  if (text === undefined || (text === '' && !MAY_BE_EMPTY.has(row.type))) return byDefault;
+/** Returns the default if the value is invalid, so that the remaining variables can still be checked. */
+function readRow(row: Row, text: string | undefined, { problems, notes }: MessageLists): Value {
+  const defaultValue = parseDefault(row);
+  if (text === undefined || (text === '' && !MAY_BE_EMPTY.has(row.type))) return defaultValue;
   if (row.unit === 'port' && SERVICE_LINK.test(text)) {
     notes.push(
-      `${shown(row, text)} is what Kubernetes sets for a Service of that name, so it is ignored: ` +
-        `${row.default} is used. enableServiceLinks: false keeps such variables away.`,
+      `${formatAssignment(row, text)} is a Kubernetes service link and is ignored: ` +
+        `using ${row.default}. Set enableServiceLinks: false in the pod spec to remove such variables.`,
     );
-    return byDefault;
+    return defaultValue;
   }
   const result = parseValue(row, text);
-  if (!('value' in result) && row.refusal !== undefined) {
-    problems.push(row.refusal.replace('{value}', () => quotable(text)));
-    return byDefault;
+  if (!('value' in result) && row.invalidMessage !== undefined) {
+    problems.push(row.invalidMessage.replace('{value}', () => sanitizeForMessage(text)));
+    return defaultValue;
   }
   if ('expected' in result) {
-    problems.push(`${shown(row, text)} must be ${result.expected}${example(row)}`);
-    return byDefault;
+    problems.push(`${formatAssignment(row, text)} must be ${result.expected}${formatExample(row)}`);
+    return defaultValue;
   }
   if ('text' in result) {
-    problems.push(`${shown(row, text)}: ${result.text}`);
-    return byDefault;
+    problems.push(`${formatAssignment(row, text)}: ${result.text}`);
+    return defaultValue;
   }
-  if (row.because !== undefined && !isSame(result.value, byDefault)) {
-    notes.push(`${shown(row, text)}: ${row.because}`);
+  if (row.noEffectReason !== undefined && !isSame(result.value, defaultValue)) {
+    notes.push(`${formatAssignment(row, text)}: ${row.noEffectReason}`);
   }
   return result.value;
 }
 
-/** A row without a default is '' unset; the types that have none treat it so. */
-export function defaultOf(row: Row): Value {
+/** Returns '' for a row without a default, regardless of its type. */
+export function parseDefault(row: Row): Value {
   if (row.default === '') return '';
   const result = parseValue(row, row.default);
   if ('value' in result) return result.value;
@@ -110,33 +108,32 @@ function isSame(a: Value, b: Value): boolean {
   return JSON.stringify(a) === JSON.stringify(b);
 }
 
-/** `PORT="abc"`: quoted, so that spaces and control characters show; cut; secrets starred. */
-function shown(row: Row, text: string): string {
+/** Formats as `PORT="abc"`. The value is quoted and truncated, and secrets are masked. */
+function formatAssignment(row: Row, text: string): string {
   if (row.secret === true) return `${row.name}=***`;
-  return `${row.name}="${quotable(text)}"`;
+  return `${row.name}="${sanitizeForMessage(text)}"`;
 }
 
-function example(row: Row): string {
+function formatExample(row: Row): string {
   return row.default === '' ? '' : `; for example ${row.name}=${row.default}`;
 }
 
-function tellUnknown(env: Environment, notes: string[], warnings: string[]): void {
+function reportUnknownVariables(env: Environment, notes: string[], warnings: string[]): void {
   const names = new Set(SETTINGS_TABLE.map((row) => row.name));
   let found = 0;
   for (const name of Object.keys(env)) {
     if (names.has(name) || found === UNKNOWN_NAMES_MAX) continue;
-    const nearest = nearestName(name);
-    if (nearest === null && !isOfOurs(name)) continue;
+    const nearest = findClosestSetting(name);
+    if (nearest === null && !looksLikeSetting(name)) continue;
     found += 1;
-    const text = `${visibleText(name)} is not a setting:`;
+    const text = `${escapeInvisible(name)} is not a setting:`;
     if (nearest === null) notes.push(`${text} it has no effect`);
-    else warnings.push(`${text} was ${nearest} meant?`);
+    else warnings.push(`${text} did you mean ${nearest}?`);
   }
 }
 
-/** Freezes plain objects all the way down; a Secret keeps its own state. */
-function frozen<T>(value: T): T {
+function deepFreeze<T>(value: T): T {
   if (typeof value !== 'object' || value === null || value instanceof Secret) return value;
-  for (const inner of Object.values(value)) frozen(inner);
+  for (const inner of Object.values(value)) deepFreeze(inner);
   return Object.freeze(value);
 }

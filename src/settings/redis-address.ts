@@ -1,24 +1,24 @@
-/** Where a Redis is and how to log in, as whoever connects to it wants it: only what was named, secrets revealed. */
+/** Converts Redis settings to connection options. Unset fields are omitted, and secrets are revealed. */
 import type { RedisTarget, SentinelTarget } from './redis-target.ts';
 import type { RedisSettings } from './settings.ts';
 
-export function redisLogin({
+export function toRedisLogin({
   authFile,
   iam,
   ...login
 }: Pick<RedisSettings, 'username' | 'password' | 'authFile' | 'iam'>) {
   const others = { ...(authFile === null ? {} : { authFile }), ...(iam === null ? {} : { iam }) };
-  return { ...revealed(login), ...others };
+  return { ...revealCredentials(login), ...others };
 }
 
-function revealed({ username, password }: Pick<SentinelTarget, 'username' | 'password'>) {
+function revealCredentials({ username, password }: Pick<SentinelTarget, 'username' | 'password'>) {
   return {
     ...(username === '' ? {} : { username }),
     ...(password === null ? {} : { password: password.reveal() }),
   };
 }
 
-export function redisAddress(target: Exclude<RedisTarget, { kind: 'cluster' }>) {
+export function toRedisAddress(target: Exclude<RedisTarget, { kind: 'cluster' }>) {
   switch (target.kind) {
     case 'tcp':
       return { host: target.host, port: target.port };
@@ -31,7 +31,7 @@ export function redisAddress(target: Exclude<RedisTarget, { kind: 'cluster' }>) 
         sentinels: sentinels.map(({ host, port, ...login }) => ({
           host,
           port,
-          ...revealed(login),
+          ...revealCredentials(login),
         })),
       };
     }

@@ -1,8 +1,8 @@
 /**
- * Where Redis is, in the forms users of the reference have: `host:port`, a `redis://` or `rediss://`
- * URL, or the path of a unix socket; for Sentinel the primary's name and the Sentinels, for a
- * cluster some of its nodes. REDIS_SOCKET_TYPE says whether it is a path, but its default (unix) is
- * so often left in place that what is no path is taken as tcp, with a note.
+ * Parses REDIS_URL in the forms that envoyproxy/ratelimit accepts: `host:port`, a `redis://` or `rediss://` URL, a Unix
+ * socket path, a primary's name followed by Sentinels, or cluster nodes. If REDIS_SOCKET_TYPE is unset, Weir assumes
+ * TCP unless the address is a path, and logs a note. (envoyproxy/ratelimit assumes `unix`, which operators often
+ * forget.)
  */
 import { splitHostPort } from './parse-value.ts';
 import type { Address } from './row.ts';
@@ -13,33 +13,35 @@ export type RedisTarget =
   | { readonly kind: 'unix'; readonly path: string }
   | {
       readonly kind: 'sentinel';
-      /** Its name at the Sentinels. */
+      /** The name under which the Sentinels monitor the primary. */
       readonly primary: string;
       readonly sentinels: readonly SentinelTarget[];
     }
-  /** Some of its nodes: the others are found through them. */
+  /** Seed nodes, from which the others are discovered. */
   | { readonly kind: 'cluster'; readonly nodes: readonly Address[] };
 
-/** A Sentinel has users of its own: '' and null when none is named. */
+/** Each Sentinel has its own credentials. If they are unset, `username` is '' and `password` is null. */
 export interface SentinelTarget extends Address {
   readonly username: string;
   readonly password: Secret | null;
 }
 
-export interface RedisPlace {
+export interface RedisEndpoint {
   readonly target: RedisTarget;
-  /** '' when none is named. */
+  /** '' if unset. */
   readonly username: string;
   readonly password: Secret | null;
-  /** Number of the database, 0 unless the URL names one. */
+  /** 0 unless the URL specifies a database. */
   readonly database: number;
-  /** The URL says rediss://. */
+  /** The scheme is rediss://. */
   readonly isSecure: boolean;
 }
 
-/** `expected` completes "X must be …"; `text` stands in place of the sentence. */
-export type RedisPlaceResult =
-  | { readonly place: RedisPlace; readonly isTcpAssumed: boolean }
+/**
+ * For an invalid URL, `expected` completes the message "VARIABLE must be …", while `text` is a complete explanation.
+ */
+export type RedisEndpointResult =
+  | { readonly endpoint: RedisEndpoint; readonly isTcpAssumed: boolean }
   | { readonly expected: string }
   | { readonly text: string };
 
@@ -47,130 +49,141 @@ export type RedisType = 'SINGLE' | 'SENTINEL' | 'CLUSTER' | 'PROXY';
 export type SocketType = 'unix' | 'tcp' | null;
 
 const DEFAULT_PORT = 6379;
-/** As many as are asked side by side. */
+/** The list is capped because all Sentinels are queried concurrently. */
 const SENTINELS_MAX = 32;
-/** To find the cluster by; the others are found through them. */
+/** The maximum number of seed nodes in the URL. The cluster itself can have more nodes. */
 const NODES_MAX = 32;
 const SINGLE_EXPECTED =
   'host:port, redis[s]://[user:password@]host[:port][/database], or the path of a unix socket';
-const LIST_EXPECTED = 'tcp, as the URL is a list of hosts';
-/** The reference's own words. */
+const LIST_EXPECTED = 'used with socket type tcp, because it is a list of hosts';
+/** This text matches envoyproxy/ratelimit. */
 const SENTINEL_TEXT =
   'Expected master name and a list of urls for the sentinels, in the format: ' +
   '<redis master name>,<sentinel1>,...,<sentineln>';
 
-/** What `url` is by the type; `socketType` is null when its variable is unset. */
+/** `socketType` is null if its variable is unset. */
 export function parseRedisUrl(
   url: string,
   type: RedisType,
   socketType: SocketType,
-): RedisPlaceResult {
+): RedisEndpointResult {
   if (type === 'SENTINEL') return parseSentinels(url, socketType);
   if (type === 'CLUSTER') return parseCluster(url, socketType);
   if (url.includes(',')) {
-    return { expected: `one Redis, as its type is ${type}: SENTINEL and CLUSTER take a list` };
+    return {
+      expected: `a single address with type ${type}: only SENTINEL and CLUSTER accept a list`,
+    };
   }
   const result = parseSingle(url, socketType);
-  if (type === 'PROXY' && 'place' in result && result.place.database !== 0) {
-    return { expected: 'without a database number: several servers behind a proxy have only one' };
+  if (type === 'PROXY' && 'endpoint' in result && result.endpoint.database !== 0) {
+    return { expected: 'a URL without a database number: a proxy supports only database 0' };
   }
   return result;
 }
 
-/** A password, or `user:password`. */
+/** Parses a password or `user:password`. */
 export function parseRedisAuth(text: string): { username: string; password: Secret } {
   const colon = text.indexOf(':');
   if (colon < 0) return { username: '', password: new Secret(text) };
   return { username: text.slice(0, colon), password: new Secret(text.slice(colon + 1)) };
 }
 
-/** A place without credentials. */
-export function redisPlaceAt(target: RedisTarget): RedisPlace {
+export function createRedisEndpoint(target: RedisTarget): RedisEndpoint {
   return { target, username: '', password: null, database: 0, isSecure: false };
 }
 
-function parseSentinels(url: string, socketType: SocketType): RedisPlaceResult {
+function parseSentinels(url: string, socketType: SocketType): RedisEndpointResult {
   if (socketType === 'unix') return { expected: LIST_EXPECTED };
   const [primary = '', ...parts] = url.split(',').map((part) => part.trim());
   if (parts.length === 0) return { text: SENTINEL_TEXT };
   if (!/^[\w.-]{1,128}$/.test(primary)) {
-    return { text: `${SENTINEL_TEXT}; a name is of letters, digits and ._-` };
+    return { text: `${SENTINEL_TEXT}; the name may contain only letters, digits and ._-` };
   }
-  if (parts.length > SENTINELS_MAX) return { expected: `at most ${SENTINELS_MAX} sentinels` };
+  if (parts.length > SENTINELS_MAX)
+    return { expected: `a list of at most ${SENTINELS_MAX} sentinels` };
   const sentinels: SentinelTarget[] = [];
   let isSecure = false;
   for (const [index, part] of parts.entries()) {
     const result = parseSingle(part, 'tcp');
-    if (!('place' in result) || result.place.target.kind !== 'tcp') {
-      return { text: `${SENTINEL_TEXT}; sentinel ${index + 1} is no host:port` };
+    if (!('endpoint' in result) || result.endpoint.target.kind !== 'tcp') {
+      return { text: `${SENTINEL_TEXT}; sentinel ${index + 1} is not host:port` };
     }
-    const { target, database, username, password } = result.place;
-    if (database !== 0) return { expected: 'without a database number: Sentinels have none' };
+    const { target, database, username, password } = result.endpoint;
+    if (database !== 0)
+      return { expected: 'a URL without a database number: Sentinels have no databases' };
     sentinels.push({ host: target.host, port: target.port, username, password });
-    isSecure ||= result.place.isSecure;
+    isSecure ||= result.endpoint.isSecure;
   }
-  const place = { ...redisPlaceAt({ kind: 'sentinel', primary, sentinels }), isSecure };
-  return { place, isTcpAssumed: false };
+  const endpoint = { ...createRedisEndpoint({ kind: 'sentinel', primary, sentinels }), isSecure };
+  return { endpoint, isTcpAssumed: false };
 }
 
-function parseCluster(url: string, socketType: SocketType): RedisPlaceResult {
+function parseCluster(url: string, socketType: SocketType): RedisEndpointResult {
   if (socketType === 'unix') return { expected: LIST_EXPECTED };
   const parts = url.split(',').map((part) => part.trim());
-  if (parts.length > NODES_MAX) return { expected: `at most ${NODES_MAX} nodes of the cluster` };
-  const places = parts.map((part) => parseSingle(part, 'tcp'));
+  if (parts.length > NODES_MAX) return { expected: `a list of at most ${NODES_MAX} nodes` };
+  const results = parts.map((part) => parseSingle(part, 'tcp'));
   const nodes: Address[] = [];
-  let first: RedisPlace | null = null;
-  for (const [index, result] of places.entries()) {
-    if (!('place' in result) || result.place.target.kind !== 'tcp') {
-      return { expected: `host:port of nodes with commas between them; node ${index + 1} is not` };
+  let first: RedisEndpoint | null = null;
+  for (const [index, result] of results.entries()) {
+    if (!('endpoint' in result) || result.endpoint.target.kind !== 'tcp') {
+      return {
+        expected: `a comma-separated list of nodes, but node ${index + 1} is not host:port`,
+      };
     }
-    const { target, database } = result.place;
-    if (database !== 0) return { expected: 'without a database number: a cluster has only one' };
+    const { target, database } = result.endpoint;
+    if (database !== 0)
+      return {
+        expected: 'a URL without a database number: Redis Cluster supports only database 0',
+      };
     nodes.push({ host: target.host, port: target.port });
-    first ??= result.place;
+    first ??= result.endpoint;
   }
   return {
-    place: {
-      ...(first ?? redisPlaceAt({ kind: 'cluster', nodes })),
+    endpoint: {
+      ...(first ?? createRedisEndpoint({ kind: 'cluster', nodes })),
       target: { kind: 'cluster', nodes },
     },
     isTcpAssumed: false,
   };
 }
 
-function parseSingle(url: string, socketType: SocketType): RedisPlaceResult {
-  if (/^rediss?:\/\//i.test(url)) return fromScheme(url, socketType);
+function parseSingle(url: string, socketType: SocketType): RedisEndpointResult {
+  if (/^rediss?:\/\//i.test(url)) return parseSchemeUrl(url, socketType);
   if (url.startsWith('/')) {
-    if (socketType === 'tcp') return { expected: 'host:port, as its socket type is tcp' };
-    return { place: redisPlaceAt({ kind: 'unix', path: url }), isTcpAssumed: false };
+    if (socketType === 'tcp') return { expected: 'host:port, because the socket type is tcp' };
+    return { endpoint: createRedisEndpoint({ kind: 'unix', path: url }), isTcpAssumed: false };
   }
-  const address = reachable(url);
+  const address = parseConnectAddress(url);
   if (address === null) return { expected: SINGLE_EXPECTED };
-  if (socketType === 'unix') return { expected: 'a path, as its socket type is unix' };
+  if (socketType === 'unix') return { expected: 'a path, because the socket type is unix' };
   const { host, port } = address;
-  return { place: redisPlaceAt({ kind: 'tcp', host, port }), isTcpAssumed: socketType === null };
+  return {
+    endpoint: createRedisEndpoint({ kind: 'tcp', host, port }),
+    isTcpAssumed: socketType === null,
+  };
 }
 
-function reachable(text: string): Address | null {
+function parseConnectAddress(text: string): Address | null {
   const address = splitHostPort(text);
   return address === null || address.host === '' || address.port === 0 ? null : address;
 }
 
-function fromScheme(url: string, socketType: SocketType): RedisPlaceResult {
-  if (socketType === 'unix') return { expected: 'a path, as its socket type is unix' };
+function parseSchemeUrl(url: string, socketType: SocketType): RedisEndpointResult {
+  if (socketType === 'unix') return { expected: 'a path, because the socket type is unix' };
   const parsed = URL.parse(url);
   const database = /^\/?(\d{0,5})$/.exec(parsed?.pathname ?? '/x');
   if (parsed === null || parsed.hostname === '' || parsed.port === '0' || database === null) {
     return { expected: SINGLE_EXPECTED };
   }
   if (parsed.search !== '' || parsed.hash !== '') return { expected: SINGLE_EXPECTED };
-  const username = unescaped(parsed.username);
-  const password = unescaped(parsed.password);
+  const username = tryPercentDecode(parsed.username);
+  const password = tryPercentDecode(parsed.password);
   if (username === null || password === null) return { expected: SINGLE_EXPECTED };
   const host = parsed.hostname.replace(/^\[|\]$/g, '');
   const port = parsed.port === '' ? DEFAULT_PORT : Number(parsed.port);
   return {
-    place: {
+    endpoint: {
       target: { kind: 'tcp', host, port },
       username,
       password: password === '' ? null : new Secret(password),
@@ -181,7 +194,7 @@ function fromScheme(url: string, socketType: SocketType): RedisPlaceResult {
   };
 }
 
-function unescaped(text: string): string | null {
+function tryPercentDecode(text: string): string | null {
   try {
     return decodeURIComponent(text);
   } catch {

@@ -1,6 +1,6 @@
 /**
- * A row of the settings table: everything there is to know about one environment variable. Reading,
- * checking, the page docs/settings.md and the notes at start are all made from the rows.
+ * A row of the settings table defines one environment variable. Parsing, validation, startup notes and
+ * docs/reference/settings.md are all derived from the rows.
  */
 
 export type RowType =
@@ -17,14 +17,14 @@ export type RowType =
 export type RowGroup =
   | 'Server'
   | 'Limits files'
-  | 'Counting and answers'
+  | 'Counting and responses'
   | 'Redis'
   | 'Second Redis'
-  | 'Breakers'
+  | 'Circuit breaker'
   | 'Global quotas'
   | 'Events'
   | 'Metrics and logs'
-  | 'Bounds'
+  | 'Resource limits'
   | 'xDS'
   | 'Memcached'
   | 'Tracing';
@@ -33,106 +33,106 @@ export interface Row {
   readonly name: string;
   readonly group: RowGroup;
   readonly type: RowType;
-  /** As one would set it; '' is unset. */
+  /** The default as the variable's text, or '' for none. */
   readonly default: string;
-  /** Meaning, in one or two sentences; '' where `because` says all. */
+  /** A description of one or two sentences. It is '' if `noEffectReason` says everything. */
   readonly doc: string;
-  /** `reference`: a variable of envoyproxy/ratelimit. `weir`: our own. */
+  /** `reference` marks variables that envoyproxy/ratelimit also has. */
   readonly origin: 'reference' | 'weir';
-  /** What a number counts; durations are always written with their unit. */
+  /** The unit of a numeric setting. Durations need none, because their text includes the unit. */
   readonly unit?: string;
-  /** Lowest and highest value of int and float; of a duration, in milliseconds. Both included. */
+  /** The inclusive range of a number, or of a duration in milliseconds. */
   readonly min?: number;
   readonly max?: number;
-  /** Values of an enum, in the spelling they are returned in; any case is accepted. */
+  /** The canonical spellings of an enum's values. Input is case-insensitive. */
   readonly values?: readonly string[];
-  /** A word that an int may be in place of a number. */
+  /** A keyword, such as `auto`, that an integer setting also accepts. */
   readonly word?: string;
-  /** Values of an enum that the reference has and that are not built: value to advice. */
-  readonly refusedValues?: Readonly<Record<string, string>>;
-  /** Replaces the usual text for a value outside the enum; `{value}` stands for it. */
+  /** Maps enum values that only envoyproxy/ratelimit supports to an error message. */
+  readonly unsupportedValues?: Readonly<Record<string, string>>;
+  /** Replaces the start of the message for an unknown enum value. `{value}` is a placeholder. */
   readonly unknownText?: string;
-  /** Is all that is said of a wrong value, in the reference's words; `{value}` stands for it. */
-  readonly refusal?: string;
-  /** Unset stands for something else than `default`, as `doc` says. */
-  readonly isGuessed?: true;
-  /** Why it has no effect here. Set to anything but its default it makes a note at start. */
-  readonly because?: string;
+  /** The entire message for an invalid value, matching envoyproxy/ratelimit. `{value}` is a placeholder. */
+  readonly invalidMessage?: string;
+  /** Leaving the variable unset differs from setting it to `default`, as `doc` explains. */
+  readonly hasInferredDefault?: true;
+  /** Why the variable has no effect in Weir. A non-default value produces a note at startup. */
+  readonly noEffectReason?: string;
   /** The value, or a part of it, must never be shown. */
   readonly secret?: true;
 }
 
-/** A place to listen on. An empty host means every interface. */
+/** A listen address. An empty host means all interfaces. */
 export interface Address {
   readonly host: string;
   readonly port: number;
 }
 
-/** All of a row but what its group says. */
-type RowPart = Pick<Row, 'name' | 'type' | 'default'> & Partial<Row>;
+/** A row without the fields that its group supplies. */
+type PartialRow = Pick<Row, 'name' | 'type' | 'default'> & Partial<Row>;
 
-/** `parsed` is never there: it tells the compiler what the variable's text becomes. */
-export type Typed<N extends string, V> = RowPart & { readonly name: N; readonly parsed?: V };
+/** `parsed` exists only at compile time, to carry the type of the parsed value. */
+export type TypedRow<N extends string, V> = PartialRow & { readonly name: N; readonly parsed?: V };
 
-/** What a row says beside its name, type, default and range. */
-type Words = Partial<Omit<Row, 'name' | 'type' | 'default' | 'min' | 'max' | 'values' | 'word'>>;
-/** Without a default a value may be left out, and is '' then. */
+type RowOptions = Partial<
+  Omit<Row, 'name' | 'type' | 'default' | 'min' | 'max' | 'values' | 'word'>
+>;
+/** A variable without a default is '' if it is unset. */
 type OrUnset<D extends string, V> = D extends '' ? V | '' : V;
 
-/** Rows of one group. `shared` is what all of them say, unless one says otherwise. */
-export function rowsOf<R extends RowPart>(
+/** `shared` supplies defaults for the fields of all rows. */
+export function defineRows<R extends PartialRow>(
   shared: Pick<Row, 'group' | 'origin'> & Partial<Row>,
   rows: readonly R[],
 ): readonly (R & Row)[] {
   return rows.map((row) => ({ doc: '', ...shared, ...row }));
 }
 
-const plain =
+const createRowBuilder =
   <V>(type: RowType) =>
-  <N extends string>(name: N, byDefault: string, words: Words = {}): Typed<N, V> => ({
+  <N extends string>(name: N, defaultText: string, options: RowOptions = {}): TypedRow<N, V> => ({
     name,
     type,
-    default: byDefault,
-    ...words,
+    default: defaultText,
+    ...options,
   });
 
-export const text = plain<string>('string');
-export const path = plain<string>('path');
-export const headerName = plain<string>('header-name');
-export const bool = plain<boolean>('bool');
-export const address = plain<Address>('address');
+export const text = createRowBuilder<string>('string');
+export const path = createRowBuilder<string>('path');
+export const headerName = createRowBuilder<string>('header-name');
+export const bool = createRowBuilder<boolean>('bool');
+export const address = createRowBuilder<Address>('address');
 
-const ranged =
+const createRangeRowBuilder =
   (type: RowType) =>
   <N extends string, D extends string, W extends string = never>(
     name: N,
-    byDefault: D,
+    defaultText: D,
     [min, max]: readonly [min: number, max: number],
-    words: Words & { readonly word?: W } = {},
-  ): Typed<N, OrUnset<D, number | W>> => ({
+    options: RowOptions & { readonly word?: W } = {},
+  ): TypedRow<N, OrUnset<D, number | W>> => ({
     name,
     type,
-    default: byDefault,
+    default: defaultText,
     min,
     max,
-    ...words,
+    ...options,
   });
 
-export const int = ranged('int');
-export const float = ranged('float');
-/** Its range is in milliseconds. */
-export const duration = ranged('duration');
+export const int = createRangeRowBuilder('int');
+export const float = createRangeRowBuilder('float');
+/** The range is in milliseconds. */
+export const duration = createRangeRowBuilder('duration');
 
-export function port<N extends string>(name: N, byDefault: string, words: Words) {
-  return int(name, byDefault, [0, 65_535], { unit: 'port', ...words });
+export function port<N extends string>(name: N, defaultText: string, options: RowOptions) {
+  return int(name, defaultText, [0, 65_535], { unit: 'port', ...options });
 }
 
-/** One of `values`. */
 export function choice<N extends string, D extends string, V extends string>(
   name: N,
-  byDefault: D,
+  defaultText: D,
   values: readonly V[],
-  words: Words,
-): Typed<N, OrUnset<D, V>> {
-  return { name, type: 'enum', default: byDefault, values, ...words };
+  options: RowOptions,
+): TypedRow<N, OrUnset<D, V>> {
+  return { name, type: 'enum', default: defaultText, values, ...options };
 }

@@ -1,5 +1,5 @@
-/** A text that must not be shown: every usual way of printing it gives stars. */
-const STARS = '***';
+/** A string that is masked when it is printed, logged or serialized. */
+const MASK = '***';
 
 export class Secret {
   readonly #text: string;
@@ -8,21 +8,21 @@ export class Secret {
     this.#text = text;
   }
 
-  /** The text itself. Only for the adapter that sends it. */
+  /** Returns the unmasked text. Only the code that sends the secret to its server should call this. */
   reveal(): string {
     return this.#text;
   }
 
   toString(): string {
-    return STARS;
+    return MASK;
   }
 
   toJSON(): string {
-    return STARS;
+    return MASK;
   }
 
-  /** What `console.log` and `util.inspect` show. */
+  /** Used by `console.log` and `util.inspect`. */
   [Symbol.for('nodejs.util.inspect.custom')](): string {
-    return STARS;
+    return MASK;
   }
 }

@@ -1,7 +1,6 @@
 /**
- * Everything a running Weir is told by its environment: complete, checked, frozen. Limits are not
- * here: they come from files and change while it runs. Each group is what one room of the program
- * needs, as the `build-*.ts` files make it.
+ * The validated, frozen configuration from the environment, grouped by the module that uses it. Limits are not
+ * included, because they change at runtime.
  */
 import type { buildSettings } from './build-settings.ts';
 

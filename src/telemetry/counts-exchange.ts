@@ -1,268 +1,293 @@
 /**
- * Counts on their way from the processes that answer requests to the one that shows them: what was
- * added since the last report, so that the sums never go backwards when a process ends. A path
- * travels once and is its place in the list from then on.
+ * Transfers metric counts from workers to the supervisor, and to the statsd reporter. Reports carry deltas, so totals
+ * never decrease when a worker exits. A path is the dotted name of a rule's stats. Each path is sent once, and later
+ * reports refer to it by index.
  */
-import type { RuleStats } from '../core/counting/rule-stats.ts';
-import type { RuleTally } from '../core/counting/rule-tally.ts';
-import { ANSWER_KINDS, type RpcMethodName } from '../rpc/rpc-observer.ts';
+import type { RuleStats, RuleTally } from '../core/counting/rule-stats.ts';
+import { RESPONSE_KINDS, type RpcMethodName } from '../rpc/rpc-observer.ts';
+import type { ComponentStat } from './component-stats.ts';
 import type { DurationHistogram } from './duration-histogram.ts';
-import type { PartStat } from './part-stats.ts';
 import { RULE_FIELDS as FIELDS, SERVICE_FIELDS } from './reference-stats.ts';
-import type { NamedStats, RuleStatsBook, StatsPath } from './rule-stats-book.ts';
+import type { NamedStats, RuleStatsRegistry, StatsPath } from './rule-stats-registry.ts';
 import type { ServiceCounts } from './service-counts.ts';
 
-/** Paths looked at for one report: some 2 ms of the event loop, and a message of a few 100 KB. */
+/** Keeps each report to about 2 ms of event loop time and a few hundred kilobytes. */
 const REPORT_PATHS_MAX = 2000;
 
 export interface CountsReport {
-  /** Places of paths that are gone, in their order: those behind them move up, before all else in the report. */
-  readonly gone: readonly number[];
-  /** Paths that no report had before; their places go on from those of the last report. */
+  /** Ascending indexes of removed paths. Apply them first, because they shift the later indexes. */
+  readonly removed: readonly number[];
+  /** New paths, appended to those of earlier reports. */
   readonly paths: readonly StatsPath[];
-  /** Of each path that changed: its place and what was added to its RULE_FIELDS. */
+  /** For each changed path, its index followed by the deltas of its RULE_FIELDS. */
   readonly added: readonly number[];
   readonly notFound: readonly (readonly [domain: string, added: number])[];
-  /** As SERVICE_FIELDS. */
+  /** Deltas of the service-wide counters, in SERVICE_FIELDS order. */
   readonly service: readonly number[];
-  /** By ANSWER_KINDS: those of the shared counters, then the degraded ones. */
-  readonly answers: readonly number[];
-  /** As DurationHistogram has them. */
+  /** Deltas in RESPONSE_KINDS order: first normal responses, then those that a failure mode decided. */
+  readonly responses: readonly number[];
+  readonly paymentsOverLimit: number;
+  /** `/json` latency, as the delta of two `DurationHistogram` snapshots. */
   readonly jsonTimes: readonly number[];
   readonly times: readonly (readonly [method: RpcMethodName, added: readonly number[]])[];
-  /** The same of calls to Redis, by pool. */
+  /** Redis call latencies, by pool. */
   readonly commandTimes: readonly (readonly [pool: string, added: readonly number[]])[];
-  readonly parts: readonly PartReport[];
-  /** Only between processes: nobody else is told of rules so. */
+  readonly components: readonly ComponentReport[];
+  /** Per-limit hit and rejection totals. Only filled in reports from a worker to the supervisor. */
   readonly tallies: readonly TallyReport[];
 }
 
-/** Numbers of a limit, by TALLY_FIELDS: what was added to SUMS, and PEAKS as they are. */
-type TallyReport = readonly [place: number, limit: string, numbers: readonly number[]];
+/** In TALLY_FIELDS order: deltas for SUMS and current values for PEAKS. */
+type TallyReport = readonly [pathIndex: number, limit: string, numbers: readonly number[]];
 
-const SUMS = ['within', 'over', 'shadowed'] as const;
-const PEAKS = ['fullest', 'fullestBefore'] as const;
+const SUMS = ['within', 'over', 'shadowed', 'rejections', 'shadowRejections'] as const;
+const PEAKS = ['peakUtilization', 'previousPeakUtilization'] as const;
 const TALLY_FIELDS = [...SUMS, ...PEAKS] as const;
 
-/** `value` as it is now. */
-export interface PartReport extends PartStat {
+/** `value` is the current value and `added` is the delta. */
+export interface ComponentReport extends ComponentStat {
   readonly added: number;
 }
 
-type PathsPart = Pick<CountsReport, 'paths' | 'added' | 'tallies'>;
-type ServicePart = Omit<CountsReport, 'gone' | keyof PathsPart>;
-const NOTHING_OF_SERVICE: ServicePart = {
+type PathCounts = Pick<CountsReport, 'paths' | 'added' | 'tallies'>;
+type ServiceWideCounts = Omit<CountsReport, 'removed' | keyof PathCounts>;
+const NO_SERVICE_WIDE_COUNTS: ServiceWideCounts = {
   notFound: [],
   service: [],
   times: [],
   commandTimes: [],
-  parts: [],
-  answers: [],
+  components: [],
+  responses: [],
+  paymentsOverLimit: 0,
   jsonTimes: [],
 };
 
-export class CountsReporter {
-  readonly #book: RuleStatsBook;
-  readonly #service: ServiceCounts;
-  /** The book's list at the last report: another one when something was taken out. */
-  #named: readonly NamedStats[];
-  /** What was reported of each path: FIELDS, path after path. */
-  #told: number[] = [];
-  /** The same of tallies, by TALLY_FIELDS; null for who is not told of them. */
-  readonly #toldTallies: WeakMap<RuleTally, number[]> | null;
-  /** The same of all else, by name. */
-  readonly #toldNumbers = new Map<string, readonly number[]>();
+/** The counts of one process. */
+export interface ProcessCounts {
+  readonly registry: RuleStatsRegistry;
+  readonly service: ServiceCounts;
+}
 
-  constructor(book: RuleStatsBook, service: ServiceCounts, tellsTallies = false) {
-    this.#book = book;
-    this.#named = book.named;
+/** A source of count deltas. A consumer must keep the same reporter for its lifetime. */
+export class CountsReporter {
+  readonly #registry: RuleStatsRegistry;
+  readonly #service: ServiceCounts;
+  /** The registry's list of paths at the last report. The registry replaces the list when it removes paths. */
+  #namedStats: readonly NamedStats[];
+  /** The last reported FIELDS of every path, flattened. */
+  #reported: number[] = [];
+  /** The last reported TALLY_FIELDS. Null if tallies are not reported. */
+  readonly #reportedTallies: WeakMap<RuleTally, number[]> | null;
+  /** All other last reported values, by name. */
+  readonly #reportedValues = new Map<string, readonly number[]>();
+
+  /** `reportsTallies` adds the per-limit totals, for a worker's reports to the supervisor. */
+  constructor({ registry, service }: ProcessCounts, { reportsTallies = false } = {}) {
+    this.#registry = registry;
+    this.#namedStats = registry.named;
     this.#service = service;
-    this.#toldTallies = tellsTallies ? new WeakMap() : null;
+    this.#reportedTallies = reportsTallies ? new WeakMap() : null;
   }
 
-  /** What was added since the last time, in reports of bounded size; one at least. */
+  /** Yields the deltas since the last call, in one or more reports of bounded size. */
   *take(): Iterable<CountsReport> {
-    const gone = this.#takeGone();
-    const end = this.#named.length;
-    yield { gone, ...this.#takePaths(0, end), ...this.#takeService() };
+    const removed = this.#takeRemoved();
+    const end = this.#namedStats.length;
+    yield { removed, ...this.#takePaths(0, end), ...this.#takeService() };
     for (let from = REPORT_PATHS_MAX; from < end; from += REPORT_PATHS_MAX) {
-      yield { gone: [], ...this.#takePaths(from, end), ...NOTHING_OF_SERVICE };
+      yield { removed: [], ...this.#takePaths(from, end), ...NO_SERVICE_WIDE_COUNTS };
     }
   }
 
-  /** What is left of a list is in the same order as before. */
-  #takeGone(): number[] {
-    const before = this.#named;
-    const { named } = this.#book;
+  /**
+   * Returns the indexes of the paths that the registry has removed. Relies on the remaining paths keeping their order.
+   */
+  #takeRemoved(): number[] {
+    const before = this.#namedStats;
+    const { named } = this.#registry;
     if (named === before) return [];
-    this.#named = named;
-    const gone: number[] = [];
-    const told: number[] = [];
-    for (let place = 0, kept = 0; place * FIELDS.length < this.#told.length; place += 1) {
-      if (before[place] !== named[kept]) {
-        gone.push(place);
+    this.#namedStats = named;
+    const removed: number[] = [];
+    const reported: number[] = [];
+    for (
+      let pathIndex = 0, currentIndex = 0;
+      pathIndex * FIELDS.length < this.#reported.length;
+      pathIndex += 1
+    ) {
+      if (before[pathIndex] !== named[currentIndex]) {
+        removed.push(pathIndex);
         continue;
       }
-      kept += 1;
-      const first = place * FIELDS.length;
-      for (let at = first; at < first + FIELDS.length; at += 1) told.push(this.#told[at] as number);
+      currentIndex += 1;
+      const first = pathIndex * FIELDS.length;
+      for (let index = first; index < first + FIELDS.length; index += 1)
+        reported.push(this.#reported[index] as number);
     }
-    this.#told = told;
-    return gone;
+    this.#reported = reported;
+    return removed;
   }
 
-  #takePaths(from: number, end: number): PathsPart {
+  #takePaths(from: number, end: number): PathCounts {
     const paths: StatsPath[] = [];
     const added: number[] = [];
     const changed: TallyReport[] = [];
-    const told = this.#told;
+    const reported = this.#reported;
     const to = Math.min(from + REPORT_PATHS_MAX, end);
-    for (const [index, { at, stats, tallies }] of this.#named.slice(from, to).entries()) {
-      const place = from + index;
-      const first = place * FIELDS.length;
-      if (told.length === first) {
-        paths.push(at);
-        for (const _ of FIELDS) told.push(0);
+    for (const [index, { statsPath, stats, tallies }] of this.#namedStats
+      .slice(from, to)
+      .entries()) {
+      const pathIndex = from + index;
+      const first = pathIndex * FIELDS.length;
+      if (reported.length === first) {
+        paths.push(statsPath);
+        for (const _ of FIELDS) reported.push(0);
       }
-      for (const tally of tallies) this.#takeTally(place, tally, changed);
-      if (!FIELDS.some((field, offset) => stats[field] !== told[first + offset])) continue;
-      added.push(place);
+      for (const tally of tallies) this.#takeTally(pathIndex, tally, changed);
+      if (!FIELDS.some((field, offset) => stats[field] !== reported[first + offset])) continue;
+      added.push(pathIndex);
       for (const [offset, field] of FIELDS.entries()) {
-        added.push(stats[field] - (told[first + offset] as number));
-        told[first + offset] = stats[field];
+        added.push(stats[field] - (reported[first + offset] as number));
+        reported[first + offset] = stats[field];
       }
     }
     return { paths, added, tallies: changed };
   }
 
-  #takeTally(place: number, tally: RuleTally, changed: TallyReport[]): void {
-    const { within, over, shadowed, fullest } = tally;
-    // Most limits of large files are never hit.
-    if (this.#toldTallies === null || within + over + shadowed + fullest === 0) return;
-    const told = this.#toldTallies.get(tally) ?? TALLY_FIELDS.map(() => 0);
-    if (TALLY_FIELDS.every((field, index) => tally[field] === told[index])) return;
+  #takeTally(pathIndex: number, tally: RuleTally, changed: TallyReport[]): void {
+    const { within, over, shadowed, rejections, shadowRejections, peakUtilization } = tally;
+    const activity = within + over + shadowed + rejections + shadowRejections + peakUtilization;
+    // Most limits in large files are never hit.
+    if (this.#reportedTallies === null || activity === 0) return;
+    const reported = this.#reportedTallies.get(tally) ?? TALLY_FIELDS.map(() => 0);
+    if (TALLY_FIELDS.every((field, index) => tally[field] === reported[index])) return;
     const numbers = TALLY_FIELDS.map((field, index) => {
-      const before = index < SUMS.length ? (told[index] as number) : 0;
-      told[index] = tally[field];
+      const before = index < SUMS.length ? (reported[index] as number) : 0;
+      reported[index] = tally[field];
       return tally[field] - before;
     });
-    this.#toldTallies.set(tally, told);
-    changed.push([place, tally.limit, numbers]);
+    this.#reportedTallies.set(tally, reported);
+    changed.push([pathIndex, tally.limit, numbers]);
   }
 
-  #takeService(): ServicePart {
-    const { responseTimes, commandTimes, jsonTimes, parts } = this.#service;
+  #takeService(): ServiceWideCounts {
+    const { responseTimes, commandTimes, jsonTimes, components } = this.#service;
     const methods = Object.entries(responseTimes) as [RpcMethodName, DurationHistogram][];
-    const notFound = Array.from(this.#book.notFound(), ([domain, count]) => {
-      const [added = 0] = this.#added(`domain ${domain}`, [count]);
+    const notFound = Array.from(this.#registry.notFound(), ([domain, count]) => {
+      const [added = 0] = this.#takeDeltas(`domain ${domain}`, [count]);
       return [domain, added] as const;
     });
     return {
       notFound: notFound.filter(([, added]) => added !== 0),
-      service: this.#added(
+      service: this.#takeDeltas(
         'service',
         SERVICE_FIELDS.map((field) => this.#service[field]),
       ),
-      answers: this.#added('answers', answersOf(this.#service)),
-      jsonTimes: this.#added('json', jsonTimes.state()),
+      responses: this.#takeDeltas('responses', listResponseCounts(this.#service)),
+      paymentsOverLimit: this.#takeDeltas('payments', [this.#service.paymentsOverLimit])[0] ?? 0,
+      jsonTimes: this.#takeDeltas('json', jsonTimes.snapshot()),
       times: methods.map(([method, histogram]) => [
         method,
-        this.#added(`call ${method}`, histogram.state()),
+        this.#takeDeltas(`call ${method}`, histogram.snapshot()),
       ]),
       commandTimes: Array.from(commandTimes, ([pool, histogram]) => [
         pool,
-        this.#added(`pool ${pool}`, histogram.state()),
+        this.#takeDeltas(`pool ${pool}`, histogram.snapshot()),
       ]),
-      parts: parts.all().map((stat) => {
-        const [added = 0] = this.#added(`part ${stat.name}`, [stat.value]);
+      components: components.list().map((stat) => {
+        const [added = 0] = this.#takeDeltas(`part ${stat.name}`, [stat.value]);
         return { ...stat, added };
       }),
     };
   }
 
-  #added(name: string, now: readonly number[]): number[] {
-    const added = addedTo(this.#toldNumbers.get(name) ?? [], now);
-    this.#toldNumbers.set(name, now);
+  #takeDeltas(name: string, current: readonly number[]): number[] {
+    const added = computeDeltas(this.#reportedValues.get(name) ?? [], current);
+    this.#reportedValues.set(name, current);
     return added;
   }
 }
 
-function addedTo(before: readonly number[], now: readonly number[]): number[] {
-  return now.map((value, index) => value - (before[index] ?? 0));
+function computeDeltas(before: readonly number[], current: readonly number[]): number[] {
+  return current.map((value, index) => value - (before[index] ?? 0));
 }
 
-function answersOf({ answers, degradedAnswers }: ServiceCounts): number[] {
-  return [answers, degradedAnswers].flatMap((counts) => ANSWER_KINDS.map((kind) => counts[kind]));
+function listResponseCounts({ responses, degradedResponses }: ServiceCounts): number[] {
+  return [responses, degradedResponses].flatMap((counts) =>
+    RESPONSE_KINDS.map((kind) => counts[kind]),
+  );
 }
 
-/** For who keeps something for each place: `gone` is of a report. */
-export function withoutPlaces<T>(places: T[], gone: readonly number[]): T[] {
-  if (gone.length === 0) return places;
-  const all = new Set(gone);
-  return places.filter((_, place) => !all.has(place));
+/** Applies a report's `removed` indexes to a list that has one item per path. */
+export function removeIndexes<T>(items: T[], removed: readonly number[]): T[] {
+  if (removed.length === 0) return items;
+  const indexes = new Set(removed);
+  return items.filter((_, pathIndex) => !indexes.has(pathIndex));
 }
 
-/** One for each process that reports: places in its list are its own. */
+/** Each reporting process needs its own receiver, because path indexes differ between processes. */
 export class CountsReceiver {
-  readonly #book: RuleStatsBook;
+  readonly #registry: RuleStatsRegistry;
   readonly #service: ServiceCounts;
-  #places: StatsPath[] = [];
-  /** By place, as long as nothing is taken out of the book. */
-  #found: RuleStats[] = [];
-  #named: readonly NamedStats[] | null = null;
-  /** What the process measures now, and takes with it when it ends. */
+  #paths: StatsPath[] = [];
+  /** A cache by path index, valid until the registry removes a path. */
+  #statsCache: RuleStats[] = [];
+  #namedStats: readonly NamedStats[] | null = null;
+  /** The reporting process's current gauge values, which are subtracted when it exits. */
   readonly #gauges = new Map<string, number>();
 
-  constructor(book: RuleStatsBook, service: ServiceCounts) {
-    this.#book = book;
+  constructor({ registry, service }: ProcessCounts) {
+    this.#registry = registry;
     this.#service = service;
   }
 
   add(report: CountsReport): void {
-    const { paths, added, notFound, service, times, commandTimes, parts } = report;
-    const { named } = this.#book;
-    if (report.gone.length > 0 || named !== this.#named) this.#found = [];
-    this.#named = named;
-    this.#places = withoutPlaces(this.#places, report.gone);
-    for (const path of paths) this.#places.push(path);
+    const { paths, added, notFound, service, times, commandTimes, components } = report;
+    const { named } = this.#registry;
+    if (report.removed.length > 0 || named !== this.#namedStats) this.#statsCache = [];
+    this.#namedStats = named;
+    this.#paths = removeIndexes(this.#paths, report.removed);
+    for (const path of paths) this.#paths.push(path);
     for (let index = 0; index < added.length; index += 1 + FIELDS.length) {
-      const place = added[index] as number;
-      const stats = this.#found[place] ?? this.#book.statsAt(this.#places[place] as StatsPath);
-      this.#found[place] = stats;
+      const pathIndex = added[index] as number;
+      const stats =
+        this.#statsCache[pathIndex] ??
+        this.#registry.findReportedStats(this.#paths[pathIndex] as StatsPath);
+      this.#statsCache[pathIndex] = stats;
       for (const [offset, field] of FIELDS.entries()) {
         stats[field] += added[index + 1 + offset] as number;
       }
     }
-    for (const [place, limit, numbers] of report.tallies) {
-      const { domain, path } = this.#places[place] as StatsPath;
-      const tally = this.#book.ruleTally(domain, path, limit);
+    for (const [pathIndex, limit, numbers] of report.tallies) {
+      const { domain, path } = this.#paths[pathIndex] as StatsPath;
+      const tally = this.#registry.getRuleTally(domain, path, limit);
       for (const [index, field] of SUMS.entries()) tally[field] += numbers[index] as number;
       for (const [index, field] of PEAKS.entries()) {
         tally[field] = Math.max(tally[field], numbers[SUMS.length + index] as number);
       }
     }
-    for (const [domain, count] of notFound) this.#book.domainNotFound(domain, count);
+    for (const [domain, count] of notFound) this.#registry.domainNotFound(domain, count);
     for (const [index, field] of SERVICE_FIELDS.entries()) {
       this.#service[field] += service[index] ?? 0;
     }
     for (const [method, counts] of times) this.#service.responseTimes[method].add(counts);
-    const { answers, degradedAnswers, jsonTimes } = this.#service;
-    for (const [index, kind] of ANSWER_KINDS.entries()) {
-      answers[kind] += report.answers[index] ?? 0;
-      degradedAnswers[kind] += report.answers[ANSWER_KINDS.length + index] ?? 0;
+    const { responses, degradedResponses, jsonTimes } = this.#service;
+    for (const [index, kind] of RESPONSE_KINDS.entries()) {
+      responses[kind] += report.responses[index] ?? 0;
+      degradedResponses[kind] += report.responses[RESPONSE_KINDS.length + index] ?? 0;
     }
+    this.#service.paymentsOverLimit += report.paymentsOverLimit;
     jsonTimes.add(report.jsonTimes);
-    for (const [pool, counts] of commandTimes) this.#service.commandTimesOf(pool).add(counts);
-    for (const { name, kind, value, added: more } of parts) {
-      this.#service.parts.add({ name, kind, value: more });
+    for (const [pool, counts] of commandTimes) this.#service.getCommandTimes(pool).add(counts);
+    for (const { name, kind, value, added: delta } of components) {
+      this.#service.components.add({ name, kind, value: delta });
       if (kind === 'gauge') this.#gauges.set(name, value);
     }
   }
 
-  /** The process has ended: its counts stay. */
+  /** Call when the reporting process exits. Removes its gauges and keeps its counters. */
   end(): void {
     for (const [name, value] of this.#gauges) {
-      this.#service.parts.add({ name, kind: 'gauge', value: -value });
+      this.#service.components.add({ name, kind: 'gauge', value: -value });
     }
     this.#gauges.clear();
   }

@@ -1,52 +1,56 @@
 /**
- * Durations counted into fixed buckets: some nanoseconds per observation, no allocation, read at a
- * scrape. In seconds the bounds hold those of the reference's default histogram (5 ms to 10 s), so
- * that old queries by `le` go on working, finer ones, since answers take microseconds here, and the 20 ms
- * that Envoy waits unless told otherwise.
+ * A fixed-bucket histogram that is fast enough for the request path and does not allocate. The bounds include
+ * envoyproxy/ratelimit's defaults (5 ms to 10 s), so existing `le` queries keep working. They add sub-millisecond
+ * buckets and Envoy's default timeout of 20 ms.
  */
 import type { DurationMs } from '../core/time.ts';
 
-/** Upper bounds in milliseconds, included in their bucket. */
+/** Inclusive upper bounds. */
 export const BUCKET_BOUNDS_MS: readonly DurationMs[] = [
   0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 20, 25, 50, 100, 250, 500, 1000, 2500, 5000, 10_000,
 ];
 
-/** The longest duration that has a count of its own among the whole milliseconds; longer ones share it. */
-export const WHOLE_MS_MAX = 1000;
+/** For statsd, durations are also counted per whole millisecond, up to this value. Longer ones count as this value. */
+export const PER_MS_DURATION_MAX = 1000;
 
-/** Where the whole milliseconds begin in what `state` gives. */
-const FIRST_WHOLE_MS = BUCKET_BOUNDS_MS.length + 2;
+/** The offset of the per-millisecond counts in a snapshot. */
+const MILLISECOND_BUCKETS_OFFSET = BUCKET_BOUNDS_MS.length + 2;
 
-/** Of what `state` gives, or a difference of two: how many calls took each number of whole milliseconds. */
-export function wholeMsOf(state: readonly number[]): readonly number[] {
-  return state.slice(FIRST_WHOLE_MS);
+/** Extracts the per-millisecond counts from a snapshot or a delta of two snapshots. */
+export function getMillisecondBuckets(snapshot: readonly number[]): readonly number[] {
+  return snapshot.slice(MILLISECOND_BUCKETS_OFFSET);
 }
 
 export class DurationHistogram {
   readonly boundsMs: readonly DurationMs[];
-  /** Per bucket, not cumulative; the last is for what is beyond all bounds. */
+  /** Per bucket, not cumulative. The last bucket is +Inf. */
   readonly #counts: Float64Array;
-  /** How many took 0 ms, 1 ms and so on, cut to whole ones as the reference does; null unless wanted. */
-  readonly #wholeMs: Float64Array | null;
+  /**
+   * The number of observations for each whole millisecond, rounded down as in envoyproxy/ratelimit. Null unless
+   * enabled.
+   */
+  readonly #millisecondBuckets: Float64Array | null;
   #sumMs = 0;
 
-  /** `withWholeMs`: for a sink that is told each duration, as statsd is, and with the usual bounds only. */
-  constructor(withWholeMs = false, boundsMs = BUCKET_BOUNDS_MS) {
+  /** `withPerMsCounts` is for sinks that need individual durations, such as statsd. It requires the default bounds. */
+  constructor(withMillisecondBuckets = false, boundsMs = BUCKET_BOUNDS_MS) {
     this.boundsMs = boundsMs;
     this.#counts = new Float64Array(boundsMs.length + 1);
-    this.#wholeMs = withWholeMs ? new Float64Array(WHOLE_MS_MAX + 1) : null;
+    this.#millisecondBuckets = withMillisecondBuckets
+      ? new Float64Array(PER_MS_DURATION_MAX + 1)
+      : null;
   }
 
-  /** A duration that is no number, or negative as after a clock's step, counts as 0. */
-  observe(durationMs: DurationMs, times = 1): void {
+  /** NaN and negative durations, as after a clock step, count as 0. */
+  observe(durationMs: DurationMs, count = 1): void {
     const ms = durationMs > 0 ? durationMs : 0;
     const { boundsMs } = this;
     let bucket = 0;
     while (bucket < boundsMs.length && ms > (boundsMs[bucket] as number)) bucket += 1;
-    (this.#counts[bucket] as number) += times;
-    this.#sumMs += ms * times;
-    if (this.#wholeMs !== null) {
-      (this.#wholeMs[Math.min(Math.trunc(ms), WHOLE_MS_MAX)] as number) += times;
+    (this.#counts[bucket] as number) += count;
+    this.#sumMs += ms * count;
+    if (this.#millisecondBuckets !== null) {
+      (this.#millisecondBuckets[Math.min(Math.trunc(ms), PER_MS_DURATION_MAX)] as number) += count;
     }
   }
 
@@ -58,24 +62,25 @@ export class DurationHistogram {
     return this.#sumMs;
   }
 
-  /** Each bucket, the sum in milliseconds, the whole milliseconds: for another process, which adds it. */
-  state(): number[] {
-    return [...this.#counts, this.#sumMs, ...(this.#wholeMs ?? [])];
+  /** Returns the bucket counts, the sum in milliseconds and the per-millisecond counts. */
+  snapshot(): number[] {
+    return [...this.#counts, this.#sumMs, ...(this.#millisecondBuckets ?? [])];
   }
 
-  /** What another histogram has more of now than before, as `state` says it. */
-  add(state: readonly number[]): void {
+  /** Adds another histogram's snapshot, or a delta of two. */
+  add(snapshot: readonly number[]): void {
     for (const bucket of this.#counts.keys()) {
-      (this.#counts[bucket] as number) += state[bucket] ?? 0;
+      (this.#counts[bucket] as number) += snapshot[bucket] ?? 0;
     }
-    this.#sumMs += state[this.#counts.length] ?? 0;
-    const wholeMs = this.#wholeMs;
-    if (wholeMs === null) return;
-    for (const ms of wholeMs.keys()) (wholeMs[ms] as number) += state[FIRST_WHOLE_MS + ms] ?? 0;
+    this.#sumMs += snapshot[this.#counts.length] ?? 0;
+    const millisecondBuckets = this.#millisecondBuckets;
+    if (millisecondBuckets === null) return;
+    for (const ms of millisecondBuckets.keys())
+      (millisecondBuckets[ms] as number) += snapshot[MILLISECOND_BUCKETS_OFFSET + ms] ?? 0;
   }
 
-  /** Observations at or below each bound. */
-  cumulative(): number[] {
+  /** Returns the number of observations at or below each bound. */
+  computeCumulativeCounts(): number[] {
     let sum = 0;
     return this.boundsMs.map((_, bucket) => {
       sum += this.#counts[bucket] as number;

@@ -1,7 +1,8 @@
 /**
- * A log message as one line, text or JSON. Values may come from hostile callers: whatever could end
- * a line, colour a terminal or turn text around is escaped, and long values are cut.
+ * Formats a log entry as one line of text or JSON. Values may come from hostile callers, so line breaks, terminal
+ * controls and bidirectional marks are escaped, and long values are truncated.
  */
+import { truncate } from '../core/visible-text.ts';
 
 export type LogLevelName = 'TRACE' | 'DEBUG' | 'INFO' | 'WARN' | 'ERROR' | 'FATAL' | 'PANIC';
 export type LogFields = Readonly<Record<string, string | number | boolean | null | undefined>>;
@@ -13,12 +14,11 @@ export interface LogEntry {
   readonly fields: LogFields;
 }
 
-/** Longest value, in UTF-16 units: a stack trace fits. */
+/** In UTF-16 code units. Long enough for a stack trace. */
 const VALUE_LENGTH_MAX = 2048;
-/** Most fields of a line. */
 const FIELDS_MAX = 32;
 
-/** The reference's level names, which its users' log queries have. */
+/** The level names of envoyproxy/ratelimit, which existing log queries use. */
 const LEVEL_TEXT: Readonly<Record<LogLevelName, string>> = {
   TRACE: 'trace',
   DEBUG: 'debug',
@@ -29,50 +29,49 @@ const LEVEL_TEXT: Readonly<Record<LogLevelName, string>> = {
   PANIC: 'panic',
 };
 
-/** Names of our own fields, which a field of the message must not replace. */
+/** Built-in fields, which a message's fields must not overwrite. */
 const RESERVED = new Set(['@timestamp', '@message', 'time', 'msg', 'level']);
 const PLAIN = /^[\w.:/@+*-]+$/;
-/** Harmless to JSON but not to terminals and eyes: C1 controls, line and bidirectional marks. */
-const UNSEEN = /[\u007f-\u009f\u200b-\u200f\u2028-\u202e\u2066-\u2069\ufeff]/g;
+/** Valid in JSON but unsafe to display: C1 controls, line separators and bidirectional marks. */
+const INVISIBLE = /[\u007f-\u009f\u200b-\u200f\u2028-\u202e\u2066-\u2069\ufeff]/g;
 
 /** `time="…" level=info msg="…" key=value` */
-export function textLine({ time, level, message, fields }: LogEntry): string {
-  let line = `time="${time}" level=${LEVEL_TEXT[level]} msg=${quoted(message)}`;
-  for (const [name, value] of shownFields(fields)) {
+export function formatTextLine({ time, level, message, fields }: LogEntry): string {
+  let line = `time="${time}" level=${LEVEL_TEXT[level]} msg=${quote(message)}`;
+  for (const [name, value] of sanitizeFields(fields)) {
     const text = String(value);
-    line += ` ${name}=${PLAIN.test(text) ? text : quoted(text)}`;
+    line += ` ${name}=${PLAIN.test(text) ? text : quote(text)}`;
   }
   return line;
 }
 
 /** `{"@timestamp":"…","@message":"…","level":"info","key":"value"}` */
-export function jsonLine({ time, level, message, fields }: LogEntry): string {
-  let line = `{"@timestamp":"${time}","@message":${quoted(message)},"level":"${LEVEL_TEXT[level]}"`;
-  for (const [name, value] of shownFields(fields)) {
-    line += `,"${name}":${typeof value === 'string' ? quoted(value) : JSON.stringify(value)}`;
+export function formatJsonLine({ time, level, message, fields }: LogEntry): string {
+  let line = `{"@timestamp":"${time}","@message":${quote(message)},"level":"${LEVEL_TEXT[level]}"`;
+  for (const [name, value] of sanitizeFields(fields)) {
+    line += `,"${name}":${typeof value === 'string' ? quote(value) : JSON.stringify(value)}`;
   }
   return `${line}}`;
 }
 
-function shownFields(fields: LogFields): [string, string | number | boolean | null][] {
+function sanitizeFields(fields: LogFields): [string, string | number | boolean | null][] {
   return Object.entries(fields)
     .filter((field): field is [string, string | number | boolean | null] => field[1] !== undefined)
     .slice(0, FIELDS_MAX)
-    .map(([name, value]) => [fieldName(name), typeof value === 'string' ? cut(value) : value]);
+    .map(([name, value]) => [
+      sanitizeFieldName(name),
+      typeof value === 'string' ? truncate(value, VALUE_LENGTH_MAX) : value,
+    ]);
 }
 
-function fieldName(name: string): string {
+function sanitizeFieldName(name: string): string {
   const safe = name.replaceAll(/[^\w.@-]/g, '_');
   return RESERVED.has(safe) ? `fields.${safe}` : safe;
 }
 
-function quoted(text: string): string {
-  return JSON.stringify(cut(text)).replaceAll(
-    UNSEEN,
+function quote(text: string): string {
+  return JSON.stringify(truncate(text, VALUE_LENGTH_MAX)).replaceAll(
+    INVISIBLE,
     (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`,
   );
-}
-
-function cut(text: string): string {
-  return text.length > VALUE_LENGTH_MAX ? `${text.slice(0, VALUE_LENGTH_MAX)}…` : text;
 }

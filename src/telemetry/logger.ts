@@ -1,22 +1,21 @@
 /**
- * Structured log: a constant message and fields, one line each, by level. Messages are constants so
- * that they can be searched for and kept from flooding the log; what varies goes into fields.
- * Logging never throws: a log that cannot be written must not fail a request.
+ * A structured logger. Messages are constants, so that they can be searched for and their repeats throttled; variable
+ * data goes into fields. Logging never throws, because a log failure must not fail a request.
  */
 import type { WallMs } from '../core/time.ts';
-import { jsonLine, type LogFields, type LogLevelName, textLine } from './log-line.ts';
+import { formatJsonLine, formatTextLine, type LogFields, type LogLevelName } from './log-line.ts';
 import { RepeatGuard } from './repeat-guard.ts';
 
 export type { LogFields, LogLevelName } from './log-line.ts';
 
 export interface LoggerOptions {
-  /** Least severe level that is written. */
+  /** The lowest level that is written. */
   readonly level: LogLevelName;
   readonly format: 'text' | 'json';
-  /** Takes a line with its line end, for instance to stderr. */
+  /** Receives a line including its newline. */
   readonly write: (line: string) => void;
   readonly now: () => WallMs;
-  /** Fields of every line: which process it is, say. */
+  /** Added to every line, for example to identify the process. */
   readonly fields?: LogFields;
 }
 
@@ -72,24 +71,25 @@ export class Logger {
 
   log(level: LogLevelName, message: string, fields: LogFields): void {
     if (!this.isEnabled(level)) return;
-    const suppressed = this.#repeats.admit(message, this.#options.now());
+    const suppressed = this.#repeats.record(message, this.#options.now());
     if (suppressed < 0) return;
     this.#write(level, message, suppressed === 0 ? fields : { ...fields, suppressed });
   }
 
-  /** Writes whatever the level is: what runs, at start, and what a person must know. */
+  /**
+   * Bypasses the log level and the throttling of repeats. For startup information and notices that operators must see.
+   */
   announce(message: string, fields: LogFields = NO_FIELDS, level: LogLevelName = 'INFO'): void {
     this.#write(level, message, fields);
   }
 
-  /** Tells of messages left out that nothing told of yet. For the end of the program. */
+  /** Logs suppression counts that have not been reported yet. Call at shutdown. */
   flush(): void {
-    for (const [message, suppressed] of this.#repeats.takeUntold()) {
-      this.#write('INFO', 'messages were left out', { message, suppressed });
+    for (const [message, suppressed] of this.#repeats.takeUnreported()) {
+      this.#write('INFO', 'suppressed repeated messages', { message, suppressed });
     }
   }
 
-  /** Messages left out because the same message came too often. */
   get suppressedCount(): number {
     return this.#repeats.suppressedCount;
   }
@@ -97,12 +97,12 @@ export class Logger {
   #write(level: LogLevelName, message: string, fields: LogFields): void {
     const { format, write, now } = this.#options;
     try {
-      const all =
+      const allFields =
         this.#options.fields === undefined ? fields : { ...fields, ...this.#options.fields };
-      const entry = { time: new Date(now()).toISOString(), level, message, fields: all };
-      write(`${format === 'json' ? jsonLine(entry) : textLine(entry)}\n`);
+      const entry = { time: new Date(now()).toISOString(), level, message, fields: allFields };
+      write(`${format === 'json' ? formatJsonLine(entry) : formatTextLine(entry)}\n`);
     } catch {
-      // There is nowhere left to tell it.
+      // There is nowhere else to report the error.
     }
   }
 }

@@ -1,23 +1,23 @@
 /**
- * How late the event loop is, under the names that prom-client has for it. The library's own watch wakes a process a
- * hundred times a second for ever. This one does so while requests come, and five times when none came for a minute.
+ * Exports event loop delay under prom-client's metric names. prom-client's monitor always wakes the process 100 times
+ * per second. This one drops to 5 times per second after a minute without requests.
  */
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { Gauge, type Registry } from 'prom-client';
 
 type Delays = ReturnType<typeof monitorEventLoopDelay>;
 
-const BUSY_MS = 10;
-const IDLE_MS = 200;
-/** How often it is seen whether requests came. */
-const LOOK_MS = 1000;
-/** Longer than between two scrapes, which must not miss the end of a load. */
-const IDLE_AFTER_LOOKS = 60;
+const BUSY_INTERVAL_MS = 10;
+const IDLE_INTERVAL_MS = 200;
+/** How often to check for new requests. */
+const POLL_INTERVAL_MS = 1000;
+/** Longer than a scrape interval, so that the last samples of a busy period are scraped before they are discarded. */
+const IDLE_AFTER_POLLS = 60;
 const NS_PER_MS = 1e6;
 const NS_PER_SECOND = 1e9;
 
 const LAG = 'nodejs_eventloop_lag';
-/** Numbers of a histogram by the middle of their names. */
+/** The metric name infix, the help text and the reader of each statistic. */
 const STATISTICS: readonly (readonly [string, string, (measured: Delays) => number])[] = [
   ['min', 'minimum', ({ min }) => min],
   ['max', 'maximum', ({ max }) => max],
@@ -28,74 +28,78 @@ const STATISTICS: readonly (readonly [string, string, (measured: Delays) => numb
   ['p99', '99th percentile', (delays) => delays.percentile(99)],
 ];
 
-/** Takes the place of the library's metrics of these names. `requests` is how many came so far. */
-export function watchLoopDelay(registry: Registry, requests: () => number): void {
-  const watch = new LoopDelayWatch(requests);
-  const gauge = (name: string, help: string, collect = (): void => {}): Gauge => {
+/** Replaces prom-client's metrics of the same names. `requests` returns the number of requests so far. */
+export function registerLoopDelay(registry: Registry, requests: () => number): void {
+  const monitor = new LoopDelayMonitor(requests);
+  const replaceGauge = (name: string, help: string, collect = (): void => {}): Gauge => {
     registry.removeSingleMetric(name);
-    // Of several processes the one that is late counts.
+    // With several processes, report the most delayed one.
     const aggregator = name === `${LAG}_min_seconds` ? 'min' : 'max';
     return new Gauge({ name, help, collect, aggregator, registers: [registry] });
   };
-  // Asked before the others, for all of them.
-  const now = gauge(`${LAG}_seconds`, 'Lag of event loop in seconds.', () => {
-    const askedAt = performance.now();
-    setImmediate(() => now.set((performance.now() - askedAt) / 1000));
-    for (const [name, seconds] of watch.take()) gauges.get(name)?.set(seconds);
+  // This gauge is collected first and updates the others.
+  const currentLag = replaceGauge(`${LAG}_seconds`, 'Lag of event loop in seconds.', () => {
+    const collectedAt = performance.now();
+    setImmediate(() => currentLag.set((performance.now() - collectedAt) / 1000));
+    for (const [name, seconds] of monitor.take()) gauges.get(name)?.set(seconds);
   });
   const gauges = new Map(
-    STATISTICS.map(([name, what]) => [
+    STATISTICS.map(([name, description]) => [
       name,
-      gauge(`${LAG}_${name}_seconds`, `The ${what} of the recorded event loop delays.`),
+      replaceGauge(
+        `${LAG}_${name}_seconds`,
+        `The ${description} of the recorded event loop delays.`,
+      ),
     ]),
   );
 }
 
-export class LoopDelayWatch {
+export class LoopDelayMonitor {
   readonly #requests: () => number;
   #seenRequests = 0;
-  #quietLooks = 0;
-  /** How often it looks at the loop now. */
-  everyMs = IDLE_MS;
-  #delays = startedHistogram(IDLE_MS);
+  #idlePolls = 0;
+  /** The current sampling interval. */
+  intervalMs = IDLE_INTERVAL_MS;
+  #delays = startHistogram(IDLE_INTERVAL_MS);
 
   constructor(requests: () => number) {
     this.#requests = requests;
-    setInterval(() => this.#look(), LOOK_MS).unref();
+    setInterval(() => this.#poll(), POLL_INTERVAL_MS).unref();
   }
 
-  /** Seconds by name since the last time; none when it has not looked since. */
+  /** Returns the statistics since the last call, in seconds. Empty if there were no samples. */
   take(): (readonly [name: string, seconds: number])[] {
     const delays = this.#delays;
     if (delays.count === 0) return [];
-    // A delay is what passes between two looks: told as of looks every BUSY_MS, so that it means the same at all times.
-    const moreNs = (this.everyMs - BUSY_MS) * NS_PER_MS;
-    const seen = STATISTICS.map(([name, , read]) => {
-      const ns = read(delays) - (name === 'stddev' ? 0 : moreNs);
+    // Each sample includes the sampling interval. Subtract the part above BUSY_INTERVAL_MS, so that idle and busy
+    // values are comparable.
+    const extraNs = (this.intervalMs - BUSY_INTERVAL_MS) * NS_PER_MS;
+    const statistics = STATISTICS.map(([name, , read]) => {
+      const ns = read(delays) - (name === 'stddev' ? 0 : extraNs);
       return [name, ns / NS_PER_SECOND] as const;
     });
     delays.reset();
-    return seen;
+    return statistics;
   }
 
-  #look(): void {
+  #poll(): void {
     const requests = this.#requests();
-    this.#quietLooks = requests === this.#seenRequests ? this.#quietLooks + 1 : 0;
+    this.#idlePolls = requests === this.#seenRequests ? this.#idlePolls + 1 : 0;
     this.#seenRequests = requests;
-    if (this.#quietLooks === 0) this.#lookEvery(BUSY_MS);
-    else if (this.#quietLooks >= IDLE_AFTER_LOOKS) this.#lookEvery(IDLE_MS);
+    if (this.#idlePolls === 0) this.#setResolution(BUSY_INTERVAL_MS);
+    else if (this.#idlePolls >= IDLE_AFTER_POLLS) this.#setResolution(IDLE_INTERVAL_MS);
   }
 
-  #lookEvery(everyMs: number): void {
-    if (everyMs === this.everyMs) return;
-    // One that is started again takes the time that it stood still for a delay.
+  #setResolution(intervalMs: number): void {
+    if (intervalMs === this.intervalMs) return;
+    // Start a new histogram each time, because a re-enabled one would record its pause as a delay.
     this.#delays.disable();
-    this.#delays = startedHistogram(everyMs);
-    this.everyMs = everyMs;
+    this.#delays = startHistogram(intervalMs);
+    this.intervalMs = intervalMs;
   }
 }
 
-function startedHistogram(resolution: number): Delays {
+function startHistogram(resolution: number): Delays {
   const delays = monitorEventLoopDelay({ resolution });
   delays.enable();
   return delays;

@@ -1,4 +1,4 @@
-/** A row of the tables of metrics, and the calls that write one. */
+/** The row type of the metric tables, and its constructors. */
 
 export interface MetricRow<
   N extends string = string,
@@ -9,18 +9,18 @@ export interface MetricRow<
   readonly type: T;
   readonly help: string;
   readonly labels: readonly L[];
-  /** What several worker processes' values become; `sum` when absent, as for all counters. */
-  readonly overWorkers?: 'max' | 'min';
+  /** How the values of several workers are aggregated. Defaults to the sum. */
+  readonly workerAggregation?: 'max' | 'min';
 }
 
-const ofType =
+const createRowFactory =
   <T extends string>(type: T) =>
   <N extends string, L extends string>(
     name: N,
     labels: readonly L[],
-    words: Pick<MetricRow, 'help' | 'overWorkers'>,
-  ): MetricRow<N, L, T> => ({ name, type, labels, ...words });
+    options: Pick<MetricRow, 'help' | 'workerAggregation'>,
+  ): MetricRow<N, L, T> => ({ name, type, labels, ...options });
 
-export const counter = ofType('counter');
-export const gauge = ofType('gauge');
-export const histogram = ofType('histogram');
+export const counter = createRowFactory('counter');
+export const gauge = createRowFactory('gauge');
+export const histogram = createRowFactory('histogram');

@@ -1,281 +1,289 @@
 /**
- * Every metric of our own on the Prometheus page; those of the reference are in reference-metrics.ts,
- * and those of the process itself (`process_*`, `nodejs_*`) are prom-client's. docs/metrics.md is
- * written from both tables, and only names in this one can be registered.
+ * Every `weir_*` metric. Only names in this table can be registered. The metrics of envoyproxy/ratelimit are in
+ * reference-metrics.ts, and `process_*` and `nodejs_*` come from prom-client. docs/reference/metrics.md is generated
+ * from both tables.
  */
-import { ANSWER_METRICS } from './answer-metrics.ts';
+
 import { counter, gauge, histogram } from './metric-row.ts';
 import { QUOTA_METRICS } from './quota-metrics.ts';
+import { RESPONSE_METRICS } from './response-metrics.ts';
 import { RULE_METRICS } from './rule-metrics.ts';
 
-/** Our own. Each is there when the part it tells of runs: weir_redis_* only with Redis. */
+/** A metric is only exported while its component runs: `weir_redis_*` needs Redis. */
 export const WEIR_METRICS = [
   gauge('weir_build_info', ['version'], {
-    overWorkers: 'max',
-    help: 'Always 1: which version runs.',
+    workerAggregation: 'max',
+    help: 'Always 1. The label gives the running version.',
   }),
-  ...ANSWER_METRICS,
+  ...RESPONSE_METRICS,
   ...RULE_METRICS,
-  gauge('weir_rules_loaded', ['domain'], { overWorkers: 'max', help: 'Rules in force by domain.' }),
+  gauge('weir_rules_loaded', ['domain'], {
+    workerAggregation: 'max',
+    help: 'Active rules per domain.',
+  }),
   gauge('weir_rule_set_version', [], {
-    overWorkers: 'min',
-    help: 'Counts up with each rule set that came into force; 0 while none has.',
+    workerAggregation: 'min',
+    help: 'Increases each time a rule set is applied; 0 until the first one is loaded.',
   }),
   gauge('weir_rule_set_loaded_timestamp_seconds', [], {
-    overWorkers: 'max',
-    help: 'When the rule set in force was loaded, in seconds since 1970.',
+    workerAggregation: 'max',
+    help: 'Unix time at which the active rule set was loaded.',
   }),
   gauge('weir_limits_problems', [], {
-    overWorkers: 'max',
-    help: 'Errors found at the last load of the limits files; the rules before it stay in force.',
+    workerAggregation: 'max',
+    help: 'Errors found in the last load of the limits files. The previous rules stay active.',
   }),
   gauge('weir_domains', ['state'], {
-    overWorkers: 'max',
-    help: 'Domains by limits files: current, kept (a file is wrong, its last good rules hold), broken (a file is wrong, and there are no rules).',
+    workerAggregation: 'max',
+    help: 'Domains by state: current, kept (a file is invalid, and the last valid rules apply), broken (a file is invalid, and there are no previous rules).',
   }),
   counter('weir_broken_domain_requests_total', ['mode'], {
-    help: 'Requests for a broken domain, answered as LIMITS_FAILURE_MODE says.',
+    help: 'Requests decided by LIMITS_FAILURE_MODE because their domain has an invalid limits file and no previous rules.',
   }),
   counter('weir_unmatched_descriptors_total', ['domain', 'cause'], {
-    help: 'Descriptors without a limit: domain (no limits file has the domain), rule (no rule of it fits), key (one of required_keys is missing).',
+    help: 'Descriptors that matched no limit, by cause: domain (no limits file defines the domain), rule (no rule matches), key (one of required_keys is missing).',
   }),
   counter('weir_limit_start_missing_total', ['domain'], {
-    help: 'Requests that did not say the day on which their month or year begins, and were counted from the 1st; see starts_on.',
+    help: 'Requests that lacked the start day required by starts_on, so their month or year was counted from the 1st.',
   }),
   gauge('weir_store_healthy', ['store'], {
-    overWorkers: 'min',
-    help: '1 while the store of counters takes charges.',
+    workerAggregation: 'min',
+    help: '1 while the counter store accepts charges.',
   }),
   counter('weir_store_failures_total', ['code'], {
-    help: 'Requests that neither store nor failure mode served: breaker, unavailable, timeout, overloaded, refused.',
+    help: 'Requests that neither the store nor a failure mode decided, by code: breaker, unavailable, timeout, overloaded, refused.',
   }),
   gauge('weir_over_limit_cache_entries', [], {
-    help: 'Counters in the cache of LOCAL_CACHE_SIZE_IN_BYTES.',
+    help: 'Entries in the over-limit cache; see LOCAL_CACHE_SIZE_IN_BYTES.',
   }),
   counter('weir_over_limit_cache_hits_total', [], {
-    help: 'Charges that the cache of counters over their limit answered.',
+    help: 'Charges decided by the over-limit cache.',
   }),
   counter('weir_over_limit_cache_evictions_total', [], {
-    help: 'Entries of that cache that had to make room.',
+    help: 'Entries evicted from the over-limit cache.',
   }),
-  gauge('weir_memory_store_keys', [], { help: 'Counters kept in memory.' }),
+  gauge('weir_memory_store_keys', [], { help: 'Counters in the in-memory store.' }),
   counter('weir_memory_store_evictions_total', [], {
-    help: 'Counters forgotten before their window ended; see MEMORY_KEYS_MAX.',
+    help: 'Counters evicted before their window ended; see MEMORY_KEYS_MAX.',
   }),
   counter('weir_redis_calls_total', ['redis', 'node'], { help: 'Script calls to Redis.' }),
   histogram('weir_redis_call_duration_seconds', ['redis'], {
-    help: 'Time from a script call to its reply, or to the loss of its connection.',
+    help: 'Latency of a Redis script call, until the reply arrives or the connection is lost.',
   }),
   counter('weir_redis_charges_total', ['redis', 'node'], {
-    help: 'Charges in the script calls to Redis.',
+    help: 'Charges sent in Redis script calls.',
   }),
   counter('weir_redis_timeouts_total', ['redis', 'node'], {
-    help: "Requests that Redis did not answer within REDIS_TIMEOUT or the caller's own time.",
+    help: "Requests that got no reply from Redis within REDIS_TIMEOUT or the caller's deadline.",
   }),
   counter('weir_redis_late_calls_total', ['redis', 'node'], {
     help: 'Calls that reached Redis after their deadline and charged nothing.',
   }),
   gauge('weir_redis_clock_ahead_seconds', ['redis', 'node'], {
-    overWorkers: 'max',
-    help: "How far the clock of Redis is ahead of this host's. Windows follow it.",
+    workerAggregation: 'max',
+    help: "How far the Redis clock is ahead of this host's clock. Windows follow the Redis clock.",
   }),
   counter('weir_redis_overloads_total', ['redis', 'node'], {
-    help: 'Requests not sent because REDIS_QUEUED_REQUESTS_MAX waited already.',
+    help: 'Requests not sent to Redis because REDIS_QUEUED_REQUESTS_MAX requests were already queued.',
   }),
   counter('weir_redis_reconnects_total', ['redis', 'node'], {
-    help: 'Connections to Redis made after the first.',
+    help: 'Reconnections to Redis.',
   }),
   counter('weir_redis_errors_total', ['redis', 'node', 'class', 'command'], {
-    help: 'Errors of Redis and of the way there, by class.',
+    help: 'Redis and connection errors, by class.',
   }),
   counter('weir_redis_redirections_total', ['redis', 'kind'], {
-    help: 'Answers of cluster nodes that sent a call elsewhere: moved, ask, or try-again.',
+    help: 'Redis Cluster redirections: moved, ask, try-again.',
   }),
   counter('weir_redis_lost_hits_total', ['redis'], {
     help: 'Hits that Redis had acknowledged and then lost, as in a failover.',
   }),
   counter('weir_redis_forgotten_total', ['redis'], {
-    help: 'Times that Redis had lost its data, or what it knew of this process.',
+    help: 'Times that Redis was found to have lost its data, or the state that it stores for this Weir process.',
   }),
   counter('weir_give_back_hits_total', ['outcome'], {
-    help: "Hits of requests that another server's limit refused: given back, or lost.",
+    help: 'Hits to refund because a limit on another Redis server rejected the request: made (refunded), lost (the refund failed).',
   }),
   gauge('weir_redis_queued_requests', ['redis', 'node'], {
-    help: 'Requests that wait for their call to Redis.',
+    help: 'Requests queued for a Redis call.',
   }),
   counter('weir_requests_too_large_total', [], {
-    help: 'Requests answered OVER_LIMIT because they were larger than REQUEST_MESSAGE_BYTES_MAX, or came in pieces when there was no room for more.',
+    help: 'Requests rejected with OVER_LIMIT because they exceeded REQUEST_MESSAGE_BYTES_MAX, or arrived in fragments while the reassembly memory was full.',
   }),
-  gauge('weir_grpc_connections', [], { help: 'Connections open on the gRPC port.' }),
-  gauge('weir_grpc_calls', [], { help: 'Calls neither answered nor given up.' }),
+  gauge('weir_grpc_connections', [], { help: 'Open connections on the gRPC port.' }),
+  gauge('weir_grpc_calls', [], { help: 'gRPC calls in flight.' }),
   gauge('weir_grpc_assembly_bytes', [], {
-    help: 'Memory of requests that have arrived only in part.',
+    help: 'Memory held by partially received gRPC requests.',
   }),
   counter('weir_grpc_connections_total', ['event'], {
-    help: 'Connections: opened, closed, failed (Weir ended them for what the peer did), given_up (the peer ended them with an error), refused (GRPC_CONNECTIONS_MAX), displaced (idle, closed for a newer one), handshake_failed (TLS).',
+    help: 'gRPC connection events: opened, closed, failed (closed by Weir because the peer misbehaved), given_up (closed by the peer with an error), refused (GRPC_CONNECTIONS_MAX was reached), displaced (idle, and closed to accept a new one), handshake_failed (TLS).',
   }),
   counter('weir_grpc_streams_total', ['event'], {
-    help: 'HTTP/2 streams: opened, closed, refused (GRPC_MAX_CONCURRENT_STREAMS), reset_by_peer, failed (Weir reset them for what the peer did).',
+    help: 'HTTP/2 stream events: opened, closed, refused (GRPC_MAX_CONCURRENT_STREAMS was reached), reset_by_peer, failed (reset by Weir because the peer misbehaved).',
   }),
   counter('weir_grpc_calls_total', ['outcome'], {
-    help: 'Calls: started, refused (unknown, malformed, no gRPC), late (the caller had given up before the answer).',
+    help: 'gRPC calls: started, refused (unknown method, malformed, or not gRPC), late (the deadline passed or the caller canceled before the response).',
   }),
   counter('weir_grpc_bytes_total', ['direction'], {
-    help: 'Bytes of HTTP/2.',
+    help: 'HTTP/2 bytes transferred on the gRPC port.',
   }),
   counter('weir_grpc_header_blocks_decoded_total', [], {
-    help: 'Header blocks read field by field; callers that repeat themselves need few.',
+    help: 'Header blocks that had to be fully decoded. Stays low when callers repeat the same headers.',
   }),
   counter('weir_grpc_floods_total', ['kind'], {
-    help: 'Connections ended for too many frames a second: reset, ping, settings, empty_data, window_update, idle_frame.',
+    help: 'Connections closed for exceeding a frame rate limit: reset, ping, settings, empty_data, window_update, idle_frame.',
   }),
   counter('weir_grpc_bounds_met_total', ['bound'], {
-    help: 'Peers that met a bound: time (too slow), headers (too large), output (answers not read), assembly (requests in part), assembly_total (the same of all connections).',
+    help: 'Times that a gRPC peer reached a resource cap: time (too slow), headers (too large), output (responses not read), assembly (partial requests on one connection), assembly_total (partial requests on all connections).',
   }),
   counter('weir_grpc_tls_reloads_total', ['outcome'], {
-    help: 'Changes of PEM files: applied, failed (the old ones stay in force).',
+    help: 'Reloads of the PEM files: applied, failed (the previous files stay in use).',
   }),
   gauge('weir_overrides', [], {
-    overWorkers: 'max',
-    help: 'Overrides in force.',
+    workerAggregation: 'max',
+    help: 'Active overrides.',
   }),
   gauge('weir_standing_limits', [], {
-    overWorkers: 'max',
-    help: 'Limits of customers that another program has set.',
+    workerAggregation: 'max',
+    help: 'Customer limits set through the admin API.',
+  }),
+  gauge('weir_replication_problem', ['problem'], {
+    workerAggregation: 'max',
+    help: '1 while customer limits or overrides differ from those in Redis (out_of_sync), are known to be incomplete (lost), or have no usable snapshot (snapshot), otherwise 0.',
   }),
   counter('weir_degraded_charges_total', ['mode', 'reason'], {
-    help: 'Charges answered by a failure mode, and why.',
+    help: 'Charges decided by a failure mode, by mode and reason.',
   }),
   gauge('weir_breaker_closed', ['redis', 'node', 'class'], {
-    overWorkers: 'min',
-    help: '1 while Redis is asked normally, 0 while its breaker keeps requests away. node is cluster for a cluster as a whole.',
+    workerAggregation: 'min',
+    help: '1 while the circuit breaker is closed and Weir calls Redis normally, otherwise 0. node is cluster for a Redis Cluster as a whole.',
   }),
   counter('weir_breaker_openings_total', ['redis', 'node', 'class'], {
-    help: 'Times that a breaker stopped asking Redis.',
+    help: 'Times that a Redis circuit breaker opened.',
   }),
   counter('weir_event_loop_stalls_total', [], {
-    help: 'Times that this process itself was late: busy for longer than a quarter of REDIS_TIMEOUT.',
+    help: 'Times that the event loop was blocked for more than a quarter of REDIS_TIMEOUT.',
   }),
   gauge('weir_overloaded', [], {
-    overWorkers: 'max',
-    help: '1 while more calls come than this process can answer.',
+    workerAggregation: 'max',
+    help: '1 while the process receives more calls than it can handle.',
   }),
   gauge('weir_overload_turn_seconds', [], {
-    overWorkers: 'max',
-    help: 'While overloaded: how long a call may have waited before it was read.',
+    workerAggregation: 'max',
+    help: 'Longest time that a call may have waited before Weir read it, while the process is overloaded.',
   }),
   counter('weir_calls_shed_total', ['how'], {
-    help: 'Calls answered without a decision in an overload: no_turn (an error at once, so Envoy may let them pass), repeated (over the limit a moment ago, and refused again).',
+    help: 'Calls handled by load shedding: no_turn (failed immediately, so Envoy may allow the request), repeated (recently over the limit, and rejected again without a check).',
   }),
   gauge('weir_local_share_counters', [], {
-    help: 'Counters that failure mode local knows.',
+    help: 'Counters tracked by the local fallback.',
   }),
   counter('weir_local_share_unknown_total', [], {
-    help: 'Counters that failure mode local has no room for: without Redis they begin at 0.',
+    help: 'Counters that the local fallback had no capacity to track. They start at 0 during a Redis outage.',
   }),
   counter('weir_local_share_evictions_total', [], {
-    help: 'Counters that failure mode local gave up for want of room; see MEMORY_KEYS_MAX.',
+    help: 'Counters evicted from the local fallback; see MEMORY_KEYS_MAX.',
   }),
   gauge('weir_local_ledger_counters', [], {
-    help: 'Counters with hits that Redis has still to be told.',
+    help: 'Counters with locally allowed hits that have not been replayed to Redis yet.',
   }),
   counter('weir_local_hits_replayed_total', [], {
-    help: 'Hits admitted without Redis and charged to it afterwards.',
+    help: 'Hits allowed during a Redis outage and charged to Redis afterward.',
   }),
   counter('weir_local_hits_lost_total', [], {
-    help: 'Hits admitted without Redis and never charged: their window ended first, or there was no room.',
+    help: 'Hits allowed during a Redis outage and never charged, because their window ended or the replay buffer was full.',
   }),
   counter('weir_local_hits_confirmed_total', [], {
-    help: 'Hits admitted without Redis that it had counted after all.',
+    help: 'Hits allowed by the fallback that Redis turned out to have counted.',
   }),
   counter('weir_local_hits_unknown_total', [], {
-    help: 'Hits admitted without Redis and not charged again, as it never told whether it had counted them.',
+    help: 'Hits allowed by the fallback and not replayed, because it is unknown whether Redis counted them.',
   }),
   counter('weir_internal_errors_total', [], {
-    help: 'Answers that a defect of Weir prevented; each is in the log.',
+    help: 'Requests that failed because of a bug in Weir. The log has the details.',
   }),
   gauge('weir_memory_limit_bytes', [], {
-    help: "Memory that the processes may have: the least of machine, container and Node's own limit. To compare process_resident_memory_bytes with.",
+    help: 'Memory available to Weir: the lowest of the host, container and Node.js limits. Compare it with process_resident_memory_bytes.',
   }),
   gauge('weir_metrics_series', [], {
-    overWorkers: 'max',
-    help: 'Stats paths with counts of their own; see METRICS_SERIES_MAX.',
+    workerAggregation: 'max',
+    help: 'Rule paths that have their own rate limit stats; see METRICS_SERIES_MAX.',
   }),
   counter('weir_metrics_other_total', ['cause'], {
-    help: 'Look-ups that were counted as other, by the bound that they met.',
+    help: 'Times that a caller-supplied domain or rule path was counted under the label value other, by the cardinality cap that was reached.',
   }),
   counter('weir_log_messages_suppressed_total', [], {
-    help: 'Log messages left out because they came too often.',
+    help: 'Log messages suppressed because they repeated too often.',
   }),
   gauge('weir_xds_connected', [], {
-    help: '1 while there is a connection to the management server.',
+    help: '1 while Weir is connected to the xDS control plane.',
   }),
   counter('weir_xds_answers_total', ['outcome'], {
-    help: 'Answers of the management server: accepted, partial (in force but for what has errors), repeated (the same again), refused (unreadable).',
+    help: 'Responses from the xDS control plane: accepted, partial (applied except for invalid resources), repeated (unchanged), refused (could not be decoded).',
   }),
   gauge('weir_xds_last_answer_timestamp_seconds', [], {
-    overWorkers: 'max',
-    help: 'When the management server last answered; 0 when never.',
+    workerAggregation: 'max',
+    help: 'Unix time of the last response from the xDS control plane; 0 if there was none.',
   }),
   counter('weir_xds_stream_failures_total', [], {
-    help: 'Connections to the management server that ended or could not be made.',
+    help: 'Streams to the xDS control plane that ended or could not be established.',
   }),
   counter('weir_statsd_dropped_lines_total', [], {
-    help: 'Lines for statsd that had no room, as it was away or slow.',
+    help: 'statsd lines dropped because the server was unavailable or slow and the buffer was full.',
   }),
   counter('weir_trace_spans_total', ['result'], {
-    help: 'Spans of traced requests: sent, failed (the collector did not take them), dropped (no room).',
+    help: 'Trace spans: sent, failed (the collector did not accept them), dropped (the queue was full).',
   }),
   ...QUOTA_METRICS,
   counter('weir_events_written_total', ['kind'], {
     help: 'Events written to their Redis Stream.',
   }),
   counter('weir_events_dropped_total', ['kind', 'reason'], {
-    help: 'Events that were not written: queue (too many waited), fenced (a later leader has spoken), stopped (this process ended first).',
+    help: 'Events that were not written: queue (the queue was full), fenced (a newer leader has written), stopped (the process exited first).',
   }),
-  gauge('weir_events_queued', ['kind'], { help: 'Events that wait to be written.' }),
+  gauge('weir_events_queued', ['kind'], { help: 'Events queued for writing.' }),
   gauge('weir_events_lag_seconds', ['kind'], {
-    overWorkers: 'max',
-    help: 'Age of the oldest event that waits to be written.',
+    workerAggregation: 'max',
+    help: 'Age of the oldest queued event.',
   }),
   counter('weir_events_suppressed_total', ['bound'], {
-    help: 'What abuse events leave out: rate (too many events), keys (too many counters).',
+    help: 'Abuse events suppressed by a cap: rate (too many events), keys (too many counters).',
   }),
   counter('weir_events_errors_total', ['class'], {
-    help: 'Errors of the connection for events; each write is tried again.',
+    help: 'Errors on the Redis connection for events. Failed writes are retried.',
   }),
   gauge('weir_http_connections', ['port'], {
-    help: 'Connections open on the HTTP ports.',
+    help: 'Open connections on the HTTP ports.',
   }),
   gauge('weir_http_bodies_bytes', [], {
-    help: 'Memory of large bodies of `/json` that have arrived only in part.',
+    help: 'Memory held by partially received large `/json` bodies.',
   }),
   counter('weir_http_bounds_met_total', ['port', 'bound'], {
-    help: 'Clients of the HTTP ports that met a bound: connections (an idle one was closed for a newer one), busy (a new one was closed, as none was idle), bodies (a large body was refused, as unfinished ones held the memory).',
+    help: 'Times that an HTTP port reached a resource cap: connections (an idle connection was closed to accept a new one), busy (a new connection was closed because none was idle), bodies (a large body was not accepted because partial bodies had filled the memory).',
   }),
   counter('weir_refused_callers_total', ['cause'], {
-    help: 'Callers that TLS turned away on the gRPC port: certificate (none, untrusted, expired, revoked), name (GRPC_CLIENT_TLS_SAN), protocol (no HTTP/2), handshake (it failed; the caller may have refused our certificate). Nobody limits their requests.',
+    help: 'Failed TLS connections on the gRPC port: certificate (missing, untrusted, expired or revoked), name (does not match GRPC_CLIENT_TLS_SAN), protocol (not HTTP/2), handshake (failed, possibly because the caller distrusts the server certificate). Requests from these callers are not rate limited.',
   }),
   counter('weir_http_refused_callers_total', ['cause'], {
-    help: 'Callers that TLS turned away on the HTTP port, with HTTP_SERVER_USE_TLS.',
+    help: 'Failed TLS connections on the HTTP port, with HTTP_SERVER_USE_TLS.',
   }),
   gauge('weir_certificate_begin_timestamp_seconds', ['certificate'], {
-    overWorkers: 'min',
-    help: 'From when that certificate is valid.',
+    workerAggregation: 'min',
+    help: 'Unix time at which a certificate becomes valid.',
   }),
   gauge('weir_certificate_end_timestamp_seconds', ['certificate'], {
-    overWorkers: 'min',
-    help: 'When a certificate expires, in seconds since 1970: ours (grpc, http, redis, redis_per_second, peers, xds), the last of GRPC_CLIENT_TLS_CACERT (client_authority); or when a new GRPC_CLIENT_TLS_CRL is due (client_revocations).',
+    workerAggregation: 'min',
+    help: "Unix time at which a certificate expires: Weir's own (grpc, http, redis, redis_per_second, peers, xds) or the last CA in GRPC_CLIENT_TLS_CACERT (client_authority). For client_revocations, the time at which GRPC_CLIENT_TLS_CRL is due for an update.",
   }),
   gauge('weir_workers', ['state'], {
-    help: 'Worker processes: starting, serving, draining.',
+    help: 'Worker processes by state: starting, serving, draining.',
   }),
   counter('weir_worker_restarts_total', ['cause'], {
-    help: 'Worker processes that were replaced: crashed, hung.',
+    help: 'Worker restarts by cause: crashed, hung.',
   }),
 ];
 
 type WeirRow = (typeof WEIR_METRICS)[number];
 export type WeirMetricName = WeirRow['name'];
-/** Names of a metric's labels; never for one without. */
-export type LabelOf<N extends WeirMetricName> = Extract<WeirRow, { name: N }>['labels'][number];
+/** The label names of a metric, or `never` if it has none. */
+export type LabelName<N extends WeirMetricName> = Extract<WeirRow, { name: N }>['labels'][number];

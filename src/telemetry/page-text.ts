@@ -1,63 +1,66 @@
-/** Pieces of the Prometheus text format that both forms of the reference's page are made of. */
+/** Helpers for the Prometheus text format. */
 import type { Registry } from 'prom-client';
 import type { DurationHistogram } from './duration-histogram.ts';
 import type { MetricRow } from './metric-row.ts';
-import { formatSample } from './sample.ts';
 
-/** What comes before the lines of a metric. */
-export function familyHeader({ name, help, type }: Omit<MetricRow, 'labels'>): string {
+/** Go uses exponent notation from 10^6 up and below 10^-4. */
+const LARGE_EXPONENT_MIN = 6;
+const PLAIN_NUMBER_LIMIT = 10 ** LARGE_EXPONENT_MIN;
+const PLAIN_EXPONENT_MIN = -4;
+
+export function formatFamilyHeader({ name, help, type }: Omit<MetricRow, 'labels'>): string {
   return `# HELP ${name} ${help}\n# TYPE ${name} ${type}\n`;
 }
 
-export interface HistogramPlace {
+export interface HistogramTarget {
   readonly metric: string;
   /** `{a="b"}`, or ''. */
   readonly labels: string;
   readonly scale: number;
 }
 
-/** The lines of a histogram whose values are milliseconds times `scale`. */
-export function histogramLines(
-  { metric, labels, scale }: HistogramPlace,
+/** Values are exported as milliseconds times `scale`. */
+export function formatHistogram(
+  { metric, labels, scale }: HistogramTarget,
   times: DurationHistogram,
   tags: string,
 ): string {
-  const own = withLabels(labels, tags);
+  const allLabels = withLabels(labels, tags);
   const bucket = (bound: string, value: number): string => {
     const bucketLabels = withLabels(withLabels(labels, `le="${bound}"`), tags);
     return `${metric}_bucket${bucketLabels} ${formatSample(value)}\n`;
   };
-  // A quotient has the digits that one expects: 2.5 * 0.001 has not.
-  const inUnit = (ms: number): string => formatSample(ms / (1 / scale));
+  // Division avoids the floating-point error that multiplying by 0.001 can introduce.
+  const formatScaled = (ms: number): string => formatSample(ms / (1 / scale));
   return [
     ...times
-      .cumulative()
-      .map((value, index) => bucket(inUnit(times.boundsMs[index] as number), value)),
+      .computeCumulativeCounts()
+      .map((value, index) => bucket(formatScaled(times.boundsMs[index] as number), value)),
     bucket('+Inf', times.count),
-    `${metric}_sum${own} ${inUnit(times.sumMs)}\n`,
-    `${metric}_count${own} ${formatSample(times.count)}\n`,
+    `${metric}_sum${allLabels} ${formatScaled(times.sumMs)}\n`,
+    `${metric}_count${allLabels} ${formatSample(times.count)}\n`,
   ].join('');
 }
 
 const LABEL = /([a-zA-Z_]\w*)="(?:[^"\\]|\\.)*"/g;
 
 /**
- * `{a="b"}` and `c="d"` as one; either may be ''. What has a name of the former is left out: Prometheus takes
- * nothing of a page on which a metric has two labels of one name.
+ * Merges `labels` (`{a="b"}`) and `extra` (`c="d"`); either may be empty. If both have a label, `labels` wins, because
+ * a duplicate makes Prometheus fail the whole scrape.
  */
-export function withLabels(labels: string, more: string): string {
-  if (more === '') return labels;
-  if (labels === '') return `{${more}}`;
-  const own = Array.from(labels.matchAll(LABEL), ([, name]) => name);
-  const others = Array.from(more.matchAll(LABEL)).filter(([, name]) => !own.includes(name));
+export function withLabels(labels: string, extra: string): string {
+  if (extra === '') return labels;
+  if (labels === '') return `{${extra}}`;
+  const names = Array.from(labels.matchAll(LABEL), ([, name]) => name);
+  const others = Array.from(extra.matchAll(LABEL)).filter(([, name]) => !names.includes(name));
   return `{${[labels.slice(1, -1), ...others.map(([label]) => label)].join()}}`;
 }
 
-/** Lines of a registry made in one turn of the event loop, and those of the metric that passes it: some 0.3 ms. */
-const SLICE_LINES = 100;
+/** A chunk ends after the metric that reaches this many lines, about 0.3 ms of work. */
+const LINES_PER_TURN = 100;
 
-/** What a registry holds, metric by metric, with the event loop's turn between chunks. */
-export async function* registryChunks(
+/** Renders a registry, with an event loop turn between chunks. */
+export async function* renderRegistry(
   registry: Pick<Registry, 'getMetricsAsArray' | 'getSingleMetricAsString'>,
 ): AsyncGenerator<string> {
   let texts: string[] = [];
@@ -66,18 +69,29 @@ export async function* registryChunks(
     const text = await registry.getSingleMetricAsString(name);
     texts.push(text, '\n');
     lines += text.split('\n').length;
-    if (lines < SLICE_LINES) continue;
+    if (lines < LINES_PER_TURN) continue;
     yield texts.join('');
     texts = [];
     lines = 0;
-    await eventLoopTurn();
+    await yieldToEventLoop();
   }
   yield texts.join('');
 }
 
-/** So that requests need not wait for a page. */
-export function eventLoopTurn(): Promise<void> {
+/** Lets pending requests run during long work. */
+export function yieldToEventLoop(): Promise<void> {
   return new Promise((resolve) => {
     setImmediate(resolve);
   });
+}
+
+/** Formats numbers as Go does (1e+06 from a million up), so that the text matches envoyproxy/ratelimit's. */
+export function formatSample(value: number): string {
+  if (Number.isInteger(value) && Math.abs(value) < PLAIN_NUMBER_LIMIT) return String(value);
+  if (!Number.isFinite(value)) return Number.isNaN(value) ? 'NaN' : value > 0 ? '+Inf' : '-Inf';
+  const [mantissa, exponentText] = value.toExponential().split('e') as [string, string];
+  const exponent = Number(exponentText);
+  if (exponent >= PLAIN_EXPONENT_MIN && exponent < LARGE_EXPONENT_MIN) return String(value);
+  const digits = String(Math.abs(exponent)).padStart(2, '0');
+  return `${mantissa}e${exponent < 0 ? '-' : '+'}${digits}`;
 }

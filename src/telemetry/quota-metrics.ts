@@ -1,94 +1,94 @@
-/** Rows of metric-table.ts that tell of global quotas: of the group, its leader, its leases. */
+/** The rows of metric-table.ts for global quotas. */
 import { counter, gauge } from './metric-row.ts';
 
 export const QUOTA_METRICS = [
   gauge('weir_quota_started', [], {
-    help: '1 when this replica takes part in sharing out global quotas.',
+    help: '1 while this replica participates in global quotas.',
   }),
   gauge('weir_quota_leader', [], {
-    help: '1 while this replica leads the group, and may grant. Absent while weir_quota_started is 0.',
+    help: '1 while this replica is the leader and can grant shares. Absent while weir_quota_started is 0.',
   }),
   gauge('weir_quota_voter_failed', [], {
-    help: '1 while this voter takes no part, as its disk failed or was lost.',
+    help: '1 while this voter is out of service because its disk failed or was lost.',
   }),
-  gauge('weir_quota_term', [], { help: 'Term of this voter; it grows with each election.' }),
+  gauge('weir_quota_term', [], { help: 'Raft term of this voter. Increases with each election.' }),
   gauge('weir_quota_commit_index', [], {
-    help: 'Entries of the quota log that most voters hold, as far as this one knows.',
+    help: 'Highest index in the quota log that this voter knows to be committed.',
   }),
   gauge('weir_quota_applied_index', [], {
-    help: 'Entries of the quota log in the ledger of this voter.',
+    help: 'Highest index in the quota log that this voter has applied to its ledger.',
   }),
-  gauge('weir_quota_log_bytes', [], { help: 'Quota log in memory.' }),
-  gauge('weir_quota_peers', [], { help: 'Other voters that answer this one.' }),
+  gauge('weir_quota_log_bytes', [], { help: 'Size of the quota log in memory.' }),
+  gauge('weir_quota_peers', [], { help: 'Other voters that this voter can reach.' }),
   gauge('weir_quota_voters', [], {
-    overWorkers: 'max',
-    help: 'At a voter: how many QUOTA_PEERS names. weir_quota_peers + 1 is less while one is missing.',
+    workerAggregation: 'max',
+    help: 'Voters listed in QUOTA_PEERS, as reported by a voter. Exceeds weir_quota_peers + 1 while a voter is missing.',
   }),
   gauge('weir_quota_peer_skew_seconds', ['peer'], {
-    help: 'How far the wall clock of a voter is ahead of the one here.',
+    help: "How far a voter's wall clock is ahead of this host's clock.",
   }),
   gauge('weir_quota_clock', ['state'], {
-    help: "1 for the state of this host's clock by the others': good, or off by 50 ms. passive and fenced do not come any more.",
+    help: "1 for the current state of this host's clock relative to its peers: good, or off (skewed by 50 ms or more). The states passive and fenced are always 0.",
   }),
   gauge('weir_quota_health', [], {
-    help: 'Weight of this replica, 0 to 1, when rates are shared out.',
+    help: 'Health of this replica, from 0 to 1, which weights its share when the leader divides a rate among replicas.',
   }),
   gauge('weir_quota_leased', [], {
-    help: '1 while this replica has a lease, and decides leased limits alone.',
+    help: '1 while this replica holds a lease and decides leased limits locally.',
   }),
   gauge('weir_quota_sessions', [], {
-    help: 'Replicas in the ledger of this voter.',
+    help: "Replica sessions in this voter's ledger.",
   }),
-  gauge('weir_quota_resources', [], { help: 'Quotas in the ledger of this voter.' }),
+  gauge('weir_quota_resources', [], { help: "Quotas in this voter's ledger." }),
   gauge('weir_quota_window_hits', ['state'], {
-    help: 'Hits of the present windows in the ledger of this voter: granted, and of these used, returned and stranded.',
+    help: "Hits in the current windows of this voter's ledger: granted, and the parts of it that are used, returned and stranded (written off because their usage is unknown).",
   }),
   counter('weir_quota_hybrid_times_refused_total', [], {
-    help: 'Times of peers that were more than 500 ms ahead, and so ignored.',
+    help: 'Peer timestamps ignored because they were more than 500 ms ahead of the local clock.',
   }),
   counter('weir_quota_excess_hits_total', [], {
-    help: 'Hits that replicas reported beyond what they were granted: above 0 one of them is broken.',
+    help: 'Hits that replicas reported in excess of their grants. A value above 0 indicates a faulty replica.',
   }),
   counter('weir_quota_decisions_total', ['result'], {
-    help: 'Charges of leased limits by what decided them: share, leader, over, withheld, lapsed, untracked.',
+    help: 'Charges to leased limits, by how they were decided: share (allowed locally), leader (allowed by the leader), over (over the limit), withheld (rejected based on an earlier response, because the leader was late), lapsed (decided by the failure mode), untracked (counted in the store).',
   }),
   gauge('weir_quota_untracked_counters', [], {
-    help: 'Counters of leased limits that this replica counts in the store until the ledger has room.',
+    help: 'Leased counters that this replica counted in the store during the last minute, because the ledger or the replica is full or the key is too long.',
   }),
   gauge('weir_quota_waiting_charges', [], {
-    help: 'Charges that wait for the leader.',
+    help: 'Charges waiting for a response from the leader.',
   }),
   counter('weir_quota_questions_total', [], {
-    help: 'Questions of this replica to the leader, as its share did not suffice.',
+    help: "Calls to the leader because this replica's share was insufficient.",
   }),
   counter('weir_quota_wasted_hits_total', [], {
-    help: 'Hits that the leader admitted and nobody here could use.',
+    help: 'Hits that the leader allowed but this replica could not use.',
   }),
   counter('weir_quota_local_hits_total', ['outcome'], {
-    help: 'Hits of leased limits that failure modes admitted: paid (the leader knows of them), lost (their window ended first).',
+    help: 'Hits on leased limits allowed by a failure mode: paid (reported to the leader), lost (the window ended first).',
   }),
   gauge('weir_quota_promoted_keys', [], {
-    help: 'Hot counters that are charged ahead now.',
+    help: 'Hot counters that are currently prepaid.',
   }),
   counter('weir_quota_prepaid_hits_total', ['outcome'], {
-    help: 'Hits charged ahead to Redis, and of these spent, given_back, or lost (their window ended or their call timed out first).',
+    help: 'Hits prepaid in Redis, and the parts of them that were spent, given_back (refunded) or lost (the window ended or the call timed out).',
   }),
   counter('weir_quota_lease_requests_total', ['outcome'], {
-    help: 'Lease requests of this replica: granted, refused, no_leader, or failed.',
+    help: 'Lease requests from this replica: granted, refused, no_leader, failed.',
   }),
   counter('weir_quota_refused_peers_total', ['cause'], {
-    help: 'Callers that this voter turned away: handshake (TLS failed), certificate (none, or untrusted), name (none of QUOTA_PEER_NAMES), identity (it speaks for another replica), cluster (of another QUOTA_CLUSTER_ID), voters (another QUOTA_PEERS), message (one that makes no sense).',
+    help: 'Peers that this voter denied: handshake (TLS failed), certificate (missing or untrusted), name (not in QUOTA_PEER_NAMES), identity (claims to be another replica), cluster (different QUOTA_CLUSTER_ID), voters (different QUOTA_PEERS), message (invalid message).',
   }),
   counter('weir_quota_proposals_total', ['outcome'], {
-    help: 'Proposals of this voter to the quota log: applied, lost, refused, late.',
+    help: "This voter's proposals to the quota log: applied, lost (overwritten by another leader), refused (a Raft limit was reached, or leadership was lost), late (timed out).",
   }),
   counter('weir_quota_messages_total', ['kind', 'event'], {
     help: 'Messages between voters: sent, not_sent, received, dropped.',
   }),
   counter('weir_quota_snapshots_total', [], {
-    help: 'Snapshots that this voter made of its ledger.',
+    help: 'Ledger snapshots taken by this voter.',
   }),
   counter('weir_quota_divergences_total', [], {
-    help: 'Voters whose ledger differs from the one here: above 0 one of them is wrong.',
+    help: "Times that another voter's ledger differed from this voter's. A value above 0 indicates a corrupt ledger.",
   }),
 ];

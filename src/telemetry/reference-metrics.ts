@@ -1,54 +1,54 @@
-/** The metrics of envoyproxy/ratelimit on the Prometheus page. */
+/** The metrics of envoyproxy/ratelimit that Weir also exports on `/metrics`. */
+
+import { COMPONENT_METRICS } from './component-metrics.ts';
 import { counter, histogram } from './metric-row.ts';
-import { PART_METRICS } from './part-metrics.ts';
 
 /**
- * The reference's, in its names and labels. They appear once something was counted, as they do
- * there. Names with `<…>` are flattened: what the reference's default mapping leaves without
- * labels.
+ * As in envoyproxy/ratelimit, a metric appears once it is nonzero. A placeholder such as `<domain>` is a value that
+ * appears in the metric name instead of a label.
  */
 export const REFERENCE_METRICS = [
   counter('ratelimit_service_rate_limit_total_hits', ['domain', 'key1', 'key2'], {
-    help: 'Hits of requests with a limit, whatever the answer.',
+    help: 'Hits of requests that matched a limit, whether allowed or rejected.',
   }),
   counter('ratelimit_service_rate_limit_over_limit', ['domain', 'key1', 'key2'], {
-    help: 'Hits beyond the limit, those in shadow mode included.',
+    help: 'Hits over the limit, including those in shadow mode.',
   }),
   counter('ratelimit_service_rate_limit_near_limit', ['domain', 'key1', 'key2'], {
-    help: 'Hits within the limit but beyond NEAR_LIMIT_RATIO of it.',
+    help: 'Hits within the limit but above NEAR_LIMIT_RATIO of it.',
   }),
   counter('ratelimit_service_rate_limit_within_limit', ['domain', 'key1', 'key2'], {
     help: 'Hits within the limit.',
   }),
   counter('ratelimit_service_rate_limit_shadow_mode', ['domain', 'key1', 'key2'], {
-    help: 'Hits beyond the limit that shadow mode of their rule let through.',
+    help: 'Hits over the limit that were allowed because the rule is in shadow mode.',
   }),
   counter('ratelimit_service_rate_limit_<domain>_<path>_over_limit_with_local_cache', [], {
-    help: 'The part of over_limit that the over-limit cache answered without the store.',
+    help: 'The part of over_limit that the over-limit cache decided without calling the store.',
   }),
   counter('ratelimit_service_rate_limit_<domain>_<path>_total_negative_hits', [], {
-    help: 'Hits given back.',
+    help: 'Refunded hits.',
   }),
   counter('ratelimit_service_rate_limit_<domain>_domain_not_found', [], {
-    help: 'Descriptors that named a domain which no limits file has.',
+    help: 'Descriptors for a domain that no limits file defines.',
   }),
   counter('ratelimit_service_global_shadow_mode', [], {
-    help: 'Requests over their limit that SHADOW_MODE let through.',
+    help: 'Requests over the limit that were allowed because of SHADOW_MODE.',
   }),
   counter('ratelimit_service_should_rate_limit_error', ['err_type'], {
-    help: 'Requests without a decision: service_error (an invalid request, or a defect), redis_error (Redis cannot serve).',
+    help: 'Requests without a decision: service_error (an invalid request or a bug), redis_error (Redis is unavailable).',
   }),
   counter('ratelimit_service_total_requests', ['grpc_method'], {
-    help: 'Calls answered, whatever the answer.',
+    help: 'Completed calls, regardless of the result.',
   }),
   histogram('ratelimit_service_response_time_seconds', ['grpc_method'], {
-    help: 'Time from a request to its answer; with PROMETHEUS_RESPONSE_TIME_AS_MILLISECONDS in milliseconds.',
+    help: 'Latency from request to response. In milliseconds with PROMETHEUS_RESPONSE_TIME_AS_MILLISECONDS.',
   }),
   counter('ratelimit_service_config_load_success', [], {
-    help: 'Loads of the limits files without an error.',
+    help: 'Loads of the limits files that succeeded.',
   }),
   counter('ratelimit_service_config_load_error', [], {
-    help: 'Loads of the limits files that found problems.',
+    help: 'Loads of the limits files that found errors.',
   }),
-  ...PART_METRICS,
+  ...COMPONENT_METRICS,
 ];

@@ -1,49 +1,50 @@
 /**
- * The part of the Prometheus page that has the reference's names, or those of a mapping file. Like the reference it
- * shows only what was counted: of numbers that only grow none is ever 0 here. It is written in slices with the event
- * loop's turn between them, since 100,000 series at once would hold up requests. Lines are joined, not added one to
- * the other: ropes of small strings would live long enough to cost the garbage collector dearly.
+ * Renders the metrics of envoyproxy/ratelimit for `/metrics`. A mapping (the default one, or PROMETHEUS_MAPPER_YAML)
+ * turns their dotted stat names into Prometheus names and labels. Counters at 0 are omitted, as in
+ * envoyproxy/ratelimit.
+ *
+ * Rendering yields to the event loop, because 100,000 series would otherwise stall requests. Lines are joined rather
+ * than concatenated, because V8's concatenated (rope) strings are expensive to garbage collect.
  */
 import type { RuleStats } from '../core/counting/rule-stats.ts';
-import { type Mapping, type MetricPlace, mappingOf } from './mapping/metric-mapping.ts';
-import { eventLoopTurn, histogramLines, withLabels } from './page-text.ts';
-import type { PartStatKind } from './part-stats.ts';
+import type { ComponentStatKind } from './component-stats.ts';
+import { compileMapping, type Mapping, type MetricTarget } from './mapping/metric-mapping.ts';
+import { formatHistogram, formatSample, withLabels, yieldToEventLoop } from './page-text.ts';
 import { REFERENCE_METRICS } from './reference-metrics.ts';
 import {
-  durations,
-  notFoundName,
+  formatNotFoundName,
+  formatRuleStatName,
+  listHistograms,
+  listServiceStats,
   RULE_FIELDS,
   RULE_STATS,
-  ruleStatName,
-  serviceStats,
 } from './reference-stats.ts';
-import type { NamedStats, RuleStatsBook } from './rule-stats-book.ts';
-import { formatSample } from './sample.ts';
+import type { NamedStats, RuleStatsRegistry } from './rule-stats-registry.ts';
 import type { ServiceCounts } from './service-counts.ts';
-import { metricName } from './stat-name.ts';
+import { toMetricName } from './stat-name.ts';
 
-/** Series looked at in one turn of the event loop: some 2 ms of it. */
-const SLICE_SERIES = 2000;
-/** The same where a mapping file may have to be asked for each. */
-const SLICE_MAPPED = 500;
+/** About 2 ms of work. */
+const SERIES_PER_TURN = 2000;
+/** Lower, because each series may need a lookup in the mapping file. */
+const MAPPED_SERIES_PER_TURN = 500;
 const HELP = new Map<string, string>(REFERENCE_METRICS.map(({ name, help }) => [name, help]));
 
-/** Counts of rules to which the reference's default mapping gives labels, which the book knows. */
-const LABELLED: readonly (keyof RuleStats)[] = [
+/** The rule stats that have labels under the default mapping. RuleStatsRegistry precomputes those labels. */
+const LABELED_FIELDS: readonly (keyof RuleStats)[] = [
   'totalHits',
   'overLimit',
   'nearLimit',
   'withinLimit',
   'shadowMode',
 ];
-const UNLABELLED = RULE_FIELDS.filter((field) => !LABELLED.includes(field));
+const UNLABELED_FIELDS = RULE_FIELDS.filter((field) => !LABELED_FIELDS.includes(field));
 
-/** The default mapping for all but rules. */
-function usualMapping(responseTimeAsMs: boolean): Mapping {
-  return mappingOf([
+/** The default mapping for everything except rule stats. */
+function createDefaultMapping(responseTimeAsMs: boolean): Mapping {
+  return compileMapping([
     {
       match: 'ratelimit.service.call.should_rate_limit.*',
-      // Calls in flight have a gauge beside them, whose name fits too.
+      // The in-flight gauge matches this pattern too.
       match_metric_type: 'counter',
       name: 'ratelimit_service_should_rate_limit_error',
       labels: { err_type: '$1' },
@@ -68,131 +69,137 @@ function usualMapping(responseTimeAsMs: boolean): Mapping {
   ]);
 }
 
-/** Names that come to the same metric and labels are summed, as the reference does. */
+/**
+ * The samples of one metric; `labels` and `sum` are the first. Stats with the same labels are summed, as in
+ * envoyproxy/ratelimit.
+ */
 interface Family {
-  readonly kind: PartStatKind;
+  readonly kind: ComponentStatKind;
   readonly labels: string;
   sum: number;
-  /** By other labels. Most metrics have one sample, and there may be 100,000 of them. */
+  /** Further samples by labels. Created lazily, because most of up to 100,000 families have only one. */
   others: Map<string, number> | null;
 }
 
-export interface ReferencePageParts {
-  readonly book: RuleStatsBook;
+export interface ReferencePageOptions {
+  readonly registry: RuleStatsRegistry;
   readonly service: ServiceCounts;
-  /** Of a file; null: the usual one. */
+  /** Null selects the default mapping. */
   readonly mapping: Mapping | null;
   readonly responseTimeAsMs: boolean;
 }
 
 export class ReferencePage {
-  readonly #book: RuleStatsBook;
+  readonly #registry: RuleStatsRegistry;
   readonly #service: ServiceCounts;
   readonly #mapping: Mapping;
-  readonly #hasFile: boolean;
+  readonly #hasMappingFile: boolean;
   /**
-   * Where a file puts the counts of a path, by RULE_FIELDS: a regular expression takes microseconds. Bounded as the
-   * book is.
+   * Caches each rule's Prometheus names and labels in RULE_FIELDS order, because a regex match takes microseconds.
+   * Bounded by the registry.
    */
-  readonly #places = new WeakMap<NamedStats, (MetricPlace | null | undefined)[]>();
+  readonly #targets = new WeakMap<NamedStats, (MetricTarget | null | undefined)[]>();
 
-  constructor({ book, service, mapping, responseTimeAsMs }: ReferencePageParts) {
-    this.#book = book;
+  constructor({ registry, service, mapping, responseTimeAsMs }: ReferencePageOptions) {
+    this.#registry = registry;
     this.#service = service;
-    this.#mapping = mapping ?? usualMapping(responseTimeAsMs);
-    this.#hasFile = mapping !== null;
+    this.#mapping = mapping ?? createDefaultMapping(responseTimeAsMs);
+    this.#hasMappingFile = mapping !== null;
   }
 
-  /** Chunks of whole lines, the event loop's turn after each; `tags` are labels of every metric. */
-  async *chunks(tags: string): AsyncGenerator<string> {
-    yield this.#durations(tags);
-    if (!this.#hasFile) for (const field of LABELLED) yield* this.#labelled(field, tags);
+  /** Yields chunks of whole lines, with an event loop turn between them. `tags` are added to every metric. */
+  async *render(tags: string): AsyncGenerator<string> {
+    yield this.#renderHistograms(tags);
+    if (!this.#hasMappingFile)
+      for (const field of LABELED_FIELDS) yield* this.#renderLabeled(field, tags);
     const families = new Map<string, Family>();
-    for (const { name, kind, value } of serviceStats(this.#service)) {
-      if (value !== 0 || kind === 'gauge') add(families, this.#placeOf(name, kind), value, kind);
+    for (const { name, kind, value } of listServiceStats(this.#service)) {
+      if (value !== 0 || kind === 'gauge')
+        addSample(families, this.#findTarget(name, kind), value, kind);
     }
-    for (const [domain, count] of this.#book.notFound()) {
-      add(families, this.#placeOf(notFoundName(domain), 'counter'), count);
+    for (const [domain, count] of this.#registry.notFound()) {
+      addSample(families, this.#findTarget(formatNotFoundName(domain), 'counter'), count);
     }
-    const { named } = this.#book;
-    const slice = this.#hasFile ? SLICE_MAPPED : SLICE_SERIES;
-    for (let at = 0; at < named.length; at += slice) {
-      for (const rule of named.slice(at, at + slice)) this.#addRule(families, rule);
-      await eventLoopTurn();
+    const { named } = this.#registry;
+    const seriesPerTurn = this.#hasMappingFile ? MAPPED_SERIES_PER_TURN : SERIES_PER_TURN;
+    for (let offset = 0; offset < named.length; offset += seriesPerTurn) {
+      for (const rule of named.slice(offset, offset + seriesPerTurn)) this.#addRule(families, rule);
+      await yieldToEventLoop();
     }
-    yield* written(families, tags);
+    yield* renderFamilies(families, tags);
   }
 
-  #durations(tags: string): string {
+  #renderHistograms(tags: string): string {
     const seen = new Set<string>();
-    const lines = durations(this.#service).map(([name, times]) => {
-      const place = this.#placeOf(name, 'observer');
-      if (place === null || times.count === 0) return '';
-      const head = seen.has(place.metric) ? '' : header(place.metric, 'histogram');
-      seen.add(place.metric);
-      return head + histogramLines(place, times, tags);
+    const lines = listHistograms(this.#service).map(([name, times]) => {
+      const target = this.#findTarget(name, 'observer');
+      if (target === null || times.count === 0) return '';
+      const head = seen.has(target.metric) ? '' : formatHeader(target.metric, 'histogram');
+      seen.add(target.metric);
+      return head + formatHistogram(target, times, tags);
     });
     return lines.join('');
   }
 
-  async *#labelled(field: keyof RuleStats, tags: string): AsyncGenerator<string> {
+  async *#renderLabeled(field: keyof RuleStats, tags: string): AsyncGenerator<string> {
     const metric = `ratelimit_service_rate_limit_${RULE_STATS[field]}`;
-    const { labelled } = this.#book;
-    let isHeaded = false;
-    for (let at = 0; at < labelled.length; at += SLICE_SERIES) {
+    const { labeled } = this.#registry;
+    let hasHeader = false;
+    for (let offset = 0; offset < labeled.length; offset += SERIES_PER_TURN) {
       const lines: string[] = [];
-      for (const { labels, members } of labelled.slice(at, at + SLICE_SERIES)) {
+      for (const { labels, members } of labeled.slice(offset, offset + SERIES_PER_TURN)) {
         let sum = 0;
         for (const stats of members) sum += stats[field];
         if (sum !== 0) lines.push(metric, withLabels(labels, tags), ' ', formatSample(sum), '\n');
       }
-      if (lines.length > 0 && !isHeaded) {
-        isHeaded = true;
-        lines.unshift(header(metric, 'counter'));
+      if (lines.length > 0 && !hasHeader) {
+        hasHeader = true;
+        lines.unshift(formatHeader(metric, 'counter'));
       }
       if (lines.length > 0) yield lines.join('');
-      await eventLoopTurn();
+      await yieldToEventLoop();
     }
   }
 
   #addRule(families: Map<string, Family>, rule: NamedStats): void {
     const { name, stats } = rule;
-    if (!this.#hasFile) {
-      for (const field of UNLABELLED) {
-        if (stats[field] !== 0) add(families, flat(ruleStatName(name, field)), stats[field]);
+    if (!this.#hasMappingFile) {
+      for (const field of UNLABELED_FIELDS) {
+        if (stats[field] !== 0)
+          addSample(families, toFlatTarget(formatRuleStatName(name, field)), stats[field]);
       }
       return;
     }
-    const places = this.#places.get(rule) ?? [];
-    this.#places.set(rule, places);
+    const targets = this.#targets.get(rule) ?? [];
+    this.#targets.set(rule, targets);
     for (const [index, field] of RULE_FIELDS.entries()) {
       if (stats[field] === 0) continue;
-      if (places[index] === undefined) {
-        places[index] = this.#placeOf(ruleStatName(name, field), 'counter');
+      if (targets[index] === undefined) {
+        targets[index] = this.#findTarget(formatRuleStatName(name, field), 'counter');
       }
-      add(families, places[index], stats[field]);
+      addSample(families, targets[index], stats[field]);
     }
   }
 
-  /** Null: it is not shown. What the mapping does not speak of keeps its name, flattened. */
-  #placeOf(name: string, kind: PartStatKind | 'observer'): MetricPlace | null {
-    const place = this.#mapping(name, kind);
-    return place === undefined ? flat(name) : place;
+  /** Returns null if the mapping drops the stat. Unmapped stats keep their name, with dots replaced by underscores. */
+  #findTarget(name: string, kind: ComponentStatKind | 'observer'): MetricTarget | null {
+    const target = this.#mapping(name, kind);
+    return target === undefined ? toFlatTarget(name) : target;
   }
 }
 
-function flat(name: string): MetricPlace {
-  return { metric: metricName(name), labels: '', scale: 1 };
+function toFlatTarget(name: string): MetricTarget {
+  return { metric: toMetricName(name), labels: '', scale: 1 };
 }
 
-function add(
+function addSample(
   families: Map<string, Family>,
-  place: MetricPlace | null,
+  target: MetricTarget | null,
   value: number,
-  kind: PartStatKind = 'counter',
+  kind: ComponentStatKind = 'counter',
 ): void {
-  if (place === null) return;
-  const { metric, labels } = place;
+  if (target === null) return;
+  const { metric, labels } = target;
   const family = families.get(metric);
   if (family === undefined) families.set(metric, { kind, labels, sum: value, others: null });
   else if (family.labels === labels) family.sum += value;
@@ -202,31 +209,31 @@ function add(
   }
 }
 
-async function* written(
+async function* renderFamilies(
   families: ReadonlyMap<string, Family>,
   tags: string,
 ): AsyncGenerator<string> {
   let lines: string[] = [];
-  for (const line of familyLines(families, tags)) {
+  for (const line of formatFamilies(families, tags)) {
     lines.push(line);
-    if (lines.length < SLICE_SERIES) continue;
+    if (lines.length < SERIES_PER_TURN) continue;
     yield lines.join('');
     lines = [];
-    await eventLoopTurn();
+    await yieldToEventLoop();
   }
   yield lines.join('');
 }
 
-function* familyLines(families: ReadonlyMap<string, Family>, tags: string): Iterable<string> {
-  for (const [metric, { kind, labels: first, sum, others }] of families) {
-    yield `${header(metric, kind)}${metric}${withLabels(first, tags)} ${formatSample(sum)}\n`;
+function* formatFamilies(families: ReadonlyMap<string, Family>, tags: string): Iterable<string> {
+  for (const [metric, { kind, labels: firstLabels, sum, others }] of families) {
+    yield `${formatHeader(metric, kind)}${metric}${withLabels(firstLabels, tags)} ${formatSample(sum)}\n`;
     for (const [labels, value] of others ?? []) {
       yield `${metric}${withLabels(labels, tags)} ${formatSample(value)}\n`;
     }
   }
 }
 
-function header(metric: string, type: string): string {
+function formatHeader(metric: string, type: string): string {
   const help = HELP.get(metric);
   return `${help === undefined ? '' : `# HELP ${metric} ${help}\n`}# TYPE ${metric} ${type}\n`;
 }

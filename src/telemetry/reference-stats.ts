@@ -1,17 +1,17 @@
 /**
- * Every statistic of the reference by its dotted name. The debug port's /stats shows it so, statsd is sent it, and the
- * Prometheus page has it under the name and labels that a mapping gives it.
+ * The dotted stat names of envoyproxy/ratelimit. /stats and statsd use them as they are, and a mapping translates them
+ * for Prometheus.
  */
 import type { RuleStats } from '../core/counting/rule-stats.ts';
+import type { ComponentStat } from './component-stats.ts';
 import type { DurationHistogram } from './duration-histogram.ts';
-import type { PartStat } from './part-stats.ts';
-import type { RuleStatsBook } from './rule-stats-book.ts';
+import type { RuleStatsRegistry } from './rule-stats-registry.ts';
 import type { ServiceCounts } from './service-counts.ts';
-import { printableName, sanitizeStatName } from './stat-name.ts';
+import { sanitizeStatName, toPrintableName } from './stat-name.ts';
 
-const CALL = 'ratelimit.service.call.should_rate_limit';
+const CALL_STAT_PREFIX = 'ratelimit.service.call.should_rate_limit';
 
-/** Of each count of a rule, the last part of its name. */
+/** The name suffix of each rule stat. */
 export const RULE_STATS: Readonly<Record<keyof RuleStats, string>> = {
   totalHits: 'total_hits',
   overLimit: 'over_limit',
@@ -23,74 +23,80 @@ export const RULE_STATS: Readonly<Record<keyof RuleStats, string>> = {
 };
 export const RULE_FIELDS = Object.keys(RULE_STATS) as (keyof RuleStats)[];
 
-/** Counts of the service as a whole. */
 const SERVICE_STATS = {
-  storeErrors: `${CALL}.redis_error`,
-  serviceErrors: `${CALL}.service_error`,
-  failedLoads: 'ratelimit.service.config_load_error',
-  loads: 'ratelimit.service.config_load_success',
-  globalShadows: 'ratelimit.service.global_shadow_mode',
+  storeErrors: `${CALL_STAT_PREFIX}.redis_error`,
+  serviceErrors: `${CALL_STAT_PREFIX}.service_error`,
+  failedLimitsLoads: 'ratelimit.service.config_load_error',
+  limitsLoads: 'ratelimit.service.config_load_success',
+  globalShadowResponses: 'ratelimit.service.global_shadow_mode',
 } as const;
 export const SERVICE_FIELDS = Object.keys(SERVICE_STATS) as (keyof typeof SERVICE_STATS)[];
 
-/** `path` is sanitised, and begins with the domain. */
-export function ruleStatName(path: string, field: keyof RuleStats): string {
+/** `path` must be sanitized and start with the domain. */
+export function formatRuleStatName(path: string, field: keyof RuleStats): string {
   return `ratelimit.service.rate_limit.${path}.${RULE_STATS[field]}`;
 }
 
-export function notFoundName(domain: string): string {
+export function formatNotFoundName(domain: string): string {
   return `ratelimit.service.rate_limit.${sanitizeStatName(domain)}.domain_not_found`;
 }
 
-export function serviceStatName(field: keyof typeof SERVICE_STATS): string {
+export function getServiceStatName(field: keyof typeof SERVICE_STATS): string {
   return SERVICE_STATS[field];
 }
 
-export function callNames(method: string): { readonly total: string; readonly times: string } {
+export function formatCallNames(method: string): {
+  readonly total: string;
+  readonly times: string;
+} {
   const name = `ratelimit_server.${method}`;
   return { total: `${name}.total_requests`, times: `${name}.response_time` };
 }
 
-/** Durations of calls to a Redis. */
-export function commandTimeName(pool: string): string {
+export function formatCommandTimeName(pool: string): string {
   return `ratelimit.${pool}.cmd_time`;
 }
 
-/** What tells of the service as a whole and of its parts. */
-export function serviceStats(service: ServiceCounts): PartStat[] {
+/** Returns the service-wide and per-component stats. */
+export function listServiceStats(service: ServiceCounts): ComponentStat[] {
   const counters = [
     ...SERVICE_FIELDS.map((field) => [SERVICE_STATS[field], service[field]] as const),
     ...Object.entries(service.responseTimes).map(
-      ([method, { count }]) => [callNames(method).total, count] as const,
+      ([method, { count }]) => [formatCallNames(method).total, count] as const,
     ),
   ];
   return [
     ...counters.map(([name, value]) => ({ name, kind: 'counter', value }) as const),
-    ...service.parts.all(),
+    ...service.components.list(),
   ];
 }
 
-export function durations(service: ServiceCounts): (readonly [string, DurationHistogram])[] {
+export function listHistograms(service: ServiceCounts): (readonly [string, DurationHistogram])[] {
   return [
     ...Object.entries(service.responseTimes).map(
-      ([method, times]) => [callNames(method).times, times] as const,
+      ([method, times]) => [formatCallNames(method).times, times] as const,
     ),
-    ...[...service.commandTimes].map(([pool, times]) => [commandTimeName(pool), times] as const),
+    ...[...service.commandTimes].map(
+      ([pool, times]) => [formatCommandTimeName(pool), times] as const,
+    ),
   ];
 }
 
-/** Lines of /stats: what was counted, and what is measured; made as the reader takes them. */
-export function* statLines(book: RuleStatsBook, service: ServiceCounts): Iterable<string> {
-  for (const { name, kind, value } of serviceStats(service)) {
+/** Lazily yields the lines of /stats: all gauges and the nonzero counters. */
+export function* formatStatLines(
+  registry: RuleStatsRegistry,
+  service: ServiceCounts,
+): Iterable<string> {
+  for (const { name, kind, value } of listServiceStats(service)) {
     if (value !== 0 || kind === 'gauge') yield `${name}: ${value}`;
   }
-  for (const [domain, count] of book.notFound()) {
-    yield `${printableName(notFoundName(domain))}: ${count}`;
+  for (const [domain, count] of registry.notFound()) {
+    yield `${toPrintableName(formatNotFoundName(domain))}: ${count}`;
   }
-  for (const { name: raw, stats } of book.named) {
-    const path = printableName(raw);
+  for (const { name: raw, stats } of registry.named) {
+    const path = toPrintableName(raw);
     for (const field of RULE_FIELDS) {
-      if (stats[field] !== 0) yield `${ruleStatName(path, field)}: ${stats[field]}`;
+      if (stats[field] !== 0) yield `${formatRuleStatName(path, field)}: ${stats[field]}`;
     }
   }
 }

@@ -1,74 +1,69 @@
-/**
- * Keeps a message that comes by the thousand from flooding the log: of one message text only so
- * many pass in a second, and the next that passes says how many did not.
- */
+/** Throttles repeats of each log message. The next line that is written reports how many were suppressed. */
 import type { WallMs } from '../core/time.ts';
 
-/** Of one message, in one second: enough to see a burst, too few to fill a disk. */
+/** Per message. Enough to show a burst without filling a disk. */
 export const MESSAGES_PER_SECOND_MAX = 10;
-/** Message texts watched at a time. Texts are constants of the program, so they are far fewer. */
-const TEXTS_MAX = 256;
+/** Rarely reached, because messages are constants. */
+const DISTINCT_MESSAGES_MAX = 256;
 const WINDOW_MS = 1000;
-/** Texts beyond TEXTS_MAX share one allowance. */
-const SHARED_TEXT = '';
+/** Messages beyond DISTINCT_MESSAGES_MAX share one allowance. */
+const OVERFLOW_KEY = '';
 
-interface Watch {
+interface MessageWindow {
   startMs: WallMs;
-  passed: number;
+  written: number;
   suppressed: number;
 }
 
 export class RepeatGuard {
-  readonly #watches = new Map<string, Watch>();
-  /** All messages ever left out. */
+  readonly #windows = new Map<string, MessageWindow>();
   suppressedCount = 0;
 
-  /**
-   * -1: leave it out. Else it passes, and so many like it were left out since the last that did.
-   */
-  admit(message: string, now: WallMs): number {
-    const watch = this.#watchOf(message, now);
-    if (now - watch.startMs >= WINDOW_MS || now < watch.startMs) {
-      watch.startMs = now;
-      watch.passed = 0;
+  /** Returns -1 to suppress the message, otherwise how many were suppressed since it was last written. */
+  record(message: string, now: WallMs): number {
+    const window = this.#findWindow(message, now);
+    if (now - window.startMs >= WINDOW_MS || now < window.startMs) {
+      window.startMs = now;
+      window.written = 0;
     }
-    if (watch.passed >= MESSAGES_PER_SECOND_MAX) {
-      watch.suppressed += 1;
+    if (window.written >= MESSAGES_PER_SECOND_MAX) {
+      window.suppressed += 1;
       this.suppressedCount += 1;
       return -1;
     }
-    watch.passed += 1;
-    const { suppressed } = watch;
-    watch.suppressed = 0;
+    window.written += 1;
+    const { suppressed } = window;
+    window.suppressed = 0;
     return suppressed;
   }
 
-  /** Messages with some left out that no later one told of; they are then forgotten. */
-  takeUntold(): [message: string, suppressed: number][] {
-    const untold: [string, number][] = [];
-    for (const [message, watch] of this.#watches) {
-      if (watch.suppressed > 0) untold.push([message, watch.suppressed]);
-      watch.suppressed = 0;
+  /** Returns and resets the suppression counts that no later line has reported. */
+  takeUnreported(): [message: string, suppressed: number][] {
+    const unreported: [string, number][] = [];
+    for (const [message, window] of this.#windows) {
+      if (window.suppressed > 0) unreported.push([message, window.suppressed]);
+      window.suppressed = 0;
     }
-    return untold;
+    return unreported;
   }
 
-  #watchOf(message: string, now: WallMs): Watch {
-    const known = this.#watches.get(message);
+  #findWindow(message: string, now: WallMs): MessageWindow {
+    const known = this.#windows.get(message);
     if (known !== undefined) return known;
-    if (this.#watches.size >= TEXTS_MAX) this.#forgetIdle(now);
-    const text = this.#watches.size >= TEXTS_MAX ? SHARED_TEXT : message;
-    const shared = this.#watches.get(text);
+    if (this.#windows.size >= DISTINCT_MESSAGES_MAX) this.#evictIdle(now);
+    const text = this.#windows.size >= DISTINCT_MESSAGES_MAX ? OVERFLOW_KEY : message;
+    const shared = this.#windows.get(text);
     if (shared !== undefined) return shared;
-    const watch = { startMs: now, passed: 0, suppressed: 0 };
-    this.#watches.set(text, watch);
-    return watch;
+    const window = { startMs: now, written: 0, suppressed: 0 };
+    this.#windows.set(text, window);
+    return window;
   }
 
-  /** Whoever has something untold stays, until it is told. */
-  #forgetIdle(now: WallMs): void {
-    for (const [message, watch] of this.#watches) {
-      if (now - watch.startMs >= WINDOW_MS && watch.suppressed === 0) this.#watches.delete(message);
+  /** Keeps the windows whose suppressed messages have not been reported yet. */
+  #evictIdle(now: WallMs): void {
+    for (const [message, window] of this.#windows) {
+      if (now - window.startMs >= WINDOW_MS && window.suppressed === 0)
+        this.#windows.delete(message);
     }
   }
 }

@@ -1,32 +1,44 @@
-/** Rows of metric-table.ts that tell of single rules, by domain, path and limit. */
+/** The rows of metric-table.ts for individual rules. */
 import { counter, gauge } from './metric-row.ts';
 
 export const RULE_METRICS = [
   counter('weir_rule_hits_total', ['domain', 'rule', 'limit', 'outcome'], {
-    help: 'Hits of each limit: within, over, shadowed (over, and let through by shadow mode). rule is the path as `/rlconfig` shows it. Of more than METRICS_RULES_MAX limits those that refused somebody come first.',
+    help: 'Hits per limit, by outcome: within, over, shadowed (over the limit, but allowed by shadow mode). rule is the path that `/rlconfig` shows. Beyond METRICS_RULES_MAX limits, those with rejections take priority.',
+  }),
+  counter('weir_rule_rejections_total', ['domain', 'rule', 'limit', 'outcome'], {
+    help: 'Requests that each limit rejected, regardless of their cost. outcome: rejected, or shadowed (would be rejected without shadow mode). A request that exceeds several limits counts for each. Payments are excluded.',
+  }),
+  counter('weir_rule_blocks_total', ['domain', 'rule', 'limit'], {
+    help: 'Blocks that a limit with `block_for` has started, including those in shadow mode.',
   }),
   gauge('weir_rule_limit', ['domain', 'rule', 'limit', 'unit', 'mode'], {
-    help: 'Hits that a limit allows in its unit of time. mode: enforced, shadow, quota.',
+    help: 'Hits that a limit allows per unit of time. mode: enforced, shadow, quota.',
   }),
   gauge('weir_rule_fullest_ratio', ['domain', 'rule', 'limit'], {
-    overWorkers: 'max',
-    help: 'The highest count of any counter of a limit in the last one to two minutes, as a part of the limit. Above 1 somebody was over it.',
+    workerAggregation: 'max',
+    help: 'Peak utilization: the highest count of any counter in the last one to two minutes, divided by its limit. Above 1, a key exceeded the limit. Keys with a limit of 0 or with their own override are excluded.',
   }),
   counter('weir_limited_key_hits_total', ['rule', 'key'], {
-    help: 'Hits refused by the counters that refuse most, as the requests name them: remote_address=198.51.100.1. A key stays listed for 10 minutes. Needs METRICS_LIMITED_KEYS_MAX.',
+    help: 'Rejected hits of the most frequently rejected keys, such as remote_address=198.51.100.1. A key stays listed for 10 minutes. Requires METRICS_LIMITED_KEYS_MAX.',
+  }),
+  counter('weir_limited_key_rejections_total', ['rule', 'key'], {
+    help: 'Rejected requests of the keys in `weir_limited_key_hits_total`, regardless of their cost. Payments are excluded. Requires METRICS_LIMITED_KEYS_MAX.',
   }),
   gauge('weir_metrics_rules_left_out', [], {
-    overWorkers: 'max',
-    help: 'Limits that were hit and have no weir_rule_… of their own; see METRICS_RULES_MAX.',
+    workerAggregation: 'max',
+    help: 'Limits that received hits but have no weir_rule_… series because METRICS_RULES_MAX was reached.',
   }),
   gauge('weir_rule_set_hash', [], {
-    overWorkers: 'max',
-    help: 'Replicas with the same rules show the same number; 0 without rules.',
+    workerAggregation: 'max',
+    help: 'Hash of the active rules. Replicas with identical rules report the same value; 0 if no rules are loaded.',
+  }),
+  counter('weir_costs_dropped_total', ['domain', 'rule'], {
+    help: 'Costs above 1 that were not counted because they exceeded the remaining quota. This is expected if costs are charged before the work is done. If costs are reported after the work is done, set `charge: all` on the rule.',
   }),
   counter('weir_limit_near_total', ['domain', 'rule', 'limit'], {
-    help: 'Counters that reached NEAR_LIMIT_RATIO of a limit with `warn_near`, each once in its window.',
+    help: 'Counters that reached NEAR_LIMIT_RATIO of a limit with `warn_near`, counted once per window.',
   }),
   counter('weir_limit_beyond_total', ['domain', 'rule', 'limit', 'number'], {
-    help: 'Of a limit with `suggest`: counters that went beyond this number in their window. Number 0: all that there were.',
+    help: 'For a limit with `suggest`, the counters that exceeded `number` within their window. The series with number 0 counts all counters.',
   }),
 ] as const;

@@ -1,19 +1,25 @@
-/** What is counted of the service as a whole: plain numbers, read at a scrape. */
+/** Service-wide counters. They are plain numbers that are read at scrape time. */
 import type { StoreFailureCode } from '../limiter/counter-store.ts';
-import type { AnswerKind, RpcMethodName } from '../rpc/rpc-observer.ts';
+import type { ResponseKind, RpcMethodName } from '../rpc/rpc-observer.ts';
+import { ComponentStats } from './component-stats.ts';
 import { DurationHistogram } from './duration-histogram.ts';
-import { PartStats } from './part-stats.ts';
+
+/** Callers must bound the number of domains that they count, because DomainCounts does not. */
+export interface DomainCount {
+  readonly domain: string;
+  count: number;
+}
 
 export class ServiceCounts {
   serviceErrors = 0;
   storeErrors = 0;
-  globalShadows = 0;
-  /** Calls of ShouldRateLimit that have arrived in this process. */
-  begun = 0;
-  loads = 0;
-  failedLoads = 0;
+  globalShadowResponses = 0;
+  /** ShouldRateLimit calls that this process has received. */
+  startedCalls = 0;
+  limitsLoads = 0;
+  failedLimitsLoads = 0;
   internalErrors = 0;
-  /** Requests answered as over their limit because they were too large to be read. */
+  /** Requests rejected with OVER_LIMIT because they were too large to read. */
   tooLarge = 0;
   readonly storeFailures: Record<StoreFailureCode, number> = {
     breaker: 0,
@@ -23,36 +29,55 @@ export class ServiceCounts {
     refused: 0,
     lease: 0,
   };
-  /** What ShouldRateLimit came to, and the same where some descriptor was answered without the shared counters. */
-  readonly answers: Record<AnswerKind, number> = noAnswers();
-  readonly degradedAnswers: Record<AnswerKind, number> = noAnswers();
-  /** Of `/json`, which the reference's names leave out. */
+  /** Responses by kind. A response is degraded if a failure mode decided any of its descriptors. */
+  readonly responses: Record<ResponseKind, number> = createResponseCounts();
+  readonly degradedResponses: Record<ResponseKind, number> = createResponseCounts();
+  /** The `over_limit` responses to payments (costs reported after a request has finished). They reject no request. */
+  paymentsOverLimit = 0;
+  /** `/json` latency, which the metrics of envoyproxy/ratelimit exclude. */
   readonly jsonTimes = new DurationHistogram();
-  /** Made once for each method there is. */
   readonly responseTimes: Readonly<Record<RpcMethodName, DurationHistogram>>;
-  /** How long Redis takes, by the name of the pool in statistics. */
+  /** Redis call latency, by pool name. */
   readonly commandTimes = new Map<string, DurationHistogram>();
-  readonly parts = new PartStats();
-  readonly #withWholeMs: boolean;
+  readonly components = new ComponentStats();
+  readonly #withMillisecondBuckets: boolean;
 
-  /** `withWholeMs`: see DurationHistogram. */
-  constructor(withWholeMs = false) {
-    this.#withWholeMs = withWholeMs;
+  /** With `withPerMsCounts`, the histograms also count calls for each whole millisecond of latency, for statsd. */
+  constructor(withMillisecondBuckets = false) {
+    this.#withMillisecondBuckets = withMillisecondBuckets;
     this.responseTimes = {
-      ShouldRateLimit: new DurationHistogram(withWholeMs),
-      Check: new DurationHistogram(withWholeMs),
+      ShouldRateLimit: new DurationHistogram(withMillisecondBuckets),
+      Check: new DurationHistogram(withMillisecondBuckets),
     };
   }
 
-  commandTimesOf(pool: string): DurationHistogram {
+  getCommandTimes(pool: string): DurationHistogram {
     const known = this.commandTimes.get(pool);
     if (known !== undefined) return known;
-    const made = new DurationHistogram(this.#withWholeMs);
-    this.commandTimes.set(pool, made);
-    return made;
+    const histogram = new DurationHistogram(this.#withMillisecondBuckets);
+    this.commandTimes.set(pool, histogram);
+    return histogram;
   }
 }
 
-function noAnswers(): Record<AnswerKind, number> {
+function createResponseCounts(): Record<ResponseKind, number> {
   return { ok: 0, over_limit: 0, shadowed: 0, store_error: 0, internal_error: 0, refused: 0 };
+}
+
+export class DomainCounts {
+  readonly #counts = new Map<string, DomainCount>();
+
+  add(domain: string): void {
+    const known = this.#counts.get(domain);
+    if (known === undefined) this.#counts.set(domain, { domain, count: 1 });
+    else known.count += 1;
+  }
+
+  has(domain: string): boolean {
+    return this.#counts.has(domain);
+  }
+
+  list(): DomainCount[] {
+    return [...this.#counts.values()];
+  }
 }

@@ -1,141 +1,138 @@
 /**
- * What Weir knows of itself: the observer of limiter and rpc on one side, the Prometheus page and
- * /stats on the other. Observing is counting in place; all formatting waits for a scrape.
+ * Collects observations from the limiter and the RPC layer, and renders /stats and the Prometheus `/metrics` page. An
+ * observation only increments a number; all formatting happens at scrape time.
  */
-import type { RuleStats } from '../core/counting/rule-stats.ts';
-import type { RuleTally } from '../core/counting/rule-tally.ts';
+import type { RuleStats, RuleTally } from '../core/counting/rule-stats.ts';
 import type { RuleSet } from '../core/rules/rule-set.ts';
 import type { DurationMs } from '../core/time.ts';
 import type { StoreFailureCode } from '../limiter/counter-store.ts';
 import type { Observer } from '../limiter/observer.ts';
-import type { AnswerKind, RpcMethodName, RpcObserver } from '../rpc/rpc-observer.ts';
-import { answersPage } from './answers-page.ts';
-import { CountsReceiver, CountsReporter } from './counts-exchange.ts';
-import { DomainCounts } from './domain-counts.ts';
+import type { ResponseKind, RpcMethodName, RpcObserver } from '../rpc/rpc-observer.ts';
+import type { ComponentStatKind } from './component-stats.ts';
+import type { ProcessCounts } from './counts-exchange.ts';
 import type { Logger } from './logger.ts';
 import type { Mapping } from './mapping/metric-mapping.ts';
-import type { WeirMetricName } from './metric-table.ts';
+import type { RegistrySnapshot } from './metric-aggregator.ts';
 import {
   byLabel,
   type HistogramName,
+  type HistogramReader,
   type MetricReader,
-  OwnMetrics,
-  type TimesReader,
-} from './own-metrics.ts';
-import type { OwnState } from './own-totals.ts';
-import type { PartStatKind } from './part-stats.ts';
-import { ReferencePage } from './reference-page.ts';
-import { statLines } from './reference-stats.ts';
-import { RuleStatsBook, type SeriesBounds } from './rule-stats-book.ts';
-import { ServiceCounts } from './service-counts.ts';
-import { labelValue } from './stat-name.ts';
+  MetricRegistry,
+} from './metric-registry.ts';
+import type { WeirMetricName } from './metric-table.ts';
+import type { ReferencePage, ReferencePageOptions } from './reference-page.ts';
+import { formatStatLines } from './reference-stats.ts';
+import { renderResponseMetrics } from './response-page.ts';
+import { RuleStatsRegistry, type SeriesBounds } from './rule-stats-registry.ts';
+import { DomainCounts, ServiceCounts } from './service-counts.ts';
+import { escapeLabelValue } from './stat-name.ts';
 
-/** Of the Prometheus text page. */
 export const PAGE_CONTENT_TYPE = 'text/plain; version=0.0.4; charset=utf-8';
 
-/** A metric has room for some hundred more that did come. */
-const AWAITED_DOMAINS_MAX = 500;
+/**
+ * How many domains weir_unmatched_descriptors_total exports as 0. The rest of the metric's series cap is left for
+ * nonzero counts.
+ */
+const ZERO_FILLED_DOMAINS_MAX = 500;
 
 export interface TelemetryOptions {
   readonly bounds: SeriesBounds;
   /** PROMETHEUS_RESPONSE_TIME_AS_MILLISECONDS. */
   readonly responseTimeAsMs: boolean;
   readonly logger: Logger;
-  /** Weir's own version. */
   readonly version: string;
-  /** Add `process_*` and `nodejs_*`, which keep watching event loop and garbage collection. */
+  /** Adds `process_*` and `nodejs_*`, which continuously monitor the event loop and garbage collection. */
   readonly withProcessMetrics: boolean;
-  /** Count durations in whole milliseconds, too: statsd is told each of them. */
-  readonly withWholeMs?: boolean;
-  /** Labels of every metric, by name. */
+  /** Also counts durations per millisecond, for statsd. */
+  readonly withPerMsCounts?: boolean;
+  /** Labels added to every metric. */
   readonly tags?: Readonly<Record<string, string>>;
-  /** Other names and labels for the reference's metrics; null has those of its default mapping. */
+  /** Renames the metrics of envoyproxy/ratelimit. Null selects the default mapping. */
   readonly mapping?: Mapping | null;
 }
 
-/** Since the start: answers, those of them that refused or were degraded, and calls to Redis with their time. */
+/** Totals since startup. `degraded` counts responses that a failure mode decided, and `storeMs` sums Redis latency. */
 export interface Totals {
   readonly requests: number;
-  readonly refused: number;
+  readonly rejected: number;
   readonly degraded: number;
   readonly storeCalls: number;
   readonly storeMs: DurationMs;
 }
 
-/** Chunks of whole lines, with the event loop's turn between them. `tags` are labels of every metric. */
-export type PagePart = (tags: string) => AsyncIterable<string>;
+/** Yields chunks of whole lines, with an event loop turn between them. `tags` are added to every metric. */
+export type PageSection = (tags: string) => AsyncIterable<string>;
 
 export class Telemetry implements Observer, RpcObserver {
-  readonly #book: RuleStatsBook;
+  readonly #ruleStats: RuleStatsRegistry;
   readonly #service: ServiceCounts;
-  /** Descriptors without a limit, by what was not found. */
+  /** Descriptors that matched no limit, by cause. */
   readonly #unmatched = {
     domain: new DomainCounts(),
     rule: new DomainCounts(),
     key: new DomainCounts(),
   };
-  readonly #startless = new DomainCounts();
-  readonly #own = new OwnMetrics();
+  readonly #startDayMissing = new DomainCounts();
+  readonly #metrics = new MetricRegistry();
   readonly #logger: Logger;
   readonly #tags: string;
-  readonly #page: ReferencePage;
-  readonly #parts: PagePart[] = [];
+  readonly #pageOptions: ReferencePageOptions;
+  /** Null until the first scrape, which loads its code. */
+  #page: ReferencePage | null = null;
+  readonly #sections: PageSection[] = [];
   #rules: RuleSet | null = null;
 
   constructor(options: TelemetryOptions) {
-    this.#book = new RuleStatsBook(options.bounds);
-    this.#service = new ServiceCounts(options.withWholeMs);
+    this.#ruleStats = new RuleStatsRegistry(options.bounds);
+    this.#service = new ServiceCounts(options.withPerMsCounts);
     this.#logger = options.logger;
     const { tags = {} } = options;
     this.#tags = Object.entries(tags)
-      .map(([name, value]) => `${name}="${labelValue(value)}"`)
+      .map(([name, value]) => `${name}="${escapeLabelValue(value)}"`)
       .join(',');
-    this.#own.addTags(tags);
-    this.#page = new ReferencePage({
-      book: this.#book,
-      service: this.#service,
-      mapping: options.mapping ?? null,
-      responseTimeAsMs: options.responseTimeAsMs,
-    });
-    if (options.withProcessMetrics) this.#own.addProcessMetrics(() => this.#service.begun);
-    this.#registerOwn(options.version);
+    this.#metrics.addTags(tags);
+    const { mapping = null, responseTimeAsMs } = options;
+    this.#pageOptions = { ...this.counts, mapping, responseTimeAsMs };
+    if (options.withProcessMetrics)
+      this.#metrics.addProcessMetrics(() => this.#service.startedCalls);
+    this.#registerBuiltIns(options.version);
   }
 
-  ruleStats(domain: string, path: string): RuleStats {
-    return this.#book.ruleStats(domain, path);
+  getRuleStats(domain: string, path: string): RuleStats {
+    return this.#ruleStats.getRuleStats(domain, path);
   }
 
-  /** The counts of one limit of such a path, by the limit's name. */
-  ruleTally(domain: string, path: string, limit: string): RuleTally {
-    return this.#book.ruleTally(domain, path, limit);
+  getRuleTally(domain: string, path: string, limit: string): RuleTally {
+    return this.#ruleStats.getRuleTally(domain, path, limit);
   }
 
-  /** A set of rules is in force. Resolves when the counts of rules that are gone are given back. */
+  /** Resolves when the stats of removed rules have been released. */
   rulesLoaded(set: RuleSet): Promise<void> {
     this.#rules = set;
-    return this.#book.keepOnly(set);
+    return this.#ruleStats.prune(set);
   }
 
   get rules(): RuleSet | null {
     return this.#rules;
   }
 
-  callerStats(domain: string, path: string): RuleStats {
-    return this.#book.callerStats(domain, path);
+  getCallerSuppliedStats(domain: string, path: string): RuleStats {
+    return this.#ruleStats.getCallerSuppliedStats(domain, path);
   }
 
   domainNotFound(domain: string): void {
-    this.#unmatched.domain.add(this.#book.domainNotFound(domain));
+    this.#unmatched.domain.add(this.#ruleStats.domainNotFound(domain));
   }
 
-  /** A request lacks a key that its domain requires. */
+  /** Counts a request that lacks one of its domain's required keys. */
   keyMissing(domain: string): void {
     this.#unmatched.key.add(domain);
   }
 
-  /** A request does not say when its month begins. */
-  startMissing(domain: string): void {
-    this.#startless.add(domain);
+  /** Counts a request that lacks the day on which its `starts_on` window starts. */
+  startDayMissing(domain: string): void {
+    this.#startDayMissing.add(domain);
   }
 
   ruleNotFound(domain: string): void {
@@ -147,13 +144,17 @@ export class Telemetry implements Observer, RpcObserver {
   }
 
   globalShadow(): void {
-    this.#service.globalShadows += 1;
+    this.#service.globalShadowResponses += 1;
   }
 
-  answerMade(kind: AnswerKind, isDegraded: boolean, times = 1): void {
-    const { answers, degradedAnswers } = this.#service;
-    if (isDegraded) degradedAnswers[kind] += times;
-    else answers[kind] += times;
+  responseSent(kind: ResponseKind, isDegraded: boolean, times = 1): void {
+    const { responses, degradedResponses } = this.#service;
+    if (isDegraded) degradedResponses[kind] += times;
+    else responses[kind] += times;
+  }
+
+  paymentOverLimit(): void {
+    this.#service.paymentsOverLimit += 1;
   }
 
   jsonFinished(durationMs: DurationMs): void {
@@ -172,8 +173,8 @@ export class Telemetry implements Observer, RpcObserver {
     this.#service.storeErrors += 1;
   }
 
-  requestBegun(times = 1): void {
-    this.#service.begun += times;
+  requestStarted(times = 1): void {
+    this.#service.startedCalls += times;
   }
 
   requestFinished(method: RpcMethodName, durationMs: DurationMs, times = 1): void {
@@ -182,150 +183,141 @@ export class Telemetry implements Observer, RpcObserver {
 
   internalError(error: unknown): void {
     this.#service.internalErrors += 1;
-    this.#logger.error('an answer could not be made', { error: errorText(error) });
+    this.#logger.error('internal error while handling a request', { error: formatError(error) });
   }
 
-  /** Requests so far, and those of them that the store could not serve. */
-  get answered(): { readonly requests: number; readonly failures: number } {
+  /** The total requests, and how many of them the store failed to serve. */
+  get requestTotals(): { readonly requests: number; readonly failures: number } {
     const { responseTimes, storeFailures } = this.#service;
     const failures = Object.values(storeFailures).reduce((sum, count) => sum + count, 0);
     return { requests: responseTimes.ShouldRateLimit.count, failures };
   }
 
-  /** For who compares two moments. */
   get totals(): Totals {
-    const { answers, degradedAnswers, commandTimes } = this.#service;
-    const degraded = sumOf(Object.values(degradedAnswers));
+    const { responses, degradedResponses, paymentsOverLimit, commandTimes } = this.#service;
+    const degraded = sumAll(Object.values(degradedResponses));
     const times = [...commandTimes.values()];
     return {
-      requests: sumOf(Object.values(answers)) + degraded,
-      refused: answers.over_limit + degradedAnswers.over_limit,
+      requests: sumAll(Object.values(responses)) + degraded,
+      rejected: responses.over_limit + degradedResponses.over_limit - paymentsOverLimit,
       degraded,
-      storeCalls: sumOf(times.map(({ count }) => count)),
-      storeMs: sumOf(times.map(({ sumMs }) => sumMs)),
+      storeCalls: sumAll(times.map(({ count }) => count)),
+      storeMs: sumAll(times.map(({ sumMs }) => sumMs)),
     };
   }
 
-  /** A load of the limits files came into force. */
   limitsLoaded(): void {
-    this.#service.loads += 1;
+    this.#service.limitsLoads += 1;
   }
 
-  /** A load of the limits files found problems. */
   limitsFailed(): void {
-    this.#service.failedLoads += 1;
+    this.#service.failedLimitsLoads += 1;
   }
 
-  /** Adds one of our own metrics: `read` is asked at each scrape, and must be quick. */
+  /** Registers a `weir_*` metric. `read` is called on every scrape and must be fast. */
   register<N extends WeirMetricName>(name: N, read: MetricReader<N>): void {
-    this.#own.register(name, read);
+    this.#metrics.register(name, read);
   }
 
-  /** Adds a statistic of the reference that tells of one part: `read` is asked as that of `register` is. */
-  registerPart(name: string, kind: PartStatKind, read: () => number): void {
-    this.#service.parts.register(name, kind, read);
+  /** Registers a per-component stat of envoyproxy/ratelimit. `read` must be fast. */
+  registerComponentStat(name: string, kind: ComponentStatKind, read: () => number): void {
+    this.#service.components.register(name, kind, read);
   }
 
-  /** Of this process. */
-  get requestsAtWork(): number {
-    return this.#service.begun - this.#service.responseTimes.ShouldRateLimit.count;
+  /** Counts this process only. */
+  get requestsInFlight(): number {
+    return this.#service.startedCalls - this.#service.responseTimes.ShouldRateLimit.count;
   }
 
-  /** Takes the duration of each call to the Redis whose statistics have this name. */
-  commandTimer(pool: string): (durationMs: DurationMs) => void {
-    const times = this.#service.commandTimesOf(pool);
+  /** Returns a function that records the latency of a call to this Redis pool. */
+  createCommandTimer(pool: string): (durationMs: DurationMs) => void {
+    const times = this.#service.getCommandTimes(pool);
     return (durationMs) => times.observe(durationMs);
   }
 
-  /** Adds a part to the page, after the answers. */
-  addPart(part: PagePart): void {
-    this.#parts.push(part);
+  /** Adds a section to the `/metrics` output, after the response metrics. */
+  addSection(section: PageSection): void {
+    this.#sections.push(section);
   }
 
-  /** The same for durations that a part counts. */
-  registerTimes<N extends HistogramName>(name: N, read: TimesReader<N>): void {
-    this.#own.registerTimes(name, read);
+  registerHistogram<N extends HistogramName>(name: N, read: HistogramReader<N>): void {
+    this.#metrics.registerHistogram(name, read);
   }
 
-  /** For who sends what is counted elsewhere: what was added, report by report. One for its whole life. */
-  countsReporter(): CountsReporter {
-    return new CountsReporter(this.#book, this.#service);
+  /** What a CountsReporter reads and a CountsReceiver adds to. */
+  get counts(): ProcessCounts {
+    return { registry: this.#ruleStats, service: this.#service };
   }
 
-  /** The same for a worker process, whose rules the supervisor shows. */
-  workerReporter(): CountsReporter {
-    return new CountsReporter(this.#book, this.#service, true);
-  }
-
-  /** For the supervisor: adds what one worker process reports to the counts here. */
-  countsReceiver(): CountsReceiver {
-    return new CountsReceiver(this.#book, this.#service);
-  }
-
-  /** Our own metrics now, as values. */
-  ownState(): Promise<OwnState> {
-    return this.#own.state();
+  snapshotMetrics(): Promise<RegistrySnapshot> {
+    return this.#metrics.snapshot();
   }
 
   /**
-   * The Prometheus page in chunks of whole lines, with the event loop's turn between them. `own`
-   * makes its last part where our own metrics are those of several processes.
+   * Renders the Prometheus page in chunks of whole lines, with an event loop turn between them. The supervisor passes
+   * `renderMetrics` to export the aggregate of all processes.
    */
-  async *pageChunks(own = () => this.#own.chunks()): AsyncGenerator<string> {
-    yield* this.#page.chunks(this.#tags);
-    yield answersPage(this.#service, this.#tags);
-    for (const part of this.#parts) yield* part(this.#tags);
-    yield* own();
+  async *renderPageChunks(renderMetrics = () => this.#metrics.render()): AsyncGenerator<string> {
+    const { ReferencePage: Page } = await import('./reference-page.ts');
+    this.#page ??= new Page(this.#pageOptions);
+    yield* this.#page.render(this.#tags);
+    yield renderResponseMetrics(this.#service, this.#tags);
+    for (const section of this.#sections) yield* section(this.#tags);
+    yield* renderMetrics();
   }
 
-  /** The whole page. With very many series, `pageChunks` keeps memory and event loop calmer. */
+  /** Renders the whole page. With many series, `renderPageChunks` uses less memory. */
   async page(): Promise<string> {
     const chunks: string[] = [];
-    for await (const chunk of this.pageChunks()) chunks.push(chunk);
+    for await (const chunk of this.renderPageChunks()) chunks.push(chunk);
     return chunks.join('');
   }
 
-  /** Lines of /stats, without line ends. */
-  statLines(): Iterable<string> {
-    return statLines(this.#book, this.#service);
+  /** Returns the lines of /stats, without newlines. */
+  listStatLines(): Iterable<string> {
+    return formatStatLines(this.#ruleStats, this.#service);
   }
 
-  /** Domains that have rules are there from 0 on. */
-  #unmatchedNow() {
+  /** Domains with rules are exported as 0 until they have an unmatched descriptor. */
+  #listUnmatched() {
     const { domain: unknown, rule, key } = this.#unmatched;
     const known = [...(this.#rules?.domains.keys() ?? [])].filter((domain) => !rule.has(domain));
     return [
-      ...unknown.list().map(({ domain, count }) => unmatched(domain, 'domain', count)),
-      ...rule.list().map(({ domain, count }) => unmatched(domain, 'rule', count)),
-      ...key.list().map(({ domain, count }) => unmatched(domain, 'key', count)),
-      ...known.slice(0, AWAITED_DOMAINS_MAX).map((domain) => unmatched(domain, 'rule', 0)),
+      ...unknown.list().map(({ domain, count }) => toUnmatchedSample(domain, 'domain', count)),
+      ...rule.list().map(({ domain, count }) => toUnmatchedSample(domain, 'rule', count)),
+      ...key.list().map(({ domain, count }) => toUnmatchedSample(domain, 'key', count)),
+      ...known
+        .slice(0, ZERO_FILLED_DOMAINS_MAX)
+        .map((domain) => toUnmatchedSample(domain, 'rule', 0)),
     ];
   }
 
-  #registerOwn(version: string): void {
+  #registerBuiltIns(version: string): void {
     this.register('weir_build_info', () => [{ labels: { version }, value: 1 }]);
     this.register('weir_store_failures_total', () => byLabel('code', this.#service.storeFailures));
     this.register('weir_internal_errors_total', () => this.#service.internalErrors);
     this.register('weir_requests_too_large_total', () => this.#service.tooLarge);
-    this.register('weir_unmatched_descriptors_total', () => this.#unmatchedNow());
+    this.register('weir_unmatched_descriptors_total', () => this.#listUnmatched());
     this.register('weir_limit_start_missing_total', () =>
-      this.#startless.list().map(({ domain, count }) => ({ labels: { domain }, value: count })),
+      this.#startDayMissing
+        .list()
+        .map(({ domain, count }) => ({ labels: { domain }, value: count })),
     );
-    this.register('weir_metrics_series', () => this.#book.named.length);
-    this.register('weir_metrics_other_total', () => byLabel('cause', this.#book.overflows));
+    this.register('weir_metrics_series', () => this.#ruleStats.named.length);
+    this.register('weir_metrics_other_total', () => byLabel('cause', this.#ruleStats.overflows));
     this.register('weir_log_messages_suppressed_total', () => this.#logger.suppressedCount);
   }
 }
 
-function sumOf(numbers: readonly number[]): number {
-  return numbers.reduce((sum, each) => sum + each, 0);
+function sumAll(numbers: readonly number[]): number {
+  return numbers.reduce((sum, value) => sum + value, 0);
 }
 
-function unmatched(domain: string, cause: string, value: number) {
+function toUnmatchedSample(domain: string, cause: string, value: number) {
   return { labels: { domain, cause }, value };
 }
 
-function errorText(error: unknown): string {
+function formatError(error: unknown): string {
   if (error instanceof Error) return error.stack ?? error.message;
   return String(error);
 }

@@ -1,8 +1,8 @@
 /**
- * Where the gRPC server listens, and what an operator is told when that is impossible.
+ * The listen address of the gRPC server, and the error messages for a failed bind.
  *
- * A unix socket's file outlives a process that was killed: a file that nobody answers on is
- * removed, one that somebody answers on, or that is no socket, is left alone and reported.
+ * The file of a Unix socket survives a killed process. It is removed if nothing listens on it. A socket in use, or a
+ * file that is not a socket, is reported as an error.
  */
 import { lstat, unlink } from 'node:fs/promises';
 import { connect } from 'node:net';
@@ -10,25 +10,26 @@ import { connect } from 'node:net';
 export type ListenAddress = TcpAddress | UnixAddress;
 
 interface TcpAddress {
-  /** GRPC_HOST: a name or an address. */
+  /** GRPC_HOST: a host name or an IP address. */
   readonly host: string;
-  /** GRPC_PORT; 0 lets the system choose. */
+  /** GRPC_PORT. 0 selects a free port. */
   readonly port: number;
 }
 
 interface UnixAddress {
-  /** GRPC_UDS: a path. */
+  /** GRPC_UDS. */
   readonly socketPath: string;
 }
 
-/** The address as a message shows it. */
-export function listenAddressText(address: ListenAddress): string {
+export function formatListenAddress(address: ListenAddress): string {
   if ('socketPath' in address) return address.socketPath;
   const { host, port } = address;
   return `${host.includes(':') ? `[${host}]` : host}:${port}`;
 }
 
-/** Listeners hand over a text that holds the system's error name: this is what to do about each. */
+/**
+ * The advice for each system error code. Callers pass only the error message, so the code is searched for in that text.
+ */
 const REMEDIES: readonly (readonly [code: string, text: string])[] = [
   ['EADDRINUSE', 'is already in use: stop the other listener or change GRPC_PORT'],
   ['EACCES', 'may not be opened by this user: change GRPC_PORT (or GRPC_UDS), or its permissions'],
@@ -36,29 +37,29 @@ const REMEDIES: readonly (readonly [code: string, text: string])[] = [
   ['ENOTFOUND', 'has a host name that does not resolve: change GRPC_HOST'],
 ];
 
-/** A message for the operator that names the address and the variable to change. */
-export function bindFailure(address: ListenAddress, cause: string): string {
+/** Returns an error message with the address and the setting to change. */
+export function formatBindError(address: ListenAddress, cause: string): string {
   for (const [code, text] of REMEDIES) {
-    if (cause.includes(code)) return `gRPC: ${listenAddressText(address)} ${text} (${code})`;
+    if (cause.includes(code)) return `gRPC: ${formatListenAddress(address)} ${text} (${code})`;
   }
-  return `gRPC: cannot listen on ${listenAddressText(address)}: ${cause}`;
+  return `gRPC: cannot listen on ${formatListenAddress(address)}: ${cause}`;
 }
 
-/** Removes a socket file that nobody answers on; rejects when the path is taken. */
+/** Removes a stale socket file. Rejects if the path is in use. */
 export async function clearStaleSocket(socketPath: string): Promise<void> {
-  const entry = await lstat(socketPath).catch(() => null);
-  if (entry === null) return;
-  if (!entry.isSocket()) {
-    throw new Error(`gRPC: ${socketPath} exists and is no socket: change GRPC_UDS or move it`);
+  const stats = await lstat(socketPath).catch(() => null);
+  if (stats === null) return;
+  if (!stats.isSocket()) {
+    throw new Error(`gRPC: ${socketPath} exists and is not a socket: change GRPC_UDS or move it`);
   }
-  if (await isAnswering(socketPath)) {
+  if (await isListening(socketPath)) {
     const remedy = 'stop the other listener or change GRPC_UDS';
     throw new Error(`gRPC: ${socketPath} is already in use: ${remedy}`);
   }
   await unlink(socketPath);
 }
 
-function isAnswering(socketPath: string): Promise<boolean> {
+function isListening(socketPath: string): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect(socketPath);
     socket.once('connect', () => {

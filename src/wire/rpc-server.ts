@@ -1,9 +1,12 @@
 /**
- * Port of the wire: a gRPC server that hands over message bytes and takes message bytes back.
- * Adapters: `native/` (our own HTTP/2, the default) and `grpc-js/` (the library).
+ * The interface of a gRPC server whose handlers receive and return raw message bytes. `native/` (Weir's own HTTP/2, the
+ * default) and `grpc-js/` implement it.
  */
+import type { ListenAddress } from './listen-address.ts';
+import type { TlsRejection, WireRejection } from './tls/rejection.ts';
+import type { ServerTls } from './tls/server-tls.ts';
 
-/** gRPC status codes that Weir answers with. */
+/** The gRPC status codes that Weir uses. */
 export const GrpcStatus = {
   OK: 0,
   CANCELLED: 1,
@@ -19,99 +22,127 @@ export const GrpcStatus = {
 } as const;
 export type GrpcStatus = (typeof GrpcStatus)[keyof typeof GrpcStatus];
 
-/** Names a request, so that a retry of it is not charged again. */
+/** Identifies a request, so that a retry is not charged twice. */
 export const REQUEST_ID_HEADER = 'idempotency-key';
 /**
- * Longer ones name nothing: a call with one is served as if it had none, so that it counts. No refusal may
- * come of a text that a caller may have from its own client.
+ * A longer ID is ignored and the call is counted normally. The ID may come from the proxy's client, which must not be
+ * able to make the call fail.
  */
 const REQUEST_ID_BYTES_MAX = 128;
 
-/** The name of a request with this metadata; '' when it has none. */
-export function requestIdOf(text: string): string {
+/** The options that both implementations share. */
+export interface RpcServerOptions {
+  readonly listen: ListenAddress;
+  readonly methods: RpcMethods;
+  /**
+   * A larger request, before or after decompression, is discarded and fails with RESOURCE_EXHAUSTED. The native server
+   * calls the method's `tooLarge` handler instead, if it has one.
+   */
+  readonly receiveBytesMax: number;
+  /** A larger response fails with RESOURCE_EXHAUSTED. */
+  readonly sendBytesMax: number;
+  /** Per connection. Clients queue further calls or open another connection. */
+  readonly concurrentStreamsMax: number;
+  /** A connection closes gracefully at this age, with ±10% jitter. 0 means never. */
+  readonly connectionAgeMsMax: number;
+  /** How long calls may take to finish after a connection reaches its maximum age. 0 means no limit. */
+  readonly connectionAgeGraceMs: number;
+  /** An idle connection is pinged after this long, and closed if it does not reply. 0 means never. */
+  readonly keepaliveMs: number;
+  readonly keepaliveTimeoutMs: number;
+  readonly tls: ServerTls | null;
+  /** The few headers that handlers can read with `UnaryCall.header`, in lowercase. */
+  readonly exposedHeaders?: ReadonlySet<string>;
+  /** Called for every connection or call that fails before it reaches a handler. */
+  readonly onRejection?: (rejection: TlsRejection | WireRejection) => void;
+  /** Logs exceptions that handlers throw. */
+  readonly log: (message: string, error: unknown) => void;
+}
+
+/** Returns the request ID in a header value, or '' if the value is too long. */
+export function parseRequestId(text: string): string {
   return text.length > REQUEST_ID_BYTES_MAX ? '' : text;
 }
 
-/** Both ends of a connection, as far as they are known. */
-export interface ConnectionEnds {
+/** The local and remote addresses of a connection, where known. */
+export interface ConnectionEndpoints {
   readonly localAddress?: string | undefined;
   readonly localPort?: number | undefined;
   readonly remoteAddress?: string | undefined;
   readonly remotePort?: number | undefined;
 }
 
-/** What becomes of further requests like the one at hand, while more come than can be answered. */
-export type Alike =
+/** How identical requests are handled during overload. */
+export type RepeatPolicy =
   /**
-   * For a moment, and no longer than `lastsMs`, they get the same answer, without being looked at; `counted` is told how
-   * many did.
+   * Identical requests get this response from a cache, for at most `ttlMs`. `onReused` receives the number of reuses.
    */
-  | { readonly lastsMs: number; readonly counted: (times: number) => void }
-  /** They are served before others. */
-  | 'first';
+  | { readonly ttlMs: number; readonly onReused: (times: number) => void }
+  /** Identical requests are never shed. */
+  | 'priority';
 
-/** One unary call. Exactly one of `reply` and `fail` is called, once; later calls are ignored. */
+/** A unary call. Only the first `reply` or `fail` has an effect. */
 export interface UnaryCall {
-  /** Milliseconds on the monotonic clock by which the caller wants its answer; 0 when it named none. */
+  /** On the monotonic clock; 0 if the client set no deadline. */
   readonly deadlineMs: number;
-  /** Of the metadata `idempotency-key`: see `requestIdOf`. */
+  /** The `idempotency-key` header, or ''. See `parseRequestId`. */
   readonly requestId: string;
-  /** When its request began to arrive, on the monotonic clock. */
+  /** When the request started to arrive, on the monotonic clock. */
   readonly arrivedMs: number;
-  /** The first value of metadata that `askedHeaders` names, '' for none. Absent where none are asked for. */
+  /** Returns the first value of a header in `exposedHeaders`, or ''. May be absent if no headers are exposed. */
   header?(name: string): string;
-  readonly ends?: ConnectionEnds;
+  readonly endpoints?: ConnectionEndpoints;
   /**
-   * Before `reply`, by whoever has to take something back if the caller does not get the answer: `listener` is called once
-   * when the caller gave up the call before it had it. Absent where the listener of the port cannot tell.
+   * Calls `listener` once if the client does not receive the response, so that the handler can undo its work. Register
+   * the listener before `reply`. Absent if the server cannot detect lost responses.
    */
   onUnread?(listener: () => void): void;
-  /** The message's bytes are the caller's again when this returns. */
+  /** The handler may reuse `message` after this returns. */
   reply(message: Uint8Array): void;
   fail(status: GrpcStatus, message: string): void;
-  /** In place of `reply`, also for others like it if that is within the handler. Absent where the listener keeps no answers. */
-  replyAlike?(message: Uint8Array, alike: Alike): void;
+  /**
+   * Like `reply`. If called synchronously from the handler, also applies the policy to later identical requests. Absent
+   * if the server has no response cache.
+   */
+  replyWithPolicy?(message: Uint8Array, policy: RepeatPolicy): void;
 }
 
 /** `request` is valid only until the handler returns. */
 export type UnaryHandler = (request: Uint8Array, call: UnaryCall) => void;
 
 /**
- * Messages that may wait for one slow reader. Streams here report states that change rarely, so a
- * reader this far behind has stopped reading.
+ * How many messages may be queued for a slow reader. Streams report states that rarely change, so a reader this far
+ * behind has stopped reading.
  */
 export const STREAM_BACKLOG_MAX = 64;
 
-/** One server-streaming call. */
+/** A server-streaming or bidirectional call. */
 export interface StreamCall {
   send(message: Uint8Array): void;
   end(status: GrpcStatus, message: string): void;
-  /** Called once when the caller went away or the stream ended. */
+  /** Calls the listener once, when the stream ends or the client disconnects. */
   onClose(listener: () => void): void;
 }
 export type StreamHandler = (request: Uint8Array, call: StreamCall) => void;
 
-/**
- * Serves each message of a call in which the caller asks several times: as often as one comes, in order. When the
- * caller has no more, the call ends with OK.
- */
-export type ConversationHandler = StreamHandler;
+/** Handles each message of a bidirectional call, in order. The call ends with OK when the client stops sending. */
+export type BidiHandler = StreamHandler;
 
-/** Full method name, `/package.Service/Method`, to its handler. */
+/** Handlers by full method name: `/package.Service/Method`. */
 export interface RpcMethods {
   readonly unary: ReadonlyMap<string, UnaryHandler>;
   /**
-   * What serves a call of a unary method whose message is too large to be taken, with an empty request.
-   * A method that has none answers RESOURCE_EXHAUSTED.
+   * Handlers for unary calls whose message is too large. They receive an empty request. Without one, the call fails
+   * with RESOURCE_EXHAUSTED.
    */
   readonly tooLarge?: ReadonlyMap<string, UnaryHandler>;
   readonly serverStreaming: ReadonlyMap<string, StreamHandler>;
-  readonly conversations?: ReadonlyMap<string, ConversationHandler>;
+  readonly bidiStreaming?: ReadonlyMap<string, BidiHandler>;
 }
 
 export interface RpcServer {
-  /** Resolves with the port bound (0 for a unix socket); rejects with a message for the operator. */
+  /** Resolves with the bound port (0 for a Unix socket). Rejects with an error for the operator. */
   listen(): Promise<number>;
-  /** Stops accepting, lets calls in flight finish for at most `graceMs`, then cuts what is left. */
+  /** Stops accepting connections, waits up to `graceMs` for calls in flight, then aborts the rest. */
   drain(graceMs: number): Promise<void>;
 }

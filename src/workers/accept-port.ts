@@ -1,14 +1,13 @@
 /**
- * The gRPC port as the supervisor holds it: it accepts, reads nothing, and gives each connection away.
- * So connections are spread by number, not by chance, the port can be a unix socket or one that the
- * system chooses, and no connection waits in the queue of a process that is gone.
+ * The supervisor's gRPC port. It accepts connections without reading from them and hands each to a worker. This
+ * balances connections by count, supports Unix sockets and port 0, and leaves no connection queued for a dead process.
  */
 import { createServer, type Server, type Socket } from 'node:net';
-import { bindFailure, clearStaleSocket, type ListenAddress } from '../wire/listen-address.ts';
+import { clearStaleSocket, formatBindError, type ListenAddress } from '../wire/listen-address.ts';
 
 export interface AcceptPortOptions {
   readonly listen: ListenAddress;
-  readonly take: (socket: Socket) => void;
+  readonly onConnection: (socket: Socket) => void;
   readonly log: (message: string, error: unknown) => void;
 }
 
@@ -19,20 +18,22 @@ export class AcceptPort {
   constructor(options: AcceptPortOptions) {
     this.#options = options;
     this.#server = createServer({ pauseOnConnect: true }, (socket) => {
-      // A peer that leaves while its connection waits: 'close' follows.
+      // A client may disconnect while its socket waits for a worker. The error needs no handling, because 'close'
+      // follows.
       socket.on('error', () => {});
-      options.take(socket);
+      options.onConnection(socket);
     });
   }
 
-  /** Resolves with the port bound (0 for a unix socket); rejects with a message for the operator. */
+  /** Resolves with the bound port, or 0 for a Unix socket. */
   async listen(): Promise<number> {
     const { listen, log } = this.#options;
     const isUnix = 'socketPath' in listen;
     if (isUnix) await clearStaleSocket(listen.socketPath);
     return new Promise((resolve, reject) => {
       const server = this.#server;
-      const fail = (error: Error): void => reject(new Error(bindFailure(listen, error.message)));
+      const fail = (error: Error): void =>
+        reject(new Error(formatBindError(listen, error.message)));
       server.once('error', fail);
       server.listen(isUnix ? { path: listen.socketPath } : { ...listen }, () => {
         server.removeListener('error', fail);
@@ -43,7 +44,6 @@ export class AcceptPort {
     });
   }
 
-  /** Accepts no more. */
   close(): void {
     if (this.#server.listening) this.#server.close();
   }

@@ -1,93 +1,103 @@
-/** The supervisor's parts, put together: the same rules, metrics and ports as a single process has. */
+/**
+ * Builds the supervisor: the parent process that loads the rules, owns the ports and reports the metrics of its
+ * workers.
+ */
 import { fork } from 'node:child_process';
-import type { OverrideSet } from '../core/override-set.ts';
-import { monotonicNow, wallNow } from '../service/clocks.ts';
-import { errorLog } from '../service/event-logs.ts';
+import type { Replica } from '../http/replica.ts';
+import { createOverrideController } from '../overrides/override-controller.ts';
+import type { OverrideSet } from '../overrides/override-set.ts';
+import { monotonicNow, wallNow } from '../runtime/clocks.ts';
+import { version } from '../runtime/version.ts';
+import {
+  createCustomerLimitFollower,
+  createReplicaFollower,
+  createReplication,
+  deferUntilAdminSeen,
+} from '../service/admin-follower.ts';
 import { openEvents } from '../service/events.ts';
-import { leasedNotice } from '../service/leased-notice.ts';
-import { limitsSource } from '../service/limits-source.ts';
-import { listenerOptions } from '../service/listener-options.ts';
-import { writeLog } from '../service/log-output.ts';
-import { telemetryOf } from '../service/metrics.ts';
-import { overrideDesk } from '../service/override-desk.ts';
-import { adminListeners } from '../service/side-listeners.ts';
-import { standingFeed } from '../service/standing-feed.ts';
-import { statsdReporter } from '../service/statsd.ts';
-import { version } from '../service/version.ts';
+import { createLimitsSource } from '../service/limits-source.ts';
+import { buildListenerOptions } from '../service/listener-options.ts';
+import { createErrorLog } from '../service/monitoring/error-log.ts';
+import { createLeasedNotice } from '../service/monitoring/leased-notice.ts';
+import { writeLog } from '../service/monitoring/log-output.ts';
+import { createTelemetry, openStatsdReporter } from '../service/monitoring/metrics.ts';
+import type { ReplicaContext } from '../service/replica-sync.ts';
+import type { SideListener } from '../service/service.ts';
+import { createHttpListeners } from '../service/side-listeners.ts';
 import { describeSettings } from '../settings/describe-settings.ts';
 import type { Settings } from '../settings/settings.ts';
 import { Logger } from '../telemetry/logger.ts';
 import { AcceptPort } from './accept-port.ts';
-import { Fleet } from './fleet.ts';
-import { KeptRules } from './kept-rules.ts';
 import { WORKER_ROLE } from './protocol.ts';
 import { RestartPolicy } from './restart-policy.ts';
-import { RuleAgreement } from './rule-agreement.ts';
+import { RetainedRules } from './retained-rules.ts';
+import { RuleRollout } from './rule-rollout.ts';
 import { Supervisor } from './supervisor.ts';
 import { WorkerChild } from './worker-child.ts';
+import { WorkerPool } from './worker-pool.ts';
 
-/** How a worker is started. */
-export interface Launch {
+export interface WorkerLaunchOptions {
   readonly workers: number;
-  /** main.ts, or what it was compiled to. */
+  /** main.ts or its compiled form. */
   readonly entry: URL;
   readonly env: NodeJS.ProcessEnv;
 }
 
-export async function composeSupervisor(settings: Settings, launch: Launch) {
+export async function composeSupervisor(settings: Settings, launch: WorkerLaunchOptions) {
   const { workers } = launch;
   const logger = new Logger({ ...settings.log, write: writeLog, now: wallNow });
-  const telemetry = await telemetryOf(settings, logger, settings.metrics.isEnabled);
-  const events = await openEvents(settings, { logger, version, part: null });
+  const telemetry = await createTelemetry(settings, logger, settings.metrics.isEnabled);
+  const events = await openEvents(settings, { logger, version, workerNumber: null });
   events.register(telemetry);
-  const fleet = new Fleet(workers, telemetry);
-  const kept = new KeptRules();
-  const agreement = new RuleAgreement({ onAgreed: agreementLog(logger) });
-  const notice = leasedNotice(settings, workers, logger);
-  const rules = await limitsSource(settings, {
+  const pool = new WorkerPool(workers, telemetry);
+  const retainedRules = new RetainedRules();
+  const rollout = new RuleRollout({ onCommitted: createRolloutLog(logger) });
+  const checkLeasedLimits = createLeasedNotice(settings, workers, logger);
+  const rules = await createLimitsSource(settings, {
     telemetry,
     logger,
     audit: events.audit,
-    tap: (domain, slices) => kept.tap(domain, slices),
+    tap: (domain, slices) => retainedRules.tap(domain, slices),
     onLoaded: (set) => {
       void telemetry.rulesLoaded(set);
-      agreement.offer(kept.take(set));
-      notice(set);
+      rollout.offer(retainedRules.retain(set));
+      checkLeasedLimits(set);
     },
-    onSettled: () => agreement.settle(),
+    onInitialized: () => rollout.markInitialized(),
   });
   const { audit } = events;
   const { nearLimitRatio } = settings.counters;
-  const onChange = (set: OverrideSet): void => fleet.override(set);
-  const desk = overrideDesk({ rules, nearLimitRatio, onChange }, { logger, audit });
-  const log = errorLog(logger);
-  const { listen } = listenerOptions(settings, null);
+  const onChange = (set: OverrideSet): void => pool.setOverrides(set);
+  const overrides = createOverrideController(
+    { rules, nearLimitRatio, onChange },
+    { logger, audit },
+  );
+  const reporter = await openStatsdReporter(settings.metrics.statsd, telemetry, logger);
+  const log = createErrorLog(logger);
+  const { listen } = buildListenerOptions(settings);
+  const replica: Replica = {
+    ...pool.replica,
+    isHealthy: () => supervisor.whyUnhealthy === null,
+    whyUnhealthy: () => supervisor.whyUnhealthy,
+    whyNotReady: () => supervisor.whyNotReady,
+  };
   const supervisor: Supervisor = new Supervisor({
     workers,
     events,
     rules,
-    agreement,
-    fleet,
+    rollout,
+    pool,
     restarts: new RestartPolicy(workers),
-    sideListeners: [
-      // The workers have their own. What operators are told is reckoned here.
-      ...standingFeed(settings, { overrides: desk.inForce, logger }, false),
-      ...adminListeners(settings, {
-        desk,
-        rules,
-        logger,
-        audit,
-        telemetry,
-        replica: {
-          ...fleet.replica,
-          isServing: () => supervisor.ailment === '',
-          ailment: () => `${supervisor.ailment}\n`,
-          whyNotReady: () => supervisor.whyNotReady,
-        },
-      }),
-    ],
-    reporter: statsdReporter(settings.metrics.statsd, telemetry, logger),
-    openPort: (take) => new AcceptPort({ listen, take, log }),
+    sideListeners: await createSideListeners(settings, {
+      overrides,
+      rules,
+      logger,
+      audit,
+      telemetry,
+      replica,
+    }),
+    reporter,
+    openPort: (onConnection) => new AcceptPort({ listen, onConnection, log }),
     start: (number, listener) => new WorkerChild(number, startProcess(launch, number), listener),
     monotonicNow,
     logger,
@@ -95,21 +105,44 @@ export async function composeSupervisor(settings: Settings, launch: Launch) {
     drainTimeoutMs: settings.server.drainTimeoutMs,
     description: { version, ...describeSettings(settings), workers },
   });
-  return { supervisor, logger, desk };
+  return { supervisor, logger };
 }
 
-function startProcess({ entry, env, workers }: Launch, number: number): ReturnType<typeof fork> {
+async function createSideListeners(
+  settings: Settings,
+  dependencies: Omit<ReplicaContext, 'replication'>,
+): Promise<SideListener[]> {
+  const context = { ...dependencies, replication: createReplication(dependencies.telemetry) };
+  // Workers read customer limits themselves. The supervisor needs them only for its admin API and the snapshot.
+  const needsCustomerLimits = settings.server.admin !== null || settings.snapshotDirectory !== '';
+  const followers = [
+    ...(needsCustomerLimits ? createCustomerLimitFollower(settings, context, 'supervisor') : []),
+    ...createReplicaFollower(settings, context),
+  ];
+  const listeners = await createHttpListeners(settings, context);
+  return [...deferUntilAdminSeen(settings, followers), ...listeners];
+}
+
+function startProcess(
+  { entry, env, workers }: WorkerLaunchOptions,
+  number: number,
+): ReturnType<typeof fork> {
   return fork(entry, [WORKER_ROLE, String(number)], {
-    // The number itself, where `auto` was asked for: shares of limits depend on it.
+    // Replaces WORKERS=auto with the actual count, because each worker enforces 1/WORKERS of the replica's local
+    // fallback limit during a Redis outage.
     env: { ...env, WORKERS: String(workers) },
-    // Numbers that JSON has no form for, and typed arrays, travel as they are.
+    // Preserves typed arrays and numbers that JSON cannot represent.
     serialization: 'advanced',
   });
 }
 
-function agreementLog(logger: Logger): (version: number, late: number) => void {
-  return (ruleSet, late) => {
-    if (late > 0) logger.warn('workers are late with the newest rules', { version: ruleSet, late });
-    else logger.info('all workers have the newest rules', { version: ruleSet });
+function createRolloutLog(logger: Logger): (version: number, late: number) => void {
+  return (rulesVersion, late) => {
+    if (late > 0)
+      logger.warn('some workers have not activated the latest rules yet', {
+        version: rulesVersion,
+        late,
+      });
+    else logger.info('all workers have the latest rules', { version: rulesVersion });
   };
 }

@@ -1,4 +1,4 @@
-/** A promise that is resolved from outside. Node 20, which runs the compiled program, has none. */
+/** A substitute for `Promise.withResolvers`, which Node 20 lacks. */
 export class Deferred<T> {
   readonly promise: Promise<T>;
   #resolve: (value: T) => void = () => {};
@@ -9,7 +9,6 @@ export class Deferred<T> {
     });
   }
 
-  /** The first call counts. */
   resolve(value: T): void {
     this.#resolve(value);
   }

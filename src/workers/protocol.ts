@@ -1,88 +1,98 @@
 /**
- * What the supervisor and a worker say to each other, over the channel that node opens between a
- * process and its child. Messages arrive in the order they were sent; values travel as
- * structuredClone has them.
+ * The messages between the supervisor and a worker, sent over Node's IPC channel. They arrive in order and are
+ * serialized with structured cloning.
  */
 import { availableParallelism } from 'node:os';
-import type { Questions } from '../admin/replica.ts';
-import type { OverrideSet } from '../core/override-set.ts';
-import type { DescriptorSlice } from '../rules/descriptor-slice.ts';
+import type { DescriptorSlice } from '../config/reload/descriptor-slice.ts';
+import type { OperationErrorCode } from '../core/operation-error.ts';
+import type { ReplicaQueries } from '../http/replica.ts';
+import type { OverrideDelta } from '../overrides/override-delta.ts';
+import type { OverrideSet } from '../overrides/override-set.ts';
 import type { Settings } from '../settings/settings.ts';
 import type { CountsReport } from '../telemetry/counts-exchange.ts';
-import type { OwnState } from '../telemetry/own-totals.ts';
+import type { RegistrySnapshot } from '../telemetry/metric-aggregator.ts';
 
-/** The word after the script's name that makes a process a worker; its number follows. */
+/** The command-line argument that starts a worker. The worker number follows it. */
 export const WORKER_ROLE = 'worker';
 
-/** WORKERS as a number. */
-export function workerCount({ server }: Settings): number {
+export function resolveWorkerCount({ server }: Settings): number {
   return server.workers === 'auto' ? availableParallelism() : server.workers;
 }
 
-/** A worker tells that its event loop turns, and what it counted, this often. */
-export const REPORT_EVERY_MS = 1000;
+/** How often a worker sends its heartbeat and its metric counts. */
+export const HEARTBEAT_INTERVAL_MS = 1000;
 
-/** A domain as some load made it; the number is never used again for another. */
+/** One loaded version of a domain. Revision numbers are never reused. */
 export interface DomainRevision {
   readonly domain: string;
   readonly revision: number;
 }
 
-/** Parts of the rules: descriptors first, then what they make up, then that it is in force. */
-export type RulesOrder =
+/**
+ * A rule set is sent in three steps: the descriptors in batches (`slice`), the list of domains (`rules`), and the
+ * `commit` that activates the set. `broken` lists the domains whose limits file has never been valid.
+ */
+export type RulesCommand =
   | { readonly kind: 'slice'; readonly revision: number; readonly slice: DescriptorSlice }
   | {
       readonly kind: 'rules';
-      /** 0: no limits file was ever valid. */
+      /** 0 if no valid limits have been loaded. */
       readonly version: number;
       readonly domains: readonly DomainRevision[];
       readonly broken: readonly string[];
     }
   | { readonly kind: 'commit'; readonly version: number }
-  /** There is nothing more to wait for, even without rules. */
-  | { readonly kind: 'settled' };
+  /** The initial load is complete, even if it found no rules. */
+  | { readonly kind: 'initialized' };
 
-export type Order =
-  | RulesOrder
-  /** What an operator overrides: it comes before the first rules, and with each change. */
+export type WorkerCommand =
+  | RulesCommand
+  /** All overrides. Sent once, before the first rules. */
   | { readonly kind: 'overrides'; readonly set: OverrideSet }
-  /** A socket comes with it, unless it was closed on its way. */
+  /** A change to the overrides that were sent before. */
+  | { readonly kind: 'override-delta'; readonly delta: OverrideDelta }
+  /** Carries a socket, unless the socket closed in transit. */
   | { readonly kind: 'connection' }
-  /** Follows each connection, also one that could not reach a worker without file descriptors. */
-  | { readonly kind: 'handed' }
-  /** `words` are what the method of `WorkerQuestions` is called with. */
+  /**
+   * Follows every `connection`. A worker that has no free file descriptor never receives `connection`, and detects the
+   * loss from this message.
+   */
+  | { readonly kind: 'connection-sent' }
   | {
-      readonly kind: 'ask';
+      readonly kind: 'query';
       readonly id: number;
-      readonly method: keyof WorkerQuestions;
-      readonly words: readonly unknown[];
+      readonly method: keyof WorkerQueries;
+      readonly args: readonly unknown[];
     }
   | { readonly kind: 'stop' };
 
-export interface WorkerQuestions extends Questions {
-  /** Answered when all that was counted has been sent. */
+export interface WorkerQueries extends ReplicaQueries {
+  /** Resolves when the worker has sent all its metric counts. */
   counts(): Promise<void>;
 }
 
 export type WorkerReport =
   | {
-      readonly kind: 'alive';
-      readonly isServing: boolean;
+      readonly kind: 'heartbeat';
+      readonly isHealthy: boolean;
       readonly connections: number;
-      /** Its store does not answer pings. */
-      readonly isStoreSilent?: true;
+      /** The worker's counter store does not respond to pings. */
+      readonly isStoreUnresponsive?: true;
     }
   /** The rules of this version are compiled. */
   | { readonly kind: 'ready'; readonly version: number }
   | { readonly kind: 'serving' }
-  /** It cannot start, for a reason that the operator can change. */
+  /** The worker cannot start, for a reason that the operator can fix. */
   | { readonly kind: 'failed'; readonly text: string }
-  /**
-   * The connection handed over last is with the listener, or gone. Infinity: it did not get here, and
-   * no other would.
-   */
-  | { readonly kind: 'taken'; readonly connections: number }
+  /** Acknowledges the latest connection. `connections` is Infinity if the worker had no file descriptor for it. */
+  | { readonly kind: 'connection-ack'; readonly connections: number }
   | { readonly kind: 'counts'; readonly counts: CountsReport }
-  | { readonly kind: 'own'; readonly state: OwnState }
-  | { readonly kind: 'answer'; readonly id: number; readonly answer: unknown }
-  | { readonly kind: 'unanswered'; readonly id: number; readonly text: string };
+  | { readonly kind: 'process-metrics'; readonly state: RegistrySnapshot }
+  | { readonly kind: 'result'; readonly id: number; readonly result: unknown }
+  /** `code` is set for an OperationError, whose class and fields do not survive structured cloning. */
+  | {
+      readonly kind: 'query-failed';
+      readonly id: number;
+      readonly text: string;
+      readonly code?: OperationErrorCode;
+    };

@@ -1,45 +1,46 @@
 /**
- * RuleSource of a worker: the supervisor loads the limits files, and sends the descriptors of what has
- * changed. A set is compiled beside the one in force, told as ready, and put in force when the
- * supervisor says so, which is when all workers are ready.
+ * A worker's RuleSource. The supervisor sends the descriptors of changed domains. The worker compiles the new set,
+ * reports that it is ready, and activates the set when the supervisor commits it.
  */
-import { interned } from '../core/interned.ts';
+
+import { type CompileDomainOptions, compileDomain } from '../config/reload/compile-domain.ts';
+import type { DescriptorSlice } from '../config/reload/descriptor-slice.ts';
+import { intern } from '../core/intern.ts';
 import type { DomainRules } from '../core/rules/domain-rules.ts';
 import type { RuleSet } from '../core/rules/rule-set.ts';
 import type { RuleSource } from '../limiter/rule-source.ts';
-import { type CompileDomainOptions, compileDomain } from '../rules/compile-domain.ts';
-import type { DescriptorSlice } from '../rules/descriptor-slice.ts';
 import { Deferred } from './deferred.ts';
-import type { DomainRevision, RulesOrder } from './protocol.ts';
+import type { DomainRevision, RulesCommand } from './protocol.ts';
 
 export interface ReceivedRulesOptions {
   readonly compile: CompileDomainOptions;
-  /** A set, compiled, waits for its commit. */
+  /** Loads the code that a set needs, before the set can become active. */
+  readonly prepare?: (set: RuleSet) => Promise<void>;
+  /** Called when a set is compiled and awaits its commit. */
   readonly onReady: (version: number) => void;
-  /** A set is in force. */
+  /** Called when a set becomes active. */
   readonly onCurrent: (set: RuleSet) => void;
-  /** There is nothing more to wait for, even without rules. */
-  readonly onSettled: () => void;
+  /** Called when the initial load is complete, even if it found no rules. */
+  readonly onInitialized: () => void;
 }
 
-interface Prepared {
+interface PreparedRules {
   readonly version: number;
-  /** Null when no limits file was ever valid. */
+  /** Null if no valid limits have been loaded. */
   readonly set: RuleSet | null;
 }
 
 export class ReceivedRuleSource implements RuleSource {
   readonly #options: ReceivedRulesOptions;
-  /** Descriptors that have arrived of domains still to be compiled. */
+  /** Batches (slices) of descriptors that await compilation, by revision: the ID of one loaded version of a domain. */
   readonly #slices = new Map<number, DescriptorSlice[]>();
-  /** Of the sets in force and prepared, by revision. */
+  /** The domains of the latest compiled set, by revision. */
   #compiled = new Map<number, DomainRules>();
-  #prepared: Prepared | null = null;
+  #prepared: PreparedRules | null = null;
   #current: RuleSet | null = null;
-  /** Sets are compiled one after the other. */
-  #turn: Promise<void> = Promise.resolve();
+  #compileQueue: Promise<void> = Promise.resolve();
   readonly #started = new Deferred<undefined>();
-  isSettled = false;
+  isInitialized = false;
 
   constructor(options: ReceivedRulesOptions) {
     this.#options = options;
@@ -59,32 +60,33 @@ export class ReceivedRuleSource implements RuleSource {
     return Promise.resolve();
   }
 
-  receive(order: RulesOrder): void {
-    if (order.kind === 'slice') {
-      const slices = this.#slices.get(order.revision);
-      if (slices === undefined) this.#slices.set(order.revision, [order.slice]);
-      else slices.push(order.slice);
-    } else if (order.kind === 'rules') {
-      this.#turn = this.#turn.then(() => this.#prepare(order));
-    } else if (order.kind === 'settled') {
-      this.isSettled = true;
-      this.#options.onSettled();
-    } else if (order.version === this.#prepared?.version) {
+  receive(command: RulesCommand): void {
+    if (command.kind === 'slice') {
+      const slices = this.#slices.get(command.revision);
+      if (slices === undefined) this.#slices.set(command.revision, [command.slice]);
+      else slices.push(command.slice);
+    } else if (command.kind === 'rules') {
+      this.#compileQueue = this.#compileQueue.then(() => this.#prepare(command));
+    } else if (command.kind === 'initialized') {
+      this.isInitialized = true;
+      this.#options.onInitialized();
+    } else if (command.version === this.#prepared?.version) {
       this.#commit(this.#prepared);
     }
   }
 
-  async #prepare(order: Extract<RulesOrder, { kind: 'rules' }>): Promise<void> {
-    const { version } = order;
+  async #prepare(command: Extract<RulesCommand, { kind: 'rules' }>): Promise<void> {
+    const { version } = command;
     const compiled = new Map<number, DomainRules>();
     const domains = new Map<string, DomainRules>();
-    for (const at of order.domains) {
-      const rules = this.#compiled.get(at.revision) ?? (await this.#compile(at));
-      compiled.set(at.revision, rules);
-      domains.set(interned(at.domain), rules);
+    for (const entry of command.domains) {
+      const rules = this.#compiled.get(entry.revision) ?? (await this.#compile(entry));
+      compiled.set(entry.revision, rules);
+      domains.set(intern(entry.domain), rules);
     }
     this.#compiled = compiled;
-    const set = { version, domains, brokenDomains: new Set(order.broken) };
+    const set = { version, domains, brokenDomains: new Set(command.broken) };
+    await this.#options.prepare?.(set);
     this.#prepared = { version, set: version === 0 ? null : set };
     this.#options.onReady(version);
   }
@@ -95,7 +97,7 @@ export class ReceivedRuleSource implements RuleSource {
     return compileDomain(domain, slices, this.#options.compile);
   }
 
-  #commit({ set }: Prepared): void {
+  #commit({ set }: PreparedRules): void {
     this.#current = set;
     if (set !== null) this.#options.onCurrent(set);
     this.#started.resolve(undefined);

@@ -1,36 +1,35 @@
 /**
- * How soon a worker that ended is replaced, and when replacing is given up: then something is wrong
- * that another process will not mend, and whoever started Weir has to know.
+ * Decides when to replace a worker that exited. After too many crashes the supervisor exits, so that Kubernetes or
+ * systemd sees the failure.
  */
 import type { DurationMs, MonotonicMs } from '../core/time.ts';
 
-/** The first is replaced nearly at once; each further one of the window waits twice as long. */
+/** The restart delay doubles with each crash in the last WINDOW_MS. */
 const DELAY_MS_MIN = 100;
 export const DELAY_MS_MAX = 2000;
-/** Crashes of all workers within the window that are borne, or two for each worker if that is more. */
+/** The crashes tolerated within WINDOW_MS across all workers, or two per worker if that is more. */
 const CRASHES_MAX = 10;
 const WINDOW_MS = 60_000;
 
 export class RestartPolicy {
   readonly #crashesMax: number;
-  /** When workers ended, within the window; bounded by #crashesMax. */
-  #ends: MonotonicMs[] = [];
+  /** Exit times within the window, bounded by #crashesMax. */
+  #exitTimes: MonotonicMs[] = [];
 
   constructor(workers: number) {
     this.#crashesMax = Math.max(CRASHES_MAX, 2 * workers);
   }
 
-  /** Milliseconds until the replacement of a worker that has just ended; null: no more of them. */
-  delayAfterEnd(now: MonotonicMs): DurationMs | null {
-    this.#ends = this.#ends.filter((at) => now - at < WINDOW_MS);
-    this.#ends.push(now);
-    const { length } = this.#ends;
+  /** Records an exit and returns the restart delay, or null to give up. */
+  recordExit(now: MonotonicMs): DurationMs | null {
+    this.#exitTimes = this.#exitTimes.filter((exitedAt) => now - exitedAt < WINDOW_MS);
+    this.#exitTimes.push(now);
+    const { length } = this.#exitTimes;
     if (length > this.#crashesMax) return null;
     return Math.min(DELAY_MS_MIN * 2 ** (length - 1), DELAY_MS_MAX);
   }
 
-  /** For the message when it is given up. */
-  get text(): string {
-    return `${this.#ends.length} workers ended within ${WINDOW_MS / 1000} s`;
+  get summary(): string {
+    return `${this.#exitTimes.length} workers exited within ${WINDOW_MS / 1000} s`;
   }
 }

@@ -1,44 +1,44 @@
-/** A worker process from its start to its end. */
+/** The entry point of a worker process. */
 
-import { errorText } from '../core/error-text.ts';
+import { getErrorMessage } from '../core/error-text.ts';
 import { isTimeZone } from '../core/rules/time-zone.ts';
 import type { DurationMs } from '../core/time.ts';
 import { ReceivedRuleSource, type ReceivedRulesOptions } from './received-rules.ts';
 import { SupervisorLink } from './supervisor-link.ts';
-import { Worker, type WorkerParts } from './worker.ts';
+import { Worker, type WorkerDependencies } from './worker.ts';
 
-/** What a worker has in place of what a single process has. */
-export interface WorkerSide {
+/** What `compose` needs to build a worker instead of a single process. */
+export interface WorkerContext {
   readonly number: number;
   readonly rules: (options: Omit<ReceivedRulesOptions, 'onReady'>) => ReceivedRuleSource;
 }
 
-/** A Weir composed for a worker; null: its listener takes no connections of others. */
+/** `listener` is null if the gRPC listener cannot take connections from a supervisor. */
 export interface ComposedWorker
-  extends Pick<WorkerParts, 'service' | 'health' | 'telemetry' | 'replica' | 'overrides'> {
-  readonly listener: WorkerParts['listener'] | null;
+  extends Pick<WorkerDependencies, 'service' | 'health' | 'telemetry' | 'replica' | 'overrides'> {
+  readonly listener: WorkerDependencies['listener'] | null;
 }
 
-export interface WorkerRun {
+export interface RunWorkerOptions {
   readonly number: number;
-  /** A drain that is not over by then is ended by force. */
+  /** The worker exits with code 1 if its shutdown takes longer than this. */
   readonly stopMsMax: DurationMs;
-  readonly compose: (side: WorkerSide) => Promise<ComposedWorker>;
+  readonly compose: (context: WorkerContext) => Promise<ComposedWorker>;
 }
 
 const SIGNALS = ['SIGTERM', 'SIGINT', 'SIGHUP'] as const;
 
-/** Never rejects: what goes wrong is told to the supervisor, and ends the process. */
-export async function runWorker({ number, stopMsMax, compose }: WorkerRun): Promise<void> {
+/** Never rejects: a failure is reported to the supervisor and exits the process. */
+export async function runWorker({ number, stopMsMax, compose }: RunWorkerOptions): Promise<void> {
   const link = new SupervisorLink(process);
-  // A terminal and a service manager tell all processes of a group: here the supervisor decides.
+  // Terminals and service managers signal the whole process group, but the supervisor controls the shutdown.
   for (const signal of SIGNALS) {
     process.on(signal, () => {
       if (!link.isConnected) process.exit(1);
     });
   }
   try {
-    // The runtime loads its time zones with the first: some 16 ms, in which no request would be answered after a reload.
+    // Load the time zone data now. It takes about 16 ms and would otherwise block requests after a reload.
     isTimeZone('UTC');
     let rules: ReceivedRuleSource | null = null;
     const composed = await compose({
@@ -52,7 +52,10 @@ export async function runWorker({ number, stopMsMax, compose }: WorkerRun): Prom
       },
     });
     const { listener } = composed;
-    if (rules === null || listener === null) throw new Error('this is no worker');
+    if (rules === null || listener === null)
+      throw new Error(
+        'cannot run as a worker: it needs the native gRPC listener and rules from a supervisor',
+      );
     const worker = new Worker({
       ...composed,
       link,
@@ -63,7 +66,7 @@ export async function runWorker({ number, stopMsMax, compose }: WorkerRun): Prom
     });
     await worker.start();
   } catch (error) {
-    const text = errorText(error);
+    const text = getErrorMessage(error);
     await link.send({ kind: 'failed', text });
     process.exit(1);
   }

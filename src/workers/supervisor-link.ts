@@ -1,11 +1,8 @@
-/**
- * A worker's side of the channel to its supervisor. It outlives the supervisor: what is sent then goes
- * nowhere, and the worker is told once.
- */
+/** A worker's end of the IPC channel. After the supervisor exits, `onLost` fires once and messages are dropped. */
 import type { Socket } from 'node:net';
-import type { Order, WorkerReport } from './protocol.ts';
+import type { WorkerCommand, WorkerReport } from './protocol.ts';
 
-/** The part of `process` that is the channel. */
+/** The subset of `process` that provides IPC. */
 export interface Channel {
   readonly connected: boolean;
   send?(message: unknown, callback: (error: Error | null) => void): boolean;
@@ -24,9 +21,9 @@ export class SupervisorLink {
     return this.#channel.connected;
   }
 
-  onOrder(listener: (order: Order, socket: Socket | undefined) => void): void {
-    this.#channel.on('message', (order, socket) =>
-      listener(order as Order, socket as Socket | undefined),
+  onCommand(listener: (command: WorkerCommand, socket: Socket | undefined) => void): void {
+    this.#channel.on('message', (command, socket) =>
+      listener(command as WorkerCommand, socket as Socket | undefined),
     );
   }
 
@@ -34,7 +31,7 @@ export class SupervisorLink {
     this.#channel.once('disconnect', listener);
   }
 
-  /** Resolves when it was written, or cannot be. */
+  /** Resolves when the message is written or dropped. */
   send(report: WorkerReport): Promise<void> {
     return new Promise((resolve) => {
       if (!this.#channel.connected || this.#channel.send === undefined) return resolve();

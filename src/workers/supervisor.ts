@@ -1,111 +1,116 @@
 /**
- * The process that WORKERS over 1 adds: it answers no gRPC. It loads the limits, holds all ports,
- * hands each gRPC connection to a worker, replaces workers that end, and shows all of them as one.
+ * The parent process when WORKERS is greater than 1. It loads the limits, owns all ports, hands gRPC connections to
+ * workers and replaces workers that exit.
  *
- * Start: rules, HTTP ports, workers, and when all of them serve the gRPC port. Stop: every worker
- * drains as a single process does, and the exit code tells whether all ended well.
+ * Startup order: health probe endpoints, rules, HTTP ports, workers, and the gRPC port once all workers are serving. At
+ * shutdown, each worker drains like a single process, and the exit code is 0 only if all exit cleanly.
  */
 
 import type { Socket } from 'node:net';
-import { errorText } from '../core/error-text.ts';
+import { getErrorMessage } from '../core/error-text.ts';
 import type { DurationMs } from '../core/time.ts';
 import { hasRules, RULES_MISSING, type RuleSource } from '../limiter/rule-source.ts';
+import { awaitWithin } from '../runtime/waits.ts';
 import {
-  type EventsPart,
-  REPORT_MS_MAX,
-  type ReporterPart,
+  type EventsLifecycle,
+  METRICS_FLUSH_MS_MAX,
+  type MetricsPusher,
   type SideListener,
 } from '../service/service.ts';
 import type { Logger } from '../telemetry/logger.ts';
-import { within } from '../waits.ts';
 import type { AcceptPort } from './accept-port.ts';
 import { Deferred } from './deferred.ts';
-import type { Fleet } from './fleet.ts';
-import { REPORT_EVERY_MS, type WorkerReport } from './protocol.ts';
+import { HEARTBEAT_INTERVAL_MS, type WorkerReport } from './protocol.ts';
 import { DELAY_MS_MAX, type RestartPolicy } from './restart-policy.ts';
-import type { RuleAgreement } from './rule-agreement.ts';
-import type { WorkerChild, WorkerEnd, WorkerListener } from './worker-child.ts';
+import type { RuleRollout } from './rule-rollout.ts';
+import type { WorkerChild, WorkerExit, WorkerListener } from './worker-child.ts';
+import type { WorkerPool } from './worker-pool.ts';
 
-export interface SupervisorParts {
+export interface SupervisorDependencies {
   readonly workers: number;
-  readonly events: EventsPart;
+  readonly events: EventsLifecycle;
   readonly rules: RuleSource;
-  readonly agreement: RuleAgreement;
-  readonly fleet: Fleet;
+  readonly rollout: RuleRollout;
+  readonly pool: WorkerPool;
   readonly restarts: RestartPolicy;
   readonly sideListeners: readonly SideListener[];
-  /** Null unless metrics are sent somewhere. */
-  readonly reporter: ReporterPart | null;
-  readonly openPort: (take: (socket: Socket) => void) => AcceptPort;
+  /** Null without StatsD. */
+  readonly reporter: MetricsPusher | null;
+  readonly openPort: (onConnection: (socket: Socket) => void) => AcceptPort;
   readonly start: (number: number, listener: WorkerListener) => WorkerChild;
   readonly monotonicNow: () => number;
   readonly logger: Logger;
   readonly drainDelayMs: DurationMs;
   readonly drainTimeoutMs: DurationMs;
-  /** What runs, for the line at start. */
+  /** Fields for the `weir serves` log line. */
   readonly description: Readonly<Record<string, string | number | boolean>>;
 }
 
-/** Beyond both drain times a worker ends itself after 5 s; what is left then is ended by force. */
-const FORCE_AFTER_MS = 7000;
+/**
+ * Workers are killed this long after the drain delay and drain timeout have passed. A worker normally exits on its own
+ * within the first 5 s of this period.
+ */
+const KILL_AFTER_MS = 7000;
 
 export class Supervisor implements WorkerListener {
-  readonly #parts: SupervisorParts;
+  readonly #deps: SupervisorDependencies;
   readonly #port: AcceptPort;
-  readonly #replacements = new Set<NodeJS.Timeout>();
-  /** Workers that said why they could not start. */
-  readonly #unable = new WeakSet<WorkerChild>();
-  readonly #allServe = new Deferred<undefined>();
-  readonly #allEnded = new Deferred<undefined>();
+  readonly #restartTimers = new Set<NodeJS.Timeout>();
+  /** Workers that reported a startup failure. */
+  readonly #failedToStart = new WeakSet<WorkerChild>();
+  readonly #allServing = new Deferred<undefined>();
+  readonly #allExited = new Deferred<undefined>();
   readonly #exitCode = new Deferred<number>();
-  #looker: NodeJS.Timeout | undefined;
+  #heartbeatTimer: NodeJS.Timeout | undefined;
   #isStarted = false;
   #isStopping = false;
-  #code = 0;
-  #started = 0;
+  #pendingExitCode = 0;
+  #lastWorkerNumber = 0;
 
-  constructor(parts: SupervisorParts) {
-    this.#parts = parts;
-    this.#port = parts.openPort((socket) => parts.fleet.take(socket));
+  constructor(deps: SupervisorDependencies) {
+    this.#deps = deps;
+    this.#port = deps.openPort((socket) => deps.pool.dispatch(socket));
   }
 
-  /** '' when all is well; else what is not. */
-  get ailment(): string {
+  /** Why the replica is unhealthy, or null. */
+  get whyUnhealthy(): string | null {
     if (this.#isStopping) return 'draining';
-    return this.#isStarted ? this.#parts.fleet.ailment : 'starting';
+    return this.#isStarted ? this.#deps.pool.whyUnhealthy : 'starting';
   }
 
-  /** '' when it should get traffic; else why not. A worker that is being replaced is no reason. */
-  get whyNotReady(): string {
-    const { fleet, rules } = this.#parts;
+  /** Why the replica should get no traffic, or null. It stays ready while a worker is being replaced. */
+  get whyNotReady(): string | null {
+    const { pool, rules } = this.#deps;
     if (this.#isStopping) return 'draining';
     if (!this.#isStarted) return 'starting';
-    return hasRules(rules) ? fleet.whyNotReady : RULES_MISSING;
+    return hasRules(rules) ? pool.whyNotReady : RULES_MISSING;
   }
 
-  /** Resolves when it has stopped, with the exit code of the process. */
+  /** Resolves with the exit code after shutdown. */
   async run(): Promise<number> {
     try {
       await this.#start();
     } catch (error) {
-      this.#giveUp(errorText(error));
+      this.#giveUp(getErrorMessage(error));
     }
     return this.#exitCode.promise;
   }
 
   async #start(): Promise<void> {
-    const { workers, events, rules, sideListeners, logger, description } = this.#parts;
+    const { workers, events, rules, sideListeners, logger, description } = this.#deps;
     events.start();
-    this.#parts.reporter?.start();
+    this.#deps.reporter?.start();
+    for (const listener of sideListeners) await listener.listenForProbes?.();
+    if (this.#isStopping) return;
     await rules.start();
     for (const listener of sideListeners) {
       if (this.#isStopping) return;
       await listener.listen();
     }
     if (this.#isStopping) return;
-    this.#looker = setInterval(() => this.#look(), REPORT_EVERY_MS);
+    this.#heartbeatTimer = setInterval(() => this.#checkHeartbeats(), HEARTBEAT_INTERVAL_MS);
     for (let count = 0; count < workers; count += 1) this.#startWorker();
-    await this.#allServe.promise;
+    await this.#allServing.promise;
     if (this.#isStopping) return;
     const grpcPort = await this.#port.listen();
     this.#isStarted = true;
@@ -113,131 +118,143 @@ export class Supervisor implements WorkerListener {
     logger.announce('weir serves', { grpcPort, domains, ...description });
   }
 
-  /** All workers drain, then the process may end; a stop under way stays what it is. */
+  /** Drains all workers. Further calls have no effect. */
   stop(): void {
     if (this.#isStopping) return;
     this.#isStopping = true;
-    void this.#stop().then(() => this.#exitCode.resolve(this.#code));
+    void this.#stop().then(() => this.#exitCode.resolve(this.#pendingExitCode));
   }
 
-  /** At once, without regard to calls. */
+  /** Kills all workers without draining. */
   kill(): void {
-    for (const worker of this.#parts.fleet.workers) worker.kill();
+    for (const worker of this.#deps.pool.workers) worker.kill();
   }
 
-  reported(worker: WorkerChild, report: WorkerReport): void {
-    const { fleet, agreement, workers, logger } = this.#parts;
-    if (report.kind === 'ready') agreement.ready(worker, report.version);
-    else if (report.kind === 'failed') this.#noteFailure(worker, report.text);
+  onReport(worker: WorkerChild, report: WorkerReport): void {
+    const { pool, rollout, workers, logger } = this.#deps;
+    if (report.kind === 'ready') rollout.markReady(worker, report.version);
+    else if (report.kind === 'failed') this.#handleStartFailure(worker, report.text);
     else if (report.kind === 'serving') {
-      logger.info('a worker serves', { worker: worker.number, pid: worker.pid });
-      if (fleet.count('serving') === workers) this.#allServe.resolve(undefined);
-    } else if (report.kind === 'taken' && report.connections === Number.POSITIVE_INFINITY) {
-      logger.error('a worker has no file descriptor left for a connection', {
-        worker: worker.number,
-      });
-    } else fleet.note(worker, report);
+      logger.info('a worker is serving', { worker: worker.number, pid: worker.pid });
+      if (pool.count('serving') === workers) this.#allServing.resolve(undefined);
+    } else if (
+      report.kind === 'connection-ack' &&
+      report.connections === Number.POSITIVE_INFINITY
+    ) {
+      logger.error(
+        'a worker dropped a connection because it ran out of file descriptors: raise the open file limit',
+        {
+          worker: worker.number,
+        },
+      );
+    } else pool.recordMetrics(worker, report);
   }
 
-  ended(worker: WorkerChild, end: WorkerEnd): void {
-    const { fleet, agreement, logger } = this.#parts;
-    const { code, signal, wasHung } = end;
-    fleet.remove(worker, end);
-    agreement.leave(worker);
+  onExit(worker: WorkerChild, exit: WorkerExit): void {
+    const { pool, rollout, logger } = this.#deps;
+    const { code, signal, wasHung } = exit;
+    pool.remove(worker, exit);
+    rollout.leave(worker);
     if (this.#isStopping) {
-      if (code !== 0) this.#code = 1;
-      if ([...fleet.workers].length === 0) this.#allEnded.resolve(undefined);
+      if (code !== 0) this.#pendingExitCode = 1;
+      if ([...pool.workers].length === 0) this.#allExited.resolve(undefined);
       return;
     }
     const reason = wasHung ? 'hung' : 'crashed';
-    logger.error('a worker ended', {
+    logger.error('a worker exited', {
       worker: worker.number,
       pid: worker.pid,
       reason,
       ...(code === null ? {} : { code }),
       ...(signal === null ? {} : { signal }),
     });
-    this.#replace(reason, !this.#unable.has(worker));
+    this.#replace(reason, !this.#failedToStart.has(worker));
   }
 
   #startWorker(): void {
-    const { start, fleet, agreement } = this.#parts;
-    // It was given up while the first ones were being started.
+    const { start, pool, rollout } = this.#deps;
+    // The supervisor may have given up while starting the first workers.
     if (this.#isStopping) return;
-    this.#started += 1;
+    this.#lastWorkerNumber += 1;
     let worker: WorkerChild;
     try {
-      worker = start(this.#started, this);
+      worker = start(this.#lastWorkerNumber, this);
     } catch (error) {
-      this.#parts.logger.error('no process could be started', { error: String(error) });
+      this.#deps.logger.error('cannot start a worker process', { error: String(error) });
       this.#replace('crashed');
       return;
     }
-    fleet.add(worker);
-    agreement.join(worker);
+    pool.add(worker);
+    rollout.join(worker);
   }
 
   #replace(reason: 'crashed' | 'hung', couldStart = true): void {
-    const { restarts, fleet, monotonicNow } = this.#parts;
-    // A file that is broken for now must not end the workers that read it before.
-    const isBorne = !couldStart && fleet.count('serving') > 0;
-    const delayMs = isBorne ? DELAY_MS_MAX : restarts.delayAfterEnd(monotonicNow());
+    const { restarts, pool, monotonicNow } = this.#deps;
+    // A replacement may fail to start because a file that it reads is temporarily invalid. While other workers are
+    // serving, that does not count as a crash, so the supervisor keeps retrying instead of exiting.
+    const isTolerated = !couldStart && pool.count('serving') > 0;
+    const delayMs = isTolerated ? DELAY_MS_MAX : restarts.recordExit(monotonicNow());
     if (delayMs === null) {
-      this.#giveUp(`${restarts.text}: look above for why; no more of them are replaced`);
+      this.#giveUp(
+        `${restarts.summary}, so they are no longer restarted: see the earlier errors for the cause`,
+      );
       return;
     }
-    fleet.restarts[reason] += 1;
+    pool.restarts[reason] += 1;
     const timer = setTimeout(() => {
-      this.#replacements.delete(timer);
+      this.#restartTimers.delete(timer);
       this.#startWorker();
     }, delayMs);
-    this.#replacements.add(timer);
+    this.#restartTimers.add(timer);
   }
 
-  /** Before all have served, what one cannot is what none can; later it is tried again. */
-  #noteFailure(worker: WorkerChild, text: string): void {
+  /**
+   * A worker's failure to start is fatal while the supervisor itself is starting, because it would affect every worker.
+   * Later failures are retried.
+   */
+  #handleStartFailure(worker: WorkerChild, text: string): void {
     if (this.#isStarted) {
-      this.#unable.add(worker);
-      this.#parts.logger.error('a worker cannot start', { worker: worker.number, error: text });
+      this.#failedToStart.add(worker);
+      this.#deps.logger.error('a worker cannot start', { worker: worker.number, error: text });
     } else this.#giveUp(text);
   }
 
-  /** Nothing more can be done here: those that serve drain, and the exit code says that it was no stop. */
+  /** Drains the remaining workers and exits with code 1. */
   #giveUp(text: string): void {
     if (this.#isStopping) return;
-    this.#code = 1;
-    // The most severe level: it shows whatever the level of the log is.
-    this.#parts.logger.log('PANIC', 'weir cannot go on', { error: text });
+    this.#pendingExitCode = 1;
+    // PANIC is logged at every LOG_LEVEL.
+    this.#deps.logger.log('PANIC', 'weir is exiting after a fatal error', { error: text });
     this.stop();
   }
 
-  #look(): void {
-    for (const worker of this.#parts.fleet.workers) worker.look();
+  #checkHeartbeats(): void {
+    for (const worker of this.#deps.pool.workers) worker.checkHeartbeat();
   }
 
   async #stop(): Promise<void> {
-    const { events, fleet, rules, sideListeners, agreement, logger } = this.#parts;
-    const { drainDelayMs, drainTimeoutMs } = this.#parts;
+    const { events, pool, rules, sideListeners, rollout, logger } = this.#deps;
+    const { drainDelayMs, drainTimeoutMs } = this.#deps;
     logger.announce('weir drains', { drainDelayMs, drainTimeoutMs });
-    events.stopping();
-    this.#allServe.resolve(undefined);
-    for (const timer of this.#replacements) clearTimeout(timer);
-    agreement.close();
+    events.recordStopping();
+    this.#allServing.resolve(undefined);
+    for (const timer of this.#restartTimers) clearTimeout(timer);
+    rollout.close();
     const rulesClosed = rules.close();
-    for (const worker of fleet.workers) worker.stop();
-    if ([...fleet.workers].length === 0) this.#allEnded.resolve(undefined);
-    const force = setTimeout(() => this.kill(), drainDelayMs + drainTimeoutMs + FORCE_AFTER_MS);
-    await within(this.#allEnded.promise, drainDelayMs);
+    for (const worker of pool.workers) worker.stop();
+    if ([...pool.workers].length === 0) this.#allExited.resolve(undefined);
+    const killTimer = setTimeout(() => this.kill(), drainDelayMs + drainTimeoutMs + KILL_AFTER_MS);
+    await awaitWithin(this.#allExited.promise, drainDelayMs);
     this.#port.close();
-    await this.#allEnded.promise;
-    clearTimeout(force);
-    clearInterval(this.#looker);
-    // Counts of the last moments are here now: a scrape that waits for them gets them.
+    await this.#allExited.promise;
+    clearTimeout(killTimer);
+    clearInterval(this.#heartbeatTimer);
+    // The HTTP ports close only now, so that a scrape in flight includes the workers' final metric counts.
     await Promise.allSettled([
       ...sideListeners.map((listener) => listener.close(drainTimeoutMs)),
       rulesClosed,
     ]);
-    await this.#parts.reporter?.stop(REPORT_MS_MAX);
+    await this.#deps.reporter?.stop(METRICS_FLUSH_MS_MAX);
     await events.stop();
     logger.flush();
     logger.announce('weir stopped');

@@ -1,70 +1,73 @@
 /**
- * The supervisor's side of one worker process: orders, questions and connections to it, reports from
- * it, and whether its event loop still turns. A worker that is silent for too long is killed: what it
- * was to do, others do.
+ * The supervisor's handle on one worker process. It sends commands, queries and connections, receives reports, and
+ * kills the worker if its heartbeats stop.
  */
 import type { ChildProcess } from 'node:child_process';
 import type { Socket } from 'node:net';
-import type { OverrideSet } from '../core/override-set.ts';
-import type { KeptSet } from './kept-rules.ts';
-import type { Order, WorkerQuestions, WorkerReport } from './protocol.ts';
-import type { RuleTaker } from './rule-agreement.ts';
+import { OperationError } from '../core/operation-error.ts';
+import type { OverrideDelta } from '../overrides/override-delta.ts';
+import type { OverrideSet } from '../overrides/override-set.ts';
+import type { WorkerCommand, WorkerQueries, WorkerReport } from './protocol.ts';
+import type { RetainedRuleSet } from './retained-rules.ts';
+import type { RuleReceiver } from './rule-rollout.ts';
 
 /**
- * - `starting`: it loads, or waits for its first rules.
- * - `serving`: it takes connections.
- * - `draining`: it was told to stop, and takes connections until its drain delay is over.
- * - `ended`: the process is gone.
+ * - `starting`: loading, or waiting for the first rules.
+ * - `serving`: taking connections.
+ * - `draining`: stopping, but still taking connections until the drain delay ends.
+ * - `ended`: the process has exited.
  */
 export type WorkerState = 'starting' | 'serving' | 'draining' | 'ended';
 
-export interface WorkerEnd {
+export interface WorkerExit {
   readonly code: number | null;
   readonly signal: NodeJS.Signals | null;
   readonly wasHung: boolean;
-  /** Connections that were still to be handed to it. */
+  /** Connections that were still queued for the worker. */
   readonly sockets: readonly Socket[];
 }
 
 export interface WorkerListener {
-  reported(worker: WorkerChild, report: WorkerReport): void;
-  /** Called once, last. */
-  ended(worker: WorkerChild, end: WorkerEnd): void;
+  onReport(worker: WorkerChild, report: WorkerReport): void;
+  /** Called once, after the last report. */
+  onExit(worker: WorkerChild, exit: WorkerExit): void;
 }
 
-/** Looks without a sign of life until a worker is killed: a second each. */
-const SILENT_LOOKS_MAX = 5;
-/** The same until its first sign: reading the program on a busy machine. */
-const START_LOOKS_MAX = 60;
-/** Questions that wait for one worker: as many as HTTP connections may bring. */
-const QUESTIONS_MAX = 1024;
-/** Connections that wait to be handed to one worker; more are closed. */
-const SOCKETS_MAX = 1024;
+/** A worker is killed after this many checks, 1 s apart, without a message. */
+const MISSED_HEARTBEATS_MAX = 5;
+/** Replaces MISSED_HEARTBEATS_MAX until the worker's first message, because starting is slow on a busy machine. */
+const STARTUP_MISSED_HEARTBEATS_MAX = 60;
+/** Queries come from HTTP requests, so this equals the maximum number of HTTP connections. */
+const PENDING_QUERIES_MAX = 1024;
+/** Further connections are closed while this many are queued for a worker. */
+const QUEUED_SOCKETS_MAX = 1024;
 
-interface Pending {
-  resolve(answer: unknown): void;
+interface PendingQuery {
+  resolve(result: unknown): void;
   reject(error: Error): void;
 }
 
-export class WorkerChild implements RuleTaker {
+export class WorkerChild implements RuleReceiver {
   readonly number: number;
   readonly #process: ChildProcess;
   readonly #listener: WorkerListener;
-  readonly #pending = new Map<number, Pending>();
+  readonly #pending = new Map<number, PendingQuery>();
   readonly #sockets: Socket[] = [];
-  /** Domains it was sent, by revision. */
   #sentRevisions: ReadonlySet<number> = new Set();
   #sending: Promise<void> = Promise.resolve();
   #state: WorkerState = 'starting';
   #isHealthy = false;
-  /** Its store does not answer pings. */
-  isStoreSilent = false;
-  /** Infinity after one that it had no file descriptor for, until it tells again how many it has. */
+  /** The worker's counter store does not respond to pings. */
+  isStoreUnresponsive = false;
+  /**
+   * The worker's open connections. Infinity after it runs out of file descriptors, so that other workers are preferred
+   * until its next report.
+   */
   #connections = 0;
-  #isHanding = false;
-  #questions = 0;
-  #silentLooks = 0;
-  #silentLooksMax = START_LOOKS_MAX;
+  #isHandingOver = false;
+  #lastQueryId = 0;
+  #missedHeartbeats = 0;
+  #missedHeartbeatsMax = STARTUP_MISSED_HEARTBEATS_MAX;
   #wasHung = false;
 
   constructor(number: number, process: ChildProcess, listener: WorkerListener) {
@@ -72,14 +75,14 @@ export class WorkerChild implements RuleTaker {
     this.#process = process;
     this.#listener = listener;
     process.on('message', (report) => this.#receive(report as WorkerReport));
-    // One that cannot be told something: its end, or its silence, says the rest.
+    // A failed send needs no handling: the worker either exits or misses its heartbeats.
     process.on('error', () => {
-      if (process.pid === undefined) this.#end(null, null);
+      if (process.pid === undefined) this.#handleExit(null, null);
     });
     process.once('exit', (code, signal) => {
-      // What it sent last may still be on its way.
-      if (process.connected) process.once('disconnect', () => this.#end(code, signal));
-      else this.#end(code, signal);
+      // The worker's last messages may still be in transit.
+      if (process.connected) process.once('disconnect', () => this.#handleExit(code, signal));
+      else this.#handleExit(code, signal);
     });
   }
 
@@ -91,21 +94,24 @@ export class WorkerChild implements RuleTaker {
     return this.#state;
   }
 
-  /** It takes connections, and its own health says that it should. */
   get isHealthy(): boolean {
     return this.#state === 'serving' && this.#isHealthy;
   }
 
-  /** Connections it has, and those that wait to be handed to it. */
+  /** Open and queued connections. */
   get load(): number {
-    return this.#connections + this.#sockets.length + (this.#isHanding ? 1 : 0);
+    return this.#connections + this.#sockets.length + (this.#isHandingOver ? 1 : 0);
   }
 
   sendOverrides(set: OverrideSet): void {
     void this.#send({ kind: 'overrides', set });
   }
 
-  sendRules(set: KeptSet): void {
+  sendOverrideDelta(delta: OverrideDelta): void {
+    void this.#send({ kind: 'override-delta', delta });
+  }
+
+  sendRules(set: RetainedRuleSet): void {
     this.#sending = this.#sending.then(() => this.#sendRules(set));
   }
 
@@ -113,34 +119,34 @@ export class WorkerChild implements RuleTaker {
     void this.#send({ kind: 'commit', version });
   }
 
-  settle(): void {
-    void this.#send({ kind: 'settled' });
+  markInitialized(): void {
+    void this.#send({ kind: 'initialized' });
   }
 
-  /** Hands over an accepted connection of which nothing was read. */
-  hand(socket: Socket): void {
-    if (this.#sockets.length >= SOCKETS_MAX) {
+  /** Hands over an accepted connection that has not been read from. */
+  handOver(socket: Socket): void {
+    if (this.#sockets.length >= QUEUED_SOCKETS_MAX) {
       socket.destroy();
       return;
     }
     this.#sockets.push(socket);
-    this.#handNext();
+    this.#handOverNext();
   }
 
-  /** Rejects when the worker ends before it has answered, or has too much to answer. */
-  ask<M extends keyof WorkerQuestions>(
+  /** Rejects if the worker exits before it replies, or has too many pending queries. */
+  query<M extends keyof WorkerQueries>(
     method: M,
-    ...words: Parameters<WorkerQuestions[M]>
-  ): ReturnType<WorkerQuestions[M]> {
+    ...args: Parameters<WorkerQueries[M]>
+  ): ReturnType<WorkerQueries[M]> {
     return new Promise((resolve, reject) => {
-      if (this.#state === 'ended' || this.#pending.size >= QUESTIONS_MAX) {
-        reject(new Error(`worker ${this.number} cannot be asked`));
+      if (this.#state === 'ended' || this.#pending.size >= PENDING_QUERIES_MAX) {
+        reject(new Error(`worker ${this.number} has exited or has too many pending queries`));
         return;
       }
-      this.#questions += 1;
-      this.#pending.set(this.#questions, { resolve, reject });
-      void this.#send({ kind: 'ask', id: this.#questions, method, words });
-    }) as ReturnType<WorkerQuestions[M]>;
+      this.#lastQueryId += 1;
+      this.#pending.set(this.#lastQueryId, { resolve, reject });
+      void this.#send({ kind: 'query', id: this.#lastQueryId, method, args });
+    }) as ReturnType<WorkerQueries[M]>;
   }
 
   stop(): void {
@@ -153,16 +159,19 @@ export class WorkerChild implements RuleTaker {
     this.#process.kill('SIGKILL');
   }
 
-  /** Called every REPORT_EVERY_MS: counted, not timed, since a supervisor that slept knows nothing. */
-  look(): void {
-    this.#silentLooks += 1;
-    if (this.#silentLooks <= this.#silentLooksMax || this.#wasHung) return;
+  /**
+   * Called every HEARTBEAT_INTERVAL_MS. It counts checks rather than elapsed time, so that a paused supervisor does not
+   * kill healthy workers.
+   */
+  checkHeartbeat(): void {
+    this.#missedHeartbeats += 1;
+    if (this.#missedHeartbeats <= this.#missedHeartbeatsMax || this.#wasHung) return;
     this.#wasHung = true;
     this.kill();
   }
 
-  /** Slices one by one, at the pace at which the worker takes them. */
-  async #sendRules({ version, domains, broken }: KeptSet): Promise<void> {
+  /** Sends the descriptors one batch (slice) at a time, for backpressure, and then the list of domains. */
+  async #sendRules({ version, domains, broken }: RetainedRuleSet): Promise<void> {
     for (const { revision, slices } of domains) {
       if (this.#sentRevisions.has(revision)) continue;
       for (const slice of slices) await this.#send({ kind: 'slice', revision, slice });
@@ -172,59 +181,60 @@ export class WorkerChild implements RuleTaker {
     await this.#send({ kind: 'rules', version, domains: names, broken });
   }
 
-  /** Resolves when it was written, or never will be. */
-  #send(order: Order, socket?: Socket): Promise<void> {
+  /** Resolves when the message is written or dropped. */
+  #send(command: WorkerCommand, socket?: Socket): Promise<void> {
     return new Promise((resolve) => {
       if (!this.#process.connected) return resolve();
-      this.#process.send(order, socket, { keepOpen: false }, () => resolve());
+      this.#process.send(command, socket, { keepOpen: false }, () => resolve());
     });
   }
 
-  /** One at a time: what is handed to a worker that ends meanwhile is lost, what waits is not. */
-  #handNext(): void {
-    if (this.#isHanding || this.#state === 'ended') return;
+  /** Hands over one socket at a time, so that a crash loses only that one. */
+  #handOverNext(): void {
+    if (this.#isHandingOver || this.#state === 'ended') return;
     let socket = this.#sockets.shift();
     while (socket?.destroyed === true) socket = this.#sockets.shift();
     if (socket === undefined) return;
     if (!this.#process.connected) {
-      // It has ended, which is about to be told: others get what waits.
+      // The worker has exited. `onExit` will pass the queued sockets to other workers.
       this.#sockets.unshift(socket);
       return;
     }
-    this.#isHanding = true;
+    this.#isHandingOver = true;
     void this.#send({ kind: 'connection' }, socket);
-    void this.#send({ kind: 'handed' });
+    void this.#send({ kind: 'connection-sent' });
   }
 
   #receive(report: WorkerReport): void {
-    this.#silentLooks = 0;
-    this.#silentLooksMax = SILENT_LOOKS_MAX;
-    if (report.kind === 'alive') {
-      this.#isHealthy = report.isServing;
-      this.isStoreSilent = report.isStoreSilent === true;
+    this.#missedHeartbeats = 0;
+    this.#missedHeartbeatsMax = MISSED_HEARTBEATS_MAX;
+    if (report.kind === 'heartbeat') {
+      this.#isHealthy = report.isHealthy;
+      this.isStoreUnresponsive = report.isStoreUnresponsive === true;
       this.#connections = report.connections;
-    } else if (report.kind === 'taken') {
+    } else if (report.kind === 'connection-ack') {
       this.#connections = report.connections;
-      this.#isHanding = false;
-      this.#handNext();
+      this.#isHandingOver = false;
+      this.#handOverNext();
     } else if (report.kind === 'serving' && this.#state === 'starting') {
       this.#state = 'serving';
-    } else if (report.kind === 'answer' || report.kind === 'unanswered') {
+    } else if (report.kind === 'result' || report.kind === 'query-failed') {
       const pending = this.#pending.get(report.id);
       this.#pending.delete(report.id);
-      if (report.kind === 'answer') pending?.resolve(report.answer);
-      else pending?.reject(new Error(report.text));
+      if (report.kind === 'result') pending?.resolve(report.result);
+      else if (report.code === undefined) pending?.reject(new Error(report.text));
+      else pending?.reject(new OperationError(report.code, report.text));
     }
-    this.#listener.reported(this, report);
+    this.#listener.onReport(this, report);
   }
 
-  #end(code: number | null, signal: NodeJS.Signals | null): void {
+  #handleExit(code: number | null, signal: NodeJS.Signals | null): void {
     this.#state = 'ended';
     for (const pending of this.#pending.values()) {
-      pending.reject(new Error(`worker ${this.number} ended`));
+      pending.reject(new Error(`worker ${this.number} exited`));
     }
     this.#pending.clear();
     const sockets = this.#sockets.splice(0);
-    this.#listener.ended(this, { code, signal, wasHung: this.#wasHung, sockets });
+    this.#listener.onExit(this, { code, signal, wasHung: this.#wasHung, sockets });
   }
 }

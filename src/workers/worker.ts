@@ -1,67 +1,71 @@
 /**
- * A worker process: a whole Weir but for its ports and limits files, which the supervisor has. It takes
- * the connections and rules that it is given, tells every second that it lives and what it counted,
- * and drains when it is told to, or when the supervisor is gone.
+ * A worker is a complete service, except that the supervisor (its parent process) owns the ports and loads the limits.
+ * The worker sends a heartbeat and its metric counts every second, and drains on command or when the supervisor exits.
  */
 import type { Socket } from 'node:net';
-import type { Questions, Replica } from '../admin/replica.ts';
-import type { OverrideSet } from '../core/override-set.ts';
+import { OperationError } from '../core/operation-error.ts';
 import type { DurationMs } from '../core/time.ts';
-import type { CountsReporter } from '../telemetry/counts-exchange.ts';
-import type { OwnState } from '../telemetry/own-totals.ts';
-import type { Order, WorkerQuestions } from './protocol.ts';
-import { REPORT_EVERY_MS } from './protocol.ts';
+import type { Replica, ReplicaQueries } from '../http/replica.ts';
+import { applyDelta } from '../overrides/override-delta.ts';
+import { NO_OVERRIDES, type OverrideSet } from '../overrides/override-set.ts';
+import { CountsReporter, type ProcessCounts } from '../telemetry/counts-exchange.ts';
+import type { RegistrySnapshot } from '../telemetry/metric-aggregator.ts';
+import { HEARTBEAT_INTERVAL_MS, type WorkerCommand, type WorkerQueries } from './protocol.ts';
 import type { ReceivedRuleSource } from './received-rules.ts';
 import type { SupervisorLink } from './supervisor-link.ts';
 
-export interface WorkerParts {
+export interface WorkerDependencies {
   readonly link: SupervisorLink;
   readonly rules: ReceivedRuleSource;
   readonly service: { start(): Promise<void>; stop(): Promise<void> };
-  readonly listener: { take(socket: Socket): void; readonly connectionCount: number };
+  readonly listener: { adoptSocket(socket: Socket): void; readonly connectionCount: number };
   readonly health: { readonly isHealthy: boolean; onChange(listener: () => void): void };
-  readonly telemetry: { workerReporter(): CountsReporter; ownState(): Promise<OwnState> };
+  readonly telemetry: {
+    readonly counts: ProcessCounts;
+    snapshotMetrics(): Promise<RegistrySnapshot>;
+  };
   readonly overrides: { put(set: OverrideSet): void };
-  readonly replica: Questions & Pick<Replica, 'isStoreSilent'>;
-  /** A drain that is not over by then is ended by force. */
+  readonly replica: ReplicaQueries & Pick<Replica, 'isStoreUnresponsive'>;
+  /** The worker exits with code 1 if its shutdown takes longer than this. */
   readonly stopMsMax: DurationMs;
-  /** Ends the process. */
   readonly exit: (code: number) => void;
 }
 
 export class Worker {
-  readonly #parts: WorkerParts;
+  readonly #deps: WorkerDependencies;
   readonly #reporter: CountsReporter;
-  /** Reports of counts go one after the other. */
-  #counting: Promise<void> = Promise.resolve();
-  #ticker: NodeJS.Timeout | undefined;
+  /** Makes each report of metric counts wait for the previous one. */
+  #countsQueue: Promise<void> = Promise.resolve();
+  #heartbeatTimer: NodeJS.Timeout | undefined;
+  /** The overrides last received from the supervisor. The next `override-delta` applies to them. */
+  #overrides = NO_OVERRIDES;
   #isStopping = false;
-  /** The order to take a connection has come, and what follows it has not. */
-  #isHanded = false;
+  /** True between a `connection` command and the `connection-sent` command that follows it. */
+  #hasReceivedConnection = false;
 
-  constructor(parts: WorkerParts) {
-    this.#parts = parts;
-    this.#reporter = parts.telemetry.workerReporter();
+  constructor(deps: WorkerDependencies) {
+    this.#deps = deps;
+    this.#reporter = new CountsReporter(deps.telemetry.counts, { reportsTallies: true });
   }
 
-  /** Rejects with a message for the operator. */
+  /** Rejects if the service cannot start. */
   async start(): Promise<void> {
-    const { link, health, service } = this.#parts;
-    link.onOrder((order, socket) => this.#obey(order, socket));
+    const { link, health, service } = this.#deps;
+    link.onCommand((command, socket) => this.#handleCommand(command, socket));
     link.onLost(() => this.stop());
-    health.onChange(() => this.#tellAlive());
-    this.#tellAlive();
-    this.#ticker = setInterval(() => {
-      this.#tellAlive();
-      void this.#tellCounts();
-    }, REPORT_EVERY_MS);
+    health.onChange(() => this.#sendHeartbeat());
+    this.#sendHeartbeat();
+    this.#heartbeatTimer = setInterval(() => {
+      this.#sendHeartbeat();
+      void this.#sendCounts();
+    }, HEARTBEAT_INTERVAL_MS);
     await service.start();
     if (this.#isStopping) return;
-    this.#tellAlive();
+    this.#sendHeartbeat();
     void link.send({ kind: 'serving' });
   }
 
-  /** Drains, tells its last counts, and ends the process. */
+  /** Drains, sends the final counts and exits the process. */
   stop(): void {
     if (this.#isStopping) return;
     this.#isStopping = true;
@@ -69,66 +73,86 @@ export class Worker {
   }
 
   async #stop(): Promise<void> {
-    const { service, exit, stopMsMax } = this.#parts;
+    const { service, exit, stopMsMax } = this.#deps;
     setTimeout(() => exit(1), stopMsMax).unref();
     await service.stop();
-    clearInterval(this.#ticker);
-    await this.#tellCounts();
+    clearInterval(this.#heartbeatTimer);
+    await this.#sendCounts();
     exit(0);
   }
 
-  #obey(order: Order, socket: Socket | undefined): void {
-    const { link, rules, listener } = this.#parts;
-    switch (order.kind) {
+  #handleCommand(command: WorkerCommand, socket: Socket | undefined): void {
+    const { link, rules, listener } = this.#deps;
+    switch (command.kind) {
       case 'connection':
-        this.#isHanded = true;
-        if (socket !== undefined) listener.take(socket);
+        this.#hasReceivedConnection = true;
+        if (socket !== undefined) listener.adoptSocket(socket);
         break;
-      case 'handed': {
-        const connections = this.#isHanded ? listener.connectionCount : Number.POSITIVE_INFINITY;
-        this.#isHanded = false;
-        void link.send({ kind: 'taken', connections });
+      case 'connection-sent': {
+        const connections = this.#hasReceivedConnection
+          ? listener.connectionCount
+          : Number.POSITIVE_INFINITY;
+        this.#hasReceivedConnection = false;
+        void link.send({ kind: 'connection-ack', connections });
         break;
       }
       case 'overrides':
-        this.#parts.overrides.put(order.set);
+        this.#putOverrides(command.set);
         break;
-      case 'ask':
-        void this.#answer(order);
+      case 'override-delta':
+        this.#putOverrides(applyDelta(this.#overrides, command.delta));
+        break;
+      case 'query':
+        void this.#handleQuery(command);
         break;
       case 'stop':
         this.stop();
         break;
       default:
-        rules.receive(order);
+        rules.receive(command);
     }
   }
 
-  async #answer({ id, method, words }: Extract<Order, { kind: 'ask' }>): Promise<void> {
-    const { link, replica } = this.#parts;
-    const answers: WorkerQuestions = { ...replica, counts: () => this.#tellCounts() };
+  #putOverrides(set: OverrideSet): void {
+    this.#overrides = set;
+    this.#deps.overrides.put(set);
+  }
+
+  async #handleQuery({
+    id,
+    method,
+    args,
+  }: Extract<WorkerCommand, { kind: 'query' }>): Promise<void> {
+    const { link, replica } = this.#deps;
+    const handlers: WorkerQueries = { ...replica, counts: () => this.#sendCounts() };
     try {
-      const answer = await (answers[method] as (...asked: unknown[]) => unknown)(...words);
-      await link.send({ kind: 'answer', id, answer });
+      const result = await (handlers[method] as (...values: unknown[]) => unknown)(...args);
+      await link.send({ kind: 'result', id, result });
     } catch (error) {
-      await link.send({ kind: 'unanswered', id, text: String(error) });
+      const failure =
+        error instanceof OperationError
+          ? { text: error.message, code: error.code }
+          : { text: String(error) };
+      await link.send({ kind: 'query-failed', id, ...failure });
     }
   }
 
-  #tellAlive(): void {
-    const { link, health, listener, replica } = this.#parts;
-    const { isHealthy: isServing } = health;
-    const silent = replica.isStoreSilent() ? ({ isStoreSilent: true } as const) : {};
+  #sendHeartbeat(): void {
+    const { link, health, listener, replica } = this.#deps;
+    const { isHealthy } = health;
+    const storeState = replica.isStoreUnresponsive()
+      ? ({ isStoreUnresponsive: true } as const)
+      : {};
     const { connectionCount: connections } = listener;
-    void link.send({ kind: 'alive', isServing, connections, ...silent });
+    void link.send({ kind: 'heartbeat', isHealthy, connections, ...storeState });
   }
 
-  #tellCounts(): Promise<void> {
-    this.#counting = this.#counting.then(async () => {
-      const { link, telemetry } = this.#parts;
+  #sendCounts(): Promise<void> {
+    this.#countsQueue = this.#countsQueue.then(async () => {
+      const { link, telemetry } = this.#deps;
       for (const counts of this.#reporter.take()) await link.send({ kind: 'counts', counts });
-      await link.send({ kind: 'own', state: await telemetry.ownState() });
+      await link.send({ kind: 'process-metrics', state: await telemetry.snapshotMetrics() });
     });
-    return this.#counting;
+    return this.#countsQueue;
   }
 }

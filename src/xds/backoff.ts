@@ -1,17 +1,20 @@
-/** Pauses between attempts to reach a management server: doubled each time, and spread by chance. */
+/** Exponential backoff with jitter for reconnecting to the xDS control plane. */
 import type { DurationMs } from '../core/time.ts';
 
-/** An attempt costs the event loop milliseconds. */
-const PAUSE_MS_MIN: DurationMs = 100;
+/** The delay has a minimum because each connection attempt blocks the event loop for a few milliseconds. */
+const DELAY_MS_MIN: DurationMs = 100;
 
 export interface BackoffOptions {
   readonly firstMs: DurationMs;
   readonly maxMs: DurationMs;
-  /** What a pause is multiplied with; 1 and less would never grow, and means 2. */
+  /**
+   * Multiplies the delay after each attempt. With a factor of 1 or less the delay would never grow, so 2 is used
+   * instead.
+   */
   readonly factor: number;
-  /** Draw each pause between its half and the whole, so that replicas do not come together. */
+  /** Randomizes each delay to between 50% and 100%, so that replicas do not reconnect together. */
   readonly hasJitter: boolean;
-  /** 0..1, exclusive. */
+  /** Returns a number in [0, 1). */
   readonly random: () => number;
 }
 
@@ -26,12 +29,11 @@ export class Backoff {
 
   next(): DurationMs {
     const { maxMs, factor, hasJitter, random } = this.#options;
-    const pause = Math.max(PAUSE_MS_MIN, Math.min(this.#nextMs, maxMs));
-    this.#nextMs = Math.min(pause * (factor > 1 ? factor : 2), maxMs);
-    return hasJitter ? pause * (0.5 + random() / 2) : pause;
+    const delayMs = Math.max(DELAY_MS_MIN, Math.min(this.#nextMs, maxMs));
+    this.#nextMs = Math.min(delayMs * (factor > 1 ? factor : 2), maxMs);
+    return hasJitter ? delayMs * (0.5 + random() / 2) : delayMs;
   }
 
-  /** After a success the next pause is the first again. */
   reset(): void {
     this.#nextMs = this.#options.firstMs;
   }

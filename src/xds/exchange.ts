@@ -1,125 +1,131 @@
 /**
- * What a client of a management server says to each answer, without a clock or a socket.
+ * The client side of the xDS protocol, without timers or I/O.
  *
- * A server sends the same again at once when an answer is refused, thousands of times a second. So contents
- * are refused once; when they come again they are accepted, though nothing of them changes: then the server is
- * silent until there is something new. The problem stays in log and metrics.
+ * A control plane resends a NACKed response immediately, thousands of times per second. Invalid content is therefore
+ * NACKed once and ACKed when it is repeated, which stops the loop. The error remains in the log and metrics.
  */
 import { create, fromBinary, toBinary } from '@bufbuild/protobuf';
+import type { ResponseIdentity } from '../config/xds-limits.ts';
 import { type Node, NodeSchema } from '../gen/envoy/config/core/v3/base_pb.ts';
 import {
   DiscoveryRequestSchema,
   DiscoveryResponseSchema,
 } from '../gen/envoy/service/discovery/v3/ads_pb.ts';
 import { type Status, StatusSchema } from '../gen/google/rpc/status_pb.ts';
-import type { AnswerStamp } from '../rules/answer-limits.ts';
 
 export const LIMITS_TYPE = 'type.googleapis.com/ratelimit.config.ratelimit.v3.RateLimitConfig';
 
-/** gRPC's INVALID_ARGUMENT. */
-const INVALID = 3;
-/** Of what is told to the server: it logs it. */
-const REFUSAL_BYTES_MAX = 4096;
+const INVALID_ARGUMENT = 3;
+/** The maximum size of a NACK's error message, which the control plane logs. */
+const NACK_MESSAGE_BYTES_MAX = 4096;
 
 export interface ClientNode {
   readonly id: string;
   readonly metadata: Readonly<Record<string, string>>;
-  /** Of Weir. */
+  /** Weir's version. */
   readonly version: string;
 }
 
 /**
- * - `partial`: it has errors, which the server was told of; all else of it is in force.
- * - `repeated`: the same came again after that.
- * - `refused`: it could not be read at all.
+ * `partial`: the response was NACKed, but its valid parts are active. `repeated`: the same invalid content arrived
+ * again. `refused`: the response could not be loaded at all.
  */
-export type AnswerOutcome = 'accepted' | 'partial' | 'repeated' | 'refused';
+export type ResponseOutcome = 'accepted' | 'partial' | 'repeated' | 'refused';
 
-/** Of an answer as it was kept; null when nothing is in it. Throws for bytes that are none. */
-export function versionOf(answer: Uint8Array): string | null {
-  const { resources, versionInfo } = fromBinary(DiscoveryResponseSchema, answer);
+/**
+ * Returns the version of a snapshot, which is the saved limits encoded as an xDS response. Returns null if the snapshot
+ * has no resources, and throws if it cannot be decoded.
+ */
+export function readSnapshotVersion(snapshot: Uint8Array): string | null {
+  const { resources, versionInfo } = fromBinary(DiscoveryResponseSchema, snapshot);
   return resources.length === 0 ? null : versionInfo;
 }
 
-/** What is said on a stream, in one of the two ways that servers speak. */
+/** One variant of the xDS protocol: state of the world or incremental. */
 export interface Exchange {
-  /** Of gRPC. */
+  /** The gRPC method name. */
   readonly method: string;
-  /** The first request of a stream. */
-  first(): Uint8Array;
-  /** A message of the server as an answer with all that it has. Throws for bytes that are none. */
-  whole(message: Uint8Array): Uint8Array;
-  /** The reply to an answer whose limits are in force as far as they are good. */
-  reply(answer: AnswerStamp, errors: readonly string[]): ExchangeReply;
+  buildInitialRequest(): Uint8Array;
+  /** Converts a message to a response that has all resources. May throw if it cannot be decoded. */
+  toFullResponse(message: Uint8Array): Uint8Array;
+  /** Builds the ACK or NACK for a response that has been loaded. */
+  reply(identity: ResponseIdentity, errors: readonly string[]): ExchangeReply;
 }
 
 export interface ExchangeReply {
-  readonly outcome: AnswerOutcome;
+  readonly outcome: ResponseOutcome;
   readonly request: Uint8Array;
 }
 
-export function nodeOf({ id, metadata, version }: ClientNode): Node {
+export function toNodeMessage({ id, metadata, version }: ClientNode): Node {
   return create(NodeSchema, { id, metadata, userAgentName: 'weir', userAgentVersion: version });
 }
 
-/** Which contents are refused, and with what words. */
-export class Refusals {
-  #refused = '';
+/** Decides between ACK and NACK, and remembers the last NACKed content. */
+export class NackTracker {
+  #nackedHash = '';
 
-  judge(
-    { contents }: AnswerStamp,
+  evaluate(
+    { contentHash }: ResponseIdentity,
     errors: readonly string[],
-  ): { readonly outcome: AnswerOutcome; readonly errorDetail?: Status } {
-    const isRepeated = contents === this.#refused;
-    this.#refused = errors.length > 0 ? contents : '';
+  ): { readonly outcome: ResponseOutcome; readonly errorDetail?: Status } {
+    const isRepeated = contentHash === this.#nackedHash;
+    this.#nackedHash = errors.length > 0 ? contentHash : '';
     if (errors.length === 0) return { outcome: 'accepted' };
     if (isRepeated) return { outcome: 'repeated' };
-    const message = Buffer.from(errors.join('\n')).toString('utf8', 0, REFUSAL_BYTES_MAX);
+    const message = Buffer.from(errors.join('\n')).toString('utf8', 0, NACK_MESSAGE_BYTES_MAX);
     return {
       outcome: 'partial',
-      errorDetail: create(StatusSchema, { code: INVALID, message }),
+      errorDetail: create(StatusSchema, { code: INVALID_ARGUMENT, message }),
     };
   }
 }
 
 /**
- * Of limits that were in force before a stream began. No server has it: one that was started anew may have given the true
- * one to other limits, and some send nothing then.
+ * The version that a new stream reports for limits that are already active. Reporting their real version is unsafe: a
+ * restarted control plane may have reused that version for different limits, and would then send nothing.
  */
-export const KEPT_VERSION = 'kept';
+export const PLACEHOLDER_VERSION = 'kept';
 
-/** Every answer holds all that there is (CONFIG_TYPE=GRPC_XDS_SOTW). */
-export class WholeExchange implements Exchange {
+/** State-of-the-world xDS (CONFIG_TYPE=GRPC_XDS_SOTW): every response has all resources. */
+export class SotwExchange implements Exchange {
   readonly method = 'StreamAggregatedResources';
   readonly #node: ClientNode;
-  readonly #refusals = new Refusals();
-  /** Of the last answer that was accepted. */
+  readonly #nacks = new NackTracker();
+  /** The version of the last ACKed response. */
   #version = '';
-  /** The last that was not empty. The answer that everything is gone has an empty one. */
-  #named: string;
+  /** The last non-empty version. A response that removes everything has an empty version. */
+  #lastVersion: string;
 
-  /** `version`: of the limits in force; '' for none. */
+  /** `version` is that of the active limits, or '' if there are none. */
   constructor(node: ClientNode, version: string) {
     this.#node = node;
-    this.#named = version;
+    this.#lastVersion = version;
   }
 
-  /** It names a version where limits are in force: only so is the client told that everything is gone. */
-  first(): Uint8Array {
-    const named = this.#named === '' ? '' : KEPT_VERSION;
-    const request = { typeUrl: LIMITS_TYPE, versionInfo: named, node: nodeOf(this.#node) };
+  /**
+   * Includes a version if limits are active. Without a version, the control plane would assume that Weir has no limits,
+   * and would not report that all limits were removed.
+   */
+  buildInitialRequest(): Uint8Array {
+    const initialVersion = this.#lastVersion === '' ? '' : PLACEHOLDER_VERSION;
+    const request = {
+      typeUrl: LIMITS_TYPE,
+      versionInfo: initialVersion,
+      node: toNodeMessage(this.#node),
+    };
     return toBinary(DiscoveryRequestSchema, create(DiscoveryRequestSchema, request));
   }
 
-  whole(message: Uint8Array): Uint8Array {
+  toFullResponse(message: Uint8Array): Uint8Array {
     return message;
   }
 
-  reply(answer: AnswerStamp, errors: readonly string[]): ExchangeReply {
-    const { version, nonce: responseNonce } = answer;
-    const { outcome, ...detail } = this.#refusals.judge(answer, errors);
+  reply(identity: ResponseIdentity, errors: readonly string[]): ExchangeReply {
+    const { version, nonce: responseNonce } = identity;
+    const { outcome, ...detail } = this.#nacks.evaluate(identity, errors);
     if (outcome !== 'partial') this.#version = version;
-    if (version !== '') this.#named = version;
+    if (version !== '') this.#lastVersion = version;
     const request = { typeUrl: LIMITS_TYPE, versionInfo: this.#version, responseNonce, ...detail };
     return {
       outcome,

@@ -1,4 +1,4 @@
-/** One stream to a management server, on grpc-js. Messages stay bytes: what reads them is another thread. */
+/** One gRPC stream to the xDS control plane. Messages stay encoded, because the parser thread decodes them. */
 
 import { readFileSync } from 'node:fs';
 import {
@@ -10,41 +10,40 @@ import {
   Metadata,
   status,
 } from '@grpc/grpc-js';
-import { errorText } from '../core/error-text.ts';
+import { getErrorMessage } from '../core/error-text.ts';
 
 const SERVICE = '/envoy.service.discovery.v3.AggregatedDiscoveryService/';
-/** Servers end connections that ping more often than once in 5 minutes. */
+/** gRPC servers close connections that ping more often than every 5 minutes. */
 const KEEPALIVE_MS = 310_000;
 const KEEPALIVE_TIMEOUT_MS = 20_000;
-/** An address that swallows what is sent to it would keep an attempt for minutes. */
+/** Without a timeout, an address that drops packets would stall an attempt for minutes. */
 const CONNECT_MS_MAX = 20_000;
 
 export interface XdsTls {
-  /** '' is none; both or none. */
+  /** Set both `certPath` and `keyPath`, or leave both empty. */
   readonly certPath: string;
   readonly keyPath: string;
-  /** Authorities beside those of the system; '' is none. */
+  /** CAs to trust in addition to the system's. Can be empty. */
   readonly caPath: string;
-  /** Those of the system, as PEM. */
-  readonly systemAuthorities: () => readonly string[];
-  /** The name that the server's certificate must carry; '' is the host of the URL. */
+  /** Returns the system CAs as PEM. */
+  readonly systemCas: () => readonly string[];
+  /** The name to verify in the server's certificate. If empty, the URL's host is used. */
   readonly serverName: string;
 }
 
 export interface XdsServer {
-  /** `host:port`, or a target of gRPC. */
+  /** `host:port` or a gRPC target. */
   readonly url: string;
-  /** Null: no TLS. */
   readonly tls: XdsTls | null;
   readonly headers: readonly (readonly [string, string])[];
   readonly messageBytesMax: number;
 }
 
 export interface StreamListener {
-  /** There is a connection: from now on a server that says nothing has nothing to say. */
+  /** Called once connected. From then on, silence means that the control plane has nothing to send. */
   opened(): void;
-  answered(answer: Uint8Array): void;
-  /** The stream has ended, whatever its status; nothing comes after it. */
+  received(response: Uint8Array): void;
+  /** Called last, whatever the stream's status. */
   ended(reason: string): void;
 }
 
@@ -55,9 +54,13 @@ export class XdsStream {
   readonly #stream: ClientDuplexStream<Uint8Array, Uint8Array>;
   #hasEnded = false;
 
-  /** Throws a message for the operator when a file of TLS cannot be used. */
+  /** Throws if a TLS file is unreadable or invalid. The message is shown to the operator. */
   constructor(server: XdsServer, method: string, listener: StreamListener) {
-    this.#client = new Client(server.url, credentialsOf(server.tls), optionsOf(server));
+    this.#client = new Client(
+      server.url,
+      createCredentials(server.tls),
+      createChannelOptions(server),
+    );
     const metadata = new Metadata();
     for (const [name, value] of server.headers) metadata.add(name, value);
     this.#stream = this.#client.makeBidiStreamRequest(SERVICE + method, asBytes, asBytes, metadata);
@@ -67,14 +70,14 @@ export class XdsStream {
       this.#client.close();
       listener.ended(reason);
     };
-    this.#stream.on('data', (answer: Uint8Array) => listener.answered(answer));
-    // 'error' brings the same status in other words.
+    this.#stream.on('data', (response: Uint8Array) => listener.received(response));
+    // Errors are ignored here, because the 'status' event reports the same failure.
     this.#stream.on('error', () => {});
-    this.#stream.on('status', ({ code, details }) => end(reasonOf(code, details)));
+    this.#stream.on('status', ({ code, details }) => end(formatEndReason(code, details)));
     this.#client.waitForReady(Date.now() + CONNECT_MS_MAX, (error) => {
       if (this.#hasEnded) return;
       if (error === undefined) listener.opened();
-      else end(`no connection within ${CONNECT_MS_MAX / 1000} s`);
+      else end(`connection timed out after ${CONNECT_MS_MAX / 1000} s`);
     });
   }
 
@@ -82,7 +85,7 @@ export class XdsStream {
     if (!this.#hasEnded) this.#stream.write(request);
   }
 
-  /** Without a word to the listener. */
+  /** Does not notify the listener. */
   close(): void {
     this.#hasEnded = true;
     this.#stream.cancel();
@@ -90,13 +93,13 @@ export class XdsStream {
   }
 }
 
-function optionsOf({ tls, messageBytesMax }: XdsServer): ChannelOptions {
+function createChannelOptions({ tls, messageBytesMax }: XdsServer): ChannelOptions {
   return {
     'grpc.max_receive_message_length': messageBytesMax,
     'grpc.keepalive_time_ms': KEEPALIVE_MS,
     'grpc.keepalive_timeout_ms': KEEPALIVE_TIMEOUT_MS,
     'grpc.enable_http_proxy': 0,
-    // Each attempt is a channel of its own: names are looked up, and files read, anew.
+    // Each attempt gets its own connection, so that it resolves DNS and reads the TLS files again.
     'grpc.use_local_subchannel_pool': 1,
     'grpc.enable_retries': 0,
     ...(tls !== null &&
@@ -106,34 +109,33 @@ function optionsOf({ tls, messageBytesMax }: XdsServer): ChannelOptions {
   };
 }
 
-function reasonOf(code: status, details: string): string {
+function formatEndReason(code: status, details: string): string {
   const isTooLarge = code === status.RESOURCE_EXHAUSTED && details.includes('larger than max');
   if (isTooLarge) return `${details}: raise XDS_CLIENT_MAX_MSG_SIZE_IN_BYTES`;
-  return details || `the stream ended (${code})`;
+  return details || `the stream ended with gRPC status ${code}`;
 }
 
-function credentialsOf(tls: XdsTls | null): ChannelCredentials {
+function createCredentials(tls: XdsTls | null): ChannelCredentials {
   if (tls === null) return credentials.createInsecure();
-  const { certPath, keyPath, caPath, systemAuthorities } = tls;
-  const own = read('CONFIG_GRPC_XDS_SERVER_TLS_CACERT', caPath);
-  const authorities = Buffer.from([...systemAuthorities(), own ?? ''].join('\n'));
-  const key = read('CONFIG_GRPC_XDS_CLIENT_TLS_KEY', keyPath);
-  const cert = read('CONFIG_GRPC_XDS_CLIENT_TLS_CERT', certPath);
+  const { certPath, keyPath, caPath, systemCas } = tls;
+  const customCas = readTlsFile('CONFIG_GRPC_XDS_SERVER_TLS_CACERT', caPath);
+  const cas = Buffer.from([...systemCas(), customCas ?? ''].join('\n'));
+  const key = readTlsFile('CONFIG_GRPC_XDS_CLIENT_TLS_KEY', keyPath);
+  const cert = readTlsFile('CONFIG_GRPC_XDS_CLIENT_TLS_CERT', certPath);
   try {
-    return credentials.createSsl(authorities, key, cert);
+    return credentials.createSsl(cas, key, cert);
   } catch (cause) {
-    // Files are swapped one after the other: a certificate may have the key of another for a moment.
+    // Files are rotated one at a time, so the certificate and key may briefly mismatch.
     const files = [certPath, keyPath, caPath].filter((path) => path !== '').join(', ');
-    throw new Error(`${files} cannot be used: ${errorText(cause)}`, { cause });
+    throw new Error(`cannot load the TLS files ${files}: ${getErrorMessage(cause)}`, { cause });
   }
 }
 
-/** Null for a path that is ''. */
-function read(setting: string, path: string): Buffer | null {
+function readTlsFile(setting: string, path: string): Buffer | null {
   if (path === '') return null;
   try {
     return readFileSync(path);
   } catch (cause) {
-    throw new Error(`${setting} cannot be read: ${errorText(cause)}`, { cause });
+    throw new Error(`cannot read ${setting}: ${getErrorMessage(cause)}`, { cause });
   }
 }

@@ -1,58 +1,62 @@
 /**
- * Limits from a management server: the feed behind CONFIG_TYPE=GRPC_XDS_SOTW and GRPC_XDS_DELTA. One stream at a time; any end of
- * it, whatever its status, is a reason to connect again, and rules stay in force meanwhile.
+ * Feeds limits from an xDS control plane over one stream at a time. Whenever the stream ends, the feed reconnects and
+ * the rules stay active. A snapshot is the active limits, encoded as an xDS response.
  */
-import { errorText } from '../core/error-text.ts';
+
+import { formatProblem, isError } from '../config/problem.ts';
+import type { LimitsFeed, LoadResult } from '../config/reload/limits-feed.ts';
+import type { LimitsJob } from '../config/reload/parse-protocol.ts';
+import { getErrorMessage } from '../core/error-text.ts';
 import type { DurationMs, MonotonicMs } from '../core/time.ts';
-import type { LimitsFeed, LoadResult } from '../rules/limits-feed.ts';
-import type { LimitsJob } from '../rules/parse-protocol.ts';
-import { formatProblem, isError } from '../rules/problem.ts';
 import { Backoff, type BackoffOptions } from './backoff.ts';
 import { DeltaExchange } from './delta-exchange.ts';
 import {
-  type AnswerOutcome,
   type ClientNode,
   type Exchange,
-  versionOf,
-  WholeExchange,
+  type ResponseOutcome,
+  readSnapshotVersion,
+  SotwExchange,
 } from './exchange.ts';
 import { type XdsServer, XdsStream } from './stream.ts';
 
 /**
- * A server that has just started may not know all its domains yet: those that its first answers lack stay
- * until it has said nothing new for so long.
+ * The initial sync ends once the stream has been quiet for this long. Until then, domains that a response omits are
+ * kept, because a control plane that just started may not know all domains yet.
  */
-const SETTLED_MS = 10_000;
-/** A server without limits never answers. After so long on an open stream that is what it says. */
-const SILENCE_MS = 15_000;
-/** Without any stream for so long a replica serves without rules: a restart would cure nothing. */
-const ALONE_MS = 240_000;
+const INITIAL_SYNC_QUIET_MS = 10_000;
+/**
+ * A control plane that has no limits never responds, so this much silence on an open stream counts as an empty
+ * response.
+ */
+const FIRST_RESPONSE_TIMEOUT_MS = 15_000;
+/**
+ * If no stream has opened after this long, the replica serves without rules, because restarting the replica would not
+ * help.
+ */
+const STARTUP_TIMEOUT_MS = 240_000;
 
 export interface XdsFeedOptions {
   readonly server: XdsServer;
-  /** Answers hold what has changed, and not all that there is. */
   readonly isDelta: boolean;
   readonly node: ClientNode;
   readonly backoff: Omit<BackoffOptions, 'random'>;
   readonly random: () => number;
   readonly monotonic: () => MonotonicMs;
   readonly events: XdsEvents;
-  /** HEALTHY_WITH_AT_LEAST_ONE_CONFIG_LOADED: a server that has no limits settles nothing. */
+  /** HEALTHY_WITH_AT_LEAST_ONE_CONFIG_LOADED: the feed never counts as initialized without limits. */
   readonly needsDomain: boolean;
-  /** What was in force when the process ended last, as an answer; null for nothing. */
+  /** The limits that were active when the process last exited, encoded as a response. */
   readonly snapshot: Uint8Array | null;
-  /** Keeps what is in force for the next start. */
-  readonly keep: (snapshot: Uint8Array) => Promise<void>;
+  /** Saves the active limits for the next start. */
+  readonly saveSnapshot: (snapshot: Uint8Array) => Promise<void>;
 }
 
 export interface XdsEvents {
   connected(): void;
-  lost(reason: string, retryMs: DurationMs): void;
-  answered(version: string, outcome: AnswerOutcome): void;
-  /** Domains that came and went. */
+  disconnected(reason: string, retryMs: DurationMs): void;
+  replied(version: string, outcome: ResponseOutcome): void;
   changed(added: readonly string[], removed: readonly string[]): void;
-  /** Whether requests may come though there may be no rules; see XdsFeed.isSettled. */
-  settled(): void;
+  initialized(): void;
 }
 
 export class XdsFeed implements LimitsFeed {
@@ -62,207 +66,215 @@ export class XdsFeed implements LimitsFeed {
   readonly #backoff: Backoff;
   #onChange: () => void = () => {};
   #stream: XdsStream | null = null;
-  #retry: NodeJS.Timeout | undefined;
-  #quiet: NodeJS.Timeout | undefined;
-  #patience: NodeJS.Timeout | undefined;
-  /** The newest answer; it is loaded when the one before it is. */
-  #answer: Uint8Array | null = null;
-  /** Where the newest answer came from, until it is being loaded. */
-  #answeredOn: XdsStream | null = null;
-  /** Where the answer came from that is being loaded; null for one that nobody waits for a reply to. */
-  #replyTo: XdsStream | null = null;
-  #inForce: Uint8Array | null;
-  /** The contents that were loaded last, and what is wrong with them. */
-  #contents = '';
+  #retryTimer: NodeJS.Timeout | undefined;
+  #quietTimer: NodeJS.Timeout | undefined;
+  #startupTimer: NodeJS.Timeout | undefined;
+  /** The newest response. It is loaded after any load of limits that is already in progress. */
+  #response: Uint8Array | null = null;
+  /** The stream that delivered the newest response. Cleared when the load of that response starts. */
+  #responseStream: XdsStream | null = null;
+  /** The stream that awaits an ACK or NACK for the current load, if any. */
+  #replyStream: XdsStream | null = null;
+  #snapshot: Uint8Array | null;
+  /** The hash and the errors of the last loaded content. */
+  #contentHash = '';
   #errors: readonly string[] = [];
-  /** Domains that the newest answer lacks and that stayed. */
-  #missing = 0;
+  /** The number of domains that were kept although the newest response omits them. */
+  #missingDomainCount = 0;
   #domains: ReadonlySet<string> = new Set();
-  /** The newest that is still to be kept. */
-  #toKeep: Uint8Array | null = null;
-  #keeping: Promise<void> | null = null;
-  /** True once a stream has said all that it has. */
-  #isComplete = false;
+  #unsavedSnapshot: Uint8Array | null = null;
+  #saving: Promise<void> | null = null;
+  /** Whether the current stream has been quiet for INITIAL_SYNC_QUIET_MS after a response. */
+  #isInitialSyncDone = false;
   #isClosed = false;
-  #isSettled = false;
+  #isInitialized = false;
   isConnected = false;
   failures = 0;
-  readonly answers: Record<AnswerOutcome, number> = {
+  readonly responseCounts: Record<ResponseOutcome, number> = {
     accepted: 0,
     partial: 0,
     repeated: 0,
     refused: 0,
   };
-  lastAnswerAt: MonotonicMs | null = null;
+  lastResponseAt: MonotonicMs | null = null;
 
   constructor(options: XdsFeedOptions) {
     this.#options = options;
     this.name = options.server.url;
     const { isDelta, node, snapshot } = options;
-    const version = snapshot === null ? null : versionOf(snapshot);
+    const version = snapshot === null ? null : readSnapshotVersion(snapshot);
     this.#exchange = isDelta
       ? new DeltaExchange(node, snapshot)
-      : new WholeExchange(node, version ?? '');
+      : new SotwExchange(node, version ?? '');
     this.#backoff = new Backoff({ ...options.backoff, random: options.random });
-    this.#inForce = options.snapshot;
+    this.#snapshot = options.snapshot;
   }
 
-  /** From the server, or kept of an earlier life. */
+  /** Whether there are limits, from the control plane or from a snapshot. */
   get hasLimits(): boolean {
-    return this.#inForce !== null;
+    return this.#snapshot !== null;
   }
 
-  /** True when the server has answered, or can be taken to have nothing to say. */
-  get isSettled(): boolean {
-    return this.#isSettled;
+  /** Whether the control plane has responded, or the feed has stopped waiting for it. */
+  get isInitialized(): boolean {
+    return this.#isInitialized;
   }
 
-  /** Nothing is waited for: ports open at once, and health says whether there are rules. */
+  /** Resolves immediately, so that the ports open. The health check reports whether there are rules. */
   start(onChange: () => void): Promise<void> {
     this.#onChange = onChange;
-    this.#patience = setTimeout(() => this.#settle(), ALONE_MS).unref();
+    this.#startupTimer = setTimeout(() => this.#markInitialized(), STARTUP_TIMEOUT_MS).unref();
     this.#connect();
     return Promise.resolve();
   }
 
   async close(): Promise<void> {
     this.#isClosed = true;
-    for (const timer of [this.#retry, this.#quiet, this.#patience]) clearTimeout(timer);
+    for (const timer of [this.#retryTimer, this.#quietTimer, this.#startupTimer])
+      clearTimeout(timer);
     this.#stream?.close();
     this.#stream = null;
-    await this.#keeping;
+    await this.#saving;
   }
 
   next(): LimitsJob | null {
-    const before = this.#inForce;
-    const answer = this.#answer ?? before;
-    this.#replyTo = this.#answeredOn;
-    this.#answeredOn = null;
-    if (answer === null) return null;
-    // Once all is said, what the answer lacks goes, and it is looked at again.
-    const isAgain = this.#isComplete && this.#missing > 0;
-    const known = isAgain ? '' : this.#contents;
-    return { kind: 'answer', answer, before, known, keepsMissing: !this.#isComplete };
+    const previous = this.#snapshot;
+    const encodedResponse = this.#response ?? previous;
+    this.#replyStream = this.#responseStream;
+    this.#responseStream = null;
+    if (encodedResponse === null) return null;
+    // After the initial sync, the response is loaded again to remove the domains it omits.
+    const shouldReload = this.#isInitialSyncDone && this.#missingDomainCount > 0;
+    const activeHash = shouldReload ? '' : this.#contentHash;
+    return {
+      kind: 'xds',
+      encodedResponse,
+      previous,
+      activeHash,
+      keepsMissing: !this.#isInitialSyncDone,
+    };
   }
 
-  loaded({ outcomes, problem, answer }: LoadResult): void {
-    const stream = this.#replyTo;
-    // Nobody waits for a word about a snapshot from the disk, or an answer that is looked at once more.
-    const isAwaited = stream !== null && stream === this.#stream;
-    if (answer === null) {
-      this.#answer = null;
-      // Without a reply the server would be silent for ever: a new stream makes it say all again.
-      if (isAwaited) this.#refuse(stream, problem === null ? '' : formatProblem(problem));
+  onLoaded({ outcomes, problem, xds }: LoadResult): void {
+    const stream = this.#replyStream;
+    // A snapshot from disk or a reloaded response needs no ACK.
+    const isReplyAwaited = stream !== null && stream === this.#stream;
+    if (xds === null) {
+      this.#response = null;
+      // The load failed, so no ACK or NACK can be built, and the control plane sends nothing until it gets one. A new
+      // stream makes the control plane resend everything.
+      if (isReplyAwaited)
+        this.#abandonStream(stream, problem === null ? '' : formatProblem(problem));
       return;
     }
-    if (answer.inForce !== null) {
-      const problems = outcomes.flatMap((each) => each.problems).filter(isError);
+    if (xds.snapshot !== null) {
+      const problems = outcomes.flatMap((fileOutcome) => fileOutcome.problems).filter(isError);
       this.#errors = problems.map(formatProblem);
-      this.#contents = answer.contents;
-      this.#missing = answer.missing;
-      this.#noteDomains(outcomes);
-      this.#keep(answer.inForce);
-      // All was said while this was being loaded.
-      if (this.#isComplete && answer.missing > 0) this.#onChange();
+      this.#contentHash = xds.contentHash;
+      this.#missingDomainCount = xds.missingDomainCount;
+      this.#reportDomainChanges(outcomes);
+      this.#updateSnapshot(xds.snapshot);
+      // The initial sync ended during this load, so another load must remove the omitted domains.
+      if (this.#isInitialSyncDone && xds.missingDomainCount > 0) this.#onChange();
     }
-    if (stream !== null) this.#settle();
-    if (!isAwaited) return;
-    const { outcome, request } = this.#exchange.reply(answer, this.#errors);
+    if (stream !== null) this.#markInitialized();
+    if (!isReplyAwaited) return;
+    const { outcome, request } = this.#exchange.reply(xds, this.#errors);
     stream.send(request);
     this.#backoff.reset();
-    this.answers[outcome] += 1;
-    this.#options.events.answered(answer.version, outcome);
+    this.responseCounts[outcome] += 1;
+    this.#options.events.replied(xds.version, outcome);
   }
 
-  #refuse(stream: XdsStream, why: string): void {
-    this.answers.refused += 1;
+  #abandonStream(stream: XdsStream, reason: string): void {
+    this.responseCounts.refused += 1;
     stream.close();
-    this.#lost(`its answer could not be loaded: ${why}`);
+    this.#onDisconnected(`cannot load the xDS response: ${reason}`);
   }
 
-  #noteDomains(outcomes: LoadResult['outcomes']): void {
-    const before = this.#domains;
-    const now = new Set(outcomes.flatMap(({ domains }) => domains));
-    this.#domains = now;
-    const added = [...now].filter((domain) => !before.has(domain));
-    const removed = [...before].filter((domain) => !now.has(domain));
+  #reportDomainChanges(outcomes: LoadResult['outcomes']): void {
+    const previous = this.#domains;
+    const current = new Set(outcomes.flatMap(({ domains }) => domains));
+    this.#domains = current;
+    const added = [...current].filter((domain) => !previous.has(domain));
+    const removed = [...previous].filter((domain) => !current.has(domain));
     if (added.length + removed.length > 0) this.#options.events.changed(added, removed);
   }
 
-  /** One after the other, and only the newest of those that wait. */
-  #keep(inForce: Uint8Array): void {
-    this.#inForce = inForce;
-    this.#toKeep = inForce;
-    this.#keeping ??= this.#keepAll().finally(() => {
-      this.#keeping = null;
+  /** Saves run one at a time, and only the newest pending snapshot is written. */
+  #updateSnapshot(snapshot: Uint8Array): void {
+    this.#snapshot = snapshot;
+    this.#unsavedSnapshot = snapshot;
+    this.#saving ??= this.#savePending().finally(() => {
+      this.#saving = null;
     });
   }
 
-  async #keepAll(): Promise<void> {
-    while (this.#toKeep !== null) {
-      const newest = this.#toKeep;
-      this.#toKeep = null;
-      await this.#options.keep(newest);
+  async #savePending(): Promise<void> {
+    while (this.#unsavedSnapshot !== null) {
+      const newest = this.#unsavedSnapshot;
+      this.#unsavedSnapshot = null;
+      await this.#options.saveSnapshot(newest);
     }
   }
 
   #connect(): void {
     if (this.#isClosed) return;
-    this.#isComplete = false;
+    this.#isInitialSyncDone = false;
     try {
       const stream: XdsStream = new XdsStream(this.#options.server, this.#exchange.method, {
-        opened: () => this.#opened(),
-        answered: (answer) => this.#take(stream, answer),
-        ended: (reason) => this.#lost(reason),
+        opened: () => this.#onOpened(),
+        received: (response) => this.#onMessage(stream, response),
+        ended: (reason) => this.#onDisconnected(reason),
       });
       this.#stream = stream;
-      stream.send(this.#exchange.first());
+      stream.send(this.#exchange.buildInitialRequest());
     } catch (error) {
-      this.#lost(errorText(error));
+      this.#onDisconnected(getErrorMessage(error));
     }
   }
 
-  #opened(): void {
+  #onOpened(): void {
     this.isConnected = true;
     this.#options.events.connected();
-    this.#quiet = setTimeout(() => this.#settle(), SILENCE_MS).unref();
+    this.#quietTimer = setTimeout(() => this.#markInitialized(), FIRST_RESPONSE_TIMEOUT_MS).unref();
   }
 
-  #take(stream: XdsStream, message: Uint8Array): void {
-    this.lastAnswerAt = this.#options.monotonic();
+  #onMessage(stream: XdsStream, message: Uint8Array): void {
+    this.lastResponseAt = this.#options.monotonic();
     try {
-      this.#answer = this.#exchange.whole(message);
+      this.#response = this.#exchange.toFullResponse(message);
     } catch (error) {
-      this.#refuse(stream, String(error));
+      this.#abandonStream(stream, String(error));
       return;
     }
-    this.#answeredOn = stream;
-    clearTimeout(this.#quiet);
-    if (!this.#isComplete) {
-      this.#quiet = setTimeout(() => {
-        this.#isComplete = true;
-        if (this.#missing > 0) this.#onChange();
-      }, SETTLED_MS).unref();
+    this.#responseStream = stream;
+    clearTimeout(this.#quietTimer);
+    if (!this.#isInitialSyncDone) {
+      this.#quietTimer = setTimeout(() => {
+        this.#isInitialSyncDone = true;
+        if (this.#missingDomainCount > 0) this.#onChange();
+      }, INITIAL_SYNC_QUIET_MS).unref();
     }
     this.#onChange();
   }
 
-  #lost(reason: string): void {
+  #onDisconnected(reason: string): void {
     this.#stream = null;
-    this.#answeredOn = null;
+    this.#responseStream = null;
     this.isConnected = false;
-    clearTimeout(this.#quiet);
+    clearTimeout(this.#quietTimer);
     if (this.#isClosed) return;
     this.failures += 1;
     const retryMs = this.#backoff.next();
-    this.#options.events.lost(reason, retryMs);
-    this.#retry = setTimeout(() => this.#connect(), retryMs).unref();
+    this.#options.events.disconnected(reason, retryMs);
+    this.#retryTimer = setTimeout(() => this.#connect(), retryMs).unref();
   }
 
-  #settle(): void {
-    if (this.#isSettled || this.#options.needsDomain) return;
-    this.#isSettled = true;
-    clearTimeout(this.#patience);
-    this.#options.events.settled();
+  #markInitialized(): void {
+    if (this.#isInitialized || this.#options.needsDomain) return;
+    this.#isInitialized = true;
+    clearTimeout(this.#startupTimer);
+    this.#options.events.initialized();
   }
 }

@@ -1,23 +1,23 @@
-/** The whole run: scenario after scenario, then the parts of a request without sockets. */
+/** Runs all scenarios, then the in-process measurements. */
 
 import { spawnSync } from 'node:child_process';
 import { cpus, totalmem } from 'node:os';
 import { build } from '../../scripts/build.mjs';
-import { redisProgram } from '../support/parts.ts';
+import { findRedisProgram } from '../support/parts.ts';
 import { measureDecode, measureEncode, measureGeneratedDecode } from './codec.ts';
-import { GOAL_TITLES, goalRows, yardstickOf } from './goals.ts';
+import { findBaselineUs, GOAL_TITLES, goalRows } from './goals.ts';
 import { hasH2load } from './h2load.ts';
-import { LEAN_TITLES, type LeanEffort, leanRows, measureLean } from './lean.ts';
+import { type FootprintEffort, LEAN_TITLES, leanRows, measureFootprint } from './lean.ts';
 import { type Effort, measure, type Result } from './measure.ts';
-import { pinGenerator, pinningText } from './one-core.ts';
+import { describePinning, pinGenerator } from './one-core.ts';
 import { measurePipeline, PIPELINE_CASES } from './pipeline.ts';
-import { coresOfOthers } from './process-usage.ts';
-import { GROUPS, type Group, type Scenario, scenarios, YARDSTICK } from './scenario.ts';
+import { measureBackgroundLoad } from './process-usage.ts';
+import { BASELINE, GROUPS, type Group, listScenarios, type Scenario } from './scenario.ts';
 import { header, line, markdown, ratio, row } from './tables.ts';
 
 export interface BenchOptions {
   readonly effort: Effort;
-  /** Only the rows that are marked so, and no parts of a request. */
+  /** Runs only the scenarios marked `isQuick`. */
   readonly isQuick: boolean;
   readonly print: (text: string) => void;
 }
@@ -46,8 +46,8 @@ export const FULL: Effort = {
 };
 
 /**
- * Groups whose processes run at the same time. In the others there are too many, of them or of their
- * connections, or the load leaves the core idle: what those that rest do now and then would tell.
+ * The processes of these groups run concurrently. In other groups, the background work of waiting processes would
+ * distort the results.
  */
 const SIDE_BY_SIDE: ReadonlySet<Group> = new Set([
   'sideBySide',
@@ -56,45 +56,48 @@ const SIDE_BY_SIDE: ReadonlySet<Group> = new Set([
   'keys',
   'alone',
 ]);
-const LEAN: LeanEffort = { rounds: 5, settleMs: 15_000, restMs: 10_000 };
-/** Cores that others may keep busy before the numbers are called into question. */
+const LEAN: FootprintEffort = { rounds: 5, settleMs: 15_000, restMs: 10_000 };
+/** The report warns if other processes use more cores than this. */
 const BUSY_CORES_MAX = 0.3;
-const LOOK_MS = 1000;
+const SAMPLE_MS = 1000;
 
-/** Measures and prints; returns the measured part of the page. */
+/** Measures and prints every table, and returns them as Markdown. */
 export async function runBench(options: BenchOptions): Promise<string> {
   const { print, isQuick } = options;
   const machine = await describeMachine();
   print(machine);
   pinGenerator();
-  const chosen = scenarios()
-    .filter((each) => !isQuick || each.isQuick)
+  const chosen = listScenarios()
+    .filter((item) => !isQuick || item.isQuick)
     .filter(({ load }) => hasH2load || load.kind !== 'h2load');
   const sections: string[] = [];
   const all: Result[] = [];
-  let yardstickUs = Number.NaN;
+  let baselineUs = Number.NaN;
   for (const group of Object.keys(GROUPS) as Group[]) {
-    const its = chosen.filter((each) => each.group === group);
-    if (its.length === 0) continue;
+    const groupScenarios = chosen.filter((item) => item.group === group);
+    if (groupScenarios.length === 0) continue;
     print(`\n${GROUPS[group]}\n${line(header(group))}`);
-    const results = await measureGroup(group, its, options);
-    if (group === YARDSTICK.group) yardstickUs = yardstickOf(results);
-    const rows = results.map((each) => row(each, results[0] as Result, yardstickUs));
+    const results = await measureGroup(group, groupScenarios, options);
+    if (group === BASELINE.group) baselineUs = findBaselineUs(results);
+    const rows = results.map((item) => row(item, results[0] as Result, baselineUs));
     for (const cells of rows) print(line(cells));
     sections.push(`### ${GROUPS[group]}\n\n${markdown(header(group), rows)}`);
     all.push(...results);
   }
-  if (!isQuick) sections.push(partsSection(yardstickUs, print), await leanSection(print));
+  if (!isQuick)
+    sections.push(runPipelineSection(baselineUs, print), await runFootprintSection(print));
   return [machine, goalsSection(all, print), ...sections].join('\n\n');
 }
 
 async function measureGroup(
   group: Group,
-  its: readonly Scenario[],
+  groupScenarios: readonly Scenario[],
   { effort }: BenchOptions,
 ): Promise<Result[]> {
   const results: Result[] = [];
-  for (const together of SIDE_BY_SIDE.has(group) ? [its] : its.map((each) => [each])) {
+  for (const together of SIDE_BY_SIDE.has(group)
+    ? [groupScenarios]
+    : groupScenarios.map((item) => [item])) {
     results.push(...(await measure(together, effort)));
   }
   return results;
@@ -106,58 +109,58 @@ function goalsSection(all: readonly Result[], print: (text: string) => void): st
   return `### Goals\n\n${markdown(GOAL_TITLES, rows)}`;
 }
 
-/** What a request costs in this process, without a transport. */
-function partsSection(yardstickUs: number, print: (text: string) => void): string {
-  const titles = ['', 'CPU, µs', 'of grpc-js'];
+/** Measures the cost of a request without a transport. */
+function runPipelineSection(baselineUs: number, print: (text: string) => void): string {
+  const titles = ['', 'CPU, µs', 'vs. grpc-js'];
   const rows: string[][] = [];
   const add = (name: string, ns: number): void => {
-    const cells = [name, (ns / 1000).toFixed(2), ratio(ns / 1000, yardstickUs)];
+    const cells = [name, (ns / 1000).toFixed(2), ratio(ns / 1000, baselineUs)];
     rows.push(cells);
     print(line(cells));
   };
-  const title = 'Without sockets: bytes of a request to bytes of its answer';
+  const title = 'Request processing without a transport';
   print(`\n${title}\n${line(titles)}`);
-  for (const each of PIPELINE_CASES) add(each.name, measurePipeline(each));
-  add('of these: decoding one descriptor', measureDecode());
-  add('the same by the generated code', measureGeneratedDecode());
-  add('of these: encoding one status', measureEncode());
+  for (const item of PIPELINE_CASES) add(item.name, measurePipeline(item));
+  add('decoding one descriptor', measureDecode());
+  add('decoding one descriptor with generated code', measureGeneratedDecode());
+  add('encoding one status', measureEncode());
   return `### ${title}\n\n${markdown(titles, rows)}`;
 }
 
-/** What a replica takes before and without requests. */
-async function leanSection(print: (text: string) => void): Promise<string> {
-  const title = 'Start and rest, of what users install, beside a bare HTTP server of Node';
+/** Measures startup and idle cost. */
+async function runFootprintSection(print: (text: string) => void): Promise<string> {
+  const title = 'Startup and idle cost of the bundle vs. a bare Node.js HTTP server';
   await build();
-  const rows = leanRows(await measureLean(LEAN));
+  const rows = leanRows(await measureFootprint(LEAN));
   print(`\n${title}\n${[LEAN_TITLES, ...rows].map(line).join('\n')}`);
   return `### ${title}\n\n${markdown(LEAN_TITLES, rows)}`;
 }
 
-/** Where and when, and whether others were at work there. */
+/** Describes the machine, and warns if it is busy. */
 export async function describeMachine(): Promise<string> {
-  const others = await coresOfOthers(LOOK_MS);
+  const others = await measureBackgroundLoad(SAMPLE_MS);
   const all = cpus();
   const model = (all[0]?.model ?? '').replace(/\s+/g, ' ').trim();
   const date = new Date().toLocaleDateString('en-GB', { dateStyle: 'long' });
   const lines = [
-    `${all.length} cores (${model === '' ? 'of unknown model' : model}), ${memoryText()}, Node ` +
+    `${all.length} cores (${model === '' ? 'unknown model' : model}), ${formatMemory()}, Node ` +
       `${process.versions.node}, ${redisVersion()}, ${process.platform} ${process.arch}, ${date}; ` +
-      `${pinningText()}.`,
+      `${describePinning()}.`,
   ];
   if (others > BUSY_CORES_MAX) {
     lines.push(
-      `**The machine was busy**: before the run others kept ${others.toFixed(1)} of ${all.length} ` +
-        'cores at work. CPU per request compares all the same, latencies do not.',
+      `**The machine was busy**: before the run, other processes used ${others.toFixed(1)} of ${all.length} ` +
+        'cores. CPU per request is still comparable, but latencies are not.',
     );
   }
   return lines.join('\n\n');
 }
 
-function memoryText(): string {
+function formatMemory(): string {
   return `${Math.round(totalmem() / 2 ** 30)} GiB`;
 }
 
 function redisVersion(): string {
-  const { stdout } = spawnSync(redisProgram(), ['--version'], { encoding: 'utf8' });
-  return `Redis ${/v=([0-9.]+)/.exec(stdout ?? '')?.[1] ?? 'of unknown version'}`;
+  const { stdout } = spawnSync(findRedisProgram(), ['--version'], { encoding: 'utf8' });
+  return `Redis ${/v=([0-9.]+)/.exec(stdout ?? '')?.[1] ?? '(unknown version)'}`;
 }

@@ -1,125 +1,123 @@
 /**
- * A load generator for ShouldRateLimit that keeps a fixed number of calls in flight. It asks as fast as
- * it is answered, so it measures what a call costs, not how long one takes.
+ * A closed-loop load generator that keeps a fixed number of calls in flight. It measures the cost of a call, not its
+ * latency.
  */
 import { SHOULD_RATE_LIMIT } from '../../src/rpc/should-rate-limit.ts';
-import { H2cConnection } from '../support/h2c-connection.ts';
+import { H2cConnection } from '../support/clients/h2c-connection.ts';
 
 export interface ClosedLoadOptions {
   readonly host: string;
   readonly port: number;
-  /** Request messages, without gRPC's prefix, taken in turns. */
+  /** Request messages without the gRPC prefix, sent round-robin. */
   readonly messages: readonly Uint8Array[];
-  /** What each answer's message must be long at least. */
-  readonly answerBytesMin: number;
+  /** A shorter response fails the run. */
+  readonly responseBytesMin: number;
   readonly connections: number;
-  /** Calls in flight, all connections together; one at least for each. */
+  /** The total across all connections. Each connection gets at least one call. */
   readonly inFlight: number;
+  /** A connection that is silent for this long fails the load, even between runs. */
+  readonly idleTimeoutMs?: number;
 }
 
-/** One connection with its share of the calls in flight. */
-class Line {
+class Channel {
   readonly connection: H2cConnection;
   inFlight = 0;
 
-  constructor(open: (line: Line) => H2cConnection) {
+  constructor(open: (channel: Channel) => H2cConnection) {
     this.connection = open(this);
   }
 }
 
 export class ClosedLoad {
-  /** Calls answered so far. */
-  answered = 0;
+  /** The number of completed calls. */
+  completed = 0;
   readonly #options: ClosedLoadOptions;
-  readonly #lines: readonly Line[];
-  readonly #perLine: number;
+  readonly #channels: readonly Channel[];
+  readonly #perChannel: number;
   #started = 0;
   #inFlight = 0;
-  #isAsking = false;
+  #isSending = false;
   #finish: ((error: Error | null) => void) | null = null;
   #failure: Error | null = null;
 
   private constructor(options: ClosedLoadOptions) {
     this.#options = options;
-    this.#perLine = Math.max(1, Math.round(options.inFlight / options.connections));
-    this.#lines = Array.from({ length: options.connections }, () => {
-      return new Line((line) => this.#open(line));
+    this.#perChannel = Math.max(1, Math.round(options.inFlight / options.connections));
+    this.#channels = Array.from({ length: options.connections }, () => {
+      return new Channel((channel) => this.#open(channel));
     });
   }
 
-  /** Resolves when all connections stand; nothing is asked yet. */
+  /** Resolves when all connections are open. */
   static async open(options: ClosedLoadOptions): Promise<ClosedLoad> {
     const load = new ClosedLoad(options);
-    await Promise.all(load.#lines.map(({ connection }) => connection.greeted));
+    await Promise.all(load.#channels.map(({ connection }) => connection.ready));
     if (load.#failure !== null) throw load.#failure;
     return load;
   }
 
-  /**
-   * Asks for `ms`, and on until `callsMin` are answered; resolves when all calls in flight are, and
-   * rejects at the first that goes wrong.
-   */
+  /** Runs for at least `ms` and `callsMin` calls, then drains. Rejects on the first failure. */
   run(ms: number, callsMin = 0): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#finish = (error) => (error === null ? resolve() : reject(error));
       if (this.#failure !== null) reject(this.#failure);
-      const answeredMin = this.answered + callsMin;
+      const completedMin = this.completed + callsMin;
       const endMs = performance.now() + ms;
-      this.#isAsking = true;
-      const ends = setInterval(() => {
-        const isOver = performance.now() >= endMs && this.answered >= answeredMin;
+      this.#isSending = true;
+      const timer = setInterval(() => {
+        const isOver = performance.now() >= endMs && this.completed >= completedMin;
         if (!isOver && this.#failure === null) return;
-        clearInterval(ends);
-        this.#isAsking = false;
+        clearInterval(timer);
+        this.#isSending = false;
         if (this.#inFlight === 0) this.#finish?.(null);
       }, 1);
-      for (const line of this.#lines) this.#fill(line);
+      for (const channel of this.#channels) this.#fill(channel);
     });
   }
 
   close(): void {
     this.#finish = null;
-    for (const { connection } of this.#lines) connection.close();
+    for (const { connection } of this.#channels) connection.close();
   }
 
-  #open(line: Line): H2cConnection {
-    const { host, port, messages, answerBytesMin } = this.#options;
+  #open(channel: Channel): H2cConnection {
+    const { responseBytesMin, ...options } = this.#options;
     return new H2cConnection(
-      { host, port, path: SHOULD_RATE_LIMIT, messages },
+      { ...options, path: SHOULD_RATE_LIMIT },
       {
-        message: (_stream, { length }) => {
-          if (length < answerBytesMin) this.#fail(`an answer of ${length} bytes`);
+        onMessage: (_stream, { length }) => {
+          if (length < responseBytesMin) this.#fail(`the response is too short: ${length} bytes`);
         },
-        ended: (_stream, status) => {
+        onEnd: (_stream, status) => {
           if (status !== 0) this.#fail(`status ${status}`);
-          line.inFlight -= 1;
+          channel.inFlight -= 1;
           this.#inFlight -= 1;
-          this.answered += 1;
+          this.completed += 1;
         },
-        settled: () => {
-          this.#fill(line);
-          if (this.#inFlight === 0 && !this.#isAsking) this.#finish?.(null);
+        onReadComplete: () => {
+          this.#fill(channel);
+          if (this.#inFlight === 0 && !this.#isSending) this.#finish?.(null);
         },
-        closed: (reason) => this.#fail(reason),
+        onClose: (reason) => this.#fail(reason),
       },
     );
   }
 
-  /** Makes the calls that are missing, in one write. */
-  #fill(line: Line): void {
-    const { connection } = line;
+  /** Tops up the calls in flight with one write. */
+  #fill(channel: Channel): void {
+    const { connection } = channel;
     const { messages } = this.#options;
-    while (this.#isAsking && line.inFlight < this.#perLine && connection.hasRoom) {
+    while (this.#isSending && channel.inFlight < this.#perChannel && connection.hasCapacity) {
       connection.call(this.#started % messages.length);
       this.#started += 1;
       this.#inFlight += 1;
-      line.inFlight += 1;
+      channel.inFlight += 1;
     }
     connection.flush();
   }
 
-  #fail(what: string): void {
-    this.#failure ??= new Error(`load generator: ${what}`);
+  #fail(reason: string): void {
+    this.#failure ??= new Error(`load generator: ${reason}`);
     this.#finish?.(this.#failure);
     this.close();
   }

@@ -1,12 +1,12 @@
-/** The codec alone: the request of one descriptor, and the answer to it. */
+/** Benchmarks the codec with a one-descriptor request and its response. */
 import { create, fromBinary, toBinary } from '@bufbuild/protobuf';
 import { Unit } from '../../src/core/rules/unit.ts';
 import { Check } from '../../src/core/verdict/check.ts';
 import { RateLimitRequestSchema } from '../../src/gen/envoy/service/ratelimit/v3/rls_pb.ts';
 import { decodeRateLimitRequest } from '../../src/wire/rls/decode-request.ts';
 import { encodeRateLimitResponse } from '../../src/wire/rls/encode-response.ts';
-import { answer, rule } from '../wire/rls/answers.ts';
-import { cpuNsEach } from './stopwatch.ts';
+import { response, rule } from '../wire/rls/responses.ts';
+import { measureCpuNs } from './stopwatch.ts';
 
 const KEYS = 1000;
 
@@ -18,32 +18,32 @@ function requests(): Uint8Array[] {
   });
 }
 
-/** Nanoseconds of CPU for each message. */
+/** Returns CPU nanoseconds per request. */
 export function measureDecode(): number {
   const messages = requests();
-  return cpuNsEach(KEYS, () => {
+  return measureCpuNs(KEYS, () => {
     for (const message of messages) decodeRateLimitRequest(message);
   });
 }
 
-/** The same by the generated code. */
+/** Like `measureDecode`, with the generated decoder. */
 export function measureGeneratedDecode(): number {
   const messages = requests();
-  return cpuNsEach(KEYS, () => {
+  return measureCpuNs(KEYS, () => {
     for (const message of messages) fromBinary(RateLimitRequestSchema, message);
   });
 }
 
-/** Nanoseconds of CPU for each answer. */
+/** Returns CPU nanoseconds per response. */
 export function measureEncode(): number {
-  const answers = Array.from({ length: KEYS }, (_, id) => {
+  const responses = Array.from({ length: KEYS }, (_, id) => {
     const check = new Check();
     check.rule = rule({ requestsPerUnit: 4_000_000_000, unit: Unit.HOUR });
     check.remaining = id;
     check.resetMs = id * 3000;
-    return answer({ statuses: [check] });
+    return response({ statuses: [check] });
   });
-  return cpuNsEach(KEYS, () => {
-    for (const each of answers) encodeRateLimitResponse(each);
+  return measureCpuNs(KEYS, () => {
+    for (const message of responses) encodeRateLimitResponse(message);
   });
 }

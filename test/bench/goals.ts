@@ -1,18 +1,18 @@
-/** What the numbers are held against; a busy machine may miss them by its own fault. */
+/** Performance goals. A busy machine can miss them without a regression. */
 import type { Result } from './measure.ts';
-import { type Algorithm, type Group, YARDSTICK } from './scenario.ts';
+import { type Algorithm, BASELINE, type Group } from './scenario.ts';
 
 interface Goal {
   readonly text: string;
-  /** At most. */
+  /** The maximum value that meets the goal. */
   readonly bound: number;
-  readonly shown: (value: number) => string;
-  /** NaN where a row is missing. */
+  readonly format: (value: number) => string;
+  /** Returns NaN if the scenario was not measured. */
   readonly read: (results: readonly Result[]) => number;
 }
 
-const MEMORY_RATE = 'Weir, memory, 15,000 a second';
-const REDIS_RATE = 'Weir, Redis, 15,000 a second';
+const MEMORY_RATE = 'Weir, memory, 15,000 requests/s';
+const REDIS_RATE = 'Weir, Redis, 15,000 requests/s';
 
 const share = (value: number): string => `1/${(1 / value).toFixed(1)}`;
 const times = (value: number): string => `${value.toFixed(2)} x`;
@@ -21,65 +21,75 @@ const percent = (value: number): string => `${(value * 100).toFixed(1)} %`;
 
 const GOALS: readonly Goal[] = [
   {
-    text: 'in memory, CPU of the grpc-js handler that does nothing',
+    text: 'memory store, CPU relative to an empty grpc-js handler',
     bound: 1 / 15,
-    shown: share,
-    read: (all) => ofYardstick(all, 'Weir, memory'),
+    format: share,
+    read: (all) => compareWithBaseline(all, 'Weir, memory'),
   },
   {
-    text: 'through Redis, the same',
+    text: 'Redis store, CPU relative to an empty grpc-js handler',
     bound: 1 / 10,
-    shown: share,
-    read: (all) => ofYardstick(all, 'Weir, Redis'),
+    format: share,
+    read: (all) => compareWithBaseline(all, 'Weir, Redis'),
   },
-  { text: 'in memory, p99 at 15,000 a second', bound: 2, shown: ms, read: p99(MEMORY_RATE) },
-  { text: 'through Redis, the same', bound: 3, shown: ms, read: p99(REDIS_RATE) },
-  { text: 'in memory, of a core then', bound: 0.15, shown: percent, read: cores(MEMORY_RATE) },
-  { text: 'through Redis, the same', bound: 0.25, shown: percent, read: cores(REDIS_RATE) },
+  { text: 'memory store, p99 at 15,000 requests/s', bound: 2, format: ms, read: p99(MEMORY_RATE) },
+  { text: 'Redis store, p99 at 15,000 requests/s', bound: 3, format: ms, read: p99(REDIS_RATE) },
   {
-    text: '8 descriptors beside 1 then',
+    text: 'memory store, core usage at 15,000 requests/s',
+    bound: 0.15,
+    format: percent,
+    read: cores(MEMORY_RATE),
+  },
+  {
+    text: 'Redis store, core usage at 15,000 requests/s',
+    bound: 0.25,
+    format: percent,
+    read: cores(REDIS_RATE),
+  },
+  {
+    text: '8 descriptors vs. 1, at 15,000 requests/s',
     bound: 3,
-    shown: times,
+    format: times,
     read: (all) =>
-      cpuUs(all, 'rate', 'Weir, memory, 8 descriptors, 15,000 a second') /
+      cpuUs(all, 'rate', 'Weir, memory, 8 descriptors, 15,000 requests/s') /
       cpuUs(all, 'rate', MEMORY_RATE),
   },
   {
-    text: 'the same with 400 calls always in flight',
+    text: '8 descriptors vs. 1, with 400 calls in flight',
     bound: 3,
-    shown: times,
+    format: times,
     read: (all) =>
       cpuUs(all, 'matrix', 'memory, 1,000 keys, 8 descriptors') /
       cpuUs(all, 'matrix', 'memory, 1,000 keys, 1 descriptor'),
   },
   {
-    text: 'in memory, a token bucket beside a fixed window',
+    text: 'memory store, token bucket vs. fixed window',
     bound: 1.5,
-    shown: times,
-    read: besideFixed('memory', 'token_bucket', 'cpuUs'),
+    format: times,
+    read: compareWithFixedWindow('memory', 'token_bucket', 'cpuUs'),
   },
   {
-    text: 'the same, a sliding window',
+    text: 'memory store, sliding window vs. fixed window',
     bound: 1.5,
-    shown: times,
-    read: besideFixed('memory', 'sliding_window', 'cpuUs'),
+    format: times,
+    read: compareWithFixedWindow('memory', 'sliding_window', 'cpuUs'),
   },
   {
-    text: 'CPU of Redis, a token bucket beside a fixed window',
+    text: 'Redis CPU, token bucket vs. fixed window',
     bound: 2,
-    shown: times,
-    read: besideFixed('Redis', 'token_bucket', 'redisCpuUs'),
+    format: times,
+    read: compareWithFixedWindow('Redis', 'token_bucket', 'redisCpuUs'),
   },
   {
-    text: 'the same, a sliding window',
+    text: 'Redis CPU, sliding window vs. fixed window',
     bound: 2,
-    shown: times,
-    read: besideFixed('Redis', 'sliding_window', 'redisCpuUs'),
+    format: times,
+    read: compareWithFixedWindow('Redis', 'sliding_window', 'redisCpuUs'),
   },
   {
-    text: '100,000 rules beside 10',
+    text: '100,000 rules vs. 10',
     bound: 1.1,
-    shown: times,
+    format: times,
     read: (all) =>
       cpuUs(all, 'rules', 'memory, 100,000 rules') / cpuUs(all, 'rules', 'memory, 10 rules'),
   },
@@ -87,25 +97,24 @@ const GOALS: readonly Goal[] = [
 
 export const GOAL_TITLES = ['goal', 'at most', 'measured', ''];
 
-/** One row for each goal. */
 export function goalRows(results: readonly Result[]): string[][] {
-  return GOALS.map(({ text, bound, shown, read }) => {
+  return GOALS.map(({ text, bound, format, read }) => {
     const value = read(results);
-    if (!Number.isFinite(value)) return [text, shown(bound), '–', ''];
-    return [text, shown(bound), shown(value), value <= bound ? 'met' : 'missed'];
+    if (!Number.isFinite(value)) return [text, format(bound), '–', ''];
+    return [text, format(bound), format(value), value <= bound ? 'met' : 'missed'];
   });
 }
 
-function ofYardstick(results: readonly Result[], name: string): number {
-  return cpuUs(results, 'sideBySide', name) / yardstickOf(results);
+function compareWithBaseline(results: readonly Result[], name: string): number {
+  return cpuUs(results, 'sideBySide', name) / findBaselineUs(results);
 }
 
-/** CPU of a request to the yardstick: of the cheapest of its processes, which differ by a third. */
-export function yardstickOf(results: readonly Result[]): number {
-  const its = results.filter(
-    ({ scenario: { server, load } }) => server === YARDSTICK.server && load === YARDSTICK.load,
+/** Returns the baseline's CPU per request. Identical processes differ by up to a third, so the cheapest is used. */
+export function findBaselineUs(results: readonly Result[]): number {
+  const baselines = results.filter(
+    ({ scenario: { server, load } }) => server === BASELINE.server && load === BASELINE.load,
   );
-  return its.length === 0 ? Number.NaN : Math.min(...its.map((each) => each.cpuUs));
+  return baselines.length === 0 ? Number.NaN : Math.min(...baselines.map((result) => result.cpuUs));
 }
 
 function p99(name: string): Goal['read'] {
@@ -116,14 +125,14 @@ function cores(name: string): Goal['read'] {
   return (results) => find(results, 'rate', name)?.cores ?? Number.NaN;
 }
 
-function besideFixed(
+function compareWithFixedWindow(
   store: 'memory' | 'Redis',
   algorithm: Algorithm,
   used: 'cpuUs' | 'redisCpuUs',
 ): Goal['read'] {
-  const its = (results: readonly Result[], name: Algorithm): number =>
+  const baselines = (results: readonly Result[], name: Algorithm): number =>
     find(results, 'algorithms', `${store}, ${name}`)?.[used] ?? Number.NaN;
-  return (results) => its(results, algorithm) / its(results, 'fixed_window');
+  return (results) => baselines(results, algorithm) / baselines(results, 'fixed_window');
 }
 
 function cpuUs(results: readonly Result[], group: Group, name: string): number {

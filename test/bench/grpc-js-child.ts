@@ -1,29 +1,26 @@
-/**
- * The yardstick's server, a process of its own: grpc-js with a handler that answers the same bytes
- * to every request. Tells its port.
- */
+/** The baseline server: grpc-js with a handler that returns fixed bytes. It sends its port to the parent process. */
 import { Server, ServerCredentials, type ServiceDefinition } from '@grpc/grpc-js';
 import { SHOULD_RATE_LIMIT } from '../../src/rpc/should-rate-limit.ts';
 
-const asIs = (bytes: Buffer): Buffer => bytes;
+const identity = (bytes: Buffer): Buffer => bytes;
 
 const SERVICE: ServiceDefinition = {
   shouldRateLimit: {
     path: SHOULD_RATE_LIMIT,
     requestStream: false,
     responseStream: false,
-    requestSerialize: asIs,
-    requestDeserialize: asIs,
-    responseSerialize: asIs,
-    responseDeserialize: asIs,
+    requestSerialize: identity,
+    requestDeserialize: identity,
+    responseSerialize: identity,
+    responseDeserialize: identity,
   },
 };
 
-const answer = Buffer.from(process.argv[2] ?? '', 'hex');
+const response = Buffer.from(process.argv[2] ?? '', 'hex');
 const server = new Server();
 server.addService(SERVICE, {
   shouldRateLimit: (_call: unknown, reply: (error: null, message: Buffer) => void) => {
-    reply(null, answer);
+    reply(null, response);
   },
 });
 server.bindAsync('127.0.0.1:0', ServerCredentials.createInsecure(), (error, port) => {

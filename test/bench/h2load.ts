@@ -1,17 +1,17 @@
-/** h2load of nghttp2, a generator of another make: so that ours is not the only witness. */
+/** Runs nghttp2's h2load as an independent check on our own load generator. */
 import { execFile, spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { SHOULD_RATE_LIMIT } from '../../src/rpc/should-rate-limit.ts';
-import { message as framed } from '../support/http2-frames.ts';
+import { message as framed } from '../support/clients/http2-frames.ts';
 import { readParts } from '../support/parts.ts';
 
 export interface H2loadRun {
   readonly host: string;
   readonly port: number;
-  /** It repeats one request. */
+  /** Every call sends this request. */
   readonly message: Uint8Array;
   readonly connections: number;
   readonly inFlight: number;
@@ -25,7 +25,7 @@ const PROGRAM = h2load.kind === 'program' ? h2load.path : 'h2load';
 
 export const hasH2load = spawnSync(PROGRAM, ['--version']).status === 0;
 
-/** Rejects when not every call is answered. */
+/** Rejects unless every call succeeds. */
 export async function runH2load({ host, port, ...run }: H2loadRun): Promise<void> {
   const folder = mkdtempSync(join(tmpdir(), 'weir-h2load-'));
   try {
@@ -37,7 +37,8 @@ export async function runH2load({ host, port, ...run }: H2loadRun): Promise<void
     const url = `http://${host}:${port}${SHOULD_RATE_LIMIT}`;
     const args = [...load, '-d', body, ...FIELDS.flatMap((field) => ['-H', field]), url];
     const { stdout } = await promisify(execFile)(PROGRAM, args, { timeout: RUN_MS_MAX });
-    if (!stdout.includes(` ${run.calls} succeeded`)) throw new Error(`h2load said: ${stdout}`);
+    if (!stdout.includes(` ${run.calls} succeeded`))
+      throw new Error(`h2load did not complete all calls: ${stdout}`);
   } finally {
     rmSync(folder, { recursive: true, force: true });
   }

@@ -1,50 +1,54 @@
 /**
- * What a replica takes before and without requests, beside a bare HTTP server of Node's: both are started in turns, and
- * then rest together. Weir is what users install, so `npm run build` comes first.
+ * Measures the startup and idle cost of a replica against a bare Node.js HTTP server. It uses the bundle, so run `npm
+ * run build` first.
  */
 import { fileURLToPath } from 'node:url';
 import { Child, pause } from '../support/child.ts';
 import { freePort } from '../support/free-ports.ts';
-import { startRedis } from '../support/redis-server.ts';
+import { startRedis } from '../support/redis/redis-server.ts';
 import { startService } from '../support/service.ts';
-import { cpuMsOf, ownBytesOf, wakeUpsOf } from './process-usage.ts';
-import { USUAL } from './scenario.ts';
+import { median } from './median.ts';
+import { readCpuMs, readPrivateBytes, readWakeUps } from './process-usage.ts';
+import { DEFAULT_TRAFFIC } from './scenario.ts';
 import { ratio } from './tables.ts';
-import { limitsText } from './traffic.ts';
+import { buildLimitsFile } from './traffic.ts';
 
-/** What users install. */
 export const MAIN = fileURLToPath(new URL('../../dist/main.js', import.meta.url));
-const BARE = `require('node:http').createServer((_, answer) => answer.end()).listen(process.argv[1])`;
-const FILES = { 'limits.yaml': limitsText(USUAL) };
-/** As a machine has it that starts Weir for the first time. */
+const BARE = `require('node:http').createServer((_, response) => response.end()).listen(process.argv[1])`;
+const FILES = { 'limits.yaml': buildLimitsFile(DEFAULT_TRAFFIC) };
+/** Simulates a first start, without a compile cache. */
 const NO_CACHE = { NODE_COMPILE_CACHE: '' };
 
-/** In the order of the tables. */
+/** In table order. */
 export const LEAN_NAMES = ['bare Node server', 'Weir, memory', 'Weir, Redis'] as const;
 export type LeanName = (typeof LEAN_NAMES)[number];
 
-export interface Lean {
-  /** CPU until the first healthy answer. */
+export interface Footprint {
+  /** CPU time until the first successful health check. */
   readonly startMs: number;
   readonly ownBytes: number;
-  /** CPU in each second of rest. */
+  /**
+   * The smallest of the rounds. About half of the processes keep 10 to 20 MiB more for good, in every release, so the
+   * median of a few rounds jumps between two values.
+   */
+  readonly lowestOwnBytes: number;
+  /** CPU time per idle second. */
   readonly idleMs: number;
-  /** In each second of rest, of all threads. */
+  /** Wake-ups of all threads per idle second. */
   readonly wakeUps: number;
 }
 
 export const LEAN_TITLES = [
   '',
   'start: CPU, ms',
-  'of the bare server',
-  'own memory, MiB',
-  'of the bare server',
-  'idle: CPU, ms a second',
-  'wake-ups a second',
+  'vs. bare server',
+  'private memory, MiB',
+  'vs. bare server',
+  'idle: CPU, ms/s',
+  'wake-ups/s',
 ];
 
-/** Rows of the table. */
-export function leanRows(all: Readonly<Record<LeanName, Lean>>): string[][] {
+export function leanRows(all: Readonly<Record<LeanName, Footprint>>): string[][] {
   const bare = all['bare Node server'];
   return LEAN_NAMES.map((name) => {
     const { startMs, ownBytes, idleMs, wakeUps } = all[name];
@@ -60,66 +64,89 @@ export function leanRows(all: Readonly<Record<LeanName, Lean>>): string[][] {
   });
 }
 
-export interface LeanEffort {
-  /** The median of them counts. */
+export interface FootprintEffort {
+  /** The result is the median of the rounds. */
   readonly rounds: number;
-  /** V8 gives memory back when it has seen for some seconds that nothing happens. */
+  /** V8 releases memory only after several idle seconds. */
   readonly settleMs: number;
+  /** Extends the wait, for at most SETTLE_MS_MAX, until it returns true for the lowest memory of each kind of process. */
+  readonly isSettled?: (ownBytes: (name: LeanName) => number) => boolean;
   readonly restMs: number;
 }
+
+/** On a busy machine V8 may postpone its memory-reducing collection until its 100 s watchdog fires. */
+const SETTLE_MS_MAX = 130_000;
+const SETTLE_POLL_MS = 1000;
 
 interface Started extends AsyncDisposable {
   readonly pid: number;
   readonly startMs: number;
 }
 
-export async function measureLean(effort: LeanEffort): Promise<Record<LeanName, Lean>> {
-  await using parts = new AsyncDisposableStack();
-  const redis = parts.use(await startRedis());
+export async function measureFootprint(
+  effort: FootprintEffort,
+): Promise<Record<LeanName, Footprint>> {
+  await using resources = new AsyncDisposableStack();
+  const redis = resources.use(await startRedis());
   const start = {
     'bare Node server': startBare,
     'Weir, memory': () => startWeir(undefined),
     'Weir, Redis': () => startWeir(redis.port),
   } satisfies Record<LeanName, () => Promise<Started>>;
-  const started: { readonly name: LeanName; readonly its: Started }[] = [];
+  const started: { readonly name: LeanName; readonly instance: Started }[] = [];
   for (let round = 0; round < effort.rounds; round += 1) {
-    for (const name of LEAN_NAMES) started.push({ name, its: parts.use(await start[name]()) });
+    for (const name of LEAN_NAMES)
+      started.push({ name, instance: resources.use(await start[name]()) });
   }
+  const deadline = performance.now() + SETTLE_MS_MAX;
+  const lowestOwnBytes = (name: LeanName): number =>
+    Math.min(
+      ...started
+        .filter((entry) => entry.name === name)
+        .map(({ instance }) => readPrivateBytes(instance.pid)),
+    );
   await pause(effort.settleMs);
-  const before = started.map(({ its }) => usageOf(its.pid));
+  while (effort.isSettled?.(lowestOwnBytes) === false && performance.now() < deadline) {
+    await pause(SETTLE_POLL_MS);
+  }
+  const initial = started.map(({ instance }) => readUsage(instance.pid));
   const since = performance.now();
   await pause(effort.restMs);
   const seconds = (performance.now() - since) / 1000;
-  const rows = started.map(({ name, its }, at) => {
-    const [now, then] = [usageOf(its.pid), before[at] as ReturnType<typeof usageOf>];
+  const rows = started.map(({ name, instance }, index) => {
+    const [now, previous] = [
+      readUsage(instance.pid),
+      initial[index] as ReturnType<typeof readUsage>,
+    ];
     return {
       name,
-      startMs: its.startMs,
-      ownBytes: ownBytesOf(its.pid),
-      idleMs: (now.cpuMs - then.cpuMs) / seconds,
-      wakeUps: (now.wakeUps - then.wakeUps) / seconds,
+      startMs: instance.startMs,
+      ownBytes: readPrivateBytes(instance.pid),
+      idleMs: (now.cpuMs - previous.cpuMs) / seconds,
+      wakeUps: (now.wakeUps - previous.wakeUps) / seconds,
     };
   });
-  const medianOf = (name: LeanName): Lean => {
-    const its = rows.filter((row) => row.name === name);
-    const middle = (of: keyof Lean): number =>
-      its.map((row) => row[of]).toSorted((a, b) => a - b)[its.length >> 1] as number;
+  const summarize = (name: LeanName): Footprint => {
+    const instance = rows.filter((row) => row.name === name);
+    const middle = (field: Exclude<keyof Footprint, 'lowestOwnBytes'>): number =>
+      median(instance.map((row) => row[field]));
     return {
       startMs: middle('startMs'),
       ownBytes: middle('ownBytes'),
+      lowestOwnBytes: lowestOwnBytes(name),
       idleMs: middle('idleMs'),
       wakeUps: middle('wakeUps'),
     };
   };
   return {
-    'bare Node server': medianOf('bare Node server'),
-    'Weir, memory': medianOf('Weir, memory'),
-    'Weir, Redis': medianOf('Weir, Redis'),
+    'bare Node server': summarize('bare Node server'),
+    'Weir, memory': summarize('Weir, memory'),
+    'Weir, Redis': summarize('Weir, Redis'),
   };
 }
 
-function usageOf(pid: number) {
-  return { cpuMs: cpuMsOf(pid), wakeUps: wakeUpsOf(pid) };
+function readUsage(pid: number) {
+  return { cpuMs: readCpuMs(pid), wakeUps: readWakeUps(pid) };
 }
 
 async function startBare(): Promise<Started> {
@@ -127,24 +154,23 @@ async function startBare(): Promise<Started> {
   const child = new Child({ command: [process.execPath, '-e', BARE, `${port}`], env: {} });
   await child.ready(async () => (await fetch(`http://127.0.0.1:${port}`)).ok);
   const stop = async (): Promise<void> => void (await child.stop('SIGKILL'));
-  return { pid: child.pid, startMs: cpuMsOf(child.pid), [Symbol.asyncDispose]: stop };
+  return { pid: child.pid, startMs: readCpuMs(child.pid), [Symbol.asyncDispose]: stop };
 }
 
-/** `before`: words to put before the command. */
 export async function startWeir(
   redisPort: number | undefined,
-  before: readonly string[] = [],
+  initial: readonly string[] = [],
 ): Promise<Started> {
   const service = await startService({
     main: MAIN,
     files: FILES,
     redisPort,
     env: NO_CACHE,
-    before,
+    commandPrefix: initial,
   });
   const { pid } = service.child;
-  const startMs = cpuMsOf(pid);
-  // As Prometheus does.
+  const startMs = readCpuMs(pid);
+  // Simulates one Prometheus scrape.
   await service.get('metrics', '/metrics');
   return { pid, startMs, [Symbol.asyncDispose]: () => service[Symbol.asyncDispose]() };
 }

@@ -1,22 +1,22 @@
 /**
- * Decisions of leased limits beside those of the memory store: CPU of each, and their ratio. Both in turn, as
- * often as a read of the listener brings requests; the median of many stretches. A lone replica with shares of
- * rates, which need no refresh in that time. Run: node test/bench/leased-store.ts
+ * Compares the CPU per decision of leased limits and the memory store, as the median of alternating rounds. It uses one
+ * replica with rate shares, which need no refresh during a round. Run: node test/bench/leased-store.ts
  */
 import { Unit } from '../../src/core/rules/unit.ts';
 import type { ChargeGroup, CounterStore } from '../../src/limiter/counter-store.ts';
-import { TurnClock } from '../../src/service/turn-clock.ts';
-import { ask, group } from '../contract/charges.ts';
-import { begunStore } from '../counters/leased/begun-store.ts';
+import { TurnClock } from '../../src/runtime/clocks.ts';
+import { group, sendGroups } from '../contract/charges.ts';
+import { createLeasedStore } from '../counters/leased/create-leased-store.ts';
 import { LoneReplica } from '../counters/leased/lone-replica.ts';
+import { median } from './median.ts';
 
 const KEYS = 100;
-/** Requests in one turn of the loop. */
+/** Requests per event loop iteration. */
 const TURN = 200;
 const TURNS = 200;
 const ROUNDS = 40;
 const LIMIT = 4_000_000_000;
-const LISTENER = { settled: () => {} };
+const LISTENER = { onComplete: () => {} };
 
 function requests(isLeased: boolean): ChargeGroup[][] {
   return Array.from({ length: KEYS }, (_, id) => [
@@ -24,12 +24,12 @@ function requests(isLeased: boolean): ChargeGroup[][] {
   ]);
 }
 
-/** Nanoseconds of CPU per decision. */
-async function stretch(store: CounterStore, asked: readonly ChargeGroup[][]): Promise<number> {
+/** Returns CPU nanoseconds per decision. */
+async function measureRound(store: CounterStore, batch: readonly ChargeGroup[][]): Promise<number> {
   const before = process.cpuUsage();
   for (let turn = 0; turn < TURNS; turn += 1) {
-    for (let at = 0; at < TURN; at += 1) {
-      store.charge(asked[(turn + at) % KEYS] as ChargeGroup[], LISTENER);
+    for (let index = 0; index < TURN; index += 1) {
+      store.charge(batch[(turn + index) % KEYS] as ChargeGroup[], LISTENER);
     }
     await Promise.resolve();
   }
@@ -37,13 +37,9 @@ async function stretch(store: CounterStore, asked: readonly ChargeGroup[][]): Pr
   return ((user + system) * 1000) / (TURNS * TURN);
 }
 
-function median(values: readonly number[]): number {
-  return values.toSorted((a, b) => a - b)[values.length >> 1] as number;
-}
-
 const keepRunning = setInterval(() => {}, 1000);
 const replica = await LoneReplica.start();
-const store = begunStore({
+const store = createLeasedStore({
   inner: replica.memory,
   shares: replica.member.group.lessee,
   moment: new TurnClock(() => ({ at: performance.now(), wall: Date.now() })).now,
@@ -53,12 +49,12 @@ const store = begunStore({
 });
 const leased = requests(true);
 const counted = requests(false);
-await Promise.all(leased.map((groups) => ask(store, groups)));
+await Promise.all(leased.map((groups) => sendGroups(store, groups)));
 const ns: [number[], number[]] = [[], []];
 for (let round = 0; round < ROUNDS; round += 1) {
-  ns[0].push(await stretch(store, leased));
-  ns[1].push(await stretch(replica.memory, counted));
-  // Leases are renewed in between.
+  ns[0].push(await measureRound(store, leased));
+  ns[1].push(await measureRound(replica.memory, counted));
+  // Gives the leases time to renew.
   await new Promise((resolve) => setTimeout(resolve, 20));
 }
 const [leasedNs, memoryNs] = [median(ns[0]), median(ns[1])];

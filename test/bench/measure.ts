@@ -1,61 +1,62 @@
 /**
- * Runs scenarios: starts the processes of all, warms them up, loads them in turns, round after round, and reads
- * what they used. A machine that is slower for a minute is so for all of them.
+ * Starts and warms up all scenarios, then loads them in alternating rounds, so a temporary slowdown affects them
+ * equally.
  */
 
 import { SHOULD_RATE_LIMIT } from '../../src/rpc/should-rate-limit.ts';
-import { H2cConnection } from '../support/h2c-connection.ts';
-import type { Percentiles, Summary } from '../support/load-report.ts';
-import { LoadThread } from '../support/load-thread.ts';
+import { H2cConnection } from '../support/clients/h2c-connection.ts';
+import type { Percentiles, Summary } from '../support/clients/load-report.ts';
+import { LoadThread } from '../support/clients/load-thread.ts';
 import { ClosedLoad, type ClosedLoadOptions } from './closed-load.ts';
 import { runH2load } from './h2load.ts';
-import { cpuMsOf, ownBytesOf, residentBytesOf } from './process-usage.ts';
+import { median } from './median.ts';
+import { readCpuMs, readPrivateBytes, readResidentBytes } from './process-usage.ts';
 import type { Load, Scenario } from './scenario.ts';
 import { type Peer, startTarget, type Target } from './target.ts';
 import { requestMessages, requestsAsJson } from './traffic.ts';
 
-/** How long things are done. */
+/** The durations and sizes of a run. */
 export interface Effort {
   readonly warmUpMs: number;
-  /** Until then code is compiled, however little of the time on the wall a busy machine gives. */
+  /** A minimum number of calls ensures JIT compilation even on a busy machine. */
   readonly warmUpCalls: number;
-  /** Before a round counts: its connections are new, and its process has rested. */
+  /** Unmeasured load before each round, because connections are new and the process was idle. */
   readonly leadMs: number;
   readonly roundMs: number;
-  /** The median of them counts. */
+  /** The result is the median of the rounds. */
   readonly rounds: number;
-  /** Of a load at a fixed rate, before it counts: a process that is young collects garbage more slowly. */
+  /** The warm-up for fixed-rate loads. Garbage collection is slower in a new process. */
   readonly rateWarmUpMs: number;
   readonly rateMs: number;
   readonly h2loadCalls: number;
-  /** Of idle connections, at most what the scenario says. */
+  /** Caps the number of idle connections. */
   readonly connectionsMax: number;
 }
 
-/** What there is of it depends on the load; NaN is not known. */
+/** A value that the load does not measure is NaN. */
 export interface Result {
   readonly scenario: Scenario;
-  /** Of the server's process, for each request. */
+  /** Server CPU time per request. */
   readonly cpuUs: number;
   readonly redisCpuUs: number;
-  /** Requests answered each second of the clock on the wall. */
+  /** Completed requests per wall-clock second. */
   readonly perSecond: number;
-  /** Seconds of CPU that the server's process used each second. */
+  /** Server CPU seconds per second. */
   readonly cores: number;
   readonly latency: Percentiles | null;
-  /** Calls that were not answered with a status. */
+  /** Calls without a successful response. */
   readonly failed: number;
-  /** Share of the time for which the generator itself was held up. */
+  /** The fraction of time that the generator was stalled. */
   readonly stalled: number;
   readonly bytesPerConnection: number;
-  /** Resident after the round, of the server and of its Redis. */
+  /** The resident memory of the server after the round. */
   readonly bytes: number;
   readonly redisBytes: number;
-  /** Of the server after the round, without what other processes share. */
+  /** The private memory of the server after the round. */
   readonly ownBytes: number;
 }
 
-const NOTHING = {
+const EMPTY_RESULT = {
   cpuUs: Number.NaN,
   redisCpuUs: Number.NaN,
   perSecond: Number.NaN,
@@ -68,67 +69,71 @@ const NOTHING = {
   redisBytes: Number.NaN,
   ownBytes: Number.NaN,
 } as const;
-type Part = Partial<Omit<Result, 'scenario'>>;
+type RoundResult = Partial<Omit<Result, 'scenario'>>;
 
 /**
- * Of a warm-up, one after the other. After a tenth of them V8 still compiles, and a call through Redis takes twice the CPU; on
- * a busy machine each takes milliseconds.
+ * Caps the sequential warm-up calls, which take milliseconds each on a busy machine. After a tenth as many, V8 is still
+ * compiling.
  */
-const CALLS_PER_PLACE_MAX = 20_000;
-/** Memory is looked at when what was just made has settled. */
+const CALLS_PER_SLOT_MAX = 20_000;
+/** The wait before memory is sampled. */
 const SETTLE_MS = 1000;
 
-/** One round of load on a target that is warm. */
-type Round = () => Promise<Part>;
+/** One round of load on a warmed-up target. */
+type Round = () => Promise<RoundResult>;
 
-/** In the order of the scenarios. Rejects when a call fails that should not. */
+/** Returns results in scenario order. Rejects on an unexpected failure. */
 export async function measure(
   scenarios: readonly Scenario[],
   effort: Effort,
   peer: Peer | null = null,
 ): Promise<Result[]> {
   await using targets = new AsyncDisposableStack();
-  const rows: { readonly scenario: Scenario; readonly round: Round; readonly parts: Part[] }[] = [];
+  const rows: {
+    readonly scenario: Scenario;
+    readonly round: Round;
+    readonly parts: RoundResult[];
+  }[] = [];
   for (const scenario of scenarios) {
     const target = targets.use(await startTarget(scenario, peer));
-    rows.push({ scenario, round: await warmed(scenario, target, effort), parts: [] });
+    rows.push({ scenario, round: await prepareRound(scenario, target, effort), parts: [] });
   }
   for (let i = 0; i < effort.rounds; i += 1) {
     for (const { scenario, round, parts } of rows) {
-      // Memory is only taken the first time.
+      // Memory can be measured only in the first round.
       if (i === 0 || scenario.load.kind !== 'idle') parts.push(await round());
     }
   }
-  return rows.map(({ scenario, parts }) => ({ ...median(parts), scenario }));
+  return rows.map(({ scenario, parts }) => ({ ...summarizeRounds(parts), scenario }));
 }
 
-function warmed(scenario: Scenario, target: Target, effort: Effort): Promise<Round> {
+function prepareRound(scenario: Scenario, target: Target, effort: Effort): Promise<Round> {
   const { load } = scenario;
   switch (load.kind) {
     case 'closed':
-      return closed(scenario, load, target, effort);
+      return prepareClosedLoop(scenario, load, target, effort);
     case 'rate':
-      return atRate(scenario, load, target, effort);
+      return prepareFixedRate(scenario, load, target, effort);
     case 'idle':
       return Promise.resolve(() => idle(scenario, load, target, effort));
     case 'h2load':
-      return byH2load(scenario, load, target, effort);
+      return prepareH2load(scenario, load, target, effort);
   }
 }
 
-/** CPU that the processes of a target used while `work` ran. */
-async function usage(target: Target, work: () => Promise<void>) {
-  const before = [cpuMsOf(target.pid), cpuMsOf(target.redisPid), performance.now()] as const;
+/** Measures the target's CPU time during `work`. */
+async function measureUsage(target: Target, work: () => Promise<void>) {
+  const before = [readCpuMs(target.pid), readCpuMs(target.redisPid), performance.now()] as const;
   await work();
   const spanMs = performance.now() - before[2];
   return {
-    cpuMs: cpuMsOf(target.pid) - before[0],
-    redisCpuMs: cpuMsOf(target.redisPid) - before[1],
+    cpuMs: readCpuMs(target.pid) - before[0],
+    redisCpuMs: readCpuMs(target.redisPid) - before[1],
     spanMs,
   };
 }
 
-async function closed(
+async function prepareClosedLoop(
   { traffic }: Scenario,
   { connections, inFlight }: Extract<Load, { kind: 'closed' }>,
   target: Target,
@@ -141,27 +146,27 @@ async function closed(
     const load = await ClosedLoad.open(options);
     try {
       await load.run(effort.leadMs);
-      const answeredBefore = load.answered;
-      const used = await usage(target, () => load.run(effort.roundMs));
-      const ownBytes = ownBytesOf(target.pid);
-      return { ...perRequest(used, load.answered - answeredBefore), ownBytes };
+      const completedBefore = load.completed;
+      const used = await measureUsage(target, () => load.run(effort.roundMs));
+      const ownBytes = readPrivateBytes(target.pid);
+      return { ...perRequest(used, load.completed - completedBefore), ownBytes };
     } finally {
       load.close();
     }
   };
 }
 
-/** Every key comes once, and code is compiled. */
+/** Sends every key at least once, and triggers JIT compilation. */
 async function warmUp(options: ClosedLoadOptions, effort: Effort): Promise<void> {
   const load = await ClosedLoad.open(options);
-  const calls = Math.min(effort.warmUpCalls, options.inFlight * CALLS_PER_PLACE_MAX);
+  const calls = Math.min(effort.warmUpCalls, options.inFlight * CALLS_PER_SLOT_MAX);
   await load.run(effort.warmUpMs, Math.max(calls, options.messages.length));
   load.close();
 }
 
-type Usage = Awaited<ReturnType<typeof usage>>;
+type Usage = Awaited<ReturnType<typeof measureUsage>>;
 
-function perRequest(used: Usage, requests: number): Part {
+function perRequest(used: Usage, requests: number): RoundResult {
   return {
     cpuUs: (used.cpuMs * 1000) / requests,
     redisCpuUs: (used.redisCpuMs * 1000) / requests,
@@ -170,7 +175,7 @@ function perRequest(used: Usage, requests: number): Part {
   };
 }
 
-async function atRate(
+async function prepareFixedRate(
   { traffic }: Scenario,
   { connections, perSecond }: Extract<Load, { kind: 'rate' }>,
   target: Target,
@@ -188,31 +193,35 @@ async function atRate(
   return async () => {
     await run(effort.leadMs);
     let summary = null as Summary | null;
-    const used = await usage(target, async () => {
+    const used = await measureUsage(target, async () => {
       summary = await run(effort.rateMs);
     });
     if (summary === null) throw new Error('the load ended without a report');
-    return ofRate(summary, used, target);
+    return summarizeRate(summary, used, target);
   };
 }
 
-function ofRate({ outcomes, due, fromDue, stalls }: Summary, used: Usage, target: Target): Part {
-  const answered = (outcomes.OK ?? 0) + (outcomes.OVER_LIMIT ?? 0) + (outcomes.UNKNOWN ?? 0);
+function summarizeRate(
+  { outcomes, due, fromDue, stalls }: Summary,
+  used: Usage,
+  target: Target,
+): RoundResult {
+  const completed = (outcomes.OK ?? 0) + (outcomes.OVER_LIMIT ?? 0) + (outcomes.UNKNOWN ?? 0);
   return {
     ...perRequest(used, due),
-    bytes: residentBytesOf(target.pid),
-    redisBytes: residentBytesOf(target.redisPid),
+    bytes: readResidentBytes(target.pid),
+    redisBytes: readResidentBytes(target.redisPid),
     latency: fromDue,
-    failed: due - answered,
+    failed: due - completed,
     stalled: stalls.totalMs / used.spanMs,
   };
 }
 
-/** Each number is the median of its own in all rounds; calls that failed in any of them are told. */
-function median(rounds: readonly Part[]): Omit<Result, 'scenario'> {
-  const parts = rounds.map((each) => ({ ...NOTHING, ...each }));
+/** Takes the median of each value separately, and the sum of failed calls. */
+function summarizeRounds(rounds: readonly RoundResult[]): Omit<Result, 'scenario'> {
+  const parts = rounds.map((round) => ({ ...EMPTY_RESULT, ...round }));
   const middle = (read: (part: (typeof parts)[number]) => number): number =>
-    parts.map(read).toSorted((a, b) => a - b)[parts.length >> 1] as number;
+    median(parts.map(read));
   const ofLatency = (name: keyof Percentiles): number =>
     middle(({ latency }) => latency?.[name] ?? Number.NaN);
   return {
@@ -238,7 +247,7 @@ function median(rounds: readonly Part[]): Omit<Result, 'scenario'> {
   };
 }
 
-async function byH2load(
+async function prepareH2load(
   { traffic }: Scenario,
   { connections, inFlight }: Extract<Load, { kind: 'h2load' }>,
   target: Target,
@@ -248,44 +257,46 @@ async function byH2load(
   const call = { ...target, message, connections, inFlight };
   await runH2load({ ...call, calls: effort.h2loadCalls >> 1 });
   return async () => {
-    const used = await usage(target, () => runH2load({ ...call, calls: effort.h2loadCalls }));
+    const used = await measureUsage(target, () =>
+      runH2load({ ...call, calls: effort.h2loadCalls }),
+    );
     return perRequest(used, effort.h2loadCalls);
   };
 }
 
-/** The first tenth takes what is made once, such as memory pools: it is not counted. */
+/** An extra tenth of the connections is opened first, to exclude one-time allocations such as pools. */
 async function idle(
   { traffic }: Scenario,
   load: Extract<Load, { kind: 'idle' }>,
   target: Target,
   effort: Effort,
-): Promise<Part> {
+): Promise<RoundResult> {
   const count = Math.min(load.connections, effort.connectionsMax);
   const messages = requestMessages({ ...traffic, keys: 1 });
   const open: H2cConnection[] = [];
   try {
     for (let i = 0; i < count / 10; i += 1) open.push(await callOnce(target, messages));
     await settle();
-    const before = residentBytesOf(target.pid);
+    const before = readResidentBytes(target.pid);
     for (let i = 0; i < count; i += 1) open.push(await callOnce(target, messages));
     await settle();
-    return { bytesPerConnection: (residentBytesOf(target.pid) - before) / count };
+    return { bytesPerConnection: (readResidentBytes(target.pid) - before) / count };
   } finally {
     for (const connection of open) connection.close();
   }
 }
 
-/** A connection that has had one call answered. */
+/** Opens a connection and completes one call on it. */
 function callOnce({ host, port }: Target, messages: Uint8Array[]): Promise<H2cConnection> {
   return new Promise((resolve, reject) => {
     const options = { host, port, path: SHOULD_RATE_LIMIT, messages };
     const connection = new H2cConnection(options, {
-      message: () => {},
-      ended: () => resolve(connection),
-      settled: () => {},
-      closed: (reason) => reject(new Error(`idle connection: ${reason}`)),
+      onMessage: () => {},
+      onEnd: () => resolve(connection),
+      onReadComplete: () => {},
+      onClose: (reason) => reject(new Error(`idle connection: ${reason}`)),
     });
-    void connection.greeted.then(() => {
+    void connection.ready.then(() => {
       connection.call(0);
       connection.flush();
     });

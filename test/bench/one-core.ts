@@ -1,34 +1,34 @@
 /**
- * Servers under measurement run on one core, the last, where the system can pin a process: their
- * threads (garbage collection, compilation) then compete as they do in a container of one core. The
- * generator and Redis have the first, when there is more than one.
+ * Pins servers to the last core, so their threads compete as in a one-core container. The generator and Redis use the
+ * first core.
  */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import { fileURLToPath } from 'node:url';
 
-/** Of util-linux; without it they run where they will. */
+/** Without taskset (from util-linux), nothing is pinned. */
 const PINNING = 'taskset';
 const canPin = spawnSync(PINNING, ['--version']).status === 0;
-/** Of the whole machine: this process may be pinned later. */
-const LAST = availableParallelism() - 1;
+/** Read before this process is pinned. */
+const LAST_CORE = availableParallelism() - 1;
 
-/** Words to put before a command. */
-export const PIN: readonly string[] = canPin ? [PINNING, '-c', String(LAST)] : [];
+/** A command prefix. */
+export const PIN: readonly string[] = canPin ? [PINNING, '-c', String(LAST_CORE)] : [];
 
-/** Puts this process, and what it starts without `PIN`, on the first core. */
+/** Pins this process, and children started without `PIN`, to the first core. */
 export function pinGenerator(): void {
-  if (!canPin || LAST === 0) return;
+  if (!canPin || LAST_CORE === 0) return;
   spawnSync(PINNING, ['-a', '-c', '-p', '0', String(process.pid)]);
 }
 
-/** Where processes run, for the page. */
-export function pinningText(): string {
+export function describePinning(): string {
   if (!canPin) return 'not pinned';
-  return LAST === 0 ? 'all on one core' : `service on core ${LAST}, generator and Redis on core 0`;
+  return LAST_CORE === 0
+    ? 'all on one core'
+    : `service on core ${LAST_CORE}, generator and Redis on core 0`;
 }
 
-/** A script beside this one, with a channel for messages. */
+/** Starts a script from this directory with an IPC channel. */
 export function forkPinned(script: string, args: readonly string[]): ChildProcess {
   const file = fileURLToPath(new URL(script, import.meta.url));
   const [command, ...rest] = [...PIN, process.execPath, file, ...args] as [string, ...string[]];

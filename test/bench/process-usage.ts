@@ -1,12 +1,9 @@
-/**
- * What a process has used so far, told by the system, so that any server can be measured without its
- * help. Linux alone has these files: elsewhere numbers are NaN, and tables show a dash.
- */
+/** Reads the resource usage of any process from /proc. On systems other than Linux, values are NaN. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { cpus } from 'node:os';
 
-/** Milliseconds of CPU, user and system, of all threads that still run. */
-export function cpuMsOf(pid: number | null): number {
+/** Returns the user and system CPU time of all live threads. */
+export function readCpuMs(pid: number | null): number {
   if (pid === null) return Number.NaN;
   try {
     const tasks = readdirSync(`/proc/${pid}/task`);
@@ -16,36 +13,39 @@ export function cpuMsOf(pid: number | null): number {
   }
 }
 
-/** In nanoseconds; the files that every system has count in hundredths of a second. */
+/** Uses schedstat, because /proc/PID/stat has a resolution of only 10 ms. */
 function taskCpuNs(pid: number, task: string): number {
   try {
     return Number(readFileSync(`/proc/${pid}/task/${task}/schedstat`, 'utf8').split(' ')[0]);
   } catch (error) {
-    // A thread may end between the two looks.
+    // The thread may have exited since the directory was listed.
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return 0;
     throw error;
   }
 }
 
-/** Bytes of memory that is resident. */
-export function residentBytesOf(pid: number | null): number {
-  return pid === null ? Number.NaN : statusOf(`${pid}`, 'VmRSS') * 1024;
+export function readResidentBytes(pid: number | null): number {
+  return pid === null ? Number.NaN : readStatusField(`${pid}`, 'VmRSS') * 1024;
 }
 
-/** Those that no other process can share: without the program itself. */
-export function ownBytesOf(pid: number | null): number {
-  return pid === null ? Number.NaN : statusOf(`${pid}`, 'RssAnon') * 1024;
+export function readPeakResidentBytes(pid: number): number {
+  return readStatusField(`${pid}`, 'VmHWM') * 1024;
 }
 
-/** How often threads of the process, which still run, went to sleep, and so woke up. */
-export function wakeUpsOf(pid: number): number {
+/** Excludes shareable memory, such as the executable. */
+export function readPrivateBytes(pid: number | null): number {
+  return pid === null ? Number.NaN : readStatusField(`${pid}`, 'RssAnon') * 1024;
+}
+
+/** Counts the voluntary context switches of all live threads. */
+export function readWakeUps(pid: number): number {
   return readdirSync(`/proc/${pid}/task`).reduce(
-    (sum, task) => sum + statusOf(`${pid}/task/${task}`, 'voluntary_ctxt_switches'),
+    (sum, task) => sum + readStatusField(`${pid}/task/${task}`, 'voluntary_ctxt_switches'),
     0,
   );
 }
 
-function statusOf(task: string, field: string): number {
+function readStatusField(task: string, field: string): number {
   try {
     const text = readFileSync(`/proc/${task}/status`, 'utf8');
     return Number(new RegExp(`^${field}:\\s*(\\d+)`, 'm').exec(text)?.[1]);
@@ -54,8 +54,8 @@ function statusOf(task: string, field: string): number {
   }
 }
 
-/** Cores that others keep busy: what the whole system did in `ms`, less what this process did. */
-export async function coresOfOthers(ms: number): Promise<number> {
+/** Returns the number of cores that other processes used during `ms`. */
+export async function measureBackgroundLoad(ms: number): Promise<number> {
   const before = [busyMs(), ownMs(), performance.now()] as const;
   await new Promise((resolve) => setTimeout(resolve, ms));
   const spanMs = performance.now() - before[2];

@@ -1,26 +1,23 @@
 /**
- * What `npm run bench` measures, as a table: each row starts its own processes, and is compared with
- * the others of its group and with the yardstick, a grpc-js server whose handler does nothing.
+ * The scenarios of `npm run bench`. Each is compared with its group and with the baseline, a grpc-js server with an
+ * empty handler.
  */
 
 import type { Meter } from '../../src/core/rules/window.ts';
 
-/** Which requests are asked, under which rules. */
 export interface Traffic {
   readonly descriptors: number;
-  /** Requests that differ, each with counters of its own, asked in turns. */
+  /** The number of distinct requests, sent round-robin. */
   readonly keys: number;
-  /** The first `descriptors` of them take any value, the others are literals of one key. */
+  /** The first `descriptors` rules match any value. The others match literal values. */
   readonly rules: number;
   readonly algorithm: Algorithm;
 }
 export type Algorithm = 'fixed_window' | Meter['algorithm'];
 
 /**
- * - `closed`: so many calls always in flight, all connections together: what a call costs.
- * - `rate`: calls due at fixed times, whatever the answers do: how long one takes.
- * - `idle`: connections on which nothing happens after one call: what one weighs.
- * - `h2load`: as closed, by a generator of another make.
+ * A `closed` load keeps a fixed number of calls in flight and measures cost. `rate` sends calls on a schedule and
+ * measures latency. `idle` measures memory per connection. `h2load` is a closed loop driven by h2load.
  */
 export type Load =
   | { readonly kind: 'closed'; readonly connections: number; readonly inFlight: number }
@@ -33,13 +30,13 @@ export type Server =
       readonly kind: 'weir';
       readonly store: 'memory' | 'redis';
       readonly listener: Listener;
-      /** GRPC_OVERLOAD_CONTROL; off when absent, as most loads are more than a server can answer. */
+      /** GRPC_OVERLOAD_CONTROL. It is off by default, because most loads saturate the server. */
       readonly isControlled?: boolean;
-      /** Path of another `main` than that of src. */
+      /** Overrides the entry point. */
       readonly main?: string | undefined;
     }
   | { readonly kind: 'grpc-js' }
-  /** Any other RateLimitService that runs already: see peer.ts. */
+  /** Another RateLimitService that is already running (see peer.ts). */
   | { readonly kind: 'peer' };
 type Listener = 'native' | 'grpc-js';
 
@@ -49,35 +46,34 @@ export interface Scenario {
   readonly server: Server;
   readonly traffic: Traffic;
   readonly load: Load;
-  /** Part of the quick form, too. */
+  /** Included in `--quick`. */
   readonly isQuick: boolean;
 }
 
-/** Groups in their order, with what their tables are called. */
+/** The table title of each group, in order. */
 export const GROUPS = {
-  sideBySide:
-    'Side by side: 1,000 keys; 4 connections with 100 calls in flight each, or as the row says',
+  sideBySide: 'Comparison: 1,000 keys, 4 connections with 100 calls in flight each, unless noted',
   rate: 'Latency at fixed rates, 4 connections, 1,000 keys',
   matrix: 'Descriptors, keys and stores',
   algorithms: 'Algorithms: 1,000 keys',
-  rules: 'Growth with rules',
-  keys: 'Growth with keys',
-  connections: 'Growth with connections: 1,000 calls in flight over all',
-  alone: 'One call in flight on each of 200 connections, as many Envoys make them',
-  idle: 'Memory of a connection on which nothing happens',
+  rules: 'Scaling with rules',
+  keys: 'Scaling with keys',
+  connections: 'Scaling with connections: 1,000 calls in flight in total',
+  alone: 'One call in flight on each of 200 connections, like a large Envoy fleet',
+  idle: 'Memory per idle connection',
 } as const;
 export type Group = keyof typeof GROUPS;
 
-/** The usual request, on which every group turns one thing. */
-export const USUAL: Traffic = {
+/** Each group varies one parameter of this traffic. */
+export const DEFAULT_TRAFFIC: Traffic = {
   descriptors: 1,
   keys: 1000,
   rules: 10,
   algorithm: 'fixed_window',
 };
-/** As an Envoy of four worker threads has them. */
+/** Resembles an Envoy with four worker threads. */
 const CLOSED: Load = { kind: 'closed', connections: 4, inFlight: 400 };
-/** Least to gather in one read or one call of Redis. */
+/** Offers the least opportunity for batching. */
 const NARROW: Load = { kind: 'closed', connections: 1, inFlight: 100 };
 const GRPC_JS: Server = { kind: 'grpc-js' };
 const MEMORY: Server = { kind: 'weir', store: 'memory', listener: 'native' };
@@ -85,17 +81,16 @@ const REDIS: Server = { kind: 'weir', store: 'redis', listener: 'native' };
 const ON_LIBRARY: Server = { kind: 'weir', store: 'memory', listener: 'grpc-js' };
 const STORES = [MEMORY, REDIS];
 
-export const YARDSTICK: Scenario = {
+export const BASELINE: Scenario = {
   group: 'sideBySide',
-  name: 'grpc-js, a handler that does nothing',
+  name: 'grpc-js, empty handler',
   server: GRPC_JS,
-  traffic: USUAL,
+  traffic: DEFAULT_TRAFFIC,
   load: CLOSED,
   isQuick: true,
 };
 
-/** All rows. */
-export function scenarios(): Scenario[] {
+export function listScenarios(): Scenario[] {
   return [
     ...sideBySide(),
     ...rates(),
@@ -105,7 +100,7 @@ export function scenarios(): Scenario[] {
     ...[1000, 10_000, 100_000, 1_000_000].map(keysRow),
     ...[1, 10, 100, 1000].map(connectionsRow),
     ...STORES.flatMap(aloneRows),
-    idle('grpc-js, a handler that does nothing', GRPC_JS),
+    idle('grpc-js, empty handler', GRPC_JS),
     idle('Weir', MEMORY),
   ];
 }
@@ -113,16 +108,16 @@ export function scenarios(): Scenario[] {
 function sideBySide(): Scenario[] {
   const byH2load: Load = { kind: 'h2load', connections: 4, inFlight: 400 };
   return [
-    YARDSTICK,
-    { ...YARDSTICK, name: 'Weir, memory', server: MEMORY },
-    { ...YARDSTICK, name: 'Weir, Redis', server: REDIS },
-    { ...YARDSTICK, name: 'Weir, memory, on the grpc-js listener', server: ON_LIBRARY },
-    { ...YARDSTICK, name: 'grpc-js, 100 in flight', load: NARROW, isQuick: false },
-    { ...YARDSTICK, name: 'Weir, memory, 100 in flight', server: MEMORY, load: NARROW },
-    { ...YARDSTICK, name: 'Weir, Redis, 100 in flight', server: REDIS, load: NARROW },
-    { ...YARDSTICK, name: 'grpc-js again', isQuick: false },
-    { ...YARDSTICK, name: 'grpc-js, asked by h2load', load: byH2load, isQuick: false },
-    { ...YARDSTICK, name: 'Weir, memory, by h2load', server: MEMORY, load: byH2load },
+    BASELINE,
+    { ...BASELINE, name: 'Weir, memory', server: MEMORY },
+    { ...BASELINE, name: 'Weir, Redis', server: REDIS },
+    { ...BASELINE, name: 'Weir, memory, on the grpc-js listener', server: ON_LIBRARY },
+    { ...BASELINE, name: 'grpc-js, 100 in flight', load: NARROW, isQuick: false },
+    { ...BASELINE, name: 'Weir, memory, 100 in flight', server: MEMORY, load: NARROW },
+    { ...BASELINE, name: 'Weir, Redis, 100 in flight', server: REDIS, load: NARROW },
+    { ...BASELINE, name: 'grpc-js, second process', isQuick: false },
+    { ...BASELINE, name: 'grpc-js, driven by h2load', load: byH2load, isQuick: false },
+    { ...BASELINE, name: 'Weir, memory, driven by h2load', server: MEMORY, load: byH2load },
   ];
 }
 
@@ -134,9 +129,9 @@ function rates(): Scenario[] {
     { isQuick = false, descriptors = 1 } = {},
   ): Scenario => ({
     group: 'rate',
-    name: `${name}, ${grouped(perSecond)} a second`,
+    name: `${name}, ${formatInteger(perSecond)} requests/s`,
     server,
-    traffic: { ...USUAL, descriptors },
+    traffic: { ...DEFAULT_TRAFFIC, descriptors },
     load: { kind: 'rate', connections: 4, perSecond },
     isQuick,
   });
@@ -160,84 +155,84 @@ function matrix(): Scenario[] {
     ),
   );
   return rows.map(({ server, descriptors, keys }) => ({
-    ...YARDSTICK,
+    ...BASELINE,
     group: 'matrix',
-    name: `${storeName(server)}, ${counted(keys, 'key')}, ${counted(descriptors, 'descriptor')}`,
+    name: `${storeName(server)}, ${pluralize(keys, 'key')}, ${pluralize(descriptors, 'descriptor')}`,
     server,
-    traffic: { ...USUAL, descriptors, keys },
+    traffic: { ...DEFAULT_TRAFFIC, descriptors, keys },
     isQuick: server === MEMORY && keys === 1000 && (descriptors === 1 || descriptors === 8),
   }));
 }
 
 function algorithmRows(server: Server): Scenario[] {
   return (['fixed_window', 'token_bucket', 'sliding_window'] as const).map((algorithm) => ({
-    ...YARDSTICK,
+    ...BASELINE,
     group: 'algorithms',
     name: `${storeName(server)}, ${algorithm}`,
     server,
-    traffic: { ...USUAL, algorithm },
+    traffic: { ...DEFAULT_TRAFFIC, algorithm },
     isQuick: false,
   }));
 }
 
 function rulesRow(rules: number): Scenario {
   return {
-    ...YARDSTICK,
+    ...BASELINE,
     group: 'rules',
-    name: `memory, ${grouped(rules)} rules`,
+    name: `memory, ${formatInteger(rules)} rules`,
     server: MEMORY,
-    traffic: { ...USUAL, rules },
+    traffic: { ...DEFAULT_TRAFFIC, rules },
     isQuick: rules !== 1000,
   };
 }
 
 function keysRow(keys: number): Scenario {
   return {
-    ...YARDSTICK,
+    ...BASELINE,
     group: 'keys',
-    name: `memory, ${grouped(keys)} keys`,
+    name: `memory, ${formatInteger(keys)} keys`,
     server: MEMORY,
-    traffic: { ...USUAL, keys },
+    traffic: { ...DEFAULT_TRAFFIC, keys },
     isQuick: false,
   };
 }
 
 function connectionsRow(connections: number): Scenario {
   return {
-    ...YARDSTICK,
+    ...BASELINE,
     group: 'connections',
-    name: `memory, ${counted(connections, 'connection')}`,
+    name: `memory, ${pluralize(connections, 'connection')}`,
     server: MEMORY,
     load: { kind: 'closed', connections, inFlight: 1000 },
     isQuick: false,
   };
 }
 
-/** What overload control costs where it has nothing to do, though the server has no idle moment. */
+/** Measures the cost of overload control on a saturated server that does not need to shed. */
 function aloneRows(server: Server): Scenario[] {
   const load: Load = { kind: 'closed', connections: 200, inFlight: 200 };
-  const its = { ...YARDSTICK, group: 'alone', load, isQuick: server === REDIS } as const;
+  const base = { ...BASELINE, group: 'alone', load, isQuick: server === REDIS } as const;
   const name = storeName(server);
   return [
-    { ...its, name, server: { ...server, isControlled: true } as Server },
-    { ...its, name: `${name}, without overload control`, server },
+    { ...base, name, server: { ...server, isControlled: true } as Server },
+    { ...base, name: `${name}, without overload control`, server },
   ];
 }
 
 function idle(name: string, server: Server): Scenario {
   const load: Load = { kind: 'idle', connections: 1000 };
-  return { ...YARDSTICK, group: 'idle', name, server, load };
+  return { ...BASELINE, group: 'idle', name, server, load };
 }
 
 function storeName(server: Server): string {
   return server === REDIS ? 'Redis' : 'memory';
 }
 
-function counted(count: number, what: string): string {
-  return `${grouped(count)} ${what}${count === 1 ? '' : 's'}`;
+function pluralize(count: number, noun: string): string {
+  return `${formatInteger(count)} ${noun}${count === 1 ? '' : 's'}`;
 }
 
-/** 15,000 */
-export function grouped(value: number): string {
+/** Formats a number with thousands separators. */
+export function formatInteger(value: number): string {
   return Math.round(value).toLocaleString('en-US');
 }

@@ -1,14 +1,13 @@
 /**
- * What a start costs, by a yardstick that a busy machine does not bend. The same start takes a third more CPU when
- * neighbours use the caches. So a process that compiles code, too, shares one core with it, and the CPU of both is
- * compared: what slows one slows the other.
+ * Measures startup CPU relative to a baseline process that compiles code on the same core. Cache contention can add a
+ * third to startup CPU, but it slows both processes alike.
  */
 import { once } from 'node:events';
-import { startRedis } from '../support/redis-server.ts';
+import { startRedis } from '../support/redis/redis-server.ts';
 import { startWeir } from './lean.ts';
 import { forkPinned, PIN } from './one-core.ts';
 
-/** By then V8 has compiled the yardstick's own code. */
+/** Warm-up iterations of the baseline process. */
 const TURNS_BEFORE = 60;
 
 interface Progress {
@@ -16,27 +15,27 @@ interface Progress {
   readonly cpuMs: number;
 }
 
-/** The yardstick grows slower by a seventh meanwhile, each time alike: other numbers give another mean. */
+/** The baseline slows down by a seventh during the run, so changing this number changes the mean. */
 const ROUNDS = 10;
 
-/** CPU of a start with Redis, until the first healthy answer, in turns of the yardstick: the mean of all rounds. */
-export async function startCost(): Promise<number> {
+/** Returns the mean CPU cost of a start with Redis, in baseline iterations. */
+export async function measureStartCost(): Promise<number> {
   await using redis = await startRedis();
-  const yardstick = forkPinned('yardstick-child.ts', []);
+  const baseline = forkPinned('yardstick-child.ts', []);
   try {
     let now: Progress = { turns: 0, cpuMs: 0 };
-    yardstick.on('message', (progress) => {
+    baseline.on('message', (progress) => {
       now = progress as Progress;
     });
-    while (now.turns < TURNS_BEFORE) await once(yardstick, 'message');
+    while (now.turns < TURNS_BEFORE) await once(baseline, 'message');
     let cost = 0;
     for (let round = 0; round < ROUNDS; round += 1) {
-      const then = now;
+      const previous = now;
       await using started = await startWeir(redis.port, PIN);
-      cost += (started.startMs * (now.turns - then.turns)) / (now.cpuMs - then.cpuMs);
+      cost += (started.startMs * (now.turns - previous.turns)) / (now.cpuMs - previous.cpuMs);
     }
     return cost / ROUNDS;
   } finally {
-    yardstick.kill('SIGKILL');
+    baseline.kill('SIGKILL');
   }
 }

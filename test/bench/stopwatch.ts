@@ -1,21 +1,21 @@
-/** CPU time of this process, which a busy machine distorts less than the clock on the wall. */
+/** Measures CPU time, which a busy machine distorts less than wall-clock time. */
 
-/** Long enough for the microseconds of `cpuUsage`, short enough for a median of several. */
-const STRETCH_MS = 200;
-const STRETCHES = 9;
+/** Long enough for the resolution of `cpuUsage`. */
+const SAMPLE_MS = 200;
+const SAMPLES = 9;
 const WARM_UP_MS = 500;
 
-/** Nanoseconds of CPU for each of the `count` pieces of work that one call of `work` does. */
-export function cpuNsEach(count: number, work: () => void): number {
+/** Returns CPU nanoseconds per operation, where one call of `work` performs `count` operations. */
+export function measureCpuNs(count: number, work: () => void): number {
   repeat(WARM_UP_MS, work);
-  const each: number[] = [];
-  for (let i = 0; i < STRETCHES; i++) {
+  const samples: number[] = [];
+  for (let i = 0; i < SAMPLES; i++) {
     const before = process.cpuUsage();
-    const rounds = repeat(STRETCH_MS, work);
+    const rounds = repeat(SAMPLE_MS, work);
     const { user, system } = process.cpuUsage(before);
-    each.push(((user + system) * 1000) / (rounds * count));
+    samples.push(((user + system) * 1000) / (rounds * count));
   }
-  return each.toSorted((a, b) => a - b)[STRETCHES >> 1] as number;
+  return samples.toSorted((a, b) => a - b)[SAMPLES >> 1] as number;
 }
 
 function repeat(forMs: number, work: () => void): number {

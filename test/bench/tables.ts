@@ -1,33 +1,33 @@
-/** Results as tables: lines while the bench runs, and Markdown for the page. */
+/** Formats results for the terminal and as Markdown. */
 import type { Result } from './measure.ts';
-import { type Group, grouped } from './scenario.ts';
+import { formatInteger, type Group } from './scenario.ts';
 
 interface Column {
   readonly title: string;
-  /** `first` is the group's first row; `yardstick` is NaN while it is not measured. */
-  readonly cell: (result: Result, first: Result, yardstickUs: number) => string;
+  /** `first` is the group's first row. `baselineUs` is NaN until it is measured. */
+  readonly cell: (result: Result, first: Result, baselineUs: number) => string;
 }
 
 const NO_CELL = '–';
-/** Times and ratios below it have a second decimal. */
+/** Smaller values get two decimals. */
 const SHORT_BELOW = 10;
 
 const CPU: Column = { title: 'CPU per request, µs', cell: ({ cpuUs }) => decimal(cpuUs) };
 const OF_GRPC_JS: Column = {
-  title: 'of grpc-js',
-  cell: ({ cpuUs }, _, yardstickUs) => ratio(cpuUs, yardstickUs),
+  title: 'vs. grpc-js',
+  cell: ({ cpuUs }, _, baselineUs) => ratio(cpuUs, baselineUs),
 };
 const OF_FIRST: Column = {
-  title: 'of the first',
-  cell: ({ cpuUs }, first) => known(cpuUs / first.cpuUs, (value) => value.toFixed(2)),
+  title: 'vs. first row',
+  cell: ({ cpuUs }, first) => formatFinite(cpuUs / first.cpuUs, (value) => value.toFixed(2)),
 };
 const PER_CORE: Column = {
-  title: 'req/s of one core',
-  cell: ({ cpuUs }) => known(1e6 / cpuUs, significant),
+  title: 'requests/s per core',
+  cell: ({ cpuUs }) => formatFinite(1e6 / cpuUs, significant),
 };
 const SEEN: Column = {
-  title: 'req/s seen',
-  cell: ({ perSecond }) => known(perSecond, significant),
+  title: 'measured requests/s',
+  cell: ({ perSecond }) => formatFinite(perSecond, significant),
 };
 const REDIS: Column = { title: 'Redis, µs', cell: ({ redisCpuUs }) => decimal(redisCpuUs) };
 const CLOSED = [CPU, OF_GRPC_JS, PER_CORE, SEEN, REDIS];
@@ -39,9 +39,9 @@ const COLUMNS: Readonly<Record<Group, readonly Column[]>> = {
     latency('p50'),
     latency('p99'),
     latency('p999'),
-    { title: 'of one core', cell: ({ cores }) => known(cores, percent) },
+    { title: 'core usage', cell: ({ cores }) => formatFinite(cores, percent) },
     CPU,
-    { title: 'generator held up', cell: ({ stalled }) => percent(stalled) },
+    { title: 'generator stalled', cell: ({ stalled }) => percent(stalled) },
     { title: 'failed', cell: ({ failed }) => String(failed) },
   ],
   matrix: [CPU, OF_FIRST, OF_GRPC_JS, SEEN, REDIS],
@@ -58,17 +58,16 @@ const COLUMNS: Readonly<Record<Group, readonly Column[]>> = {
   ],
 };
 
-/** Titles of a group's table. */
 export function header(group: Group): string[] {
   return ['', ...COLUMNS[group].map(({ title }) => title)];
 }
 
-export function row(result: Result, first: Result, yardstickUs: number): string[] {
+export function row(result: Result, first: Result, baselineUs: number): string[] {
   const { group, name } = result.scenario;
-  return [name, ...COLUMNS[group].map(({ cell }) => cell(result, first, yardstickUs))];
+  return [name, ...COLUMNS[group].map(({ cell }) => cell(result, first, baselineUs))];
 }
 
-/** One line of a table on the terminal. */
+/** Formats one row for the terminal. */
 export function line(cells: readonly string[]): string {
   const [name = '', ...rest] = cells;
   const widths = rest.map((cell) => cell.padStart(Math.max(cell.length, 12)));
@@ -76,35 +75,35 @@ export function line(cells: readonly string[]): string {
 }
 
 export function markdown(titles: readonly string[], rows: readonly (readonly string[])[]): string {
-  const rule = titles.map((_, at) => (at === 0 ? '---' : '---:'));
+  const rule = titles.map((_, index) => (index === 0 ? '---' : '---:'));
   return [titles, rule, ...rows].map((cells) => `| ${cells.join(' | ')} |`).join('\n');
 }
 
-/** 1/12.3 for what is cheaper, else 1.23. */
-export function ratio(part: number, whole: number): string {
-  return known(part / whole, (value) =>
+/** Formats ratios below 0.95 as a fraction, such as 1/12.3. */
+export function ratio(part: number, total: number): string {
+  return formatFinite(part / total, (value) =>
     value < 0.95 ? `1/${(1 / value).toFixed(1)}` : value.toFixed(2),
   );
 }
 
 function latency(share: 'p50' | 'p99' | 'p999'): Column {
   const title = share === 'p999' ? 'p99.9, ms' : `${share}, ms`;
-  return { title, cell: ({ latency: its }) => decimal(its?.[share] ?? Number.NaN) };
+  return { title, cell: ({ latency: percentiles }) => decimal(percentiles?.[share] ?? Number.NaN) };
 }
 
 export function decimal(value: number): string {
-  return known(value, (each) => each.toFixed(each < SHORT_BELOW ? 2 : 1));
+  return formatFinite(value, (finite) => finite.toFixed(finite < SHORT_BELOW ? 2 : 1));
 }
 
 function percent(share: number): string {
   return `${(share * 100).toFixed(1)} %`;
 }
 
-/** No more digits than a second run would give again. */
+/** Rounds to three significant digits, because more are not reproducible. */
 function significant(value: number): string {
-  return grouped(Number(value.toPrecision(3)));
+  return formatInteger(Number(value.toPrecision(3)));
 }
 
-function known(value: number, text: (value: number) => string): string {
+function formatFinite(value: number, text: (value: number) => string): string {
   return Number.isFinite(value) ? text(value) : NO_CELL;
 }

@@ -1,41 +1,42 @@
-/** Starts what a scenario measures, and knows which processes it is. */
+/** Starts the server that a scenario measures. */
 import { once } from 'node:events';
 import { encodeRateLimitResponse } from '../../src/wire/rls/encode-response.ts';
-import { startRedis } from '../support/redis-server.ts';
+import { startRedis } from '../support/redis/redis-server.ts';
 import { isListening, spawnService } from '../support/service.ts';
-import { answer, rule, status } from '../wire/rls/answers.ts';
+import { response, rule, status } from '../wire/rls/responses.ts';
 import { forkPinned, PIN } from './one-core.ts';
 import type { Scenario, Server, Traffic } from './scenario.ts';
-import { limitsText } from './traffic.ts';
+import { buildLimitsFile } from './traffic.ts';
 
 export interface Target extends AsyncDisposable {
   readonly host: string;
   readonly port: number;
-  /** Null when it is not known: no CPU time then. */
+  /** Null if unknown, in which case CPU time is not measured. */
   readonly pid: number | null;
   readonly redisPid: number | null;
-  /** An answer of Weir without a limit would be shorter; of others nothing is asked. */
-  readonly answerBytesMin: number;
+  /** A shorter response means that no limit matched. */
+  readonly responseBytesMin: number;
 }
 
-/** Another RateLimitService, whose rules and store are its own business. */
+/** Another RateLimitService, with its own rules and store. */
 export interface Peer {
   readonly host: string;
   readonly port: number;
   readonly pid: number | null;
+  readonly redisPid: number | null;
 }
 
 const LOOPBACK = '127.0.0.1';
-/** One full set of a status. */
+/** The size of one complete descriptor status. */
 const STATUS_BYTES_MIN = 12;
-/** Reading 100,000 rules takes seconds, on a busy machine many. */
+/** Loading 100,000 rules takes many seconds on a busy machine. */
 const READY_MS_MAX = 120_000;
 
 export function startTarget({ server, traffic }: Scenario, peer: Peer | null): Promise<Target> {
   if (server.kind === 'weir') return startWeir(server, traffic);
   if (server.kind === 'grpc-js') return startGrpcJs();
-  if (peer === null) throw new Error('no peer is named');
-  const target = { ...peer, redisPid: null, answerBytesMin: 0 };
+  if (peer === null) throw new Error('the scenario requires --peer');
+  const target = { ...peer, responseBytesMin: 0 };
   return Promise.resolve({ ...target, [Symbol.asyncDispose]: () => Promise.resolve() });
 }
 
@@ -45,10 +46,10 @@ async function startWeir(
 ): Promise<Target> {
   const redis = store === 'redis' ? await startRedis() : null;
   const service = await spawnService({
-    files: { 'limits.yaml': limitsText(traffic) },
+    files: { 'limits.yaml': buildLimitsFile(traffic) },
     redisPort: redis?.port,
     env: { GRPC_LISTENER: listener, GRPC_OVERLOAD_CONTROL: String(isControlled) },
-    before: PIN,
+    commandPrefix: PIN,
     main,
   });
   const stop = async (): Promise<void> => {
@@ -70,14 +71,14 @@ async function startWeir(
     port: service.ports.grpc,
     pid: service.child.pid,
     redisPid: redis?.pid ?? null,
-    answerBytesMin: STATUS_BYTES_MIN,
+    responseBytesMin: STATUS_BYTES_MIN,
     [Symbol.asyncDispose]: stop,
   };
 }
 
 async function startGrpcJs(): Promise<Target> {
   const reply = encodeRateLimitResponse(
-    answer({ statuses: [status({ rule: rule(), remaining: 9, resetSeconds: 42 })] }),
+    response({ statuses: [status({ rule: rule(), remaining: 9, resetSeconds: 42 })] }),
   );
   const child = forkPinned('grpc-js-child.ts', [Buffer.from(reply).toString('hex')]);
   const [port] = (await once(child, 'message')) as [number];
@@ -86,7 +87,7 @@ async function startGrpcJs(): Promise<Target> {
     port,
     pid: child.pid ?? null,
     redisPid: null,
-    answerBytesMin: reply.length,
+    responseBytesMin: reply.length,
     [Symbol.asyncDispose]: async () => {
       const ended = once(child, 'exit');
       child.disconnect();

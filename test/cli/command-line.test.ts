@@ -1,23 +1,28 @@
 import { execFile } from 'node:child_process';
+import { readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { describe, expect, test } from 'vitest';
-import { USAGE } from '../../src/cli/usage.ts';
-import { parseDescriptor } from '../../src/core/rules/parse-descriptor.ts';
-import { limitsOf } from '../rules/support.ts';
-import { type Ran, weir } from './run-weir.ts';
+import { renderCliPage } from '../../scripts/docs/cli-page.ts';
+import { COMMANDS } from '../../src/cli/command-table.ts';
+import {
+  describeInvalidDescriptor,
+  parseDescriptor,
+} from '../../src/core/rules/parse-descriptor.ts';
+import { buildLimitsFile } from '../config/support.ts';
+import { type CliResult, weir } from './run-weir.ts';
 
 const HOUR = 'rate_limit: {unit: hour, requests_per_unit: 1}';
 const BAD = 'domain: x\nfoo: 1\n';
 
 describe('weir check', () => {
-  test('of good files says how much was checked', () => {
-    const files = { a: limitsOf('x', 'k', 'j'), b: limitsOf('y', 'k') };
+  test('reports how many files and rules it checked', () => {
+    const files = { a: buildLimitsFile('x', 'k', 'j'), b: buildLimitsFile('y', 'k') };
     expect(weir(['check', 'DIR'], files)).toEqual({
       code: 0,
       printed: ['2 files, 3 rules: 0 errors, 0 warnings'],
-      complained: [],
+      errors: [],
     });
   });
 
@@ -25,24 +30,24 @@ describe('weir check', () => {
     const files = {
       b: 'domain: x\nunit: hour\n',
       a: `${BAD}descriptors: [{}]\n`,
-      c: limitsOf('y', 'k'),
+      c: buildLimitsFile('y', 'k'),
     };
     expect(weir(['check', 'DIR'], files)).toEqual({
       code: 1,
       printed: [
-        "DIR/a:1:9 domain duplicate domain 'x' in config file: DIR/b has it too. Keep one, or merge them with MERGE_DOMAIN_CONFIG=true. Until then a start uses the first good one alone",
+        "DIR/a:1:9 domain duplicate domain 'x' in config file: also defined in DIR/b. Remove one file, or merge them with MERGE_DOMAIN_CONFIG=true. Until then, Weir keeps the active rules, or uses only the first valid file at startup",
         "DIR/a:2:1 foo config error, unknown key 'foo'",
         'DIR/a:3:15 descriptors[0].key descriptor has empty key',
-        "DIR/b:1:9 domain duplicate domain 'x' in config file: DIR/a has it too. Keep one, or merge them with MERGE_DOMAIN_CONFIG=true. Until then a start uses the first good one alone",
-        "DIR/b:2:1 unit warning: 'unit' does nothing here: it belongs to rate_limit",
+        "DIR/b:1:9 domain duplicate domain 'x' in config file: also defined in DIR/a. Remove one file, or merge them with MERGE_DOMAIN_CONFIG=true. Until then, Weir keeps the active rules, or uses only the first valid file at startup",
+        "DIR/b:2:1 unit warning: 'unit' has no effect here: it belongs in rate_limit",
         '3 files, 1 rule: 4 errors, 1 warning',
       ],
-      complained: [],
+      errors: [],
     });
   });
 
-  test('takes files too, as a hook before a commit gives them', () => {
-    const files = { a: limitsOf('x', 'k'), b: BAD, c: limitsOf('y', 'k') };
+  test('accepts files, as a pre-commit hook passes them', () => {
+    const files = { a: buildLimitsFile('x', 'k'), b: BAD, c: buildLimitsFile('y', 'k') };
     expect(weir(['check', 'DIR/a', 'DIR/c'], files)).toMatchObject({
       code: 0,
       printed: ['2 files, 2 rules: 0 errors, 0 warnings'],
@@ -59,40 +64,40 @@ describe('weir check', () => {
 
   test.each([
     ['is empty', {}],
-    ['has only a text for people', { 'README.md': '# Limits' }],
-  ])('warns where the directory %s', (_name, files) => {
+    ['contains only a README', { 'README.md': '# Limits' }],
+  ])('warns if the directory %s', (_name, files) => {
     expect(weir(['check', 'DIR'], files)).toMatchObject({
       code: 0,
-      printed: ['DIR: warning: no limits files here, so nothing is limited'],
+      printed: ['DIR: warning: no limits files found, so nothing is limited'],
     });
   });
 
-  test('warnings alone are no failure', () => {
+  test('succeeds if there are only warnings', () => {
     expect(weir(['check', 'DIR'], { a: 'domain: x\nunit: hour\n' }).code).toBe(0);
   });
 
-  test('merges domains and leaves out dot files when told to', () => {
-    const files = { a: limitsOf('x', 'k'), b: limitsOf('x', 'j'), '.c': BAD };
+  test('merges domains and skips dot files on request', () => {
+    const files = { a: buildLimitsFile('x', 'k'), b: buildLimitsFile('x', 'j'), '.c': BAD };
     expect(weir(['check', 'DIR'], files).code).toBe(1);
     expect(weir(['check', 'DIR', '--merge-domains', '--ignore-dot-files'], files).code).toBe(0);
   });
 
-  test('of a directory that is not there fails', () => {
+  test('fails for a missing directory', () => {
     const { code, printed } = weir(['check', 'DIR/none']);
     expect(code).toBe(1);
-    expect(printed[0]).toBe('DIR/none: there is no such directory: create it, or correct the path');
+    expect(printed[0]).toBe('DIR/none: no such directory: create it or correct the path');
   });
 });
 
-describe("the reference's check", () => {
+describe('the config check of envoyproxy/ratelimit', () => {
   test.each([
     [['-config_dir', 'DIR']],
     [['--config_dir=DIR']],
     [['check', '-config_dir', 'DIR']],
     [['-config_dir', 'DIR', '-merge_domain_configs=false']],
-  ])('answers to %j', (words) => {
-    const files = { b: limitsOf('x', 'k'), a: limitsOf('y', 'k') };
-    expect(weir(words, files)).toEqual({
+  ])('accepts %j', (args) => {
+    const files = { b: buildLimitsFile('x', 'k'), a: buildLimitsFile('y', 'k') };
+    expect(weir(args, files)).toEqual({
       code: 0,
       printed: [
         'checking rate limit configs...',
@@ -101,32 +106,32 @@ describe("the reference's check", () => {
         'opening config file: DIR/b',
         'all rate limit configs ok',
       ],
-      complained: [],
+      errors: [],
     });
   });
 
   test('merges domains', () => {
-    const files = { a: limitsOf('x', 'k'), b: limitsOf('x', 'j') };
+    const files = { a: buildLimitsFile('x', 'k'), b: buildLimitsFile('x', 'j') };
     expect(weir(['-config_dir', 'DIR'], files).printed[4]).toBe(
       "error loading rate limit configs: DIR/b: duplicate domain 'x' in config file",
     );
     expect(weir(['-merge_domain_configs', '-config_dir', 'DIR'], files).code).toBe(0);
   });
 
-  test('reports unreadable text of any file before wrong rules of an earlier one', () => {
+  test('reports a parse error in any file before invalid rules in an earlier file', () => {
     const files = { a: 'domain: x\ndescriptors: [{}]\n', b: BAD };
     const { code, printed } = weir(['-config_dir', 'DIR'], files);
     expect(code).toBe(1);
     expect(printed.slice(4)).toEqual([
       "error loading rate limit configs: DIR/b: config error, unknown key 'foo'",
-      "DIR/a:1:9 domain duplicate domain 'x' in config file: DIR/b has it too. Keep one, or merge them with MERGE_DOMAIN_CONFIG=true. Until then a start uses the first good one alone",
+      "DIR/a:1:9 domain duplicate domain 'x' in config file: also defined in DIR/b. Remove one file, or merge them with MERGE_DOMAIN_CONFIG=true. Until then, Weir keeps the active rules, or uses only the first valid file at startup",
       'DIR/a:2:15 descriptors[0].key descriptor has empty key',
-      "DIR/b:1:9 domain duplicate domain 'x' in config file: DIR/a has it too. Keep one, or merge them with MERGE_DOMAIN_CONFIG=true. Until then a start uses the first good one alone",
+      "DIR/b:1:9 domain duplicate domain 'x' in config file: also defined in DIR/a. Remove one file, or merge them with MERGE_DOMAIN_CONFIG=true. Until then, Weir keeps the active rules, or uses only the first valid file at startup",
       "DIR/b:2:1 foo config error, unknown key 'foo'",
     ]);
   });
 
-  test.each([['DIR/none'], ['']])('of the directory %j that is not there fails', (directory) => {
+  test.each([['DIR/none'], ['']])('fails for the missing directory %j', (directory) => {
     const { code, printed } = weir(['-config_dir', directory]);
     expect(code).toBe(1);
     expect(printed[2]).toMatch(/^error opening directory .*: open .*: no such file or directory$/);
@@ -152,7 +157,7 @@ descriptors:
         rate_limit: {unit: day, requests_per_unit: 9}
 `,
   };
-  const explain = (descriptor: string, ...more: string[]): Ran =>
+  const explain = (descriptor: string, ...more: string[]): CliResult =>
     weir(['explain', '--config', 'DIR', 'x', descriptor, ...more], LIMITS);
 
   test('shows what was tried at each level, the rule, its limit and its counter', () => {
@@ -171,11 +176,11 @@ descriptors:
         'replaces: other',
         'on store failure: as STORE_FAILURE_MODE says',
       ],
-      complained: [],
+      errors: [],
     });
   });
 
-  test('shows the counter as the reference spells it', () => {
+  test('shows the counter key in the format of envoyproxy/ratelimit', () => {
     expect(explain('tenant=t,path=/z', '--reference-keys').printed.slice(-3)).toEqual([
       'limit: 9 per day, quota mode',
       'counter: x_tenant_t_path_/z_',
@@ -190,43 +195,43 @@ descriptors:
     ]);
   });
 
-  test('says why there is no limit', () => {
+  test('reports why there is no limit', () => {
     expect(explain('nobody=1').printed.at(-1)).toMatch(/^no limit: no descriptor/);
-    expect(explain('tenant:t').printed.at(-1)).toMatch(/: was 'tenant=t' meant\?$/);
+    expect(explain('tenant:t').printed.at(-1)).toMatch(/; did you mean 'tenant=t'\?$/);
     expect(explain('tenant=t').printed.at(-1)).toMatch(/^no limit: .*no rate_limit/);
   });
 
-  test('of a broken file tells its problems', () => {
+  test('reports the problems of an invalid file', () => {
     const ran = weir(['explain', '--config', 'DIR', 'x', 'k=v'], { a: BAD });
     expect(ran).toEqual({
       code: 1,
       printed: [],
-      complained: [
+      errors: [
         "DIR/a:2:1 foo config error, unknown key 'foo'",
-        "no valid file in DIR describes the domain 'x'",
+        "weir: no valid file in DIR defines the domain 'x'",
       ],
     });
-    expect(weir(['explain', '--config', 'DIR/none', 'x', 'k=v']).complained[0]).toContain(
-      'there is no such directory',
+    expect(weir(['explain', '--config', 'DIR/none', 'x', 'k=v']).errors[0]).toContain(
+      'no such directory',
     );
   });
 
-  test('a domain that no file has: names those that there are', () => {
+  test('lists the known domains for an unknown domain', () => {
     const files = { a: 'domain: edge\ndescriptors: []\n', b: 'domain: shop\ndescriptors: []\n' };
-    expect(weir(['explain', '--config', 'DIR', 'edg', 'k=v'], files).complained).toEqual([
-      "no valid file in DIR describes the domain 'edg'; there are: edge, shop",
+    expect(weir(['explain', '--config', 'DIR', 'edg', 'k=v'], files).errors).toEqual([
+      "weir: no valid file in DIR defines the domain 'edg'; known domains: edge, shop",
     ]);
   });
 
-  test('a descriptor without a key is refused', () => {
+  test('rejects a descriptor without a key', () => {
     expect(explain('=v')).toMatchObject({
       code: 2,
-      complained: ["'=v' is no descriptor: write key=value,key=value"],
+      errors: [`weir: ${describeInvalidDescriptor('=v')}`, "Try 'weir explain --help'."],
     });
   });
 });
 
-describe('weir explain on a store that fails', () => {
+describe('the failure mode in weir explain', () => {
   const MERGED = {
     a: `domain: x
 on_store_failure: open
@@ -259,13 +264,13 @@ descriptors:
     ['silent=1', ['on store failure: as STORE_FAILURE_MODE says', 'critical: yes']],
     ['free=1', []],
   ])('%s', (descriptor, lines) => {
-    const words = ['explain', '--config', 'DIR', '--merge-domains', 'x', descriptor];
-    const { code, printed } = weir(words, MERGED);
+    const args = ['explain', '--config', 'DIR', '--merge-domains', 'x', descriptor];
+    const { code, printed } = weir(args, MERGED);
     expect(code).toBe(0);
     expect(printed.filter((line) => /^(on store failure|critical): /.test(line))).toEqual(lines);
   });
 
-  test('a mode that is none is a problem that weir check tells', () => {
+  test('weir check reports an invalid mode', () => {
     const files = { a: 'domain: x\non_store_failure: opne\n' };
     expect(weir(['check', 'DIR'], files)).toMatchObject({
       code: 1,
@@ -280,25 +285,25 @@ descriptors:
   });
 });
 
-describe('a domain that is charged whole or not at all', () => {
+describe('a domain with charge: all_or_nothing', () => {
   const FILES = {
     a: `domain: x\ndescriptors: [{key: k, ${HOUR}}, {key: free, rate_limit: {unlimited: true}}]\n`,
     b: 'domain: x\ncharge: all_or_nothing\n',
   };
-  const words = (descriptor: string): string[] => {
+  const args = (descriptor: string): string[] => {
     return ['explain', '--config', 'DIR', '--merge-domains', 'x', descriptor];
   };
 
-  test('is explained with each rule that counts, whichever file says it', () => {
+  test('is shown for each counting rule, whichever file sets it', () => {
     const line = 'charge: all_or_nothing (from the domain)';
-    expect(weir(words('k=1'), FILES).printed.at(-1)).toBe(line);
-    expect(weir(words('free=1'), FILES).printed).not.toContain(line);
-    expect(weir(words('k=1'), { ...FILES, b: 'domain: x\ncharge: all\n' }).printed).not.toContain(
+    expect(weir(args('k=1'), FILES).printed.at(-1)).toBe(line);
+    expect(weir(args('free=1'), FILES).printed).not.toContain(line);
+    expect(weir(args('k=1'), { ...FILES, b: 'domain: x\ncharge: all\n' }).printed).not.toContain(
       line,
     );
   });
 
-  test('is checked: near misses and contradictions have their place', () => {
+  test('weir check reports typos and conflicts with their positions', () => {
     const files = {
       a: 'domain: x\ncharge: all-or-nothing\n',
       b: 'domain: y\ncharge: all\n',
@@ -308,14 +313,14 @@ describe('a domain that is charged whole or not at all', () => {
       code: 1,
       printed: [
         "DIR/a:2:9 charge charge must be all or all_or_nothing, not 'all-or-nothing'",
-        'DIR/c:1:9 charge charge must be the same in all files of a domain: DIR/b says all',
+        'DIR/c:1:9 charge charge must be the same in all files of a domain: DIR/b sets all',
         '3 files, 0 rules: 2 errors, 0 warnings',
       ],
     });
   });
 });
 
-describe('a descriptor as typed', () => {
+describe('parseDescriptor', () => {
   test.each([
     ['k=v', [['k', 'v']]],
     ['k', [['k', '']]],
@@ -346,41 +351,49 @@ describe('a descriptor as typed', () => {
 });
 
 describe('the command line', () => {
-  test.each(['--help', '-h', 'help'])('%s shows the usage', (word) => {
-    expect(weir([word])).toEqual({ code: 0, printed: [USAGE], complained: [] });
+  test.each(['--help', '-h', 'help'])('%s lists every command', (arg) => {
+    const { code, printed, errors } = weir([arg]);
+    expect({ code, errors }).toEqual({ code: 0, errors: [] });
+    for (const { name } of COMMANDS)
+      expect(printed.join('\n')).toContain(`\n  ${name.split(' ')[0]} `);
   });
 
-  test.each(['--version', '-v'])('%s shows the version', (word) => {
-    expect(weir([word]).printed).toEqual(['1.2.3']);
+  test.each(['--version', '-v'])('%s prints the version', (arg) => {
+    expect(weir([arg]).printed).toEqual([JSON.parse(readFileSync('package.json', 'utf8')).version]);
+  });
+
+  test('docs/reference/cli.md matches the command table', () => {
+    expect(readFileSync('docs/reference/cli.md', 'utf8')).toBe(renderCliPage());
   });
 
   test.each<[string[], string]>([
-    [[], 'no command'],
-    [['chekc'], "unknown command 'chekc': was check meant?"],
+    [[], 'missing command'],
+    [['chekc'], "unknown command 'chekc' (Did you mean check?)"],
     [['frobnicate'], "unknown command 'frobnicate'"],
-    [['check'], 'check needs a directory or files'],
+    [['frob\n\u001b[2J'], String.raw`unknown command 'frob\n\u001b[2J'`],
+    [['check'], "missing required argument 'paths'"],
     [
       ['check', '--for', '9.9', 'DIR'],
-      "--for must be 0.1.0, 0.2.0 or envoyproxy/ratelimit, not '9.9'",
+      "'9.9' is invalid. Allowed choices are 0.1.0, 0.2.0, 0.3.0, envoyproxy/ratelimit",
     ],
-    [['check', '--frob'], "Unknown option '--frob'"],
-    [['explain', 'x', 'k=v'], 'explain needs --config DIR'],
-    [['explain', '--config', 'DIR', 'x'], 'explain needs a domain and one descriptor'],
+    [['check', '--frob'], "unknown option '--frob'"],
     [
-      ['explain', '--config', 'DIR', 'x', 'k=v', 'more'],
-      'explain needs a domain and one descriptor',
+      ['explain', '--config', 'DIR', '--server', 'h:1', 'x', 'k=v'],
+      '--server cannot be used with --config',
     ],
-    [['explain', '--frob'], "Unknown option '--frob'"],
-    [['-config_dir', 'DIR', 'more'], "'more' is no flag of the check"],
-  ])('%j is refused with a hint', (words, complaint) => {
-    const { code, printed, complained } = weir(words);
+    [['explain', '--config', 'DIR', 'x'], "missing required argument 'descriptor'"],
+    [['explain', '--config', 'DIR', 'x', 'k=v', 'more'], "too many arguments for 'explain'"],
+    [['explain', '--frob'], "unknown option '--frob'"],
+    [['-config_dir', 'DIR', 'more'], "unexpected argument 'more'"],
+  ])('%j is a usage error with a hint', (args, message) => {
+    const { code, printed, errors } = weir(args);
     expect(code).toBe(2);
     expect(printed).toEqual([]);
-    expect(complained[0]).toContain(complaint);
-    expect(complained[1]).toBe("Try 'weir --help'.");
+    expect(errors[0]).toContain(message);
+    expect(errors[1]).toMatch(/^Try 'weir (?:check |explain )?--help'\.$/);
   });
 
-  test('weir is a program', async () => {
+  test('runs as a process', async () => {
     const script = fileURLToPath(new URL('../../src/cli/weir.ts', import.meta.url));
     const example = fileURLToPath(new URL('../../config/limits/example.yaml', import.meta.url));
     const exec = promisify(execFile);

@@ -1,11 +1,11 @@
-/** `weir diff`: what an edit of limits files does. */
+/** `weir diff`: the effect of a change to limits files. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { limitsDirectory } from '../rules/support.ts';
+import { createLimitsDirectory } from '../config/support.ts';
+import { startAdminReplica } from '../support/admin-replica.ts';
 import { pause } from '../support/child.ts';
-import { startSteered } from '../support/steered.ts';
-import { roomInWindow } from '../support/window.ts';
+import { ensureTimeInWindow } from '../support/window.ts';
 import { weir } from './run-weir.ts';
 
 const OLD = `domain: shop
@@ -34,23 +34,23 @@ descriptors:
     descriptors: [{ key: plan, rate_limit: { unit: day, requests_per_unit: 9, algorithm: sliding_window } }]
 `;
 const CHANGES = [
-  '! shop path_/checkout: 10/minute, in place of 5/minute. Counters go on',
-  '! shop path_/search: 180/hour, in place of 30/10 minutes. Counters begin anew',
-  '- shop path_/export: 10/hour. From now on path, 100/second. Counters begin anew',
-  '+ shop path_/api/*/report: 10/minute. Until now path_/api/*, 600/minute. Counters go on: who has used 10 is refused at once',
-  '! shop plan=trial: no limit, in place of 1000/day',
-  '! shop tenant.plan: 9/day by sliding_window, in place of 9/day. Counters begin anew',
-  '1 new, 4 changed, 1 gone, 4 as before. Counters of 3 begin anew',
+  '! shop path_/checkout: 10/minute (was 5/minute). Counters carry over',
+  '! shop path_/search: 180/hour (was 30/10 minutes). Counters reset',
+  '- shop path_/export: 10/hour (now 100/second under rule path). Counters reset',
+  '+ shop path_/api/*/report: 10/minute (was 600/minute under rule path_/api/*). Counters carry over, so clients that have already used 10 are rejected immediately',
+  '! shop plan=trial: no limit (was 1000/day)',
+  '! shop tenant.plan: 9/day by sliding_window (was 9/day). Counters reset',
+  '1 new, 4 changed, 1 removed, 4 unchanged. Counters reset for 3 rules',
 ];
 
-test('an edit is told by what it does, also to rules that nobody touched', () => {
+test('reports the effect of a change, including on rules that were not edited', () => {
   const files = { 'a/shop': OLD, 'b/shop': NEW };
-  const ran = (...words: string[]) => weir(['diff', ...words], files);
-  expect(ran('DIR/a', 'DIR/b')).toEqual({ code: 0, printed: CHANGES, complained: [] });
-  expect(ran('DIR/a', 'DIR/b', '--exit-code').code).toBe(1);
-  const same = ran('DIR/a', 'DIR/a/shop', '--exit-code');
-  expect([same.code, same.printed]).toEqual([0, ['Nothing changes: 10 as before']]);
-  const { printed } = ran('DIR/a', 'DIR/b', '--json');
+  const diff = (...args: string[]) => weir(['diff', ...args], files);
+  expect(diff('DIR/a', 'DIR/b')).toEqual({ code: 0, printed: CHANGES, errors: [] });
+  expect(diff('DIR/a', 'DIR/b', '--exit-code').code).toBe(1);
+  const same = diff('DIR/a', 'DIR/a/shop', '--exit-code');
+  expect([same.code, same.printed]).toEqual([0, ['No changes: 10 unchanged']]);
+  const { printed } = diff('DIR/a', 'DIR/b', '--json');
   expect((JSON.parse(printed.join('\n')) as { changes: unknown[] }).changes[0]).toEqual({
     domain: 'shop',
     rule: 'path_/checkout',
@@ -58,11 +58,11 @@ test('an edit is told by what it does, also to rules that nobody touched', () =>
     allows: '10/minute',
     before: '5/minute',
     countersGoOn: true,
-    text: '10/minute, in place of 5/minute. Counters go on',
+    text: '10/minute (was 5/minute). Counters carry over',
   });
 });
 
-test('what allows as much as before may do something else', () => {
+test('reports a changed behavior when the limit stays the same', () => {
   const rule = (terms: string, root = '') =>
     `domain: d\n${root}descriptors:\n  - { key: a, ${terms} }\n`;
   const limit = 'rate_limit: { unit: hour, requests_per_unit: 5, algorithm: token_bucket';
@@ -71,7 +71,7 @@ test('what allows as much as before may do something else', () => {
     'b/d': rule(`${limit}, burst: 1 }, quota_mode: true`, 'charge: all_or_nothing\n'),
   };
   expect(weir(['diff', 'DIR/a', 'DIR/b'], files).printed[0]).toMatch(
-    /^! d a: 5\/hour by token_bucket as before, with another burst, charge, on_store_failure, quota_mode$/,
+    /^! d a: still 5\/hour by token_bucket, but burst, charge, on_store_failure, quota_mode changed$/,
   );
 });
 
@@ -88,59 +88,59 @@ const NAMED = `key: path, rate_limit: { name: each, unit: minute, requests_per_u
 
 test.each([
   [
-    'a value without a limit takes its requests from the rule for all',
+    'a value without a limit that takes requests away from the catch-all rule',
     [CUSTOMER],
     [CUSTOMER, 'key: customer, value: acme'],
-    ['! shop customer_acme: no limit, in place of customer, 100/minute'],
+    ['! shop customer_acme: no limit (was 100/minute under rule customer)'],
   ],
   [
-    'also where it stands above others',
+    'such a value in a parent descriptor',
     [`key: tenant, descriptors: [{ ${CUSTOMER} }]`],
     [
       `key: tenant, descriptors: [{ ${CUSTOMER} }]`,
       `key: tenant, value: acme, descriptors: [{ key: plan, ${EACH} }]`,
     ],
     [
-      '+ shop tenant_acme.plan: 100/minute. Until now no limit',
-      '! shop tenant=acme,customer=…: no limit, in place of 100/minute',
+      '+ shop tenant_acme.plan: 100/minute (was no limit)',
+      '! shop tenant=acme,customer=…: no limit (was 100/minute)',
     ],
   ],
   [
-    'a new value, which takes nothing from other values',
+    'a new value that does not affect other values',
     [`key: tenant, value: a, descriptors: [{ key: user, value: ann, ${EACH} }]`],
     [
       `key: tenant, value: a, descriptors: [{ key: user, value: ann, ${EACH} }]`,
       `key: tenant, value: b, descriptors: [{ key: user, ${EACH} }]`,
     ],
-    ['+ shop tenant_b.user: 100/minute. Until now no limit'],
+    ['+ shop tenant_b.user: 100/minute (was no limit)'],
   ],
   [
-    'rules below lists, of which several have one key',
+    'rules nested under value lists that share a key',
     [freeWith(FREE), PLAN],
     [freeWith(EACH), PLAN],
     [
-      '! shop plan=free,user=…: 100/minute, in place of 10/minute. Counters go on',
-      '! shop plan=trial,user=…: 100/minute, in place of 10/minute. Counters go on',
+      '! shop plan=free,user=…: 100/minute (was 10/minute). Counters carry over',
+      '! shop plan=trial,user=…: 100/minute (was 10/minute). Counters carry over',
     ],
   ],
   [
-    'a network in which a smaller one begins',
+    'a network that contains a smaller one',
     [network(8, EACH), network(16, EACH)],
     [network(8, FREE), network(16, EACH)],
     [
-      '! shop ip=10.0.0.0/8: 10/minute, in place of 100/minute. Counters go on: who has used 10 is refused at once',
+      '! shop ip=10.0.0.0/8: 10/minute (was 100/minute). Counters carry over, so clients that have already used 10 are rejected immediately',
     ],
   ],
   [
-    'who is free of another limit',
+    'an exemption from another limit',
     [NAMED],
     [
       NAMED,
       'key: customer, value: vip, rate_limit: { unlimited: true, replaces: [{ name: each }] }',
     ],
-    ['+ shop customer_vip: unlimited, in place of each. Until now no limit'],
+    ['+ shop customer_vip: unlimited, replacing each (was no limit)'],
   ],
-])('tells of %s', (_, old, next, changes) => {
+])('reports %s', (_, old, next, changes) => {
   const { printed } = weir(['diff', 'DIR/a', 'DIR/b'], {
     'a/shop': file(...old),
     'b/shop': file(...next),
@@ -148,72 +148,66 @@ test.each([
   expect(printed.slice(0, -1)).toEqual(changes);
 });
 
-test('who says a day has no limit where the file does not read it', () => {
+test('a descriptor with a start day has no limit if the file does not use that key', () => {
   const limit = (terms: string) =>
     `domain: d\ndescriptors: [{key: a, rate_limit: {unit: month, requests_per_unit: 5, ${terms}}}]\n`;
   const files = { 'a/d': limit('starts_on: since'), 'b/d': limit('calendar: true') };
-  const changes = (...words: string[]) => weir(['diff', ...words], files).printed.slice(0, -1);
-  const same = '! d a: 5/month as before, with another starts_on';
-  expect(changes('DIR/a', 'DIR/b')).toEqual([
-    same,
-    '! d a=…,since=15: no limit, in place of 5/month',
-  ]);
-  expect(changes('DIR/b', 'DIR/a')).toEqual([
-    same,
-    '! d a=…,since=15: 5/month, in place of no limit',
-  ]);
+  const changes = (...args: string[]) => weir(['diff', ...args], files).printed.slice(0, -1);
+  const same = '! d a: still 5/month, but starts_on changed';
+  expect(changes('DIR/a', 'DIR/b')).toEqual([same, '! d a=…,since=15: no limit (was 5/month)']);
+  expect(changes('DIR/b', 'DIR/a')).toEqual([same, '! d a=…,since=15: 5/month (was no limit)']);
 });
 
 test('files with errors are not compared', () => {
-  const ran = weir(['diff', 'DIR/a', 'DIR/b'], { 'a/shop': OLD, 'b/shop': `${NEW}foo: 1\n` });
-  expect(ran).toMatchObject({
+  const result = weir(['diff', 'DIR/a', 'DIR/b'], { 'a/shop': OLD, 'b/shop': `${NEW}foo: 1\n` });
+  expect(result).toMatchObject({
     code: 2,
     printed: [],
-    complained: [
+    errors: [
       expect.stringContaining("unknown key 'foo'"),
-      'Nothing was compared: DIR/b has 1 error',
+      'weir: cannot compare: DIR/b has 1 error',
     ],
   });
-  expect(weir(['diff', 'DIR/a'], { 'a/shop': OLD }).complained[0]).toBe(
-    'weir: diff needs OLD and NEW, each a directory or a file; or NEW and --server HOST:PORT, the ADMIN_PORT of a running Weir',
+  expect(weir(['diff', 'DIR/a'], { 'a/shop': OLD }).errors[0]).toBe(
+    'weir: diff requires two paths, or one path and --server HOST:PORT',
   );
 });
 
-test('beside a running Weir it says who is refused now and would pass, and who the other way round', async () => {
+test('with a running Weir, lists the clients that would become allowed or rejected', async () => {
   const files = { old: { 'shop.yaml': OLD }, new: { 'shop.yaml': NEW } };
-  const [old, next] = Object.values(files).map(limitsDirectory) as [string, string];
-  const running = await startSteered({ files: files.old });
-  // What is in force is no longer in the folder.
+  const [old, next] = Object.values(files).map(createLimitsDirectory) as [string, string];
+  const running = await startAdminReplica({ files: files.old });
+  // The active limits now differ from the files on disk.
   writeFileSync(join(running.directory, 'shop.yaml'), 'domain: [');
-  await roomInWindow(60, 20);
+  await ensureTimeInWindow(60, 20);
   const end = new AbortController();
-  const asked = (async () => {
-    for (let i = 0; i < 8; i += 1) await running.ask('path', '/checkout');
-    for (let i = 0; i < 12; i += 1) await running.ask('path', '/export');
-    for (let i = 0; i < 12; i += 1) await running.ask('path', '/api/a/report');
+  const traffic = (async () => {
+    for (let i = 0; i < 8; i += 1) await running.check('path', '/checkout');
+    for (let i = 0; i < 12; i += 1) await running.check('path', '/export');
+    for (let i = 0; i < 12; i += 1) await running.check('path', '/api/a/report');
     while (!end.signal.aborted) {
       for (const path of ['/checkout', '/export', '/api/a/report', '/api/b/report', '/cart']) {
-        await running.ask('path', path, 0);
+        await running.check('path', path, 0);
       }
       await pause(50);
     }
   })();
-  const turned = [
-    'shop path=/api/a/report passes now, and would be refused',
-    'shop path=/checkout is refused now, and would pass',
-    'shop path=/export is refused now, and would pass',
+  const affected = [
+    'shop path=/api/a/report is allowed now and would be rejected',
+    'shop path=/checkout is rejected now and would be allowed',
+    'shop path=/export is rejected now and would be allowed',
   ];
   const server = new URL(running.url).host;
   for (const sides of [[next], [old, next, '--server', server]]) {
     const lines = await running.weir('diff', ...sides);
     expect(lines.slice(0, CHANGES.length + 1)).toEqual([0, ...CHANGES]);
-    // The most refused come first.
+    // The most rejected come first.
     expect(
       lines
         .slice(CHANGES.length + 1)
         .map(String)
         .toSorted(),
-    ).toEqual(turned);
+    ).toEqual(affected);
   }
   const [, ...json] = await running.weir('diff', next, '--json');
   expect(JSON.parse(json.join('\n'))).toMatchObject({
@@ -221,5 +215,40 @@ test('beside a running Weir it says who is refused now and would pass, and who t
     wouldBeRefused: ['shop path=/api/a/report'],
   });
   end.abort();
-  await asked;
+  await traffic;
+});
+
+test('reports the numbers of the plans that change', () => {
+  const limit = (unit: string, plans: string) =>
+    file(`key: a, rate_limit: { unit: ${unit}, requests_per_unit: 5, plans: { ${plans} } }`);
+  const diff = (next: string) =>
+    weir(['diff', 'DIR/a', 'DIR/b'], {
+      'a/d': limit('minute', 'pro: 600, free: 1'),
+      'b/d': next,
+    }).printed.slice(1, -1);
+  expect(diff(limit('minute', 'pro: 6, free: 1, team: 9'))).toEqual([
+    '    pro: 600 → 6 per minute',
+    '    team: not defined → 9/minute',
+  ]);
+  expect(diff(limit('hour', 'pro: 600'))).toEqual([
+    '    pro: 600/minute → 600/hour',
+    '    free: 1/minute → not defined',
+  ]);
+});
+
+test('a name is never reworded, and JSON keeps its released terms', () => {
+  const named = NAMED.replace('each', 'x on trial');
+  const exempt = 'key: b, rate_limit: { unlimited: true, replaces: [{ name: x on trial }] }';
+  const { printed } = weir(['diff', 'DIR/a', 'DIR/b', '--json'], {
+    'a/d': file(named),
+    'b/d': file(named, exempt),
+  });
+  expect(JSON.parse(printed.join('\n'))).toMatchObject({
+    changes: [
+      {
+        allows: 'unlimited, in place of x on trial',
+        text: 'unlimited, replacing x on trial (was no limit)',
+      },
+    ],
+  });
 });

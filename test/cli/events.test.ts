@@ -1,20 +1,20 @@
-/** `weir events`: what may be asked for, how it is written, and the command on a real Redis. */
+/** `weir events`: its options, its output formats, and the command against a real Redis. */
 import { fileURLToPath } from 'node:url';
 import { Redis } from 'ioredis';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { runEvents } from '../../src/cli/command-line.ts';
-import { eventJsonLine, eventTextLine } from '../../src/cli/event-line.ts';
-import { parseEventsOptions } from '../../src/cli/events-options.ts';
-import { USAGE } from '../../src/cli/usage.ts';
-import { recorded } from '../core/events/recorded.ts';
+import { parseEventsQuery } from '../../src/cli/commands/events.ts';
+import { formatEventJson, formatEventText } from '../../src/cli/event-printer.ts';
+import { buildProgram, findCommand, parseValues } from '../../src/cli/program.ts';
+import { createTestEvent } from '../core/events/test-event.ts';
 import { Replica } from '../events/rig.ts';
 import { Child, until } from '../support/child.ts';
-import { startRedis } from '../support/redis-server.ts';
+import { startRedis } from '../support/redis/redis-server.ts';
+import { weir, weirAsync } from './run-weir.ts';
 
 const STREAM = 'weir:events';
 const SCRIPT = fileURLToPath(new URL('../../src/cli/weir.ts', import.meta.url));
 
-describe('what may be asked for', () => {
+describe('options', () => {
   const ALL = {
     kinds: ['audit', 'abuse'],
     from: '0-0',
@@ -36,52 +36,56 @@ describe('what may be asked for', () => {
       '--group=g --consumer=pod-1.weir:2@x --claim-after 5',
       { group: { name: 'g', consumer: 'pod-1.weir:2@x' }, claimAfterMs: 5000 },
     ],
-  ])('weir events %s', (words, options) => {
-    expect(parseEventsOptions(words.split(' ').filter(Boolean))).toEqual({ ...ALL, ...options });
+  ])('weir events %s', (args, options) => {
+    const { command } = findCommand(buildProgram(), ['events']);
+    const values = parseValues(command, args.split(' ').filter(Boolean));
+    expect(parseEventsQuery(values as Parameters<typeof parseEventsQuery>[0])).toEqual({
+      ...ALL,
+      ...options,
+    });
   });
 
   test.each([
-    ['--kind gossip', "--kind must be audit or abuse, not 'gossip'"],
-    ['--from yesterday', /^--from must be an id such as/],
-    ['--count 0', "--count must be a whole number from 1, not '0'"],
-    ['--count -1', /--count/],
-    ['--count 1e3', /--count/],
-    ['--group g', /^--group needs --consumer/],
-    ['--consumer c', '--consumer needs --group'],
-    ['--group g --consumer a/b', /^'a\/b' is no name/],
-    ['--claim-after 60', '--claim-after needs --group'],
+    ['--kind gossip', "'gossip' is invalid. Allowed choices are audit, abuse"],
+    ['--from yesterday', "invalid --from 'yesterday': expected an ID such as"],
+    ['--count 0', "invalid --count '0': expected an integer from 1"],
+    ['--count -1', '--count'],
+    ['--count 1e3', '--count'],
+    ['--group g', '--group requires --consumer'],
+    ['--consumer c', '--consumer requires --group'],
+    ['--group g --consumer a/b', "invalid name 'a/b'"],
+    ['--claim-after 60', '--claim-after cannot be used without --group'],
     [
       '--group g --consumer c --claim-after 1',
-      /^--claim-after must be 5 to 604800 seconds, not '1'/,
+      "invalid --claim-after '1': expected an integer from 5 to 604,800",
     ],
-    ['--group g --consumer c --claim-after soon', /^--claim-after must be/],
-    ['--since 5', /Unknown option '--since'/],
-    ['audit', /Unexpected argument 'audit'/],
-    ['--follow=yes', /--follow/],
-  ])('weir events %s is refused', (words, problem) => {
-    const said = parseEventsOptions(words.split(' '));
-    if (typeof problem === 'string') expect(said).toBe(problem);
-    else expect(said).toMatch(problem);
+    ['--group g --consumer c --claim-after soon', "invalid --claim-after 'soon'"],
+    ['--since 5', "unknown option '--since'"],
+    ['audit', "too many arguments for 'events'"],
+    ['--follow=yes', '--follow'],
+  ])('weir events %s is a usage error', async (args, message) => {
+    const { code, errors } = await weirEvents(args.split(' '));
+    expect([code, errors[0]]).toEqual([2, expect.stringContaining(message)]);
   });
 });
 
-describe('how an event is written', () => {
+describe('event formats', () => {
   const at = { wallMs: 1_795_000_000_123, counter: 7 };
 
-  test('for a person', () => {
+  test('text', () => {
     const details = { version: 3, kept: '', by: 'ann', reason: 'a "b"', isOwn: true, next: null };
-    const event = recorded({ at, term: 4, details });
-    expect(eventTextLine(event, false)).toBe(
+    const event = createTestEvent({ at, term: 4, details });
+    expect(formatEventText(event, false)).toBe(
       '2026-11-18T11:06:40.123Z+7 audit weir-0#1 rules-loaded term=4 version=3 kept="" by=ann ' +
         'reason="a \\"b\\"" isOwn=true next=null',
     );
-    expect(eventTextLine(recorded({ instance: 'a b', details: {} }), true)).toMatch(
+    expect(formatEventText(createTestEvent({ instance: 'a b', details: {} }), true)).toMatch(
       / audit "a b"#1 rules-loaded \(late\)$/,
     );
   });
 
-  test('for a program', () => {
-    expect(JSON.parse(eventJsonLine(recorded({ at }), '5-0', false))).toEqual({
+  test('JSON', () => {
+    expect(JSON.parse(formatEventJson(createTestEvent({ at }), '5-0', false))).toEqual({
       id: '5-0',
       time: '2026-11-18T11:06:40.123Z',
       counter: 7,
@@ -92,44 +96,28 @@ describe('how an event is written', () => {
       sequence: 1,
       details: { version: 3 },
     });
-    const late = JSON.parse(eventJsonLine(recorded({ term: 4 }), '5-0', true));
+    const late = JSON.parse(formatEventJson(createTestEvent({ term: 4 }), '5-0', true));
     expect(late).toMatchObject({ term: 4, late: true });
   });
 
-  test('no text of a request gives a terminal orders, or breaks the line', () => {
+  test('text from a request cannot control the terminal or break the line', () => {
     const key = 'a\n\u001b[2J\u009b31m\u202e\u2028\u0000\ud800';
     for (const line of [
-      eventTextLine(recorded({ details: { key }, instance: key }), false),
-      eventJsonLine(recorded({ details: { key }, instance: key }), '5-0', false),
+      formatEventText(createTestEvent({ details: { key }, instance: key }), false),
+      formatEventJson(createTestEvent({ details: { key }, instance: key }), '5-0', false),
     ]) {
-      // biome-ignore lint/suspicious/noControlCharactersInRegex: they are what is looked for.
+      // biome-ignore lint/suspicious/noControlCharactersInRegex: the test looks for them.
       expect(line).not.toMatch(/[\u0000-\u001f\u007f-\u009f\u2028\u202e]/);
     }
-    const { details } = JSON.parse(eventJsonLine(recorded({ details: { key } }), '5-0', false));
+    const { details } = JSON.parse(
+      formatEventJson(createTestEvent({ details: { key } }), '5-0', false),
+    );
     expect(details.key).toBe(key);
   });
 });
 
-interface Ran {
-  readonly code: number;
-  readonly printed: readonly string[];
-  readonly complained: readonly string[];
-}
-
-async function weirEvents(
-  words: readonly string[],
-  env: Readonly<Record<string, string>> = {},
-): Promise<Ran> {
-  const printed: string[] = [];
-  const complained: string[] = [];
-  const { signal } = new AbortController();
-  const code = await runEvents(
-    words,
-    { env, signal },
-    { print: (line) => printed.push(line), complain: (line) => complained.push(line) },
-  );
-  return { code, printed, complained };
-}
+const weirEvents = (args: readonly string[], env: Readonly<Record<string, string>> = {}) =>
+  weirAsync(['events', ...args], { env });
 
 async function startRig() {
   const server = await startRedis();
@@ -144,57 +132,64 @@ async function startRig() {
 }
 
 describe('the command', () => {
-  test('is in the help', () => {
-    expect(USAGE).toContain('weir events [--kind audit|abuse]');
+  test('has help', () => {
+    expect(weir(['events', '--help']).printed.join('\n')).toContain('--kind <kind>');
   });
 
   test.each([
-    ['bad words', ['--count', '0'], {}, /--count must be/],
-    ['bad settings', [], { PORT: 'x' }, /^weir: PORT="x" must be/],
-    ['no stream', [], { REDIS_URL: 'x:1' }, 'weir: set EVENTS_STREAM, and what names the Redis'],
-    ['no Redis', [], { EVENTS_STREAM: 'e' }, /EVENTS_STREAM needs a Redis/],
-  ])('%s end it before anything is read', async (_name, words, env, said) => {
-    const { code, printed, complained } = await weirEvents(words, env);
+    ['invalid arguments', ['--count', '0'], {}, /invalid --count/],
+    ['invalid settings', [], { PORT: 'x' }, /^weir: PORT="x" must be/],
+    [
+      'no stream',
+      [],
+      { REDIS_URL: 'x:1' },
+      'weir: events are not configured: set EVENTS_STREAM and REDIS_URL',
+    ],
+    ['no Redis', [], { EVENTS_STREAM: 'e' }, /EVENTS_STREAM requires Redis/],
+  ])('exits with 2 before reading anything: %s', async (_name, args, env, message) => {
+    const { code, printed, errors } = await weirEvents(args, env);
     expect([code, printed]).toEqual([2, []]);
-    expect(complained[0]).toMatch(said);
+    expect(errors[0]).toMatch(message);
   });
 
-  test('a Redis that is not there is told with advice, and is exit code 1', async () => {
+  test('reports an unavailable Redis with advice and exits with 1', async () => {
     const { server, env } = await startRig();
     await server.kill();
-    const { code, printed, complained } = await weirEvents([], env);
+    const { code, printed, errors } = await weirEvents([], env);
     expect([code, printed]).toEqual([1, []]);
-    expect(complained).toEqual([
-      expect.stringMatching(/^weir: redis 127.*ECONNREFUSED.*\. Nothing listens there/),
+    expect(errors).toEqual([
+      expect.stringMatching(
+        /^weir: redis 127.*ECONNREFUSED.*\. Nothing is listening at this address/,
+      ),
     ]);
   });
 
-  test('shows events in lines, and what is wrong beside them', async () => {
+  test('prints events on stdout, and missing or invalid entries on stderr', async () => {
     const { redis, replica, env } = await startRig();
     for (const version of [1, 2, 3]) replica.audit(version);
     replica.abuse('a b');
-    await replica.written(4);
+    await replica.waitForWritten(4);
     const entries = await redis.xrange(STREAM, '-', '+');
     await redis.xdel(STREAM, entries[1]?.[0] ?? '');
     await redis.xadd(STREAM, '*', 'temperature', '20');
-    const { code, printed, complained } = await weirEvents([], env);
+    const { code, printed, errors } = await weirEvents([], env);
     expect(code).toBe(0);
     expect(printed.map((line) => line.replace(/^\S+ /, ''))).toEqual([
       'audit weir-0#1 rules-loaded version=1',
       'audit weir-0#3 rules-loaded version=3',
       'abuse weir-0#1 over-limit key="a b"',
     ]);
-    expect(complained).toEqual([
-      expect.stringMatching(/^weir: missing: audit number 2 of "weir-0", run \d+$/),
-      expect.stringMatching(/^weir: the audit entry \d+-\d+ is no event: it has no field v/),
+    expect(errors).toEqual([
+      expect.stringMatching(/^weir: missing audit event 2 from "weir-0", incarnation \d+$/),
+      expect.stringMatching(/^weir: invalid audit entry \d+-\d+: missing field v/),
     ]);
   });
 
-  test('shows one kind as JSON, from the id of an entry on', async () => {
+  test('prints one kind as JSON, starting at an entry ID', async () => {
     const { replica, env } = await startRig();
     for (const version of [1, 2, 3, 4, 5]) replica.audit(version);
     replica.abuse('k');
-    await replica.written(6);
+    await replica.waitForWritten(6);
     const all = await weirEvents(['--json', '--kind', 'audit'], env);
     const events = all.printed.map((line) => JSON.parse(line));
     expect(events.map(({ details }) => details.version)).toEqual([1, 2, 3, 4, 5]);
@@ -203,49 +198,47 @@ describe('the command', () => {
     expect((await weirEvents(['--from', '2100-01-01'], env)).printed).toEqual([]);
   });
 
-  test('as one of a group goes on where it was', async () => {
+  test('resumes from its position in a consumer group', async () => {
     const { replica, env } = await startRig();
     replica.audit(1);
-    await replica.written(1);
-    const words = ['--group', 'g', '--consumer', 'c'];
-    expect((await weirEvents(words, env)).printed).toHaveLength(1);
-    expect((await weirEvents(words, env)).printed).toHaveLength(0);
+    await replica.waitForWritten(1);
+    const args = ['--group', 'g', '--consumer', 'c'];
+    expect((await weirEvents(args, env)).printed).toHaveLength(1);
+    expect((await weirEvents(args, env)).printed).toHaveLength(0);
   });
 });
 
 describe('the process', () => {
-  function start(words: readonly string[], env: Readonly<Record<string, string>>): Child {
+  function start(args: readonly string[], env: Readonly<Record<string, string>>): Child {
     const child = new Child({
-      command: [process.execPath, SCRIPT, 'events', ...words],
+      command: [process.execPath, SCRIPT, 'events', ...args],
       env: { PATH: process.env['PATH'], ...env },
     });
     onTestFinished(() => child.stop('SIGKILL').then(() => undefined));
     return child;
   }
 
-  test('follows until it is told to end, and ends well', async () => {
+  test('follows until SIGINT and exits with 0', async () => {
     const { replica, env } = await startRig();
     const child = start(['--follow', '--group', 'g', '--consumer', 'c'], env);
     replica.audit(1);
     await until(
       () => child.output,
       (output) => output.includes('version=1'),
-      20_000,
     );
     replica.audit(2);
     await until(
       () => child.output,
       (output) => output.includes('version=2'),
-      20_000,
     );
     expect(await child.stop('SIGINT')).toEqual({ code: 0, signal: null });
     expect(child.output.trim().split('\n')).toHaveLength(2);
   });
 
-  test('ends quietly when nobody reads on', async () => {
+  test('exits quietly when the reader closes the pipe', async () => {
     const { replica, env } = await startRig();
     for (let i = 0; i < 500; i++) replica.audit(i);
-    await replica.written(500);
+    await replica.waitForWritten(500);
     const child = new Child({
       command: ['sh', '-c', `"${process.execPath}" "${SCRIPT}" events --json | head -n 1`],
       env: { PATH: process.env['PATH'], ...env },

@@ -1,10 +1,9 @@
-/** `weir health`: what the image's HEALTHCHECK runs, with the variables that the service has. */
+/** `weir health`: the image's HEALTHCHECK, which runs with the service's environment. */
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
-import { askHealth } from '../../src/cli/health.ts';
 import { until } from '../support/child.ts';
 import { freeServicePorts, spawnService } from '../support/service.ts';
-import { type Ran, weir } from './run-weir.ts';
+import { weir, weirAsync } from './run-weir.ts';
 
 const pem = (name: string) => fileURLToPath(new URL(`../wire/tls/${name}.pem`, import.meta.url));
 const TLS = {
@@ -13,20 +12,12 @@ const TLS = {
   GRPC_SERVER_TLS_KEY: pem('server.key'),
 };
 
-async function health(env: Readonly<Record<string, string>>): Promise<Ran> {
-  const printed: string[] = [];
-  const complained: string[] = [];
-  const code = await askHealth(env, {
-    print: (line) => printed.push(line),
-    complain: (line) => complained.push(line),
-  });
-  return { code, printed, complained };
-}
+const health = (env: Readonly<Record<string, string>>) => weirAsync(['health'], { env });
 
 test.each([
   ['on every interface', { HOST: '0.0.0.0' }],
   ['with TLS, on one interface', { HOST: '127.0.0.2', ...TLS }],
-])('a service %s is well, until it ends', async (_, own) => {
+])('a service %s is healthy until it stops', async (_, own) => {
   const ports = await freeServicePorts();
   await using service = await spawnService({ ports, env: own });
   const env = { ...own, PORT: String(ports.http) };
@@ -35,11 +26,11 @@ test.each([
     ({ code }) => code === 0,
   );
   await service.stop();
-  const { code, complained } = await health(env);
-  expect([code, complained]).toEqual([1, [expect.stringContaining(`port ${ports.http}: `)]]);
+  const { code, errors } = await health(env);
+  expect([code, errors]).toEqual([1, [expect.stringContaining(`port ${ports.http}: `)]]);
 });
 
-test('what it cannot ask is told', async () => {
+test('exits with 2 for invalid settings or arguments', async () => {
   expect(await health({ PORT: '0' })).toMatchObject({ code: 2 });
   expect(await health({ PORT: 'x' })).toMatchObject({ code: 2 });
   expect(weir(['health', 'now']).code).toBe(2);

@@ -1,68 +1,128 @@
-/** What `weir override` makes of its words. */
-import { expect, test } from 'vitest';
-import { parseOverrideOptions } from '../../src/cli/override-options.ts';
+/** The API requests that `weir override` builds from its arguments, and the arguments that admin commands reject. */
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { json } from 'node:stream/consumers';
+import { expect, onTestFinished, test } from 'vitest';
+import { weirAsync } from './run-weir.ts';
 
-const parse = (...words: string[]) => parseOverrideOptions(words, 'bob');
-const WHY = ['--reason', 'ticket'];
+const REASON = ['--reason', 'ticket'];
 
-test('a question is that of the API', () => {
-  const around = { json: false };
-  const why = { by: 'bob', reason: 'ticket' };
-  expect(parse('list')).toEqual({ ...around, method: 'ListOverrides', body: {} });
-  expect(parse('set', 'shop', 'user=a\\,b,x=1', '--limit', 'steady=5/hour', ...WHY)).toEqual({
-    ...around,
+/** Runs `weir override` against a server that records the request. */
+async function recordRequest(args: readonly string[], env = {}) {
+  const requests: object[] = [];
+  const server = createServer((request, response) => {
+    void json(request).then((body) => {
+      requests.push({
+        method: request.url?.split('/').at(-1),
+        body,
+        token: request.headers.authorization,
+      });
+      return response.end('{"overrides":[],"effects":[],"cleared":[]}');
+    });
+  }).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  onTestFinished(() => void server.close());
+  const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const { code, errors } = await weirAsync(['override', ...args, '--server', address], { env });
+  expect({ code, errors, requests: requests.length }).toEqual({ code: 0, errors: [], requests: 1 });
+  return requests[0];
+}
+
+test('builds the API request from the arguments', async () => {
+  expect(await recordRequest(['list'])).toEqual({
+    method: 'ListOverrides',
+    body: { pageSize: 200 },
+  });
+  const entries = [
+    { key: 'user', value: 'a,b' },
+    { key: 'x', value: '1' },
+  ];
+  expect(
+    await recordRequest(['set', 'shop', 'user=a\\,b,x=1', '--limit', 'steady=5/hour', ...REASON]),
+  ).toEqual({
     method: 'SetOverride',
     body: {
       override: {
-        target: {
-          domain: 'shop',
-          rule: 'steady',
-          entries: [
-            { key: 'user', value: 'a,b' },
-            { key: 'x', value: '1' },
-          ],
-        },
+        target: { domain: 'shop', rule: 'steady', entries },
         limit: '5/hour',
-        ...why,
+        by: 'bob',
+        reason: 'ticket',
       },
-      lasts: '3600.000s',
-      validateOnly: false,
+      lasts: '3600s',
     },
   });
-  const words = ['path_/a', '--scale', '0.5', '--for', '90m', '--dry-run', '--json', ...WHY];
-  expect(parse('set', 'shop', ...words)).toMatchObject({
-    json: true,
+  const args = ['path_/a', '--scale', '0.5', '--for', '90m', '--dry-run', '--json', ...REASON];
+  expect(await recordRequest(['set', 'shop', ...args])).toMatchObject({
     body: {
       override: { target: { domain: 'shop', rule: 'path_/a' }, scale: 0.5 },
-      lasts: '5400.000s',
+      lasts: '5400s',
       validateOnly: true,
     },
   });
-  expect(parse('clear', 'shop', '--by', 'ann', '--server', 'h:1', ...WHY)).toMatchObject({
-    server: 'h:1',
-    json: false,
+  expect(await recordRequest(['clear', 'shop', '--by', 'ann', '--reason=-x'])).toEqual({
     method: 'ClearOverrides',
-    body: {
-      target: { domain: 'shop', rule: '' },
-      by: 'ann',
-      reason: 'ticket',
-      validateOnly: false,
-    },
+    body: { target: { domain: 'shop' }, by: 'ann', reason: '-x', maxListed: 200 },
+  });
+});
+
+test('an empty WEIR_TOKEN_FILE means no token', async () => {
+  expect(await recordRequest(['list'], { WEIR_TOKEN_FILE: '' })).toMatchObject({
+    token: undefined,
   });
 });
 
 test.each([
-  [[], 'override takes list, set, clear or import'],
-  [['list', 'a', 'b'], 'override list takes a domain, or nothing'],
-  [['set', '--mode', 'open', ...WHY], 'override set needs a domain'],
-  [['set', 'a', ...WHY], 'override set needs one of --limit, --scale and --mode'],
-  [['set', 'a', '--mode', 'open', '--limit', '5', ...WHY], 'override set needs one of --limit'],
-  [['set', 'a', '--mode', 'open'], "override set needs --reason, such as --reason 'ticket 4711'"],
-  [['set', 'a', '--scale', 'much', ...WHY], "--scale 'much' is no number"],
-  [['set', 'a', '--mode', 'open', '--for', '1 day', ...WHY], "--for '1 day' is no time"],
-  [['set', 'a', '=b', '--mode', 'open', ...WHY], "'=b' is no descriptor: write key=value"],
-  [['clear', 'a', 'b', 'c', ...WHY], "'c' is one word too many"],
-  [['clear', 'a', '--force'], "Unknown option '--force'"],
-])('%j is refused', (words, fault) => {
-  expect(parse(...words)).toContain(fault);
+  ['set shop two --scale slow=2', 'two.slow'],
+  ['set shop two --limit two.slow=2', 'two.slow'],
+  ['set shop two.slow --limit slow=2', 'two.slow'],
+  ['set shop two --limit two=2', 'two'],
+  ['clear shop two=1 --limit slow', 'slow'],
+  ['clear shop two=1 --scale slow=2', 'slow'],
+  ['clear shop two=1 --limit 5000/hour', ''],
+  ['clear shop two --scale 0.5', 'two'],
+])("override %s targets the rule '%s'", async (line, rule) => {
+  const request = await recordRequest([...line.split(' '), ...REASON]);
+  const path = line.startsWith('set') ? 'body.override.target.rule' : 'body.target.rule';
+  // An empty field is omitted from the JSON.
+  if (rule === '') expect(request).not.toHaveProperty(path);
+  else expect(request).toHaveProperty(path, rule);
+});
+
+test.each([
+  ['override', 'missing command: expected one of list, set, clear, import'],
+  ['override lsit', "unknown command 'lsit' (Did you mean list?)"],
+  ['override list a b', 'a descriptor requires --standing'],
+  ['override set --mode open --reason x', "missing required argument 'domain'"],
+  ['override set a --reason x', 'specify exactly one of --limit, --scale and --mode'],
+  ['override set a --mode open --limit 5 --reason x', 'specify exactly one of --limit'],
+  ['override set a --mode open', "required option '--reason <text>' not specified"],
+  ['override set a --scale much --reason x', "invalid --scale 'much'"],
+  ['override set a --mode open --for 30d --reason x', 'the maximum is 24h. For a longer change'],
+  ['override set a --mode open --for 1day --reason x', "invalid --for '1day'"],
+  ['override set a =b --mode open --reason x', "'=b'"],
+  ['override set a --mode open --reason --dry-run', '--reason requires a value'],
+  ['override clear a b c --reason x', "too many arguments for 'clear'"],
+  ['override clear a --force --reason x', "unknown option '--force'"],
+  ['override set a --mode open --all --reason x', "unknown option '--all'"],
+  ['override clear a --for 1h --reason x', "unknown option '--for'"],
+  [
+    'override set a b=c --standing --limit 5 --for 1h --reason x',
+    '--for cannot be used with --standing',
+  ],
+  [
+    'override clear a b=c --standing --limit 5 --reason x',
+    '--limit cannot be used with --standing',
+  ],
+  [
+    'override set a b --limit 5 --limit=6 --reason x',
+    "--limit accepts one value, but got '5' and '6'",
+  ],
+  ['counter get a b=c --hits 1', "unknown option '--hits'"],
+  ['counter credit a b=c --hits 0 --reason r', "invalid --hits '0': expected an integer from 1 to"],
+  ['explain a b=c --merge-domains', '--merge-domains cannot be used without --config'],
+])('weir %s is a usage error', async (line, message) => {
+  const { code, errors } = await weirAsync(line.split(' '));
+  expect(code).toBe(2);
+  expect(errors).toEqual([expect.stringContaining(message), expect.stringMatching(/^Try 'weir /)]);
 });

@@ -1,18 +1,26 @@
-/** What `weir plan` takes, and what it says to an operator. */
+/** The options and output of `weir plan`. */
 import { describe, expect, test } from 'vitest';
 import { weir } from './run-weir.ts';
 
 const LOAD = ['plan', '--requests', '15000/s', '--keys', '1000000'];
 
-test('without a number of replicas it says how many are enough', () => {
-  const { code, printed, complained } = weir(LOAD);
+/** Returns LOAD with the given options, which replace those of the same name. */
+function withOptions(...args: readonly string[]): string[] {
+  const isReplaced = (arg: string, index: number) =>
+    args.includes(arg.startsWith('--') ? arg : (LOAD[index - 1] ?? ''));
+  return [...LOAD.filter((arg, index) => !isReplaced(arg, index)), ...args];
+}
+
+test('recommends a number of replicas if none is given', () => {
+  const { code, printed, errors } = weir(LOAD);
   expect(code).toBe(0);
-  expect(printed).toContain('each of 2 replicas, 7,500 requests a second');
-  expect(complained).toEqual([]);
+  expect(printed).toContain('each of 2 replicas, 7,500 requests/s');
+  expect(printed).toContain('The number of replicas includes one spare.');
+  expect(errors).toEqual([]);
 });
 
-test('too few replicas are reckoned all the same, with a warning', () => {
-  const { code, printed, complained } = weir([
+test('estimates for too few replicas, with a warning', () => {
+  const { code, printed, errors } = weir([
     ...LOAD.slice(0, 2),
     '100000/s',
     ...LOAD.slice(3),
@@ -20,12 +28,25 @@ test('too few replicas are reckoned all the same, with a warning', () => {
     '1',
   ]);
   expect(code).toBe(0);
-  expect(printed).toContain('each of 1 replica, 100,000 requests a second');
-  expect(complained[0]).toMatch(/^weir: 1 replica is too few: take \d+$/);
+  expect(printed).toContain('each of 1 replica, 100,000 requests/s');
+  expect(printed.join('\n')).not.toContain('spare');
+  expect(errors[0]).toMatch(/^weir: 1 replica is too few: use at least \d+$/);
+});
+
+test('needs at most 30 Redis servers for a million requests/s', () => {
+  const { printed, errors } = weir(withOptions('--requests', '1000000/s', '--descriptors', '3'));
+  expect(Number(/cluster of (\d+)/.exec(printed.join('\n'))?.[1])).toBeLessThanOrEqual(30);
+  expect(errors).toEqual([]);
+});
+
+test.each([[[]], [['--json']]])('warns if the largest cluster is too small, with %j', (flags) => {
+  expect(weir([...withOptions('--requests', '100000000/s'), ...flags]).errors).toEqual([
+    'weir: one Redis Cluster can use at most 256 servers, which are too few: split the fleet',
+  ]);
 });
 
 describe('leased limits', () => {
-  const titleOf = (...words: string[]): string => weir([...LOAD, ...words]).printed[0] ?? '';
+  const getHeader = (...args: string[]): string => weir(withOptions(...args)).printed[0] ?? '';
 
   test.each([
     [
@@ -34,28 +55,36 @@ describe('leased limits', () => {
       'all in Redis',
     ],
     ['one of several is leased', ['--descriptors', '3'], 'all in Redis  1 of 3 leased'],
-    ['more of them', ['--descriptors', '3', '--leased', '2'], 'all in Redis  2 of 3 leased'],
+    [
+      'two of several are leased',
+      ['--descriptors', '3', '--leased', '2'],
+      'all in Redis  2 of 3 leased',
+    ],
     ['few counters can all be leased', ['--keys', '100'], 'all in Redis  1 of 1 leased'],
-    ['a fleet can be too large', ['--descriptors', '3', '--replicas', '2000'], 'all in Redis'],
-  ])('%s', (_name, words, title) => expect(titleOf(...words).trim()).toBe(title));
+    [
+      'a fleet that is too large cannot lease',
+      ['--descriptors', '3', '--replicas', '2000'],
+      'all in Redis',
+    ],
+  ])('%s', (_name, args, title) => expect(getHeader(...args).trim()).toBe(title));
 });
 
 test.each([
-  [['plan'], 'plan needs --requests and --keys, such as --requests 15000/s --keys 1000000'],
+  [['plan'], "required option '--requests <rate>' not specified"],
   [
-    [...LOAD, '--requests', '5/m'],
-    "--requests '5/m' must be a whole number from 1 to 1,000,000,000 a second, such as 15000/s",
+    withOptions('--requests', '5/m'),
+    "invalid --requests '5/m': expected an integer from 1 to 1,000,000,000",
   ],
-  [[...LOAD, '--replicas', '0'], "--replicas '0' must be a whole number from 1 to 10,000"],
-  [[...LOAD, '--keys', '1e6'], "--keys '1e6' must be a whole number from 1 to 1,000,000,000,000"],
-  [[...LOAD, '--leased', '2'], '--leased 2 is more than the descriptors of a request: 1'],
-  [[...LOAD, '--nodes', '2'], "Unknown option '--nodes'"],
+  [[...LOAD, '--replicas', '0'], "invalid --replicas '0': expected an integer from 1 to 10,000"],
   [
-    [...LOAD, 'shop'],
-    "Unexpected argument 'shop'. This command does not take positional arguments",
+    withOptions('--keys', '1e6'),
+    "invalid --keys '1e6': expected an integer from 1 to 1,000,000,000,000",
   ],
-])('%j is told what is wrong', (words, problem) => {
-  const { code, printed, complained } = weir(words);
+  [[...LOAD, '--leased', '2'], '--leased 2 exceeds --descriptors 1'],
+  [[...LOAD, '--nodes', '2'], "unknown option '--nodes'"],
+  [[...LOAD, 'shop'], "too many arguments for 'plan'. Expected 0 arguments but got 1."],
+])('%j is a usage error', (args, problem) => {
+  const { code, printed, errors } = weir(args);
   expect({ code, printed }).toEqual({ code: 2, printed: [] });
-  expect(complained[0]).toBe(`weir: ${problem}`);
+  expect(errors[0]).toBe(`weir: ${problem}`);
 });

@@ -1,4 +1,4 @@
-/** `weir raft inspect`: what it says of a directory, and that it never changes it. */
+/** `weir raft inspect`: its report on a directory, which it never modifies. */
 import {
   mkdirSync,
   mkdtempSync,
@@ -11,28 +11,18 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { run } from '../../src/cli/command-line.ts';
-import { inspectRaft } from '../../src/cli/raft-inspect.ts';
-import { segmentName, snapshotName } from '../../src/peers/storage/file-names.ts';
+import { formatSegmentName, formatSnapshotName } from '../../src/peers/storage/file-names.ts';
 import { RaftStorage } from '../../src/peers/storage/raft-storage.ts';
-import { entries, entry, persistOf, snapshotOf } from '../peers/storage/support/persists.ts';
-import { makePipe } from '../rules/support.ts';
+import { makePipe } from '../config/support.ts';
+import {
+  createPersist,
+  createTestSnapshot,
+  entries,
+  entry,
+} from '../peers/storage/support/persists.ts';
+import { weir as runWeir } from './run-weir.ts';
 
-interface Ran {
-  readonly code: number;
-  readonly printed: readonly string[];
-  readonly complained: readonly string[];
-}
-
-function weir(...words: readonly string[]): Ran {
-  const printed: string[] = [];
-  const complained: string[] = [];
-  const code = run(words, '1.2.3', {
-    print: (line) => printed.push(...line.split('\n')),
-    complain: (line) => complained.push(line),
-  });
-  return { code, printed, complained };
-}
+const weir = (...args: readonly string[]) => runWeir(args);
 
 function emptyDirectory(): string {
   const path = mkdtempSync(join(tmpdir(), 'weir-inspect-'));
@@ -40,13 +30,18 @@ function emptyDirectory(): string {
   return path;
 }
 
-/** A voter that has a snapshot of 2, and entries up to 5. */
+/** Creates a voter with a snapshot at index 2 and entries up to index 5. */
 async function voterDirectory(): Promise<string> {
   const path = emptyDirectory();
   const { storage } = await RaftStorage.open(path, { clusterId: 'c', nodeId: 'a', voters: ['a'] });
-  await storage.persist(persistOf({ entries: [...entries(1, 3), entry(4, 1, null)] }));
+  await storage.persist(createPersist({ entries: [...entries(1, 3), entry(4, 1, null)] }));
   await storage.persist(
-    persistOf({ term: 2, vote: 'b', snapshot: snapshotOf(2), entries: [entry(5, 2, 'hi')] }),
+    createPersist({
+      term: 2,
+      vote: 'b',
+      snapshot: createTestSnapshot(2),
+      entries: [entry(5, 2, 'hi')],
+    }),
   );
   await storage.close();
   return path;
@@ -59,19 +54,19 @@ function contentsOf(path: string): unknown[] {
   });
 }
 
-const SEGMENT = segmentName(1);
-const SNAPSHOT = snapshotName(2);
+const SEGMENT = formatSegmentName(1);
+const SNAPSHOT = formatSnapshotName(2);
 const HEX = `${'78'.repeat(16)}…`;
 
 describe('weir raft inspect', () => {
-  test('says who it is, what it voted, and what it holds', async () => {
+  test('shows the identity, vote, snapshots and log', async () => {
     const path = await voterDirectory();
     const before = contentsOf(path);
     expect(weir('raft', 'inspect', path)).toEqual({
       code: 0,
       printed: [
         'voter "a" of cluster "c"',
-        'starts: 1, format: 1',
+        'times started: 1, storage format: 1',
         'term: 2, vote: "b"',
         `${SNAPSHOT}: up to entry 2 of term 1, 45 bytes`,
         `${SEGMENT}: records 1 to 2, 5 entries, from 1 to 5, 1899 bytes`,
@@ -83,12 +78,12 @@ describe('weir raft inspect', () => {
         '  5  term 2  2 bytes  6869',
         'a voter can start from this directory',
       ],
-      complained: [],
+      errors: [],
     });
     expect(contentsOf(path)).toEqual(before);
   });
 
-  test('gives the same as JSON', async () => {
+  test('prints the report as JSON', async () => {
     const path = await voterDirectory();
     const { code, printed } = weir('raft', 'inspect', '--json', path);
     expect(code).toBe(0);
@@ -109,25 +104,22 @@ describe('weir raft inspect', () => {
     });
   });
 
-  test('shows the end of a long log, a lock, and a command as its decoder says', async () => {
+  test('shows the end of a long log, and a lock', async () => {
     const path = emptyDirectory();
     const { storage } = await RaftStorage.open(path, {
       clusterId: 'c',
       nodeId: 'a',
       voters: ['a'],
     });
-    await storage.persist(persistOf({ vote: null, entries: entries(1, 30) }));
-    const lines: string[] = [];
-    const output = { print: (line: string) => lines.push(line), complain: () => undefined };
-    const describePayload = (payload: Uint8Array): string => `${payload.length} x`;
-    inspectRaft({ directory: path, json: false, describe: describePayload }, output);
-    expect(lines[2]).toMatch(new RegExp(`^in use, by lock-[\\w-]+: \\{"pid":${process.pid},`));
+    await storage.persist(createPersist({ vote: null, entries: entries(1, 30) }));
+    const lines = weir('raft', 'inspect', path).printed;
+    expect(lines[2]).toMatch(new RegExp(`^locked by lock-[\\w-]+: \\{"pid":${process.pid},`));
     expect(lines[3]).toBe('term: 1, vote: none');
-    expect(lines.slice(6, 8)).toEqual(['  …', '  11  term 1  600 bytes  600 x']);
+    expect(lines.slice(6, 8)).toEqual(['  …', `  11  term 1  600 bytes  ${HEX}`]);
     await storage.close();
   });
 
-  test('of an empty log and no snapshot', async () => {
+  test('handles an empty log without a snapshot', async () => {
     const path = emptyDirectory();
     const { storage } = await RaftStorage.open(path, {
       clusterId: 'c',
@@ -148,7 +140,7 @@ describe('weir raft inspect', () => {
     });
   });
 
-  test('tells a torn tail, which is no failure, with its place', async () => {
+  test('reports a torn write with its position, and succeeds', async () => {
     const path = await voterDirectory();
     const bytes = readFileSync(join(path, SEGMENT));
     writeFileSync(join(path, SEGMENT), bytes.subarray(0, 1890));
@@ -156,19 +148,19 @@ describe('weir raft inspect', () => {
     const { code, printed } = weir('raft', 'inspect', path);
     expect(code).toBe(0);
     expect(printed).toContain(
-      `torn by a crash, a start drops it: ${SEGMENT} at byte 1863: the file ends within a record`,
+      `torn write, discarded at the next start: ${SEGMENT} at byte 1863: the file ends within a record`,
     );
     expect(contentsOf(path)).toEqual(before);
   });
 
-  test('tells damage with its place: what is needed fails, what is not does not', async () => {
+  test('reports damage with its position, and fails only if the file is needed', async () => {
     const path = await voterDirectory();
     writeFileSync(join(path, SNAPSHOT), 'x');
     const spare = weir('raft', 'inspect', path);
     expect(spare.code).toBe(0);
     expect(spare.printed).toContain(`${SNAPSHOT}: damaged, 1 bytes`);
     expect(spare.printed).toContain(
-      `damaged, and not needed: ${SNAPSHOT} at byte 0: the file ends within its header`,
+      `damaged but not needed: ${SNAPSHOT} at byte 0: the file ends within its header`,
     );
     const bytes = readFileSync(join(path, SEGMENT));
     bytes[100] = 0;
@@ -176,38 +168,38 @@ describe('weir raft inspect', () => {
     const { code, printed } = weir('raft', 'inspect', path);
     expect(code).toBe(1);
     expect(printed.at(-2)).toBe(`problem: ${SEGMENT} at byte 20: the record fails its checksum`);
-    expect(printed.at(-1)).toBe('a voter can NOT start from this directory');
+    expect(printed.at(-1)).toBe('a voter cannot start from this directory');
     expect(JSON.parse(weir('raft', 'inspect', '--json', path).printed.join(''))).toMatchObject({
       canStart: false,
       problems: [{ file: SEGMENT, offset: 20 }],
     });
   });
 
-  test('of a directory that is no voter says so', () => {
+  test('fails for a directory that does not belong to a voter', () => {
     const path = emptyDirectory();
     makePipe(join(path, SEGMENT));
     mkdirSync(join(path, SNAPSHOT));
     const { code, printed } = weir('raft', 'inspect', path);
     expect(code).toBe(1);
-    expect(printed).toContain('problem: identity.json at byte 0: it is missing');
+    expect(printed).toContain('problem: identity.json at byte 0: the file is missing');
   });
 
   test.each([
-    [['raft'], "raft takes the command 'inspect'"],
-    [['raft', 'repair', 'x'], "raft takes the command 'inspect'"],
-    [['raft', 'inspect'], 'raft inspect needs one directory'],
-    [['raft', 'inspect', 'a', 'b'], 'raft inspect needs one directory'],
-    [['raft', 'inspect', '--all', 'a'], "Unknown option '--all'"],
-  ])('%j is misuse', (words, complaint) => {
-    const { code, complained } = weir(...words);
+    [['raft'], 'missing command: expected one of inspect'],
+    [['raft', 'repair', 'x'], "unknown command 'repair'"],
+    [['raft', 'inspect'], "missing required argument 'directory'"],
+    [['raft', 'inspect', 'a', 'b'], "too many arguments for 'inspect'"],
+    [['raft', 'inspect', '--all', 'a'], "unknown option '--all'"],
+  ])('%j is a usage error', (args, message) => {
+    const { code, errors } = weir(...args);
     expect(code).toBe(2);
-    expect(complained[0]).toContain(complaint);
+    expect(errors[0]).toContain(message);
   });
 
-  test('of what cannot be read says why', () => {
+  test('reports why a directory is unreadable', () => {
     const path = join(emptyDirectory(), 'none');
-    const { code, complained } = weir('raft', 'inspect', path);
+    const { code, errors } = weir('raft', 'inspect', path);
     expect(code).toBe(1);
-    expect(complained[0]).toMatch(/^weir: .*none cannot be read: ENOENT/);
+    expect(errors[0]).toMatch(/^weir: cannot read .*none: ENOENT/);
   });
 });

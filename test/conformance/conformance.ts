@@ -1,30 +1,30 @@
 /** Declares a test per recorded case, backend and listener. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { type ClusterRig, startClusterRig } from '../support/cluster-rig.ts';
-import { type RedisServer, startRedis } from '../support/redis-server.ts';
+import { type ClusterRig, startClusterRig } from '../support/redis/cluster-rig.ts';
+import { type RedisServer, startRedis } from '../support/redis/redis-server.ts';
 import { type Case, readCases } from './recording.ts';
-import { replay, type Stage } from './replay.ts';
+import { type ReplayOptions, replay } from './replay.ts';
 
-/** Differences shown of a case: the later ones usually follow from the first. */
+/** Later differences usually follow from the first ones. */
 const SHOWN_MAX = 3;
 
 export interface Suite {
-  /** By case: steps, from 0, that are answered otherwise on purpose. docs/differences.md says why. */
+  /** The 0-based steps of each case that differ on purpose. See docs/reference/compatibility.md. */
   readonly different?: ReadonlyMap<string, readonly number[]>;
-  /** Without a cluster: what it does, other recordings have shown. */
+  /** Skips Redis Cluster, which other recordings cover. */
   readonly isShort?: true;
 }
 
 export function conformance(file: string, { different, isShort }: Suite = {}): void {
   const cases = readCases(file);
-  const anywhere = cases.filter((recorded) => !needsItsRedis(recorded));
+  const portableCases = cases.filter((recorded) => !dependsOnRedis(recorded));
 
-  async function check(recorded: Case, stage: Stage): Promise<void> {
+  async function check(recorded: Case, stage: ReplayOptions): Promise<void> {
     const differences = await replay(recorded, stage);
     const known = different?.get(recorded.name) ?? [];
     const unknown = differences.filter(({ step }) => !known.includes(step));
     expect(unknown.slice(0, SHOWN_MAX)).toEqual([]);
-    // Those that are not there any more must leave the list, and the page.
+    // A difference that no longer exists must be removed from the list and the docs.
     expect(differences.map(({ step }) => step)).toEqual(known);
   }
 
@@ -38,15 +38,17 @@ export function conformance(file: string, { different, isShort }: Suite = {}): v
     test.concurrent.for(cases)('$name', (recorded) => check(recorded, { redisPort: redis.port }));
   });
 
-  if (isShort !== true) clusterCases(file, anywhere, check);
+  if (isShort !== true) clusterCases(file, portableCases, check);
 
-  // With Redis the other listener was asked: each store and each listener has every case, not each pair of them.
+  // Every case runs on each store and each listener, but not on every combination.
   describe(`${file} in memory, over the grpc-js listener`, () => {
-    test.concurrent.for(anywhere)('$name', (recorded) => check(recorded, { listener: 'grpc-js' }));
+    test.concurrent.for(portableCases)('$name', (recorded) =>
+      check(recorded, { listener: 'grpc-js' }),
+    );
   });
 }
 
-type Check = (recorded: Case, stage: Stage) => Promise<void>;
+type Check = (recorded: Case, stage: ReplayOptions) => Promise<void>;
 
 function clusterCases(file: string, cases: readonly Case[], check: Check): void {
   describe(`${file} with a cluster`, () => {
@@ -64,8 +66,8 @@ function clusterCases(file: string, cases: readonly Case[], check: Check): void 
   });
 }
 
-/** Those that look into Redis, or are about how it is reached. */
-function needsItsRedis({ env = {}, redisArgs, steps }: Case): boolean {
+/** Whether a case inspects Redis or configures the Redis connection. */
+function dependsOnRedis({ env = {}, redisArgs, steps }: Case): boolean {
   const isSet = Object.keys(env).some((name) => name === 'KEY_FORMAT' || name.startsWith('REDIS_'));
   return isSet || redisArgs !== undefined || steps.some(({ counters }) => counters !== undefined);
 }

@@ -1,7 +1,7 @@
-/** What the reference answered to cases written by hand, one facet of its behaviour each. */
+/** Replays handwritten cases recorded from envoyproxy/ratelimit, one behavior each. */
 import { conformance } from './conformance.ts';
 
-// "POST /json refused": a second line says why.
+// For an invalid POST /json, Weir adds a second line with the reason.
 const different = new Map([['json', [3, 4, 5]]]);
 
 conformance('facets.json', { different });

@@ -1,10 +1,10 @@
-/** What the newest reference answered where it has changed. */
+/** Replays cases whose behavior changed in the newest envoyproxy/ratelimit. */
 import { conformance } from './conformance.ts';
 
-/** "Window of the over-limit cache": it is forgotten at a refund. */
+/** In Weir, a refund clears the over-limit cache entry. */
 const different = new Map([
   ['a refund does not clear the over-limit cache', [2]],
-  // "An empty variable".
+  // In Weir, an empty variable means the default.
   ['an empty weekday', [0]],
 ]);
 

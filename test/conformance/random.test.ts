@@ -1,7 +1,10 @@
-/** What the reference answered over random trees of rules. */
+/** Replays random rule trees recorded from envoyproxy/ratelimit. */
 import { conformance } from './conformance.ts';
 
-/** Recorded of f2fb157: since then, one quota named twice is one group, which is over when either is. */
+/**
+ * Recorded at f2fb157. Since then, a quota that is named twice forms one group, which is over the limit if either
+ * member is.
+ */
 const different = new Map([
   ['random-11-1', [67]],
   ['random-11-2', [50]],

@@ -1,12 +1,11 @@
 /**
- * The form of the recorded answers: what a case sets up, what it asks, and what the reference said.
- * Recorded messages are spelled by another protobuf library than ours, so both sides are brought to one
- * form here: proto3 JSON, with seconds until reset replaced by a mark after a check of their range.
+ * The format of cases recorded from envoyproxy/ratelimit. Recorded and actual responses are normalized to proto3 JSON,
+ * and reset times are range-checked and replaced by a placeholder.
  */
 import { readFileSync } from 'node:fs';
 import type { JsonObject, JsonValue } from '@bufbuild/protobuf';
-import type { Outcome } from '../support/rls-client.ts';
-import { type Cuts, isReset } from './window-check.ts';
+import type { Outcome } from '../support/clients/rls-client.ts';
+import { isValidReset, type WindowAlignment } from './window-check.ts';
 
 export interface HttpStep {
   readonly path?: string;
@@ -14,13 +13,13 @@ export interface HttpStep {
   readonly body?: string;
 }
 
-/** One of these is set. */
+/** Each step sets one action. */
 export interface Step {
-  /** Whether it starts at all; what it says where it does not must hold these. */
+  /** Checks whether the service starts. If it does not, its output must contain these strings. */
   readonly start?: readonly string[];
   /** ShouldRateLimit over gRPC. */
   readonly request?: JsonObject;
-  /** The HTTP port. */
+  /** A request to the HTTP port. */
   readonly http?: HttpStep;
   /** Prometheus samples whose line starts with one of these. */
   readonly metrics?: readonly string[];
@@ -28,14 +27,14 @@ export interface Step {
   readonly rlconfig?: true;
   /** Limits files to change; null removes one. */
   readonly write?: Readonly<Record<string, string | null>>;
-  /** Time for what was written to come into force. */
+  /** The time for written files to take effect. */
   readonly waitMs?: number;
   /** Counters in Redis whose keys end with the start of a window of this unit. */
   readonly counters?: string;
   /** Commands for Redis. */
   readonly redis?: readonly (readonly string[])[];
   readonly redisSignal?: 'SIGSTOP' | 'SIGCONT';
-  /** A request that is sent so many `times`, whatever is answered: lost connections are found by using them. */
+  /** A request that is sent `times` times, ignoring responses, so that the service notices lost connections. */
   readonly poke?: JsonObject;
   readonly times?: number;
   readonly expect?: JsonValue;
@@ -44,11 +43,11 @@ export interface Step {
 export interface Case {
   readonly name: string;
   readonly files: Readonly<Record<string, string>>;
-  /** `{dir}` in a value is the folder that holds the limits' own. */
+  /** `{dir}` in a value expands to RUNTIME_ROOT. */
   readonly env?: Readonly<Record<string, string>>;
-  /** Which windows are not cut from the epoch. */
-  readonly windows?: Cuts;
-  /** A Redis of its own, with such arguments and such a login. */
+  /** The windows that are not aligned to the epoch. */
+  readonly windows?: WindowAlignment;
+  /** Starts a dedicated Redis with these arguments. */
   readonly redisArgs?: readonly string[];
   readonly redisPassword?: string;
   readonly steps: readonly Step[];
@@ -66,7 +65,7 @@ function isObject(value: JsonValue | undefined): value is JsonObject {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
-/** A recorded request as proto3 JSON: there a wrapper is written as the value it wraps. */
+/** Converts a recorded request to proto3 JSON, which unwraps wrapper types. */
 export function requestJson(recorded: JsonObject): JsonObject {
   const descriptors = (recorded['descriptors'] ?? []) as JsonObject[];
   return {
@@ -77,7 +76,7 @@ export function requestJson(recorded: JsonObject): JsonObject {
   };
 }
 
-/** A recorded answer in the form of `comparable`. */
+/** Normalizes a recorded response. */
 export function expectedOutcome(recorded: JsonValue): JsonValue {
   if (!isObject(recorded) || !isObject(recorded['response'])) return recorded;
   const { dynamicMetadata, ...response } = recorded['response'];
@@ -85,7 +84,7 @@ export function expectedOutcome(recorded: JsonValue): JsonValue {
   return { response: { ...response, dynamicMetadata: structJson(dynamicMetadata) } };
 }
 
-/** `google.protobuf.Struct` spelled out, as plain JSON. */
+/** Converts a `google.protobuf.Struct` to plain JSON. */
 function structJson(struct: JsonObject): JsonObject {
   const fields = (struct['fields'] ?? {}) as Record<string, JsonObject>;
   return Object.fromEntries(Object.entries(fields).map(([key, value]) => [key, valueJson(value)]));
@@ -98,24 +97,24 @@ function valueJson(value: JsonObject): JsonValue {
   return value['stringValue'] ?? value['numberValue'] ?? value['boolValue'] ?? null;
 }
 
-/** How the parts of an answer that depend on the time of day are known. */
-export interface TimeMarks {
+/** The context for checking time-dependent fields. */
+export interface TimeContext {
   /** Seconds since the epoch. */
-  readonly askedAt: number;
-  readonly cuts: Cuts | undefined;
+  readonly sentAt: number;
+  readonly cuts: WindowAlignment | undefined;
   /** Names of the headers with seconds until the reset. */
   readonly resetHeaders: Readonly<Record<'responseHeadersToAdd' | 'requestHeadersToAdd', string>>;
 }
 
-/** An answer of the service under test, with what depends on the time of day replaced by marks. */
-export function comparable(outcome: Outcome, marks: TimeMarks): JsonValue {
+/** Normalizes an actual response, replacing time-dependent fields with placeholders. */
+export function normalizeOutcome(outcome: Outcome, context: TimeContext): JsonValue {
   if ('error' in outcome) return { error: outcome.error };
   const response: JsonObject = { ...outcome.response };
   const { statuses } = response;
   if (statuses !== undefined) {
-    response['statuses'] = (statuses as JsonObject[]).map((status) => markReset(status, marks));
+    response['statuses'] = (statuses as JsonObject[]).map((status) => markReset(status, context));
   }
-  for (const [list, name] of Object.entries(marks.resetHeaders)) {
+  for (const [list, name] of Object.entries(context.resetHeaders)) {
     const headers = response[list] as JsonObject[] | undefined;
     if (headers === undefined) continue;
     response[list] = headers.map((header) =>
@@ -127,14 +126,14 @@ export function comparable(outcome: Outcome, marks: TimeMarks): JsonValue {
   return { response };
 }
 
-function markReset(status: JsonObject, { askedAt, cuts }: TimeMarks): JsonObject {
-  // The recorded service does not know it.
+function markReset(status: JsonObject, { sentAt, cuts }: TimeContext): JsonObject {
+  // The recorded version does not have this field.
   const { shadowOverLimit: _unknown, ...known } = status;
   const { durationUntilReset: reset, currentLimit } = known;
   if (reset === undefined) return known;
   const unit = isObject(currentLimit) ? String(currentLimit['unit']) : '';
   const seconds = /^\d+s$/.test(String(reset)) ? Number.parseInt(String(reset), 10) : -1;
-  const isRight = isReset(seconds, unit, { askedAt, now: Date.now() / 1000, cuts });
+  const isRight = isValidReset(seconds, unit, { sentAt, now: Date.now() / 1000, cuts });
   return { ...known, durationUntilReset: isRight ? RESET_MARK : `wrong: ${reset}` };
 }
 

@@ -1,44 +1,40 @@
-/**
- * Plays a recorded case against the real service: a fresh one with the case's limits files and settings,
- * asked over real gRPC and HTTP in the recorded order. Returns what differed; nothing is what we want.
- */
+/** Replays a recorded case against a fresh service over gRPC and HTTP, and returns the differences. */
 
 import { isDeepStrictEqual } from 'node:util';
 import type { JsonValue } from '@bufbuild/protobuf';
-import { startInnerService } from '../support/inner-service.ts';
-import { startRedis } from '../support/redis-server.ts';
-import { RlsClient } from '../support/rls-client.ts';
+import { RlsClient } from '../support/clients/rls-client.ts';
+import { startInProcessService } from '../support/in-process-service.ts';
+import { startRedis } from '../support/redis/redis-server.ts';
 import { isListening, spawnService } from '../support/service.ts';
-import { roomInWindow } from '../support/window.ts';
+import { ensureTimeInWindow } from '../support/window.ts';
 import { Player } from './player.ts';
 import type { Case, Step } from './recording.ts';
 
 export interface Difference {
   readonly step: number;
-  readonly asked: unknown;
+  readonly input: unknown;
   readonly expected: JsonValue;
   readonly got: JsonValue;
 }
 
-/** Recorded limits are per hour or longer where they count: a case must not run over a full hour. */
-const ROOM_SECONDS = 15;
+/** Recorded counts use windows of an hour or longer, so a case must not cross a full hour. */
+const CASE_SECONDS_MAX = 15;
 
-export interface Stage {
+export interface ReplayOptions {
   /** Without it counters are kept in memory. */
   readonly redisPort?: number;
-  /** Where else Redis is: a cluster, a second one. Goes with `redisPort`. */
+  /** Extra Redis settings, such as for a cluster. Requires `redisPort`. */
   readonly redisEnv?: Readonly<Record<string, string>>;
-  /** GRPC_LISTENER; without it the default. */
+  /** GRPC_LISTENER. */
   readonly listener?: string;
 }
 
-export async function replay(recorded: Case, stage: Stage): Promise<Difference[]> {
+export async function replay(recorded: Case, stage: ReplayOptions): Promise<Difference[]> {
   const { redisEnv, listener } = stage;
-  await roomInWindow(3_600, ROOM_SECONDS);
-  await using own = await redisOf(recorded);
+  await ensureTimeInWindow(3_600, CASE_SECONDS_MAX);
+  await using own = await startCaseRedis(recorded);
   const redisPort = own?.port ?? stage.redisPort;
-  // Cases share a Redis and some share a domain: each counts under a prefix of its own.
-  // A Redis that does not serve must show, rather than be answered for.
+  // Cases share a Redis, so each has its own key prefix. Redis failures must be errors, not masked by a fallback.
   const prefix = { CACHE_KEY_PREFIX: `${recorded.name}:`, STORE_FAILURE_MODE: 'error' };
   const env = {
     ...(redisPort === undefined ? {} : { ...prefix, ...redisEnv }),
@@ -47,8 +43,9 @@ export async function replay(recorded: Case, stage: Stage): Promise<Difference[]
   };
   const [first] = recorded.steps;
   const options = { files: recorded.files, redisPort, env };
-  if (first?.start !== undefined && isRefusal(first)) return refusalDifferences(first, options);
-  await using service = await startInnerService(options);
+  if (first?.start !== undefined && expectsStartFailure(first))
+    return checkStartFailure(first, options);
+  await using service = await startInProcessService(options);
   using client = new RlsClient(service.ports.grpc);
   const player = new Player(recorded, { service, client, env, redis: own, redisPort });
   const differences: Difference[] = [];
@@ -59,25 +56,25 @@ export async function replay(recorded: Case, stage: Stage): Promise<Difference[]
   return differences;
 }
 
-async function redisOf({ redisArgs: args, redisPassword: password }: Case) {
+async function startCaseRedis({ redisArgs: args, redisPassword: password }: Case) {
   if (args === undefined) return null;
   return startRedis({ args, ...(password !== undefined && { password }) });
 }
 
-function isRefusal({ expect }: Step): boolean {
+function expectsStartFailure({ expect }: Step): boolean {
   return isDeepStrictEqual((expect as { starts?: boolean }).starts, false);
 }
 
-async function refusalDifferences(
+async function checkStartFailure(
   { start = [], expect = null }: Step,
   options: Parameters<typeof spawnService>[0],
 ): Promise<Difference[]> {
   await using service = await spawnService(options);
   const { child, ports } = service;
-  // One that starts differs, and would not end.
+  // A service that starts unexpectedly would never exit.
   const serves = child.ready(() => isListening(ports.grpc)).then(() => ({ code: 0 }));
   const exit = await Promise.race([serves.catch(() => child.exited), child.exited]);
   const { output } = child;
   const got = { starts: exit.code === 0, says: start.filter((text) => output.includes(text)) };
-  return isDeepStrictEqual(got, expect) ? [] : [{ step: 0, asked: start, expected: expect, got }];
+  return isDeepStrictEqual(got, expect) ? [] : [{ step: 0, input: start, expected: expect, got }];
 }

@@ -1,4 +1,4 @@
-/** Keys that a careless store would cut, join, run or mangle. */
+/** Keys that a careless store would truncate, merge, execute or corrupt. */
 export const HOSTILE_KEYS: Record<string, string> = {
   empty: '',
   'CR LF': 'a\r\n$3\r\nfoo\r\n',

@@ -1,23 +1,27 @@
-/** The part of the contract that is about requests in flight. */
+/** The CounterStore contract for concurrency limits. */
 import { expect, test } from 'vitest';
-import { inFlightWindow } from '../../src/core/rules/window.ts';
+import { createConcurrencyWindow } from '../../src/core/rules/window.ts';
 import type { Charge, CounterStore } from '../../src/limiter/counter-store.ts';
-import { ask, group } from './charges.ts';
+import { group, sendGroups } from './charges.ts';
 
-/** `fresh` makes a key that no other test has. */
-export function inFlightContract(store: () => CounterStore, fresh: () => string): void {
-  test('a request in flight has a place, and gives back no other', async () => {
-    const counter = { key: fresh(), window: inFlightWindow(20_000, 2), limit: 2 };
-    const asked = async (its: object = {}): Promise<Charge> => {
-      const [answered] = await ask(store(), [group({ ...counter, ...its })]);
-      return answered?.charges[0] as Charge;
+/** `uniqueKey` returns a key that no other test uses. */
+export function inFlightContract(store: () => CounterStore, uniqueKey: () => string): void {
+  test('gives a request a slot, and releases only that slot', async () => {
+    const counter = { key: uniqueKey(), window: createConcurrencyWindow(20_000, 2), limit: 2 };
+    const send = async (fields: object = {}): Promise<Charge> => {
+      const [settled] = await sendGroups(store(), [group({ ...counter, ...fields })]);
+      return settled?.charges[0] as Charge;
     };
-    const read = ({ before, after }: Charge): string => `${before}>${after}`;
-    const first = await asked();
-    expect([read(first), read(await asked()), read(await asked())]).toEqual(['0>1', '1>2', '2>3']);
-    const place = first.place as number;
-    expect(read(await asked({ isRefund: true, place: place - 100 }))).toBe('2>2');
-    expect(read(await asked({ isRefund: true, place }))).toBe('2>1');
-    expect([read(await asked()), read(await asked())]).toEqual(['1>2', '2>3']);
+    const formatReading = ({ before, after }: Charge): string => `${before}>${after}`;
+    const first = await send();
+    expect([
+      formatReading(first),
+      formatReading(await send()),
+      formatReading(await send()),
+    ]).toEqual(['0>1', '1>2', '2>3']);
+    const slot = first.slot as number;
+    expect(formatReading(await send({ isRefund: true, slot: slot - 100 }))).toBe('2>2');
+    expect(formatReading(await send({ isRefund: true, slot }))).toBe('2>1');
+    expect([formatReading(await send()), formatReading(await send())]).toEqual(['1>2', '2>3']);
   });
 }

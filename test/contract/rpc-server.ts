@@ -1,9 +1,10 @@
 /**
- * What every RpcServer must do, as one suite that each listener's tests run: calls and streams here,
- * sockets, TLS and the end of a listener in rpc-listener.ts.
+ * The contract of RpcServer, which each listener's tests run. This file covers calls and streams, and rpc-listener.ts
+ * covers sockets.
  */
 import { status } from '@grpc/grpc-js';
 import { describe, expect, it } from 'vitest';
+import type { RpcServerOptions } from '../../src/wire/rpc-server.ts';
 import {
   GrpcStatus,
   REQUEST_ID_HEADER,
@@ -13,8 +14,7 @@ import {
   type UnaryCall,
   type UnaryHandler,
 } from '../../src/wire/rpc-server.ts';
-import type { RpcServerOptions } from '../../src/wire/rpc-server-options.ts';
-import { bytes, echo, listenerRig, PATH, streaming, unary } from '../wire/listener-fixture.ts';
+import { bytes, echo, PATH, streaming, unary, useListeners } from '../wire/listener-fixture.ts';
 import { rpcListenerContract } from './rpc-listener.ts';
 
 export interface StartedListener {
@@ -23,36 +23,36 @@ export interface StartedListener {
   readonly logged: readonly { readonly message: string; readonly error: unknown }[];
 }
 
-/** Starts a listener of these methods on a free port of loopback; `options` change single settings. */
+/** Starts a listener for these methods on a free loopback port. */
 export type StartListener = (
   methods: Partial<RpcMethods>,
   options?: Partial<RpcServerOptions>,
 ) => Promise<StartedListener>;
 
 export const OTHER = '/weir.test.v1.Echo/Other';
-/** A longer text of a status is cut. */
+/** Longer status messages are truncated. */
 const TEXT_LENGTH_MAX = 2048;
-const CALLS_AT_ONCE = 50;
-/** Far more than any window or backlog takes while the reader has no turn. */
-const BEHIND = { messages: 400, bytes: 8000 } as const;
+const CONCURRENT_CALLS = 50;
+/** Far more than the flow control windows and the backlog can hold. */
+const BACKLOG = { messages: 400, bytes: 8000 } as const;
 
 export function rpcServerContract(name: string, start: StartListener): void {
   describe(`${name} as an RpcServer`, () => {
-    describe('a unary call', () => unaryCalls(start));
-    describe('the bounds of a unary call', () => unaryBounds(start));
-    describe('a server stream', () => streams(start));
+    describe('a unary call', () => testUnaryCalls(start));
+    describe('the limits of a unary call', () => testUnaryLimits(start));
+    describe('a server stream', () => testStreams(start));
     rpcListenerContract(start);
   });
 }
 
-function unaryCalls(start: StartListener): void {
-  const { serve, clientOf } = listenerRig(start);
+function testUnaryCalls(start: StartListener): void {
+  const { serve, clientOf } = useListeners(start);
 
   it.each([
     ['no bytes', bytes()],
     ['some bytes', bytes(0, 1, 255)],
     ['a message of many frames', new Uint8Array(300_000).fill(7)],
-    ['a message beyond all windows', new Uint8Array(3_000_000).fill(8)],
+    ['a message larger than the flow control windows', new Uint8Array(3_000_000).fill(8)],
   ])('carries %s both ways', async (_name, message) => {
     const { port } = await serve(unary(echo));
     const outcome = await clientOf(port).call(PATH, message);
@@ -60,7 +60,7 @@ function unaryCalls(start: StartListener): void {
     expect(Buffer.compare(outcome.message as Uint8Array, message)).toBe(0);
   });
 
-  it('fails with the status and the text that the handler gave', async () => {
+  it('fails with the status and message from the handler', async () => {
     const { port } = await serve(
       unary((_request, call) => call.fail(GrpcStatus.INVALID_ARGUMENT, 'größer als 3 %')),
     );
@@ -68,7 +68,7 @@ function unaryCalls(start: StartListener): void {
     expect(outcome).toEqual({ code: 3, text: 'größer als 3 %', message: null });
   });
 
-  it('cuts a long text and mends one that is not well-formed', async () => {
+  it('truncates a long message and replaces lone surrogates', async () => {
     const text = `\ud800${'x'.repeat(TEXT_LENGTH_MAX)}`;
     const { port } = await serve(unary((_request, call) => call.fail(GrpcStatus.UNKNOWN, text)));
     const outcome = await clientOf(port).call(PATH, bytes());
@@ -109,29 +109,29 @@ function unaryCalls(start: StartListener): void {
     expect(logged).toEqual([{ message: `gRPC: the handler of ${PATH} threw`, error: failure }]);
   });
 
-  it('of an unknown method is UNIMPLEMENTED', async () => {
+  it('to an unknown method is UNIMPLEMENTED', async () => {
     const { port } = await serve(unary(echo));
     expect((await clientOf(port).call(OTHER, bytes())).code).toBe(status.UNIMPLEMENTED);
   });
 
-  it('gets its own answer when many are answered later and in another order', async () => {
+  it('gets its own response when many are completed out of order', async () => {
     const waiting: [Uint8Array, UnaryCall][] = [];
     const { port } = await serve(
       unary((request, call) => {
         waiting.push([Uint8Array.from(request), call]);
-        if (waiting.length < CALLS_AT_ONCE) return;
+        if (waiting.length < CONCURRENT_CALLS) return;
         setImmediate(() => {
-          for (const [message, waited] of waiting.reverse()) waited.reply(message);
+          for (const [message, waitingCall] of waiting.reverse()) waitingCall.reply(message);
         });
       }),
     );
     const client = clientOf(port);
-    const numbers = Array.from({ length: CALLS_AT_ONCE }, (_, i) => i);
+    const numbers = Array.from({ length: CONCURRENT_CALLS }, (_, i) => i);
     const outcomes = await Promise.all(numbers.map((i) => client.call(PATH, bytes(i))));
     expect(outcomes.map(({ message }) => message?.[0])).toEqual(numbers);
   });
 
-  it('tells the deadline on the monotonic clock, 0 when there is none', async () => {
+  it('reports the deadline on the monotonic clock, or 0 if there is none', async () => {
     const seen: number[] = [];
     const { port } = await serve(
       unary((request, call) => {
@@ -149,11 +149,11 @@ function unaryCalls(start: StartListener): void {
   });
 }
 
-function unaryBounds(start: StartListener): void {
-  const { serve, clientOf } = listenerRig(start);
+function testUnaryLimits(start: StartListener): void {
+  const { serve, clientOf } = useListeners(start);
 
   it.each(['receiveBytesMax', 'sendBytesMax'] as const)(
-    'within %s it passes, one byte more is RESOURCE_EXHAUSTED, as is much more',
+    'accepts a message of exactly %s, and fails larger ones with RESOURCE_EXHAUSTED',
     async (bound) => {
       const { port } = await serve(unary(echo), { [bound]: 1000 });
       const client = clientOf(port);
@@ -165,7 +165,7 @@ function unaryBounds(start: StartListener): void {
     },
   );
 
-  it('its request id is told, up to its bound; a longer one never reaches the handler', async () => {
+  it('passes the request ID to the handler unless it is too long', async () => {
     const seen: string[] = [];
     const { port } = await serve(
       unary((request, call) => {
@@ -175,21 +175,27 @@ function unaryBounds(start: StartListener): void {
     );
     const client = clientOf(port);
     const longest = 'x'.repeat(128);
-    const ask = (fields: Record<string, string>) => client.call(PATH, bytes(), null, fields);
-    await ask({});
-    await ask({ [REQUEST_ID_HEADER]: longest });
-    // No error: a proxy may have it from its client, and lets pass whatever is refused.
-    await ask({ [REQUEST_ID_HEADER]: `${longest}x` });
+    const callWith = (fields: Record<string, string>) => client.call(PATH, bytes(), null, fields);
+    await callWith({});
+    await callWith({ [REQUEST_ID_HEADER]: longest });
+    // An overlong ID is ignored. It may come from the client, and an error would make the proxy fail open.
+    await callWith({ [REQUEST_ID_HEADER]: `${longest}x` });
     expect(seen).toEqual(['', longest, '']);
   });
 
-  it('has the headers that handlers ask for, and the address of its caller', async () => {
+  it('provides the requested headers and the address of the caller', async () => {
     const seen: unknown[] = [];
     const handler: UnaryHandler = (_request, call) => {
-      seen.push([call.header?.('x-asked'), call.ends?.remoteAddress, call.ends?.remotePort]);
+      seen.push([
+        call.header?.('x-asked'),
+        call.endpoints?.remoteAddress,
+        call.endpoints?.remotePort,
+      ]);
       call.reply(bytes());
     };
-    const { port } = await serve(unary(handler), { askedHeaders: new Set(['x-asked', 'x-away']) });
+    const { port } = await serve(unary(handler), {
+      exposedHeaders: new Set(['x-asked', 'x-away']),
+    });
     const client = clientOf(port);
     await client.call(PATH, bytes(), null, { 'x-asked': 'one', 'x-other': 'two' });
     await client.call(PATH, bytes(), null, { 'x-other': 'two' });
@@ -200,8 +206,8 @@ function unaryBounds(start: StartListener): void {
   });
 }
 
-function streams(start: StartListener): void {
-  const { serve, clientOf } = listenerRig(start);
+function testStreams(start: StartListener): void {
+  const { serve, clientOf } = useListeners(start);
 
   it('sends messages as they come and ends with OK', async () => {
     const { port } = await serve(
@@ -220,9 +226,9 @@ function streams(start: StartListener): void {
   });
 
   it.each([
-    ['at once', false],
+    ['immediately', false],
     ['after a message', true],
-  ])('ends %s with the status that the handler gave', async (_name, sends) => {
+  ])('ends %s with the status from the handler', async (_name, sends) => {
     const { port } = await serve(
       streaming((_request, call) => {
         if (sends) call.send(bytes(1));
@@ -233,7 +239,7 @@ function streams(start: StartListener): void {
     expect(await feed.ended).toEqual({ code: status.RESOURCE_EXHAUSTED, text: 'full' });
   });
 
-  it('tells when the caller goes away, once, and also who asks afterwards', async () => {
+  it('reports a cancellation once, also to listeners that are added later', async () => {
     let closes = 0;
     let open: StreamCall | null = null;
     const closed = Promise.withResolvers<void>();
@@ -254,17 +260,17 @@ function streams(start: StartListener): void {
     const call = open as unknown as StreamCall;
     call.send(bytes(2));
     call.end(GrpcStatus.OK, '');
-    let isToldLate = false;
+    let wasLateListenerCalled = false;
     call.onClose(() => {
-      isToldLate = true;
+      wasLateListenerCalled = true;
     });
-    expect([closes, isToldLate]).toEqual([1, true]);
+    expect([closes, wasLateListenerCalled]).toEqual([1, true]);
   });
 
   it('becomes INTERNAL when its handler throws', async () => {
     const { port, logged } = await serve(
       streaming(() => {
-        throw new Error('defect');
+        throw new Error('bug');
       }),
     );
     const feed = clientOf(port).stream(PATH, bytes());
@@ -275,8 +281,8 @@ function streams(start: StartListener): void {
   it('is ended when its reader has fallen too far behind', async () => {
     const { port } = await serve(
       streaming((_request, call) => {
-        for (let sent = 0; sent < BEHIND.messages; sent += 1) {
-          call.send(new Uint8Array(BEHIND.bytes));
+        for (let sent = 0; sent < BACKLOG.messages; sent += 1) {
+          call.send(new Uint8Array(BACKLOG.bytes));
         }
       }),
     );

@@ -1,19 +1,27 @@
-/** Readers that share a stream, on a real Redis: each event is shown by one, and none is forgotten. */
+/** Consumer groups against a real Redis: each event reaches exactly one consumer. */
 import { expect, test } from 'vitest';
 import { GroupReader } from '../../src/events/group-reader.ts';
 import type { StreamEntry } from '../../src/events/stream-entry.ts';
 import { FROM_NOW } from '../../src/events/stream-reader.ts';
 import { until } from '../support/child.ts';
-import { commandsOn, type Rig, Shown, SOON_MS, STREAM, startRig, streamsOf } from './rig.ts';
+import {
+  createCommands,
+  listStreams,
+  ReplayOutput,
+  type Rig,
+  STREAM,
+  startRig,
+  WAIT_TIMEOUT_MS,
+} from './rig.ts';
 
-interface Consumer {
+interface ConsumerOptions {
   readonly consumer?: string;
   readonly from?: string;
   readonly claimAfterMs?: number;
 }
 
-function readerOn({ place }: Rig, options: Consumer = {}): GroupReader {
-  return new GroupReader(commandsOn(place), streamsOf(), {
+function createReader({ target }: Rig, options: ConsumerOptions = {}): GroupReader {
+  return new GroupReader(createCommands(target), listStreams(), {
     group: 'siem',
     consumer: 'one',
     from: '0-0',
@@ -24,126 +32,136 @@ function readerOn({ place }: Rig, options: Consumer = {}): GroupReader {
 
 const shared = { isShared: true };
 
-async function rigWith(count: number) {
+async function startRigWithEvents(count: number) {
   const rig = await startRig();
-  const its = rig.replica();
-  for (let i = 1; i <= count; i++) its.audit(i);
-  its.abuse('k');
-  await its.written(count + 1);
-  return { rig, its };
+  const source = rig.replica();
+  for (let i = 1; i <= count; i++) source.audit(i);
+  source.abuse('k');
+  await source.waitForWritten(count + 1);
+  return { rig, source };
 }
 
-const sequences = (entries: readonly StreamEntry[]): number[] =>
+const listSequences = (entries: readonly StreamEntry[]): number[] =>
   entries.map(({ fields }) => Number(fields?.[(fields.indexOf('seq') ?? 0) + 1]));
 
-test('what is acknowledged comes to nobody again', async () => {
-  const { rig, its } = await rigWith(2);
-  expect((await new Shown().run(readerOn(rig), shared)).lines).toHaveLength(3);
-  expect((await new Shown().run(readerOn(rig), shared)).lines).toEqual([]);
-  const other = readerOn(rig, { consumer: 'two', claimAfterMs: 0 });
-  expect((await new Shown().run(other, shared)).lines).toEqual([]);
-  its.audit(3);
-  await its.written(4);
-  expect((await new Shown().run(readerOn(rig), shared)).lines).toEqual(['weir-0 audit 3']);
+test('does not redeliver acknowledged events', async () => {
+  const { rig, source } = await startRigWithEvents(2);
+  expect((await new ReplayOutput().run(createReader(rig), shared)).lines).toHaveLength(3);
+  expect((await new ReplayOutput().run(createReader(rig), shared)).lines).toEqual([]);
+  const other = createReader(rig, { consumer: 'two', claimAfterMs: 0 });
+  expect((await new ReplayOutput().run(other, shared)).lines).toEqual([]);
+  source.audit(3);
+  await source.waitForWritten(4);
+  expect((await new ReplayOutput().run(createReader(rig), shared)).lines).toEqual([
+    'weir-0 audit 3',
+  ]);
 });
 
 test('two consumers share the events', async () => {
-  const { rig } = await rigWith(400);
+  const { rig } = await startRigWithEvents(400);
   const [one, two] = await Promise.all(
-    ['one', 'two'].map((consumer) => new Shown().run(readerOn(rig, { consumer }), shared)),
+    ['one', 'two'].map((consumer) =>
+      new ReplayOutput().run(createReader(rig, { consumer }), shared),
+    ),
   );
   const all = [...(one?.lines ?? []), ...(two?.lines ?? [])];
   expect(new Set(all).size).toBe(401);
   expect(all).toHaveLength(401);
-  // Of what the other got nothing is missing.
+  // Events delivered to the other consumer are not reported as missing.
   expect([one?.missing, two?.missing]).toEqual([[], []]);
 });
 
-test('a consumer that ended before it acknowledged is given the same again', async () => {
-  const { rig } = await rigWith(2);
-  expect(sequences(await readerOn(rig).read())).toEqual([1, 2, 1]);
-  const again = await new Shown().run(readerOn(rig), shared);
+test('redelivers events to a consumer that exited before acknowledging them', async () => {
+  const { rig } = await startRigWithEvents(2);
+  expect(listSequences(await createReader(rig).read())).toEqual([1, 2, 1]);
+  const again = await new ReplayOutput().run(createReader(rig), shared);
   expect(again.lines.toSorted()).toEqual(['weir-0 abuse 1', 'weir-0 audit 1', 'weir-0 audit 2']);
 });
 
-test('what another left behind is taken over after a time', async () => {
-  const { rig } = await rigWith(2);
-  await readerOn(rig).read();
-  const patient = readerOn(rig, { consumer: 'two' });
-  expect((await new Shown().run(patient, shared)).lines).toEqual([]);
-  const heir = readerOn(rig, { consumer: 'two', claimAfterMs: 1 });
-  const shown = await new Shown().run(heir, shared);
-  expect(shown.lines.toSorted()).toEqual(['weir-0 abuse 1', 'weir-0 audit 1', 'weir-0 audit 2']);
+test("claims another consumer's pending events after claimAfterMs", async () => {
+  const { rig } = await startRigWithEvents(2);
+  await createReader(rig).read();
+  const patient = createReader(rig, { consumer: 'two' });
+  expect((await new ReplayOutput().run(patient, shared)).lines).toEqual([]);
+  const claimer = createReader(rig, { consumer: 'two', claimAfterMs: 1 });
+  const output = await new ReplayOutput().run(claimer, shared);
+  expect(output.lines.toSorted()).toEqual(['weir-0 abuse 1', 'weir-0 audit 1', 'weir-0 audit 2']);
 });
 
-test('an entry that was trimmed before it was acknowledged is told once', async () => {
-  const { rig } = await rigWith(2);
-  await readerOn(rig).read();
+test('reports once an entry that was trimmed before it was acknowledged', async () => {
+  const { rig } = await startRigWithEvents(2);
+  await createReader(rig).read();
   await rig.redis.xtrim(STREAM, 'MAXLEN', 1);
-  const again = await new Shown().run(readerOn(rig), shared);
+  const again = await new ReplayOutput().run(createReader(rig), shared);
   expect(again.corrupt).toEqual([
-    expect.stringMatching(/^\d+-\d+: it was trimmed before anybody acknowledged it$/),
+    expect.stringMatching(/^\d+-\d+: the entry was trimmed before it was acknowledged$/),
   ]);
   expect(again.lines.toSorted()).toEqual(['weir-0 abuse 1', 'weir-0 audit 2']);
-  expect((await new Shown().run(readerOn(rig), shared)).corrupt).toEqual([]);
+  expect((await new ReplayOutput().run(createReader(rig), shared)).corrupt).toEqual([]);
 });
 
-test('an entry that was trimmed is told by who takes it over', async () => {
-  const { rig } = await rigWith(2);
-  await readerOn(rig).read();
+test('reports a trimmed entry to the consumer that claims it', async () => {
+  const { rig } = await startRigWithEvents(2);
+  await createReader(rig).read();
   await rig.redis.xtrim(STREAM, 'MAXLEN', 1);
-  const heir = readerOn(rig, { consumer: 'two', claimAfterMs: 1 });
-  const shown = await new Shown().run(heir, shared);
-  expect(shown.corrupt).toHaveLength(1);
-  expect(shown.lines.toSorted()).toEqual(['weir-0 abuse 1', 'weir-0 audit 2']);
+  const claimer = createReader(rig, { consumer: 'two', claimAfterMs: 1 });
+  const output = await new ReplayOutput().run(claimer, shared);
+  expect(output.corrupt).toHaveLength(1);
+  expect(output.lines.toSorted()).toEqual(['weir-0 abuse 1', 'weir-0 audit 2']);
 });
 
-test('no event at all is acknowledged as well, or it would come for ever', async () => {
-  const { rig } = await rigWith(0);
+test('acknowledges an invalid entry so that it is not redelivered', async () => {
+  const { rig } = await startRigWithEvents(0);
   await rig.redis.xadd(STREAM, '*', 'temperature', '20');
-  expect((await new Shown().run(readerOn(rig), shared)).corrupt).toHaveLength(1);
-  expect((await new Shown().run(readerOn(rig), shared)).corrupt).toEqual([]);
+  expect((await new ReplayOutput().run(createReader(rig), shared)).corrupt).toHaveLength(1);
+  expect((await new ReplayOutput().run(createReader(rig), shared)).corrupt).toEqual([]);
 });
 
-test('what was written twice is shown once, and acknowledged twice', async () => {
-  const { rig } = await rigWith(1);
+test('emits a duplicate once and acknowledges both entries', async () => {
+  const { rig } = await startRigWithEvents(1);
   const [[, fields] = ['', []]] = await rig.redis.xrange(STREAM, '-', '+');
   await rig.redis.xadd(STREAM, '*', ...fields);
-  const shown = await new Shown().run(readerOn(rig), shared);
-  expect(shown.lines.toSorted()).toEqual(['weir-0 abuse 1', 'weir-0 audit 1']);
+  const output = await new ReplayOutput().run(createReader(rig), shared);
+  expect(output.lines.toSorted()).toEqual(['weir-0 abuse 1', 'weir-0 audit 1']);
   expect((await rig.redis.xpending(STREAM, 'siem'))[0]).toBe(0);
 });
 
-test('a new group begins where it is told, one that is there goes on', async () => {
-  const { rig, its } = await rigWith(2);
-  expect((await new Shown().run(readerOn(rig, { from: FROM_NOW }), shared)).lines).toEqual([]);
-  its.audit(3);
-  await its.written(4);
-  const later = await new Shown().run(readerOn(rig, { from: '0-0' }), shared);
+test('applies the start position only to a new group', async () => {
+  const { rig, source } = await startRigWithEvents(2);
+  expect(
+    (await new ReplayOutput().run(createReader(rig, { from: FROM_NOW }), shared)).lines,
+  ).toEqual([]);
+  source.audit(3);
+  await source.waitForWritten(4);
+  const later = await new ReplayOutput().run(createReader(rig, { from: '0-0' }), shared);
   expect(later.lines).toEqual(['weir-0 audit 3']);
 });
 
-test('a consumer that lost its connection shows everything once, and acknowledges it', async () => {
-  const { rig, its } = await rigWith(50);
-  const end = new AbortController();
-  const shown = new Shown();
-  const run = shown.run(readerOn(rig), { ...shared, signal: end.signal, windowMs: 500 });
-  // It holds them back still, and has not acknowledged them.
+test('emits and acknowledges every event once after a lost connection', async () => {
+  const { rig, source } = await startRigWithEvents(50);
+  const controller = new AbortController();
+  const output = new ReplayOutput();
+  const run = output.run(createReader(rig), {
+    ...shared,
+    signal: controller.signal,
+    windowMs: 500,
+  });
+  // Wait until the events are buffered but not yet acknowledged.
   await until(
     () => rig.redis.xpending(STREAM, 'siem').catch(() => [0]),
     ([n]) => Number(n) > 0,
   );
   await rig.redis.call('client', ['KILL', 'TYPE', 'normal', 'SKIPME', 'yes']);
-  its.audit(51);
+  source.audit(51);
   await until(
-    () => shown.lines.length,
+    () => output.lines.length,
     (length) => length >= 52,
-    SOON_MS,
+    WAIT_TIMEOUT_MS,
   );
   const pending = async (): Promise<unknown> => (await rig.redis.xpending(STREAM, 'siem'))[0];
-  await until(pending, (count) => count === 0, SOON_MS);
-  end.abort();
+  await until(pending, (count) => count === 0, WAIT_TIMEOUT_MS);
+  controller.abort();
   await run;
-  expect(shown.lines).toHaveLength(52);
-  expect(new Set(shown.lines).size).toBe(52);
+  expect(output.lines).toHaveLength(52);
+  expect(new Set(output.lines).size).toBe(52);
 });

@@ -1,4 +1,4 @@
-/** Event logs of several replicas on one Redis, and what reads it. */
+/** Helpers for event writers and readers that share one Redis. */
 import { Redis } from 'ioredis';
 import { onTestFinished } from 'vitest';
 import type { RecordedEvent } from '../../src/core/events/event.ts';
@@ -7,22 +7,25 @@ import { decodeEvent } from '../../src/core/events/event-codec.ts';
 import { HybridClock } from '../../src/core/hlc/hybrid-clock.ts';
 import { ErrorCounts } from '../../src/counters/redis/error-counts.ts';
 import { RedisCommands } from '../../src/counters/redis/redis-commands.ts';
-import { completeOptions, type RedisStoreOptions } from '../../src/counters/redis/redis-options.ts';
-import { eventKeys } from '../../src/events/event-keys.ts';
+import {
+  type RedisStoreOptions,
+  resolveRedisOptions,
+} from '../../src/counters/redis/redis-options.ts';
 import { EventLog } from '../../src/events/event-log.ts';
 import { EventReplay, type EventReplayOptions } from '../../src/events/event-replay.ts';
-import type { EntryReader } from '../../src/events/replay-run.ts';
 import { ReplayRun } from '../../src/events/replay-run.ts';
+import type { EntryReader } from '../../src/events/stream-entry.ts';
+import { buildEventKeys } from '../../src/events/stream-entry.ts';
 import { StreamReader } from '../../src/events/stream-reader.ts';
 import { StreamWriter } from '../../src/events/stream-writer.ts';
 import { until } from '../support/child.ts';
-import { type RedisServer, startRedis } from '../support/redis-server.ts';
+import { type RedisServer, startRedis } from '../support/redis/redis-server.ts';
 
 export const STREAM = 'test:events';
-/** What anything here may take at most on a machine that does other things. */
-export const SOON_MS = 60_000;
+/** A generous timeout for a busy machine. */
+export const WAIT_TIMEOUT_MS = 60_000;
 
-export type Place = Pick<RedisStoreOptions, 'address' | 'tls' | 'username' | 'password'>;
+export type RedisTarget = Pick<RedisStoreOptions, 'address' | 'tls' | 'username' | 'password'>;
 
 export interface ReplicaOptions {
   readonly instance?: string;
@@ -32,7 +35,7 @@ export interface ReplicaOptions {
   readonly stream?: string;
 }
 
-/** A replica that records. */
+/** An event log with its stream writer. */
 export class Replica {
   readonly clock = new HybridClock();
   readonly errors = new ErrorCounts();
@@ -40,15 +43,15 @@ export class Replica {
   readonly log: EventLog;
   readonly writer: StreamWriter;
 
-  constructor(place: Place, options: ReplicaOptions = {}) {
+  constructor(target: RedisTarget, options: ReplicaOptions = {}) {
     const { instance = 'weir-0', wall = Date.now, maxLength = 10_000 } = options;
     const { isCluster = false, stream = STREAM } = options;
     this.wall = wall;
     this.writer = new StreamWriter({
-      redis: { keyFormat: 'exact', errors: this.errors, ...place },
-      keys: eventKeys(stream, 'group', isCluster),
+      redis: { keyFormat: 'exact', errors: this.errors, ...target },
+      keys: buildEventKeys(stream, 'group', isCluster),
       maxLength,
-      onReady: () => this.log.hurry(),
+      onReady: () => this.log.flushNow(),
     });
     this.log = new EventLog({
       instance,
@@ -64,24 +67,23 @@ export class Replica {
 
   audit(version: number, term?: number): void {
     const details = { version };
-    const happening = { kind: 'audit', name: 'rules-loaded', details } as const;
-    this.log.record(term === undefined ? happening : { ...happening, term });
+    const event = { kind: 'audit', name: 'rules-loaded', details } as const;
+    this.log.record(term === undefined ? event : { ...event, term });
   }
 
   abuse(key: string): void {
     this.log.record({ kind: 'abuse', name: 'over-limit', details: { key } });
   }
 
-  written(count: number): Promise<unknown> {
-    const sum = (): number => this.log.lanes.audit.written + this.log.lanes.abuse.written;
-    return until(sum, (written) => written >= count, SOON_MS);
+  waitForWritten(count: number): Promise<unknown> {
+    const sum = (): number => this.log.queues.audit.written + this.log.queues.abuse.written;
+    return until(sum, (waitForWritten) => waitForWritten >= count, WAIT_TIMEOUT_MS);
   }
 
   get queued(): number {
-    return this.log.lanes.audit.queued + this.log.lanes.abuse.queued;
+    return this.log.queues.audit.queued + this.log.queues.abuse.queued;
   }
 
-  /** Classes of the errors that the connection met. */
   get errorClasses(): string[] {
     return [...new Set([...this.errors.entries()].map(({ labels }) => labels.class))];
   }
@@ -94,8 +96,8 @@ export class Replica {
 
 export interface Rig {
   readonly server: RedisServer;
-  readonly place: Place;
-  /** To look at the server by, and to disturb it. */
+  readonly target: RedisTarget;
+  /** A direct client for inspecting and disrupting the server. */
   readonly redis: Redis;
   replica(options?: ReplicaOptions): Replica;
 }
@@ -104,17 +106,17 @@ export async function startRig(args: readonly string[] = []): Promise<Rig> {
   const server = await startRedis({ args });
   const redis = new Redis(server.port, { retryStrategy: () => 50 });
   redis.on('error', () => {});
-  const place = { address: { host: '127.0.0.1', port: server.port } };
+  const target = { address: { host: '127.0.0.1', port: server.port } };
   onTestFinished(async () => {
     redis.disconnect();
     await server.stop();
   });
-  return { server, place, redis, replica: (options) => new Replica(place, options) };
+  return { server, target, redis, replica: (options) => new Replica(target, options) };
 }
 
-/** All events of both streams, as they lie there. */
-export async function eventsIn(redis: Redis, stream = STREAM): Promise<RecordedEvent[]> {
-  const keys = Object.values(eventKeys(stream, 'group', false).streams);
+/** Returns the events of both streams in stored order. */
+export async function readStoredEvents(redis: Redis, stream = STREAM): Promise<RecordedEvent[]> {
+  const keys = Object.values(buildEventKeys(stream, 'group', false).streams);
   const lists = await Promise.all(keys.map((key) => redis.xrange(key, '-', '+')));
   return lists.flat().map(([, fields]) => {
     const decoded = decodeEvent(fields);
@@ -123,27 +125,27 @@ export async function eventsIn(redis: Redis, stream = STREAM): Promise<RecordedE
   });
 }
 
-export function commandsOn(place: Place): RedisCommands {
+export function createCommands(target: RedisTarget): RedisCommands {
   const commands = new RedisCommands(
-    completeOptions({ keyFormat: 'exact', startMaxMs: 5000, ...place }),
+    resolveRedisOptions({ keyFormat: 'exact', startMaxMs: 5000, ...target }),
   );
   onTestFinished(() => commands.close());
   return commands;
 }
 
-export function streamsOf(isCluster = false, stream = STREAM) {
-  const { streams } = eventKeys(stream, 'group', isCluster);
+export function listStreams(isCluster = false, stream = STREAM) {
+  const { streams } = buildEventKeys(stream, 'group', isCluster);
   return EVENT_KINDS.map((kind) => ({ kind, key: streams[kind] }));
 }
 
-/** What a reader shows, one line each; resolves at the end of the streams. */
-export class Shown {
+/** Collects a reader's output. `run` resolves at the end of the streams. */
+export class ReplayOutput {
   readonly lines: string[] = [];
   readonly events: RecordedEvent[] = [];
   readonly ids: string[] = [];
   readonly missing: string[] = [];
   readonly corrupt: string[] = [];
-  readonly troubles: string[] = [];
+  readonly errors: string[] = [];
 
   async run(
     reader: EntryReader,
@@ -171,12 +173,18 @@ export class Shown {
       windowMs,
       signal: signal ?? new AbortController().signal,
       monotonic: () => performance.now(),
-      onTrouble: (text) => this.troubles.push(text),
+      onError: (text) => this.errors.push(text),
     }).run();
     return this;
   }
 }
 
-export function readAll(place: Place, from = '0-0', isCluster = false): Promise<Shown> {
-  return new Shown().run(new StreamReader(commandsOn(place), streamsOf(isCluster), from));
+export function readAll(
+  target: RedisTarget,
+  from = '0-0',
+  isCluster = false,
+): Promise<ReplayOutput> {
+  return new ReplayOutput().run(
+    new StreamReader(createCommands(target), listStreams(isCluster), from),
+  );
 }

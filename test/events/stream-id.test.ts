@@ -1,8 +1,14 @@
 import { describe, expect, it } from 'vitest';
-import { entriesByStream, entriesOf } from '../../src/events/stream-entry.ts';
-import { idBefore, idEarlier, laterId, msOf, parseId } from '../../src/events/stream-id.ts';
+import { parseEntries, parseReadReply } from '../../src/events/stream-entry.ts';
+import {
+  getIdTimeMs,
+  getPreviousId,
+  maxId,
+  parseId,
+  rewindId,
+} from '../../src/events/stream-id.ts';
 
-describe('ids of entries', () => {
+describe('entry IDs', () => {
   it.each([
     ['1795000000000-7', '1795000000000-7'],
     ['1795000000000', '1795000000000-0'],
@@ -13,8 +19,8 @@ describe('ids of entries', () => {
     ['2026-11-18T10:00Z', '1794996000000-0'],
     ['2026-11-18T10:00:30.5Z', '1794996030500-0'],
     ['2026-11-18T12:00:30+02:00', '1794996030000-0'],
-  ])('%s is %s', (word, id) => {
-    expect(parseId(word)).toBe(id);
+  ])('parses %s as %s', (text, id) => {
+    expect(parseId(text)).toBe(id);
   });
 
   it.each([
@@ -30,8 +36,8 @@ describe('ids of entries', () => {
     '2026-11-18 10:00',
     '1969-01-01',
     '9'.repeat(16),
-  ])('%j is none', (word) => {
-    expect(parseId(word)).toBeNull();
+  ])('rejects %j', (text) => {
+    expect(parseId(text)).toBeNull();
   });
 
   it.each([
@@ -39,25 +45,25 @@ describe('ids of entries', () => {
     ['5-0', '4-18446744073709551615'],
     ['0-1', '0-0'],
     ['0-0', '0-0'],
-  ])('before %s is %s', (id, before) => {
-    expect(idBefore(id)).toBe(before);
+  ])('%s is preceded by %s', (id, before) => {
+    expect(getPreviousId(id)).toBe(before);
   });
 
-  it('are compared by their numbers', () => {
-    expect(laterId('10-0', '9-9')).toBe('10-0');
-    expect(laterId('9-9', '9-10')).toBe('9-10');
-    expect(laterId('9-9', '9-9')).toBe('9-9');
-    expect(laterId('nonsense', '9-9')).toBe('9-9');
-    expect([idEarlier('12000-5', 10_000), idEarlier('5-5', 10_000)]).toEqual(['2000-0', '0-0']);
-    expect(msOf('12000-5')).toBe(12_000);
+  it('compares IDs numerically', () => {
+    expect(maxId('10-0', '9-9')).toBe('10-0');
+    expect(maxId('9-9', '9-10')).toBe('9-10');
+    expect(maxId('9-9', '9-9')).toBe('9-9');
+    expect(maxId('nonsense', '9-9')).toBe('9-9');
+    expect([rewindId('12000-5', 10_000), rewindId('5-5', 10_000)]).toEqual(['2000-0', '0-0']);
+    expect(getIdTimeMs('12000-5')).toBe(12_000);
   });
 });
 
-describe('what Redis answers', () => {
+describe('stream replies', () => {
   const streams = [{ kind: 'audit', key: 's' }] as const;
 
-  it('is read as entries', () => {
-    expect(entriesByStream(null, streams)).toEqual([]);
+  it('parses entries', () => {
+    expect(parseReadReply(null, streams)).toEqual([]);
     const reply = [
       [
         's',
@@ -67,20 +73,22 @@ describe('what Redis answers', () => {
         ],
       ],
     ];
-    expect(entriesByStream(reply, streams)).toEqual([
+    expect(parseReadReply(reply, streams)).toEqual([
       { kind: 'audit', id: '1-0', fields: ['a', 'b'] },
       { kind: 'audit', id: '2-0', fields: null },
     ]);
-    // Redis 6.2 leaves a hole where an entry was deleted.
-    expect(entriesOf([null, ['1-0', []]], 'abuse')).toEqual([
+    // Redis 6.2 returns null for a deleted entry.
+    expect(parseEntries([null, ['1-0', []]], 'abuse')).toEqual([
       { kind: 'abuse', id: '1-0', fields: [] },
     ]);
   });
 
   it.each([['OK'], [7], [[['other', []]]], [[['s', 'x']]], [[['s', [[7, []]]]]], [[['s', ['x']]]]])(
-    'is refused when it is something else: %j',
+    'rejects the malformed reply %j',
     (reply) => {
-      expect(() => entriesByStream(reply, streams)).toThrow('not one of Redis about a stream');
+      expect(() => parseReadReply(reply, streams)).toThrow(
+        'invalid reply to a Redis stream command',
+      );
     },
   );
 });

@@ -1,90 +1,93 @@
-/** A service whose Redis is not there when it starts, and callers who wait for less than Redis may take. */
+/** Tests a service that starts without Redis, and callers whose deadline is shorter than REDIS_TIMEOUT. */
 import { expect, test } from 'vitest';
 import { until } from '../support/child.ts';
 import { freePort } from '../support/free-ports.ts';
-import { startRedis } from '../support/redis-server.ts';
+import { startRedis } from '../support/redis/redis-server.ts';
 import { startService } from '../support/service.ts';
-import { FORM } from './form.ts';
-import { lateShares } from './late-shares.ts';
-import { expectAccountedFor, expectAllCounted, expectKept } from './promise.ts';
-import { RedisPlace } from './redis-place.ts';
+import { expectTiming } from '../support/timing.ts';
+import { expectAccountedFor, expectAllCounted, expectGuarantees } from './guarantees.ts';
 import {
-  answersAgain,
-  answersByUser,
-  countsOf,
-  onePhase,
-  recoveryMs,
-  shopOf,
+  buildShopOptions,
+  countAnswersByUser,
+  measureRecoveryMs,
+  readCounts,
+  runUnderLoad,
+  spawnShop,
   startShop,
-  startShopAlone,
-  underLoad,
-  wellAgain,
-} from './scene.ts';
+  waitForDegraded,
+  waitForPing,
+  waitForRecovery,
+  waitOnePhase,
+} from './harness.ts';
+import { computeLateShares } from './late-shares.ts';
+import { PROFILE } from './profile.ts';
+import { RestartableRedis } from './restartable-redis.ts';
 
 test(
-  'started without Redis it serves, and tells Redis of it all once that is there',
+  'serves without Redis and replays every hit once Redis starts',
   async () => {
-    await using redis = await RedisPlace.find();
-    await using service = await startService(shopOf({ redisPort: redis.port }));
-    let [startedMs, thereMs] = [0, 0];
-    const scene = await underLoad({ service }, async () => {
+    await using redis = await RestartableRedis.create();
+    await using service = await startService(buildShopOptions({ redisPort: redis.port }));
+    let [startedMs, availableMs] = [0, 0];
+    const result = await runUnderLoad({ service }, async () => {
       startedMs = performance.now();
-      thereMs = await redis.start();
-      await wellAgain(service);
+      availableMs = await redis.start();
+      await waitForRecovery(service);
     });
-    const recovery = recoveryMs(scene.report, startedMs, thereMs);
-    expectKept(scene, { row: 'started without Redis', recoveryMs: recovery });
-    expectAllCounted(scene, await countsOf(redis.port));
-    expectAccountedFor(scene);
+    const recovery = measureRecoveryMs(result.report, startedMs, availableMs);
+    expectGuarantees(result, { row: 'started without Redis', recoveryMs: recovery });
+    expectAllCounted(result, await readCounts(redis.port));
+    expectAccountedFor(result);
   },
-  FORM.testMsMax,
+  PROFILE.testMsMax,
 );
 
-/** An answer that aims at the deadline itself is late in every sixth case. */
+/** Responding exactly at the deadline would make 1 in 6 responses late. */
 const LATE_SHARE_MAX = 0.05;
-/** Weir leaves so much for the answer's way; a machine that takes longer for an answer without Redis has no part in this. */
-const ANSWER_MS = 2;
+/** The time Weir reserves for delivering a response. Slower control calls are attributed to the machine. */
+const RESPONSE_MS = 2;
 
 test(
-  "a caller's own deadline is kept where it is nearer than REDIS_TIMEOUT",
+  "meets a caller's deadline that is shorter than REDIS_TIMEOUT",
   async () => {
-    const callerMs = 4 * FORM.deadlineMs;
+    const callerMs = 4 * PROFILE.deadlineMs;
     await using redis = await startRedis();
     await using service = await startShop({
       redisPort: redis.port,
       env: { REDIS_TIMEOUT: '20s' },
     });
-    const scene = await underLoad({ service, callerMs }, async () => {
+    const result = await runUnderLoad({ service, callerMs }, async () => {
       redis.freeze();
-      await onePhase();
+      await waitOnePhase();
+      await waitForDegraded(service, 'timeout');
       redis.thaw();
-      await answersAgain(redis.port);
-      await wellAgain(service);
+      await waitForPing(redis.port);
+      await waitForRecovery(service);
     });
-    // Who was held up beyond the deadline gets none, as its caller has left.
+    // A call delayed past its deadline is reset, because its caller has left.
     const outcomes = ['OK', 'reset'];
-    expectKept(scene, {
+    expectGuarantees(result, {
       row: 'grpc-timeout before REDIS_TIMEOUT',
       deadlineMs: callerMs,
       outcomes,
     });
-    const { OK = 0, reset = 0 } = scene.report.summary().outcomes;
-    const { controls } = lateShares(scene.report, callerMs, ANSWER_MS);
-    expect(reset).toBeLessThan((LATE_SHARE_MAX + 2 * controls) * OK);
-    expect(scene.report.summary().degraded['timeout']).toBeGreaterThan(0);
+    const { OK = 0, reset = 0 } = result.report.summary().outcomes;
+    const { controls } = computeLateShares(result.report, callerMs, RESPONSE_MS);
+    expectTiming(() => expect(reset).toBeLessThan((LATE_SHARE_MAX + 2 * controls) * OK));
+    expect(result.report.summary().degraded['timeout']).toBeGreaterThan(0);
     expect(
-      Math.max(...answersByUser(scene.report, ({ degraded }) => degraded !== null)),
+      Math.max(...countAnswersByUser(result.report, ({ degraded }) => degraded !== null)),
     ).toBeGreaterThan(0);
-    expectAllCounted(scene, await countsOf(redis.port));
-    expectAccountedFor(scene);
+    expectAllCounted(result, await readCounts(redis.port));
+    expectAccountedFor(result);
   },
-  FORM.testMsMax,
+  PROFILE.testMsMax,
 );
 
-test('told to need a connection it is unhealthy until there is one', async () => {
+test('is unhealthy until connected when REDIS_HEALTH_CHECK_ACTIVE_CONNECTION is set', async () => {
   const port = await freePort();
   const env = { REDIS_HEALTH_CHECK_ACTIVE_CONNECTION: 'true' };
-  await using service = await startShopAlone({ redisPort: port, env });
+  await using service = await spawnShop({ redisPort: port, env });
   const health = async (): Promise<number> =>
     (await fetch(`http://127.0.0.1:${service.ports.http}/healthcheck`)).status;
   expect(await health()).toBe(500);

@@ -1,12 +1,12 @@
-/** A host whose clock is off: windows go by the clock of Redis, which both replicas share. */
+/** Tests a host with a skewed clock. Windows follow the Redis clock, which both replicas share. */
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
-import { startRedis } from '../support/redis-server.ts';
-import { RlsClient } from '../support/rls-client.ts';
-import { roomInWindow } from '../support/window.ts';
-import { FORM } from './form.ts';
-import { startShop, userRequest } from './scene.ts';
-import { Numbers } from './watch.ts';
+import { RlsClient } from '../support/clients/rls-client.ts';
+import { startRedis } from '../support/redis/redis-server.ts';
+import { ensureTimeInWindow } from '../support/window.ts';
+import { startShop, userRequest } from './harness.ts';
+import { MetricsPage } from './metrics-monitor.ts';
+import { PROFILE } from './profile.ts';
 
 const SKEWED = fileURLToPath(new URL('./skewed-clock.ts', import.meta.url));
 const LIMIT = 10;
@@ -18,9 +18,9 @@ descriptors:
 `;
 
 test(
-  'two replicas of which one is an hour ahead count in one window, and its skew is told',
+  'counts in one window and reports the skew when one replica is an hour ahead',
   async () => {
-    await roomInWindow(24 * HOUR_SECONDS, 10);
+    await ensureTimeInWindow(24 * HOUR_SECONDS, 10);
     await using redis = await startRedis();
     const options = { redisPort: redis.port, files: { 'shop.yaml': SHOP } };
     const long = { REDIS_TIMEOUT: '5s' };
@@ -45,11 +45,13 @@ test(
     expect(Math.max(...ends) - Math.min(...ends)).toBeLessThan(60);
     const skews = await Promise.all(
       [right, ahead].map(async (service) =>
-        new Numbers(await service.get('metrics', '/metrics')).sum('weir_redis_clock_ahead_seconds'),
+        new MetricsPage(await service.get('metrics', '/metrics')).sum(
+          'weir_redis_clock_ahead_seconds',
+        ),
       ),
     );
     expect(Math.abs(skews[0] as number)).toBeLessThan(1);
     expect(Math.abs((skews[1] as number) + HOUR_SECONDS)).toBeLessThan(1);
   },
-  FORM.testMsMax,
+  PROFILE.testMsMax,
 );

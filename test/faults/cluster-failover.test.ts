@@ -1,28 +1,29 @@
-/** Another primary of a third of a Redis Cluster, under load; the other two thirds must not notice. */
+/** Fails over one of three Redis Cluster shards under load. The other two must be unaffected. */
 import { expect, test } from 'vitest';
-import { type ClusterRig, startClusterRig } from '../support/cluster-rig.ts';
-import type { RedisNode } from '../support/redis-node.ts';
-import { FORM } from './form.ts';
-import { expectFollowed, expectKept } from './promise.ts';
+import { until } from '../support/child.ts';
+import { type ClusterRig, startClusterRig } from '../support/redis/cluster-rig.ts';
+import type { RedisNode } from '../support/redis/redis-node.ts';
+import { expectCleanFailover, expectGuarantees } from './guarantees.ts';
 import {
-  answersOf,
-  countsOf,
-  recoveryMs,
+  getUser,
+  listAnswers,
+  measureRecoveryMs,
+  readCounts,
+  runUnderLoad,
   startShop,
   USERS,
-  underLoad,
-  userOf,
-  wellAgain,
-} from './scene.ts';
+  waitForRecovery,
+} from './harness.ts';
+import { PROFILE } from './profile.ts';
 
 const causes: [string, (rig: ClusterRig, primary: RedisNode) => unknown][] = [
-  ['a planned failover', (rig, primary) => rig.failover(rig.partnerOf(primary))],
+  ['a planned failover', (rig, primary) => rig.failover(rig.getPartner(primary))],
   ['a killed primary', (rig, primary) => rig.killPrimary(primary)],
   ['a frozen primary', (rig, primary) => rig.freezePrimary(primary)],
 ];
 
 test.each(causes)(
-  'in a cluster, %s: the new one decides within a second of its promotion, and no other node is touched',
+  'recovers within a second of promotion after %s, without affecting other shards',
   async (name, cause) => {
     await using rig = await startClusterRig();
     const primary = rig.nodes()[0] as RedisNode;
@@ -32,35 +33,40 @@ test.each(causes)(
       env: { REDIS_TYPE: 'CLUSTER', REDIS_URL: addresses.join(',') },
     });
     let [causedMs, promotedMs] = [0, 0];
-    let its: number[] = [];
-    const scene = await underLoad({ service }, async () => {
-      its = await countsOf(primary.port);
+    let primaryCounts: number[] = [];
+    const result = await runUnderLoad({ service }, async () => {
+      // The counts show which users the primary owns, so every user needs one first.
+      await until(
+        async () => readClusterCounts(await rig.primaries()),
+        (counts) => !counts.includes(0),
+      );
+      primaryCounts = await readCounts(primary.port);
       causedMs = performance.now();
-      const promoted = rig.promotedAt(primary);
+      const promoted = rig.waitForPromotion(primary);
       await cause(rig, primary);
       promotedMs = (await promoted).atMs;
-      await wellAgain(service);
+      await waitForRecovery(service);
       rig.thaw();
-      await wellAgain(service);
+      await waitForRecovery(service);
     });
-    const isHit = (user: number): boolean => (its[user] as number) > 0;
-    const recovery = recoveryMs(scene.report, causedMs, promotedMs, isHit);
-    expectKept(scene, { row: `Cluster, ${name}`, recoveryMs: recovery });
-    const counted = await countsOfAll(await rig.primaries());
-    expectFollowed(scene, { counted, causedMs, untilMs: promotedMs });
-    // Timeouts are those of a busy machine; no other connection was lost.
-    const touched = [...answersOf(scene.report)].filter(({ call, degraded }) => {
-      const user = userOf(call);
-      return user !== null && !isHit(user) && degraded === 'unavailable';
+    const isAffected = (user: number): boolean => (primaryCounts[user] as number) > 0;
+    const recovery = measureRecoveryMs(result.report, causedMs, promotedMs, isAffected);
+    expectGuarantees(result, { row: `Cluster, ${name}`, recoveryMs: recovery });
+    const counted = await readClusterCounts(await rig.primaries());
+    expectCleanFailover(result, { counted, causedMs, untilMs: promotedMs });
+    // A busy machine can cause timeouts, but no other connection may be lost.
+    const affected = [...listAnswers(result.report)].filter(({ call, degraded }) => {
+      const user = getUser(call);
+      return user !== null && !isAffected(user) && degraded === 'unavailable';
     });
-    expect(touched).toEqual([]);
+    expect(affected).toEqual([]);
   },
-  FORM.testMsMax,
+  PROFILE.testMsMax,
 );
 
-async function countsOfAll(nodes: readonly RedisNode[]): Promise<number[]> {
-  const counts = await Promise.all(nodes.map(({ port }) => countsOf(port)));
+async function readClusterCounts(nodes: readonly RedisNode[]): Promise<number[]> {
+  const counts = await Promise.all(nodes.map(({ port }) => readCounts(port)));
   return Array.from({ length: USERS }, (_, user) =>
-    counts.reduce((total, each) => total + (each[user] as number), 0),
+    counts.reduce((total, nodeCounts) => total + (nodeCounts[user] as number), 0),
   );
 }

@@ -1,11 +1,12 @@
-/** More calls than one process can answer: who asks little is answered, and who is over the limit hears it. */
+/** Overloads one process. Low-rate clients must get responses, and clients over their limit must be rejected. */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
 import { until } from '../support/child.ts';
 import { describeWithFlood } from '../support/parts.ts';
-import { startRedis } from '../support/redis-server.ts';
+import { startRedis } from '../support/redis/redis-server.ts';
 import { type Service, startService } from '../support/service.ts';
+import { expectTiming } from '../support/timing.ts';
 
 const LIMITS = `
 domain: flood
@@ -14,7 +15,7 @@ descriptors:
   - { key: over, rate_limit: { unit: year, requests_per_unit: 1 } }
   - { key: polite, rate_limit: { unit: year, requests_per_unit: 1 } }
 `;
-/** Calls a second: several times what a process answers, on any machine. */
+/** Calls per second, several times what one process can serve on any machine. */
 const FLOOD = 1_500_000;
 const POLITE = 'polite,200,32,1,polite,1';
 const FLOOD_S = 3;
@@ -24,8 +25,8 @@ interface ClassReport {
   readonly over: number;
 }
 
-/** CLASS words as flood.c reads them. */
-async function flood(
+/** `classes` are the CLASS arguments of flood.c. */
+async function runFlood(
   program: string,
   { ports }: Service,
   seconds: number,
@@ -40,15 +41,13 @@ async function flood(
 }
 
 describeWithFlood('a flood', (program) => {
-  // From memory who asks little has its turn anyway, and all others are answered too late.
+  // With the memory store, low-rate clients are served anyway, so the flooding class is measured.
   test.each([
     ['memory', 'free'],
     ['Redis', 'polite'],
   ])(
-    'leaves callers with far more answers than without overload control (%s)',
-    // A machine that does other things may leave nobody an answer in time, with control or without.
-    { retry: 2 },
-    async (store, who) => {
+    'serves far more calls with overload control than without (%s)',
+    async (store, measuredClass) => {
       await using redis = store === 'Redis' ? await startRedis() : null;
       const answered: number[] = [];
       for (const control of ['false', 'true']) {
@@ -58,27 +57,28 @@ describeWithFlood('a flood', (program) => {
           env: { REDIS_TIMEOUT: '10ms', GRPC_OVERLOAD_CONTROL: control },
         });
         const free = `free,${FLOOD},0,32,free,1000`;
-        const reports = await flood(program, service, FLOOD_S, free, POLITE);
-        const { ok = 0, over = 0 } = reports[who] ?? {};
+        const reports = await runFlood(program, service, FLOOD_S, free, POLITE);
+        const { ok = 0, over = 0 } = reports[measuredClass] ?? {};
         answered.push(ok + over);
         const shed = await service.metric('weir_calls_shed_total{how="no_turn"}');
         expect(shed > 0).toBe(control === 'true');
         await until(
           () => service.metric('weir_overloaded'),
-          (isOn) => isOn === 0,
+          (isActive) => isActive === 0,
         );
       }
       const [without = Infinity, withControl = 0] = answered;
-      expect(withControl).toBeGreaterThan(2 * without);
+      // The generator reports only the responses that arrive within the deadline.
+      expectTiming(() => expect(withControl).toBeGreaterThan(2 * without));
     },
   );
 
-  test('by a client that is over its limit is refused from memory, and each call is counted', async () => {
+  test('rejects an over-limit client from memory and counts each call', async () => {
     await using service = await startService({
       files: { 'flood.yaml': LIMITS },
       env: { GRPC_OVERLOAD_CONTROL: 'true' },
     });
-    const reports = await flood(program, service, FLOOD_S, `over,${FLOOD / 2},0,32,over,1`);
+    const reports = await runFlood(program, service, FLOOD_S, `over,${FLOOD / 2},0,32,over,1`);
     const labels = 'domain="flood",key1="over"';
     const hits = await service.metric(`ratelimit_service_rate_limit_total_hits{${labels}}`);
     expect(hits).toBeGreaterThanOrEqual(reports['over']?.over ?? Infinity);

@@ -1,51 +1,55 @@
-/** A Redis that hangs under load: its process is stopped and its connections stay open. */
+/** Freezes the Redis process under load. Its connections stay open. */
 import { expect, test } from 'vitest';
 import { pause } from '../support/child.ts';
-import { startRedis } from '../support/redis-server.ts';
-import { FORM } from './form.ts';
-import { expectAccountedFor, expectAllCounted, expectKept } from './promise.ts';
+import { startRedis } from '../support/redis/redis-server.ts';
+import { expectAccountedFor, expectAllCounted, expectGuarantees } from './guarantees.ts';
 import {
-  answersAgain,
-  answersByUser,
-  answersOf,
-  countsOf,
-  onePhase,
-  recoveryMs,
+  countAnswersByUser,
+  listAnswers,
+  measureRecoveryMs,
+  readCounts,
+  runUnderLoad,
   startShop,
-  underLoad,
-  wellAgain,
-} from './scene.ts';
+  waitForDegraded,
+  waitForPing,
+  waitForRecovery,
+  waitOnePhase,
+} from './harness.ts';
+import { PROFILE } from './profile.ts';
 
 test(
-  'while Redis hangs every call is answered in time, and afterwards Redis has each hit once',
+  'responds in time while Redis hangs and counts each hit once',
   async () => {
     await using redis = await startRedis();
     await using service = await startShop({ redisPort: redis.port });
     let frozenMs = 0;
     let thawedMs = 0;
-    const scene = await underLoad({ service }, async () => {
+    const result = await runUnderLoad({ service }, async () => {
       frozenMs = performance.now();
       redis.freeze();
-      await onePhase();
+      await waitOnePhase();
       redis.thaw();
-      thawedMs = await answersAgain(redis.port);
-      await wellAgain(service);
+      thawedMs = await waitForPing(redis.port);
+      await waitForRecovery(service);
     });
-    expectKept(scene, { row: 'SIGSTOP', recoveryMs: recoveryMs(scene.report, frozenMs, thawedMs) });
+    expectGuarantees(result, {
+      row: 'SIGSTOP',
+      recoveryMs: measureRecoveryMs(result.report, frozenMs, thawedMs),
+    });
     expect(
-      Math.min(...answersByUser(scene.report, ({ degraded }) => degraded !== null)),
+      Math.min(...countAnswersByUser(result.report, ({ degraded }) => degraded !== null)),
     ).toBeGreaterThan(0);
-    expectAllCounted(scene, await countsOf(redis.port));
-    expectAccountedFor(scene);
+    expectAllCounted(result, await readCounts(redis.port));
+    expectAccountedFor(result);
   },
-  FORM.testMsMax,
+  PROFILE.testMsMax,
 );
 
-/** Less than most scrape intervals. */
+/** Shorter than most scrape intervals. */
 const OUTAGE_MS = 3000;
 
-/** Samples of a page by name and labels. */
-function samplesOf(page: string): Map<string, number> {
+/** Returns the samples, keyed by name and labels. */
+function parseSamples(page: string): Map<string, number> {
   const lines = page.split('\n').filter((line) => line !== '' && !line.startsWith('#'));
   return new Map(
     lines.map((line) => {
@@ -56,34 +60,35 @@ function samplesOf(page: string): Map<string, number> {
 }
 
 test(
-  'an outage between two scrapes shows in the increase of counters as what it was',
+  'shows an outage between two scrapes in the counter increases',
   async () => {
     await using redis = await startRedis();
     await using service = await startShop({ redisPort: redis.port });
-    const before = samplesOf(await service.get('metrics', '/metrics'));
-    const { report } = await underLoad({ service }, async () => {
+    const before = parseSamples(await service.get('metrics', '/metrics'));
+    const { report } = await runUnderLoad({ service }, async () => {
       redis.freeze();
       await pause(OUTAGE_MS);
+      await waitForDegraded(service, 'breaker');
       redis.thaw();
-      await answersAgain(redis.port);
-      await wellAgain(service);
+      await waitForPing(redis.port);
+      await waitForRecovery(service);
     });
-    const after = samplesOf(await service.get('metrics', '/metrics'));
-    // As increase() has it: a series that was not there before has no beginning.
+    const after = parseSamples(await service.get('metrics', '/metrics'));
+    // Like increase(), this ignores a series that did not exist before.
     const increase = (name: string, label = ''): number =>
       [...after]
         .filter(([sample]) => sample.startsWith(`${name}{`) && sample.includes(label))
         .reduce((sum, [sample, value]) => sum + value - (before.get(sample) ?? value), 0);
-    const answers = [...answersOf(report)];
+    const answers = [...listAnswers(report)];
     const degraded = answers.filter(({ degraded: reason }) => reason !== null).length;
     expect(degraded).toBeGreaterThan(0);
-    const isNear = (counted: number, asked: number): void => {
-      expect(Math.abs(counted - asked) / asked).toBeLessThan(0.1);
+    const expectNear = (counted: number, expected: number): void => {
+      expect(Math.abs(counted - expected) / expected).toBeLessThan(0.1);
     };
-    isNear(increase('weir_answers_total', 'degraded="true"'), degraded);
-    isNear(increase('weir_degraded_charges_total'), degraded);
-    isNear(increase('weir_answers_total'), answers.length);
+    expectNear(increase('weir_answers_total', 'degraded="true"'), degraded);
+    expectNear(increase('weir_degraded_charges_total'), degraded);
+    expectNear(increase('weir_answers_total'), answers.length);
     expect(increase('weir_breaker_openings_total', 'class="check"')).toBeGreaterThan(0);
   },
-  FORM.testMsMax,
+  PROFILE.testMsMax,
 );

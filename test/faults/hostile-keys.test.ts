@@ -1,14 +1,14 @@
 /**
- * Values that a caller chooses, through the whole service to a real Redis: none reaches another counter,
- * becomes part of a script or a command, or breaks a line of the log or of the metrics.
+ * Sends caller-controlled values through the service to a real Redis. No value may reach another counter, become part
+ * of a script or command, or break a log or metrics line.
  */
 import { Client, credentials, status } from '@grpc/grpc-js';
 import { expect, test } from 'vitest';
 import { SHOULD_RATE_LIMIT } from '../../src/rpc/should-rate-limit.ts';
-import { startRedis } from '../support/redis-server.ts';
-import { requestBytes } from '../support/request-bytes.ts';
+import { requestBytes } from '../support/clients/request-bytes.ts';
+import { startRedis } from '../support/redis/redis-server.ts';
 import { startService } from '../support/service.ts';
-import { order, shopOf } from './scene.ts';
+import { buildShopOptions, withRedis } from './harness.ts';
 
 const SHOP = `
 domain: shop
@@ -49,55 +49,55 @@ const HOSTILE = [
   'x'.repeat(64 * 1024),
   `${'x'.repeat(64 * 1024 - 1)}y`,
 ];
-/** REQUEST_KEY_BYTES_MAX is below it, and far above the others. */
+/** REQUEST_KEY_BYTES_MAX is below this length and far above the short values. */
 const KEY_BYTES_MAX = 64 * 1024;
-const PLACE = 'PLACE';
+const PLACEHOLDER = 'PLACE';
 const NOT_UTF8 = [[0xff], [0xfe], [0xc0, 0x80], [0xed, 0xa0, 0x80], [0xf5, 0x80, 0x80, 0x80]];
-/** JSON can write what UTF-8 cannot. */
+/** JSON can encode these, but UTF-8 cannot. */
 const LONE_SURROGATES = ['\\ud800', '\\udfff'];
 
-function messageOf(key: string, value: string, hitsAddend: number): Buffer {
+function buildMessage(key: string, value: string, hitsAddend: number): Buffer {
   const json = { domain: 'shop', descriptors: [{ entries: [{ key, value }] }], hitsAddend };
   return Buffer.from(requestBytes(json));
 }
 
-/** The message with bytes in it that are no UTF-8. */
-function brokenMessage(bytes: readonly number[]): Buffer {
-  const place = PLACE.slice(0, bytes.length);
-  const message = messageOf('user', place, 1);
-  message.set(bytes, message.indexOf(place));
+/** Builds a message that contains invalid UTF-8. */
+function buildInvalidUtf8Message(bytes: readonly number[]): Buffer {
+  const placeholder = PLACEHOLDER.slice(0, bytes.length);
+  const message = buildMessage('user', placeholder, 1);
+  message.set(bytes, message.indexOf(placeholder));
   return message;
 }
 
-/** Its gRPC status. */
+/** Resolves to the gRPC status. */
 function send(client: Client, message: Buffer): Promise<number> {
-  const same = (bytes: Buffer): Buffer => bytes;
+  const identity = (bytes: Buffer): Buffer => bytes;
   return new Promise((resolve) => {
-    client.makeUnaryRequest(SHOULD_RATE_LIMIT, same, same, message, (error) =>
+    client.makeUnaryRequest(SHOULD_RATE_LIMIT, identity, identity, message, (error) =>
       resolve(error?.code ?? status.OK),
     );
   });
 }
 
-test('what callers choose stays a value, from the request to Redis, the log and the metrics', async () => {
+test('treats caller-controlled values as data in Redis, the log and the metrics', async () => {
   await using redis = await startRedis();
-  const options = shopOf({
+  const options = buildShopOptions({
     redisPort: redis.port,
     files: { 'shop.yaml': SHOP },
     env: { REDIS_TIMEOUT: '5s', LOG_LEVEL: 'debug' },
   });
   await using service = await startService(options);
   const client = new Client(`127.0.0.1:${service.ports.grpc}`, credentials.createInsecure());
-  await order(redis.port, (its) => its.set('bystander', 'untouched'));
-  // Each value with a number of hits of its own, so that counts tell which is which.
+  await withRedis(redis.port, (connection) => connection.set('bystander', 'untouched'));
+  // Each value has a distinct hit count, which identifies its counter.
   for (const [index, value] of HOSTILE.entries()) {
-    expect(await send(client, messageOf('user', value, index + 1))).toBe(status.OK);
+    expect(await send(client, buildMessage('user', value, index + 1))).toBe(status.OK);
     const asKey = value.length < KEY_BYTES_MAX ? status.OK : status.INVALID_ARGUMENT;
-    expect(await send(client, messageOf(value, 'user', 1))).toBe(asKey);
+    expect(await send(client, buildMessage(value, 'user', 1))).toBe(asKey);
   }
-  // A value is bytes: each has a counter of its own.
+  // Values are bytes, so each invalid sequence has its own counter.
   for (const bytes of NOT_UTF8) {
-    expect(await send(client, brokenMessage(bytes))).toBe(status.OK);
+    expect(await send(client, buildInvalidUtf8Message(bytes))).toBe(status.OK);
   }
   for (const escaped of LONE_SURROGATES) {
     const entry = `{ "key": "user", "value": "${escaped}" }`;
@@ -109,14 +109,16 @@ test('what callers choose stays a value, from the request to Redis, the log and 
     expect(answer.status).toBe(400);
   }
   client.close();
-  const { counts, others, commands } = await order(redis.port, async (its) => {
-    const keys = (await its.keys('*')).filter((key) => !key.startsWith('weir:sequence:'));
-    const found = await Promise.all(keys.map(async (key) => [key, await its.get(key)] as const));
+  const { counts, others, commands } = await withRedis(redis.port, async (connection) => {
+    const keys = (await connection.keys('*')).filter((key) => !key.startsWith('weir:sequence:'));
+    const found = await Promise.all(
+      keys.map(async (key) => [key, await connection.get(key)] as const),
+    );
     const isOther = ([key]: readonly [string, string | null]) => key === 'bystander';
     return {
-      counts: found.filter((each) => !isOther(each)).map(([, count]) => Number(count)),
+      counts: found.filter((entry) => !isOther(entry)).map(([, count]) => Number(count)),
       others: found.filter(isOther).map(([, value]) => value),
-      commands: await its.info('commandstats'),
+      commands: await connection.info('commandstats'),
     };
   });
   const expected = [...HOSTILE.map((_, index) => index + 1), ...NOT_UTF8.map(() => 1)];

@@ -1,28 +1,29 @@
-/** A Redis whose process is killed under load, and started again: empty, or with what it had on disk. */
+/** Kills Redis under load and restarts it, either empty or with its data on disk. */
 import { expect, test } from 'vitest';
-import type { Answer } from '../support/load-report.ts';
-import { startRedis } from '../support/redis-server.ts';
-import { FORM, isLong } from './form.ts';
-import { expectAccountedFor, expectAllCounted, expectKept } from './promise.ts';
-import { RedisPlace } from './redis-place.ts';
+import { until } from '../support/child.ts';
+import type { CallResult } from '../support/clients/load-report.ts';
+import { startRedis } from '../support/redis/redis-server.ts';
+import { expectAccountedFor, expectAllCounted, expectGuarantees } from './guarantees.ts';
 import {
-  answersByUser,
-  answersOf,
-  countsOf,
-  onePhase,
-  order,
-  recoveryMs,
+  countAnswersByUser,
+  getUser,
+  listAnswers,
+  measureRecoveryMs,
+  readCounts,
+  runUnderLoad,
   startShop,
   sum,
-  underLoad,
-  userOf,
   userRequest,
-  wellAgain,
-} from './scene.ts';
+  waitForRecovery,
+  waitOnePhase,
+  withRedis,
+} from './harness.ts';
+import { isLong, PROFILE } from './profile.ts';
+import { RestartableRedis } from './restartable-redis.ts';
 
-/** Reads so slowly at its start that it answers LOADING for a while. */
+/** Slows startup so that Redis replies with LOADING for a while. */
 const SLOW_LOADING = [
-  // Microseconds for each record; negative: one for each so many, where there are many.
+  // Microseconds per record. A negative value means 1 microsecond per that many records.
   '--key-load-delay',
   isLong ? '-5' : '500',
   '--loading-process-events-interval-bytes',
@@ -30,98 +31,105 @@ const SLOW_LOADING = [
 ];
 
 /**
- * Redis writes to its file before it answers, and a process that is killed loses nothing of that. With
- * `everysec` it answers without having written while the disk is slow.
+ * Redis writes before it replies, so a killed process loses nothing. With `everysec` it may reply first when the disk
+ * is slow.
  */
 const WRITES_FIRST = ['--appendonly', 'yes', '--appendfsync', 'no'];
 
 test(
-  'Redis killed and started empty: what was admitted meanwhile is charged to the new one',
+  'replays locally allowed hits to a Redis that restarts empty',
   async () => {
-    await using redis = await RedisPlace.find();
+    await using redis = await RestartableRedis.create();
     await redis.start();
     await using service = await startShop({ redisPort: redis.port });
     let [killedMs, startedMs, backMs] = [0, 0, 0];
-    const scene = await underLoad({ service }, async () => {
+    const result = await runUnderLoad({ service }, async () => {
       killedMs = performance.now();
       await redis.kill();
-      await onePhase();
+      await waitOnePhase();
       startedMs = performance.now();
       backMs = await redis.start();
-      await wellAgain(service);
+      await waitForRecovery(service);
     });
-    const recovery = recoveryMs(scene.report, killedMs, backMs);
-    expectKept(scene, { row: 'SIGKILL, back empty', recoveryMs: recovery });
-    // The counts of the first went with it. What it had not answered in time may have been among them.
-    const byTheSecond = ({ degraded, sentMs, answeredMs }: Answer): boolean =>
+    const recovery = measureRecoveryMs(result.report, killedMs, backMs);
+    expectGuarantees(result, { row: 'SIGKILL, back empty', recoveryMs: recovery });
+    // The first server's counts are lost, possibly including calls that timed out.
+    const isOnSecondServer = ({ degraded, sentMs, answeredMs }: CallResult): boolean =>
       degraded === null ? answeredMs > startedMs : sentMs > killedMs;
-    const sure = answersByUser(scene.report, byTheSecond);
-    const unsure = answersByUser(
-      scene.report,
-      (answer) => answer.degraded !== null && !byTheSecond(answer),
+    const sure = countAnswersByUser(result.report, isOnSecondServer);
+    const unsure = countAnswersByUser(
+      result.report,
+      (answer) => answer.degraded !== null && !isOnSecondServer(answer),
     );
-    for (const [user, count] of (await countsOf(redis.port)).entries()) {
-      const least = sure[user] as number;
-      expect(count, `user-${user}`).toBeGreaterThanOrEqual(least);
-      expect(count, `user-${user}`).toBeLessThanOrEqual(least + (unsure[user] as number));
+    for (const [user, count] of (await readCounts(redis.port)).entries()) {
+      const minimum = sure[user] as number;
+      expect(count, `user-${user}`).toBeGreaterThanOrEqual(minimum);
+      expect(count, `user-${user}`).toBeLessThanOrEqual(minimum + (unsure[user] as number));
     }
-    expectAccountedFor(scene);
-    expect(scene.watch.sharesAsked(backMs).some((share) => share > 0 && share < 1)).toBe(true);
+    expectAccountedFor(result);
+    expect(result.monitor.computeRedisShares(backMs).some((share) => share > 0 && share < 1)).toBe(
+      true,
+    );
   },
-  FORM.testMsMax,
+  PROFILE.testMsMax,
 );
 
 test(
-  'Redis killed and back with its data after a time of LOADING: each hit is there once',
+  'counts each hit once when Redis restarts with its data after LOADING',
   async () => {
-    await using redis = await RedisPlace.find([...WRITES_FIRST, ...SLOW_LOADING]);
+    await using redis = await RestartableRedis.create([...WRITES_FIRST, ...SLOW_LOADING]);
     await redis.start();
     await using service = await startShop({ redisPort: redis.port });
     let [killedMs, backMs] = [0, 0];
-    const scene = await underLoad({ service }, async () => {
+    const result = await runUnderLoad({ service }, async () => {
       killedMs = performance.now();
       await redis.kill();
-      await onePhase();
+      await waitOnePhase();
       backMs = await redis.start();
-      await wellAgain(service);
+      await waitForRecovery(service);
     });
-    const recovery = recoveryMs(scene.report, killedMs, backMs);
-    expectKept(scene, { row: 'SIGKILL, back from disk', recoveryMs: recovery });
-    expectAllCounted(scene, await countsOf(redis.port));
-    expectAccountedFor(scene);
+    const recovery = measureRecoveryMs(result.report, killedMs, backMs);
+    expectGuarantees(result, { row: 'SIGKILL, back from disk', recoveryMs: recovery });
+    expectAllCounted(result, await readCounts(redis.port));
+    expectAccountedFor(result);
   },
-  FORM.testMsMax,
+  PROFILE.testMsMax,
 );
 
 test(
-  'Redis killed and back with less than it had answered: the service says how many hits are missing',
+  'reports the number of lost hits when Redis restarts from an old snapshot',
   async () => {
-    await using redis = await RedisPlace.find();
+    await using redis = await RestartableRedis.create();
     await redis.start();
     await using service = await startShop({ redisPort: redis.port });
-    const scene = await underLoad({ service }, async () => {
-      // What comes after it is nowhere but in memory.
-      await order(redis.port, (its) => its.save());
-      await onePhase();
+    const result = await runUnderLoad({ service }, async () => {
+      // The loss is measured against the last call that the snapshot contains, so it must contain one.
+      await until(
+        () => readCounts(redis.port),
+        (counts) => sum(counts) > 0,
+      );
+      // Later hits exist only in memory.
+      await withRedis(redis.port, (client) => client.save());
+      await waitOnePhase();
       await redis.kill();
-      await onePhase();
+      await waitOnePhase();
       await redis.start();
-      await wellAgain(service);
+      await waitForRecovery(service);
     });
-    expectKept(scene, { row: 'SIGKILL, back with less' });
-    const asked = answersByUser(scene.report, () => true);
-    const counted = await countsOf(redis.port);
-    expect(counted.filter((count, user) => count > (asked[user] as number))).toEqual([]);
-    const missing = sum(asked) - sum(counted);
+    expectGuarantees(result, { row: 'SIGKILL, back from an old snapshot' });
+    const sent = countAnswersByUser(result.report, () => true);
+    const counted = await readCounts(redis.port);
+    expect(counted.filter((count, user) => count > (sent[user] as number))).toEqual([]);
+    const missing = sum(sent) - sum(counted);
     expect(missing).toBeGreaterThan(0);
-    expect(scene.watch.last.sum('weir_redis_lost_hits_total')).toBe(missing);
-    expectAccountedFor(scene);
+    expect(result.monitor.last.sum('weir_redis_lost_hits_total')).toBe(missing);
+    expectAccountedFor(result);
   },
-  FORM.testMsMax,
+  PROFILE.testMsMax,
 );
 
 test(
-  'a limit that many reach is passed by nobody',
+  'lets no user exceed the limit while Redis is down',
   async () => {
     const limit = 2;
     const shop = `
@@ -131,26 +139,26 @@ descriptors:
 `;
     await using redis = await startRedis();
     await using service = await startShop({ redisPort: redis.port, files: { 'shop.yaml': shop } });
-    const scene = await underLoad({ service, isNeverBack: true }, async () => {
+    const result = await runUnderLoad({ service, neverRecovers: true }, async () => {
       await redis.kill();
-      await onePhase();
-      await onePhase();
+      await waitOnePhase();
+      await waitOnePhase();
     });
-    const admitted = answersByUser(scene.report, ({ outcome }) => outcome === 'OK');
-    expect(Object.keys(scene.report.summary().outcomes).toSorted()).toEqual(['OK', 'OVER_LIMIT']);
+    const admitted = countAnswersByUser(result.report, ({ outcome }) => outcome === 'OK');
+    expect(Object.keys(result.report.summary().outcomes).toSorted()).toEqual(['OK', 'OVER_LIMIT']);
     expect(new Set(admitted)).toEqual(new Set([limit]));
   },
-  FORM.testMsMax,
+  PROFILE.testMsMax,
 );
 
 const MODES = ['local', 'open', 'closed', 'error'] as const;
 
-function modeOf(user: number): (typeof MODES)[number] {
+function getMode(user: number): (typeof MODES)[number] {
   return MODES[user % MODES.length] as (typeof MODES)[number];
 }
 
 test(
-  'each rule is answered by its failure mode, and no other call is touched',
+  "applies each rule's failure mode",
   async () => {
     const file = (mode: string): [string, string] => [
       `${mode}.yaml`,
@@ -164,20 +172,23 @@ descriptors:
     await using redis = await startRedis();
     const files = Object.fromEntries(MODES.map(file));
     await using service = await startShop({ redisPort: redis.port, files });
-    const ofUser = (user: number) => userRequest(user, modeOf(user));
+    const buildRequest = (user: number) => userRequest(user, getMode(user));
     let killedMs = 0;
-    const { report } = await underLoad({ service, ofUser, isNeverBack: true }, async () => {
-      killedMs = performance.now();
-      await redis.kill();
-      await onePhase();
-    });
+    const { report } = await runUnderLoad(
+      { service, buildRequest, neverRecovers: true },
+      async () => {
+        await redis.kill();
+        killedMs = performance.now();
+        await waitOnePhase();
+      },
+    );
     const seen = { local: new Set(), open: new Set(), closed: new Set(), error: new Set() };
-    for (const { call, sentMs, outcome, degraded } of answersOf(report)) {
-      const user = userOf(call);
+    for (const { call, sentMs, outcome, degraded } of listAnswers(report)) {
+      const user = getUser(call);
       if (user === null) continue;
       const isPlain = outcome === 'OK' && degraded === null;
-      if (isPlain) expect(sentMs).toBeLessThan(killedMs + FORM.deadlineMs);
-      else seen[modeOf(user)].add(outcome);
+      if (isPlain) expect(sentMs).toBeLessThan(killedMs);
+      else seen[getMode(user)].add(outcome);
     }
     expect(seen).toEqual({
       local: new Set(['OK']),
@@ -186,5 +197,5 @@ descriptors:
       error: new Set(['status 14']),
     });
   },
-  FORM.testMsMax,
+  PROFILE.testMsMax,
 );

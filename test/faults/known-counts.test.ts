@@ -1,11 +1,11 @@
-/** Limits that are used up, or nearly, when Redis is late or silent: they hold as if it had answered. */
+/** Checks that exhausted or nearly exhausted limits stay enforced when Redis is slow or unresponsive. */
 import { expect, test } from 'vitest';
 import { pause } from '../support/child.ts';
-import { startRedis } from '../support/redis-server.ts';
-import { type Outcome, RlsClient } from '../support/rls-client.ts';
-import { FORM } from './form.ts';
-import { RedisLine } from './redis-line.ts';
-import { breakersClosed, startShop, userRequest } from './scene.ts';
+import { type Outcome, RlsClient } from '../support/clients/rls-client.ts';
+import { startRedis } from '../support/redis/redis-server.ts';
+import { startShop, userRequest, waitForClosedBreakers } from './harness.ts';
+import { PROFILE } from './profile.ts';
+import { RedisFaultProxy } from './redis-fault-proxy.ts';
 
 const LIMIT = 20;
 const SHOP = `
@@ -18,60 +18,60 @@ function isAdmitted(outcome: Outcome): boolean {
   return 'response' in outcome && outcome.response['overallCode'] === 'OK';
 }
 
-/** As the header says it. */
-function remaining(outcome: Outcome): number {
+/** Reads the RateLimit-Remaining header. */
+function readRemaining(outcome: Outcome): number {
   const headers = 'response' in outcome ? outcome.response['responseHeadersToAdd'] : [];
-  const its = (headers as { key: string; value: string }[]).find(
+  const header = (headers as { key: string; value: string }[]).find(
     ({ key }) => key.toLowerCase() === 'ratelimit-remaining',
   );
-  return Number(its?.value);
+  return Number(header?.value);
 }
 
 test(
-  'of 1,000 hits on a counter that is over none passes, though every tenth reply is late',
+  'rejects all 1,000 hits on an exhausted counter when every tenth reply is late',
   async () => {
     await using redis = await startRedis();
-    await using line = await RedisLine.to(redis.port);
-    await using service = await startShop({ redisPort: line.port, files: { 'shop.yaml': SHOP } });
+    await using proxy = await RedisFaultProxy.to(redis.port);
+    await using service = await startShop({ redisPort: proxy.port, files: { 'shop.yaml': SHOP } });
     using client = new RlsClient(service.ports.grpc);
-    const ask = async (): Promise<boolean> =>
+    const check = async (): Promise<boolean> =>
       isAdmitted(await client.shouldRateLimit(userRequest(1)));
-    for (let hit = 0; hit < LIMIT; hit += 1) await ask();
-    line.lateAmong = 10;
-    line.lateMs = 2 * FORM.deadlineMs;
+    for (let hit = 0; hit < LIMIT; hit += 1) await check();
+    proxy.lateEvery = 10;
+    proxy.lateMs = 2 * PROFILE.deadlineMs;
     let admitted = 0;
     for (let round = 0; round < 100; round += 1) {
-      const answers = await Promise.all(Array.from({ length: 10 }, ask));
+      const answers = await Promise.all(Array.from({ length: 10 }, check));
       admitted += answers.filter(Boolean).length;
     }
     expect(admitted).toBe(0);
     expect(await service.metricSum('weir_degraded_charges_total')).toBeGreaterThan(0);
   },
-  FORM.testMsMax,
+  PROFILE.testMsMax,
 );
 
 test.each([LIMIT, 12, 1])(
-  'a limit of 20 of which %i are used when Redis stops for a second admits 20, and counts down',
+  'allows exactly 20 hits when Redis freezes for a second after %i of 20',
   async (used) => {
     await using redis = await startRedis();
     await using service = await startShop({ redisPort: redis.port, files: { 'shop.yaml': SHOP } });
     using client = new RlsClient(service.ports.grpc);
     const outcomes: Outcome[] = [];
-    const ask = async (times: number): Promise<void> => {
+    const check = async (times: number): Promise<void> => {
       for (let hit = 0; hit < times; hit += 1) {
         outcomes.push(await client.shouldRateLimit(userRequest(1)));
       }
     };
-    await ask(used);
+    await check(used);
     redis.freeze();
-    await Promise.all([ask(5), pause(1000)]);
+    await Promise.all([check(5), pause(1000)]);
     redis.thaw();
-    await ask(5);
-    await breakersClosed(service);
-    await ask(LIMIT);
+    await check(5);
+    await waitForClosedBreakers(service);
+    await check(LIMIT);
     expect(outcomes.filter(isAdmitted)).toHaveLength(LIMIT);
-    const left = outcomes.map(remaining);
-    expect(left).toEqual(left.toSorted((one, other) => other - one));
+    const left = outcomes.map(readRemaining);
+    expect(left).toEqual(left.toSorted((a, b) => b - a));
   },
-  FORM.testMsMax,
+  PROFILE.testMsMax,
 );

@@ -1,20 +1,20 @@
-/** How late calls were, and how much of that is the machine's doing rather than the service's. */
-import type { LoadReport } from '../support/load-report.ts';
-import { userOf } from './scene.ts';
+/** Separates lateness caused by the service from lateness caused by the machine. */
+import type { LoadReport } from '../support/clients/load-report.ts';
+import { getUser } from './harness.ts';
 
 /**
- * Of the calls that need Redis, the share that took more than `overMs` beyond the deadline; and of those
- * that do not, the share that took more than `overMs`, which is the machine's doing.
+ * Returns the fraction of Redis calls that exceeded the deadline by `overMs`, and the fraction of control calls that
+ * took longer than `overMs`.
  */
-export function lateShares(
+export function computeLateShares(
   report: LoadReport,
   deadlineMs: number,
   overMs: number,
 ): { readonly calls: number; readonly controls: number } {
-  const isControl = (call: number): boolean => userOf(call) === null;
+  const isControl = (call: number): boolean => getUser(call) === null;
   const [calls, controls] = [
-    report.shareLater(deadlineMs + overMs, (call) => !isControl(call)),
-    report.shareLater(overMs, isControl),
+    report.computeLateFraction(deadlineMs + overMs, (call) => !isControl(call)),
+    report.computeLateFraction(overMs, isControl),
   ];
   return { calls, controls };
 }

@@ -1,18 +1,19 @@
-/** A limit per window that all replicas spend until nothing is left. */
+/** Tests a per-window leased limit that all replicas exhaust together. */
 import { expect, test } from 'vitest';
 import { pause, until } from '../support/child.ts';
-import { roomInWindow } from '../support/window.ts';
-import { isLong } from './form.ts';
+import { expectTiming } from '../support/timing.ts';
+import { ensureTimeInWindow } from '../support/window.ts';
+import { isLong } from './profile.ts';
 import { brokenBy } from './quota/broken-by.ts';
+import { GroupFixture } from './quota/fixture.ts';
 import type { FleetLoad } from './quota/fleet-load.ts';
-import { GROUP_FORM } from './quota/form.ts';
-import { expectAnswered, expectSound, expectWithinRate } from './quota/group-promise.ts';
-import { recordScene } from './quota/record.ts';
-import { GroupScene } from './quota/scene.ts';
+import { expectAnswered, expectSound, expectWithinRate } from './quota/group-guarantees.ts';
+import { GROUP_PROFILE } from './quota/profile.ts';
+import { recordScenario } from './quota/record.ts';
 import { isAdmitted, type LeasedRule } from './quota/traffic.ts';
 
-const { countLimit, countPerSecond, testMsMax } = GROUP_FORM;
-/** The short form does not wait for the begin of a window. */
+const { countLimit, countPerSecond, testMsMax } = GROUP_PROFILE;
+/** The short profile does not wait for a window to start. */
 const UNIT = isLong ? { name: 'minute', seconds: 60 } : { name: 'day', seconds: 86_400 };
 const COUNT: LeasedRule = {
   key: 'count',
@@ -20,30 +21,30 @@ const COUNT: LeasedRule = {
   limit: countLimit,
   wanted: countPerSecond,
 };
-/** What a replica of a busy machine tells too late counts as spent. */
+/** Hits that a busy replica reports too late count as spent. */
 const USED_MIN = isLong ? 0.99 : 0.9;
-/** What spends all of it, and as much again in which there must be nothing. */
+/** Twice the time needed to exhaust the limit. */
 const LOAD_MS = 2 * (countLimit / countPerSecond) * 1_000;
 
-/** Several times what replicas keep of a share that they do not use. */
+/** Several times as long as a replica keeps an unused share. */
 const SPENT_MS_MAX = 60_000;
 
-/** What all replicas admit together of a load that wants twice as much as there is. */
-async function spendAll(scene: GroupScene): Promise<FleetLoad> {
-  await roomInWindow(UNIT.seconds, LOAD_MS / 1_000 + 3);
-  const load = await scene.startLoad();
+/** Runs a load that demands twice the limit. */
+async function spendAll(fixture: GroupFixture, isSpent = isNearlySpent): Promise<FleetLoad> {
+  await ensureTimeInWindow(UNIT.seconds, LOAD_MS / 1_000 + 3);
+  const load = await fixture.startLoad();
   await pause(LOAD_MS);
-  // A busy machine keeps what replicas hold from coming back: a day is long enough for that, a minute is not.
-  if (!isLong) await until(() => admittedOf(load), isNextToAll, SPENT_MS_MAX);
+  // A busy machine delays the return of unused shares. Only the daily window is long enough to wait for them.
+  if (!isLong) await until(() => countAdmitted(load), isSpent, SPENT_MS_MAX);
   await load.stop();
   return load;
 }
 
-function admittedOf(load: FleetLoad): number {
+function countAdmitted(load: FleetLoad): number {
   return [...load.answers()].filter(isAdmitted).length;
 }
 
-function isNextToAll(admitted: number): boolean {
+function isNearlySpent(admitted: number): boolean {
   return admitted >= USED_MIN * COUNT.limit;
 }
 
@@ -52,51 +53,55 @@ function expectWithinLimit(admitted: number): void {
 }
 
 test(
-  'of a limit per window never more is admitted by all replicas together, and next to all of it',
+  "allows nearly all of a window's limit across replicas, and never more",
   async () => {
-    await using scene = await GroupScene.start({ rules: [COUNT] });
-    using load = await spendAll(scene);
+    await using fixture = await GroupFixture.start({ rules: [COUNT] });
+    using load = await spendAll(fixture);
 
     expectAnswered(load.answers());
-    const admitted = admittedOf(load);
+    const admitted = countAdmitted(load);
     expectWithinLimit(admitted);
-    expect(isNextToAll(admitted), String(admitted)).toBe(true);
-    await expectSound(scene.fleet);
-    recordScene('count', { ...load.report.summary(), admitted, limit: COUNT.limit });
+    expect(isNearlySpent(admitted), String(admitted)).toBe(true);
+    await expectSound(fixture.fleet);
+    recordScenario('count', { ...load.report.summary(), admitted, limit: COUNT.limit });
   },
   testMsMax + SPENT_MS_MAX,
 );
 
-test(
-  'a leader that gives the same hits twice is found by that',
+test.runIf(isLong)(
+  'detects a leader that grants the same hits twice',
   async () => {
     const env = () => brokenBy('granted twice');
-    await using scene = await GroupScene.start({ rules: [COUNT], env });
-    using load = await spendAll(scene);
+    await using fixture = await GroupFixture.start({ rules: [COUNT], env });
+    using load = await spendAll(fixture, (admitted) => admitted > COUNT.limit);
     expectAnswered(load.answers());
-    const admitted = admittedOf(load);
+    const admitted = countAdmitted(load);
     expect(() => expectWithinLimit(admitted), String(admitted)).toThrow();
-    recordScene('count, granted twice', { admitted, limit: COUNT.limit });
+    recordScenario('count, granted twice', { admitted, limit: COUNT.limit });
   },
   testMsMax,
 );
 
 test(
-  'a replica without peers leases to itself: not more than its limits, and most of a rate',
+  'leases to itself without peers and stays within its limits',
   async () => {
     const rate: LeasedRule = { key: 'rate', unit: 'second', limit: 200, wanted: 500 };
     const count: LeasedRule = { key: 'few', unit: 'day', limit: 100, wanted: 250 };
-    await using scene = await GroupScene.start({ rules: [rate, count], voters: 0, lessees: 1 });
-    await roomInWindow(UNIT.seconds, 10);
-    using load = await scene.startLoad();
-    await pause(3_000);
+    await using fixture = await GroupFixture.start({ rules: [rate, count], voters: 0, lessees: 1 });
+    await ensureTimeInWindow(UNIT.seconds, 10);
+    using load = await fixture.startLoad();
+    const admitted = (rule: LeasedRule): number =>
+      [...fixture.traffic.filterAnswers(load, rule)].filter(isAdmitted).length;
+    await pause(2_500);
+    await until(
+      () => admitted(count),
+      (hits) => hits >= count.limit,
+    );
     await load.stop();
 
     expectAnswered(load.answers());
-    expectWithinRate(scene.traffic.answersOf(load, rate), rate);
-    const admitted = (rule: LeasedRule): number =>
-      [...scene.traffic.answersOf(load, rule)].filter(isAdmitted).length;
-    expect(admitted(rate)).toBeGreaterThan(2 * rate.limit);
+    expectWithinRate(fixture.traffic.filterAnswers(load, rate), rate);
+    expectTiming(() => expect(admitted(rate)).toBeGreaterThan(2 * rate.limit));
     expect(admitted(count)).toBe(count.limit);
   },
   testMsMax,

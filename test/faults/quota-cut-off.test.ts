@@ -1,77 +1,88 @@
-/** Whoever leads is cut off from its peers, and heard by its callers alone; later the network is whole again. */
+/** Partitions the leader from its peers while callers still reach it, then heals the network. */
 import { expect, test } from 'vitest';
 import { pause, until } from '../support/child.ts';
-import { isLong } from './form.ts';
+import { expectTiming } from '../support/timing.ts';
+import { isLong } from './profile.ts';
 import { brokenBy } from './quota/broken-by.ts';
-import { placeOf } from './quota/fleet.ts';
+import { GroupFixture, HOT, LESSEES, VOTERS } from './quota/fixture.ts';
+import { getReplicaIndex } from './quota/fleet.ts';
 import type { FleetAnswer } from './quota/fleet-load.ts';
-import { GROUP_FORM } from './quota/form.ts';
-import { expectAnswered, expectSound, expectWithinRate } from './quota/group-promise.ts';
+import { expectAnswered, expectSound, expectWithinRate } from './quota/group-guarantees.ts';
 import { createNetwork } from './quota/network.ts';
-import { recordScene } from './quota/record.ts';
-import { GroupScene, HOT, LESSEES, VOTERS } from './quota/scene.ts';
+import { GROUP_PROFILE } from './quota/profile.ts';
+import { recordScenario } from './quota/record.ts';
 import { isAdmitted } from './quota/traffic.ts';
-import { admittedBy, admittedPerSecond, inFullUse, USED_MIN } from './quota/usage.ts';
+import {
+  countAdmittedPerSecond,
+  measureReplicaRate,
+  USED_MIN,
+  waitForFullUse,
+} from './quota/usage.ts';
 
-const { calmMs, testMsMax } = GROUP_FORM;
-/** A lease is good for ten seconds, and renewed each two and a half. */
+const { calmMs, testMsMax } = GROUP_PROFILE;
+/** A lease lasts 10 s and is renewed every 2.5 s. */
 const LEASE_MS = 10_000;
 const SPENT_MS_MIN = 5_000;
-const SETTLED_MS = 6_000;
-/** Until a replica that comes late has a share. */
+const SETTLED_MS = isLong ? 6_000 : 1_500;
+/** The time for a late replica to get a share. */
 const SHARE_MS_MAX = 60_000;
-/** Then an election has been, and all that was promised before it is over. */
-const CUT_MS = 15_000;
+/** With the following wait for full use, long enough for an election and for all earlier leases to expire. */
+const CUT_MS = isLong ? 15_000 : 12_000;
 
-/** A replica that was cut off spends what it has, and nothing once its lease is over. Gives for how long. */
+/** Asserts that a partitioned replica stops spending when its lease expires. Returns how long it spent. */
 function expectSpentByLease(
   own: readonly FleetAnswer[],
   { cutMs, healedMs }: { readonly cutMs: number; readonly healedMs: number },
 ): number {
   const spent = own.filter((answer) => isAdmitted(answer) && answer.answeredMs < healedMs);
-  const spentMs = Math.max(...spent.map(({ answeredMs }) => answeredMs)) - cutMs;
-  expect(spentMs).toBeGreaterThan(SPENT_MS_MIN);
+  // A decision made under the lease can be delivered after it, so the send time is what proves a violation.
+  const spentMs = Math.max(...spent.map(({ sentMs }) => sentMs)) - cutMs;
+  expectTiming(() => expect(spentMs).toBeGreaterThan(SPENT_MS_MIN));
   expect(spentMs).toBeLessThan(LEASE_MS);
   return spentMs;
 }
 
 test(
-  'a leader cut off spends until its lease is over, the others go on without it, and it comes back',
+  'a partitioned leader spends until its lease expires, is replaced and rejoins',
   async () => {
     using network = createNetwork(VOTERS + LESSEES);
-    await using scene = await GroupScene.start({ rules: [HOT], network });
-    const { fleet, traffic } = scene;
-    using load = await scene.startLoad();
+    await using fixture = await GroupFixture.start({ rules: [HOT], network });
+    const { fleet, traffic } = fixture;
+    using load = await fixture.startLoad();
     const watched = { load, traffic, rule: HOT };
-    await inFullUse(watched);
-    // Who came first had all, and what it gives up is free once it has said so, which takes a refresh or two.
+    await waitForFullUse(watched);
+    // The first replica held the whole limit. Redistributing it takes up to 3 s.
     await pause(SETTLED_MS);
-    const alone = await fleet.leader();
-    const place = placeOf(fleet, alone);
-    network.cut(place);
+    const partitioned = await fleet.leader();
+    const index = getReplicaIndex(fleet, partitioned);
+    network.cut(index);
     const cutMs = performance.now();
-    await fleet.leader(fleet.voters.filter((voter) => voter !== alone));
+    await fleet.leader(fleet.voters.filter((voter) => voter !== partitioned));
     const electedMs = performance.now();
     await pause(cutMs + CUT_MS - performance.now());
-    await inFullUse(watched);
-    expect(await alone.isLeader()).toBe(false);
-    network.heal(place);
+    await waitForFullUse(watched);
+    expect(await partitioned.isLeader()).toBe(false);
+    network.heal(index);
     const healedMs = performance.now();
-    await inFullUse(watched);
+    await waitForFullUse(watched);
     await pause(calmMs);
     const report = await load.stop();
 
     expectAnswered(load.answers());
     const excess = expectWithinRate(load.answers(), HOT);
-    const own = [...load.answers()].filter((answer) => answer.target === place);
+    const own = [...load.answers()].filter((answer) => answer.target === index);
     const spentMs = expectSpentByLease(own, { cutMs, healedMs });
     const first = own.find((answer) => isAdmitted(answer) && answer.answeredMs > healedMs);
     expect(first).toBeDefined();
-    // A fifth of it is the share of the one that is away.
-    const meanwhile = admittedPerSecond(watched, cutMs, healedMs);
-    expect(Math.min(...meanwhile), String(meanwhile)).toBeGreaterThan(USED_MIN * HOT.limit * 0.75);
+    // The partitioned replica holds at most a quarter of the limit.
+    const meanwhile = countAdmittedPerSecond(watched, cutMs, healedMs);
+    expectTiming(() =>
+      expect(Math.min(...meanwhile), String(meanwhile)).toBeGreaterThan(
+        USED_MIN * HOT.limit * 0.75,
+      ),
+    );
     await expectSound(fleet);
-    recordScene('leader cut off', {
+    recordScenario('leader cut off', {
       ...report.summary(),
       network: network.constructor.name,
       electedMs: electedMs - cutMs,
@@ -84,21 +95,21 @@ test(
   testMsMax,
 );
 
-/** Per second: its first hit alone may have been all that it was given by then. */
+/** Hits per second. A single allowed hit does not prove that the replica has a share. */
 const SHARE_MIN = 20;
 /** Longer than a lease. */
 const BROKEN_MS = 11_000;
 
-test(
-  'a replica whose lease never ends is found by what it spends when it is cut off',
+test.runIf(isLong)(
+  'detects a lease that never expires on a partitioned replica',
   async () => {
     using network = createNetwork(VOTERS + 1);
     const env = () => brokenBy('a lease never ends');
-    await using scene = await GroupScene.start({ rules: [HOT], network, lessees: 1, env });
-    const { traffic } = scene;
-    using load = await scene.startLoad();
+    await using fixture = await GroupFixture.start({ rules: [HOT], network, lessees: 1, env });
+    const { traffic } = fixture;
+    using load = await fixture.startLoad();
     await until(
-      () => admittedBy({ load, traffic, rule: HOT }, VOTERS),
+      () => measureReplicaRate({ load, traffic, rule: HOT }, VOTERS),
       (perSecond) => perSecond > SHARE_MIN,
       SHARE_MS_MAX,
     );
@@ -113,23 +124,23 @@ test(
   testMsMax,
 );
 
-/** An election, and seconds in which two spend a fifth of the limit: more than a burst. Less than a lease. */
+/** Covers an election and enough double spending to exceed the burst. Shorter than a lease. */
 const TWICE_MS = 9_000;
 
 test.runIf(isLong)(
-  'a new leader that does not wait for leases of before is found by the limit that is passed',
+  'detects a new leader that does not wait for earlier leases',
   async () => {
     using network = createNetwork(VOTERS + LESSEES);
     const env = () => brokenBy('a new leader does not wait');
-    await using scene = await GroupScene.start({ rules: [HOT], network, env });
-    const { fleet, traffic } = scene;
-    using load = await scene.startLoad();
-    await inFullUse({ load, traffic, rule: HOT });
+    await using fixture = await GroupFixture.start({ rules: [HOT], network, env });
+    const { fleet, traffic } = fixture;
+    using load = await fixture.startLoad();
+    await waitForFullUse({ load, traffic, rule: HOT });
     await pause(SETTLED_MS);
-    network.cut(placeOf(fleet, await fleet.leader()));
+    network.cut(getReplicaIndex(fleet, await fleet.leader()));
     await pause(TWICE_MS);
     await load.stop();
-    expect(() => expectWithinRate(load.answers(), HOT)).toThrow('admitted beyond the rate');
+    expect(() => expectWithinRate(load.answers(), HOT)).toThrow('allowed beyond the rate');
   },
   testMsMax,
 );

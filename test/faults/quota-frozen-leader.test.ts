@@ -1,77 +1,78 @@
-/** Whoever leads is frozen until its lease and its term are long over, and wakes up thinking that it leads. */
+/** Freezes the leader past its lease and term, so it resumes believing that it still leads. */
 import { expect, test } from 'vitest';
 import { pause, until } from '../support/child.ts';
-import { placeOf, type Replica } from './quota/fleet.ts';
-import { GROUP_FORM } from './quota/form.ts';
-import { linesOf } from './quota/group-log.ts';
-import { expectAnswered, expectSound, expectWithinRate } from './quota/group-promise.ts';
-import { recordScene } from './quota/record.ts';
-import { GroupScene, HOT } from './quota/scene.ts';
+import { expectFasterThan } from '../support/timing.ts';
+import { GroupFixture, HOT } from './quota/fixture.ts';
+import { getReplicaIndex, type Replica } from './quota/fleet.ts';
+import { expectAnswered, expectSound, expectWithinRate } from './quota/group-guarantees.ts';
+import { parseLogLines } from './quota/group-log.ts';
+import { GROUP_PROFILE } from './quota/profile.ts';
+import { recordScenario } from './quota/record.ts';
 import { isAdmitted } from './quota/traffic.ts';
-import { inFullUse } from './quota/usage.ts';
+import { waitForFullUse } from './quota/usage.ts';
 
-const { calmMs, testMsMax } = GROUP_FORM;
-/** Longer than an election and all that was promised before it. */
-const FROZEN_MS = 13_500;
+const { calmMs, testMsMax } = GROUP_PROFILE;
+/** With the following wait for full use, longer than an election plus all earlier leases. */
+const FROZEN_MS = 12_000;
 const STEPS_DOWN_MS_MAX = 3_000;
 
 test(
-  'a leader that wakes up after its term steps down and grants nothing; no limit is passed',
+  'a leader that resumes after its term steps down without exceeding the limit',
   async () => {
-    await using scene = await GroupScene.start({ rules: [HOT] });
-    const { fleet, traffic } = scene;
-    using load = await scene.startLoad();
+    await using fixture = await GroupFixture.start({ rules: [HOT] });
+    const { fleet, traffic } = fixture;
+    using load = await fixture.startLoad();
     const watched = { load, traffic, rule: HOT };
-    await inFullUse(watched);
+    await waitForFullUse(watched);
     const stale = await fleet.leader();
-    const term = await termOf(stale);
+    const term = await readTerm(stale);
     stale.freeze();
     const frozenMs = performance.now();
     const leader = await fleet.leader(fleet.voters.filter((voter) => voter !== stale));
     const electedMs = performance.now();
     await pause(frozenMs + FROZEN_MS - performance.now());
-    // What it held was free when nobody could spend it any more: the others have all.
-    await inFullUse(watched);
+    // The frozen leader's share has expired, so the others now hold the whole limit.
+    await waitForFullUse(watched);
     const before = stale.log.length;
     const thawedMs = performance.now();
     stale.thaw();
     await until(
-      () => linesOf(stale.log.slice(before)).some(saysFollowing),
-      (isSo) => isSo,
-      STEPS_DOWN_MS_MAX,
+      () => parseLogLines(stale.log.slice(before)).some(isFollowerLine),
+      (isFollower) => isFollower,
     );
     const downMs = performance.now();
-    await inFullUse(watched);
+    expectFasterThan(downMs - thawedMs, STEPS_DOWN_MS_MAX);
+    await waitForFullUse(watched);
     await pause(calmMs);
     const report = await load.stop();
 
     expectAnswered(load.answers());
-    const excess = expectWithinRate(traffic.answersOf(load, HOT), HOT);
+    const excess = expectWithinRate(traffic.filterAnswers(load, HOT), HOT);
     expect(await leader.isLeader()).toBe(true);
     expect(await stale.isLeader()).toBe(false);
-    expect(await termOf(leader)).toBeGreaterThan(term);
-    const place = placeOf(fleet, stale);
+    expect(await readTerm(leader)).toBeGreaterThan(term);
+    const index = getReplicaIndex(fleet, stale);
     const woken = [...load.answers()].filter(
       ({ target, sentMs, answeredMs }) =>
-        target === place && sentMs < thawedMs && answeredMs > thawedMs,
+        target === index && sentMs < thawedMs && answeredMs > thawedMs,
     );
     expect(woken.length).toBeGreaterThan(0);
     await expectSound(fleet);
-    recordScene('leader frozen', {
+    recordScenario('leader frozen', {
       ...report.summary(),
       electedMs: electedMs - frozenMs,
       downMs: downMs - thawedMs,
       excess,
-      woken: { asked: woken.length, admitted: woken.filter(isAdmitted).length },
+      woken: { sent: woken.length, admitted: woken.filter(isAdmitted).length },
     });
   },
   testMsMax,
 );
 
-async function termOf(replica: Replica): Promise<number> {
-  return (await replica.numbers())?.sum('weir_quota_term') ?? Number.NaN;
+async function readTerm(replica: Replica): Promise<number> {
+  return (await replica.readMetrics())?.sum('weir_quota_term') ?? Number.NaN;
 }
 
-function saysFollowing({ message, fields }: { message: string; fields: object }): boolean {
+function isFollowerLine({ message, fields }: { message: string; fields: object }): boolean {
   return message === 'quota voter changed' && 'role' in fields && fields.role === 'follower';
 }

@@ -1,10 +1,10 @@
-/** One line for each long run, in .cache/faults.jsonl: what was measured, for docs/failure.md. */
+/** Appends the measurements of each long run to .cache/faults.jsonl, for docs/guides/high-availability.md. */
 import { appendFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import type { LoadReport } from '../support/load-report.ts';
-import { FORM } from './form.ts';
-import { lateShares } from './late-shares.ts';
-import { answersOf, type Scene } from './scene.ts';
+import type { LoadReport } from '../support/clients/load-report.ts';
+import { type LoadResult, listAnswers } from './harness.ts';
+import { computeLateShares } from './late-shares.ts';
+import { PROFILE } from './profile.ts';
 
 const FILE = fileURLToPath(new URL('../../.cache/faults.jsonl', import.meta.url));
 
@@ -14,19 +14,19 @@ export interface Row {
   readonly recoveryMs: number | null;
 }
 
-/** Late calls that came within so long of one another have one cause. */
+/** Late calls this close together are assumed to share a cause. */
 const BURST_GAP_MS = 20;
 
-/** When late calls were due, in milliseconds of the load: what else happened then tells the cause. */
+/** A cluster of late calls. Times are relative to the start of the load. */
 interface Burst {
   readonly atMs: number;
   toMs: number;
   calls: number;
 }
 
-function burstsOf(report: LoadReport, boundMs: number): Burst[] {
+function findBursts(report: LoadReport, boundMs: number): Burst[] {
   const bursts: Burst[] = [];
-  for (const { dueMs, answeredMs } of answersOf(report)) {
+  for (const { dueMs, answeredMs } of listAnswers(report)) {
     if (answeredMs - dueMs <= boundMs) continue;
     const atMs = Math.round(dueMs - report.startMs);
     const last = bursts.at(-1);
@@ -40,9 +40,12 @@ function burstsOf(report: LoadReport, boundMs: number): Burst[] {
   return bursts;
 }
 
-export function recordRow({ report, watch }: Scene, { row, deadlineMs, recoveryMs }: Row): void {
+export function recordRow(
+  { report, monitor }: LoadResult,
+  { row, deadlineMs, recoveryMs }: Row,
+): void {
   const { due, outcomes, degraded, fromDue, fromSent, stalls } = report.summary();
-  const { overMs } = FORM.late[0] as { overMs: number };
+  const { overMs } = PROFILE.late[0] as { overMs: number };
   const line = {
     row,
     due,
@@ -50,16 +53,16 @@ export function recordRow({ report, watch }: Scene, { row, deadlineMs, recoveryM
     degraded,
     fromDue,
     fromSent,
-    late: report.laterThan(deadlineMs + overMs),
-    bursts: burstsOf(report, deadlineMs + overMs),
-    lateBesideStalls: report.laterThanBesideStalls(deadlineMs + overMs),
-    shares: FORM.late.map((its) => lateShares(report, deadlineMs, its.overMs)),
+    late: report.countLate(deadlineMs + overMs),
+    bursts: findBursts(report, deadlineMs + overMs),
+    lateBesideStalls: report.countLateExcludingStalls(deadlineMs + overMs),
+    shares: PROFILE.late.map((bound) => computeLateShares(report, deadlineMs, bound.overMs)),
     stalls,
-    ownStalls: watch.last.sum('weir_event_loop_stalls_total'),
+    ownStalls: monitor.last.sum('weir_event_loop_stalls_total'),
     recoveryMs,
-    local: watch.local,
-    lostHits: watch.last.sum('weir_redis_lost_hits_total'),
-    memory: watch.memory,
+    local: monitor.local,
+    lostHits: monitor.last.sum('weir_redis_lost_hits_total'),
+    memory: monitor.memory,
   };
   appendFileSync(FILE, `${JSON.stringify(line)}\n`);
 }

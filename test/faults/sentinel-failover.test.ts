@@ -1,9 +1,19 @@
-/** Another primary behind Sentinels, under load: planned, after a kill, and after a hang. */
+/** Fails over a Sentinel primary under load: planned, after a kill and after a freeze. */
 import { test } from 'vitest';
-import { SENTINEL_PRIMARY, type SentinelRig, startSentinelRig } from '../support/sentinel-rig.ts';
-import { FORM } from './form.ts';
-import { expectFollowed, expectKept } from './promise.ts';
-import { countsOf, recoveryMs, startShop, underLoad, wellAgain } from './scene.ts';
+import {
+  SENTINEL_PRIMARY,
+  type SentinelRig,
+  startSentinelRig,
+} from '../support/redis/sentinel-rig.ts';
+import { expectCleanFailover, expectGuarantees } from './guarantees.ts';
+import {
+  measureRecoveryMs,
+  readCounts,
+  runUnderLoad,
+  startShop,
+  waitForRecovery,
+} from './harness.ts';
+import { PROFILE } from './profile.ts';
 
 const causes: [string, (rig: SentinelRig) => unknown][] = [
   ['a planned failover', (rig) => rig.failover()],
@@ -12,7 +22,7 @@ const causes: [string, (rig: SentinelRig) => unknown][] = [
 ];
 
 test.each(causes)(
-  '%s: the new primary decides within a second of its promotion, and has what the old one had',
+  'recovers within a second of promotion after %s and accounts for every hit',
   async (name, cause) => {
     await using rig = await startSentinelRig();
     await using service = await startShop({
@@ -20,29 +30,29 @@ test.each(causes)(
       env: { REDIS_TYPE: 'SENTINEL', REDIS_URL: `${SENTINEL_PRIMARY},${rig.sentinelAddresses()}` },
     });
     let [causedMs, promotedMs] = [0, 0];
-    const scene = await underLoad({ service }, async () => {
+    const result = await runUnderLoad({ service }, async () => {
       causedMs = performance.now();
-      const promoted = rig.promotedAt();
+      const promoted = rig.waitForPromotion();
       await cause(rig);
       promotedMs = (await promoted).atMs;
-      await wellAgain(service);
+      await waitForRecovery(service);
       rig.thaw();
-      await rig.agreed();
-      await wellAgain(service);
+      await rig.waitForAgreement();
+      await waitForRecovery(service);
     });
-    // Through the new primary: the old one answers on for a while in a planned failover.
-    const recovery = recoveryMs(scene.report, causedMs, promotedMs);
-    expectKept(scene, { row: `Sentinel, ${name}`, recoveryMs: recovery });
-    const counted = await countsOf((await rig.agreed()).port);
-    // Sentinels that time out on a busy machine promote a second one: then more is lost, and said to be.
-    const untilMs = promotions(rig).length === 1 ? promotedMs : Infinity;
-    expectFollowed(scene, { counted, causedMs, untilMs });
+    // Recovery counts from the promotion, because the old primary keeps replying during a planned failover.
+    const recovery = measureRecoveryMs(result.report, causedMs, promotedMs);
+    expectGuarantees(result, { row: `Sentinel, ${name}`, recoveryMs: recovery });
+    const counted = await readCounts((await rig.waitForAgreement()).port);
+    // On a busy machine, Sentinels may time out and promote a second replica, which loses more hits.
+    const untilMs = listPromotions(rig).length === 1 ? promotedMs : Infinity;
+    expectCleanFailover(result, { counted, causedMs, untilMs });
   },
-  FORM.testMsMax,
+  PROFILE.testMsMax,
 );
 
-/** What the Sentinels' logs say of replicas made primary; the one that leads a failover says it. */
-function promotions(rig: SentinelRig): string[] {
+/** Returns the promotion lines from the Sentinels' logs. */
+function listPromotions(rig: SentinelRig): string[] {
   return rig.sentinels.flatMap(({ log }) =>
     log.split('\n').filter((line) => line.includes('+promoted-slave')),
   );

@@ -1,10 +1,10 @@
 /**
- * What a request charges, of the whole service: none of its counters when it is turned away in a domain of
- * `charge: all_or_nothing`, and none again when it is a retry with the same `idempotency-key`.
+ * Checks that a rejected `charge: all_or_nothing` request charges nothing, and that a retry with the same
+ * `idempotency-key` is not charged again.
  */
 import { beforeAll, describe, expect, test } from 'vitest';
-import { startRedis } from '../support/redis-server.ts';
-import { RlsClient } from '../support/rls-client.ts';
+import { RlsClient } from '../support/clients/rls-client.ts';
+import { startRedis } from '../support/redis/redis-server.ts';
 import { startService } from '../support/service.ts';
 
 const FILES = {
@@ -22,14 +22,14 @@ descriptors:
 };
 const ID_BYTES_MAX = 128;
 
-/** `ask` answers `OK 1 99`, or with an error's code and text. */
-async function running(env: Readonly<Record<string, string>>, onRedis: boolean) {
-  await using parts = new AsyncDisposableStack();
-  const redis = onRedis ? parts.use(await startRedis()) : null;
+/** `check` returns a summary such as `OK 1 99`, or the error code and message. */
+async function startFixture(env: Readonly<Record<string, string>>, onRedis: boolean) {
+  await using resources = new AsyncDisposableStack();
+  const redis = onRedis ? resources.use(await startRedis()) : null;
   const options = { files: FILES, env, redisPort: redis?.port };
-  const service = parts.use(await startService(options));
-  const client = parts.use(new RlsClient(service.ports.grpc));
-  const ask = async (domain: string, text: string, id?: string): Promise<string> => {
+  const service = resources.use(await startService(options));
+  const client = resources.use(new RlsClient(service.ports.grpc));
+  const check = async (domain: string, text: string, id?: string): Promise<string> => {
     const descriptors = text.split(' ').map((entry) => {
       const [key = '', value = ''] = entry.split('=');
       return { entries: [{ key, value }] };
@@ -42,67 +42,67 @@ async function running(env: Readonly<Record<string, string>>, onRedis: boolean) 
     };
     return [overallCode, ...statuses.map(({ limitRemaining = 0 }) => limitRemaining)].join(' ');
   };
-  return { service, ask, parts: parts.move() };
+  return { service, ask: check, parts: resources.move() };
 }
 
-const WAYS: readonly (readonly [listener: string, onRedis: boolean])[] = [
+const VARIANTS: readonly (readonly [listener: string, onRedis: boolean])[] = [
   ['native', false],
   ['native', true],
   ['grpc-js', false],
   ['grpc-js', true],
 ];
 
-describe.each(WAYS)('over %s, on Redis: %s', (listener, onRedis) => {
-  let its: Awaited<ReturnType<typeof running>>;
+describe.each(VARIANTS)('over %s, on Redis: %s', (listener, onRedis) => {
+  let fixture: Awaited<ReturnType<typeof startFixture>>;
   beforeAll(async () => {
-    its = await running({ GRPC_LISTENER: listener }, onRedis);
-    return () => its.parts.disposeAsync();
+    fixture = await startFixture({ GRPC_LISTENER: listener }, onRedis);
+    return () => fixture.parts.disposeAsync();
   });
 
-  test('a request that is turned away charges none, where its domain says so', async () => {
-    const { service, ask } = its;
+  test('charges nothing for a rejected request in an all_or_nothing domain', async () => {
+    const { service, ask: check } = fixture;
     for (const domain of ['shop', 'plain']) {
-      await ask(domain, 'path=/ user=ann');
-      await ask(domain, 'path=/ user=ann');
+      await check(domain, 'path=/ user=ann');
+      await check(domain, 'path=/ user=ann');
     }
-    for (let asked = 0; asked < 3; asked += 1) {
-      expect(await ask('shop', 'path=/ user=ann')).toBe('OVER_LIMIT 0 98');
-      expect(await ask('plain', 'path=/ user=ann')).toBe(`OVER_LIMIT 0 ${97 - asked}`);
+    for (let sent = 0; sent < 3; sent += 1) {
+      expect(await check('shop', 'path=/ user=ann')).toBe('OVER_LIMIT 0 98');
+      expect(await check('plain', 'path=/ user=ann')).toBe(`OVER_LIMIT 0 ${97 - sent}`);
     }
-    expect(await ask('shop', 'user=ann')).toBe('OK 97');
+    expect(await check('shop', 'user=ann')).toBe('OK 97');
     const stats = (await service.get('debug', '/stats')).split('\n');
-    const ofShop = (name: string): string | undefined =>
+    const readShopStat = (name: string): string | undefined =>
       stats.find((line) => line.includes(`shop.${name}:`))?.split(': ')[1];
-    expect(['path.total_hits', 'path.over_limit', 'path.within_limit'].map(ofShop)).toEqual([
+    expect(['path.total_hits', 'path.over_limit', 'path.within_limit'].map(readShopStat)).toEqual([
       '5',
       '3',
       '2',
     ]);
-    expect(['user.total_hits', 'user.over_limit', 'user.within_limit'].map(ofShop)).toEqual([
+    expect(['user.total_hits', 'user.over_limit', 'user.within_limit'].map(readShopStat)).toEqual([
       '6',
       undefined,
       '3',
     ]);
   });
 
-  test('a retry with the same id is answered as the first time, and not charged again', async () => {
-    const { ask } = its;
+  test('repeats the first response for a retry without charging again', async () => {
+    const { ask: check } = fixture;
     const id = 'order 7, line 2; first';
-    expect(await ask('plain', 'path=/b user=bob', id)).toBe('OK 1 99');
-    expect(await ask('plain', 'path=/b user=bob')).toBe('OK 0 98');
-    expect(await ask('plain', 'path=/b user=bob', id)).toBe('OK 1 99');
-    expect(await ask('plain', 'path=/b user=bob', `${id}2`)).toBe('OVER_LIMIT 0 97');
-    expect(await ask('plain', 'path=/b user=bob', `${id}2`)).toBe('OVER_LIMIT 0 97');
-    expect(await ask('plain', 'user=bob')).toBe('OK 96');
-    expect(await ask('plain', 'user=bob', id)).toBe('OK 95');
+    expect(await check('plain', 'path=/b user=bob', id)).toBe('OK 1 99');
+    expect(await check('plain', 'path=/b user=bob')).toBe('OK 0 98');
+    expect(await check('plain', 'path=/b user=bob', id)).toBe('OK 1 99');
+    expect(await check('plain', 'path=/b user=bob', `${id}2`)).toBe('OVER_LIMIT 0 97');
+    expect(await check('plain', 'path=/b user=bob', `${id}2`)).toBe('OVER_LIMIT 0 97');
+    expect(await check('plain', 'user=bob')).toBe('OK 96');
+    expect(await check('plain', 'user=bob', id)).toBe('OK 95');
   });
 
-  test('an id that is longer than is said names nothing: each of its calls is counted', async () => {
-    const { ask } = its;
+  test('ignores an idempotency key that is too long', async () => {
+    const { ask: check } = fixture;
     const id = 'x'.repeat(ID_BYTES_MAX);
-    expect(await ask('shop', 'user=eve', id)).toBe('OK 99');
-    expect(await ask('shop', 'user=eve', `${id}x`)).toBe('OK 98');
-    expect(await ask('shop', 'user=eve', `${id}x`)).toBe('OK 97');
-    expect(await ask('shop', 'user=eve', id)).toBe('OK 99');
+    expect(await check('shop', 'user=eve', id)).toBe('OK 99');
+    expect(await check('shop', 'user=eve', `${id}x`)).toBe('OK 98');
+    expect(await check('shop', 'user=eve', `${id}x`)).toBe('OK 97');
+    expect(await check('shop', 'user=eve', id)).toBe('OK 99');
   });
 });

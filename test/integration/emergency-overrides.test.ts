@@ -1,4 +1,4 @@
-/** Emergency overrides of a composed service, in this process: over gRPC, with Redis, log and metrics. */
+/** Tests emergency overrides in an in-process service, with gRPC, Redis, logs and metrics. */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -6,9 +6,9 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { compose } from '../../src/compose.ts';
 import { readSettings } from '../../src/settings/read-settings.ts';
 import { until } from '../support/child.ts';
+import { RlsClient } from '../support/clients/rls-client.ts';
 import { Operator } from '../support/operator.ts';
-import { startRedis } from '../support/redis-server.ts';
-import { RlsClient } from '../support/rls-client.ts';
+import { startRedis } from '../support/redis/redis-server.ts';
 import { freeServicePorts } from '../support/service.ts';
 
 const LIMITS = `domain: shop
@@ -17,8 +17,8 @@ descriptors:
   - { key: free, rate_limit: { unlimited: true } }
 `;
 
-/** The service, its log, and `ask`, which answers `OVER_LIMIT 0 override`: code, remaining, degraded. */
-async function running(redisPort: number | null) {
+/** `check` returns the code, the remaining quota and the degradation reason. */
+async function startFixture(redisPort: number | null) {
   const root = mkdtempSync(join(tmpdir(), 'weir-'));
   const directory = join(root, 'config');
   mkdirSync(directory);
@@ -49,8 +49,8 @@ async function running(redisPort: number | null) {
     return true;
   });
   onTestFinished(() => stderr.mockRestore());
-  const { service, desk } = await compose(result.settings);
-  const overrides = new Operator(desk);
+  const { service, overrideController } = await compose(result.settings);
+  const overrides = new Operator(overrideController);
   await service.start();
   const client = new RlsClient(ports.grpc);
   onTestFinished(async () => {
@@ -58,7 +58,7 @@ async function running(redisPort: number | null) {
     await service.stop();
     rmSync(root, { recursive: true, force: true });
   });
-  const ask = async (user: string): Promise<string> => {
+  const check = async (user: string): Promise<string> => {
     const descriptors = [{ entries: [{ key: 'user', value: user }] }];
     const { response } = (await client.shouldRateLimit({ domain: 'shop', descriptors })) as {
       response: {
@@ -74,7 +74,7 @@ async function running(redisPort: number | null) {
   const degradedCharges = async (mode: string): Promise<string | undefined> => {
     const page = await (await fetch(`http://127.0.0.1:${ports.metrics}/metrics`)).text();
     const name = `weir_degraded_charges_total{mode="${mode}",reason="override"} `;
-    const line = page.split('\n').find((each) => each.startsWith(name));
+    const line = page.split('\n').find((sample) => sample.startsWith(name));
     return line?.slice(name.length);
   };
   const audit = (): string[] => log.filter((line) => line.includes('emergency override'));
@@ -83,29 +83,29 @@ async function running(redisPort: number | null) {
     by: 'ann',
     reason: 'redis\nis on fire',
   });
-  return { overrides, ask, degradedCharges, audit, terms };
+  return { overrides, ask: check, degradedCharges, audit, terms };
 }
 
-test('open, closed, local and scaled, on Redis', async () => {
+test('applies open, closed, local and scale overrides with Redis', async () => {
   await using redis = await startRedis();
-  const { overrides, ask, degradedCharges, audit, terms } = await running(redis.port);
-  expect(await ask('ann')).toBe('OK 1 -');
+  const { overrides, ask: check, degradedCharges, audit, terms } = await startFixture(redis.port);
+  expect(await check('ann')).toBe('OK 1 -');
   overrides.force('shop', 'closed', terms());
-  expect(await ask('ann')).toBe('OVER_LIMIT 0 override');
+  expect(await check('ann')).toBe('OVER_LIMIT 0 override');
   overrides.force('shop', 'open', terms());
-  expect(await ask('ann')).toBe('OK 2 override');
+  expect(await check('ann')).toBe('OK 2 override');
   overrides.force('shop', 'local', terms());
-  // On from what Redis said last.
-  expect([await ask('ann'), await ask('ann'), await ask('ann')]).toEqual([
+  // Local counting continues from the last count in Redis.
+  expect([await check('ann'), await check('ann'), await check('ann')]).toEqual([
     'OK 0 override',
     'OVER_LIMIT 0 override',
     'OVER_LIMIT 0 override',
   ]);
   overrides.clear('shop', terms());
-  expect(await ask('ann')).toBe('OK 0 -');
+  expect(await check('ann')).toBe('OK 0 -');
   overrides.scale('shop', 'daily', 1.5, terms());
-  expect(await ask('ann')).toBe('OK 0 -');
-  expect(await ask('ann')).toBe('OVER_LIMIT 0 -');
+  expect(await check('ann')).toBe('OK 0 -');
+  expect(await check('ann')).toBe('OVER_LIMIT 0 -');
   const counted = ['open', 'closed', 'local'].map((mode) => degradedCharges(mode));
   expect(await Promise.all(counted)).toEqual(['1', '1', '3']);
   const lines = audit();
@@ -115,14 +115,14 @@ test('open, closed, local and scaled, on Redis', async () => {
   expect(lines[4]).toContain('rule=daily factor=1.5');
 });
 
-test('an override in memory ends by itself, and its end is told without a request', async () => {
-  const { overrides, ask, degradedCharges, audit, terms } = await running(null);
+test('expires an in-memory override and logs it without traffic', async () => {
+  const { overrides, ask: check, degradedCharges, audit, terms } = await startFixture(null);
   overrides.force('shop', 'closed', terms(300));
-  expect(await ask('ann')).toBe('OVER_LIMIT 0 override');
+  expect(await check('ann')).toBe('OVER_LIMIT 0 override');
   await until(
     () => Promise.resolve(audit().at(-1) ?? ''),
     (line) => line.includes('emergency override expired'),
   );
-  expect(await ask('ann')).toBe('OK 1 -');
+  expect(await check('ann')).toBe('OK 1 -');
   expect(await degradedCharges('closed')).toBe('1');
 });

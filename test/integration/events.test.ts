@@ -1,14 +1,15 @@
-/** What the whole service records, and that recording costs no answer anything. */
+/** Tests the events that the service records, and that recording never delays a response. */
 import { hostname } from 'node:os';
 import { Redis } from 'ioredis';
 import { expect, onTestFinished, test } from 'vitest';
 import type { RecordedEvent } from '../../src/core/events/event.ts';
-import { eventsIn } from '../events/rig.ts';
+import { readStoredEvents } from '../events/rig.ts';
 import { until } from '../support/child.ts';
-import { startInnerService } from '../support/inner-service.ts';
-import { type RedisServer, startRedis } from '../support/redis-server.ts';
-import { RlsClient } from '../support/rls-client.ts';
-import { type AskedService, type ServiceOptions, startService } from '../support/service.ts';
+import { RlsClient } from '../support/clients/rls-client.ts';
+import { startInProcessService } from '../support/in-process-service.ts';
+import { type RedisServer, startRedis } from '../support/redis/redis-server.ts';
+import { type BaseService, type ServiceOptions, startService } from '../support/service.ts';
+import { expectFasterThan } from '../support/timing.ts';
 
 const STREAM = 'weir:events';
 const LIMITS = `
@@ -16,10 +17,10 @@ domain: shop
 descriptors:
   - { key: user, rate_limit: { unit: day, requests_per_unit: 2 } }
 `;
-/** An event is written within a tenth of a second; a busy machine takes longer. */
-const SOON_MS = 60_000;
+/** An event is normally written within 100 ms. This allows for a busy machine. */
+const EVENT_MS_MAX = 60_000;
 
-async function startRig<S extends AskedService>(
+async function startRig<S extends BaseService>(
   start: (options: ServiceOptions) => Promise<S>,
   env: ServiceOptions['env'] = {},
 ) {
@@ -37,7 +38,7 @@ async function startRig<S extends AskedService>(
   return { server, redis, service };
 }
 
-async function ask({ ports }: AskedService, times: number, user = 'ann'): Promise<string[]> {
+async function sendChecks({ ports }: BaseService, times: number, user = 'ann'): Promise<string[]> {
   using client = new RlsClient(ports.grpc);
   const codes: string[] = [];
   for (let i = 0; i < times; i++) {
@@ -50,31 +51,37 @@ async function ask({ ports }: AskedService, times: number, user = 'ann'): Promis
   return codes;
 }
 
-function recorded(
+function waitForEvents(
   redis: Redis,
   isEnough: (events: readonly RecordedEvent[]) => boolean,
 ): Promise<readonly RecordedEvent[]> {
-  return until(() => eventsIn(redis, STREAM), isEnough, SOON_MS);
+  return until(() => readStoredEvents(redis, STREAM), isEnough, EVENT_MS_MAX);
 }
 
 const names = (events: readonly RecordedEvent[]): string[] => events.map(({ name }) => name);
 const has = (name: string) => (events: readonly RecordedEvent[]) => names(events).includes(name);
 
-test('its life, its rules, and who asks for more than there is', async () => {
+test('records lifecycle, rule and over-limit events', async () => {
   const { redis, service } = await startRig(startService);
-  await recorded(redis, has('rules-loaded'));
-  expect(await ask(service, 5)).toEqual(['OK', 'OK', 'OVER_LIMIT', 'OVER_LIMIT', 'OVER_LIMIT']);
-  await recorded(redis, has('over-limit'));
+  await waitForEvents(redis, has('rules-loaded'));
+  expect(await sendChecks(service, 5)).toEqual([
+    'OK',
+    'OK',
+    'OVER_LIMIT',
+    'OVER_LIMIT',
+    'OVER_LIMIT',
+  ]);
+  await waitForEvents(redis, has('over-limit'));
   service.write('bad.yaml', 'domain: bad\nfoo: 1\nbar: 2\n');
-  await recorded(redis, has('rules-refused'));
+  await waitForEvents(redis, has('rules-refused'));
   expect(await service.metricSum('weir_events_written_total')).toBeGreaterThanOrEqual(4);
   expect(await service.metricSum('weir_events_dropped_total')).toBe(0);
   await service.stop();
-  const events = await eventsIn(redis, STREAM);
+  const events = await readStoredEvents(redis, STREAM);
   expect(names(events)).toEqual([
     'service-started',
     'rules-loaded',
-    // The good file stays in force, and the bad one provides nothing.
+    // The valid file stays active, and the invalid one adds nothing.
     'rules-loaded',
     'rules-refused',
     'service-stopping',
@@ -89,37 +96,38 @@ test('its life, its rules, and who asks for more than there is', async () => {
   expect(over?.['key']).toContain('user=ann');
 });
 
-/** How the breakers of the charges are doing, by the service's own word. */
-const isClosed = async (service: AskedService): Promise<boolean> =>
+const isClosed = async (service: BaseService): Promise<boolean> =>
   (await service.metricSum('weir_breaker_closed', 'class="check"')) === 1;
 
-async function thawed(server: RedisServer, service: AskedService): Promise<void> {
+async function thawRedis(server: RedisServer, service: BaseService): Promise<void> {
   server.thaw();
-  await until(() => isClosed(service), Boolean, SOON_MS);
+  await until(() => isClosed(service), Boolean, EVENT_MS_MAX);
 }
 
-test('while Redis hangs answers are what they are without events, and events wait', async () => {
-  const { server, redis, service } = await startRig(startInnerService, { REDIS_TIMEOUT: '100ms' });
-  await recorded(redis, has('rules-loaded'));
+test('keeps responding and queues events while Redis hangs', async () => {
+  const { server, redis, service } = await startRig(startInProcessService, {
+    REDIS_TIMEOUT: '100ms',
+  });
+  await waitForEvents(redis, has('rules-loaded'));
   server.freeze();
   const startedAt = performance.now();
-  const codes = await ask(service, 40, 'bob');
-  // By its failure mode: a local share, each answer within its deadline or at once.
+  const codes = await sendChecks(service, 40, 'bob');
+  // The local failure mode responds within the deadline.
   expect(codes.slice(0, 2)).toEqual(['OK', 'OK']);
   expect(codes).not.toContain('failed');
-  expect(performance.now() - startedAt).toBeLessThan(10_000);
+  expectFasterThan(performance.now() - startedAt, 10_000);
   await until(
     () => isClosed(service),
-    (its) => !its,
-    SOON_MS,
+    (isBreakerClosed) => !isBreakerClosed,
+    EVENT_MS_MAX,
   );
   expect(await service.metric('weir_events_queued{kind="audit"}')).toBeGreaterThan(0);
   await until(
     () => service.metric('weir_events_lag_seconds{kind="audit"}'),
     (lag) => lag > 0.2,
   );
-  await thawed(server, service);
-  const events = await recorded(redis, has('breaker-closed'));
+  await thawRedis(server, service);
+  const events = await waitForEvents(redis, has('breaker-closed'));
   const [opened, closed] = ['breaker-opened', 'breaker-closed'].map((name) =>
     events.find((event) => event.name === name),
   );
@@ -128,20 +136,20 @@ test('while Redis hangs answers are what they are without events, and events wai
   expect(await service.metricSum('weir_events_dropped_total')).toBe(0);
 });
 
-test('without EVENTS_STREAM nothing is written, and no metric speaks of it', async () => {
-  const { redis, service } = await startRig(startInnerService, { EVENTS_STREAM: '' });
-  await ask(service, 5);
+test('writes no events or event metrics without EVENTS_STREAM', async () => {
+  const { redis, service } = await startRig(startInProcessService, { EVENTS_STREAM: '' });
+  await sendChecks(service, 5);
   expect((await redis.keys('*')).filter((key) => key.includes('events'))).toEqual([]);
   expect(await service.get('metrics', '/metrics')).not.toContain('weir_events');
 });
 
-test('workers record by themselves, and the rules are the supervisor’s', async () => {
+test('records request events in workers and rule events in the supervisor', async () => {
   const { redis, service } = await startRig(startService, { WORKERS: '2' });
-  await ask(service, 4);
-  await recorded(redis, has('over-limit'));
+  await sendChecks(service, 4);
+  await waitForEvents(redis, has('over-limit'));
   expect(await service.metricSum('weir_events_written_total')).toBeGreaterThan(0);
   await service.stop();
-  const events = await eventsIn(redis, STREAM);
+  const events = await readStoredEvents(redis, STREAM);
   const sources = (name: string): string[] =>
     events.filter((event) => event.name === name).map(({ instance }) => instance);
   const [host, one, two] = [hostname(), `${hostname()}/1`, `${hostname()}/2`];

@@ -1,12 +1,12 @@
-/** What probes and balancers are told: docs/health.md has the same table. */
+/** Tests the health responses that docs/guides/high-availability.md documents. */
 import { expect, onTestFinished, test } from 'vitest';
 import { until } from '../support/child.ts';
+import { RlsClient } from '../support/clients/rls-client.ts';
 import { freePort } from '../support/free-ports.ts';
-import { startInnerService } from '../support/inner-service.ts';
-import { startRedis } from '../support/redis-server.ts';
-import { RlsClient } from '../support/rls-client.ts';
+import { startInProcessService } from '../support/in-process-service.ts';
+import { startRedis } from '../support/redis/redis-server.ts';
 import {
-  type AskedService,
+  type BaseService,
   isListening,
   type ServiceOptions,
   spawnService,
@@ -15,82 +15,82 @@ import {
 const GOOD =
   'domain: shop\ndescriptors: [{key: user, rate_limit: {unit: hour, requests_per_unit: 9}}]\n';
 const BAD = 'domain: shop\ndescriptors:\n\t- key: user\n';
-const NO_LIMITS = 'no limits are loaded: the log and `weir check` say why\n';
+const NO_LIMITS = 'no limits are loaded: see the log, or run `weir check`\n';
 
-async function started(options: ServiceOptions): Promise<AskedService> {
-  const service = await startInnerService(options);
+async function start(options: ServiceOptions): Promise<BaseService> {
+  const service = await startInProcessService(options);
   onTestFinished(() => service[Symbol.asyncDispose]());
   return service;
 }
 
-/** `/healthcheck`, `/ready` with its reason, and gRPC health of both names. */
-async function told({ ports }: AskedService): Promise<string[]> {
-  const statusOf = async (path: string): Promise<string> => {
+/** Returns `/healthcheck`, `/ready` and the gRPC health of both service names. */
+async function readHealth({ ports }: BaseService): Promise<string[]> {
+  const fetchStatus = async (path: string): Promise<string> => {
     const response = await fetch(`http://127.0.0.1:${ports.http}${path}`);
     return `${response.status} ${await response.text()}`;
   };
   using client = new RlsClient(ports.grpc);
   return [
-    await statusOf('/healthcheck'),
-    await statusOf('/ready'),
+    await fetchStatus('/healthcheck'),
+    await fetchStatus('/ready'),
     String(await client.health('')),
     String(await client.health('ratelimit')),
   ];
 }
 
-const WELL = ['200 OK', '200 OK', 'SERVING', 'SERVING'];
+const HEALTHY = ['200 OK', '200 OK', 'SERVING', 'SERVING'];
 const WITHOUT_RULES = ['200 OK', `500 ${NO_LIMITS}`, 'NOT_SERVING', 'NOT_SERVING'];
-/** Where nobody wrote any, that is no fault: who asks only gRPC health goes on as with envoyproxy/ratelimit. */
+/** An empty directory is not an error, so gRPC health stays SERVING as in envoyproxy/ratelimit. */
 const WITHOUT_FILES = ['200 OK', `500 ${NO_LIMITS}`, 'SERVING', 'SERVING'];
-const ASKED_FOR_RULES = ['500 ', `500 ${NO_LIMITS}`, 'NOT_SERVING', 'NOT_SERVING'];
+const REQUIRED_RULES_MISSING = ['500 ', `500 ${NO_LIMITS}`, 'NOT_SERVING', 'NOT_SERVING'];
 const NEEDS_RULES = { HEALTHY_WITH_AT_LEAST_ONE_CONFIG_LOADED: 'true' };
 
 test.each<[string, ServiceOptions, string[]]>([
-  ['limits in order', { files: { a: GOOD } }, WELL],
-  ['one domain broken, another in force', { files: { a: GOOD, b: 'domain: x\nfoo: 1\n' } }, WELL],
+  ['valid limits', { files: { a: GOOD } }, HEALTHY],
+  ['one invalid and one valid domain', { files: { a: GOOD, b: 'domain: x\nfoo: 1\n' } }, HEALTHY],
   ['an empty directory', {}, WITHOUT_FILES],
-  ['the same, where limits are asked for', { env: NEEDS_RULES }, ASKED_FOR_RULES],
+  ['an empty directory, when limits are required', { env: NEEDS_RULES }, REQUIRED_RULES_MISSING],
   ['a directory that does not exist', { env: { RUNTIME_APPDIRECTORY: 'none' } }, WITHOUT_RULES],
-  ['broken files only', { files: { a: BAD } }, WITHOUT_RULES],
+  ['only invalid files', { files: { a: BAD } }, WITHOUT_RULES],
   [
-    'the same, where limits are asked for',
+    'only invalid files, when limits are required',
     { files: { a: BAD }, env: NEEDS_RULES },
-    ASKED_FOR_RULES,
+    REQUIRED_RULES_MISSING,
   ],
-  ['limits in order, where they are asked for', { files: { a: GOOD }, env: NEEDS_RULES }, WELL],
+  ['valid limits, when limits are required', { files: { a: GOOD }, env: NEEDS_RULES }, HEALTHY],
 ])('%s', async (_name, options, expected) => {
-  expect(await told(await started(options))).toEqual(expected);
+  expect(await readHealth(await start(options))).toEqual(expected);
 });
 
-test('a replica is ready as soon as it has rules, and not any more when the last file is gone', async () => {
-  const service = await started({ files: { a: BAD } });
-  expect(await told(service)).toEqual(WITHOUT_RULES);
+test('becomes ready with its first rules and unready when the last file is removed', async () => {
+  const service = await start({ files: { a: BAD } });
+  expect(await readHealth(service)).toEqual(WITHOUT_RULES);
   service.write('a', GOOD);
   await until(
     () => service.get('http', '/ready'),
     (text) => text === 'OK',
   );
-  expect(await told(service)).toEqual(WELL);
+  expect(await readHealth(service)).toEqual(HEALTHY);
   service.write('a', BAD);
   await until(
     () => service.metric('weir_limits_problems'),
     (problems) => problems > 0,
   );
-  expect(await told(service)).toEqual(WELL);
+  expect(await readHealth(service)).toEqual(HEALTHY);
   service.write('a', null);
   await until(
     () => service.get('http', '/ready'),
     (text) => text === NO_LIMITS,
   );
-  expect(await told(service)).toEqual(WITHOUT_FILES);
+  expect(await readHealth(service)).toEqual(WITHOUT_FILES);
 });
 
-test('without Redis it keeps its traffic, unless the operator chose otherwise', async () => {
+test('stays healthy without Redis unless configured otherwise', async () => {
   const redisPort = await freePort();
   const files = { a: GOOD };
-  expect(await told(await started({ files, redisPort }))).toEqual(WELL);
+  expect(await readHealth(await start({ files, redisPort }))).toEqual(HEALTHY);
   const env = { REDIS_HEALTH_CHECK_ACTIVE_CONNECTION: 'true' };
-  expect(await told(await started({ files, redisPort, env }))).toEqual([
+  expect(await readHealth(await start({ files, redisPort, env }))).toEqual([
     '500 ',
     '500 no connection to Redis\n',
     'NOT_SERVING',
@@ -98,14 +98,14 @@ test('without Redis it keeps its traffic, unless the operator chose otherwise', 
   ]);
 });
 
-test('workers say the same', async () => {
+test('reports the same health with several workers', async () => {
   await using redis = await startRedis();
   await using service = await spawnService({ redisPort: redis.port, env: { WORKERS: '2' } });
   await service.child.ready(() => isListening(service.ports.grpc), 60_000);
-  expect(await told(service)).toEqual(WITHOUT_FILES);
+  expect(await readHealth(service)).toEqual(WITHOUT_FILES);
   service.write('a', GOOD);
   await until(
-    () => told(service),
-    (texts) => texts.join() === WELL.join(),
+    () => readHealth(service),
+    (texts) => texts.join() === HEALTHY.join(),
   );
 });

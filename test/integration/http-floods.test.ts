@@ -1,13 +1,13 @@
-/** One client with very many connections, on the HTTP port of a running service. */
+/** Opens many connections from one client to the HTTP port of a running service. */
 import { readFileSync } from 'node:fs';
 import { get } from 'node:http';
 import { connect, type Socket } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
-import { startRedis } from '../support/redis-server.ts';
+import { startRedis } from '../support/redis/redis-server.ts';
 import { type Service, startService } from '../support/service.ts';
 
 const IDLE = 600;
-/** More than one address may have connections, so that they take the places of idle ones and of each other. */
+/** More than the per-address connection limit, so these evict idle connections and each other. */
 const UNFINISHED = 600;
 const BODY_BYTES = 1_048_576;
 const SENT = Buffer.alloc(262_144, 'x');
@@ -29,7 +29,7 @@ function open(port: number): Promise<Socket> {
   });
 }
 
-/** As a probe comes: on a connection of its own. */
+/** Uses a new connection, as a probe does. */
 function probe(port: number, path: string): Promise<number> {
   return new Promise((resolve, reject) => {
     get({ port, host: '127.0.0.1', path, agent: false }, (response) => {
@@ -39,8 +39,7 @@ function probe(port: number, path: string): Promise<number> {
   });
 }
 
-/** An ordinary request to /json. */
-async function ask(port: number): Promise<number> {
+async function postJson(port: number): Promise<number> {
   const answer = await fetch(`http://127.0.0.1:${port}/json`, { method: 'POST', body: REQUEST });
   await answer.arrayBuffer();
   return answer.status;
@@ -51,12 +50,12 @@ async function expectProbed(port: number): Promise<void> {
     expect(await probe(port, path)).toBe(200);
 }
 
-function memoryMib({ child }: Service): number {
+function readMemoryMib({ child }: Service): number {
   const status = readFileSync(`/proc/${child.pid}/status`, 'utf8');
   return Number(/VmRSS:\s+(\d+)/.exec(status)?.[1]) / 1024;
 }
 
-test.each([1, 2])('probes are answered and memory stays, with WORKERS=%i', async (workers) => {
+test.each([1, 2])('answers probes and bounds memory with WORKERS=%i', async (workers) => {
   await using redis = await startRedis();
   await using service = await startService({
     files: { 'shop.yaml': 'domain: shop\ndescriptors: []\n' },
@@ -65,20 +64,20 @@ test.each([1, 2])('probes are answered and memory stays, with WORKERS=%i', async
   });
   const { http } = service.ports;
   await expectProbed(http);
-  // V8 lets its young heap grow with the first work, whatever that is: what counts is what comes on top.
-  for (let at = 0; at < ORDINARY; at += 1) expect(await ask(http)).toBe(200);
-  const before = memoryMib(service);
-  for (let at = 0; at < IDLE; at += 1) await open(http);
+  // V8 grows its young generation under any first load, so growth is measured afterward.
+  for (let index = 0; index < ORDINARY; index += 1) expect(await postJson(http)).toBe(200);
+  const before = readMemoryMib(service);
+  for (let index = 0; index < IDLE; index += 1) await open(http);
   await expectProbed(http);
   const head = `POST /json HTTP/1.1\r\nhost: x\r\ncontent-length: ${BODY_BYTES}\r\n\r\n`;
-  for (let at = 0; at < UNFINISHED; at += 1) {
+  for (let index = 0; index < UNFINISHED; index += 1) {
     const socket = await open(http);
     socket.write(head);
     socket.write(SENT);
-    if (at % 150 === 0) await expectProbed(http);
+    if (index % 150 === 0) await expectProbed(http);
   }
   await expectProbed(http);
-  expect(memoryMib(service) - before).toBeLessThan(GROWTH_MIB_MAX);
+  expect(readMemoryMib(service) - before).toBeLessThan(GROWTH_MIB_MAX);
   expect(await service.metricSum('weir_http_bounds_met_total', 'port="http"')).toBeGreaterThan(
     IDLE,
   );

@@ -1,11 +1,12 @@
-/** How the process starts, refuses to start, and stops. */
+/** Tests startup, startup failures and shutdown. */
 import { createServer } from 'node:net';
 import { expect, test } from 'vitest';
 import { until } from '../support/child.ts';
+import { RlsClient } from '../support/clients/rls-client.ts';
 import { Gate } from '../support/gate.ts';
-import { startRedis } from '../support/redis-server.ts';
-import { RlsClient } from '../support/rls-client.ts';
+import { startRedis } from '../support/redis/redis-server.ts';
 import { freeServicePorts, isListening, spawnService, startService } from '../support/service.ts';
+import { expectFasterThan } from '../support/timing.ts';
 
 const FILES = {
   'shop.yaml': `
@@ -21,28 +22,32 @@ const REQUEST = {
 const STOPPED = { code: 0, signal: null };
 const LISTENERS = ['native', 'grpc-js'] as const;
 
-test('free ports are logged, no signal opens a debugger, and a reader of the log that goes away costs no request', async () => {
+test('logs ephemeral ports, ignores SIGUSR1 and survives a closed log pipe', async () => {
   const ports = { ...(await freeServicePorts()), http: 0, debug: 0 };
   await using service = await spawnService({ files: FILES, ports });
-  const portOf = (listener: string): Promise<string> =>
+  const waitForPort = (listener: string): Promise<string> =>
     until(
       () => new RegExp(`listener=${listener} port=(\\d+)`).exec(service.child.output)?.[1] ?? '',
       (port) => port !== '',
     );
-  expect((await fetch(`http://127.0.0.1:${await portOf('HTTP')}/healthcheck`)).status).toBe(200);
-  expect(await portOf('debug')).not.toBe('0');
+  expect((await fetch(`http://127.0.0.1:${await waitForPort('HTTP')}/healthcheck`)).status).toBe(
+    200,
+  );
+  expect(await waitForPort('debug')).not.toBe('0');
   await until(
     () => service.child.output,
     (output) => output.includes('weir serves'),
   );
 
-  // Node would open a debugger, and say so.
+  // By default, Node would start its debugger and log that.
   service.child.signal('SIGUSR1');
-  expect((await fetch(`http://127.0.0.1:${await portOf('HTTP')}/healthcheck`)).status).toBe(200);
+  expect((await fetch(`http://127.0.0.1:${await waitForPort('HTTP')}/healthcheck`)).status).toBe(
+    200,
+  );
   expect(service.child.output).not.toContain('Debugger');
 
   service.child.closeLog();
-  // Each of these is a line in the log.
+  // Each failed load writes a log line.
   for (let errors = 1; errors <= 3; errors++) {
     service.write('shop.yaml', `domain: shop\n${'x: 1\n'.repeat(errors)}`);
     await until(
@@ -54,11 +59,11 @@ test('free ports are logged, no signal opens a debugger, and a reader of the log
 });
 
 test.each(LISTENERS)(
-  'told to stop it reports NOT_SERVING to who watches, checks or asks by HTTP, and answers calls under way (%s)',
+  'reports NOT_SERVING while draining and completes calls in flight (%s)',
   async (listener) => {
     await using redis = await startRedis();
     await using gate = await Gate.open(redis.port);
-    // Until then all that follows must have been asked.
+    // The checks below must finish within the drain delay.
     const env = { DRAIN_DELAY: '4s', REDIS_TIMEOUT: '60s', GRPC_LISTENER: listener };
     await using service = await startService({ files: FILES, redisPort: gate.port, env });
     using client = new RlsClient(service.ports.grpc, 60_000);
@@ -79,7 +84,7 @@ test.each(LISTENERS)(
     expect(await client.health('')).toBe('NOT_SERVING');
     const health = await fetch(`http://127.0.0.1:${service.ports.http}/healthcheck`);
     expect(health.status).toBe(500);
-    // Until DRAIN_DELAY is over, who has not heard of it yet is still answered.
+    // New calls are still served during DRAIN_DELAY.
     expect(await client.shouldRateLimit(REQUEST)).toHaveProperty('response.overallCode', 'OK');
 
     const charged = gate.hold();
@@ -87,7 +92,7 @@ test.each(LISTENERS)(
     await charged;
     await until(
       () => isListening(service.ports.grpc),
-      (is) => !is,
+      (isOpen) => !isOpen,
     );
     gate.release();
     expect(await answer).toHaveProperty('response.statuses.0.limitRemaining', 98);
@@ -95,7 +100,7 @@ test.each(LISTENERS)(
   },
 );
 
-test('a call that never ends is cut after DRAIN_TIMEOUT, and the process still ends', async () => {
+test('cuts a hanging call after DRAIN_TIMEOUT and exits', async () => {
   await using redis = await startRedis();
   await using gate = await Gate.open(redis.port);
   const env = { REDIS_TIMEOUT: '60s', DRAIN_TIMEOUT: '500ms' };
@@ -106,11 +111,11 @@ test('a call that never ends is cut after DRAIN_TIMEOUT, and the process still e
   await charged;
   const stopped = performance.now();
   expect(await service.stop()).toEqual(STOPPED);
-  expect(performance.now() - stopped).toBeLessThan(10_000);
+  expectFasterThan(performance.now() - stopped, 10_000);
   expect(await answer).toHaveProperty('error');
 });
 
-test('settings that make no sense end it with 2, and all of them are named', async () => {
+test('exits with 2 and names every invalid setting', async () => {
   const env = {
     NEAR_LIMIT_RATIO: '7',
     GRPC_MAX_CONNECTION_AGE: 'soon',
@@ -125,7 +130,7 @@ test('settings that make no sense end it with 2, and all of them are named', asy
 });
 
 test.each(['grpc', 'http', 'debug', 'metrics'] as const)(
-  'a taken %s port ends it with 1 and a message that names it',
+  'exits with 1 and names the %s port if it is in use',
   async (name) => {
     const ports = await freeServicePorts();
     const taken = createServer();
@@ -139,7 +144,7 @@ test.each(['grpc', 'http', 'debug', 'metrics'] as const)(
   },
 );
 
-test('told to stop while it still waits for Redis it ends with 0', async () => {
+test('exits with 0 when stopped while waiting for Redis', async () => {
   const { grpc: closedPort } = await freeServicePorts();
   await using service = await spawnService({ files: FILES, redisPort: closedPort });
   await until(
@@ -151,7 +156,7 @@ test('told to stop while it still waits for Redis it ends with 0', async () => {
   expect(await isListening(service.ports.grpc)).toBe(false);
 });
 
-test('what a setting does not do here is told at start, whatever the log level; DISABLE_STATS serves no metrics anywhere', async () => {
+test('reports ignored settings at any log level and serves no metrics with DISABLE_STATS', async () => {
   const env = { REDIS_POOL_SIZE: '20', LOG_LEVEL: 'error', DISABLE_STATS: 'true' };
   await using service = await startService({ files: FILES, env });
   expect(service.child.output).toContain('REDIS_POOL_SIZE');

@@ -1,12 +1,12 @@
-/** A limit by the calendar of a place, through the whole service: how long it lasts, and where it is shown. */
+/** Tests a calendar limit with a time zone: its reset time and its /rlconfig entry. */
 import { expect, test } from 'vitest';
-import { startRedis } from '../support/redis-server.ts';
-import { RlsClient } from '../support/rls-client.ts';
+import { RlsClient } from '../support/clients/rls-client.ts';
+import { startRedis } from '../support/redis/redis-server.ts';
 import { startService } from '../support/service.ts';
-import { roomInWindow } from '../support/window.ts';
+import { ensureTimeInWindow } from '../support/window.ts';
 
 const DAY_SECONDS = 86_400;
-/** India's clocks are never changed. */
+/** India has no daylight saving time. */
 const OFFSET_SECONDS = 5.5 * 3600;
 const LIMITS = `domain: shop
 timezone: Asia/Kolkata
@@ -14,15 +14,15 @@ descriptors: [{ key: user, rate_limit: { unit: day, calendar: true, requests_per
 `;
 const REQUEST = { domain: 'shop', descriptors: [{ entries: [{ key: 'user', value: 'ann' }] }] };
 
-/** Until midnight there. */
+/** Returns the seconds until midnight in India. */
 const secondsLeft = (): number =>
   DAY_SECONDS - ((Date.now() / 1000 + OFFSET_SECONDS) % DAY_SECONDS);
 
 test.each([
   ['in memory', false, 'exact'],
   ['in Redis', true, 'exact'],
-  ["in Redis, by the reference's keys", true, 'reference'],
-])('%s', async (_name, isOnRedis, KEY_FORMAT) => {
+  ['in Redis with KEY_FORMAT=reference', true, 'reference'],
+])('resets at local midnight %s', async (_name, isOnRedis, KEY_FORMAT) => {
   await using redis = isOnRedis ? await startRedis() : null;
   await using service = await startService({
     files: { 'shop.yaml': LIMITS },
@@ -30,10 +30,10 @@ test.each([
     env: { KEY_FORMAT },
   });
   using client = new RlsClient(service.ports.grpc);
-  // Midnight there is half past an hour of UTC.
-  await roomInWindow(1800, 10);
+  // Midnight in India falls on a UTC half hour.
+  await ensureTimeInWindow(1800, 10);
   const codes: unknown[] = [];
-  for (let asked = 0; asked < 3; asked += 1) {
+  for (let sent = 0; sent < 3; sent += 1) {
     const earliest = secondsLeft();
     const { response } = (await client.shouldRateLimit(REQUEST)) as {
       response: { overallCode: string; statuses: { durationUntilReset: string }[] };

@@ -1,10 +1,11 @@
-/** What callers see while Redis is away, and when it is back: the whole service against a real Redis. */
+/** Tests what callers see during and after a Redis outage. */
 import { expect, test } from 'vitest';
 import { until } from '../support/child.ts';
-import { startInnerService } from '../support/inner-service.ts';
-import { startRedis } from '../support/redis-server.ts';
-import { RlsClient } from '../support/rls-client.ts';
+import { RlsClient } from '../support/clients/rls-client.ts';
+import { startInProcessService } from '../support/in-process-service.ts';
+import { startRedis } from '../support/redis/redis-server.ts';
 import { type Service, startService } from '../support/service.ts';
+import { expectFasterThan } from '../support/timing.ts';
 
 const FILES = {
   'shop.yaml': `
@@ -13,22 +14,20 @@ descriptors:
   - { key: user, rate_limit: { unit: day, requests_per_unit: 100 } }
 `,
 };
-const TIMEOUT_MS = 300;
-const ENV = {
-  REDIS_TIMEOUT: `${TIMEOUT_MS}ms`,
-  LIMIT_RESPONSE_HEADERS_ENABLED: 'true',
-};
-/** Beyond the deadline, on a machine that is busy with other tests. */
+/** For the test with a frozen Redis. A healthy Redis must respond within it, even on a busy machine. */
+const TIMEOUT_MS = 1_500;
+const ENV = { LIMIT_RESPONSE_HEADERS_ENABLED: 'true' };
+/** The tolerance beyond the deadline for a busy machine. */
 const MARGIN_MS = 700;
 
-interface Asked {
+interface CheckResult {
   readonly code: string;
   readonly remaining: number;
   readonly degraded: string | null;
   readonly tookMs: number;
 }
 
-async function ask(client: RlsClient, user = 'ann'): Promise<Asked> {
+async function check(client: RlsClient, user = 'ann'): Promise<CheckResult> {
   const since = performance.now();
   const answer = await client.shouldRateLimit({
     domain: 'shop',
@@ -54,85 +53,85 @@ async function ask(client: RlsClient, user = 'ann'): Promise<Asked> {
   };
 }
 
-/** Awaits that Redis is asked for everything again. */
-async function recovered(service: Service): Promise<void> {
+/** Waits until the breaker is closed. */
+async function waitForRecovery(service: Service): Promise<void> {
   await until(
     () => service.metricSum('weir_breaker_closed', 'class="check"'),
     (closed) => closed === 1,
   );
 }
 
-/** Charged afterwards, or found to have been charged when their reply was waited for. */
-function hitsReplayed(service: Service, hits: number): Promise<number> {
-  const told = ['replayed', 'confirmed'].map((how) => `weir_local_hits_${how}_total`);
+/** Waits until this many hits are replayed or confirmed. */
+function waitForReplay(service: Service, hits: number): Promise<number> {
+  const metrics = ['replayed', 'confirmed'].map((how) => `weir_local_hits_${how}_total`);
   return until(
     async () => {
-      const values = await Promise.all(told.map((metric) => service.metric(metric)));
+      const values = await Promise.all(metrics.map((metric) => service.metric(metric)));
       return values.reduce((sum, value) => sum + value, 0);
     },
     (value) => value >= hits,
   );
 }
 
-test('a Redis that is killed costs no error, and is told afterwards what was admitted', async () => {
+test('returns no errors while Redis is down and replays the allowed hits', async () => {
   const first = await startRedis();
   await using service = await startService({ files: FILES, redisPort: first.port, env: ENV });
   using client = new RlsClient(service.ports.grpc);
-  expect(await ask(client)).toMatchObject({ code: 'OK', remaining: 99, degraded: null });
+  expect(await check(client)).toMatchObject({ code: 'OK', remaining: 99, degraded: null });
 
   await first.kill();
-  const away = [];
-  for (let i = 0; i < 20; i += 1) away.push(await ask(client));
-  expect(away.map(({ code }) => code)).toEqual(away.map(() => 'OK'));
-  expect(away.filter(({ degraded }) => degraded === null)).toEqual([]);
-  expect(Math.max(...away.map(({ tookMs }) => tookMs))).toBeLessThan(TIMEOUT_MS + MARGIN_MS);
+  const duringOutage = [];
+  for (let i = 0; i < 20; i += 1) duringOutage.push(await check(client));
+  expect(duringOutage.map(({ code }) => code)).toEqual(duringOutage.map(() => 'OK'));
+  expect(duringOutage.filter(({ degraded }) => degraded === null)).toEqual([]);
+  expectFasterThan(Math.max(...duringOutage.map(({ tookMs }) => tookMs)), MARGIN_MS);
 
   await using second = await startRedis({ port: first.port });
-  await recovered(service);
+  await waitForRecovery(service);
   const unknown = await service.metric('weir_local_hits_unknown_total');
-  await hitsReplayed(service, 20 - unknown);
-  // The new Redis knows nothing of the hit before, but all that was admitted without it.
-  const after = await ask(client);
+  await waitForReplay(service, 20 - unknown);
+  // The new Redis lacks the first hit but has those allowed during the outage.
+  const after = await check(client);
   expect(after).toMatchObject({ code: 'OK', degraded: null });
   expect(after.remaining).toBe(100 - (20 - unknown) - 1);
   expect(second.port).toBe(first.port);
 });
 
-test('callers that give up at once keep nobody else from being counted in Redis', async () => {
+test('keeps counting in Redis while other callers time out immediately', async () => {
   await using redis = await startRedis();
   await using service = await startService({ files: FILES, redisPort: redis.port, env: ENV });
   using client = new RlsClient(service.ports.grpc);
-  using hasty = new RlsClient(service.ports.grpc, 1);
-  expect(await ask(client)).toMatchObject({ remaining: 99, degraded: null });
+  using impatient = new RlsClient(service.ports.grpc, 1);
+  expect(await check(client)).toMatchObject({ remaining: 99, degraded: null });
   await until(
     async () => {
-      await Promise.all(Array.from({ length: 10 }, () => ask(hasty)));
+      await Promise.all(Array.from({ length: 10 }, () => check(impatient)));
       return service.metric('weir_degraded_charges_total{mode="local",reason="timeout"}');
     },
     (timeouts) => timeouts >= 40,
-    20_000,
   );
-  expect(await ask(client, 'bob')).toMatchObject({ code: 'OK', degraded: null });
-  await recovered(service);
+  expect(await check(client, 'bob')).toMatchObject({ code: 'OK', degraded: null });
+  await waitForRecovery(service);
 });
 
-test('a Redis that hangs is answered for within the deadline, and asked again when it wakes up', async () => {
+test('responds within the deadline while Redis hangs and uses it again afterward', async () => {
   await using redis = await startRedis();
-  await using service = await startService({ files: FILES, redisPort: redis.port, env: ENV });
+  const env = { ...ENV, REDIS_TIMEOUT: `${TIMEOUT_MS}ms` };
+  await using service = await startService({ files: FILES, redisPort: redis.port, env });
   using client = new RlsClient(service.ports.grpc);
-  expect(await ask(client)).toMatchObject({ remaining: 99, degraded: null });
+  expect(await check(client)).toMatchObject({ remaining: 99, degraded: null });
 
   redis.freeze();
-  const away = [];
-  for (let i = 0; i < 10; i += 1) away.push(await ask(client));
+  const duringOutage = [];
+  for (let i = 0; i < 10; i += 1) duringOutage.push(await check(client));
   redis.thaw();
-  expect(away.map(({ code }) => code)).toEqual(away.map(() => 'OK'));
-  expect(Math.max(...away.map(({ tookMs }) => tookMs))).toBeLessThan(TIMEOUT_MS + MARGIN_MS);
-  await recovered(service);
+  expect(duringOutage.map(({ code }) => code)).toEqual(duringOutage.map(() => 'OK'));
+  expectFasterThan(Math.max(...duringOutage.map(({ tookMs }) => tookMs)), TIMEOUT_MS + MARGIN_MS);
+  await waitForRecovery(service);
   const unknown = await service.metric('weir_local_hits_unknown_total');
-  await hitsReplayed(service, 10 - unknown);
-  const { remaining } = await ask(client);
-  // Calls of unknown outcome may have been made by Redis or not; nothing was charged twice.
+  await waitForReplay(service, 10 - unknown);
+  const { remaining } = await check(client);
+  // Calls with an unknown outcome may or may not have been charged, but never twice.
   expect(remaining).toBeGreaterThanOrEqual(100 - 1 - 10 - 1);
   expect(remaining).toBeLessThanOrEqual(100 - 1 - (10 - unknown) - 1);
 });
@@ -140,27 +139,27 @@ test('a Redis that hangs is answered for within the deadline, and asked again wh
 test.each([
   ['open', { code: 'OK', degraded: 'unavailable' }],
   ['closed', { code: 'OVER_LIMIT', degraded: 'unavailable' }],
-] as const)('STORE_FAILURE_MODE=%s', async (mode, want) => {
+] as const)('STORE_FAILURE_MODE=%s', async (mode, expected) => {
   const redis = await startRedis();
   const env = { ...ENV, STORE_FAILURE_MODE: mode };
-  await using service = await startInnerService({ files: FILES, redisPort: redis.port, env });
+  await using service = await startInProcessService({ files: FILES, redisPort: redis.port, env });
   using client = new RlsClient(service.ports.grpc);
   await redis.kill();
   await until(
-    () => ask(client),
+    () => check(client),
     ({ degraded }) => degraded !== null,
   );
-  const answer = await ask(client);
-  expect(answer.code).toBe(want.code);
+  const answer = await check(client);
+  expect(answer.code).toBe(expected.code);
   expect(answer.degraded).not.toBeNull();
 });
 
 test('STORE_FAILURE_MODE=error fails the call with UNAVAILABLE, for Envoy to decide', async () => {
   const redis = await startRedis();
   const env = { ...ENV, STORE_FAILURE_MODE: 'error' };
-  await using service = await startInnerService({ files: FILES, redisPort: redis.port, env });
+  await using service = await startInProcessService({ files: FILES, redisPort: redis.port, env });
   using client = new RlsClient(service.ports.grpc);
   await redis.kill();
-  const { code } = await ask(client);
+  const { code } = await check(client);
   expect(JSON.parse(code)).toMatchObject({ error: { code: 14 } });
 });

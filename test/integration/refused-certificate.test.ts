@@ -1,14 +1,14 @@
 /**
- * A Redis whose certificate is refused: local answers cover it, so everything else must tell. Not health: a replica
- * without Redis still limits, and taking all of them out of rotation would let every request pass.
+ * Local counting hides a rejected Redis certificate, so logs and metrics must report it. Health must not, because
+ * removing every replica would allow all requests.
  */
 import { expect, test } from 'vitest';
 import { startTlsFront } from '../counters/redis/tls-front.ts';
 import { until } from '../support/child.ts';
-import { startRedis } from '../support/redis-server.ts';
+import { startRedis } from '../support/redis/redis-server.ts';
 import { startService } from '../support/service.ts';
 
-test('is loud in the log and the metrics, and not in health', async () => {
+test('reports a rejected Redis certificate in the log and metrics but stays healthy', async () => {
   await using redis = await startRedis();
   await using front = await startTlsFront(redis.port);
   await using service = await startService({
@@ -25,9 +25,9 @@ test('is loud in the log and the metrics, and not in health', async () => {
     (count) => count > 3,
   );
   const lines = service.child.output.trim().split('\n');
-  // No library writes a line of its own.
-  const told = lines.map((line) => JSON.parse(line) as Record<string, unknown>);
-  const errors = told.filter(({ level }) => level === 'error');
+  // Every line is JSON, so no library logged on its own.
+  const entries = lines.map((line) => JSON.parse(line) as Record<string, unknown>);
+  const errors = entries.filter(({ level }) => level === 'error');
   expect(errors[0]).toMatchObject({ '@message': 'redis failed', class: 'tls' });
   expect(errors[0]?.['advice']).toContain('REDIS_TLS_CACERT');
 });

@@ -1,4 +1,4 @@
-/** Leased limits whose leader has a disk that takes 300 ms for each entry: longer than any request waits. */
+/** Tests leased limits when the leader's disk takes 300 ms per entry, which is longer than a request waits. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -8,9 +8,9 @@ import { until } from '../support/child.ts';
 import { spawnService } from '../support/service.ts';
 
 const LIMIT = '{ unit: day, requests_per_unit: 1000000, quota: leased }';
-/** Limits that the file names in full are known to the leader before their first request, and nobody has a share. */
-const NAMED = Array.from({ length: 10 }, (_, at) => `named${at}`);
-const OTHERS = Array.from({ length: 20 }, (_, at) => `other${at}`);
+/** The leader knows fully specified limits before their first request, but no replica has a share yet. */
+const NAMED = Array.from({ length: 10 }, (_, index) => `named${index}`);
+const OTHERS = Array.from({ length: 20 }, (_, index) => `other${index}`);
 const file = (mode: string): string =>
   [
     'domain: shop',
@@ -30,7 +30,7 @@ test.each([
   ['local', 'OK'],
   ['closed', 'OVER_LIMIT'],
 ])(
-  'the first requests of unused limits are answered by the failure mode %s: %s',
+  'applies failure mode %s to the first requests of unused limits: %s',
   async (mode, code) => {
     const directory = mkdtempSync(join(tmpdir(), 'weir-slow-'));
     await using service = await spawnService({
@@ -38,7 +38,7 @@ test.each([
       env: { QUOTA_DATA_DIR: join(directory, 'quota'), ...brokenBy('a disk takes long') },
     });
     await service.child.ready(async () => service.child.output.includes('weir serves'));
-    const ask = async (tenant: string): Promise<string> => {
+    const check = async (tenant: string): Promise<string> => {
       const response = await fetch(`http://127.0.0.1:${service.ports.http}/json`, {
         method: 'POST',
         body: JSON.stringify({
@@ -51,12 +51,12 @@ test.each([
     const metrics = async (): Promise<string> =>
       (await fetch(`http://127.0.0.1:${service.ports.debug}/metrics`)).text();
     const codes: string[] = [];
-    // While a session is opened, and then with a lease.
-    for (const tenant of OTHERS) codes.push(await ask(tenant));
+    // The first batch arrives while the session opens, and the second with a lease.
+    for (const tenant of OTHERS) codes.push(await check(tenant));
     await until(metrics, (text) => /^weir_quota_leased 1$/m.test(text), 20_000);
-    for (const tenant of NAMED) codes.push(await ask(tenant));
+    for (const tenant of NAMED) codes.push(await check(tenant));
     expect(codes).toEqual(Array(30).fill(code));
-    // What was admitted so is charged: then the share answers.
+    // Hits allowed by the failure mode are later charged to the share.
     if (mode !== 'closed') {
       const paid = /^weir_quota_local_hits_total\{outcome="paid"\} 30$/m;
       await until(metrics, (text) => paid.test(text), 20_000);

@@ -1,8 +1,8 @@
-/** A service that sends its metrics to statsd, each count once, the last ones too. */
+/** Checks that each count reaches statsd exactly once, including at shutdown. */
 import { expect, test } from 'vitest';
-import { startRedis } from '../support/redis-server.ts';
+import { startRedis } from '../support/redis/redis-server.ts';
+import { startStatsd } from '../support/servers/statsd-server.ts';
 import { startService } from '../support/service.ts';
-import { startStatsd } from '../support/statsd-server.ts';
 
 const FILES = {
   'shop.yaml': `
@@ -13,8 +13,8 @@ descriptors:
 };
 const REQUEST = { domain: 'shop', descriptors: [{ entries: [{ key: 'user', value: 'ann' }] }] };
 
-/** What came, summed by name. */
-function sums(lines: readonly string[]): Record<string, number> {
+/** Sums the received counters by name. */
+function sumCounters(lines: readonly string[]): Record<string, number> {
   const found: Record<string, number> = {};
   for (const line of lines) {
     const [, name = '', value] = /^(.*):(\d+)\|c$/.exec(line) ?? [];
@@ -23,7 +23,7 @@ function sums(lines: readonly string[]): Record<string, number> {
   return found;
 }
 
-test.each([1, 2])('with %i process(es)', async (workers) => {
+test.each([1, 2])('sends each count once with WORKERS=%i', async (workers) => {
   await using statsd = await startStatsd();
   await using redis = await startRedis();
   await using service = await startService({
@@ -48,7 +48,7 @@ test.each([1, 2])('with %i process(es)', async (workers) => {
   service.child.signal('SIGTERM');
   expect(await service.child.exited).toEqual({ code: 0, signal: null });
   const rule = 'ratelimit.service.rate_limit.shop.user';
-  expect(sums(statsd.lines)).toMatchObject({
+  expect(sumCounters(statsd.lines)).toMatchObject({
     [`${rule}.total_hits.__env=prod`]: 7,
     [`${rule}.over_limit.__env=prod`]: 2,
     'ratelimit.service.config_load_success.__env=prod': 1,

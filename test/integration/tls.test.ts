@@ -17,7 +17,7 @@ const TLS = {
 const HEALTH_CHECK = '/grpc.health.v1.Health/Check';
 const NOTHING = new Uint8Array(0);
 
-function clientOf(port: number, name: string): RawClient {
+function createClient(port: number, name: string): RawClient {
   const pem = (file: string): Buffer => readFileSync(`${PEMS}${file}.pem`);
   const creds = credentials.createSsl(pem('ca'), pem(`${name}.key`), pem(name));
   return new RawClient(`localhost:${port}`, creds);
@@ -26,10 +26,10 @@ function clientOf(port: number, name: string): RawClient {
 test.each([
   ['native', true],
   ['grpc-js', false],
-])('the %s listener lets in who carries the name, and nobody else', async (listener, isCounted) => {
+])('the %s listener accepts only clients with the required SAN', async (listener, isCounted) => {
   await using service = await startService({ env: { ...TLS, GRPC_LISTENER: listener } });
-  const envoy = clientOf(service.ports.grpc, 'envoy');
-  const stranger = clientOf(service.ports.grpc, 'stranger');
+  const envoy = createClient(service.ports.grpc, 'envoy');
+  const stranger = createClient(service.ports.grpc, 'stranger');
   expect((await envoy.call(HEALTH_CHECK, NOTHING)).code).toBe(status.OK);
   expect((await stranger.call(HEALTH_CHECK, NOTHING)).code).toBe(status.UNAUTHENTICATED);
   const page = await service.get('metrics', '/metrics');

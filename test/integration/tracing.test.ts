@@ -1,13 +1,13 @@
-/** Traces of the whole service, as a collector gets them. */
+/** Tests the traces that a collector receives from the service. */
 import { beforeAll, describe, expect, test } from 'vitest';
+import { RlsClient } from '../support/clients/rls-client.ts';
+import { type RedisServer, startRedis } from '../support/redis/redis-server.ts';
 import {
   type OtlpSink,
   type ReceivedSpan,
   startOtlpGrpcSink,
   startOtlpSink,
-} from '../support/otlp-sink.ts';
-import { type RedisServer, startRedis } from '../support/redis-server.ts';
-import { RlsClient } from '../support/rls-client.ts';
+} from '../support/servers/otlp-sink.ts';
 import { type Service, startService } from '../support/service.ts';
 
 const CALL = 'envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit';
@@ -24,7 +24,7 @@ descriptors:
   - { key: ip, rate_limit: { unit: day, requests_per_unit: 100 } }
 `,
 };
-const ASKED = {
+const REQUEST = {
   domain: 'shop',
   descriptors: [
     { entries: [{ key: 'user', value: 'ann' }] },
@@ -39,38 +39,38 @@ interface Running {
   readonly redis: RedisServer;
 }
 
-/** What `ask` leads to at the collector once the service has stopped, which sends what waits. */
-async function traced(
+/** Runs `act`, stops the service to flush its spans and returns them. */
+async function collectSpans(
   env: Readonly<Record<string, string>>,
-  ask: (running: Running) => Promise<unknown>,
+  act: (running: Running) => Promise<unknown>,
 ): Promise<readonly ReceivedSpan[]> {
-  await using parts = new AsyncDisposableStack();
-  const redis = parts.use(await startRedis());
+  await using resources = new AsyncDisposableStack();
+  const redis = resources.use(await startRedis());
   const isGrpc = env['TRACING_EXPORTER_PROTOCOL'] === 'grpc';
-  const sink = parts.use(await (isGrpc ? startOtlpGrpcSink() : startOtlpSink()));
-  const service = parts.use(
+  const sink = resources.use(await (isGrpc ? startOtlpGrpcSink() : startOtlpSink()));
+  const service = resources.use(
     await startService({
       files: FILES,
       redisPort: redis.port,
       env: { TRACING_ENABLED: 'true', OTEL_EXPORTER_OTLP_ENDPOINT: sink.url, ...env },
     }),
   );
-  const client = parts.use(new RlsClient(service.ports.grpc));
-  await ask({ sink, service, client, redis });
+  const client = resources.use(new RlsClient(service.ports.grpc));
+  await act({ sink, service, client, redis });
   expect(await service.stop()).toEqual({ code: 0, signal: null });
   return sink.spans;
 }
 
-/** `span <- parent`, in order of their beginning. */
-function tree(spans: readonly ReceivedSpan[]): string[] {
+/** Formats each span as `span <- parent`, ordered by start time. */
+function formatTree(spans: readonly ReceivedSpan[]): string[] {
   const names = new Map(spans.map(({ spanId, name }) => [spanId, name]));
   return spans
-    .toSorted((a, b) => Number(a.fromNs - b.fromNs))
+    .toSorted((a, b) => Number(a.startNs - b.startNs))
     .map(({ name, parentId }) => `${name} <- ${names.get(parentId) ?? parentId}`);
 }
 
 describe.each(['native', 'grpc-js'])('calls to the %s listener', (listener) => {
-  const whole = (parent: string) => [
+  const buildExpectedTree = (parent: string) => [
     `${CALL} <- ${parent}`,
     `${DECISION} <- ${CALL}`,
     `${REDIS} <- ${CALL}`,
@@ -79,9 +79,9 @@ describe.each(['native', 'grpc-js'])('calls to the %s listener', (listener) => {
 
   beforeAll(async () => {
     const env = { GRPC_LISTENER: listener, TRACING_SERVICE_NAMESPACE: 'edge' };
-    spans = await traced(env, async ({ client }) => {
+    spans = await collectSpans(env, async ({ client }) => {
       const ask = (headers: Record<string, string>) =>
-        client.shouldRateLimit(ASKED, undefined, headers);
+        client.shouldRateLimit(REQUEST, undefined, headers);
       await ask({ traceparent: `00-${TRACE}-${SPAN}-01` });
       await ask({ traceparent: `00-${TRACE}-${SPAN}-00` });
       await ask({ b3: `${TRACE}-${SPAN}-1` });
@@ -89,18 +89,18 @@ describe.each(['native', 'grpc-js'])('calls to the %s listener', (listener) => {
       await ask({ b3: '0' });
       await ask({ 'x-b3-traceid': TRACE, 'x-b3-spanid': SPAN, 'x-b3-sampled': '1' });
       await ask({ 'x-b3-traceid': TRACE, 'x-b3-spanid': SPAN, 'x-b3-sampled': '0' });
-      await ask({ traceparent: 'of no use, but long enough to have its flag at 54: 1111111' });
+      await ask({ traceparent: 'malformed, but long enough to have its flag at 54: 1111111' });
       await ask({});
     });
   });
 
-  test('have the spans and parents of the reference; callers decide, and the rest is traced', () => {
-    expect(tree(spans)).toEqual([SPAN, SPAN, SPAN, '', ''].flatMap(whole));
+  test("have the span tree of envoyproxy/ratelimit and follow the caller's sampling decision", () => {
+    expect(formatTree(spans)).toEqual([SPAN, SPAN, SPAN, '', ''].flatMap(buildExpectedTree));
     const ids = new Set(spans.map(({ traceId }) => traceId));
     expect([ids.size, ids.has(TRACE)]).toEqual([3, true]);
   });
 
-  test('say what was decided, and nothing of what descriptors hold', () => {
+  test('record the decision but no descriptor values', () => {
     const [call, decision, redis] = [CALL, DECISION, REDIS].map((name) =>
       spans.filter((span) => span.name === name).map(({ attributes }) => attributes),
     );
@@ -122,19 +122,19 @@ describe.each(['native', 'grpc-js'])('calls to the %s listener', (listener) => {
     });
   });
 
-  test('have times within those of their parents', () => {
+  test("have spans nested within their parents' times", () => {
     const byId = new Map(spans.map((span) => [span.spanId, span]));
     for (const span of spans) {
-      expect(span.toNs).toBeGreaterThan(span.fromNs);
+      expect(span.endNs).toBeGreaterThan(span.startNs);
       const parent = byId.get(span.parentId);
       if (parent === undefined) continue;
-      expect(span.fromNs).toBeGreaterThanOrEqual(parent.fromNs);
-      expect(span.toNs).toBeLessThanOrEqual(parent.toNs);
+      expect(span.startNs).toBeGreaterThanOrEqual(parent.startNs);
+      expect(span.endNs).toBeLessThanOrEqual(parent.endNs);
     }
   });
 });
 
-test('with a rate of 0 only callers that are sampled are traced; spans go by gRPC too, have old names, and say by which failure mode a request was answered', async () => {
+test('traces only sampled callers at rate 0, with gRPC export, legacy attributes and the degradation reason', async () => {
   const env = {
     TRACING_SAMPLING_RATE: '0',
     TRACING_EXPORTER_PROTOCOL: 'grpc',
@@ -142,18 +142,18 @@ test('with a rate of 0 only callers that are sampled are traced; spans go by gRP
     STORE_FAILURE_MODE: 'open',
   };
   const sampled = { traceparent: `00-${TRACE}-${SPAN}-01` };
-  const spans = await traced(env, async ({ client, service, sink, redis }) => {
-    await client.shouldRateLimit(ASKED);
+  const spans = await collectSpans(env, async ({ client, service, sink, redis }) => {
+    await client.shouldRateLimit(REQUEST);
     await service.get('http', '/healthcheck');
-    await client.shouldRateLimit(ASKED, undefined, sampled);
+    await client.shouldRateLimit(REQUEST, undefined, sampled);
     expect(await sink.received(3)).toHaveLength(3);
     await redis.kill();
-    await client.shouldRateLimit(ASKED);
-    await client.shouldRateLimit(ASKED, undefined, sampled);
+    await client.shouldRateLimit(REQUEST);
+    await client.shouldRateLimit(REQUEST, undefined, sampled);
   });
   expect(new Set(spans.map(({ traceId }) => traceId))).toEqual(new Set([TRACE]));
   const attributes = spans.map((span) => span.attributes);
-  expect(attributes.filter((each) => 'weir.degraded' in each)).toEqual([
+  expect(attributes.filter((spanAttributes) => 'weir.degraded' in spanAttributes)).toEqual([
     expect.objectContaining({ 'weir.code': 'OK', 'weir.degraded': expect.any(String) }),
   ]);
   expect(attributes).toContainEqual(
@@ -167,13 +167,13 @@ test('with a rate of 0 only callers that are sampled are traced; spans go by gRP
   );
 });
 
-test('/json has a trace of its own, by workers too; texts are told when they are asked for', async () => {
+test('traces /json in workers and includes the request text when enabled', async () => {
   const env = { TRACING_REQUEST_TEXT: 'true', WORKERS: '2' };
-  const spans = await traced(env, async ({ service }) => {
+  const spans = await collectSpans(env, async ({ service }) => {
     const url = `http://127.0.0.1:${service.ports.http}/json`;
-    await fetch(url, { method: 'POST', body: JSON.stringify(ASKED) });
+    await fetch(url, { method: 'POST', body: JSON.stringify(REQUEST) });
   });
-  expect(tree(spans)).toEqual([
+  expect(formatTree(spans)).toEqual([
     `${DECISION} <- `,
     `${REDIS} <- ${DECISION}`,
     `${JSON_REST} <- ${DECISION}`,
@@ -188,7 +188,7 @@ test('/json has a trace of its own, by workers too; texts are told when they are
   expect(JSON.parse(String(response))).toMatchObject({ overallCode: 'OK' });
 });
 
-test('a collector that takes nothing costs no answer; one that hangs costs spans for which there is no room, and no clean end', async () => {
+test('keeps responding when the collector fails, and drops spans when it hangs', async () => {
   let status = 400;
   await using sink = await startOtlpSink(() => status);
   const env = {
@@ -196,21 +196,21 @@ test('a collector that takes nothing costs no answer; one that hangs costs spans
     OTEL_BSP_SCHEDULE_DELAY: '50',
     OTEL_BSP_MAX_QUEUE_SIZE: '3',
   };
-  await traced(env, async ({ client, service }) => {
+  await collectSpans(env, async ({ client, service }) => {
     const count = (result: string): Promise<number> =>
       service.metric(`weir_trace_spans_total{result="${result}"}`);
     const ask = async (): Promise<void> => {
-      expect(await client.shouldRateLimit(ASKED)).toHaveProperty('response');
+      expect(await client.shouldRateLimit(REQUEST)).toHaveProperty('response');
     };
     await ask();
     await sink.received(3);
     await expect.poll(() => count('failed')).toBe(3);
     expect(await count('sent')).toBe(0);
-    expect(service.child.output).toContain('a problem with the export of traces');
+    expect(service.child.output).toContain('failed to export traces');
 
     status = 0;
     await ask();
-    // The export takes them out of the queue, and does not end.
+    // The export dequeues the spans and then hangs.
     await sink.received(6);
     await ask();
     await ask();

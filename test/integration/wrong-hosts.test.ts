@@ -1,16 +1,16 @@
 /**
- * What hosts and operators get wrong, with whole services: a clock that is an hour ahead for a moment, a voter that
- * comes back with an empty disk, another list of voters, a group that is begun anew beside replicas that run.
+ * Tests host and operator mistakes with real services: a clock jump, a lost voter disk, a changed voter list and a
+ * group recreated beside running replicas.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
-import { Fleet, type Replica, untilNumber } from '../faults/quota/fleet.ts';
+import { Fleet, type Replica, waitForMetric } from '../faults/quota/fleet.ts';
 import { pause, until } from '../support/child.ts';
+import { RlsClient } from '../support/clients/rls-client.ts';
 import { freePort } from '../support/free-ports.ts';
-import { RlsClient } from '../support/rls-client.ts';
 import { spawnService } from '../support/service.ts';
 
 const LIMIT = 600;
@@ -25,17 +25,17 @@ descriptors:
 const AHEAD = {
   NODE_OPTIONS: `--import=${fileURLToPath(new URL('../faults/quota/ahead-clock.ts', import.meta.url))}`,
 };
-/** Starts of four processes several times, on a machine that does much else. */
+/** Allows for starting four processes several times on a busy machine. */
 const TEST_MS_MAX = 600_000;
-/** The rest of a window, and ten seconds until the ledger goes back. */
+/** The rest of a window, plus 10 s until the ledger time is set back. */
 const WINDOW_MS_MAX = 120_000;
 const LEASED_MS_MAX = 60_000;
-/** Many elections. */
+/** Long enough for many elections. */
 const LEADERLESS_MS = 10_000;
-/** Between two looks at what is admitted, which cost ten requests and more. */
-const LOOK_MS = 500;
+/** Each poll costs at least 10 requests. */
+const POLL_MS = 500;
 
-/** How many of so many single hits are admitted. */
+/** Sends single hits and returns how many were allowed. */
 async function spend({ target }: Replica, key: string, hits: number): Promise<number> {
   using client = new RlsClient(target.port);
   let admitted = 0;
@@ -49,13 +49,13 @@ async function spend({ target }: Replica, key: string, hits: number): Promise<nu
   return admitted;
 }
 
-/** What a voter knows to be used, or lent for good. */
-async function takenOfYear(voter: Replica): Promise<number> {
+/** Returns the hits that a voter records as used or permanently granted. */
+async function readYearlyTaken(voter: Replica): Promise<number> {
   const [, taken = '0'] = /^limit .* per YEAR, taken=(\d+)$/m.exec(await voter.leases()) ?? [];
   return Number(taken);
 }
 
-/** Its clock is ahead for long enough to use up the limit of a window that is not there yet. */
+/** Sets the clock ahead long enough to exhaust a future window. */
 async function spendAhead(replica: Replica): Promise<void> {
   process.kill(replica.pid, 'SIGUSR2');
   await until(
@@ -65,17 +65,17 @@ async function spendAhead(replica: Replica): Promise<void> {
   process.kill(replica.pid, 'SIGUSR2');
 }
 
-function untilAdmitted(replica: Replica): Promise<number> {
+function waitForAdmitted(replica: Replica): Promise<number> {
   return until(
     () => spend(replica, 'minute', 10),
     (admitted) => admitted === 10,
     WINDOW_MS_MAX,
-    LOOK_MS,
+    POLL_MS,
   );
 }
 
 test(
-  'a replica that is alone, and whose clock was an hour ahead, admits its limit again within two minutes',
+  'a single replica allows hits again within two minutes after its clock was an hour ahead',
   async () => {
     await using fleet = await Fleet.start({
       voters: 0,
@@ -84,35 +84,35 @@ test(
       env: () => AHEAD,
     });
     const [alone] = fleet.replicas as [Replica];
-    await untilNumber(alone, 'weir_quota_leased', (leased) => leased === 1, LEASED_MS_MAX);
+    await waitForMetric(alone, 'weir_quota_leased', (leased) => leased === 1, LEASED_MS_MAX);
     await spendAhead(alone);
-    await untilAdmitted(alone);
+    await waitForAdmitted(alone);
   },
   TEST_MS_MAX,
 );
 
 test(
-  'a group of three bears a wrong clock, a lost disk, another list, and a new beginning',
+  'a group of three survives a wrong clock, a lost disk, a changed voter list and being recreated',
   async () => {
     const root = mkdtempSync(join(tmpdir(), 'weir-hosts-'));
-    const directoryOf = (id: string): string => join(root, id);
-    const wipe = ({ id }: Replica): void => rmSync(directoryOf(id), { recursive: true });
+    const getDataDirectory = (id: string): string => join(root, id);
+    const wipe = ({ id }: Replica): void => rmSync(getDataDirectory(id), { recursive: true });
     await using fleet = await Fleet.start({
       voters: 3,
       lessees: 1,
       files: FILES,
       env: () => AHEAD,
-      directoryOf,
+      getDataDirectory,
     });
     const lessee = fleet.replicas.at(-1) as Replica;
-    await untilNumber(lessee, 'weir_quota_leased', (leased) => leased === 1, LEASED_MS_MAX);
+    await waitForMetric(lessee, 'weir_quota_leased', (leased) => leased === 1, LEASED_MS_MAX);
 
-    // The others' clocks are right, so there is no window of an hour later.
+    // The other clocks are correct, so the ledger does not jump ahead.
     const a = await fleet.leader();
     await spendAhead(a);
-    await untilAdmitted(a);
+    await waitForAdmitted(a);
 
-    // `c` comes back with nothing, and `a` goes: what `a` and `c` had granted is known to nobody who is left.
+    // `c` restarts empty and `a` dies, so no running voter knows what they granted.
     const [b, c] = fleet.voters.filter((voter) => voter !== a) as [Replica, Replica];
     await b.stop();
     let admitted = await spend(lessee, 'year', LIMIT / 2);
@@ -127,13 +127,13 @@ test(
     admitted += await spend(lessee, 'year', 10);
     await a.start();
     await fleet.leader();
-    await untilNumber(lessee, 'weir_quota_leased', (leased) => leased === 1, LEASED_MS_MAX);
+    await waitForMetric(lessee, 'weir_quota_leased', (leased) => leased === 1, LEASED_MS_MAX);
     const leader = await fleet.leader();
-    // What it held when its session ended is lost, and stays taken: half of what was left, if it had asked that quickly.
+    // The share held when the session ended stays taken. It can be up to half of the remainder.
     await until(
       async () => {
         admitted += await spend(lessee, 'year', 50);
-        return takenOfYear(leader);
+        return readYearlyTaken(leader);
       },
       (taken) => taken > 0.9 * LIMIT,
     );
@@ -141,14 +141,14 @@ test(
     expect(admitted).toBeGreaterThan(0.7 * LIMIT);
     expect(admitted).toBeLessThanOrEqual(LIMIT);
 
-    // The list is made shorter, as if to revive what has lost its majority.
+    // An operator shortens the voter list, as if to recover from a lost majority.
     await b.stop();
     await using shortened = await spawnService({
       files: FILES,
       env: {
         QUOTA_PEERS: `${b.id}=127.0.0.1:${await freePort()}`,
         QUOTA_NODE_ID: b.id,
-        QUOTA_DATA_DIR: directoryOf(b.id),
+        QUOTA_DATA_DIR: getDataDirectory(b.id),
       },
     });
     const { code } = await shortened.child.exited;
@@ -157,7 +157,7 @@ test(
       /has the voters 'voter-1', 'voter-2', 'voter-3', but QUOTA_PEERS/,
     );
 
-    // All voters begin anew under the same name, while a replica runs on with what it has heard of the old ledger.
+    // All voters restart empty under the same group name while a lessee remembers the old ledger.
     for (const voter of [a, c]) await voter.stop();
     for (const voter of fleet.voters) wipe(voter);
     await Promise.all(fleet.voters.map((voter) => voter.start()));
@@ -166,7 +166,7 @@ test(
       () => spend(lessee, 'year', 10),
       (hits) => hits === 10,
       LEASED_MS_MAX,
-      LOOK_MS,
+      POLL_MS,
     );
   },
   TEST_MS_MAX,

@@ -1,21 +1,20 @@
 /**
- * Carries an attack of attacks.ts out: `node attacker.ts NAME PORT`, until it is killed. It runs as a
- * process of its own, so that its work is not taken for the service's slowness. Says `under way` once
- * every connection has sent its opening.
+ * Runs one scenario from attacks.ts against a loopback port until killed: `node attacker.ts NAME PORT`. It is a
+ * separate process, so its CPU use does not delay the test's measurements. It prints `under way` once every connection
+ * has opened.
  */
 import { connect, type Socket } from 'node:net';
 import { ATTACKS, type Attack } from './attacks.ts';
 
-/** All that it says. */
-export type AttackerWord = 'under way';
-const UNDER_WAY: AttackerWord = 'under way';
-/** An attacker whose test is gone ends by itself. */
+export type AttackerSignal = 'under way';
+const UNDER_WAY: AttackerSignal = 'under way';
+/** Ends the process if its test has died. */
 const ATTACK_MS_MAX = 30_000;
-/** Connections that the service ends at once are opened again at this pace, each. */
+/** The delay before a closed connection is reopened. */
 const REOPEN_MS = 1;
 
 const attack = ATTACKS.find(({ name }) => name === process.argv[2]);
-if (attack === undefined) throw new Error(`no attack ${process.argv[2]}`);
+if (attack === undefined) throw new Error(`unknown attack ${process.argv[2]}`);
 const port = Number(process.argv[3]);
 let opened = 0;
 
@@ -28,7 +27,7 @@ function open(plan: Attack): void {
     if (++opened === plan.connections) process.stdout.write(`${UNDER_WAY}\n`);
   });
   socket.on('error', () => {});
-  // A side that was closed by the service takes nothing more.
+  // The service has closed its side, so further writes are pointless.
   socket.once('end', () => {
     if (!plan.closes) socket.destroy();
   });
@@ -48,7 +47,7 @@ function begin(socket: Socket, plan: Attack): void {
   let i = 0;
   const pump = (): void => {
     if (socket.destroyed) return;
-    // One write a turn: the attacker reads what it is told, too.
+    // One write per event loop iteration leaves time for reading.
     if (socket.write(next(i++))) setImmediate(pump);
     else socket.once('drain', pump);
   };
@@ -56,9 +55,9 @@ function begin(socket: Socket, plan: Attack): void {
 }
 
 function drip(socket: Socket, bytes: Buffer, everyMs: number): void {
-  let at = 0;
+  let offset = 0;
   const timer = setInterval(() => {
-    if (!socket.destroyed && at < bytes.length) socket.write(bytes.subarray(at, ++at));
+    if (!socket.destroyed && offset < bytes.length) socket.write(bytes.subarray(offset, ++offset));
   }, everyMs);
   socket.once('close', () => clearInterval(timer));
 }

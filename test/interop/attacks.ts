@@ -1,6 +1,6 @@
 /**
- * What peers that mean harm send, as data. Each attack is carried out by a process of its own
- * (attacker.ts) on many connections, which are opened again whenever the service ends them.
+ * Hostile client behaviors that Weir must withstand. attacker.ts runs each on many connections, and reopens those that
+ * the service closes.
  */
 import { gzipSync } from 'node:zlib';
 import { SHOULD_RATE_LIMIT } from '../../src/rpc/should-rate-limit.ts';
@@ -18,28 +18,28 @@ import {
   settings,
   uint32,
   windowUpdate,
-} from '../support/http2-frames.ts';
+} from '../support/clients/http2-frames.ts';
 
 export interface Attack {
   readonly name: string;
   readonly connections: number;
-  /** What each connection begins with. */
+  /** The first bytes of each connection. */
   readonly opening: readonly Uint8Array[];
-  /** What it sends next, for the i-th time, as fast as it is taken; null: nothing more. */
+  /** Returns the next chunk, which is sent as fast as the service accepts it. Null if nothing follows the opening. */
   readonly next: ((i: number) => Uint8Array) | null;
-  /** Sends the opening a byte at a time, one each so many ms; 0: at once. */
+  /** The delay between the bytes of the opening, or 0 to send it in one write. */
   readonly dripMs: number;
-  /** Takes what the service says. */
+  /** Whether the client reads responses. */
   readonly reads: boolean;
-  /** Closes its own side after the opening. */
+  /** Whether the client half-closes after the opening. */
   readonly closes: boolean;
 }
 
-/** A request for the domain `interop` with the entry `attacker` = `x`, which hostile.test.ts limits. */
+/** A request for the domain `interop` with the entry `attacker` = `x`. */
 const REQUEST = Buffer.from('0a07696e7465726f70120f0a0d0a0861747461636b6572120178', 'hex');
 const MESSAGE = message(REQUEST);
 
-/** As large as messages may be, in 1 KB. */
+/** About 1 KB that decompresses to nearly the maximum message size. */
 const BOMB = message(gzipSync(Buffer.alloc(1_000_000)), 1);
 
 const FIELDS = callFields(SHOULD_RATE_LIMIT);
@@ -48,8 +48,8 @@ const GREETING = [PREFACE, settings()];
 const CANCEL = uint32(8);
 const SETTING_WINDOW = 4;
 const WINDOW_MAX = 0x7fff_ffff;
-/** Small frames that go in one write. */
-const AT_ONCE = 100;
+/** The number of small frames per write. */
+const FRAMES_PER_WRITE = 100;
 const FRAME_BYTES_MAX = 16_384;
 
 const DEFAULTS = {
@@ -61,18 +61,18 @@ const DEFAULTS = {
   closes: false,
 } as const satisfies Omit<Attack, 'name'>;
 
-function repeated(bytes: Uint8Array, count = AT_ONCE): () => Uint8Array {
+function repeated(bytes: Uint8Array, count = FRAMES_PER_WRITE): () => Uint8Array {
   const all = Buffer.concat(Array.from({ length: count }, () => bytes));
   return () => all;
 }
 
-/** So many things of one stream each, on streams that were never used. */
+/** Builds each chunk from `count` new streams. */
 function onNewStreams(
   make: (id: number) => Uint8Array,
-  count = AT_ONCE,
+  count = FRAMES_PER_WRITE,
 ): (i: number) => Uint8Array {
   return (i) =>
-    Buffer.concat(Array.from({ length: count }, (_, at) => make(2 * (i * count + at) + 1)));
+    Buffer.concat(Array.from({ length: count }, (_, index) => make(2 * (i * count + index) + 1)));
 }
 
 function callOn(id: number, fields: Fields = FIELDS): Buffer {
@@ -83,25 +83,25 @@ function calls(count: number): Uint8Array {
   return onNewStreams((id) => callOn(id), count)(0);
 }
 
-/** A name and a value of so many bytes that enter the table. */
+/** Encodes a literal header field with incremental indexing. */
 function literal(value: Uint8Array): Buffer {
   const length = value.length < 127 ? [value.length] : [0x7f, ...varint(value.length - 127)];
   return Buffer.concat([Buffer.from([0x40, 1, 0x61, ...length]), value]);
 }
 
-/** RFC 7541, 5.1: what follows a full prefix. */
+/** The continuation bytes of an HPACK integer (RFC 7541, section 5.1). */
 function varint(value: number): number[] {
   return value < 128 ? [value] : [(value & 0x7f) | 0x80, ...varint(value >> 7)];
 }
 
 const LARGE = literal(Buffer.alloc(4000, 0x62));
-/** Names the table's only field as often as a frame holds it: 60 MB of fields. */
+/** A full frame of references to the table's only field, which expands to 60 MB. */
 const REFERENCES = Buffer.alloc(FRAME_BYTES_MAX - BLOCK.length, 0xbe);
 
-/** As many different fields as the table holds, after emptying it. */
+/** Empties the dynamic table and refills it with distinct fields. */
 function thrash(i: number): Buffer {
-  const fields = Array.from({ length: 100 }, (_, at) =>
-    literal(Buffer.from([0x61 + (at % 26), 0x61 + (i % 26)])),
+  const fields = Array.from({ length: 100 }, (_, index) =>
+    literal(Buffer.from([0x61 + (index % 26), 0x61 + (i % 26)])),
   );
   return Buffer.concat([Buffer.from([0x20, 0x3f, 0xe1, 0x1f]), BLOCK, ...fields]);
 }
@@ -121,7 +121,7 @@ export const ATTACKS: readonly Attack[] = [
   },
   {
     ...DEFAULTS,
-    name: 'CONTINUATION without end',
+    name: 'endless CONTINUATION',
     opening: [...GREETING, frame('HEADERS', 1, 0, BLOCK)],
     next: repeated(frame('CONTINUATION', 1, 0, [])),
   },
@@ -148,7 +148,7 @@ export const ATTACKS: readonly Attack[] = [
   { ...DEFAULTS, name: 'PING flood', next: repeated(frame('PING', 0, 0, Buffer.alloc(8))) },
   {
     ...DEFAULTS,
-    name: 'DATA without data',
+    name: 'empty DATA flood',
     opening: [...GREETING, headers(1, FIELDS)],
     next: repeated(bodyFrame(1, Buffer.alloc(0), 0)),
   },
@@ -160,26 +160,26 @@ export const ATTACKS: readonly Attack[] = [
   },
   {
     ...DEFAULTS,
-    name: 'windows opened and shut',
+    name: 'windows opened and closed',
     opening: [PREFACE, settings([SETTING_WINDOW, 0]), calls(900)],
     next: (i) => settings([SETTING_WINDOW, i % 2]),
   },
   {
     ...DEFAULTS,
-    name: 'readers that open no window',
+    name: 'zero-window readers',
     connections: 40,
     opening: [PREFACE, settings([SETTING_WINDOW, 0]), calls(900)],
   },
   {
     ...DEFAULTS,
-    name: 'writers of a byte at a time',
+    name: 'slow writers',
     connections: 300,
     opening: [...GREETING, calls(100)],
     dripMs: 20,
   },
   {
     ...DEFAULTS,
-    name: 'connections that say nothing',
+    name: 'silent connections',
     connections: 500,
     opening: [],
   },
@@ -192,18 +192,18 @@ export const ATTACKS: readonly Attack[] = [
   },
   {
     ...DEFAULTS,
-    name: 'frames beyond their bound',
+    name: 'oversized frames',
     opening: [...GREETING, Buffer.from([0xff, 0xff, 0xff, 0, 0, 0, 0, 0, 1])],
     next: repeated(Buffer.alloc(FRAME_BYTES_MAX), 1),
   },
   {
     ...DEFAULTS,
-    name: 'messages in part',
+    name: 'partial messages',
     connections: 60,
     opening: [
       ...GREETING,
-      ...Array.from({ length: 16 }, (_, at) => {
-        const id = 2 * at + 1;
+      ...Array.from({ length: 16 }, (_, index) => {
+        const id = 2 * index + 1;
         const part = message(Buffer.alloc(900_000)).subarray(0, 64_000);
         const frames = [0, 1, 2, 3].map((n) =>
           bodyFrame(id, part.subarray(n * FRAME_BYTES_MAX, (n + 1) * FRAME_BYTES_MAX), 0),
@@ -214,7 +214,7 @@ export const ATTACKS: readonly Attack[] = [
   },
   {
     ...DEFAULTS,
-    name: 'messages that inflate a thousandfold',
+    name: 'gzip bombs',
     next: onNewStreams(
       (id) =>
         Buffer.concat([headers(id, [...FIELDS, ['grpc-encoding', 'gzip']]), bodyFrame(id, BOMB)]),

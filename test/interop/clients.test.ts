@@ -1,14 +1,15 @@
 /**
- * Clients that others made, against the native listener of the real service, plain and with TLS:
- * every call is answered, every answer is right, and the counter says exactly as many as were made.
+ * Runs third-party clients against the native listener, with and without TLS. Every call must get a correct response
+ * and be counted exactly once.
  */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { SHOULD_RATE_LIMIT } from '../../src/rpc/should-rate-limit.ts';
-import { message } from '../support/http2-frames.ts';
+import { message } from '../support/clients/http2-frames.ts';
 import {
+  buildClientRequest,
   CA_PATH,
   CALLS,
   DOMAIN,
@@ -17,32 +18,31 @@ import {
   KEY,
   PROTO_DIR,
   RLS_PROTO,
-  requestOf,
   runClient,
   startInterop,
   TRANSPORTS,
-} from '../support/interop.ts';
+} from '../support/clients/interop.ts';
 import {
-  answerLength,
-  callByGrpcJs,
-  callByNodeHttp2,
+  callWithGrpcJs,
+  callWithNodeHttp2,
+  encodeClientRequest,
+  measureResponseBytes,
   type NodeReport,
-  requestBytes,
-} from '../support/interop-node-clients.ts';
+} from '../support/clients/interop-node-clients.ts';
 import { describeWithClient } from '../support/parts.ts';
 import type { Service } from '../support/service.ts';
 
-/** One process makes one call, however many messages it is given: thousands would take minutes. */
+/** grpcurl makes one call per process, so thousands would take minutes. */
 const GRPCURL_CALLS = 40;
-const GRPCURL_AT_ONCE = 4;
+const GRPCURL_CONCURRENCY = 4;
 const PREFIX_BYTES = 5;
 const METHOD = SHOULD_RATE_LIMIT.slice(1);
 
-/** Bytes of all answers with their prefixes, from the length of one that says CALLS - 1 places left. */
-function allAnswersLength(answerBytes: number): number {
-  // A field of three bytes there, of two below 128, and none at all for 0.
+/** Returns the total size of all responses, given the size of one whose `limitRemaining` is CALLS - 1. */
+function computeTotalBytes(responseBytes: number): number {
+  // The field takes three bytes from 128 up, two bytes below 128, and is omitted for 0.
   const shorter = 3 + 127;
-  return CALLS * (PREFIX_BYTES + answerBytes) - shorter;
+  return CALLS * (PREFIX_BYTES + responseBytes) - shorter;
 }
 
 const ALL_OK = { ok: CALLS, distinct: CALLS } as const;
@@ -64,10 +64,10 @@ describe.each(TRANSPORTS)('over $name', (transport) => {
   const address = (): string => `${HOST}:${service.ports.grpc}`;
 
   test.each([
-    ['grpc-js', callByGrpcJs],
-    ['node-http2', callByNodeHttp2],
-  ])(`${CALLS} calls of %s are all answered, each once`, async (client, callBy) => {
-    const report: NodeReport = await callBy(service.ports.grpc, transport, CALLS);
+    ['grpc-js', callWithGrpcJs],
+    ['node-http2', callWithNodeHttp2],
+  ])(`allows and counts each of ${CALLS} calls from %s once`, async (client, sendCalls) => {
+    const report: NodeReport = await sendCalls(service.ports.grpc, transport, CALLS);
     expect(report).toEqual({ ...ALL_OK, failed: [] });
     await expectCharged(service, client, CALLS);
   });
@@ -76,7 +76,7 @@ describe.each(TRANSPORTS)('over $name', (transport) => {
     test.each([
       ['grpc-go', 1],
       ['grpc-go-many', 8],
-    ])(`${CALLS} calls are all answered, each once (%s)`, async (client, connections) => {
+    ])(`allows and counts each of ${CALLS} calls once (%s)`, async (client, connections) => {
       const args = ['-address', address(), '-domain', DOMAIN, '-key', KEY, '-value', client];
       args.push('-calls', String(CALLS), '-connections', String(connections));
       if (isTls) args.push('-ca', CA_PATH);
@@ -84,7 +84,7 @@ describe.each(TRANSPORTS)('over $name', (transport) => {
       await expectCharged(service, client, CALLS);
     });
 
-    test(`${CALLS} compressed calls are all answered, each once`, async () => {
+    test(`allows and counts each of ${CALLS} compressed calls once`, async () => {
       const args = ['-address', address(), '-domain', DOMAIN, '-key', KEY, '-value', 'go-gzip'];
       args.push('-calls', String(CALLS), '-gzip', ...(isTls ? ['-ca', CA_PATH] : []));
       expect(JSON.parse(await runClient(program, args))).toEqual({ ...ALL_OK, failed: {} });
@@ -93,33 +93,43 @@ describe.each(TRANSPORTS)('over $name', (transport) => {
   });
 
   describeWithClient('h2load', 'h2load', (program) => {
-    test(`${CALLS} calls are all answered, each charged once`, async () => {
+    test(`allows and counts each of ${CALLS} calls once`, async () => {
       const body = join(dir, 'h2load-body');
-      writeFileSync(body, message(requestBytes('h2load')));
+      writeFileSync(body, message(encodeClientRequest('h2load')));
       const fields = ['content-type: application/grpc', 'te: trailers'].flatMap((f) => ['-H', f]);
       const load = ['-n', String(CALLS), '-c', '10', '-m', '50', '-d', body, ...fields];
       const url = `${isTls ? 'https' : 'http'}://${address()}${SHOULD_RATE_LIMIT}`;
-      const said = await runClient(program, [...load, url]);
-      expect(said).toContain(
+      const output = await runClient(program, [...load, url]);
+      expect(output).toContain(
         `requests: ${CALLS} total, ${CALLS} started, ${CALLS} done, ${CALLS} succeeded, ` +
           '0 failed, 0 errored, 0 timeout',
       );
-      expect(said).toContain(`status codes: ${CALLS} 2xx, 0 3xx, 0 4xx, 0 5xx`);
-      // It looks into no answer, but counts their bytes: each was a message of its length.
-      const answer = await answerLength(service.ports.grpc, transport, 'h2load-answer');
-      expect(/\((\d+)\) data/.exec(said)?.[1]).toBe(String(allAnswersLength(answer)));
+      expect(output).toContain(`status codes: ${CALLS} 2xx, 0 3xx, 0 4xx, 0 5xx`);
+      // h2load does not parse responses, so only their total size can be checked.
+      const responseBytes = await measureResponseBytes(
+        service.ports.grpc,
+        transport,
+        'h2load-answer',
+      );
+      expect(/\((\d+)\) data/.exec(output)?.[1]).toBe(String(computeTotalBytes(responseBytes)));
       await expectCharged(service, 'h2load', CALLS);
     });
   });
 
   describeWithClient('ghz', 'ghz', (program) => {
-    test(`${CALLS} calls are all answered, each charged once`, async () => {
+    test(`allows and counts each of ${CALLS} calls once`, async () => {
       const proto = ['--proto', join(PROTO_DIR, RLS_PROTO), '--import-paths', PROTO_DIR];
       const load = ['-n', String(CALLS), '-c', '50', '--connections', '5', '-O', 'json'];
-      const request = ['--call', METHOD, '-d', JSON.stringify(requestOf('ghz'))];
+      const request = ['--call', METHOD, '-d', JSON.stringify(buildClientRequest('ghz'))];
       const secure = isTls ? ['--cacert', CA_PATH] : ['--insecure'];
-      const said = await runClient(program, [...proto, ...load, ...request, ...secure, address()]);
-      const report = JSON.parse(said) as Record<string, unknown>;
+      const output = await runClient(program, [
+        ...proto,
+        ...load,
+        ...request,
+        ...secure,
+        address(),
+      ]);
+      const report = JSON.parse(output) as Record<string, unknown>;
       expect(report).toMatchObject({ count: CALLS, statusCodeDistribution: { OK: CALLS } });
       await expectCharged(service, 'ghz', CALLS);
     });
@@ -129,28 +139,34 @@ describe.each(TRANSPORTS)('over $name', (transport) => {
     const proto = ['-import-path', PROTO_DIR, '-proto', RLS_PROTO];
     const secure = isTls ? ['-cacert', CA_PATH] : ['-plaintext'];
 
-    test(`${GRPCURL_CALLS} calls, a process each, are all answered, each once`, async () => {
-      const args = [...proto, ...secure, '-d', JSON.stringify(requestOf('grpcurl'))];
-      const answers: { overallCode: string; statuses: [{ limitRemaining: number }] }[] = [];
+    test(`allows and counts each of ${GRPCURL_CALLS} calls from separate processes once`, async () => {
+      const args = [...proto, ...secure, '-d', JSON.stringify(buildClientRequest('grpcurl'))];
+      const responses: { overallCode: string; statuses: [{ limitRemaining: number }] }[] = [];
       const caller = async (): Promise<void> => {
-        for (let i = 0; i < GRPCURL_CALLS / GRPCURL_AT_ONCE; i++) {
-          answers.push(JSON.parse(await runClient(program, [...args, address(), METHOD])));
+        for (let i = 0; i < GRPCURL_CALLS / GRPCURL_CONCURRENCY; i++) {
+          responses.push(JSON.parse(await runClient(program, [...args, address(), METHOD])));
         }
       };
-      await Promise.all(Array.from({ length: GRPCURL_AT_ONCE }, caller));
-      expect(answers.map(({ overallCode }) => overallCode)).toEqual(
+      await Promise.all(Array.from({ length: GRPCURL_CONCURRENCY }, caller));
+      expect(responses.map(({ overallCode }) => overallCode)).toEqual(
         Array.from({ length: GRPCURL_CALLS }, () => 'OK'),
       );
-      const left = new Set(answers.map(({ statuses }) => statuses[0].limitRemaining));
-      expect(left.size).toBe(GRPCURL_CALLS);
+      const remaining = new Set(responses.map(({ statuses }) => statuses[0].limitRemaining));
+      expect(remaining.size).toBe(GRPCURL_CALLS);
       await expectCharged(service, 'grpcurl', GRPCURL_CALLS);
     });
 
-    test('calls are made without .proto files, by reflection', async () => {
+    test('supports calls through reflection, without .proto files', async () => {
       expect((await runClient(program, [...secure, address(), 'list'])).split('\n')).toContain(
         'envoy.service.ratelimit.v3.RateLimitService',
       );
-      const args = [...secure, '-d', JSON.stringify(requestOf('reflection')), address(), METHOD];
+      const args = [
+        ...secure,
+        '-d',
+        JSON.stringify(buildClientRequest('reflection')),
+        address(),
+        METHOD,
+      ];
       expect(JSON.parse(await runClient(program, args))).toMatchObject({ overallCode: 'OK' });
     });
   });

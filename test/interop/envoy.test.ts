@@ -1,10 +1,5 @@
-/**
- * Envoy as the client: requests through it, each of which asks the service, plain and with TLS. Every
- * one is decided by the service, none passes because an answer was missing.
- */
+/** Uses a real Envoy as the client, with and without TLS. No request may fail open. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { Envoy } from '../support/envoy.ts';
-import { type Bootstrap, testBootstrap } from '../support/envoy-bootstrap.ts';
 import {
   CA_PATH,
   HOST,
@@ -12,14 +7,16 @@ import {
   startInterop,
   TRANSPORTS,
   type Transport,
-} from '../support/interop.ts';
+} from '../support/clients/interop.ts';
 import { describeWithClient, describeWithEnvoy } from '../support/parts.ts';
+import { Envoy } from '../support/servers/envoy.ts';
+import { type Bootstrap, createTestBootstrap } from '../support/servers/envoy-bootstrap.ts';
+import { Upstream } from '../support/servers/upstream.ts';
 import type { Service } from '../support/service.ts';
-import { Upstream } from '../support/upstream.ts';
 
-/** More than its connections send at first, so that each is used again and again. */
+/** Enough to reuse every connection many times. */
 const CALLS = 1000;
-/** For `envoy/basic.yaml`, whose route sends `user`. */
+/** The route in `envoy/basic.yaml` sends the `user` key. */
 const LIMITS = `
 domain: basic
 descriptors:
@@ -33,16 +30,16 @@ const TLS_SOCKET = {
     '@type': 'type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext',
     sni: HOST,
     common_tls_context: {
-      // Without it Envoy offers no protocol in its handshake, which HTTP/2 over TLS asks for.
+      // HTTP/2 over TLS requires ALPN, which Envoy does not offer by default.
       alpn_protocols: ['h2'],
       validation_context: { trusted_ca: { filename: CA_PATH } },
     },
   },
 };
 
-function bootstrapFor({ isTls }: Transport, service: Service, upstream: Upstream): Bootstrap {
+function buildBootstrap({ isTls }: Transport, service: Service, upstream: Upstream): Bootstrap {
   const ports = { weir: [service.ports.grpc], application: [upstream.port] };
-  const bootstrap = testBootstrap('basic.yaml', ports);
+  const bootstrap = createTestBootstrap('basic.yaml', ports);
   if (!isTls) return bootstrap;
   const weir = bootstrap.static_resources.clusters.find(({ name }) => name === 'weir');
   Object.assign(weir as object, { transport_socket: TLS_SOCKET });
@@ -56,24 +53,24 @@ describeWithEnvoy('Envoy 1.40', (envoyPath) => {
     beforeAll(async () => {
       service = await startInterop(transport, LIMITS);
       upstream = await Upstream.start();
-      envoy = await Envoy.start(envoyPath, bootstrapFor(transport, service, upstream));
-      await envoy.statIs('cluster.weir.membership_healthy', (healthy) => healthy === 1);
+      envoy = await Envoy.start(envoyPath, buildBootstrap(transport, service, upstream));
+      await envoy.waitForStat('cluster.weir.membership_healthy', (healthy) => healthy === 1);
     });
     afterAll(async () => {
-      for (const part of [envoy, upstream, service]) await part?.[Symbol.asyncDispose]();
+      for (const resource of [envoy, upstream, service]) await resource?.[Symbol.asyncDispose]();
     });
 
     describeWithClient('h2load', 'driven by h2load', (h2load) => {
-      test(`${CALLS} requests are each decided by the service`, async () => {
+      test(`decides each of ${CALLS} requests`, async () => {
         if (service === undefined || envoy === undefined) throw new Error('not started');
         const load = ['--h1', '-n', String(CALLS), '-c', '20', '-H', 'x-user-id: ann'];
-        const said = await runClient(h2load, [...load, `${envoy.url}/`]);
-        expect(said).toContain(`status codes: ${CALLS} 2xx, 0 3xx, 0 4xx, 0 5xx`);
+        const output = await runClient(h2load, [...load, `${envoy.url}/`]);
+        expect(output).toContain(`status codes: ${CALLS} 2xx, 0 3xx, 0 4xx, 0 5xx`);
         const count = 'ratelimit_service_rate_limit_within_limit{domain="basic",key1="user_ann"}';
         expect(await service.metric(count)).toBe(CALLS);
         expect(upstream?.served).toBe(CALLS);
-        for (const lapse of ['error', 'failure_mode_allowed', 'over_limit']) {
-          expect(await envoy.stat(`cluster.application.ratelimit.${lapse}`), lapse).toBe(0);
+        for (const counter of ['error', 'failure_mode_allowed', 'over_limit']) {
+          expect(await envoy.stat(`cluster.application.ratelimit.${counter}`), counter).toBe(0);
         }
         const { status } = await envoy.get('/', { 'x-user-id': 'ann' });
         expect(status).toBe(429);

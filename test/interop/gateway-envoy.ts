@@ -1,10 +1,14 @@
 /**
- * Envoy as Envoy Gateway sets it up for global limits: its cluster for the rate limit service, and a listener for each
- * of three domains whose routes send the descriptors that its limits are made for.
+ * Reproduces the Envoy configuration that Envoy Gateway generates for global rate limits, with one listener for each of
+ * three domains.
  */
 import { fileURLToPath } from 'node:url';
-import { type Bootstrap, httpFilters, testBootstrap } from '../support/envoy-bootstrap.ts';
-import { connectionsOf } from '../support/envoy-listeners.ts';
+import {
+  type Bootstrap,
+  createTestBootstrap,
+  listHttpFilters,
+} from '../support/servers/envoy-bootstrap.ts';
+import { getConnectionConfig } from '../support/servers/envoy-listeners.ts';
 
 const PEMS = fileURLToPath(new URL('../wire/tls/', import.meta.url));
 const TYPES = 'type.googleapis.com/envoy.extensions';
@@ -15,16 +19,16 @@ const CHECKOUT = 'httproute/shop/checkout/rule/0/match/0/pay_example_org';
 const CHAT = 'httproute/ai/chat/rule/0/match/0/*';
 const PER_IP = 'shop/per-ip/rule/0';
 
-const same = (key: string) => ({ key, value: key });
+const selfEntry = (key: string) => ({ key, value: key });
 const limit = (requestsPerUnit: number, unit: string) => ({ rateLimit: { requestsPerUnit, unit } });
 
-/** As Envoy Gateway makes them of policies; `perUser` requests a minute may check out. */
+/** Returns the limits that Envoy Gateway generates from policies. `perUser` is the checkout limit per minute. */
 export function gatewayLimits(perUser: number, ...moreRoutes: readonly object[]): object[] {
   const users = {
-    ...same('rule-0-match-0'),
+    ...selfEntry('rule-0-match-0'),
     descriptors: [{ key: 'rule-0-match-1', ...limit(perUser, 'MINUTE') }],
   };
-  const all = { ...same('rule-1-match--1'), ...limit(1000, 'SECOND') };
+  const all = { ...selfEntry('rule-1-match--1'), ...limit(1000, 'SECOND') };
   const address = { key: 'remote_address', shadowMode: true, ...limit(1, 'HOUR') };
   const network = {
     key: 'masked_remote_address',
@@ -39,9 +43,13 @@ export function gatewayLimits(perUser: number, ...moreRoutes: readonly object[])
     descriptors,
   });
   return [
-    named('edge/public/https', { ...same(CHECKOUT), descriptors: [users, all] }, ...moreRoutes),
-    named('shop/per-ip', { ...same(PER_IP), descriptors: [network] }),
-    named('edge/public/ai', { ...same(CHAT), descriptors: [tokens] }),
+    named(
+      'edge/public/https',
+      { ...selfEntry(CHECKOUT), descriptors: [users, all] },
+      ...moreRoutes,
+    ),
+    named('shop/per-ip', { ...selfEntry(PER_IP), descriptors: [network] }),
+    named('edge/public/ai', { ...selfEntry(CHAT), descriptors: [tokens] }),
   ];
 }
 
@@ -62,7 +70,7 @@ const PLAN = {
 };
 const CHAT_ACTIONS = [named(CHAT), header('x-tenant', 'rule-0-match-0')];
 
-/** `rate_limits` of the one route, by the domain that the listener's filter asks for. */
+/** The route's `rate_limits` for each domain. */
 const DOMAINS: Readonly<Record<string, readonly Fields[]>> = {
   'edge/public/https': [
     { actions: [named(CHECKOUT), PLAN, header('x-user-id', 'rule-0-match-1')] },
@@ -77,7 +85,7 @@ const DOMAINS: Readonly<Record<string, readonly Fields[]>> = {
       ],
     },
   ],
-  // Asked with no hits before a stream, and charged with its tokens after it.
+  // A zero-hit check precedes the stream, and its tokens are charged afterward.
   'edge/public/ai': [
     { actions: CHAT_ACTIONS, hits_addend: { number: 0 } },
     {
@@ -88,26 +96,29 @@ const DOMAINS: Readonly<Record<string, readonly Fields[]>> = {
   ],
 };
 
-/** A listener for each domain, by its name. `weir` and `application` are ports on loopback. */
+/** Each listener is named after its domain. `weir` and `application` are loopback ports. */
 export function gatewayBootstrap(weir: number, application: number): Bootstrap {
-  const bootstrap = testBootstrap('token-quota.yaml', { weir: [weir], application: [application] });
+  const bootstrap = createTestBootstrap('token-quota.yaml', {
+    weir: [weir],
+    application: [application],
+  });
   const resources = bootstrap.static_resources;
   const [template] = resources.listeners;
   const [toApplication, toWeir] = resources.clusters;
   if (template === undefined || toApplication === undefined || toWeir === undefined) {
-    throw new Error('token-quota.yaml has no listener, or no two clusters');
+    throw new Error('token-quota.yaml must have a listener and two clusters');
   }
   resources.listeners = Object.entries(DOMAINS).map(([domain, rate_limits]) => {
     const listener = { ...structuredClone(template), name: domain };
-    // The test says who asks.
-    connectionsOf(listener).xff_num_trusted_hops = 1;
+    // Lets the test set the client address.
+    getConnectionConfig(listener).xff_num_trusted_hops = 1;
     for (const { typed_config } of listener.filter_chains.flatMap((chain) => chain.filters)) {
-      for (const route of routesOf(typed_config)) {
+      for (const route of listRoutes(typed_config)) {
         const type = `${TYPES}.filters.http.ratelimit.v3.RateLimitPerRoute`;
         route.typed_per_filter_config = { [FILTER]: { '@type': type, rate_limits } };
       }
     }
-    for (const { name, typed_config } of httpFilters(listener)) {
+    for (const { name, typed_config } of listHttpFilters(listener)) {
       if (name !== FILTER) continue;
       Object.assign(typed_config, { domain, enable_x_ratelimit_headers: 'DRAFT_VERSION_03' });
       const grpc_service = { envoy_grpc: { cluster_name: CLUSTER } };
@@ -121,7 +132,7 @@ export function gatewayBootstrap(weir: number, application: number): Bootstrap {
 
 type Cluster = Bootstrap['static_resources']['clusters'][number];
 
-/** A client certificate, TLS up to 1.3, and no word about `alpn_protocols`. */
+/** Uses a client certificate and TLS up to 1.3, and does not set `alpn_protocols`. */
 function gatewayCluster(load_assignment: Cluster['load_assignment']): Cluster {
   const file = (name: string): Fields => ({ filename: `${PEMS}${name}.pem` });
   const options = `${TYPES}.upstreams.http.v3.HttpProtocolOptions`;
@@ -155,7 +166,7 @@ interface Route {
   typed_per_filter_config?: Fields;
 }
 
-function routesOf(manager: unknown): Route[] {
+function listRoutes(manager: unknown): Route[] {
   const { route_config } = manager as { route_config: { virtual_hosts: { routes: Route[] }[] } };
   return route_config.virtual_hosts.flatMap(({ routes }) => routes);
 }

@@ -1,32 +1,31 @@
 /**
- * A Kubernetes of one node that runs real pods. It expects a network, a /run and processes of its own, as
- * rollout.test.ts gives them: all of it ends with them.
+ * A single-node Kubernetes cluster that runs real pods. It must run in its own namespaces (see rollout.test.ts), and
+ * ends with them.
  */
 import { execFileSync, spawn } from 'node:child_process';
 import { generateKeyPairSync } from 'node:crypto';
 import { mkdirSync, openSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { serveNames } from './names.ts';
+import { startDnsServer } from './dns.ts';
 
-/** Addresses that are set aside for tests (RFC 2544). */
+/** These ranges are reserved for testing (RFC 2544). */
 const NODE = '198.18.10.1';
 const PODS = '198.18.11.0/24';
 const SERVICES = '198.18.12.0/24';
 const CONTAINERD = '/run/containerd.sock';
 const STARTED_MS_MAX = 5 * 60_000;
 
-// oxlint-disable-next-line typescript/no-explicit-any -- manifests have every form
+// oxlint-disable-next-line typescript/no-explicit-any -- manifests have arbitrary shapes
 export type Manifest = Record<string, any>;
 
 export interface ClusterOptions {
-  /** Of Kubernetes' own programs. */
+  /** The directory of the Kubernetes binaries. */
   readonly programs: string;
   readonly kubectl: string;
-  /** An archive with all images that pods need. */
+  /** An archive of all required images. */
   readonly images: string;
-  /** One of them, in which a pod waits for its containers. */
   readonly pauseImage: string;
-  /** For logs and data; what is there goes. */
+  /** The directory for logs and data. Its contents are deleted at startup. */
   readonly state: string;
 }
 
@@ -39,7 +38,7 @@ export class Cluster {
     this.kubeconfig = join(options.state, 'kubeconfig');
   }
 
-  /** Resolves when pods can be made. */
+  /** Resolves when pods can be created. */
   static async start(options: ClusterOptions): Promise<Cluster> {
     const cluster = new Cluster(options);
     cluster.#prepare();
@@ -72,15 +71,15 @@ export class Cluster {
       kubeconfig,
       'hostname-override': 'one',
       'bind-address': NODE,
-      // Pods share a bridge: without it answers would go past the address that was asked.
+      // Pods share a bridge, so without masquerading, replies would bypass the Service address.
       'masquerade-all': 'true',
-      // These would change settings of the whole machine.
+      // The defaults would change host-wide settings.
       'conntrack-max-per-core': '0',
       'conntrack-min': '0',
       'conntrack-tcp-timeout-established': '0s',
       'conntrack-tcp-timeout-close-wait': '0s',
     });
-    serveNames(
+    startDnsServer(
       NODE,
       () => JSON.parse(cluster.kubectl('get', 'pods,services', '-A', '-o=json')).items,
     );
@@ -92,9 +91,9 @@ export class Cluster {
     return cluster;
   }
 
-  /** What it printed; throws with what it complained about. */
-  kubectl(...words: readonly string[]): string {
-    return this.#kubectl(words, '');
+  /** Returns stdout. Throws if the command fails. */
+  kubectl(...args: readonly string[]): string {
+    return this.#kubectl(args, '');
   }
 
   apply(...manifests: readonly Manifest[]): void {
@@ -102,16 +101,16 @@ export class Cluster {
     this.#kubectl(['apply', '--filename=-'], JSON.stringify(items));
   }
 
-  /** Asks for a pod to go as `kubectl drain` does, within its disruption budget. */
+  /** Evicts a pod as `kubectl drain` does, respecting its disruption budget. */
   evict(name: string): void {
     const eviction = { apiVersion: 'policy/v1', kind: 'Eviction', metadata: { name } };
     const path = `/api/v1/namespaces/default/pods/${name}/eviction`;
     this.#kubectl(['create', `--raw=${path}`, '--filename=-'], JSON.stringify(eviction));
   }
 
-  #kubectl(words: readonly string[], input: string): string {
+  #kubectl(args: readonly string[], input: string): string {
     const env = { ...process.env, KUBECONFIG: this.kubeconfig };
-    return execFileSync(this.#options.kubectl, words, {
+    return execFileSync(this.#options.kubectl, args, {
       input,
       env,
       encoding: 'utf8',
@@ -127,19 +126,19 @@ export class Cluster {
   #prepare(): void {
     rmSync(this.#options.state, { recursive: true, force: true });
     mkdirSync(this.#path('cni'), { recursive: true });
-    // What containers' networks and the kubelet write there would stay.
+    // Keeps CNI and kubelet files off the host.
     for (const path of ['/var/lib/cni', '/var/log']) {
       mkdirSync(path, { recursive: true });
       execFileSync('mount', ['-t', 'tmpfs', 'none', path]);
     }
-    for (const words of [
+    for (const args of [
       'link add node0 type bridge',
       `addr add ${NODE}/24 dev node0`,
       'link set node0 up',
-      // Packets to a Service need a way before the rules for it are asked.
+      // Packets to a Service need a route before iptables rules apply.
       `route add ${SERVICES} dev node0`,
     ]) {
-      execFileSync('ip', words.split(' '));
+      execFileSync('ip', args.split(' '));
     }
     const { publicKey, privateKey } = generateKeyPairSync('rsa', {
       modulusLength: 2048,
@@ -184,7 +183,7 @@ export class Cluster {
       'cluster-dns': NODE,
       'cluster-domain': 'cluster.local',
       'resolv-conf': '',
-      // Machines with the first version of control groups will do.
+      // Allows hosts with cgroup v1.
       'fail-cgroupv1': 'false',
       'cgroup-driver': 'cgroupfs',
       'cgroups-per-qos': 'false',
@@ -195,14 +194,14 @@ export class Cluster {
   }
 
   #kubernetes(program: string, flags: Readonly<Record<string, string>>): void {
-    const words = Object.entries(flags).map(([name, value]) => `--${name}=${value}`);
-    this.#run(join(this.#options.programs, program), words);
+    const args = Object.entries(flags).map(([name, value]) => `--${name}=${value}`);
+    this.#run(join(this.#options.programs, program), args);
   }
 
-  /** Its log is `<program>.log` among the state. */
-  #run(program: string, words: readonly string[]): void {
+  /** Logs to `<program>.log` in the state directory. */
+  #run(program: string, args: readonly string[]): void {
     const log = openSync(this.#path(`${program.split('/').at(-1)}.log`), 'a');
-    spawn(program, words, { stdio: ['ignore', log, log] }).unref();
+    spawn(program, args, { stdio: ['ignore', log, log] }).unref();
   }
 }
 
@@ -225,16 +224,17 @@ runtime_type = "io.containerd.runc.v2"
 `;
 }
 
-/** Until it holds; what it throws meanwhile is that it does not yet. */
-export async function until(holds: () => boolean | Promise<boolean>): Promise<void> {
-  for (const giveUpAt = Date.now() + STARTED_MS_MAX; ; ) {
-    let reason: unknown = 'it never held';
+/** Polls until the condition is true. An exception counts as false. */
+export async function until(condition: () => boolean | Promise<boolean>): Promise<void> {
+  for (const deadline = Date.now() + STARTED_MS_MAX; ; ) {
+    let reason: unknown = 'the condition stayed false';
     try {
-      if (await holds()) return;
+      if (await condition()) return;
     } catch (error) {
       reason = error;
     }
-    if (Date.now() > giveUpAt) throw new Error(`gave up on ${holds}`, { cause: reason });
+    if (Date.now() > deadline)
+      throw new Error(`timed out waiting for ${condition}`, { cause: reason });
     await new Promise((resolve) => setTimeout(resolve, 300));
   }
 }

@@ -1,4 +1,4 @@
-"""Calls a method of Helm's own library: config, method, release, then its other arguments as JSON."""
+"""Calls a Helm SDK method. Arguments: kubeconfig, method, release, and the method's arguments as JSON."""
 import json
 import sys
 

@@ -1,4 +1,4 @@
-/** The programs that a Kubernetes of one node is made of: some from Debian, the others built from their source. */
+/** Installs the cluster's programs from Debian, or builds them from source. */
 import { execFile } from 'node:child_process';
 import { mkdirSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
@@ -14,8 +14,8 @@ const FLAGS = `-s -w -X ${VERSION}.gitVersion=v1.36.3 -X ${VERSION}.gitMajor=1 -
 const KUBERNETES = ['kube-apiserver', 'kube-controller-manager', 'kube-proxy', 'kube-scheduler'];
 const BRIDGE = '/usr/lib/cni/bridge';
 
-/** Where those of Kubernetes are. The first time takes ten minutes of a processor, and two gigabytes. */
-export async function kubernetesPrograms(): Promise<string> {
+/** Returns the directory of the Kubernetes binaries. The first build takes 10 CPU minutes and 2 GB. */
+export async function installKubernetesPrograms(): Promise<string> {
   for (const [name, program] of [
     ['containerd', 'containerd'],
     ['etcd-server', 'etcd'],
@@ -32,7 +32,7 @@ export async function kubernetesPrograms(): Promise<string> {
   mkdirSync(FOLDER, { recursive: true });
   const packages = ['./node', ...KUBERNETES.map((name) => `k8s.io/kubernetes/cmd/${name}`)];
   const half = Math.max(1, Math.floor(availableParallelism() / 2));
-  const how = ['-p', String(half), '-trimpath', '-ldflags', FLAGS, '-o', `${FOLDER}/`];
-  await promisify(execFile)('nice', ['go', 'build', ...how, ...packages], { cwd: SOURCES });
+  const flags = ['-p', String(half), '-trimpath', '-ldflags', FLAGS, '-o', `${FOLDER}/`];
+  await promisify(execFile)('nice', ['go', 'build', ...flags, ...packages], { cwd: SOURCES });
   return FOLDER;
 }

@@ -1,6 +1,6 @@
 /**
- * The chart in a real Kubernetes: no call is lost while it is upgraded, taken back, evicted from, and while the
- * leader of its quotas is killed. Run by `npm run test:kubernetes` on Linux as root.
+ * Runs the Helm chart in a real Kubernetes cluster. No call may be lost during an upgrade, a rollback, an eviction or a
+ * quota leader crash. Run `npm run test:kubernetes` as root on Linux.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -14,52 +14,52 @@ import { buildImage } from '../../scripts/image/build-image.ts';
 import { Podman } from '../../scripts/image/podman.ts';
 import { installKubernetesTools, KUBERNETES_TOOLS } from '../shipped/kubernetes-tools.ts';
 import { buildProgramImage } from '../shipped/program-image.ts';
-import { ALONE } from '../support/alone.ts';
-import { redisProgram } from '../support/parts.ts';
-import { kubernetesPrograms } from './programs.ts';
-import { CALLS_A_SECOND } from './traffic.ts';
+import { ISOLATION_PREFIX } from '../support/isolation.ts';
+import { findRedisProgram } from '../support/parts.ts';
+import { installKubernetesPrograms } from './programs.ts';
+import { CALLS_PER_SECOND } from './traffic.ts';
 
 const HOME = fileURLToPath(new URL('../../.cache/kubernetes', import.meta.url));
 const SCENARIO = fileURLToPath(new URL('./scenario.ts', import.meta.url));
-/** Programs of Kubernetes are built the first time. */
-const MS_MAX = 90 * 60_000;
+/** The first run builds Kubernetes. */
+const TEST_MS_MAX = 90 * 60_000;
 const PAUSE = 'localhost/pause:1';
 const SCENARIO_MS_MAX = 20 * 60_000;
 
-async function archiveOfImages(podman: Podman): Promise<string> {
+async function buildImageArchive(podman: Podman): Promise<string> {
   const base = await ensureBaseImage(podman);
   await buildImage(podman, base, 'localhost/weir:latest');
-  const redis = { program: redisProgram(), command: ['redis-server'] };
+  const redis = { program: findRedisProgram(), command: ['redis-server'] };
   await buildProgramImage(podman, base, 'redis:7', redis);
   const pause = { program: '/usr/bin/sleep', command: ['sleep', 'infinity'] };
   await buildProgramImage(podman, base, 'pause:1', pause);
   const archive = join(HOME, 'images.tar');
   rmSync(archive, { force: true });
   const images = ['localhost/weir:latest', 'localhost/redis:7', PAUSE];
-  const how = ['--quiet', '--multi-image-archive', `--output=${archive}`];
-  await podman.run('save', ...how, ...images);
+  const flags = ['--quiet', '--multi-image-archive', `--output=${archive}`];
+  await podman.run('save', ...flags, ...images);
   return archive;
 }
 
 test(
-  'no call is lost while replicas come and go',
+  'loses no call while replicas are replaced',
   async () => {
     mkdirSync(HOME, { recursive: true });
     await installKubernetesTools();
     const options = {
-      programs: await kubernetesPrograms(),
+      programs: await installKubernetesPrograms(),
       kubectl: join(KUBERNETES_TOOLS, 'bin/kubectl'),
-      images: await archiveOfImages(new Podman()),
+      images: await buildImageArchive(new Podman()),
       pauseImage: PAUSE,
       state: join(HOME, 'state'),
     };
-    const [program, ...words] = [
-      ...ALONE,
+    const [program, ...args] = [
+      ...ISOLATION_PREFIX,
       process.execPath,
       SCENARIO,
       JSON.stringify([options, join(KUBERNETES_TOOLS, 'bin/python')]),
     ];
-    const child = spawn(program, words, {
+    const child = spawn(program, args, {
       stdio: ['ignore', 'pipe', 'inherit'],
       env: { ...process.env, KUBECACHEDIR: join(HOME, 'kubectl') },
       timeout: SCENARIO_MS_MAX,
@@ -67,13 +67,13 @@ test(
     });
     const [printed, [code]] = await Promise.all([text(child.stdout), once(child, 'exit')]);
     expect(code).toBe(0);
-    const { answers, steps } = JSON.parse(printed);
-    expect(answers).toEqual(['OK', 'OK', 'OK', 'OK', 'OK', 'OVER_LIMIT']);
+    const { codes, steps } = JSON.parse(printed);
+    expect(codes).toEqual(['OK', 'OK', 'OK', 'OK', 'OK', 'OVER_LIMIT']);
     expect(Object.keys(steps)).toEqual(['upgrade', 'rollback', 'eviction', 'killed leader']);
-    for (const [name, { asked, lost }] of Object.entries<{ asked: number; lost: object }>(steps)) {
+    for (const [name, { sent, lost }] of Object.entries<{ sent: number; lost: object }>(steps)) {
       expect(lost, name).toEqual({});
-      expect(asked, name).toBeGreaterThan(CALLS_A_SECOND);
+      expect(sent, name).toBeGreaterThan(CALLS_PER_SECOND);
     }
   },
-  MS_MAX,
+  TEST_MS_MAX,
 );

@@ -1,22 +1,22 @@
 /**
- * What rollout.test.ts runs where nothing outside can be reached: it installs the chart in a cluster, and prints
- * what became of the calls of each step as JSON.
+ * rollout.test.ts runs this script in an isolated network. It installs the chart, and prints the call results of each
+ * step as JSON.
  */
 import { execFile } from 'node:child_process';
 import { chmodSync, mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { H2Caller } from '../support/h2-caller.ts';
+import { H2Client } from '../support/clients/h2-client.ts';
 import { Cluster, type ClusterOptions, type Manifest, until } from './cluster.ts';
-import { isReady } from './names.ts';
+import { isReady } from './dns.ts';
 import { type Count, Traffic } from './traffic.ts';
 
 const CHART = fileURLToPath(new URL('../../k8s/chart', import.meta.url));
 const HELM = fileURLToPath(new URL('./helm.py', import.meta.url));
 const VOTERS = 3;
 const WAIT = { wait: 'watcher', timeout: 300 };
-/** Three keys: few calls, more than there will be, and as many that replicas lend each other. */
+/** One small limit, one that is never reached, and one leased limit. */
 const LIMITS = `domain: shop
 descriptors:
   - { key: user, rate_limit: { unit: year, requests_per_unit: 5 } }
@@ -29,7 +29,7 @@ const VALUES = {
   redis: { url: 'redis:6379' },
   limits: { files: { 'shop.yaml': LIMITS } },
   quota: { voters: { enabled: true, replicas: VOTERS }, insecure: true },
-  // Names are looked up anew each second here.
+  // The test's DNS records have a TTL of 1 s.
   drainDelaySeconds: 5,
   // A machine that runs a whole cluster is slow.
   settings: { REDIS_TIMEOUT: '1s', QUOTA_TIMEOUT: '1s' },
@@ -60,8 +60,8 @@ const REDIS = [
   },
 ];
 
-/** Disks for the voters: there is nobody here who makes them. */
-function disks(state: string): Manifest[] {
+/** The cluster has no volume provisioner. */
+function createVolumes(state: string): Manifest[] {
   return Array.from({ length: VOTERS }, (_, index) => {
     const path = join(state, `disk-${index}`);
     mkdirSync(path);
@@ -79,80 +79,82 @@ function disks(state: string): Manifest[] {
 
 const [options, python] = JSON.parse(process.argv[2] ?? '') as [ClusterOptions, string];
 const cluster = await Cluster.start(options);
-const told = (text: string): boolean => process.stderr.write(`${text}\n`);
-told('the cluster is there');
+const log = (text: string): boolean => process.stderr.write(`${text}\n`);
+log('the cluster is ready');
 
 async function helm(method: string, positional: unknown[], named: object): Promise<void> {
-  const words = [HELM, cluster.kubeconfig, method, 'weir', JSON.stringify([positional, named])];
-  await promisify(execFile)(python, words);
-  told(`helm ${method}`);
+  const args = [HELM, cluster.kubeconfig, method, 'weir', JSON.stringify([positional, named])];
+  await promisify(execFile)(python, args);
+  log(`helm ${method}`);
 }
 
 function pods(component: string): Manifest[] {
-  const which = `--selector=app.kubernetes.io/component=${component}`;
-  return JSON.parse(cluster.kubectl('get', 'pods', which, '-o=json')).items;
+  const selector = `--selector=app.kubernetes.io/component=${component}`;
+  return JSON.parse(cluster.kubectl('get', 'pods', selector, '-o=json')).items;
 }
 const areReady = (component: string, count: number): boolean =>
   pods(component).filter(({ metadata, status }) => !metadata.deletionTimestamp && isReady(status))
     .length === count;
 
-/** The voter that leads, by what the voters say themselves. */
-async function leader(): Promise<string | undefined> {
+/** Returns the voter whose metrics report it as the leader. */
+async function findLeader(): Promise<string | undefined> {
   for (const { metadata, status } of pods('voter')) {
-    const page = await fetch(`http://${status.podIP}:9090/metrics`).then((answer) => answer.text());
+    const page = await fetch(`http://${status.podIP}:9090/metrics`).then((response) =>
+      response.text(),
+    );
     if (/^weir_quota_leader 1$/m.test(page)) return metadata.name;
   }
   return undefined;
 }
 
-/** As the kernel ends a process when memory is short: no signal that it could answer. */
-function killProcessOf(pod: string): void {
+/** Uses SIGKILL, like the OOM killer. */
+function killPodProcess(pod: string): void {
   const [pid] = readdirSync('/proc').filter((name) => {
     if (!/^\d+$/.test(name)) return false;
     try {
       const environment = readFileSync(`/proc/${name}/environ`, 'utf8').split('\0');
       return environment.includes(`QUOTA_NODE_ID=${pod}`);
     } catch {
-      // It has ended since, or is the kernel's.
+      // The process has exited or is a kernel thread.
       return false;
     }
   });
   process.kill(Number(pid), 'SIGKILL');
 }
 
-cluster.apply(...disks(options.state), ...REDIS);
+cluster.apply(...createVolumes(options.state), ...REDIS);
 await helm('install', [CHART, VALUES], WAIT);
-await until(async () => (await leader()) !== undefined);
+await until(async () => (await findLeader()) !== undefined);
 await helm('test', [], { timeout: 120 });
 
 const ip = cluster.kubectl('get', 'service', 'weir', '-o=jsonpath={.spec.clusterIP}');
 const address = `http://${ip}:8081`;
-const question = (...entries: [string, string][]) => ({
+const buildRequest = (...entries: [string, string][]) => ({
   domain: 'shop',
   descriptors: entries.map(([key, value]) => ({ entries: [{ key, value }] })),
 });
-const answers: unknown[] = [];
+const codes: unknown[] = [];
 for (let time = 0; time < 6; time++) {
-  using caller = await H2Caller.open(address);
-  answers.push((await caller.ask(question(['user', 'ann'])))['overallCode']);
+  using client = await H2Client.open(address);
+  codes.push((await client.call(buildRequest(['user', 'ann'])))['overallCode']);
 }
 
 const steps: Record<string, Count> = {};
-const traffic = new Traffic(address, question(['route', 'search'], ['tenant', 'big']));
+const traffic = new Traffic(address, buildRequest(['route', 'search'], ['tenant', 'big']));
 async function during(name: string, change: () => Promise<void> | void): Promise<void> {
   await change();
   await until(() => areReady('server', 2) && areReady('voter', VOTERS));
-  await until(async () => (await leader()) !== undefined);
+  await until(async () => (await findLeader()) !== undefined);
   steps[name] = await traffic.take();
-  told(`${name}: ${JSON.stringify(steps[name])}`);
+  log(`${name}: ${JSON.stringify(steps[name])}`);
 }
 await during('upgrade', () =>
   helm('upgrade', [CHART, { ...VALUES, podLabels: { new: 'yes' } }], WAIT),
 );
 await during('rollback', () => helm('rollback', [], WAIT));
 await during('eviction', () => cluster.evict(pods('server')[0]?.['metadata'].name));
-await during('killed leader', async () => killProcessOf((await leader()) as string));
+await during('killed leader', async () => killPodProcess((await findLeader()) as string));
 await traffic.stop();
 
-process.stdout.write(JSON.stringify({ answers, steps }));
+process.stdout.write(JSON.stringify({ codes, steps }));
 process.exit(0);

@@ -1,15 +1,15 @@
-/** Calls at a steady rate, and what became of each: nothing may be lost while replicas come and go. */
+/** Sends calls at a steady rate and records which are lost. */
 import type { JsonObject } from '@bufbuild/protobuf';
-import { H2Caller } from '../support/h2-caller.ts';
+import { H2Client } from '../support/clients/h2-client.ts';
 import { Metronome, TICK_MS } from '../support/metronome.ts';
 
-/** Each of the two kinds of callers asks so often. */
-export const CALLS_A_SECOND = 200;
+/** The rate of each of the two connection modes. */
+export const CALLS_PER_SECOND = 200;
 const CALL_MS_MAX = 20_000;
 
 export interface Count {
-  asked: number;
-  /** Why a call had no answer, or another than OK, and how often. */
+  sent: number;
+  /** The number of failed or non-OK calls by reason. */
   readonly lost: Record<string, number>;
 }
 
@@ -18,27 +18,27 @@ export class Traffic {
   readonly #request: JsonObject;
   readonly #metronome: Metronome;
   readonly #open = new Set<Promise<void>>();
-  #count: Count = { asked: 0, lost: {} };
+  #count: Count = { sent: 0, lost: {} };
   #ticks = 0;
-  #kept: Promise<H2Caller>;
+  #shared: Promise<H2Client>;
 
-  /** `address`: `http://host:port`. */
+  /** `address` has the form `http://host:port`. */
   constructor(address: string, request: JsonObject) {
     this.#address = address;
     this.#request = request;
-    this.#kept = this.#openKept();
+    this.#shared = this.#openShared();
     this.#metronome = new Metronome(() => {
       this.#ticks += 1;
-      if (this.#ticks % (1000 / TICK_MS / CALLS_A_SECOND) !== 0) return;
-      this.#track(this.#askAnew());
-      this.#track(this.#askKept());
+      if (this.#ticks % (1000 / TICK_MS / CALLS_PER_SECOND) !== 0) return;
+      this.#track(this.#callOnNewConnection());
+      this.#track(this.#callOnSharedConnection());
     });
   }
 
-  /** What was asked since the last time, when all of it has been answered. */
+  /** Returns the counts since the last call, once all of those calls have ended. */
   async take(): Promise<Count> {
     const count = this.#count;
-    this.#count = { asked: 0, lost: {} };
+    this.#count = { sent: 0, lost: {} };
     await Promise.all(this.#open);
     return count;
   }
@@ -46,16 +46,16 @@ export class Traffic {
   async stop(): Promise<void> {
     this.#metronome.stop();
     await Promise.all(this.#open);
-    (await this.#kept)[Symbol.dispose]();
+    (await this.#shared)[Symbol.dispose]();
   }
 
   #track(call: Promise<JsonObject>): void {
     const count = this.#count;
-    count.asked += 1;
-    const lose = (why: string): void => {
-      count.lost[why] = (count.lost[why] ?? 0) + 1;
+    count.sent += 1;
+    const lose = (reason: string): void => {
+      count.lost[reason] = (count.lost[reason] ?? 0) + 1;
     };
-    const end: Promise<void> = withinTime(call)
+    const end: Promise<void> = withTimeout(call)
       .then(
         ({ overallCode }) => {
           if (overallCode !== 'OK') lose(String(overallCode));
@@ -66,33 +66,33 @@ export class Traffic {
     this.#open.add(end);
   }
 
-  /** A connection for each call, as those of new Envoys. A call that never began is repeated, as gRPC does. */
-  async #askAnew(): Promise<JsonObject> {
+  /** Opens a connection per call, like newly started Envoys. As in gRPC, an unprocessed call is retried. */
+  async #callOnNewConnection(): Promise<JsonObject> {
     for (;;) {
-      using caller = await H2Caller.open(this.#address);
-      const answer = await caller.tryAsk(this.#request);
-      if (answer !== null) return answer;
+      using client = await H2Client.open(this.#address);
+      const response = await client.tryCall(this.#request);
+      if (response !== null) return response;
     }
   }
 
-  #openKept(): Promise<H2Caller> {
-    const kept = H2Caller.open(this.#address);
-    // Whoever waits for it hears of it; there may be nobody.
-    kept.catch(() => {});
-    return kept;
+  #openShared(): Promise<H2Client> {
+    const shared = H2Client.open(this.#address);
+    // Prevents an unhandled rejection if no call awaits the connection.
+    shared.catch(() => {});
+    return shared;
   }
 
-  /** One connection for all, as that of an Envoy's thread: a new one when the server asks it to go away. */
-  async #askKept(): Promise<JsonObject> {
+  /** Reuses one connection, like an Envoy worker, and reconnects after GOAWAY. */
+  async #callOnSharedConnection(): Promise<JsonObject> {
     for (;;) {
-      const kept = this.#kept;
+      const shared = this.#shared;
       const renew = (): void => {
-        if (this.#kept === kept) this.#kept = this.#openKept();
+        if (this.#shared === shared) this.#shared = this.#openShared();
       };
       try {
-        const caller = await kept;
-        const answer = caller.isLeaving ? null : await caller.tryAsk(this.#request);
-        if (answer !== null) return answer;
+        const client = await shared;
+        const response = client.isDraining ? null : await client.tryCall(this.#request);
+        if (response !== null) return response;
         renew();
       } catch (error) {
         renew();
@@ -102,9 +102,9 @@ export class Traffic {
   }
 }
 
-function withinTime<T>(call: Promise<T>): Promise<T> {
+function withTimeout<T>(call: Promise<T>): Promise<T> {
   return new Promise((resolve, reject) => {
-    const timer = setTimeout(() => reject(new Error('no answer in time')), CALL_MS_MAX);
+    const timer = setTimeout(() => reject(new Error('the call timed out')), CALL_MS_MAX);
     void call.then(resolve, reject).finally(() => clearTimeout(timer));
   });
 }

@@ -1,10 +1,10 @@
-/** Which answers are told to the watch for abuse. */
+/** Which rejections reach the abuse monitor. */
 import { describe, expect, it } from 'vitest';
-import type { OverLimit } from '../../src/core/events/abuse-watch.ts';
+import type { OverLimit } from '../../src/core/events/abuse-monitor.ts';
 import type { LimiterOptions } from '../../src/limiter/limiter.ts';
 import { OverLimitCache } from '../../src/limiter/over-limit-cache.ts';
 import type { TestDescriptor } from '../support/rules.ts';
-import { words, worldOf } from './world.ts';
+import { createWorld, summarize } from './world.ts';
 
 const RULES: TestDescriptor[] = [
   { key: 'one', limit: '1/hour' },
@@ -13,54 +13,62 @@ const RULES: TestDescriptor[] = [
   { key: 'quota', limit: '1/hour', quotaMode: true },
 ];
 
-function watched(options: Partial<LimiterOptions> = {}) {
-  const told: string[] = [];
-  const over = (domain: string, { key, hits, limit, rule }: OverLimit, now: number): number =>
-    told.push(`${domain} ${rule?.path} ${key} ${hits}/${limit.capacity} at ${now}`);
-  return { told, world: worldOf(RULES, { overWatch: { over }, ...options }) };
+function createMonitoredWorld(options: Partial<LimiterOptions> = {}) {
+  const reports: string[] = [];
+  const recordOverLimit = (
+    domain: string,
+    { key, hits, limit, rule }: OverLimit,
+    now: number,
+  ): number => reports.push(`${domain} ${rule?.path} ${key} ${hits}/${limit.capacity} at ${now}`);
+  return {
+    reports,
+    world: createWorld(RULES, { overLimitMonitor: { recordOverLimit }, ...options }),
+  };
 }
 
-/** Of a counter of rule `one`. */
+/** The report for a counter of the rule `one`. */
 const ONE = /^d one h\d+:d,3:one=a 1\/1 at 7200000$/;
 
-describe('the watch for abuse', () => {
-  it('hears of what a limit turned away, and of nothing else', () => {
-    const { told, world } = watched();
+describe('the abuse monitor', () => {
+  it('receives only the counters that rejected a request', () => {
+    const { reports, world } = createMonitoredWorld();
     world.ask('one=a;two=a');
-    expect(told).toEqual([]);
-    expect(words(world.ask('one=a;two=a'))).toMatch(/^OVER \| OVER 0 \| OK 0/);
-    expect(told).toEqual([expect.stringMatching(ONE)]);
+    expect(reports).toEqual([]);
+    expect(summarize(world.ask('one=a;two=a'))).toMatch(/^OVER \| OVER 0 \| OK 0/);
+    expect(reports).toEqual([expect.stringMatching(ONE)]);
   });
 
-  it('hears of what the over-limit cache answers', () => {
-    const { told, world } = watched({ overLimitCache: new OverLimitCache(10_000) });
+  it('receives rejections by the over-limit cache', () => {
+    const { reports, world } = createMonitoredWorld({
+      overLimitCache: new OverLimitCache(10_000),
+    });
     for (let i = 0; i < 4; i++) world.ask('one=a');
     expect(world.charged()).toBe(2);
-    expect(told).toHaveLength(3);
+    expect(reports).toHaveLength(3);
   });
 
   it.each([
     ['a rule in shadow mode', 'shadow=a', {}],
-    ['a quota rule beside one that is not over', 'quota=a;quota=b', {}],
-    ['anything in SHADOW_MODE', 'one=a', { isShadowForAll: true }],
-  ])('hears nothing of %s, for nobody was turned away', (_name, asked, options) => {
-    const { told, world } = watched(options);
+    ['a quota rule beside one with capacity', 'quota=a;quota=b', {}],
+    ['anything in SHADOW_MODE', 'one=a', { isGlobalShadowMode: true }],
+  ])('receives nothing for %s, which rejects no request', (_name, request, options) => {
+    const { reports, world } = createMonitoredWorld(options);
     world.ask('quota=a;shadow=a;one=a');
-    expect(words(world.ask(asked))).toMatch(/^OK/);
-    expect(told).toEqual([]);
+    expect(summarize(world.ask(request))).toMatch(/^OK/);
+    expect(reports).toEqual([]);
   });
 
-  it('hears nothing of what an operator closed: that says nothing of who asks', () => {
-    const { told, world } = watched();
-    const terms = { untilMs: world.clock + 1000, by: 'ann', reason: 'fire' };
+  it('receives nothing for a closed domain, which says nothing about the client', () => {
+    const { reports, world } = createMonitoredWorld();
+    const terms = { untilMs: world.clock + 1000, by: 'ann', reason: 'incident' };
     expect(world.overrides.force('d', 'closed', terms)).toBeNull();
-    expect(words(world.ask('one=a'))).toMatch(/^OVER/);
-    expect(told).toEqual([]);
+    expect(summarize(world.ask('one=a'))).toMatch(/^OVER/);
+    expect(reports).toEqual([]);
   });
 
-  it('hears nothing of a domain without limits', () => {
-    const { told, world } = watched();
+  it('receives nothing for an unknown domain', () => {
+    const { reports, world } = createMonitoredWorld();
     world.ask('one=a', { domain: 'other' });
-    expect(told).toEqual([]);
+    expect(reports).toEqual([]);
   });
 });

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { RuleStats } from '../../src/core/counting/rule-stats.ts';
 import type { RuleSet } from '../../src/core/rules/rule-set.ts';
 import { Unit } from '../../src/core/rules/unit.ts';
-import type { Answer } from '../../src/core/verdict/answer.ts';
+import type { RateLimitResponse } from '../../src/core/verdict/response.ts';
 import { MemoryCounterStore } from '../../src/counters/memory/memory-counter-store.ts';
 import { BrokenDomains } from '../../src/limiter/broken-domains.ts';
 import type { CounterStore } from '../../src/limiter/counter-store.ts';
@@ -10,7 +10,7 @@ import { Limiter, type LimiterOptions } from '../../src/limiter/limiter.ts';
 import { OverLimitCache } from '../../src/limiter/over-limit-cache.ts';
 import { charge } from '../contract/charges.ts';
 import { compileDomain, type TestDescriptor, testDescriptor } from '../support/rules.ts';
-import { type World, words, worldOf } from './world.ts';
+import { createWorld, summarize, type World } from './world.ts';
 
 const rules: TestDescriptor[] = [
   { key: 'one', limit: '1/hour' },
@@ -24,44 +24,45 @@ const rules: TestDescriptor[] = [
   { key: 'free', limit: 'unlimited' },
 ];
 
-const world = (options: Partial<LimiterOptions> = {}): World => worldOf(rules, options);
+const createTestWorld = (options: Partial<LimiterOptions> = {}): World =>
+  createWorld(rules, options);
 
 describe('decide', () => {
-  it('counts to the limit, and one request over it', () => {
-    const { ask } = world();
-    expect(words(ask('two=a'))).toBe('OK | OK 1');
-    expect(words(ask('two=a'))).toBe('OK | OK 0');
-    expect(words(ask('two=a'))).toBe('OVER | OVER 0');
-    expect(words(ask('two=b'))).toBe('OK | OK 1');
+  it('allows requests up to the limit, and rejects the next', () => {
+    const { ask } = createTestWorld();
+    expect(summarize(ask('two=a'))).toBe('OK | OK 1');
+    expect(summarize(ask('two=a'))).toBe('OK | OK 0');
+    expect(summarize(ask('two=a'))).toBe('OVER | OVER 0');
+    expect(summarize(ask('two=b'))).toBe('OK | OK 1');
   });
 
-  it('deals one request its own hits in order when it names a counter twice', () => {
-    const { ask } = world();
-    expect(words(ask('two=a;two=a'))).toBe('OK | OK 1 | OK 0');
+  it('applies hits in order if a request names a counter twice', () => {
+    const { ask } = createTestWorld();
+    expect(summarize(ask('two=a;two=a'))).toBe('OK | OK 1 | OK 0');
   });
 
   it.each([
-    ['the request hits of 0 as 1', { hitsAddend: 0 }, 'OK | OK 1'],
-    ['the request hits', { hitsAddend: 2 }, 'OK | OK 0'],
+    ['1 hit if hits_addend of the request is 0', { hitsAddend: 0 }, 'OK | OK 1'],
+    ['hits_addend of the request', { hitsAddend: 2 }, 'OK | OK 0'],
     [
-      'a descriptor that sets 0 as a peek',
+      'a zero-hit check if hits_addend of a descriptor is 0',
       { descriptors: [testDescriptor('two=a', { hitsAddend: 0 })] },
       'OK | OK 2',
     ],
     [
-      'hits of a descriptor before those of the request',
+      'hits_addend of a descriptor over that of the request',
       { hitsAddend: 9, descriptors: [testDescriptor('two=a', { hitsAddend: 1 })] },
       'OK | OK 1',
     ],
-  ])('takes %s', (_name, extra, want) => {
-    expect(words(world().ask('two=a', extra))).toBe(want);
+  ])('uses %s', (_name, extra, expected) => {
+    expect(summarize(createTestWorld().ask('two=a', extra))).toBe(expected);
   });
 
-  it('gives hits back and counts them apart', () => {
-    const { ask, stats } = world();
+  it('applies refunds, and counts them separately', () => {
+    const { ask, stats } = createTestWorld();
     ask('two=a', { hitsAddend: 2 });
     const refund = [testDescriptor('two=a', { isNegativeHits: true })];
-    expect(words(ask('', { descriptors: refund }))).toBe('OK | OK 1');
+    expect(summarize(ask('', { descriptors: refund }))).toBe('OK | OK 1');
     expect(stats.get('two')).toMatchObject({ totalHits: 2, totalNegativeHits: 1, withinLimit: 2 });
   });
 
@@ -71,78 +72,80 @@ describe('decide', () => {
     ['left=1;right=1', 'OK | OK - | OK -'],
     ['open=1;named=1', 'OK | OK 4294967295 | OK -'],
     ['vip=1;gratis=1', 'OK | OK 2 | OK 4294967295'],
-  ])('lets rules of %s replace each other', (text, want) => {
-    expect(words(world().ask(text))).toBe(want);
+  ])('applies replaces to %s', (text, expected) => {
+    expect(summarize(createTestWorld().ask(text))).toBe(expected);
   });
 
   it('charges nothing for unlimited and unmatched descriptors', () => {
-    const { ask, charged, observed } = world();
-    expect(words(ask('free=1;nothing=1'))).toBe('OK | OK 4294967295 | OK -');
+    const { ask, charged, observed } = createTestWorld();
+    expect(summarize(ask('free=1;nothing=1'))).toBe('OK | OK 4294967295 | OK -');
     expect(charged()).toBe(0);
     expect(observed.withoutRule).toEqual(['d']);
   });
 
-  it('lets an unknown domain pass, overrides too, and counts each descriptor', () => {
-    const { ask, observed } = world();
+  it('allows an unknown domain despite request-supplied limits, and counts each descriptor', () => {
+    const { ask, observed } = createTestWorld();
     const limit = { requestsPerUnit: 0, unit: Unit.HOUR };
     const descriptors = [testDescriptor('one=1', { limit }), testDescriptor('two=1')];
-    expect(words(ask('', { domain: 'nowhere', descriptors }))).toBe('OK | OK - | OK -');
+    expect(summarize(ask('', { domain: 'nowhere', descriptors }))).toBe('OK | OK - | OK -');
     expect(observed.notFound).toEqual(['nowhere', 'nowhere']);
   });
 
-  it('refuses a domain whose file was never valid', () => {
+  it('fails for a domain whose file was never valid', () => {
     const failure = 'service: no rate limit configuration loaded';
-    expect(words(world().ask('one=1', { domain: 'broken' }))).toBe(failure);
-    expect(words(world({ rules: { current: null } }).ask('one=1'))).toBe(failure);
+    expect(summarize(createTestWorld().ask('one=1', { domain: 'broken' }))).toBe(failure);
+    expect(summarize(createTestWorld({ rules: { current: null } }).ask('one=1'))).toBe(failure);
   });
 
-  it.each([0, 8, 99])('refuses an override with unit %i by name', (unit) => {
+  it.each([0, 8, 99])('reports a request-supplied limit with unit %i as invalid', (unit) => {
     const descriptors = [testDescriptor('one=1', { limit: { requestsPerUnit: 1, unit } })];
-    expect(words(world().ask('', { descriptors }))).toMatch(
+    expect(summarize(createTestWorld().ask('', { descriptors }))).toMatch(
       new RegExp(`^invalid: descriptors\\[0\\]\\.limit\\.unit: ${unit} `),
     );
   });
 
-  it('counts an override of several units by itself', () => {
-    const { ask } = world();
-    const asked = (unitMultiplier: number) => {
+  it('keeps a separate counter for each unit multiplier of a request-supplied limit', () => {
+    const { ask } = createTestWorld();
+    const send = (unitMultiplier: number) => {
       const limit = { requestsPerUnit: 1, unit: Unit.MINUTE, unitMultiplier };
-      return words(ask('', { descriptors: [testDescriptor('one=1', { limit })] }));
+      return summarize(ask('', { descriptors: [testDescriptor('one=1', { limit })] }));
     };
-    expect([asked(10), asked(10), asked(1), asked(5)]).toEqual([
+    expect([send(10), send(10), send(1), send(5)]).toEqual([
       'OK | OK 0',
       'OVER | OVER 0',
       'OK | OK 0',
       'OK | OK 0',
     ]);
-    expect(asked(0)).toBe(
-      'invalid: descriptors[0].limit.unit_multiplier: 0 is not from 1 to 10000',
+    expect(send(0)).toBe(
+      'invalid: descriptors[0].limit.unit_multiplier: 0 is outside the range 1 to 10000',
     );
   });
 
-  it('shares the counter of a rule and an override of the same unit', () => {
-    const { ask } = world();
+  it('shares the counter between a rule and a request-supplied limit of the same unit', () => {
+    const { ask } = createTestWorld();
     ask('two=a');
     const limit = { requestsPerUnit: 9, unit: Unit.HOUR };
-    expect(words(ask('', { descriptors: [testDescriptor('two=a', { limit })] }))).toBe('OK | OK 7');
+    expect(summarize(ask('', { descriptors: [testDescriptor('two=a', { limit })] }))).toBe(
+      'OK | OK 7',
+    );
   });
 
-  it('passes the text of a store failure on, and counts no verdict', () => {
+  it('returns the message of a store failure, and counts the failure', () => {
     const store: Pick<CounterStore, 'charge'> = {
       charge: (groups, listener) => {
         for (const group of groups) group.failure = { code: 'unavailable', text: 'gone' };
-        listener.settled(groups);
+        listener.onComplete(groups);
       },
     };
-    const its = world({ store });
-    expect(words(its.ask('one=1'))).toBe('store: gone');
-    expect(its.observed.failures).toEqual(['unavailable']);
+    const world = createTestWorld({ store });
+    expect(summarize(world.ask('one=1'))).toBe('store: gone');
+    expect(world.observed.failures).toEqual(['unavailable']);
   });
 });
 
-describe('a defect', () => {
-  it('costs its own request an error, and no other of the batch', () => {
-    const heard: string[] = [];
+describe('an exception', () => {
+  it('fails only its own request, not the rest of the batch', () => {
+    const events: string[] = [];
     const current: RuleSet = {
       version: 1,
       domains: new Map([['d', compileDomain('d', rules)]]),
@@ -153,22 +156,22 @@ describe('a defect', () => {
       rules: { current },
       store: { charge: (...call) => void waiting.push(call) },
       observer: {
-        ruleStats: () => new RuleStats(),
-        callerStats: () => new RuleStats(),
+        getRuleStats: () => new RuleStats(),
+        getCallerSuppliedStats: () => new RuleStats(),
         domainNotFound: () => {},
         ruleNotFound: () => {},
         globalShadow: () => {},
         storeFailed: () => {},
       },
-      overrides: { of: () => null },
+      overrides: { find: () => null },
       brokenDomains: new BrokenDomains('error'),
-      overWatch: null,
+      overLimitMonitor: null,
       overLimitCache: null,
       monotonicNow: () => 0,
       wallNow: () => 0,
-      stopsWhenOver: false,
-      isShadowForAll: false,
-      isQuotaForAll: false,
+      stopsIncrementWhenOver: false,
+      isGlobalShadowMode: false,
+      isGlobalQuotaMode: false,
       addsMetadata: false,
       headers: null,
     });
@@ -178,70 +181,70 @@ describe('a defect', () => {
       requestId: '',
       decided: () => {
         if (fails) throw new Error('gone');
-        heard.push(`${name} decided`);
+        events.push(`${name} decided`);
       },
-      failed: () => heard.push(`${name} failed`),
-      broke: (error: unknown) => heard.push(`${name} broke: ${(error as Error).message}`),
+      failed: () => events.push(`${name} failed`),
+      crashed: (error: unknown) => events.push(`${name} crashed: ${(error as Error).message}`),
     });
     limiter.decide(request, listen('first', true));
     limiter.decide(request, listen('second', false));
     const groups = waiting.flatMap(([batch]) => [...batch]);
-    waiting[0]?.[1].settled(groups);
-    expect(heard).toEqual(['first broke: gone', 'second decided']);
+    waiting[0]?.[1].onComplete(groups);
+    expect(events).toEqual(['first crashed: gone', 'second decided']);
   });
 });
 
-describe('modes for the whole service', () => {
-  it('SHADOW_MODE answers OK overall, keeps the statuses and counts', () => {
-    const { ask, observed } = world({ isShadowForAll: true });
+describe('global settings', () => {
+  it('SHADOW_MODE returns OK overall, and keeps the statuses and counts', () => {
+    const { ask, observed } = createTestWorld({ isGlobalShadowMode: true });
     ask('one=a');
-    expect(words(ask('one=a'))).toBe('OK | OVER 0');
+    expect(summarize(ask('one=a'))).toBe('OK | OVER 0');
     expect(observed.shadows).toBe(1);
   });
 
-  it('QUOTA_MODE passes while one descriptor passes', () => {
-    const { ask } = world({ isQuotaForAll: true });
+  it('QUOTA_MODE allows a request while any descriptor has quota', () => {
+    const { ask } = createTestWorld({ isGlobalQuotaMode: true });
     ask('one=a');
-    expect(words(ask('one=a;two=a'))).toBe('OK | OVER 0 | OK 1');
+    expect(summarize(ask('one=a;two=a'))).toBe('OK | OVER 0 | OK 1');
   });
 
-  it('adds headers and metadata only when told to', () => {
-    const off = world().ask('two=a') as Answer;
+  it('headers and metadata are added only if enabled', () => {
+    const off = createTestWorld().ask('two=a') as RateLimitResponse;
     expect([off.responseHeaders, off.dynamicMetadata]).toEqual([null, null]);
     const response = { limit: 'L', remaining: 'R', reset: 'T' };
     const headers = { response, request: null, perUnit: false };
-    const on = world({ headers, addsMetadata: true }).ask('two=a') as Answer;
+    const on = createTestWorld({ headers, addsMetadata: true }).ask('two=a') as RateLimitResponse;
     expect(on.responseHeaders?.map(({ value }) => value)).toEqual(['2', '1', '3600']);
     expect(on.dynamicMetadata).toEqual({ domain: 'd', descriptors: [{ entries: ['two=a'] }] });
   });
 });
 
 describe('the over-limit cache', () => {
-  it('answers what it knows without a charge, until the window ends', () => {
+  it('rejects without a store call until the window ends', () => {
     const overLimitCache = new OverLimitCache(10_000);
-    const its = world({ overLimitCache });
-    its.ask('one=a');
-    its.ask('one=a');
-    expect(its.charged()).toBe(2);
-    its.clock += 1_000_000;
-    const known = its.ask('one=a;two=a') as Answer;
-    expect([words(known), its.charged()]).toEqual(['OVER | OVER 0 | OK 1', 3]);
-    expect(known.statuses[0]?.resetSeconds).toBe(2600);
-    expect(its.stats.get('one')).toMatchObject({
+    const world = createTestWorld({ overLimitCache });
+    world.ask('one=a');
+    world.ask('one=a');
+    expect(world.charged()).toBe(2);
+    world.clock += 1_000_000;
+    const cachedResponse = world.ask('one=a;two=a') as RateLimitResponse;
+    expect([summarize(cachedResponse), world.charged()]).toEqual(['OVER | OVER 0 | OK 1', 3]);
+    expect(cachedResponse.statuses[0]?.resetSeconds).toBe(2600);
+    expect(world.stats.get('one')).toMatchObject({
       totalHits: 3,
       overLimit: 2,
       overLimitWithLocalCache: 1,
     });
-    its.clock += 2_600_000;
-    expect(words(its.ask('one=a'))).toBe('OK | OK 0');
+    world.clock += 2_600_000;
+    expect(summarize(world.ask('one=a'))).toBe('OK | OK 0');
   });
 
-  it('never speaks for a higher limit than the count it read', () => {
-    const its = world({ overLimitCache: new OverLimitCache(10_000) });
-    its.ask('one=a', { hitsAddend: 5 });
+  it('does not reject for a limit above the cached count', () => {
+    const world = createTestWorld({ overLimitCache: new OverLimitCache(10_000) });
+    world.ask('one=a', { hitsAddend: 5 });
     const ask = (requestsPerUnit: number) =>
-      words(
-        its.ask('', {
+      summarize(
+        world.ask('', {
           descriptors: [testDescriptor('one=a', { limit: { requestsPerUnit, unit: Unit.HOUR } })],
         }),
       );
@@ -249,85 +252,91 @@ describe('the over-limit cache', () => {
     expect(ask(5)).toBe('OVER | OVER 0');
   });
 
-  it('forgets a counter at a refund', () => {
-    const its = world({ overLimitCache: new OverLimitCache(10_000) });
-    its.ask('one=a', { hitsAddend: 2 });
-    its.ask('', {
+  it('forgets a counter after a refund', () => {
+    const world = createTestWorld({ overLimitCache: new OverLimitCache(10_000) });
+    world.ask('one=a', { hitsAddend: 2 });
+    world.ask('', {
       descriptors: [testDescriptor('one=a', { hitsAddend: 2, isNegativeHits: true })],
     });
-    expect(words(its.ask('one=a'))).toBe('OK | OK 0');
+    expect(summarize(world.ask('one=a'))).toBe('OK | OK 0');
   });
 
-  it('remembers what it refused while a refund was under way', async () => {
+  it('tracks the hits that it rejects while a refund is in flight', async () => {
     const memory = new MemoryCounterStore({ now: () => 7_200_000 });
     const answers: (() => void)[] = [];
     let isSlow = false;
     const store: LimiterOptions['store'] = {
       charge: (groups, listener) => {
-        const settled = () => (isSlow ? answers.push(send) : send());
-        const send = () => listener.settled(groups);
-        memory.charge(groups, { settled });
+        const onComplete = () => (isSlow ? answers.push(send) : send());
+        const send = () => listener.onComplete(groups);
+        memory.charge(groups, { onComplete });
       },
     };
-    const its = world({ overLimitCache: new OverLimitCache(10_000), store });
+    const world = createTestWorld({ overLimitCache: new OverLimitCache(10_000), store });
     const descriptors = [testDescriptor('one=a', { isNegativeHits: true })];
-    its.ask('one=a');
-    its.ask('one=a');
+    world.ask('one=a');
+    world.ask('one=a');
     isSlow = true;
-    const underWay = its.askLater('', { descriptors });
+    const inFlight = world.askLater('', { descriptors });
     isSlow = false;
-    for (let i = 0; i < 4; i += 1) its.ask('one=a');
+    for (let i = 0; i < 4; i += 1) world.ask('one=a');
     answers[0]?.();
-    await underWay;
-    // Of six requests all but the first are given back.
-    for (let i = 0; i < 4; i += 1) its.ask('', { descriptors });
-    expect(words(its.ask('one=a'))).toMatch(/^OVER/);
+    await inFlight;
+    // Five of the six requests are refunded.
+    for (let i = 0; i < 4; i += 1) world.ask('', { descriptors });
+    expect(summarize(world.ask('one=a'))).toMatch(/^OVER/);
   });
 
-  it('drops the oldest beyond its bytes, and what alone is larger', () => {
+  it('evicts the oldest entries when full, and skips oversized ones', () => {
     const cache = new OverLimitCache(250);
-    const of = (key: string, unit: Unit = Unit.HOUR) => charge({ key, unit, limit: 1 });
-    for (const key of ['a', 'b', 'c']) cache.remember(of(key), 2, 100);
-    expect([cache.msKnownOver(of('a'), 0), cache.msKnownOver(of('c'), 0)]).toEqual([0, 100]);
-    cache.remember(of('x'.repeat(300)), 2, 100);
+    const createCharge = (key: string, unit: Unit = Unit.HOUR) => charge({ key, unit, limit: 1 });
+    for (const key of ['a', 'b', 'c']) cache.remember(createCharge(key), 2, 100);
+    expect([
+      cache.lookUpResetMs(createCharge('a'), 0),
+      cache.lookUpResetMs(createCharge('c'), 0),
+    ]).toEqual([0, 100]);
+    cache.remember(createCharge('x'.repeat(300)), 2, 100);
     expect([cache.entryCount, cache.evictionCount, cache.hitCount]).toEqual([2, 1, 1]);
-    expect(cache.msKnownOver(of('c', Unit.DAY), 0)).toBe(0);
-    expect(cache.msKnownOver(of('b'), 100)).toBe(0);
+    expect(cache.lookUpResetMs(createCharge('c', Unit.DAY), 0)).toBe(0);
+    expect(cache.lookUpResetMs(createCharge('b'), 100)).toBe(0);
     expect(cache.entryCount).toBe(1);
   });
 });
 
 describe('STOP_CACHE_KEY_INCREMENT_WHEN_OVERLIMIT', () => {
-  it('charges only what is over when a request of several would pass a limit', () => {
-    const { ask } = world({ stopsWhenOver: true });
+  it('charges only the exceeded limits of a rejected request', () => {
+    const { ask } = createTestWorld({ stopsIncrementWhenOver: true });
     ask('one=a');
-    expect(words(ask('one=a;two=a'))).toBe('OVER | OVER 0 | OK 2');
-    expect(words(ask('two=a'))).toBe('OK | OK 1');
+    expect(summarize(ask('one=a;two=a'))).toBe('OVER | OVER 0 | OK 2');
+    expect(summarize(ask('two=a'))).toBe('OK | OK 1');
   });
 
-  it('charges nothing else beside a counter that the cache knows is over', () => {
-    const its = world({ stopsWhenOver: true, overLimitCache: new OverLimitCache(10_000) });
-    its.ask('one=a', { hitsAddend: 2 });
-    expect(words(its.ask('one=a;two=a'))).toBe('OVER | OVER 0 | OK 2');
-    expect(words(its.ask('two=a'))).toBe('OK | OK 1');
+  it('charges nothing else if the cache rejects one counter', () => {
+    const world = createTestWorld({
+      stopsIncrementWhenOver: true,
+      overLimitCache: new OverLimitCache(10_000),
+    });
+    world.ask('one=a', { hitsAddend: 2 });
+    expect(summarize(world.ask('one=a;two=a'))).toBe('OVER | OVER 0 | OK 2');
+    expect(summarize(world.ask('two=a'))).toBe('OK | OK 1');
   });
 });
 
-describe('without the store', () => {
-  const gone: Pick<CounterStore, 'charge'> = {
+describe('when the store fails', () => {
+  const failingStore: Pick<CounterStore, 'charge'> = {
     charge: (groups, listener) => {
       for (const group of groups) {
         const [first] = group.charges;
         if (first !== undefined) Object.assign(first, { degraded: 'breaker', after: 1 });
         group.failure = group.charges.length > 1 ? { code: 'unavailable', text: 'gone' } : null;
       }
-      listener.settled(groups);
+      listener.onComplete(groups);
     },
   };
   const response = { limit: 'L', remaining: 'R', reset: 'T' };
   const headers = { response, request: null, perUnit: false };
 
-  it('a part that failed leaves what the others read as it is', () => {
+  it('keeps the readings of the parts that were served', () => {
     const store: Pick<CounterStore, 'charge'> = {
       charge: (groups, listener) => {
         for (const group of groups) {
@@ -336,33 +345,35 @@ describe('without the store', () => {
           const failure = { code: 'unavailable', text: 'gone' } as const;
           group.failure = { ...failure, parts: [{ ...group, charges: failed, failure }] };
         }
-        listener.settled(groups);
+        listener.onComplete(groups);
       },
     };
-    // Over is over, whatever the other would have said.
-    expect(words(world({ store }).ask('two=a;one=1'))).toBe('OVER | OVER 0 | OK 0');
+    // One exceeded limit rejects the request, whatever the failed part would have returned.
+    expect(summarize(createTestWorld({ store }).ask('two=a;one=1'))).toBe('OVER | OVER 0 | OK 0');
   });
 
-  it('a degraded answer says so in headers and metadata, and is counted by its own hits', () => {
-    const its = world({ store: gone, headers, addsMetadata: true });
-    const answer = its.ask('two=a', { hitsAddend: 2 }) as Answer;
+  it('marks a degraded response in headers and metadata, and counts its hits', () => {
+    const world = createTestWorld({ store: failingStore, headers, addsMetadata: true });
+    const answer = world.ask('two=a', { hitsAddend: 2 }) as RateLimitResponse;
     expect(answer.responseHeaders?.at(-1)).toEqual({
       key: 'x-ratelimit-degraded',
       value: 'breaker',
     });
     expect(answer.dynamicMetadata).toMatchObject({ degraded: 'breaker' });
-    expect(its.stats.get('two')).toMatchObject({ totalHits: 2, withinLimit: 2, overLimit: 0 });
+    expect(world.stats.get('two')).toMatchObject({ totalHits: 2, withinLimit: 2, overLimit: 0 });
   });
 
-  it('one descriptor that fails fails the call', () => {
-    expect(words(world({ store: gone }).ask('two=a;one=a'))).toBe('store: gone');
+  it('fails the call if one descriptor fails', () => {
+    expect(summarize(createTestWorld({ store: failingStore }).ask('two=a;one=a'))).toBe(
+      'store: gone',
+    );
   });
 
-  it('a descriptor that is known to be over is answered all the same', () => {
+  it('still rejects a counter that is cached as over its limit', () => {
     const overLimitCache = new OverLimitCache(10_000);
-    const its = world({ overLimitCache });
-    its.ask('one=a', { hitsAddend: 2 });
-    const later = world({ overLimitCache, store: gone });
-    expect(words(later.ask('one=a;two=a;two=b'))).toBe('OVER | OVER 0 | OK 1 | OK 0');
+    const world = createTestWorld({ overLimitCache });
+    world.ask('one=a', { hitsAddend: 2 });
+    const later = createTestWorld({ overLimitCache, store: failingStore });
+    expect(summarize(later.ask('one=a;two=a;two=b'))).toBe('OVER | OVER 0 | OK 1 | OK 0');
   });
 });

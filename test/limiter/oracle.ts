@@ -1,38 +1,40 @@
 /**
- * What a request is answered, by a model of all kinds of limits that is plain and slow. Time is passed in and never goes
- * back. It knows nothing of stores, keys, batches or scripts.
+ * A simple, slow model of all kinds of limits. It knows nothing about stores, keys, batches or scripts. Time is passed
+ * in, and never goes back.
  */
 export interface ModelLimit {
   readonly kind: 'fixed' | 'sliding_window' | 'token_bucket' | 'concurrent';
-  /** In `lengthMs`; of requests in flight, at once. */
+  /** Per `lengthMs`, or concurrently. */
   readonly requests: number;
-  /** Hits that it holds: the burst of a bucket, else `requests`. */
+  /** The burst of a bucket, otherwise `requests`. */
   readonly capacity: number;
   readonly lengthMs: number;
-  readonly isOnTrial: boolean;
+  readonly isShadow: boolean;
+  /** `block_for`, or 0. */
+  readonly blockMs: number;
 }
 
 export interface ModelRule {
   readonly limits: readonly ModelLimit[];
   /** `charge: all` */
-  readonly countsRefused: boolean;
+  readonly countsRejected: boolean;
 }
 
 export interface ModelDescriptor {
   readonly rule: ModelRule;
   readonly value: string;
-  /** Null where the caller names none: then it is one. */
+  /** Null for the default cost of 1. */
   readonly hits: number | null;
   readonly isRefund: boolean;
 }
 
-/** `over`, or how many hits are left. */
-export type Told = 'over' | number;
+/** `over`, or the remaining quota. */
+export type LimitResult = 'over' | number;
 
-/** Hits by the part of time that they came in. A fixed window is one part; others move on by a twentieth of their length. */
+/** Hits by time slice. A fixed window is one slice, and other windows advance by a twentieth of their length. */
 class Window {
   readonly #limit: ModelLimit;
-  readonly #parts = new Map<number, number>();
+  readonly #slices = new Map<number, number>();
 
   constructor(limit: ModelLimit) {
     this.#limit = limit;
@@ -40,47 +42,47 @@ class Window {
 
   count(now: number): number {
     const isFixed = this.#limit.kind === 'fixed';
-    const part = this.#partOf(now);
-    for (const old of this.#parts.keys()) {
-      if (old < part - (isFixed ? 0 : 20)) this.#parts.delete(old);
+    const slice = this.#computeSlice(now);
+    for (const old of this.#slices.keys()) {
+      if (old < slice - (isFixed ? 0 : 20)) this.#slices.delete(old);
     }
-    return [...this.#parts.values()].reduce((sum, hits) => sum + hits, 0);
+    return [...this.#slices.values()].reduce((sum, hits) => sum + hits, 0);
   }
 
   add(hits: number, now: number): void {
-    const part = this.#partOf(now);
-    this.#parts.set(part, (this.#parts.get(part) ?? 0) + hits);
+    const slice = this.#computeSlice(now);
+    this.#slices.set(slice, (this.#slices.get(slice) ?? 0) + hits);
   }
 
-  /** The latest first; of requests in flight the oldest, unless told otherwise. */
+  /** Removes the newest hits by default, or the oldest concurrency slots. */
   take(hits: number, isLatestFirst = this.#limit.kind !== 'concurrent'): void {
-    const parts = [...this.#parts.keys()].sort((a, b) => (isLatestFirst ? b - a : a - b));
-    for (const part of parts) {
-      const taken = Math.min(hits, this.#parts.get(part) as number);
-      this.#parts.set(part, (this.#parts.get(part) as number) - taken);
+    const slices = [...this.#slices.keys()].sort((a, b) => (isLatestFirst ? b - a : a - b));
+    for (const slice of slices) {
+      const taken = Math.min(hits, this.#slices.get(slice) as number);
+      this.#slices.set(slice, (this.#slices.get(slice) as number) - taken);
       hits -= taken;
     }
   }
 
-  #partOf(now: number): number {
+  #computeSlice(now: number): number {
     const { kind, lengthMs } = this.#limit;
     return Math.floor(now / (kind === 'fixed' ? lengthMs : lengthMs / 20));
   }
 }
 
-/** Hits that flow off evenly, in hits times milliseconds, so that all numbers are whole. */
+/** The level is in hits × milliseconds, so that all numbers are integers. */
 class Bucket {
   readonly #limit: ModelLimit;
   #level = 0;
-  #at = 0;
+  #updatedAt = 0;
 
   constructor(limit: ModelLimit) {
     this.#limit = limit;
   }
 
   count(now: number): number {
-    this.#level = Math.max(0, this.#level - (now - this.#at) * this.#limit.requests);
-    this.#at = now;
+    this.#level = Math.max(0, this.#level - (now - this.#updatedAt) * this.#limit.requests);
+    this.#updatedAt = now;
     return Math.ceil(this.#level / this.#limit.lengthMs);
   }
 
@@ -93,97 +95,129 @@ class Bucket {
   }
 }
 
-/** What is asked of one counter. */
-interface Asked {
+/** One operation on one counter. */
+interface Operation {
   readonly limit: ModelLimit;
   readonly counter: Window | Bucket;
-  /** `overpay`: a cost that is larger than all that there ever is. */
-  readonly does: 'charge' | 'pay' | 'overpay' | 'ask' | 'refund';
+  /** `overpay` is a cost above the whole limit. A block turns a charge into a `read`. */
+  readonly action: 'charge' | 'pay' | 'overpay' | 'check' | 'refund' | 'read';
   readonly hits: number;
-  /** Of the rule. */
-  readonly countsRefused: boolean;
+  /** `charge: all` */
+  readonly countsRejected: boolean;
+  readonly hasNamedCost: boolean;
+  readonly isPaidLater: boolean;
+}
+
+/** During a block, only refunds and named payments change a counter. */
+function withhold(operation: Operation): Operation {
+  const { action, hasNamedCost } = operation;
+  const isKept = action === 'refund' || action === 'check' || (action === 'pay' && hasNamedCost);
+  return isKept ? operation : { ...operation, action: 'read' };
 }
 
 export class Oracle {
-  readonly #isWhole: boolean;
+  readonly #isAllOrNothing: boolean;
   readonly #counters = new Map<ModelLimit, Map<string, Window | Bucket>>();
-  /** Rules that somebody has asked with 0 hits. */
-  readonly #askedFirst = new Set<ModelRule>();
+  /** Rules that have received a zero-hit check. */
+  readonly #markedRules = new Set<ModelRule>();
+  readonly #blockEnds = new Map<Window | Bucket, number>();
 
-  /** `isWhole`: `charge: all_or_nothing`. */
-  constructor(isWhole: boolean) {
-    this.#isWhole = isWhole;
+  constructor(isAllOrNothing: boolean) {
+    this.#isAllOrNothing = isAllOrNothing;
   }
 
-  /** For each limit: first one for each descriptor, then the others. */
-  ask(descriptors: readonly ModelDescriptor[], now: number): Told[] {
+  /** Returns the first limit of each descriptor, and then all further limits. */
+  decide(descriptors: readonly ModelDescriptor[], now: number): LimitResult[] {
     for (const { rule, hits, isRefund } of descriptors) {
-      if (hits === 0 && !isRefund) this.#askedFirst.add(rule);
+      if (hits === 0 && !isRefund) this.#markedRules.add(rule);
     }
-    const firsts = descriptors.map((its) => this.#asked(its, its.rule.limits[0] as ModelLimit));
-    const others = descriptors.flatMap((its) =>
-      its.rule.limits.slice(1).map((limit) => this.#asked(its, limit)),
+    const firsts = descriptors.map((item) =>
+      this.#planOperation(item, item.rule.limits[0] as ModelLimit),
     );
-    const all = [...firsts, ...others];
-    // All limits of a descriptor must admit a request, and one that is refused must not take a place.
-    const isWhole =
-      this.#isWhole || others.length > 0 || all.some(({ limit }) => limit.kind === 'concurrent');
-    for (const { limit, does, counter, hits } of all) {
-      const hasSome = counter.count(now) < limit.capacity || limit.kind === 'fixed';
-      if (does === 'pay' || (does === 'overpay' && hasSome)) counter.add(hits, now);
-      if (does === 'refund') counter.take(hits);
-    }
-    const isFull = ({ limit, counter, does, hits }: Asked): boolean => {
-      const count = counter.count(now);
-      if (does === 'refund') return false;
-      if (does === 'overpay') return true;
-      if (does === 'pay') return count > limit.capacity;
-      // Where refused requests use up nothing, asking means: is anything left?
-      const asksForOne = does === 'ask' && (isWhole || limit.kind !== 'fixed');
-      return count + (asksForOne ? 1 : hits) > limit.capacity;
-    };
-    const isOver = all.map(isFull);
-    // What is paid afterwards keeps nothing else from being charged, unless it is larger than all that there ever is.
-    const refuses = ({ does, limit, hits, countsRefused }: Asked): boolean =>
-      !limit.isOnTrial && (does !== 'pay' || countsRefused || hits > limit.capacity);
-    const isRefused = all.some((its, index) => isOver[index] && refuses(its));
-    for (const [index, { does, limit, counter, hits }] of all.entries()) {
-      const hasRoom = !isOver[index] || (limit.kind === 'fixed' && (!isWhole || limit.isOnTrial));
-      if (does === 'charge' && hasRoom && !(isWhole && isRefused)) counter.add(hits, now);
-    }
-    const isTurnedAway = all.some(({ limit }, index) => isOver[index] && !limit.isOnTrial);
-    return all.map(({ limit, counter, does, hits }, index) => {
-      const isPlace = limit.kind === 'concurrent' && does === 'charge';
-      // Nobody asks what a limit on trial would have said of a request that others refuse.
-      const isUnasked = isWhole && isRefused && limit.isOnTrial && does === 'charge';
-      const left = limit.capacity - counter.count(now);
-      const told = (isUnasked ? left < 0 : isOver[index]) ? 'over' : Math.max(0, left);
-      // A payment may be over, which keeps no other charge from being made. Then the place is free again.
-      const isTaken = isPlace && !isRefused && !isOver[index];
-      if (isTaken && isTurnedAway) counter.take(hits, true);
-      return told;
+    const others = descriptors.flatMap((item) =>
+      item.rule.limits.slice(1).map((limit) => this.#planOperation(item, limit)),
+    );
+    const planned = [...firsts, ...others];
+    // All limits of a descriptor must allow a request, and a rejected request must not take a slot.
+    const isAllOrNothing =
+      this.#isAllOrNothing ||
+      others.length > 0 ||
+      planned.some(({ limit }) => limit.kind === 'concurrent');
+    const isLockedOut = ({ counter, action }: Operation): boolean =>
+      action !== 'refund' && now < (this.#blockEnds.get(counter) ?? 0);
+    const isRequestLockedOut = planned.some((item) => isLockedOut(item) && !item.limit.isShadow);
+    const results = this.#apply(
+      isRequestLockedOut ? planned.map(withhold) : planned,
+      isAllOrNothing,
+      now,
+    );
+    return planned.map((item, index) => {
+      if (isLockedOut(item)) return 'over';
+      if (results[index] === 'over' && !isRequestLockedOut && !item.isPaidLater)
+        this.#blockEnds.set(item.counter, now + item.limit.blockMs);
+      return results[index] as LimitResult;
     });
   }
 
-  #asked({ rule, value, hits, isRefund }: ModelDescriptor, limit: ModelLimit): Asked {
+  #apply(all: readonly Operation[], isAllOrNothing: boolean, now: number): LimitResult[] {
+    for (const { limit, action, counter, hits } of all) {
+      const hasQuota = counter.count(now) < limit.capacity || limit.kind === 'fixed';
+      if (action === 'pay' || (action === 'overpay' && hasQuota)) counter.add(hits, now);
+      if (action === 'refund') counter.take(hits);
+    }
+    const isFull = ({ limit, counter, action, hits }: Operation): boolean => {
+      const count = counter.count(now);
+      if (action === 'refund') return false;
+      if (action === 'overpay') return true;
+      if (action === 'pay' || action === 'read') return count > limit.capacity;
+      // Where rejections consume nothing, a zero-hit check tests whether any quota is left.
+      const needsOneHit = action === 'check' && (isAllOrNothing || limit.kind !== 'fixed');
+      return count + (needsOneHit ? 1 : hits) > limit.capacity;
+    };
+    const isOver = all.map(isFull);
+    // A payment blocks no other charge, unless it exceeds the whole limit or has `charge: all`.
+    const blocksOthers = ({ action, limit, hits, countsRejected }: Operation): boolean =>
+      !limit.isShadow && (action !== 'pay' || countsRejected || hits > limit.capacity);
+    const isBlocked = all.some((item, index) => isOver[index] && blocksOthers(item));
+    for (const [index, { action, limit, counter, hits }] of all.entries()) {
+      const fits =
+        !isOver[index] || (limit.kind === 'fixed' && (!isAllOrNothing || limit.isShadow));
+      if (action === 'charge' && fits && !(isAllOrNothing && isBlocked)) counter.add(hits, now);
+    }
+    const isRejected = all.some(({ limit }, index) => isOver[index] && !limit.isShadow);
+    return all.map(({ limit, counter, action, hits }, index) => {
+      const isSlot = limit.kind === 'concurrent' && action === 'charge';
+      // A limit in shadow mode is only read if other limits reject the request.
+      const isOnlyRead = isAllOrNothing && isBlocked && limit.isShadow && action === 'charge';
+      const remaining = limit.capacity - counter.count(now);
+      const result = (isOnlyRead ? remaining < 0 : isOver[index]) ? 'over' : Math.max(0, remaining);
+      // A payment can reject the request without blocking its other charges. The slot is then released.
+      const isTaken = isSlot && !isBlocked && !isOver[index];
+      if (isTaken && isRejected) counter.take(hits, true);
+      return result;
+    });
+  }
+
+  #planOperation({ rule, value, hits, isRefund }: ModelDescriptor, limit: ModelLimit): Operation {
     const counters = this.#counters.get(limit) ?? new Map<string, Window | Bucket>();
     this.#counters.set(limit, counters);
-    const known = counters.get(value);
-    const counter = known ?? new (limit.kind === 'token_bucket' ? Bucket : Window)(limit);
+    const existing = counters.get(value);
+    const counter = existing ?? new (limit.kind === 'token_bucket' ? Bucket : Window)(limit);
     counters.set(value, counter);
-    const its = { limit, counter, countsRefused: rule.countsRefused };
     const cost = hits ?? 1;
-    const isPaidLater = hits !== null && hits > 0 && this.#askedFirst.has(rule);
+    const isPaidLater = hits !== null && hits > 0 && this.#markedRules.has(rule);
+    const { countsRejected } = rule;
+    const item = { limit, counter, countsRejected, isPaidLater, hasNamedCost: hits !== null };
     if (limit.kind === 'concurrent') {
-      if (isRefund) return { ...its, does: 'refund', hits: Math.min(1, cost) };
+      if (isRefund) return { ...item, action: 'refund', hits: Math.min(1, cost) };
       return isPaidLater && cost > 1
-        ? { ...its, does: 'refund', hits: 0 }
-        : { ...its, does: 'charge', hits: 1 };
+        ? { ...item, action: 'refund', hits: 0 }
+        : { ...item, action: 'charge', hits: 1 };
     }
-    if (isRefund) return { ...its, does: 'refund', hits: cost };
-    if (cost === 0) return { ...its, does: 'ask', hits: 0 };
-    if (isPaidLater || rule.countsRefused) return { ...its, does: 'pay', hits: cost };
-    const isBeyondAll = hits !== null && cost > limit.capacity;
-    return { ...its, does: isBeyondAll ? 'overpay' : 'charge', hits: cost };
+    if (isRefund) return { ...item, action: 'refund', hits: cost };
+    if (cost === 0) return { ...item, action: 'check', hits: 0 };
+    if (isPaidLater || rule.countsRejected) return { ...item, action: 'pay', hits: cost };
+    const exceedsWholeLimit = hits !== null && cost > limit.capacity;
+    return { ...item, action: exceedsWholeLimit ? 'overpay' : 'charge', hits: cost };
   }
 }

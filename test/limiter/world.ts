@@ -1,28 +1,33 @@
 /**
- * A limiter over the memory store, or another, with rules compiled in memory: what it answers, counts and charges. Other
- * processes than a test's may use it, too.
+ * A limiter with in-memory rules and, by default, the memory store. It does not depend on the test runner, so child
+ * processes can use it too.
  */
-import { RuleStats } from '../../src/core/counting/rule-stats.ts';
+import { RuleStats, RuleTally } from '../../src/core/counting/rule-stats.ts';
 import type { RateLimitRequest } from '../../src/core/rules/request.ts';
 import type { RuleSet } from '../../src/core/rules/rule-set.ts';
-import { type Answer, Code } from '../../src/core/verdict/answer.ts';
+import { Code, type RateLimitResponse } from '../../src/core/verdict/response.ts';
 import { MemoryCounterStore } from '../../src/counters/memory/memory-counter-store.ts';
+import { Blocks } from '../../src/limiter/blocks/blocks.ts';
 import { BrokenDomains } from '../../src/limiter/broken-domains.ts';
 import type { DecisionFailure } from '../../src/limiter/decide.ts';
 import { Limiter, type LimiterOptions } from '../../src/limiter/limiter.ts';
-import { OverrideDesk, type OverrideEvent } from '../../src/service/override-desk.ts';
+import { OverrideController, type OverrideEvent } from '../../src/overrides/override-controller.ts';
 import { Operator } from '../support/operator.ts';
 import { compileDomain, type TestDescriptor, testDescriptor } from '../support/rules.ts';
 
-type Extra = Partial<RateLimitRequest> & { readonly requestId?: string };
-type Answered = Answer | DecisionFailure;
+type RequestFields = Partial<RateLimitRequest> & {
+  readonly requestId?: string;
+  readonly deadlineMs?: number;
+};
+type DecisionResult = RateLimitResponse | DecisionFailure;
 
 export interface World {
-  /** Descriptors, `a=1,b=2;c=3`; `requestId` is the caller's id. */
-  readonly ask: (text: string, extra?: Extra) => Answered;
-  /** The same, of a store that does not answer at once. */
-  readonly askLater: (text: string, extra?: Extra) => Promise<Answered>;
+  /** Decides descriptors such as `a=1,b=2;c=3`. */
+  readonly ask: (text: string, extra?: RequestFields) => DecisionResult;
+  /** Like `ask`, for an asynchronous store. */
+  readonly askLater: (text: string, extra?: RequestFields) => Promise<DecisionResult>;
   readonly stats: Map<string, RuleStats>;
+  readonly rules: RuleSet;
   readonly store: MemoryCounterStore;
   readonly charged: () => number;
   readonly overrides: Operator;
@@ -36,8 +41,8 @@ export interface World {
   clock: number;
 }
 
-/** `descriptors` are the rules of domain `d`; `options` change single options of the limiter. */
-export function worldOf(
+/** `descriptors` are the rules of the domain `d`. `options` override the limiter's defaults. */
+export function createWorld(
   descriptors: readonly TestDescriptor[],
   options: Partial<LimiterOptions> = {},
 ): World {
@@ -48,24 +53,25 @@ export function worldOf(
     failures: [] as string[],
     shadows: 0,
   };
-  const domains = new Map([['d', compileDomain('d', descriptors, { stats })]]);
+  const bindTally = (_domain: string, _path: string, limit: string) => new RuleTally(limit);
+  const domains = new Map([['d', compileDomain('d', descriptors, { stats, bindTally })]]);
   const current: RuleSet = { version: 1, domains, brokenDomains: new Set(['broken']) };
-  const made: { clock: number } = { clock: 7_200_000 };
-  const store = new MemoryCounterStore({ now: () => made.clock });
+  const state: { clock: number } = { clock: 7_200_000 };
+  const store = new MemoryCounterStore({ now: () => state.clock });
   let charges = 0;
   const audit: OverrideEvent[] = [];
-  const desk = new OverrideDesk({
+  const controller = new OverrideController({
     rules: { current },
     nearLimitRatio: 0.8,
-    wallNow: () => made.clock,
-    monotonicNow: () => made.clock,
-    after: () => () => {},
+    wallNow: () => state.clock,
+    monotonicNow: () => state.clock,
+    scheduleOnce: () => () => {},
     onAudit: (event) => audit.push(event),
     onChange: () => {},
   });
   const limiter = new Limiter({
     rules: { current },
-    overrides: desk.inForce,
+    overrides: controller.active,
     brokenDomains: new BrokenDomains('error'),
     store: {
       charge: (groups, listener) => {
@@ -74,57 +80,71 @@ export function worldOf(
       },
     },
     observer: {
-      ruleStats: () => new RuleStats(),
-      callerStats: () => new RuleStats(),
+      getRuleStats: () => new RuleStats(),
+      getCallerSuppliedStats: () => new RuleStats(),
       domainNotFound: (domain) => observed.notFound.push(domain),
       ruleNotFound: (domain) => observed.withoutRule.push(domain),
       globalShadow: () => observed.shadows++,
       storeFailed: (code) => observed.failures.push(code),
     },
-    overWatch: null,
+    blockCode: { Blocks },
+    overLimitMonitor: null,
     overLimitCache: null,
-    monotonicNow: () => made.clock,
-    wallNow: () => made.clock,
-    stopsWhenOver: false,
-    isShadowForAll: false,
-    isQuotaForAll: false,
+    monotonicNow: () => state.clock,
+    wallNow: () => state.clock,
+    stopsIncrementWhenOver: false,
+    isGlobalShadowMode: false,
+    isGlobalQuotaMode: false,
     addsMetadata: false,
     headers: null,
     ...options,
   });
-  const decide = (text: string, extra: Extra, answered: (its: Answered) => void): void => {
-    const { requestId = '', ...its } = extra;
-    const asked = text.split(';').map((one) => testDescriptor(one));
+  const decide = (
+    text: string,
+    extra: RequestFields,
+    onResult: (value: DecisionResult) => void,
+  ): void => {
+    const { requestId = '', deadlineMs = 0, ...value } = extra;
+    const parsed = text.split(';').map((part) => testDescriptor(part));
     limiter.decide(
-      { domain: 'd', descriptors: asked, hitsAddend: 0, ...its },
+      { domain: 'd', descriptors: parsed, hitsAddend: 0, ...value },
       {
-        deadlineMs: 0,
+        deadlineMs,
         requestId,
-        decided: answered,
-        failed: answered,
-        broke: (error) => answered({ kind: 'service', text: String(error) }),
+        decided: onResult,
+        failed: onResult,
+        crashed: (error) => onResult({ kind: 'service', text: String(error) }),
       },
     );
   };
   const ask: World['ask'] = (text, extra = {}) => {
-    const answers: Answered[] = [];
-    decide(text, extra, (its) => answers.push(its));
-    if (answers.length !== 1) throw new Error(`${answers.length} answers to ${text}`);
-    return answers[0] as Answered;
+    const answers: DecisionResult[] = [];
+    decide(text, extra, (result) => answers.push(result));
+    if (answers.length !== 1) throw new Error(`${answers.length} responses to ${text}`);
+    return answers[0] as DecisionResult;
   };
   const askLater: World['askLater'] = (text, extra = {}) =>
     new Promise((resolve) => decide(text, extra, resolve));
-  const overrides = new Operator(desk);
-  const parts = { ask, askLater, stats, store, charged: () => charges, observed, overrides, audit };
-  return Object.assign(made, parts);
+  const overrides = new Operator(controller);
+  const members = {
+    ask,
+    askLater,
+    stats,
+    store,
+    charged: () => charges,
+    observed,
+    overrides,
+    audit,
+  };
+  return Object.assign(state, members, { rules: current });
 }
 
-/** `OK 1` or `OVER` for each descriptor, after the overall code. */
-export function words(answer: Answer | DecisionFailure): string {
+/** Formats the overall code, followed by each descriptor's code and remaining quota, such as `OK | OK 1`. */
+export function summarize(answer: RateLimitResponse | DecisionFailure): string {
   if ('kind' in answer) return `${answer.kind}: ${answer.text}`;
-  const word = (code: Code) => (code === Code.OK ? 'OK' : 'OVER');
-  const each = answer.statuses.map(({ code, rule, remaining }) =>
-    rule === null ? `${word(code)} -` : `${word(code)} ${remaining}`,
+  const formatCode = (code: Code) => (code === Code.OK ? 'OK' : 'OVER');
+  const statuses = answer.statuses.map(({ code, rule, remaining }) =>
+    rule === null ? `${formatCode(code)} -` : `${formatCode(code)} ${remaining}`,
   );
-  return [word(answer.overallCode), ...each].join(' | ');
+  return [formatCode(answer.overallCode), ...statuses].join(' | ');
 }

@@ -1,4 +1,4 @@
-/** What every panel of the dashboards must have, and that Grafana and Kubernetes take the files that bring them. */
+/** Checks the dashboard panels, and that Grafana and Kubernetes accept the shipped files. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -10,16 +10,16 @@ import { LIMITS } from '../../scripts/dashboards/limits.ts';
 import { OVERVIEW } from '../../scripts/dashboards/overview.ts';
 import type { Panel } from '../../scripts/dashboards/panel.ts';
 import { WEIR_METRICS } from '../../src/telemetry/metric-table.ts';
-import { panelQuestions, selectorsOf } from '../integration/monitoring/queries.ts';
+import { listPanelQueries, listSelectors } from '../integration/monitoring/queries.ts';
 import { PROVIDERS, SOURCES } from './grafana-schemas.ts';
 
 const GRAFANA = fileURLToPath(new URL('../../monitoring/grafana/', import.meta.url));
 const DASHBOARDS = [OVERVIEW, LIMITS, INTERNALS];
 const COLUMNS = 24;
-/** What the API server lets an object's annotations have: `kubectl apply` keeps a copy of the object there. */
+/** The API server's limit on annotations, where `kubectl apply` stores a copy of the object. */
 const ANNOTATION_BYTES_MAX = 256 * 1024;
 
-interface Shipped {
+interface ShippedDashboard {
   readonly title: string;
   readonly panels: readonly ShippedPanel[];
 }
@@ -35,24 +35,24 @@ const panels = DASHBOARDS.flatMap(({ title, rows }) =>
   rows.flatMap((row) => row.panels.map((panel) => ({ name: `${title}: ${panel.title}`, panel }))),
 );
 
-/** Those of its columns, too. */
-function judgementsOf(panel: Panel) {
+/** Includes the thresholds of table columns. */
+function listThresholds(panel: Panel) {
   const columns = panel.kind === 'table' ? panel.columns : [];
-  return [panel, ...columns].flatMap(({ judgement }) => judgement ?? []);
+  return [panel, ...columns].flatMap(({ thresholds }) => thresholds ?? []);
 }
 
-describe('each panel', () => {
+describe('each panel has a question, ordered thresholds and a runbook for red', () => {
   test.each(panels)('$name', ({ panel }) => {
     expect(panel.question).toMatch(/\?/);
-    for (const { steps, runbook } of judgementsOf(panel)) {
+    for (const { steps, runbook } of listThresholds(panel)) {
       const values = steps.map(({ from }) => from ?? Number.NEGATIVE_INFINITY);
       expect(values).toEqual(values.toSorted((a, b) => a - b));
-      if (steps.some(({ colour }) => colour === 'red')) expect(runbook).not.toBeNull();
+      if (steps.some(({ color }) => color === 'red')) expect(runbook).not.toBeNull();
     }
   });
 });
 
-test('each panel that the runbooks send to is there', () => {
+test('every panel that the runbooks name exists', () => {
   const page = readFileSync(join(GRAFANA, '../../docs/runbooks.md'), 'utf8');
   const lists = page.match(/\bpanels? \*[^*]+\*(?: and \*[^*]+\*)*/g) ?? [];
   const named = lists.flatMap((list) => [...list.matchAll(/\*([^*]+)\*/g)].map(([, name]) => name));
@@ -61,58 +61,60 @@ test('each panel that the runbooks send to is there', () => {
   expect(named.filter((name) => !titles.has(name as string))).toEqual([]);
 });
 
-test('rows are filled from edge to edge', () => {
-  for (const { title, panels: own } of DASHBOARDS.flatMap(({ rows }) => rows)) {
-    const width = own.reduce((sum, panel) => sum + panel.width, 0);
+test('panels fill each row exactly', () => {
+  for (const { title, panels: rowPanels } of DASHBOARDS.flatMap(({ rows }) => rows)) {
+    const width = rowPanels.reduce((sum, panel) => sum + panel.width, 0);
     expect(width % COLUMNS, title).toBe(0);
   }
 });
 
-test('each number names one panel of a dashboard', () => {
+test('panel IDs are unique within a dashboard', () => {
   expect(files).toHaveLength(DASHBOARDS.length);
   for (const text of files) {
-    const { title, panels: all } = JSON.parse(text) as Shipped;
-    const ids = all.flatMap((panel) => [panel, ...(panel.panels ?? [])]).map(({ id }) => id);
+    const { title, panels: topLevel } = JSON.parse(text) as ShippedDashboard;
+    const ids = topLevel.flatMap((panel) => [panel, ...(panel.panels ?? [])]).map(({ id }) => id);
     expect(ids.length).toBeGreaterThan(5);
     expect(new Set(ids).size, title).toBe(ids.length);
   }
 });
 
-test('each metric of Weir that a panel asks for exists, with the labels that it asks for', () => {
+test('every Weir metric and label that a panel queries exists', () => {
   const known = new Map(
     WEIR_METRICS.map(({ name, labels }) => [name as string, labels as readonly string[]]),
   );
-  const selectors = selectorsOf(panelQuestions('1m')).filter((text) => /^weir_(?!slo:)/.test(text));
+  const selectors = listSelectors(listPanelQueries('1m')).filter((text) =>
+    /^weir_(?!slo:)/.test(text),
+  );
   expect(selectors.length).toBeGreaterThan(30);
   const unknown = selectors.filter((selector) => {
     const [name = ''] = selector.split('{', 1);
     const labels = known.get(name) ?? known.get(name.replace(/_(?:bucket|count|sum)$/, ''));
-    const asked = [...selector.matchAll(/(\w+)[!=]~?"/g)].map(([, label]) => label as string);
+    const queried = [...selector.matchAll(/(\w+)[!=]~?"/g)].map(([, label]) => label as string);
     return (
-      !asked.every((label) => ['job', 'instance', 'le', ...(labels ?? [])].includes(label)) ||
+      !queried.every((label) => ['job', 'instance', 'le', ...(labels ?? [])].includes(label)) ||
       labels === undefined
     );
   });
   expect(unknown).toEqual([]);
 });
 
-test('one ConfigMap has room for all', () => {
+test('all dashboards fit into one ConfigMap', () => {
   const bytes = files.reduce((sum, text) => sum + JSON.stringify(text).length, 0);
   expect(bytes).toBeLessThan(ANNOTATION_BYTES_MAX);
 });
 
-describe('Grafana’s provisioning', () => {
+describe('Grafana provisioning', () => {
   const read = (path: string) => parse(readFileSync(join(GRAFANA, 'provisioning', path), 'utf8'));
 
   test.each([
     ['dashboards/weir.yaml', PROVIDERS],
     ['datasources/weir.yaml', SOURCES],
-  ])('takes %s', (path, schema) => {
+  ])('%s matches the schema', (path, schema) => {
     const ajv = new Ajv({ allErrors: true });
     expect(ajv.validate(schema, read(path)), ajv.errorsText()).toBe(true);
   });
 
-  test('knows how often Prometheus reads', () => {
+  test('uses the Prometheus scrape interval', () => {
     const path = join(GRAFANA, '../prometheus/prometheus.yml');
     const { global } = parse(readFileSync(path, 'utf8'));
     const [source] = read('datasources/weir.yaml').datasources;

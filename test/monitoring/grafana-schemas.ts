@@ -1,13 +1,13 @@
 /**
- * What Grafana reads of its provisioning files (apiVersion 1). It ignores keys that it does not know, so a misspelt
- * one has no effect there and is an error here.
+ * Schemas for Grafana's provisioning files (apiVersion 1). Grafana ignores unknown keys, so these schemas reject them
+ * to catch typos.
  */
 
 const text = { type: 'string', minLength: 1 };
 const number = { type: 'integer' };
 const flag = { type: 'boolean' };
 
-function file(list: string, required: readonly string[], properties: object): object {
+function createFileSchema(list: string, required: readonly string[], properties: object): object {
   return {
     type: 'object',
     additionalProperties: false,
@@ -23,7 +23,7 @@ function file(list: string, required: readonly string[], properties: object): ob
   };
 }
 
-export const PROVIDERS = file('providers', ['name', 'type', 'options'], {
+export const PROVIDERS = createFileSchema('providers', ['name', 'type', 'options'], {
   name: text,
   orgId: number,
   folder: text,
@@ -40,7 +40,7 @@ export const PROVIDERS = file('providers', ['name', 'type', 'options'], {
   },
 });
 
-export const SOURCES = file('datasources', ['name', 'type', 'access', 'url'], {
+export const SOURCES = createFileSchema('datasources', ['name', 'type', 'access', 'url'], {
   name: text,
   uid: { type: 'string', pattern: '^[\\w-]{1,40}$' },
   orgId: number,

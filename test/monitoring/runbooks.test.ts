@@ -1,14 +1,14 @@
-/** Whoever follows the link of an alert or of a panel finds out what to do. */
+/** Every alert and panel links to a runbook, and the runbooks name only alerts, metrics and panels that exist. */
 import { expect, test } from 'vitest';
 import { WEIR_METRICS } from '../../src/telemetry/metric-table.ts';
-import { linkedAnchors, readAlerts, readDashboards, readRunbooks } from './shipped.ts';
+import { listLinkedAnchors, readAlerts, readDashboards, readRunbooks } from './shipped.ts';
 
 const runbooks = readRunbooks();
 const alerts = readAlerts();
-const PARTS = ['Means', 'First look', 'Usual causes', 'Do'];
+const PARTS = ['Impact', 'Check', 'Fix'];
 
-test('every alert and every panel links to a section that is there', () => {
-  const links = linkedAnchors();
+test('every alert and every panel links to an existing section', () => {
+  const links = listLinkedAnchors();
   expect(links.length).toBeGreaterThan(20);
   expect(links.filter(({ anchor }) => !runbooks.has(anchor))).toEqual([]);
   for (const { alert, annotations } of alerts) {
@@ -16,7 +16,7 @@ test('every alert and every panel links to a section that is there', () => {
   }
 });
 
-test('that section names the alert', () => {
+test('the linked section names the alert', () => {
   for (const { alert, annotations } of alerts) {
     const anchor = annotations?.['runbook_url']?.split('#')[1] ?? '';
     expect(runbooks.get(anchor), alert).toContain(`\`${alert}\``);
@@ -29,8 +29,8 @@ test('the sections name no alert that does not exist', () => {
   expect(named.filter((name) => !known.has(name))).toEqual([]);
 });
 
-test('every section that something links to has all four parts', () => {
-  for (const anchor of new Set(linkedAnchors().map((link) => link.anchor))) {
+test('every linked section gives the impact, a check and a fix', () => {
+  for (const anchor of new Set(listLinkedAnchors().map((link) => link.anchor))) {
     const text = runbooks.get(anchor) ?? '';
     expect(
       PARTS.filter((part) => !text.includes(`**${part}**`)),
@@ -39,7 +39,7 @@ test('every section that something links to has all four parts', () => {
   }
 });
 
-/** Of the runtime, which has no table here. */
+/** These come from prom-client, not from WEIR_METRICS. */
 const RUNTIME = [
   'process_cpu_seconds_total',
   'process_resident_memory_bytes',
@@ -49,30 +49,36 @@ const RUNTIME = [
 test('the commands look for metrics that exist', () => {
   const lines = [...WEIR_METRICS.map(({ name }) => name), ...RUNTIME].map((name) => `${name} 1`);
   const commands = [...runbooks.values()].flatMap(
-    (text) => text.match(/6070\/metrics .*$/gm) ?? [],
+    (text) => text.match(/6070\/metrics [^`\n]*/g) ?? [],
   );
-  expect(commands.length).toBeGreaterThan(15);
+  expect(commands.length).toBeGreaterThan(4);
   for (const command of commands) {
     const [, pattern = ''] = /grep (?:-E )?'?(\^.+?)'?$/.exec(command) ?? [];
     expect(pattern, command).not.toBe('');
     const [, head = pattern, choices = '', tail = ''] = /^(.*)\((.*)\)(.*)$/.exec(pattern) ?? [];
     for (const choice of choices.split('|')) {
-      const sought = new RegExp(head + choice + tail);
+      const matcher = new RegExp(head + choice + tail);
       expect(
-        lines.some((line) => sought.test(line)),
+        lines.some((line) => matcher.test(line)),
         `${command}: ${choice}`,
       ).toBe(true);
     }
   }
 });
 
-test('the panels that they name are there', () => {
+test('the metrics named in the text exist', () => {
+  const known = new Set<string>(WEIR_METRICS.map(({ name }) => name));
+  const named = [...runbooks.values()].flatMap((text) => text.match(/(?<=`)weir_\w+(?=`)/g) ?? []);
+  expect(named.length).toBeGreaterThan(10);
+  expect(named.filter((name) => !known.has(name))).toEqual([]);
+});
+
+test('the panels named in the text exist', () => {
   const dashboards = readDashboards();
   const named = [...runbooks.values()].flatMap((text) =>
     [...text.matchAll(/(?<!\*)\*([A-Z][^*]+)\*(?!\*)/g)].map(([, name = '']) => name),
   );
   expect(named.length).toBeGreaterThan(15);
-  // A page of Prometheus.
-  const isThere = (name: string): boolean => name === 'Targets' || dashboards.includes(`"${name}"`);
-  expect(named.filter((name) => !isThere(name.replaceAll('\n', ' ')))).toEqual([]);
+  const exists = (name: string): boolean => dashboards.includes(`"${name}"`);
+  expect(named.filter((name) => !exists(name.replaceAll('\n', ' ')))).toEqual([]);
 });

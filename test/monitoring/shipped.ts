@@ -1,4 +1,4 @@
-/** What monitoring/ has: alerts by their rules, and where everything in it links to. */
+/** Reads the alert rules, dashboards and runbook links in monitoring/. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -35,19 +35,19 @@ export function readAlerts(): (Rule & { readonly alert: string })[] {
     .flatMap((rule) => (rule.alert === undefined ? [] : [{ ...rule, alert: rule.alert }]));
 }
 
-/** Sections of docs/runbooks.md by the anchor that a browser knows them by. */
+/** The sections of docs/runbooks.md by anchor. A renamed section keeps its released anchor in an `<a id>` line. */
 export function readRunbooks(): Map<string, string> {
-  const [, ...sections] = readFileSync(RUNBOOKS, 'utf8').split(/^## /m);
+  const text = readFileSync(RUNBOOKS, 'utf8');
+  const headings = [...text.matchAll(/^(?:<a id="([\w-]+)"><\/a>\n)?## (.*)$/gm)];
   return new Map(
-    sections.map((section) => {
-      const [heading = ''] = section.split('\n', 1);
+    headings.map(({ 1: id, 2: heading = '', index }, position) => {
       const plain = heading.toLowerCase().replaceAll(/[^\w\s-]/g, '');
-      return [plain.replaceAll(' ', '-'), section];
+      return [id ?? plain.replaceAll(' ', '-'), text.slice(index, headings[position + 1]?.index)];
     }),
   );
 }
 
-/** Their text, one after the other. */
+/** Returns the concatenated JSON of all dashboards. */
 export function readDashboards(): string {
   const folder = join(MONITORING, 'grafana/dashboards');
   return readdirSync(folder)
@@ -55,8 +55,8 @@ export function readDashboards(): string {
     .join('');
 }
 
-/** Anchors of runbooks that a file of monitoring/ links to, dashboards among them, each once. */
-export function linkedAnchors(): { readonly file: string; readonly anchor: string }[] {
+/** Returns the distinct runbook anchors that each file in monitoring/ links to. */
+export function listLinkedAnchors(): { readonly file: string; readonly anchor: string }[] {
   return readdirSync(MONITORING, { withFileTypes: true, recursive: true })
     .filter((entry) => entry.isFile() && /\.(?:json|ya?ml|tmpl)$/.test(entry.name))
     .map((entry) => join(entry.parentPath, entry.name))

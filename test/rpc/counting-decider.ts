@@ -1,24 +1,24 @@
 /**
- * A decider that counts in a map, for tests of what stands around it. Every descriptor has the limit 1
- * per hour (or its override), except in three domains that fail.
+ * An in-memory decider for handler tests. Each descriptor is limited to 1 per hour unless the request sets a limit. The
+ * domains below simulate failures.
  */
 import type { Descriptor, RateLimitRequest } from '../../src/core/rules/request.ts';
 import type { Rule } from '../../src/core/rules/rule.ts';
 import { isUnit, Unit } from '../../src/core/rules/unit.ts';
-import { type Answer, Code, type Status } from '../../src/core/verdict/answer.ts';
+import { Code, type RateLimitResponse, type Status } from '../../src/core/verdict/response.ts';
 import type { Decider, DecisionFailure, DecisionListener } from '../../src/limiter/decide.ts';
 import { testRule } from '../support/rules.ts';
 
-/** Domain to the failure that its requests meet. */
+/** The failure that each of these domains returns. */
 export const FAILING: ReadonlyMap<string, DecisionFailure> = new Map([
   ['unloaded', { kind: 'service', text: 'no rate limit configuration loaded' }],
   ['storeless', { kind: 'store', text: 'dial tcp: connection refused' }],
 ]);
-/** A domain whose decision throws, against the contract. */
+/** A domain whose decision throws, which violates the Decider contract. */
 export const THROWING = 'throwing';
-/** A domain whose answer has the overall code UNKNOWN. */
+/** A domain whose response has the overall code UNKNOWN. */
 export const UNDECIDED = 'undecided';
-/** A domain whose answer cannot be encoded, against the contract. */
+/** A domain whose response cannot be encoded, which violates the Decider contract. */
 export const UNSENDABLE = 'unsendable';
 
 export class CountingDecider implements Decider {
@@ -26,7 +26,7 @@ export class CountingDecider implements Decider {
   #held: (() => void)[] | null = null;
   #onHeld: () => void = () => {};
 
-  /** From now on decisions wait for `release`; resolves when the first one does. */
+  /** Delays decisions until `release`. Resolves when the first one is waiting. */
   hold(): Promise<void> {
     this.#held = [];
     return new Promise((resolve) => {
@@ -37,32 +37,32 @@ export class CountingDecider implements Decider {
   release(): void {
     const held = this.#held ?? [];
     this.#held = null;
-    for (const settle of held) settle();
+    for (const complete of held) complete();
   }
 
   decide(request: RateLimitRequest, listener: DecisionListener): void {
-    if (request.domain === THROWING) throw new Error('defect in the decider');
-    const settle = (): void => this.#settle(request, listener);
-    if (this.#held === null) settle();
+    if (request.domain === THROWING) throw new Error('bug in the decider');
+    const complete = (): void => this.#complete(request, listener);
+    if (this.#held === null) complete();
     else {
-      this.#held.push(settle);
+      this.#held.push(complete);
       this.#onHeld();
     }
   }
 
-  #settle(request: RateLimitRequest, listener: DecisionListener): void {
+  #complete(request: RateLimitRequest, listener: DecisionListener): void {
     const failure = FAILING.get(request.domain);
     if (failure !== undefined) return listener.failed(failure);
     const statuses: Status[] = [];
-    for (const [at, descriptor] of request.descriptors.entries()) {
+    for (const [index, descriptor] of request.descriptors.entries()) {
       const unit = descriptor.limit?.unit ?? Unit.HOUR;
       if (!isUnit(unit)) {
-        const text = `descriptors[${at}].limit.unit: ${unit} is not a unit`;
+        const text = `descriptors[${index}].limit.unit: ${unit} is not a unit`;
         return listener.failed({ kind: 'invalid', text });
       }
       statuses.push(this.#charge(descriptor, unit));
     }
-    listener.decided(answerOf(request.domain, statuses));
+    listener.decided(buildResponse(request.domain, statuses));
   }
 
   #charge(descriptor: Descriptor, unit: Unit): Status {
@@ -72,7 +72,7 @@ export class CountingDecider implements Decider {
     const limit = descriptor.limit?.requestsPerUnit ?? 1;
     return {
       code: count > limit ? Code.OVER_LIMIT : Code.OK,
-      rule: ruleOf(limit, unit),
+      rule: createRule(limit, unit),
       remaining: Math.max(0, limit - count),
       resetSeconds: 58,
       isShadowOver: false,
@@ -80,7 +80,7 @@ export class CountingDecider implements Decider {
   }
 }
 
-function answerOf(domain: string, statuses: readonly Status[]): Answer {
+function buildResponse(domain: string, statuses: readonly Status[]): RateLimitResponse {
   const isOver = statuses.some(({ code }) => code === Code.OVER_LIMIT);
   const overallCode = domain === UNDECIDED ? Code.UNKNOWN : isOver ? Code.OVER_LIMIT : Code.OK;
   return {
@@ -92,6 +92,6 @@ function answerOf(domain: string, statuses: readonly Status[]): Answer {
   };
 }
 
-function ruleOf(requestsPerUnit: number, unit: Unit): Rule {
+function createRule(requestsPerUnit: number, unit: Unit): Rule {
   return testRule({ requestsPerUnit, unit, nearThreshold: 0, path: '' });
 }

@@ -1,18 +1,18 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { type JsonAnswer, jsonEndpoint } from '../../src/rpc/json-endpoint.ts';
+import { createJsonEndpoint, type JsonResponse } from '../../src/rpc/json-endpoint.ts';
 import { DEFAULT_RATE_LIMIT_OPTIONS } from '../support/request-bounds.ts';
-import { CallLedger } from './call-ledger.ts';
 import { CountingDecider, THROWING, UNDECIDED, UNSENDABLE } from './counting-decider.ts';
+import { RecordingObserver } from './recording-observer.ts';
 
 let decider: CountingDecider;
-let ledger: CallLedger;
+let observer: RecordingObserver;
 beforeEach(() => {
   decider = new CountingDecider();
-  ledger = new CallLedger();
+  observer = new RecordingObserver();
 });
 
-const ask = (body: string): Promise<JsonAnswer> =>
-  jsonEndpoint({ decider, ...DEFAULT_RATE_LIMIT_OPTIONS, observer: ledger })(body);
+const post = (body: string): Promise<JsonResponse> =>
+  createJsonEndpoint({ decider, ...DEFAULT_RATE_LIMIT_OPTIONS, observer })(body);
 const BAD_REQUEST = {
   status: 400,
   contentType: 'text/plain; charset=utf-8',
@@ -23,72 +23,118 @@ const decision = (code: string): string =>
   '"currentLimit":{"requestsPerUnit":1,"unit":"HOUR"},"durationUntilReset":"58s"}]}';
 
 describe('the JSON endpoint', () => {
-  // Bodies and answers as recorded of the reference; its seconds until reset were hidden.
-  it('answers as recorded: 200 within the limit, 429 beyond it', async () => {
+  // Recorded from envoyproxy/ratelimit, except for the seconds until reset.
+  it('returns 200 within the limit and 429 above it, as recorded', async () => {
     const body = '{"domain":"modes","descriptors":[{"entries":[{"key":"hard","value":"j"}]}]}';
-    expect(await ask(body)).toEqual({
+    expect(await post(body)).toEqual({
       status: 200,
       contentType: 'application/json',
       body: decision('OK'),
-      reason: '',
+      reason: null,
     });
-    expect(await ask(body)).toEqual({
+    expect(await post(body)).toEqual({
       status: 429,
       contentType: 'application/json',
       body: decision('OVER_LIMIT'),
-      reason: '',
+      reason: null,
     });
   });
 
-  it('takes 64-bit numbers as text, as recorded', async () => {
-    const answer = await ask(
+  it('accepts 64-bit numbers as strings, as recorded', async () => {
+    const response = await post(
       '{"domain":"modes","descriptors":[{"entries":[{"key":"hard","value":"k"}],"hitsAddend":"1"}]}',
     );
-    expect(answer).toMatchObject({ status: 200, body: decision('OK') });
+    expect(response).toMatchObject({ status: 200, body: decision('OK') });
   });
 
   it.each([
     ['a refund', '"isNegativeHits":true'],
-    ['a limit of its own', '"limit":{"requestsPerUnit":1000000,"unit":"DAY"}'],
-  ])('takes %s, unless it is told not to', async (_name, field) => {
+    ['a limit in the request', '"limit":{"requestsPerUnit":1000000,"unit":"DAY"}'],
+  ])('accepts %s unless JSON_REFUNDS_AND_LIMITS is false', async (_name, field) => {
     const entries = '"entries":[{"key":"hard","value":"r"}]';
     const body = `{"domain":"modes","descriptors":[{${entries},${field}}]}`;
-    expect((await ask(body)).status).toBe(200);
-    const parts = { decider, ...DEFAULT_RATE_LIMIT_OPTIONS, observer: ledger };
-    const strict = jsonEndpoint({ ...parts, takesRefundsAndLimits: false });
-    const answer = await strict(body);
-    expect(answer).toMatchObject({ status: 403, body: 'Forbidden\n' });
-    expect(answer.reason).toContain('JSON_REFUNDS_AND_LIMITS=false');
+    expect((await post(body)).status).toBe(200);
+    const options = { decider, ...DEFAULT_RATE_LIMIT_OPTIONS, observer };
+    const strict = createJsonEndpoint({ ...options, allowsRefundsAndLimits: false });
+    const response = await strict(body);
+    expect(response).toMatchObject({ status: 403, body: 'Forbidden\n' });
+    expect(response.reason).toContain('JSON_REFUNDS_AND_LIMITS=false');
     const plain = `{"domain":"modes","descriptors":[{${entries.replace('"r"', '"s"')}}]}`;
     expect((await strict(plain)).status).toBe(200);
   });
 
-  it('answers a request that is too large to be read as over its limit', async () => {
-    const answer = await ask(request('d'.repeat(1_100_000)));
-    expect(answer).toMatchObject({ status: 429, body: '{"overallCode":"OVER_LIMIT"}', reason: '' });
-    expect([ledger.serviceErrors, ledger.tooLarge]).toEqual([0, 1]);
-    expect(ledger.answers).toEqual(['over_limit']);
+  it('returns OVER_LIMIT for a request that is too large to read', async () => {
+    const response = await post(request('d'.repeat(1_100_000)));
+    expect(response).toMatchObject({
+      status: 429,
+      body: '{"overallCode":"OVER_LIMIT"}',
+      reason: null,
+    });
+    expect([observer.serviceErrors, observer.tooLarge]).toEqual([0, 1]);
+    expect(observer.responses).toEqual(['over_limit']);
   });
 
   it.each([
-    ['no JSON', '{bad', ''],
+    ['invalid JSON', '{bad', ''],
     ['an empty domain', '{"domain":""}', 'rate limit domain must not be empty'],
     ['an unknown field', '{"domain":"modes","nope":1}', 'nope'],
-  ])('refuses %s as recorded', async (_name, body, reason) => {
-    const answer = await ask(body);
-    expect(answer).toMatchObject(BAD_REQUEST);
-    expect(answer.reason).toContain(reason);
-    expect(answer.body).toContain(reason);
-    expect(answer.reason).not.toBe('');
+  ])('returns 400 for %s, as recorded', async (_name, body, reason) => {
+    const response = await post(body);
+    expect(response).toMatchObject(BAD_REQUEST);
+    expect(response.reason).toContain(reason);
+    expect(response.body).toContain(reason);
+    expect(response.reason).toMatch(/./);
   });
 
   it.each([
-    ['nothing', '', 0, 0],
+    ['duplicate object key "domain"', '{"domain":"a","domain":"modes"}'],
+    ['descriptors: 5001 exceeds', `{"domain":"d","descriptors":[${'{},'.repeat(5000)}{}]}`],
+    [
+      'values (REQUEST_DESCRIPTORS_MAX, REQUEST_ENTRIES_MAX)',
+      `{"domain":"d","descriptors":[${'{},'.repeat(300_000)}{}]}`,
+    ],
+    ['values (REQUEST_DESCRIPTORS_MAX', `[${'[[[[[[[[]]]]]]]],'.repeat(10_000)}0]`],
+    ['nested more than 16 levels', '['.repeat(5000) + ']'.repeat(5000)],
+    [
+      'more than 64 distinct field names',
+      `{${Array.from({ length: 999 }, (_, index) => `"k${index}":0`).join()}}`,
+    ],
+    ['not a 64-bit number', request('d', `"hits_addend":"${'9'.repeat(5000)}"`)],
+  ])('rejects a body with the reason: %s', async (reason, body) => {
+    expect(await post(body)).toMatchObject({
+      status: 400,
+      reason: expect.stringContaining(reason),
+    });
+  });
+
+  it('accepts the maximum number of descriptors and entries, with every field set', async () => {
+    const { descriptorsMax, entriesMax } = DEFAULT_RATE_LIMIT_OPTIONS.bounds;
+    const descriptor = {
+      entries: Array.from({ length: entriesMax }, () => ({ key: 'k', value: ',,:' })),
+      limit: { requestsPerUnit: 1000, unit: 'DAY', unitMultiplier: 1 },
+      hitsAddend: 1,
+      isNegativeHits: false,
+    };
+    const descriptors = Array.from({ length: descriptorsMax }, () => descriptor);
+    const response = await post(JSON.stringify({ domain: 'modes', descriptors, hitsAddend: 1 }));
+    expect(response).toMatchObject({ contentType: 'application/json', reason: null });
+  });
+
+  it('accepts a long value that looks like deeply nested JSON', async () => {
+    const entries = [{ key: 'hard', value: `\\"${'{"a":['.repeat(1000)}` }];
+    const body = JSON.stringify({ domain: 'modes', descriptors: [{ entries }] });
+    expect((await post(body)).status).toBe(200);
+  });
+
+  it.each([
+    ['an empty body', '', 0, 0],
     ['a list', '[]', 0, 0],
     ['a very deep body', '['.repeat(100_000), 0, 0],
     ['a service without limits', request('unloaded'), 1, 0],
-    ['a store that cannot be reached', request('storeless'), 0, 1],
+    ['an unavailable store', request('storeless'), 0, 1],
     ['a lone surrogate', '{"domain":"\\ud800","descriptors":[{}]}', 0, 0],
+    ['an unknown unit name', request('d', '"limit":{"unit":"FORTNIGHT"}'), 0, 0],
+    ['an unknown unit number', request('d', '"limit":{"unit":99}'), 1, 0],
     ['an unknown override unit', request('d', '"limit":{"unit":"UNKNOWN"}'), 1, 0],
     ['too many descriptors', `{"domain":"d","descriptors":[${'{},'.repeat(256)}{}]}`, 1, 0],
     [
@@ -97,37 +143,38 @@ describe('the JSON endpoint', () => {
       1,
       0,
     ],
-    ['descriptors that are no list', '{"domain":"d","descriptors":{"entries":[]}}', 0, 0],
-    ['a domain beyond its bound', request('d'.repeat(1025)), 1, 0],
-  ])('refuses %s', async (_name, body, serviceErrors, storeErrors) => {
-    const answer = await ask(body);
-    expect(answer).toMatchObject(BAD_REQUEST);
-    expect(answer.reason).not.toBe('');
-    expect([ledger.serviceErrors, ledger.storeErrors]).toEqual([serviceErrors, storeErrors]);
-    expect(ledger.internalErrors).toEqual([]);
-    const ownFault = body.includes('unloaded') ? 'internal_error' : 'refused';
-    expect(ledger.answers).toEqual([storeErrors === 1 ? 'store_error' : ownFault]);
-    expect(ledger.jsonAnswers).toBe(1);
+    ['too many values', `{"domain":"d","descriptors":[${'{},'.repeat(50_000)}{}]}`, 1, 0],
+    ['descriptors that are not an array', '{"domain":"d","descriptors":{"entries":[]}}', 0, 0],
+    ['an oversized domain', request('d'.repeat(1025)), 1, 0],
+  ])('returns 400 for %s', async (_name, body, serviceErrors, storeErrors) => {
+    const response = await post(body);
+    expect(response).toMatchObject(BAD_REQUEST);
+    expect(response.reason).toMatch(/./);
+    expect([observer.serviceErrors, observer.storeErrors]).toEqual([serviceErrors, storeErrors]);
+    expect(observer.internalErrors).toEqual([]);
+    const expectedKind = body.includes('unloaded') ? 'internal_error' : 'refused';
+    expect(observer.responses).toEqual([storeErrors === 1 ? 'store_error' : expectedKind]);
+    expect(observer.jsonResponses).toBe(1);
   });
 
-  it('answers 500 with the decision when it is UNKNOWN', async () => {
-    const answer = await ask(request(UNDECIDED));
-    expect(answer).toMatchObject({ status: 500, contentType: 'application/json' });
-    expect(answer.body).toContain('"statuses"');
+  it('returns 500 with the decision if its code is UNKNOWN', async () => {
+    const response = await post(request(UNDECIDED));
+    expect(response).toMatchObject({ status: 500, contentType: 'application/json' });
+    expect(response.body).toContain('"statuses"');
   });
 
-  it.each([THROWING, UNSENDABLE])('answers 500 to a defect behind it (%s)', async (domain) => {
-    expect(await ask(request(domain))).toEqual({
+  it.each([THROWING, UNSENDABLE])('returns 500 if the decider has a bug (%s)', async (domain) => {
+    expect(await post(request(domain))).toEqual({
       status: 500,
       contentType: 'text/plain; charset=utf-8',
       body: 'Internal Server Error\n',
       reason: 'internal error',
     });
-    expect(ledger.internalErrors).toHaveLength(1);
-    expect(ledger.answers).toEqual(['internal_error']);
+    expect(observer.internalErrors).toHaveLength(1);
+    expect(observer.responses).toEqual(['internal_error']);
   });
 });
 
-function request(domain: string, more = '"hitsAddend":"1"'): string {
-  return `{"domain":"${domain}","descriptors":[{"entries":[{"key":"k","value":"v"}],${more}}]}`;
+function request(domain: string, extraFields = '"hitsAddend":"1"'): string {
+  return `{"domain":"${domain}","descriptors":[{"entries":[{"key":"k","value":"v"}],${extraFields}}]}`;
 }

@@ -1,4 +1,4 @@
-/** Reflection as tools use it: ask for the services, then for the files that describe one. */
+/** Uses reflection as tools do: lists the services, then fetches the files that describe one. */
 import {
   create,
   createFileRegistry,
@@ -19,22 +19,23 @@ import {
   type ServerReflectionResponse,
   ServerReflectionResponseSchema,
 } from '../../src/gen/grpc/reflection/v1/reflection_pb.ts';
-import { REFLECTION_METHODS, reflect } from '../../src/rpc/reflection.ts';
+import { handleReflection, REFLECTION_METHODS } from '../../src/rpc/reflection.ts';
 import { GrpcJsServer } from '../../src/wire/grpc-js/grpc-js-server.ts';
 import { NativeServer } from '../../src/wire/native/native-server.ts';
 import type { RpcServer } from '../../src/wire/rpc-server.ts';
-import { listenerOptions } from '../wire/listener-options.ts';
+import { ENDLESS_GRACE_MS } from '../support/waiting.ts';
+import { createListenerOptions } from '../wire/listener-options.ts';
 
-const options = listenerOptions({
-  conversations: new Map(REFLECTION_METHODS.map((path) => [path, reflect])),
+const options = createListenerOptions({
+  bidiStreaming: new Map(REFLECTION_METHODS.map((path) => [path, handleReflection])),
 });
-const same = (bytes: Buffer): Buffer => bytes;
+const identity = (bytes: Buffer): Buffer => bytes;
 
-type Question = ServerReflectionRequest['messageRequest'];
-const listAll: Question = { case: 'listServices', value: '' };
+type Query = ServerReflectionRequest['messageRequest'];
+const listAll: Query = { case: 'listServices', value: '' };
 
 describe.each([
-  ['native', () => new NativeServer(options)],
+  ['native', () => new NativeServer({ ...options, tls: null })],
   ['grpc-js', () => new GrpcJsServer(options)],
 ])('on the %s listener', (_name, makeServer) => {
   let server: RpcServer;
@@ -50,17 +51,17 @@ describe.each([
   });
 
   const open = (path: string): ClientDuplexStream<Buffer, Buffer> =>
-    client.makeBidiStreamRequest(path, same, same);
+    client.makeBidiStreamRequest(path, identity, identity);
 
-  /** Asks one after the other, each when the one before is answered; then says that this was all. */
-  async function ask(
+  /** Sends each query after the previous response, then ends the stream. */
+  async function sendQueries(
     path: string,
-    questions: readonly Question[],
+    queries: readonly Query[],
   ): Promise<ServerReflectionResponse[]> {
     const call = open(path);
-    const answers: ServerReflectionResponse[] = [];
+    const responses: ServerReflectionResponse[] = [];
     const next = (): void => {
-      const messageRequest = questions[answers.length];
+      const messageRequest = queries[responses.length];
       if (messageRequest === undefined) call.end();
       else {
         const request = create(ServerReflectionRequestSchema, { messageRequest });
@@ -69,26 +70,26 @@ describe.each([
     };
     next();
     for await (const bytes of call) {
-      answers.push(fromBinary(ServerReflectionResponseSchema, bytes as Buffer));
+      responses.push(fromBinary(ServerReflectionResponseSchema, bytes as Buffer));
       next();
     }
-    return answers;
+    return responses;
   }
 
-  const describedBy = (answer: ServerReflectionResponse | undefined): DescService | undefined => {
-    const response = answer?.messageResponse;
+  const findService = (reply: ServerReflectionResponse | undefined): DescService | undefined => {
+    const response = reply?.messageResponse;
     if (response?.case !== 'fileDescriptorResponse') return undefined;
     const file = response.value.fileDescriptorProto.map(
       (bytes): FileDescriptorProto => fromBinary(FileDescriptorProtoSchema, bytes),
     );
-    // Imports come first in a set.
+    // A descriptor set lists imports first.
     const set = create(FileDescriptorSetSchema, { file: file.reverse() });
     return createFileRegistry(set).getService('envoy.service.ratelimit.v3.RateLimitService');
   };
 
-  test.each(REFLECTION_METHODS)('%s names the services and describes them', async (path) => {
+  test.each(REFLECTION_METHODS)('%s lists and describes the services', async (path) => {
     const method = 'envoy.service.ratelimit.v3.RateLimitService.ShouldRateLimit';
-    const [list, file, symbol, none] = await ask(path, [
+    const [list, file, symbol, missing] = await sendQueries(path, [
       listAll,
       { case: 'fileByFilename', value: 'envoy/service/ratelimit/v3/rls.proto' },
       { case: 'fileContainingSymbol', value: method },
@@ -104,19 +105,22 @@ describe.each([
         ],
       },
     });
-    for (const answer of [file, symbol]) {
-      expect(describedBy(answer)?.methods.map(({ name }) => name)).toEqual(['ShouldRateLimit']);
+    for (const reply of [file, symbol]) {
+      expect(findService(reply)?.methods.map(({ name }) => name)).toEqual(['ShouldRateLimit']);
     }
-    expect(none?.messageResponse).toMatchObject({ case: 'errorResponse', value: { errorCode: 5 } });
+    expect(missing?.messageResponse).toMatchObject({
+      case: 'errorResponse',
+      value: { errorCode: 5 },
+    });
   });
 
-  test('a message that is none ends the call', async () => {
+  test('ends the call on a malformed message', async () => {
     const call = open(REFLECTION_METHODS[0] as string);
     call.write(Buffer.from([0xff]));
     await expect(call.toArray()).rejects.toMatchObject({ code: 3 });
   });
 
-  test('a stop ends the call', async () => {
+  test('ends the call on shutdown', async () => {
     const call = open(REFLECTION_METHODS[0] as string);
     call.write(
       Buffer.from(
@@ -128,7 +132,7 @@ describe.each([
     );
     const iterator = call[Symbol.asyncIterator]();
     await iterator.next();
-    const drained = server.drain(1000);
+    const drained = server.drain(ENDLESS_GRACE_MS);
     await expect(iterator.next()).rejects.toMatchObject({ code: 14 });
     await drained;
   });

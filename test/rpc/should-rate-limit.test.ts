@@ -2,7 +2,7 @@ import { create, fromBinary, type MessageInitShape, toBinary } from '@bufbuild/p
 import { status } from '@grpc/grpc-js';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import type { RequestBounds } from '../../src/core/rules/request-bounds.ts';
-import type { Answer } from '../../src/core/verdict/answer.ts';
+import type { RateLimitResponse } from '../../src/core/verdict/response.ts';
 import {
   RateLimitResponse_Code as Code,
   RateLimitRequestSchema,
@@ -10,12 +10,12 @@ import {
 } from '../../src/gen/envoy/service/ratelimit/v3/rls_pb.ts';
 import { RateLimitUnit } from '../../src/gen/envoy/type/v3/ratelimit_unit_pb.ts';
 import type { Decider } from '../../src/limiter/decide.ts';
-import { COUNTED_BYTES_MIN } from '../../src/rpc/count-guard.ts';
-import { answerBytesMax } from '../../src/rpc/request-bounds.ts';
+import { PRECHECK_BYTES_MIN } from '../../src/rpc/count-guard.ts';
+import { computeResponseBytesMax } from '../../src/rpc/request-bounds.ts';
 import {
-  type RateLimitParts,
+  createRateLimitHandler,
+  type RateLimitHandlerOptions,
   SHOULD_RATE_LIMIT,
-  shouldRateLimit,
 } from '../../src/rpc/should-rate-limit.ts';
 import { DEFAULT_RATE_LIMIT_OPTIONS, DEFAULT_REQUEST_BOUNDS } from '../support/request-bounds.ts';
 import { fc } from '../support/seeded.ts';
@@ -25,8 +25,8 @@ import {
   type StartedServer,
   startServer,
 } from '../wire/grpc-js/raw-client.ts';
-import { CallLedger } from './call-ledger.ts';
 import { CountingDecider, THROWING, UNSENDABLE } from './counting-decider.ts';
+import { RecordingObserver } from './recording-observer.ts';
 
 type Request = MessageInitShape<typeof RateLimitRequestSchema>;
 
@@ -39,15 +39,17 @@ const BOUNDS: RequestBounds = {
 };
 
 let decider: CountingDecider;
-let ledger: CallLedger;
+let observer: RecordingObserver;
 let running: StartedServer;
 let client: RawClient;
 
-async function start(options: Partial<RateLimitParts>): Promise<void> {
+async function start(options: Partial<RateLimitHandlerOptions>): Promise<void> {
   decider = new CountingDecider();
-  ledger = new CallLedger();
-  const parts = { decider, observer: ledger, ...DEFAULT_RATE_LIMIT_OPTIONS, ...options };
-  running = await startServer({ unary: new Map([[SHOULD_RATE_LIMIT, shouldRateLimit(parts)]]) });
+  observer = new RecordingObserver();
+  const handlerOptions = { decider, observer, ...DEFAULT_RATE_LIMIT_OPTIONS, ...options };
+  running = await startServer({
+    unary: new Map([[SHOULD_RATE_LIMIT, createRateLimitHandler(handlerOptions)]]),
+  });
   client = new RawClient(running.port);
 }
 
@@ -58,24 +60,23 @@ afterEach(async () => {
   expect(running.logged).toEqual([]);
 });
 
-async function restart(options: Partial<RateLimitParts>): Promise<void> {
+async function restart(options: Partial<RateLimitHandlerOptions>): Promise<void> {
   client.close();
   await running.server.drain(0);
   await start(options);
 }
 
-/** The overall code of an answer. */
-function codeOf({ message }: Outcome): Code | undefined {
+function decodeOverallCode({ message }: Outcome): Code | undefined {
   return message === null ? undefined : fromBinary(RateLimitResponseSchema, message).overallCode;
 }
 
 const send = (bytes: Uint8Array): Promise<Outcome> => client.call(SHOULD_RATE_LIMIT, bytes);
 const encode = (request: Request): Uint8Array =>
   toBinary(RateLimitRequestSchema, create(RateLimitRequestSchema, request));
-const ask = (request: Request): Promise<Outcome> => send(encode(request));
+const sendRequest = (request: Request): Promise<Outcome> => send(encode(request));
 
 const entry = { key: 'k', value: 'v' };
-const fine = { domain: 'shop', descriptors: [{ entries: [entry] }] };
+const valid = { domain: 'shop', descriptors: [{ entries: [entry] }] };
 const LONG = { key: 'long', value: 'v'.repeat(100) };
 const repeat = <T>(count: number, item: T): T[] => Array.from({ length: count }, () => item);
 /** A million empty entries, as the body of a descriptor. */
@@ -86,35 +87,35 @@ const withEntry = (key: string, value: string): Request => ({
 });
 
 describe('ShouldRateLimit', () => {
-  it('answers OK within the limit and OVER_LIMIT beyond it', async () => {
-    const answers = [await ask(fine), await ask(fine)].map((outcome) =>
+  it('returns OK within the limit and OVER_LIMIT above it', async () => {
+    const responses = [await sendRequest(valid), await sendRequest(valid)].map((outcome) =>
       fromBinary(RateLimitResponseSchema, outcome.message as Uint8Array),
     );
-    expect(answers.map(({ overallCode }) => overallCode)).toEqual([Code.OK, Code.OVER_LIMIT]);
-    expect(answers[0]?.statuses).toMatchObject([
+    expect(responses.map(({ overallCode }) => overallCode)).toEqual([Code.OK, Code.OVER_LIMIT]);
+    expect(responses[0]?.statuses).toMatchObject([
       { code: Code.OK, currentLimit: { requestsPerUnit: 1 }, durationUntilReset: { seconds: 58n } },
     ]);
   });
 
-  it('names in the log who sent what makes no sense', () => {
-    const told: string[] = [];
-    const refused = (_what: string, reason: string): number => told.push(reason);
-    const parts = { decider, observer: ledger, ...DEFAULT_RATE_LIMIT_OPTIONS, refused };
-    const ends = { remoteAddress: '192.0.2.7' };
-    const call = { deadlineMs: 0, requestId: '', arrivedMs: 0, ends };
-    shouldRateLimit(parts)(encode({ domain: 'shop' }), {
+  it('logs the address of a client that sends an invalid request', () => {
+    const logs: string[] = [];
+    const logFailure = (_message: string, reason: string): number => logs.push(reason);
+    const handlerOptions = { decider, observer, ...DEFAULT_RATE_LIMIT_OPTIONS, logFailure };
+    const endpoints = { remoteAddress: '192.0.2.7' };
+    const call = { deadlineMs: 0, requestId: '', arrivedMs: 0, endpoints };
+    createRateLimitHandler(handlerOptions)(encode({ domain: 'shop' }), {
       ...call,
-      reply: () => told.push('an answer'),
+      reply: () => logs.push('a response'),
       fail: () => {},
     });
-    expect(told).toEqual(['rate limit descriptor list must not be empty, asked by 192.0.2.7']);
+    expect(logs).toEqual(['rate limit descriptor list must not be empty (client 192.0.2.7)']);
   });
 
-  it('reports each call with its duration', async () => {
-    await ask(fine);
-    await ask({ domain: '' });
-    expect(ledger.finished).toEqual(['ShouldRateLimit', 'ShouldRateLimit']);
-    for (const durationMs of ledger.durationsMs) {
+  it('reports the latency of each call', async () => {
+    await sendRequest(valid);
+    await sendRequest({ domain: '' });
+    expect(observer.finished).toEqual(['ShouldRateLimit', 'ShouldRateLimit']);
+    for (const durationMs of observer.durationsMs) {
       expect(durationMs).toBeGreaterThanOrEqual(0);
       expect(durationMs).toBeLessThan(10_000);
     }
@@ -123,7 +124,7 @@ describe('ShouldRateLimit', () => {
   it.each<[string, Request, number, string, 'service' | 'store']>([
     [
       'an empty domain',
-      { ...fine, domain: '' },
+      { ...valid, domain: '' },
       status.UNKNOWN,
       'rate limit domain must not be empty',
       'service',
@@ -143,7 +144,7 @@ describe('ShouldRateLimit', () => {
       'service',
     ],
     [
-      'an empty descriptor list before a domain beyond its bound',
+      'an empty descriptor list before an oversized domain',
       { domain: 'd'.repeat(11) },
       status.UNKNOWN,
       'rate limit descriptor list must not be empty',
@@ -151,7 +152,7 @@ describe('ShouldRateLimit', () => {
     ],
     [
       'a service without limits',
-      { ...fine, domain: 'unloaded' },
+      { ...valid, domain: 'unloaded' },
       status.UNKNOWN,
       'no rate limit configuration loaded',
       'service',
@@ -169,48 +170,55 @@ describe('ShouldRateLimit', () => {
       'service',
     ],
     [
-      'a store that cannot be reached',
-      { ...fine, domain: 'storeless' },
+      'an unavailable store',
+      { ...valid, domain: 'storeless' },
       status.UNAVAILABLE,
       'dial tcp: connection refused',
       'store',
     ],
-  ])('fails %s', async (_name, request, code, text, counted) => {
-    expect(await ask(request)).toEqual({ code, text, message: null });
-    expect([ledger.serviceErrors, ledger.storeErrors]).toEqual(
+  ])('returns an error for %s', async (_name, request, code, text, counted) => {
+    expect(await sendRequest(request)).toEqual({ code, text, message: null });
+    expect([observer.serviceErrors, observer.storeErrors]).toEqual(
       counted === 'service' ? [1, 0] : [0, 1],
     );
-    const isOurs = text.startsWith('no rate limit configuration');
-    const kind = isOurs ? 'internal_error' : counted === 'service' ? 'refused' : 'store_error';
-    expect(ledger.answers).toEqual([kind]);
+    const isServiceFault = text.startsWith('no rate limit configuration');
+    const kind = isServiceFault
+      ? 'internal_error'
+      : counted === 'service'
+        ? 'refused'
+        : 'store_error';
+    expect(observer.responses).toEqual([kind]);
   });
 
   it.each<[string, Uint8Array, string]>([
-    ['are cut short', encode(fine).subarray(0, -1), 'malformed RateLimitRequest: '],
+    ['are truncated', encode(valid).subarray(0, -1), 'malformed RateLimitRequest: '],
     ['are text', Buffer.from('hello'), 'malformed RateLimitRequest: '],
-  ])('fails bytes that %s as INVALID_ARGUMENT', async (_name, bytes, text) => {
+  ])('returns INVALID_ARGUMENT for bytes that %s', async (_name, bytes, text) => {
     const outcome = await send(bytes);
     expect(outcome.code).toBe(status.INVALID_ARGUMENT);
     expect(outcome.text).toContain(text);
   });
 
-  it.each([THROWING, UNSENDABLE])('survives a defect behind it (%s)', async (domain) => {
-    expect(await ask({ ...fine, domain })).toMatchObject({
-      code: status.INTERNAL,
-      text: 'internal error',
-    });
-    expect(ledger.internalErrors).toHaveLength(1);
-    expect((await ask(fine)).code).toBe(status.OK);
-    expect(ledger.answers[0]).toBe('internal_error');
-  });
+  it.each([THROWING, UNSENDABLE])(
+    'returns INTERNAL and keeps serving if the decider has a bug (%s)',
+    async (domain) => {
+      expect(await sendRequest({ ...valid, domain })).toMatchObject({
+        code: status.INTERNAL,
+        text: 'internal error',
+      });
+      expect(observer.internalErrors).toHaveLength(1);
+      expect((await sendRequest(valid)).code).toBe(status.OK);
+      expect(observer.responses[0]).toBe('internal_error');
+    },
+  );
 
-  it('finishes a call in flight when draining, and refuses new ones', async () => {
+  it('finishes a call in flight and rejects new ones while draining', async () => {
     const held = decider.hold();
-    const inFlight = ask(fine);
+    const inFlight = sendRequest(valid);
     await held;
     const drained = running.server.drain(600_000);
     const late = new RawClient(running.port);
-    expect((await late.call(SHOULD_RATE_LIMIT, encode(fine))).code).toBe(status.UNAVAILABLE);
+    expect((await late.call(SHOULD_RATE_LIMIT, encode(valid))).code).toBe(status.UNAVAILABLE);
     late.close();
     decider.release();
     expect((await inFlight).code).toBe(status.OK);
@@ -218,76 +226,83 @@ describe('ShouldRateLimit', () => {
   });
 });
 
-describe('a bound', () => {
+describe('the size limit', () => {
   it.each<[string, Request, Request, string]>([
     [
       'on domains',
-      { ...fine, domain: 'ä'.repeat(5) },
-      { ...fine, domain: `${'ä'.repeat(5)}b` },
-      'domain: 11 bytes given, at most 10 (REQUEST_DOMAIN_BYTES_MAX)',
+      { ...valid, domain: 'ä'.repeat(5) },
+      { ...valid, domain: `${'ä'.repeat(5)}b` },
+      'domain: 11 bytes exceeds the maximum of 10 (REQUEST_DOMAIN_BYTES_MAX)',
     ],
     [
       'on descriptors',
       { domain: 'd', descriptors: Array.from({ length: 3 }, () => ({ entries: [entry] })) },
       { domain: 'd', descriptors: Array.from({ length: 4 }, () => ({ entries: [entry] })) },
-      'descriptors: 4 given, at most 3 (REQUEST_DESCRIPTORS_MAX)',
+      'descriptors: 4 exceeds the maximum of 3 (REQUEST_DESCRIPTORS_MAX)',
     ],
     [
       'on entries',
       { domain: 'd', descriptors: [{ entries: [entry, entry] }] },
       { domain: 'd', descriptors: [{ entries: [] }, { entries: [entry, entry, entry] }] },
-      'descriptors[1].entries: 3 given, at most 2 (REQUEST_ENTRIES_MAX)',
+      'descriptors[1].entries: 3 exceeds the maximum of 2 (REQUEST_ENTRIES_MAX)',
     ],
     [
       'on keys',
       withEntry('k'.repeat(8), ''),
       withEntry('k'.repeat(9), ''),
-      'descriptors[0].entries[0].key: 9 bytes given, at most 8 (REQUEST_KEY_BYTES_MAX)',
+      'descriptors[0].entries[0].key: 9 bytes exceeds the maximum of 8 (REQUEST_KEY_BYTES_MAX)',
     ],
-  ])('%s admits its size and refuses one more by name', async (_name, largest, tooLarge, text) => {
-    expect((await ask(largest)).code).toBe(status.OK);
-    expect(await ask(tooLarge)).toEqual({ code: status.INVALID_ARGUMENT, text, message: null });
-    expect(ledger.serviceErrors).toBe(1);
-  });
+  ])(
+    '%s accepts the maximum and names the setting above it',
+    async (_name, largest, tooLarge, text) => {
+      expect((await sendRequest(largest)).code).toBe(status.OK);
+      expect(await sendRequest(tooLarge)).toEqual({
+        code: status.INVALID_ARGUMENT,
+        text,
+        message: null,
+      });
+      expect(observer.serviceErrors).toBe(1);
+    },
+  );
 
-  it('on messages admits its size, and one more is over its limit', async () => {
+  it('on messages accepts the maximum and returns OVER_LIMIT above it', async () => {
     const padded = (length: number): Uint8Array => {
-      // Field 15 is unknown and passed over; its length needs two bytes here.
-      const request = encode(fine);
+      // Pads with the unknown field 15, whose length takes two bytes here.
+      const request = encode(valid);
       const padding = length - request.length - 3;
       const tail = Buffer.alloc(padding + 3, 0x61);
       tail.set([0x7a, (padding & 0x7f) | 0x80, padding >> 7]);
       return Buffer.concat([request, tail]);
     };
     expect((await send(padded(1000))).code).toBe(status.OK);
-    expect(codeOf(await send(padded(1001)))).toBe(Code.OVER_LIMIT);
-    expect([ledger.serviceErrors, ledger.tooLarge]).toEqual([0, 1]);
+    expect(decodeOverallCode(await send(padded(1001)))).toBe(Code.OVER_LIMIT);
+    expect([observer.serviceErrors, observer.tooLarge]).toEqual([0, 1]);
   });
 
-  it('on messages turns nobody away while all rules are in shadow mode', async () => {
-    await restart({ bounds: BOUNDS, isShadowForAll: true });
-    expect(codeOf(await ask(withEntry('path', 'x'.repeat(1000))))).toBe(Code.OK);
-    expect(ledger.tooLarge).toBe(1);
-    expect(ledger.answers).toEqual(['shadowed']);
+  it('on messages rejects nothing with SHADOW_MODE', async () => {
+    await restart({ bounds: BOUNDS, isGlobalShadowMode: true });
+    expect(decodeOverallCode(await sendRequest(withEntry('path', 'x'.repeat(1000))))).toBe(Code.OK);
+    expect(observer.tooLarge).toBe(1);
+    expect(observer.responses).toEqual(['shadowed']);
   });
 
   it.each<[string, Uint8Array, string]>([
     [
       'on descriptors',
       Buffer.alloc(4_000_000, Buffer.of(0x12, 0)),
-      'descriptors: 2000000 given, at most 256 (REQUEST_DESCRIPTORS_MAX)',
+      'descriptors: 2000000 exceeds the maximum of 256 (REQUEST_DESCRIPTORS_MAX)',
     ],
     [
       'on entries',
       Buffer.concat([Buffer.from('0a016412001280897a', 'hex'), ENTRIES]),
-      'descriptors[1].entries: 1000000 given, at most 64 (REQUEST_ENTRIES_MAX)',
+      'descriptors[1].entries: 1000000 exceeds the maximum of 64 (REQUEST_ENTRIES_MAX)',
     ],
-  ])('%s refuses millions before anything is made of them', async (_name, bytes, text) => {
+  ])('%s rejects millions without decoding them', async (_name, bytes, text) => {
     const call = { deadlineMs: 0, requestId: '', arrivedMs: 0, reply: () => {}, fail: vi.fn() };
-    // As an operator may set it; the default would refuse these for their length alone.
+    // With the default size limit, these messages would be rejected before they are counted.
     const wide = { ...DEFAULT_REQUEST_BOUNDS, messageBytesMax: 8_000_000 };
     const options = { ...DEFAULT_RATE_LIMIT_OPTIONS, bounds: wide };
-    const handler = shouldRateLimit({ decider, observer: ledger, ...options });
+    const handler = createRateLimitHandler({ decider, observer, ...options });
     const before = process.memoryUsage().heapUsed;
     handler(bytes, call);
     expect(process.memoryUsage().heapUsed - before).toBeLessThan(20_000_000);
@@ -297,66 +312,75 @@ describe('a bound', () => {
   it.each([
     ['descriptors', { domain: 'd', descriptors: repeat(256, { entries: [LONG, entry] }) }],
     ['entries', { domain: 'd', descriptors: [{ entries: repeat(64, LONG) }] }],
-  ])('admits its size in a large message too: %s', (_name, request) => {
+  ])('accepts the maximum number of %s in a large message', (_name, request) => {
     const call = { deadlineMs: 0, requestId: '', arrivedMs: 0, reply: vi.fn(), fail: vi.fn() };
     const bytes = encode(request);
-    expect(bytes.length).toBeGreaterThan(COUNTED_BYTES_MIN);
-    shouldRateLimit({ decider, observer: ledger, ...DEFAULT_RATE_LIMIT_OPTIONS })(bytes, call);
+    expect(bytes.length).toBeGreaterThan(PRECHECK_BYTES_MIN);
+    createRateLimitHandler({ decider, observer, ...DEFAULT_RATE_LIMIT_OPTIONS })(bytes, call);
     expect(call.fail).not.toHaveBeenCalled();
     expect(call.reply).toHaveBeenCalledOnce();
   });
 
-  it('on values there is none', async () => {
+  it('does not apply to values', async () => {
     await restart({});
     const long = withEntry('path', 'x'.repeat(1_000_000));
-    expect([codeOf(await ask(long)), codeOf(await ask(long))]).toEqual([Code.OK, Code.OVER_LIMIT]);
+    expect([
+      decodeOverallCode(await sendRequest(long)),
+      decodeOverallCode(await sendRequest(long)),
+    ]).toEqual([Code.OK, Code.OVER_LIMIT]);
   });
 });
 
-describe('an answer that repeats its request', () => {
-  /** Says more than can be sent. */
-  function talkative(overallCode: Answer['overallCode'], metadata: object = {}): Decider {
-    const entries = ['x'.repeat(answerBytesMax(BOUNDS))];
-    const answer = {
+describe('an oversized response', () => {
+  /** Returns a decider whose response is too large to send. */
+  function createVerboseDecider(
+    overallCode: RateLimitResponse['overallCode'],
+    metadata: object = {},
+  ): Decider {
+    const entries = ['x'.repeat(computeResponseBytesMax(BOUNDS))];
+    const response = {
       overallCode,
       statuses: [],
       responseHeaders: null,
       requestHeaders: null,
       dynamicMetadata: { descriptors: [{ entries }], ...metadata },
     };
-    return { decide: (_request, listener) => listener.decided(answer) };
+    return { decide: (_request, listener) => listener.decided(response) };
   }
 
-  it('leaves that out when it would be too long to be sent', async () => {
-    await restart({ bounds: BOUNDS, decider: talkative(Code.OVER_LIMIT) });
-    const outcome = await ask(fine);
-    expect(codeOf(outcome)).toBe(Code.OVER_LIMIT);
+  it('drops the metadata that echoes the request', async () => {
+    await restart({ bounds: BOUNDS, decider: createVerboseDecider(Code.OVER_LIMIT) });
+    const outcome = await sendRequest(valid);
+    expect(decodeOverallCode(outcome)).toBe(Code.OVER_LIMIT);
     expect(outcome.message?.length).toBe(2);
   });
 
-  it('but never the place that the end of the request hands back', async () => {
-    await restart({ bounds: BOUNDS, decider: talkative(Code.OK, { weir_place: '1x:2y' }) });
-    expect(Buffer.from((await ask(fine)).message ?? []).toString()).toContain('1x:2y');
+  it('keeps weir_place, which releases the concurrency slot', async () => {
+    await restart({
+      bounds: BOUNDS,
+      decider: createVerboseDecider(Code.OK, { weir_place: '1x:2y' }),
+    });
+    expect(Buffer.from((await sendRequest(valid)).message ?? []).toString()).toContain('1x:2y');
   });
 });
 
-describe('junk', () => {
-  it('is answered, whatever the bytes, and never disturbs the next call', async () => {
+describe('arbitrary bytes', () => {
+  it('always get a response and never affect the next call', async () => {
     await fc.assert(
-      fc.asyncProperty(junk(), async (bytes) => {
+      fc.asyncProperty(arbitraryBytes(), async (bytes) => {
         const outcome = await send(bytes);
         expect([status.OK, status.UNKNOWN, status.INVALID_ARGUMENT]).toContain(outcome.code);
       }),
       { numRuns: 300 },
     );
-    expect(ledger.internalErrors).toEqual([]);
-    expect((await ask({ ...fine, domain: 'after' })).code).toBe(status.OK);
+    expect(observer.internalErrors).toEqual([]);
+    expect((await sendRequest({ ...valid, domain: 'after' })).code).toBe(status.OK);
   });
 });
 
-/** Random bytes, and messages with some of their bytes changed: those get further. */
-function junk(): fc.Arbitrary<Uint8Array> {
-  const spoilt = fc
+/** Generates random bytes, and valid messages with a few changed bytes, which get further into the decoder. */
+function arbitraryBytes(): fc.Arbitrary<Uint8Array> {
+  const mutated = fc
     .tuple(
       fc.record({
         domain: fc.string({ maxLength: 12 }),
@@ -374,8 +398,9 @@ function junk(): fc.Arbitrary<Uint8Array> {
     )
     .map(([request, changes]) => {
       const bytes = encode(request);
-      for (const [at, value] of changes) if (bytes.length > 0) bytes[at % bytes.length] = value;
+      for (const [offset, value] of changes)
+        if (bytes.length > 0) bytes[offset % bytes.length] = value;
       return bytes;
     });
-  return fc.oneof(fc.uint8Array({ maxLength: 60 }), spoilt);
+  return fc.oneof(fc.uint8Array({ maxLength: 60 }), mutated);
 }

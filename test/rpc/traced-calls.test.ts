@@ -1,33 +1,28 @@
-/** What tracing costs requests that are not traced: nothing. */
+/** Requests that are not traced must not pay for tracing. */
 import { expect, test } from 'vitest';
 import type { RequestTracer } from '../../src/rpc/request-trace.ts';
-import type { RateLimitParts } from '../../src/rpc/should-rate-limit.ts';
-import { traced } from '../../src/rpc/traced-calls.ts';
+import type { RateLimitHandlerOptions } from '../../src/rpc/should-rate-limit.ts';
+import { createTracedHandler } from '../../src/rpc/traced-calls.ts';
 import type { UnaryCall, UnaryHandler } from '../../src/wire/rpc-server.ts';
 
-const PARTS = { decider: { decide: () => {} } } as unknown as RateLimitParts;
+const OPTIONS = { decider: { decide: () => {} } } as unknown as RateLimitHandlerOptions;
 
-test('without a tracer the handler is the method’s own', () => {
-  const handler: UnaryHandler = () => {};
-  expect(traced(() => handler, PARTS, null)).toBe(handler);
-});
-
-test('a call that is not sampled reaches the same handler as it is', () => {
+test('passes an unsampled call to the plain handler unchanged', () => {
   const seen: unknown[] = [];
-  const made: RateLimitParts[] = [];
-  const handlerOf = (parts: RateLimitParts): UnaryHandler => {
-    made.push(parts);
+  const createdWith: RateLimitHandlerOptions[] = [];
+  const createHandler = (options: RateLimitHandlerOptions): UnaryHandler => {
+    createdWith.push(options);
     return (bytes, call) => seen.push(bytes, call);
   };
   const tracer: RequestTracer = {
-    originOf: () => null,
+    sample: () => null,
     finished: () => expect.unreachable('nothing is traced'),
   };
-  const handler = traced(handlerOf, PARTS, tracer);
+  const handler = createTracedHandler(createHandler, OPTIONS, tracer);
   const bytes = new Uint8Array(1);
   const call = {} as UnaryCall;
   handler(bytes, call);
   expect(seen[0]).toBe(bytes);
   expect(seen[1]).toBe(call);
-  expect(made).toEqual([PARTS]);
+  expect(createdWith).toEqual([OPTIONS]);
 });

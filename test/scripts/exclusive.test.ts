@@ -1,4 +1,4 @@
-/** Two commands started at once on a fresh clone must not install over each other. */
+/** Two commands started concurrently on a fresh clone must not install over each other. */
 import { execFile } from 'node:child_process';
 import {
   existsSync,
@@ -15,18 +15,18 @@ import { promisify } from 'node:util';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 
 interface Exclusive {
-  readonly exclusively: <T>(path: string, work: () => T | Promise<T>) => Promise<T>;
+  readonly withFileLock: <T>(path: string, work: () => T | Promise<T>) => Promise<T>;
 }
 
 const MODULE = new URL('../../scripts/exclusive.mjs', import.meta.url).href;
-const { exclusively } = (await import(MODULE)) as Exclusive;
+const { withFileLock } = (await import(MODULE)) as Exclusive;
 
-/** Notes its coming and going, a while apart, in a file that the others write too. */
-const NOTING = `
+/** Logs when it acquires and releases the lock, in a file shared by all processes. */
+const LOGGING_SCRIPT = `
   import { appendFileSync } from 'node:fs';
   import { setTimeout as delay } from 'node:timers/promises';
-  import { exclusively } from ${JSON.stringify(MODULE)};
-  await exclusively(process.argv[1], async () => {
+  import { withFileLock } from ${JSON.stringify(MODULE)};
+  await withFileLock(process.argv[1], async () => {
     appendFileSync(process.argv[2], 'in ');
     await delay(50);
     appendFileSync(process.argv[2], 'out ');
@@ -42,31 +42,31 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(folder, { recursive: true, force: true }));
 
-test('processes started at once come one after another', async () => {
-  const notes = join(folder, 'notes');
-  const args = ['--input-type=module', '--eval', NOTING, lock, notes];
+test('concurrent processes run one at a time', async () => {
+  const logPath = join(folder, 'notes');
+  const args = ['--input-type=module', '--eval', LOGGING_SCRIPT, lock, logPath];
   const run = promisify(execFile);
   await Promise.all([1, 2, 3].map(() => run(process.execPath, args)));
-  expect(readFileSync(notes, 'utf8')).toBe('in out in out in out ');
+  expect(readFileSync(logPath, 'utf8')).toBe('in out in out in out ');
 });
 
-test('gives the result of the work and leaves nothing behind', async () => {
-  await expect(exclusively(lock, () => 7)).resolves.toBe(7);
+test('returns the result of the work and leaves no files behind', async () => {
+  await expect(withFileLock(lock, () => 7)).resolves.toBe(7);
   expect(readdirSync(folder)).toEqual([]);
 });
 
-test('lets go when the work fails', async () => {
+test('releases the lock when the work fails', async () => {
   const work = () => Promise.reject(new Error('no'));
-  await expect(exclusively(lock, work)).rejects.toThrow('no');
+  await expect(withFileLock(lock, work)).rejects.toThrow('no');
   expect(existsSync(lock)).toBe(false);
 });
 
-test('takes over the lock of a process that is gone', async () => {
+test('takes over the lock of a process that has exited', async () => {
   const { pid } = await new Promise<{ pid: number | undefined }>((resolve) => {
     const child = execFile(process.execPath, ['--version'], () => resolve({ pid: child.pid }));
   });
   writeFileSync(lock, String(pid));
-  await expect(exclusively(lock, () => 'mine')).resolves.toBe('mine');
+  await expect(withFileLock(lock, () => 'mine')).resolves.toBe('mine');
   expect(readdirSync(folder)).toEqual([]);
 });
 
@@ -74,5 +74,5 @@ test('takes over a lock that is older than any install', async () => {
   writeFileSync(lock, String(process.pid));
   const hourAgo = Date.now() / 1000 - 3600;
   utimesSync(lock, hourAgo, hourAgo);
-  await expect(exclusively(lock, () => 'mine')).resolves.toBe('mine');
+  await expect(withFileLock(lock, () => 'mine')).resolves.toBe('mine');
 });

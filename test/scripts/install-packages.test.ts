@@ -1,8 +1,7 @@
-/** What `npm start` and `npm test` do before anything is installed. */
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
-import { missingPackages } from '../../scripts/install-packages.mjs';
-import { hasNode, runsTypeScript } from '../../scripts/node-for-clone.mjs';
+import { findMissingPackages } from '../../scripts/install-packages.mjs';
+import { hasTypeScriptNode, runsTypeScript } from '../../scripts/node-for-clone.mjs';
 
 const LOCK = {
   packages: {
@@ -16,17 +15,17 @@ const LOCK = {
 
 test.each([
   ['nothing is installed', null, false, ['node_modules/yaml', 'node_modules/vitest']],
-  ['nothing is installed, for the runtime', null, true, ['node_modules/yaml']],
-  ['all but what is optional', { yaml: '2.0.0', vitest: '5.0.0' }, false, []],
+  ['nothing is installed, with --runtime', null, true, ['node_modules/yaml']],
+  ['only optional packages are missing', { yaml: '2.0.0', vitest: '5.0.0' }, false, []],
   ['an older version', { yaml: '1.9.9', vitest: '5.0.0' }, false, ['node_modules/yaml']],
   ['runtime packages only', { yaml: '2.0.0' }, false, ['node_modules/vitest']],
-  ['runtime packages only, for the runtime', { yaml: '2.0.0' }, true, []],
-])('missing packages when installed is: %s', (_name, versions, runtimeOnly, missing) => {
+  ['runtime packages only, with --runtime', { yaml: '2.0.0' }, true, []],
+])('finds the missing packages: %s', (_name, versions, runtimeOnly, missing) => {
   const entries = Object.entries(versions ?? {}).map(
     ([name, version]) => [`node_modules/${name}`, { version }] as const,
   );
   const installed = versions === null ? null : { packages: Object.fromEntries(entries) };
-  expect(missingPackages(LOCK, installed, { runtimeOnly })).toEqual(missing);
+  expect(findMissingPackages(LOCK, installed, { runtimeOnly })).toEqual(missing);
 });
 
 test.each([
@@ -37,18 +36,18 @@ test.each([
   ['v23.6.0', true],
   ['v24.0.0', true],
   ['26.1.0', true],
-])('Node %s runs TypeScript as it is: %s', (version, expected) => {
+])('Node %s runs TypeScript without a flag: %s', (version, expected) => {
   expect(runsTypeScript(version)).toBe(expected);
 });
 
-test("the clone's own Node does not count once an install has removed it", () => {
-  const own = fileURLToPath(new URL('../../node_modules/own-node/bin/node', import.meta.url));
-  expect(hasNode({ version: 'v24.1.0', execPath: own }, false)).toBe(false);
-  expect(hasNode({ version: 'v24.1.0', execPath: own }, true)).toBe(true);
-  expect(hasNode({ version: 'v24.1.0', execPath: '/usr/bin/node' }, false)).toBe(true);
-  expect(hasNode({ version: 'v20.20.2', execPath: '/usr/bin/node' }, false)).toBe(false);
+test('the Node in node_modules does not count after an install has removed it', () => {
+  const localNode = fileURLToPath(new URL('../../node_modules/own-node/bin/node', import.meta.url));
+  expect(hasTypeScriptNode({ version: 'v24.1.0', execPath: localNode }, false)).toBe(false);
+  expect(hasTypeScriptNode({ version: 'v24.1.0', execPath: localNode }, true)).toBe(true);
+  expect(hasTypeScriptNode({ version: 'v24.1.0', execPath: '/usr/bin/node' }, false)).toBe(true);
+  expect(hasTypeScriptNode({ version: 'v20.20.2', execPath: '/usr/bin/node' }, false)).toBe(false);
 });
 
-test('the tests themselves run on such a Node', () => {
+test('the tests run on a Node that runs TypeScript', () => {
   expect(runsTypeScript(process.version)).toBe(true);
 });

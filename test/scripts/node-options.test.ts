@@ -1,4 +1,3 @@
-/** Whoever starts Weir otherwise than by `npm start` gets the same. */
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
@@ -14,8 +13,8 @@ test('the image starts Node with the options of `npm start`', () => {
 });
 
 test('`npm start -- --help` prints the help of the service', () => {
-  // As npm runs it: with the words behind `--` at its end.
-  const [program = '', ...words] = `${packageJson.scripts.start} --help`.split(' ');
+  // npm appends the arguments after `--` to the script.
+  const [program = '', ...args] = `${packageJson.scripts.start} --help`.split(' ');
   const cwd = fileURLToPath(new URL('../..', import.meta.url));
-  expect(execFileSync(program, words, { cwd, encoding: 'utf8' })).toMatch(/^ {2}weir serve\n/);
+  expect(execFileSync(program, args, { cwd, encoding: 'utf8' })).toMatch(/^Usage: weir serve /);
 });

@@ -1,4 +1,4 @@
-/** Where the tests' programs come from: Go's part, with a `go` that notes what it is asked, and a repository's history. */
+/** Tests the Go sources with a fake `go` that logs its arguments, and the Git history source. */
 import { execFileSync } from 'node:child_process';
 import {
   chmodSync,
@@ -15,9 +15,9 @@ import { afterEach, beforeEach, expect, test } from 'vitest';
 
 interface PartSources {
   readonly fromGo: (requirement: string, packagePath: string, path: string) => string;
-  readonly builtByGo: (requirement: string, path: string) => string;
+  readonly findGoBuild: (requirement: string, path: string) => string;
   readonly fromGoFolder: (folder: string, path: string) => string;
-  readonly hashOfFolder: (folder: string) => string;
+  readonly hashFolder: (folder: string) => string;
   readonly fromHistory: (
     commit: string,
     repository: string,
@@ -27,11 +27,11 @@ interface PartSources {
 }
 
 const MODULE = new URL('../../scripts/part-sources.mjs', import.meta.url).href;
-const { builtByGo, fromGo, fromGoFolder, fromHistory, hashOfFolder } = (await import(
+const { findGoBuild, fromGo, fromGoFolder, fromHistory, hashFolder } = (await import(
   MODULE
 )) as PartSources;
 
-/** As a build does: a program named after its package, with module and version inside as text. */
+/** Like a real build, this writes a program named after its package, with the module and version embedded. */
 const BUILDS = `#!/bin/sh
 echo "$*" >> "$0.asked"
 printf '#!/bin/sh\\n#\\tmod\\texample.org/a\\t%s\\th1:x\\n' "\${2##*@}" > "$GOBIN/server"
@@ -59,7 +59,7 @@ afterEach(() => {
   rmSync(folder, { recursive: true, force: true });
 });
 
-/** Puts a `go` of this text first on the PATH. */
+/** Puts the script on the PATH as `go`. */
 function installGo(text: string): void {
   const go = join(folder, 'go');
   writeFileSync(go, text);
@@ -71,74 +71,76 @@ function build(version: string): string {
   return fromGo(`example.org/a@${version}`, 'cmd/server', join(folder, 'bin', 'a-server'));
 }
 
-function asked(): string[] {
+function readGoCalls(): string[] {
   return readFileSync(join(folder, 'go.asked'), 'utf8').trim().split('\n');
 }
 
-test('a program is built once, under the name it is to have', () => {
+test('builds a program once, at the requested path', () => {
   installGo(BUILDS);
   expect(build('v1.0.0')).toBe(join(folder, 'bin', 'a-server'));
   build('v1.0.0');
-  expect(asked()).toEqual(['install example.org/a/cmd/server@v1.0.0']);
+  expect(readGoCalls()).toEqual(['install example.org/a/cmd/server@v1.0.0']);
   expect(readdirSync(join(folder, 'bin'))).toEqual(['a-server']);
 });
 
-test('a program that is there in another version is built anew', () => {
+test('rebuilds a program that has another version', () => {
   installGo(BUILDS);
   for (const version of ['v1.0.0', 'v1.0.1', 'v1.0.1', 'v1.0.10']) build(version);
-  expect(asked().map((line) => line.split('@')[1])).toEqual(['v1.0.0', 'v1.0.1', 'v1.0.10']);
+  expect(readGoCalls().map((line) => line.split('@')[1])).toEqual(['v1.0.0', 'v1.0.1', 'v1.0.10']);
 });
 
-test('a program that is there needs no Go', () => {
+test('does not need Go for a program that is already built', () => {
   installGo(BUILDS);
   build('v1.0.0');
   process.env['PATH'] = '';
   expect(build('v1.0.0')).toBe(join(folder, 'bin', 'a-server'));
 });
 
-test('a failed build says why and leaves nothing behind', () => {
+test('a failed build reports the cause and leaves no files behind', () => {
   installGo(FAILS);
   expect(() => build('v1.0.0')).toThrow('go install: no such module');
   expect(readdirSync(join(folder, 'bin'))).toEqual([]);
 });
 
-test('without Go that is the reason', () => {
+test('reports that Go is missing', () => {
   process.env['PATH'] = folder;
   expect(() => build('v1.0.0')).toThrow('no go on the PATH');
   expect(existsSync(join(folder, 'bin'))).toBe(false);
 });
 
-test('a program that is only used where it was built before is never built', () => {
+test('findGoBuild returns an existing build but never builds', () => {
   const path = join(folder, 'bin', 'a-server');
-  expect(() => builtByGo('example.org/a@v1.0.0', path)).toThrow('has not been built here');
+  expect(() => findGoBuild('example.org/a@v1.0.0', path)).toThrow('has not been built here');
   installGo(BUILDS);
   build('v1.0.0');
-  expect(builtByGo('example.org/a@v1.0.0', path)).toBe(path);
-  expect(() => builtByGo('example.org/a@v1.0.1', path)).toThrow('has not been built here');
+  expect(findGoBuild('example.org/a@v1.0.0', path)).toBe(path);
+  expect(() => findGoBuild('example.org/a@v1.0.1', path)).toThrow('has not been built here');
 });
 
-test('a folder of ours is built once for each state of its files', () => {
+test('rebuilds a local module only when its files change', () => {
   installGo(BUILDS_FOLDER);
   const sources = mkdtempSync(join(folder, 'sources-'));
-  const buildAll = (): string => fromGoFolder(sources, join(folder, 'bin', hashOfFolder(sources)));
+  const buildAll = (): string => fromGoFolder(sources, join(folder, 'bin', hashFolder(sources)));
   writeFileSync(join(sources, 'main.go'), 'package main');
   const first = buildAll();
   expect(buildAll()).toBe(first);
   writeFileSync(join(sources, 'main.go'), 'package main // changed');
   const second = buildAll();
-  expect(asked()).toEqual([first, second].map((path) => `build -C ${sources} -o ${path}.new .`));
+  expect(readGoCalls()).toEqual(
+    [first, second].map((path) => `build -C ${sources} -o ${path}.new .`),
+  );
 });
 
-function git(repository: string, ...words: readonly string[]): string {
+function git(repository: string, ...args: readonly string[]): string {
   const author = ['-c', 'user.name=w', '-c', 'user.email=w@localhost'];
-  return execFileSync('git', ['-C', repository, ...author, ...words], { encoding: 'utf8' }).trim();
+  return execFileSync('git', ['-C', repository, ...author, ...args], { encoding: 'utf8' }).trim();
 }
 
-test('an earlier state comes from the history, or from where a clone without one was made', () => {
+test('installs an earlier commit from the history, or from the origin of a shallow clone', () => {
   const origin = mkdtempSync(join(folder, 'origin-'));
-  const own = { name: 'w', version: '1.0.0' };
-  const lock = { ...own, lockfileVersion: 3, requires: true, packages: { '': own } };
-  writeFileSync(join(origin, 'package.json'), JSON.stringify(own));
+  const manifest = { name: 'w', version: '1.0.0' };
+  const lock = { ...manifest, lockfileVersion: 3, requires: true, packages: { '': manifest } };
+  writeFileSync(join(origin, 'package.json'), JSON.stringify(manifest));
   writeFileSync(join(origin, 'package-lock.json'), JSON.stringify(lock));
   git(origin, 'init', '--quiet');
   for (const text of ['first', 'second']) {

@@ -1,53 +1,60 @@
-/** What the service's parts record, on a real Redis; and that nothing is when it is off. */
+/** Event recording against a real Redis. */
 import { Redis } from 'ioredis';
 import { expect, onTestFinished, test } from 'vitest';
 import type { RuleSet } from '../../src/core/rules/rule-set.ts';
-import { redisErrorRow } from '../../src/counters/redis/redis-errors.ts';
-import { eventStreamLog } from '../../src/service/event-logs.ts';
-import { EventRecorder } from '../../src/service/event-recorder.ts';
-import { type EventsParts, openEvents } from '../../src/service/events.ts';
-import { loadListener } from '../../src/service/load-listener.ts';
-import { overrideDesk } from '../../src/service/override-desk.ts';
-import { redisStore } from '../../src/service/redis-store.ts';
+import { classifyReplyError } from '../../src/counters/redis/redis-errors.ts';
+import { createOverrideController } from '../../src/overrides/override-controller.ts';
+import { EventRecorder, type EventRecorderOptions } from '../../src/service/event-recorder.ts';
+import { openEvents } from '../../src/service/events.ts';
+import { createEventStreamLog } from '../../src/service/monitoring/event-logs.ts';
+import { createLoadListener } from '../../src/service/monitoring/load-listener.ts';
+import { createRedisStore } from '../../src/service/redis-store.ts';
 import type { Settings } from '../../src/settings/settings.ts';
 import { Logger } from '../../src/telemetry/logger.ts';
-import { ask, group } from '../contract/charges.ts';
-import { eventsIn } from '../events/rig.ts';
+import { group, sendGroups } from '../contract/charges.ts';
+import { readStoredEvents } from '../events/rig.ts';
 import { until } from '../support/child.ts';
 import { Operator } from '../support/operator.ts';
-import { startRedis } from '../support/redis-server.ts';
+import { startRedis } from '../support/redis/redis-server.ts';
 import { compileDomain } from '../support/rules.ts';
-import { settingsOf } from '../support/settings.ts';
-import { observed } from '../telemetry/observed.ts';
+import { parseTestSettings } from '../support/settings.ts';
+import { createTestTelemetry } from '../telemetry/test-telemetry.ts';
 
 const STREAM = 'weir:events';
 
-function logged(): { logger: Logger; lines: string[] } {
+function createTestLogger(): { logger: Logger; lines: string[] } {
   const lines: string[] = [];
   const write = (line: string): number => lines.push(line.replace(/^time="[^"]*" /, '').trimEnd());
   return { lines, logger: new Logger({ level: 'DEBUG', format: 'text', write, now: () => 0 }) };
 }
 
-async function recorderOf(settings: Settings, parts: EventsParts): Promise<EventRecorder> {
-  const events = await openEvents(settings, parts);
+async function openRecorder(
+  settings: Settings,
+  options: EventRecorderOptions,
+): Promise<EventRecorder> {
+  const events = await openEvents(settings, options);
   if (events instanceof EventRecorder) return events;
-  throw new Error('nothing is recorded');
+  throw new Error('expected an EventRecorder');
 }
 
-async function startRig(env: Record<string, string> = {}) {
+async function setUp(env: Record<string, string> = {}) {
   const server = await startRedis();
   onTestFinished(() => server.stop().then(() => undefined));
   const redis = new Redis(server.port);
   redis.on('error', () => {});
   onTestFinished(() => redis.disconnect());
-  const settings = settingsOf({
+  const settings = parseTestSettings({
     REDIS_URL: `127.0.0.1:${server.port}`,
     REDIS_SOCKET_TYPE: 'tcp',
     EVENTS_STREAM: STREAM,
     ...env,
   });
-  const log = logged();
-  const recorder = await recorderOf(settings, { logger: log.logger, version: '1.2', part: null });
+  const log = createTestLogger();
+  const recorder = await openRecorder(settings, {
+    logger: log.logger,
+    version: '1.2',
+    workerNumber: null,
+  });
   onTestFinished(() => recorder.stop());
   return { server, redis, settings, recorder, ...log };
 }
@@ -58,25 +65,29 @@ const RULES: RuleSet = {
   brokenDomains: new Set(),
 };
 
-test('without EVENTS_STREAM nothing is kept, and nothing connects', async () => {
-  const { logger, lines } = logged();
-  const recorder = await openEvents(settingsOf({}), { logger, version: '1', part: null });
+test('records nothing and opens no connection without EVENTS_STREAM', async () => {
+  const { logger, lines } = createTestLogger();
+  const recorder = await openEvents(parseTestSettings({}), {
+    logger,
+    version: '1',
+    workerNumber: null,
+  });
   recorder.start();
   recorder.audit({ name: 'service-started', details: {} });
-  recorder.stopping();
+  recorder.recordStopping();
   await recorder.stop();
   expect([recorder.abuse, lines]).toEqual([null, []]);
-  const { telemetry, lines: page } = observed();
+  const { telemetry, lines: page } = createTestTelemetry();
   recorder.register(telemetry);
   expect(await page('weir_events')).toEqual([]);
 });
 
-test('a load of limits is recorded with what it found', async () => {
-  const { redis, recorder, logger } = await startRig();
+test('records loaded and rejected limits', async () => {
+  const { redis, recorder, logger } = await setUp();
   recorder.start();
-  const { telemetry } = observed();
+  const { telemetry } = createTestTelemetry();
   const { audit } = recorder;
-  const listener = loadListener({
+  const listener = createLoadListener({
     telemetry,
     logger,
     audit,
@@ -92,7 +103,7 @@ test('a load of limits is recorded with what it found', async () => {
   });
   listener.rejected([], { kept: [], broken: [] });
   await recorder.stop();
-  const events = await eventsIn(redis, STREAM);
+  const events = await readStoredEvents(redis, STREAM);
   expect(events.map(({ name, details }) => [name, details])).toEqual([
     ['service-started', { version: '1.2', pid: process.pid }],
     ['rules-loaded', { version: 3, files: 2, domains: 1, rules: 4, errors: 0, warnings: 0 }],
@@ -104,12 +115,12 @@ test('a load of limits is recorded with what it found', async () => {
   ]);
 });
 
-test('overrides are recorded with who and why', async () => {
-  const { redis, recorder, logger, lines } = await startRig();
+test('records overrides with their author and reason', async () => {
+  const { redis, recorder, logger, lines } = await setUp();
   recorder.start();
   const { audit } = recorder;
-  const desk = { rules: { current: RULES }, nearLimitRatio: 0.8, onChange: () => {} };
-  const overrides = new Operator(overrideDesk(desk, { logger, audit }));
+  const options = { rules: { current: RULES }, nearLimitRatio: 0.8, onChange: () => {} };
+  const overrides = new Operator(createOverrideController(options, { logger, audit }));
   const untilMs = Date.now() + 60_000;
   const author = { by: 'ann', reason: 'a flood' };
   expect(overrides.force('shop', 'open', { untilMs, ...author })).toBeNull();
@@ -117,7 +128,7 @@ test('overrides are recorded with who and why', async () => {
   expect(overrides.clear('shop', { by: 'bob', reason: 'over' })).toBeNull();
   await recorder.stop();
   const end = new Date(untilMs).toISOString();
-  const [, ...events] = await eventsIn(redis, STREAM);
+  const [, ...events] = await readStoredEvents(redis, STREAM);
   expect(events.map(({ name, details }) => [name, details])).toEqual([
     ['override-set', { domain: 'shop', mode: 'open', until: end, ...author }],
     ['override-set', { domain: 'shop', rule: 'user', factor: 2, until: end, ...author }],
@@ -130,40 +141,40 @@ test('overrides are recorded with who and why', async () => {
   expect(lines.filter((line) => line.includes('emergency override'))).toHaveLength(4);
 });
 
-test('a breaker is recorded when it opens and when it is closed again, not for each probe', async () => {
-  const { server, redis, settings, recorder, logger } = await startRig({ REDIS_TIMEOUT: '100ms' });
+test('records a breaker opening and closing, but not each probe', async () => {
+  const { server, redis, settings, recorder, logger } = await setUp({ REDIS_TIMEOUT: '100ms' });
   recorder.start();
-  const { guard } = redisStore(settings, { logger, audit: recorder.audit });
+  const { guard } = createRedisStore(settings, { logger, audit: recorder.audit });
   onTestFinished(() => guard.close());
   await guard.start();
-  const charge = () => ask(guard, [group({ key: 'k', hits: 1 })]);
+  const charge = () => sendGroups(guard, [group({ key: 'k', hits: 1 })]);
   server.freeze();
-  const names = async (): Promise<string[]> =>
-    (await eventsIn(redis, STREAM)).map(({ name, details }) => `${name} ${details['class'] ?? ''}`);
-  // Longer than the first waits between probes.
+  const readEventNames = async (): Promise<string[]> =>
+    (await readStoredEvents(redis, STREAM)).map(
+      ({ name, details }) => `${name} ${details['class'] ?? ''}`,
+    );
+  // Long enough for several probes.
   const frozenUntil = performance.now() + 2500;
   await until(charge, () => performance.now() > frozenUntil);
   server.thaw();
   await until(
-    async () => [await charge(), await names()] as const,
+    async () => [await charge(), await readEventNames()] as const,
     ([, found]) => found.includes('breaker-closed check'),
-    20_000,
   );
-  const found = (await names()).filter((name) => name.startsWith('breaker'));
+  const found = (await readEventNames()).filter((name) => name.startsWith('breaker'));
   expect(found.filter((name) => name === 'breaker-opened check')).toHaveLength(1);
 });
 
-test('metrics say what was written, what was dropped, and what waits', async () => {
-  const { recorder } = await startRig();
-  const { telemetry, lines } = observed();
+test('exposes metrics for written, dropped and queued events', async () => {
+  const { recorder } = await setUp();
+  const { telemetry, lines } = createTestTelemetry();
   recorder.register(telemetry);
   recorder.start();
-  const over = { key: 'k', hits: 1, limit: { capacity: 1 }, rule: { path: 'user' } };
-  for (let i = 0; i < 7; i++) recorder.abuse.over('shop', { ...over, key: `k${i}` }, 0);
+  const over = { key: 'k', hits: 1, requests: 1, limit: { capacity: 1 }, rule: { path: 'user' } };
+  for (let i = 0; i < 7; i++) recorder.abuse.recordOverLimit('shop', { ...over, key: `k${i}` }, 0);
   await until(
-    () => recorder.log.lanes.abuse.written,
+    () => recorder.log.queues.abuse.written,
     (written) => written === 5,
-    15_000,
   );
   const page = await lines('weir_events');
   expect(page).toEqual(
@@ -180,27 +191,35 @@ test('metrics say what was written, what was dropped, and what waits', async () 
   );
 });
 
-test('a replica with peers is named by its id, a worker by its host and number', async () => {
-  const { logger } = logged();
+test('names a replica with peers by its node ID, and a worker by host and number', async () => {
+  const { logger } = createTestLogger();
   const env = { REDIS_URL: 'r:1', REDIS_SOCKET_TYPE: 'tcp', EVENTS_STREAM: STREAM };
   const peers = { QUOTA_PEERS: 'a=127.0.0.1:1', QUOTA_NODE_ID: 'b', LIMITS_DIRECTORY: '/x' };
-  const named = async (more: Record<string, string>, part: number | null): Promise<string> =>
-    (await recorderOf(settingsOf({ ...env, ...more }), { logger, version: '1', part })).log
-      .instance;
-  expect(await named(peers, null)).toBe('b');
-  expect(await named({}, 2)).toMatch(/.\/2$/);
+  const getInstanceName = async (
+    extraEnv: Record<string, string>,
+    workerNumber: number | null,
+  ): Promise<string> =>
+    (
+      await openRecorder(parseTestSettings({ ...env, ...extraEnv }), {
+        logger,
+        version: '1',
+        workerNumber,
+      })
+    ).log.instance;
+  expect(await getInstanceName(peers, null)).toBe('b');
+  expect(await getInstanceName({}, 2)).toMatch(/.\/2$/);
 });
 
-test('the connection tells its errors as warnings with advice, and the rest as details', () => {
-  const { logger, lines } = logged();
-  const log = eventStreamLog(logger);
-  const at = { address: 'r:1' };
-  log({ kind: 'ready', text: 'connected', ...at });
-  log({ kind: 'error', text: 'OOM x', row: redisErrorRow('OOM'), leftOut: 0, ...at });
-  log({ kind: 'error', text: 'OOM x', row: redisErrorRow('OOM'), leftOut: 4, ...at });
+test('logs connection errors as warnings with advice, and other changes at debug level', () => {
+  const { logger, lines } = createTestLogger();
+  const log = createEventStreamLog(logger);
+  const endpoint = { address: 'r:1' };
+  log({ kind: 'ready', text: 'connected', ...endpoint });
+  log({ kind: 'error', text: 'OOM x', row: classifyReplyError('OOM'), leftOut: 0, ...endpoint });
+  log({ kind: 'error', text: 'OOM x', row: classifyReplyError('OOM'), leftOut: 4, ...endpoint });
   expect(lines).toEqual([
-    expect.stringMatching(/^level=debug .*events: the connection changed.* kind=ready/),
-    expect.stringMatching(/^level=warn.*events cannot be written now.* class=oom .*advice=/),
+    expect.stringMatching(/^level=debug .*events connection changed state.* kind=ready/),
+    expect.stringMatching(/^level=warn.*failed to write events.* class=oom .*advice=/),
     expect.stringMatching(/leftOut=4/),
   ]);
 });

@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest';
-import { listenerOptions } from '../../src/service/listener-options.ts';
-import { settingsOf } from '../support/settings.ts';
+import { buildListenerOptions } from '../../src/service/listener-options.ts';
+import { parseTestSettings } from '../support/settings.ts';
 
-it('both listeners are told what the settings say', () => {
-  const settings = settingsOf({
+it('maps the settings to listener options', () => {
+  const settings = parseTestSettings({
     GRPC_HOST: '127.0.0.1',
     GRPC_PORT: '9',
     GRPC_MAX_CONCURRENT_STREAMS: '7',
@@ -13,7 +13,7 @@ it('both listeners are told what the settings say', () => {
     GRPC_KEEPALIVE_TIMEOUT: '3s',
     REQUEST_MESSAGE_BYTES_MAX: '1000',
   });
-  expect(listenerOptions(settings, null)).toEqual({
+  expect(buildListenerOptions(settings)).toEqual({
     listen: { kind: 'tcp', host: '127.0.0.1', port: 9 },
     receiveBytesMax: 1000,
     sendBytesMax: 1000 + 65_536,
@@ -22,11 +22,10 @@ it('both listeners are told what the settings say', () => {
     connectionAgeGraceMs: 0,
     keepaliveMs: 0,
     keepaliveTimeoutMs: 3000,
-    tls: null,
   });
 });
 
-it('a unix socket takes the place of host and port', () => {
-  const settings = settingsOf({ GRPC_UDS: '/run/weir.sock' });
-  expect(listenerOptions(settings, null).listen).toEqual({ socketPath: '/run/weir.sock' });
+it('uses a Unix socket instead of the host and port', () => {
+  const settings = parseTestSettings({ GRPC_UDS: '/run/weir.sock' });
+  expect(buildListenerOptions(settings).listen).toEqual({ socketPath: '/run/weir.sock' });
 });

@@ -7,59 +7,59 @@ import type { Audit } from '../../src/core/events/event.ts';
 import { HybridClock } from '../../src/core/hlc/hybrid-clock.ts';
 import { Unit } from '../../src/core/rules/unit.ts';
 import { MemoryCounterStore } from '../../src/counters/memory/memory-counter-store.ts';
-import { counterStores } from '../../src/service/counter-stores.ts';
-import { registerQuotaGroup } from '../../src/service/peer-metrics.ts';
-import { quotaGroup } from '../../src/service/quota-group.ts';
-import { quotaLines } from '../../src/service/quota-lines.ts';
-import { RecentErrors } from '../../src/service/recent-errors.ts';
+import { formatQuotaLines } from '../../src/inspect/quota-lines.ts';
+import { createCounterStores } from '../../src/service/counter-stores.ts';
+import { registerQuotaGroupMetrics } from '../../src/service/monitoring/peer-metrics.ts';
+import { RecentErrors } from '../../src/service/monitoring/recent-errors.ts';
+import { createQuotaGroup } from '../../src/service/quota-group.ts';
 import { describeSettings } from '../../src/settings/describe-settings.ts';
 import { until } from '../support/child.ts';
 import { freePort } from '../support/free-ports.ts';
-import { logged } from '../support/logged.ts';
 import { compileDomain } from '../support/rules.ts';
-import { settingsOf } from '../support/settings.ts';
-import { observed } from '../telemetry/observed.ts';
+import { parseTestSettings } from '../support/settings.ts';
+import { createTestLogger } from '../support/test-logger.ts';
+import { createTestTelemetry } from '../telemetry/test-telemetry.ts';
 
-const pem = (name: string): string =>
+const resolvePem = (name: string): string =>
   fileURLToPath(new URL(`../wire/tls/${name}.pem`, import.meta.url));
 const toStop: (() => unknown)[] = [];
 afterEach(async () => {
   for (const stop of toStop.splice(0).reverse()) await stop();
 });
 
-function groupOf(env: Record<string, string>) {
-  const { telemetry, lines } = observed();
-  const log = logged();
+function createGroup(env: Record<string, string>) {
+  const { telemetry, lines } = createTestTelemetry();
+  const log = createTestLogger();
   const store = new MemoryCounterStore({ now: Date.now, keysMax: 10 });
   const events: Parameters<Audit>[0][] = [];
-  const group = quotaGroup(settingsOf(env), {
+  const group = createQuotaGroup(parseTestSettings(env), {
     store,
     telemetry,
     logger: log.logger,
     audit: (event) => events.push(event),
-    hybrid: new HybridClock(),
+    hybridClock: new HybridClock(),
   });
-  registerQuotaGroup(telemetry, () => group);
+  registerQuotaGroupMetrics(telemetry, () => group);
   toStop.push(() => group.stop());
   return { group, lines, log: log.lines, events };
 }
 
 describe('a service without peers', () => {
-  it('has none before its first leased limit, and says so', async () => {
-    const { telemetry, lines } = observed();
-    const { logger, lines: log } = logged();
-    const hybrid = new HybridClock();
-    const around = { telemetry, logger, audit: () => {}, hybrid, isWorker: false };
-    const { leasing, store } = await counterStores(settingsOf({}), around);
-    if (leasing === null) throw new Error('a single process has one');
-    registerQuotaGroup(telemetry, () => leasing.group);
+  it('starts no quota group before its first leased limit', async () => {
+    const { telemetry, lines } = createTestTelemetry();
+    const { logger, lines: log } = createTestLogger();
+    const hybridClock = new HybridClock();
+    const deps = { telemetry, logger, audit: () => {}, hybridClock, isWorker: false };
+    const { leasing, store } = await createCounterStores(parseTestSettings({}), deps);
+    if (leasing === null) throw new Error('expected leasing in a single process');
+    registerQuotaGroupMetrics(telemetry, () => leasing.group);
     toStop.push(() => store.close());
     await leasing.start();
     toStop.push(() => leasing.stop());
-    expect([...quotaLines(leasing.group, performance.now())]).toEqual([
+    expect([...formatQuotaLines(leasing.group, performance.now())]).toEqual([
       'not started: no limit has quota: leased, and QUOTA_PEERS is not set',
     ]);
-    // No leader is missing.
+    // The leader metric is absent, so that no alert reports a missing leader.
     expect(await lines('weir_quota_started', 'weir_quota_leader')).toEqual([
       'weir_quota_started 0',
     ]);
@@ -73,14 +73,14 @@ describe('a service without peers', () => {
       () => lines('weir_quota_started', 'weir_quota_leader'),
       (page) => page.includes('weir_quota_leader 1') && page.includes('weir_quota_started 1'),
     );
-    const namesOf = (page: readonly string[]) => page.map((line) => line.replace(/ \S+$/, ''));
-    expect(namesOf(await lines('weir_quota'))).toEqual(
-      [...namesOf(before), 'weir_quota_leader'].toSorted(),
+    const stripValues = (page: readonly string[]) => page.map((line) => line.replace(/ \S+$/, ''));
+    expect(stripValues(await lines('weir_quota'))).toEqual(
+      [...stripValues(before), 'weir_quota_leader'].toSorted(),
     );
   });
 
-  it('leases to itself, and shows it on the metrics page', async () => {
-    const { group, lines } = groupOf({});
+  it('leases to itself and exposes metrics', async () => {
+    const { group, lines } = createGroup({});
     await group.start();
     const quota = { kind: 'count', limit: 10, unit: Unit.DAY } as const;
     group.lessee.track('a', quota, performance.now());
@@ -113,8 +113,8 @@ describe('a service without peers', () => {
     expect(page.find((line) => line.includes('commit'))).not.toBe('weir_quota_commit_index 0');
   });
 
-  it('says nothing of its elections, nor records any', async () => {
-    const { group, log, events } = groupOf({});
+  it('does not log or record its elections', async () => {
+    const { group, log, events } = createGroup({});
     await group.start();
     await until(
       () => group.status.raft?.leading,
@@ -126,37 +126,37 @@ describe('a service without peers', () => {
   });
 });
 
-describe('a service among peers', () => {
-  it('speaks TLS by files, alone of three voters neither leads nor fails', async () => {
+describe('a service with peers', () => {
+  it('starts with TLS files, and neither leads nor fails as the only one of 3 voters', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'weir-quota-'));
     toStop.push(() => rmSync(folder, { recursive: true, force: true }));
     const ports = [await freePort(), await freePort(), await freePort()];
     const env = {
-      QUOTA_PEERS: ports.map((port, at) => `v${at}=127.0.0.1:${port}`).join(','),
+      QUOTA_PEERS: ports.map((port, index) => `v${index}=127.0.0.1:${port}`).join(','),
       QUOTA_NODE_ID: 'v0',
       QUOTA_DATA_DIR: join(folder, 'raft'),
-      QUOTA_TLS_CERT: pem('server'),
-      QUOTA_TLS_KEY: pem('server.key'),
-      QUOTA_TLS_CA: pem('ca'),
+      QUOTA_TLS_CERT: resolvePem('server'),
+      QUOTA_TLS_KEY: resolvePem('server.key'),
+      QUOTA_TLS_CA: resolvePem('ca'),
     };
-    const { group, lines, log } = groupOf(env);
+    const { group, lines, log } = createGroup(env);
     await group.start();
     expect(log.join('')).toContain('quota storage is open');
     const page = await lines('weir_quota_leader', 'weir_quota_messages', 'weir_quota_peer_skew');
     expect(page).toContain('weir_quota_leader 0');
-    expect(describeSettings(settingsOf(env))).toMatchObject({
+    expect(describeSettings(parseTestSettings(env))).toMatchObject({
       quotaNode: 'v0',
       quotaPeers: 3,
       quotaTls: true,
     });
-    const { group: twin } = groupOf({ ...env, QUOTA_DATA_DIR: join(folder, 'other') });
+    const { group: twin } = createGroup({ ...env, QUOTA_DATA_DIR: join(folder, 'other') });
     await expect(twin.start()).rejects.toThrow(`QUOTA_LISTEN=127.0.0.1:${ports[0]}`);
   });
 
-  it('records who leads, with the term, and its own session', async () => {
+  it('records the leader, the term and its own session', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'weir-quota-'));
     toStop.push(() => rmSync(folder, { recursive: true, force: true }));
-    const { group, events } = groupOf({
+    const { group, events } = createGroup({
       QUOTA_PEERS: `v0=127.0.0.1:${await freePort()}`,
       QUOTA_NODE_ID: 'v0',
       QUOTA_DATA_DIR: join(folder, 'raft'),
@@ -176,17 +176,17 @@ describe('a service among peers', () => {
 
   it.each([
     [{ QUOTA_TLS_KEY: '/no/such' }, 'QUOTA_TLS_KEY=/no/such cannot be read: ENOENT'],
-    [{ QUOTA_TLS_KEY: pem('envoy.key') }, 'QUOTA_TLS_CERT, QUOTA_TLS_KEY or QUOTA_TLS_CA'],
-    [{ QUOTA_TLS_KEY: pem('envoy.key') }, ': the key is not that of the certificate'],
-  ])('with TLS files %j is told so', (env, text) => {
+    [{ QUOTA_TLS_KEY: resolvePem('envoy.key') }, 'QUOTA_TLS_CERT, QUOTA_TLS_KEY or QUOTA_TLS_CA'],
+    [{ QUOTA_TLS_KEY: resolvePem('envoy.key') }, ': the key does not match the certificate'],
+  ])('reports invalid TLS files %j', (env, text) => {
     const all = {
       QUOTA_PEERS: 'a=127.0.0.1:1',
       QUOTA_NODE_ID: 'x',
-      QUOTA_TLS_CERT: pem('server'),
-      QUOTA_TLS_CA: pem('ca'),
+      QUOTA_TLS_CERT: resolvePem('server'),
+      QUOTA_TLS_CA: resolvePem('ca'),
       ...env,
     };
-    expect(() => groupOf(all)).toThrow(text);
+    expect(() => createGroup(all)).toThrow(text);
   });
 });
 
@@ -208,10 +208,10 @@ describe('recent errors', () => {
     expect(errors.ratio).toBe(0);
   });
 
-  it('come from what telemetry counted', () => {
-    const { telemetry } = observed();
+  it('come from the telemetry counters', () => {
+    const { telemetry } = createTestTelemetry();
     telemetry.storeFailed('timeout');
     telemetry.requestFinished('ShouldRateLimit', 1);
-    expect(telemetry.answered).toEqual({ requests: 1, failures: 1 });
+    expect(telemetry.requestTotals).toEqual({ requests: 1, failures: 1 });
   });
 });

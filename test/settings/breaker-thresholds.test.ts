@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { BREAKER_DEFAULTS } from '../../src/core/breaker/options.ts';
-import { breakerThresholds } from '../../src/settings/breaker-thresholds.ts';
-import { BREAKER_ROWS } from '../../src/settings/rows-breaker.ts';
+import { parseBreakerThresholds } from '../../src/settings/breaker-thresholds.ts';
+import { BREAKER_ROWS } from '../../src/settings/rows/breaker.ts';
 import type { Values } from '../../src/settings/table.ts';
 
 const DEFAULTS = Object.fromEntries(BREAKER_ROWS.map(({ name, default: text }) => [name, text]));
@@ -9,21 +9,21 @@ const DEFAULTS = Object.fromEntries(BREAKER_ROWS.map(({ name, default: text }) =
 function read(changed: Record<string, string>) {
   const problems: string[] = [];
   const values = { ...DEFAULTS, ...changed } as unknown as Values;
-  return { breakers: breakerThresholds(values, problems), problems };
+  return { breakers: parseBreakerThresholds(values, problems), problems };
 }
 
-describe('thresholds of the breakers', () => {
-  it('have the defaults of the breaker itself, but for what goes by the timeout', () => {
+describe('breaker thresholds', () => {
+  it('default to BREAKER_DEFAULTS, except those derived from the timeout', () => {
     const { breakers, problems } = read({});
     const { bucketCount, rampFloor, rampAggression, stableMs, ...settable } = BREAKER_DEFAULTS;
-    const { slowMs, probeTimeoutMs, ...told } = settable;
+    const { slowMs, probeTimeoutMs, ...expected } = settable;
     expect(problems).toEqual([]);
-    expect(breakers).toEqual({ check: told, refund: told, peek: told });
+    expect(breakers).toEqual({ check: expected, refund: expected, peek: expected });
     const others = [bucketCount, rampFloor, rampAggression, stableMs, slowMs, probeTimeoutMs];
     expect(others).not.toContain(undefined);
   });
 
-  it('may differ by class of command', () => {
+  it('can differ by command class', () => {
     const { breakers } = read({
       REDIS_BREAKER_FAILURE_RATIO: '0.4,refund=0.8, peek=.25',
       REDIS_BREAKER_SLOW: '3ms',
@@ -46,7 +46,7 @@ describe('thresholds of the breakers', () => {
     ['REDIS_BREAKER_WINDOW', '5'],
     ['REDIS_BREAKER_WINDOW', '11m'],
     ['REDIS_BREAKER_PROBES', '1e3'],
-  ])('%s=%s is refused with its bounds and an example', (name, text) => {
+  ])('reject %s=%s with the valid range and an example', (name, text) => {
     const { problems } = read({ [name]: text });
     expect(problems).toHaveLength(1);
     expect(problems[0]).toMatch(
@@ -54,13 +54,13 @@ describe('thresholds of the breakers', () => {
     );
   });
 
-  it('do not begin with a pause that is longer than the longest', () => {
+  it('reject a minimum backoff above the maximum', () => {
     const { problems } = read({
       REDIS_BREAKER_BACKOFF_MIN: '10s',
       REDIS_BREAKER_BACKOFF_MAX: '1s',
     });
     expect(problems).toEqual([
-      'REDIS_BREAKER_BACKOFF_MIN=10s must not be above REDIS_BREAKER_BACKOFF_MAX=1s',
+      'REDIS_BREAKER_BACKOFF_MIN=10s must not exceed REDIS_BREAKER_BACKOFF_MAX=1s',
     ]);
   });
 });

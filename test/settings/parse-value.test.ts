@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { formatDuration, parseGoDuration } from '../../src/settings/go-duration.ts';
-import { nearestName } from '../../src/settings/near-name.ts';
+import { findClosestSetting } from '../../src/settings/misspelled-names.ts';
 import { parseValue } from '../../src/settings/parse-value.ts';
 import type { Row, RowType } from '../../src/settings/row.ts';
 
@@ -43,11 +43,11 @@ describe('durations', () => {
   });
 
   it.each(['', '1', '10', '1d', 's', '.s', '1 s', ' 1s', '1s ', '1S', '--1s', '1s-1s', '1e3s'])(
-    '"%s" is none',
+    'rejects "%s"',
     (text) => expect(parseGoDuration(text)).toBeNull(),
   );
 
-  it('is none beyond what Go can hold, or when absurdly long', () => {
+  it('rejects values that overflow in Go, and very long text', () => {
     expect(parseGoDuration('2562048h')).toBeNull();
     expect(parseGoDuration('1s'.repeat(40))).toBeNull();
   });
@@ -60,7 +60,7 @@ describe('durations', () => {
     [3_600_000, '1h'],
     [86_400_000, '24h'],
     [1500, '1.5s'],
-  ])('%d ms is written %s', (ms, text) => {
+  ])('formats %d ms as %s', (ms, text) => {
     expect(formatDuration(ms)).toBe(text);
     expect(parseGoDuration(text)).toBe(ms);
   });
@@ -73,7 +73,7 @@ describe('values by type', () => {
   it.each(['0', 'f', 'F', 'FALSE', 'false', 'False'])('%s is false', (text) => {
     expect(parseValue(row('bool'), text)).toEqual({ value: false });
   });
-  it.each(['yes', 'on', 'tRUE', '2', ' true'])('"%s" is no bool', (text) => {
+  it.each(['yes', 'on', 'tRUE', '2', ' true'])('rejects "%s" as a bool', (text) => {
     expect(parseValue(row('bool'), text)).toEqual({ expected: 'true or false' });
   });
 
@@ -104,7 +104,7 @@ describe('values by type', () => {
     ['float', '-0.1'],
     ['duration', '11s'],
     ['duration', '-1ms'],
-  ] as const)('%s "%s" is told its range', (type, text) => {
+  ] as const)('rejects %s "%s" with the valid range', (type, text) => {
     const result = parseValue(row(type), text) as { expected: string };
     expect(result.expected).toMatch(/from 0s? to 10/);
   });
@@ -118,24 +118,27 @@ describe('values by type', () => {
     expect(parseValue(row('address'), text)).toEqual({ value });
   });
   it.each(['9090', 'a:', 'a:65536', '::1:80', 'http://a:80', 'a b:80', '[::1:80'])(
-    '"%s" is no address',
+    'rejects "%s" as an address',
     (text) => expect(parseValue(row('address'), text)).toHaveProperty('expected'),
   );
 
   it.each(['X-Limit', 'a', "!#$%&'*+-.^_`|~"])('%s is a header name', (text) => {
     expect(parseValue(row('header-name'), text)).toEqual({ value: text });
   });
-  it.each(['', 'a b', 'a:b', 'a\r\nb', 'ä', 'x'.repeat(129)])('"%s" is none', (text) => {
-    expect(parseValue(row('header-name'), text)).toHaveProperty('expected');
-  });
+  it.each(['', 'a b', 'a:b', 'a\r\nb', 'ä', 'x'.repeat(129)])(
+    'rejects "%s" as a header name',
+    (text) => {
+      expect(parseValue(row('header-name'), text)).toHaveProperty('expected');
+    },
+  );
 
-  it('takes an enum in any case, and gives it in its own spelling', () => {
+  it('accepts an enum in any case and returns the canonical spelling', () => {
     const format = row('enum', { values: ['text', 'json'] });
     expect(parseValue(format, 'JSON')).toEqual({ value: 'json' });
     expect(parseValue(format, 'xml')).toEqual({ expected: 'one of text, json' });
   });
 
-  it('keeps strings as they are, short and without control characters', () => {
+  it('accepts strings unless they are too long or contain control characters', () => {
     expect(parseValue(row('string'), '')).toEqual({ value: '' });
     expect(parseValue(row('path'), '/a b')).toEqual({ value: '/a b' });
     expect(parseValue(row('string'), 'a\nb')).toHaveProperty('expected');
@@ -143,7 +146,7 @@ describe('values by type', () => {
   });
 });
 
-describe('mistyped names', () => {
+describe('misspelled names', () => {
   it.each([
     ['REDIS_TIMOUT', 'REDIS_TIMEOUT'],
     ['REDIS_TIEMOUT', 'REDIS_TIMEOUT'],
@@ -151,7 +154,7 @@ describe('mistyped names', () => {
     ['GRPC_PROT', 'GRPC_PORT'],
     ['LOG_LEVELS', 'LOG_LEVEL'],
     ['EVENTS_STREM', 'EVENTS_STREAM'],
-  ])('%s is near %s', (name, nearest) => expect(nearestName(name)).toBe(nearest));
+  ])('%s suggests %s', (name, nearest) => expect(findClosestSetting(name)).toBe(nearest));
   it.each([
     'REDIS_SERVICE_HOST',
     'REDIS_PORT_6379_TCP',
@@ -161,5 +164,5 @@ describe('mistyped names', () => {
     'EXTRA_ARGS',
     'PORTS',
     `REDIS_${'X'.repeat(100)}`,
-  ])('%s is let alone', (name) => expect(nearestName(name)).toBeNull());
+  ])('%s gets no suggestion', (name) => expect(findClosestSetting(name)).toBeNull());
 });

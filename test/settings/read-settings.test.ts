@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { FROM_EPOCH } from '../../src/core/rules/window.ts';
+import { EPOCH_ALIGNED } from '../../src/core/rules/window.ts';
 import { describeSettings } from '../../src/settings/describe-settings.ts';
 import { type Environment, readSettings } from '../../src/settings/read-settings.ts';
 import type { Settings } from '../../src/settings/settings.ts';
@@ -11,13 +11,13 @@ function read(env: Environment): Settings {
   return result.settings;
 }
 
-function problemsOf(env: Environment): readonly string[] {
+function readProblems(env: Environment): readonly string[] {
   const result = readSettings(env);
   return 'problems' in result ? result.problems : [];
 }
 
 describe('an empty environment', () => {
-  it('serves memory counters and the shipped limits on the usual ports', () => {
+  it('uses memory counters, the example limits and the default ports', () => {
     const settings = read({});
     expect(settings.server.http).toEqual({ host: '0.0.0.0', port: 8080 });
     expect(settings.server.grpc).toEqual({ kind: 'tcp', host: '0.0.0.0', port: 8081 });
@@ -34,28 +34,28 @@ describe('an empty environment', () => {
     expect(settings.limits.directoryFrom).toBe('shipped');
     expect(settings.limits.directory).toMatch(/\/config\/limits$/);
     expect(settings.metrics).toMatchObject({ isEnabled: true, address: null, path: '/metrics' });
-    expect(readSettings({}).notes).toEqual([expect.stringContaining('the shipped limits')]);
+    expect(readSettings({}).notes).toEqual([expect.stringContaining('the example limits')]);
   });
 
-  it('reads the same with every variable there but empty', () => {
+  it('is equivalent to variables that are set but empty', () => {
     const env = { PORT: '', USE_STATSD: '', BACKEND_TYPE: '', LOG_LEVEL: '', REDIS_TIMEOUT: '' };
     expect(read(env)).toEqual(read({}));
     const rows = SETTINGS_TABLE.filter(({ type }) => type !== 'string' && type !== 'path');
     const all = Object.fromEntries(rows.map(({ name }) => [name, '']));
-    expect(problemsOf(all)).toEqual([]);
+    expect(readProblems(all)).toEqual([]);
     expect(readSettings({ REDIS_IO_TIMEOUT: '', HOST: '', PORT: '' }).notes).toContain(
-      'set, but empty, so the default is used: PORT, REDIS_IO_TIMEOUT',
+      'using the defaults for empty variables: PORT, REDIS_IO_TIMEOUT',
     );
   });
 
-  it('warns of a REDIS_URL that is empty, unless memory is meant', () => {
+  it('warns about an empty REDIS_URL unless BACKEND_TYPE is memory', () => {
     const warnings = (env: Record<string, string>) => readSettings(env).warnings;
     expect(warnings({ REDIS_URL: '' })).toEqual([expect.stringMatching(/^REDIS_URL .* in memory/)]);
     expect(warnings({ REDIS_URL: '', BACKEND_TYPE: 'memory' })).toEqual([]);
     expect(warnings({})).toEqual([]);
   });
 
-  it('is frozen all the way down', () => {
+  it('is deeply frozen', () => {
     const settings = read({ REDIS_URL: 'localhost:6379', REDIS_AUTH: 'x' });
     expect(() => Object.assign(settings.server.http, { port: 1 })).toThrow(TypeError);
     expect(Object.isFrozen(settings)).toBe(true);
@@ -63,8 +63,8 @@ describe('an empty environment', () => {
   });
 });
 
-describe('the environment of a drop-in', () => {
-  it('reads into groups', () => {
+describe('an envoyproxy/ratelimit environment', () => {
+  it('is read into groups', () => {
     const settings = read({
       USE_STATSD: 'false',
       USE_PROMETHEUS: 'true',
@@ -99,25 +99,25 @@ describe('the environment of a drop-in', () => {
     expect(settings.modes).toEqual({ shadow: true, quota: false, requestIds: true });
   });
 
-  it('watches RUNTIME_ROOT for its swap unless told otherwise', () => {
+  it('watches RUNTIME_ROOT for a symlink swap by default', () => {
     expect(read({ RUNTIME_ROOT: '/data/current/' }).limits).toMatchObject({
       directory: '/data/current/config',
       watchRoot: '/data/current/',
     });
   });
 
-  it('takes LIMITS_DIRECTORY as it is, but not beside the three parts', () => {
+  it('accepts LIMITS_DIRECTORY, but not together with the RUNTIME path variables', () => {
     expect(read({ LIMITS_DIRECTORY: '/limits' }).limits).toMatchObject({
       directory: '/limits',
       directoryFrom: 'LIMITS_DIRECTORY',
       watchRoot: null,
     });
-    expect(problemsOf({ LIMITS_DIRECTORY: '/limits', RUNTIME_ROOT: '/data' })).toEqual([
-      'LIMITS_DIRECTORY and RUNTIME_ROOT both name a directory: unset one',
+    expect(readProblems({ LIMITS_DIRECTORY: '/limits', RUNTIME_ROOT: '/data' })).toEqual([
+      'LIMITS_DIRECTORY and RUNTIME_ROOT both set the limits directory: unset one',
     ]);
   });
 
-  it('falls back to the library’s listener, and says what that does not know', () => {
+  it('selects the grpc-js listener and notes the settings that it ignores', () => {
     const env = { GRPC_LISTENER: 'GRPC-JS', GRPC_CONNECTIONS_MAX: '5' };
     expect(read(env).server.grpcListener).toBe('grpc-js');
     expect(readSettings(env).notes).toContain(
@@ -125,14 +125,14 @@ describe('the environment of a drop-in', () => {
     );
   });
 
-  it('takes WARNING for WARN', () => {
+  it('treats WARNING as WARN', () => {
     expect(read({ LOG_LEVEL: 'warning' }).log.level).toBe('WARN');
   });
 });
 
 describe('problems', () => {
-  it('are all told at once, each with variable, value and what is allowed', () => {
-    const problems = problemsOf({
+  it('are all reported together, each with the variable, its value and the valid values', () => {
+    const problems = readProblems({
       PORT: 'abc',
       GRPC_MAX_CONNECTION_AGE: '1 day',
       USE_PROMETHEUS: 'yes',
@@ -146,7 +146,7 @@ describe('problems', () => {
       '"1 day" must be a duration such as 500ms, 1m30s or 24h, from',
     );
     expect(problems).toContain(
-      'PORT="abc" must be a whole number without leading zeros from 0 to 65535; ' +
+      'PORT="abc" must be an integer without leading zeros from 0 to 65535; ' +
         'for example PORT=8080',
     );
     expect(problems).toContain(
@@ -158,9 +158,9 @@ describe('problems', () => {
     ['REDIS_TYPE', 'foo', 'Unrecognized redis type foo'],
     ['REDIS_TYPE', 'a\nb', 'Unrecognized redis type a\\nb'],
     ['REDIS_TYPE', '$&', 'Unrecognized redis type $&'],
-    ['BACKEND_TYPE', 'memcache', 'counters in Memcached are not built'],
+    ['BACKEND_TYPE', 'memcache', 'Memcached is not supported'],
     ['BACKEND_TYPE', 'etcd', 'must be one of redis, memory'],
-    ['PROMETHEUS_PATH', 'metrics', 'must begin with a slash'],
+    ['PROMETHEUS_PATH', 'metrics', 'must start with a slash'],
     ['PROMETHEUS_ADDR', 'x', 'must be host:port'],
     [
       'WEEK_RATE_LIMIT_RESET_DAY',
@@ -174,36 +174,36 @@ describe('problems', () => {
       'assigning YEAR_RATE_LIMIT_START_MONTH: invalid month "Apr": expected an English month name such as January or April',
     ],
   ])('%s=%j: %s', (name, value, text) => {
-    expect(problemsOf({ [name]: value })).toEqual([expect.stringContaining(text)]);
+    expect(readProblems({ [name]: value })).toEqual([expect.stringContaining(text)]);
   });
 
-  it('cut long values', () => {
-    const [problem = ''] = problemsOf({ PORT: '9'.repeat(5000) });
+  it('truncate long values', () => {
+    const [problem = ''] = readProblems({ PORT: '9'.repeat(5000) });
     expect(problem.length).toBeLessThan(250);
   });
 
-  it('speak for a second stats sink in the words of the reference', () => {
+  it('report a second stats sink with the envoyproxy/ratelimit message', () => {
     const text =
       'Error: unable to use more than one stats sink at the same time. ' +
       'Set one of USE_DOG_STATSD, USE_STATSD, USE_PROMETHEUS.';
-    expect(problemsOf({ USE_STATSD: 'true', USE_PROMETHEUS: 'true' })).toEqual([text]);
-    expect(problemsOf({ USE_STATSD: 'true', USE_DOG_STATSD: 'true' })).toEqual([text]);
+    expect(readProblems({ USE_STATSD: 'true', USE_PROMETHEUS: 'true' })).toEqual([text]);
+    expect(readProblems({ USE_STATSD: 'true', USE_DOG_STATSD: 'true' })).toEqual([text]);
     const disabled = { DISABLE_STATS: 'true', USE_STATSD: 'true', USE_PROMETHEUS: 'true' };
     expect(read(disabled).metrics).toMatchObject({ isEnabled: false, address: null });
   });
 
-  it('name both of two listeners on one port, but let two take free ones', () => {
-    expect(problemsOf({ GRPC_PORT: '8080' })).toEqual([
+  it('name both listeners in a port conflict, but allow port 0 for several', () => {
+    expect(readProblems({ GRPC_PORT: '8080' })).toEqual([
       'PORT and GRPC_PORT are both 8080: give each its own port',
     ]);
-    expect(problemsOf({ PORT: '9090' })).toEqual([]);
-    expect(problemsOf({ PORT: '9090', USE_PROMETHEUS: 'true' })).toHaveLength(1);
-    expect(problemsOf({ PORT: '0', GRPC_PORT: '0', DEBUG_PORT: '0' })).toEqual([]);
-    expect(problemsOf({ GRPC_PORT: '8080', GRPC_UDS: '/run/rl.sock' })).toEqual([]);
+    expect(readProblems({ PORT: '9090' })).toEqual([]);
+    expect(readProblems({ PORT: '9090', USE_PROMETHEUS: 'true' })).toHaveLength(1);
+    expect(readProblems({ PORT: '0', GRPC_PORT: '0', DEBUG_PORT: '0' })).toEqual([]);
+    expect(readProblems({ GRPC_PORT: '8080', GRPC_UDS: '/run/rl.sock' })).toEqual([]);
   });
 
-  it('ask for the files that TLS needs', () => {
-    const names = problemsOf({ GRPC_SERVER_USE_TLS: 'true' }).map((text) => text.split(' ')[0]);
+  it('report missing TLS files', () => {
+    const names = readProblems({ GRPC_SERVER_USE_TLS: 'true' }).map((text) => text.split(' ')[0]);
     expect(names).toEqual(['GRPC_SERVER_TLS_CERT', 'GRPC_SERVER_TLS_KEY']);
     const files = { GRPC_SERVER_TLS_CERT: '/c', GRPC_SERVER_TLS_KEY: '/k' };
     expect(read({ GRPC_SERVER_USE_TLS: 'true', ...files }).server.grpcTls).toEqual({
@@ -217,22 +217,22 @@ describe('problems', () => {
     const withClients = { GRPC_SERVER_USE_TLS: 'true', ...files, GRPC_CLIENT_TLS_CACERT: '/a' };
     expect(read(withClients).server.grpcTls?.clientCaPath).toBe('/a');
     const named = { GRPC_SERVER_USE_TLS: 'true', ...files, GRPC_CLIENT_TLS_SAN: 'envoy' };
-    expect(problemsOf(named)).toEqual([
-      expect.stringContaining('GRPC_CLIENT_TLS_CACERT must name a PEM file'),
+    expect(readProblems(named)).toEqual([
+      expect.stringContaining('GRPC_CLIENT_TLS_CACERT must be set to a PEM file'),
     ]);
     const listed = { GRPC_SERVER_USE_TLS: 'true', ...files, GRPC_CLIENT_TLS_CRL: '/l' };
-    expect(problemsOf(listed)).toHaveLength(1);
+    expect(readProblems(listed)).toHaveLength(1);
     const library = {
       ...withClients,
       GRPC_LISTENER: 'grpc-js',
       GRPC_SERVER_TLS_MIN_VERSION: '1.3',
     };
-    expect(problemsOf(library)).toEqual([
-      expect.stringContaining('GRPC_SERVER_TLS_MIN_VERSION needs GRPC_LISTENER=native'),
+    expect(readProblems(library)).toEqual([
+      expect.stringContaining('GRPC_SERVER_TLS_MIN_VERSION requires GRPC_LISTENER=native'),
     ]);
     const http = read({ HTTP_SERVER_USE_TLS: 'true', ...files }).server;
     expect([http.grpcTls, http.httpTls?.certPath]).toEqual([null, '/c']);
-    expect(problemsOf({ HTTP_SERVER_USE_TLS: 'true' })).toHaveLength(2);
+    expect(readProblems({ HTTP_SERVER_USE_TLS: 'true' })).toHaveLength(2);
     expect(readSettings(files).notes).toContain(
       'GRPC_SERVER_TLS_CERT has no effect while GRPC_SERVER_USE_TLS is false',
     );
@@ -244,14 +244,14 @@ describe('notes', () => {
     ['REDIS_POOL_SIZE', '20', 'one multiplexed connection'],
     ['FORCE_START_WITHOUT_INITIAL_CONFIG', 'true', 'Weir always starts'],
     ['MEMCACHE_HOST_PORT', 'a:1', 'Memcached'],
-    ['GRPC_LISTENER', 'grpc-js', 'clusters of Istio'],
+    ['GRPC_LISTENER', 'grpc-js', 'Istio clusters'],
     ['REDIS_GCP_IAM_AUTH', 'true', 'REDIS_GCP_IAM_AUTH is not a setting: it has no effect'],
   ])('%s=%s: %s', (name, value, text) => {
     expect(readSettings({ [name]: value }).notes).toContainEqual(expect.stringContaining(text));
-    expect(problemsOf({ [name]: value })).toEqual([]);
+    expect(readProblems({ [name]: value })).toEqual([]);
   });
 
-  it('leave alone what others set', () => {
+  it('ignore the variables of other programs', () => {
     const env = {
       REDIS_SERVICE_HOST: '10.0.0.1',
       REDIS_SERVICE_PORT_REDIS: '6379',
@@ -263,17 +263,17 @@ describe('notes', () => {
     expect(readSettings(env).notes).toEqual(readSettings({}).notes);
   });
 
-  it('are not made for a variable set to its default', () => {
+  it('are not produced for a variable set to its default', () => {
     const env = { REDIS_POOL_SIZE: '10', USE_STATSD: 'false', REDIS_PERSECOND: 'false' };
     expect(readSettings(env).notes).toEqual(readSettings({}).notes);
   });
 
-  it('are warnings for mistyped names, of which at most 20 are told', () => {
+  it('become warnings for misspelled names, up to 20', () => {
     expect(readSettings({ REDIS_ULR: 'r:1', LOG_LEVLE: 'INFO' })).toMatchObject({
       notes: readSettings({}).notes,
       warnings: [
-        'REDIS_ULR is not a setting: was REDIS_URL meant?',
-        'LOG_LEVLE is not a setting: was LOG_LEVEL meant?',
+        'REDIS_ULR is not a setting: did you mean REDIS_URL?',
+        'LOG_LEVLE is not a setting: did you mean LOG_LEVEL?',
       ],
     });
     const names = 'ABCDEFGHIJKLMNOPQRSTUVWXYZ'.split('').map((letter) => `REDIS_URL${letter}`);
@@ -282,9 +282,9 @@ describe('notes', () => {
   });
 });
 
-describe('what newer references know', () => {
-  it('is when windows begin', () => {
-    expect(read({}).counters.calendar).toEqual(FROM_EPOCH);
+describe('settings of newer envoyproxy/ratelimit versions', () => {
+  it('configure calendar windows', () => {
+    expect(read({}).counters.calendar).toEqual(EPOCH_ALIGNED);
     const env = { USE_CALENDAR_MONTH_RATE_LIMIT: 'true', WEEK_RATE_LIMIT_RESET_DAY: 'sUNDAY' };
     const april = { YEAR_RATE_LIMIT_START_MONTH: 'april' };
     expect(read({ ...env, ...april }).counters.calendar).toEqual({
@@ -296,14 +296,14 @@ describe('what newer references know', () => {
     expect(years.counters.calendar.yearStart).toBe('April');
   });
 
-  it('is how long Redis may take, apart from connecting', () => {
+  it('let REDIS_IO_TIMEOUT override REDIS_TIMEOUT', () => {
     const timeout = (env: Environment) => read({ REDIS_URL: 'r:1', ...env }).redis?.timeoutMs;
     expect(timeout({ REDIS_TIMEOUT: '1s', REDIS_IO_TIMEOUT: '15ms' })).toBe(15);
     expect(timeout({ REDIS_IO_TIMEOUT: '0' })).toBe(60_000);
     expect(timeout({ REDIS_TIMEOUT: '12ms' })).toBe(12);
   });
 
-  it('is no bound on calls, and pings of Redis', () => {
+  it('configure unlimited streams and Redis pings', () => {
     expect(read({ GRPC_MAX_CONCURRENT_STREAMS: '0' }).server.concurrentStreamsMax).toBe(1_000_000);
     const pings = { REDIS_HEALTH_CHECK_PING_INTERVAL: '1s' };
     expect(read(pings).health.pings).toBeNull();
@@ -313,7 +313,7 @@ describe('what newer references know', () => {
     expect(read(none).health.pings?.failuresMax).toBe(1);
   });
 
-  it('is the login to ElastiCache', () => {
+  it('configure ElastiCache IAM authentication', () => {
     const env = {
       REDIS_URL: 'rediss://r:1',
       REDIS_AWS_IAM_AUTH: 'true',
@@ -332,18 +332,18 @@ describe('what newer references know', () => {
     });
     expect(iam?.keys?.secretAccessKey.reveal()).toBe('hidden');
     expect(JSON.stringify(read(env))).not.toContain('hidden');
-    expect(problemsOf({ ...env, REDIS_AUTH: 'x', REDIS_AWS_IAM_USER_ID: '' })).toEqual([
+    expect(readProblems({ ...env, REDIS_AUTH: 'x', REDIS_AWS_IAM_USER_ID: '' })).toEqual([
       'REDIS_AWS_IAM_AUTH and REDIS_AUTH are mutually exclusive',
-      'REDIS_AWS_IAM_USER_ID must be set, as REDIS_AWS_IAM_AUTH is true',
+      'REDIS_AWS_IAM_USER_ID must be set, because REDIS_AWS_IAM_AUTH is true',
     ]);
     expect(readSettings({ ...env, REDIS_URL: 'r:1' }).notes).toContainEqual(
-      expect.stringContaining('over TLS only'),
+      expect.stringContaining('requires TLS'),
     );
   });
 });
 
-describe('what runs, in one line', () => {
-  it('says the choices that matter', () => {
+describe('describeSettings', () => {
+  it('reports the main settings', () => {
     expect(describeSettings(read({}))).toMatchObject({
       grpc: '0.0.0.0:8081',
       backend: 'memory',

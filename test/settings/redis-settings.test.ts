@@ -1,4 +1,3 @@
-/** What the REDIS_* variables say: where Redis is, how it is logged in to, and a second one. */
 import { inspect } from 'node:util';
 import { describe, expect, it } from 'vitest';
 import { describeSettings } from '../../src/settings/describe-settings.ts';
@@ -11,27 +10,29 @@ function read(env: Environment): Settings {
   return result.settings;
 }
 
-function problemsOf(env: Environment): readonly string[] {
+function readProblems(env: Environment): readonly string[] {
   const result = readSettings(env);
   return 'problems' in result ? result.problems : [];
 }
 
-describe('variables of Redis while counters are in memory', () => {
+describe('Redis variables with counters in memory', () => {
   it.each([
     [{ REDIS_AUTH: 'x', REDIS_TLS: 'false' }, 'REDIS_AUTH', ': set REDIS_URL'],
-    [{ REDIS_URL: 'r:1', BACKEND_TYPE: 'memory' }, 'REDIS_URL', ' by BACKEND_TYPE=memory'],
-  ])('%j: that %s does nothing is noted', (env, name, why) => {
+    [{ REDIS_URL: 'r:1', BACKEND_TYPE: 'memory' }, 'REDIS_URL', ' (BACKEND_TYPE=memory)'],
+  ])('%j: notes that %s has no effect', (env, name, cause) => {
     const notes = readSettings(env as Environment).notes.filter((note) => note.includes('REDIS'));
-    expect(notes).toEqual([`${name} has no effect, as counters are in memory${why}`]);
+    expect(notes).toEqual([`${name} has no effect while counters are in memory${cause}`]);
   });
 });
 
-it('a jitter of expiries is noted to do nothing but with the keys of the reference', () => {
+it('notes that expiration jitter has no effect unless KEY_FORMAT is reference', () => {
   const env = { REDIS_URL: 'redis://r', EXPIRATION_JITTER_MAX_SECONDS: '5' };
-  const noted = (its: Environment) =>
-    readSettings(its).notes.filter((note) => note.startsWith('EXPIRATION_JITTER_MAX_SECONDS'));
+  const noted = (environment: Environment) =>
+    readSettings(environment).notes.filter((note) =>
+      note.startsWith('EXPIRATION_JITTER_MAX_SECONDS'),
+    );
   expect(noted(env)).toEqual([
-    'EXPIRATION_JITTER_MAX_SECONDS has no effect: keys end with their window',
+    'EXPIRATION_JITTER_MAX_SECONDS has no effect with KEY_FORMAT=exact: keys expire with their window',
   ]);
   expect(noted({ ...env, KEY_FORMAT: 'reference' })).toEqual([]);
 });
@@ -62,18 +63,18 @@ describe('REDIS_URL and REDIS_AUTH', () => {
     [{ REDIS_URL: 'r:1', REDIS_SOCKET_TYPE: 'unix' }, 'a path'],
     [{ REDIS_URL: 'redis://r:1', REDIS_SOCKET_TYPE: 'unix' }, 'a path'],
     [{ REDIS_URL: '/r', REDIS_SOCKET_TYPE: 'tcp' }, 'host:port'],
-    [{ REDIS_URL: 'mymaster,r:1,r:2' }, 'one Redis, as its type is SINGLE'],
+    [{ REDIS_URL: 'mymaster,r:1,r:2' }, 'a single address with type SINGLE'],
     [{ REDIS_URL: 'redis://' }, 'host:port'],
     [{ REDIS_URL: 'redis://r:0' }, 'host:port'],
     [{ REDIS_URL: 'redis://r:99999' }, 'host:port'],
     [{ REDIS_URL: 'redis://r/x' }, 'host:port'],
     [{ REDIS_URL: 'redis://r/1?timeout=5' }, 'host:port'],
     [{ REDIS_URL: 'redis://:%zz@r' }, 'host:port'],
-  ])('%j is told %s', (env, text) => {
-    expect(problemsOf(env as Environment)).toEqual([expect.stringContaining(text)]);
+  ])('%j is rejected with %s', (env, text) => {
+    expect(readProblems(env as Environment)).toEqual([expect.stringContaining(text)]);
   });
 
-  it('take user, password and database from the URL, and REDIS_AUTH before it', () => {
+  it('take the user, password and database from the URL, but prefer REDIS_AUTH', () => {
     const fromUrl = read({ REDIS_URL: 'redis://u:p%40ss@r/3' }).redis;
     expect(fromUrl).toMatchObject({ username: 'u', database: 3 });
     expect(fromUrl?.password?.reveal()).toBe('p@ss');
@@ -88,7 +89,7 @@ describe('REDIS_URL and REDIS_AUTH', () => {
     expect(read({ REDIS_URL: 'r:1' }).redis?.password).toBeNull();
   });
 
-  it('never show a secret, whatever is printed', () => {
+  it('never reveal a secret in any output', () => {
     const env = {
       REDIS_URL: 'redis://u:hush1@r/3',
       REDIS_AUTH: 'hush2',
@@ -105,7 +106,7 @@ describe('REDIS_URL and REDIS_AUTH', () => {
       inspect(settings, { depth: 9 }),
       String(settings.redis?.password),
       JSON.stringify(describeSettings(settings)),
-      problemsOf({ ...env, REDIS_URL: 'hush7', REDIS_AUTH: 'hush8\n' }),
+      readProblems({ ...env, REDIS_URL: 'hush7', REDIS_AUTH: 'hush8\n' }),
     ];
     expect(inspect(shown, { depth: 9, maxStringLength: null })).not.toContain('hush');
     expect(notes).toContain(
@@ -117,11 +118,11 @@ describe('REDIS_URL and REDIS_AUTH', () => {
       REDIS_SENTINEL_AUTH: 'hush3',
     };
     const good = read({ ...sentinel, REDIS_URL: 'rl,s:1' });
-    expect(inspect([problemsOf(sentinel), good], { depth: 9 })).not.toContain('hush');
+    expect(inspect([readProblems(sentinel), good], { depth: 9 })).not.toContain('hush');
   });
 });
 
-function passwordsOf(redis: RedisSettings | null): (string | undefined)[] {
+function revealPasswords(redis: RedisSettings | null): (string | undefined)[] {
   if (redis?.target.kind !== 'sentinel') throw new Error('no sentinels');
   return redis.target.sentinels.map(({ password }) => password?.reveal());
 }
@@ -129,7 +130,7 @@ function passwordsOf(redis: RedisSettings | null): (string | undefined)[] {
 describe('REDIS_TYPE=SENTINEL', () => {
   const env = { REDIS_TYPE: 'sentinel', REDIS_URL: 'rl, a:1,[::1]:26379' };
 
-  it('takes the name of the primary and the sentinels', () => {
+  it('parses the primary name and the Sentinels', () => {
     const { redis } = read({ ...env, REDIS_AUTH: 'u:p', REDIS_SENTINEL_AUTH: 'v:q' });
     expect(redis?.target).toMatchObject({
       kind: 'sentinel',
@@ -139,7 +140,7 @@ describe('REDIS_TYPE=SENTINEL', () => {
         { host: '::1', port: 26_379, username: 'v' },
       ],
     });
-    expect(passwordsOf(redis)).toEqual(['q', 'q']);
+    expect(revealPasswords(redis)).toEqual(['q', 'q']);
     expect(redis).toMatchObject({ username: 'u', database: 0, tls: null });
     expect(readSettings(env).notes).toEqual(readSettings({ REDIS_URL: '/r' }).notes);
     expect(describeSettings(read(env))).toMatchObject({ redis: 'rl of a:1,[::1]:26379' });
@@ -148,18 +149,22 @@ describe('REDIS_TYPE=SENTINEL', () => {
   it.each([
     ['rl', 'Expected master name and a list of urls for the sentinels'],
     ['', 'Expected master name'],
-    [',a:1', 'a name is of letters'],
-    ['rl,a:1,b', 'sentinel 2 is no host:port'],
-    ['rl,redis://', 'sentinel 1 is no host:port'],
+    [',a:1', 'the name may contain only letters'],
+    ['rl,a:1,b', 'sentinel 2 is not host:port'],
+    ['rl,redis://', 'sentinel 1 is not host:port'],
     ['rl,redis://a:1/2', 'without a database number'],
     [`rl${',a:1'.repeat(33)}`, 'at most 32 sentinels'],
   ])('REDIS_URL=%s: %s', (url, text) => {
-    const problems = problemsOf({ BACKEND_TYPE: 'redis', REDIS_TYPE: 'SENTINEL', REDIS_URL: url });
+    const problems = readProblems({
+      BACKEND_TYPE: 'redis',
+      REDIS_TYPE: 'SENTINEL',
+      REDIS_URL: url,
+    });
     expect(problems).toEqual([expect.stringContaining(text)]);
     expect(problems[0]).toContain('for example REDIS_URL=mymaster,sentinel-1:26379');
   });
 
-  it('takes sentinels as URLs, each with a login of its own', () => {
+  it('parses Sentinel URLs with separate credentials', () => {
     const url = 'rl,redis://:p%3Aw@a:1,rediss://u:q@b,c:3';
     const { redis } = read({ ...env, REDIS_URL: url });
     expect(redis?.target).toMatchObject({
@@ -169,20 +174,20 @@ describe('REDIS_TYPE=SENTINEL', () => {
         { host: 'c', port: 3, username: '' },
       ],
     });
-    expect(passwordsOf(redis)).toEqual(['p:w', 'q', undefined]);
+    expect(revealPasswords(redis)).toEqual(['p:w', 'q', undefined]);
     expect(redis).toMatchObject({ username: '', password: null });
     expect(redis?.tls).not.toBeNull();
     const other = read({ ...env, REDIS_URL: url, REDIS_SENTINEL_AUTH: 'x' }).redis;
-    expect(passwordsOf(other)).toEqual(['x', 'x', 'x']);
+    expect(revealPasswords(other)).toEqual(['x', 'x', 'x']);
   });
 
-  it('is not reached by a path', () => {
-    expect(problemsOf({ ...env, REDIS_SOCKET_TYPE: 'unix' })).toEqual([
-      expect.stringContaining('must be tcp, as the URL is a list of hosts'),
+  it('rejects a Unix socket', () => {
+    expect(readProblems({ ...env, REDIS_SOCKET_TYPE: 'unix' })).toEqual([
+      expect.stringContaining('must be used with socket type tcp, because it is a list of hosts'),
     ]);
   });
 
-  it('alone has a use for REDIS_SENTINEL_AUTH', () => {
+  it('is the only type that uses REDIS_SENTINEL_AUTH', () => {
     expect(readSettings({ REDIS_URL: 'r:1', REDIS_SENTINEL_AUTH: 'x' }).notes).toContain(
       'REDIS_SENTINEL_AUTH has no effect with REDIS_TYPE=SINGLE',
     );
@@ -190,23 +195,23 @@ describe('REDIS_TYPE=SENTINEL', () => {
 });
 
 describe('REDIS_AUTH_FILE', () => {
-  it('is read later, and leaves the user of the URL alone', () => {
+  it('is not read at startup, and keeps the user from the URL', () => {
     const { redis } = read({ REDIS_URL: 'redis://u:p@r', REDIS_AUTH_FILE: '/nowhere' });
     expect(redis).toMatchObject({ authFile: '/nowhere', username: 'u' });
     expect(read({ REDIS_URL: 'r:1' }).redis?.authFile).toBeNull();
   });
 
-  it.each(['REDIS', 'REDIS_PERSECOND'])('excludes %s_AUTH', (which) => {
+  it.each(['REDIS', 'REDIS_PERSECOND'])('excludes %s_AUTH', (prefix) => {
     const env = { REDIS_URL: 'r:1', REDIS_PERSECOND: 'true', REDIS_PERSECOND_URL: 'r:2' };
-    const both = { [`${which}_AUTH`]: 'x', [`${which}_AUTH_FILE`]: '/y' };
-    expect(problemsOf({ ...env, ...both })).toEqual([
-      `${which}_AUTH and ${which}_AUTH_FILE are mutually exclusive`,
+    const both = { [`${prefix}_AUTH`]: 'x', [`${prefix}_AUTH_FILE`]: '/y' };
+    expect(readProblems({ ...env, ...both })).toEqual([
+      `${prefix}_AUTH and ${prefix}_AUTH_FILE are mutually exclusive`,
     ]);
   });
 });
 
 describe('REDIS_TYPE=CLUSTER', () => {
-  it('takes some nodes, and logs in as the first says', () => {
+  it('parses seed nodes and uses the credentials of the first', () => {
     const { redis } = read({ REDIS_TYPE: 'CLUSTER', REDIS_URL: 'rediss://u:p@a, b:7001' });
     expect(redis?.target).toEqual({
       kind: 'cluster',
@@ -222,9 +227,9 @@ describe('REDIS_TYPE=CLUSTER', () => {
     });
   });
 
-  it('alone is at odds with the keys of the reference', () => {
+  it('is the only type that conflicts with KEY_FORMAT=reference', () => {
     const env = { REDIS_TYPE: 'SENTINEL', REDIS_URL: 'rl,a:1', KEY_FORMAT: 'reference' };
-    expect(problemsOf(env)).toEqual([]);
+    expect(readProblems(env)).toEqual([]);
   });
 
   it.each([
@@ -232,11 +237,13 @@ describe('REDIS_TYPE=CLUSTER', () => {
     [{ REDIS_URL: '/a' }, 'node 1 is not'],
     [{ REDIS_URL: 'redis://a/1' }, 'without a database number'],
     [{ REDIS_URL: `a:1${',a:1'.repeat(32)}` }, 'at most 32 nodes'],
-    [{ REDIS_URL: 'a:1', REDIS_SOCKET_TYPE: 'unix' }, 'must be tcp'],
+    [{ REDIS_URL: 'a:1', REDIS_SOCKET_TYPE: 'unix' }, 'must be used with socket type tcp'],
     [{ REDIS_URL: 'a:1', KEY_FORMAT: 'reference' }, 'use KEY_FORMAT=exact'],
-    [{ REDIS_URL: 'a:1', CACHE_KEY_PREFIX: 'a{' }, 'CACHE_KEY_PREFIX must not hold a {'],
-  ])('%j is told %s', (env, text) => {
-    expect(problemsOf({ REDIS_TYPE: 'CLUSTER', ...env })).toEqual([expect.stringContaining(text)]);
+    [{ REDIS_URL: 'a:1', CACHE_KEY_PREFIX: 'a{' }, 'CACHE_KEY_PREFIX must not contain {'],
+  ])('%j is rejected with %s', (env, text) => {
+    expect(readProblems({ REDIS_TYPE: 'CLUSTER', ...env })).toEqual([
+      expect.stringContaining(text),
+    ]);
   });
 });
 
@@ -251,7 +258,7 @@ describe('TLS to Redis', () => {
     [{ REDIS_URL: 'r:1', REDIS_TLS: 'true' }],
     [{ REDIS_URL: 'rediss://r' }],
     [{ REDIS_URL: 'rl,r:1', REDIS_TYPE: 'SENTINEL', REDIS_TLS: 'true' }],
-  ])('is asked for by %j', (env) => {
+  ])('is enabled by %j', (env) => {
     expect(read({ ...env, ...files }).redis?.tls).toEqual({
       system: {},
       clusterHosts: [],
@@ -263,14 +270,14 @@ describe('TLS to Redis', () => {
     expect(describeSettings(read(env as Environment))).toMatchObject({ redisTls: true });
   });
 
-  it('knows where the system has its authorities', () => {
+  it('reads the locations of the system CAs', () => {
     const env = { REDIS_URL: 'rediss://r', SSL_CERT_FILE: '/ca', SSL_CERT_DIR: '/a:/b' };
     expect(read(env).redis?.tls?.system).toEqual({ file: '/ca', folders: '/a:/b' });
   });
 
-  it('may check no names, and needs no files', () => {
+  it('can skip host name verification, and needs no files', () => {
     const env = { REDIS_URL: 'rediss://r', REDIS_TLS_SKIP_HOSTNAME_VERIFICATION: 'true' };
-    const text = 'accepts whoever has a certificate from a public authority';
+    const text = 'accepts any certificate from a public CA';
     expect(readSettings(env).notes).toContainEqual(expect.stringContaining(text));
     const named = readSettings({ ...env, REDIS_TLS_CACERT: '/ca' });
     expect(named.notes.join()).not.toContain(text);
@@ -284,18 +291,18 @@ describe('TLS to Redis', () => {
     });
   });
 
-  it('wants a certificate and its key, or neither', () => {
+  it('requires both a client certificate and its key, or neither', () => {
     const [cert, key] = [{ REDIS_TLS_CLIENT_CERT: '/c' }, { REDIS_TLS_CLIENT_KEY: '/k' }];
     const both = { REDIS_URL: 'rediss://r', REDIS_PERSECOND: 'true', REDIS_PERSECOND_TLS: 'true' };
-    expect(problemsOf({ ...both, ...cert })).toEqual([
-      'REDIS_TLS_CLIENT_KEY must name a PEM file, as REDIS_TLS_CLIENT_CERT does',
+    expect(readProblems({ ...both, ...cert })).toEqual([
+      'REDIS_TLS_CLIENT_KEY must be set to a PEM file, because REDIS_TLS_CLIENT_CERT is set',
     ]);
-    expect(problemsOf({ ...both, ...key })).toEqual([
-      'REDIS_TLS_CLIENT_CERT must name a PEM file, as REDIS_TLS_CLIENT_KEY does',
+    expect(readProblems({ ...both, ...key })).toEqual([
+      'REDIS_TLS_CLIENT_CERT must be set to a PEM file, because REDIS_TLS_CLIENT_KEY is set',
     ]);
   });
 
-  it('is noted where its files do nothing', () => {
+  it('notes TLS settings that have no effect', () => {
     const skips = { REDIS_TLS_SKIP_HOSTNAME_VERIFICATION: 'true' };
     const { notes } = readSettings({ REDIS_URL: 'redis://r', ...files, ...skips });
     const names = [...Object.keys(files), ...Object.keys(skips)];
@@ -308,7 +315,7 @@ describe('TLS to Redis', () => {
 describe('the second Redis', () => {
   const env = { REDIS_URL: 'redis://u:p@r/3', REDIS_PERSECOND: 'true' };
 
-  it('has a place and a login of its own, and shares the rest', () => {
+  it('has its own address and credentials, and shares the other settings', () => {
     const { redis, redisPerSecond } = read({
       ...env,
       REDIS_PERSECOND_URL: 'rl,s:1',
@@ -331,7 +338,7 @@ describe('the second Redis', () => {
     });
   });
 
-  it('is where the reference has it unless it is named', () => {
+  it('defaults to the socket that envoyproxy/ratelimit uses', () => {
     const settings = read(env);
     expect(settings.redisPerSecond?.target).toEqual({
       kind: 'unix',
@@ -342,21 +349,21 @@ describe('the second Redis', () => {
     });
   });
 
-  it('tells its problems by its own names', () => {
-    const problems = problemsOf({ ...env, REDIS_PERSECOND_URL: 'r', REDIS_PERSECOND_TYPE: 'x' });
+  it('reports problems under its own variable names', () => {
+    const problems = readProblems({ ...env, REDIS_PERSECOND_URL: 'r', REDIS_PERSECOND_TYPE: 'x' });
     expect(problems).toHaveLength(2);
     expect(problems.every((text) => text.startsWith('REDIS_PERSECOND_'))).toBe(true);
     const { notes } = readSettings({ ...env, REDIS_PERSECOND_URL: 'r:1' });
     const text =
-      'REDIS_PERSECOND_SOCKET_TYPE is unset: REDIS_PERSECOND_URL is no path, so tcp is used';
+      'REDIS_PERSECOND_SOCKET_TYPE is unset: REDIS_PERSECOND_URL is not a path, so tcp is used';
     expect(notes).toContain(text);
   });
 
-  it('is noted where it does nothing', () => {
+  it('notes settings that have no effect', () => {
     const memory = readSettings({ REDIS_PERSECOND: 'true' });
     expect(memory).toMatchObject({ settings: { redis: null, redisPerSecond: null } });
     expect(memory.notes).toContain(
-      'REDIS_PERSECOND has no effect, as counters are in memory: set REDIS_URL',
+      'REDIS_PERSECOND has no effect while counters are in memory: set REDIS_URL',
     );
     const off = readSettings({ REDIS_URL: 'r:1', REDIS_PERSECOND_URL: 'r:2' });
     expect(off.notes).toContain('REDIS_PERSECOND_URL has no effect while REDIS_PERSECOND is false');

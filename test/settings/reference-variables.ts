@@ -1,7 +1,4 @@
-/**
- * Every environment variable of the reference (envoyproxy/ratelimit at 0060f4cc) and its default there, '' when it has
- * none.
- */
+/** The environment variables of envoyproxy/ratelimit (commit 0060f4cc) and their defaults, or '' for none. */
 export const REFERENCE_VARIABLES: Readonly<Record<string, string>> = {
   HOST: '0.0.0.0',
   DEBUG_HOST: '0.0.0.0',
@@ -155,12 +152,11 @@ export const REFERENCE_VARIABLES: Readonly<Record<string, string>> = {
   OTEL_SEMCONV_STABILITY_OPT_IN: '',
 };
 
-/** Where our default is another on purpose, and why. */
+/** The variables whose default differs in Weir, and why. */
 export const OTHER_DEFAULTS: Readonly<Record<string, string>> = {
-  GRPC_MAX_CONCURRENT_STREAMS: 'a peer without a bound could take all memory',
-  BACKEND_TYPE: 'memory serves at once where no Redis is named',
-  REDIS_TIMEOUT: 'Envoy itself waits 20ms; ten seconds only pile requests up',
-  REDIS_PERSECOND_TIMEOUT: 'as REDIS_TIMEOUT',
-  USE_STATSD:
-    'most users never ran a statsd, and each attempt to reach one would be a line in the log',
+  GRPC_MAX_CONCURRENT_STREAMS: 'an unlimited client could exhaust memory',
+  BACKEND_TYPE: 'Weir works out of the box without Redis',
+  REDIS_TIMEOUT: 'Envoy waits only 20ms, so 10s would just queue requests',
+  REDIS_PERSECOND_TIMEOUT: 'same as REDIS_TIMEOUT',
+  USE_STATSD: 'most users run no statsd server, and every connection attempt would be logged',
 };

@@ -1,32 +1,32 @@
 import { describe, expect, test } from 'vitest';
 import { type Environment, readSettings } from '../../src/settings/read-settings.ts';
 
-function statsdOf(env: Environment) {
+function readStatsd(env: Environment) {
   const result = readSettings(env);
   return 'settings' in result ? result.settings.metrics.statsd : result.problems;
 }
 
-function notesOf(env: Environment): readonly string[] {
+function readNotes(env: Environment): readonly string[] {
   const result = readSettings({ LIMITS_DIRECTORY: '/limits', ...env });
   expect(result).toHaveProperty('settings');
   return result.notes;
 }
 
-describe('metrics to statsd', () => {
-  test('are not sent unless asked for', () => {
-    expect(statsdOf({ STATSD_HOST: 'statsd', EXTRA_TAGS: 'env:prod' })).toBeNull();
-    expect(statsdOf({ USE_STATSD: 'true', DISABLE_STATS: 'true' })).toBeNull();
+describe('statsd metrics', () => {
+  test('are disabled by default', () => {
+    expect(readStatsd({ STATSD_HOST: 'statsd', EXTRA_TAGS: 'env:prod' })).toBeNull();
+    expect(readStatsd({ USE_STATSD: 'true', DISABLE_STATS: 'true' })).toBeNull();
   });
 
-  test('which a server was named for, but not asked for, are told', () => {
-    const told = [expect.stringMatching(/^nothing is sent to STATSD_HOST: set USE_STATSD=true/)];
-    expect(notesOf({ STATSD_HOST: 'statsd' })).toEqual(told);
-    expect(notesOf({ STATSD_HOST: 'statsd', USE_STATSD: 'false' })).toEqual([]);
-    expect(notesOf({ STATSD_HOST: 'statsd', DISABLE_STATS: 'true' })).toEqual([]);
+  test('produce a note if STATSD_HOST is set without USE_STATSD', () => {
+    const expected = [expect.stringMatching(/^STATSD_HOST has no effect: set USE_STATSD=true/)];
+    expect(readNotes({ STATSD_HOST: 'statsd' })).toEqual(expected);
+    expect(readNotes({ STATSD_HOST: 'statsd', USE_STATSD: 'false' })).toEqual([]);
+    expect(readNotes({ STATSD_HOST: 'statsd', DISABLE_STATS: 'true' })).toEqual([]);
   });
 
-  test('go by TCP to where the reference sends them', () => {
-    expect(statsdOf({ USE_STATSD: 'true' })).toEqual({
+  test('use TCP and the envoyproxy/ratelimit address by default', () => {
+    expect(readStatsd({ USE_STATSD: 'true' })).toEqual({
       dialect: 'statsd',
       protocol: 'tcp',
       host: 'localhost',
@@ -37,9 +37,9 @@ describe('metrics to statsd', () => {
     });
   });
 
-  test('have their tags in the order of their names, without what names are made of', () => {
+  test('have tags sorted by name, with separators replaced', () => {
     const env = { USE_STATSD: 'true', EXTRA_TAGS: 'team:edge,env:a.b:c|d,none:' };
-    expect(statsdOf(env)).toMatchObject({
+    expect(readStatsd(env)).toMatchObject({
       tags: [
         ['env', 'a_b_c_d'],
         ['team', 'edge'],
@@ -47,25 +47,25 @@ describe('metrics to statsd', () => {
     });
   });
 
-  test('leave out a tag without a value, which keeps no replica from starting', () => {
+  test('skip a malformed tag instead of failing at startup', () => {
     const env = { USE_STATSD: 'true', EXTRA_TAGS: 'env,team:edge' };
-    expect(statsdOf(env)).toMatchObject({ tags: [['team', 'edge']] });
-    expect(notesOf(env)).toEqual([
-      'EXTRA_TAGS must be name:value pairs, so "env" is left out; for example EXTRA_TAGS=env:prod,team:edge',
+    expect(readStatsd(env)).toMatchObject({ tags: [['team', 'edge']] });
+    expect(readNotes(env)).toEqual([
+      'EXTRA_TAGS must be name:value pairs, so "env" is ignored; for example EXTRA_TAGS=env:prod,team:edge',
     ]);
   });
 
-  test('need a pause that can be kept', () => {
+  test('have a minimum flush interval', () => {
     const env = { USE_STATSD: 'true', STATS_FLUSH_INTERVAL: '0' };
-    expect(statsdOf(env)).toMatchObject({ everyMs: 100 });
-    expect(notesOf(env)).toEqual(['STATS_FLUSH_INTERVAL must be at least 100ms, which is used']);
+    expect(readStatsd(env)).toMatchObject({ everyMs: 100 });
+    expect(readNotes(env)).toEqual(['STATS_FLUSH_INTERVAL is below the minimum: using 100ms']);
   });
 });
 
-describe('metrics to Datadog', () => {
-  test('go as packets, with the tags that its agents know', () => {
+describe('Datadog metrics', () => {
+  test('use UDP and the standard Datadog tags', () => {
     const env = { USE_DOG_STATSD: 'true', DD_ENV: 'prod', DD_VERSION: '7', EXTRA_TAGS: 'a:b' };
-    expect(statsdOf(env)).toMatchObject({
+    expect(readStatsd(env)).toMatchObject({
       dialect: 'dogstatsd',
       protocol: 'udp',
       tags: [
@@ -76,7 +76,7 @@ describe('metrics to Datadog', () => {
     });
   });
 
-  test('have mogrifiers by name; what one lacks is told', () => {
+  test('read mogrifiers by name and note their missing parts', () => {
     const env = {
       USE_DOG_STATSD: 'true',
       USE_DOG_STATSD_MOGRIFIERS: 'A,B',
@@ -84,24 +84,24 @@ describe('metrics to Datadog', () => {
       DOG_STATSD_MOGRIFIER_A_NAME: 'x',
       DOG_STATSD_MOGRIFIER_A_TAGS: 'p:$1,q:r',
     };
-    expect(notesOf(env)).toEqual([
+    expect(readNotes(env)).toEqual([
       'no PATTERN specified for mogrifier B: set DOG_STATSD_MOGRIFIER_B_PATTERN',
       'no NAME specified for mogrifier B: set DOG_STATSD_MOGRIFIER_B_NAME',
     ]);
-    expect(statsdOf(env)).toHaveProperty('mogrifiers', [
+    expect(readStatsd(env)).toHaveProperty('mogrifiers', [
       { name: 'A', pattern: '^a$', to: 'x', tags: ['p:$1', 'q:r'] },
     ]);
   });
 });
 
-test('a port that Kubernetes set for a Service of the same name is ignored, and said', () => {
+test('ignores a port variable that Kubernetes set for a Service, with a note', () => {
   const result = readSettings({
     STATSD_PORT: 'tcp://10.96.0.7:9125',
     GRPC_PORT: 'tcp://10.0.0.1:1',
   });
   expect(result).toHaveProperty('settings.server.grpc.port', 8081);
   expect(result.notes).toContainEqual(
-    'STATSD_PORT="tcp://10.96.0.7:9125" is what Kubernetes sets for a Service of that name, so it is ' +
-      'ignored: 8125 is used. enableServiceLinks: false keeps such variables away.',
+    'STATSD_PORT="tcp://10.96.0.7:9125" is a Kubernetes service link and is ignored: ' +
+      'using 8125. Set enableServiceLinks: false in the pod spec to remove such variables.',
   );
 });

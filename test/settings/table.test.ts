@@ -1,34 +1,34 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
-import { settingsPage } from '../../scripts/docs/settings-page.ts';
+import { renderSettingsPage } from '../../scripts/docs/settings-page.ts';
 import { parseValue } from '../../src/settings/parse-value.ts';
-import { defaultOf } from '../../src/settings/read-settings.ts';
+import { parseDefault } from '../../src/settings/read-settings.ts';
 import { SETTINGS_TABLE } from '../../src/settings/table.ts';
 import { OTHER_DEFAULTS, REFERENCE_VARIABLES } from './reference-variables.ts';
 
 const byName = new Map(SETTINGS_TABLE.map((row) => [row.name, row]));
 
 describe('settings table', () => {
-  it('has a row for every variable of the reference, and no row twice', () => {
+  it('has exactly one row for every envoyproxy/ratelimit variable', () => {
     expect(Object.keys(REFERENCE_VARIABLES).filter((name) => !byName.has(name))).toEqual([]);
     expect(byName.size).toBe(SETTINGS_TABLE.length);
   });
 
-  it('calls a variable the reference’s exactly when the reference has it', () => {
+  it('marks exactly the envoyproxy/ratelimit variables with origin reference', () => {
     const claimed = SETTINGS_TABLE.filter((row) => row.origin === 'reference');
     expect(claimed.map((row) => row.name).sort()).toEqual(Object.keys(REFERENCE_VARIABLES).sort());
   });
 
-  it('keeps the default of the reference but for the listed exceptions', () => {
+  it('keeps the envoyproxy/ratelimit defaults, apart from the listed exceptions', () => {
     const others = Object.entries(REFERENCE_VARIABLES)
-      .filter(([name, byDefault]) => byName.get(name)?.default !== byDefault)
+      .filter(([name, defaultText]) => byName.get(name)?.default !== defaultText)
       .map(([name]) => name);
     expect(others.sort()).toEqual(Object.keys(OTHER_DEFAULTS).sort());
   });
 
   it.each(SETTINGS_TABLE)('$name is completely described', (row) => {
     expect(row.name).toMatch(/^[A-Z][A-Z0-9_]*$/);
-    expect(row.because ?? row.doc).toMatch(/^.{8,}\w$|^[\w`].{8,}\.$/s);
+    expect(row.noEffectReason ?? row.doc).toMatch(/^.{8,}\w$|^[\w`].{8,}\.$/s);
     expect(row.type === 'enum').toBe(row.values !== undefined);
     const isNumber = ['int', 'float', 'duration'].includes(row.type);
     expect([row.min, row.max].every((bound) => (bound !== undefined) === isNumber)).toBe(true);
@@ -36,11 +36,11 @@ describe('settings table', () => {
     if (/^REDIS.*_(?:AUTH|URL)$/.test(row.name) && row.type === 'string') {
       expect(row.secret).toBe(true);
     }
-    expect(defaultOf(row)).toBeDefined();
+    expect(parseDefault(row)).toBeDefined();
   });
 
   it.each(SETTINGS_TABLE.filter((row) => row.min !== undefined && row.type !== 'duration'))(
-    '$name takes its bounds and nothing beyond them',
+    '$name accepts its minimum and maximum, and rejects values beyond them',
     (row) => {
       const { min = 0, max = 0 } = row;
       expect(parseValue(row, String(min))).toEqual({ value: min });
@@ -50,14 +50,16 @@ describe('settings table', () => {
     },
   );
 
-  it('is what docs/settings.md says (npm run generate writes it)', () => {
-    const page = readFileSync(new URL('../../docs/settings.md', import.meta.url), 'utf8');
-    expect(page).toBe(settingsPage());
+  it('matches docs/reference/settings.md (run npm run generate)', () => {
+    const page = readFileSync(new URL('../../docs/reference/settings.md', import.meta.url), 'utf8');
+    expect(page).toBe(renderSettingsPage());
     for (const row of SETTINGS_TABLE) expect(page).toContain(`\`${row.name}\``);
   });
 
-  it('has no default that its own type refuses', () => {
+  it('throws if a default is invalid for its type', () => {
     const row = byName.get('PORT');
-    expect(() => defaultOf({ ...(row as NonNullable<typeof row>), default: 'x' })).toThrow('PORT');
+    expect(() => parseDefault({ ...(row as NonNullable<typeof row>), default: 'x' })).toThrow(
+      'PORT',
+    );
   });
 });

@@ -15,18 +15,18 @@ describe('WORKERS', () => {
     ['unset', {}, [1, 1]],
     ['unset with replicas', { LOCAL_LIMITER_REPLICAS: '3' }, [1, 3]],
     [
-      'several, which share what replicas share',
+      'several workers multiply the local replica count',
       { LOCAL_LIMITER_REPLICAS: '3', WORKERS: '4' },
       [4, 12],
     ],
-    ['in any case of the word', { WORKERS: 'Auto' }, ['auto', 1]],
+    ['auto is case-insensitive', { WORKERS: 'Auto' }, ['auto', 1]],
   ])('%s', (_name, env, expected) => {
     expect(outcome({ ...REDIS, ...env })).toEqual(expected);
   });
 
-  it.each(['0', '257', '1.5', 'all'])('%s is refused with what is allowed', (text) => {
+  it.each(['0', '257', '1.5', 'all'])('rejects %s with the valid values', (text) => {
     expect(outcome({ ...REDIS, WORKERS: text })).toEqual([
-      expect.stringMatching(/^WORKERS=.* must be a whole number .*from 1 to 256, or auto/),
+      expect.stringMatching(/^WORKERS=.* must be an integer .*from 1 to 256, or auto/),
     ]);
   });
 
@@ -34,15 +34,17 @@ describe('WORKERS', () => {
     [{ WORKERS: '2' }, 'REDIS_URL'],
     [{ ...REDIS, WORKERS: '2', BACKEND_TYPE: 'memory' }, 'REDIS_URL'],
     [{ ...REDIS, WORKERS: '2', GRPC_LISTENER: 'grpc-js' }, 'GRPC_LISTENER=native'],
-  ])('more than one is refused where it cannot be: %o', (env, advice) => {
-    expect(outcome(env)).toEqual([expect.stringMatching(/^WORKERS=2 must be 1 here, or unset: /)]);
+  ])('rejects several workers if they are not supported: %o', (env, advice) => {
+    expect(outcome(env)).toEqual([
+      expect.stringMatching(/^WORKERS=2 is not supported, so set it to 1: /),
+    ]);
     expect(outcome(env)).toEqual([expect.stringContaining(advice)]);
   });
 
-  it('auto is one there, and a note says so', () => {
+  it('auto falls back to one worker with a note', () => {
     expect(outcome({ WORKERS: 'auto' })).toEqual([1, 1]);
     expect(readSettings({ WORKERS: 'auto' }).notes).toContainEqual(
-      expect.stringMatching(/^WORKERS=auto is 1 here: with counters in memory/),
+      expect.stringMatching(/^WORKERS=auto starts only 1 worker: with counters in memory/),
     );
   });
 });

@@ -1,9 +1,9 @@
-/** compose.yaml as its users run it, with programs of this machine in the place of images that no registry here has. */
+/** Runs compose.yaml as a user does, with images built from local programs instead of the public images. */
 import { fileURLToPath } from 'node:url';
 import type { Podman } from '../../scripts/image/podman.ts';
 import { fromConda } from '../../scripts/part-sources.mjs';
-import { runWithDocker } from '../support/docker-api.ts';
 import { type Part, readParts } from '../support/parts.ts';
+import { runWithDocker } from '../support/servers/docker-api.ts';
 import { buildProgramImage, type Program } from './program-image.ts';
 
 const FOLDER = fileURLToPath(new URL('../../.cache/docker-compose', import.meta.url));
@@ -12,7 +12,7 @@ const PINS = {
     '3e0d851dd1a79de75ae7b07d4821179dac2724d870a76b207a6832670bec1bc0',
 };
 
-/** Without `--wait`: it looks at health checks, which Podman leaves to systemd. */
+/** `--wait` is omitted because it needs health checks, which Podman delegates to systemd. */
 const SCRIPT = `set -eu
 compose=$1 node=$2 ask=$3 list=$4
 run() { "$compose" --ansi never "$@"; }
@@ -21,10 +21,10 @@ run up --no-build --detach >&2
 run exec -T weir node -e "$list"
 run down --timeout 1 >&2`;
 /**
- * Until Weir answers, and whenever it is late on a busy machine, Envoy lets pass: so one user after another asks
- * four times, until one of them is turned away as the limits say.
+ * Envoy fails open until Weir is up and whenever Weir is slow, so the script tries new users until one is rejected as
+ * expected.
  */
-const ASK = `
+const SEND_REQUESTS = `
 const ask = () => fetch('http://127.0.0.1:10000/', { headers: { 'x-user-id': user } })
   .then(({ status }) => status, () => 0);
 const giveUpAt = Date.now() + 120000;
@@ -36,43 +36,43 @@ while (codes.join(' ') !== '200 200 200 429' && Date.now() < giveUpAt) {
   await new Promise((resolve) => setTimeout(resolve, 200));
 }
 console.log(codes.join(' '));`;
-/** Weir would answer the same without its Redis. */
+/** Lists the Redis keys, because the responses would be the same without Redis. */
 const LIST = `
 const redis = require('net').connect(6379, 'redis', () => redis.write('KEYS *\\r\\n'));
 redis.once('data', (keys) => { console.log(JSON.stringify(keys.toString())); redis.destroy(); });`;
 
-/** Images to be tried. */
-export interface OwnImages {
+/** The images under test. */
+export interface TestImages {
   readonly weir: string;
   readonly redis: string;
 }
 
-/** What a user's four requests are answered, one after the other, and the names of the counters in Redis. */
-export async function askThroughCompose(
+/** Returns the statuses of one user's four requests, and the keys in Redis. */
+export async function runComposeExample(
   podman: Podman,
   base: string,
-  images: OwnImages,
+  images: TestImages,
 ): Promise<string[]> {
   const compose = await prepareCompose(podman, base, images);
-  const words = [compose, process.execPath, ASK, LIST];
-  const printed = await runWithDocker(podman, ['sh', '-c', SCRIPT, 'sh', ...words]);
+  const args = [compose, process.execPath, SEND_REQUESTS, LIST];
+  const printed = await runWithDocker(podman, ['sh', '-c', SCRIPT, 'sh', ...args]);
   return printed.split('\n');
 }
 
-/** The path of docker-compose, which then finds all images of compose.yaml. */
+/** Prepares all images of compose.yaml, and returns the path of docker-compose. */
 export async function prepareCompose(
   podman: Podman,
   base: string,
-  { weir, redis }: OwnImages,
+  { weir, redis }: TestImages,
 ): Promise<string> {
-  const proxy = { program: programOf(readParts().envoy), command: ['envoy'] };
+  const proxy = { program: requireProgram(readParts().envoy), command: ['envoy'] };
   await buildPublicImage(podman, base, 'envoyproxy/envoy:v1.40-latest', proxy);
   await podman.run('tag', weir, 'docker.io/library/weir:latest');
   await podman.run('tag', redis, 'docker.io/library/redis:7');
   return fromConda(PINS, FOLDER, 'docker-compose');
 }
 
-/** Docker's names are those of its registry. */
+/** Also tags the image under docker.io, where Docker looks for it. */
 export async function buildPublicImage(
   podman: Podman,
   base: string,
@@ -83,7 +83,7 @@ export async function buildPublicImage(
   await podman.run('tag', `localhost/${name}`, `docker.io/${name}`);
 }
 
-export function programOf(part: Part): string {
+export function requireProgram(part: Part): string {
   if (part.kind === 'absent') throw new Error(part.reason);
   return part.path;
 }

@@ -1,6 +1,6 @@
 /**
- * The kinds of kgateway and Emissary-ingress as far as k8s/gateways uses them: fields, types, and what must be there.
- * Their definitions are in no registry of packages; this says the same of these fields as their makers' types do.
+ * Handwritten schemas for the kgateway and Emissary-ingress fields that k8s/gateways uses. They mirror the upstream
+ * types, whose definitions are not in any package registry.
  */
 import type { Schema } from './gateway-schemas.ts';
 
@@ -9,7 +9,7 @@ const FLAG: Schema = { type: 'boolean' };
 const DURATION: Schema = { type: 'string', pattern: '^([0-9]{1,5}(h|m|s|ms)){1,4}$' };
 const oneOf = (...values: readonly string[]): Schema => ({ type: 'string', enum: values });
 const list = (items: Schema): Schema => ({ type: 'array', minItems: 1, items });
-/** A name that ends in `!` must be there. */
+/** A trailing `!` marks a required field. */
 function fields(named: Readonly<Record<string, Schema>>): Schema {
   const entries = Object.entries(named).map(([name, schema]) => [name.replace('!', ''), schema]);
   const required = Object.keys(named).filter((name) => name.endsWith('!'));
@@ -34,7 +34,7 @@ const KGATEWAY_ENTRY: Schema = {
 };
 const KGATEWAY = {
   GatewayExtension: fields({
-    // Newer releases ignore it.
+    // Newer releases ignore this field.
     type: oneOf('ExtAuth', 'ExtProc', 'RateLimit', 'JWT', 'OAuth2'),
     'rateLimit!': fields({
       'domain!': TEXT,
@@ -85,7 +85,7 @@ const EMISSARY = {
   }),
 };
 
-/** By `apiVersion`, then `kind`: what `spec` may hold. */
+/** The schema of `spec` by `apiVersion` and `kind`. */
 export const SPECS: Readonly<Record<string, Readonly<Record<string, Schema>>>> = {
   'gateway.kgateway.dev/v1alpha1': KGATEWAY,
   'getambassador.io/v3alpha1': EMISSARY,

@@ -1,22 +1,22 @@
-/** What objects of gateways say of a rate limit service: where it is, and what they ask it. */
+/** Extracts the rate limit service's address and the descriptors from gateway manifests. */
 import type { Manifest } from './kubernetes-tools.ts';
 
-/** One entry of a descriptor; without a value where each request brings its own. */
-export interface AskedEntry {
+/** `value` is absent if it comes from the request. */
+export interface GatewayEntry {
   readonly key: string;
   readonly value?: string;
 }
 
-/** Every list of actions in the object that makes a descriptor, in the words of any gateway. */
-export function descriptorsOf(object: unknown): AskedEntry[][] {
+/** Finds every list of actions that produces a descriptor, in any supported gateway's syntax. */
+export function findDescriptors(object: unknown): GatewayEntry[][] {
   if (typeof object !== 'object' || object === null) return [];
-  const below = Object.values(object).flatMap(descriptorsOf);
-  if (!Array.isArray(object) || object.length === 0) return below;
-  const entries = object.map(entryOf).filter((entry) => entry !== null);
-  return entries.length === object.length ? [entries] : below;
+  const nested = Object.values(object).flatMap(findDescriptors);
+  if (!Array.isArray(object) || object.length === 0) return nested;
+  const entries = object.map(toEntry).filter((entry) => entry !== null);
+  return entries.length === object.length ? [entries] : nested;
 }
 
-function entryOf(action: Manifest): AskedEntry | null {
+function toEntry(action: Manifest): GatewayEntry | null {
   if (action['type'] === 'RemoteAddress') return { key: 'remote_address' };
   if (action['type'] === 'Header') return { key: action['header'] };
   if (action['type'] === 'Generic') return action['generic'];
@@ -29,11 +29,11 @@ function entryOf(action: Manifest): AskedEntry | null {
   return { key: fixed.descriptor_key ?? fixed.key, value: fixed.descriptor_value ?? fixed.value };
 }
 
-/** Addresses of the service, as `name.namespace:port`. */
-export function servicesOf({ kind, metadata, spec }: Manifest): string[] {
-  const here = ({ name, port }: Manifest): string => `${name}.${metadata.namespace}:${port}`;
-  if (kind === 'ExtensionService') return spec.services.map(here);
-  if (kind === 'GatewayExtension') return [here(spec.rateLimit.grpcService.backendRef)];
+/** Returns addresses as `name.namespace:port`. */
+export function findServiceAddresses({ kind, metadata, spec }: Manifest): string[] {
+  const toAddress = ({ name, port }: Manifest): string => `${name}.${metadata.namespace}:${port}`;
+  if (kind === 'ExtensionService') return spec.services.map(toAddress);
+  if (kind === 'GatewayExtension') return [toAddress(spec.rateLimit.grpcService.backendRef)];
   if (kind === 'RateLimitService') return [spec.service];
   const text = JSON.stringify(spec ?? {});
   return [

@@ -1,6 +1,6 @@
 /**
- * What gateways say that their objects may hold. A cluster asks the same definitions at `kubectl apply`. Most are in
- * Go modules of their makers, which Go fetches and checks by their sums.
+ * Validates gateway manifests against their CRDs, as `kubectl apply` does. Most CRDs come from upstream Go modules,
+ * verified by checksum.
  */
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
@@ -11,7 +11,7 @@ import { parseAllDocuments } from 'yaml';
 import { SPECS } from './gateway-kinds.ts';
 import type { Manifest } from './kubernetes-tools.ts';
 
-/** Of JSON Schema, as Kubernetes uses it. */
+/** The subset of JSON Schema that Kubernetes uses. */
 export interface Schema {
   readonly type?: string;
   readonly properties?: Readonly<Record<string, Schema>>;
@@ -26,7 +26,7 @@ interface Definitions {
   readonly file: string;
 }
 
-/** By the group of the kinds. */
+/** By API group. */
 const DEFINITIONS: Readonly<Record<string, Definitions>> = {
   'gateway.envoyproxy.io': {
     module: 'github.com/envoyproxy/gateway@v1.9.1',
@@ -50,57 +50,58 @@ const DEFINITIONS: Readonly<Record<string, Definitions>> = {
   },
 };
 
-/** What is wrong with an object of a gateway, one line each. Throws for a kind that nobody has defined. */
-export function problemsOf(object: Manifest): string[] {
-  // Rules in a language of Kubernetes' own are left to a cluster.
+/** Returns one line per validation error. Throws for an unknown kind. */
+export function validateManifest(object: Manifest): string[] {
+  // CEL rules are not checked.
   const ajv = new Ajv({ strict: false, allErrors: true, validateFormats: false });
-  const isRight = ajv.compile(strictly(schemaOf(object)));
-  if (isRight(object)) return [];
-  return (ajv.errors ?? isRight.errors ?? []).map(
+  const isValid = ajv.compile(toStrictSchema(findSchema(object)));
+  if (isValid(object)) return [];
+  return (ajv.errors ?? isValid.errors ?? []).map(
     ({ instancePath, message, params }) => `${instancePath} ${message} ${JSON.stringify(params)}`,
   );
 }
 
-function schemaOf({ apiVersion, kind }: Manifest): Schema {
+function findSchema({ apiVersion, kind }: Manifest): Schema {
   const own = SPECS[apiVersion]?.[kind];
   if (own !== undefined) return { type: 'object', properties: { spec: own }, required: ['spec'] };
   const [group = '', version] = apiVersion.split('/');
   const definitions = DEFINITIONS[group];
-  const found = definitions && kindsIn(definitions).find(({ spec }) => spec.names.kind === kind);
+  const found = definitions && loadCrds(definitions).find(({ spec }) => spec.names.kind === kind);
   const schema = found?.['spec'].versions.find(({ name }: Manifest) => name === version)?.schema;
   if (schema === undefined) throw new Error(`no definition of ${kind} in ${apiVersion}`);
   return schema.openAPIV3Schema;
 }
 
-function kindsIn({ module, sum, file }: Definitions): Manifest[] {
-  // Away from modules of the project's own.
+function loadCrds({ module, sum, file }: Definitions): Manifest[] {
+  // Runs outside the project's own Go modules.
   const options = { cwd: tmpdir(), encoding: 'utf8' } as const;
   const fetched = JSON.parse(execFileSync('go', ['mod', 'download', '-json', module], options));
-  if (fetched.Sum !== sum) throw new Error(`${module} has the sum ${fetched.Sum}, not ${sum}`);
+  if (fetched.Sum !== sum)
+    throw new Error(`${module} has the checksum ${fetched.Sum}, expected ${sum}`);
   return parseAllDocuments(readFileSync(join(fetched.Dir, file), 'utf8'))
     .map((document) => document.toJS() as Manifest | null)
     .filter((definition) => definition?.['kind'] === 'CustomResourceDefinition') as Manifest[];
 }
 
-/** A cluster drops fields that no definition has, and `kubectl` refuses them. */
-function strictly(schema: Schema, isTop = true): Schema {
+/** Forbids unknown fields, as `kubectl` does. */
+function toStrictSchema(schema: Schema, isTop = true): Schema {
   const { properties, items, additionalProperties, exclusiveMaximum, ...others } = schema;
-  const within = (one: Schema): Schema => strictly(one, false);
+  const convertChild = (child: Schema): Schema => toStrictSchema(child, false);
   const isOpen = isTop || schema['x-kubernetes-preserve-unknown-fields'] === true;
   return {
     ...others,
-    // In Kubernetes it is a word about `maximum`.
+    // In Kubernetes, this is a boolean that modifies `maximum`.
     ...(exclusiveMaximum === true && { exclusiveMaximum: schema['maximum'] }),
-    ...(items && { items: within(items) }),
+    ...(items && { items: convertChild(items) }),
     ...(additionalProperties !== undefined && {
       additionalProperties:
         typeof additionalProperties === 'object'
-          ? within(additionalProperties)
+          ? convertChild(additionalProperties)
           : additionalProperties,
     }),
     ...(properties && {
       properties: Object.fromEntries(
-        Object.entries(properties).map(([name, one]) => [name, within(one)]),
+        Object.entries(properties).map(([name, child]) => [name, convertChild(child)]),
       ),
       ...(!isOpen && additionalProperties === undefined && { additionalProperties: false }),
     }),

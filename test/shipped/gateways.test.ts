@@ -1,6 +1,6 @@
 /**
- * The files for gateways, and the kustomization of docs/deploying.md: they name a Service and a port that the
- * chart makes, and what a gateway asks is what the limits beside it are for.
+ * Checks that the gateway examples and the kustomization in docs/guides/kubernetes.md match the chart's Service, and
+ * that each descriptor has a limit.
  */
 import {
   mkdirSync,
@@ -16,11 +16,11 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { beforeAll, expect, onTestFinished, test } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
-import { explain } from '../../src/cli/explain.ts';
 import { readSettings } from '../../src/settings/read-settings.ts';
+import { weir } from '../cli/run-weir.ts';
 import { ENVOY_GATEWAY } from '../integration/integrators/environments.ts';
-import { descriptorsOf, servicesOf } from './gateway-objects.ts';
-import { problemsOf } from './gateway-schemas.ts';
+import { findDescriptors, findServiceAddresses } from './gateway-objects.ts';
+import { validateManifest } from './gateway-schemas.ts';
 import {
   installKubernetesTools,
   type Manifest,
@@ -36,7 +36,7 @@ const OBJECTS = FILES.filter((file) => !file.endsWith('-values.yaml'));
 
 beforeAll(installKubernetesTools, 15 * 60_000);
 
-const textOf = (file: string): string => readFileSync(join(GATEWAYS, file), 'utf8');
+const readExample = (file: string): string => readFileSync(join(GATEWAYS, file), 'utf8');
 
 function temporaryFolder(): string {
   const folder = mkdtempSync(join(tmpdir(), 'weir-gateways-'));
@@ -44,8 +44,8 @@ function temporaryFolder(): string {
   return folder;
 }
 
-/** Addresses of gRPC in a namespace, from the Services of a chart. */
-function addressesOf(manifests: readonly Manifest[], namespace: string): string[] {
+/** Returns the gRPC addresses of the chart's Services. */
+function listGrpcAddresses(manifests: readonly Manifest[], namespace: string): string[] {
   return manifests
     .filter(({ kind }) => kind === 'Service')
     .flatMap(({ metadata, spec }) =>
@@ -56,19 +56,24 @@ function addressesOf(manifests: readonly Manifest[], namespace: string): string[
 }
 
 test.each(OBJECTS)(
-  '%s finds the Service of the chart, and a limit for all that it asks',
+  '%s targets the Service of the chart, and has a limit for every descriptor',
   async (file) => {
-    const documents = parseAllDocuments(textOf(file));
+    const documents = parseAllDocuments(readExample(file));
     expect(documents.flatMap(({ errors }) => errors)).toEqual([]);
-    const objects = documents.map((document) => document.toJS() as Manifest);
+    const objects = documents
+      .map((document) => document.toJS() as Manifest)
+      .flatMap((object): Manifest[] => object['items'] ?? [object]);
     await validate(objects.filter(({ apiVersion }) => apiVersion === 'v1'));
-    const ofGateway = objects.filter(({ apiVersion }) => apiVersion !== 'v1');
-    expect(ofGateway.flatMap(problemsOf)).toEqual([]);
+    const gatewayObjects = objects.filter(({ apiVersion }) => apiVersion !== 'v1');
+    expect(gatewayObjects.flatMap(validateManifest)).toEqual([]);
 
-    const services = objects.flatMap(servicesOf);
+    const services = objects.flatMap(findServiceAddresses);
     expect(services.length).toBeGreaterThan(0);
-    const made = addressesOf(await renderChart({ fullnameOverride: 'weir' }), 'weir');
-    expect(made).toEqual(expect.arrayContaining(services));
+    const chartAddresses = listGrpcAddresses(
+      await renderChart({ fullnameOverride: 'weir' }),
+      'weir',
+    );
+    expect(chartAddresses).toEqual(expect.arrayContaining(services));
 
     const limits = objects.find(({ metadata }) => metadata.name === 'gateway-limits') as Manifest;
     const folder = temporaryFolder();
@@ -76,58 +81,59 @@ test.each(OBJECTS)(
       writeFileSync(join(folder, name), text as string);
     }
     const others = objects.filter((object) => object !== limits);
-    // Contour has its domain in a file of its own, which stands in a comment.
+    // Contour's domain is set in a separate file, shown in a comment.
     const inObjects = /"domain":"([^"]+)"/.exec(JSON.stringify(others));
-    const [, domain = ''] = inObjects ?? /^# +domain: (\S+)/m.exec(textOf(file)) ?? [];
-    const asked = others.flatMap(descriptorsOf);
-    expect(asked.length).toBeGreaterThan(1);
-    for (const entries of asked) {
-      const lines: string[] = [];
-      const print = (line: string): number => lines.push(line);
+    const [, domain = ''] = inObjects ?? /^# +domain: (\S+)/m.exec(readExample(file)) ?? [];
+    const descriptors = others.flatMap(findDescriptors);
+    expect(descriptors.length).toBeGreaterThan(1);
+    for (const entries of descriptors) {
       const descriptor = entries.map(({ key, value = 'any' }) => `${key}=${value}`).join(',');
-      const how = { merge: false, ignoreDotFiles: true, referenceKeys: false };
-      explain(
-        { directory: folder, domain, descriptor, json: false, ...how },
-        { print, complain: print },
-      );
+      const { printed: lines } = weir([
+        'explain',
+        '--config',
+        folder,
+        '--ignore-dot-files',
+        domain,
+        descriptor,
+      ]);
       expect(lines.join('\n')).toMatch(/^limit: \d+ per /m);
     }
   },
 );
 
-test('the service for Envoy AI Gateway is the one that it looks for', async () => {
-  const manifests = await renderChart(parse(textOf('envoy-ai-gateway-values.yaml')));
+test('the Service has the address that Envoy AI Gateway expects', async () => {
+  const manifests = await renderChart(parse(readExample('envoy-ai-gateway-values.yaml')));
   await validate(manifests);
   const address = 'envoy-ai-gateway-ratelimit.envoy-gateway-system:8081';
-  expect(addressesOf(manifests, 'envoy-gateway-system')).toContain(address);
+  expect(listGrpcAddresses(manifests, 'envoy-gateway-system')).toContain(address);
   const { spec } = manifests.find(({ kind }) => kind === 'Deployment') as Manifest;
-  const { notes } = settingsOf(spec.template.spec.containers[0].env);
+  const { notes } = parseEnv(spec.template.spec.containers[0].env);
   expect(notes).toEqual([expect.stringContaining('REDIS_TIMEOUT=500ms: Envoy waits 20ms')]);
 });
 
-test('Weir takes what Envoy Gateway gives it', () => {
-  const { config } = parse(textOf('envoy-gateway-values.yaml'));
+test('Weir accepts the environment that Envoy Gateway sets', () => {
+  const { config } = parse(readExample('envoy-gateway-values.yaml'));
   const { replicas, container } = config.envoyGateway.provider.kubernetes.rateLimitDeployment;
   const own = Object.entries(ENVOY_GATEWAY.env).map(([name, value]) => ({ name, value }));
-  const { settings, notes } = settingsOf([...own, ...container.env]);
+  const { settings, notes } = parseEnv([...own, ...container.env]);
   expect(notes).toEqual([
     expect.stringContaining('FORCE_START_WITHOUT_INITIAL_CONFIG'),
-    // The service that Envoy Gateway brings does not know it either.
+    // envoyproxy/ratelimit ignores this variable too.
     expect.stringContaining('GRPC_SERVER_TLS_CA_CERT is not a setting'),
-    // The same values make Envoy wait for longer, which Weir cannot know.
+    // These values also raise Envoy's timeout, which Weir cannot detect.
     expect.stringContaining('REDIS_TIMEOUT=50ms: Envoy waits 20ms'),
   ]);
   expect(settings.counters.localReplicas).toBe(replicas);
 });
 
-function settingsOf(env: readonly Manifest[]) {
+function parseEnv(env: readonly Manifest[]) {
   const result = readSettings(Object.fromEntries(env.map(({ name, value }) => [name, value])));
   if ('problems' in result) throw new Error(result.problems.join('\n'));
   return result;
 }
 
-test('the kustomization of the page has the image and the limits of its user', async () => {
-  const page = readFileSync(join(ROOT, 'docs/deploying.md'), 'utf8');
+test('the documented kustomization sets a custom image and limits', async () => {
+  const page = readFileSync(join(ROOT, 'docs/guides/kubernetes.md'), 'utf8');
   const [, example = ''] = /```yaml\n(# kustomization\.yaml\n[^`]+)```/.exec(page) ?? [];
   const folder = temporaryFolder();
   writeFileSync(join(folder, 'kustomization.yaml'), example);
@@ -137,7 +143,7 @@ test('the kustomization of the page has the image and the limits of its user', a
   const manifests = await renderKustomization(folder);
   await validate(manifests);
   const text = JSON.stringify(manifests);
-  expect(text).toContain('"image":"registry.example/weir:0.3.0"');
+  expect(text).toContain('"image":"registry.example/weir:0.4.0"');
   expect(text).toContain('{"shop.yaml":"domain: shop');
   expect(text).not.toContain('example.yaml');
 });

@@ -1,4 +1,4 @@
-/** The image: it builds, answers, and starts as the manifests of others start it. */
+/** Checks that the image builds, serves requests, and starts under third-party manifests. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
@@ -9,38 +9,38 @@ import { buildImage } from '../../scripts/image/build-image.ts';
 import { Podman } from '../../scripts/image/podman.ts';
 import { installTools } from '../../scripts/tools.mjs';
 import { until } from '../support/child.ts';
-import { runWithDocker } from '../support/docker-api.ts';
-import { redisProgram } from '../support/parts.ts';
-import { roomInWindow } from '../support/window.ts';
-import { billOfMaterials } from './bill-of-materials.ts';
-import { askThroughCompose } from './compose.ts';
+import { findRedisProgram } from '../support/parts.ts';
+import { runWithDocker } from '../support/servers/docker-api.ts';
+import { ensureTimeInWindow } from '../support/window.ts';
+import { readBillOfMaterials } from './bill-of-materials.ts';
+import { runComposeExample } from './compose.ts';
 import { followMonitoringPage } from './monitoring-page.ts';
 import { buildProgramImage, redisImage } from './program-image.ts';
 import { WeirContainer } from './weir-container.ts';
 
 const IMAGE = 'localhost/weir:test';
 const REDIS = 'localhost/redis:7';
-/** Holds testcontainers. */
+/** The directory where testcontainers is installed. */
 const CONTAINERS = fileURLToPath(new URL('../../tools/containers', import.meta.url));
 const TWO_WEIRS = fileURLToPath(new URL('./two-weirs.ts', import.meta.url));
-/** With keys that all may read. */
+/** The keys are world-readable. */
 const PEMS = fileURLToPath(new URL('../wire/tls', import.meta.url));
 const OWN_BYTES_MAX = 16 * 2 ** 20;
 const BUILD_MS_MAX = 15 * 60_000;
 const CONTAINER_MS_MAX = 5 * 60_000;
 
-/** A checkout may happen five times a minute. */
+/** Limited to five requests per minute. */
 const CHECKOUT = { domain: 'example', key: 'path', value: '/checkout' };
 const FIVE_PASS = '200 200 200 200 200 429';
 
-/** Null where there is none to be had, which is said, and on CI is a failure. */
+/** Without Podman, prints a warning and returns null. In CI, throws instead. */
 function findPodman(): Podman | null {
   try {
     return new Podman();
   } catch (error) {
     if (process.env['CI'] === 'true') throw error;
     process.stderr.write(
-      `weir: no Podman: ${(error as Error).message}. The image is not tested.\n`,
+      `weir: skipping the image tests because Podman is unavailable: ${(error as Error).message}\n`,
     );
     return null;
   }
@@ -53,18 +53,18 @@ describe.skipIf(found === null)('the image', () => {
   beforeAll(async () => {
     base = await ensureBaseImage(podman);
     await buildImage(podman, base, IMAGE);
-    await buildProgramImage(podman, base, 'redis:7', redisImage(redisProgram()));
+    await buildProgramImage(podman, base, 'redis:7', redisImage(findRedisProgram()));
   }, BUILD_MS_MAX);
 
   test(
-    'answers by the shipped limits, is healthy, and drains on SIGTERM',
+    'enforces the example limits, is healthy, and drains on SIGTERM',
     async () => {
       await using weir = await WeirContainer.start(podman, [IMAGE]);
-      await weir.healthy();
-      await roomInWindow(60, 20);
-      expect(await weir.ask(CHECKOUT, 6)).toBe(FIVE_PASS);
+      await weir.waitUntilHealthy();
+      await ensureTimeInWindow(60, 20);
+      expect(await weir.send(CHECKOUT, 6)).toBe(FIVE_PASS);
       expect(await weir.health()).toBe(0);
-      expect((await weir.exec('id', '-u')).printed).toBe('1000');
+      expect((await weir.exec('id', '-u')).stdout).toBe('1000');
       expect(await weir.stop()).toBe('0');
     },
     CONTAINER_MS_MAX,
@@ -79,8 +79,8 @@ describe.skipIf(found === null)('the image', () => {
         'HOST=127.0.0.2',
         ...Object.entries(tls).map(([name, file]) => `GRPC_SERVER_TLS_${name}=/pems/${file}`),
       ];
-      const words = [`--volume=${PEMS}:/pems:ro`, ...env.map((text) => `--env=${text}`), IMAGE];
-      await using weir = await WeirContainer.start(podman, words);
+      const args = [`--volume=${PEMS}:/pems:ro`, ...env.map((text) => `--env=${text}`), IMAGE];
+      await using weir = await WeirContainer.start(podman, args);
       await until(
         () => weir.health(),
         (code) => code === 0,
@@ -90,7 +90,7 @@ describe.skipIf(found === null)('the image', () => {
   );
 
   test(
-    'starts by `command: ["/bin/ratelimit"]` as any user, on a read-only disk, without rights',
+    'starts as `/bin/ratelimit` under any user, with a read-only file system and no capabilities',
     async () => {
       const uid = 100_000 + Math.floor(Math.random() * 1_000_000);
       const hardened = [
@@ -104,10 +104,10 @@ describe.skipIf(found === null)('the image', () => {
       ];
       const command = ['--entrypoint=["/bin/ratelimit"]', IMAGE, '--a-flag-of-another-service=1'];
       await using weir = await WeirContainer.start(podman, [...hardened, ...command]);
-      await weir.healthy();
-      await roomInWindow(60, 20);
-      expect(await weir.ask(CHECKOUT, 6)).toBe(FIVE_PASS);
-      expect((await weir.exec('id', '-u')).printed).toBe(String(uid));
+      await weir.waitUntilHealthy();
+      await ensureTimeInWindow(60, 20);
+      expect(await weir.send(CHECKOUT, 6)).toBe(FIVE_PASS);
+      expect((await weir.exec('id', '-u')).stdout).toBe(String(uid));
       expect((await weir.exec('touch', '/app/x', '/tmp/x')).code).not.toBe(0);
       expect(await weir.stop()).toBe('0');
     },
@@ -115,18 +115,18 @@ describe.skipIf(found === null)('the image', () => {
   );
 
   test(
-    'limits behind Envoy and counts in Redis, started by compose.yaml',
+    'enforces limits behind Envoy with Redis, using compose.yaml',
     async () => {
       const images = { weir: IMAGE, redis: REDIS };
-      const [answers, counters] = await askThroughCompose(podman, base, images);
-      expect(answers).toBe('200 200 200 429');
+      const [responses, counters] = await runComposeExample(podman, base, images);
+      expect(responses).toBe('200 200 200 429');
       expect(counters).toContain('basic');
     },
     CONTAINER_MS_MAX,
   );
 
   test(
-    'two containers count together in the Redis of their network, also after it has moved',
+    'shares counters between two containers, even after the Redis address changes',
     async () => {
       await installTools(CONTAINERS);
       const command = [process.execPath, TWO_WEIRS, IMAGE, REDIS];
@@ -137,7 +137,7 @@ describe.skipIf(found === null)('the image', () => {
   );
 
   test(
-    'every command of docs/monitoring.md, from nothing to dashboards',
+    'runs every command in docs/guides/monitoring.md',
     async () => {
       const images = { weir: IMAGE, redis: REDIS };
       const { printed, grafana } = await followMonitoringPage(podman, base, images);
@@ -146,9 +146,9 @@ describe.skipIf(found === null)('the image', () => {
         dashboards: ['weir-internals.json', 'weir-limits.json', 'weir-overview.json'],
         prometheus: 200,
       });
-      const answers = printed.join('').match(/^{"status".*$/gm) ?? [];
-      expect(answers).toHaveLength(5);
-      for (const answer of answers) expect(answer).toMatch(/"value":/);
+      const responses = printed.join('').match(/^{"status".*$/gm) ?? [];
+      expect(responses).toHaveLength(5);
+      for (const response of responses) expect(response).toMatch(/"value":/);
     },
     CONTAINER_MS_MAX,
   );
@@ -158,7 +158,15 @@ describe.skipIf(found === null)('the image', () => {
     expect(await podman.run(...run, 'weir', 'check', 'config/limits')).toMatch(/: 0 errors/);
   });
 
-  test('holds all that a setting may load, though its packages have no code', async () => {
+  test('includes the admin API definition and the notices of bundled code', async () => {
+    const files = ['/app/proto/weir/admin/v1/admin.proto', '/app/dist/THIRD_PARTY_NOTICES.txt'];
+    const text = await podman.run('run', '--rm', '--network=none', IMAGE, 'cat', ...files);
+    expect(text).toContain('service AdminService');
+    expect(text).toContain('Copyright 2008 Google Inc.');
+    expect(text).toMatch(/^preact \d[^]*^uplot \d/m);
+  });
+
+  test('can load every optional chunk, although its packages are bundled', async () => {
     const load = `
       const folder = '/app/dist/chunks/';
       const files = fs.readdirSync(folder);
@@ -171,7 +179,7 @@ describe.skipIf(found === null)('the image', () => {
     );
   });
 
-  test('its bill of materials lists exactly what it holds', async () => {
+  test('matches its bill of materials exactly', async () => {
     const inside = `
       const packages = fs.globSync('/app/**/node_modules/{*,@*/*}/package.json');
       for (const path of packages) {
@@ -181,7 +189,7 @@ describe.skipIf(found === null)('the image', () => {
       console.log('pkg:generic/node@' + process.versions.node);`;
     const debian = 'pkg:deb/debian/${Package}@${Version}?arch=${Architecture}\\n';
     const run = ['run', '--rm', '--network=none', IMAGE];
-    const held = [
+    const installed = [
       await podman.run(...run, 'node', '-e', inside),
       await podman.run(...run, 'dpkg-query', '-W', '-f', debian),
     ];
@@ -189,15 +197,15 @@ describe.skipIf(found === null)('the image', () => {
     onTestFinished(() => rmSync(folder, { recursive: true }));
     podman.writeScript(join(folder, 'docker'));
     const path = [folder, process.env['PATH']].join(delimiter);
-    const listed = await billOfMaterials([IMAGE], { ...process.env, PATH: path });
-    // One version may lie in two places.
-    const once = new Set(held.join('\n').split('\n').map(decodeURIComponent));
-    expect(listed.map(decodeURIComponent).toSorted()).toEqual([...once].toSorted());
+    const listed = await readBillOfMaterials([IMAGE], { ...process.env, PATH: path });
+    // The same version may be installed in two places.
+    const unique = new Set(installed.join('\n').split('\n').map(decodeURIComponent));
+    expect(listed.map(decodeURIComponent).toSorted()).toEqual([...unique].toSorted());
   });
 
   test('adds at most 16 MiB to its base', async () => {
-    const sizeOf = async (name: string): Promise<number> =>
+    const readSize = async (name: string): Promise<number> =>
       Number(await podman.run('image', 'inspect', '--format={{.Size}}', name));
-    expect((await sizeOf(IMAGE)) - (await sizeOf(base))).toBeLessThan(OWN_BYTES_MAX);
+    expect((await readSize(IMAGE)) - (await readSize(base))).toBeLessThan(OWN_BYTES_MAX);
   });
 });

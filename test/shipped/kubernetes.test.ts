@@ -1,4 +1,4 @@
-/** The Helm chart and the kustomize base: Kubernetes takes them, and Weir takes what they set. */
+/** Checks that the Helm chart and the kustomize base produce valid manifests and valid Weir settings. */
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -21,27 +21,29 @@ const KUSTOMIZE = fileURLToPath(new URL('../../k8s/kustomize', import.meta.url))
 
 beforeAll(installKubernetesTools, 15 * 60_000);
 
-const named = (manifests: readonly Manifest[], kind: string, name: string): Manifest => {
-  const found = manifests.find((one) => one['kind'] === kind && one['metadata'].name === name);
+const findManifest = (manifests: readonly Manifest[], kind: string, name: string): Manifest => {
+  const found = manifests.find(
+    (manifest) => manifest['kind'] === kind && manifest['metadata'].name === name,
+  );
   if (found === undefined) throw new Error(`no ${kind} ${name}`);
   return found;
 };
-const podOf = (workload: Manifest): Manifest => workload['spec'].template.spec;
+const getPodSpec = (workload: Manifest): Manifest => workload['spec'].template.spec;
 
-/** What its container is told, those from elsewhere left out. */
-function environmentOf(workload: Manifest): Record<string, string> {
-  const [{ env }] = podOf(workload)['containers'];
+/** Returns the container's literal environment variables, without `valueFrom` entries. */
+function getEnv(workload: Manifest): Record<string, string> {
+  const [{ env }] = getPodSpec(workload)['containers'];
   const plain = (env as Manifest[]).filter(({ value }) => value !== undefined);
   return Object.fromEntries(plain.map(({ name, value }) => [name, value]));
 }
 
-function settingsOf(workload: Manifest, more: Record<string, string> = {}) {
-  const result = readSettings({ ...environmentOf(workload), ...more });
+function parseWorkloadSettings(workload: Manifest, extraEnv: Record<string, string> = {}) {
+  const result = readSettings({ ...getEnv(workload), ...extraEnv });
   if ('problems' in result) throw new Error(result.problems.join('\n'));
   return result;
 }
 
-/** Grafana's sidecar finds them by the label, and each is whole. */
+/** Grafana's sidecar finds dashboards by this label. */
 function expectDashboards({ metadata, data }: Manifest): void {
   expect(metadata.labels['grafana_dashboard']).toBe('1');
   const titles = Object.values(data as Record<string, string>).map(
@@ -53,14 +55,16 @@ function expectDashboards({ metadata, data }: Manifest): void {
 }
 
 describe('the chart', () => {
-  test('as it comes, is what Kubernetes and Weir take', async () => {
+  test('renders valid manifests and settings by default', async () => {
     const manifests = await renderChart();
     await validate(manifests);
-    const { settings, notes } = settingsOf(named(manifests, 'Deployment', 'w-weir'));
+    const { settings, notes } = parseWorkloadSettings(
+      findManifest(manifests, 'Deployment', 'w-weir'),
+    );
     expect(notes).toEqual([]);
     expect(settings.counters.localReplicas).toBe(2);
     expect(settings.server.drainDelayMs).toBe(40_000);
-    const { data } = named(manifests, 'ConfigMap', 'w-weir-limits');
+    const { data } = findManifest(manifests, 'ConfigMap', 'w-weir-limits');
     const folder = mkdtempSync(join(tmpdir(), 'weir-chart-'));
     for (const [name, text] of Object.entries(data))
       writeFileSync(join(folder, name), text as string);
@@ -70,7 +74,7 @@ describe('the chart', () => {
     rmSync(folder, { recursive: true });
   });
 
-  test('with everything on', async () => {
+  test('renders valid manifests and settings with every feature enabled', async () => {
     const manifests = await renderChart({
       image: { registry: 'registry.example', digest: `sha256:${'a'.repeat(64)}` },
       redis: {
@@ -97,33 +101,37 @@ describe('the chart', () => {
       ],
     });
     await validate(manifests);
-    expect(named(manifests, 'ConfigMap', 'w-x')).toBeDefined();
-    expectDashboards(named(manifests, 'ConfigMap', 'w-weir-dashboards'));
-    const server = named(manifests, 'Deployment', 'w-weir');
+    expect(findManifest(manifests, 'ConfigMap', 'w-x')).toBeDefined();
+    expectDashboards(findManifest(manifests, 'ConfigMap', 'w-weir-dashboards'));
+    const server = findManifest(manifests, 'Deployment', 'w-weir');
     expect(server['spec'].replicas).toBeUndefined();
-    expect(podOf(server)['containers'][0].image).toMatch(/^registry\.example\/weir@sha256:a/);
-    const { settings } = settingsOf(server, { QUOTA_NODE_ID: 'w-weir-abc' });
+    expect(getPodSpec(server)['volumes']).toContainEqual({ name: 'weir-snapshot', emptyDir: {} });
+    expect(server['spec'].template.metadata.annotations).toMatchObject({
+      'cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes': 'weir-snapshot',
+    });
+    expect(getPodSpec(server)['containers'][0].image).toMatch(/^registry\.example\/weir@sha256:a/);
+    const { settings } = parseWorkloadSettings(server, { QUOTA_NODE_ID: 'w-weir-abc' });
     expect(settings.counters.localReplicas).toBe(9);
     expect(settings.quota.peers).toHaveLength(5);
-    // Helm reads numbers as it reads fractions.
-    expect(environmentOf(server)['LOCAL_CACHE_SIZE_IN_BYTES']).toBe('1048576');
-    const { startupProbe, readinessProbe, livenessProbe } = podOf(server)['containers'][0];
+    // Helm parses numbers as floats, which could produce an exponent.
+    expect(getEnv(server)['LOCAL_CACHE_SIZE_IN_BYTES']).toBe('1048576');
+    const { startupProbe, readinessProbe, livenessProbe } = getPodSpec(server)['containers'][0];
     const probes = [startupProbe, readinessProbe, livenessProbe];
     expect(probes.map(({ httpGet }) => httpGet.scheme)).toEqual(['HTTPS', 'HTTPS', 'HTTPS']);
-    const voter = named(manifests, 'StatefulSet', 'w-weir-voter');
+    const voter = findManifest(manifests, 'StatefulSet', 'w-weir-voter');
     const [first] = settings.quota.peers;
-    expect(settingsOf(voter, { QUOTA_NODE_ID: 'w-weir-voter-0' }).settings.quota.peers[0]).toEqual(
-      first,
-    );
-    const { spec } = named(manifests, 'Certificate', 'w-weir-voter');
+    expect(
+      parseWorkloadSettings(voter, { QUOTA_NODE_ID: 'w-weir-voter-0' }).settings.quota.peers[0],
+    ).toEqual(first);
+    const { spec } = findManifest(manifests, 'Certificate', 'w-weir-voter');
     expect(spec.dnsNames).toContain(first?.host);
-    expect(spec.dnsNames).toContain(environmentOf(server)['QUOTA_PEER_NAMES']);
+    expect(spec.dnsNames).toContain(getEnv(server)['QUOTA_PEER_NAMES']);
   });
 
-  test('has the alerts, for its own scrape job and with links to your runbooks', async () => {
+  test('renders the alerts with its own job name and a custom runbook URL', async () => {
     const runbooks = 'https://wiki.example/runbooks';
     const prometheusRule = { enabled: true, labels: { release: 'main' }, runbooks };
-    const rule = named(
+    const rule = findManifest(
       await renderChart({ metrics: { prometheusRule } }),
       'PrometheusRule',
       'w-weir',
@@ -141,7 +149,7 @@ describe('the chart', () => {
     [{ quota: { voters: { enabled: true, replicas: 2 } } }, 'replicas'],
     [{ quota: { voters: { enabled: true } } }, 'quota.tlsSecret'],
     [{ image: { digest: 'latest' } }, 'digest'],
-  ])('refuses %j', async (values, text) => {
+  ])('rejects %j', async (values, text) => {
     await expect(renderChart(values)).rejects.toThrow(text);
   });
 });
@@ -151,8 +159,8 @@ describe('the kustomize base', () => {
     const manifests = await renderKustomization(join(KUSTOMIZE, 'base'));
     await validate(manifests);
     const [own, charts] = [
-      podOf(named(manifests, 'Deployment', 'weir')),
-      podOf(named(await renderChart(), 'Deployment', 'w-weir')),
+      getPodSpec(findManifest(manifests, 'Deployment', 'weir')),
+      getPodSpec(findManifest(await renderChart(), 'Deployment', 'w-weir')),
     ];
     const byName = (pod: Manifest): Manifest => ({
       ...pod,
@@ -168,7 +176,7 @@ describe('the kustomize base', () => {
     expect(byName(own)).toEqual(byName(charts));
   });
 
-  test('takes every component', async () => {
+  test('accepts all components together', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'weir-kustomize-'));
     const names = ['redis', 'voters', 'monitoring', 'dashboards', 'network-policy', 'tls'];
     const to = (path: string): string => relative(folder, join(KUSTOMIZE, path));
@@ -182,16 +190,19 @@ describe('the kustomize base', () => {
     const manifests = await renderKustomization(folder);
     rmSync(folder, { recursive: true });
     await validate(manifests);
-    expectDashboards(named(manifests, 'ConfigMap', 'weir-dashboards'));
-    expect(named(manifests, 'PrometheusRule', 'weir')['spec']).toEqual(
+    expectDashboards(findManifest(manifests, 'ConfigMap', 'weir-dashboards'));
+    expect(findManifest(manifests, 'PrometheusRule', 'weir')['spec']).toEqual(
       parse(readFileSync(RULES, 'utf8')),
     );
-    const { data } = named(manifests, 'ConfigMap', 'weir-quota');
+    const { data } = findManifest(manifests, 'ConfigMap', 'weir-quota');
     for (const [kind, name, id] of [
       ['Deployment', 'weir', 'weir-abc'],
       ['StatefulSet', 'weir-voter', 'weir-voter-0'],
     ] as const) {
-      const { settings } = settingsOf(named(manifests, kind, name), { ...data, QUOTA_NODE_ID: id });
+      const { settings } = parseWorkloadSettings(findManifest(manifests, kind, name), {
+        ...data,
+        QUOTA_NODE_ID: id,
+      });
       expect(settings.quota.peers).toHaveLength(3);
     }
   });

@@ -1,19 +1,22 @@
-/** The package: an empty folder, an install, `npx weir serve`, and answers, on the oldest Node and on this one. */
+/**
+ * Installs the package into an empty directory and runs `npx weir serve`, on the minimum and the current Node.js
+ * version.
+ */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { Redis } from 'ioredis';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { freePort } from '../support/free-ports.ts';
-import { startRedis } from '../support/redis-server.ts';
-import { roomInWindow } from '../support/window.ts';
-import { billOfMaterials } from './bill-of-materials.ts';
-import { copyAsRepository, installed, oldestNode, UserProject } from './user-project.ts';
+import { startRedis } from '../support/redis/redis-server.ts';
+import { ensureTimeInWindow } from '../support/window.ts';
+import { readBillOfMaterials } from './bill-of-materials.ts';
+import { copyAsRepository, installOldestNode, listInstalled, UserProject } from './user-project.ts';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 const INSTALL_MS_MAX = 15 * 60_000;
 const START_MS_MAX = 90_000;
-/** By the shipped limits a checkout may happen five times a minute. */
+/** The example limits allow five of these requests per minute. */
 const CHECKOUT =
   '{"domain":"example","descriptors":[{"entries":[{"key":"path","value":"/checkout"}]}]}';
 
@@ -22,11 +25,11 @@ const repository = join(source.folder, 'weir');
 let node20: string;
 beforeAll(async () => {
   await copyAsRepository(repository);
-  node20 = await oldestNode(source);
+  node20 = await installOldestNode(source);
 }, INSTALL_MS_MAX);
 afterAll(() => source[Symbol.dispose]());
 
-/** What a user gives to `npm install`. */
+/** The arguments for `npm install`. */
 const PACKAGES = [
   {
     name: 'a packed tarball',
@@ -46,27 +49,35 @@ describe.each(PACKAGES)('installed from $name', ({ get }) => {
   }, INSTALL_MS_MAX);
   afterAll(() => user[Symbol.dispose]());
 
-  test('it holds what runs, and brings no other Node', () => {
-    // Messages name pages of docs.
-    const names = ['LICENSE', 'README.md', 'config', 'dist', 'docs', 'package.json'];
-    expect(installed(user, 'weir')).toEqual(names);
-    expect(installed(user, '.bin')).not.toContain('node');
+  test('contains the runtime files and no bundled Node.js', () => {
+    // Messages refer to pages in docs.
+    const names = ['LICENSE', 'README.md', 'config', 'dist', 'docs', 'package.json', 'proto'];
+    expect(listInstalled(user, 'weir')).toEqual(names);
+    expect(listInstalled(user, '.bin')).not.toContain('node');
   });
 
-  test('the bill of materials names all that an install brings, and nothing else', async () => {
-    // Without versions: of what packages need in turn, npm takes the newest that fits.
-    const nameOf = (purl: string): string => decodeURIComponent(purl).replace(/@[^@]*$/, '');
-    const listed = new Set((await billOfMaterials()).map(nameOf));
+  test('includes the admin API definition and the third-party notices', () => {
+    expect(listInstalled(user, 'weir/proto/weir/admin/v1')).toContain('admin.proto');
+    expect(listInstalled(user, 'weir/dist')).toContain('THIRD_PARTY_NOTICES.txt');
+    expect(listInstalled(user, 'weir/dist/admin/console/page')).toEqual(
+      expect.arrayContaining(['page.js', 'runbooks.md']),
+    );
+  });
+
+  test('matches the bill of materials exactly', async () => {
+    // Versions are ignored, because npm picks the newest matching transitive dependencies.
+    const stripVersion = (purl: string): string => decodeURIComponent(purl).replace(/@[^@]*$/, '');
+    const listed = new Set((await readBillOfMaterials()).map(stripVersion));
     const record = join(user.folder, 'node_modules/.package-lock.json');
     const { packages } = JSON.parse(readFileSync(record, 'utf8'));
-    const brought = Object.keys(packages).map((path) =>
+    const installedNames = Object.keys(packages).map((path) =>
       path.replace(/.*node_modules\//, 'pkg:npm/'),
     );
-    expect(new Set([...listed, 'pkg:npm/weir'])).toEqual(new Set(brought));
+    expect(new Set([...listed, 'pkg:npm/weir'])).toEqual(new Set(installedNames));
   });
 
   test.each([
-    ['Node 20', () => node20],
+    ['the minimum Node version', () => node20],
     ['this Node', () => process.execPath],
   ])(
     '`npx weir serve` counts in Redis on %s',
@@ -80,13 +91,14 @@ describe.each(PACKAGES)('installed from $name', ({ get }) => {
         REDIS_URL: `127.0.0.1:${redis.port}`,
         REDIS_TIMEOUT: '10s',
       });
-      const ask = async (path: string, init?: RequestInit) =>
+      const fetchStatus = async (path: string, init?: RequestInit) =>
         (await fetch(`http://127.0.0.1:${port}/${path}`, init)).status;
       try {
-        await weir.ready(async () => (await ask('healthcheck')) === 200, START_MS_MAX);
-        await roomInWindow(60, 20);
+        await weir.ready(async () => (await fetchStatus('healthcheck')) === 200, START_MS_MAX);
+        await ensureTimeInWindow(60, 20);
         const codes: number[] = [];
-        while (codes.length < 6) codes.push(await ask('json', { method: 'POST', body: CHECKOUT }));
+        while (codes.length < 6)
+          codes.push(await fetchStatus('json', { method: 'POST', body: CHECKOUT }));
         expect(codes).toEqual([200, 200, 200, 200, 200, 429]);
         const client = new Redis(redis.port);
         expect((await client.keys('*')).join()).toContain('/checkout');

@@ -1,4 +1,4 @@
-/** An image of a program of this machine, under the name of one that no registry here has. */
+/** Builds an image from a local program, as a stand-in for a public image. */
 import { execFileSync } from 'node:child_process';
 import { copyFileSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -6,17 +6,17 @@ import { basename, join } from 'node:path';
 import type { Podman } from '../../scripts/image/podman.ts';
 
 export interface Program {
-  /** Its libraries come along. */
+  /** Its shared libraries are copied too. */
   readonly program: string;
-  /** What the image runs unless it is told otherwise; the program by its new name first. */
+  /** The default command. Its first element names the program in the image. */
   readonly command: readonly string[];
-  /** Put before each command, where an image is told only what its program is to do. */
+  /** Prepended to every command, for images that take only arguments. */
   readonly first?: string;
-  /** Put behind each command. */
+  /** Appended to every command. */
   readonly always?: string;
 }
 
-/** As the official image has it: its Redis talks to other containers, too. */
+/** Like the official image, accepts connections from other containers. */
 export const redisImage = (program: string): Program => ({
   program,
   command: ['redis-server'],
@@ -46,8 +46,8 @@ export async function buildProgramImage(
       `CMD ${JSON.stringify(command)}`,
     ];
     writeFileSync(join(folder, 'Containerfile'), lines.join('\n'));
-    const how = ['--isolation=chroot', '--pull=never', '--layers=false'];
-    await podman.run('build', ...how, `--tag=localhost/${name}`, folder);
+    const flags = ['--isolation=chroot', '--pull=never', '--layers=false'];
+    await podman.run('build', ...flags, `--tag=localhost/${name}`, folder);
   } finally {
     rmSync(folder, { recursive: true });
   }

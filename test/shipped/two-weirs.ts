@@ -1,15 +1,15 @@
 /**
- * What only containers show: two Weirs and a Redis that find each other by name. Run by image.test.ts. Prints what
- * four requests of one user got, asked of both in turn; then the same after Redis came back at another address.
+ * image.test.ts runs this script. It starts two Weir containers and a Redis, and prints the statuses of four
+ * alternating requests, before and after the Redis address changes.
  */
 import { createRequire } from 'node:module';
 import { fileURLToPath } from 'node:url';
 import { pause } from '../support/child.ts';
-import { roomInWindow } from '../support/window.ts';
+import { ensureTimeInWindow } from '../support/window.ts';
 
-/** As much of testcontainers as is used here: its own types are there only when it is installed. */
+/** A subset of the testcontainers types, which are available only after installation. */
 interface Testcontainers {
-  readonly GenericContainer: new (image: string) => Plan;
+  readonly GenericContainer: new (image: string) => ContainerBuilder;
   readonly Network: new () => { start(): Promise<Network> };
   readonly Wait: {
     forHttp(path: string, port: number): object;
@@ -20,13 +20,15 @@ interface Network {
   getName(): string;
   stop(): Promise<unknown>;
 }
-interface Plan {
-  withNetwork(network: Network): Plan;
-  withNetworkAliases(name: string): Plan;
-  withEnvironment(variables: Readonly<Record<string, string>>): Plan;
-  withBindMounts(mounts: readonly { source: string; target: string; mode: 'ro' }[]): Plan;
-  withExposedPorts(...ports: readonly number[]): Plan;
-  withWaitStrategy(strategy: object): Plan;
+interface ContainerBuilder {
+  withNetwork(network: Network): ContainerBuilder;
+  withNetworkAliases(name: string): ContainerBuilder;
+  withEnvironment(variables: Readonly<Record<string, string>>): ContainerBuilder;
+  withBindMounts(
+    mounts: readonly { source: string; target: string; mode: 'ro' }[],
+  ): ContainerBuilder;
+  withExposedPorts(...ports: readonly number[]): ContainerBuilder;
+  withWaitStrategy(strategy: object): ContainerBuilder;
   start(): Promise<Container>;
 }
 interface Container {
@@ -40,9 +42,9 @@ const [weirImage = '', redisImage = ''] = process.argv.slice(2);
 const packages = createRequire(new URL('../../tools/containers/package.json', import.meta.url));
 const { GenericContainer, Network, Wait } = packages('testcontainers') as Testcontainers;
 
-/** By these a user may ask three times a minute. */
+/** These limits allow three requests per user and minute. */
 const LIMITS = fileURLToPath(new URL('../../envoy/limits', import.meta.url));
-const AS_LIMITED = '200 200 200 429';
+const EXPECTED_STATUSES = '200 200 200 429';
 const GIVE_UP_AFTER_MS = 60_000;
 
 const network = await new Network().start();
@@ -61,48 +63,48 @@ function startWeir(): Promise<Container> {
       .withNetwork(network)
       .withEnvironment({
         REDIS_URL: 'redis:6379',
-        // A busy machine is no reason to count alone.
+        // A longer timeout prevents a fallback to local counters on a busy machine.
         REDIS_TIMEOUT: '5s',
         LIMITS_DIRECTORY: '/limits',
       })
       .withBindMounts([{ source: LIMITS, target: '/limits', mode: 'ro' }])
-      // All that the image names, or Podman's answer is waited for in vain.
+      // Every port of the image must be listed, or the wait for Podman never ends.
       .withExposedPorts(8080, 8081, 6070, 9090)
       .withWaitStrategy(Wait.forHttp('/healthcheck', 8080))
       .start()
   );
 }
 
-async function ask(weir: Container, user: string): Promise<number> {
+async function send(weir: Container, user: string): Promise<number> {
   const descriptors = [{ entries: [{ key: 'user', value: user }] }];
   const body = JSON.stringify({ domain: 'basic', descriptors });
   const url = `http://${weir.getHost()}:${weir.getMappedPort(8080)}/json`;
   return (await fetch(url, { method: 'POST', body })).status;
 }
 
-/** Each of them alone would let two of four requests pass, and so all. */
-async function askInTurn(weirs: readonly Container[], user: string): Promise<string> {
-  await roomInWindow(60, 20);
+/** Without shared counters, all four requests would be allowed. */
+async function sendAlternating(weirs: readonly Container[], user: string): Promise<string> {
+  await ensureTimeInWindow(60, 20);
   const codes: number[] = [];
-  for (const weir of [...weirs, ...weirs]) codes.push(await ask(weir, user));
+  for (const weir of [...weirs, ...weirs]) codes.push(await send(weir, user));
   return codes.join(' ');
 }
 
 const redis = await startRedis();
 const weirs = await Promise.all([startWeir(), startWeir()]);
-console.log(await askInTurn(weirs, 'ann'));
+console.log(await sendAlternating(weirs, 'ann'));
 
 await redis.stop();
 const next = await startRedis();
-const address = (one: Container): string => one.getIpAddress(network.getName());
+const address = (container: Container): string => container.getIpAddress(network.getName());
 if (address(next) === address(redis)) throw new Error('Redis came back at its old address');
-const giveUpAt = Date.now() + GIVE_UP_AFTER_MS;
-let answers = '';
-for (let user = 1; answers !== AS_LIMITED && Date.now() < giveUpAt; user += 1) {
-  answers = await askInTurn(weirs, `ben-${user}`);
+const deadline = Date.now() + GIVE_UP_AFTER_MS;
+let statuses = '';
+for (let user = 1; statuses !== EXPECTED_STATUSES && Date.now() < deadline; user += 1) {
+  statuses = await sendAlternating(weirs, `ben-${user}`);
   await pause(200);
 }
-console.log(answers);
+console.log(statuses);
 
 await Promise.all([next, ...weirs].map((container) => container.stop()));
 await network.stop();

@@ -1,15 +1,12 @@
-/**
- * Weir in a container without any network but its own loopback, asked by a program inside it. Nothing of it
- * outlives its test by more than a few minutes, however the test ends.
- */
-import type { Podman, Ran } from '../../scripts/image/podman.ts';
+/** Runs Weir in a container that has only a loopback network, and sends requests from inside it. */
+import type { CommandResult, Podman } from '../../scripts/image/podman.ts';
 
-/** A container ends by itself after this. */
+/** The container stops after this long, even if its test has died. */
 const LIFE_SECONDS_MAX = 300;
 /** Longer than DRAIN_TIMEOUT. */
 const STOP_SECONDS_MAX = 30;
 
-/** An address that is not answered where Weir listens on 127.0.0.1 alone. */
+/** This address works only if Weir listens on more than 127.0.0.1. */
 const URL = 'http://127.0.0.2:8080';
 const WAIT_UNTIL_HEALTHY = `
 const isHealthy = () => fetch('${URL}/healthcheck').then(({ ok }) => ok, () => false);
@@ -17,7 +14,7 @@ for (const giveUpAt = Date.now() + 60000; !(await isHealthy()); ) {
   if (Date.now() > giveUpAt) throw new Error('not healthy');
   await new Promise((resolve) => setTimeout(resolve, 100));
 }`;
-const ASK = `
+const SEND_REQUESTS = `
 const [body, times] = process.argv.slice(1);
 const codes = [];
 for (let i = 0; i < Number(times); i++)
@@ -39,41 +36,41 @@ export class WeirContainer implements AsyncDisposable {
     this.#id = id;
   }
 
-  /** `words`: options, the image, and a command if it is not to be the image's own. */
-  static async start(podman: Podman, words: readonly string[]): Promise<WeirContainer> {
+  /** `args` holds the options, the image and an optional command. */
+  static async start(podman: Podman, args: readonly string[]): Promise<WeirContainer> {
     const bounds = [`--timeout=${LIFE_SECONDS_MAX}`, '--network=none'];
-    return new WeirContainer(podman, await podman.run('run', '--detach', ...bounds, ...words));
+    return new WeirContainer(podman, await podman.run('run', '--detach', ...bounds, ...args));
   }
 
-  async healthy(): Promise<void> {
+  async waitUntilHealthy(): Promise<void> {
     await this.#node(WAIT_UNTIL_HEALTHY);
   }
 
-  /** Asks `times` times; the HTTP statuses. */
-  ask({ domain, key, value }: Descriptor, times: number): Promise<string> {
+  /** Sends `times` requests and returns their HTTP statuses. */
+  send({ domain, key, value }: Descriptor, times: number): Promise<string> {
     const body = JSON.stringify({ domain, descriptors: [{ entries: [{ key, value }] }] });
-    return this.#node(ASK, body, String(times));
+    return this.#node(SEND_REQUESTS, body, String(times));
   }
 
-  /** Runs a program inside; what it printed. */
-  async #node(script: string, ...words: readonly string[]): Promise<string> {
-    const node = ['node', '--input-type=module', '-e', script, ...words];
-    const { code, printed, complained } = await this.exec(...node);
-    if (code === 0) return printed;
-    const { printed: log, complained: errors } = await this.#podman.try('logs', this.#id);
-    throw new Error(`no answer: ${complained}\nWeir said:\n${log}${errors}`);
+  /** Runs a script in the container and returns its stdout. */
+  async #node(script: string, ...args: readonly string[]): Promise<string> {
+    const node = ['node', '--input-type=module', '-e', script, ...args];
+    const { code, stdout, stderr } = await this.exec(...node);
+    if (code === 0) return stdout;
+    const { stdout: log, stderr: errors } = await this.#podman.try('logs', this.#id);
+    throw new Error(`the script failed: ${stderr}\nWeir's log:\n${log}${errors}`);
   }
 
-  exec(...words: readonly string[]): Promise<Ran> {
-    return this.#podman.try('exec', this.#id, ...words);
+  exec(...args: readonly string[]): Promise<CommandResult> {
+    return this.#podman.try('exec', this.#id, ...args);
   }
 
-  /** What the image's HEALTHCHECK ends with. */
+  /** Returns the exit code of the image's HEALTHCHECK. */
   async health(): Promise<number | null> {
     return (await this.#podman.try('healthcheck', 'run', this.#id)).code;
   }
 
-  /** Stops it as an orchestrator does; its exit code. */
+  /** Stops the container as an orchestrator does, and returns its exit code. */
   async stop(): Promise<string> {
     await this.#podman.run('stop', `--time=${STOP_SECONDS_MAX}`, this.#id);
     return this.#podman.run('inspect', '--format={{.State.ExitCode}}', this.#id);

@@ -1,39 +1,38 @@
-/** The command line of `npm run sim`, which is also the form of a line in the file of regressions. */
+/** The command line of `npm run sim`. Each line of the regressions file has the same format. */
 import { parseArgs } from 'node:util';
 import { BUGS } from './bugs.ts';
 import type { SimulationOptions } from './scenario.ts';
 
 export const USAGE = `npm run sim -- [options]
-  --seed N       the first seed (1)
-  --seeds COUNT  how many, one after the other (7, or 1 if a seed is named)
-  --hours H      simulated hours of each (a sixth); every ten minutes end with calm ones
-  --workers W    threads (1)
-  --twice        runs each seed twice and compares what happened
-  --quick        ends with the first seed that fails, without looking for fewer faults
-  --save         appends a run that failed, shrunk, to test/simulation/seeds/regressions.txt
-  --keep LIST    only these faults of the schedule, by number; none is no fault
-  --bug NAME     switches a bug on, which a run should find: ${Object.keys(BUGS).join(', ')}`;
+  --seed N       first seed (default 1)
+  --seeds COUNT  number of consecutive seeds (default 7, or 1 with --seed)
+  --hours H      simulated hours per seed (default 1/6); each 10 minutes end with a calm phase
+  --workers W    number of threads (default 1)
+  --twice        runs each seed twice and compares the event hashes
+  --quick        stops at the first failing seed, without shrinking
+  --save         appends each shrunk failing run to test/simulation/seeds/regressions.txt
+  --keep LIST    injects only the faults with these indexes, or 'none'
+  --bug NAME     enables a planted bug that the run should detect: ${Object.keys(BUGS).join(', ')}`;
 
 export interface Arguments {
   readonly first: SimulationOptions;
   readonly seeds: number;
   readonly workers: number;
   readonly isTwice: boolean;
-  readonly doesSave: boolean;
+  readonly shouldSave: boolean;
   readonly isQuick: boolean;
 }
 
-/** They find whatever is broken in `bugs.ts`. */
-export const SEEDS_USUAL = 7;
+export const DEFAULT_SEEDS = 7;
 const SEED_MAX = 2 ** 31;
 const SEEDS_MAX = 1_000_000;
 const HOURS_MAX = 1000;
 const WORKERS_MAX = 256;
 
-/** Throws a RangeError, or a TypeError of the parser's, that says what is wrong. */
-export function parseArguments(words: readonly string[]): Arguments {
+/** Throws a RangeError or TypeError if the arguments are invalid. */
+export function parseArguments(args: readonly string[]): Arguments {
   const { values } = parseArgs({
-    args: [...words],
+    args: [...args],
     options: {
       seed: { type: 'string' },
       seeds: { type: 'string' },
@@ -47,21 +46,21 @@ export function parseArguments(words: readonly string[]): Arguments {
     },
   });
   const unknown = values.bug.find((bug) => BUGS[bug] === undefined);
-  if (unknown !== undefined) throw new RangeError(`there is no bug ${unknown}`);
-  const seed = wholeOf('seed', values.seed ?? '1', 0, SEED_MAX);
-  const hours = numberOf('hours', values.hours, HOURS_MAX);
-  const usual = values.seed === undefined ? String(SEEDS_USUAL) : '1';
+  if (unknown !== undefined) throw new RangeError(`unknown bug ${unknown}`);
+  const seed = parseInteger('seed', values.seed ?? '1', 0, SEED_MAX);
+  const hours = parseNumber('hours', values.hours, HOURS_MAX);
+  const defaultSeeds = values.seed === undefined ? String(DEFAULT_SEEDS) : '1';
   return {
-    first: { seed, hours, bugs: values.bug, keep: keepOf(values.keep) },
-    seeds: wholeOf('seeds', values.seeds ?? usual, 1, SEEDS_MAX),
-    workers: wholeOf('workers', values.workers, 1, WORKERS_MAX),
+    first: { seed, hours, bugs: values.bug, keep: parseKeep(values.keep) },
+    seeds: parseInteger('seeds', values.seeds ?? defaultSeeds, 1, SEEDS_MAX),
+    workers: parseInteger('workers', values.workers, 1, WORKERS_MAX),
     isTwice: values.twice,
-    doesSave: values.save,
+    shouldSave: values.save,
     isQuick: values.quick,
   };
 }
 
-/** Lines that are empty or begin with # are not; what follows a # says why a line is there. */
+/** Skips empty lines and `#` comments. */
 export function parseRegressions(text: string): SimulationOptions[] {
   return text
     .split('\n')
@@ -70,22 +69,22 @@ export function parseRegressions(text: string): SimulationOptions[] {
     .map((line) => parseArguments(line.split(/\s+/)).first);
 }
 
-function keepOf(text: string | undefined): number[] | null {
+function parseKeep(text: string | undefined): number[] | null {
   if (text === undefined) return null;
   if (text === 'none') return [];
-  return text.split(',').map((part) => wholeOf('keep', part, 0, SEEDS_MAX));
+  return text.split(',').map((part) => parseInteger('keep', part, 0, SEEDS_MAX));
 }
 
-function wholeOf(name: string, text: string, min: number, max: number): number {
+function parseInteger(name: string, text: string, min: number, max: number): number {
   const value = Number(text);
   if (text.trim() !== '' && Number.isSafeInteger(value) && value >= min && value <= max) {
     return value;
   }
-  throw new RangeError(`--${name} ${text} is not a whole number from ${min} to ${max}`);
+  throw new RangeError(`--${name} ${text} is not an integer from ${min} to ${max}`);
 }
 
-function numberOf(name: string, text: string, max: number): number {
+function parseNumber(name: string, text: string, max: number): number {
   const value = Number(text);
   if (value > 0 && value <= max) return value;
-  throw new RangeError(`--${name} ${text} is not a number above 0, up to ${max}`);
+  throw new RangeError(`--${name} ${text} is not a number above 0 and at most ${max}`);
 }

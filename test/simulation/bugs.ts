@@ -1,5 +1,5 @@
-/** What the simulation is known to find: rules of Raft, of leases and of disks, each broken in one line. */
-import type { SourceBug } from '../support/broken-source.ts';
+/** One-line bugs in Raft, leases and storage that the simulation must detect. */
+import type { SourceBug } from '../support/planted-bug.ts';
 
 const RAFT = '/src/core/raft/';
 const QUOTA = '/src/core/quota/';
@@ -13,38 +13,38 @@ const bug = (file: string, right: string, wrong: string): SourceBug => ({
 
 export const BUGS: Readonly<Record<string, SourceBug>> = {
   'vote-twice': bug(
-    `${RAFT}voting`,
+    `${RAFT}election`,
     'return node.vote === null || node.vote === candidate;',
     'return true;',
   ),
   'forgotten-vote': bug(
-    `${RAFT}voting`,
-    '    node.vote = from;\n    node.durability.noteHardState();',
+    `${RAFT}election`,
+    '    node.vote = from;\n    node.durability.recordHardState();',
     '    node.vote = from;',
   ),
-  'forgotten-term': bug(`${RAFT}following`, '  node.durability.noteHardState();\n', ''),
+  'forgotten-term': bug(`${RAFT}following`, '  node.durability.recordHardState();\n', ''),
   'vote-for-a-shorter-log': bug(
-    `${RAFT}voting`,
-    'return term > own.term || (term === own.term && index >= own.index);',
+    `${RAFT}election`,
+    'return term > local.term || (term === local.term && index >= local.index);',
     'return true;',
   ),
   'disloyal-followers': bug(
     `${RAFT}following`,
-    'return now - role.heardAt < options.electionTimeoutMs;',
+    'return now - role.lastContactAt < options.electionTimeoutMs;',
     'return false;',
   ),
   'commit-older-terms': bug(
-    `${RAFT}commit`,
+    `${RAFT}replication`,
     '  if (node.log.at(index)?.term !== node.term) return;\n',
     '',
   ),
   'leader-counts-before-its-disk': bug(
-    `${RAFT}commit`,
-    'held.push(node.durability.durableIndex);',
-    'held.push(node.log.last.index);',
+    `${RAFT}replication`,
+    'matchIndexes.push(node.durability.durableIndex);',
+    'matchIndexes.push(node.log.last.index);',
   ),
   'apply-beyond-commit': bug(
-    `${RAFT}commit`,
+    `${RAFT}replication`,
     'Math.min(node.commit, durability.durableIndex)',
     'durability.durableIndex',
   ),
@@ -55,13 +55,13 @@ export const BUGS: Readonly<Record<string, SourceBug>> = {
   ),
   'skip-previous-check': bug(
     `${RAFT}appending`,
-    'return own !== null && own.term === term;',
-    'return own !== null;',
+    'return local !== null && local.term === term;',
+    'return local !== null;',
   ),
   'keep-conflicting-entries': bug(
     `${RAFT}appending`,
-    'return own?.term === term;',
-    'return own !== null;',
+    'return local?.term === term;',
+    'return local !== null;',
   ),
   'lead-without-quorum': bug(
     `${RAFT}leadership`,
@@ -69,34 +69,39 @@ export const BUGS: Readonly<Record<string, SourceBug>> = {
     'return Infinity;',
   ),
   'vote-after-a-lost-disk': bug(
-    `${RAFT}founding`,
-    "return this.#own === 'new' && areNew;",
-    "return this.#own === 'new';",
+    `${RAFT}cluster-bootstrap`,
+    "return this.#standing === 'new' && arePeersNew;",
+    "return this.#standing === 'new';",
   ),
   'no-drift-margin': bug(`${QUOTA}options`, 'drift: 0.1,', 'drift: 0,'),
   'new-leader-does-not-wait': bug(
-    `${QUOTA}promises`,
-    'const until = electedAt + waitMsFor(options.ttlMs, options);',
+    `${QUOTA}lease-deadlines`,
+    'const until = electedAt + toGrantorWaitMs(options.ttlMs, options);',
     'const until = electedAt;',
   ),
   'regrant-before-ack': bug(
-    `${QUOTA}rate-book`,
-    'const { held } = before;',
+    `${QUOTA}rate-account`,
+    'const { held } = previous;',
     'const held = target;',
+  ),
+  'granted-twice': bug(
+    `${QUOTA}count-account`,
+    'this.taken += added;',
+    'this.taken += Math.ceil(added / 2);',
   ),
   'report-twice': bug(
     `${QUOTA}ledger`,
-    "    if (sequence <= session.sequence) return refused('duplicate');\n",
+    "    if (sequence <= session.sequence) return rejectCommand('duplicate');\n",
     '',
   ),
   'lease-from-receipt': bug(
     `${QUOTA}holder`,
-    'this.#lease.extend(sent, answer.grantedMs)',
-    'this.#lease.extend({ at: now, wall }, answer.grantedMs)',
+    'this.#lease.extend(sent, response.grantedMs)',
+    'this.#lease.extend({ at: now, wall }, response.grantedMs)',
   ),
   'lease-never-ends': bug(
     `${QUOTA}lease-clock`,
-    'return now + this.#gained + (offset - this.#offsetMin) < this.#until;',
+    'return now + this.#gainedMs + (offset - this.#offsetMin) < this.#until;',
     'return this.#until > 0;',
   ),
   'sleep-unnoticed': bug(
@@ -106,9 +111,16 @@ export const BUGS: Readonly<Record<string, SourceBug>> = {
   ),
   'spend-after-the-window': bug(
     `${QUOTA}held-count`,
-    '    if (now >= this.#endsAt) return SpendResult.SHORT;\n',
+    '    if (now >= this.#endsAt) return SpendResult.INSUFFICIENT;\n',
     '',
   ),
+  'headroom-before-demand': bug(
+    `${QUOTA}rate-plan`,
+    'weight: demand * (claims[index] as ResourceClaim).weight,',
+    'weight: 1, wants: Math.ceil(demand * options.headroom),',
+  ),
+  'slow-rebalancing': bug(`${QUOTA}grantor`, 'if (sessions.size === 1) return 0;', 'return 0;'),
+  'change-sent-once': bug(`${QUOTA}grants`, ' || sent.serial > base', ''),
   'time-never-goes-back': bug(
     `${QUOTA}grantor`,
     "return isDue ? [{ kind: 'set-time', ts }] : [];",
@@ -116,8 +128,8 @@ export const BUGS: Readonly<Record<string, SourceBug>> = {
   ),
   'ledger-reads-a-clock': bug(
     `${QUOTA}ledger`,
-    'this.#smTime = Math.max(this.#smTime, command.ts);',
-    'this.#smTime = Math.max(this.#smTime, command.ts + performance.now());',
+    'this.#time = Math.max(this.#time, command.ts);',
+    'this.#time = Math.max(this.#time, command.ts + performance.now());',
   ),
   'failed-sync-ignored': bug(
     `${STORAGE}log-writer`,
@@ -127,7 +139,7 @@ export const BUGS: Readonly<Record<string, SourceBug>> = {
   'no-sync': bug(`${STORAGE}log-writer`, 'await this.#file.sync();', ''),
   'changed-list-accepted': bug(
     `${STORAGE}recovery`,
-    'if (!isSameList(known, voters)) {',
+    'if (!isSameVoterList(storedVoters, voters)) {',
     'if (voters.length === 0) {',
   ),
 };

@@ -1,18 +1,15 @@
-/**
- * What happened, in one number: two runs that differ in any event, or in its time, differ here. Two lanes
- * of FNV-1a with different starts. Not for secrets.
- */
+/** Hashes every event and its time with two FNV-1a-style lanes, to compare runs. Not cryptographic. */
 const PRIME = 0x01000193;
 
 export class EventHash {
-  #one = 0x811c9dc5;
-  #other = 0x9e3779b9;
+  #high = 0x811c9dc5;
+  #low = 0x9e3779b9;
 
-  /** `at` in milliseconds, counted to a part of 1024. */
-  add(at: number, what: number, more: number): void {
+  /** `at` is hashed at a resolution of 1/1024 ms. */
+  add(at: number, first: number, second: number): void {
     this.#mix(Math.floor(at * 1024) | 0);
-    this.#mix(what);
-    this.#mix(more | 0);
+    this.#mix(first);
+    this.#mix(second | 0);
   }
 
   addText(text: string): void {
@@ -21,12 +18,12 @@ export class EventHash {
 
   /** 16 hexadecimal digits. */
   get text(): string {
-    return hex(this.#one) + hex(this.#other);
+    return hex(this.#high) + hex(this.#low);
   }
 
   #mix(word: number): void {
-    this.#one = Math.imul(this.#one ^ word, PRIME);
-    this.#other = Math.imul(((this.#other << 5) | (this.#other >>> 27)) ^ word, PRIME);
+    this.#high = Math.imul(this.#high ^ word, PRIME);
+    this.#low = Math.imul(((this.#low << 5) | (this.#low >>> 27)) ^ word, PRIME);
   }
 }
 

@@ -1,15 +1,15 @@
-/** Order of events, and timers that are moved. */
 import { expect, test } from 'vitest';
 import { Random } from '../core/quota/support/random.ts';
+import { deriveSeed } from '../support/seeded.ts';
 import { EventQueue, Timer } from './event-queue.ts';
 
 function drain(queue: EventQueue, end = Infinity): void {
   for (let action = queue.next(end); action !== null; action = queue.next(end)) void action();
 }
 
-test('events happen in the order of their time, then in the order in which they were asked for', () => {
+test('runs events in time order, then in scheduling order', () => {
   const queue = new EventQueue();
-  const random = new Random(1);
+  const random = new Random(deriveSeed(1));
   const happened: { at: number; order: number }[] = [];
   for (let order = 0; order < 500; order += 1) {
     const at = random.between(0, 40);
@@ -21,7 +21,7 @@ test('events happen in the order of their time, then in the order in which they 
   expect(happened).toEqual(sorted);
 });
 
-test('time stands at the last event before the end', () => {
+test('stops the clock at the last event before the end', () => {
   const queue = new EventQueue();
   queue.at(5, () => undefined);
   queue.at(10, () => undefined);
@@ -30,7 +30,7 @@ test('time stands at the last event before the end', () => {
   expect(queue.count).toBe(1);
 });
 
-test('what is asked for the past happens now', () => {
+test('runs an event scheduled in the past immediately', () => {
   const queue = new EventQueue();
   let at = -1;
   queue.at(7, () => queue.at(3, () => void (at = queue.now)));
@@ -39,27 +39,27 @@ test('what is asked for the past happens now', () => {
 });
 
 test.each([
-  ['moved to later', [10, 30], [30]],
-  ['moved to sooner', [30, 10], [10]],
-  ['moved to and fro', [20, 40, 5, 25], [25]],
-  ['called off', [10, Infinity], []],
-])('a timer that is %s goes off then, and once', (_name, times, expected) => {
+  ['postponed', [10, 30], [30]],
+  ['moved earlier', [30, 10], [10]],
+  ['moved repeatedly', [20, 40, 5, 25], [25]],
+  ['canceled', [10, Infinity], []],
+])('fires a timer only at its final deadline when %s', (_name, times, expected) => {
   const queue = new EventQueue();
-  const wentOff: number[] = [];
-  const timer = new Timer(queue, () => void wentOff.push(queue.now));
+  const firedAt: number[] = [];
+  const timer = new Timer(queue, () => void firedAt.push(queue.now));
   for (const at of times) timer.set(at);
   drain(queue);
-  expect(wentOff).toEqual(expected);
+  expect(firedAt).toEqual(expected);
 });
 
-test('a timer can be set again by what it does', () => {
+test('lets a timer reschedule itself', () => {
   const queue = new EventQueue();
-  const wentOff: number[] = [];
+  const firedAt: number[] = [];
   const timer = new Timer(queue, () => {
-    wentOff.push(queue.now);
+    firedAt.push(queue.now);
     if (queue.now < 30) timer.set(queue.now + 10);
   });
   timer.set(10);
   drain(queue);
-  expect(wentOff).toEqual([10, 20, 30]);
+  expect(firedAt).toEqual([10, 20, 30]);
 });

@@ -1,10 +1,9 @@
 /**
- * True time, and what is to happen: events in the order of their time, those of one time in the order in which
- * they were asked for. Time passes only from event to event, so an hour in which nothing happens costs
- * nothing.
+ * The simulation's true time and its pending events, ordered by time and then by scheduling order. Time jumps from
+ * event to event.
  */
 
-/** What happens. One that gives a promise is waited for, and nothing happens meanwhile. */
+/** A returned promise is awaited before the next event runs. */
 export type Action = () => void | Promise<void>;
 
 interface Event {
@@ -16,30 +15,30 @@ interface Event {
 export class EventQueue {
   /** True time in milliseconds; every run begins at 0. */
   now = 0;
-  /** How many events have happened. */
+  /** The number of events run so far. */
   count = 0;
-  #asked = 0;
+  #sequence = 0;
   /** A binary heap. */
   readonly #heap: Event[] = [];
 
   at(time: number, action: Action): void {
-    const event = { at: Math.max(time, this.now), order: ++this.#asked, action };
+    const event = { at: Math.max(time, this.now), order: ++this.#sequence, action };
     const heap = this.#heap;
-    let place = heap.length;
-    while (place > 0) {
-      const parent = (place - 1) >> 1;
+    let index = heap.length;
+    while (index > 0) {
+      const parent = (index - 1) >> 1;
       if (isBefore(heap[parent]!, event)) break;
-      heap[place] = heap[parent]!;
-      place = parent;
+      heap[index] = heap[parent]!;
+      index = parent;
     }
-    heap[place] = event;
+    heap[index] = event;
   }
 
   after(ms: number, action: Action): void {
     this.at(this.now + ms, action);
   }
 
-  /** Time goes on to the next event until `end`; null when there is none before it. */
+  /** Advances to the next event. Returns null if there is none before `end`. */
   next(end: number): Action | null {
     const first = this.#heap[0];
     if (first === undefined || first.at >= end) return null;
@@ -52,16 +51,16 @@ export class EventQueue {
 
   #sink(event: Event): void {
     const heap = this.#heap;
-    let place = 0;
+    let index = 0;
     for (;;) {
-      let child = 2 * place + 1;
+      let child = 2 * index + 1;
       if (child >= heap.length) break;
       if (child + 1 < heap.length && isBefore(heap[child + 1]!, heap[child]!)) child += 1;
       if (!isBefore(heap[child]!, event)) break;
-      heap[place] = heap[child]!;
-      place = child;
+      heap[index] = heap[child]!;
+      index = child;
     }
-    heap[place] = event;
+    heap[index] = event;
   }
 }
 
@@ -69,15 +68,12 @@ function isBefore(a: Event, b: Event): boolean {
   return a.at < b.at || (a.at === b.at && a.order < b.order);
 }
 
-/**
- * One deadline that is moved often, mostly to later: it is looked at again when it goes off, so that moving it
- * costs no event.
- */
+/** A deadline that is postponed often. It is rechecked when its event fires, so postponing schedules nothing. */
 export class Timer {
   readonly #queue: EventQueue;
   readonly #action: Action;
   #at = Infinity;
-  /** Of the event that will look at it next. */
+  /** The time of the event that will recheck the deadline. */
   #queued = Infinity;
 
   constructor(queue: EventQueue, action: Action) {
@@ -85,15 +81,15 @@ export class Timer {
     this.#action = action;
   }
 
-  /** Goes off at `at` and at no other time; Infinity is never. */
+  /** Replaces the deadline. Infinity cancels it. */
   set(at: number): void {
     this.#at = at;
     if (at >= this.#queued) return;
     this.#queued = at;
-    this.#queue.at(at, () => this.#look(at));
+    this.#queue.at(at, () => this.#fire(at));
   }
 
-  #look(queued: number): void | Promise<void> {
+  #fire(queued: number): void | Promise<void> {
     if (queued !== this.#queued) return;
     this.#queued = Infinity;
     if (this.#at > this.#queue.now) {

@@ -1,8 +1,8 @@
 /**
- * What goes wrong and when, decided before a run begins: so a run that fails can be repeated with fewer
- * faults. An hour is made of epochs, each of which ends calm: what is wrong heals, and liveness is looked at.
+ * Draws all faults before a run, so that a failing run can be repeated with fewer of them. Each epoch ends with a calm
+ * phase in which faults heal and liveness is checked.
  */
-import { MEASURED_RATE, randomOf, type Scenario } from './scenario.ts';
+import { createRandom, MEASURED_RATE, type Scenario } from './scenario.ts';
 
 export const EPOCH_MS = 600_000;
 export const CALM_MS = 150_000;
@@ -39,15 +39,14 @@ export interface Fault {
   /** True time. */
   readonly at: number;
   readonly kind: FaultKind;
-  /** A machine; for a cut the side that sends. */
+  /** A machine index. For a cut, the sender. */
   readonly target: number;
-  /** Another machine, a set of machines as bits, a part in thousands, milliseconds: as the kind needs. */
+  /** Depending on the kind: another machine, a machine bitmask, thousandths or milliseconds. */
   readonly amount: number;
-  /** How long it lasts; 0 for what only happens. */
+  /** The duration, or 0 for an instantaneous fault. */
   readonly ms: number;
 }
 
-/** How often each comes, in parts. */
 const WEIGHTS: Readonly<Record<FaultKind, number>> = {
   cut: 12,
   isolate: 10,
@@ -77,16 +76,16 @@ const WEIGHTS: Readonly<Record<FaultKind, number>> = {
   transfer: 3,
 };
 const KINDS = Object.keys(WEIGHTS) as FaultKind[];
-const BAG = KINDS.flatMap((kind) => Array.from({ length: WEIGHTS[kind] }, () => kind));
+const WEIGHTED_KINDS = KINDS.flatMap((kind) => Array.from({ length: WEIGHTS[kind] }, () => kind));
 
 const SHORT_MS = [200, 700, 1500, 3000, 6000, 12_000, 25_000] as const;
 
-/** Several elections. */
+/** Long enough for several elections. */
 const LONG_MS = [6000, 12_000, 25_000] as const;
 
-/** All faults of a run, by time. */
-export function scheduleOf(seed: number, scenario: Scenario, durationMs: number): Fault[] {
-  const random = randomOf(seed, 'faults');
+/** Returns a run's faults in time order. */
+export function createSchedule(seed: number, scenario: Scenario, durationMs: number): Fault[] {
+  const random = createRandom(seed, 'faults');
   const machines = scenario.clocks.length;
   const faults: Fault[] = [];
   for (let begin = 0; begin < durationMs; begin += EPOCH_MS) {
@@ -94,15 +93,15 @@ export function scheduleOf(seed: number, scenario: Scenario, durationMs: number)
     let at = begin;
     for (;;) {
       at += 1 + Math.floor(-Math.log(1 - random.next()) * scenario.faultGapMs);
-      const kind = random.pick(BAG);
+      const kind = random.pick(WEIGHTED_KINDS);
       const isForVoter = VOTER_KINDS.has(kind) || random.isTrue(0.6);
       const drawn = random.between(0, (isForVoter ? scenario.voters : machines) - 1);
-      const target = kind === 'rot' ? (scenario.rottenVoter ?? drawn) : drawn;
+      const target = kind === 'rot' ? (scenario.corruptibleVoter ?? drawn) : drawn;
       const drawnMs = random.pick(LONG_KINDS.has(kind) ? LONG_MS : SHORT_MS);
       const ms = Math.min(drawnMs, end - at);
-      const amount = amountOf(kind, random.next(), machines, target);
+      const amount = drawAmount(kind, random.next(), machines, target);
       if (at >= end || ms <= 0) break;
-      if (kind === 'rot' && scenario.rottenVoter === null) continue;
+      if (kind === 'rot' && scenario.corruptibleVoter === null) continue;
       const canSleep = scenario.clocks[target]!.canSleep;
       if (kind === (canSleep ? 'wall-jump' : 'sleep')) continue;
       faults.push({ at, kind, target, amount, ms });
@@ -120,40 +119,40 @@ const VOTER_KINDS: ReadonlySet<FaultKind> = new Set([
   'lost-disk',
   'other-list',
 ]);
-/** A bad time server, a clock in local time, one that counts from another year. */
+/** Models a bad time server, a clock in local time and a clock set to another year. */
 const JUMPS_MS = [2000, 2000, 60_000, 3_600_000, 7_200_000, 400 * 24 * 3_600_000] as const;
 
-function amountOf(kind: FaultKind, chance: number, machines: number, target: number): number {
+function drawAmount(kind: FaultKind, random: number, machines: number, target: number): number {
   switch (kind) {
     case 'cut':
     case 'slow-link':
-      return (target + 1 + Math.floor(chance * (machines - 1))) % machines;
+      return (target + 1 + Math.floor(random * (machines - 1))) % machines;
     case 'split':
-      return 1 + Math.floor(chance * (2 ** machines - 2));
+      return 1 + Math.floor(random * (2 ** machines - 2));
     case 'loss':
     case 'duplicates':
-      return 50 + Math.floor(chance * 350);
+      return 50 + Math.floor(random * 350);
     case 'append-loss':
-      return 850 + Math.floor(chance * 150);
+      return 850 + Math.floor(random * 150);
     case 'reorder':
-      return 20 + Math.floor(chance * 600);
+      return 20 + Math.floor(random * 600);
     case 'slow-disk':
-      return 50 + Math.floor(chance * 1500);
+      return 50 + Math.floor(random * 1500);
     case 'wall-jump':
       return Math.floor(
-        ((chance * 1000 - 500) / 500) * JUMPS_MS[Math.floor(chance * 1e6) % JUMPS_MS.length]!,
+        ((random * 1000 - 500) / 500) * JUMPS_MS[Math.floor(random * 1e6) % JUMPS_MS.length]!,
       );
     case 'set-quota':
     case 'rot':
     case 'disk-full':
-      return Math.floor(chance * 1000);
+      return Math.floor(random * 1000);
     default:
       return 0;
   }
 }
 
-/** One line: `  12.345 s  cut m0 > m2 for 1500 ms`. */
-export function faultText({ at, kind, target, amount, ms }: Fault): string {
+/** Formats a line such as `12.345 s  cut m0 > m2 for 1500 ms`. */
+export function formatFault({ at, kind, target, amount, ms }: Fault): string {
   const details: Partial<Record<FaultKind, string>> = {
     cut: `m${target} > m${amount}`,
     'slow-link': `m${target} - m${amount}`,
@@ -166,6 +165,6 @@ export function faultText({ at, kind, target, amount, ms }: Fault): string {
     'wall-jump': `m${target} by ${amount} ms`,
     'set-quota': `${MEASURED_RATE} and others, draw ${amount}`,
   };
-  const what = details[kind] ?? `m${target}`;
-  return `${(at / 1000).toFixed(3).padStart(10)} s  ${kind} ${what} for ${ms} ms`;
+  const detail = details[kind] ?? `m${target}`;
+  return `${(at / 1000).toFixed(3).padStart(10)} s  ${kind} ${detail} for ${ms} ms`;
 }

@@ -1,33 +1,33 @@
-/** What each kind of fault does to whom. Whatever cannot happen now, to a machine that is down say, does not. */
+/** Injects each kind of fault. A fault that does not apply, for example to a stopped machine, is skipped. */
 import type { Quota } from '../../src/core/quota/quota.ts';
 import type { Fault, FaultKind } from './fault-schedule.ts';
 import { OldTerms } from './old-terms.ts';
 import type { Simulation } from './simulation.ts';
 import type { Voter } from './voter.ts';
 
-/** A process that ended is started again after this long, more often soon than late. */
+/** The maximum time before a crashed process restarts. */
 const DOWN_MS_MAX = 8000;
-/** Part of a leader's loneliness that passes unnoticed by it. */
-const STILL_RATIO = 0.8;
-/** Of the small messages of a network that loses the large ones. */
-const SICK_DUPLICATES = 0.3;
-/** For some commits without half of the voters, and then for some elections without the leader. */
-const AWAY_MS = 4000;
-const LONELY_MS = 12_000;
+/** The fraction of its isolation that the leader spends suspended. */
+const SUSPENDED_RATIO = 0.8;
+/** The duplication rate while appends are being lost. */
+const APPEND_LOSS_DUPLICATES = 0.3;
+/** Long enough for some commits without half of the voters, then some elections without the leader. */
+const FOLLOWER_ISOLATION_MS = 4000;
+const LEADER_ISOLATION_MS = 12_000;
 const SERVER_MS = 3_600_000;
-/** How slow a link is, by how long it is slow. */
+/** A slow link's latency as a fraction of the fault's duration. */
 const LAG_RATIO = 0.1;
 
-export function inflict(simulation: Simulation, fault: Fault): void | Promise<void> {
+export function injectFault(simulation: Simulation, fault: Fault): void | Promise<void> {
   return ACTIONS[fault.kind](simulation, fault);
 }
 
-type Inflict = (simulation: Simulation, fault: Fault) => void | Promise<void>;
+type FaultAction = (simulation: Simulation, fault: Fault) => void | Promise<void>;
 
-const ACTIONS: Readonly<Record<FaultKind, Inflict>> = {
+const ACTIONS: Readonly<Record<FaultKind, FaultAction>> = {
   cut: ({ network }, { target, amount, ms }) => network.cut(target, amount, ms),
   isolate: (simulation, { target, ms }) => isolate(simulation, target, ms),
-  'lone-leader': (simulation, { ms }) => leaveLeaderAlone(simulation, ms),
+  'lone-leader': (simulation, { ms }) => isolateLeader(simulation, ms),
   'old-terms': (simulation, { ms }) => {
     const leader = simulation.voters.find(({ leading }) => leading !== null);
     if (leader === undefined || simulation.oldTerms !== null) return;
@@ -41,7 +41,7 @@ const ACTIONS: Readonly<Record<FaultKind, Inflict>> = {
   },
   'append-loss': ({ network, queue }, { amount, ms }) => {
     network.appendLoss = amount / 1000;
-    network.duplicates = SICK_DUPLICATES;
+    network.duplicates = APPEND_LOSS_DUPLICATES;
     queue.after(ms, () => {
       network.appendLoss = 0;
       network.duplicates = 0;
@@ -53,14 +53,14 @@ const ACTIONS: Readonly<Record<FaultKind, Inflict>> = {
   },
   reorder: ({ network, queue }, { amount, ms }) => {
     network.spreadMs = amount;
-    queue.after(ms, () => network.calm());
+    queue.after(ms, () => network.resetJitter());
   },
   'slow-link': ({ network, queue }, { target, amount, ms }) => {
     network.slow(target, amount, ms * LAG_RATIO);
     queue.after(ms, () => network.slow(target, amount, 0));
   },
   stall: ({ machines }, { target, ms }) => {
-    // Its answer is on its way then.
+    // The stall starts while a lease response is in flight.
     if (!machines[target]!.isBusy) machines[target]!.stallAfterRequestMs = ms;
   },
   sleep: ({ machines }, { target, ms }) => {
@@ -70,10 +70,10 @@ const ACTIONS: Readonly<Record<FaultKind, Inflict>> = {
     if (!machines[target]!.isBusy) machines[target]!.sleep(ms, true);
   },
   'wall-jump': ({ machines, queue }, { target, amount, ms }) => {
-    // So much comes from a time server, and then all have it.
+    // A jump this large comes from a time server and affects every machine.
     const moved = Math.abs(amount) > SERVER_MS ? machines : [machines[target]!];
     for (const machine of moved) machine.moveWall(amount);
-    // Half of them are corrected soon, the others when all heals.
+    // Half of the jumps are corrected soon, and the rest in the calm phase.
     if (amount % 2 !== 0) return;
     queue.after(ms, () => {
       for (const machine of moved) machine.correctWall();
@@ -84,7 +84,7 @@ const ACTIONS: Readonly<Record<FaultKind, Inflict>> = {
   'sync-error': (simulation, { target, ms }) => {
     const voter = simulation.voters[target];
     voter?.disk.failNextSync();
-    // What that sync left out must be missed by nobody.
+    // A power cut then reveals whether anything relied on the failed sync.
     const cutAfterMs = Math.min(ms, DOWN_MS_MAX);
     simulation.queue.after(cutAfterMs, () => simulation.crash(voter!.machine, true, cutAfterMs));
   },
@@ -96,15 +96,20 @@ const ACTIONS: Readonly<Record<FaultKind, Inflict>> = {
     voters[target]?.disk.slowBy(amount);
     queue.after(ms, () => voters[target]?.disk.heal());
   },
-  rot: (simulation, fault) => rot(simulation, fault),
+  rot: (simulation, fault) => corruptDisk(simulation, fault),
   'lost-disk': (simulation, fault) => loseDisk(simulation, fault),
   'other-list': (simulation, fault) => {
     const voter = simulation.voters[fault.target];
     if (voter === undefined || simulation.voters.length === 1) return;
     const downMs = Math.min(fault.ms, DOWN_MS_MAX);
-    return simulation.crash(voter.machine, false, downMs, () => void (voter.isMisled = true));
+    return simulation.crash(
+      voter.machine,
+      false,
+      downMs,
+      () => void (voter.hasWrongVoterList = true),
+    );
   },
-  'set-quota': (simulation, { amount }) => simulation.setQuotas(changeBy(amount)),
+  'set-quota': (simulation, { amount }) => simulation.setQuotas(createQuotaChange(amount)),
   leave: ({ replicas }, { target }) => replicas[target]?.leave(),
   'other-version': ({ voters, queue }, { target, ms }) => {
     voters[target]?.useOtherVersion(queue.now + ms);
@@ -117,36 +122,36 @@ function stop(simulation: Simulation, fault: Fault, isPowerCut: boolean): Promis
   return simulation.crash(simulation.machines[fault.target]!, isPowerCut, downMs);
 }
 
-/** A majority keeps its disks, or nobody could lead any more. */
-function maySpare({ voters }: Simulation, voter: Voter | undefined): voter is Voter {
-  const spoilt = voters.filter((one) => one.isRotten || one.hasLostDisk).length;
+/** A majority must keep its disks, or no leader could be elected. */
+function canDamageDisk({ voters }: Simulation, voter: Voter | undefined): voter is Voter {
+  const damaged = voters.filter((other) => other.isCorrupted || other.hasLostDisk).length;
   return (
-    voter !== undefined && !voter.isRotten && !voter.hasLostDisk && spoilt < voters.length >> 1
+    voter !== undefined && !voter.isCorrupted && !voter.hasLostDisk && damaged < voters.length >> 1
   );
 }
 
 /**
- * It comes back with a new volume; at the worst time: what it had acknowledged with half of the others, who are away
- * then, the other half never heard of.
+ * Wipes a voter's disk at the worst time: the only other copies of its acknowledged entries are on a minority, whose
+ * leader is then isolated.
  */
 function loseDisk(simulation: Simulation, { target }: Fault): void {
   const { voters, queue } = simulation;
   const voter = voters[target];
   const leader = voters.find(({ leading }) => leading !== null);
-  if (!maySpare(simulation, voter) || leader === undefined || leader === voter) return;
-  const others = voters.filter((one) => one !== voter && one !== leader);
-  const away = others.slice(0, voters.length >> 1);
-  for (const { machine } of away) isolate(simulation, machine.index, AWAY_MS);
-  queue.after(AWAY_MS, async () => {
-    isolate(simulation, leader.machine.index, LONELY_MS);
+  if (!canDamageDisk(simulation, voter) || leader === undefined || leader === voter) return;
+  const others = voters.filter((other) => other !== voter && other !== leader);
+  const isolated = others.slice(0, voters.length >> 1);
+  for (const { machine } of isolated) isolate(simulation, machine.index, FOLLOWER_ISOLATION_MS);
+  queue.after(FOLLOWER_ISOLATION_MS, async () => {
+    isolate(simulation, leader.machine.index, LEADER_ISOLATION_MS);
     await simulation.crash(voter.machine, true, 0, () => voter.wipe());
   });
 }
 
-function rot(simulation: Simulation, { target, ms }: Fault): void | Promise<void> {
+function corruptDisk(simulation: Simulation, { target, ms }: Fault): void | Promise<void> {
   const voter = simulation.voters[target];
-  if (!maySpare(simulation, voter)) return;
-  voter.isRotten = true;
+  if (!canDamageDisk(simulation, voter)) return;
+  voter.isCorrupted = true;
   const downMs = Math.min(ms, DOWN_MS_MAX);
   return simulation.crash(voter.machine, false, downMs, () => voter.disk.rot());
 }
@@ -159,8 +164,8 @@ function isolate({ network, machines }: Simulation, target: number, ms: number):
   }
 }
 
-/** It hears no other voter while holders still reach it, and most of that time it stands still. */
-function leaveLeaderAlone({ network, voters }: Simulation, ms: number): void {
+/** Partitions the leader from the voters, but not from holders, and suspends it for most of that time. */
+function isolateLeader({ network, voters }: Simulation, ms: number): void {
   const machine = voters.find(({ leading }) => leading !== null)?.machine;
   if (machine === undefined || machine.isBusy) return;
   for (const { machine: other } of voters) {
@@ -168,12 +173,12 @@ function leaveLeaderAlone({ network, voters }: Simulation, ms: number): void {
     network.cut(machine.index, other.index, ms);
     network.cut(other.index, machine.index, ms);
   }
-  const still = ms * STILL_RATIO;
-  if (machine.canSleep) machine.sleep(still);
-  else machine.stall(still);
+  const suspendedMs = ms * SUSPENDED_RATIO;
+  if (machine.canSleep) machine.sleep(suspendedMs);
+  else machine.stall(suspendedMs);
 }
 
-/** Nothing passes between the machines whose bit is set and the others. */
+/** Partitions the machines whose bit is set from the others. */
 function split({ network, machines }: Simulation, bits: number, ms: number): void {
   const isIn = (index: number): boolean => ((bits >> index) & 1) === 1;
   for (const a of machines) {
@@ -182,8 +187,8 @@ function split({ network, machines }: Simulation, bits: number, ms: number): voi
   }
 }
 
-/** Every third draw lowers by half, another raises, the rest go back to what it was. */
-function changeBy(draw: number): (quota: Quota) => Quota {
+/** Halves, raises or restores the quota, each with equal probability. */
+function createQuotaChange(draw: number): (quota: Quota) => Quota {
   const factor = [0.5, 1.5, 1][draw % 3]!;
   return (quota) => {
     const limit = Math.max(1, Math.floor(quota.limit * factor));

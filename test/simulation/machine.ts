@@ -1,6 +1,6 @@
 /**
- * One machine with one process: its clocks, and whether it can do anything now. A process that is stalled or
- * asleep does everything later, in order; what was meant for a process that died never happens.
+ * A machine with one process and its own clocks. A stalled or suspended process runs its actions later, in order.
+ * Actions for a dead process are dropped.
  */
 import type { Moment } from '../../src/core/quota/lease-clock.ts';
 import type { Clocks } from '../../src/peers/clocks.ts';
@@ -11,10 +11,7 @@ export interface ClockSetting {
   readonly slew: Slew;
   readonly start: number;
   readonly wallOff: number;
-  /**
-   * It may be suspended; else its wall clock may be set. A short suspend beside a wall clock that is set back
-   * cannot be told from no suspend at all, by any clock: no machine has both.
-   */
+  /** A machine can either be suspended or have its wall clock set. With both, a suspend could be undetectable. */
   readonly canSleep: boolean;
 }
 
@@ -26,17 +23,17 @@ export class Machine {
   readonly canSleep: boolean;
   isUp = false;
   isAsleep = false;
-  /** Of its present process; grows with each end of one. */
-  life = 0;
-  /** True time until which it does nothing. */
+  /** Identifies the current process. Incremented on each start and crash. */
+  generation = 0;
+  /** The true time until which the process is blocked. */
   busyUntil = 0;
-  /** It is to be stalled so long when it has asked the leader next; 0: it is not. */
+  /** The stall that follows the next lease request, or 0. */
   stallAfterRequestMs = 0;
-  /** True time at which its last pause ended: what it does not know of until somebody tells it. */
+  /** The true time at which the last host pause ended. The machine cannot detect such a pause. */
   pausedUntil = -Infinity;
   #isPaused = false;
   #wallMoved = 0;
-  /** What came while it was busy, in order: it is done when that ends, early or not. */
+  /** Actions deferred while the process is blocked, in order. */
   #waiting: Action[] = [];
 
   constructor(queue: EventQueue, index: number, setting: ClockSetting) {
@@ -48,12 +45,12 @@ export class Machine {
     this.#clock = new SlewedClock(slew, start, wallOff);
   }
 
-  /** Now, by its own clocks. */
+  /** The current time on this machine's clocks. */
   get moment(): Moment {
     return this.#clock.at(this.#queue.now);
   }
 
-  /** For parts that read clocks themselves. */
+  /** For components that read clocks themselves. */
   get clocks(): Clocks {
     return {
       monotonic: () => this.moment.at,
@@ -66,27 +63,29 @@ export class Machine {
     return this.#queue.now < this.busyUntil;
   }
 
-  /** True time, to the next millisecond, at which its monotonic clock shows `at`, if it does not sleep. */
-  trueTimeOf(at: number): number {
+  /** Returns the true time at which the monotonic clock reaches `at`, rounded up, assuming no suspend. */
+  toTrueTime(at: number): number {
     if (at === Infinity) return Infinity;
     const ms = at - this.moment.at;
-    return this.#queue.now + (ms <= 0 ? 0 : Math.ceil(this.#clock.trueMsFor(ms, this.#queue.now)));
+    return (
+      this.#queue.now + (ms <= 0 ? 0 : Math.ceil(this.#clock.toTrueDuration(ms, this.#queue.now)))
+    );
   }
 
-  /** In the process that is there now: at once, or when it can; or never, if it dies before. */
-  run(action: Action, life = this.life): void | Promise<void> {
-    if (!this.isUp || life !== this.life) return;
+  /** Runs the action as soon as the process can, unless the process dies first. */
+  run(action: Action, generation = this.generation): void | Promise<void> {
+    if (!this.isUp || generation !== this.generation) return;
     if (!this.isBusy) return action();
-    this.#waiting.push(() => this.run(action, life));
+    this.#waiting.push(() => this.run(action, generation));
   }
 
-  /** Its process is stopped, or its event loop held up: the clocks go on. */
+  /** Blocks the process while the clocks keep running. */
   stall(ms: number): void {
     this.busyUntil = this.#queue.now + ms;
-    this.#queue.at(this.busyUntil, () => this.#goOn());
+    this.#queue.at(this.busyUntil, () => this.#resume());
   }
 
-  /** The whole machine is suspended: the monotonic clock stands still; if its host does it, the wall clock, too. */
+  /** Suspends the machine and its monotonic clock. A host pause also stops the wall clock. */
   sleep(ms: number, isByHost = false): void {
     this.stall(ms);
     this.isAsleep = true;
@@ -100,15 +99,15 @@ export class Machine {
 
   wake(): void {
     this.busyUntil = Math.min(this.busyUntil, this.#queue.now);
-    this.#queue.at(this.#queue.now, () => this.#goOn());
+    this.#queue.at(this.#queue.now, () => this.#resume());
     if (!this.isAsleep) return;
     this.isAsleep = false;
-    this.#clock.goOn(this.#queue.now);
+    this.#clock.resume(this.#queue.now);
     if (this.#isPaused) this.pausedUntil = this.#queue.now;
     this.#isPaused = false;
   }
 
-  async #goOn(): Promise<void> {
+  async #resume(): Promise<void> {
     if (this.isBusy || this.isAsleep) return;
     for (const action of this.#waiting.splice(0)) await action();
   }
@@ -118,7 +117,7 @@ export class Machine {
     this.#clock.setWall(byMs);
   }
 
-  /** As a time service would. */
+  /** Undoes all wall clock jumps, as a time service would. */
   correctWall(): void {
     if (this.#wallMoved !== 0) this.moveWall(-this.#wallMoved);
   }

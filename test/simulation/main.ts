@@ -1,20 +1,20 @@
 /**
- * `npm run sim`: see `USAGE`. Prints every seed that fails, with what to type to see it again and the faults
- * that it takes, and at the end what was run and how long it took. Ends with 1 when a seed failed.
+ * The entry point of `npm run sim`. Prints each failing seed with a reproduction command, then a summary. Exits with 1
+ * if a seed failed.
  */
 import { spawnSync } from 'node:child_process';
 import { appendFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { type MessagePort, parentPort } from 'node:worker_threads';
-import { brokenBy, type SourceBug } from '../support/broken-source.ts';
+import { createBugEnv, type SourceBug } from '../support/planted-bug.ts';
 import { type Arguments, parseArguments, USAGE } from './arguments.ts';
 import { BUGS } from './bugs.ts';
-import { carryOut, type Order, type Outcome, runSeeds } from './campaign.ts';
-import { failureText, optionsText, type RunResult } from './run.ts';
+import { type Outcome, runJob, runSeeds, type SeedJob } from './campaign.ts';
+import { formatFailure, formatOptions, type RunResult } from './run.ts';
 import { shrink } from './shrink.ts';
 
 const REGRESSIONS = new URL('./seeds/regressions.txt', import.meta.url);
-/** Failures are shrunk one by one; after so many, they are only told. */
+/** Further failures are reported without shrinking. */
 const SHRUNK_MAX = 3;
 const PROGRESS_MS = 60_000;
 
@@ -24,7 +24,7 @@ class Report {
   readonly #args: Arguments;
   readonly #startedAt = performance.now();
   readonly #sums: Sums = { events: 0, faults: 0, crashes: 0, terms: 0, committed: 0, admitted: 0 };
-  #toldAt = 0;
+  #reportedAt = 0;
   #seeds = 0;
   #failed = 0;
   #different = 0;
@@ -43,12 +43,12 @@ class Report {
     for (const name of Object.keys(this.#sums) as (keyof Sums)[]) this.#sums[name] += result[name];
     if (isSame === false) {
       this.#different += 1;
-      console.log(`seed ${result.options.seed}: two runs differ`);
+      console.log(`seed ${result.options.seed}: the two runs produced different events`);
     }
     if (result.failure !== null) await this.#addFailure(result);
     if (this.#args.seeds === 1) console.log(`event hash ${result.hash}`);
-    if (this.#seconds * 1000 - this.#toldAt < PROGRESS_MS) return;
-    this.#toldAt = this.#seconds * 1000;
+    if (this.#seconds * 1000 - this.#reportedAt < PROGRESS_MS) return;
+    this.#reportedAt = this.#seconds * 1000;
     console.log(`${this.#seeds} of ${this.#args.seeds} seeds, ${this.#seconds.toFixed(0)} s`);
   }
 
@@ -69,17 +69,17 @@ class Report {
   async #addFailure(result: RunResult): Promise<void> {
     this.#failed += 1;
     if (this.#args.isQuick) {
-      console.log(failureText(result));
+      console.log(formatFailure(result));
       // oxlint-disable-next-line unicorn/no-process-exit
       process.exit(1);
     }
-    const doesShrink = this.#shrunk < SHRUNK_MAX;
-    if (doesShrink) this.#shrunk += 1;
-    const smallest = doesShrink ? await shrink(result) : result;
-    console.log(failureText(smallest));
-    if (!this.#args.doesSave || smallest.failure === null) return;
-    const reason = smallest.failure.what.split('\n')[0];
-    appendFileSync(REGRESSIONS, `${optionsText(smallest.options)} # ${reason}\n`);
+    const shouldShrink = this.#shrunk < SHRUNK_MAX;
+    if (shouldShrink) this.#shrunk += 1;
+    const smallest = shouldShrink ? await shrink(result) : result;
+    console.log(formatFailure(smallest));
+    if (!this.#args.shouldSave || smallest.failure === null) return;
+    const reason = smallest.failure.description.split('\n')[0];
+    appendFileSync(REGRESSIONS, `${formatOptions(smallest.options)} # ${reason}\n`);
   }
 }
 
@@ -103,16 +103,16 @@ async function main(): Promise<void> {
   if (!report.isClean) process.exitCode = 1;
 }
 
-/** The same once more, in a process that reads its code with the bug. */
+/** Reruns the command in a process that loads the source with the bug. */
 function runBroken(bug: SourceBug): number {
-  const words = [fileURLToPath(import.meta.url), ...process.argv.slice(2)];
-  const env = { ...process.env, ...brokenBy(bug) };
-  return spawnSync(process.execPath, words, { env, stdio: 'inherit' }).status ?? 1;
+  const args = [fileURLToPath(import.meta.url), ...process.argv.slice(2)];
+  const env = { ...process.env, ...createBugEnv(bug) };
+  return spawnSync(process.execPath, args, { env, stdio: 'inherit' }).status ?? 1;
 }
 
-/** One thread of several: a seed at a time. */
-async function serve(port: MessagePort, order: Order): Promise<void> {
-  const outcome = await carryOut(order);
+/** Runs one seed in a worker thread. */
+async function serve(port: MessagePort, job: SeedJob): Promise<void> {
+  const outcome = await runJob(job);
   // A thread has no origin.
   // oxlint-disable-next-line unicorn/require-post-message-target-origin
   port.postMessage(outcome);
@@ -121,5 +121,5 @@ async function serve(port: MessagePort, order: Order): Promise<void> {
 if (parentPort === null) await main();
 else {
   const port = parentPort;
-  port.on('message', (order: Order) => void serve(port, order));
+  port.on('message', (job: SeedJob) => void serve(port, job));
 }

@@ -1,26 +1,26 @@
 /**
- * Messages between machines: late, out of order, twice or never. Each way of each link can be cut or slow by
- * itself; loss, duplicates and spread are everybody's.
+ * Delays, reorders, duplicates and drops messages. Cuts and latency are per link and direction; the other faults are
+ * global.
  */
 import type { Random } from '../core/quota/support/random.ts';
 import type { EventQueue } from './event-queue.ts';
 import type { Machine } from './machine.ts';
 
-/** A fast network: what a message takes at least, and how much more at most. */
+/** The minimum delay and the jitter of a healthy network. */
 const DELAY_MS_MIN = 0.1;
 const SPREAD_MS = 2;
-/** A copy comes this much later at most. */
+/** The maximum extra delay of a duplicate. */
 const COPY_MS_MAX = 3000;
 
 export class Network {
   readonly #queue: EventQueue;
   readonly #random: Random;
   readonly #machines: number;
-  /** By link: true time until which it is cut, and how slow it is. */
+  /** Per link: the true time until which it is cut, and its extra latency. */
   readonly #cutUntil: Float64Array;
   readonly #lagMs: Float64Array;
   loss = 0;
-  /** Of what leaders send to followers: terms are short then, and their entries on few disks. */
+  /** The loss rate of appends, which leaves short terms with entries on few disks. */
   appendLoss = 0;
   duplicates = 0;
   spreadMs = SPREAD_MS;
@@ -34,7 +34,7 @@ export class Network {
     this.#lagMs = new Float64Array(machines * machines);
   }
 
-  /** `deliver` happens in the process that the machine has then. */
+  /** `deliver` runs in whichever process the machine has on arrival. */
   send(from: Machine, to: Machine, deliver: () => void): void {
     if (from === to) {
       this.#queue.after(0, () => to.run(deliver));
@@ -49,7 +49,7 @@ export class Network {
     const delay = DELAY_MS_MIN + this.#lagMs[link]! + this.#random.next() * this.spreadMs;
     this.#queue.after(delay, () => to.run(deliver));
     if (this.duplicates > 0 && this.#random.isTrue(this.duplicates)) {
-      // Mostly soon, as copies are that a broken connection leaves.
+      // Most duplicates arrive quickly, as after a broken connection.
       const late = this.#random.isTrue(0.7) ? 2 : this.#random.between(0, COPY_MS_MAX);
       this.#queue.after(delay + late, () => to.run(deliver));
     }
@@ -59,20 +59,20 @@ export class Network {
     return this.appendLoss > 0 && this.#random.isTrue(this.appendLoss);
   }
 
-  /** From `from` to `to` nothing is sent for so long. */
+  /** Drops messages from `from` to `to` for `ms`. */
   cut(from: number, to: number, ms: number): void {
     const link = from * this.#machines + to;
     this.#cutUntil[link] = Math.max(this.#cutUntil[link]!, this.#queue.now + ms);
   }
 
-  /** The link takes longer, both ways, until it is set again. */
+  /** Sets the extra latency in both directions. */
   slow(a: number, b: number, lagMs: number): void {
     this.#lagMs[a * this.#machines + b] = lagMs;
     this.#lagMs[b * this.#machines + a] = lagMs;
   }
 
-  /** Messages keep nearly in order again. */
-  calm(): void {
+  /** Restores the default jitter. */
+  resetJitter(): void {
     this.spreadMs = SPREAD_MS;
   }
 
@@ -82,6 +82,6 @@ export class Network {
     this.loss = 0;
     this.appendLoss = 0;
     this.duplicates = 0;
-    this.calm();
+    this.resetJitter();
   }
 }

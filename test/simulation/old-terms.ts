@@ -1,49 +1,49 @@
 /**
- * What one meets by chance once in a year (thesis, figure 3.7): an entry of an older term is on a majority of disks,
- * and is overwritten all the same. Messages between voters are let through so that it comes about:
+ * Filters messages to force figure 3.7 of the Raft thesis, where an old-term entry on a majority is overwritten:
  *
- *   alone      the leader writes entries that nobody else gets, until others have elected another
- *   successor  that one has written its first entry, and is cut off with it; the old leader is elected again
- *   again      it brings its old entries to the others, but none of its new term; then it is cut off
- *   overtaken  who was cut off comes back, with a later term at its log's end than the others have
+ *   1. The leader is isolated with new entries until a successor is elected.
+ *   2. The successor is isolated with its first entry, and the old leader is reelected.
+ *   3. The old leader replicates only its old entries and is isolated again.
+ *   4. The successor returns with a later last term than the others.
  */
 import type { NodeId } from '../../src/core/raft/log-entry.ts';
 import type { Message } from '../../src/core/raft/message.ts';
 
-/** For the old entries to reach the others, and their answers the leader. */
-const AGAIN_MS = 500;
+/** Long enough to replicate and acknowledge the old entries. */
+const REPLICATION_MS = 500;
 
 export class OldTerms {
   readonly #old: NodeId;
   readonly #term: number;
   #successor: NodeId | null = null;
-  #isSuccessorAway = false;
-  #againAt = Infinity;
+  #isSuccessorIsolated = false;
+  #reelectedAt = Infinity;
 
-  /** `old` leads `term`. */
+  /** `old` is the leader of `term`. */
   constructor(old: NodeId, term: number) {
     this.#old = old;
     this.#term = term;
   }
 
-  /** What arrives of a message; null when it is lost. They come in the order in which they are sent. */
-  pass(message: Message, now: number): Message | null {
-    this.#watch(message, now);
+  /** Returns the message to deliver, or null to drop it. Must be called in send order. */
+  filter(message: Message, now: number): Message | null {
+    this.#observe(message, now);
     const { from, to, term, body } = message;
-    const away = this.#isSuccessorAway ? this.#successor : this.#old;
-    if (from === away || to === away) return null;
+    const isolated = this.#isSuccessorIsolated ? this.#successor : this.#old;
+    if (from === isolated || to === isolated) return null;
     if (from !== this.#old || body.kind !== 'append') return message;
-    // As if it had sent no more than these.
+    // Strips the entries of the current term.
     const entries = body.entries.filter((entry) => entry.term < term);
     return { ...message, body: { ...body, entries } };
   }
 
-  #watch({ from, term, body }: Message, now: number): void {
+  #observe({ from, term, body }: Message, now: number): void {
     const isLeading = body.kind === 'append' && term > this.#term;
     if (this.#successor === null && isLeading && from !== this.#old) {
       this.#successor = from;
-      this.#isSuccessorAway = true;
-    } else if (isLeading && from === this.#old) this.#againAt = Math.min(this.#againAt, now);
-    if (now > this.#againAt + AGAIN_MS) this.#isSuccessorAway = false;
+      this.#isSuccessorIsolated = true;
+    } else if (isLeading && from === this.#old)
+      this.#reelectedAt = Math.min(this.#reelectedAt, now);
+    if (now > this.#reelectedAt + REPLICATION_MS) this.#isSuccessorIsolated = false;
   }
 }

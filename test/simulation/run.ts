@@ -1,22 +1,23 @@
-/** One run from its options to its result; whatever it throws is a failure of what is under test. */
-import { type Fault, faultText } from './fault-schedule.ts';
+/** Runs one simulation. Any exception counts as a failure of the code under test. */
+import { type Fault, formatFault } from './fault-schedule.ts';
+import { checkRateAccuracy } from './rate-accuracy.ts';
 import type { SimulationOptions } from './scenario.ts';
 import { Simulation } from './simulation.ts';
 import { Violation } from './violation.ts';
 
 export interface Failure {
-  /** What does not hold: the same for runs that fail alike. */
+  /** The violated invariant, or the error name. */
   readonly invariant: string;
-  readonly what: string;
-  /** A check said it; otherwise something under test threw, which it never may. */
+  readonly description: string;
+  /** False if the code under test threw an exception. */
   readonly isViolation: boolean;
-  /** True time of the run. */
+  /** The true time of the failure. */
   readonly atMs: number;
 }
 
 export interface RunResult {
   readonly options: SimulationOptions;
-  /** Of all that happened. */
+  /** The hash of all events. */
   readonly hash: string;
   readonly failure: Failure | null;
   readonly events: number;
@@ -31,9 +32,11 @@ export async function runOnce(options: SimulationOptions): Promise<RunResult> {
   const simulation = new Simulation(options);
   let failure: Failure | null = null;
   try {
+    // Accuracy does not depend on the faults, so a run with selected faults skips the check.
+    if (options.keep === null) checkRateAccuracy(options.seed);
     await simulation.run();
   } catch (error) {
-    failure = failureOf(error, simulation.queue.now);
+    failure = toFailure(error, simulation.queue.now);
   }
   return {
     options,
@@ -48,36 +51,35 @@ export async function runOnce(options: SimulationOptions): Promise<RunResult> {
   };
 }
 
-/** The faults that a run of these options has. */
-export function faultsOf(options: SimulationOptions): readonly Fault[] {
+export function listFaults(options: SimulationOptions): readonly Fault[] {
   return new Simulation(options).faults;
 }
 
-function failureOf(error: unknown, atMs: number): Failure {
+function toFailure(error: unknown, atMs: number): Failure {
   if (error instanceof Violation) {
     const { invariant, message } = error;
-    return { invariant, what: message, isViolation: true, atMs };
+    return { invariant, description: message, isViolation: true, atMs };
   }
   const { name, stack = '' } = error as Error;
-  return { invariant: name, what: stack, isViolation: false, atMs };
+  return { invariant: name, description: stack, isViolation: false, atMs };
 }
 
-/** What one needs to see a failure again. */
-export function failureText({ options, failure }: RunResult): string {
+/** Formats a failure with the command that reproduces it. */
+export function formatFailure({ options, failure }: RunResult): string {
   if (failure === null) return '';
   const seconds = (failure.atMs / 1000).toFixed(3);
   return [
-    `seed ${options.seed}: ${failure.what} (at ${seconds} s)`,
-    `  npm run sim -- ${optionsText(options)}`,
-    ...faultsOf(options)
+    `seed ${options.seed}: ${failure.description} (at ${seconds} s)`,
+    `  npm run sim -- ${formatOptions(options)}`,
+    ...listFaults(options)
       .filter(({ at }) => at <= failure.atMs)
-      .map(faultText),
+      .map(formatFault),
   ].join('\n');
 }
 
-/** As on the command line, and in the file of regressions. */
-export function optionsText({ seed, hours, bugs, keep }: SimulationOptions): string {
-  const words = [`--seed ${seed} --hours ${hours}`, ...bugs.map((bug) => `--bug ${bug}`)];
-  if (keep !== null) words.push(`--keep ${keep.join(',') || 'none'}`);
-  return words.join(' ');
+/** Formats options for the command line and the regressions file. */
+export function formatOptions({ seed, hours, bugs, keep }: SimulationOptions): string {
+  const args = [`--seed ${seed} --hours ${hours}`, ...bugs.map((bug) => `--bug ${bug}`)];
+  if (keep !== null) args.push(`--keep ${keep.join(',') || 'none'}`);
+  return args.join(' ');
 }

@@ -1,19 +1,19 @@
-/** What a seed says before anything happens: how many machines, which quotas, how much goes wrong. */
+/** Derives a run's machines, quotas and fault intensity from its seed. */
 import type { Quota } from '../../src/core/quota/quota.ts';
 import { Unit } from '../../src/core/rules/unit.ts';
 import { Random } from '../core/quota/support/random.ts';
 import type { ClockSetting } from './machine.ts';
 
 export const HOUR_MS = 3_600_000;
-/** T of Raft: with it three elections fit in a lease. */
+/** The Raft election timeout. Three elections fit in one lease. */
 export const ELECTION_MS = 1000;
 
 export interface SimulationOptions {
   readonly seed: number;
   readonly hours: number;
-  /** TEST ONLY: names of bugs that are switched on. */
+  /** The names of the enabled planted bugs. */
   readonly bugs: readonly string[];
-  /** Which faults of the schedule happen, by their place in it; null is all. */
+  /** The indexes of the scheduled faults to inject, or null for all. */
   readonly keep: readonly number[] | null;
 }
 
@@ -23,24 +23,24 @@ export interface Scenario {
   readonly quotas: ReadonlyMap<string, Quota>;
   /** Mean time between two faults. */
   readonly faultGapMs: number;
-  /** Of Raft: one entry in an append, some, or many. */
+  /** Small values limit a Raft append to one entry. */
   readonly appendBytesMax: number;
-  /** Loss that is always there, but when all is healed. */
+  /** The background loss rate outside calm phases. */
   readonly loss: number;
-  /** The one disk that may be damaged; null is none. */
-  readonly rottenVoter: number | null;
+  /** The only voter whose disk may be corrupted, or null. */
+  readonly corruptibleVoter: number | null;
 }
 
-/** Always there: what is measured when all is healed. */
+/** Every scenario has these resources, which the liveness checks measure. */
 export const MEASURED_RATE = 'rate';
 export const MEASURED_COUNT = 'minute';
 
-const ALWAYS: readonly (readonly [string, Quota])[] = [
+const REQUIRED_QUOTAS: readonly (readonly [string, Quota])[] = [
   [MEASURED_COUNT, { kind: 'count', limit: 3000, unit: Unit.MINUTE }],
   [MEASURED_RATE, { kind: 'rate', limit: 100, unit: Unit.SECOND, burst: 30 }],
 ];
 
-const SOMETIMES: readonly (readonly [string, Quota])[] = [
+const OPTIONAL_QUOTAS: readonly (readonly [string, Quota])[] = [
   ['second', { kind: 'count', limit: 400, unit: Unit.SECOND }],
   ['hour', { kind: 'count', limit: 20_000, unit: Unit.HOUR }],
   ['day', { kind: 'count', limit: 200_000, unit: Unit.DAY }],
@@ -49,7 +49,7 @@ const SOMETIMES: readonly (readonly [string, Quota])[] = [
   ['tiny', { kind: 'count', limit: 5, unit: Unit.MINUTE }],
 ];
 
-/** Independent sources of chance, so that leaving out a fault does not change all the rest. */
+/** Independent random streams, so that removing a fault does not change everything else. */
 const STREAMS = {
   scenario: 1,
   faults: 2,
@@ -59,34 +59,34 @@ const STREAMS = {
   disks: 6,
 } as const;
 
-export function randomOf(seed: number, stream: keyof typeof STREAMS): Random {
+export function createRandom(seed: number, stream: keyof typeof STREAMS): Random {
   const first = new Random((seed * 16 + STREAMS[stream]) >>> 0);
   return new Random(first.between(0, 0xffffffff));
 }
 
-export function scenarioOf(seed: number): Scenario {
-  const random = randomOf(seed, 'scenario');
+export function createScenario(seed: number): Scenario {
+  const random = createRandom(seed, 'scenario');
   const voters = random.pick([1, 3, 3, 3, 3, 3, 5, 5] as const);
   const machines = voters + random.between(1, 3);
-  const clocks = Array.from({ length: machines }, () => clockOf(random));
-  const some = SOMETIMES.filter(() => random.isTrue(0.4));
-  const rottenVoter = voters > 1 && random.isTrue(0.15) ? random.between(0, voters - 1) : null;
+  const clocks = Array.from({ length: machines }, () => drawClock(random));
+  const some = OPTIONAL_QUOTAS.filter(() => random.isTrue(0.4));
+  const corruptibleVoter = voters > 1 && random.isTrue(0.15) ? random.between(0, voters - 1) : null;
   return {
     voters,
     clocks,
-    quotas: new Map([...ALWAYS, ...some]),
+    quotas: new Map([...REQUIRED_QUOTAS, ...some]),
     faultGapMs: random.pick([2000, 4000, 8000, 8000, 20_000]),
     appendBytesMax: random.pick([64, 400, 2048]),
     loss: random.pick([0, 0, 0.001, 0.02]),
-    rottenVoter,
+    corruptibleVoter,
   };
 }
 
-/** What chrony does by default, at most. */
+/** The default maximum slew rate of chrony. */
 export const SLEW_MAX = 0.083_333;
 
-/** As fast or as slow as they come, mostly. */
-function clockOf(random: Random): ClockSetting {
+/** Favors the maximum slew. */
+function drawClock(random: Random): ClockSetting {
   const rate = random.pick([0, SLEW_MAX / 3, SLEW_MAX, SLEW_MAX]);
   const periodMs = random.between(15_000, 60_000);
   return {

@@ -1,17 +1,17 @@
 /**
- * The smallest part of a schedule, as far as can be found in bounded time, with which a run still fails by the
- * same invariant: halves are left out, then quarters, and so on to single faults (ddmin, Zeller 2002).
+ * Minimizes a fault schedule that violates an invariant by removing halves, then quarters, down to single faults
+ * (ddmin, Zeller 2002).
  */
-import { faultsOf, type RunResult, runOnce } from './run.ts';
+import { listFaults, type RunResult, runOnce } from './run.ts';
 
-/** Each run is as long as the failing one at most. */
+/** No run is longer than the failing one. */
 const RUNS_MAX = 150;
 
 export async function shrink(failed: RunResult, runsMax = RUNS_MAX): Promise<RunResult> {
   if (failed.failure === null) return failed;
   const { failure, options } = failed;
   const { atMs, invariant } = failure;
-  const before = faultsOf({ ...options, keep: null })
+  const before = listFaults({ ...options, keep: null })
     .map(({ at }, i) => ({ at, i }))
     .filter(({ at, i }) => at <= atMs && (options.keep?.includes(i) ?? true))
     .map(({ i }) => i);
@@ -27,19 +27,19 @@ export async function shrink(failed: RunResult, runsMax = RUNS_MAX): Promise<Run
     return true;
   };
   if (!(await fails(kept))) return failed;
-  for (let size = Math.ceil(kept.length / 2); size > 0; size = halfOf(size)) {
-    kept = await leaveOut(kept, size, fails);
+  for (let size = Math.ceil(kept.length / 2); size > 0; size = halve(size)) {
+    kept = await removeChunks(kept, size, fails);
   }
   return smallest;
 }
 
-/** 0 after 1. */
-function halfOf(size: number): number {
+/** Returns 0 for a size of 1. */
+function halve(size: number): number {
   return size === 1 ? 0 : Math.ceil(size / 2);
 }
 
-/** Leaves out each part of `size` that is not needed. */
-async function leaveOut(
+/** Removes each chunk of `size` faults that the failure does not need. */
+async function removeChunks(
   kept: number[],
   size: number,
   fails: (keep: number[]) => Promise<boolean>,

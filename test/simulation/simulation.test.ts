@@ -1,43 +1,39 @@
 /**
- * Short runs of the simulation: every invariant holds under every fault, a seed says all that happens, runs that
- * failed once stay mended, and each bug that can be switched on is found. `npm run sim` runs more and longer.
+ * Short simulation runs that check invariants, determinism, past regressions and the planted bugs. `npm run sim` runs
+ * more seeds for longer.
  */
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
-import { brokenBy, type SourceBug } from '../support/broken-source.ts';
-import { parseRegressions, SEEDS_USUAL } from './arguments.ts';
+import { createBugEnv, type SourceBug } from '../support/planted-bug.ts';
+import { deriveSeed, SEED } from '../support/seeded.ts';
+import { DEFAULT_SEEDS, parseRegressions } from './arguments.ts';
 import { BUGS } from './bugs.ts';
-import { CALM_MS, EPOCH_MS, type FaultKind, scheduleOf } from './fault-schedule.ts';
-import { faultsOf, type RunResult, runOnce } from './run.ts';
-import { HOUR_MS, type SimulationOptions, scenarioOf } from './scenario.ts';
+import { CALM_MS, createSchedule, EPOCH_MS, type FaultKind } from './fault-schedule.ts';
+import { listFaults, runOnce } from './run.ts';
+import { createScenario, HOUR_MS, type SimulationOptions } from './scenario.ts';
 
-/** Faults, and a calm end. */
+/** One fault phase and one calm phase. */
 const ONE_EPOCH = EPOCH_MS / HOUR_MS;
-/** On a machine that does much else. */
+/** Allows for a busy machine. */
 const TEST_MS_MAX = 120_000;
 const MAIN = fileURLToPath(new URL('./main.ts', import.meta.url));
 const REGRESSIONS = new URL('./seeds/regressions.txt', import.meta.url);
 
-function optionsOf(seed: number): SimulationOptions {
+function createOptions(seed: number): SimulationOptions {
   return { seed, hours: ONE_EPOCH, bugs: [], keep: null };
 }
 
-const usual = new Map<number, Promise<RunResult>>();
-
-/** A usual seed, which is run once for all tests that ask for it. */
-function runUsual(seed: number): Promise<RunResult> {
-  const result = usual.get(seed) ?? runOnce(optionsOf(seed));
-  usual.set(seed, result);
-  return result;
-}
+/** `npm run test:seeds` runs more seeds. Seeds 2, 3 and 4 have three voters, five voters and one voter. */
+const SEEDS =
+  SEED === 1 ? [2, 3, 4] : Array.from({ length: DEFAULT_SEEDS }, (_, i) => deriveSeed(i + 1));
 
 describe('every invariant holds', () => {
-  test.each(Array.from({ length: SEEDS_USUAL }, (_, i) => i + 1))(
-    'under the faults of seed %i, and all is well when they are over',
+  test.each(SEEDS)(
+    'under the faults of seed %i and after recovery',
     async (seed) => {
-      const { failure, committed, admitted } = await runUsual(seed);
+      const { failure, committed, admitted } = await runOnce(createOptions(seed));
       expect(failure).toBeNull();
       expect(committed).toBeGreaterThan(100);
       expect(admitted).toBeGreaterThan(1000);
@@ -47,7 +43,7 @@ describe('every invariant holds', () => {
 
   const regressions = parseRegressions(readFileSync(REGRESSIONS, 'utf8'));
   test(
-    `in ${regressions.length} runs that failed once`,
+    `in ${regressions.length} regression runs`,
     async () => {
       for (const options of regressions) expect((await runOnce(options)).failure).toBeNull();
     },
@@ -55,27 +51,24 @@ describe('every invariant holds', () => {
   );
 });
 
-describe('a seed says all that happens', () => {
-  test('the same seed gives the same event hash, another seed another', async () => {
-    const [one, other] = [await runUsual(7), await runUsual(4)];
-    const again = await runOnce(optionsOf(7));
-    expect(again.hash).toBe(one.hash);
-    expect(again.events).toBe(one.events);
-    expect(other.hash).not.toBe(one.hash);
+describe('determinism', () => {
+  test('produces the same event hash only for the same seed and faults', async () => {
+    // This leaves 30 s for faults.
+    const options = { ...createOptions(7), hours: 0.05 };
+    const keep = listFaults(options).map((_, i) => i);
+    const first = await runOnce({ ...options, keep });
+    expect(await runOnce({ ...options, keep })).toEqual(first);
+    const less = await runOnce({ ...options, keep: keep.slice(1) });
+    expect(less.faults).toBe(first.faults - 1);
+    expect(less.hash).not.toBe(first.hash);
+    const short = { ...options, hours: 0.002, keep: [] };
+    expect((await runOnce({ ...short, seed: 4 })).hash).not.toBe((await runOnce(short)).hash);
   });
 
-  test('without one fault, what happens is something else', async () => {
-    const faults = faultsOf(optionsOf(7));
-    const keep = faults.map((_, i) => i).slice(1);
-    const [all, less] = [await runUsual(7), await runOnce({ ...optionsOf(7), keep })];
-    expect(less.faults).toBe(all.faults - 1);
-    expect(less.hash).not.toBe(all.hash);
-  });
-
-  test('schedules have every kind of fault, and none that lasts into the calm', () => {
+  test('schedules every kind of fault and none during the calm phase', () => {
     const kinds = new Set<FaultKind>();
     for (let seed = 0; seed < 50; seed += 1) {
-      for (const { at, ms, kind } of scheduleOf(seed, scenarioOf(seed), HOUR_MS)) {
+      for (const { at, ms, kind } of createSchedule(seed, createScenario(seed), HOUR_MS)) {
         kinds.add(kind);
         expect((at % EPOCH_MS) + ms).toBeLessThanOrEqual(EPOCH_MS - CALM_MS);
       }
@@ -84,32 +77,40 @@ describe('a seed says all that happens', () => {
   });
 });
 
-describe('a rule that is broken is found', () => {
-  /** Which of the usual seeds is known to find it, where that is not the first: it is tried before all of them. */
+describe('detects the planted bug', () => {
+  /** The seed that detects each bug early, if that is not seed 1. After a change in the code, other seeds may have to. */
   const FOUND_BY: Readonly<Record<string, number>> = {
-    'vote-twice': 7,
-    'forgotten-vote': 5,
-    'vote-for-a-shorter-log': 3,
+    'vote-twice': 21,
+    'forgotten-vote': 11,
+    'vote-for-a-shorter-log': 5,
     'commit-older-terms': 7,
+    'vote-after-a-lost-disk': 2,
+    'no-drift-margin': 11,
+    'report-twice': 2,
     'lease-from-receipt': 6,
-    'time-never-goes-back': 6,
+    'sleep-unnoticed': 3,
+    'spend-after-the-window': 2,
+    'change-sent-once': 6,
+    'time-never-goes-back': 114,
     'failed-sync-ignored': 5,
+    'changed-list-accepted': 2,
   };
+  /** Only the calm phase reveals these bugs, so their runs are shortened to reach it early. */
+  const HOURS: Readonly<Record<string, number>> = { 'time-never-goes-back': 0.05 };
   const FOUND = /^seed \d+: /;
 
-  /** The usual seeds, as `npm run sim` takes them, or one. */
-  function run(bug: string, ...seed: readonly string[]): string {
-    const words = [MAIN, '--quick', '--bug', bug, ...seed];
-    const env = { ...process.env, ...brokenBy(BUGS[bug] as SourceBug) };
-    return spawnSync(process.execPath, words, { encoding: 'utf8', env, timeout: TEST_MS_MAX })
+  function run(bug: string, options: string): string {
+    const args = [MAIN, '--quick', '--bug', bug, ...options.split(' ')];
+    const env = { ...process.env, ...createBugEnv(BUGS[bug] as SourceBug) };
+    return spawnSync(process.execPath, args, { encoding: 'utf8', env, timeout: TEST_MS_MAX })
       .stdout;
   }
 
   test.each(Object.keys(BUGS))(
     '%s',
     (bug) => {
-      const said = run(bug, '--seed', String(FOUND_BY[bug] ?? 1));
-      expect(FOUND.test(said) ? said : run(bug)).toMatch(FOUND);
+      const output = run(bug, `--seed ${FOUND_BY[bug] ?? 1} --hours ${HOURS[bug] ?? ONE_EPOCH}`);
+      expect(FOUND.test(output) ? output : run(bug, '--seeds 30')).toMatch(FOUND);
     },
     TEST_MS_MAX,
   );

@@ -1,11 +1,11 @@
 /**
- * One run: machines, voters and replicas on one queue of events, faults by schedule, and every check. A seed
- * says all that happens; nothing here reads a clock or draws chance from elsewhere.
+ * One run: machines, voters, replicas, faults and checks on one event queue. The seed determines everything, so nothing
+ * here may use a real clock or unseeded randomness.
  */
 import type { LeaseRequest } from '../../src/core/quota/message.ts';
 import { QUOTA_DEFAULTS, type QuotaOptions } from '../../src/core/quota/options.ts';
 import type { Quota } from '../../src/core/quota/quota.ts';
-import type { Standing } from '../../src/core/raft/founding.ts';
+import type { Standing } from '../../src/core/raft/cluster-bootstrap.ts';
 import type { NodeId } from '../../src/core/raft/log-entry.ts';
 import type { Message } from '../../src/core/raft/message.ts';
 import type { RaftLimits, RaftOptions } from '../../src/core/raft/options.ts';
@@ -15,32 +15,32 @@ import { LeaseChecks } from './checks/lease-checks.ts';
 import { LedgerChecks } from './checks/ledger-checks.ts';
 import { LivenessChecks } from './checks/liveness-checks.ts';
 import { RaftChecks } from './checks/raft-checks.ts';
+import type { SimulationContext } from './context.ts';
 import { EventHash } from './event-hash.ts';
 import { EventQueue } from './event-queue.ts';
-import { CALM_MS, EPOCH_MS, type Fault, scheduleOf } from './fault-schedule.ts';
-import { inflict } from './faults.ts';
+import { CALM_MS, createSchedule, EPOCH_MS, type Fault } from './fault-schedule.ts';
+import { injectFault } from './faults.ts';
 import { Machine } from './machine.ts';
 import { Network } from './network.ts';
 import type { OldTerms } from './old-terms.ts';
 import { Replica } from './replica.ts';
 import {
+  createRandom,
+  createScenario,
   ELECTION_MS,
   HOUR_MS,
-  randomOf,
   type Scenario,
   type SimulationOptions,
-  scenarioOf,
 } from './scenario.ts';
-import type { Stage } from './stage.ts';
 import { type Reply, Voter } from './voter.ts';
 
-/** A voter that failed is noticed after this, and its process is away for this long then. */
+/** The time to notice a failed voter, and the downtime of its restart. */
 const FAILED_MS = 4000;
 const RESTART_MS = 1500;
-/** A replica that left comes back after this at most. */
-const AWAY_MS_MAX = 60_000;
+/** The maximum time before a replica that left rejoins. */
+const REJOIN_MS_MAX = 60_000;
 
-export class Simulation implements Stage {
+export class Simulation implements SimulationContext {
   readonly scenario: Scenario;
   readonly faults: readonly Fault[];
   readonly queue = new EventQueue();
@@ -65,17 +65,17 @@ export class Simulation implements Stage {
   crashes = 0;
 
   constructor({ seed, hours, keep }: SimulationOptions) {
-    this.scenario = scenarioOf(seed);
+    this.scenario = createScenario(seed);
     this.#durationMs = hours * HOUR_MS;
-    const all = scheduleOf(seed, this.scenario, this.#durationMs);
+    const all = createSchedule(seed, this.scenario, this.#durationMs);
     this.faults = keep === null ? all : all.filter((_, i) => keep.includes(i));
     this.quotaOptions = QUOTA_DEFAULTS;
     this.quotas = new Map(this.scenario.quotas);
-    this.machineRandom = randomOf(seed, 'machines');
-    this.workRandom = randomOf(seed, 'workload');
-    this.diskRandom = randomOf(seed, 'disks');
+    this.machineRandom = createRandom(seed, 'machines');
+    this.workRandom = createRandom(seed, 'workload');
+    this.diskRandom = createRandom(seed, 'disks');
     const { clocks, voters } = this.scenario;
-    this.network = new Network(this.queue, randomOf(seed, 'network'), clocks.length);
+    this.network = new Network(this.queue, createRandom(seed, 'network'), clocks.length);
     this.machines = clocks.map((clock, index) => new Machine(this.queue, index, clock));
     this.ledgerChecks = new LedgerChecks((command, outcome) => {
       this.#oracle.applied(this.queue.now, command, outcome);
@@ -97,7 +97,7 @@ export class Simulation implements Stage {
     this.#liveness = new LivenessChecks(this, this.quotaOptions, ELECTION_MS);
   }
 
-  /** Rejects with a Violation at the first event after which something does not hold. */
+  /** Rejects with a Violation at the first event that breaks an invariant. */
   async run(): Promise<void> {
     this.#plan();
     for (;;) {
@@ -114,8 +114,8 @@ export class Simulation implements Stage {
     return this.replicas.reduce((sum, { holder }) => sum + (holder === null ? 0 : 1), 0);
   }
 
-  raftOptions(id: NodeId, incarnation: number, loose: RaftLimits): RaftOptions {
-    const limits = { ...loose, appendBytesMax: this.scenario.appendBytesMax };
+  raftOptions(id: NodeId, incarnation: number, baseLimits: RaftLimits): RaftOptions {
+    const limits = { ...baseLimits, appendBytesMax: this.scenario.appendBytesMax };
     const voters = this.voters.map((voter) => voter.id);
     const electionTimeoutMs = ELECTION_MS;
     return { id, clusterId: 'sim', incarnation, voters, electionTimeoutMs, limits };
@@ -123,7 +123,7 @@ export class Simulation implements Stage {
 
   sendRaft(from: Voter, message: Message): void {
     const to = this.voters.find(({ id }) => id === message.to)!;
-    const passed = this.oldTerms === null ? message : this.oldTerms.pass(message, this.queue.now);
+    const passed = this.oldTerms === null ? message : this.oldTerms.filter(message, this.queue.now);
     if (passed === null) return;
     const isOther = this.queue.now < from.otherVersionUntil;
     const sent = isOther ? { ...passed, version: passed.version + 1 } : passed;
@@ -139,8 +139,8 @@ export class Simulation implements Stage {
     this.network.send(from.machine, voter.machine, () => {
       if (voter.node === null) return;
       const { wall } = voter.machine.moment;
-      const { own } = voter.founding;
-      this.network.send(voter.machine, from.machine, () => receive(wall, own));
+      const { standing } = voter.bootstrap;
+      this.network.send(voter.machine, from.machine, () => receive(wall, standing));
     });
   }
 
@@ -168,7 +168,7 @@ export class Simulation implements Stage {
   hasLeft(replica: Replica): void {
     replica.stop();
     const { machine } = replica;
-    this.queue.after(this.workRandom.next() * AWAY_MS_MAX, () =>
+    this.queue.after(this.workRandom.next() * REJOIN_MS_MAX, () =>
       machine.run(() => {
         if (replica.holder === null) replica.start();
       }),
@@ -180,7 +180,7 @@ export class Simulation implements Stage {
     this.#restartLater(voter.machine);
   }
 
-  /** `whileDown` happens to its disk before it is started again. */
+  /** `whileDown` runs before the restart, for example to damage the disk. */
   async crash(
     machine: Machine,
     isPowerCut: boolean,
@@ -191,36 +191,36 @@ export class Simulation implements Stage {
     this.crashes += 1;
     machine.wake();
     machine.isUp = false;
-    machine.life += 1;
+    machine.generation += 1;
     this.replicas[machine.index]!.stop();
     await this.voters[machine.index]?.crash(isPowerCut);
     whileDown?.();
     this.queue.after(downMs, () => this.#start(machine));
   }
 
-  /** A voter whose disk cannot be used is no voter; its process holds leases all the same. */
+  /** A process with an unusable disk does not vote but still holds leases. */
   async #start(machine: Machine): Promise<void> {
     if (machine.isUp) return;
     machine.isUp = true;
-    machine.life += 1;
+    machine.generation += 1;
     const voter = this.voters[machine.index];
-    const isWell = voter === undefined || voter.isLost || (await voter.start());
+    const isHealthy = voter === undefined || voter.isLost || (await voter.start());
     this.replicas[machine.index]!.start();
-    if (isWell) return;
+    if (isHealthy) return;
     await voter.crash(false);
     if (!voter.isLost) this.#restartLater(machine);
   }
 
-  /** Somebody looks at it, and starts the process again. */
+  /** Simulates an operator restarting the process. */
   #restartLater(machine: Machine): void {
-    const { life } = machine;
+    const { generation } = machine;
     this.queue.after(FAILED_MS, () => {
-      const isSame = machine.life === life;
+      const isSame = machine.generation === generation;
       return isSame ? this.crash(machine, false, RESTART_MS) : undefined;
     });
   }
 
-  /** New rules, at every replica at once; the leader hears of them by its requests. */
+  /** Changes the limits on every replica. The leader learns them from lease requests. */
   setQuotas(change: (quota: Quota) => Quota): void {
     for (const [resource, first] of this.scenario.quotas) {
       this.quotas.set(resource, change(first));
@@ -230,15 +230,15 @@ export class Simulation implements Stage {
 
   #plan(): void {
     for (const machine of this.machines) this.queue.at(0, () => this.#start(machine));
-    for (const fault of this.faults) this.queue.at(fault.at, () => inflict(this, fault));
+    for (const fault of this.faults) this.queue.at(fault.at, () => injectFault(this, fault));
     for (let begin = 0; begin < this.#durationMs; begin += EPOCH_MS) {
       const end = Math.min(begin + EPOCH_MS, this.#durationMs);
-      this.queue.at(begin, () => this.#trouble());
+      this.queue.at(begin, () => this.#beginFaultPhase());
       if (end - begin > CALM_MS) this.queue.at(end - CALM_MS, () => this.#heal(end));
     }
   }
 
-  #trouble(): void {
+  #beginFaultPhase(): void {
     this.isMeasured = false;
     this.network.loss = this.scenario.loss;
   }
@@ -248,7 +248,7 @@ export class Simulation implements Stage {
     this.oldTerms = null;
     for (const machine of this.machines) {
       machine.wake();
-      // One that has asked for nothing since would stall amid the calm.
+      // A pending stall would otherwise start during the calm phase.
       machine.stallAfterRequestMs = 0;
       machine.correctWall();
     }

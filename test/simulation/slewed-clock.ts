@@ -1,16 +1,15 @@
 /**
- * Both clocks of one machine, against true time. A time service keeps them near it by letting them run fast for a
- * while, and then as slow: the monotonic one, too. The wall clock may also be set. While the machine sleeps the
- * monotonic clock stands still; while it is paused by its host, both do.
+ * A machine's monotonic and wall clocks. Slewing makes both run alternately fast and slow, and the wall clock can also
+ * jump. A suspend stops the monotonic clock, and a host pause stops both.
  */
 import type { Moment } from '../../src/core/quota/lease-clock.ts';
 
 const EPOCH = 1_700_000_000_000;
 
 export interface Slew {
-  /** Of true time, by how much they run fast or slow. 0..1. */
+  /** The deviation from true time, from 0 to 1. */
   readonly rate: number;
-  /** How long each way. */
+  /** The duration of each fast or slow phase. */
   readonly periodMs: number;
   readonly phaseMs: number;
 }
@@ -19,10 +18,10 @@ export class SlewedClock {
   readonly #slew: Slew;
   readonly #start: number;
   #wallOff: number;
-  /** What each clock missed, by itself. */
+  /** The time that each clock lost while stopped. */
   #atMissed = 0;
   #wallMissed = 0;
-  #still: { readonly since: number; readonly isWallStill: boolean } | null = null;
+  #stopped: { readonly since: number; readonly isWallStopped: boolean } | null = null;
 
   constructor(slew: Slew, start: number, wallOff: number) {
     this.#slew = slew;
@@ -31,25 +30,25 @@ export class SlewedClock {
   }
 
   at(trueMs: number): Moment {
-    const shown = this.#shown(trueMs);
-    const still = this.#still === null ? 0 : shown - this.#still.since;
-    const wallStill = this.#still?.isWallStill === true ? still : 0;
-    const at = this.#start + shown - this.#atMissed - still;
-    return { at, wall: EPOCH + this.#wallOff + shown - this.#wallMissed - wallStill };
+    const slewed = this.#computeSlewed(trueMs);
+    const stoppedMs = this.#stopped === null ? 0 : slewed - this.#stopped.since;
+    const wallStoppedMs = this.#stopped?.isWallStopped === true ? stoppedMs : 0;
+    const at = this.#start + slewed - this.#atMissed - stoppedMs;
+    return { at, wall: EPOCH + this.#wallOff + slewed - this.#wallMissed - wallStoppedMs };
   }
 
-  /** True milliseconds from `trueMs` on until the monotonic clock has gone on by `ms`. */
-  trueMsFor(ms: number, trueMs: number): number {
+  /** Returns the true duration, from `trueMs`, in which the monotonic clock advances by `ms`. */
+  toTrueDuration(ms: number, trueMs: number): number {
     const { rate, periodMs, phaseMs } = this.#slew;
     let [left, now] = [ms, trueMs];
     for (;;) {
       const into = (now + phaseMs) % (2 * periodMs);
       const isFast = into < periodMs;
       const pace = isFast ? 1 + rate : 1 - rate;
-      const room = (isFast ? periodMs : 2 * periodMs) - into;
-      if (left <= room * pace) return now + left / pace - trueMs;
-      left -= room * pace;
-      now += room;
+      const phaseLeftMs = (isFast ? periodMs : 2 * periodMs) - into;
+      if (left <= phaseLeftMs * pace) return now + left / pace - trueMs;
+      left -= phaseLeftMs * pace;
+      now += phaseLeftMs;
     }
   }
 
@@ -57,20 +56,20 @@ export class SlewedClock {
     this.#wallOff += byMs;
   }
 
-  stop(trueMs: number, isWallStill: boolean): void {
-    this.#still ??= { since: this.#shown(trueMs), isWallStill };
+  stop(trueMs: number, isWallStopped: boolean): void {
+    this.#stopped ??= { since: this.#computeSlewed(trueMs), isWallStopped };
   }
 
-  goOn(trueMs: number): void {
-    if (this.#still === null) return;
-    const missed = this.#shown(trueMs) - this.#still.since;
+  resume(trueMs: number): void {
+    if (this.#stopped === null) return;
+    const missed = this.#computeSlewed(trueMs) - this.#stopped.since;
     this.#atMissed += missed;
-    if (this.#still.isWallStill) this.#wallMissed += missed;
-    this.#still = null;
+    if (this.#stopped.isWallStopped) this.#wallMissed += missed;
+    this.#stopped = null;
   }
 
-  /** True time, and how far they are ahead of it by the slewing. */
-  #shown(trueMs: number): number {
+  /** Returns true time plus the slew offset. */
+  #computeSlewed(trueMs: number): number {
     const { rate, periodMs, phaseMs } = this.#slew;
     const into = (trueMs + phaseMs) % (2 * periodMs);
     return trueMs + rate * (into < periodMs ? into : 2 * periodMs - into);

@@ -1,7 +1,6 @@
 /**
- * A voter's real storage over a disk in memory. Its promises need no other thread: what it does for one call is
- * done between two events, at the time when a disk would have finished. So a run stays in one order, and a
- * crash comes before a call, after it, or (by the disk's own chance) in the middle.
+ * A voter's real storage on an in-memory disk. Each call runs between two events, at its simulated completion time,
+ * which keeps runs deterministic. A crash can come before, during or after a call.
  */
 import type { Persist } from '../../src/core/raft/effect.ts';
 import type { LogIndex } from '../../src/core/raft/log-entry.ts';
@@ -12,12 +11,12 @@ import type { EventQueue } from './event-queue.ts';
 import type { Machine } from './machine.ts';
 import { violated } from './violation.ts';
 
-/** So small that a run sees many segments. */
+/** Small enough that a run uses many segments. */
 const BOUNDS = { segmentBytesMax: 4096 };
-/** A good disk: a sync takes this long. */
+/** The sync latency of a healthy disk. */
 const SYNC_MS_MIN = 0.5;
 const SYNC_MS_SPREAD = 3;
-/** A crash comes within so many operations of a call that is under way, or behind it. */
+/** A crash interrupts a pending call within this many disk operations. */
 const CRASH_OPERATIONS_MAX = 6;
 
 export type DiskJob =
@@ -27,9 +26,9 @@ export type DiskJob =
 export interface DiskOwner {
   readonly id: string;
   readonly machine: Machine;
-  isDone(job: DiskJob): void;
-  /** The disk said no: the voter must not go on. */
-  hasFailed(error: unknown): Promise<void>;
+  onJobDone(job: DiskJob): void;
+  /** Called on a disk error. The voter must stop. */
+  onDiskFailure(error: unknown): Promise<void>;
 }
 
 export class VoterDisk {
@@ -49,17 +48,16 @@ export class VoterDisk {
     this.#disk = this.#newDisk();
   }
 
-  /** `voters`: as its settings name them. */
+  /** `voters` is the configured voter list. */
   async open(voters: readonly string[]): Promise<OpenedStorage> {
     const disk = this.#disk.attach();
-    const options = { clusterId: 'sim', nodeId: this.#owner.id, voters, bounds: BOUNDS, disk };
+    const options = { clusterId: 'sim', nodeId: this.#owner.id, voters, limits: BOUNDS, disk };
     const opened = await RaftStorage.open('/voter', options);
     this.#storage = opened.storage;
     return opened;
   }
 
-  /** The persist that is out, if one is. */
-  get underWay(): Persist | null {
+  get pendingWrite(): Persist | null {
     const job = this.#jobs.find(({ kind }) => kind === 'persist');
     return job?.kind === 'persist' ? job.effect : null;
   }
@@ -69,13 +67,13 @@ export class VoterDisk {
     if (this.#jobs.length === 1) this.#begin();
   }
 
-  /** `isPowerCut`: the machine stops, not only the process. */
+  /** A power cut also loses unsynced writes. */
   async crash(isPowerCut: boolean): Promise<void> {
     const [job] = this.#jobs;
     this.#jobs = [];
-    if (job !== undefined && this.#random.isTrue(0.7)) await this.#doInPart(job);
+    if (job !== undefined && this.#random.isTrue(0.7)) await this.#executePartially(job);
     if (isPowerCut) this.#disk.powerCut();
-    else this.#disk.killed();
+    else this.#disk.restartProcess();
     this.#plan();
     this.#storage = null;
   }
@@ -84,24 +82,24 @@ export class VoterDisk {
     this.#failsNextSync = true;
   }
 
-  /** What a sync takes beyond the usual. */
+  /** Sets the extra sync latency. */
   slowBy(ms: number): void {
     this.#slowMs = ms;
   }
 
-  /** No more than `bytes` can be written. */
+  /** Leaves only `bytes` of free space. */
   fill(bytes: number): void {
     const { names } = this.#disk;
-    const used = names.reduce((sum, name) => sum + this.#disk.bytesOf(name).length, 0);
+    const used = names.reduce((sum, name) => sum + this.#disk.readBytes(name).length, 0);
     this.#disk.capacityBytes = used + bytes;
   }
 
-  /** A bit of some file turns. */
+  /** Flips a bit in a random file. */
   rot(): void {
     const { names } = this.#disk;
     const name = this.#random.pick(names);
-    const size = this.#disk.bytesOf(name).length;
-    if (size > 0) this.#disk.rot(name, this.#random.between(0, size - 1));
+    const size = this.#disk.readBytes(name).length;
+    if (size > 0) this.#disk.flipBit(name, this.#random.between(0, size - 1));
   }
 
   wipe(): void {
@@ -131,36 +129,36 @@ export class VoterDisk {
   #begin(): void {
     const ms = SYNC_MS_MIN + this.#random.next() * SYNC_MS_SPREAD + this.#slowMs;
     const { machine } = this.#owner;
-    const { life } = machine;
-    this.#queue.after(ms, () => machine.run(() => this.#finish(), life));
+    const { generation } = machine;
+    this.#queue.after(ms, () => machine.run(() => this.#finish(), generation));
   }
 
   async #finish(): Promise<void> {
     const job = this.#jobs[0]!;
-    const wasToFail = this.#failsNextSync;
+    const wasFailureArmed = this.#failsNextSync;
     try {
-      await this.#do(job);
+      await this.#execute(job);
     } catch (error) {
-      await this.#owner.hasFailed(error);
+      await this.#owner.onDiskFailure(error);
       return;
     }
-    // Whether a power cut would show it is a matter of luck: later writes mend most sectors.
-    if (wasToFail && !this.#failsNextSync) {
-      violated('storage', `${this.#owner.id} goes on after a sync that failed`);
+    // A power cut might not reveal this, because later writes repair most sectors.
+    if (wasFailureArmed && !this.#failsNextSync) {
+      violated('storage', `${this.#owner.id} continued after a failed sync`);
     }
     this.#jobs.shift();
     if (this.#jobs.length > 0) this.#begin();
-    this.#owner.isDone(job);
+    this.#owner.onJobDone(job);
   }
 
-  #do(job: DiskJob): Promise<void> {
+  #execute(job: DiskJob): Promise<void> {
     const storage = this.#storage!;
     return job.kind === 'persist' ? storage.persist(job.effect) : storage.compact(job.through);
   }
 
-  async #doInPart(job: DiskJob): Promise<void> {
+  async #executePartially(job: DiskJob): Promise<void> {
     const last = this.#disk.operations + this.#random.between(1, CRASH_OPERATIONS_MAX);
     this.#disk.plan = () => (this.#disk.operations === last ? 'crash' : null);
-    await this.#do(job).catch(() => undefined);
+    await this.#execute(job).catch(() => undefined);
   }
 }

@@ -1,13 +1,10 @@
-/**
- * A server that runs as a child process of a test: its output is kept for error messages, its end can
- * be awaited, and it never outlives the test process.
- */
+/** A child process of a test. Its output is captured for error messages, and it never outlives the test process. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { EVENT_MS_MAX, pause } from './waiting.ts';
 
 export { EVENT_MS_MAX, pause, until } from './waiting.ts';
 
-/** Output kept per child: enough for a whole test's log, bounded in case a child runs wild. */
+/** Large enough for a whole test's log. */
 const OUTPUT_BYTES_MAX = 4_000_000;
 
 export interface Exit {
@@ -18,18 +15,18 @@ export interface Exit {
 export interface ChildOptions {
   readonly command: readonly string[];
   readonly env: NodeJS.ProcessEnv;
-  /** That of the tests when absent. */
+  /** Defaults to the working directory of the tests. */
   readonly cwd?: string;
 }
 
-const alive = new Set<ChildProcess>();
-process.on('exit', endChildren);
-// So vitest ends the process of a test that timed out: by itself that is no 'exit'.
+const running = new Set<ChildProcess>();
+process.on('exit', killChildren);
+// Vitest stops a timed-out test process with SIGTERM, which does not emit 'exit' by default.
 process.once('SIGTERM', () => process.exit());
 
-/** Ends what a test left behind that ran out of time. */
-export function endChildren(): void {
-  for (const child of alive) child.kill('SIGKILL');
+/** Kills the processes that a timed-out test left behind. */
+export function killChildren(): void {
+  for (const child of running) child.kill('SIGKILL');
 }
 
 export class Child {
@@ -37,7 +34,7 @@ export class Child {
   readonly #name: string;
   #output = '';
   #exit: Exit | null = null;
-  /** Resolves when the process has ended and its output is complete. */
+  /** Resolves when the process has exited and its output is complete. */
   readonly exited: Promise<Exit>;
 
   constructor(options: ChildOptions) {
@@ -45,22 +42,22 @@ export class Child {
     this.#name = file.split('/').at(-1) as string;
     const { env, cwd } = options;
     this.#process = spawn(file, args, { env, cwd, stdio: ['ignore', 'pipe', 'pipe'] });
-    alive.add(this.#process);
+    running.add(this.#process);
     for (const stream of [this.#process.stdout, this.#process.stderr]) {
       stream?.setEncoding('utf8').on('data', (text: string) => {
         if (this.#output.length < OUTPUT_BYTES_MAX) this.#output += text;
       });
     }
     this.exited = new Promise((resolve) => {
-      const ended = (code: number | null, signal: NodeJS.Signals | null): void => {
-        alive.delete(this.#process);
+      const onExit = (code: number | null, signal: NodeJS.Signals | null): void => {
+        running.delete(this.#process);
         this.#exit = { code, signal };
         resolve(this.#exit);
       };
-      this.#process.once('close', ended);
+      this.#process.once('close', onExit);
       this.#process.once('error', (error) => {
         this.#output += String(error);
-        ended(null, null);
+        onExit(null, null);
       });
     });
   }
@@ -69,12 +66,12 @@ export class Child {
     return this.#process.pid as number;
   }
 
-  /** What it wrote to both streams so far. */
+  /** The combined stdout and stderr so far. */
   get output(): string {
     return this.#output;
   }
 
-  /** Reads nothing more of what it writes, and closes the pipes. */
+  /** Closes the stdout and stderr pipes. */
   closeLog(): void {
     this.#process.stdout?.destroy();
     this.#process.stderr?.destroy();
@@ -84,30 +81,31 @@ export class Child {
     this.#process.kill(signal);
   }
 
-  /** Polls `isReady` until it holds. Rejects when the process ends first, or after `deadlineMs`. */
+  /** Polls until `isReady` returns true. Rejects if the process exits first, or after `deadlineMs`. */
   async ready(isReady: () => Promise<boolean>, deadlineMs = EVENT_MS_MAX): Promise<void> {
-    const giveUpAt = performance.now() + deadlineMs;
+    const deadline = performance.now() + deadlineMs;
     while (!(await isReady().catch(() => false))) {
-      if (this.#exit !== null) throw this.#failure(`ended with ${JSON.stringify(this.#exit)}`);
-      if (performance.now() > giveUpAt) throw this.#failure(`was not ready in ${deadlineMs} ms`);
+      if (this.#exit !== null) throw this.#createError(`exited with ${JSON.stringify(this.#exit)}`);
+      if (performance.now() > deadline)
+        throw this.#createError(`was not ready in ${deadlineMs} ms`);
       await pause(20);
     }
   }
 
-  /** Sends `signal` and awaits the end; after `deadlineMs` ends it by force and rejects. */
+  /** Sends `signal` and waits for the process to exit. After `deadlineMs`, kills it and rejects. */
   async stop(signal: NodeJS.Signals = 'SIGTERM', deadlineMs = EVENT_MS_MAX): Promise<Exit> {
     if (this.#exit !== null) return this.#exit;
     this.#process.kill(signal);
-    const late = setTimeout(() => this.#process.kill('SIGKILL'), deadlineMs);
+    const killTimer = setTimeout(() => this.#process.kill('SIGKILL'), deadlineMs);
     const exit = await this.exited;
-    clearTimeout(late);
+    clearTimeout(killTimer);
     if (exit.signal === 'SIGKILL' && signal !== 'SIGKILL') {
-      throw this.#failure(`did not stop on ${signal} in ${deadlineMs} ms`);
+      throw this.#createError(`did not stop on ${signal} in ${deadlineMs} ms`);
     }
     return exit;
   }
 
-  #failure(what: string): Error {
-    return new Error(`${this.#name} ${what}; it wrote:\n${this.#output.slice(-4_000)}`);
+  #createError(problem: string): Error {
+    return new Error(`${this.#name} ${problem}; output:\n${this.#output.slice(-4_000)}`);
   }
 }

@@ -1,9 +1,8 @@
 import type { HeaderField } from '../../src/wire/http2/hpack/header-field.ts';
 
 /**
- * The fields of one header block, up to a bound on their total size. Beyond it fields are only
- * measured: an index of one byte may name a field of thousands, so a small block can ask for a huge
- * list ("HPACK bomb"), and it must still be read to its end to keep the tables in step.
+ * Collects the fields of one header block, up to a total size. Further fields are only measured, because a small block
+ * can expand to a huge list (an HPACK bomb) and must still be decoded completely to keep the tables in sync.
  */
 export class FieldList {
   readonly fields: HeaderField[] = [];

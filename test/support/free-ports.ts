@@ -1,14 +1,12 @@
 /**
- * Ports for servers that cannot be asked to pick their own. They lie below the range that the system
- * gives to outgoing connections, and each test worker takes from a part of its own, counting up from a
- * random start: two workers, or two servers of one worker, do not meet on the same port.
+ * Allocates ports for servers that cannot pick their own. The ports are below the ephemeral range. Each test worker
+ * counts up from a random start in its own range, so allocations do not collide.
  */
 import { createServer } from 'node:net';
 
-const FIRST = 12_000;
+const FIRST_PORT = 12_000;
 const PORTS_PER_WORKER = 2_000;
 const WORKERS = 10;
-/** Ports tried before giving up; one that is taken by a stranger is rare. */
 const ATTEMPTS_MAX = 200;
 
 const worker = Number(process.env['VITEST_POOL_ID'] ?? 0) % WORKERS;
@@ -22,11 +20,11 @@ function isFree(port: number): Promise<boolean> {
   });
 }
 
-/** One port that nothing listens on, on loopback. */
+/** Returns an unused loopback port. */
 export async function freePort(): Promise<number> {
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-    const port = FIRST + worker * PORTS_PER_WORKER + (next++ % PORTS_PER_WORKER);
+    const port = FIRST_PORT + worker * PORTS_PER_WORKER + (next++ % PORTS_PER_WORKER);
     if (await isFree(port)) return port;
   }
-  throw new Error(`no free port among ${ATTEMPTS_MAX}`);
+  throw new Error(`no free port found in ${ATTEMPTS_MAX} attempts`);
 }

@@ -1,13 +1,12 @@
 /**
- * A TCP connection's man in the middle that can hold back what the server answers: a call is then
- * certainly under way, its work done and its answer not yet there.
+ * A TCP proxy that can hold back the server's responses. This keeps a call in flight after the server has processed it.
  */
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
 
 export class Gate {
   readonly #server: Server;
   readonly #sockets = new Set<Socket>();
-  /** Answers held back, to be passed on in order; null while the gate is open. */
+  /** The pending deliveries in order, or null while the gate is open. */
   #held: (() => void)[] | null = null;
   #onHeld: () => void = () => {};
 
@@ -21,7 +20,7 @@ export class Gate {
       client.once('close', () => target.destroy());
       target.once('close', () => client.destroy());
       client.on('data', (bytes) => target.write(bytes));
-      target.on('data', (bytes) => this.#pass(() => client.write(bytes)));
+      target.on('data', (bytes) => this.#forward(() => client.write(bytes)));
     });
   }
 
@@ -35,13 +34,13 @@ export class Gate {
     return (this.#server.address() as AddressInfo).port;
   }
 
-  #pass(deliver: () => void): void {
+  #forward(deliver: () => void): void {
     if (this.#held === null) return deliver();
     this.#held.push(deliver);
     this.#onHeld();
   }
 
-  /** From now on answers are held back. The promise resolves with the first that is. */
+  /** Starts holding responses. Resolves when the first one is held. */
   hold(): Promise<void> {
     this.#held = [];
     return new Promise((resolve) => {
@@ -49,7 +48,7 @@ export class Gate {
     });
   }
 
-  /** Passes on what was held back, and all that follows. */
+  /** Delivers the held responses and stops holding. */
   release(): void {
     const held = this.#held ?? [];
     this.#held = null;

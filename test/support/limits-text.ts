@@ -1,17 +1,16 @@
-/** Limits as their files say them, for tests that compile them in memory. */
-import { parseLimits } from '../../src/rules/parse-limits.ts';
-import { termsOf } from '../../src/rules/parsed-limits.ts';
+import { parseLimits } from '../../src/config/parse-limits.ts';
+import { mergeDomainSettings } from '../../src/config/parsed-limits.ts';
 import type { TestDescriptor } from './rules.ts';
 
-/** What a limits file says, where no descriptor has others below it. */
-export function descriptorsOf(text: string): TestDescriptor[] {
+/** Parses a limits file for tests that compile rules in memory. Nested descriptors are not supported. */
+export function parseTestDescriptors(text: string): TestDescriptor[] {
   const parsed = parseLimits('d.yaml', text);
   const { config, problems } = parsed;
   if (config === null) throw new Error(JSON.stringify(problems));
-  const { chargesWhole } = termsOf([parsed]);
+  const { isAllOrNothing } = mergeDomainSettings([parsed]);
   return config.descriptors.map(({ limit, ...rest }) => ({
     ...rest,
-    chargesWhole,
+    isAllOrNothing,
     ...(limit !== null && { limit }),
   }));
 }

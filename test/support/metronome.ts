@@ -1,60 +1,59 @@
 /**
- * Ticks at fixed times, a millisecond apart. A timer of Node counts from when it was last set, so its ticks
- * drift and are up to a millisecond late; a thread that does nothing but sleep is on time to a tenth of one.
- * Ticks that fall due while this thread is busy come when it is free, each of them.
+ * Ticks every millisecond on a fixed schedule. Node.js timers drift and fire up to 1 ms late, whereas a sleeping worker
+ * thread is accurate to about 0.1 ms. Ticks that fall due while the receiving thread is busy are queued, not dropped.
  */
 import { setPriority } from 'node:os';
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads';
 
 export const TICK_MS = 1;
-/** The least nice there is. */
-const FIRST = -20;
-const BEAT = 'beat';
+/** The lowest nice value. */
+const HIGHEST_PRIORITY = -20;
+const WORKER_TAG = 'beat';
 
 export class Metronome {
   readonly #thread: Worker;
 
-  /** `tick` is told when it was due, by `performance.now()`. The first comes as soon as the thread runs. */
+  /** `tick` receives its due time on the `performance.now()` clock. Ticks begin as soon as the worker starts. */
   constructor(tick: (dueMs: number) => void) {
-    const aheadMs = monotonicMs() - performance.now();
-    this.#thread = new Worker(new URL(import.meta.url), { workerData: BEAT });
-    this.#thread.on('message', (dueMs: number) => tick(dueMs - aheadMs));
+    const clockOffsetMs = monotonicMs() - performance.now();
+    this.#thread = new Worker(new URL(import.meta.url), { workerData: WORKER_TAG });
+    this.#thread.on('message', (dueMs: number) => tick(dueMs - clockOffsetMs));
   }
 
-  /** No tick comes after it. */
+  /** No tick is delivered after this call. */
   stop(): void {
     this.#thread.removeAllListeners('message');
     void this.#thread.terminate();
   }
 }
 
-/** The same in all threads. */
+/** Unlike `performance.now()`, this clock has the same origin in all threads. */
 export function monotonicMs(): number {
   return Number(process.hrtime.bigint()) / 1e6;
 }
 
 /**
- * The system runs the calling thread before all others, where it may be asked to: callers have a machine of
- * their own, and are not held up by who is measured.
+ * Gives the calling thread the highest priority, if permitted. Real clients run on other machines, so the service under
+ * test should not delay them.
  */
-export function goFirst(): void {
+export function raiseThreadPriority(): void {
   try {
-    // On Linux 0 is the thread, not its process.
-    if (process.platform === 'linux') setPriority(0, FIRST);
+    // On Linux, PID 0 refers to the calling thread, not the whole process.
+    if (process.platform === 'linux') setPriority(0, HIGHEST_PRIORITY);
   } catch {
-    // Only who may run anything may do that; the others measure their own delays along.
+    // This requires root. Without it, measurements include the generator's scheduling delays.
   }
 }
 
-function beat(): void {
-  goFirst();
-  const untouched = new Int32Array(new SharedArrayBuffer(4));
+function runWorker(): void {
+  raiseThreadPriority();
+  const sleepCell = new Int32Array(new SharedArrayBuffer(4));
   for (let dueMs = Math.ceil(monotonicMs()); ; dueMs += TICK_MS) {
-    const leftMs = dueMs - monotonicMs();
-    if (leftMs > 0) Atomics.wait(untouched, 0, 0, leftMs);
+    const remainingMs = dueMs - monotonicMs();
+    if (remainingMs > 0) Atomics.wait(sleepCell, 0, 0, remainingMs);
     // oxlint-disable-next-line unicorn/require-post-message-target-origin -- threads have no origin
     parentPort?.postMessage(dueMs);
   }
 }
 
-if (!isMainThread && workerData === BEAT) beat();
+if (!isMainThread && workerData === WORKER_TAG) runWorker();

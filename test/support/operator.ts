@@ -1,23 +1,30 @@
-/** An operator at an override desk, in few words. Each answers null, or why it is refused. */
-import type { ForcedMode, Override, OverrideAuthor } from '../../src/core/override-set.ts';
-import type { OverridesInForce } from '../../src/limiter/overrides-in-force.ts';
-import type { OverrideDesk } from '../../src/service/override-desk.ts';
+/** Shorthands for changing overrides. Each returns null, or the message of the error that rejected the change. */
+
+import { OperationError } from '../../src/core/operation-error.ts';
+import type { ActiveOverrides } from '../../src/overrides/active-overrides.ts';
+import type { OverrideController } from '../../src/overrides/override-controller.ts';
+import type {
+  ForcedMode,
+  Override,
+  OverrideAuthor,
+  OverrideChange,
+} from '../../src/overrides/override-set.ts';
 
 type Terms = Pick<Override, 'untilMs' | 'by' | 'reason'>;
 
 export class Operator {
-  readonly desk: OverrideDesk;
+  readonly #controller: OverrideController;
 
-  constructor(desk: OverrideDesk) {
-    this.desk = desk;
+  constructor(controller: OverrideController) {
+    this.#controller = controller;
   }
 
-  get inForce(): OverridesInForce {
-    return this.desk.inForce;
+  get active(): ActiveOverrides {
+    return this.#controller.active;
   }
 
   set(domain: string, what: Override['what'], terms: Terms): string | null {
-    return this.desk.change({ kind: 'set', override: { domain, what, ...terms } });
+    return this.#change({ kind: 'set', override: { domain, what, ...terms } });
   }
 
   force(domain: string, mode: ForcedMode, terms: Terms): string | null {
@@ -29,10 +36,20 @@ export class Operator {
   }
 
   clear(domain: string, { by, reason }: OverrideAuthor): string | null {
-    return this.desk.change({ kind: 'clear', domain, place: null, all: true, by, reason });
+    return this.#change({ kind: 'clear', domain, target: null, all: true, by, reason });
   }
 
   list(): readonly Override[] {
-    return this.desk.set.overrides;
+    return this.#controller.set.overrides;
+  }
+
+  #change(change: OverrideChange): string | null {
+    try {
+      this.#controller.change(change);
+      return null;
+    } catch (error) {
+      if (error instanceof OperationError) return error.message;
+      throw error;
+    }
   }
 }

@@ -1,115 +1,113 @@
 /**
- * The real parts that tests run against, as `scripts/fetch-parts.mjs` found them before `npm test`.
- * A test that needs Envoy is declared with `describeWithEnvoy`, one that needs toxiproxy with
- * `describeWithToxiproxy`: without the part it is reported as skipped, by name, on a developer's
- * machine, and fails on CI.
+ * Locates the external programs ("parts") that `scripts/fetch-parts.mjs` installed. Declare tests that need one with
+ * `describeWithEnvoy` or a similar function, whose `body` receives the program's path. If the program is missing, the
+ * tests are skipped locally and fail in CI.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { describe, test } from 'vitest';
+import { MISSING_PART } from './missing-part.ts';
 
 const RECORD = fileURLToPath(new URL('../../.cache/parts.json', import.meta.url));
 
-/** Where a program that tests start comes from. */
+/** The path of a program, or the reason why it is missing. */
 export type Part =
   | { readonly kind: 'program'; readonly path: string }
   | { readonly kind: 'absent'; readonly reason: string };
 
-/** What a text calls each part. */
+/** Display names for messages. */
 const NAMES = {
   redis: 'Redis',
-  /** Other servers that counters are kept in; `redis` is whichever was found first. */
+  /** Specific server versions. `redis` is whichever server was found first. */
   redis6: 'Redis 6.2',
+  redis8: 'Redis 8',
   valkey: 'Valkey 9',
   envoy: 'Envoy',
   h2spec: 'h2spec',
   toxiproxy: 'toxiproxy',
   h2load: 'h2load',
   nutcracker: 'twemproxy',
-  /** Tells where libfaketime is. */
+  /** Used to locate libfaketime. */
   faketime: 'faketime',
-  goClient: 'a client of grpc-go',
+  goClient: 'the grpc-go client',
   flood: 'the flood generator',
   controlPlane: 'go-control-plane',
   ghz: 'ghz',
   grpcurl: 'grpcurl',
-  /** With promtool beside it. */
+  /** promtool is in the same directory. */
   prometheus: 'Prometheus',
-  /** With amtool beside it. */
+  /** amtool is in the same directory. */
   alertmanager: 'Alertmanager',
   chromium: 'Chromium',
-  /** `src/main.ts` of the releases before this one. */
+  /** The `src/main.ts` of each earlier release. */
   weir01: 'Weir 0.1.0',
   weir02: 'Weir 0.2.0',
+  weir03: 'Weir 0.3.0',
 } as const;
 type PartKey = keyof typeof NAMES;
 export type Parts = Readonly<Record<PartKey, Part>>;
 
-/** A path; null where the part could not be had; absent where it was not looked for. */
+/** A value is a path, null if fetching failed, or absent if fetching was not attempted. */
 type PartsRecord = { readonly [key in PartKey]?: string | null } & {
   readonly missing: { readonly [key in PartKey]?: string };
 };
 
-/** Reads the record; a part that has none is `absent` with what to do about it. */
+/** A part that is not in the record is `absent`, with instructions for fetching it. */
 export function readParts(path: string = RECORD): Parts {
   const record: PartsRecord = existsSync(path)
     ? JSON.parse(readFileSync(path, 'utf8'))
     : { missing: {} };
-  const partOf = ([key, name]: readonly [string, string]): readonly [string, Part] => {
+  const toPart = ([key, name]: readonly [string, string]): readonly [string, Part] => {
     const program = record[key as PartKey];
     if (typeof program === 'string') return [key, { kind: 'program', path: program }];
-    const absent = 'was not looked for yet: run `npm test`, or `node scripts/fetch-parts.mjs` once';
-    const reason = record.missing[key as PartKey] ?? `${name} ${absent}`;
+    const advice = 'has not been fetched: run `node scripts/fetch-parts.mjs`';
+    const reason = record.missing[key as PartKey] ?? `${name} ${advice}`;
     return [key, { kind: 'absent', reason }];
   };
-  return Object.fromEntries(Object.entries(NAMES).map(partOf)) as Parts;
+  return Object.fromEntries(Object.entries(NAMES).map(toPart)) as Parts;
 }
 
-/** The server that was found before the tests, else the one on the PATH. */
-export function redisProgram(): string {
+/** Returns the fetched Redis server, or the one on the PATH. */
+export function findRedisProgram(): string {
   const { redis } = readParts();
   return redis.kind === 'program' ? redis.path : 'redis-server';
 }
 
-/** Servers whose scripts, errors and rights differ: what the store says of them is tried on each. */
+/** These servers differ in scripting, error messages and ACLs, so the store is tested against each. */
 export const REDIS_VERSIONS = ['redis6', 'redis', 'valkey'] as const;
 
-/** Tests against one of them: `body` gets the path of its program. */
 export function describeWithRedis(
-  version: (typeof REDIS_VERSIONS)[number],
+  version: (typeof REDIS_VERSIONS)[number] | 'redis8',
   name: string,
   body: (path: string) => void,
 ): void {
-  const versions = { redis6: 'Redis 6.2', redis: 'the Redis of this machine', valkey: 'Valkey 9' };
+  const versions = { ...NAMES, redis: 'default Redis' };
   describeWith(readParts()[version], `${name} (${versions[version]})`, body);
 }
 
-/** Tests against a real Envoy: `body` gets the path of its program. */
-export const describeWithEnvoy = withPart('envoy');
+export const describeWithEnvoy = createDescribe('envoy');
 
-/** Tests that disturb a connection by a real toxiproxy, started by `startToxiproxy`. */
-export const describeWithToxiproxy = withPart('toxiproxy');
+/** Start the proxy with `startToxiproxy`. */
+export const describeWithToxiproxy = createDescribe('toxiproxy');
 
-/** Tests behind a real twemproxy: `body` gets the path of its program. */
-export const describeWithTwemproxy = withPart('nutcracker');
+export const describeWithTwemproxy = createDescribe('nutcracker');
 
-/** Tests that move the clock of a real Redis (moved-redis.ts): `body` gets the path of faketime. */
-export const describeWithMovedClock = withPart('faketime');
+/** For tests that control the Redis clock (see fake-clock-redis.ts). `body` receives the path of faketime. */
+export const describeWithMovedClock = createDescribe('faketime');
 
-/** Tests with a real Prometheus: `body` gets the path of its program, which has promtool beside it. */
-export const describeWithPrometheus = withPart('prometheus');
+export const describeWithPrometheus = createDescribe('prometheus');
 
-/** Tests with a real Alertmanager: `body` gets the path of its program, which has amtool beside it. */
-export const describeWithAlertmanager = withPart('alertmanager');
+export const describeWithAlertmanager = createDescribe('alertmanager');
 
-/** Tests by clicks: `body` gets the path of a browser. */
-export const describeWithChromium = withPart('chromium');
+export const describeWithH2spec = createDescribe('h2spec');
 
-/** Releases that this one replaces replica by replica. */
-export const RELEASES = { '0.1.0': 'weir01', '0.2.0': 'weir02' } as const;
+export const describeWithChromium = createDescribe('chromium');
+
+/** The releases from which a rolling upgrade is supported. */
+export const RELEASES = { '0.1.0': 'weir01', '0.2.0': 'weir02', '0.3.0': 'weir03' } as const;
 export type Release = keyof typeof RELEASES;
 
-/** Tests beside an earlier release: `body` gets the path of its `main.ts`, for `startService`. */
+/** `body` receives the path of the release's `main.ts`, for `startService`. */
 export function describeWithReleased(
   release: Release,
   name: string,
@@ -118,38 +116,41 @@ export function describeWithReleased(
   describeWith(readParts()[RELEASES[release]], `${name} (${release})`, body);
 }
 
-/** Those tests beside each of them. */
-export function describeWithEachRelease(
+/** `body` receives the path of each release's `main.ts`. */
+export function describeWithAllReleases(
   name: string,
-  body: (main: string, release: Release) => void,
+  body: (mains: Readonly<Record<Release, string>>) => void,
 ): void {
+  const parts = readParts();
+  const mains: Partial<Record<Release, string>> = {};
   for (const release of Object.keys(RELEASES) as Release[]) {
-    describeWithReleased(release, name, (main) => body(main, release));
+    const part = parts[RELEASES[release]];
+    if (part.kind === 'absent') return describeAbsent(name, part.reason, true);
+    mains[release] = part.path;
   }
+  describe(name, () => body(mains as Record<Release, string>));
 }
 
-/** Tests with limits from a server of go-control-plane: `body` gets the path of its program. */
-export const describeWithControlPlane = withPart('controlPlane');
+export const describeWithControlPlane = createDescribe('controlPlane');
 
-/** Tests with more calls than can be answered: `body` gets the path of their generator. */
-export const describeWithFlood = withPart('flood');
+/** For overload tests. `body` receives the path of the load generator. */
+export const describeWithFlood = createDescribe('flood');
 
-/** Clients of other makes that a test may be declared with. */
+/** Third-party clients. */
 export type ClientPart = 'h2load' | 'goClient' | 'ghz' | 'grpcurl';
-/** Their build takes longer than all tests: on CI too they are there only when INTEROP=all asks. */
-const ASKED: readonly ClientPart[] = ['ghz', 'grpcurl'];
+/** Building these clients takes longer than all tests, so CI requires them only with INTEROP=all. */
+const OPTIONAL_CLIENTS: readonly ClientPart[] = ['ghz', 'grpcurl'];
 
-/** Tests by a client of another make: `body` gets the path of its program. */
 export function describeWithClient(
   client: ClientPart,
   name: string,
   body: (path: string) => void,
 ): void {
-  const isRequired = !ASKED.includes(client) || process.env['INTEROP'] === 'all';
+  const isRequired = !OPTIONAL_CLIENTS.includes(client) || process.env['INTEROP'] === 'all';
   describeWith(readParts()[client], name, body, isRequired);
 }
 
-function withPart(key: PartKey): (name: string, body: (path: string) => void) => void {
+function createDescribe(key: PartKey): (name: string, body: (path: string) => void) => void {
   return (name, body) => describeWith(readParts()[key], name, body);
 }
 
@@ -163,11 +164,11 @@ function describeWith(
   else describe(name, () => body(part.path));
 }
 
-/** Reported as skipped on a developer's machine, as failed on CI when CI must have it. */
+/** Declares a placeholder test, which fails in CI if the program is required and is skipped otherwise. */
 function describeAbsent(name: string, reason: string, isRequired: boolean): void {
   const isFailure = isRequired && process.env['CI'] === 'true';
   describe(name, { skip: !isFailure }, () => {
-    test(`needs a part that is not here: ${reason}`, () => {
+    test(MISSING_PART + reason, () => {
       throw new Error(reason);
     });
   });

@@ -1,50 +1,48 @@
 /** Builds compiled rules in memory, for tests that need no limits files. */
 import { RuleStats } from '../../src/core/counting/rule-stats.ts';
-import {
-  type CompileOptions,
-  DomainCompiler,
-  type DomainRules,
-} from '../../src/core/rules/domain-rules.ts';
-import { exactKeyFormat, type KeyFormat } from '../../src/core/rules/key-format.ts';
+import type { DomainRules } from '../../src/core/rules/domain-rules.ts';
+import { DomainCompiler } from '../../src/core/rules/domain-rules.ts';
+import { createExactKeyFormat, type KeyFormat } from '../../src/core/rules/key-format.ts';
 import { type Limit, NO_LIMIT } from '../../src/core/rules/limit.ts';
 import {
-  BARE_DESCRIPTOR,
+  DEFAULT_DESCRIPTOR,
+  DEFAULT_DOMAIN_SETTINGS,
   type DescriptorConfig,
   type LimitConfig,
-  NO_LIMIT_TERMS,
-  NO_TERMS,
+  NO_LIMIT_OPTIONS,
 } from '../../src/core/rules/limits-file.ts';
+import type { CompileOptions } from '../../src/core/rules/node-compiler.ts';
 import { type Descriptor, HITS_UNSET, type LimitOverride } from '../../src/core/rules/request.ts';
 import type { Rule } from '../../src/core/rules/rule.ts';
-import { Unit, unitFromName } from '../../src/core/rules/unit.ts';
+import { parseUnit, Unit } from '../../src/core/rules/unit.ts';
 import { type Calendar, EPOCH_CALENDAR } from '../../src/core/rules/window.ts';
 
 export type TestDescriptor = Partial<Omit<DescriptorConfig, 'depth' | 'limit'>> & {
-  /** `5/hour`, `unlimited`, or a whole limit. */
+  /** `5/hour`, `unlimited`, or a limit object. */
   limit?: string | Partial<LimitConfig>;
-  /** Of one at the top: so is its domain. */
-  chargesWhole?: boolean;
+  /** Applies to the whole domain if it is set on a top-level descriptor. */
+  isAllOrNothing?: boolean;
   children?: TestDescriptor[];
 };
 
 export function testLimit(limit: string | Partial<LimitConfig>): LimitConfig {
-  const none = {
+  const defaults = {
     requestsPerUnit: 0,
-    unit: unitFromName('hour'),
+    unit: parseUnit('hour'),
     unlimited: false,
     name: '',
     replaces: [],
   };
-  if (typeof limit !== 'string') return { ...none, ...limit };
-  if (limit === 'unlimited') return { ...none, unlimited: true };
+  if (typeof limit !== 'string') return { ...defaults, ...limit };
+  if (limit === 'unlimited') return { ...defaults, unlimited: true };
   const [count, unit] = limit.split('/') as [string, string];
-  return { ...none, requestsPerUnit: Number(count), unit: unitFromName(unit) };
+  return { ...defaults, requestsPerUnit: Number(count), unit: parseUnit(unit) };
 }
 
 export function flatten(descriptors: readonly TestDescriptor[], depth = 0): DescriptorConfig[] {
   return descriptors.flatMap(({ children = [], limit, ...rest }) => [
     {
-      ...BARE_DESCRIPTOR,
+      ...DEFAULT_DESCRIPTOR,
       key: 'k',
       ...rest,
       depth,
@@ -54,7 +52,7 @@ export function flatten(descriptors: readonly TestDescriptor[], depth = 0): Desc
   ]);
 }
 
-/** Compiles one domain; `stats` collects what was bound, by path. */
+/** Compiles one domain. `stats` collects the bound statistics by rule path. */
 export function compileDomain(
   domain: string,
   descriptors: readonly TestDescriptor[],
@@ -65,17 +63,17 @@ export function compileDomain(
     bindStats?: CompileOptions['bindStats'];
     bindTally?: CompileOptions['bindTally'];
     calendar?: Calendar;
-    hidesMetricDots?: boolean;
+    replacesMetricDots?: boolean;
   } = {},
 ): DomainRules {
-  const { stats = new Map<string, RuleStats>(), keyFormat = exactKeyFormat('') } = options;
+  const { stats = new Map<string, RuleStats>(), keyFormat = createExactKeyFormat('') } = options;
   const compiler = new DomainCompiler(domain, {
     keyFormat,
     calendar: options.calendar ?? EPOCH_CALENDAR,
-    hidesMetricDots: options.hidesMetricDots ?? false,
+    replacesMetricDots: options.replacesMetricDots ?? false,
     nearLimitRatio: options.nearLimitRatio ?? 0.8,
     failureMode: 'error',
-    bindCallerStats: (_domain, path) => bind(path),
+    bindCallerSuppliedStats: (_domain, path) => bind(path),
     bindStats: options.bindStats ?? ((_domain, path) => bind(path)),
     ...(options.bindTally !== undefined && { bindTally: options.bindTally }),
   });
@@ -85,11 +83,11 @@ export function compileDomain(
     return bound;
   }
   for (const descriptor of flatten(descriptors)) compiler.add(descriptor);
-  const chargesWhole = descriptors.some((each) => each.chargesWhole);
-  return compiler.finish({ ...NO_TERMS, chargesWhole });
+  const isAllOrNothing = descriptors.some((descriptor) => descriptor.isAllOrNothing);
+  return compiler.finish({ ...DEFAULT_DOMAIN_SETTINGS, isAllOrNothing });
 }
 
-/** `a=1,b=2` as a descriptor. */
+/** Parses a descriptor such as `a=1,b=2`. */
 export function testDescriptor(
   text: string,
   extra: { limit?: LimitOverride; hitsAddend?: number; isNegativeHits?: boolean } = {},
@@ -98,8 +96,8 @@ export function testDescriptor(
     text === ''
       ? []
       : text.split(',').map((entry) => {
-          const at = entry.indexOf('=');
-          return { key: entry.slice(0, at), value: entry.slice(at + 1) };
+          const separator = entry.indexOf('=');
+          return { key: entry.slice(0, separator), value: entry.slice(separator + 1) };
         });
   return {
     entries,
@@ -111,13 +109,13 @@ export function testDescriptor(
 
 export type TestRule = Partial<Omit<Rule, 'limit'>> &
   Partial<Limit> & {
-    /** In place of a `window`: one that is cut from the epoch. */
+    /** Shorthand for an epoch-aligned `window`. */
     unit?: Unit;
   };
 
-/** A compiled rule: 10 an hour, unless told otherwise. */
+/** Creates a compiled rule, by default 10 requests per hour. */
 export function testRule({ unit = Unit.HOUR, ...extra }: TestRule = {}): Rule {
-  const said = Object.entries(extra);
+  const overrides = Object.entries(extra);
   const capacity = extra.requestsPerUnit ?? 10;
   return {
     requestsPerUnit: 10,
@@ -126,26 +124,27 @@ export function testRule({ unit = Unit.HOUR, ...extra }: TestRule = {}): Rule {
     shadowMode: false,
     quotaMode: false,
     replaces: [],
-    countsRefused: false,
-    terms: NO_LIMIT_TERMS,
-    marks: null,
+    countsRejected: false,
+    options: NO_LIMIT_OPTIONS,
+    thresholds: null,
     plans: null,
     startsOn: null,
-    shown: [],
+    displayLines: [],
     metadata: null,
     onLimit: null,
-    ownKey: null,
+    keyTag: null,
     nearThreshold: 8,
     path: 'k',
     descriptorPath: 'k',
     stats: new RuleStats(),
     tally: null,
-    ...Object.fromEntries(said.filter(([name]) => !(name in NO_LIMIT))),
+    isFromRequest: false,
+    ...Object.fromEntries(overrides.filter(([name]) => !(name in NO_LIMIT))),
     limit: Object.freeze({
       ...NO_LIMIT,
       capacity,
-      window: EPOCH_CALENDAR.of(unit),
-      ...Object.fromEntries(said.filter(([name]) => name in NO_LIMIT)),
+      window: EPOCH_CALENDAR.getWindow(unit),
+      ...Object.fromEntries(overrides.filter(([name]) => name in NO_LIMIT)),
     }),
   };
 }

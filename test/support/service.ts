@@ -1,9 +1,9 @@
 /**
- * The real service as a child process, with Node's options as `npm start` has them, and environment
- * variables, on free ports, with limits files in a directory of its own. Tests start what was built for them.
+ * Runs the real service as a child process, with the Node.js options of `npm start`, free ports and a temporary limits
+ * directory.
  *
- * SERVICE_COMMAND (words, split at spaces) starts another program with the same interface instead; the
- * reference passes the conformance and Envoy tests, which is how those tests are tested.
+ * SERVICE_COMMAND (split on spaces) starts another compatible program instead. Running envoyproxy/ratelimit this way
+ * validates the conformance and Envoy tests themselves.
  */
 import { mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
@@ -15,31 +15,45 @@ import { Child, type Exit } from './child.ts';
 import { freePort } from './free-ports.ts';
 
 const source = fileURLToPath(new URL('../../src/main.ts', import.meta.url));
-/** Compiled code of one start is used by the next: a third of its time less. */
+/** The compile cache cuts startup time by a third. */
 const compileCache = fileURLToPath(new URL('../../.cache/compiled', import.meta.url));
-const nodeOptions = packageJson.scripts.start.split(' ').filter((word) => word.startsWith('--'));
-const commandOf = (its: string): string[] => [process.execPath, ...nodeOptions, its];
-/** What a service is started from: what was built for the tests, else the source. */
+/**
+ * Node writes the compile cache at exit, but tests kill their services. This writes it whenever a port opens, which
+ * cuts a third from later starts of a service that runs from source.
+ */
+const SAVE_COMPILE_CACHE = `--import=${new URL('./runner/save-compile-cache.mjs', import.meta.url)}`;
+const nodeOptions = packageJson.scripts.start
+  .split(' ')
+  .filter((argument) => argument.startsWith('--'));
+const buildNodeCommand = (entryPoint: string): string[] => [
+  process.execPath,
+  ...nodeOptions,
+  ...(entryPoint.endsWith('.ts') ? [SAVE_COMPILE_CACHE] : []),
+  entryPoint,
+];
+/** The bundle that was built for the tests, or the source if there is none. */
 export const SERVICE_MAIN = process.env['SERVICE_MAIN'] ?? source;
 
-/** Passed on from the test's own environment: nothing else may change what a test sees. */
+/** Only these variables are inherited, so the developer's environment cannot affect a test. */
 const INHERITED = ['PATH', 'HOME', 'TMPDIR', 'TZ'];
 
 const SUBDIRECTORY = 'weir';
 
 export interface ServiceOptions {
-  /** Limits files by name; `write` changes them later. */
+  /** Limits files by name. Use `write` to change them later. */
   readonly files?: Readonly<Record<string, string>>;
-  /** Port of a Redis on loopback; without it counters are kept in memory. */
+  /** The loopback port of a Redis. Without it, counters are kept in memory. */
   readonly redisPort?: number | undefined;
-  /** Settings on top of, or instead of, those a test service has; `{dir}` is the folder that holds the limits' own. */
+  /** Overrides the default test settings. `{dir}` expands to RUNTIME_ROOT. */
   readonly env?: Readonly<Record<string, string>> | undefined;
-  /** Such as those of a service that ran before, to start on again; free ones when absent. */
+  /** Set this to restart on the same ports. Defaults to free ports. */
   readonly ports?: ServicePorts;
-  /** Path of another release's `main.ts`, to start in place of this one's. */
+  /** The path of another release's `main.ts`. */
   readonly main?: string | undefined;
-  /** Words to put before the command, such as those of `taskset`. */
-  readonly before?: readonly string[];
+  /** Starts another compatible program, like SERVICE_COMMAND. */
+  readonly command?: readonly string[];
+  /** A command prefix, such as `taskset -c 1`. */
+  readonly commandPrefix?: readonly string[];
 }
 
 export interface ServicePorts {
@@ -49,8 +63,8 @@ export interface ServicePorts {
   readonly metrics: number;
 }
 
-/** A directory with the limits of one service. */
-export class Home {
+/** The temporary directory that holds one service's limits files. */
+export class ServiceDirectory {
   readonly root = mkdtempSync(join(tmpdir(), 'weir-'));
   readonly #limits = join(this.root, SUBDIRECTORY, 'config');
 
@@ -61,9 +75,9 @@ export class Home {
   write(name: string, text: string | null): void {
     const target = join(this.#limits, name);
     if (text === null) return rmSync(target, { force: true });
-    const draft = join(this.root, 'draft');
-    writeFileSync(draft, text);
-    renameSync(draft, target);
+    const tempFile = join(this.root, 'draft');
+    writeFileSync(tempFile, text);
+    renameSync(tempFile, target);
   }
 
   remove(): void {
@@ -71,34 +85,34 @@ export class Home {
   }
 }
 
-/** A service, whatever process it runs in: its limits files, and its ports. */
-export abstract class AskedService {
+/** The limits files and ports of a service, which runs either in this process or as a child process. */
+export abstract class BaseService {
   readonly ports: ServicePorts;
-  readonly #home: Home;
+  readonly #directory: ServiceDirectory;
 
-  constructor(ports: ServicePorts, home: Home) {
+  constructor(ports: ServicePorts, directory: ServiceDirectory) {
     this.ports = ports;
-    this.#home = home;
+    this.#directory = directory;
   }
 
-  /** Puts a limits file in place as an editor or a rollout does: whole, by renaming. null removes it. */
+  /** Writes a limits file atomically. Passing null removes the file. */
   write(name: string, text: string | null): void {
-    this.#home.write(name, text);
+    this.#directory.write(name, text);
   }
 
-  /** GET of a path on the HTTP, debug or metrics port: the body, whatever the status. */
+  /** Returns the response body, regardless of the status. */
   async get(port: keyof ServicePorts, path: string): Promise<string> {
     return (await fetch(`http://127.0.0.1:${this.ports[port]}${path}`)).text();
   }
 
-  /** Value of one Prometheus sample by its full name with labels; 0 when it is not there. */
+  /** Returns one Prometheus sample by its full name and labels, or 0 if it is absent. */
   async metric(sample: string): Promise<number> {
     const lines = (await this.get('metrics', '/metrics')).split('\n');
-    const line = lines.find((each) => each.startsWith(`${sample} `));
+    const line = lines.find((candidate) => candidate.startsWith(`${sample} `));
     return line === undefined ? 0 : Number(line.slice(sample.length + 1));
   }
 
-  /** Sum of a metric's samples that have all these labels, written `name="value"`. */
+  /** Sums the samples of a metric that have all the given labels, each written as `name="value"`. */
   async metricSum(name: string, ...labels: readonly string[]): Promise<number> {
     const lines = (await this.get('metrics', '/metrics')).split('\n');
     return lines
@@ -107,18 +121,18 @@ export abstract class AskedService {
       .reduce((sum, line) => sum + Number(line.slice(line.lastIndexOf(' ') + 1)), 0);
   }
 
-  protected removeHome(): void {
-    this.#home.remove();
+  removeDirectory(): void {
+    this.#directory.remove();
   }
 
   abstract [Symbol.asyncDispose](): Promise<void>;
 }
 
-export class Service extends AskedService {
+export class Service extends BaseService {
   readonly child: Child;
 
-  constructor(child: Child, ports: ServicePorts, home: Home) {
-    super(ports, home);
+  constructor(child: Child, ports: ServicePorts, directory: ServiceDirectory) {
+    super(ports, directory);
     this.child = child;
   }
 
@@ -128,24 +142,24 @@ export class Service extends AskedService {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.child.stop('SIGKILL');
-    this.removeHome();
+    this.removeDirectory();
   }
 }
 
-/** What a service is started with: its ports, a directory with its files, and its environment. */
-export async function serviceSetup(options: ServiceOptions) {
+/** Prepares the ports, limits directory and environment of a service. */
+export async function prepareService(options: ServiceOptions) {
   const ports = options.ports ?? (await freeServicePorts());
-  const home = new Home();
-  for (const [name, text] of Object.entries(options.files ?? {})) home.write(name, text);
-  const own = Object.entries(options.env ?? {}).map(([name, value]) => [
+  const directory = new ServiceDirectory();
+  for (const [name, text] of Object.entries(options.files ?? {})) directory.write(name, text);
+  const overrides = Object.entries(options.env ?? {}).map(([name, value]) => [
     name,
-    value.replaceAll('{dir}', home.root),
+    value.replaceAll('{dir}', directory.root),
   ]);
   const env: Record<string, string> = {
-    ...settings(ports, home.root, options),
-    ...Object.fromEntries(own),
+    ...buildDefaultEnv(ports, directory.root, options),
+    ...Object.fromEntries(overrides),
   };
-  return { ports, home, env };
+  return { ports, home: directory, env };
 }
 
 export async function freeServicePorts(): Promise<ServicePorts> {
@@ -157,25 +171,26 @@ export async function freeServicePorts(): Promise<ServicePorts> {
   };
 }
 
-function commandFor({ main, env }: ServiceOptions): string[] {
-  if (main !== undefined) return commandOf(main);
-  // A bug on purpose is put into the source.
-  const usual = env?.['WEIR_TEST_BUG'] === undefined ? SERVICE_MAIN : source;
-  return process.env['SERVICE_COMMAND']?.split(' ') ?? commandOf(usual);
+function buildCommand({ command, main, env }: ServiceOptions): readonly string[] {
+  if (command !== undefined) return command;
+  if (main !== undefined) return buildNodeCommand(main);
+  // Planted bugs need the source, not the bundle.
+  const defaultMain = env?.['WEIR_TEST_BUG'] === undefined ? SERVICE_MAIN : source;
+  return process.env['SERVICE_COMMAND']?.split(' ') ?? buildNodeCommand(defaultMain);
 }
 
-/** Starts the process and does not wait for anything. */
+/** Starts the process without waiting for it to be ready. */
 export async function spawnService(options: ServiceOptions = {}): Promise<Service> {
-  const { ports, home, env } = await serviceSetup(options);
+  const { ports, home: directory, env } = await prepareService(options);
   const inherited = INHERITED.map((name) => [name, process.env[name]]);
   const child = new Child({
-    command: [...(options.before ?? []), ...commandFor(options)],
+    command: [...(options.commandPrefix ?? []), ...buildCommand(options)],
     env: { ...Object.fromEntries(inherited), ...env },
   });
-  return new Service(child, ports, home);
+  return new Service(child, ports, directory);
 }
 
-/** Starts the service and resolves when it answers; rejects, with its output, when it does not. */
+/** Resolves when the service is healthy. Otherwise rejects with the service's output. */
 export async function startService(options: ServiceOptions = {}): Promise<Service> {
   const service = await spawnService(options);
   try {
@@ -185,14 +200,14 @@ export async function startService(options: ServiceOptions = {}): Promise<Servic
       return health.ok && (await isListening(service.ports.grpc));
     });
   } catch (error) {
-    // Nobody else could end it, and what is left over makes the next start later still.
+    // The caller has no handle to stop the process, and a leaked process would slow down later tests.
     await service[Symbol.asyncDispose]();
     throw error;
   }
   return service;
 }
 
-function settings(
+function buildDefaultEnv(
   ports: ServicePorts,
   root: string,
   options: ServiceOptions,
@@ -203,7 +218,7 @@ function settings(
       : {
           REDIS_SOCKET_TYPE: 'tcp',
           REDIS_URL: `127.0.0.1:${options.redisPort}`,
-          // A machine that is busy with other tests may be slow; the default is meant for production.
+          // The production default is too short for a machine that is busy with other tests.
           REDIS_TIMEOUT: '5s',
         };
   return {
@@ -213,7 +228,7 @@ function settings(
     PORT: String(ports.http),
     GRPC_HOST: '127.0.0.1',
     GRPC_PORT: String(ports.grpc),
-    // Tests count calls, and a machine that is busy with other tests is no reason to turn one away.
+    // Tests count calls, so a busy machine must not cause load shedding.
     GRPC_OVERLOAD_CONTROL: 'false',
     DEBUG_HOST: '127.0.0.1',
     DEBUG_PORT: String(ports.debug),
@@ -228,7 +243,6 @@ function settings(
   };
 }
 
-/** True when something accepts connections on the port. */
 export function isListening(port: number): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect(port, '127.0.0.1', () => {

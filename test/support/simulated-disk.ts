@@ -1,17 +1,16 @@
 /**
- * A disk in memory that keeps what the port promises and nothing more. From one seed: after a power
- * cut, each sector that was not synced is there or not, a file has any size between the old and the
- * new, and each name that was not synced is as before or as after. A failed sync leaves the bytes
- * readable, forgets that they were never written, and does not say so again, as Linux does.
+ * An in-memory disk that provides only the guarantees of the `Disk` interface, driven by a seed. After a power cut,
+ * each unsynced sector may be lost, a file may have any size between its old and new size, and each unsynced directory
+ * change may be undone. As on Linux, a failed sync marks the pages clean, leaves them readable, and reports the error
+ * only once.
  *
- * What goes wrong, and when, is said by `plan`, which sees every operation; an operation that it
- * lets crash may be done in part, and from then on the process is dead until `powerCut` or
- * `killed`.
+ * `plan` sees every operation and injects faults. A crashed operation may be partly applied, and the process stays dead
+ * until `powerCut` or `restartProcess`.
  */
 import type { Disk, DiskFile } from '../../src/peers/storage/disk.ts';
 import { StorageError } from '../../src/peers/storage/storage-error.ts';
 
-const SECTOR = 512;
+const SECTOR_BYTES = 512;
 
 export type Operation =
   | 'list'
@@ -24,13 +23,13 @@ export type Operation =
   | 'sync-directory'
   | 'lock';
 
-/** What becomes of an operation: `crash`, an error of the system's, or null: it is done. */
-export type Fate = 'crash' | 'EIO' | 'ENOSPC' | 'EROFS' | null;
+/** The fault to inject into an operation, or null to let it succeed. */
+export type Fault = 'crash' | 'EIO' | 'ENOSPC' | 'EROFS' | null;
 
 export class CrashError extends Error {}
 
-/** Whole numbers below `n`, from a seed (mulberry32). */
-export function randomFrom(seed: number): (n: number) => number {
+/** Returns a seeded generator of integers in [0, n) (mulberry32). */
+export function createSeededRandom(seed: number): (n: number) => number {
   let state = seed >>> 0;
   return (n) => {
     state = (state + 0x6d2b79f5) >>> 0;
@@ -41,69 +40,67 @@ export function randomFrom(seed: number): (n: number) => number {
 }
 
 interface Inode {
-  /** What reads see. */
+  /** The page cache, which serves reads. */
   cache: Uint8Array;
-  /**
-   * What a power cut leaves for sure, up to `durableSize`. A sector is written whole, its end too.
-   */
+  /** The bytes that survive a power cut, up to `durableSize`. Sectors are written atomically. */
   durable: Uint8Array;
   durableSize: number;
-  /** Sectors of the cache that may be written at any time. */
+  /** Cached sectors that may be written back at any time. */
   readonly dirty: Set<number>;
 }
 
 export class SimulatedDisk {
-  plan: (operation: Operation, name: string) => Fate = () => null;
-  /** Writes take as many bytes as they like, one at least. */
+  plan: (operation: Operation, name: string) => Fault = () => null;
+  /** If true, each write accepts a random number of bytes, at least one. */
   hasShortWrites = false;
   capacityBytes = Infinity;
-  /** Of this process's life. */
+  /** The number of operations since the process started. */
   operations = 0;
   readonly #random: (n: number) => number;
   readonly #names = new Map<string, Inode>();
-  /** What each name stood for since it was last synced, oldest first; undefined: nothing. */
+  /** The inodes that each name has referred to since the last directory sync, oldest first. undefined means no file. */
   readonly #pending = new Map<string, (Inode | undefined)[]>();
-  #life = 0;
+  #generation = 0;
   #isDead = false;
   #isLocked = false;
 
   constructor(seed: number) {
-    this.#random = randomFrom(seed);
+    this.#random = createSeededRandom(seed);
   }
 
-  /** The machine stops: what was not synced is lost in part. */
+  /** Simulates a power failure, which loses part of the unsynced data. */
   powerCut(): void {
     for (const [name, states] of this.#pending) {
       this.#set(name, states[this.#random(states.length)]);
     }
     this.#pending.clear();
     for (const inode of this.#names.values()) this.#loseUnsynced(inode);
-    this.killed();
+    this.restartProcess();
   }
 
-  /** The process ends, the machine does not: what it wrote is there to be read. */
-  killed(): void {
-    this.#life++;
+  /** Simulates a process restart. Unsynced data stays readable. */
+  restartProcess(): void {
+    this.#generation++;
     this.operations = 0;
     this.#isDead = false;
     this.#isLocked = false;
   }
 
-  /** Turns a bit. */
-  rot(name: string, offset: number): void {
+  /** Flips one bit. */
+  flipBit(name: string, offset: number): void {
     const { cache, durable } = this.inode(name);
     for (const bytes of [cache, durable]) {
       if (offset < bytes.length) bytes[offset] = (bytes[offset] ?? 0) ^ (1 << this.#random(8));
     }
   }
 
-  /** As if an operator did it. */
+  /** Replaces or removes a file durably, as an operator would. */
   put(name: string, bytes: Uint8Array | null): void {
-    this.#set(name, bytes === null ? undefined : inodeOf(bytes));
+    this.#set(name, bytes === null ? undefined : createInode(bytes));
     this.#pending.delete(name);
   }
 
-  bytesOf(name: string): Uint8Array {
+  readBytes(name: string): Uint8Array {
     return this.inode(name).cache.slice();
   }
 
@@ -111,16 +108,16 @@ export class SimulatedDisk {
     return [...this.#names.keys()].sort();
   }
 
-  /** The disk as one process sees it, until that dies. */
+  /** Returns a handle that is valid until the current process dies. */
   attach(): Disk {
-    return new Mount(this, this.#life);
+    return new Mount(this, this.#generation);
   }
 
-  takeLock(life: number): () => Promise<void> {
+  takeLock(generation: number): () => Promise<void> {
     if (this.#isLocked) throw new StorageError('locked', 'the disk is in use');
     this.#isLocked = true;
     return async () => {
-      if (life === this.#life) this.#isLocked = false;
+      if (generation === this.#generation) this.#isLocked = false;
     };
   }
 
@@ -128,83 +125,81 @@ export class SimulatedDisk {
     this.#pending.clear();
   }
 
-  async writeTo(life: number, name: string, inode: Inode, write: Write): Promise<number> {
-    let taken = write.bytes.length;
-    if (this.hasShortWrites) taken = 1 + this.#random(taken);
+  async writeTo(generation: number, name: string, inode: Inode, write: Write): Promise<number> {
+    let acceptedBytes = write.bytes.length;
+    if (this.hasShortWrites) acceptedBytes = 1 + this.#random(acceptedBytes);
     const used = [...this.#names.values()].reduce((sum, { cache }) => sum + cache.length, 0);
-    const room = Math.max(this.capacityBytes - used, 0);
-    const growth = Math.max(write.offset + taken - inode.cache.length, 0);
-    taken -= Math.max(growth - room, 0);
-    await this.happen(
-      life,
+    const freeBytes = Math.max(this.capacityBytes - used, 0);
+    const growth = Math.max(write.offset + acceptedBytes - inode.cache.length, 0);
+    acceptedBytes -= Math.max(growth - freeBytes, 0);
+    await this.perform(
+      generation,
       'write',
       name,
       () => {
-        if (taken <= 0 && write.bytes.length > 0) throw systemError('ENOSPC', name);
-        copyInto(inode, write.offset, write.bytes.subarray(0, taken));
+        if (acceptedBytes <= 0 && write.bytes.length > 0) throw createSystemError('ENOSPC', name);
+        copyInto(inode, write.offset, write.bytes.subarray(0, acceptedBytes));
       },
-      () => copyInto(inode, write.offset, write.bytes.subarray(0, this.#random(taken + 1))),
+      () => copyInto(inode, write.offset, write.bytes.subarray(0, this.#random(acceptedBytes + 1))),
     );
-    return taken;
+    return acceptedBytes;
   }
 
-  async syncOf(life: number, name: string, inode: Inode): Promise<void> {
-    const all = (): void => {
+  async syncFile(generation: number, name: string, inode: Inode): Promise<void> {
+    const syncAll = (): void => {
       const { cache, durable, dirty } = inode;
       const written = new Uint8Array(cache.length);
       written.set(durable.subarray(0, cache.length));
       for (const sector of dirty) {
-        const from = sector * SECTOR;
-        written.set(cache.subarray(from, from + SECTOR), from);
+        const from = sector * SECTOR_BYTES;
+        written.set(cache.subarray(from, from + SECTOR_BYTES), from);
       }
       Object.assign(inode, { durable: written, durableSize: cache.length });
       dirty.clear();
     };
-    // A crash in the middle leaves the rest to be lost or not.
-    const begun = (): void => this.#syncPartly(inode);
-    const failed = (): void => {
+    // After a crash during the sync, the remaining sectors may or may not be written.
+    const onCrash = (): void => this.#syncPartly(inode);
+    const onError = (): void => {
       this.#syncPartly(inode);
       inode.dirty.clear();
     };
-    await this.happen(life, 'sync', name, all, begun, failed);
+    await this.perform(generation, 'sync', name, syncAll, onCrash, onError);
   }
 
-  /**
-   * `done` does it; `partly` is what a crash in the middle does, by default all or nothing;
-   * `failed` what an error leaves, by default nothing.
-   */
-  async happen(
-    life: number,
+  /** Runs `apply` on success, `onCrash` on a crash (by default all or nothing), and `onError` on an error. */
+  async perform(
+    generation: number,
     operation: Operation,
     name: string,
-    done: () => void = () => undefined,
-    partly: () => void = () => void (this.#random(2) === 0 && done()),
-    failed: () => void = () => undefined,
+    apply: () => void = () => undefined,
+    onCrash: () => void = () => void (this.#random(2) === 0 && apply()),
+    onError: () => void = () => undefined,
   ): Promise<void> {
-    this.#assertAlive(life);
+    this.#assertAlive(generation);
     await Promise.resolve();
-    this.#assertAlive(life);
+    this.#assertAlive(generation);
     this.operations++;
-    const fate = this.plan(operation, name);
-    if (fate === null) {
-      done();
-    } else if (fate === 'crash') {
+    const fault = this.plan(operation, name);
+    if (fault === null) {
+      apply();
+    } else if (fault === 'crash') {
       this.#isDead = true;
-      partly();
+      onCrash();
       throw new CrashError(`crashed in ${operation} ${name}`);
     } else {
-      failed();
-      throw systemError(fate, `${operation} ${name}`);
+      onError();
+      throw createSystemError(fault, `${operation} ${name}`);
     }
   }
 
-  #assertAlive(life: number): void {
-    if (this.#isDead || life !== this.#life) throw new CrashError('the process is dead');
+  #assertAlive(generation: number): void {
+    if (this.#isDead || generation !== this.#generation)
+      throw new CrashError('the process is dead');
   }
 
   inode(name: string): Inode {
     const inode = this.#names.get(name);
-    if (inode === undefined) throw systemError('ENOENT', name);
+    if (inode === undefined) throw createSystemError('ENOENT', name);
     return inode;
   }
 
@@ -227,7 +222,7 @@ export class SimulatedDisk {
     inode.dirty.clear();
   }
 
-  /** Any of the dirty sectors, and any size between. */
+  /** Writes back a random subset of the dirty sectors, and picks a size between the old and the new one. */
   #syncPartly(inode: Inode): void {
     const { cache, durable, durableSize, dirty } = inode;
     if (dirty.size === 0) return;
@@ -237,8 +232,8 @@ export class SimulatedDisk {
     result.set(durable);
     for (const sector of dirty) {
       if (this.#random(2) === 0) continue;
-      const from = sector * SECTOR;
-      result.set(cache.subarray(from, from + SECTOR), from);
+      const from = sector * SECTOR_BYTES;
+      result.set(cache.subarray(from, from + SECTOR_BYTES), from);
     }
     inode.durable = result;
     inode.durableSize = sizes[this.#random(sizes.length)] ?? durableSize;
@@ -252,75 +247,75 @@ interface Write {
 
 class Mount implements Disk {
   readonly #disk: SimulatedDisk;
-  readonly #life: number;
+  readonly #generation: number;
 
-  constructor(disk: SimulatedDisk, life: number) {
+  constructor(disk: SimulatedDisk, generation: number) {
     this.#disk = disk;
-    this.#life = life;
+    this.#generation = generation;
   }
 
   async list(): Promise<readonly string[]> {
-    await this.#disk.happen(this.#life, 'list', '');
+    await this.#disk.perform(this.#generation, 'list', '');
     return this.#disk.names;
   }
 
   async read(name: string): Promise<Uint8Array> {
-    await this.#disk.happen(this.#life, 'read', name);
+    await this.#disk.perform(this.#generation, 'read', name);
     return this.#disk.inode(name).cache.slice();
   }
 
   async create(name: string): Promise<DiskFile> {
-    const inode = inodeOf(new Uint8Array());
-    await this.#disk.happen(this.#life, 'create', name, () => {
-      if (this.#disk.names.includes(name)) throw systemError('EEXIST', name);
+    const inode = createInode(new Uint8Array());
+    await this.#disk.perform(this.#generation, 'create', name, () => {
+      if (this.#disk.names.includes(name)) throw createSystemError('EEXIST', name);
       this.#disk.change(name, inode);
     });
-    return new SimulatedFile(this.#disk, this.#life, name, inode);
+    return new SimulatedFile(this.#disk, this.#generation, name, inode);
   }
 
   async rename(from: string, to: string): Promise<void> {
-    await this.#disk.happen(this.#life, 'rename', to, () => {
+    await this.#disk.perform(this.#generation, 'rename', to, () => {
       this.#disk.change(to, this.#disk.inode(from));
       this.#disk.change(from, undefined);
     });
   }
 
   async remove(name: string): Promise<void> {
-    await this.#disk.happen(this.#life, 'remove', name, () => {
+    await this.#disk.perform(this.#generation, 'remove', name, () => {
       this.#disk.inode(name);
       this.#disk.change(name, undefined);
     });
   }
 
   async syncDirectory(): Promise<void> {
-    await this.#disk.happen(this.#life, 'sync-directory', '', () => this.#disk.syncNames());
+    await this.#disk.perform(this.#generation, 'sync-directory', '', () => this.#disk.syncNames());
   }
 
   async lock(): Promise<() => Promise<void>> {
-    await this.#disk.happen(this.#life, 'lock', '');
-    return this.#disk.takeLock(this.#life);
+    await this.#disk.perform(this.#generation, 'lock', '');
+    return this.#disk.takeLock(this.#generation);
   }
 }
 
 class SimulatedFile implements DiskFile {
   readonly #disk: SimulatedDisk;
-  readonly #life: number;
+  readonly #generation: number;
   readonly #name: string;
   readonly #inode: Inode;
 
-  constructor(disk: SimulatedDisk, life: number, name: string, inode: Inode) {
+  constructor(disk: SimulatedDisk, generation: number, name: string, inode: Inode) {
     this.#disk = disk;
-    this.#life = life;
+    this.#generation = generation;
     this.#name = name;
     this.#inode = inode;
   }
 
   write(bytes: Uint8Array, offset: number): Promise<number> {
-    return this.#disk.writeTo(this.#life, this.#name, this.#inode, { bytes, offset });
+    return this.#disk.writeTo(this.#generation, this.#name, this.#inode, { bytes, offset });
   }
 
   sync(): Promise<void> {
-    return this.#disk.syncOf(this.#life, this.#name, this.#inode);
+    return this.#disk.syncFile(this.#generation, this.#name, this.#inode);
   }
 
   close(): Promise<void> {
@@ -328,7 +323,7 @@ class SimulatedFile implements DiskFile {
   }
 }
 
-function inodeOf(bytes: Uint8Array): Inode {
+function createInode(bytes: Uint8Array): Inode {
   const dirty = new Set<number>();
   return { cache: bytes, durable: bytes.slice(), durableSize: bytes.length, dirty };
 }
@@ -339,9 +334,10 @@ function copyInto(inode: Inode, offset: number, bytes: Uint8Array): void {
   cache.set(inode.cache);
   cache.set(bytes, offset);
   inode.cache = cache;
-  for (let at = Math.floor(offset / SECTOR); at * SECTOR < end; at++) inode.dirty.add(at);
+  for (let sector = Math.floor(offset / SECTOR_BYTES); sector * SECTOR_BYTES < end; sector++)
+    inode.dirty.add(sector);
 }
 
-function systemError(code: string, what: string): Error {
-  return Object.assign(new Error(`${code}: ${what}`), { code });
+function createSystemError(code: string, subject: string): Error {
+  return Object.assign(new Error(`${code}: ${subject}`), { code });
 }

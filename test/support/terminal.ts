@@ -1,6 +1,6 @@
-import type { Terminal } from '../../src/cli/watch.ts';
+import type { Terminal } from '../../src/cli/command.ts';
 
-/** A pipe, whose reader never has enough. */
+/** Behaves like a pipe that is never interrupted. */
 export const NO_TERMINAL: Terminal = {
   width: Number.POSITIVE_INFINITY,
   clear: null,

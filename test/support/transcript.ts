@@ -1,10 +1,13 @@
 /**
- * Transcripts: text files in which commands (`> tick 1 to election`) are followed by what they brought
- * about. A file is right when carrying out its commands gives the same text.
+ * A transcript is a text file of commands (`> tick 1 to election`), each followed by its output. A test passes if
+ * replaying the commands reproduces the file.
  */
 
-/** The text with what `run` says to each command; blank lines and `#` for explanations are kept. */
-export function carryOut(text: string, run: (command: string) => readonly string[]): string {
+/** Returns the transcript with fresh output for each command. Blank lines and `#` comments are kept. */
+export function replayTranscript(
+  text: string,
+  run: (command: string) => readonly string[],
+): string {
   return text
     .split('\n')
     .flatMap((line) => {

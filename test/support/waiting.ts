@@ -1,16 +1,18 @@
-/** Waiting for what cannot be awaited. */
+/** Polling, for conditions that have no event to await. */
 
-/** How long a test waits for what comes at once on a quiet machine. */
+/** The timeout for events that are immediate on an idle machine. */
 export const EVENT_MS_MAX = 60_000;
 
-/** Resolves after `ms`; for polling what another process cannot announce. */
+/** A grace period longer than the test timeout, so a test fails if the code under test waits it out. */
+export const ENDLESS_GRACE_MS = 600_000;
+
 export function pause(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms));
 }
 
 /**
- * Polls `read` until `isDone` accepts what it read, and returns that; rejects after `deadlineMs`. `everyMs` is for
- * reads that cost much.
+ * Polls `read` until `isDone` accepts the value, and returns that value. Rejects after `deadlineMs`. Raise `everyMs`
+ * for expensive reads.
  */
 export async function until<T>(
   read: () => Promise<T> | T,
@@ -18,12 +20,14 @@ export async function until<T>(
   deadlineMs = EVENT_MS_MAX,
   everyMs = 20,
 ): Promise<T> {
-  const giveUpAt = performance.now() + deadlineMs;
+  const deadline = performance.now() + deadlineMs;
   for (;;) {
     const value = await read();
     if (isDone(value)) return value;
-    if (performance.now() > giveUpAt) {
-      throw new Error(`still ${JSON.stringify(value)} after ${deadlineMs} ms`);
+    if (performance.now() > deadline) {
+      throw new Error(
+        `timed out after ${deadlineMs} ms; the last value was ${JSON.stringify(value)}`,
+      );
     }
     await pause(everyMs);
   }

@@ -1,11 +1,11 @@
-/** Windows are aligned to the wall clock; a test that counts must not be cut in two by the end of one. */
+/** Windows are aligned to the wall clock, so a test that counts requests must not span the end of a window. */
 import { pause } from './child.ts';
 
-/**
- * Resolves when the current window of `windowSeconds` has at least `roomSeconds` left: at once, or after
- * at most `roomSeconds`, at the start of the next one.
- */
-export async function roomInWindow(windowSeconds: number, roomSeconds: number): Promise<void> {
-  const leftMs = windowSeconds * 1_000 - (Date.now() % (windowSeconds * 1_000));
-  if (leftMs < roomSeconds * 1_000) await pause(leftMs + 50);
+/** Waits for the next window if the current one has less than `neededSeconds` left. */
+export async function ensureTimeInWindow(
+  windowSeconds: number,
+  neededSeconds: number,
+): Promise<void> {
+  const remainingMs = windowSeconds * 1_000 - (Date.now() % (windowSeconds * 1_000));
+  if (remainingMs < neededSeconds * 1_000) await pause(remainingMs + 50);
 }

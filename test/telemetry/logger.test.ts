@@ -2,13 +2,13 @@ import { describe, expect, it } from 'vitest';
 import { Logger, type LoggerOptions, type LogLevelName } from '../../src/telemetry/logger.ts';
 import { MESSAGES_PER_SECOND_MAX } from '../../src/telemetry/repeat-guard.ts';
 
-interface Log {
+interface TestLog {
   readonly logger: Logger;
   readonly lines: string[];
   clock: { now: number };
 }
 
-function log(options: Partial<LoggerOptions> = {}): Log {
+function createLog(options: Partial<LoggerOptions> = {}): TestLog {
   const lines: string[] = [];
   const clock = { now: Date.UTC(2026, 10, 24) };
   const logger = new Logger({
@@ -21,19 +21,19 @@ function log(options: Partial<LoggerOptions> = {}): Log {
   return { logger, lines, clock };
 }
 
-describe('a line of log', () => {
-  it('is time, level, message and fields as text', () => {
-    const { logger, lines } = log();
-    logger.warn('limits were refused', { file: 'a.yaml', problems: 2, isNew: true, note: 'a b' });
+describe('a log line', () => {
+  it('has the time, level, message and fields in text format', () => {
+    const { logger, lines } = createLog();
+    logger.warn('invalid limits', { file: 'a.yaml', problems: 2, isNew: true, note: 'a b' });
     expect(lines).toEqual([
-      'time="2026-11-24T00:00:00.000Z" level=warning msg="limits were refused" ' +
+      'time="2026-11-24T00:00:00.000Z" level=warning msg="invalid limits" ' +
         'file=a.yaml problems=2 isNew=true note="a b"\n',
     ]);
   });
 
-  it('is the same as JSON', () => {
-    const { logger, lines } = log({ format: 'json' });
-    logger.error('limits were refused', {
+  it('has the time, level, message and fields in JSON format', () => {
+    const { logger, lines } = createLog({ format: 'json' });
+    logger.error('invalid limits', {
       file: 'a.yaml',
       problems: 2,
       none: null,
@@ -42,7 +42,7 @@ describe('a line of log', () => {
     expect(lines[0]?.endsWith('\n')).toBe(true);
     expect(JSON.parse(lines[0] ?? '')).toEqual({
       '@timestamp': '2026-11-24T00:00:00.000Z',
-      '@message': 'limits were refused',
+      '@message': 'invalid limits',
       level: 'error',
       file: 'a.yaml',
       problems: 2,
@@ -66,9 +66,9 @@ describe('a line of log', () => {
     '\ud800 lone',
     '"} {"level":"error"',
   ];
-  it.each(HOSTILE)('holds %j on one line, with nothing that a terminal obeys', (text) => {
+  it.each(HOSTILE)('keeps %j on one line, without terminal controls', (text) => {
     for (const format of ['text', 'json'] as const) {
-      const { logger, lines } = log({ format });
+      const { logger, lines } = createLog({ format });
       logger.info(text, { key: text, [text]: 1 });
       expect(lines).toHaveLength(1);
       const line = (lines[0] ?? '').slice(0, -1);
@@ -79,8 +79,8 @@ describe('a line of log', () => {
     }
   });
 
-  it('cuts long values and leaves out fields beyond the bound', () => {
-    const { logger, lines } = log({ format: 'json' });
+  it('truncates long values and drops excess fields', () => {
+    const { logger, lines } = createLog({ format: 'json' });
     const many = Object.fromEntries(Array.from({ length: 50 }, (_, i) => [`f${i}`, i]));
     logger.info('x'.repeat(5000), { long: 'y'.repeat(5000), ...many });
     const line = JSON.parse(lines[0] ?? '');
@@ -89,8 +89,8 @@ describe('a line of log', () => {
     expect(Object.keys(line)).toHaveLength(3 + 32);
   });
 
-  it('keeps its own fields apart from those of the message', () => {
-    const { logger, lines } = log({ format: 'json' });
+  it('prefixes fields that would overwrite built-in ones', () => {
+    const { logger, lines } = createLog({ format: 'json' });
     logger.info('hello', { level: 'mine', '@message': 'mine too' });
     expect(JSON.parse(lines[0] ?? '')).toMatchObject({
       level: 'info',
@@ -103,8 +103,8 @@ describe('a line of log', () => {
 
 describe('levels', () => {
   const LEVELS: LogLevelName[] = ['TRACE', 'DEBUG', 'INFO', 'WARN', 'ERROR', 'FATAL'];
-  it.each([...LEVELS, 'PANIC'] as const)('%s writes itself and what is more severe', (level) => {
-    const { logger, lines } = log({ level });
+  it.each([...LEVELS, 'PANIC'] as const)('%s writes that level and higher ones', (level) => {
+    const { logger, lines } = createLog({ level });
     logger.trace('m');
     logger.debug('n');
     logger.info('o');
@@ -118,8 +118,8 @@ describe('levels', () => {
     );
   });
 
-  it('do not hold back what is announced', () => {
-    const { logger, lines } = log({ level: 'PANIC' });
+  it('do not apply to announcements', () => {
+    const { logger, lines } = createLog({ level: 'PANIC' });
     logger.announce('Weir runs', { version: '1' });
     logger.announce('Weir stops');
     expect(lines).toHaveLength(2);
@@ -127,44 +127,45 @@ describe('levels', () => {
   });
 });
 
-describe('the same message again and again', () => {
-  it('passes up to the bound in a second, and the next says how many did not', () => {
-    const { logger, lines, clock } = log();
-    for (let i = 0; i < MESSAGES_PER_SECOND_MAX + 5; i += 1) logger.info('redis is away', { i });
+describe('repeated messages', () => {
+  it('are capped per second, and the next line has the suppressed count', () => {
+    const { logger, lines, clock } = createLog();
+    for (let i = 0; i < MESSAGES_PER_SECOND_MAX + 5; i += 1)
+      logger.info('redis is unavailable', { i });
     expect(lines).toHaveLength(MESSAGES_PER_SECOND_MAX);
     logger.info('something else');
     expect(lines).toHaveLength(MESSAGES_PER_SECOND_MAX + 1);
     clock.now += 999;
-    logger.info('redis is away');
+    logger.info('redis is unavailable');
     expect(lines).toHaveLength(MESSAGES_PER_SECOND_MAX + 1);
     clock.now += 1;
-    logger.info('redis is away', { last: true });
-    expect(lines.at(-1)).toContain('msg="redis is away" last=true suppressed=6\n');
-    logger.info('redis is away');
+    logger.info('redis is unavailable', { last: true });
+    expect(lines.at(-1)).toContain('msg="redis is unavailable" last=true suppressed=6\n');
+    logger.info('redis is unavailable');
     expect(lines.at(-1)).not.toContain('suppressed');
     expect(logger.suppressedCount).toBe(6);
   });
 
-  it('starts anew when the clock goes back', () => {
-    const { logger, lines, clock } = log();
+  it('are written again when the clock steps back', () => {
+    const { logger, lines, clock } = createLog();
     for (let i = 0; i < 20; i += 1) logger.info('m');
     clock.now -= 60_000;
     logger.info('m');
     expect(lines.at(-1)).toContain('suppressed=10');
   });
 
-  it('is told of at the end, if nothing told before', () => {
-    const { logger, lines } = log();
+  it('have their unreported suppressions logged on flush', () => {
+    const { logger, lines } = createLog();
     for (let i = 0; i < MESSAGES_PER_SECOND_MAX + 2; i += 1) logger.info('m');
     logger.flush();
-    expect(lines.at(-1)).toContain('msg="messages were left out" message=m suppressed=2');
+    expect(lines.at(-1)).toContain('msg="suppressed repeated messages" message=m suppressed=2');
     const count = lines.length;
     logger.flush();
     expect(lines).toHaveLength(count);
   });
 
-  it('is watched for a bounded number of messages; further ones share an allowance', () => {
-    const { logger, lines, clock } = log();
+  it('share one allowance above the maximum number of distinct messages', () => {
+    const { logger, lines, clock } = createLog();
     for (let i = 0; i < 1000; i += 1) logger.info(`message ${i}`);
     expect(lines).toHaveLength(256 + MESSAGES_PER_SECOND_MAX);
     clock.now += 1000;
@@ -173,15 +174,15 @@ describe('the same message again and again', () => {
   });
 });
 
-describe('a log that cannot be written', () => {
-  it('throws nothing', () => {
-    const broken = log({
+describe('a failing log output', () => {
+  it('does not throw', () => {
+    const broken = createLog({
       write: () => {
         throw new Error('EPIPE');
       },
     });
     expect(() => broken.logger.error('m')).not.toThrow();
-    const noTime = log({ now: () => Number.NaN });
+    const noTime = createLog({ now: () => Number.NaN });
     expect(() => noTime.logger.error('m')).not.toThrow();
     expect(noTime.lines).toEqual([]);
   });

@@ -1,37 +1,43 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { LoopDelayWatch } from '../../src/telemetry/loop-delay.ts';
+import { LoopDelayMonitor } from '../../src/telemetry/loop-delay.ts';
+import { expectTiming } from '../support/timing.ts';
 
 let requests = 0;
 beforeEach(() => {
   requests = 0;
-  // The loop itself is watched by the runtime, in real time.
+  // The runtime samples the event loop in real time, so only the poll timer is faked.
   vi.useFakeTimers({ toFake: ['setInterval'] });
 });
 afterEach(() => vi.useRealTimers());
 
-test('it looks often while requests come and for a minute after, and seldom else', () => {
-  const watch = new LoopDelayWatch(() => requests);
-  const everyMs = (seconds: number): number => {
+test('samples frequently during requests and for a minute afterward, otherwise rarely', () => {
+  const monitor = new LoopDelayMonitor(() => requests);
+  const getIntervalAfter = (seconds: number): number => {
     vi.advanceTimersByTime(seconds * 1000);
-    return watch.everyMs;
+    return monitor.intervalMs;
   };
-  expect(everyMs(5)).toBe(200);
+  expect(getIntervalAfter(5)).toBe(200);
   requests += 1;
-  expect([everyMs(1), everyMs(59), everyMs(1)]).toEqual([10, 10, 200]);
+  expect([getIntervalAfter(1), getIntervalAfter(59), getIntervalAfter(1)]).toEqual([10, 10, 200]);
 });
 
-test('a loop that is in time has the same delays, however often it is looked at', async () => {
-  const watch = new LoopDelayWatch(() => requests);
-  const shortest = async (): Promise<number> => {
-    const seen = await vi.waitUntil(() => new Map(watch.take()).get('min'), { timeout: 60_000 });
-    return seen;
+test('reports the same delay for a healthy loop at either sampling interval', async () => {
+  const monitor = new LoopDelayMonitor(() => requests);
+  const readMinimum = async (): Promise<number> => {
+    const minimum = await vi.waitUntil(() => new Map(monitor.take()).get('min'), {
+      timeout: 60_000,
+    });
+    return minimum;
   };
-  const idle = await shortest();
+  const idle = await readMinimum();
   requests += 1;
   vi.advanceTimersByTime(1000);
-  const busy = await shortest();
-  for (const seconds of [idle, busy]) {
-    expect(seconds).toBeGreaterThan(0.009);
-    expect(seconds).toBeLessThan(0.15);
-  }
+  const busy = await readMinimum();
+  // Both are near 10 ms. After a late timer, the next interval can be shorter.
+  expectTiming(() => {
+    for (const seconds of [idle, busy]) {
+      expect(seconds).toBeGreaterThan(0.009);
+      expect(seconds).toBeLessThan(0.15);
+    }
+  });
 });

@@ -1,13 +1,13 @@
 import { describe, expect, it } from 'vitest';
-import { formatSample } from '../../src/telemetry/sample.ts';
+import { formatSample } from '../../src/telemetry/page-text.ts';
 import {
-  labelsOf,
-  metricName,
-  printableName,
+  formatLabels,
   sanitizeStatName,
+  toMetricName,
+  toPrintableName,
 } from '../../src/telemetry/stat-name.ts';
 
-describe('sanitising a statistic’s name', () => {
+describe('sanitizeStatName', () => {
   it.each([
     ['shop.user', 'shop.user'],
     ['shop.url_http://x|y', 'shop.url_http_//x_y'],
@@ -16,19 +16,19 @@ describe('sanitising a statistic’s name', () => {
     ['shop.a_1.2.3.4.b_5.6.7.8', 'shop.a_1_2_3_4.b_5_6_7_8'],
     ['shop.version_1.2.3', 'shop.version_1.2.3'],
     ['shop.ip6_::1', 'shop.ip6___1'],
-  ])('%s is %s', (name, sanitised) => expect(sanitizeStatName(name)).toBe(sanitised));
+  ])('converts %s to %s', (name, sanitized) => expect(sanitizeStatName(name)).toBe(sanitized));
 });
 
-describe('a printed name', () => {
+describe('toPrintableName', () => {
   it.each([
     ['shop.user_a\nforged.over_limit: 9', 'shop.user_a_forged.over_limit: 9'],
     ['a\r\tb\0c\x1b[2Jd\x7fe', 'a__b_c_[2Jd_e'],
     ['a\x85b\u2028c\u2029d\x9be', 'a_b_c_d_e'],
     ['shop.name_ü€😀 "x"', 'shop.name_ü€😀 "x"'],
-  ])('%j is %j', (name, printed) => expect(printableName(name)).toBe(printed));
+  ])('converts %j to %j', (name, printed) => expect(toPrintableName(name)).toBe(printed));
 });
 
-describe('labels of a statistic', () => {
+describe('formatLabels', () => {
   it.each([
     ['shop.user', '{domain="shop",key1="user"}'],
     ['shop.user.path', '{domain="shop",key1="user",key2="path"}'],
@@ -41,20 +41,20 @@ describe('labels of a statistic', () => {
     ['shop.a\x1b[2J\x07b\x9bc\td', '{domain="shop",key1="a_[2J_b_c\td"}'],
     ['shop.wild_*', '{domain="shop",key1="wild_*"}'],
     ['shop.name_ü€😀', '{domain="shop",key1="name_ü€😀"}'],
-  ])('%j is %s', (name, labels) => expect(labelsOf(name)).toBe(labels));
+  ])('formats %j as %s', (name, labels) => expect(formatLabels(name)).toBe(labels));
 });
 
-describe('a name without mapping', () => {
+describe('toMetricName', () => {
   it.each([
     ['a.b', 'a_b'],
     ['a-b/c d', 'a_b_c_d'],
     ['ü😀x', '__x'],
     ['9a:b', '_9a:b'],
     ['a\nb{c="d"} 1', 'a_b_c__d___1'],
-  ])('%j is %s', (name, flat) => expect(metricName(name)).toBe(flat));
+  ])('converts %j to %s', (name, flat) => expect(toMetricName(name)).toBe(flat));
 });
 
-describe('samples', () => {
+describe('formatSample', () => {
   it.each([
     [0, '0'],
     [1, '1'],
@@ -72,7 +72,7 @@ describe('samples', () => {
     [Number.NaN, 'NaN'],
     [Number.POSITIVE_INFINITY, '+Inf'],
     [Number.NEGATIVE_INFINITY, '-Inf'],
-  ])('%d is written %s', (value, text) => {
+  ])('formats %d as %s', (value, text) => {
     expect(formatSample(value)).toBe(text);
     if (Number.isFinite(value)) expect(Number(text)).toBe(value);
   });

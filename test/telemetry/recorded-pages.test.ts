@@ -1,10 +1,7 @@
-/**
- * What the reference showed on its Prometheus page after recorded requests. The counts are those that
- * the requests make; the lines must be the reference's, character by character.
- */
+/** Prometheus pages recorded from envoyproxy/ratelimit. Given the same counts, Weir's lines must match exactly. */
 import { describe, expect, it } from 'vitest';
 import type { RuleStats } from '../../src/core/counting/rule-stats.ts';
-import { observed } from './observed.ts';
+import { createTestTelemetry } from './test-telemetry.ts';
 
 type Counts = Readonly<Record<string, Partial<RuleStats>>>;
 
@@ -77,21 +74,21 @@ const LOCAL_CACHE_LINES = [
 
 const PREFIXES = ['ratelimit_service_rate_limit_', 'ratelimit_service_should_rate_limit_error'];
 
-describe('recorded pages of the reference', () => {
-  it('statistics: every mapped count, and nothing that was not counted', async () => {
-    const { telemetry, lines } = observed();
+describe('pages recorded from envoyproxy/ratelimit', () => {
+  it('exports every mapped stat and omits counters at 0', async () => {
+    const { telemetry, lines } = createTestTelemetry();
     for (const [path, counts] of Object.entries(STATS)) {
-      Object.assign(telemetry.callerStats('stats', path), counts);
+      Object.assign(telemetry.getCallerSuppliedStats('stats', path), counts);
     }
-    telemetry.callerStats('stats', 'loaded_but_never_asked');
+    telemetry.getCallerSuppliedStats('stats', 'loaded_but_never_asked');
     telemetry.serviceError();
     expect(await lines(...PREFIXES)).toEqual(STATS_LINES);
   });
 
-  it('over-limit cache: its counts appear without labels', async () => {
-    const { telemetry, lines } = observed();
+  it('exports the over-limit cache stats without labels', async () => {
+    const { telemetry, lines } = createTestTelemetry();
     for (const [path, counts] of Object.entries(LOCAL_CACHE)) {
-      Object.assign(telemetry.callerStats('modes', path), counts);
+      Object.assign(telemetry.getCallerSuppliedStats('modes', path), counts);
     }
     expect(await lines(...PREFIXES)).toEqual(LOCAL_CACHE_LINES);
   });

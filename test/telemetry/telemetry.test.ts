@@ -1,21 +1,21 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
-import { metricsPage } from '../../scripts/docs/metrics-page.ts';
+import { renderMetricsPage } from '../../scripts/docs/metrics-page.ts';
 import { BUCKET_BOUNDS_MS, DurationHistogram } from '../../src/telemetry/duration-histogram.ts';
 import { Logger } from '../../src/telemetry/logger.ts';
+import { MetricRegistry } from '../../src/telemetry/metric-registry.ts';
 import { WEIR_METRICS } from '../../src/telemetry/metric-table.ts';
-import { OwnMetrics } from '../../src/telemetry/own-metrics.ts';
 import { REFERENCE_METRICS } from '../../src/telemetry/reference-metrics.ts';
 import { Telemetry } from '../../src/telemetry/telemetry.ts';
-import { joined, observed, WIDE_BOUNDS } from './observed.ts';
+import { createTestTelemetry, joinChunks, WIDE_BOUNDS } from './test-telemetry.ts';
 
-describe('the page', () => {
-  it('shows nothing of the reference’s names before anything was counted', async () => {
-    expect(await observed().lines('ratelimit_')).toEqual([]);
+describe('the metrics page', () => {
+  it('has no ratelimit_ metrics before anything is counted', async () => {
+    expect(await createTestTelemetry().lines('ratelimit_')).toEqual([]);
   });
 
-  it('counts calls, errors, loads and global shadows', async () => {
-    const { telemetry, lines } = observed();
+  it('counts calls, errors, loads and global shadow mode', async () => {
+    const { telemetry, lines } = createTestTelemetry();
     for (let i = 0; i < 3; i += 1) telemetry.requestFinished('ShouldRateLimit', 1);
     telemetry.requestFinished('Check', 1);
     telemetry.storeError();
@@ -38,8 +38,8 @@ describe('the page', () => {
     ]);
   });
 
-  it('counts descriptors without a limit by domain and cause, within the bound on domains', async () => {
-    const { telemetry, lines } = observed({ bounds: { domainsMax: 1 } });
+  it('counts unmatched descriptors by domain and cause, up to the domain cap', async () => {
+    const { telemetry, lines } = createTestTelemetry({ bounds: { domainsMax: 1 } });
     for (const domain of ['a', 'a', 'b', 'c']) telemetry.domainNotFound(domain);
     for (const domain of ['shop', 'shop']) telemetry.ruleNotFound(domain);
     expect(await lines('weir_unmatched_descriptors_total')).toEqual([
@@ -50,10 +50,10 @@ describe('the page', () => {
   });
 
   it('sums rules that differ only below the second level', async () => {
-    const { telemetry, lines } = observed();
-    telemetry.callerStats('domain1', 'key3_val3.key4_val4').overLimit += 1;
-    telemetry.callerStats('domain1', 'key3_val3.key4_val4.key5_val5').overLimit += 2;
-    telemetry.callerStats('domain1', 'key3_val3').overLimit += 4;
+    const { telemetry, lines } = createTestTelemetry();
+    telemetry.getCallerSuppliedStats('domain1', 'key3_val3.key4_val4').overLimit += 1;
+    telemetry.getCallerSuppliedStats('domain1', 'key3_val3.key4_val4.key5_val5').overLimit += 2;
+    telemetry.getCallerSuppliedStats('domain1', 'key3_val3').overLimit += 4;
     expect(await lines('ratelimit_service_rate_limit_')).toEqual([
       'ratelimit_service_rate_limit_over_limit{domain="domain1",key1="key3_val3",key2="key4_val4"} 3',
       'ratelimit_service_rate_limit_over_limit{domain="domain1",key1="key3_val3"} 4',
@@ -61,21 +61,21 @@ describe('the page', () => {
   });
 
   it('sums names that flatten to the same one', async () => {
-    const { telemetry, lines } = observed();
-    telemetry.callerStats('d', 'a-b').totalNegativeHits += 1;
-    telemetry.callerStats('d', 'a.b').totalNegativeHits += 2;
-    telemetry.callerStats('d', 'a_b').overLimitWithLocalCache += 4;
+    const { telemetry, lines } = createTestTelemetry();
+    telemetry.getCallerSuppliedStats('d', 'a-b').totalNegativeHits += 1;
+    telemetry.getCallerSuppliedStats('d', 'a.b').totalNegativeHits += 2;
+    telemetry.getCallerSuppliedStats('d', 'a_b').overLimitWithLocalCache += 4;
     expect(await lines('ratelimit_service_rate_limit_')).toEqual([
       'ratelimit_service_rate_limit_d_a_b_over_limit_with_local_cache 4',
       'ratelimit_service_rate_limit_d_a_b_total_negative_hits 3',
     ]);
   });
 
-  it('cannot be broken by hostile names', async () => {
-    const { telemetry } = observed();
+  it('stays valid with hostile names', async () => {
+    const { telemetry } = createTestTelemetry();
     const hostile = 'x"} 1\nfake_metric 7\n# TYPE \\';
-    telemetry.callerStats(hostile, hostile).totalHits += 1;
-    telemetry.callerStats(hostile, hostile).totalNegativeHits += 1;
+    telemetry.getCallerSuppliedStats(hostile, hostile).totalHits += 1;
+    telemetry.getCallerSuppliedStats(hostile, hostile).totalNegativeHits += 1;
     telemetry.domainNotFound(hostile);
     const page = await telemetry.page();
     const line = /^(?:# .*|[a-zA-Z_]\w*(?:\{(?:\w+="(?:[^"\\]|\\.)*",?)*\})? [-+.\w]+|)$/;
@@ -83,10 +83,10 @@ describe('the page', () => {
     expect(page).not.toMatch(/^fake_metric/m);
   });
 
-  it('has no label that steers a terminal', async () => {
-    const { telemetry } = observed();
+  it('has no terminal controls in labels', async () => {
+    const { telemetry } = createTestTelemetry();
     const hostile = 'dom\x1b[31m\x9b';
-    telemetry.callerStats(hostile, hostile).totalHits += 1;
+    telemetry.getCallerSuppliedStats(hostile, hostile).totalHits += 1;
     telemetry.domainNotFound(hostile);
     telemetry.ruleNotFound(hostile);
     telemetry.register('weir_rules_loaded', () => [{ labels: { domain: hostile }, value: 1 }]);
@@ -95,10 +95,10 @@ describe('the page', () => {
     expect(page).not.toMatch(/(?![\t\n])\p{Cc}/u);
   });
 
-  it('heads every family once, and keeps its lines together', async () => {
-    const { telemetry } = observed();
+  it('has one header per family and keeps its lines together', async () => {
+    const { telemetry } = createTestTelemetry();
     for (let i = 0; i < 5000; i += 1) {
-      const stats = telemetry.callerStats('d', `k_${i}`);
+      const stats = telemetry.getCallerSuppliedStats('d', `k_${i}`);
       stats.totalHits = 1;
       stats.overLimit = i % 2;
       stats.totalNegativeHits = 1;
@@ -116,9 +116,10 @@ describe('the page', () => {
     }
   });
 
-  it('gives the event loop its turn all along 100 000 series', async () => {
-    const { telemetry } = observed({ bounds: { seriesPerDomainMax: 100_000 } });
-    for (let i = 0; i < 100_000; i += 1) telemetry.callerStats('d', `k_${i}`).totalHits = i + 1;
+  it('yields to the event loop while rendering 100,000 series', async () => {
+    const { telemetry } = createTestTelemetry({ bounds: { seriesPerDomainMax: 100_000 } });
+    for (let i = 0; i < 100_000; i += 1)
+      telemetry.getCallerSuppliedStats('d', `k_${i}`).totalHits = i + 1;
     let turns = 0;
     let isDone = false;
     const count = (): void => {
@@ -127,7 +128,7 @@ describe('the page', () => {
     };
     setImmediate(count);
     let lines = 0;
-    for await (const chunk of telemetry.pageChunks()) {
+    for await (const chunk of telemetry.renderPageChunks()) {
       const inChunk = chunk.split('\n').length - 1;
       expect(inChunk).toBeLessThan(2100);
       lines += inChunk;
@@ -138,13 +139,13 @@ describe('the page', () => {
     expect(turns).toBeGreaterThanOrEqual(290);
   });
 
-  it('shows series that arrive while it is written, or leaves them for the next', async () => {
-    const { telemetry } = observed();
-    for (let i = 0; i < 4000; i += 1) telemetry.callerStats('d', `k_${i}`).totalHits = 1;
+  it('keeps all existing series if new ones are added during rendering', async () => {
+    const { telemetry } = createTestTelemetry();
+    for (let i = 0; i < 4000; i += 1) telemetry.getCallerSuppliedStats('d', `k_${i}`).totalHits = 1;
     let page = '';
-    for await (const chunk of telemetry.pageChunks()) {
+    for await (const chunk of telemetry.renderPageChunks()) {
       page += chunk;
-      telemetry.callerStats('late', `k_${page.length}`).totalHits = 1;
+      telemetry.getCallerSuppliedStats('late', `k_${page.length}`).totalHits = 1;
     }
     expect(page.match(/^ratelimit_service_rate_limit_total_hits\{domain="d"/gm)).toHaveLength(4000);
   });
@@ -153,10 +154,12 @@ describe('the page', () => {
 describe('response times', () => {
   const PREFIX = 'ratelimit_service_response_time_seconds';
 
-  it('fall into the first bucket that holds them, bounds included', () => {
+  it('fall into the first bucket whose inclusive bound covers them', () => {
     const histogram = new DurationHistogram();
     for (const ms of [0, 0.1, 0.11, 5, 10_000, 10_001, -1, Number.NaN]) histogram.observe(ms);
-    const byBound = new Map(histogram.cumulative().map((n, i) => [BUCKET_BOUNDS_MS[i], n]));
+    const byBound = new Map(
+      histogram.computeCumulativeCounts().map((n, i) => [BUCKET_BOUNDS_MS[i], n]),
+    );
     expect(byBound.get(0.1)).toBe(4);
     expect(byBound.get(0.25)).toBe(5);
     expect(byBound.get(5)).toBe(6);
@@ -165,41 +168,41 @@ describe('response times', () => {
     expect(histogram.sumMs).toBeCloseTo(20_006.21, 6);
   });
 
-  it('have the buckets of the reference among theirs, in seconds', async () => {
-    const { telemetry, lines } = observed();
+  it('include the buckets of envoyproxy/ratelimit, in seconds', async () => {
+    const { telemetry, lines } = createTestTelemetry();
     telemetry.requestFinished('ShouldRateLimit', 1000);
-    const shown = await lines(PREFIX);
+    const exported = await lines(PREFIX);
     for (const bound of [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5]) {
-      expect(shown).toContain(`${PREFIX}_bucket{grpc_method="ShouldRateLimit",le="${bound}"} 0`);
+      expect(exported).toContain(`${PREFIX}_bucket{grpc_method="ShouldRateLimit",le="${bound}"} 0`);
     }
     for (const bound of [1, 2.5, 5, 10, '+Inf']) {
-      expect(shown).toContain(`${PREFIX}_bucket{grpc_method="ShouldRateLimit",le="${bound}"} 1`);
+      expect(exported).toContain(`${PREFIX}_bucket{grpc_method="ShouldRateLimit",le="${bound}"} 1`);
     }
-    expect(shown).toContain(`${PREFIX}_sum{grpc_method="ShouldRateLimit"} 1`);
-    expect(shown).toContain(`${PREFIX}_count{grpc_method="ShouldRateLimit"} 1`);
+    expect(exported).toContain(`${PREFIX}_sum{grpc_method="ShouldRateLimit"} 1`);
+    expect(exported).toContain(`${PREFIX}_count{grpc_method="ShouldRateLimit"} 1`);
   });
 
-  it('keep their name in milliseconds', async () => {
-    const { telemetry, lines } = observed({ responseTimeAsMs: true });
+  it('keep the metric name when exported in milliseconds', async () => {
+    const { telemetry, lines } = createTestTelemetry({ responseTimeAsMs: true });
     telemetry.requestFinished('ShouldRateLimit', 1000);
-    const shown = await lines(PREFIX);
-    expect(shown).toContain(`${PREFIX}_sum{grpc_method="ShouldRateLimit"} 1000`);
-    expect(shown).toContain(`${PREFIX}_bucket{grpc_method="ShouldRateLimit",le="500"} 0`);
-    expect(shown).toContain(`${PREFIX}_bucket{grpc_method="ShouldRateLimit",le="1000"} 1`);
+    const exported = await lines(PREFIX);
+    expect(exported).toContain(`${PREFIX}_sum{grpc_method="ShouldRateLimit"} 1000`);
+    expect(exported).toContain(`${PREFIX}_bucket{grpc_method="ShouldRateLimit",le="500"} 0`);
+    expect(exported).toContain(`${PREFIX}_bucket{grpc_method="ShouldRateLimit",le="1000"} 1`);
   });
 });
 
-describe('our own metrics', () => {
-  it('are asked at each scrape', async () => {
-    const { telemetry, lines } = observed();
+describe('Weir metrics', () => {
+  it('are read on every scrape', async () => {
+    const { telemetry, lines } = createTestTelemetry();
     let keys = 5;
     telemetry.register('weir_memory_store_keys', () => keys);
     telemetry.register('weir_memory_store_evictions_total', () => keys * 2);
     telemetry.register('weir_store_healthy', () => [{ labels: { store: 'memory' }, value: 1 }]);
-    const shown = await lines('weir_memory', 'weir_store_healthy', 'weir_build');
+    const exported = await lines('weir_memory', 'weir_store_healthy', 'weir_build');
     keys = 7;
     const later = await lines('weir_memory', 'weir_store_healthy', 'weir_build');
-    expect([shown, later]).toEqual([
+    expect([exported, later]).toEqual([
       [
         'weir_build_info{version="1.2.3"} 1',
         'weir_memory_store_evictions_total 10',
@@ -215,18 +218,18 @@ describe('our own metrics', () => {
     ]);
   });
 
-  it('are registered once', () => {
-    const { telemetry } = observed();
+  it('cannot be registered twice', () => {
+    const { telemetry } = createTestTelemetry();
     telemetry.register('weir_rule_set_version', () => 1);
     expect(() => telemetry.register('weir_rule_set_version', () => 2)).toThrow('weir_rule_set');
   });
 
-  it('sum the labelled values beyond a thousand as other', async () => {
-    const metrics = new OwnMetrics();
+  it('sum label sets beyond 1,000 as other', async () => {
+    const metrics = new MetricRegistry();
     metrics.register('weir_rules_loaded', () =>
       Array.from({ length: 1003 }, (_, i) => ({ labels: { domain: `d${i}` }, value: 2 })),
     );
-    const values = (await joined(metrics.chunks()))
+    const values = (await joinChunks(metrics.render()))
       .split('\n')
       .filter((line) => !line.startsWith('#'));
     expect(values).toContain('weir_rules_loaded{domain="d999"} 2');
@@ -234,9 +237,9 @@ describe('our own metrics', () => {
     expect(values).toContain('weir_rules_loaded{domain="other"} 6');
   });
 
-  it('tell how often counts ended in other, and by which bound', async () => {
-    const { telemetry, lines } = observed({ bounds: { seriesPerDomainMax: 1 } });
-    for (const path of ['a', 'b', 'c']) telemetry.callerStats('d', path);
+  it('count the lookups that fell back to other, by cause', async () => {
+    const { telemetry, lines } = createTestTelemetry({ bounds: { seriesPerDomainMax: 1 } });
+    for (const path of ['a', 'b', 'c']) telemetry.getCallerSuppliedStats('d', path);
     expect(await lines('weir_metrics_')).toEqual([
       'weir_metrics_other_total{cause="domains"} 0',
       'weir_metrics_other_total{cause="path_length"} 0',
@@ -246,8 +249,8 @@ describe('our own metrics', () => {
     ]);
   });
 
-  it('count internal errors, and log each with where it came from', async () => {
-    const { telemetry, logged, lines } = observed();
+  it('count internal errors and log their stack traces', async () => {
+    const { telemetry, logged, lines } = createTestTelemetry();
     telemetry.internalError(new Error('no such thing'));
     const withoutStack = new Error('bare');
     delete withoutStack.stack;
@@ -259,8 +262,8 @@ describe('our own metrics', () => {
     expect(logged[2]).toContain('error="text\\nwith lines"');
   });
 
-  it('come with those of the process when asked', async () => {
-    const { telemetry } = observed();
+  it('include process metrics if enabled', async () => {
+    const { telemetry } = createTestTelemetry();
     const other = new Telemetry({
       bounds: WIDE_BOUNDS,
       responseTimeAsMs: false,
@@ -276,19 +279,21 @@ describe('our own metrics', () => {
 });
 
 describe('/stats', () => {
-  it('shows every count by its dotted name, and only what was counted', () => {
-    const { telemetry } = observed();
-    Object.assign(telemetry.callerStats('shop', 'user.path_/a.b.c'), {
+  it('lists the nonzero counters by dotted name', () => {
+    const { telemetry } = createTestTelemetry();
+    Object.assign(telemetry.getCallerSuppliedStats('shop', 'user.path_/a.b.c'), {
       totalHits: 3,
       overLimit: 1,
     });
-    Object.assign(telemetry.callerStats('shop', 'ip_10.0.0.1'), { overLimitWithLocalCache: 2 });
-    telemetry.callerStats('shop', 'never');
+    Object.assign(telemetry.getCallerSuppliedStats('shop', 'ip_10.0.0.1'), {
+      overLimitWithLocalCache: 2,
+    });
+    telemetry.getCallerSuppliedStats('shop', 'never');
     telemetry.domainNotFound('who');
     telemetry.requestFinished('ShouldRateLimit', 1);
     telemetry.serviceError();
     telemetry.limitsLoaded();
-    expect([...telemetry.statLines()].sort()).toEqual([
+    expect([...telemetry.listStatLines()].sort()).toEqual([
       'ratelimit.service.call.should_rate_limit.service_error: 1',
       'ratelimit.service.config_load_success: 1',
       'ratelimit.service.rate_limit.shop.ip_10_0_0_1.over_limit_with_local_cache: 2',
@@ -303,27 +308,29 @@ describe('/stats', () => {
 describe('metric table', () => {
   const rows = [...REFERENCE_METRICS, ...WEIR_METRICS];
 
-  it.each(rows)('$name is completely described', ({ name, type, help, labels }) => {
+  it.each(rows)('$name has a valid name, help text and labels', ({ name, type, help, labels }) => {
     expect(name).toMatch(/^(?:ratelimit|runtime|weir)_[a-zA-Z_<>]+$/);
     expect(help).toMatch(/^\S.{8,}\.$/s);
     if (name.startsWith('weir_')) expect(name.endsWith('_total')).toBe(type === 'counter');
     for (const label of labels) expect(label).toMatch(/^[a-z][a-z0-9_]*$/);
   });
 
-  it('names no metric twice', () => {
+  it('has no duplicate names', () => {
     expect(new Set(rows.map(({ name }) => name)).size).toBe(rows.length);
   });
 
-  it('is what docs/metrics.md says (npm run generate writes it)', () => {
-    const page = readFileSync(new URL('../../docs/metrics.md', import.meta.url), 'utf8');
-    expect(page).toBe(metricsPage());
+  it('matches docs/reference/metrics.md (run npm run generate to update it)', () => {
+    const page = readFileSync(new URL('../../docs/reference/metrics.md', import.meta.url), 'utf8');
+    expect(page).toBe(renderMetricsPage());
     for (const { name } of rows) expect(page).toContain(`\`${name}\``);
   });
 });
 
-it('a tag leaves the labels alone that a metric has of its own', async () => {
-  const { telemetry, lines } = observed({ tags: { domain: 'mine', le: '7', env: 'prod' } });
-  telemetry.ruleStats('shop', 'a_"b,domain="').overLimit += 1;
+it("a tag does not override a metric's own label", async () => {
+  const { telemetry, lines } = createTestTelemetry({
+    tags: { domain: 'mine', le: '7', env: 'prod' },
+  });
+  telemetry.getRuleStats('shop', 'a_"b,domain="').overLimit += 1;
   telemetry.requestFinished('ShouldRateLimit', 1);
   const [over, ...buckets] = await lines(
     'ratelimit_service_rate_limit_over',

@@ -1,34 +1,38 @@
-/** Numbers of several processes on one page: what workers report, and what the supervisor makes of it. */
+/** How the supervisor aggregates the metrics of its workers. */
 import { describe, expect, test } from 'vitest';
-import type { RuleTally } from '../../src/core/counting/rule-tally.ts';
-import type { CountsReport } from '../../src/telemetry/counts-exchange.ts';
-import { OwnMetrics } from '../../src/telemetry/own-metrics.ts';
-import { type OwnState, OwnTotals } from '../../src/telemetry/own-totals.ts';
+import type { RuleTally } from '../../src/core/counting/rule-stats.ts';
+import {
+  CountsReceiver,
+  type CountsReport,
+  CountsReporter,
+} from '../../src/telemetry/counts-exchange.ts';
+import { MetricAggregator, type RegistrySnapshot } from '../../src/telemetry/metric-aggregator.ts';
+import { MetricRegistry } from '../../src/telemetry/metric-registry.ts';
 import type { Telemetry } from '../../src/telemetry/telemetry.ts';
 import { loadRules } from './loaded-rules.ts';
-import { joined, observed } from './observed.ts';
+import { createTestTelemetry, joinChunks } from './test-telemetry.ts';
 
-/** As a report is after its way between processes. */
-function travelled(report: CountsReport): CountsReport {
+/** Simulates sending a report between processes. */
+function transfer(report: CountsReport): CountsReport {
   return structuredClone(report);
 }
 
-describe('counts', () => {
-  test('of workers are added to what the supervisor shows, and each hit once', async () => {
-    const supervisor = observed();
-    const workers = [observed(), observed()].map(({ telemetry }) => ({
+describe('worker counts', () => {
+  test("are added to the supervisor's page exactly once", async () => {
+    const supervisor = createTestTelemetry();
+    const workers = [createTestTelemetry(), createTestTelemetry()].map(({ telemetry }) => ({
       telemetry,
-      reporter: telemetry.countsReporter(),
-      receiver: supervisor.telemetry.countsReceiver(),
+      reporter: new CountsReporter(telemetry.counts),
+      receiver: new CountsReceiver(supervisor.telemetry.counts),
     }));
     const exchange = (): void => {
       for (const { reporter, receiver } of workers) {
-        for (const report of reporter.take()) receiver.add(travelled(report));
+        for (const report of reporter.take()) receiver.add(transfer(report));
       }
     };
     for (const { telemetry } of workers) {
-      telemetry.ruleStats('shop', 'user').totalHits += 3;
-      telemetry.callerStats('shop', 'user_ann').nearLimit += 1;
+      telemetry.getRuleStats('shop', 'user').totalHits += 3;
+      telemetry.getCallerSuppliedStats('shop', 'user_ann').nearLimit += 1;
       telemetry.domainNotFound('nowhere');
       telemetry.requestFinished('ShouldRateLimit', 0.2);
       telemetry.storeError();
@@ -37,7 +41,7 @@ describe('counts', () => {
     exchange();
     workers[0]?.telemetry.requestFinished('ShouldRateLimit', 0.4);
     const first = workers[0]?.telemetry;
-    if (first !== undefined) first.ruleStats('shop', 'user').totalHits += 5;
+    if (first !== undefined) first.getRuleStats('shop', 'user').totalHits += 5;
     exchange();
     expect(await supervisor.lines('ratelimit_service')).toEqual(
       expect.arrayContaining([
@@ -52,14 +56,14 @@ describe('counts', () => {
     );
   });
 
-  test('of answers and of rules arrive as they are, and rules by their names after a reload', async () => {
-    const supervisor = observed();
-    const receiver = supervisor.telemetry.countsReceiver();
-    const { telemetry } = observed();
-    const reporter = telemetry.workerReporter();
+  test('include responses and rule tallies, matched by limit after a reload', async () => {
+    const supervisor = createTestTelemetry();
+    const receiver = new CountsReceiver(supervisor.telemetry.counts);
+    const { telemetry } = createTestTelemetry();
+    const reporter = new CountsReporter(telemetry.counts, { reportsTallies: true });
     const exchange = (): number[] =>
       Array.from(reporter.take(), (report) => {
-        receiver.add(travelled(report));
+        receiver.add(transfer(report));
         return report.tallies.length;
       });
     const load = async (...limits: readonly string[]): Promise<RuleTally[]> => {
@@ -69,24 +73,29 @@ describe('counts', () => {
     };
     const [first, second] = (await load('1/hour', '2/hour')) as [RuleTally, RuleTally];
     first.over += 3;
-    first.fullest = 4;
+    first.peakUtilization = 4;
     second.within += 1;
-    telemetry.answerMade('over_limit', false);
-    telemetry.answerMade('ok', true);
+    telemetry.responseSent('over_limit', false);
+    telemetry.responseSent('ok', true);
     telemetry.jsonFinished(0.3);
     expect(exchange()).toEqual([2]);
     expect(exchange()).toEqual([0]);
-    // The first has another limit now; the second goes on.
+    // The first rule has a new limit, and the second is unchanged.
     const [fresh, same] = (await load('9/hour', '2/hour')) as [RuleTally, RuleTally];
     expect(same).toBe(second);
     fresh.shadowed += 5;
     same.within += 1;
     expect(exchange()).toEqual([2]);
-    const there = (limit: string, index: number): RuleTally =>
-      supervisor.telemetry.ruleTally('shop', `k${index}`, limit);
-    expect(there('1/hour', 0)).toMatchObject({ within: 0, over: 3, shadowed: 0, fullest: 4 });
-    expect(there('9/hour', 0)).toMatchObject({ within: 0, over: 0, shadowed: 5 });
-    expect(there('2/hour', 1)).toMatchObject({ within: 2, over: 0, shadowed: 0 });
+    const getSupervisorTally = (limit: string, index: number): RuleTally =>
+      supervisor.telemetry.getRuleTally('shop', `k${index}`, limit);
+    expect(getSupervisorTally('1/hour', 0)).toMatchObject({
+      within: 0,
+      over: 3,
+      shadowed: 0,
+      peakUtilization: 4,
+    });
+    expect(getSupervisorTally('9/hour', 0)).toMatchObject({ within: 0, over: 0, shadowed: 5 });
+    expect(getSupervisorTally('2/hour', 1)).toMatchObject({ within: 2, over: 0, shadowed: 0 });
     expect(await supervisor.lines('weir_answer')).toEqual(
       expect.arrayContaining([
         'weir_answer_duration_seconds_count 1',
@@ -97,55 +106,55 @@ describe('counts', () => {
     );
   });
 
-  test('of paths that are gone are forgotten on both sides, and go on when they come back', async () => {
-    const supervisor = observed();
-    const receiver = supervisor.telemetry.countsReceiver();
-    const { telemetry } = observed();
-    const reporter = telemetry.countsReporter();
+  test('of removed paths are dropped on both sides, and resume if the path returns', async () => {
+    const supervisor = createTestTelemetry();
+    const receiver = new CountsReceiver(supervisor.telemetry.counts);
+    const { telemetry } = createTestTelemetry();
+    const reporter = new CountsReporter(telemetry.counts);
     const exchange = (): void => {
-      for (const report of reporter.take()) receiver.add(travelled(report));
+      for (const report of reporter.take()) receiver.add(transfer(report));
     };
-    const load = async (its: Telemetry, ...keys: readonly string[]): Promise<void> => {
-      await loadRules(its, ['shop'], Object.fromEntries(keys.map((key) => [key, '1/hour'])));
+    const load = async (target: Telemetry, ...keys: readonly string[]): Promise<void> => {
+      await loadRules(target, ['shop'], Object.fromEntries(keys.map((key) => [key, '1/hour'])));
     };
-    for (const its of [telemetry, supervisor.telemetry]) await load(its, 'a', 'b', 'c');
-    for (const path of ['a', 'b', 'c']) telemetry.ruleStats('shop', path).totalHits += 1;
+    for (const target of [telemetry, supervisor.telemetry]) await load(target, 'a', 'b', 'c');
+    for (const path of ['a', 'b', 'c']) telemetry.getRuleStats('shop', path).totalHits += 1;
     exchange();
-    for (const its of [telemetry, supervisor.telemetry]) {
-      await load(its, 'a', 'c');
-      await load(its, 'a', 'c');
+    for (const target of [telemetry, supervisor.telemetry]) {
+      await load(target, 'a', 'c');
+      await load(target, 'a', 'c');
     }
-    for (const path of ['a', 'c']) telemetry.ruleStats('shop', path).totalHits += 1;
+    for (const path of ['a', 'c']) telemetry.getRuleStats('shop', path).totalHits += 1;
     exchange();
     const hits = (key: string, count: number): string =>
       `ratelimit_service_rate_limit_total_hits{domain="shop",key1="${key}"} ${count}`;
     const PREFIX = 'ratelimit_service_rate_limit_total_hits{';
     expect(await supervisor.lines(PREFIX)).toEqual([hits('a', 2), hits('c', 2)]);
-    // Only the supervisor forgets once more: its worker may have seen fewer loads.
+    // Only the supervisor drops the path this time: a worker may have seen fewer loads.
     await load(supervisor.telemetry, 'a');
     await load(supervisor.telemetry, 'a');
     await load(supervisor.telemetry, 'a', 'c');
-    telemetry.ruleStats('shop', 'c').totalHits += 1;
+    telemetry.getRuleStats('shop', 'c').totalHits += 1;
     exchange();
     expect(await supervisor.lines(PREFIX)).toEqual([hits('a', 2), hits('c', 1)]);
   });
 
-  test('of parts are added; what an ended worker measured goes with it', async () => {
-    const supervisor = observed();
+  test("of components are summed, and an exited worker's gauges are removed", async () => {
+    const supervisor = createTestTelemetry();
     const workers = [5, 7].map((value) => {
-      const { telemetry } = observed();
-      telemetry.registerPart('ratelimit.redis_pool.cx_total', 'counter', () => value);
-      telemetry.registerPart('ratelimit.redis_pool.cx_active', 'gauge', () => value);
-      telemetry.commandTimer('redis_pool')(value);
-      const reporter = telemetry.countsReporter();
-      return { reporter, receiver: supervisor.telemetry.countsReceiver() };
+      const { telemetry } = createTestTelemetry();
+      telemetry.registerComponentStat('ratelimit.redis_pool.cx_total', 'counter', () => value);
+      telemetry.registerComponentStat('ratelimit.redis_pool.cx_active', 'gauge', () => value);
+      telemetry.createCommandTimer('redis_pool')(value);
+      const reporter = new CountsReporter(telemetry.counts);
+      return { reporter, receiver: new CountsReceiver(supervisor.telemetry.counts) };
     });
     const page = () =>
       supervisor.lines('ratelimit_redis_pool', 'ratelimit_redis_cmd_time_seconds_count');
     const times = 'ratelimit_redis_cmd_time_seconds_count{pool="redis_pool"} 2';
     for (const _ of [1, 2]) {
       for (const { reporter, receiver } of workers) {
-        for (const report of reporter.take()) receiver.add(travelled(report));
+        for (const report of reporter.take()) receiver.add(transfer(report));
       }
       expect(await page()).toEqual([
         times,
@@ -161,29 +170,29 @@ describe('counts', () => {
     ]);
   });
 
-  test('of many paths travel in reports of bounded size, changed ones only', () => {
-    const { telemetry } = observed();
+  test('are sent in bounded reports that contain only changed paths', () => {
+    const { telemetry } = createTestTelemetry();
     for (let index = 0; index < 4500; index += 1) {
-      telemetry.ruleStats('shop', `path${index}`).totalHits += 1;
+      telemetry.getRuleStats('shop', `path${index}`).totalHits += 1;
     }
-    const reporter = telemetry.countsReporter();
+    const reporter = new CountsReporter(telemetry.counts);
     expect([...reporter.take()].map(({ paths }) => paths.length)).toEqual([2000, 2000, 500]);
-    telemetry.ruleStats('shop', 'path4000').totalHits += 7;
+    telemetry.getRuleStats('shop', 'path4000').totalHits += 7;
     const again = [...reporter.take()];
     expect(again.map(({ paths }) => paths.length)).toEqual([0, 0, 0]);
     expect(again.map(({ added }) => added.slice(0, 2))).toEqual([[], [], [4000, 7]]);
   });
 
-  test('the bounds on series hold for the union of all workers', async () => {
+  test('are subject to the series caps across all workers', async () => {
     const bounds = { seriesPerDomainMax: 2 };
-    const supervisor = observed({ bounds });
-    for (const own of ['a', 'b']) {
-      const worker = observed({ bounds });
+    const supervisor = createTestTelemetry({ bounds });
+    for (const local of ['a', 'b']) {
+      const worker = createTestTelemetry({ bounds });
       for (const path of ['1', '2', '3']) {
-        worker.telemetry.callerStats('shop', `${own}${path}`).totalHits += 1;
+        worker.telemetry.getCallerSuppliedStats('shop', `${local}${path}`).totalHits += 1;
       }
-      const receiver = supervisor.telemetry.countsReceiver();
-      for (const report of worker.telemetry.countsReporter().take()) receiver.add(report);
+      const receiver = new CountsReceiver(supervisor.telemetry.counts);
+      for (const report of new CountsReporter(worker.telemetry.counts).take()) receiver.add(report);
     }
     expect(await supervisor.lines('ratelimit_service_rate_limit_total_hits')).toEqual([
       'ratelimit_service_rate_limit_total_hits{domain="shop",key1="a1"} 1',
@@ -193,41 +202,41 @@ describe('counts', () => {
   });
 });
 
-describe('our own metrics', () => {
-  async function stateOf(values: {
+describe('Weir metrics', () => {
+  async function createSnapshot(values: {
     calls: number;
     version: number;
     rules: number;
-  }): Promise<OwnState> {
-    const own = new OwnMetrics();
-    own.register('weir_local_hits_replayed_total', () => values.calls);
-    own.register('weir_grpc_streams_total', () => [
+  }): Promise<RegistrySnapshot> {
+    const local = new MetricRegistry();
+    local.register('weir_local_hits_replayed_total', () => values.calls);
+    local.register('weir_grpc_streams_total', () => [
       { labels: { event: 'opened' }, value: values.calls },
     ]);
-    own.register('weir_local_ledger_counters', () => values.calls);
-    own.register('weir_rule_set_version', () => values.version);
-    own.register('weir_rules_loaded', () => [{ labels: { domain: 'd' }, value: values.rules }]);
-    return structuredClone(await own.state());
+    local.register('weir_local_ledger_counters', () => values.calls);
+    local.register('weir_rule_set_version', () => values.version);
+    local.register('weir_rules_loaded', () => [{ labels: { domain: 'd' }, value: values.rules }]);
+    return structuredClone(await local.snapshot());
   }
-  const linesOf = async (totals: OwnTotals): Promise<string[]> =>
-    (await joined(totals.chunks(await new OwnMetrics().state())))
+  const renderLines = async (totals: MetricAggregator): Promise<string[]> =>
+    (await joinChunks(totals.render(await new MetricRegistry().snapshot())))
       .split('\n')
       .filter((line) => line.startsWith('weir_'));
 
-  test('are summed, or the largest, or the smallest; counts of who ended stay', async () => {
-    const totals = new OwnTotals();
-    totals.report(1, await stateOf({ calls: 5, version: 3, rules: 10 }));
-    totals.report(2, await stateOf({ calls: 7, version: 2, rules: 11 }));
-    expect(await linesOf(totals)).toEqual([
+  test('are aggregated by sum, maximum or minimum, and keep the counters of exited workers', async () => {
+    const totals = new MetricAggregator();
+    totals.report(1, await createSnapshot({ calls: 5, version: 3, rules: 10 }));
+    totals.report(2, await createSnapshot({ calls: 7, version: 2, rules: 11 }));
+    expect(await renderLines(totals)).toEqual([
       'weir_local_hits_replayed_total 12',
       'weir_grpc_streams_total{event="opened"} 12',
       'weir_local_ledger_counters 12',
       'weir_rule_set_version 2',
       'weir_rules_loaded{domain="d"} 11',
     ]);
-    for (const number of [1, 2, 2, 9]) totals.end(number);
-    totals.report(3, await stateOf({ calls: 1, version: 4, rules: 12 }));
-    expect((await linesOf(totals)).toSorted()).toEqual([
+    for (const number of [1, 2, 2, 9]) totals.recordExit(number);
+    totals.report(3, await createSnapshot({ calls: 1, version: 4, rules: 12 }));
+    expect((await renderLines(totals)).toSorted()).toEqual([
       'weir_grpc_streams_total{event="opened"} 13',
       'weir_local_hits_replayed_total 13',
       'weir_local_ledger_counters 1',
@@ -236,32 +245,32 @@ describe('our own metrics', () => {
     ]);
   });
 
-  test('of the runtime: time of start is the earliest, lag that of the latest loop', async () => {
-    const own = new OwnMetrics();
-    own.addProcessMetrics(() => 0);
-    const state = await own.state();
+  test('use the earliest start time and the highest event loop lag', async () => {
+    const local = new MetricRegistry();
+    local.addProcessMetrics(() => 0);
+    const state = await local.snapshot();
     const aggregators = new Map(state.map(({ name, aggregator }) => [name, aggregator]));
     expect(aggregators.get('process_start_time_seconds')).toBe('min');
     expect(aggregators.get('nodejs_eventloop_lag_p99_seconds')).toBe('max');
     expect(aggregators.get('process_cpu_seconds_total')).toBe('sum');
   });
 
-  test('of histograms are summed by bucket, those of who ended too', async () => {
-    const bucket = (le: string, value: number): OwnState[number]['values'][number] => ({
+  test('sum histograms by bucket, including those of exited workers', async () => {
+    const bucket = (le: string, value: number): RegistrySnapshot[number]['values'][number] => ({
       labels: { le },
       value,
       metricName: 'gc_bucket',
     });
-    const gc = (...values: OwnState[number]['values']): OwnState => [
+    const gc = (...values: RegistrySnapshot[number]['values']): RegistrySnapshot => [
       { name: 'gc', help: 'GC.', type: 'histogram', aggregator: 'sum', values },
     ];
-    const totals = new OwnTotals();
+    const totals = new MetricAggregator();
     totals.report(1, gc(bucket('1', 2), bucket('+Inf', 3)));
     totals.report(2, gc(bucket('1', 4), bucket('+Inf', 5)));
-    totals.end(1);
-    totals.end(2);
-    const own = gc(bucket('1', 10), bucket('+Inf', 20));
-    const page = await joined(totals.chunks(own));
+    totals.recordExit(1);
+    totals.recordExit(2);
+    const local = gc(bucket('1', 10), bucket('+Inf', 20));
+    const page = await joinChunks(totals.render(local));
     expect(page.split('\n').slice(2, 4)).toEqual([
       'gc_bucket{le="1"} 16',
       'gc_bucket{le="+Inf"} 28',

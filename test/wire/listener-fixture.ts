@@ -1,4 +1,4 @@
-/** What the tests of every gRPC listener share: a method that echoes, and an end to all they start. */
+/** Shared by the tests of both gRPC listeners. */
 import { afterEach } from 'vitest';
 import type { RpcServer, StreamHandler, UnaryHandler } from '../../src/wire/rpc-server.ts';
 import { RawClient } from './grpc-js/raw-client.ts';
@@ -18,8 +18,8 @@ export function streaming(handler: StreamHandler): {
   return { serverStreaming: new Map([[PATH, handler]]) };
 }
 
-/** Servers made by `start` and clients of them, all ended after each test of the calling file. */
-export function listenerRig<A extends unknown[], S extends { readonly server: RpcServer }>(
+/** Creates servers and clients, and closes them after each test of the calling file. */
+export function useListeners<A extends unknown[], S extends { readonly server: RpcServer }>(
   start: (...args: A) => Promise<S>,
 ): { serve: (...args: A) => Promise<S>; clientOf: (target: number | string) => RawClient } {
   const started: S[] = [];

@@ -1,9 +1,7 @@
-/** Options for a gRPC listener under test, whichever it is. */
-import type { RpcMethods } from '../../src/wire/rpc-server.ts';
-import type { RpcServerOptions } from '../../src/wire/rpc-server-options.ts';
+import type { RpcMethods, RpcServerOptions } from '../../src/wire/rpc-server.ts';
 
-/** A free port of loopback, generous bounds, no age; `options` change single ones. */
-export function listenerOptions(
+/** Returns test options for either listener: a free loopback port, generous limits and no maximum age. */
+export function createListenerOptions(
   methods: Partial<RpcMethods>,
   options: Partial<RpcServerOptions> = {},
 ): RpcServerOptions {

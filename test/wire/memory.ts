@@ -1,21 +1,20 @@
-/** What this process holds, once all that is no longer used has been collected. */
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 
-/** The second takes what finalizers held in the first. */
+/** The second collection frees what finalizers held during the first. */
 const COLLECTIONS = 2;
 
 type Collect = (options?: { type: 'minor' }) => void;
 
-/** Bytes of objects and buffers. */
-export async function memoryBytes(): Promise<number> {
+/** Returns the bytes of live objects and buffers after garbage collection. */
+export async function measureMemoryBytes(): Promise<number> {
   setFlagsFromString('--expose-gc');
   const collect = runInNewContext('gc') as Collect;
-  for (let left = COLLECTIONS; left > 0; left--) {
+  for (let remaining = COLLECTIONS; remaining > 0; remaining--) {
     collect();
     await new Promise(setImmediate);
   }
-  // Memory of buffers is given back beside the main thread, and off the books when the next collection begins.
+  // Buffers are freed on another thread, and only subtracted when the next collection starts.
   collect({ type: 'minor' });
   const { heapUsed, external } = process.memoryUsage();
   return heapUsed + external;

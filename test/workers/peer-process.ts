@@ -1,79 +1,92 @@
 /**
- * A process at the other end of a WorkerChild, told how to behave by its first argument, or by PEER
- * where a supervisor starts it. It stands for workers that the real one cannot be made to be.
+ * A scripted worker process for failures that a real worker cannot be made to show. Its behavior comes from the first
+ * argument, or from PEER when a supervisor starts it.
  */
 import { closeSync, openSync } from 'node:fs';
-import { type Order, REPORT_EVERY_MS, type WorkerReport } from '../../src/workers/protocol.ts';
+import {
+  HEARTBEAT_INTERVAL_MS,
+  type WorkerCommand,
+  type WorkerReport,
+} from '../../src/workers/protocol.ts';
 
 const [argument] = process.argv.slice(2);
-const behaviour = argument === 'worker' ? process.env['PEER'] : argument;
+const behavior = argument === 'worker' ? process.env['PEER'] : argument;
 const send = (report: WorkerReport): void => void process.send?.(report);
 
 let connections = 0;
-let isHanded = false;
-/** What keeps all file descriptors of one that is `full`, until it is asked something. */
+let hasReceivedConnection = false;
+/** A `full` worker holds all its file descriptors here until it receives a query. */
 const files: number[] = [];
-/** `ill-ends` does not end well. */
-const stopCode = behaviour === 'ill-ends' ? 4 : 0;
+const stopCode = behavior === 'fails-on-stop' ? 4 : 0;
 
-function fill(): void {
+function exhaustFileDescriptors(): void {
   try {
     for (;;) files.push(openSync('/dev/null', 'r'));
   } catch {
-    // There is none left.
+    // All file descriptors are in use.
   }
 }
 
-/** Tells the version of overrides by the only number that it has. */
-function follow(order: Order): void {
-  if (order.kind !== 'overrides' || order.set.version === 0) return;
-  send({ kind: 'alive', isServing: true, connections: order.set.version });
+/** Reports the overrides version in the `connections` field, where a test can read it. */
+function reportOverrides(command: WorkerCommand): void {
+  if (command.kind !== 'overrides' && command.kind !== 'override-delta') return;
+  const { version } = command.kind === 'overrides' ? command.set : command.delta;
+  if (version > 0) send({ kind: 'heartbeat', isHealthy: true, connections: version });
 }
 
-function obey(order: Order, socket: unknown): void {
-  if (order.kind === 'stop' && behaviour !== 'deaf') process.exit(stopCode);
-  if (order.kind === 'connection') {
-    isHanded = true;
+function handleCommand(command: WorkerCommand, socket: unknown): void {
+  if (command.kind === 'stop' && behavior !== 'ignores-stop') process.exit(stopCode);
+  if (command.kind === 'connection') {
+    hasReceivedConnection = true;
     connections += 1;
     (socket as { end(text: string): void } | undefined)?.end('taken');
   }
-  // `greedy` never says that it has taken one.
-  if (order.kind === 'handed' && behaviour !== 'greedy') {
-    send({ kind: 'taken', connections: isHanded ? connections : Number.POSITIVE_INFINITY });
-    isHanded = false;
+  // A `stalled` worker never acknowledges a connection.
+  if (command.kind === 'connection-sent' && behavior !== 'stalled') {
+    send({
+      kind: 'connection-ack',
+      connections: hasReceivedConnection ? connections : Number.POSITIVE_INFINITY,
+    });
+    hasReceivedConnection = false;
   }
-  if (order.kind === 'rules') send({ kind: 'ready', version: order.version });
-  if (order.kind === 'commit') send({ kind: 'serving' });
-  if (order.kind === 'commit' && behaviour === 'full') fill();
-  if (order.kind === 'ask' && behaviour === 'full') {
+  if (command.kind === 'rules') send({ kind: 'ready', version: command.version });
+  if (command.kind === 'commit') send({ kind: 'serving' });
+  if (command.kind === 'commit' && behavior === 'full') exhaustFileDescriptors();
+  if (command.kind === 'query' && behavior === 'full') {
     for (const file of files) closeSync(file);
-    send({ kind: 'alive', isServing: true, connections });
+    send({ kind: 'heartbeat', isHealthy: true, connections });
   }
-  // Serves, and then no more.
-  if (order.kind === 'commit' && behaviour === 'short-lived') setTimeout(() => process.exit(9), 20);
-  if (order.kind === 'ask' && behaviour === 'answers') {
-    const { id, method } = order;
-    if (method === 'counts') send({ kind: 'answer', id, answer: null });
-    else send({ kind: 'unanswered', id, text: 'no answer to that' });
-  }
+  if (command.kind === 'commit' && behavior === 'short-lived')
+    setTimeout(() => process.exit(9), 20);
+  if (command.kind === 'query' && behavior === 'responsive') respond(command);
 }
 
-if (behaviour !== 'silent') {
-  process.on('message', (order, socket) => obey(order as Order, socket));
-  process.on('message', (order) => follow(order as Order));
+function respond({ id, method }: Extract<WorkerCommand, { kind: 'query' }>): void {
+  if (method === 'counts') send({ kind: 'result', id, result: null });
+  else if (method === 'counters')
+    send({ kind: 'query-failed', id, text: 'no limit', code: 'not-found' });
+  else send({ kind: 'query-failed', id, text: 'unsupported query' });
+}
+
+if (behavior !== 'silent') {
+  process.on('message', (command, socket) => handleCommand(command as WorkerCommand, socket));
+  process.on('message', (command) => reportOverrides(command as WorkerCommand));
   process.once('disconnect', () => process.exit(0));
-  // The first two serve until the second ends; then the file that they read is broken.
-  if (behaviour === 'broken-later') {
-    setInterval(() => send({ kind: 'alive', isServing: true, connections }), REPORT_EVERY_MS);
-    process.on('message', ({ kind }: Order) => {
+  // The first two workers serve until the second exits. All later workers fail to start.
+  if (behavior === 'broken-later') {
+    setInterval(
+      () => send({ kind: 'heartbeat', isHealthy: true, connections }),
+      HEARTBEAT_INTERVAL_MS,
+    );
+    process.on('message', ({ kind }: WorkerCommand) => {
       if (kind === 'connection' && process.argv[3] === '2') process.exit(9);
     });
     if (Number(process.argv[3]) > 2) {
       process.send?.({ kind: 'failed', text: 'GRPC_X=y is empty' }, () => process.exit(1));
     }
   }
-  if (behaviour === 'fails') send({ kind: 'failed', text: 'GRPC_X=y cannot be read' });
-  if (behaviour === 'last-words') {
-    process.send?.({ kind: 'failed', text: 'last words' }, () => process.exit(3));
-  } else send({ kind: 'alive', isServing: behaviour !== 'unhealthy', connections });
+  if (behavior === 'fails') send({ kind: 'failed', text: 'GRPC_X=y cannot be read' });
+  if (behavior === 'reports-then-exits') {
+    process.send?.({ kind: 'failed', text: 'final report' }, () => process.exit(3));
+  } else send({ kind: 'heartbeat', isHealthy: behavior !== 'unhealthy', connections });
 } else setInterval(() => {}, 60_000);

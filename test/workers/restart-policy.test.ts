@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
 import { RestartPolicy } from '../../src/workers/restart-policy.ts';
 
-test('each further end within a minute waits twice as long, up to two seconds', () => {
+test('doubles the delay with each exit within a minute, up to 2 s', () => {
   const policy = new RestartPolicy(2);
-  const delays = Array.from({ length: 10 }, (_, index) => policy.delayAfterEnd(index));
+  const delays = Array.from({ length: 10 }, (_, index) => policy.recordExit(index));
   expect(delays).toEqual([100, 200, 400, 800, 1600, 2000, 2000, 2000, 2000, 2000]);
 });
 
@@ -12,18 +12,18 @@ test.each([
   [5, 10],
   [6, 12],
   [64, 128],
-])('%i workers may end %i times within a minute, and not once more', (workers, max) => {
+])('with %i workers, tolerates exactly %i exits per minute', (workers, max) => {
   const policy = new RestartPolicy(workers);
-  for (let end = 0; end < max; end += 1) expect(policy.delayAfterEnd(1000)).not.toBeNull();
-  expect(policy.delayAfterEnd(1000)).toBeNull();
-  expect(policy.text).toBe(`${max + 1} workers ended within 60 s`);
+  for (let exits = 0; exits < max; exits += 1) expect(policy.recordExit(1000)).not.toBeNull();
+  expect(policy.recordExit(1000)).toBeNull();
+  expect(policy.summary).toBe(`${max + 1} workers exited within 60 s`);
 });
 
 test.each([
   [59_999, 200],
   [60_000, 100],
-])('an end %i ms ago makes the next wait %i ms', (agoMs, delayMs) => {
+])('after an exit %i ms ago, the next delay is %i ms', (agoMs, delayMs) => {
   const policy = new RestartPolicy(2);
-  policy.delayAfterEnd(5);
-  expect(policy.delayAfterEnd(5 + agoMs)).toBe(delayMs);
+  policy.recordExit(5);
+  expect(policy.recordExit(5 + agoMs)).toBe(delayMs);
 });

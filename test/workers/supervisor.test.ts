@@ -1,4 +1,4 @@
-/** The supervisor as main.ts composes it, over processes of a script that behaves as it is told. */
+/** The supervisor as main.ts composes it, with peer-process.ts as its workers. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { composeSupervisor } from '../../src/workers/compose-supervisor.ts';
 import { freeServicePorts, isListening, type ServicePorts } from '../support/service.ts';
-import { settingsOf } from '../support/settings.ts';
+import { parseTestSettings } from '../support/settings.ts';
 
 const SCRIPT = new URL('peer-process.ts', import.meta.url);
 const LIMITS =
@@ -14,7 +14,6 @@ const LIMITS =
 
 interface Run {
   readonly supervisor: Awaited<ReturnType<typeof composeSupervisor>>['supervisor'];
-  /** Its exit code, when it has stopped. */
   readonly code: Promise<number>;
   readonly ports: ServicePorts;
   readonly log: () => string;
@@ -23,23 +22,23 @@ interface Run {
 }
 
 async function run(
-  behaviour: string,
+  behavior: string,
   env: Readonly<Record<string, string>> = {},
   workerEnv: NodeJS.ProcessEnv = {},
 ): Promise<Run> {
   const ports = await freeServicePorts();
-  const home = mkdtempSync(join(tmpdir(), 'weir-supervisor-'));
-  onTestFinished(() => rmSync(home, { recursive: true }));
-  const write = (text: string): void => writeFileSync(join(home, 'shop.yaml'), text);
+  const directory = mkdtempSync(join(tmpdir(), 'weir-supervisor-'));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const write = (text: string): void => writeFileSync(join(directory, 'shop.yaml'), text);
   write(LIMITS);
-  const settings = settingsOf({
+  const settings = parseTestSettings({
     HOST: '127.0.0.1',
     PORT: String(ports.http),
     GRPC_HOST: '127.0.0.1',
     GRPC_PORT: String(ports.grpc),
     DEBUG_HOST: '127.0.0.1',
     DEBUG_PORT: String(ports.debug),
-    LIMITS_DIRECTORY: home,
+    LIMITS_DIRECTORY: directory,
     REDIS_URL: '127.0.0.1:1',
     REDIS_SOCKET_TYPE: 'tcp',
     WORKERS: '2',
@@ -55,7 +54,7 @@ async function run(
   const { supervisor } = await composeSupervisor(settings, {
     workers: 2,
     entry: SCRIPT,
-    env: { PATH: process.env['PATH'], PEER: behaviour, ...workerEnv },
+    env: { PATH: process.env['PATH'], PEER: behavior, ...workerEnv },
   });
   const code = supervisor.run();
   onTestFinished(async () => {
@@ -73,14 +72,14 @@ async function run(
   };
 }
 
-async function serving({ get }: Run): Promise<void> {
+async function waitUntilServing({ get }: Run): Promise<void> {
   await expect.poll(() => get('http', '/healthcheck').catch(() => '')).toBe('OK');
 }
 
-test('it opens the gRPC port when all workers serve, and connections reach them', async () => {
-  const running = await run('answers');
-  expect(running.supervisor.ailment).toBe('starting');
-  await serving(running);
+test('opens the gRPC port when all workers serve, and hands them connections', async () => {
+  const running = await run('responsive');
+  expect(running.supervisor.whyUnhealthy).toBe('starting');
+  await waitUntilServing(running);
   const socket = connect(running.ports.grpc, '127.0.0.1').setEncoding('utf8');
   let text = '';
   for await (const part of socket) text += String(part);
@@ -91,63 +90,69 @@ test('it opens the gRPC port when all workers serve, and connections reach them'
   expect(await running.get('debug', '/rlconfig')).toMatch(/^shop\.user: /);
   expect(await running.get('http', '/json')).toContain('Service Unavailable');
   expect(await running.get('debug', '/debug/pprof/profile?seconds=1')).toContain('Error');
-  expect(running.log()).toContain('all workers have the newest rules');
+  expect(running.log()).toContain('all workers have the latest rules');
   running.supervisor.stop();
   expect(await running.code).toBe(0);
   expect(await isListening(running.ports.grpc)).toBe(false);
 });
 
-test('workers that end are replaced until it is too often, and then it ends with 1', async () => {
+test('replaces crashed workers up to the limit, then exits with 1', async () => {
   const running = await run('short-lived');
   expect(await running.code).toBe(1);
-  expect(running.log()).toMatch(/weir cannot go on" error="11 workers ended within 60 s/);
-  expect(running.log()).toMatch(/a worker ended" worker=1 pid=\d+ reason=crashed code=9/);
+  expect(running.log()).toMatch(
+    /weir is exiting after a fatal error" error="11 workers exited within 60 s/,
+  );
+  expect(running.log()).toMatch(/a worker exited" worker=1 pid=\d+ reason=crashed code=9/);
 });
 
-test('what one worker cannot start with ends the start, by its own words', async () => {
+test('fails to start with the error of a worker that cannot start', async () => {
   const running = await run('fails');
   expect(await running.code).toBe(1);
-  expect(running.log()).toContain('weir cannot go on" error="GRPC_X=y cannot be read"');
+  expect(running.log()).toContain(
+    'weir is exiting after a fatal error" error="GRPC_X=y cannot be read"',
+  );
 });
 
-test('what workers cannot start with later is tried again for ever, while others serve', async () => {
+test('retries later startup failures indefinitely while other workers serve', async () => {
   const running = await run('broken-later');
-  await serving(running);
-  // One each: the second worker ends.
+  await waitUntilServing(running);
+  // Each worker gets one connection, on which the second exits.
   for (const _ of [1, 2]) connect(running.ports.grpc, '127.0.0.1').on('error', () => {});
-  const tries = (): number => running.log().split('a worker cannot start').length - 1;
-  // More than are borne of crashes.
-  await expect.poll(tries, { timeout: 90_000, interval: 500 }).toBeGreaterThan(11);
-  expect(running.log()).not.toContain('weir cannot go on');
+  const countAttempts = (): number => running.log().split('a worker cannot start').length - 1;
+  // More than the number of tolerated crashes.
+  await expect.poll(countAttempts, { timeout: 90_000, interval: 500 }).toBeGreaterThan(11);
+  expect(running.log()).not.toContain('weir is exiting after a fatal error');
   expect(await isListening(running.ports.grpc)).toBe(true);
-}, 120_000);
-
-test('processes that cannot be started are tried as often, and then it ends with 1', async () => {
-  const running = await run('answers', {}, { NO_ENVIRONMENT_HOLDS: 'a zero: \0' });
-  expect(await running.code).toBe(1);
-  expect(running.log()).toContain('no process could be started');
-  expect(running.log()).toContain('weir cannot go on" error="11 workers ended within 60 s');
 });
 
-test('a worker that is told to stop and ends badly makes the exit code 1', async () => {
-  const running = await run('ill-ends');
-  await serving(running);
+test('retries failed forks up to the limit, then exits with 1', async () => {
+  const running = await run('responsive', {}, { INVALID_VALUE: 'a zero: \0' });
+  expect(await running.code).toBe(1);
+  expect(running.log()).toContain('cannot start a worker process');
+  expect(running.log()).toContain(
+    'weir is exiting after a fatal error" error="11 workers exited within 60 s',
+  );
+});
+
+test('exits with 1 if a worker fails during shutdown', async () => {
+  const running = await run('fails-on-stop');
+  await waitUntilServing(running);
   running.supervisor.stop();
   running.supervisor.stop();
-  expect(running.supervisor.ailment).toBe('draining');
+  expect(running.supervisor.whyUnhealthy).toBe('draining');
   expect(await running.code).toBe(1);
 });
 
-test('told to stop before its workers serve it ends with 0', async () => {
-  const running = await run('answers');
+test('exits with 0 if stopped before the workers serve', async () => {
+  const running = await run('responsive');
   running.supervisor.stop();
   expect(await running.code).toBe(0);
   expect(running.log()).not.toContain('weir serves');
 });
 
-test('in its drain delay health fails, and the gRPC port still takes connections', async () => {
-  const running = await run('deaf', { DRAIN_DELAY: '20s' });
-  await serving(running);
+test('fails the health check but accepts connections during the drain delay', async () => {
+  const running = await run('ignores-stop', { DRAIN_DELAY: '20s' });
+  await waitUntilServing(running);
   running.supervisor.stop();
   expect(await running.get('http', '/healthcheck')).toBe('draining\n');
   expect(await isListening(running.ports.grpc)).toBe(true);
@@ -156,9 +161,9 @@ test('in its drain delay health fails, and the gRPC port still takes connections
   expect(await isListening(running.ports.grpc)).toBe(false);
 });
 
-test('changed rules reach the workers as a new version', async () => {
-  const running = await run('answers');
-  await serving(running);
+test('sends changed rules to the workers as a new version', async () => {
+  const running = await run('responsive');
+  await waitUntilServing(running);
   running.write(LIMITS.replace('5', '6'));
-  await expect.poll(running.log).toContain('all workers have the newest rules" version=2');
+  await expect.poll(running.log).toContain('all workers have the latest rules" version=2');
 });

@@ -1,18 +1,20 @@
-/** A worker, and a supervisor that is the test: orders in, reports out. */
+/** The test plays the supervisor: it sends commands and checks the reports. */
 import { EventEmitter } from 'node:events';
 import { Socket } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
-import type { HttpAnswer } from '../../src/admin/json-route.ts';
-import { recordProfile } from '../../src/admin/profile.ts';
-import type { OverrideSet } from '../../src/core/override-set.ts';
+import { createNotFoundError } from '../../src/core/operation-error.ts';
+import { recordProfile } from '../../src/http/profile.ts';
+import type { HttpResult } from '../../src/http/replica.ts';
+import { diffOverrides } from '../../src/overrides/override-delta.ts';
+import type { Override, OverrideSet } from '../../src/overrides/override-set.ts';
 import { HealthState } from '../../src/rpc/health-state.ts';
-import type { Order, WorkerReport } from '../../src/workers/protocol.ts';
+import type { WorkerCommand, WorkerReport } from '../../src/workers/protocol.ts';
 import { ReceivedRuleSource } from '../../src/workers/received-rules.ts';
 import { SupervisorLink } from '../../src/workers/supervisor-link.ts';
-import { Worker, type WorkerParts } from '../../src/workers/worker.ts';
-import { observed } from '../telemetry/observed.ts';
+import { Worker, type WorkerDependencies } from '../../src/workers/worker.ts';
+import { createTestTelemetry } from '../telemetry/test-telemetry.ts';
 
-/** The channel between the two, with both ends in this process. */
+/** An in-process IPC channel. */
 class TestChannel extends EventEmitter {
   connected = true;
   readonly reports: WorkerReport[] = [];
@@ -23,11 +25,11 @@ class TestChannel extends EventEmitter {
     return true;
   }
 
-  order(order: Order, socket?: Socket): void {
-    this.emit('message', structuredClone(order), socket);
+  deliver(command: WorkerCommand, socket?: Socket): void {
+    this.emit('message', structuredClone(command), socket);
   }
 
-  lose(): void {
+  disconnect(): void {
     this.connected = false;
     this.emit('disconnect');
   }
@@ -43,15 +45,15 @@ class TestChannel extends EventEmitter {
   }
 }
 
-const OK: HttpAnswer = { status: 200, contentType: 'text/plain', body: 'ok', reason: '' };
+const OK: HttpResult = { status: 200, contentType: 'text/plain', body: 'ok', reason: null };
 
-function startWorker(parts: Partial<WorkerParts> = {}) {
+function startWorker(deps: Partial<WorkerDependencies> = {}) {
   const channel = new TestChannel();
   const health = new HealthState({ needsRules: false, hasRules: true, store: false });
   const taken: Socket[] = [];
   const exits: number[] = [];
   const overrides: OverrideSet[] = [];
-  const { telemetry } = observed();
+  const { telemetry } = createTestTelemetry();
   const link = new SupervisorLink(channel);
   const worker = new Worker({
     link,
@@ -59,11 +61,11 @@ function startWorker(parts: Partial<WorkerParts> = {}) {
       compile: {} as never,
       onReady: (version) => void link.send({ kind: 'ready', version }),
       onCurrent: () => {},
-      onSettled: () => {},
+      onInitialized: () => {},
     }),
     service: { start: () => Promise.resolve(), stop: () => Promise.resolve() },
     listener: {
-      take: (socket) => taken.push(socket),
+      adoptSocket: (socket) => taken.push(socket),
       get connectionCount() {
         return taken.length;
       },
@@ -73,97 +75,125 @@ function startWorker(parts: Partial<WorkerParts> = {}) {
     overrides: { put: (set) => overrides.push(set) },
     replica: {
       json: (body) => Promise.resolve({ ...OK, body }),
-      explain: (...asked) => Promise.resolve({ status: 200, lines: asked }),
-      counters: () => Promise.resolve([]),
+      explain: (...args) => Promise.resolve({ status: 200, lines: args }),
+      counters: () => Promise.reject(createNotFoundError('no limit')),
       live: () => Promise.resolve({ decisions: {}, leftOut: {}, refused: [] }),
       profile: recordProfile,
-      isStoreSilent: () => false,
+      isStoreUnresponsive: () => false,
     },
     stopMsMax: 60_000,
     exit: (code) => exits.push(code),
-    ...parts,
+    ...deps,
   });
   onTestFinished(() => worker.stop());
   return { channel, health, taken, exits, telemetry, worker, link, overrides };
 }
 
-test('it tells that it lives before it serves, and when its health changes', async () => {
+test('sends a heartbeat before it serves and when its health changes', async () => {
   const { channel, health, worker } = startWorker();
   await worker.start();
-  expect(channel.kinds()).toEqual(['alive', 'alive', 'serving']);
-  expect(channel.last('alive')).toEqual({ kind: 'alive', isServing: false, connections: 0 });
-  health.setStore(true);
-  expect(channel.last('alive')).toMatchObject({ isServing: true });
+  expect(channel.kinds()).toEqual(['heartbeat', 'heartbeat', 'serving']);
+  expect(channel.last('heartbeat')).toEqual({
+    kind: 'heartbeat',
+    isHealthy: false,
+    connections: 0,
+  });
+  health.setStoreHealthy(true);
+  expect(channel.last('heartbeat')).toMatchObject({ isHealthy: true });
 });
 
-test('every second it tells that it lives, and what it counted', async () => {
+test('sends a heartbeat and its counts every second', async () => {
   const { channel, worker, telemetry } = startWorker();
   await worker.start();
   channel.reports.length = 0;
-  telemetry.ruleStats('shop', 'user').totalHits += 3;
-  await expect.poll(() => channel.kinds()).toContain('own');
-  expect(channel.kinds().slice(0, 3)).toEqual(['alive', 'counts', 'own']);
+  telemetry.getRuleStats('shop', 'user').totalHits += 3;
+  await expect.poll(() => channel.kinds()).toContain('process-metrics');
+  expect(channel.kinds().slice(0, 3)).toEqual(['heartbeat', 'counts', 'process-metrics']);
   expect(channel.last('counts')?.counts.paths).toEqual([
-    { domain: 'shop', path: 'user', isCallers: false },
+    { domain: 'shop', path: 'user', isCallerSupplied: false },
   ]);
 });
 
-test('it takes connections that it is given, and says how many it has', async () => {
+test('takes connections and reports how many it has', async () => {
   const { channel, worker, taken } = startWorker();
   await worker.start();
   const socket = new Socket();
-  channel.order({ kind: 'connection' }, socket);
-  channel.order({ kind: 'handed' });
-  expect(channel.last('taken')).toEqual({ kind: 'taken', connections: 1 });
-  // Closed on its way.
-  channel.order({ kind: 'connection' });
-  channel.order({ kind: 'handed' });
-  expect(channel.last('taken')).toEqual({ kind: 'taken', connections: 1 });
-  // Without a file descriptor for it not even the order comes.
-  channel.order({ kind: 'handed' });
-  expect(channel.last('taken')).toEqual({ kind: 'taken', connections: Number.POSITIVE_INFINITY });
+  channel.deliver({ kind: 'connection' }, socket);
+  channel.deliver({ kind: 'connection-sent' });
+  expect(channel.last('connection-ack')).toEqual({ kind: 'connection-ack', connections: 1 });
+  // The socket closed in transit.
+  channel.deliver({ kind: 'connection' });
+  channel.deliver({ kind: 'connection-sent' });
+  expect(channel.last('connection-ack')).toEqual({ kind: 'connection-ack', connections: 1 });
+  // Without a free file descriptor, the `connection` command never arrives.
+  channel.deliver({ kind: 'connection-sent' });
+  expect(channel.last('connection-ack')).toEqual({
+    kind: 'connection-ack',
+    connections: Number.POSITIVE_INFINITY,
+  });
   expect(taken).toEqual([socket]);
 });
 
-test('rules that it is sent become ready', async () => {
+test('reports when received rules are ready', async () => {
   const { channel, worker } = startWorker();
   await worker.start();
-  channel.order({ kind: 'rules', version: 0, domains: [], broken: [] });
+  channel.deliver({ kind: 'rules', version: 0, domains: [], broken: [] });
   await expect.poll(() => channel.last('ready')).toEqual({ kind: 'ready', version: 0 });
 });
 
-test('it is told what an operator overrides', async () => {
+test('applies full and incremental override updates', async () => {
   const { channel, worker, overrides } = startWorker();
   await worker.start();
-  channel.order({ kind: 'overrides', set: { version: 3, overrides: [], givenBack: [] } });
+  channel.deliver({ kind: 'overrides', set: { version: 3, overrides: [], givenBack: [] } });
   expect(overrides).toEqual([{ version: 3, overrides: [], givenBack: [] }]);
+  const [a, b, c] = ['a', 'b', 'c'].map((domain) => ({ domain })) as [Override, Override, Override];
+  let previous = overrides[0] as OverrideSet;
+  for (const list of [[a, b], [b, c], [c, a, b], []]) {
+    const next = { version: previous.version + 1, overrides: list, givenBack: [] };
+    channel.deliver({ kind: 'override-delta', delta: diffOverrides(previous, next) });
+    expect(overrides.at(-1)).toEqual(next);
+    previous = next;
+  }
 });
 
-test('it answers questions, counts after all that it counted', async () => {
+test('replies to queries, and to a counts query only after sending the counts', async () => {
   const { channel, worker } = startWorker();
   await worker.start();
-  channel.order({ kind: 'ask', id: 1, method: 'json', words: ['{}'] });
-  await expect.poll(() => channel.last('answer')).toMatchObject({ id: 1, answer: { body: '{}' } });
+  channel.deliver({ kind: 'query', id: 1, method: 'json', args: ['{}'] });
+  await expect.poll(() => channel.last('result')).toMatchObject({ id: 1, result: { body: '{}' } });
   channel.reports.length = 0;
-  channel.order({ kind: 'ask', id: 2, method: 'counts', words: [] });
-  await expect.poll(() => channel.last('answer')).toMatchObject({ id: 2 });
-  expect(channel.kinds().filter((kind) => kind !== 'alive')).toEqual(['counts', 'own', 'answer']);
+  channel.deliver({ kind: 'query', id: 2, method: 'counts', args: [] });
+  await expect.poll(() => channel.last('result')).toMatchObject({ id: 2 });
+  expect(channel.kinds().filter((kind) => kind !== 'heartbeat')).toEqual([
+    'counts',
+    'process-metrics',
+    'result',
+  ]);
 });
 
-test('a profile is JSON; what cannot be answered says why', async () => {
+test('an OperationError reaches the supervisor with its code', async () => {
   const { channel, worker } = startWorker();
   await worker.start();
-  channel.order({ kind: 'ask', id: 1, method: 'profile', words: ['cpu', 1] });
-  channel.order({ kind: 'ask', id: 2, method: 'none' as 'json', words: [] });
-  await expect.poll(() => channel.last('unanswered')).toMatchObject({ id: 2 });
-  await expect.poll(() => channel.last('answer')).toMatchObject({ id: 1 });
-  expect(JSON.parse(String(channel.last('answer')?.answer))).toHaveProperty('nodes');
+  channel.deliver({ kind: 'query', id: 1, method: 'counters', args: [] });
+  await expect
+    .poll(() => channel.last('query-failed'))
+    .toEqual({ kind: 'query-failed', id: 1, text: 'no limit', code: 'not-found' });
+});
+
+test('returns a profile as JSON and reports a failed query', async () => {
+  const { channel, worker } = startWorker();
+  await worker.start();
+  channel.deliver({ kind: 'query', id: 1, method: 'profile', args: ['cpu', 1] });
+  channel.deliver({ kind: 'query', id: 2, method: 'none' as 'json', args: [] });
+  await expect.poll(() => channel.last('query-failed')).toMatchObject({ id: 2 });
+  await expect.poll(() => channel.last('result')).toMatchObject({ id: 1 });
+  expect(JSON.parse(String(channel.last('result')?.result))).toHaveProperty('nodes');
 });
 
 test.each([
-  ['told to stop', (channel: TestChannel): void => channel.order({ kind: 'stop' })],
-  ['without its supervisor', (channel: TestChannel): void => channel.lose()],
-])('%s it drains once, and ends with 0', async (_name, end) => {
+  ['told to stop', (channel: TestChannel): void => channel.deliver({ kind: 'stop' })],
+  ['its supervisor exits', (channel: TestChannel): void => channel.disconnect()],
+])('drains once and exits with 0 when %s', async (_name, triggerStop) => {
   let stops = 0;
   const stop = (): Promise<void> => {
     stops += 1;
@@ -173,37 +203,37 @@ test.each([
     service: { start: () => Promise.resolve(), stop },
   });
   await worker.start();
-  end(channel);
+  triggerStop(channel);
   worker.stop();
   await expect.poll(() => exits).toEqual([0]);
   expect(stops).toBe(1);
-  expect(channel.kinds().includes('own')).toBe(channel.connected);
+  expect(channel.kinds().includes('process-metrics')).toBe(channel.connected);
 });
 
-test('stopped before it serves it does not say that it does', async () => {
+test('does not report serving if it is stopped during startup', async () => {
   const gate = Promise.withResolvers<void>();
   const service = { start: () => gate.promise, stop: () => Promise.resolve() };
   const { channel, worker, exits } = startWorker({ service });
   const started = worker.start();
-  channel.order({ kind: 'stop' });
+  channel.deliver({ kind: 'stop' });
   gate.resolve();
   await started;
   await expect.poll(() => exits).toEqual([0]);
   expect(channel.kinds()).not.toContain('serving');
 });
 
-test('a drain that does not end is ended by force', async () => {
+test('exits with 1 if the drain hangs', async () => {
   const stop = (): Promise<void> => new Promise(() => {});
   const { channel, worker, exits } = startWorker({
     service: { start: () => Promise.resolve(), stop },
     stopMsMax: 5,
   });
   await worker.start();
-  channel.order({ kind: 'stop' });
+  channel.deliver({ kind: 'stop' });
   await expect.poll(() => exits).toEqual([1]);
 });
 
-test('without a channel at all nothing is told, and nothing waits', async () => {
+test('drops messages when there is no channel', async () => {
   const link = new SupervisorLink({ connected: false, on: () => {}, once: () => {} });
   expect(link.isConnected).toBe(false);
   await link.send({ kind: 'serving' });

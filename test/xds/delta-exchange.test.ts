@@ -1,4 +1,3 @@
-/** Answers that hold what has changed: all else of Weir sees whole ones. */
 import { fromBinary } from '@bufbuild/protobuf';
 import { anyUnpack } from '@bufbuild/protobuf/wkt';
 import { expect, test } from 'vitest';
@@ -8,42 +7,60 @@ import {
 } from '../../src/gen/envoy/service/discovery/v3/ads_pb.ts';
 import { RateLimitConfigSchema } from '../../src/gen/ratelimit/config/ratelimit/v3/rls_conf_pb.ts';
 import { DeltaExchange } from '../../src/xds/delta-exchange.ts';
-import { change, resource } from './delta-answers.ts';
+import { createResource, encodeDelta } from './delta-responses.ts';
 
 const NODE = { id: 'n', metadata: {}, version: '1' };
 
-const said = (bytes: Uint8Array) => fromBinary(DeltaDiscoveryRequestSchema, bytes);
-const namesIn = (answer: Uint8Array) =>
-  fromBinary(DiscoveryResponseSchema, answer).resources.map(
+const decodeRequest = (bytes: Uint8Array) => fromBinary(DeltaDiscoveryRequestSchema, bytes);
+const listNames = (response: Uint8Array) =>
+  fromBinary(DiscoveryResponseSchema, response).resources.map(
     (any) => anyUnpack(any, RateLimitConfigSchema)?.name,
   );
 
-test('changes add up, and a new stream begins with what is known', () => {
+test('accumulates changes, and lists the known resources on a new stream', () => {
   const exchange = new DeltaExchange(NODE, null);
-  expect(said(exchange.first()).initialResourceVersions).toEqual({});
-  const both = exchange.whole(change({ resources: [resource('a', '1'), resource('b', '1')] }));
-  expect(namesIn(both)).toEqual(['a', 'b']);
-  const next = { resources: [resource('c', '1'), resource('a', '2')], removedResources: ['b'] };
-  const now = exchange.whole(change({ ...next, systemVersionInfo: '7', nonce: 'x' }));
-  expect(namesIn(now)).toEqual(['a', 'c']);
-  expect(fromBinary(DiscoveryResponseSchema, now)).toMatchObject({ versionInfo: '7', nonce: 'x' });
-  expect(said(exchange.first()).initialResourceVersions).toEqual({ a: '2', c: '1' });
-  // After a restart the server is told their names, and says which of them are gone.
-  const restarted = new DeltaExchange(NODE, now);
-  expect(said(restarted.first()).initialResourceVersions).toEqual({ a: 'kept', c: 'kept' });
-  expect(namesIn(restarted.whole(change({ removedResources: ['a'] })))).toEqual(['c']);
+  expect(decodeRequest(exchange.buildInitialRequest()).initialResourceVersions).toEqual({});
+  const both = exchange.toFullResponse(
+    encodeDelta({ resources: [createResource('a', '1'), createResource('b', '1')] }),
+  );
+  expect(listNames(both)).toEqual(['a', 'b']);
+  const next = {
+    resources: [createResource('c', '1'), createResource('a', '2')],
+    removedResources: ['b'],
+  };
+  const updated = exchange.toFullResponse(
+    encodeDelta({ ...next, systemVersionInfo: '7', nonce: 'x' }),
+  );
+  expect(listNames(updated)).toEqual(['a', 'c']);
+  expect(fromBinary(DiscoveryResponseSchema, updated)).toMatchObject({
+    versionInfo: '7',
+    nonce: 'x',
+  });
+  expect(decodeRequest(exchange.buildInitialRequest()).initialResourceVersions).toEqual({
+    a: '2',
+    c: '1',
+  });
+  // After a restart, the client lists its resources and the control plane reports which were removed.
+  const restarted = new DeltaExchange(NODE, updated);
+  expect(decodeRequest(restarted.buildInitialRequest()).initialResourceVersions).toEqual({
+    a: 'kept',
+    c: 'kept',
+  });
+  expect(listNames(restarted.toFullResponse(encodeDelta({ removedResources: ['a'] })))).toEqual([
+    'c',
+  ]);
 });
 
-test('an answer is accepted or refused by its nonce', () => {
+test('ACKs or NACKs a response by its nonce', () => {
   const exchange = new DeltaExchange(NODE, null);
-  const answer = { version: '1', nonce: 'x', contents: 'c' };
-  const refused = exchange.reply(answer, ['wrong']);
-  expect(refused.outcome).toBe('partial');
-  expect(said(refused.request)).toMatchObject({
+  const response = { version: '1', nonce: 'x', contentHash: 'c' };
+  const nack = exchange.reply(response, ['wrong']);
+  expect(nack.outcome).toBe('partial');
+  expect(decodeRequest(nack.request)).toMatchObject({
     responseNonce: 'x',
     errorDetail: { code: 3, message: 'wrong' },
   });
-  const accepted = exchange.reply({ ...answer, contents: 'd' }, []);
-  expect(accepted.outcome).toBe('accepted');
-  expect(said(accepted.request).errorDetail).toBeUndefined();
+  const ack = exchange.reply({ ...response, contentHash: 'd' }, []);
+  expect(ack.outcome).toBe('accepted');
+  expect(decodeRequest(ack.request).errorDetail).toBeUndefined();
 });

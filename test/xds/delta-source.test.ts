@@ -1,4 +1,4 @@
-/** A service that a management server tells of changes alone. */
+/** The service with an incremental xDS control plane. */
 import { fromBinary } from '@bufbuild/protobuf';
 import { Server, ServerCredentials, type ServerDuplexStream } from '@grpc/grpc-js';
 import { expect, onTestFinished, test } from 'vitest';
@@ -7,11 +7,11 @@ import {
   DeltaDiscoveryRequestSchema,
 } from '../../src/gen/envoy/service/discovery/v3/ads_pb.ts';
 import { startService } from '../support/service.ts';
-import { change, resource } from './delta-answers.ts';
+import { createResource, encodeDelta } from './delta-responses.ts';
 
-const said = (bytes: Uint8Array) => fromBinary(DeltaDiscoveryRequestSchema, bytes);
+const decodeRequest = (bytes: Uint8Array) => fromBinary(DeltaDiscoveryRequestSchema, bytes);
 
-test('CONFIG_TYPE=GRPC_XDS_DELTA asks for changes, and counts by them', async () => {
+test('CONFIG_TYPE=GRPC_XDS_DELTA requests incremental updates and applies them', async () => {
   const requests: DeltaDiscoveryRequest[] = [];
   const server = new Server();
   onTestFinished(() => server.forceShutdown());
@@ -22,13 +22,16 @@ test('CONFIG_TYPE=GRPC_XDS_DELTA asks for changes, and counts by them', async ()
     requestStream: true,
     responseStream: true,
     requestSerialize: asBytes,
-    requestDeserialize: said,
+    requestDeserialize: decodeRequest,
     responseSerialize: asBytes,
     responseDeserialize: asBytes,
   };
   const changes = [
-    change({ nonce: '1', resources: [resource('shop', '1', 3), resource('other', '1')] }),
-    change({ nonce: '2', resources: [resource('shop', '2', 4)] }),
+    encodeDelta({
+      nonce: '1',
+      resources: [createResource('shop', '1', 3), createResource('other', '1')],
+    }),
+    encodeDelta({ nonce: '2', resources: [createResource('shop', '2', 4)] }),
   ];
   const stream = (call: ServerDuplexStream<DeltaDiscoveryRequest, Uint8Array>): void => {
     call.on('error', () => {});

@@ -1,16 +1,16 @@
-/** What time does, and what it does not: when a replica without limits may be taken for one that needs none. */
+/** The timeouts after which a replica serves without limits. */
 import { createServer } from 'node:net';
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { XdsFeed } from '../../src/xds/xds-feed.ts';
-import { ManagementServer } from './management-server.ts';
+import { ControlPlane } from './control-plane.ts';
 
-/** Sockets go on in their own time. */
+/** Sockets still run in real time. */
 beforeEach(() => void vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'Date'] }));
 afterEach(() => void vi.useRealTimers());
 
 async function startFeed(port: number, needsDomain = false) {
   const connected = Promise.withResolvers<void>();
-  const lost = vi.fn();
+  const onDisconnected = vi.fn();
   const feed = new XdsFeed({
     server: { url: `127.0.0.1:${port}`, tls: null, headers: [], messageBytesMax: 1000 },
     isDelta: false,
@@ -20,71 +20,71 @@ async function startFeed(port: number, needsDomain = false) {
     monotonic: () => 0,
     needsDomain,
     snapshot: null,
-    keep: () => Promise.resolve(),
+    saveSnapshot: () => Promise.resolve(),
     events: {
       connected: () => connected.resolve(),
-      lost,
-      answered: () => {},
+      disconnected: onDisconnected,
+      replied: () => {},
       changed: () => {},
-      settled: () => {},
+      initialized: () => {},
     },
   });
   onTestFinished(() => feed.close());
   const changed = vi.fn();
   await feed.start(changed);
-  return { feed, connected: connected.promise, lost, changed };
+  return { feed, connected: connected.promise, onDisconnected, changed };
 }
 
-async function silentServer(): Promise<number> {
-  const server = new ManagementServer();
+async function startSilentServer(): Promise<number> {
+  const server = new ControlPlane();
   await server.listen();
   onTestFinished(() => server[Symbol.dispose]());
   return server.port;
 }
 
-test('a server that says nothing for 15 s has no limits', async () => {
-  const { feed, connected } = await startFeed(await silentServer());
+test('is initialized after 15 s of silence on an open stream', async () => {
+  const { feed, connected } = await startFeed(await startSilentServer());
   await connected;
   await vi.advanceTimersByTimeAsync(14_999);
-  expect(feed.isSettled).toBe(false);
+  expect(feed.isInitialized).toBe(false);
   await vi.advanceTimersByTimeAsync(1);
-  expect(feed.isSettled).toBe(true);
+  expect(feed.isInitialized).toBe(true);
 });
 
-test('with HEALTHY_WITH_AT_LEAST_ONE_CONFIG_LOADED that is not enough', async () => {
-  const { feed, connected } = await startFeed(await silentServer(), true);
+test('is not initialized by silence with HEALTHY_WITH_AT_LEAST_ONE_CONFIG_LOADED', async () => {
+  const { feed, connected } = await startFeed(await startSilentServer(), true);
   await connected;
   await vi.advanceTimersByTimeAsync(15_000);
-  expect(feed.isSettled).toBe(false);
+  expect(feed.isInitialized).toBe(false);
 });
 
-test('an address that swallows what is sent to it has said nothing at all', async () => {
-  const hole = createServer(() => {});
-  await new Promise<void>((resolve) => void hole.listen(0, '127.0.0.1', resolve));
-  onTestFinished(() => void hole.close());
-  const { port } = hole.address() as { port: number };
-  const { feed, lost } = await startFeed(port);
+test('is not initialized by a server that never completes the handshake', async () => {
+  const blackHole = createServer(() => {});
+  await new Promise<void>((resolve) => void blackHole.listen(0, '127.0.0.1', resolve));
+  onTestFinished(() => void blackHole.close());
+  const { port } = blackHole.address() as { port: number };
+  const { feed, onDisconnected } = await startFeed(port);
   await vi.advanceTimersByTimeAsync(19_999);
-  expect(lost).not.toHaveBeenCalled();
+  expect(onDisconnected).not.toHaveBeenCalled();
   await vi.advanceTimersByTimeAsync(1);
-  expect(lost).toHaveBeenCalledWith('no connection within 20 s', 250);
-  expect(feed.isSettled).toBe(false);
+  expect(onDisconnected).toHaveBeenCalledWith('connection timed out after 20 s', 250);
+  expect(feed.isInitialized).toBe(false);
   expect(feed.isConnected).toBe(false);
 });
 
-test('rules hold for as long as the server is gone: only its answers change them', async () => {
-  const server = new ManagementServer();
+test('keeps the rules for as long as the control plane is unavailable', async () => {
+  const server = new ControlPlane();
   await server.listen();
   server.set([{ name: 'shop', domain: 'shop' }]);
-  const { feed, lost, changed } = await startFeed(server.port);
+  const { feed, onDisconnected, changed } = await startFeed(server.port);
   await vi.waitFor(() => expect(changed).toHaveBeenCalledOnce());
   const job = feed.next();
-  expect(job?.kind).toBe('answer');
+  expect(job?.kind).toBe('xds');
   server[Symbol.dispose]();
-  await vi.waitFor(() => expect(lost).toHaveBeenCalled());
-  // Who holds the rules loads them anew only when it is told to: in an hour no timer has done so.
+  await vi.waitFor(() => expect(onDisconnected).toHaveBeenCalled());
+  // The registry reloads only on `onChange`, and no timer calls it within an hour.
   await vi.advanceTimersByTimeAsync(3_600_000);
-  expect(lost.mock.calls.length).toBeGreaterThan(10);
+  expect(onDisconnected.mock.calls.length).toBeGreaterThan(10);
   expect(changed).toHaveBeenCalledOnce();
   expect(feed.next()).toEqual(job);
 });

@@ -1,13 +1,13 @@
-/* Takes pictures of pages: node draw.mjs CHROMIUM URL FILE.png [URL FILE.png …] */
+/* Takes screenshots: node draw.mjs CHROMIUM URL FILE.png [URL FILE.png …] */
 import { chromium } from 'playwright-core';
 
 const WIDTH = 1400;
-/* Panels are drawn when they are in view, so the window holds all of them. */
+/* Panels render only when they are visible, so the viewport must fit them all. */
 const HEIGHT = 3200;
 const TITLE = 52;
 const MARGIN = 8;
-/* A busy machine takes its time. */
-const MS_MAX = 120_000;
+/* This allows for a busy machine. */
+const TIMEOUT_MS = 120_000;
 
 const [executablePath, ...pairs] = process.argv.slice(2);
 const browser = await chromium.launch({
@@ -23,16 +23,16 @@ const browser = await chromium.launch({
 });
 try {
   const page = await browser.newPage({ viewport: { width: WIDTH, height: HEIGHT } });
-  page.setDefaultTimeout(MS_MAX);
+  page.setDefaultTimeout(TIMEOUT_MS);
   page.on('pageerror', (error) => console.error(`page: ${error}`));
-  for (let at = 0; at < pairs.length; at += 2) {
-    await page.goto(pairs[at]);
+  for (let index = 0; index < pairs.length; index += 2) {
+    await page.goto(pairs[index]);
     await page.waitForSelector('canvas');
     await page.waitForLoadState('networkidle');
     await page.waitForFunction(() => document.querySelector('[role=progressbar]') === null);
-    /* The charts grow into place. */
+    /* Wait for the chart animations. */
     await page.waitForTimeout(2000);
-    /* From the title of the first row to the last panel: the rest belongs to Perses. */
+    /* Crop to the rows, to exclude the Perses toolbar. */
     const [top, bottom] = await page.evaluate(() => {
       const rows = [...document.querySelectorAll('.react-grid-layout')];
       const edges = rows.map((row) => row.getBoundingClientRect());
@@ -43,7 +43,7 @@ try {
     });
     const y = Math.floor(top) - TITLE;
     await page.screenshot({
-      path: pairs[at + 1],
+      path: pairs[index + 1],
       clip: { x: 0, y, width: WIDTH, height: Math.ceil(bottom) + MARGIN - y },
     });
   }

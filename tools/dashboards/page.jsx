@@ -1,4 +1,4 @@
-/* One dashboard, drawn by the components of Perses: `/?board=NAME` shows /boards/NAME.json. */
+/* Renders one dashboard with Perses components: `/?board=NAME` shows /boards/NAME.json. */
 import { CssBaseline, ThemeProvider } from '@mui/material';
 import {
   ChartsProvider,
@@ -18,7 +18,7 @@ import { BrowserRouter } from 'react-router-dom';
 import { QueryParamProvider } from 'use-query-params';
 import { ReactRouter6Adapter } from 'use-query-params/adapters/react-router-6';
 
-/* Passed on to Prometheus by the server of this page. A point for each scrape, not one a minute. */
+/* The page's server proxies this URL to Prometheus. The short interval gives one point per scrape. */
 const SOURCE = {
   kind: 'GlobalDatasource',
   metadata: { name: 'prometheus' },

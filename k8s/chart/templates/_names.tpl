@@ -34,7 +34,7 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 {{- end -}}
 {{- end -}}
 
-{{- /* How many replicas share a limit while Redis is away: never fewer than there may be. */ -}}
+{{- /* The number of replicas that split a limit during a Redis outage. With autoscaling, this is the maximum. */ -}}
 {{- define "weir.replicas" -}}
 {{- $replicas := .Values.replicas -}}
 {{- if .Values.autoscaling.enabled }}{{ $replicas = .Values.autoscaling.maxReplicas }}{{ end -}}
@@ -70,7 +70,7 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 {{- end -}}
 {{- end -}}
 
-{{- /* The name that every replica shows to the voters. */ -}}
+{{- /* The certificate name that every replica presents to the voters. */ -}}
 {{- define "weir.peerNames" -}}
 {{- if .Values.quota.peerNames -}}
 {{ .Values.quota.peerNames }}

@@ -1,4 +1,4 @@
-{{- /* The environment, as a map: what `settings` names goes before what the chart sets. */ -}}
+{{- /* The environment variables, as a map. `settings` takes precedence over the chart's values. */ -}}
 {{- define "weir.settings" -}}
 {{- $set := dict
   "LIMITS_DIRECTORY" "/etc/weir/limits"
@@ -19,6 +19,7 @@
 {{- if or .url .existingSecret -}}
 {{- $_ := set $set "REDIS_TYPE" .type -}}
 {{- $_ := set $set "REDIS_SOCKET_TYPE" "tcp" -}}
+{{- $_ := set $set "SNAPSHOT_DIR" "/var/lib/weir/snapshot" -}}
 {{- if .url }}{{ $_ := set $set "REDIS_URL" .url }}{{ end -}}
 {{- if .tls }}{{ $_ := set $set "REDIS_TLS" "true" }}{{ end -}}
 {{- if .caSecret }}{{ $_ := set $set "REDIS_TLS_CACERT" "/etc/weir/redis-ca/ca.crt" }}{{ end -}}
@@ -49,7 +50,7 @@
 {{- toYaml $set -}}
 {{- end -}}
 
-{{- /* HTTPS or HTTP, as port 8080 speaks. */ -}}
+{{- /* The scheme of port 8080: HTTPS or HTTP. */ -}}
 {{- define "weir.scheme" -}}
 {{- $tls := get (include "weir.settings" . | fromYaml) "HTTP_SERVER_USE_TLS" -}}
 {{- ternary "HTTPS" "HTTP" (has $tls (list "1" "t" "T" "TRUE" "true" "True")) -}}
@@ -59,19 +60,28 @@
 {{- define "weir.pod" -}}
 {{- $ := .root -}}
 {{- $values := $.Values -}}
+{{- $snapshotClaim := ($values.snapshot).existingClaim -}}
+{{- /* Without a claim, a voter keeps the snapshot on its own volume. */ -}}
+{{- $hasSnapshotVolume := and (or $values.redis.url $values.redis.existingSecret) (or $snapshotClaim (ne .role "voter")) -}}
+{{- $annotations := deepCopy ($values.podAnnotations | default dict) -}}
+{{- /* By default, the cluster autoscaler never removes a node that runs a pod with an emptyDir. */ -}}
+{{- $evictable := "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes" -}}
+{{- if and $hasSnapshotVolume (not $snapshotClaim) -}}
+{{- $_ := set $annotations $evictable (list (get $annotations $evictable) "weir-snapshot" | compact | join ",") -}}
+{{- end -}}
 metadata:
   labels:
     {{- include "weir.labels" $ | nindent 4 }}
     app.kubernetes.io/component: {{ .role }}
     {{- with $values.podLabels }}{{ toYaml . | nindent 4 }}{{ end }}
-  {{- if or $values.podAnnotations $values.metrics.annotations }}
+  {{- if or $annotations $values.metrics.annotations }}
   annotations:
     {{- if $values.metrics.annotations }}
     prometheus.io/scrape: "true"
     prometheus.io/port: "9090"
     prometheus.io/path: /metrics
     {{- end }}
-    {{- with $values.podAnnotations }}{{ toYaml . | nindent 4 }}{{ end }}
+    {{- with $annotations }}{{ toYaml . | nindent 4 }}{{ end }}
   {{- end }}
 spec:
   {{- with $values.imagePullSecrets }}
@@ -81,7 +91,7 @@ spec:
   serviceAccountName: {{ . }}
   {{- end }}
   automountServiceAccountToken: false
-  # A Service named statsd or grpc would set STATSD_PORT or GRPC_PORT.
+  # Otherwise, a Service named statsd or grpc would inject STATSD_PORT or GRPC_PORT.
   enableServiceLinks: false
   securityContext:
     runAsNonRoot: true
@@ -89,7 +99,7 @@ spec:
     runAsGroup: 65532
     fsGroup: 65532
     seccompProfile: { type: RuntimeDefault }
-  # The delay, 20 s for calls in flight, and 10 s of room.
+  # The drain delay, plus 20 s for in-flight calls and a 10 s margin.
   terminationGracePeriodSeconds: {{ add $values.drainDelaySeconds 30 }}
   {{- with $values.priorityClassName }}
   priorityClassName: {{ . }}
@@ -136,7 +146,7 @@ spec:
         httpGet: { path: /ready, port: http, scheme: {{ include "weir.scheme" $ }} }
         periodSeconds: 2
         timeoutSeconds: 2
-      # Only that the process answers: no restart cures a Redis that is away.
+      # Liveness doesn't depend on Redis, because restarting Weir can't fix a Redis outage.
       livenessProbe:
         httpGet: { path: /livez, port: http, scheme: {{ include "weir.scheme" $ }} }
         periodSeconds: 10
@@ -147,7 +157,7 @@ spec:
         capabilities: { drop: [ALL] }
       resources: {{ toYaml $values.resources | nindent 8 }}
       volumeMounts:
-        # A directory, never a subPath: only so do edits reach the pod.
+        # Mount the directory, because Kubernetes doesn't update subPath mounts.
         - { name: limits, mountPath: /etc/weir/limits, readOnly: true }
         {{- if include "weir.tlsSecret" $ }}
         - { name: tls, mountPath: /etc/weir/tls, readOnly: true }
@@ -160,6 +170,9 @@ spec:
         {{- end }}
         {{- if eq .role "voter" }}
         - { name: data, mountPath: /var/lib/weir }
+        {{- end }}
+        {{- if $hasSnapshotVolume }}
+        - { name: weir-snapshot, mountPath: /var/lib/weir/snapshot }
         {{- end }}
         {{- with $values.volumeMounts }}{{ toYaml . | nindent 8 }}{{ end }}
   volumes:
@@ -178,6 +191,11 @@ spec:
     {{- end }}
     {{- if and $values.quota.voters.enabled (include "weir.quotaTlsSecret" $) }}
     - { name: quota-tls, secret: { secretName: {{ include "weir.quotaTlsSecret" $ }} } }
+    {{- end }}
+    {{- if and $hasSnapshotVolume $snapshotClaim }}
+    - { name: weir-snapshot, persistentVolumeClaim: { claimName: {{ $snapshotClaim }} } }
+    {{- else if $hasSnapshotVolume }}
+    - { name: weir-snapshot, emptyDir: {} }
     {{- end }}
     {{- with $values.volumes }}{{ toYaml . | nindent 4 }}{{ end }}
   {{- with $values.nodeSelector }}

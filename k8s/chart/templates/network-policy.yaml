@@ -13,7 +13,7 @@ spec:
       {{- with .Values.networkPolicy.from }}
       from: {{ toYaml . | nindent 8 }}
       {{- end }}
-    # Health probes of the nodes.
+    # The kubelet's health probes use this port.
     - ports: [ { port: http } ]
     - ports: [ { port: metrics } ]
       {{- with .Values.networkPolicy.metricsFrom }}

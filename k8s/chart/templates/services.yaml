@@ -10,7 +10,7 @@ metadata:
   {{- end }}
 spec:
   {{- if $headless }}
-  # For Envoys that look up every pod: through the other one all calls of a connection go to one.
+  # The headless Service lets Envoy balance across pods. A cluster IP pins each connection to one pod.
   clusterIP: None
   {{- else }}
   type: {{ $.Values.service.type }}

@@ -1,6 +1,6 @@
 {{- if .Values.quota.voters.enabled }}
 {{- if not (or (include "weir.quotaTlsSecret" .) .Values.quota.insecure) }}
-{{- fail "quota.voters needs quota.tlsSecret, or quota.insecure=true where nobody else can reach the pods" }}
+{{- fail "quota.voters requires TLS: set quota.tlsSecret or certManager.issuerRef, or set quota.insecure=true if the pod network is trusted" }}
 {{- end }}
 apiVersion: v1
 kind: Service
@@ -26,7 +26,7 @@ spec:
   replicas: {{ .Values.quota.voters.replicas }}
   serviceName: {{ include "weir.voters" . }}
   podManagementPolicy: Parallel
-  # A voter that lost its disk must never come back under its name.
+  # Retain the volumes: a voter that has lost its disk must never rejoin under the same name.
   persistentVolumeClaimRetentionPolicy: { whenDeleted: Retain, whenScaled: Retain }
   selector:
     matchLabels:

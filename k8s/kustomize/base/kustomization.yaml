@@ -1,4 +1,4 @@
-# Weir with counters in memory of each replica; add the component redis, or set REDIS_URL, to count together.
+# By default, each replica counts in its own memory. To share counters, set REDIS_URL or add the redis component.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 labels:
@@ -8,5 +8,5 @@ resources: [weir.yaml]
 configMapGenerator:
   - name: weir-limits
     files: [limits/example.yaml]
-    # The name stays, so an edit reaches the running pods. With a hash in it each edit would restart them.
+    # A fixed name lets running pods reload an edit. With a hash suffix, every edit would restart them.
     options: { disableNameSuffixHash: true }

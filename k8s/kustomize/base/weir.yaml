@@ -13,7 +13,7 @@ spec:
       labels: { app.kubernetes.io/component: server }
     spec:
       automountServiceAccountToken: false
-      # A Service named statsd or grpc would set STATSD_PORT or GRPC_PORT.
+      # Otherwise, a Service named statsd or grpc would inject STATSD_PORT or GRPC_PORT.
       enableServiceLinks: false
       securityContext:
         runAsNonRoot: true
@@ -21,29 +21,29 @@ spec:
         runAsGroup: 65532
         fsGroup: 65532
         seccompProfile: { type: RuntimeDefault }
-      # DRAIN_DELAY, 20 s for calls in flight, and 10 s of room.
+      # DRAIN_DELAY, plus 20 s for in-flight calls and a 10 s margin.
       terminationGracePeriodSeconds: 70
       containers:
         - name: weir
-          image: weir:0.3.0
+          image: weir:0.4.0
           imagePullPolicy: IfNotPresent
           env:
             - { name: LIMITS_DIRECTORY, value: /etc/weir/limits }
-            # Every interface, of IPv4 and IPv6.
+            # Listen on all IPv4 and IPv6 interfaces.
             - { name: HOST, value: "" }
             - { name: GRPC_HOST, value: "" }
             - { name: DEBUG_HOST, value: 127.0.0.1 }
-            # For `kubectl exec … weir override`.
+            # Enables admin commands, such as `kubectl exec … weir override`.
             - { name: ADMIN_PORT, value: "6071" }
             - { name: JSON_ENDPOINT, value: loopback }
             - { name: IDEMPOTENCY_KEY_ENABLED, value: "false" }
             - { name: USE_PROMETHEUS, value: "true" }
             - { name: LOG_FORMAT, value: json }
-            # DNS may remember a pod for 30 s, and Envoy asks every 5 s.
+            # DNS can cache a pod's address for 30 s, and Envoy resolves it every 5 s.
             - { name: DRAIN_DELAY, value: 40s }
-            # Envoy's connections are renewed so often, and spread over new replicas.
+            # Recycles Envoy's connections, so that new replicas receive traffic.
             - { name: GRPC_MAX_CONNECTION_AGE, value: 5m }
-            # As many as there are replicas: change both together.
+            # Keep this equal to the number of replicas.
             - { name: LOCAL_LIMITER_REPLICAS, value: "2" }
           ports:
             - { name: grpc, containerPort: 8081 }
@@ -57,7 +57,7 @@ spec:
             httpGet: { path: /ready, port: http, scheme: HTTP }
             periodSeconds: 2
             timeoutSeconds: 2
-          # Only that the process answers: no restart cures a Redis that is away.
+          # Liveness doesn't depend on Redis, because restarting Weir can't fix a Redis outage.
           livenessProbe:
             httpGet: { path: /livez, port: http, scheme: HTTP }
             periodSeconds: 10
@@ -67,11 +67,12 @@ spec:
             readOnlyRootFilesystem: true
             capabilities: { drop: [ALL] }
           resources:
+            # 250m covers about 1,500 requests/s. In production, request a whole core (docs/guides/sizing.md).
             requests: { cpu: 250m, memory: 256Mi }
-            # No limit of CPU: a replica that is held back answers late, and Envoy lets pass.
+            # Don't set a CPU limit: a throttled replica responds late, and Envoy then fails open.
             limits: { memory: 512Mi }
           volumeMounts:
-            # A directory, never a subPath: only so do edits reach the pod.
+            # Mount the directory, because Kubernetes doesn't update subPath mounts.
             - { name: limits, mountPath: /etc/weir/limits, readOnly: true }
       volumes:
         - name: limits
@@ -98,7 +99,7 @@ spec:
     - { name: grpc, port: 8081, targetPort: grpc, appProtocol: kubernetes.io/h2c }
     - { name: http, port: 8080, targetPort: http }
 ---
-# For Envoys that look up every pod: through the other one all calls of a connection go to one.
+# The headless Service lets Envoy balance across pods. A cluster IP pins each connection to one pod.
 apiVersion: v1
 kind: Service
 metadata:

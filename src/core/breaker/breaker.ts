@@ -1,20 +1,16 @@
 /**
- * A circuit breaker as a pure state machine: the clock and chance come in as arguments, and nothing
- * happens between calls.
+ * A circuit breaker as a pure state machine. The time and a random number are arguments, and nothing happens between
+ * calls.
  *
- *   closed ──trip──▶ open ──wait over, or a health check──▶ half-open ──probes succeed──▶ ramping ──▶ closed
- *                     ▲                                        │ a probe fails or is late     │ failure
- *                     └────────────────────────────────────────┴─────────────────────────────┘
+ *   closed ──trip──▶ open ──backoff or health check──▶ half-open ──probes succeed──▶ ramping ──▶ closed
+ *                     ▲                                   │ a probe fails or times out  │ trip
+ *                     └───────────────────────────────────┴─────────────────────────────┘
  *
- * Invariants:
- * - A result counts only in the epoch its permit was given in. Each change of state starts an epoch, so
- *   late results of an earlier state change nothing (the hole in most breaker libraries).
- * - Half-open cannot stick: a probe without a result fails at its deadline.
- * - By hand it can be forced open or closed, or set to shadow: then every call is admitted and only the
- *   state tells what it would have done.
+ * Every transition starts a new epoch. A result counts only in the epoch of its permit, so late results from an earlier
+ * state are ignored.
  *
- * Backoff is decorrelated jitter (Brooker, AWS Architecture Blog, 2015): wait = min(max, random between
- * base and 3 × last wait).
+ * The backoff is decorrelated jitter (Brooker, AWS Architecture Blog, 2015): wait = min(max, random between base and 3
+ * × last wait).
  */
 import type { DurationMs, MonotonicMs } from '../time.ts';
 import { CallWindow } from './call-window.ts';
@@ -28,27 +24,24 @@ export type TripReason =
   | 'probe-late'
   | 'ramp-failed';
 
-/** Each state carries only what that state needs. */
 export type BreakerState =
   | { readonly kind: 'closed'; readonly since: MonotonicMs }
-  /** Nothing is admitted until `until`, or until a health check succeeds. */
+  /** Calls are rejected until `until`, or until a health check succeeds. */
   | { readonly kind: 'open'; readonly until: MonotonicMs; readonly reason: TripReason }
   | HalfOpen
-  /** A growing share is admitted. */
+  /** A growing fraction of calls is allowed. */
   | { readonly kind: 'ramping'; readonly since: MonotonicMs };
 
-/** Only probes are admitted. */
+/** Only probes are allowed. */
 export interface HalfOpen {
   readonly kind: 'half-open';
   readonly started: number;
   readonly succeeded: number;
-  /** Of the probes that are out; Infinity while none is. */
+  /** The deadline of the probes in flight, or Infinity if there are none. */
   readonly deadline: MonotonicMs;
 }
 
-export type BreakerHand = 'auto' | 'forced-open' | 'forced-closed' | 'shadow';
-
-/** Leave to make one call; give it back with `report`. */
+/** Permission for one call. Pass it to `report` with the call's outcome. */
 export interface Permit {
   readonly epoch: number;
   readonly startedAt: MonotonicMs;
@@ -62,7 +55,7 @@ export interface Transition {
   readonly at: MonotonicMs;
 }
 
-/** `ignored` is a result that says nothing about the store, e.g. one delayed by our own event loop. */
+/** `ignored` is for results that say nothing about the store, such as one delayed by Weir's own event loop. */
 export type CallOutcome = 'success' | 'failure' | 'ignored';
 
 export class Breaker {
@@ -70,10 +63,9 @@ export class Breaker {
   readonly #window: CallWindow;
   readonly #onTransition: (transition: Transition) => void;
   #state: BreakerState;
-  #hand: BreakerHand = 'auto';
   #epoch = 0;
-  #failuresInRow = 0;
-  /** When the last of those was reported. */
+  #consecutiveFailures = 0;
+  /** When `#consecutiveFailures` last increased. */
   #lastFailureAt: MonotonicMs = -Infinity;
   #lastWaitMs: DurationMs = 0;
 
@@ -92,65 +84,55 @@ export class Breaker {
     return this.#state;
   }
 
-  get hand(): BreakerHand {
-    return this.#hand;
-  }
-
-  /** Sets the hand; `auto` gives the machine its say again, in the state it has reached meanwhile. */
-  setHand(hand: BreakerHand): void {
-    this.#hand = hand;
-  }
-
   /**
-   * Leave for one call, or null when it must not be made. `chance` is uniform in [0, 1). An `isVital`
-   * call (a refund, a lease) is never shed while ramping.
+   * Returns a permit, or null if the call must not be made. `random` is uniform in [0, 1). While ramping, every
+   * critical call, such as a refund, is allowed.
    */
-  admit(now: MonotonicMs, chance: number, isVital = false): Permit | null {
-    this.advance(now, chance);
-    if (this.#hand === 'forced-open') return null;
+  tryAcquire(now: MonotonicMs, random: number, isCritical = false): Permit | null {
+    this.advance(now, random);
     const isProbe = this.#state.kind === 'half-open';
-    const isAdmitted = this.#hand !== 'auto' || this.#admits(now, chance, isVital);
-    if (!isAdmitted) return null;
+    if (!this.#allows(now, random, isCritical)) return null;
     if (this.#state.kind === 'half-open') this.#startProbe(this.#state, now);
     return { epoch: this.#epoch, startedAt: now, isProbe };
   }
 
-  /** Whether the call has taken longer than calls should, if its result comes now. */
   isSlow({ startedAt }: Permit, now: MonotonicMs): boolean {
     return now - startedAt > this.#options.slowMs;
   }
 
-  /** Takes a call's result; one of an earlier epoch changes nothing. */
-  report(permit: Permit, outcome: CallOutcome, now: MonotonicMs, chance: number): void {
+  /** Records a call's outcome. A permit from an earlier epoch is ignored. */
+  report(permit: Permit, outcome: CallOutcome, now: MonotonicMs, random: number): void {
     if (permit.epoch !== this.#epoch) return;
     const state = this.#state;
     if (state.kind === 'half-open') {
-      this.#reportProbe(state, outcome, now, chance);
+      this.#reportProbe(state, outcome, now, random);
       return;
     }
-    const tripped = outcome === 'ignored' ? null : this.#judge(permit, outcome === 'failure', now);
-    if (tripped === null) return;
-    // One bad call among thousands must not undo a ramp, or a store that hiccups never gets past it.
-    this.#open(state.kind === 'ramping' ? 'ramp-failed' : tripped, now, chance);
+    const tripReason =
+      outcome === 'ignored' ? null : this.#recordCall(permit, outcome === 'failure', now);
+    if (tripReason === null) return;
+    // While ramping, the breaker reopens at the normal thresholds, not at the first failure. Otherwise, a store with
+    // occasional errors would never recover.
+    this.#open(state.kind === 'ramping' ? 'ramp-failed' : tripReason, now, random);
   }
 
-  /** A health check of the store succeeded: no need to wait for the rest of the backoff. */
+  /** Skips the rest of the backoff after a successful health check. */
   reportHealthy(now: MonotonicMs): void {
     if (this.#state.kind === 'open') this.#halfOpen('health-check', now);
   }
 
-  /** Makes the changes that only time makes. `admit` does it too. */
-  advance(now: MonotonicMs, chance: number): void {
+  /** Applies the transitions that depend only on time. `tryAcquire` calls this too. */
+  advance(now: MonotonicMs, random: number): void {
     const state = this.#state;
     if (state.kind === 'open' && now >= state.until) this.#halfOpen('waited', now);
     else if (state.kind === 'half-open' && now >= state.deadline) {
-      this.#open('probe-late', now, chance);
+      this.#open('probe-late', now, random);
     } else if (state.kind === 'ramping' && now - state.since >= this.#options.rampMs) {
       this.#close(now);
     }
   }
 
-  #admits(now: MonotonicMs, chance: number, isVital: boolean): boolean {
+  #allows(now: MonotonicMs, random: number, isCritical: boolean): boolean {
     const state = this.#state;
     switch (state.kind) {
       case 'closed':
@@ -160,41 +142,41 @@ export class Breaker {
       case 'half-open':
         return state.started < this.#options.probeCount;
       case 'ramping':
-        return isVital || chance < this.#rampShare(now - state.since);
+        return isCritical || random < this.#computeRampFraction(now - state.since);
     }
   }
 
-  #rampShare(elapsed: DurationMs): number {
+  #computeRampFraction(elapsed: DurationMs): number {
     const { rampMs, rampFloor, rampAggression } = this.#options;
     return Math.max(rampFloor, (elapsed / rampMs) ** (1 / rampAggression));
   }
 
-  /** Why the calls of this epoch so far are too bad to go on, or null. */
-  #judge(permit: Permit, isFailure: boolean, now: MonotonicMs): TripReason | null {
+  /** Records the call, and returns the reason to open the breaker or null. */
+  #recordCall(permit: Permit, isFailure: boolean, now: MonotonicMs): TripReason | null {
     const options = this.#options;
-    if (!isFailure) this.#failuresInRow = 0;
+    if (!isFailure) this.#consecutiveFailures = 0;
     else if (permit.startedAt >= this.#lastFailureAt) {
-      // Calls that were under way together fail together: that is one sign of trouble, not many.
-      this.#failuresInRow += 1;
+      // Concurrent calls fail together, so only a call that started after the last counted failure is counted.
+      this.#consecutiveFailures += 1;
       this.#lastFailureAt = now;
     }
     this.#window.record(now, isFailure, this.isSlow(permit, now));
     const { calls, failures, slow } = this.#window;
-    if (this.#failuresInRow >= options.failuresInRow) return 'failures-in-row';
+    if (this.#consecutiveFailures >= options.failuresInRow) return 'failures-in-row';
     if (calls < options.callsMin) return null;
     if (failures >= calls * options.failureRatio) return 'failure-ratio';
     return slow >= calls * options.slowRatio ? 'slow-ratio' : null;
   }
 
-  /** Only probes that are out have a deadline: a quiet service may stay half-open without harm. */
+  /** Only probes in flight have a deadline, so an idle service can stay half-open. */
   #startProbe(state: HalfOpen, now: MonotonicMs): void {
     const deadline = Math.min(state.deadline, now + this.#options.probeTimeoutMs);
     this.#state = { ...state, started: state.started + 1, deadline };
   }
 
-  #reportProbe(state: HalfOpen, outcome: CallOutcome, now: MonotonicMs, chance: number): void {
+  #reportProbe(state: HalfOpen, outcome: CallOutcome, now: MonotonicMs, random: number): void {
     if (outcome === 'failure') {
-      this.#open('probe-failed', now, chance);
+      this.#open('probe-failed', now, random);
       return;
     }
     if (outcome === 'ignored') {
@@ -205,20 +187,20 @@ export class Breaker {
     }
     const succeeded = state.succeeded + 1;
     if (succeeded < this.#options.probeCount) {
-      const isAnyOut = state.started > succeeded;
-      const deadline = isAnyOut ? now + this.#options.probeTimeoutMs : Infinity;
+      const isAnyInFlight = state.started > succeeded;
+      const deadline = isAnyInFlight ? now + this.#options.probeTimeoutMs : Infinity;
       this.#state = { ...state, succeeded, deadline };
     } else if (this.#options.rampMs > 0) {
       this.#enter({ kind: 'ramping', since: now }, 'probes-succeeded', now);
     } else this.#close(now);
   }
 
-  #open(reason: TripReason, now: MonotonicMs, chance: number): void {
+  #open(reason: TripReason, now: MonotonicMs, random: number): void {
     const { backoffBaseMs, backoffMaxMs, stableMs } = this.#options;
     const state = this.#state;
     if (state.kind === 'closed' && now - state.since >= stableMs) this.#lastWaitMs = 0;
     const ceiling = Math.max(backoffBaseMs, 3 * this.#lastWaitMs);
-    const wait = Math.min(backoffMaxMs, backoffBaseMs + chance * (ceiling - backoffBaseMs));
+    const wait = Math.min(backoffMaxMs, backoffBaseMs + random * (ceiling - backoffBaseMs));
     this.#lastWaitMs = wait;
     this.#enter({ kind: 'open', until: now + wait, reason }, reason, now);
   }
@@ -235,7 +217,7 @@ export class Breaker {
     const from = this.#state.kind;
     this.#state = state;
     this.#epoch++;
-    this.#failuresInRow = 0;
+    this.#consecutiveFailures = 0;
     this.#lastFailureAt = -Infinity;
     this.#window.clear();
     this.#onTransition({ from, to: state.kind, reason, at });

@@ -1,6 +1,6 @@
 /**
- * Calls, failures and slow calls of the last `windowMs`, in a ring of buckets on the monotonic clock.
- * Forgetting goes by whole buckets, so the window is `windowMs` less at most one bucket.
+ * Counts the calls, failures and slow calls of the last `windowMs` in a ring of buckets, for the circuit breaker.
+ * Buckets expire as a whole, so the window may be up to one bucket shorter than `windowMs`.
  */
 import type { DurationMs, MonotonicMs } from '../time.ts';
 
@@ -9,7 +9,7 @@ export class CallWindow {
   readonly #calls: number[];
   readonly #failures: number[];
   readonly #slow: number[];
-  /** Number of the newest bucket since the clock's start. */
+  /** The number of the newest bucket, counted from the start of the monotonic clock. */
   #newest = 0;
   calls = 0;
   failures = 0;
@@ -24,20 +24,20 @@ export class CallWindow {
 
   record(now: MonotonicMs, isFailure: boolean, isSlow: boolean): void {
     this.advance(now);
-    const at = this.#newest % this.#calls.length;
-    this.#calls[at] = (this.#calls[at] as number) + 1;
+    const index = this.#newest % this.#calls.length;
+    this.#calls[index] = (this.#calls[index] as number) + 1;
     this.calls++;
     if (isFailure) {
-      this.#failures[at] = (this.#failures[at] as number) + 1;
+      this.#failures[index] = (this.#failures[index] as number) + 1;
       this.failures++;
     }
     if (isSlow) {
-      this.#slow[at] = (this.#slow[at] as number) + 1;
+      this.#slow[index] = (this.#slow[index] as number) + 1;
       this.slow++;
     }
   }
 
-  /** Forgets the buckets that have left the window. A clock that stands still or steps back forgets none. */
+  /** Expires old buckets. If the clock stands still or steps back, none expires. */
   advance(now: MonotonicMs): void {
     const bucket = Math.floor(now / this.#bucketMs);
     const size = this.#calls.length;
@@ -47,11 +47,11 @@ export class CallWindow {
     }
     while (this.#newest < bucket) {
       this.#newest++;
-      const at = this.#newest % size;
-      this.calls -= this.#calls[at] as number;
-      this.failures -= this.#failures[at] as number;
-      this.slow -= this.#slow[at] as number;
-      this.#calls[at] = this.#failures[at] = this.#slow[at] = 0;
+      const index = this.#newest % size;
+      this.calls -= this.#calls[index] as number;
+      this.failures -= this.#failures[index] as number;
+      this.slow -= this.#slow[index] as number;
+      this.#calls[index] = this.#failures[index] = this.#slow[index] = 0;
     }
   }
 

@@ -1,46 +1,49 @@
-/** When a breaker trips, how it probes, how it comes back. One per class of command. */
+/** The thresholds and timing of one circuit breaker. Each class of Redis command has its own options. */
 import type { DurationMs } from '../time.ts';
 
 export interface BreakerOptions {
-  /** Length of the sliding window that ratios are taken over. */
+  /** The sliding window over which the ratios are measured. */
   readonly windowMs: DurationMs;
-  /** Buckets of the window: its resolution. 1..60. */
+  /** The number of buckets in the window, from 1 to 60. */
   readonly bucketCount: number;
-  /** Ratios mean nothing below this many calls in the window. */
+  /** The ratios apply only if the window has at least this many calls. */
   readonly callsMin: number;
-  /** Trip when this share of the window's calls failed. 0..1; above 1 never. */
+  /** The fraction of failed calls that opens the breaker. A value above 1 disables the check. */
   readonly failureRatio: number;
   /**
-   * Trip at this many failures in a row, however few the calls. Each must have begun after the one
-   * before had failed, so that one blip is one failure, however many calls wait in it.
+   * The number of consecutive failures that opens the breaker, regardless of `callsMin`. A failure counts only if its
+   * call started after the previous failure, so one brief outage counts once.
    */
   readonly failuresInRow: number;
   /** A call that takes longer is slow, whether or not it succeeded. */
   readonly slowMs: DurationMs;
-  /** Trip when this share of the window's calls was slow. 0..1; above 1 never. */
+  /** The fraction of slow calls that opens the breaker. A value above 1 disables the check. */
   readonly slowRatio: number;
   /** Probes that must succeed before the breaker ramps up. */
   readonly probeCount: number;
-  /** A probe without a result by then has failed, so that half-open cannot stick. */
+  /** A probe with no result after this time has failed, so the breaker cannot get stuck half-open. */
   readonly probeTimeoutMs: DurationMs;
-  /** First wait before probing; later waits are drawn between it and three times the last. */
+  /** The first delay before probing. Later delays are random, between this and 3 × the previous delay. */
   readonly backoffBaseMs: DurationMs;
   readonly backoffMaxMs: DurationMs;
-  /** Closed for this long, the next trip starts at the base again. */
+  /** The backoff resets after the breaker has been closed for this long. */
   readonly stableMs: DurationMs;
-  /** Length of the ramp; 0 closes at once. */
+  /**
+   * The duration of the ramp, in which a growing fraction of calls is allowed. With 0, the breaker closes right after
+   * its probes.
+   */
   readonly rampMs: DurationMs;
-  /** Share of calls admitted when the ramp begins. 0..1. */
+  /** The fraction of calls allowed at the start of the ramp. */
   readonly rampFloor: number;
-  /** Share admitted after t of the ramp's T is (t/T)^(1/aggression), never below the floor. */
+  /** The allowed fraction is (elapsed / rampMs)^(1 / rampAggression), and at least `rampFloor`. */
   readonly rampAggression: number;
 }
 
 /**
- * For a store that answers within `timeoutMs`: what a call may take a probe may, too. Else a store that is
- * far away, and serves, would never be taken back into use.
+ * Returns a probe timeout of at least the normal call timeout. Otherwise, the breaker of a healthy but distant store
+ * would never close.
  */
-export function probeTimeoutOf(timeoutMs: DurationMs): DurationMs {
+export function computeProbeTimeout(timeoutMs: DurationMs): DurationMs {
   return Math.max(BREAKER_DEFAULTS.probeTimeoutMs, timeoutMs);
 }
 

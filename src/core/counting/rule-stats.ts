@@ -1,19 +1,57 @@
 /**
- * The counts a rule keeps of its own traffic, with the reference's names. Plain numbers that the
- * request path increments in place; telemetry reads them when it is scraped.
+ * The statistics of a rule, named as in envoyproxy/ratelimit. The request path increments them in place, and the
+ * metrics code reads them on each scrape.
  */
 export class RuleStats {
-  /** Hits of every request matched, whatever the answer. */
+  /** Hits of all matching requests, allowed or not. */
   totalHits = 0;
-  /** Hits beyond the limit, shadow mode included. */
+  /** Hits over the limit, including those in shadow mode. */
   overLimit = 0;
-  /** Hits inside the limit but beyond NEAR_LIMIT_RATIO of it. */
+  /** Hits within the limit but above NEAR_LIMIT_RATIO of it. */
   nearLimit = 0;
   withinLimit = 0;
-  /** The part of `overLimit` that the over-limit cache answered. */
+  /** The part of `overLimit` that the over-limit cache rejected. */
   overLimitWithLocalCache = 0;
-  /** The part of `overLimit` that shadow mode let through. */
+  /** The part of `overLimit` that shadow mode allowed. */
   shadowMode = 0;
-  /** Hits given back by `is_negative_hits`. */
+  /** Hits refunded with `is_negative_hits`. */
   totalNegativeHits = 0;
+}
+
+/**
+ * The totals of one limit across all descriptor values. The request path increments them in place. They survive a
+ * reload that leaves the limit unchanged.
+ */
+export class RuleTally {
+  /** Identifies the limit within its rule, such as `100/minute`. */
+  readonly limit: string;
+  /** Hits within the limit, over it, and over it in shadow mode. */
+  within = 0;
+  over = 0;
+  shadowed = 0;
+  /**
+   * Requests that the limit rejected, and requests that only shadow mode kept it from rejecting. Payments (costs
+   * charged after the response) are excluded.
+   */
+  rejections = 0;
+  shadowRejections = 0;
+  /** Blocks that `block_for` started, including those in shadow mode. */
+  blocks = 0;
+  /** Peak utilization (count ÷ limit) of any counter in this minute and the previous one. */
+  peakUtilization = 0;
+  previousPeakUtilization = 0;
+  /** The generation of the last rule set that included this limit. A tally with an outdated generation is dropped. */
+  lastCompilation = 0;
+
+  constructor(limit: string) {
+    this.limit = limit;
+  }
+}
+
+/**
+ * Returns the count above which hits are near the limit: floor(limit × ratio). It uses single precision, as
+ * envoyproxy/ratelimit does, so that the near_limit statistics match exactly.
+ */
+export function computeNearThreshold(requestsPerUnit: number, ratio: number): number {
+  return Math.floor(Math.fround(Math.fround(requestsPerUnit) * Math.fround(ratio)));
 }

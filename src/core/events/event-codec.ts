@@ -1,8 +1,10 @@
 /**
- * Events as the fields of a stream's entry: flat pairs of texts, so that `XRANGE` shows them to a person as
- * well. What is read may have been written by anybody: it is checked, bounded, and refused with a reason.
+ * Encodes events as Redis stream entries. The fields are flat strings, so `XRANGE` output is readable. Any client can
+ * write to a stream, so decoding validates every field.
  */
-import { parseTime, timeText } from '../hlc/hybrid-time.ts';
+
+import type { Invalid } from '../error-text.ts';
+import { formatHybridTime, parseHybridTime } from '../hlc/hybrid-time.ts';
 import {
   type Detail,
   type Details,
@@ -11,88 +13,92 @@ import {
   type RecordedEvent,
 } from './event.ts';
 
-/** Of the meaning of the fields; a reader refuses any other. */
+/** The format version. Readers reject all other versions. */
 const VERSION = '1';
-/** UTF-16 units of one text: a path, a reason, the beginning of a key. */
+/** The maximum length of a string in an event's details, in UTF-16 code units. */
 export const TEXT_LENGTH_MAX = 512;
-/** Of an instance: the name of a host. */
+/** An instance name is a host name. */
 export const INSTANCE_LENGTH_MAX = 255;
-/** Of one event; the largest has ten. */
+/** The maximum number of fields in `details`. The largest event has 10. */
 export const DETAILS_MAX = 24;
-/** UTF-16 units of all details as JSON, escapes included. */
+/** The maximum length of the details as JSON, including escapes. */
 const DETAILS_LENGTH_MAX = 96 * 1024;
 const NAME = /^[a-z][a-z0-9-]{0,63}$/;
-const WHOLE = /^\d{1,16}$/;
+const INTEGER = /^\d{1,16}$/;
 
-export type DecodedEvent =
-  | { readonly event: RecordedEvent }
-  /** Why the entry is no event that this program knows. */
-  | { readonly problem: string };
+export type DecodedEvent = { readonly event: RecordedEvent } | Invalid;
 
-/** Fields and values in turn. Texts are cut to their bounds. */
+/** Returns alternating field names and values. Long strings are truncated. */
 export function encodeEvent(event: RecordedEvent): string[] {
   const { kind, name, at, instance, incarnation, sequence, term, details } = event;
-  const fields = ['v', VERSION, 'kind', kind, 'name', name, 'at', timeText(at)];
+  const fields = ['v', VERSION, 'kind', kind, 'name', name, 'at', formatHybridTime(at)];
   fields.push('from', instance, 'run', String(incarnation), 'seq', String(sequence));
   if (term !== null) fields.push('term', String(term));
-  fields.push('details', JSON.stringify(boundedDetails(details)));
+  fields.push('details', JSON.stringify(truncateDetails(details)));
   return fields;
 }
 
-/** Never throws, whatever it is given. */
+/** Never throws. */
 export function decodeEvent(fields: readonly string[]): DecodedEvent {
-  const byName = new Map<string, string>();
+  const fieldsByName = new Map<string, string>();
   for (let at = 0; at + 1 < fields.length; at += 2) {
-    byName.set(fields[at] as string, fields[at + 1] as string);
+    fieldsByName.set(fields[at] as string, fields[at + 1] as string);
   }
-  const version = byName.get('v');
-  if (version === undefined) return { problem: 'it has no field v: something else wrote it' };
-  if (version !== VERSION) return { problem: `its version ${shown(version)} is not known here` };
-  const source = sourceOf(byName);
-  if (typeof source === 'string') return { problem: source };
-  const kind = EVENT_KINDS.find((known) => known === byName.get('kind'));
-  const at = parseTime(byName.get('at') ?? '');
-  const sequence = wholeOf(byName.get('seq'));
-  const name = byName.get('name') ?? '';
-  if (kind === undefined) return wrong('kind', byName);
-  if (at === null) return wrong('at', byName);
-  if (sequence === null || sequence === 0) return wrong('seq', byName);
-  if (!NAME.test(name)) return wrong('name', byName);
-  return withDetails(byName, { ...source, kind, at, sequence, name });
+  const version = fieldsByName.get('v');
+  if (version === undefined)
+    return { problem: 'missing field v: the entry was not written by Weir' };
+  if (version !== VERSION) return { problem: `unsupported version ${quoteValue(version)}` };
+  const source = parseSource(fieldsByName);
+  if ('problem' in source) return source;
+  const kind = EVENT_KINDS.find((known) => known === fieldsByName.get('kind'));
+  const at = parseHybridTime(fieldsByName.get('at') ?? '');
+  const sequence = parseInteger(fieldsByName.get('seq'));
+  const name = fieldsByName.get('name') ?? '';
+  if (kind === undefined) return describeInvalidField('kind', fieldsByName);
+  if (at === null) return describeInvalidField('at', fieldsByName);
+  if (sequence === null || sequence === 0) return describeInvalidField('seq', fieldsByName);
+  if (!NAME.test(name)) return describeInvalidField('name', fieldsByName);
+  return decodeTermAndDetails(fieldsByName, { ...source, kind, at, sequence, name });
 }
 
-/** As many characters as an event keeps of a text; never half a surrogate pair. */
-export function cut(text: string, lengthMax: number = TEXT_LENGTH_MAX): string {
+/** Truncates to `lengthMax` code units, including the ellipsis, without splitting a surrogate pair. */
+export function truncateWellFormed(text: string, lengthMax: number = TEXT_LENGTH_MAX): string {
   if (text.length <= lengthMax) return text.toWellFormed();
   const end = lengthMax - 1;
   const code = text.charCodeAt(end - 1);
-  const isHalf = code >= 0xd800 && code <= 0xdbff;
-  return `${text.slice(0, isHalf ? end - 1 : end).toWellFormed()}…`;
+  const splitsSurrogatePair = code >= 0xd800 && code <= 0xdbff;
+  return `${text.slice(0, splitsSurrogatePair ? end - 1 : end).toWellFormed()}…`;
 }
 
-function boundedDetails(details: Details): Details {
-  const bounded = Object.entries(details)
+function truncateDetails(details: Details): Details {
+  const truncated = Object.entries(details)
     .slice(0, DETAILS_MAX)
-    .map(([name, value]) => [name, typeof value === 'string' ? cut(value) : value] as const);
-  // Not by assignment: __proto__ is a name like any other.
-  return Object.fromEntries(bounded);
+    .map(
+      ([name, value]) =>
+        [name, typeof value === 'string' ? truncateWellFormed(value) : value] as const,
+    );
+  // `Object.fromEntries` keeps a detail named `__proto__`, which an assignment would lose.
+  return Object.fromEntries(truncated);
 }
 
-function sourceOf(fields: ReadonlyMap<string, string>): EventSource | string {
+function parseSource(fields: ReadonlyMap<string, string>): EventSource | Invalid {
   const instance = fields.get('from') ?? '';
-  const incarnation = wholeOf(fields.get('run'));
-  if (instance === '' || instance.length > INSTANCE_LENGTH_MAX) return complaint('from', fields);
-  return incarnation === null ? complaint('run', fields) : { instance, incarnation };
+  const incarnation = parseInteger(fields.get('run'));
+  if (instance === '' || instance.length > INSTANCE_LENGTH_MAX)
+    return describeInvalidField('from', fields);
+  return incarnation === null ? describeInvalidField('run', fields) : { instance, incarnation };
 }
 
-function withDetails(
+function decodeTermAndDetails(
   fields: ReadonlyMap<string, string>,
   event: Omit<RecordedEvent, 'term' | 'details'>,
 ): DecodedEvent {
-  const term = fields.has('term') ? wholeOf(fields.get('term')) : null;
-  if (fields.has('term') && term === null) return wrong('term', fields);
+  const term = fields.has('term') ? parseInteger(fields.get('term')) : null;
+  if (fields.has('term') && term === null) return describeInvalidField('term', fields);
   const details = parseDetails(fields.get('details') ?? '');
-  return details === null ? wrong('details', fields) : { event: { ...event, term, details } };
+  return details === null
+    ? describeInvalidField('details', fields)
+    : { event: { ...event, term, details } };
 }
 
 function parseDetails(json: string): Details | null {
@@ -113,22 +119,19 @@ function isDetail(value: unknown): value is Detail {
   return value === null || ['string', 'number', 'boolean'].includes(typeof value);
 }
 
-function wholeOf(value: string | undefined): number | null {
-  const number = value !== undefined && WHOLE.test(value) ? Number(value) : Number.NaN;
+function parseInteger(value: string | undefined): number | null {
+  const number = value !== undefined && INTEGER.test(value) ? Number(value) : Number.NaN;
   return Number.isSafeInteger(number) ? number : null;
 }
 
-function wrong(name: string, fields: ReadonlyMap<string, string>): DecodedEvent {
-  return { problem: complaint(name, fields) };
-}
-
-function complaint(name: string, fields: ReadonlyMap<string, string>): string {
+function describeInvalidField(name: string, fields: ReadonlyMap<string, string>): Invalid {
   const value = fields.get(name);
-  return value === undefined ? `it has no field ${name}` : `its ${name} ${shown(value)} is none`;
+  if (value === undefined) return { problem: `missing field ${name}` };
+  return { problem: `invalid field ${name}: ${quoteValue(value)}` };
 }
 
-const SHOWN_MAX = 40;
+const QUOTED_LENGTH_MAX = 40;
 
-function shown(value: string): string {
-  return JSON.stringify(cut(value, SHOWN_MAX));
+function quoteValue(value: string): string {
+  return JSON.stringify(truncateWellFormed(value, QUOTED_LENGTH_MAX));
 }

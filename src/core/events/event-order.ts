@@ -1,78 +1,84 @@
 /**
- * Events of many replicas, from the order in which they reached a stream to the order in which they
- * happened. A stream is nearly in order: a replica writes a moment after it stamps, and much later only
- * when it could not write. So an event is held back until the stream has gone on for `windowMs`, by the
- * stream's own clock, and then given out behind all that happened before it. What reaches the stream
- * later still is given out as soon, marked as late.
+ * Sorts the events of many replicas from arrival order into the order in which they happened. A Redis stream is almost
+ * sorted, because a replica writes an event right after timestamping it unless the write fails. Each event is therefore
+ * buffered until the stream's clock (the latest arrival time) has advanced by `windowMs`. An event that arrives later
+ * than that is marked as late.
  */
 import { compareTimes, type HybridTime, NO_TIME } from '../hlc/hybrid-time.ts';
 import type { DurationMs, WallMs } from '../time.ts';
 import { compareEvents, type RecordedEvent } from './event.ts';
 
-/** Events held back at most; the earliest go when there are more. */
-export const EVENTS_HELD_MAX = 4096;
-/** A time so far ahead of the stream's clock is of a wrong clock: nothing is late by it. */
+/** The size of the buffer. When it is full, the earliest events are released. */
+export const BUFFERED_EVENTS_MAX = 4096;
+/**
+ * A timestamp more than this far ahead of its event's arrival is assumed wrong, and does not mark other events as late.
+ */
 const AHEAD_MS_MAX = 1000;
 
-export interface Ordered<T> {
+export interface OrderedEvent<T> {
   readonly event: RecordedEvent;
-  readonly note: T;
-  /** Something that happened later was given out before it. */
+  readonly context: T;
+  /** A later event has already been released. */
   readonly isLate: boolean;
 }
 
-interface Held<T> {
+interface BufferedEvent<T> {
   readonly event: RecordedEvent;
-  /** When it reached the stream. */
+  /** When the event reached the stream. */
   readonly arrivedMs: WallMs;
-  readonly note: T;
+  readonly context: T;
 }
 
 export class EventOrder<T> {
   readonly #windowMs: DurationMs;
   /** Sorted, earliest first. */
-  #held: Held<T>[] = [];
-  #newestMs: WallMs = 0;
-  #last: HybridTime = NO_TIME;
+  #buffer: BufferedEvent<T>[] = [];
+  #latestArrivalMs: WallMs = 0;
+  #lastReleasedTime: HybridTime = NO_TIME;
 
   constructor(windowMs: DurationMs) {
     this.#windowMs = windowMs;
   }
 
-  get heldCount(): number {
-    return this.#held.length;
+  get bufferedCount(): number {
+    return this.#buffer.length;
   }
 
-  /** `note` comes back with the event. */
-  add(event: RecordedEvent, arrivedMs: WallMs, note: T): void {
-    this.#newestMs = Math.max(this.#newestMs, arrivedMs);
-    // Mostly it belongs near the end.
-    let at = this.#held.length;
-    while (at > 0 && compareEvents((this.#held[at - 1] as Held<T>).event, event) > 0) at -= 1;
-    this.#held.splice(at, 0, { event, arrivedMs, note });
+  /** `context` is returned with the event. */
+  add(event: RecordedEvent, arrivedMs: WallMs, context: T): void {
+    this.#latestArrivalMs = Math.max(this.#latestArrivalMs, arrivedMs);
+    // Most events belong near the end.
+    let index = this.#buffer.length;
+    while (
+      index > 0 &&
+      compareEvents((this.#buffer[index - 1] as BufferedEvent<T>).event, event) > 0
+    )
+      index -= 1;
+    this.#buffer.splice(index, 0, { event, arrivedMs, context });
   }
 
   /**
-   * Those whose time is up, each behind all that are before it, and those that there is no room for. `until`: as far as
-   * all streams have been read; one may be far ahead of another.
+   * Releases each event that has been buffered for `windowMs`, and all events that precede it. If the buffer is over
+   * its size, also releases the earliest events. With several streams, `until` is the time up to which all have been
+   * read, because one may be far ahead of another.
    */
-  take(until: WallMs = Infinity): Ordered<T>[] {
-    const due = Math.min(this.#newestMs, until) - this.#windowMs;
-    const count = this.#held.findLastIndex(({ arrivedMs }) => arrivedMs <= due) + 1;
-    return this.#give(Math.max(count, this.#held.length - EVENTS_HELD_MAX));
+  take(until: WallMs = Infinity): OrderedEvent<T>[] {
+    const due = Math.min(this.#latestArrivalMs, until) - this.#windowMs;
+    const count = this.#buffer.findLastIndex(({ arrivedMs }) => arrivedMs <= due) + 1;
+    return this.#release(Math.max(count, this.#buffer.length - BUFFERED_EVENTS_MAX));
   }
 
-  /** All: the stream is at its end, or nothing has come for as long as the window is. */
-  takeAll(): Ordered<T>[] {
-    return this.#give(this.#held.length);
+  /** Releases all events. Use it when the stream has ended or has been idle for `windowMs`. */
+  takeAll(): OrderedEvent<T>[] {
+    return this.#release(this.#buffer.length);
   }
 
-  #give(count: number): Ordered<T>[] {
-    return this.#held.splice(0, count).map(({ event, arrivedMs, note }) => {
-      const isLate = compareTimes(event.at, this.#last) < 0;
+  #release(count: number): OrderedEvent<T>[] {
+    return this.#buffer.splice(0, count).map(({ event, arrivedMs, context }) => {
+      const isLate = compareTimes(event.at, this.#lastReleasedTime) < 0;
       const isAhead = event.at.wallMs > arrivedMs + AHEAD_MS_MAX;
-      if (!isLate && !isAhead) this.#last = event.at;
-      return { event, note, isLate };
+      if (!isLate && !isAhead) this.#lastReleasedTime = event.at;
+      return { event, context, isLate };
     });
   }
 }

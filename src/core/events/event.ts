@@ -1,10 +1,10 @@
 /**
- * What replicas record for people: `audit` is what operators and the service itself changed, `abuse` is who
- * goes on asking for more than a limit lets through. An event is small, whatever its texts came from.
+ * Events that replicas record for operators. `audit` events are changes made by an operator or by the service. `abuse`
+ * events identify clients that keep exceeding a limit.
  */
 import type { HybridTime } from '../hlc/hybrid-time.ts';
 
-/** Each kind is a stream of its own: a flood of abuse must not push the audit out. */
+/** Each kind has its own Redis stream, so that a flood of abuse events cannot evict audit events. */
 export const EVENT_KINDS = ['audit', 'abuse'] as const;
 export type EventKind = (typeof EVENT_KINDS)[number];
 
@@ -37,40 +37,39 @@ export const AUDIT_NAMES = [
 export type AuditName = (typeof AUDIT_NAMES)[number];
 
 export type Detail = string | number | boolean | null;
-/** Flat, by names of this program's own. */
+/** A flat record whose field names are chosen by Weir, never by a client. */
 export type Details = Readonly<Record<string, Detail>>;
 
-/** Something to be recorded; who, when and its number are added by the log. */
-export interface Happening {
+/** An event to record. The event log adds its source, time and sequence number. */
+export interface NewEvent {
   readonly kind: EventKind;
   readonly name: string;
   readonly details: Details;
   /**
-   * Said by the leader of this term, as the leader: it is not written once a later leader has written.
-   * Absent for what a replica says of itself.
+   * The Raft term, if the replica reports the event as the leader. The event is dropped if a later leader has already
+   * written to the stream.
    */
   readonly term?: number;
 }
 
-export interface AuditHappening extends Happening {
+export interface NewAuditEvent extends NewEvent {
   readonly kind: 'audit';
   readonly name: AuditName;
 }
 
-/** Takes an audit event; never throws, never waits. */
-export type Audit = (happening: Omit<AuditHappening, 'kind'>) => void;
+/** Records an audit event. It never throws or blocks. */
+export type Audit = (event: Omit<NewAuditEvent, 'kind'>) => void;
 
-/** Where events are not recorded. */
 export const NO_AUDIT: Audit = () => {};
 
-/** Who recorded it: one life of one process. Sequences of a kind count from 1 in each. */
+/** One run of one process. Each run numbers the events of each kind from 1. */
 export interface EventSource {
   readonly instance: string;
-  /** Greater for each later start of the same instance. */
+  /** Increases each time the instance starts. */
   readonly incarnation: number;
 }
 
-/** (instance, incarnation, kind, sequence) is there once, however often it was written. */
+/** (instance, incarnation, kind, sequence) identifies the event, even if it was written more than once. */
 export interface RecordedEvent extends EventSource {
   readonly kind: EventKind;
   readonly sequence: number;
@@ -81,8 +80,8 @@ export interface RecordedEvent extends EventSource {
 }
 
 /**
- * A total order that never puts an effect before its cause; between events that know nothing of each other
- * it is as good as the wall clocks are.
+ * A total order that never puts an effect before its cause. Unrelated events are ordered as accurately as the wall
+ * clocks allow.
  */
 export function compareEvents(a: RecordedEvent, b: RecordedEvent): number {
   return (

@@ -1,95 +1,112 @@
 /**
- * The counters that turn away most, so that a few series can name them however many there are. Who gets a place
- * keeps it for `STAY_MS`: series that came and went with each page would show nothing.
+ * Tracks the counters with the most rejections in a list of fixed size, which bounds the number of metric series. A
+ * slot is a position in that list. A key keeps its slot for `HOLD_MS`, because series that changed on every scrape
+ * would be useless.
  *
- * Free places are taken at once. When all are taken, others are watched for a minute at a time, and those that turned
- * away most in it take the places of who has stayed long enough and turned away less.
+ * A new key gets a free slot immediately, or else becomes a candidate. Every minute, the candidates and the keys whose
+ * `HOLD_MS` has passed are ranked by that minute's rejections. The top keys get the available slots.
  */
-import type { HideValue } from '../rules/key-format.ts';
-import { type Descriptor, type Entry, legibleValue } from '../rules/request.ts';
+import type { ValueHasher } from '../rules/key-format.ts';
+import { type Descriptor, type Entry, getPrintableValue } from '../rules/request.ts';
 import type { DurationMs, MonotonicMs } from '../time.ts';
-import { visibleText } from '../visible-text.ts';
-import type { OverLimit } from './abuse-watch.ts';
-import { cut } from './event-codec.ts';
+import { escapeInvisible } from '../visible-text.ts';
+import type { OverLimit } from './abuse-monitor.ts';
+import { truncateWellFormed } from './event-codec.ts';
 
-const STAY_MS: DurationMs = 600_000;
-const WATCH_MS: DurationMs = 60_000;
-/** Watched at once; those that come later in the minute are left out. Some 300 KB. */
-const WATCHED_MAX = 1024;
-/** A key holds values of requests: enough of it is shown to recognise it. */
+const HOLD_MS: DurationMs = 600_000;
+const RANKING_INTERVAL_MS: DurationMs = 60_000;
+/** The maximum number of candidates per minute, which take about 300 KB. Further keys are ignored. */
+const CANDIDATES_MAX = 1024;
+/** Keys contain request values of any length, so metric labels truncate them. */
 const TEXT_LENGTH_MAX = 200;
 
 export interface LimitedKey {
-  /** Path of its rule. */
+  /** The path of the rule. */
   readonly rule: string;
-  /** As the request wrote it: `remote_address=198.51.100.1`. */
+  /** The descriptor, such as `remote_address=198.51.100.1`. */
   readonly key: string;
-  /** Hits turned away since it is watched. */
+  /** Hits rejected since the key has been tracked. */
   hits: number;
-  /** The same in this minute. */
+  /** Requests rejected since the key has been tracked. */
+  requests: number;
+  /** Requests rejected in this minute. Keys are ranked by this number. */
   recent: number;
-  /** -Infinity while it has no place. */
-  staysUntil: MonotonicMs;
+  /** The key keeps its slot at least until this time. -Infinity for a candidate. */
+  heldUntil: MonotonicMs;
 }
 
 export class LimitedKeys {
-  readonly #places: number;
-  readonly #hide: HideValue | null;
-  /** Both by the counter's key. */
-  readonly #shown = new Map<string, LimitedKey>();
-  readonly #watched = new Map<string, LimitedKey>();
-  #minuteEnds: MonotonicMs = -Infinity;
+  readonly #slotCount: number;
+  readonly #hashValue: ValueHasher | null;
+  /** Both maps are indexed by counter key. */
+  readonly #listed = new Map<string, LimitedKey>();
+  readonly #candidates = new Map<string, LimitedKey>();
+  #nextRankingAt: MonotonicMs = -Infinity;
 
-  /** `hide`: null where values are shown. */
-  constructor(places: number, hide: HideValue | null = null) {
-    this.#places = places;
-    this.#hide = hide;
+  /** If `hashValue` is null, values are shown as they are. */
+  constructor(slotCount: number, hashValue: ValueHasher | null = null) {
+    this.#slotCount = slotCount;
+    this.#hashValue = hashValue;
   }
 
-  /** On the path of each answer that turns somebody away. */
-  over(_domain: string, overLimit: OverLimit, now: MonotonicMs, descriptor: Descriptor): void {
-    if (now >= this.#minuteEnds) this.#endMinute(now);
-    const { key, hits, rule } = overLimit;
-    const known = this.#shown.get(key) ?? this.#watched.get(key);
+  /** Runs for every rejection. */
+  recordOverLimit(
+    _domain: string,
+    overLimit: OverLimit,
+    now: MonotonicMs,
+    descriptor: Descriptor,
+  ): void {
+    if (now >= this.#nextRankingAt) this.#rankKeys(now);
+    const { key, hits, requests, rule } = overLimit;
+    const known = this.#listed.get(key) ?? this.#candidates.get(key);
     if (known !== undefined) {
       known.hits += hits;
-      known.recent += hits;
+      known.requests += requests;
+      known.recent += requests;
       return;
     }
-    const isPlaceFree = this.#shown.size < this.#places;
-    if (!isPlaceFree && this.#watched.size >= WATCHED_MAX) return;
-    const staysUntil = isPlaceFree ? now + STAY_MS : -Infinity;
-    const text = keyText(descriptor, this.#hide);
-    const fresh = { rule: rule?.path ?? '', key: text, hits, recent: hits, staysUntil };
-    (isPlaceFree ? this.#shown : this.#watched).set(key, fresh);
+    const hasFreeSlot = this.#listed.size < this.#slotCount;
+    if (!hasFreeSlot && this.#candidates.size >= CANDIDATES_MAX) return;
+    const heldUntil = hasFreeSlot ? now + HOLD_MS : -Infinity;
+    const text = formatKey(descriptor, this.#hashValue);
+    const tracked = {
+      rule: rule?.path ?? '',
+      key: text,
+      hits,
+      requests,
+      recent: requests,
+      heldUntil,
+    };
+    (hasFreeSlot ? this.#listed : this.#candidates).set(key, tracked);
   }
 
-  /** Those with a place. */
+  /** Returns the keys that have a slot. */
   list(now: MonotonicMs): readonly LimitedKey[] {
-    if (now >= this.#minuteEnds) this.#endMinute(now);
-    return [...this.#shown.values()];
+    if (now >= this.#nextRankingAt) this.#rankKeys(now);
+    return [...this.#listed.values()];
   }
 
-  /** Deals out the places that are free, or held for long enough; who was quiet in this minute gets none. */
-  #endMinute(now: MonotonicMs): void {
-    this.#minuteEnds = now + WATCH_MS;
-    const rivals = [...this.#shown, ...this.#watched]
-      .filter(([, { staysUntil, recent }]) => staysUntil <= now && recent > 0)
+  /** Reassigns the free and expired slots. A key with no rejections in this minute gets none. */
+  #rankKeys(now: MonotonicMs): void {
+    this.#nextRankingAt = now + RANKING_INTERVAL_MS;
+    const contenders = [...this.#listed, ...this.#candidates]
+      .filter(([, { heldUntil, recent }]) => heldUntil <= now && recent > 0)
       .toSorted(([, a], [, b]) => b.recent - a.recent);
-    for (const [key, { staysUntil }] of this.#shown) {
-      if (staysUntil <= now) this.#shown.delete(key);
+    for (const [key, { heldUntil }] of this.#listed) {
+      if (heldUntil <= now) this.#listed.delete(key);
     }
-    this.#watched.clear();
-    for (const [key, rival] of rivals.slice(0, this.#places - this.#shown.size)) {
-      rival.staysUntil = now + STAY_MS;
-      this.#shown.set(key, rival);
+    this.#candidates.clear();
+    for (const [key, contender] of contenders.slice(0, this.#slotCount - this.#listed.size)) {
+      contender.heldUntil = now + HOLD_MS;
+      this.#listed.set(key, contender);
     }
-    for (const shown of this.#shown.values()) shown.recent = 0;
+    for (const listed of this.#listed.values()) listed.recent = 0;
   }
 }
 
-function keyText({ entries }: Descriptor, hide: HideValue | null): string {
-  const valueOf = (entry: Entry): string => hide?.(legibleValue(entry)) ?? legibleValue(entry);
-  const text = entries.map((entry) => `${entry.key}=${valueOf(entry)}`).join(',');
-  return visibleText(cut(text, TEXT_LENGTH_MAX));
+function formatKey({ entries }: Descriptor, hashValue: ValueHasher | null): string {
+  const formatValue = (entry: Entry): string =>
+    hashValue?.(getPrintableValue(entry)) ?? getPrintableValue(entry);
+  const text = entries.map((entry) => `${entry.key}=${formatValue(entry)}`).join(',');
+  return escapeInvisible(truncateWellFormed(text, TEXT_LENGTH_MAX));
 }

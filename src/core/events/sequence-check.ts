@@ -1,47 +1,45 @@
 /**
- * What is missing from a stream, and what is in it twice. A source writes the events of a kind one batch
- * after another and repeats a batch that it does not know the fate of, so in the stream its numbers grow,
- * but for repetitions: what is not above the highest seen was there before, and what is left out will not
- * come any more.
+ * Detects gaps and duplicates in an event stream. Each source (one run of one process) numbers its events, writes them
+ * in order, and retries a write whose outcome is unknown. A sequence number at or below the highest one seen is
+ * therefore a duplicate, and a skipped number never arrives.
  */
 import type { RecordedEvent } from './event.ts';
 
-/** Sources that are remembered: starts of processes, for as long as a stream reaches back. */
+/** The maximum number of sources remembered. Each process start adds a source. */
 const SOURCES_MAX = 16_384;
-/** Events that are remembered: a batch is repeated soon after it was written first. */
-const SEEN_MAX = 65_536;
+/** A retry follows the first write closely, so only recent events are remembered. */
+const SEEN_EVENTS_MAX = 65_536;
 
-export type Sequenced =
+export type SequenceResult =
   | { readonly kind: 'next' }
-  /** It was seen before. */
   | { readonly kind: 'repeated' }
-  /** It is new; these, both included, are not in the stream. */
+  /** The event is new, and the numbers `from` to `to` (inclusive) are missing. */
   | { readonly kind: 'gap'; readonly from: number; readonly to: number };
 
 export interface EventCheck {
-  /** Events are noted in the order of the stream. */
-  note(event: RecordedEvent): Sequenced;
+  /** Call it for each event, in stream order. */
+  observe(event: RecordedEvent): SequenceResult;
 }
 
-const NEXT: Sequenced = { kind: 'next' };
-const REPEATED: Sequenced = { kind: 'repeated' };
+const NEXT: SequenceResult = { kind: 'next' };
+const REPEATED: SequenceResult = { kind: 'repeated' };
 
 export class SequenceCheck implements EventCheck {
-  /** Highest number by source, those heard of last at the end. */
+  /** The highest sequence number of each source, least recently seen first. */
   readonly #highest = new Map<string, number>();
 
-  note(event: RecordedEvent): Sequenced {
+  observe(event: RecordedEvent): SequenceResult {
     const { sequence } = event;
-    const source = sourceText(event);
+    const source = formatSource(event);
     const highest = this.#highest.get(source);
     if (highest !== undefined && sequence <= highest) return REPEATED;
-    this.#keep(source, sequence);
-    // The first that is seen of a source says nothing of those before: the stream may begin there.
+    this.#remember(source, sequence);
+    // A source's first event implies no gap, because the stream may have been trimmed before it.
     if (highest === undefined || sequence === highest + 1) return NEXT;
     return { kind: 'gap', from: highest + 1, to: sequence - 1 };
   }
 
-  #keep(source: string, sequence: number): void {
+  #remember(source: string, sequence: number): void {
     this.#highest.delete(source);
     this.#highest.set(source, sequence);
     if (this.#highest.size <= SOURCES_MAX) return;
@@ -50,15 +48,17 @@ export class SequenceCheck implements EventCheck {
   }
 }
 
-/** For one of several readers that share a stream: it sees parts of it, so it cannot tell of gaps. */
-export class RepetitionCheck implements EventCheck {
+/**
+ * Detects only duplicates. A reader in a Redis consumer group sees only part of the stream, so it cannot detect gaps.
+ */
+export class DuplicateCheck implements EventCheck {
   readonly #seen = new Set<string>();
 
-  note(event: RecordedEvent): Sequenced {
-    const id = `${sourceText(event)} ${event.sequence}`;
+  observe(event: RecordedEvent): SequenceResult {
+    const id = `${formatSource(event)} ${event.sequence}`;
     if (this.#seen.has(id)) return REPEATED;
     this.#seen.add(id);
-    if (this.#seen.size > SEEN_MAX) {
+    if (this.#seen.size > SEEN_EVENTS_MAX) {
       const oldest = this.#seen.values().next();
       if (oldest.done !== true) this.#seen.delete(oldest.value);
     }
@@ -66,7 +66,7 @@ export class RepetitionCheck implements EventCheck {
   }
 }
 
-/** The instance comes last: it may hold anything. */
-function sourceText({ instance, incarnation, kind }: RecordedEvent): string {
+/** The instance comes last because it may contain any character. */
+function formatSource({ instance, incarnation, kind }: RecordedEvent): string {
   return `${kind} ${incarnation} ${instance}`;
 }

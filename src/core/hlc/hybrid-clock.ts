@@ -1,71 +1,69 @@
 /**
- * A hybrid logical clock (Kulkarni et al., Logical Physical Clocks, 2014): its times grow with every
- * question, whatever the wall clock does, stay near the wall clock, and one that is taken after a message
- * was received is greater than the one that the message carries. So what one replica did because of
- * another comes later in the order of times, though their wall clocks differ.
+ * A hybrid logical clock (Kulkarni et al., Logical Physical Clocks, 2014). A timestamp is a wall clock millisecond and
+ * a counter within that millisecond. Timestamps always increase and stay close to the wall clock. A timestamp taken
+ * after receiving a message is greater than the message's, so effects sort after their causes despite clock skew.
  *
- * A time of another replica moves this clock ahead of its own wall clock by OFFSET_MS_MAX at most: one
- * that is further ahead is refused, or a single wrong clock would carry all others away. A counter that
- * is full goes on with the next millisecond. A wall clock that goes back is waited for.
+ * A remote timestamp more than OFFSET_MS_MAX ahead of the wall clock is rejected. Otherwise, one wrong clock would drag
+ * all others along. A full counter carries into the next millisecond. If the wall clock steps back, only the counter
+ * advances until the wall clock catches up.
  */
 import type { DurationMs, WallMs } from '../time.ts';
 import {
   COUNTER_MAX,
   compareTimes,
   type HybridTime,
-  isTime,
+  isValidTime,
   NO_TIME,
   WALL_MS_MAX,
 } from './hybrid-time.ts';
 
-/** Further ahead is no clock that a time service looks after. */
+/** Clocks synchronized by a time service differ by less than this. */
 export const OFFSET_MS_MAX: DurationMs = 500;
 
-/** What became of the time of another replica. */
 export type ReceivedTime =
-  /** What this replica does from now on is later than it. */
-  | { readonly kind: 'taken'; readonly time: HybridTime }
-  /** Too far ahead of this replica's wall clock: nothing has changed. */
+  /** All later timestamps are greater than the remote one. */
+  | { readonly kind: 'accepted'; readonly time: HybridTime }
+  /** The timestamp is too far ahead of the wall clock. The clock is unchanged. */
   | { readonly kind: 'ahead'; readonly byMs: DurationMs }
-  /** No time at all: nothing has changed. */
+  /** The timestamp is invalid. The clock is unchanged. */
   | { readonly kind: 'malformed' };
 
 export class HybridClock {
   #latest: HybridTime = NO_TIME;
 
-  /** The last time that was given out. */
   get latest(): HybridTime {
     return this.#latest;
   }
 
-  /** A time greater than all before it. `wall`: this replica's clock now. */
+  /** Returns a timestamp greater than all previous ones. `wall` is the current local time. */
   tick(wall: WallMs): HybridTime {
-    const physical = wholeOf(wall);
+    const physical = toPhysicalMs(wall);
     this.#latest =
-      physical > this.#latest.wallMs ? { wallMs: physical, counter: 0 } : next(this.#latest);
+      physical > this.#latest.wallMs ? { wallMs: physical, counter: 0 } : increment(this.#latest);
     return this.#latest;
   }
 
-  /** Makes all later times greater than `remote`, which came with a message. */
+  /** Makes all later timestamps greater than `remote`. */
   receive(remote: HybridTime, wall: WallMs): ReceivedTime {
-    if (!isTime(remote)) return { kind: 'malformed' };
+    if (!isValidTime(remote)) return { kind: 'malformed' };
     if (compareTimes(remote, this.#latest) > 0) {
-      // Where it leads to is what is bounded: a full counter leads into the next millisecond.
-      const byMs = next(remote).wallMs - wholeOf(wall);
+      // The offset is measured from the incremented timestamp, because a full counter carries into the next
+      // millisecond.
+      const byMs = increment(remote).wallMs - toPhysicalMs(wall);
       if (byMs > OFFSET_MS_MAX) return { kind: 'ahead', byMs };
       this.#latest = remote;
     }
-    return { kind: 'taken', time: this.tick(wall) };
+    return { kind: 'accepted', time: this.tick(wall) };
   }
 }
 
-function next({ wallMs, counter }: HybridTime): HybridTime {
+function increment({ wallMs, counter }: HybridTime): HybridTime {
   if (counter < COUNTER_MAX) return { wallMs, counter: counter + 1 };
-  // At the end of the last millisecond it stands still: that is the year 10889.
+  // The clock stops at its maximum, in the year 10889.
   return wallMs < WALL_MS_MAX ? { wallMs: wallMs + 1, counter: 0 } : { wallMs, counter };
 }
 
-/** A clock that says nonsense is one that has not moved on. */
-function wholeOf(wall: WallMs): number {
+/** An invalid wall clock counts as one that has not advanced. */
+function toPhysicalMs(wall: WallMs): number {
   return wall > 0 && wall <= WALL_MS_MAX ? Math.floor(wall) : 0;
 }

@@ -1,25 +1,26 @@
 /**
- * How much a ledger can hold. Every voter must refuse the same commands, so these are constants and not
- * options. A full ledger is below 16 MiB as a snapshot, and a full report below 64 KiB as a command.
+ * Size limits of the quota ledger. A session is one run of a replica, and a resource is a leased counter. The limits
+ * are not configurable, because every voter must reject the same commands. A full ledger encodes to less than 16 MiB,
+ * and a full usage report to less than 64 KiB.
  */
 
-/** Replicas of the largest fleet, each twice: a restarted one has a session beside its former. */
+/** Twice the largest supported number of replicas, because a restarted replica briefly has two sessions. */
 export const SESSIONS_MAX = 1024;
-/** Keys that are hot enough to be leased. */
+/** Maximum number of leased counter keys. */
 export const RESOURCES_MAX = 4096;
-/** Shares in all: 128 replicas that each hold a share of a thousand keys. */
+/** Enough for 128 replicas with 1,024 shares each. */
 export const SHARES_MAX = 131_072;
-/** Shares of one session: all of it travels with each answer. */
+/** Limits the size of a lease response, which lists all of the session's shares. */
 export const SHARES_PER_SESSION_MAX = 1024;
-/** Items of one report; more wait for the next. */
+/** Maximum number of counters in one usage report. Further ones wait for the next report. */
 export const REPORT_ITEMS_MAX = 100;
-/** A counter's key or an instance's name, in UTF-8. Longer keys are not leased. */
+/** Maximum UTF-8 length of a counter key or instance name. Longer keys are not leased. */
 export const NAME_BYTES_MAX = 512;
 
 const utf8 = new TextEncoder();
 
-/** Not empty, not too long, and the same after a journey through UTF-8. */
-export function isName(text: string): boolean {
+/** Whether the text is non-empty, short enough, and survives a UTF-8 round trip. */
+export function isValidName(text: string): boolean {
   if (text === '' || text.length > NAME_BYTES_MAX || !text.isWellFormed()) return false;
   return utf8.encode(text).length <= NAME_BYTES_MAX;
 }

@@ -1,48 +1,78 @@
-/** What live sessions want, as they said last. Only the leader knows it, and a new one hears it anew. */
+/**
+ * A claim is the demand that a session (one run of a replica) last reported for a resource (a leased counter). Claims
+ * are not replicated: a new leader rebuilds them from lease requests.
+ */
 import { SHARES_PER_SESSION_MAX } from './bounds.ts';
 import type { SessionId } from './command.ts';
 import type { LeaseRequest } from './message.ts';
 import { isSameQuota, type Quota } from './quota.ts';
 
-/** One session's claim on one resource. */
 export interface ResourceClaim {
   readonly session: SessionId;
-  /** 0 for an idle one. */
+  /** The demand in hits/s, or 0 if the session is idle. */
   readonly perSecond: number;
   readonly weight: number;
 }
 
-/** What is asked for every want of every request is counted as claims come and go. */
 interface ResourceClaims {
-  readonly said: Map<SessionId, Said>;
-  /** Those that want some now. */
-  wanters: number;
+  readonly bySession: Map<SessionId, ReportedClaim>;
+  /** Number of claims with nonzero demand. It is cached because every lease request reads it. */
+  activeCount: number;
 }
 
-interface Said {
+interface ReportedClaim {
   readonly perSecond: number;
   readonly quota: Quota;
 }
 
 interface SessionClaims {
-  readonly weight: number;
-  readonly resources: ReadonlySet<string>;
+  weight: number;
+  /** The latest lease request that was applied. */
+  requestId: number;
+  readonly resources: Set<string>;
 }
 
 export class Claims {
   readonly #bySession = new Map<SessionId, SessionClaims>();
   readonly #byResource = new Map<string, ResourceClaims>();
 
-  /** All that the session wants from now on. */
-  replace(session: SessionId, { wants, health }: LeaseRequest): void {
-    this.drop(session);
-    const resources = new Set<string>();
-    for (const { resource, quota, perSecond } of wants.slice(0, SHARES_PER_SESSION_MAX)) {
-      if (resources.has(resource)) continue;
+  /**
+   * Applies a lease request, unless a later one was applied or a partial one has nothing to build on. Returns the
+   * resources whose demand changed.
+   */
+  update(session: SessionId, { id, base, wants, dropped, health }: LeaseRequest): string[] {
+    const known = this.#bySession.get(session);
+    if (known === undefined ? base > 0 : id < known.requestId) return [];
+    const weight = health >= 0 ? Math.min(1, health) : 0;
+    const claims = known ?? { weight, requestId: id, resources: new Set<string>() };
+    this.#bySession.set(session, claims);
+    claims.weight = weight;
+    claims.requestId = id;
+    const { resources } = claims;
+    const wanted = new Set(wants.map(({ resource }) => resource));
+    const unwanted = base > 0 ? dropped : [...resources].filter((name) => !wanted.has(name));
+    const changed = unwanted.filter((resource) => resources.delete(resource));
+    for (const resource of changed) this.#remove(resource, session);
+    for (const want of wants) {
+      const { resource, quota } = want;
+      const perSecond = want.perSecond > 0 ? want.perSecond : 0;
+      const previous = this.#byResource.get(resource)?.bySession.get(session);
+      if (previous !== undefined) this.#remove(resource, session);
+      else if (resources.size >= SHARES_PER_SESSION_MAX) continue;
       resources.add(resource);
-      this.#add(resource, session, { quota, perSecond: perSecond > 0 ? perSecond : 0 });
+      this.#add(resource, session, { quota, perSecond });
+      if (perSecond !== previous?.perSecond) changed.push(resource);
     }
-    this.#bySession.set(session, { weight: health >= 0 ? Math.min(1, health) : 0, resources });
+    return changed;
+  }
+
+  /** Whether the session's claims reflect this lease request or a later one. */
+  hasApplied(session: SessionId, requestId: number): boolean {
+    return (this.#bySession.get(session)?.requestId ?? -1) >= requestId;
+  }
+
+  getResources(session: SessionId): Iterable<string> {
+    return this.#bySession.get(session)?.resources ?? [];
   }
 
   drop(session: SessionId): void {
@@ -52,9 +82,9 @@ export class Claims {
     for (const resource of claims.resources) this.#remove(resource, session);
   }
 
-  /** By session id, idle ones among them. */
-  on(resource: string): ResourceClaim[] {
-    const claims = [...(this.#byResource.get(resource)?.said ?? [])];
+  /** Returns the claims on the resource, including idle ones, sorted by session ID. */
+  list(resource: string): ResourceClaim[] {
+    const claims = [...(this.#byResource.get(resource)?.bySession ?? [])];
     return claims
       .sort(([a], [b]) => a - b)
       .map(([session, { perSecond }]) => {
@@ -63,57 +93,59 @@ export class Claims {
       });
   }
 
-  /** How many track it, idle ones among them. */
-  claimantsOf(resource: string): number {
-    return this.#byResource.get(resource)?.said.size ?? 0;
-  }
-
-  /** How many want some of it; at least 1, the one who asks. */
-  wantersOf(resource: string): number {
-    return Math.max(1, this.#byResource.get(resource)?.wanters ?? 0);
+  /** Includes idle sessions. */
+  countClaimants(resource: string): number {
+    return this.#byResource.get(resource)?.bySession.size ?? 0;
   }
 
   /**
-   * What more than half of those that claim it say that the quota is; null when no quota has so many. So a limit
-   * changes once while replicas load a new file one after the other, and one that differs changes nothing.
+   * Counts sessions with nonzero demand. Returns at least 1, which stands for the session that is requesting a share.
    */
-  quotaOf(resource: string): Quota | null {
-    const said = [...(this.#byResource.get(resource)?.said.values() ?? [])];
-    // Only what is said by many can have the majority of every prefix, or be what is left at the end.
+  countActiveClaimants(resource: string): number {
+    return Math.max(1, this.#byResource.get(resource)?.activeCount ?? 0);
+  }
+
+  /**
+   * Returns the quota (limit, unit and burst) that more than half of the claiming sessions report, or null. While
+   * replicas reload their rules one by one, the quota therefore changes only once. A single outlier changes nothing.
+   */
+  findMajorityQuota(resource: string): Quota | null {
+    const reported = [...(this.#byResource.get(resource)?.bySession.values() ?? [])];
+    // Boyer-Moore majority vote: only the final candidate can have a majority.
     let candidate: Quota | null = null;
     let lead = 0;
-    for (const { quota } of said) {
+    for (const { quota } of reported) {
       if (lead === 0) candidate = quota;
       lead += candidate !== null && isSameQuota(candidate, quota) ? 1 : -1;
     }
     const found = candidate;
     if (found === null) return null;
-    return said.filter(({ quota }) => isSameQuota(found, quota)).length * 2 > said.length
+    return reported.filter(({ quota }) => isSameQuota(found, quota)).length * 2 > reported.length
       ? found
       : null;
   }
 
-  /** Whether the session has said what it wants. */
+  /** Whether the session has reported its demand to this leader. */
   isKnown(session: SessionId): boolean {
     return this.#bySession.has(session);
   }
 
-  /** Forgets those that the ledger does not have any more. */
-  keepOnly(sessions: ReadonlyMap<SessionId, unknown>): void {
+  /** Drops the claims of sessions that are no longer in the ledger. */
+  retainOnly(sessions: ReadonlyMap<SessionId, unknown>): void {
     for (const session of this.#bySession.keys()) if (!sessions.has(session)) this.drop(session);
   }
 
-  #add(resource: string, session: SessionId, said: Said): void {
-    const claims = this.#byResource.get(resource) ?? { said: new Map(), wanters: 0 };
+  #add(resource: string, session: SessionId, claim: ReportedClaim): void {
+    const claims = this.#byResource.get(resource) ?? { bySession: new Map(), activeCount: 0 };
     this.#byResource.set(resource, claims);
-    claims.said.set(session, said);
-    if (said.perSecond > 0) claims.wanters += 1;
+    claims.bySession.set(session, claim);
+    if (claim.perSecond > 0) claims.activeCount += 1;
   }
 
   #remove(resource: string, session: SessionId): void {
     const claims = this.#byResource.get(resource) as ResourceClaims;
-    if ((claims.said.get(session) as Said).perSecond > 0) claims.wanters -= 1;
-    claims.said.delete(session);
-    if (claims.said.size === 0) this.#byResource.delete(resource);
+    if ((claims.bySession.get(session) as ReportedClaim).perSecond > 0) claims.activeCount -= 1;
+    claims.bySession.delete(session);
+    if (claims.bySession.size === 0) this.#byResource.delete(resource);
   }
 }

@@ -1,18 +1,19 @@
 /**
- * Commands as bytes of log entries. The first number is the version: a voter that does not know it must
- * stop rather than pass over the entry, because the others would then have another ledger than it.
+ * Encodes the quota ledger's commands as Raft log entries. The first number is the format version. A voter that does
+ * not know the version must stop, because skipping the entry would make its ledger diverge.
  */
+
+import type { Unit } from '../rules/unit.ts';
 import { NAME_BYTES_MAX, REPORT_ITEMS_MAX } from './bounds.ts';
-import { ByteReader, MalformedBytes } from './byte-reader.ts';
-import { ByteWriter } from './byte-writer.ts';
+import { ByteReader, ByteWriter, MalformedBytes } from './bytes.ts';
 import type { Command, ReportItem } from './command.ts';
-import { QUOTA_NONE, readQuota, writeQuota } from './quota-codec.ts';
+import { findQuotaProblem, type Quota } from './quota.ts';
 
 const VERSION = 1;
 
-/** Their places are their numbers on the disk: never change them, only add. */
+/** Each index is stored on disk. Only append to this list. */
 const KINDS = [
-  // Was never written.
+  // Index 0 is unused.
   null,
   'open-session',
   'close-session',
@@ -25,18 +26,22 @@ const KINDS = [
   'set-time',
 ] as const satisfies readonly (Command['kind'] | null)[];
 
-/** How many kinds of commands this program can apply, as voters tell each other. */
-export const COMMAND_KINDS = KINDS.length;
+/** The length of KINDS. Voters exchange it to learn which commands their peers can apply. */
+export const COMMAND_KIND_COUNT = KINDS.length;
 
-/** All numbers whole from 0; texts well-formed and no longer than NAME_BYTES_MAX. */
+const QUOTA_NONE = 0;
+const QUOTA_COUNT = 1;
+const QUOTA_RATE = 2;
+
+/** Numbers must be non-negative integers. Strings must be well-formed and within NAME_BYTES_MAX. */
 export function encodeCommand(command: Command): Uint8Array {
   const writer = new ByteWriter();
   writer.number(VERSION).number(KINDS.indexOf(command.kind)).number(command.ts);
-  writeRest(writer, command);
+  writeFields(writer, command);
   return writer.finish();
 }
 
-function writeRest(writer: ByteWriter, command: Command): void {
+function writeFields(writer: ByteWriter, command: Command): void {
   switch (command.kind) {
     case 'set-time':
       return;
@@ -67,19 +72,20 @@ function writeRest(writer: ByteWriter, command: Command): void {
   }
 }
 
-/** @throws MalformedBytes, and nothing else, when the bytes are no command of this version. */
+/** Throws only MalformedBytes, if the bytes are not a command of this version. */
 export function decodeCommand(bytes: Uint8Array): Command {
   const reader = new ByteReader(bytes);
   const version = reader.number();
-  if (version !== VERSION) throw new MalformedBytes(`a command of version ${version}`);
+  if (version !== VERSION)
+    throw new MalformedBytes(`unsupported ledger command version ${version}: expected ${VERSION}`);
   const kind = KINDS[reader.number(KINDS.length - 1)] ?? null;
-  if (kind === null) throw new MalformedBytes('a command of no kind');
-  const command = readRest(reader, kind, reader.number());
+  if (kind === null) throw new MalformedBytes('invalid ledger command kind 0');
+  const command = readFields(reader, kind, reader.number());
   reader.end();
   return command;
 }
 
-function readRest(reader: ByteReader, kind: Command['kind'], ts: number): Command {
+function readFields(reader: ByteReader, kind: Command['kind'], ts: number): Command {
   switch (kind) {
     case 'set-time':
       return { kind, ts };
@@ -121,4 +127,25 @@ function readItem(reader: ByteReader): ReportItem {
     used: reader.number(),
     returned: reader.number(),
   };
+}
+
+export function writeQuota(writer: ByteWriter, quota: Quota): void {
+  writer.number(quota.kind === 'count' ? QUOTA_COUNT : QUOTA_RATE);
+  writer.number(quota.limit).number(quota.unit);
+  if (quota.kind === 'rate') writer.number(quota.burst);
+}
+
+/** Returns null for `QUOTA_NONE`. */
+export function readQuota(reader: ByteReader): Quota | null {
+  const kind = reader.number(QUOTA_RATE);
+  if (kind === QUOTA_NONE) return null;
+  const limit = reader.number();
+  const unit = reader.number() as Unit;
+  const quota: Quota =
+    kind === QUOTA_COUNT
+      ? { kind: 'count', limit, unit }
+      : { kind: 'rate', limit, unit, burst: reader.number() };
+  const problem = findQuotaProblem(quota);
+  if (problem !== null) throw new MalformedBytes(problem);
+  return quota;
 }

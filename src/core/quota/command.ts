@@ -1,75 +1,79 @@
 /**
- * What the ledger can be told, by entries of the replicated log and by nothing else. Each command brings
- * the time as the proposer knows it; the ledger's own time is the latest that it has seen, and it knows no other
- * clock. Only `set-time` takes it back.
+ * Commands of the quota ledger, which arrive only through the Raft log. A *holder* is a replica that spends shares, a
+ * *session* is one run of a holder, and a *resource* is a leased counter. The ledger reads no clock: its time is the
+ * latest command timestamp (`ts`) that it has applied. Only `set-time` moves that time back.
  *
- * `generation` in a command is the share's as the proposer saw it, 0 when there was none: a command that
- * was overtaken by another is refused instead of being done twice.
+ * A share's *generation* is its version number, taken from one ledger-wide counter. A command carries the generation
+ * that the proposing leader saw, or 0 if there was no share. The ledger can therefore reject a stale command instead of
+ * applying a change twice.
  */
 import type { WallMs } from '../time.ts';
 import type { Quota } from './quota.ts';
 
-/** Given out by the ledger, never twice: the generation at which the session was opened. Above 0. */
+/** The ledger generation at which the session was opened. Positive and never reused. */
 export type SessionId = number;
 
-interface At {
-  /** Time by the proposer, whole milliseconds. */
+interface Timestamped {
+  /** The proposing leader's time, in integer milliseconds. */
   readonly ts: WallMs;
 }
 
-interface OnShare extends At {
+interface ShareCommand extends Timestamped {
   readonly resource: string;
   readonly session: SessionId;
   readonly generation: number;
 }
 
-/** One process's life as a holder. `incarnation` grows with each start of it. */
-export interface OpenSession extends At {
+/** Opens a session for one run of a holder process. `incarnation` increases with each start. */
+export interface OpenSession extends Timestamped {
   readonly kind: 'open-session';
   readonly instance: string;
   readonly incarnation: number;
 }
 
-/** The holder has stopped spending, and has reported. */
-export interface CloseSession extends At {
+/** The holder has stopped spending and has reported all usage. */
+export interface CloseSession extends Timestamped {
   readonly kind: 'close-session';
   readonly session: SessionId;
 }
 
-/** The holder's deadline has passed on every clock. */
-export interface ExpireSession extends At {
+/** The holder's lease has expired on every clock. */
+export interface ExpireSession extends Timestamped {
   readonly kind: 'expire-session';
   readonly session: SessionId;
 }
 
 /**
- * More for one session: of a count quota `amount` further hits of the present window, of a rate quota a rate of
- * `amount` and `burst` in place of less. What is not there is not given.
+ * Increases a session's share by no more than the unallocated part of the quota. For a count quota (hits per window),
+ * `amount` is additional hits in the current window. For a rate quota, `amount` and `burst` are the share's new rate
+ * and burst.
  */
-export interface Allocate extends OnShare {
+export interface Allocate extends ShareCommand {
   readonly kind: 'allocate';
   readonly amount: number;
-  /** 0 for count quotas. */
   readonly burst: number;
 }
 
-/** A smaller rate share. The old one counts as given out until an `ack`. */
-export interface Revoke extends OnShare {
+/** Lowers a share of a rate quota. The ledger counts the old size as granted until an `ack` command. */
+export interface Revoke extends ShareCommand {
   readonly kind: 'revoke';
   readonly amount: number;
   readonly burst: number;
 }
 
-/** The revocation of this generation has taken effect: its holder said so, or its lease of before is over. */
-export interface Ack extends OnShare {
+/**
+ * Completes the revocation that has this generation. Either the holder has acknowledged the revocation, or its lease
+ * from before the revocation has expired.
+ */
+export interface Ack extends ShareCommand {
   readonly kind: 'ack';
 }
 
-/** What a holder spent and gives back since its report before. Counted once for each sequence number. */
-export interface Report extends At {
+/** Hits that a holder spent or returned since its previous report. Applied once per sequence number. */
+export interface Report extends Timestamped {
   readonly kind: 'report';
   readonly session: SessionId;
-  /** 1 for a session's first, then without gaps. */
+  /** Starts at 1 for each session and has no gaps. */
   readonly sequence: number;
   /** At most REPORT_ITEMS_MAX. */
   readonly items: readonly ReportItem[];
@@ -77,24 +81,24 @@ export interface Report extends At {
 
 export interface ReportItem {
   readonly resource: string;
-  /** Of the share that this is about. */
+  /** Start of the share's window. */
   readonly window: WallMs;
   readonly used: number;
   readonly returned: number;
 }
 
-/** A quota, new or changed; null forgets one that nobody holds. */
-export interface SetQuota extends At {
+/** Creates or changes a quota. A null quota removes an idle resource. */
+export interface SetQuota extends Timestamped {
   readonly kind: 'set-quota';
   readonly resource: string;
   readonly quota: Quota | null;
 }
 
 /**
- * The clocks that the ledger's time came from were ahead: it is `ts` now. What was taken of a count since its window
- * began stays taken. Sessions get other ids, so that their holders begin anew with windows of before.
+ * Moves the ledger's time back to `ts`, after clocks that were ahead had advanced it. Hits already granted from a count
+ * quota still count against the limit. Sessions get new IDs, so that their holders start over in the earlier window.
  */
-export interface SetTime extends At {
+export interface SetTime extends Timestamped {
   readonly kind: 'set-time';
 }
 
@@ -109,46 +113,46 @@ export type Command =
   | SetQuota
   | SetTime;
 
-/** What came of a command, the same at every voter. */
+/** The result of a command, identical on every voter. */
 export type CommandOutcome =
   | { readonly kind: 'done' }
   | { readonly kind: 'opened'; readonly session: SessionId }
-  /** `amount` is what a count share got, or the rate that a rate share has or will have. */
+  /** `amount` is the hits added to a share of a count quota, or the target rate of a share of a rate quota. */
   | { readonly kind: 'shared'; readonly generation: number; readonly amount: number }
-  /** `excess`: hits that were reported beyond what was granted; above 0 a holder is broken. */
+  /** `excess` is the hits reported beyond the grant. A nonzero value indicates a bug in the holder. */
   | { readonly kind: 'reported'; readonly excess: number }
-  | { readonly kind: 'refused'; readonly reason: CommandRefusalReason };
+  | { readonly kind: 'refused'; readonly reason: CommandRejectionReason };
 
-export type CommandRefusalReason =
+export type CommandRejectionReason =
   | 'no-session'
   | 'no-resource'
-  /** Of the instance, a later incarnation has a session. */
+  /** A later incarnation of the instance has a session. */
   | 'old-incarnation'
   | 'sessions-full'
   | 'resources-full'
   | 'shares-full'
-  /** Overtaken: the share has changed since. */
+  /** The share changed after the command was proposed. */
   | 'stale-generation'
   | 'nothing-left'
-  /** A decrease is under way. */
+  /** A revocation is in progress. */
   | 'revoking'
-  /** It has that little already. */
+  /** The revocation would not lower the share. */
   | 'not-lower'
-  /** There is no decrease under way. */
+  /** No revocation is in progress. */
   | 'not-revoked'
-  /** Not for this kind of quota, or another unit. */
+  /** The command does not match the quota's kind or unit. */
   | 'other-kind'
-  /** Shares are out, or the present window is begun. */
+  /** The resource has shares, or granted and unreturned hits in the current window. */
   | 'in-use'
-  /** This report is counted already. */
+  /** The report was already applied. */
   | 'duplicate'
-  /** A report before this one is missing. */
+  /** An earlier report is missing. */
   | 'gap'
   | 'bad-name'
   | 'bad-quota';
 
 export const DONE: CommandOutcome = { kind: 'done' };
 
-export function refused(reason: CommandRefusalReason): CommandOutcome {
+export function rejectCommand(reason: CommandRejectionReason): CommandOutcome {
   return { kind: 'refused', reason };
 }

@@ -1,59 +1,148 @@
-/**
- * How many hits a second are asked for, admitted or not: an average that forgets exponentially, by
- * time and not by calls, so it means the same for any spacing of hits. A young one is an average of its own life
- * alone: a replica that has just started would else want a tenth of what it is asked for, and get no more.
- */
+/** Estimates a replica's demand: the hits per second that clients request, whether allowed or rejected. */
 import type { DurationMs, MonotonicMs } from '../time.ts';
 
-/** Below it, nothing is wanted any more: an average never comes to 0. */
+/** Lower demand counts as zero, because a decaying average would never reach exactly zero. */
 const PER_SECOND_MIN = 0.01;
-/** Hits of so short a time are added up before the average moves: an exponential per hit is dear. */
-const SLOT_MS = 20;
-/** The least that a life is taken for: one hit just now says little. */
+/** Hits are batched for this long to avoid computing an exponential per hit. */
+const BATCH_MS = 20;
+/** The bias correction assumes at least this age, so that one recent hit does not look like a high rate. */
 const AGE_MS_MIN = 250;
 
+/**
+ * Estimates the demand for a count quota as an exponential moving average. The average decays by elapsed time, so the
+ * spacing of hits does not matter. It starts at 0, so early estimates are scaled up (bias correction). Otherwise, a
+ * replica that just started would request too small a share.
+ */
 export class Demand {
-  readonly #memoryMs: DurationMs;
+  readonly #timeConstantMs: DurationMs;
   #perMs = 0;
-  #fresh = 0;
-  #at: MonotonicMs;
-  readonly #since: MonotonicMs;
-  /** Of the last hit. */
-  #lastAt: MonotonicMs;
+  #pendingHits = 0;
+  #updatedAt: MonotonicMs;
+  readonly #createdAt: MonotonicMs;
+  #lastHitAt: MonotonicMs;
 
-  /** `memoryMs`: after this long, a hit counts for 1/e. */
-  constructor(memoryMs: DurationMs, now: MonotonicMs) {
-    this.#memoryMs = memoryMs;
-    this.#at = now;
-    this.#since = now;
-    this.#lastAt = now;
+  /** `timeConstantMs` is the time in which a hit's weight decays to 1/e. */
+  constructor(timeConstantMs: DurationMs, now: MonotonicMs) {
+    this.#timeConstantMs = timeConstantMs;
+    this.#updatedAt = now;
+    this.#createdAt = now;
+    this.#lastHitAt = now;
   }
 
-  /** When something was last asked for; at first, when this began. */
-  get lastAt(): MonotonicMs {
-    return this.#lastAt;
+  /** Time of the last hit, or of construction if there was none. */
+  get lastHitAt(): MonotonicMs {
+    return this.#lastHitAt;
   }
 
   record(hits: number, now: MonotonicMs): void {
-    if (now - this.#at >= SLOT_MS) this.#fold(now);
-    this.#fresh += hits;
-    this.#lastAt = now;
+    if (now - this.#updatedAt >= BATCH_MS) this.#update(now);
+    this.#pendingHits += hits;
+    this.#lastHitAt = now;
   }
 
-  /** 0 once it is next to nothing. */
-  perSecond(now: MonotonicMs): number {
-    this.#fold(now);
-    const age = Math.max(AGE_MS_MIN, now - this.#since);
-    // What the average would be of hits that come evenly at one a millisecond since the begin.
-    const weight = 1 - Math.exp(-age / this.#memoryMs);
+  /** Returns 0 if the demand is negligible. */
+  computeRate(now: MonotonicMs): number {
+    this.#update(now);
+    const age = Math.max(AGE_MS_MIN, now - this.#createdAt);
+    // Bias correction: the average that a steady 1 hit/ms would have reached by this age.
+    const weight = 1 - Math.exp(-age / this.#timeConstantMs);
     const perSecond = (this.#perMs / weight) * 1000;
     return perSecond < PER_SECOND_MIN ? 0 : perSecond;
   }
 
-  #fold(now: MonotonicMs): void {
-    const elapsed = Math.max(0, now - this.#at);
-    this.#perMs = this.#perMs * Math.exp(-elapsed / this.#memoryMs) + this.#fresh / this.#memoryMs;
-    this.#fresh = 0;
-    this.#at = Math.max(now, this.#at);
+  #update(now: MonotonicMs): void {
+    const elapsed = Math.max(0, now - this.#updatedAt);
+    this.#perMs =
+      this.#perMs * Math.exp(-elapsed / this.#timeConstantMs) +
+      this.#pendingHits / this.#timeConstantMs;
+    this.#pendingHits = 0;
+    this.#updatedAt = Math.max(now, this.#updatedAt);
+  }
+}
+
+const SLOT_MS = 250;
+/** The estimate covers at most 4 s. */
+const SLOTS = 16;
+/** The estimate covers at least this many full slots, so that a brief stall does not look like a change in demand. */
+const SLOTS_MIN = 3;
+/** Random (Poisson) arrivals differ by this many standard deviations in less than 1% of all estimates. */
+const CHANGE_DEVIATIONS = 3.5;
+
+/**
+ * Estimates the demand for a rate quota as the mean since the last significant change. A moving average would either
+ * follow a change slowly or report noise, and each share that moves because of noise is unusable on its way.
+ */
+export class RateDemand {
+  readonly #createdAt: MonotonicMs;
+  /** Hits per slot. Index 0 is the current slot, which is incomplete. */
+  readonly #hits = new Array<number>(SLOTS).fill(0);
+  #slotStartedAt: MonotonicMs;
+  #lastHitAt: MonotonicMs;
+  #perSecond = 0;
+  #computedAt: MonotonicMs = -Infinity;
+
+  constructor(now: MonotonicMs) {
+    this.#createdAt = now;
+    this.#slotStartedAt = now;
+    this.#lastHitAt = now;
+  }
+
+  /** Time of the last hit, or of construction if there was none. */
+  get lastHitAt(): MonotonicMs {
+    return this.#lastHitAt;
+  }
+
+  record(hits: number, now: MonotonicMs): void {
+    this.#advance(now);
+    this.#hits[0] = (this.#hits[0] as number) + hits;
+    this.#lastHitAt = now;
+  }
+
+  /** A nonzero result is cached briefly, because every rejected request reads it. */
+  computeRate(now: MonotonicMs): number {
+    if (this.#perSecond > 0 && now - this.#computedAt < BATCH_MS) return this.#perSecond;
+    this.#advance(now);
+    const currentMs = Math.max(0, now - this.#slotStartedAt);
+    const age = Math.round((this.#slotStartedAt - this.#createdAt) / SLOT_MS);
+    let oldest = Math.min(SLOTS - 1, age);
+    for (let start = oldest; start >= 0; start = this.#findChange(oldest, currentMs))
+      oldest = start;
+    const ms = Math.max(AGE_MS_MIN, currentMs + oldest * SLOT_MS);
+    this.#computedAt = now;
+    this.#perSecond = (this.#sumHits(oldest) * 1000) / ms;
+    return this.#perSecond;
+  }
+
+  /** Returns the first slot after the most significant change since the slot `oldest`, or -1 if there is none. */
+  #findChange(oldest: number, currentMs: DurationMs): number {
+    const total = this.#sumHits(oldest);
+    if (total === 0) return -1;
+    let change = -1;
+    let deviationsMax = CHANGE_DEVIATIONS;
+    let recent = this.#sumHits(SLOTS_MIN - 1);
+    for (let slot = SLOTS_MIN; slot < oldest; slot += 1) {
+      recent += this.#hits[slot] as number;
+      // Under steady demand, the number of recent hits is binomial with this probability.
+      const ratio = (currentMs + slot * SLOT_MS) / (currentMs + oldest * SLOT_MS);
+      const deviations = Math.abs(recent - total * ratio) / Math.sqrt(total * ratio * (1 - ratio));
+      if (deviations <= deviationsMax) continue;
+      deviationsMax = deviations;
+      change = slot;
+    }
+    return change;
+  }
+
+  #sumHits(oldest: number): number {
+    let sum = 0;
+    for (let slot = 0; slot <= oldest; slot += 1) sum += this.#hits[slot] as number;
+    return sum;
+  }
+
+  #advance(now: MonotonicMs): void {
+    if (now - this.#slotStartedAt < SLOT_MS) return;
+    const slots = Math.floor((now - this.#slotStartedAt) / SLOT_MS);
+    this.#slotStartedAt += slots * SLOT_MS;
+    for (let slot = SLOTS - 1; slot >= 0; slot -= 1)
+      this.#hits[slot] = slot >= slots ? (this.#hits[slot - slots] as number) : 0;
   }
 }

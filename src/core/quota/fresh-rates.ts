@@ -1,20 +1,20 @@
 /**
- * Which rate shares may begin with a full bucket. A share begins empty, since what it holds may have been
- * spent by another a moment ago; but a rate that nobody held for as long as its burst takes to fill is at
- * rest, and its first share may begin as a bucket at rest does. Else the first requests of every rate
- * would be turned away.
+ * Decides which shares of a rate quota are *fresh*, meaning that their token bucket starts full. Buckets normally start
+ * empty, because another replica may just have spent the same burst. A full bucket is safe once no replica has had a
+ * share for the burst's refill time. The first share then starts full, so that the first client requests are not
+ * rejected.
  *
- * Known to one leader alone: a new one finds everything in use and sees what rests from then on. It is told
- * in one answer to one request; when that is lost, the share begins empty.
+ * This state is not replicated: a new leader assumes that every rate quota was in use. Only one lease response grants
+ * the full bucket. If that response is lost, the share starts empty.
  */
 import type { MonotonicMs } from '../time.ts';
 import type { SessionId } from './command.ts';
-import type { Book } from './ledger.ts';
-import { type QuotaOptions, waitMsFor } from './options.ts';
-import { unitMsOf } from './quota.ts';
-import type { RateBook } from './rate-book.ts';
+import type { Account } from './ledger.ts';
+import { type QuotaOptions, toGrantorWaitMs } from './options.ts';
+import { getQuotaUnitMs } from './quota.ts';
+import type { RateAccount } from './rate-account.ts';
 
-/** The request whose answer says so. */
+/** Identifies the lease request whose response grants the full bucket. */
 interface FreshShare {
   readonly session: SessionId;
   readonly id: number;
@@ -23,29 +23,32 @@ interface FreshShare {
 
 export class FreshRates {
   readonly #options: QuotaOptions;
-  readonly #restingSince = new Map<string, MonotonicMs>();
+  readonly #idleSince = new Map<string, MonotonicMs>();
   readonly #fresh = new Map<string, FreshShare>();
 
   constructor(options: QuotaOptions) {
     this.#options = options;
   }
 
-  /** Nobody has spent of it for longer than its burst takes to fill. */
-  isAtRest(resource: string, { quota }: RateBook, now: MonotonicMs): boolean {
-    const since = this.#restingSince.get(resource);
+  /** Whether the rate quota has had no shares for at least the time that its burst takes to refill. */
+  isRefilled(resource: string, { quota }: RateAccount, now: MonotonicMs): boolean {
+    const since = this.#idleSince.get(resource);
     if (since === undefined || quota.limit === 0) return since !== undefined;
-    const fillMs = (quota.burst * unitMsOf(quota)) / quota.limit;
-    return now - since >= waitMsFor(fillMs, this.#options);
+    const fillMs = (quota.burst * getQuotaUnitMs(quota)) / quota.limit;
+    return now - since >= toGrantorWaitMs(fillMs, this.#options);
   }
 
-  /** A share of it is proposed for this request: `book` is null where the ledger knows nothing of it. */
-  propose(resource: string, book: RateBook | null, { session, id, at }: FreshShare): void {
-    const isFresh = book === null || this.isAtRest(resource, book, at);
-    this.#restingSince.delete(resource);
+  /**
+   * Records that the leader proposes a share for this lease request. `account` is null if the counter (`resource`) is
+   * not in the ledger yet.
+   */
+  propose(resource: string, account: RateAccount | null, { session, id, at }: FreshShare): void {
+    const isFresh = account === null || this.isRefilled(resource, account, at);
+    this.#idleSince.delete(resource);
     if (isFresh && !this.#fresh.has(resource)) this.#fresh.set(resource, { session, id, at });
   }
 
-  /** Whether the answer to this request may say so: once. */
+  /** Whether the response to lease request `id` grants a full bucket. Returns true at most once. */
   take(resource: string, session: SessionId, id: number): boolean {
     const fresh = this.#fresh.get(resource);
     if (fresh?.session !== session || fresh.id !== id) return false;
@@ -53,17 +56,17 @@ export class FreshRates {
     return true;
   }
 
-  /** Now and then. */
-  look(books: ReadonlyMap<string, Book>, now: MonotonicMs): void {
+  /** Forgets fresh shares that no response has granted, and updates idle times. Call it periodically. */
+  sweep(accounts: ReadonlyMap<string, Account>, now: MonotonicMs): void {
     for (const [resource, { at }] of this.#fresh) {
       if (now - at > this.#options.ttlMs) this.#fresh.delete(resource);
     }
-    for (const resource of this.#restingSince.keys()) {
-      if ((books.get(resource)?.shares.size ?? 1) > 0) this.#restingSince.delete(resource);
+    for (const resource of this.#idleSince.keys()) {
+      if ((accounts.get(resource)?.shares.size ?? 1) > 0) this.#idleSince.delete(resource);
     }
-    for (const [resource, book] of books) {
-      const isHeld = book.kind === 'count' || book.shares.size > 0;
-      if (!isHeld && !this.#restingSince.has(resource)) this.#restingSince.set(resource, now);
+    for (const [resource, account] of accounts) {
+      const isHeld = account.kind === 'count' || account.shares.size > 0;
+      if (!isHeld && !this.#idleSince.has(resource)) this.#idleSince.set(resource, now);
     }
   }
 }

@@ -1,227 +1,250 @@
 /**
- * The leader's side: what to propose, and what to answer. One grantor lives for one term of one leader, from
- * the moment when its ledger holds all that earlier leaders committed. It changes nothing itself: it
- * proposes commands, and speaks only of what the ledger has applied, so no holder ever hears of a grant
- * that could be lost. Proposals may be lost too; whatever is still needed is proposed again.
+ * The Raft leader's lease logic: which ledger commands to propose, and how to respond to *holders*, the replicas that
+ * spend shares. A *session* is one run of a holder, a *resource* is a leased counter, and a *revocation* lowers a
+ * share.
  *
- * What makes it safe:
- * - A session is ended only when its promise is over, and is promised nothing after that.
- * - A lowered share is settled when its holder has seen it, or when every promise that was made while
- *   it was larger is over. Answers carry the lower share together with the extension, so no holder can
- *   have the one without the other.
+ * A grantor lives for one term, starting once the ledger contains everything earlier leaders committed. Responses
+ * reflect only applied commands, so a holder never sees a grant that could be lost. Lost proposals are repeated if
+ * still needed.
+ *
+ * Safety rules:
+ * - A session is expired only after its lease deadline, and is never extended afterward.
+ * - A revocation completes when the holder has seen it, or when every lease granted before it has expired. A response
+ *   carries the lower share and the extension together, so a holder cannot get one without the other.
  */
 
-import type { MonotonicMs, WallMs } from '../time.ts';
-import { isName, REPORT_ITEMS_MAX } from './bounds.ts';
-import { chunkOf, isDecidedAtLeader } from './chunk.ts';
+import type { DurationMs, MonotonicMs, WallMs } from '../time.ts';
+import { isValidName, REPORT_ITEMS_MAX } from './bounds.ts';
 import { Claims } from './claims.ts';
 import type { Allocate, Command, SessionId } from './command.ts';
-import type { CountBook } from './count-book.ts';
+import type { CountAccount } from './count-account.ts';
 import { FreshRates } from './fresh-rates.ts';
-import { grantOf } from './grants.ts';
+import { buildGrant, computeChunk, isDecidedAtLeader, SentGrants } from './grants.ts';
 import type { Moment } from './lease-clock.ts';
-import { type Book, type Ledger, newBook } from './ledger.ts';
-import type { Grant, LeaseAnswer, LeaseRefusal, LeaseRequest, Want } from './message.ts';
+import { LeaseDeadlines } from './lease-deadlines.ts';
+import { type Account, createAccount, type Ledger } from './ledger.ts';
+import type { Grant, GrantedLease, LeaseRejection, LeaseRequest, Want } from './message.ts';
 import type { QuotaOptions } from './options.ts';
-import { Promises } from './promises.ts';
-import { isSameQuota, isSameSort, quotaProblem } from './quota.ts';
-import type { RateBook } from './rate-book.ts';
-import { planRate } from './rate-plan.ts';
+import { findQuotaProblem, hasSameKindAndUnit, isSameQuota } from './quota.ts';
+import { RatePlanner } from './rate-planner.ts';
 import { isRevoking, type Session } from './share.ts';
 
-/** A moment of the leader's clocks. */
 export interface LeaderMoment extends Moment {
-  /** The time that the ledger follows: one that a majority of the voters' wall clocks has reached. */
+  /** The majority time: the latest time that most voters' wall clocks have reached. The ledger follows it. */
   readonly time: WallMs;
 }
 
 export interface Leadership {
   readonly term: number;
   readonly electedAt: MonotonicMs;
-  /** When its grantor begins, which looks at both clocks from then on. */
+  /** When the grantor was created. This is the baseline for detecting clock jumps. */
   readonly since: Moment;
-  /** The instance that is this very replica, as a holder. */
-  readonly own: string;
+  /** The instance name of this replica's own holder. */
+  readonly ownInstance: string;
 }
 
-/** The request that is being answered. */
-interface Asked {
+interface RequestContext {
   readonly id: number;
   readonly at: MonotonicMs;
   readonly ts: WallMs;
 }
 
-/** What is proposed and not applied is proposed again after this: longer than a commit takes. */
+/** Interval for repeating a proposal that was not applied. It is longer than a typical commit. */
 const REPROPOSE_MS = 250;
-/** Resources that one tick looks at: a hundred replicas take 0.2 ms each, and requests wait. */
+/** Planning one resource for 100 replicas takes 0.2 ms and blocks requests. */
 const PLANNED_PER_TICK_MAX = 32;
-/** Resources that one tick forgets: idle ones can wait, a burst of entries cannot be taken back. */
-const FORGOTTEN_PER_TICK_MAX = 16;
+/** Removing idle resources is not urgent, so the log entries are spread over several ticks. */
+const REMOVED_PER_TICK_MAX = 16;
+/** The interval between lease requests while rate shares may have to move. Moving a share takes three intervals. */
+const POLL_MS = 400;
+/** The interval while capacity that was just freed is about to be granted again. */
+const RAISE_POLL_MS = 100;
+/** Large groups poll less often, so that the leader receives at most 200 polls per second. */
+const POLL_MS_PER_SESSION = 5;
 
 export class Grantor {
   readonly #options: QuotaOptions;
   readonly #ledger: Ledger;
   readonly #leadership: Leadership;
-  readonly #promises: Promises;
+  readonly #deadlines: LeaseDeadlines;
   readonly #claims = new Claims();
-  /** Sessions that are being ended, and when that was last proposed. */
-  readonly #ending = new Map<SessionId, MonotonicMs>();
-  /** Generation of a revocation → when it has taken effect without its holder's word. */
-  #settling = new Map<number, MonotonicMs>();
-  readonly #fresh: FreshRates;
-  /** Rates of which less is wanted than there is, as last planned. */
-  readonly #spare = new Set<string>();
-  /** Resources that are to be planned in this round, and when it was begun. */
+  /** Maps each session being ended to the time of the last proposal to end it. */
+  readonly #endingSessions = new Map<SessionId, MonotonicMs>();
+  /** Maps a revocation's generation to the time it takes effect without an acknowledgment. */
+  #revocationDeadlines = new Map<number, MonotonicMs>();
+  readonly #freshRates: FreshRates;
+  readonly #rates: RatePlanner;
+  readonly #sentGrants = new Map<SessionId, SentGrants>();
+  /** Resources still to be planned in the current pass over the ledger. */
   #unplanned: string[] = [];
-  #roundAt: MonotonicMs = -Infinity;
-  /** Wall minus monotonic clock when last looked at. */
-  #offset: number;
-  /** Since when the ledger's time has been ahead of the majority's clocks; null while it is not. */
+  #planningStartedAt: MonotonicMs = -Infinity;
+  /** Wall clock minus monotonic clock at the last check. */
+  #clockOffset: number;
+  /** When the ledger's time got ahead of the majority time, or null if it is not ahead. */
   #aheadSince: MonotonicMs | null = null;
-  /** Heartbeat rounds begun until then say nothing: the monotonic clock may have stood still since. */
-  #trustedFrom: MonotonicMs;
+  /**
+   * Heartbeat rounds started up to this time are ignored, because the monotonic clock may have paused after they
+   * started.
+   */
+  #roundsTrustedFrom: MonotonicMs;
 
-  /** `ledger` is shared with whoever applies entries to it. */
+  /** The caller applies committed entries to `ledger`. The grantor only reads it. */
   constructor(options: QuotaOptions, ledger: Ledger, leadership: Leadership) {
     this.#options = options;
     this.#ledger = ledger;
     this.#leadership = leadership;
     const { at, wall } = leadership.since;
-    this.#offset = wall - at;
-    this.#trustedFrom = at;
-    this.#fresh = new FreshRates(options);
-    this.#promises = new Promises(options, ledger.sessions.keys(), leadership.electedAt);
+    this.#clockOffset = wall - at;
+    this.#roundsTrustedFrom = at;
+    this.#freshRates = new FreshRates(options);
+    this.#rates = new RatePlanner(options, ledger, this.#claims);
+    this.#deadlines = new LeaseDeadlines(options, ledger.sessions.keys(), leadership.electedAt);
   }
 
-  /** Until when the session may be spending, by this leader's clock: for the admin API and metrics. */
-  promisedUntil(session: SessionId, now: MonotonicMs): MonotonicMs {
-    return this.#promises.untilOf(session, now);
+  /** Returns the time until which the session may be spending, on this leader's clock. */
+  getLeaseDeadline(session: SessionId, now: MonotonicMs): MonotonicMs {
+    return this.#deadlines.get(session, now);
   }
 
-  /** Takes a request; the commands are to be proposed in this order, and then `answer` says the rest. */
+  /** Returns the commands to propose, in order, before calling `respond`. */
   receive(request: LeaseRequest, moment: LeaderMoment): Command[] {
-    this.#watch(moment);
+    this.#detectClockJump(moment);
     const { at, time } = moment;
     const ts = Math.floor(time);
-    const session = this.#sessionOf(request);
+    const session = this.#findSession(request);
     if (session === null) {
       const { instance, incarnation } = request;
-      if (request.session !== 0 || request.isLeaving || !isName(instance)) return [];
+      if (request.session !== 0 || request.isLeaving || !isValidName(instance)) return [];
       return [{ kind: 'open-session', ts, instance, incarnation }];
     }
-    if (this.#ending.has(session.id)) return [];
+    if (this.#endingSessions.has(session.id)) return [];
     if (request.isLeaving) {
-      this.#ending.set(session.id, at);
+      this.#endingSessions.set(session.id, at);
       this.#claims.drop(session.id);
       return [{ kind: 'close-session', ts, session: session.id }];
     }
-    this.#claims.replace(session.id, request);
+    if (request.base === 0 || request.seen.term === this.#leadership.term)
+      for (const resource of this.#claims.update(session.id, request))
+        this.#rates.unsettle(resource);
     return [
-      ...this.#reportOf(session, request, ts),
-      ...this.#acknowledged(session, request, ts),
-      ...request.wants.flatMap((want) => this.#provide(session, want, { id: request.id, at, ts })),
+      ...this.#planReport(session, request, ts),
+      ...this.#planAcks(session, request, ts),
+      ...request.wants.flatMap((want) => this.#planWant(session, want, { id: request.id, at, ts })),
     ];
   }
 
   /**
-   * What the request's sender is told, by the ledger as it is now: best after the commands of `receive` were
-   * applied, but right at any time. `confirmedAt`: when the latest heartbeat round was begun that a quorum
-   * has answered; without peers, Infinity.
+   * Builds the response from the current ledger. It is correct at any time, even before the commands from `receive` are
+   * applied. `confirmedAt` is the start of the latest heartbeat round that a quorum acknowledged, or Infinity without
+   * peers.
    */
-  answer(
+  respond(
     request: LeaseRequest,
     moment: LeaderMoment,
     confirmedAt: MonotonicMs | null,
-  ): LeaseAnswer | LeaseRefusal {
-    this.#watch(moment);
+  ): GrantedLease | LeaseRejection {
+    this.#detectClockJump(moment);
     const { at, time } = moment;
     const { generation } = this.#ledger;
-    const head = { id: request.id, version: { term: this.#leadership.term, generation } };
-    const session = this.#sessionOf(request);
+    const header = { id: request.id, version: { term: this.#leadership.term, generation } };
+    const session = this.#findSession(request);
     if (session === null) {
       const reason = request.session === 0 ? 'not-opened' : 'no-session';
-      return { kind: 'refused', ...head, reason };
+      return { kind: 'refused', ...header, reason };
     }
-    if (this.#ending.has(session.id)) return { kind: 'refused', ...head, reason: 'ending' };
-    const isTrusted = confirmedAt !== null && confirmedAt > this.#trustedFrom;
-    const grantedMs = this.#promises.grantableMs(at, isTrusted ? confirmedAt : null);
-    this.#promises.promise(session.id, at, grantedMs);
-    const grants = this.#grantsOf(session, request, Math.floor(time));
+    if (this.#endingSessions.has(session.id))
+      return { kind: 'refused', ...header, reason: 'ending' };
+    const isTrusted = confirmedAt !== null && confirmedAt > this.#roundsTrustedFrom;
+    const grantedMs = this.#deadlines.computeGrantableMs(at, isTrusted ? confirmedAt : null);
+    this.#deadlines.extend(session.id, at, grantedMs);
     const { id, sequence } = session;
-    return { kind: 'granted', ...head, session: id, grantedMs, sequence, grants };
+    const shares = this.#describeShares(id, request, Math.floor(time));
+    return { kind: 'granted', ...header, session: id, grantedMs, sequence, ...shares };
   }
 
-  /** What time alone brings about. Several times a second; each call may propose the same again. */
+  /** Returns the commands that are due by time alone. Runs several times per second and may repeat commands. */
   tick(moment: LeaderMoment): Command[] {
-    this.#watch(moment);
+    this.#detectClockJump(moment);
     const { at, time } = moment;
     const ts = Math.floor(time);
     const { sessions } = this.#ledger;
-    this.#promises.keepOnly(sessions);
-    this.#claims.keepOnly(sessions);
-    for (const session of this.#ending.keys()) {
-      if (!sessions.has(session)) this.#ending.delete(session);
+    this.#deadlines.retainOnly(sessions);
+    this.#claims.retainOnly(sessions);
+    for (const session of this.#endingSessions.keys()) {
+      if (!sessions.has(session)) this.#endingSessions.delete(session);
     }
-    const commands = [...this.#setTime(at, ts), ...this.#expired(at, ts), ...this.#settled(at, ts)];
-    if (this.#unplanned.length === 0 && at - this.#roundAt >= REPROPOSE_MS) {
-      this.#roundAt = at;
-      this.#unplanned = [...this.#ledger.books.keys()];
-      this.#fresh.look(this.#ledger.books, at);
-      commands.push(...this.#forgettable(at, ts));
+    for (const session of this.#sentGrants.keys()) {
+      if (!sessions.has(session)) this.#sentGrants.delete(session);
     }
-    for (const resource of this.#unplanned.splice(0, PLANNED_PER_TICK_MAX)) {
-      const book = this.#ledger.books.get(resource);
-      if (book === undefined) continue;
-      commands.push(...this.#changedQuota(resource, book, ts));
-      if (book.kind === 'rate') commands.push(...this.#planRate(resource, book, ts));
+    const commands = [
+      ...this.#planRewind(at, ts),
+      ...this.#planExpirations(at, ts),
+      ...this.#planOverdueAcks(at, ts),
+    ];
+    if (this.#unplanned.length === 0 && at - this.#planningStartedAt >= REPROPOSE_MS) {
+      this.#planningStartedAt = at;
+      this.#unplanned = [...this.#ledger.accounts.keys()];
+      this.#freshRates.sweep(this.#ledger.accounts, at);
+      commands.push(...this.#planRemovals(at, ts));
+    }
+    const next = this.#unplanned.splice(0, PLANNED_PER_TICK_MAX);
+    for (const resource of new Set([...this.#rates.takeUnsettled(), ...next])) {
+      const account = this.#ledger.accounts.get(resource);
+      if (account === undefined) continue;
+      commands.push(...this.#planQuotaChange(resource, account, ts));
+      if (account.kind === 'rate')
+        commands.push(...this.#rates.plan(resource, account, this.#ownSession, ts));
     }
     return commands;
   }
 
   /**
-   * A machine that slept may have been deposed meanwhile, while its monotonic clock says that a round was
-   * confirmed just now. It may extend nothing until a round is confirmed that it began awake. That costs
-   * a heartbeat, so the least suspicion is enough: rounds of before the first look count as slept through.
+   * A suspended leader may have been deposed while its monotonic clock still shows a recent heartbeat round. After a
+   * clock jump, the leader therefore extends no lease until a quorum acknowledges a new round. A false alarm costs only
+   * one heartbeat, so the jump threshold is low. Rounds from before the grantor's creation are also ignored.
    */
-  #watch({ at, wall }: Moment): void {
+  #detectClockJump({ at, wall }: Moment): void {
     const offset = wall - at;
-    const jump = Math.abs(offset - this.#offset);
-    this.#offset = offset;
-    if (jump > this.#options.marginMs) this.#trustedFrom = at;
+    const jump = Math.abs(offset - this.#clockOffset);
+    this.#clockOffset = offset;
+    if (jump > this.#options.marginMs) this.#roundsTrustedFrom = at;
   }
 
   /**
-   * The ledger's time waits for clocks that are a little behind it. Those that are behind for a whole lease are right,
-   * and the clocks that it came from were not.
+   * Rewinds the ledger's time once the majority time has been behind it for a full lease TTL. Until then, the ledger
+   * waits for the clocks to catch up.
    */
-  #setTime(now: MonotonicMs, ts: WallMs): Command[] {
-    const isAhead = ts < this.#ledger.smTime;
+  #planRewind(now: MonotonicMs, ts: WallMs): Command[] {
+    const isAhead = ts < this.#ledger.time;
     this.#aheadSince = isAhead ? (this.#aheadSince ?? now) : null;
     const isDue = this.#aheadSince !== null && now - this.#aheadSince >= this.#options.ttlMs;
     return isDue ? [{ kind: 'set-time', ts }] : [];
   }
 
-  #sessionOf({ session, instance, incarnation }: LeaseRequest): Session | null {
-    if (session === 0) return this.#ledger.sessionOf(instance, incarnation);
-    const known = this.#ledger.sessions.get(session) ?? null;
-    // Nobody renews, reports for or ends the session of another.
-    return known?.instance === instance && known.incarnation === incarnation ? known : null;
+  #findSession({ session, instance, incarnation }: LeaseRequest): Session | null {
+    if (session === 0) return this.#ledger.findSession(instance, incarnation);
+    const existing = this.#ledger.sessions.get(session) ?? null;
+    // A holder must not renew, report for or close another holder's session.
+    return existing?.instance === instance && existing.incarnation === incarnation
+      ? existing
+      : null;
   }
 
-  #reportOf(session: Session, { report }: LeaseRequest, ts: WallMs): Command[] {
+  #planReport(session: Session, { report }: LeaseRequest, ts: WallMs): Command[] {
     if (report === null || report.sequence <= session.sequence) return [];
-    // Nobody could read a command beyond the bounds, and each voter would stop at it for good.
-    const items = report.items.filter(({ resource }) => this.#ledger.books.has(resource));
+    // Drop unknown resources and excess items: an oversized command would fail to decode and permanently stop every
+    // voter.
+    const items = report.items.filter(({ resource }) => this.#ledger.accounts.has(resource));
     const { sequence } = report;
     const bounded = items.slice(0, REPORT_ITEMS_MAX);
     return [{ kind: 'report', ts, session: session.id, sequence, items: bounded }];
   }
 
-  /** The holder has taken an answer that told of these revocations. */
-  #acknowledged(session: Session, { seen }: LeaseRequest, ts: WallMs): Command[] {
-    return [...this.#ledger.resourcesOf(session.id)].flatMap((resource): Command[] => {
-      const book = this.#ledger.books.get(resource);
-      const share = book?.kind === 'rate' ? book.shares.get(session.id) : undefined;
+  /** Acknowledges the revocations that the holder has seen. */
+  #planAcks(session: Session, { seen }: LeaseRequest, ts: WallMs): Command[] {
+    return [...this.#ledger.getResources(session.id)].flatMap((resource): Command[] => {
+      const account = this.#ledger.accounts.get(resource);
+      const share = account?.kind === 'rate' ? account.shares.get(session.id) : undefined;
       if (share === undefined || !isRevoking(share)) return [];
       const { generation } = share;
       if (seen.generation < generation) return [];
@@ -229,158 +252,206 @@ export class Grantor {
     });
   }
 
-  /** More of what the session wants, if there is. A decrease of it is left to `tick`. */
-  #provide(session: Session, want: Want, asked: Asked): Command[] {
+  /** Proposes more of the resource for the session, if any is available. */
+  #planWant(session: Session, want: Want, context: RequestContext): Command[] {
     const { resource, quota } = want;
-    const known = this.#ledger.books.get(resource);
-    if (known !== undefined) return this.#share(session, want, known, asked);
-    if (!isName(resource) || quotaProblem(quota) !== null) return [];
-    const book = newBook(quota, asked.ts);
-    const shares = this.#share(session, want, book, asked);
-    return [{ kind: 'set-quota', ts: asked.ts, resource, quota }, ...shares];
+    const existing = this.#ledger.accounts.get(resource);
+    if (existing !== undefined) return this.#planShare(session, want, existing, context);
+    if (!isValidName(resource) || findQuotaProblem(quota) !== null) return [];
+    const account = createAccount(quota, context.ts);
+    const shares = this.#planShare(session, want, account, context);
+    return [{ kind: 'set-quota', ts: context.ts, resource, quota }, ...shares];
   }
 
-  #share({ id: session }: Session, want: Want, book: Book, { id, at, ts }: Asked): Command[] {
+  #planShare(
+    { id: session }: Session,
+    want: Want,
+    account: Account,
+    { id, at, ts }: RequestContext,
+  ): Command[] {
     const { resource } = want;
-    if (book.kind === 'count') return this.#topUp(session, want, book, ts);
-    if (book.shares.has(session)) return [];
-    const isKnown = this.#ledger.books.has(resource);
-    this.#fresh.propose(resource, isKnown ? book : null, { session, id, at });
-    return this.#planRate(resource, book, ts);
+    if (account.kind === 'count') return this.#planTopUp(session, want, account, ts);
+    if (!account.shares.has(session)) {
+      const isKnown = this.#ledger.accounts.has(resource);
+      this.#freshRates.propose(resource, isKnown ? account : null, { session, id, at });
+    } else if (!this.#rates.isOutgrown(want, account, session)) return [];
+    return this.#rates.plan(resource, account, this.#ownSession, ts);
   }
 
-  #topUp(id: SessionId, want: Want, book: CountBook, ts: WallMs): Allocate[] {
-    const at = Math.max(ts, this.#ledger.smTime);
+  #planTopUp(id: SessionId, want: Want, account: CountAccount, ts: WallMs): Allocate[] {
+    const time = Math.max(ts, this.#ledger.time);
     const { resource, perSecond, left, need } = want;
     const { renewMs, headroom, chunkMin } = this.#options;
-    const remaining = book.remainingAt(at);
-    const holders = this.#claims.wantersOf(resource);
-    const chunk = chunkOf({
+    const remaining = account.getRemaining(time);
+    const holders = this.#claims.countActiveClaimants(resource);
+    const chunk = computeChunk({
       remaining,
       holders,
       wanted: perSecond * (renewMs / 1000) * headroom,
       min: chunkMin,
-      isLeader: isDecidedAtLeader(remaining, holders) && id === this.#own,
+      isLeader: isDecidedAtLeader(remaining, holders) && id === this.#ownSession,
     });
-    const lacking = need - left;
-    // What somebody waits for is spent at once, and lies nowhere.
-    const needed = chunk > 0 && lacking <= remaining ? lacking : 0;
-    // Half of a share lasts for most of a refresh; asking for less each time would only fill the log.
-    const spare = !(perSecond > 0) || left * 2 > chunk ? 0 : chunk - left;
-    const amount = Math.max(needed, spare);
+    const shortfall = need - left;
+    // Hits that a client request is waiting for are spent immediately, so they may exceed the chunk (the normal size of
+    // a share).
+    const needed = chunk > 0 && shortfall <= remaining ? shortfall : 0;
+    // Half a chunk lasts most of a renewal interval. Smaller top-ups would only fill the log.
+    const refill = !(perSecond > 0) || left * 2 > chunk ? 0 : chunk - left;
+    const amount = Math.max(needed, refill);
     if (amount <= 0) return [];
-    const generation = book.shares.get(id)?.generation ?? 0;
+    const generation = account.shares.get(id)?.generation ?? 0;
     return [{ kind: 'allocate', ts, resource, session: id, generation, amount, burst: 0 }];
   }
 
-  /** False for a new leader: it does not know yet what everybody wants. */
-  get #isAllKnown(): boolean {
+  /** False until every session has reported its claims (its demand) to this leader. */
+  get #hasAllClaims(): boolean {
     for (const session of this.#ledger.sessions.keys()) {
       if (!this.#claims.isKnown(session)) return false;
     }
     return true;
   }
 
-  /** A new limits file is in force at most replicas. */
-  #changedQuota(resource: string, book: Book, ts: WallMs): Command[] {
-    const quota = this.#claims.quotaOf(resource);
+  /** Updates the quota when most replicas report a new limit. */
+  #planQuotaChange(resource: string, account: Account, ts: WallMs): Command[] {
+    const quota = this.#claims.findMajorityQuota(resource);
     const isNew =
-      quota !== null && isSameSort(quota, book.quota) && !isSameQuota(quota, book.quota);
-    if (!isNew || quotaProblem(quota) !== null || !this.#isAllKnown) return [];
+      quota !== null &&
+      hasSameKindAndUnit(quota, account.quota) &&
+      !isSameQuota(quota, account.quota);
+    if (!isNew || findQuotaProblem(quota) !== null || !this.#hasAllClaims) return [];
     return [{ kind: 'set-quota', ts, resource, quota }];
   }
 
-  #planRate(resource: string, book: RateBook, ts: WallMs): Command[] {
-    const claims = this.#claims.on(resource).filter(({ session }) => !this.#ending.has(session));
-    const isKnown = (session: SessionId): boolean => this.#claims.isKnown(session);
-    const isAlone = this.#ledger.sessions.size === 1;
-    const planning = { book, claims, isKnown, own: this.#own, isAlone, options: this.#options };
-    const { changes, hasSpare } = planRate(planning);
-    if (hasSpare) this.#spare.add(resource);
-    else this.#spare.delete(resource);
-    return changes.map((change) => {
-      const { kind, session, rate: amount, burst } = change;
-      const generation = book.shares.get(session)?.generation ?? 0;
-      return { kind, ts, resource, session, generation, amount, burst };
-    });
+  #describeShares(
+    session: SessionId,
+    request: LeaseRequest,
+    ts: WallMs,
+  ): Pick<GrantedLease, 'serial' | 'pollMs' | 'isPartial' | 'grants'> {
+    const wanted = new Set(request.wants.map(({ resource }) => resource));
+    const all = this.#buildGrants(session, request, ts);
+    const isApplied = this.#claims.hasApplied(session, request.id);
+    const isPartial = isApplied && request.base > 0 && request.seen.term === this.#leadership.term;
+    const sent = this.#sentGrants.get(session) ?? new SentGrants();
+    this.#sentGrants.set(session, sent);
+    const changes = sent.selectChanges(all, wanted, isPartial ? request.base : 0);
+    return {
+      serial: isApplied ? sent.serial : 0,
+      pollMs: this.#choosePollMs(session, request),
+      isPartial,
+      grants: isPartial ? changes : [...all.values()],
+    };
   }
 
-  #grantsOf({ id: session }: Session, { id, wants }: LeaseRequest, ts: WallMs): Grant[] {
-    const resources = new Set(this.#ledger.resourcesOf(session));
-    for (const { resource } of wants) resources.add(resource);
-    const at = Math.max(ts, this.#ledger.smTime);
-    const own = this.#own;
-    const grants: Grant[] = [];
+  /** The leader cannot call a holder, so the holder polls while one of its rate shares is contended or just changed. */
+  #choosePollMs(session: SessionId, { seen }: LeaseRequest): DurationMs {
+    const { sessions, accounts } = this.#ledger;
+    if (sessions.size === 1) return 0;
+    const pollMsMin = sessions.size * POLL_MS_PER_SESSION;
+    let pollMs = 0;
+    for (const resource of this.#claims.getResources(session)) {
+      const account = accounts.get(resource);
+      if (account?.kind !== 'rate') continue;
+      const isContended = this.#rates.isContended(resource);
+      if (isContended && this.#rates.isRaiseDue(resource, account))
+        return Math.max(RAISE_POLL_MS, pollMsMin);
+      if (isContended || (account.shares.get(session)?.generation ?? 0) > seen.generation)
+        pollMs = Math.max(POLL_MS, pollMsMin);
+    }
+    return pollMs;
+  }
+
+  #buildGrants(session: SessionId, { id, wants }: LeaseRequest, ts: WallMs): Map<string, Grant> {
+    const resources = [
+      ...this.#ledger.getResources(session),
+      ...this.#claims.getResources(session),
+      ...wants.map(({ resource }) => resource),
+    ];
+    const time = Math.max(ts, this.#ledger.time);
+    const leaderSession = this.#ownSession;
+    const grants = new Map<string, Grant>();
     for (const resource of resources) {
-      const book = this.#ledger.books.get(resource);
-      if (book === undefined) continue;
+      if (grants.has(resource)) continue;
+      const account = this.#ledger.accounts.get(resource);
+      if (account === undefined) continue;
       const claimants =
-        book.kind === 'count'
-          ? this.#claims.wantersOf(resource)
-          : this.#claims.claimantsOf(resource);
-      const isFresh = book.kind === 'rate' && this.#fresh.take(resource, session, id);
-      const hasSpare = this.#spare.has(resource);
-      grants.push(grantOf(book, { resource, session, at, claimants, own, hasSpare, isFresh }));
+        account.kind === 'count'
+          ? this.#claims.countActiveClaimants(resource)
+          : this.#claims.countClaimants(resource);
+      const isFresh = account.kind === 'rate' && this.#freshRates.take(resource, session, id);
+      const hasSpare = this.#rates.hasSpare(resource);
+      grants.set(
+        resource,
+        buildGrant(account, {
+          resource,
+          session,
+          time,
+          claimants,
+          leaderSession,
+          hasSpare,
+          isFresh,
+        }),
+      );
     }
     return grants;
   }
 
-  #expired(now: MonotonicMs, ts: WallMs): Command[] {
+  #planExpirations(now: MonotonicMs, ts: WallMs): Command[] {
     const commands: Command[] = [];
     for (const session of this.#ledger.sessions.keys()) {
-      const proposedAt = this.#ending.get(session);
+      const proposedAt = this.#endingSessions.get(session);
       const isDue =
         proposedAt === undefined
-          ? now >= this.#promises.untilOf(session, now)
+          ? now >= this.#deadlines.get(session, now)
           : now - proposedAt >= REPROPOSE_MS;
       if (!isDue) continue;
-      this.#ending.set(session, now);
+      this.#endingSessions.set(session, now);
       this.#claims.drop(session);
       commands.push({ kind: 'expire-session', ts, session });
     }
     return commands;
   }
 
-  /** Revocations whose holders have not answered, and whose every earlier promise is over. */
-  #settled(now: MonotonicMs, ts: WallMs): Command[] {
-    const settling = new Map<number, MonotonicMs>();
+  /** Completes unacknowledged revocations once all earlier leases have expired. */
+  #planOverdueAcks(now: MonotonicMs, ts: WallMs): Command[] {
+    const revocationDeadlines = new Map<number, MonotonicMs>();
     const commands: Command[] = [];
-    for (const [resource, book] of this.#ledger.books) {
-      if (book.kind !== 'rate') continue;
-      for (const [session, share] of book.shares) {
+    for (const [resource, account] of this.#ledger.accounts) {
+      if (account.kind !== 'rate') continue;
+      for (const [session, share] of account.shares) {
         if (!isRevoking(share)) continue;
         const { generation } = share;
-        const until = this.#settling.get(generation) ?? this.#promises.untilOf(session, now);
-        settling.set(generation, until);
+        const until =
+          this.#revocationDeadlines.get(generation) ?? this.#deadlines.get(session, now);
+        revocationDeadlines.set(generation, until);
         if (now >= until) commands.push({ kind: 'ack', ts, resource, session, generation });
       }
     }
-    this.#settling = settling;
+    this.#revocationDeadlines = revocationDeadlines;
     return commands;
   }
 
-  #forgettable(now: MonotonicMs, ts: WallMs): Command[] {
-    if (!this.#isAllKnown) return [];
+  #planRemovals(now: MonotonicMs, ts: WallMs): Command[] {
+    if (!this.#hasAllClaims) return [];
     const commands: Command[] = [];
-    const at = Math.max(ts, this.#ledger.smTime);
-    for (const [resource, book] of this.#ledger.books) {
-      if (commands.length === FORGOTTEN_PER_TICK_MAX) break;
-      if (this.#claims.claimantsOf(resource) > 0 || !book.isIdleAt(at)) continue;
-      // What the ledger does not know is taken to be at rest.
-      if (book.kind === 'rate' && !this.#fresh.isAtRest(resource, book, now)) continue;
-      this.#spare.delete(resource);
+    const time = Math.max(ts, this.#ledger.time);
+    for (const [resource, account] of this.#ledger.accounts) {
+      if (commands.length === REMOVED_PER_TICK_MAX) break;
+      if (this.#claims.countClaimants(resource) > 0 || !account.isIdle(time)) continue;
+      // A resource that is created again starts with a full bucket, so keep a rate quota until its bucket has refilled.
+      if (account.kind === 'rate' && !this.#freshRates.isRefilled(resource, account, now)) continue;
+      this.#rates.forget(resource);
       commands.push({ kind: 'set-quota', ts, resource, quota: null });
     }
     return commands;
   }
 
-  /** The session of this replica's latest life. */
-  get #own(): SessionId | null {
-    let own: Session | null = null;
+  /** The session of this replica's latest incarnation. */
+  get #ownSession(): SessionId | null {
+    let latest: Session | null = null;
     for (const session of this.#ledger.sessions.values()) {
-      if (session.instance !== this.#leadership.own) continue;
-      if (own === null || session.incarnation > own.incarnation) own = session;
+      if (session.instance !== this.#leadership.ownInstance) continue;
+      if (latest === null || session.incarnation > latest.incarnation) latest = session;
     }
-    return own?.id ?? null;
+    return latest?.id ?? null;
   }
 }

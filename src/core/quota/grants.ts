@@ -1,66 +1,192 @@
-/** What an answer says of one resource to one session. */
+/**
+ * Builds the part of a lease response that describes one resource (a leased counter). A holder is a replica that spends
+ * shares, and a session is one run of a holder.
+ */
 import type { WallMs } from '../time.ts';
-import { isDecidedAtLeader } from './chunk.ts';
 import type { SessionId } from './command.ts';
-import type { CountBook } from './count-book.ts';
-import type { Book } from './ledger.ts';
-import type { Beyond, CountGrant, Grant, RateGrant } from './message.ts';
-import { unitMsOf, windowOf } from './quota.ts';
-import type { RateBook } from './rate-book.ts';
+import type { CountAccount } from './count-account.ts';
+import type { Account } from './ledger.ts';
+import type { CountGrant, Grant, OverflowAction, RateGrant } from './message.ts';
+import { computeWindowStart, getQuotaUnitMs } from './quota.ts';
+import type { RateAccount } from './rate-account.ts';
 import { isRateDecidedAtLeader } from './rate-plan.ts';
-import { outstandingOf } from './share.ts';
+import { computeOutstanding } from './share.ts';
+
+const NO_RATE_SHARE = {
+  kind: 'rate',
+  rate: 0,
+  burst: 0,
+  tokens: 0,
+  beyond: 'request-more',
+} as const;
 
 export interface GrantContext {
   readonly resource: string;
   readonly session: SessionId;
-  /** The later of the ledger's time and the leader's. */
-  readonly at: WallMs;
-  /** Sessions that claim the resource; for a count quota, those that want some now. */
+  /** The later of the ledger's time and the leader's time. */
+  readonly time: WallMs;
+  /** Number of sessions that claim the resource. For a count quota, only those with nonzero demand. */
   readonly claimants: number;
-  /** The leader's own session. */
-  readonly own: SessionId | null;
-  /** Of a rate: less is wanted than there is. */
+  readonly leaderSession: SessionId | null;
+  /** Rate quotas only: total demand is below the limit. */
   readonly hasSpare: boolean;
-  /** Of a rate: this share begins with a full bucket. */
+  /** Rate quotas only: this share starts with a full token bucket. */
   readonly isFresh: boolean;
 }
 
-export function grantOf(book: Book, context: GrantContext): Grant {
-  return book.kind === 'count' ? countGrantOf(book, context) : rateGrantOf(book, context);
+/**
+ * Inputs for sizing a chunk: the hits of a count quota that one holder has at a time. Normally a chunk covers the
+ * demand until the next renewal. Near the limit, a chunk is at most half of the remaining hits per holder. Chunks thus
+ * keep shrinking, and few hits sit unused at one replica while another runs out. When fewer hits than holders remain,
+ * the Raft leader takes them all and decides the other holders' client requests.
+ */
+export interface ChunkRequest {
+  /** Hits in this window that are not yet granted. */
+  readonly remaining: number;
+  /** Number of replicas with demand, including the requester. At least 1. */
+  readonly holders: number;
+  /** Hits needed until the next renewal, including headroom. */
+  readonly wanted: number;
+  /** The smallest chunk (the `chunkMin` option). */
+  readonly min: number;
+  /** Whether the requester is the leader's own holder. */
+  readonly isLeader: boolean;
 }
 
-function countGrantOf(book: CountBook, context: GrantContext): CountGrant {
-  const { resource, session, at } = context;
-  const window = windowOf(book.quota, at);
-  const share = book.shares.get(session);
-  const present = share?.window === window ? share : null;
+export function buildGrant(account: Account, context: GrantContext): Grant {
+  return account.kind === 'count'
+    ? buildCountGrant(account, context)
+    : buildRateGrant(account, context);
+}
+
+function buildCountGrant(account: CountAccount, context: GrantContext): CountGrant {
+  const { resource, session, time } = context;
+  const window = computeWindowStart(account.quota, time);
+  const share = account.shares.get(session);
+  const current = share?.window === window ? share : null;
   return {
     kind: 'count',
     resource,
     window,
-    endsInMs: window + unitMsOf(book.quota) - at,
-    granted: present?.granted ?? 0,
-    used: present?.used ?? 0,
-    returned: present?.returned ?? 0,
-    isRevoked: book.isOvertaken(at),
-    free: book.remainingAt(at),
-    beyond: beyondCount(book, window, context),
+    endsInMs: window + getQuotaUnitMs(account.quota) - time,
+    granted: current?.granted ?? 0,
+    used: current?.used ?? 0,
+    returned: current?.returned ?? 0,
+    isRevoked: account.isOvercommitted(time),
+    free: account.getRemaining(time),
+    beyond: chooseActionBeyondShare(account, window, context),
   };
 }
 
-function beyondCount(book: CountBook, window: WallMs, context: GrantContext): Beyond {
-  const { session, own, at, claimants } = context;
-  const remaining = book.remainingAt(at);
-  const ownShare = own === null || own === session ? undefined : book.shares.get(own);
-  const isLeaderOut = ownShare?.window !== window || outstandingOf(ownShare) === 0;
-  if (remaining === 0) return isLeaderOut ? 'over' : 'leader';
-  return own !== session && isDecidedAtLeader(remaining, claimants) ? 'leader' : 'ask';
+function chooseActionBeyondShare(
+  account: CountAccount,
+  window: WallMs,
+  context: GrantContext,
+): OverflowAction {
+  const { session, leaderSession, time, claimants } = context;
+  const remaining = account.getRemaining(time);
+  const leaderShare =
+    leaderSession === null || leaderSession === session
+      ? undefined
+      : account.shares.get(leaderSession);
+  const isLeaderExhausted = leaderShare?.window !== window || computeOutstanding(leaderShare) === 0;
+  if (remaining === 0) return isLeaderExhausted ? 'over' : 'leader';
+  return leaderSession !== session && isDecidedAtLeader(remaining, claimants)
+    ? 'leader'
+    : 'request-more';
 }
 
-function rateGrantOf(book: RateBook, context: GrantContext): RateGrant {
-  const { resource, session, claimants, own, hasSpare, isFresh } = context;
-  const { rate, burst } = book.shares.get(session)?.target ?? { rate: 0, burst: 0 };
-  const isAtLeader = own !== session && (hasSpare || isRateDecidedAtLeader(book, claimants));
+function buildRateGrant(account: RateAccount, context: GrantContext): RateGrant {
+  const { resource, session, claimants, leaderSession, hasSpare, isFresh } = context;
+  const { rate, burst } = account.shares.get(session)?.target ?? { rate: 0, burst: 0 };
+  const doesLeaderDecide =
+    leaderSession !== session && (hasSpare || isRateDecidedAtLeader(account.quota, claimants));
   const tokens = isFresh ? burst : 0;
-  return { kind: 'rate', resource, rate, burst, tokens, beyond: isAtLeader ? 'leader' : 'ask' };
+  return {
+    kind: 'rate',
+    resource,
+    rate,
+    burst,
+    tokens,
+    beyond: doesLeaderDecide ? 'leader' : 'request-more',
+  };
+}
+
+/** Returns an integer from 0 to `remaining`. */
+export function computeChunk({ remaining, holders, wanted, min, isLeader }: ChunkRequest): number {
+  if (remaining < holders) return isLeader ? remaining : 0;
+  const max = Math.floor(remaining / (2 * holders));
+  return Math.min(remaining, Math.max(min, Math.min(Math.ceil(wanted), max)));
+}
+
+/** Whether too few hits remain to give each holder one. */
+export function isDecidedAtLeader(remaining: number, holders: number): boolean {
+  return remaining < holders;
+}
+
+interface SentGrant {
+  readonly grant: Grant;
+  /** The first response that carried the grant. */
+  readonly serial: number;
+}
+
+/**
+ * The grants that the leader has sent to one session. A changed grant is repeated in every response until a request
+ * shows that the holder has accepted one of them. A partial response thus never extends a lease without every lowered
+ * share.
+ */
+export class SentGrants {
+  readonly #sent = new Map<string, SentGrant>();
+  #serial = 0;
+
+  /** The serial number of the latest response. */
+  get serial(): number {
+    return this.#serial;
+  }
+
+  /** Starts a new response. Returns those of the session's `grants` that are `wanted` or changed after response `base`. */
+  selectChanges(
+    grants: ReadonlyMap<string, Grant>,
+    wanted: ReadonlySet<string>,
+    base: number,
+  ): Grant[] {
+    const serial = ++this.#serial;
+    const changes: Grant[] = [];
+    for (const [resource, grant] of grants) {
+      const sent = this.#sent.get(resource);
+      const isChanged = sent === undefined || !isEquivalent(sent.grant, grant);
+      if (isChanged) this.#sent.set(resource, { grant, serial });
+      if (isChanged || sent.serial > base || wanted.has(resource)) changes.push(grant);
+    }
+    if (this.#sent.size === grants.size) return changes;
+    for (const [resource, sent] of this.#sent) {
+      if (grants.has(resource)) continue;
+      // Omitting a rate share does not remove it, so an empty share takes its place until the holder has seen that.
+      const grant: RateGrant = { ...NO_RATE_SHARE, resource };
+      const isSent = isEquivalent(sent.grant, grant);
+      if (sent.grant.kind === 'count' || (isSent && sent.serial <= base))
+        this.#sent.delete(resource);
+      else {
+        if (!isSent) this.#sent.set(resource, { grant, serial });
+        changes.push(grant);
+      }
+    }
+    return changes;
+  }
+}
+
+/** Whether a holder that has applied `sent` would gain nothing from `next`. */
+function isEquivalent(sent: Grant, next: Grant): boolean {
+  if (sent.beyond !== next.beyond) return false;
+  if (sent.kind === 'rate')
+    return next.kind === 'rate' && sent.rate === next.rate && sent.burst === next.burst;
+  return (
+    next.kind === 'count' &&
+    sent.window === next.window &&
+    sent.granted === next.granted &&
+    sent.free === next.free &&
+    sent.isRevoked === next.isRevoked &&
+    // The holder's margin for clock drift is proportional to `endsInMs`, so it must shrink as the window ends.
+    next.endsInMs * 2 > sent.endsInMs
+  );
 }

@@ -1,18 +1,20 @@
 /**
- * A holder's share of a count quota: what was granted of the present window, what of it is spent and
- * what given back, as sums, so that a grant that is heard twice is no more than once. It ends with its
- * window: by the holder's clock a little early, never late.
+ * This replica's share of a count quota (hits per fixed window), as granted in the Raft leader's lease responses. It
+ * tracks cumulative totals for the current window, so receiving a grant twice has no effect. The share expires slightly
+ * before its window ends, never after.
  */
 import type { DurationMs, MonotonicMs, WallMs } from '../time.ts';
 import type { ReportItem } from './command.ts';
-import type { Beyond, CountGrant } from './message.ts';
+import type { CountGrant, OverflowAction } from './message.ts';
 import { SpendResult } from './spend-result.ts';
 
-/** Below this part of what it had after the last answer, a share runs low. */
+/** A share is running low below this fraction of the hits that it had after the last lease response. */
 const LOW_RATIO = 0.25;
 
-/** Hits of a window, as far as a holder without an answer knows. */
-export interface CountOutlook {
+/**
+ * A window's remaining hits according to the last lease response: `own` in this share, `free` granted to no replica.
+ */
+export interface CountAvailability {
   readonly own: number;
   readonly free: number;
 }
@@ -24,55 +26,58 @@ export class HeldCount {
   #windowEndsAt: MonotonicMs = -Infinity;
   #granted = 0;
   #spent = 0;
-  #givenBack = 0;
-  /** Parts of the two above that are in reports already. */
-  #spentTold = 0;
-  #givenBackTold = 0;
+  #returned = 0;
+  /** The parts of `#spent` and `#returned` that were already reported. */
+  #reportedSpent = 0;
+  #reportedReturned = 0;
   #isRevoked = false;
-  #beyond: Beyond = 'ask';
+  #whenInsufficient: OverflowAction = 'request-more';
   #free = 0;
   #isOutdated = false;
-  #lowMark = 0;
+  #lowWatermark = 0;
 
   /**
-   * In place of the share of a session that is lost: it has nothing, and knows what that one had heard of the
-   * window, for that is as true as before.
+   * Creates an empty replacement for a share that was lost with its lease session. It keeps what the leader reported
+   * about the window, which is still true.
    */
-  static after(lost: HeldCount): HeldCount {
+  static replaceLost(lost: HeldCount): HeldCount {
     const share = new HeldCount();
     share.#endsAt = lost.#endsAt;
     share.#windowEndsAt = lost.#windowEndsAt;
     share.#free = lost.#free;
-    share.#beyond = lost.#beyond === 'over' ? 'over' : 'ask';
+    share.#whenInsufficient = lost.#whenInsufficient === 'over' ? 'over' : 'request-more';
     return share;
   }
 
-  /** Hits that may be spent now, if the lease holds and the window lasts. */
+  /** Hits that can be spent while the lease and the window last. */
   get left(): number {
-    return this.#granted - this.#spent - this.#givenBack;
+    return this.#granted - this.#spent - this.#returned;
   }
 
-  /** Of `left`, what the ledger can take back: it believes to be spent what a report said once. */
+  /**
+   * The part of `left` that can be returned to the ledger. The ledger treats reported hits as spent even after a
+   * refund.
+   */
   get returnable(): number {
-    return this.#granted - Math.max(this.#spent, this.#spentTold) - this.#givenBack;
+    return this.#granted - Math.max(this.#spent, this.#reportedSpent) - this.#returned;
   }
 
-  /** Hits of the window that nobody held when the last answer was made. */
+  /** The window's hits that were granted to no replica, as of the last lease response. */
   get free(): number {
     return this.#free;
   }
 
-  /** Until then it may be spent, by however wrong a clock: before the window ends. */
+  /** The share can be spent until this time, which precedes the window's end despite clock drift. */
   get endsAt(): MonotonicMs {
     return this.#endsAt;
   }
 
-  /** Until then what the leader has said of the window is true. */
+  /** The window's expected end. The leader's last response describes the window until this time. */
   get windowEndsAt(): MonotonicMs {
     return this.#windowEndsAt;
   }
 
-  /** -1 before the first grant. */
+  /** The window's start, or -1 before the first grant. */
   get window(): WallMs {
     return this.#window;
   }
@@ -81,101 +86,100 @@ export class HeldCount {
     return this.#isRevoked;
   }
 
-  /** The leader has said that nothing is left of the window: so it is until the window ends, or it says otherwise. */
+  /** Whether the leader's last response said that the current window is exhausted. */
   isKnownOver(now: MonotonicMs): boolean {
-    return this.#beyond === 'over' && now < this.#windowEndsAt;
+    return this.#whenInsufficient === 'over' && now < this.#windowEndsAt;
   }
 
-  /** The limit is another: what was said of the former one says nothing of it. */
-  forget(): void {
-    this.#beyond = 'ask';
+  /** Marks the leader's last response as outdated. Call it when the limit changes. */
+  invalidate(): void {
+    this.#whenInsufficient = 'request-more';
     this.#isOutdated = true;
   }
 
   /**
-   * What the leader said last of hits that this replica cannot spend by a lease now: `own` ones are of its share, which
-   * nobody else is given before the window ends, and `free` ones were nobody's. Null when it said nothing of this
-   * window, or of another limit.
+   * Returns null if the leader has reported nothing about the current window and limit. The `own` hits are granted to
+   * no other replica in this window, even if the lease expires.
    */
-  outlook(now: MonotonicMs): CountOutlook | null {
+  getAvailability(now: MonotonicMs): CountAvailability | null {
     if (now >= this.#windowEndsAt || this.#isOutdated) return null;
     return { own: this.#isRevoked ? 0 : Math.max(0, this.left), free: this.#free };
   }
 
-  /** It pays to ask before the next refresh. */
+  /** Whether to request more before the next renewal. */
   isRunningLow(now: MonotonicMs): boolean {
-    if (this.#beyond !== 'ask') return now >= this.#endsAt;
-    return this.left <= this.#lowMark || now >= this.#endsAt;
+    if (this.#whenInsufficient !== 'request-more') return now >= this.#endsAt;
+    return this.left <= this.#lowWatermark || now >= this.#endsAt;
   }
 
   spend(hits: number, now: MonotonicMs): SpendResult {
-    if (now >= this.#endsAt) return SpendResult.SHORT;
+    if (now >= this.#endsAt) return SpendResult.INSUFFICIENT;
     if (hits <= this.left && !this.#isRevoked) {
       this.#spent += hits;
-      return SpendResult.ADMITTED;
+      return SpendResult.SPENT;
     }
-    if (this.#beyond === 'over') return SpendResult.OVER;
-    return this.#beyond === 'leader' ? SpendResult.AT_LEADER : SpendResult.SHORT;
+    if (this.#whenInsufficient === 'over') return SpendResult.OVER;
+    return this.#whenInsufficient === 'leader' ? SpendResult.AT_LEADER : SpendResult.INSUFFICIENT;
   }
 
   /**
-   * Takes hits back that were spent of this window, which may be spent again; no more than were. Gives how
-   * many. The ledger is told of it by nothing but a smaller use: what a report said stays said.
+   * Refunds hits spent in this window and returns how many. The ledger sees a refund only as lower usage in later
+   * reports.
    */
-  unspend(hits: number, now: MonotonicMs): number {
+  refund(hits: number, now: MonotonicMs): number {
     if (now >= this.#endsAt) return 0;
-    const back = Math.min(hits, this.#spent);
-    this.#spent -= back;
-    return back;
+    const refunded = Math.min(hits, this.#spent);
+    this.#spent -= refunded;
+    return refunded;
   }
 
-  /** Spends as many of `hits` as there are; gives how many. */
-  pay(hits: number, now: MonotonicMs): number {
+  /** Spends up to `hits` and returns how many were spent. */
+  spendUpTo(hits: number, now: MonotonicMs): number {
     if (now >= this.#endsAt || this.#isRevoked) return 0;
     const paid = Math.min(hits, Math.max(0, this.left));
     this.#spent += paid;
     return paid;
   }
 
-  /** What the ledger says now. `usableMs`: how much of the rest of the window the holder may use, from `sentAt`. */
-  adopt(grant: CountGrant, sentAt: MonotonicMs, usableMs: DurationMs): void {
+  /** Applies a grant. The share is usable for `usableMs` from `sentAt`. */
+  applyGrant(grant: CountGrant, sentAt: MonotonicMs, usableMs: DurationMs): void {
     if (grant.window < this.#window) return;
-    if (grant.window > this.#window) this.#begin(grant);
+    if (grant.window > this.#window) this.#startWindow(grant);
     this.#granted = grant.granted;
     this.#endsAt = sentAt + usableMs;
     this.#windowEndsAt = sentAt + grant.endsInMs;
     this.#isRevoked = grant.isRevoked;
-    this.#beyond = grant.beyond;
+    this.#whenInsufficient = grant.beyond;
     this.#isOutdated = false;
     this.#free = grant.free;
-    this.#lowMark = Math.floor(this.left * LOW_RATIO);
+    this.#lowWatermark = Math.floor(this.left * LOW_RATIO);
   }
 
-  /** Gives up what is left beyond `keep`: from now on it cannot be spent. */
-  giveBack(keep: number): void {
-    this.#givenBack += Math.max(0, Math.min(this.left - keep, this.returnable));
+  /** Releases the unspent hits beyond `keep`. They can no longer be spent. */
+  release(keep: number): void {
+    this.#returned += Math.max(0, Math.min(this.left - keep, this.returnable));
   }
 
-  /** What no report has said yet; null when nothing. Once taken, it must be reported. */
-  takeUntold(resource: string): ReportItem | null {
-    const used = Math.max(0, this.#spent - this.#spentTold);
-    const returned = this.#givenBack - this.#givenBackTold;
+  /** Returns the usage not yet reported, or null. The caller must report it. */
+  takeUnreported(resource: string): ReportItem | null {
+    const used = Math.max(0, this.#spent - this.#reportedSpent);
+    const returned = this.#returned - this.#reportedReturned;
     if (used === 0 && returned === 0) return null;
-    this.#spentTold += used;
-    this.#givenBackTold = this.#givenBack;
+    this.#reportedSpent += used;
+    this.#reportedReturned = this.#returned;
     return { resource, window: this.#window, used, returned };
   }
 
-  get hasUntold(): boolean {
-    return this.#spent > this.#spentTold || this.#givenBack !== this.#givenBackTold;
+  get hasUnreported(): boolean {
+    return this.#spent > this.#reportedSpent || this.#returned !== this.#reportedReturned;
   }
 
-  /** A share that this object remembers nothing of: then the ledger's sums are all that was spent. */
-  #begin({ window, used, returned }: CountGrant): void {
+  /** Starts a window with no local history, so the ledger's totals are the complete usage. */
+  #startWindow({ window, used, returned }: CountGrant): void {
     this.#window = window;
     this.#spent = used;
-    this.#spentTold = used;
-    this.#givenBack = returned;
-    this.#givenBackTold = returned;
+    this.#reportedSpent = used;
+    this.#returned = returned;
+    this.#reportedReturned = returned;
   }
 }

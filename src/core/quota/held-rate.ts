@@ -1,38 +1,40 @@
 /**
- * A holder's share of a rate quota: a token bucket on the monotonic clock. While that is slewed, the rate is as much
- * too high or too low: to allow for it always would cost a tenth of each rate.
+ * This replica's share of a rate quota: a token bucket on the monotonic clock. While a time daemon speeds up or slows
+ * down that clock, the rate is off by the same factor. This error is accepted, because a safety margin would cost 10%
+ * of every rate quota.
  */
 import type { DurationMs, MonotonicMs } from '../time.ts';
-import type { Beyond, RateGrant } from './message.ts';
+import type { OverflowAction, RateGrant } from './message.ts';
 import type { RateQuota } from './quota.ts';
-import { unitMsOf } from './quota.ts';
+import { getQuotaUnitMs } from './quota.ts';
+import { RateBucket, type RateShareSize } from './rate-bucket.ts';
 import { SpendResult } from './spend-result.ts';
-import { RateBucket, type RateShareSize } from './token-bucket.ts';
 
-/** By then the smallest rate per second has earned a hit. */
-const YOUNG_MS: DurationMs = 1000;
-const NOTHING: RateShareSize = { rate: 0, burst: 0 };
+/** Long enough for the smallest per-second rate to earn one token. */
+const INITIAL_FILL_MS: DurationMs = 1000;
+const EMPTY_SIZE: RateShareSize = { rate: 0, burst: 0 };
 
 export class HeldRate {
   readonly kind = 'rate';
   readonly #startedAt: MonotonicMs;
   readonly #unitMs: DurationMs;
   readonly #bucket: RateBucket;
-  #beyond: Beyond = 'ask';
-  #isShort = false;
+  #whenInsufficient: OverflowAction = 'request-more';
+  #isDepleted = false;
   /**
-   * Until then nothing was spent of it since it began, and it began empty: that it is empty does not say that anybody
-   * used the rate.
+   * Until this time or the first spend, an empty bucket means that the share is new, not that the limit was reached.
    */
-  #youngUntil = -Infinity;
-  /** Hits spent in the unit of time that ends then, by its own clock: what may be taken back. */
+  #fillingUntil = -Infinity;
+  /**
+   * Hits spent in the current unit of time (such as a second), which ends at `#unitEnd`. Only these can be refunded.
+   */
   #spent = 0;
   #unitEnd = 0;
 
   constructor(quota: RateQuota, now: MonotonicMs) {
     this.#startedAt = now;
-    this.#unitMs = unitMsOf(quota);
-    this.#bucket = new RateBucket(this.#unitMs, NOTHING, 0);
+    this.#unitMs = getQuotaUnitMs(quota);
+    this.#bucket = new RateBucket(this.#unitMs, EMPTY_SIZE, 0);
   }
 
   get size(): RateShareSize {
@@ -43,89 +45,91 @@ export class HeldRate {
     return this.#bucket.burst;
   }
 
-  /** It has no share, and is to ask for one. */
-  get isAwaited(): boolean {
-    return this.#bucket.rate === 0 && this.#beyond === 'ask';
+  /** Whether this replica has no share yet and expects one from the Raft leader. */
+  get isPending(): boolean {
+    return this.#bucket.rate === 0 && this.#whenInsufficient === 'request-more';
   }
 
-  /** Tokens at its last use. */
+  /** Tokens as of the last use. */
   get left(): number {
     return this.#bucket.tokens;
   }
 
-  /** Tokens now. */
-  leftAt(now: MonotonicMs): number {
-    this.#bucket.take(0, this.#clock(now));
+  getTokens(now: MonotonicMs): number {
+    this.#bucket.take(0, this.#toElapsedMs(now));
     return this.left;
   }
 
-  /** It had too little since the last answer. */
+  /** Whether the share ran out since the last lease response and could be increased. */
   isRunningLow(): boolean {
-    return this.#isShort && (this.#beyond === 'ask' || this.#bucket.rate > 0);
+    return this.#isDepleted && (this.#whenInsufficient === 'request-more' || this.#bucket.rate > 0);
   }
 
   spend(hits: number, now: MonotonicMs): SpendResult {
-    const at = this.#clock(now);
-    if (this.#bucket.take(hits, at)) {
-      this.#note(hits, at);
-      this.#youngUntil = -Infinity;
-      return SpendResult.ADMITTED;
+    const elapsedMs = this.#toElapsedMs(now);
+    if (this.#bucket.take(hits, elapsedMs)) {
+      this.#recordSpent(hits, elapsedMs);
+      this.#fillingUntil = -Infinity;
+      return SpendResult.SPENT;
     }
-    this.#isShort = true;
-    if (this.#beyond === 'leader') return SpendResult.AT_LEADER;
-    return this.#bucket.rate > 0 && at >= this.#youngUntil ? SpendResult.OVER : SpendResult.SHORT;
+    this.#isDepleted = true;
+    if (this.#whenInsufficient === 'leader') return SpendResult.AT_LEADER;
+    return this.#bucket.rate > 0 && elapsedMs >= this.#fillingUntil
+      ? SpendResult.OVER
+      : SpendResult.INSUFFICIENT;
   }
 
-  /** Hits spent in the present unit of time. */
-  spentNow(now: MonotonicMs): number {
-    this.#note(0, this.#clock(now));
+  /** Returns the hits spent in the current unit of time. */
+  getSpent(now: MonotonicMs): number {
+    this.#recordSpent(0, this.#toElapsedMs(now));
     return this.#spent;
   }
 
-  /** Takes hits back that were spent in the present unit of time; no more than were. Gives how many. */
-  unspend(hits: number, now: MonotonicMs): number {
-    const at = this.#clock(now);
-    this.#note(0, at);
-    const back = Math.min(hits, this.#spent);
-    this.#spent -= back;
-    this.#bucket.give(back, at);
-    return back;
+  /** Refunds hits spent in the current unit of time and returns how many. */
+  refund(hits: number, now: MonotonicMs): number {
+    const elapsedMs = this.#toElapsedMs(now);
+    this.#recordSpent(0, elapsedMs);
+    const refunded = Math.min(hits, this.#spent);
+    this.#spent -= refunded;
+    this.#bucket.add(refunded, elapsedMs);
+    return refunded;
   }
 
-  /** null: it has no share. Gives whether anything is lower than before. */
-  adopt(grant: RateGrant | null, now: MonotonicMs): boolean {
-    const before = this.size;
-    const { rate, burst } = grant ?? NOTHING;
-    this.#bucket.resize({ rate, burst }, this.#clock(now));
-    if (before.rate === 0 && rate > 0) this.#youngUntil = this.#clock(now) + YOUNG_MS;
-    if (grant !== null && grant.tokens > 0) this.#bucket.give(grant.tokens, this.#clock(now));
-    this.#beyond = grant?.beyond ?? 'ask';
-    this.#isShort = false;
-    return rate < before.rate || burst < before.burst;
+  /** Applies a grant, or null for no share. Returns true if the rate or burst decreased. */
+  applyGrant(grant: RateGrant | null, now: MonotonicMs): boolean {
+    const previous = this.size;
+    const { rate, burst } = grant ?? EMPTY_SIZE;
+    this.#bucket.resize({ rate, burst }, this.#toElapsedMs(now));
+    if (previous.rate === 0 && rate > 0)
+      this.#fillingUntil = this.#toElapsedMs(now) + INITIAL_FILL_MS;
+    if (grant !== null && grant.tokens > 0) this.#bucket.add(grant.tokens, this.#toElapsedMs(now));
+    this.#whenInsufficient = grant?.beyond ?? 'request-more';
+    this.#isDepleted = false;
+    return rate < previous.rate || burst < previous.burst;
   }
 
-  /** While the lease did not hold, nothing was earned. */
+  /** Empties the bucket, because no tokens accrue without a valid lease. */
   restart(now: MonotonicMs): void {
-    this.#bucket.empty(this.#clock(now));
+    this.#bucket.clear(this.#toElapsedMs(now));
     this.#spent = 0;
-    this.#youngUntil = this.#clock(now) + YOUNG_MS;
+    this.#fillingUntil = this.#toElapsedMs(now) + INITIAL_FILL_MS;
   }
 
-  /** Milliseconds until it can hold `hits`; Infinity when it never will. */
-  msUntil(hits: number): number {
-    return this.#bucket.msUntil(hits);
+  /** Returns the time until the bucket has `hits` tokens, or Infinity if it never will. */
+  computeWaitMs(hits: number): number {
+    return this.#bucket.computeWaitMs(hits);
   }
 
-  #note(hits: number, at: number): void {
-    if (at >= this.#unitEnd) {
+  #recordSpent(hits: number, elapsedMs: number): void {
+    if (elapsedMs >= this.#unitEnd) {
       this.#spent = 0;
-      this.#unitEnd = at - (at % this.#unitMs) + this.#unitMs;
+      this.#unitEnd = elapsedMs - (elapsedMs % this.#unitMs) + this.#unitMs;
     }
     this.#spent += hits;
   }
 
-  /** From one start, and rounded once: no steps to lose or gain by. */
-  #clock(now: MonotonicMs): number {
+  /** Measures from a fixed start and rounds once, so that rounding errors do not accumulate. */
+  #toElapsedMs(now: MonotonicMs): number {
     return Math.floor(now - this.#startedAt);
   }
 }

@@ -1,70 +1,60 @@
 /**
- * The replica's side: one per process. It spends its shares alone, in memory, while its lease holds; asks
- * the leader in time; reports what it spent. Cut off from the leader it goes on until its deadline, and
- * then says LAPSED for everything: what is answered then is the failure mode's affair.
+ * The replica's lease logic, one instance per process. The holder spends shares of *resources* (leased counters) in
+ * memory while its lease is valid, renews the lease with the Raft leader, and reports usage. The quota ledger knows the
+ * holder as a *session*. Without a leader, the holder spends until the lease expires, then returns EXPIRED so that the
+ * failure mode decides.
  *
- * What makes it safe:
- * - The deadline is reckoned from the sending of the request that an answer belongs to, and is looked at
- *   at each use, with both clocks (LeaseClock).
- * - Answers are taken in the order of the ledger's (term, generation) only; the version that was seen
- *   goes with each request, and is the acknowledgement of all that was lowered up to it.
- * - What is given back cannot be spent from the moment when the report is made, sent or not.
+ * Safety rules:
+ * - The lease is measured from when the lease request was sent, and is checked against the monotonic and wall clocks on
+ *   every use (LeaseClock).
+ * - Responses are accepted only in order of their ledger version. Each lease request carries the last version seen,
+ *   which acknowledges all revocations (lowered shares) up to that version.
+ * - Hits returned to the ledger become unspendable when the usage report is built, even if it is never sent.
  *
- * A ledger that was replaced by an older one gives lower versions for ever. When no lease of before can be left, the
- * holder begins anew with what there is.
+ * If the ledger is restored to an older state, all responses carry outdated versions. Once every earlier lease has
+ * expired, the holder starts a new session with that ledger.
  */
-import type { MonotonicMs, WallMs } from '../time.ts';
-import { isName, SHARES_PER_SESSION_MAX } from './bounds.ts';
+import type { DurationMs, MonotonicMs, WallMs } from '../time.ts';
 import type { SessionId } from './command.ts';
-import { Demand } from './demand.ts';
-import { HeldCount } from './held-count.ts';
-import { HeldRate } from './held-rate.ts';
+import type { HeldCount } from './held-count.ts';
+import type { HeldRate } from './held-rate.ts';
 import { LeaseClock, type Moment } from './lease-clock.ts';
 import {
   type CountGrant,
-  type Grant,
+  type GrantedLease,
   isLowerVersion,
-  type LeaseAnswer,
-  type LeaseRefusal,
+  type LeaseRejection,
   type LeaseRequest,
   type LedgerVersion,
-  type Want,
 } from './message.ts';
-import { assertQuotaOptions, type QuotaOptions, usableMsOf, waitMsFor } from './options.ts';
+import { assertQuotaOptions, type QuotaOptions, toGrantorWaitMs, toUsableMs } from './options.ts';
 import { isSameQuota, type Quota } from './quota.ts';
 import { ReportQueue } from './report-queue.ts';
 import { SpendResult } from './spend-result.ts';
+import {
+  type HeldResource,
+  type ReviewScope,
+  type TrackedResource,
+  TrackedResources,
+} from './tracked-resources.ts';
 
-/** Requests whose answers are still taken: more than go unanswered within a refresh. */
-const UNANSWERED_MAX = 8;
-/** A resource that nobody asked for in this long is not tracked any more. */
-const IDLE_MS = 60_000;
-/** The leader's own requests are so far apart at least while others wait for it: they take a commit and no call. */
-const NEEDED_MS = 5;
+export type { HeldResource };
 
-/** A resource that a holder tracks, as others may look at it. */
-export interface HeldResource {
-  readonly quota: Quota;
-  /** What it has of it; to be spent while the lease holds, which `spendOn` looks at. */
-  readonly share: HeldCount | HeldRate;
-}
+/** Number of pending lease requests whose responses are accepted. It exceeds the retries in one renewal interval. */
+const PENDING_REQUESTS_MAX = 8;
+/**
+ * Minimum interval between lease requests while client requests depend on the response: on the leader, which needs no
+ * network call, and for a resource's first grant.
+ */
+const BLOCKING_REQUEST_INTERVAL_MS = 5;
 
-interface Tracked extends HeldResource {
-  quota: Quota;
-  readonly demand: Demand;
-  share: HeldCount | HeldRate;
-  /** Per second, as the last request said. */
-  wanted: number;
-  /** The most hits that were asked for at once in vain since then, for all that is known. */
-  need: number;
-}
-
-interface Sent extends Moment {
+interface SentRequest extends Moment {
   readonly session: SessionId;
+  readonly isPartial: boolean;
 }
 
-/** What became of an answer. `stale` ones were overtaken, repeated, or of another life. */
-export type ReceivedAnswer = 'taken' | 'stale' | 'session-lost' | 'refused';
+/** How a response was handled. A `stale` response is out of order, a duplicate, or for another session. */
+export type ResponseOutcome = 'accepted' | 'stale' | 'session-lost' | 'refused';
 
 export class Holder {
   readonly #options: QuotaOptions;
@@ -72,28 +62,43 @@ export class Holder {
   #incarnation: number;
   readonly #lease: LeaseClock;
   readonly #reports = new ReportQueue();
-  readonly #tracked = new Map<string, Tracked>();
-  readonly #sent = new Map<number, Sent>();
-  /** Its requests go to the leader in this very process, who decides for all others by its share. */
-  isAtLeader = false;
+  readonly #resources: TrackedResources;
+  readonly #tracked: ReadonlyMap<string, TrackedResource>;
+  readonly #pendingRequests = new Map<number, SentRequest>();
+  /** Whether this process is the Raft leader. The leader spends this holder's shares on behalf of other replicas. */
+  isOnLeader = false;
   #session: SessionId = 0;
   #seen: LedgerVersion = { term: 0, generation: 0 };
+  /** The serial number of the last accepted response, or 0 if the next lease request must be full. */
+  #base = 0;
   #lastId = 0;
+  /** The interval between lease requests that the leader last asked for. */
+  #pollMs: DurationMs = Infinity;
+  /** When a lease request last examined all resources, and all rate quotas. */
+  #renewedAt: MonotonicMs = -Infinity;
+  #polledAt: MonotonicMs = 0;
   #sentAt: MonotonicMs = -Infinity;
-  #takenAt: MonotonicMs = -Infinity;
+  #acceptedAt: MonotonicMs = -Infinity;
   #isUrgent = false;
-  /** Somebody waits for hits that there were too few of since the last request. */
-  #isNeeded = false;
+  /** Whether a client request has been waiting for hits since the last lease request. */
+  #hasWaiters = false;
+  /** Whether a resource has begun to await its grant since the last lease request. */
+  #hasNewDemand = false;
   #isLeaving = false;
   #hasLeft = false;
 
-  /** `incarnation` must grow with each start of the process, by more than 1. Throws a RangeError for bad options. */
+  /**
+   * `incarnation` identifies this run of the replica. It must increase by more than 1 with each process start, because
+   * `#handleStale` also increments it. Throws a RangeError for invalid options.
+   */
   constructor(options: QuotaOptions, instance: string, incarnation: number) {
     assertQuotaOptions(options);
     this.#options = options;
     this.#instance = instance;
     this.#incarnation = incarnation;
     this.#lease = new LeaseClock(options);
+    this.#resources = new TrackedResources(options, this.#reports);
+    this.#tracked = this.#resources.byName;
   }
 
   get session(): SessionId {
@@ -104,7 +109,7 @@ export class Holder {
     return this.#seen;
   }
 
-  /** By the monotonic clock; −Infinity when there is no lease. */
+  /** The lease's expiry, or -Infinity without a lease. */
   get leasedUntil(): MonotonicMs {
     return this.#lease.until;
   }
@@ -114,94 +119,109 @@ export class Holder {
   }
 
   /**
-   * Begins to want shares of a resource, or notes that its limit has changed. False when there are too
-   * many, or the name is none for the ledger; then it is not leased.
+   * Starts requesting shares of a resource, or updates its quota. Returns false if too many resources are tracked or
+   * the name is invalid. The leader *borrows* a resource to decide for another replica. Its own resources have priority.
    */
-  track(resource: string, quota: Quota, now: MonotonicMs): boolean {
+  track(resource: string, quota: Quota, now: MonotonicMs, isBorrowed = false): boolean {
     const tracked = this.#tracked.get(resource);
-    if (tracked !== undefined) {
-      if (!isSameQuota(tracked.quota, quota)) {
-        this.#isUrgent = true;
-        if (tracked.share.kind === 'count') tracked.share.forget();
-      }
-      tracked.quota = quota;
-    } else if (this.#tracked.size >= SHARES_PER_SESSION_MAX || !isName(resource)) return false;
-    else {
-      const demand = new Demand(this.#options.demandMs, now);
-      const share = this.#newShare(quota, now);
-      this.#tracked.set(resource, { quota, demand, share, wanted: 0, need: 0 });
+    if (tracked === undefined) return this.#resources.add(resource, quota, now, isBorrowed);
+    if (!isSameQuota(tracked.quota, quota)) {
+      this.#requestEarly(tracked);
+      if (tracked.share.kind === 'count') tracked.share.invalidate();
     }
+    tracked.quota = quota;
     return true;
   }
 
-  /** Asks for `hits` (whole, from 0), all or none. */
-  spend(resource: string, hits: number, now: MonotonicMs, wall: WallMs): SpendResult {
-    const held = this.#tracked.get(resource);
-    return held === undefined ? SpendResult.UNKNOWN : this.spendOn(held, hits, now, wall);
+  /** Whether a lease request for the resource's first hits is imminent or in flight. */
+  isAwaitingGrant(resource: string): boolean {
+    return this.#tracked.get(resource)?.isAwaitingGrant === true;
   }
 
-  /** What is tracked under that name: to be looked up once, and not kept. */
+  /** Spends all of `hits` (a non-negative integer) or none. */
+  spend(resource: string, hits: number, now: MonotonicMs, wall: WallMs): SpendResult {
+    const held = this.#tracked.get(resource);
+    return held === undefined ? SpendResult.UNKNOWN : this.spendHeld(held, hits, now, wall);
+  }
+
+  /** Do not retain the result, because idle resources are dropped. */
   find(resource: string): HeldResource | undefined {
     return this.#tracked.get(resource);
   }
 
-  /** As `spend`, of what `find` gave. */
-  spendOn(held: HeldResource, hits: number, now: MonotonicMs, wall: WallMs): SpendResult {
-    (held as Tracked).demand.record(hits, now);
-    return this.retryOn(held, hits, now, wall);
+  /** Like `spend`, for a resource returned by `find`. */
+  spendHeld(held: HeldResource, hits: number, now: MonotonicMs, wall: WallMs): SpendResult {
+    (held as TrackedResource).demand.record(hits, now);
+    return this.retrySpendHeld(held, hits, now, wall);
   }
 
-  /** Once more, for somebody who waits: it is wanted no more often by that. */
-  retryOn(held: HeldResource, hits: number, now: MonotonicMs, wall: WallMs): SpendResult {
-    const tracked = held as Tracked;
-    if (this.#isLeaving || !this.#lease.holds(now, wall)) {
-      this.#note(tracked, hits);
-      // A step of a clock ended it: the leader knows nothing of that.
+  /** Like `spendHeld`, but does not count the hits as demand again. */
+  retrySpendHeld(held: HeldResource, hits: number, now: MonotonicMs, wall: WallMs): SpendResult {
+    const tracked = held as TrackedResource;
+    if (this.#isLeaving || !this.#lease.isValid(now, wall)) {
+      this.#recordNeed(tracked, hits);
+      // A clock step ended the lease without the leader's knowledge, so renew immediately.
       this.#isUrgent ||= this.#session !== 0 && this.#lease.until === -Infinity;
-      return SpendResult.LAPSED;
+      return SpendResult.EXPIRED;
     }
     const result = tracked.share.spend(hits, now);
-    if (result === SpendResult.SHORT) {
-      this.#note(tracked, hits);
+    if (result === SpendResult.INSUFFICIENT) {
+      this.#recordNeed(tracked, hits);
       this.#isUrgent = true;
-    } else if (!this.#isUrgent && tracked.share.isRunningLow(now)) {
-      this.#isUrgent = this.#doesPay(tracked, now);
+      if (!tracked.isAwaitingGrant && (tracked.want?.perSecond ?? 0) === 0) {
+        tracked.isAwaitingGrant = true;
+        this.#hasNewDemand = true;
+      }
+    } else if (!(tracked.isDue && this.#isUrgent) && tracked.share.isRunningLow(now)) {
+      if (this.#isWorthRequesting(tracked, now)) this.#requestEarly(tracked);
     }
     return result;
   }
 
-  /** Its share as it may be spent now; null when there is none or the lease is over. */
-  shareOf(resource: string, now: MonotonicMs, wall: WallMs): HeldCount | HeldRate | null {
+  /** Returns the share if it can be spent now, or null. */
+  findSpendableShare(
+    resource: string,
+    now: MonotonicMs,
+    wall: WallMs,
+  ): HeldCount | HeldRate | null {
     const share = this.#tracked.get(resource)?.share;
-    if (share === undefined || this.#isLeaving || !this.#lease.holds(now, wall)) return null;
+    if (share === undefined || this.#isLeaving || !this.#lease.isValid(now, wall)) return null;
     return share.kind === 'count' && now >= share.endsAt ? null : share;
   }
 
-  /** It would rather ask than wait for the next refresh. */
-  get isHurried(): boolean {
-    return this.#isUrgent || this.#isNeeded;
+  /** Whether the next lease request should go out before the regular renewal. */
+  get needsEarlyRequest(): boolean {
+    return this.#isUrgent || this.#hasWaiters;
   }
 
-  /** When `request` should be called next; −Infinity is now. */
+  /** When to call `request` next. -Infinity means now. */
   get nextRequestAt(): MonotonicMs {
     if (this.#hasLeft) return Infinity;
     const { renewMs, retryMs, urgentMs } = this.#options;
-    if (this.#sent.size > 0) return this.#sentAt + retryMs;
-    if (this.isAtLeader && this.#isNeeded) return this.#sentAt + Math.min(NEEDED_MS, urgentMs);
-    return this.#sentAt + (this.#isUrgent || this.#isLeaving ? urgentMs : renewMs);
+    if (this.#pendingRequests.size > 0) return this.#sentAt + retryMs;
+    if (this.#hasNewDemand || (this.isOnLeader && this.#hasWaiters))
+      return this.#sentAt + Math.min(BLOCKING_REQUEST_INTERVAL_MS, urgentMs);
+    if (this.#isUrgent || this.#isLeaving) return this.#sentAt + urgentMs;
+    return Math.min(this.#renewedAt + renewMs, this.#polledAt + this.#pollMs);
   }
 
-  /** What to send to the leader now; `health` is 0..1. */
+  /** Builds the next lease request. `health` is the replica's health score, from 0 to 1. */
   request(now: MonotonicMs, wall: WallMs, health: number): LeaseRequest {
-    const wants = this.#isLeaving ? [] : this.#wants(now);
-    this.#collect();
-    const report = this.#session === 0 ? null : this.#reports.next();
     const id = ++this.#lastId;
+    const isPartial = this.#base > 0 && !this.#isLeaving;
+    const scope = this.#beginReview(isPartial, now);
+    const hasCountChanged = !this.#isLeaving && this.#resources.review(scope, id, now);
+    // Each usage report is a Raft write, so a request that concerns only rate quotas starts none.
+    const shouldReport = scope === 'all' || hasCountChanged || this.#reports.hasBacklog;
+    if (shouldReport) this.#collectUsage();
+    const report = this.#session !== 0 && shouldReport ? this.#reports.next() : null;
     this.#sentAt = now;
     this.#isUrgent = false;
-    this.#isNeeded = false;
-    this.#sent.set(id, { at: now, wall, session: this.#session });
-    if (this.#sent.size > UNANSWERED_MAX) this.#sent.delete(id - UNANSWERED_MAX);
+    this.#hasWaiters = false;
+    this.#hasNewDemand = false;
+    this.#pendingRequests.set(id, { at: now, wall, session: this.#session, isPartial });
+    if (this.#pendingRequests.size > PENDING_REQUESTS_MAX)
+      this.#pendingRequests.delete(id - PENDING_REQUESTS_MAX);
     return {
       id,
       instance: this.#instance,
@@ -210,167 +230,170 @@ export class Holder {
       seen: this.#seen,
       health,
       report,
-      wants,
+      base: isPartial ? this.#base : 0,
+      wants: this.#isLeaving ? [] : this.#resources.listWants(isPartial),
+      dropped: isPartial ? this.#resources.listDropped() : [],
       isLeaving: this.#isLeaving && this.#reports.isEmpty,
     };
   }
 
-  /** Takes an answer, whenever it comes and however often. */
-  receive(answer: LeaseAnswer | LeaseRefusal, now: MonotonicMs, wall: WallMs): ReceivedAnswer {
-    const sent = this.#sent.get(answer.id);
-    if (sent === undefined) return 'stale';
-    if (this.#isStale(answer)) return this.#outlive(now);
-    if (answer.kind === 'refused') return this.#refused(answer, sent, now);
-    if (this.#session !== 0 && answer.session !== this.#session) return 'stale';
-    this.#forgetSent(answer.id);
-    this.#takenAt = now;
-    this.#session = answer.session;
-    this.#seen = answer.version;
-    this.#reports.count(answer.sequence);
-    const didHold = this.#lease.holds(now, wall);
-    this.#lease.extend(sent, answer.grantedMs);
-    // A leader that has just begun promises nothing before its next heartbeat is answered.
-    this.#isUrgent ||= answer.grantedMs === 0;
-    if (!didHold) this.#restartRates(now);
-    this.#adopt(answer.grants, sent.at, now);
-    return 'taken';
+  /** Returns the full form of a request, for a voter other than the one that sent the last accepted response. */
+  toFullRequest(request: LeaseRequest): LeaseRequest {
+    if (request.base === 0) return request;
+    return { ...request, base: 0, wants: this.#resources.listWants(false), dropped: [] };
   }
 
-  /** Its clocks may have stood still: nothing is spent until the leader answers a question that is asked from now on. */
+  /** Handles a response, which may be late or duplicated. */
+  receive(
+    response: GrantedLease | LeaseRejection,
+    now: MonotonicMs,
+    wall: WallMs,
+  ): ResponseOutcome {
+    const sent = this.#pendingRequests.get(response.id);
+    if (sent === undefined) return 'stale';
+    if (this.#isStale(response)) return this.#handleStale(now);
+    if (response.kind === 'refused') return this.#handleRejection(response, sent, now);
+    if (this.#session !== 0 && response.session !== this.#session) return 'stale';
+    this.#dropPendingRequests(response.id);
+    this.#acceptedAt = now;
+    this.#session = response.session;
+    this.#seen = response.version;
+    this.#base = response.serial;
+    this.#pollMs = response.pollMs > 0 ? response.pollMs : Infinity;
+    this.#resources.confirm(response.id);
+    this.#reports.acknowledge(response.sequence);
+    this.#isUrgent ||= this.#reports.hasBacklog || (sent.isPartial && response.serial === 0);
+    const wasValid = this.#lease.isValid(now, wall);
+    this.#lease.extend(sent, response.grantedMs);
+    // A new leader grants no lease time until a quorum acknowledges its heartbeat, so retry soon.
+    this.#isUrgent ||= response.grantedMs === 0;
+    if (!wasValid) this.#restartRateShares(now);
+    this.#applyGrants(response, sent.at, now);
+    return 'accepted';
+  }
+
+  /** Ends the lease because the clocks may have paused. Only a response to a later lease request restores it. */
   endLease(): void {
     this.#lease.end();
-    this.#sent.clear();
+    this.#pendingRequests.clear();
     this.#isUrgent = true;
   }
 
-  /** Spends no more. Requests go on until all is reported and the session is closed. */
+  /** Stops spending. Lease requests continue until all usage is reported and the session is closed. */
   leave(): void {
     this.#isLeaving = true;
     this.#isUrgent = true;
     if (this.#session === 0) this.#hasLeft = true;
   }
 
-  #note(tracked: Tracked, hits: number): void {
+  #recordNeed(tracked: TrackedResource, hits: number): void {
     if (hits > tracked.need) tracked.need = hits;
-    this.#isNeeded = true;
+    tracked.isDue = true;
+    this.#hasWaiters = true;
   }
 
-  #isStale(answer: LeaseAnswer | LeaseRefusal): boolean {
-    if (isLowerVersion(answer.version, this.#seen)) return true;
-    return answer.kind === 'granted' && answer.sequence < this.#reports.counted;
+  #requestEarly(tracked: TrackedResource): void {
+    tracked.isDue = true;
+    this.#isUrgent = true;
   }
 
-  /** As another incarnation: the session that this one has, if any ledger has it still, is not to be spent twice. */
-  #outlive(now: MonotonicMs): ReceivedAnswer {
-    if (now - this.#takenAt < waitMsFor(this.#options.ttlMs, this.#options)) return 'stale';
+  #beginReview(isPartial: boolean, now: MonotonicMs): ReviewScope {
+    const isRenewal = !isPartial || now >= this.#renewedAt + this.#options.renewMs;
+    if (!isRenewal && now < this.#polledAt + this.#pollMs) return 'due';
+    this.#polledAt = now;
+    if (isRenewal) this.#renewedAt = now;
+    return isRenewal ? 'all' : 'rates';
+  }
+
+  #isStale(response: GrantedLease | LeaseRejection): boolean {
+    if (isLowerVersion(response.version, this.#seen)) return true;
+    return response.kind === 'granted' && response.sequence < this.#reports.appliedSequence;
+  }
+
+  /**
+   * Starts a new incarnation if responses stay stale for a full lease, so that the old session's shares cannot be spent
+   * twice.
+   */
+  #handleStale(now: MonotonicMs): ResponseOutcome {
+    if (now - this.#acceptedAt < toGrantorWaitMs(this.#options.ttlMs, this.#options))
+      return 'stale';
     this.#incarnation += 1;
     this.#seen = { term: 0, generation: 0 };
     this.#loseSession(now);
     return 'session-lost';
   }
 
-  #refused({ id, reason }: LeaseRefusal, { session }: Sent, now: MonotonicMs): ReceivedAnswer {
+  #handleRejection(
+    { id, reason }: LeaseRejection,
+    { session }: SentRequest,
+    now: MonotonicMs,
+  ): ResponseOutcome {
     if (session !== this.#session) return 'stale';
-    this.#forgetSent(id);
+    this.#dropPendingRequests(id);
     if (reason !== 'no-session') return 'refused';
     this.#loseSession(now);
     return 'session-lost';
   }
 
-  /** All that it had is stranded in the ledger: begin anew. */
+  /** Resets all state after the ledger has ended the session and removed its shares. */
   #loseSession(now: MonotonicMs): void {
     this.#session = 0;
     this.#lease.end();
-    this.#sent.clear();
-    this.#reports.restart();
-    for (const tracked of this.#tracked.values()) {
-      const { share, quota } = tracked;
-      tracked.share = share.kind === 'count' ? HeldCount.after(share) : this.#newShare(quota, now);
-    }
+    this.#pendingRequests.clear();
+    this.#reports.reset();
+    this.#base = 0;
+    this.#resources.loseShares(now);
     this.#hasLeft = this.#isLeaving;
     this.#isUrgent = true;
   }
 
-  /** Answers to earlier requests could tell nothing that this one did not. */
-  #forgetSent(id: number): void {
-    for (const earlier of this.#sent.keys()) if (earlier <= id) this.#sent.delete(earlier);
+  /** Drops this lease request and all earlier ones, whose responses would add nothing. */
+  #dropPendingRequests(id: number): void {
+    for (const earlier of this.#pendingRequests.keys())
+      if (earlier <= id) this.#pendingRequests.delete(earlier);
   }
 
-  #newShare(quota: Quota, now: MonotonicMs): HeldCount | HeldRate {
-    return quota.kind === 'count' ? new HeldCount() : new HeldRate(quota, now);
-  }
-
-  /** A rate that is used up is worth asking for only when more is wanted than the leader knows. */
-  #doesPay({ share, demand, wanted }: Tracked, now: MonotonicMs): boolean {
+  /**
+   * An exhausted share of a rate quota justifies an early lease request only if demand has grown since it was last
+   * reported.
+   */
+  #isWorthRequesting({ share, demand, want }: TrackedResource, now: MonotonicMs): boolean {
     if (share.kind === 'count' || share.size.rate === 0) return true;
-    return demand.perSecond(now) > wanted * (1 + this.#options.hysteresis);
+    return demand.computeRate(now) > (want?.perSecond ?? 0) * (1 + this.#options.hysteresis);
   }
 
-  #wants(now: MonotonicMs): Want[] {
-    const wants: Want[] = [];
-    for (const [resource, tracked] of this.#tracked) {
-      const { quota, demand, share } = tracked;
-      const isIdle = now - demand.lastAt > IDLE_MS;
-      tracked.wanted = demand.perSecond(now);
-      if (share.kind === 'count') this.#giveBack(share, isIdle ? 0 : tracked.wanted);
-      if (isIdle && this.#isForgettable(resource, share)) {
-        this.#tracked.delete(resource);
-        continue;
-      }
-      const left = share.kind === 'count' && now < share.endsAt ? share.left : 0;
-      const need = tracked.need > left ? tracked.need : 0;
-      tracked.need = 0;
-      wants.push({ resource, quota, perSecond: tracked.wanted, left, need });
-    }
-    return wants;
-  }
-
-  /** What it will hardly need before the next refresh; all of it when the share is revoked. */
-  #giveBack(share: HeldCount, perSecond: number): void {
-    const { renewMs, headroom, chunkMin } = this.#options;
-    const wanted = Math.ceil(perSecond * (renewMs / 1000) * headroom);
-    const keep = share.isRevoked || perSecond === 0 ? 0 : Math.max(chunkMin, wanted);
-    // Twice as much is kept as is asked for, so that nothing goes to and fro.
-    if (share.left > 2 * keep) share.giveBack(keep);
-  }
-
-  /** Only when the ledger knows all that this object does. */
-  #isForgettable(resource: string, share: HeldCount | HeldRate): boolean {
-    if (share.kind === 'rate') return true;
-    return share.returnable === 0 && !share.hasUntold && this.#reports.isClear(resource);
-  }
-
-  #collect(): void {
+  #collectUsage(): void {
     for (const [resource, { share }] of this.#tracked) {
       if (share.kind !== 'count') continue;
-      if (this.#isLeaving) share.giveBack(0);
-      const item = share.takeUntold(resource);
+      if (this.#isLeaving) share.release(0);
+      const item = share.takeUnreported(resource);
       if (item !== null) this.#reports.add(item);
     }
   }
 
-  #restartRates(now: MonotonicMs): void {
+  #restartRateShares(now: MonotonicMs): void {
     for (const { share } of this.#tracked.values()) if (share.kind === 'rate') share.restart(now);
   }
 
-  /** What the answer does not name, it has no share of. */
-  #adopt(grants: readonly Grant[], sentAt: MonotonicMs, now: MonotonicMs): void {
+  /** If a full response omits a rate quota, this holder has no share of that quota. */
+  #applyGrants({ grants, isPartial }: GrantedLease, sentAt: MonotonicMs, now: MonotonicMs): void {
     const byResource = new Map(grants.map((grant) => [grant.resource, grant]));
-    for (const [resource, { share }] of this.#tracked) {
+    for (const resource of (isPartial ? byResource : this.#tracked).keys()) {
+      const tracked = this.#tracked.get(resource);
       const grant = byResource.get(resource);
-      if (share.kind === 'rate') {
-        const isLower = share.adopt(grant?.kind === 'rate' ? grant : null, now);
+      if (tracked?.share.kind === 'rate') {
+        const isLower = tracked.share.applyGrant(grant?.kind === 'rate' ? grant : null, now);
         this.#isUrgent ||= isLower;
-      } else if (grant?.kind === 'count') {
-        this.#adoptCount(share, grant, sentAt);
+      } else if (tracked?.share.kind === 'count' && grant?.kind === 'count') {
+        this.#applyCountGrant(tracked.share, grant, sentAt);
+        if (tracked.share.isRevoked && tracked.share.left > 0) this.#requestEarly(tracked);
       }
     }
   }
 
-  #adoptCount(share: HeldCount, grant: CountGrant, sentAt: MonotonicMs): void {
-    const item = share.takeUntold(grant.resource);
+  #applyCountGrant(share: HeldCount, grant: CountGrant, sentAt: MonotonicMs): void {
+    const item = share.takeUnreported(grant.resource);
     if (item !== null) this.#reports.add(item);
-    share.adopt(grant, sentAt, usableMsOf(grant.endsInMs, this.#options));
-    this.#isUrgent ||= share.isRevoked && share.left > 0;
+    share.applyGrant(grant, sentAt, toUsableMs(grant.endsInMs, this.#options));
   }
 }

@@ -1,66 +1,74 @@
 /**
- * Until when a holder may spend, by its own clocks, asked at each use: a timer would fire late in a process that
- * was paused. Time runs from when the request was *sent*, for the grantor reckons from later. The
- * monotonic clock may stand still while a machine sleeps; then the wall clock runs ahead of it, and what
- * it gained counts as passed. A larger disagreement is no clock to rely on, and ends the lease.
+ * Tracks when this replica's lease expires. The lease is checked on every use, because a timer would fire late in a
+ * paused process. It is measured from when the lease request was *sent*, so it starts earlier here than on the leader
+ * that granted it.
+ *
+ * The monotonic clock may pause while a machine is suspended, so any time the wall clock gains on it counts as elapsed.
+ * If the *offset* (wall clock minus monotonic clock) changes by more than `clockJumpMs`, the lease ends.
  */
 import type { DurationMs, MonotonicMs, WallMs } from '../time.ts';
-import { type QuotaOptions, usableMsOf } from './options.ts';
+import { type QuotaOptions, toUsableMs } from './options.ts';
 
-/** One moment on both clocks of a process. */
+/** One instant on both clocks of a process. */
 export interface Moment {
   readonly at: MonotonicMs;
   readonly wall: WallMs;
 }
 
-/** A smaller fall between two looks is the clocks' rounding, or one of them being slewed. */
-const SET_BACK_MS = 20;
+/**
+ * A smaller drop in the offset between two checks is rounding or gradual clock correction, not a backward step of the
+ * wall clock.
+ */
+const BACKWARD_STEP_MS = 20;
 
 export class LeaseClock {
   readonly #options: QuotaOptions;
   #until: MonotonicMs = -Infinity;
-  /** Wall minus monotonic clock when the request was sent that `until` comes from. */
+  /** The offset when the request for the current lease was sent. */
   #offset = 0;
-  /** What it was at the last look, and the least since the wall clock was last set back. */
-  #offsetSeen = 0;
+  /** The offset at the last check, and its minimum since the last backward step. */
+  #lastOffset = 0;
   #offsetMin = 0;
-  /** Gained until then: setting the wall clock back must not hide what was slept before. */
-  #gained: DurationMs = 0;
+  /**
+   * Time that the wall clock gained before its last backward step. It is kept so that the step cannot hide an earlier
+   * suspend.
+   */
+  #gainedMs: DurationMs = 0;
 
   constructor(options: QuotaOptions) {
     this.#options = options;
   }
 
-  /** By the monotonic clock; −Infinity before the first lease and after a jump. */
+  /** The lease's expiry, or -Infinity before the first lease and after a clock jump. */
   get until(): MonotonicMs {
     return this.#until;
   }
 
-  /** A lease of `grantedMs` was given to a request of `sent`. One that ends sooner changes nothing. */
+  /** Applies a lease granted to the request sent at `sent`. Never shortens the current lease. */
   extend(sent: Moment, grantedMs: DurationMs): void {
-    const until = sent.at + usableMsOf(grantedMs, this.#options);
+    const until = sent.at + toUsableMs(grantedMs, this.#options);
     if (until <= this.#until) return;
     this.#until = until;
     this.#offset = sent.wall - sent.at;
-    this.#offsetSeen = this.#offset;
+    this.#lastOffset = this.#offset;
     this.#offsetMin = this.#offset;
-    this.#gained = 0;
+    this.#gainedMs = 0;
   }
 
-  /** Whether the lease holds; after a jump it never does again until it is extended. */
-  holds(now: MonotonicMs, wall: WallMs): boolean {
+  /** After a clock jump, returns false until the lease is extended. */
+  isValid(now: MonotonicMs, wall: WallMs): boolean {
     const offset = wall - now;
     if (Math.abs(offset - this.#offset) > this.#options.clockJumpMs) this.#until = -Infinity;
-    this.#follow(offset);
-    return now + this.#gained + (offset - this.#offsetMin) < this.#until;
+    this.#trackOffset(offset);
+    return now + this.#gainedMs + (offset - this.#offsetMin) < this.#until;
   }
 
-  #follow(offset: number): void {
-    if (offset < this.#offsetSeen - SET_BACK_MS) {
-      this.#gained += this.#offsetSeen - this.#offsetMin;
+  #trackOffset(offset: number): void {
+    if (offset < this.#lastOffset - BACKWARD_STEP_MS) {
+      this.#gainedMs += this.#lastOffset - this.#offsetMin;
       this.#offsetMin = offset;
     }
-    this.#offsetSeen = offset;
+    this.#lastOffset = offset;
     this.#offsetMin = Math.min(this.#offsetMin, offset);
   }
 

@@ -1,16 +1,14 @@
 /**
- * The grantor's book of leases: a deterministic state machine. Voters that applied the same commands hold
- * the same ledger, byte for byte (`encodeLedger`), whoever led meanwhile; so a new leader knows all that was
- * ever granted, and re-grants none of it by mistake.
+ * The record of all shares, as a deterministic state machine. Each *resource* (a leased counter) has an account, with
+ * one share per *session* (one run of a replica). Voters that applied the same commands have byte-identical ledgers, so
+ * a new leader never grants the same hits twice.
  *
- * The ledger alone keeps sums within limits: it gives of what is left and never more, however wrong
- * the proposer's reckoning was. What it cannot know is the time at a holder. That a session is over, or
- * that a decrease has taken effect, it is told by ExpireSession and Ack, and when those may be proposed
- * is the grantor's affair.
+ * The ledger enforces limits itself: it grants only what is left, whatever the proposer requests. It reads no clock, so
+ * the leader decides when a session has expired (ExpireSession) or a lowered share has taken effect (Ack).
  */
 import type { WallMs } from '../time.ts';
 import {
-  isName,
+  isValidName,
   REPORT_ITEMS_MAX,
   RESOURCES_MAX,
   SESSIONS_MAX,
@@ -26,39 +24,38 @@ import {
   type OpenSession,
   type Report,
   type Revoke,
-  refused,
+  rejectCommand,
   type SessionId,
   type SetQuota,
 } from './command.ts';
-import { CountBook } from './count-book.ts';
-import { isSameSort, type Quota, quotaProblem } from './quota.ts';
-import { RateBook } from './rate-book.ts';
+import { CountAccount } from './count-account.ts';
+import { findQuotaProblem, hasSameKindAndUnit, type Quota } from './quota.ts';
+import { RateAccount } from './rate-account.ts';
 import type { Session } from './share.ts';
 
-export type Book = CountBook | RateBook;
+export type Account = CountAccount | RateAccount;
 
-const NO_NAMES: ReadonlySet<string> = new Set();
+const NO_RESOURCES: ReadonlySet<string> = new Set();
 
-/** A page on which nothing is written yet. */
-export function newBook(quota: Quota, now: WallMs): Book {
-  return quota.kind === 'count' ? new CountBook(quota, now) : new RateBook(quota);
+export function createAccount(quota: Quota, now: WallMs): Account {
+  return quota.kind === 'count' ? new CountAccount(quota, now) : new RateAccount(quota);
 }
 
 export class Ledger {
   readonly #sessions = new Map<SessionId, Session>();
-  readonly #books = new Map<string, Book>();
-  /** Names of the books that hold a share of the session: found again from the books. */
-  readonly #bySession = new Map<SessionId, Set<string>>();
-  #smTime: WallMs = 0;
+  readonly #accounts = new Map<string, Account>();
+  /** The resources in which each session has a share. This index is derived from the accounts. */
+  readonly #resourcesBySession = new Map<SessionId, Set<string>>();
+  #time: WallMs = 0;
   #generation = 0;
   #shareCount = 0;
 
-  /** Latest time that a command brought, since it was last set back. */
-  get smTime(): WallMs {
-    return this.#smTime;
+  /** The latest command timestamp. Only `set-time` moves it back. */
+  get time(): WallMs {
+    return this.#time;
   }
 
-  /** Grows with each grant, revocation and session. */
+  /** A ledger-wide version number. It increases with each grant, revocation (lowered share) and new session. */
   get generation(): number {
     return this.#generation;
   }
@@ -67,28 +64,27 @@ export class Ledger {
     return this.#sessions;
   }
 
-  get books(): ReadonlyMap<string, Book> {
-    return this.#books;
+  get accounts(): ReadonlyMap<string, Account> {
+    return this.#accounts;
   }
 
-  /** Names of the resources that the session has a share of. */
-  resourcesOf(session: SessionId): ReadonlySet<string> {
-    return this.#bySession.get(session) ?? NO_NAMES;
+  /** Returns the resources in which the session has a share. */
+  getResources(session: SessionId): ReadonlySet<string> {
+    return this.#resourcesBySession.get(session) ?? NO_RESOURCES;
   }
 
-  /** The session that this incarnation has, if it has one. */
-  sessionOf(instance: string, incarnation: number): Session | null {
+  findSession(instance: string, incarnation: number): Session | null {
     for (const session of this.#sessions.values()) {
       if (session.instance === instance && session.incarnation === incarnation) return session;
     }
     return null;
   }
 
-  /** Carries out a committed command of a leader of `term`. Never throws for what a command says. */
+  /** Applies a command committed by the leader of `term`. Rejects an invalid command instead of throwing. */
   apply(command: Command, term: number): CommandOutcome {
-    const isAhead = command.ts < this.#smTime;
-    if (command.kind === 'set-time' && isAhead) this.#setBack(command.ts);
-    this.#smTime = Math.max(this.#smTime, command.ts);
+    const isAhead = command.ts < this.#time;
+    if (command.kind === 'set-time' && isAhead) this.#rewind(command.ts);
+    this.#time = Math.max(this.#time, command.ts);
     switch (command.kind) {
       case 'set-time':
         return DONE;
@@ -108,159 +104,162 @@ export class Ledger {
     }
   }
 
-  /** What is wrong with the ledger; null always, but for bytes that no ledger wrote. */
-  problem(): string | null {
-    for (const [name, book] of this.#books) {
-      const problem = book.problem();
-      if (problem !== null) return `${name}: ${problem}`;
+  /** Returns the first violated invariant, or null. Only a corrupt snapshot can violate one. */
+  findViolation(): string | null {
+    for (const [name, account] of this.#accounts) {
+      const violation = account.findViolation();
+      if (violation !== null) return `${name}: ${violation}`;
     }
     return null;
   }
 
-  /** For the codec: a ledger that is what another was. */
-  static of(state: LedgerState): Ledger {
+  static restore(state: LedgerState): Ledger {
     const ledger = new Ledger();
-    ledger.#smTime = state.smTime;
+    ledger.#time = state.time;
     ledger.#generation = state.generation;
     for (const session of state.sessions) ledger.#sessions.set(session.id, session);
-    for (const [name, book] of state.books) {
-      ledger.#books.set(name, book);
-      for (const session of book.shares.keys()) ledger.#noteShare(session, name);
+    for (const [name, account] of state.accounts) {
+      ledger.#accounts.set(name, account);
+      for (const session of account.shares.keys()) ledger.#indexShare(session, name);
     }
     return ledger;
   }
 
   #openSession({ instance, incarnation }: OpenSession): CommandOutcome {
-    if (!isName(instance)) return refused('bad-name');
+    if (!isValidName(instance)) return rejectCommand('bad-name');
     for (const session of this.#sessions.values()) {
       if (session.instance !== instance || session.incarnation < incarnation) continue;
-      if (session.incarnation > incarnation) return refused('old-incarnation');
+      if (session.incarnation > incarnation) return rejectCommand('old-incarnation');
       return { kind: 'opened', session: session.id };
     }
-    if (this.#sessions.size >= SESSIONS_MAX) return refused('sessions-full');
+    if (this.#sessions.size >= SESSIONS_MAX) return rejectCommand('sessions-full');
     const id = ++this.#generation;
     this.#sessions.set(id, { id, instance, incarnation, sequence: 0 });
     return { kind: 'opened', session: id };
   }
 
   /**
-   * A session's windows never go back. So each gets another id, which its holder learns by opening it anew: its rates
-   * stay its own, and its counts are stranded, for it may be spending them still.
+   * Moves the ledger's time back. A session must never return to an earlier window, so each session gets a new ID. Its
+   * replica learns that ID by reopening the session. Shares of rate quotas carry over. Shares of count quotas are
+   * treated as spent instead of freed, because the replica may still spend them.
    */
-  #setBack(ts: WallMs): void {
-    this.#smTime = ts;
+  #rewind(ts: WallMs): void {
+    this.#time = ts;
     const sessions = [...this.#sessions.values()];
     this.#sessions.clear();
     for (const session of sessions) {
       const id = ++this.#generation;
       this.#sessions.set(id, { ...session, id, sequence: 0 });
-      for (const name of this.resourcesOf(session.id)) {
-        const share = (this.#books.get(name) as Book).renew(session.id, id);
-        if (share) this.#noteShare(id, name);
+      for (const name of this.getResources(session.id)) {
+        const isCarriedOver = (this.#accounts.get(name) as Account).reassign(session.id, id);
+        if (isCarriedOver) this.#indexShare(id, name);
         this.#shareCount -= 1;
       }
-      this.#bySession.delete(session.id);
+      this.#resourcesBySession.delete(session.id);
     }
-    for (const book of this.#books.values()) book.setBack(ts);
+    for (const account of this.#accounts.values()) account.rewind(ts);
   }
 
   #endSession(session: SessionId): CommandOutcome {
-    if (!this.#sessions.delete(session)) return refused('no-session');
-    for (const name of this.resourcesOf(session)) {
-      const book = this.#books.get(name) as Book;
-      book.roll(this.#smTime);
-      book.end(session);
+    if (!this.#sessions.delete(session)) return rejectCommand('no-session');
+    for (const name of this.getResources(session)) {
+      const account = this.#accounts.get(name) as Account;
+      account.advanceWindow(this.#time);
+      account.removeShare(session);
       this.#shareCount -= 1;
     }
-    this.#bySession.delete(session);
+    this.#resourcesBySession.delete(session);
     return DONE;
   }
 
   #changeShare(command: Allocate | Revoke | Ack, term: number): CommandOutcome {
     const { resource, session } = command;
-    if (!this.#sessions.has(session)) return refused('no-session');
-    const book = this.#books.get(resource);
-    if (book === undefined) return refused('no-resource');
-    book.roll(this.#smTime);
-    const share = book.shares.get(session);
-    if ((share?.generation ?? 0) !== command.generation) return refused('stale-generation');
-    if (command.kind === 'ack') return this.#ack(book, command);
+    if (!this.#sessions.has(session)) return rejectCommand('no-session');
+    const account = this.#accounts.get(resource);
+    if (account === undefined) return rejectCommand('no-resource');
+    account.advanceWindow(this.#time);
+    const share = account.shares.get(session);
+    if ((share?.generation ?? 0) !== command.generation) return rejectCommand('stale-generation');
+    if (command.kind === 'ack') return this.#ack(account, command);
     const isNew = share === undefined;
-    if (isNew && !this.#hasRoomFor(session)) return refused('shares-full');
+    if (isNew && !this.#canAddShare(session)) return rejectCommand('shares-full');
     const next = this.#generation + 1;
     const outcome =
       command.kind === 'allocate'
-        ? book.allocate(command, term, next)
-        : book.revoke(command, term, next);
+        ? account.allocate(command, term, next)
+        : account.revoke(command, term, next);
     if (outcome.kind !== 'shared') return outcome;
     this.#generation = outcome.generation;
-    if (isNew) this.#noteShare(session, resource);
+    if (isNew) this.#indexShare(session, resource);
     return outcome;
   }
 
-  #ack(book: Book, command: Ack): CommandOutcome {
-    const outcome = book.ack(command);
+  #ack(account: Account, command: Ack): CommandOutcome {
+    const outcome = account.ack(command);
     const { session, resource } = command;
-    if (outcome.kind === 'done' && !book.shares.has(session)) this.#dropShare(session, resource);
+    if (outcome.kind === 'done' && !account.shares.has(session))
+      this.#unindexShare(session, resource);
     return outcome;
   }
 
   #report({ session: id, sequence, items }: Report): CommandOutcome {
     const session = this.#sessions.get(id);
-    if (session === undefined) return refused('no-session');
-    if (sequence <= session.sequence) return refused('duplicate');
-    if (sequence > session.sequence + 1) return refused('gap');
+    if (session === undefined) return rejectCommand('no-session');
+    if (sequence <= session.sequence) return rejectCommand('duplicate');
+    if (sequence > session.sequence + 1) return rejectCommand('gap');
     this.#sessions.set(id, { ...session, sequence });
     let excess = 0;
     for (const item of items.slice(0, REPORT_ITEMS_MAX)) {
-      const book = this.#books.get(item.resource);
-      book?.roll(this.#smTime);
-      excess += book?.report(id, item) ?? 0;
+      const account = this.#accounts.get(item.resource);
+      account?.advanceWindow(this.#time);
+      excess += account?.report(id, item) ?? 0;
     }
     return { kind: 'reported', excess };
   }
 
   #setQuota({ resource, quota }: SetQuota): CommandOutcome {
-    const book = this.#books.get(resource);
-    book?.roll(this.#smTime);
+    const account = this.#accounts.get(resource);
+    account?.advanceWindow(this.#time);
     if (quota === null) {
-      if (book === undefined) return refused('no-resource');
-      if (!book.isIdleAt(this.#smTime)) return refused('in-use');
-      this.#books.delete(resource);
+      if (account === undefined) return rejectCommand('no-resource');
+      if (!account.isIdle(this.#time)) return rejectCommand('in-use');
+      this.#accounts.delete(resource);
       return DONE;
     }
-    if (quotaProblem(quota) !== null) return refused('bad-quota');
-    if (book !== undefined) {
-      if (!isSameSort(book.quota, quota)) return refused('other-kind');
-      book.quota = quota;
+    if (findQuotaProblem(quota) !== null) return rejectCommand('bad-quota');
+    if (account !== undefined) {
+      if (!hasSameKindAndUnit(account.quota, quota)) return rejectCommand('other-kind');
+      account.quota = quota;
       return DONE;
     }
-    if (!isName(resource)) return refused('bad-name');
-    if (this.#books.size >= RESOURCES_MAX) return refused('resources-full');
-    this.#books.set(resource, newBook(quota, this.#smTime));
+    if (!isValidName(resource)) return rejectCommand('bad-name');
+    if (this.#accounts.size >= RESOURCES_MAX) return rejectCommand('resources-full');
+    this.#accounts.set(resource, createAccount(quota, this.#time));
     return DONE;
   }
 
-  #hasRoomFor(session: SessionId): boolean {
-    return this.#shareCount < SHARES_MAX && this.resourcesOf(session).size < SHARES_PER_SESSION_MAX;
+  #canAddShare(session: SessionId): boolean {
+    return (
+      this.#shareCount < SHARES_MAX && this.getResources(session).size < SHARES_PER_SESSION_MAX
+    );
   }
 
-  #noteShare(session: SessionId, resource: string): void {
-    const names = this.#bySession.get(session) ?? new Set();
-    this.#bySession.set(session, names.add(resource));
+  #indexShare(session: SessionId, resource: string): void {
+    const names = this.#resourcesBySession.get(session) ?? new Set();
+    this.#resourcesBySession.set(session, names.add(resource));
     this.#shareCount += 1;
   }
 
-  #dropShare(session: SessionId, resource: string): void {
-    this.#bySession.get(session)?.delete(resource);
+  #unindexShare(session: SessionId, resource: string): void {
+    this.#resourcesBySession.get(session)?.delete(resource);
     this.#shareCount -= 1;
   }
 }
 
-/** All that a ledger is: what the rest can be found from. */
+/** The ledger's persistent state, from which its indexes are derived. */
 export interface LedgerState {
-  readonly smTime: WallMs;
+  readonly time: WallMs;
   readonly generation: number;
   readonly sessions: Iterable<Session>;
-  readonly books: Iterable<readonly [string, Book]>;
+  readonly accounts: Iterable<readonly [string, Account]>;
 }

@@ -1,13 +1,14 @@
 /**
- * What a holder and the leader say to each other. A holder asks, the leader answers; nothing else travels.
- * Each request says all that the holder wants, each answer all that its session has, so any of them may
- * be lost, late, repeated or overtaken.
+ * Lease messages between a *holder* (a replica that spends shares) and the Raft leader. A *session* is one run of a
+ * holder, and a *resource* is a leased counter. A full request carries all of the holder's demand, and a full response
+ * all of the session's shares. A *partial* message carries every change that the other side has not confirmed. Any
+ * message may therefore be lost, delayed, duplicated or reordered.
  */
 import type { DurationMs, WallMs } from '../time.ts';
 import type { ReportItem, SessionId } from './command.ts';
 import type { Quota } from './quota.ts';
 
-/** Which state of the ledger an answer tells of: a later one has the higher term, then generation. */
+/** Identifies the ledger state behind a response. Versions are ordered by term, then generation. */
 export interface LedgerVersion {
   readonly term: number;
   readonly generation: number;
@@ -15,22 +16,26 @@ export interface LedgerVersion {
 
 export interface LeaseRequest {
   /**
-   * Names the request among those of its process; grows. The carrier must see to it that an answer reaches
-   * the process that asked and no later one, as the answer of a call does by itself.
+   * Increases with each lease request of a process. The transport must deliver a response only to the process that sent
+   * the request, as an RPC does.
    */
   readonly id: number;
   readonly instance: string;
   readonly incarnation: number;
-  /** 0: open one. */
+  /** 0 requests a new session. */
   readonly session: SessionId;
-  /** Of the last answer that was taken. What it lowered is lowered: this is the acknowledgement. */
+  /** The version of the last accepted response. It acknowledges all revocations (lowered shares) up to that version. */
   readonly seen: LedgerVersion;
-  /** How well the replica is, 0..1: its weight when a rate is shared out. */
+  /** The replica's health score from 0 to 1, used as its weight when a rate quota is divided. */
   readonly health: number;
-  /** Sent until it is counted. */
+  /** The holder's usage, resent until the ledger has applied it. */
   readonly report: HolderReport | null;
+  /** The `serial` of the last accepted response if the request is partial, or 0 if it is full. */
+  readonly base: number;
   readonly wants: readonly Want[];
-  /** The last request: it spends no more, and has reported all. */
+  /** Partial requests only: the resources that the holder no longer wants. */
+  readonly dropped: readonly string[];
+  /** Marks the final request: the holder has stopped spending and reported all usage. */
   readonly isLeaving: boolean;
 }
 
@@ -39,66 +44,76 @@ export interface HolderReport {
   readonly items: readonly ReportItem[];
 }
 
+/** A holder's demand for one resource. */
 export interface Want {
   readonly resource: string;
-  /** As the holder's rules say it. The ledger takes it for a resource that it does not know. */
+  /** The quota in the holder's rules. The ledger adopts it for a new resource. */
   readonly quota: Quota;
-  /** Hits asked for, admitted or not. */
+  /** The hits per second that clients request, whether allowed or rejected. */
   readonly perSecond: number;
-  /** Of a count share: what it has left. */
+  /** Count shares only: the unspent hits. */
   readonly left: number;
-  /** Hits that somebody waits for, all at once, and that are more than `left`; 0 when nobody does. */
+  /** The hits of the largest waiting charge that exceeds `left`, or 0. */
   readonly need: number;
 }
 
-export interface LeaseAnswer {
+export interface GrantedLease {
   readonly kind: 'granted';
   readonly id: number;
   readonly session: SessionId;
   readonly version: LedgerVersion;
-  /** From the sending of the request. 0 when the leader may not extend anything now. */
+  /** Measured from when the request was sent. 0 if the leader cannot extend leases now. */
   readonly grantedMs: DurationMs;
-  /** The last report that is counted. */
+  /** Sequence number of the last applied report. */
   readonly sequence: number;
-  /** Of every resource that the session has a share of, or wants. */
+  /** Numbers the responses to this session in this term. 0 if the leader needs a full request next. */
+  readonly serial: number;
+  /** How soon the leader wants the next request because rate shares may have to move, or 0 for a regular renewal. */
+  readonly pollMs: DurationMs;
+  /** Whether `grants` omits the shares that are unchanged since the request's `base`. */
+  readonly isPartial: boolean;
+  /** Unless partial, covers every resource that the session holds or requested. */
   readonly grants: readonly Grant[];
 }
 
-export interface LeaseRefusal {
+export interface LeaseRejection {
   readonly kind: 'refused';
   readonly id: number;
   readonly version: LedgerVersion;
-  readonly reason: /** The session is over; nothing that it had is left. */
+  readonly reason: /** The session has ended and its shares are gone. */
     | 'no-session'
-    /** It is being ended; ask again. */
+    /** The session is being ended. The holder should retry. */
     | 'ending'
-    /** None could be opened: there are too many, or a later incarnation has one. */
+    /** No session could be opened: there are too many, or a later incarnation (run) of the replica has one. */
     | 'not-opened';
 }
 
 /**
- * What to do when the share does not suffice: `ask` for more; let the `leader` decide, who has the rest
- * or, of a rate that is not all wanted, can spare some; or it is `over`, nothing is left of this window.
+ * What a holder does when its share is too small:
+ * - `request-more`: request a larger share.
+ * - `leader`: let the leader decide, because it holds the remainder or spare capacity.
+ * - `over`: reject, because the window is exhausted.
  */
-export type Beyond = 'ask' | 'leader' | 'over';
+export type OverflowAction = 'request-more' | 'leader' | 'over';
 
 export type Grant = CountGrant | RateGrant;
 
-/** Sums of one window, as the ledger has them; a holder that remembers more knows better what is spent. */
+/** The ledger's totals for one window. The holder may know of more recent usage. */
 export interface CountGrant {
   readonly kind: 'count';
   readonly resource: string;
   readonly window: WallMs;
-  /** From the sending of the request until the window ends. */
+  /** Time from when the request was sent until the window ends. */
   readonly endsInMs: DurationMs;
   readonly granted: number;
   readonly used: number;
   readonly returned: number;
-  /** The limit was lowered: give back what is left. */
+  /** The limit was lowered, so the holder must return its unspent hits. */
   readonly isRevoked: boolean;
-  /** Hits of the window that nobody holds. */
+  /** Hits in the window that are not granted to any holder. */
   readonly free: number;
-  readonly beyond: Beyond;
+  /** What to do with hits beyond the share. */
+  readonly beyond: OverflowAction;
 }
 
 export interface RateGrant {
@@ -106,9 +121,13 @@ export interface RateGrant {
   readonly resource: string;
   readonly rate: number;
   readonly burst: number;
-  /** So many may be spent at once: above 0 in one answer at most, of a rate that was at rest. */
+  /**
+   * Tokens to add to the bucket. Nonzero only in the one response that grants a share with a full bucket (see
+   * FreshRates).
+   */
   readonly tokens: number;
-  readonly beyond: Beyond;
+  /** What to do with hits beyond the share. */
+  readonly beyond: OverflowAction;
 }
 
 export function isLowerVersion(a: LedgerVersion, b: LedgerVersion): boolean {

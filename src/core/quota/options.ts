@@ -1,38 +1,41 @@
 /**
- * The constants of leases, and what must hold between them. One object, checked once, the same at every
- * replica: the grantor's promises and the holders' deadlines are safe only when both sides reckon alike.
+ * Lease parameters. They must be identical on every replica, because leases are safe only if the *grantor* (the Raft
+ * leader) and the *holders* (the replicas that spend shares) compute deadlines the same way.
  */
 import type { DurationMs } from '../time.ts';
 
 export interface QuotaOptions {
-  /** How far beyond a confirmed heartbeat round a leader may extend a session. */
+  /** The lease TTL, measured from the start of a heartbeat round that a quorum acknowledged. */
   readonly ttlMs: DurationMs;
-  /** A holder asks again after this long; its shares are measured for one such refresh. */
+  /** The renewal interval. Shares are sized for one interval. */
   readonly renewMs: DurationMs;
-  /** It asks again after this long without an answer. */
+  /** How long a holder waits for a response before it retries. */
   readonly retryMs: DurationMs;
-  /** It asks this soon when a share runs low or a decrease is to be acknowledged. */
+  /** The interval between lease requests when a share runs low or a lowered share must be acknowledged. */
   readonly urgentMs: DurationMs;
-  /** The longest that one election takes (2T in Raft's terms). */
+  /** Maximum duration of one election (twice Raft's election timeout). */
   readonly electionMsMax: DurationMs;
   /**
-   * ρ: a monotonic clock of any replica runs at most this much faster or slower than true time. A time service that
-   * corrects a clock slews the monotonic one, too: chrony by up to 8.3 %. 0..0.1.
+   * Maximum speed error of any replica's monotonic clock, from 0 to 0.1. Time daemons also adjust that clock's speed:
+   * chrony by up to 8.3%.
    */
   readonly drift: number;
-  /** Added to all waiting of a grantor: what timers and rounding may lose. */
+  /** Added when the grantor waits for a lease to expire, to cover timer and rounding errors. */
   readonly marginMs: DurationMs;
-  /** Wall and monotonic clock of a holder may part by this much within a lease; more was a suspend. */
+  /**
+   * If a holder's wall and monotonic clocks diverge by more than this during a lease, it assumes that the machine was
+   * suspended.
+   */
   readonly clockJumpMs: DurationMs;
-  /** The smallest chunk of a count quota, while there is as much. 1.. */
+  /** The fewest hits that a share of a count quota is given, if that many are left. */
   readonly chunkMin: number;
-  /** Shares are this many times what is wanted in one refresh. 1..4. */
+  /** Shares are this multiple of the demand in one renewal interval. */
   readonly headroom: number;
-  /** An idle replica keeps this part of an equal share of a rate quota. 0..1. */
+  /** An idle replica keeps this fraction of an equal split of a rate quota that has spare capacity. */
   readonly floorRatio: number;
-  /** A rate share is not lowered for a smaller part of it than this. 0..1. */
+  /** A share of a rate quota is lowered only by more than this fraction. */
   readonly hysteresis: number;
-  /** Time constant of the average of what is wanted. */
+  /** Time constant of the moving average of the demand for a count quota. */
   readonly demandMs: DurationMs;
 }
 
@@ -52,9 +55,9 @@ export const QUOTA_DEFAULTS: QuotaOptions = {
   demandMs: 1000,
 };
 
-/** A lease must outlive this many elections, so that one that is split does not end leases. */
+/** A lease must outlast this many elections, so that a split vote does not expire it. */
 const ELECTIONS_PER_TTL = 3;
-/** And this many refreshes, so that a lost answer or two do not. */
+/** A lease must outlast this many renewals, so that one or two lost responses do not expire it. */
 const RENEWALS_PER_TTL = 3;
 
 const RANGES: Readonly<Record<keyof QuotaOptions, readonly [min: number, max: number]>> = {
@@ -73,36 +76,36 @@ const RANGES: Readonly<Record<keyof QuotaOptions, readonly [min: number, max: nu
   demandMs: [1, 60_000],
 };
 
-/** Throws a RangeError that names the first option, or pair of options, that makes no sense. */
+/** Throws a RangeError that names the first invalid option or combination. */
 export function assertQuotaOptions(options: QuotaOptions): void {
   for (const [name, [min, max]] of Object.entries(RANGES)) {
     const value = options[name as keyof QuotaOptions];
     if (!(value >= min && value <= max)) {
-      throw new RangeError(`${name} is ${value}, not within ${min}..${max}`);
+      throw new RangeError(`invalid ${name} ${value}: must be from ${min} to ${max}`);
     }
   }
   const { ttlMs, electionMsMax, renewMs, retryMs, urgentMs } = options;
-  assertOrder(electionMsMax * ELECTIONS_PER_TTL, ttlMs, 'three elections must fit in ttlMs');
-  assertOrder(renewMs * RENEWALS_PER_TTL, ttlMs, 'three times renewMs must fit in ttlMs');
-  assertOrder(retryMs, renewMs, 'retryMs may not be longer than renewMs');
-  assertOrder(urgentMs, retryMs, 'urgentMs may not be longer than retryMs');
+  assertOrder(electionMsMax * ELECTIONS_PER_TTL, ttlMs, '3 × electionMsMax must not exceed ttlMs');
+  assertOrder(renewMs * RENEWALS_PER_TTL, ttlMs, '3 × renewMs must not exceed ttlMs');
+  assertOrder(retryMs, renewMs, 'retryMs must not exceed renewMs');
+  assertOrder(urgentMs, retryMs, 'urgentMs must not exceed retryMs');
 }
 
-function assertOrder(smaller: number, larger: number, problem: string): void {
-  if (smaller > larger) throw new RangeError(`${problem}: ${smaller} > ${larger}`);
+function assertOrder(smaller: number, larger: number, message: string): void {
+  if (smaller > larger) throw new RangeError(`${message}: ${smaller} > ${larger}`);
 }
 
-/** How long a grantor waits, on its own clock, until a lease of `grantedMs` is over on every clock. */
-export function waitMsFor(grantedMs: DurationMs, options: QuotaOptions): DurationMs {
+/** Returns how long a grantor must wait, on its own clock, until a lease has expired on every clock. */
+export function toGrantorWaitMs(grantedMs: DurationMs, options: QuotaOptions): DurationMs {
   return grantedMs * (1 + options.drift) + options.marginMs;
 }
 
-/** How long, at most, `elapsedMs` of a grantor's clock were in truth. */
-export function longestMsOf(elapsedMs: DurationMs, options: QuotaOptions): DurationMs {
+/** Returns the most real time that `elapsedMs` on the grantor's clock can represent. */
+export function toMaxRealMs(elapsedMs: DurationMs, options: QuotaOptions): DurationMs {
   return elapsedMs / (1 - options.drift);
 }
 
-/** How much of a lease of `grantedMs` its holder uses, on its own clock. */
-export function usableMsOf(grantedMs: DurationMs, options: QuotaOptions): DurationMs {
+/** Returns how much of a lease its holder may use, on its own clock. */
+export function toUsableMs(grantedMs: DurationMs, options: QuotaOptions): DurationMs {
   return grantedMs * (1 - options.drift);
 }

@@ -1,67 +1,81 @@
 /**
- * What is shared out: a count of hits for each window of a unit, or a rate with a burst. A resource is
- * named by its counter's key, which holds the unit, so its kind and unit never change.
+ * A quota is a leased limit as the ledger sees it: either a count of hits per window or a rate with a burst. The ledger
+ * identifies a quota by its counter key, which includes the unit, so its kind and unit never change.
  */
-import { isUnit, Unit, unitMs } from '../rules/unit.ts';
+import { getUnitMs, isUnit, Unit } from '../rules/unit.ts';
 import type { DurationMs, WallMs } from '../time.ts';
 
-/** `limit` hits in each window of `unit`, windows as all counters have them. */
+/** `limit` hits per fixed window of `unit`, aligned like other counters. */
 export interface CountQuota {
   readonly kind: 'count';
-  /** 0..LIMIT_MAX. */
+  /** From 0 to LIMIT_MAX. */
   readonly limit: number;
   readonly unit: Unit;
 }
 
-/** `limit` hits per `unit` at an even pace, and at most `burst` at once. */
+/** `limit` hits per `unit` at a steady pace, in bursts of at most `burst`. */
 export interface RateQuota {
   readonly kind: 'rate';
-  /** 0..LIMIT_MAX. */
+  /** From 0 to LIMIT_MAX. */
   readonly limit: number;
-  /** SECOND..DAY: what fills over a longer time is a count. Tokens stay exact in a double (see TokenBucket). */
+  /** At most a day, which keeps RateBucket's arithmetic exact. */
   readonly unit: Unit;
-  /** 1..LIMIT_MAX: without a burst nothing could ever pass. */
+  /** From 1 to LIMIT_MAX. A burst of 0 would reject everything. */
   readonly burst: number;
 }
 
 export type Quota = CountQuota | RateQuota;
 
-/** As in limits files: 2^32 − 1. */
+/** The same maximum as in limits files. */
 export const LIMIT_MAX = 2 ** 32 - 1;
 
-/** What is wrong with a quota; null when nothing is. */
-export function quotaProblem(quota: Quota): string | null {
+/** A rate quota's burst is its limit divided by this, so one second exceeds the limit by at most 10%. */
+export const BURST_DIVISOR = 10;
+
+/** Returns why the quota is invalid, or null. */
+export function findQuotaProblem(quota: Quota): string | null {
   const { limit } = quota;
   const unit: number = quota.unit;
-  if (!isWholeUpTo(limit, LIMIT_MAX)) return `limit ${limit} is not a whole number up to 2^32 - 1`;
-  if (!isUnit(unit)) return `unit ${unit} is none`;
+  if (!isIntegerUpTo(limit, LIMIT_MAX))
+    return `invalid limit ${limit}: must be an integer from 0 to 2^32 - 1`;
+  if (!isUnit(unit)) return `unknown unit ${unit}`;
   if (quota.kind === 'count') return null;
-  if (unit > Unit.DAY) return 'a rate is per second, minute, hour or day';
+  if (unit > Unit.DAY) return 'invalid unit for a rate: must be second, minute, hour or day';
   const { burst } = quota;
-  return burst >= 1 && isWholeUpTo(burst, LIMIT_MAX)
+  return burst >= 1 && isIntegerUpTo(burst, LIMIT_MAX)
     ? null
-    : `burst ${burst} is not a whole number from 1 to 2^32 - 1`;
+    : `invalid burst ${burst}: must be an integer from 1 to 2^32 - 1`;
 }
 
 export function isSameQuota(a: Quota, b: Quota): boolean {
-  if (a.limit !== b.limit || !isSameSort(a, b)) return false;
+  if (a.limit !== b.limit || !hasSameKindAndUnit(a, b)) return false;
   return a.kind === 'count' || (b.kind === 'rate' && a.burst === b.burst);
 }
 
-/** Whether one can take the other's place. */
-export function isSameSort(a: Quota, b: Quota): boolean {
+/** Whether one quota can replace the other for the same counter key. */
+export function hasSameKindAndUnit(a: Quota, b: Quota): boolean {
   return a.kind === b.kind && a.unit === b.unit;
 }
 
-export function unitMsOf({ unit }: Quota): DurationMs {
-  return unitMs(unit);
+export function getQuotaUnitMs({ unit }: Quota): DurationMs {
+  return getUnitMs(unit);
 }
 
-/** Start of the window that `at` lies in. */
-export function windowOf(quota: Quota, at: WallMs): WallMs {
-  return at - (at % unitMsOf(quota));
+/** Returns the start of the window that contains `time`. */
+export function computeWindowStart(quota: Quota, time: WallMs): WallMs {
+  return time - (time % getQuotaUnitMs(quota));
 }
 
-export function isWholeUpTo(value: number, max: number): boolean {
+function isIntegerUpTo(value: number, max: number): boolean {
   return Number.isSafeInteger(value) && value >= 0 && value <= max;
+}
+
+/**
+ * Converts the limit of a `quota: leased` rule to a quota. Every replica must compute the same result. A per-second
+ * limit becomes a rate quota, because a 1 s window is too short: shares need a Raft commit and are renewed every 2.5 s.
+ * Longer units become count quotas.
+ */
+export function toLeasedQuota(limit: number, unit: Unit): Quota {
+  if (unit !== Unit.SECOND) return { kind: 'count', limit, unit };
+  return { kind: 'rate', limit, unit, burst: Math.max(1, Math.ceil(limit / BURST_DIVISOR)) };
 }

@@ -1,45 +1,55 @@
 /**
- * How a rate quota should be shared out now, and the next step towards it. Raising costs nobody anything
- * and is done at once, as far as there is some free. Lowering is done only when somebody lacks what
- * another has too much of, and not for trifles; but all of it when the limit itself was lowered.
+ * Computes how to split a rate quota among its *claimants*, and the next step toward that split. A claimant is a
+ * session (one run of a replica) that reports demand. Shares are raised immediately from free capacity. A share is
+ * lowered if the limit was lowered, or if another session needs the capacity and the change exceeds the hysteresis (the
+ * minimum relative change). The hysteresis does not apply while the current split rejects hits that the limit allows.
  */
 
 import type { ResourceClaim } from './claims.ts';
 import type { SessionId } from './command.ts';
 import type { QuotaOptions } from './options.ts';
-import { unitMsOf } from './quota.ts';
-import type { RateBook } from './rate-book.ts';
+import { getQuotaUnitMs, type RateQuota } from './quota.ts';
+import type { RateAccount } from './rate-account.ts';
+import type { RateShareSize } from './rate-bucket.ts';
 import { isRevoking } from './share.ts';
-import type { RateShareSize } from './token-bucket.ts';
-import { fillByWater } from './water-filling.ts';
+import { divideFairly } from './water-filling.ts';
 
-/** A change that the ledger is to be asked for: `allocate` never lowers, `revoke` never raises. */
+/** A change to propose. `allocate` never lowers a share, and `revoke` never raises one. */
 export interface RateChange extends RateShareSize {
   readonly kind: 'allocate' | 'revoke';
   readonly session: SessionId;
 }
 
-/** Of the hysteresis: raising needs less of a reason than lowering, or much would lie idle. */
-const RAISE_TRIFLE = 0.25;
+/** Raising uses only this fraction of the hysteresis, so that little capacity sits idle. */
+const RAISE_HYSTERESIS_RATIO = 0.25;
 
-const NOTHING: RateShareSize = { rate: 0, burst: 0 };
+/** Shares move without hysteresis once they waste this fraction of the hits that the limit allows. */
+const WASTE_RATIO_MAX = 0.01;
+/** Without spare capacity, the minimum shares of all claimants add up to this fraction of the limit. */
+const CONTENDED_FLOOR_RATIO = 0.005;
+/** A bucket of one token is full whenever it can allow a hit, so it loses part of its rate. */
+const ACTIVE_BURST_MIN = 2;
 
-export interface RatePlanning {
-  readonly book: RateBook;
+const EMPTY_SIZE: RateShareSize = { rate: 0, burst: 0 };
+
+export interface RatePlanInput {
+  readonly account: RateAccount;
   readonly claims: readonly ResourceClaim[];
-  /** Whether a session has said what it wants. One that has not keeps what it has. */
+  /** Whether a session has reported its demand. Until then, the session keeps its share. */
   readonly isKnown: (session: SessionId) => boolean;
-  /** The leader's own session: it takes all when there is not one for each. */
-  readonly own: SessionId | null;
-  /** There is no other session: nobody else could want anything at once. */
+  /** The Raft leader's own session, which takes the whole quota if it is too small to divide. */
+  readonly leaderSession: SessionId | null;
+  /** Whether the ledger has only one session, so that no capacity needs to be held back. */
   readonly isAlone: boolean;
   readonly options: QuotaOptions;
 }
 
 export interface RatePlan {
   readonly changes: readonly RateChange[];
-  /** Less is wanted than there is. */
+  /** Whether total demand, including headroom, is below the limit. */
   readonly hasSpare: boolean;
+  /** Whether the demand is so high that one replica's share depends on the others giving up theirs. */
+  readonly isContended: boolean;
 }
 
 interface Targets {
@@ -47,110 +57,181 @@ interface Targets {
   readonly hasSpare: boolean;
 }
 
-export function planRate(planning: RatePlanning): RatePlan {
-  const targets = targetsOf(planning);
-  return { changes: changesTo(planning, targets.sizes), hasSpare: targets.hasSpare };
+export function planRate(input: RatePlanInput): RatePlan {
+  const { account, claims, options } = input;
+  const { sizes, hasSpare } = computeTargets(input);
+  const isWasteful = isWastingHits(input, sizes);
+  const lowered = planLowering(input, sizes, isWasteful || (!hasSpare && isUnfair(input, sizes)));
+  const loweredSessions = new Set(lowered.map(({ session }) => session));
+  const raised = planRaising(input, sizes, isWasteful).filter(
+    ({ session }) => !loweredSessions.has(session),
+  );
+  // Half of the spare capacity stays free, so below this demand any claimant can get all of it without a revocation.
+  const isBusy = sum(listDemands(input)) * options.headroom * 3 > account.quota.limit;
+  return { changes: [...lowered, ...raised], hasSpare, isContended: isBusy && claims.length > 1 };
 }
 
-function changesTo(planning: RatePlanning, targets: Targets['sizes']): RateChange[] {
-  const lowered = planLowering(planning, targets);
-  const isLowered = new Set(lowered.map(({ session }) => session));
-  const raised = planRaising(planning, targets).filter(({ session }) => !isLowered.has(session));
-  return [...lowered, ...raised];
+/** Returns each claim's demand in hits per unit of the quota. */
+function listDemands({ account, claims }: RatePlanInput): number[] {
+  const seconds = getQuotaUnitMs(account.quota) / 1000;
+  return claims.map(({ perSecond }) => perSecond * seconds);
 }
 
-/** Who claims nothing any more loses all; others what is too much, where it is missed. */
-function planLowering(planning: RatePlanning, targets: Targets['sizes']): RateChange[] {
-  const { book, options, isKnown } = planning;
-  const { held, quota } = book;
+/** Whether the targets would allow noticeably more of the demand than the current shares. */
+function isWastingHits(input: RatePlanInput, targets: Targets['sizes']): boolean {
+  const demands = listDemands(input);
+  let [current, planned] = [0, 0];
+  for (const [index, { session }] of input.claims.entries()) {
+    const demand = demands[index] as number;
+    current += estimateAllowed(input.account.shares.get(session)?.target ?? EMPTY_SIZE, demand);
+    planned += estimateAllowed(targets.get(session) as RateShareSize, demand);
+  }
+  return planned - current > WASTE_RATIO_MAX * planned;
+}
+
+/** Whether a share is far below its target. The other shares' surpluses add up, even if each is within the hysteresis. */
+function isUnfair({ account, options }: RatePlanInput, targets: Targets['sizes']): boolean {
+  for (const [session, { rate }] of targets) {
+    const current = account.shares.get(session)?.target.rate ?? 0;
+    if (isFar(rate, current, options.hysteresis)) return true;
+  }
+  return false;
+}
+
+function estimateAllowed({ rate, burst }: RateShareSize, demand: number): number {
+  return Math.min(demand, (rate * Math.min(burst, ACTIVE_BURST_MIN)) / ACTIVE_BURST_MIN);
+}
+
+/** Revokes shares that are no longer claimed, and surplus that another session needs. */
+function planLowering(
+  input: RatePlanInput,
+  targets: Targets['sizes'],
+  isUrgent: boolean,
+): RateChange[] {
+  const { account, options, isKnown } = input;
+  const { held, quota } = account;
   const isOvercommitted = held.rate > quota.limit || held.burst > quota.burst;
-  const isMissed = isOvercommitted || isAnyShort(book, targets);
-  const slack = isOvercommitted || isAnyWithout(book, targets) ? 0 : options.hysteresis;
+  const isNeededElsewhere = isOvercommitted || hasShortfall(account, targets);
+  const isPressing = isOvercommitted || isUrgent || hasMissingShare(account, targets);
   const changes: RateChange[] = [];
-  for (const [session, share] of book.shares) {
+  for (const [session, share] of account.shares) {
     const target = targets.get(session);
     if (target === undefined && !isKnown(session)) continue;
-    if (target !== undefined && !(isMissed && exceeds(share.target, target, slack))) continue;
-    const less = lower(share.target, target ?? NOTHING);
-    if (exceeds(share.target, less, 0)) changes.push({ kind: 'revoke', session, ...less });
+    const isDue =
+      target === undefined ||
+      (isNeededElsewhere && (isPressing || isFarAbove(share.target, target, options.hysteresis)));
+    if (!isDue) continue;
+    const lowered = lower(share.target, target ?? EMPTY_SIZE);
+    if (exceeds(share.target, lowered, 0)) changes.push({ kind: 'revoke', session, ...lowered });
   }
   return changes;
 }
 
-function planRaising({ book, options }: RatePlanning, targets: Targets['sizes']): RateChange[] {
-  let left = book.free;
+function planRaising(
+  { account, options }: RatePlanInput,
+  targets: Targets['sizes'],
+  isWasteful: boolean,
+): RateChange[] {
+  const hysteresis = isWasteful ? 0 : options.hysteresis * RAISE_HYSTERESIS_RATIO;
+  let left = account.free;
   const changes: RateChange[] = [];
   for (const [session, target] of targets) {
-    const share = book.shares.get(session);
+    const share = account.shares.get(session);
     if (share !== undefined && isRevoking(share)) continue;
-    const has = share?.held ?? NOTHING;
-    const more = raise(has, target, left);
-    // A share that admits nothing is none; and a trifle is not worth an entry of the log.
-    if (more.rate === 0 || more.burst === 0) continue;
-    if (!exceeds(more, has, options.hysteresis * RAISE_TRIFLE)) continue;
+    const current = share?.held ?? EMPTY_SIZE;
+    const raised = raise(current, target, left);
+    // Skip shares that would allow nothing, and changes too small to justify a log entry.
+    if (raised.rate === 0 || raised.burst === 0) continue;
+    if (!exceeds(raised, current, hysteresis)) continue;
     left = {
-      rate: left.rate - (more.rate - has.rate),
-      burst: left.burst - (more.burst - has.burst),
+      rate: left.rate - (raised.rate - current.rate),
+      burst: left.burst - (raised.burst - current.burst),
     };
-    changes.push({ kind: 'allocate', session, ...more });
+    changes.push({ kind: 'allocate', session, ...raised });
   }
   return changes;
 }
 
-/** Whether there is not one for each who claims some. */
-export function isRateDecidedAtLeader({ quota }: RateBook, claimants: number): boolean {
+/** Whether the rate or burst is too small to give each claimant one hit. */
+export function isRateDecidedAtLeader(quota: RateQuota, claimants: number): boolean {
   return Math.min(quota.limit, quota.burst) < claimants;
 }
 
-function targetsOf({ book, claims, own, isKnown, isAlone, options }: RatePlanning): Targets {
-  const { limit, burst } = restOf(book, isKnown);
+function computeTargets(input: RatePlanInput): Targets {
+  const { account, claims, leaderSession, isKnown, isAlone } = input;
+  const { limit, burst } = computeAvailable(account, isKnown);
   if (Math.min(limit, burst) < claims.length) {
     const all: RateShareSize = { rate: limit, burst };
     const entries = claims.map(
-      ({ session }) => [session, session === own ? all : NOTHING] as const,
+      ({ session }) => [session, session === leaderSession ? all : EMPTY_SIZE] as const,
     );
     return { sizes: new Map(entries), hasSpare: false };
   }
-  const perUnit = (options.headroom * unitMsOf(book.quota)) / 1000;
-  const wants = claims.map(({ perSecond, weight }) => ({
-    wants: Math.min(limit, Math.ceil(perSecond * perUnit)),
-    weight,
-  }));
-  const equal = Math.floor(limit / Math.max(1, claims.length));
-  const floor = Math.max(1, Math.floor(equal * options.floorRatio));
-  const filled = fillByWater(limit, wants, floor);
-  const spare = limit - filled.reduce((sum, rate) => sum + rate, 0);
-  const extra = extraOf(spare, claims.length, isAlone);
-  const rates = filled.map((rate) => rate + extra);
-  // As much of the burst as of the rate: who comes later finds some of both.
-  const burstWants = rates.map((rate) => ({
-    wants: Math.ceil((burst * rate) / limit),
-    weight: rate / limit,
-  }));
-  const bursts = fillByWater(burst, burstWants, 1);
-  const entries = claims.map(({ session }, at) => {
-    const size: RateShareSize = { rate: rates[at] as number, burst: bursts[at] as number };
+  const fairRates = divideRate(limit, input);
+  const spare = limit - sum(fairRates);
+  const extra = computeExtraRate(spare, claims.length, isAlone);
+  const rates = fairRates.map((rate) => rate + extra);
+  const bursts = divideBurst({ rate: limit, burst }, rates);
+  const entries = claims.map(({ session }, index) => {
+    const size: RateShareSize = { rate: rates[index] as number, burst: bursts[index] as number };
     return [session, size] as const;
   });
   return { sizes: new Map(entries), hasSpare: spare > 0 };
 }
 
 /**
- * What each has beyond its wants while not all is wanted: its burst goes with it, and requests do not come
- * evenly. Half of what is spare stays free for who comes, unless nobody can.
+ * Covers the demand first and adds headroom only from what is left, so that no replica holds unused capacity while
+ * another rejects. Excess demand is cut proportionally, as a single counter would cut it.
  */
-function extraOf(spare: number, claimants: number, isAlone: boolean): number {
+function divideRate(limit: number, input: RatePlanInput): number[] {
+  const { claims, options } = input;
+  const demands = listDemands(input);
+  const equalSplit = limit / Math.max(1, claims.length);
+  const toFloor = (ratio: number): number => Math.max(1, Math.floor(equalSplit * ratio));
+  const demandClaims = demands.map((demand, index) => ({
+    wants: Math.min(limit, Math.ceil(demand)),
+    weight: demand * (claims[index] as ResourceClaim).weight,
+  }));
+  const covered = divideFairly(limit, demandClaims, toFloor(CONTENDED_FLOOR_RATIO));
+  const floor = toFloor(options.floorRatio);
+  // Random variation grows with the square root of the demand.
+  const headroomClaims = demands.map((demand, index) => {
+    const wanted = Math.min(limit, Math.max(floor, Math.ceil(demand * options.headroom)));
+    return { wants: Math.max(0, wanted - (covered[index] as number)), weight: Math.sqrt(demand) };
+  });
+  const headroom = divideFairly(limit - sum(covered), headroomClaims);
+  return covered.map((rate, index) => rate + (headroom[index] as number));
+}
+
+/** Splits the burst in proportion to the rates, so that a later claimant finds some of both. */
+function divideBurst(available: RateShareSize, rates: readonly number[]): number[] {
+  const claims = rates.map((rate) => ({
+    wants: Math.ceil((available.burst * rate) / available.rate),
+    weight: rate,
+  }));
+  return divideFairly(available.burst, claims, ACTIVE_BURST_MIN);
+}
+
+function sum(values: readonly number[]): number {
+  return values.reduce((total, value) => total + value, 0);
+}
+
+/**
+ * Returns each claimant's part of the spare capacity, which absorbs uneven traffic. Half stays free for new claimants,
+ * unless there is only one session.
+ */
+function computeExtraRate(spare: number, claimants: number, isAlone: boolean): number {
   if (claimants === 0) return 0;
   return isAlone ? spare : Math.floor(spare / (2 * claimants));
 }
 
-/** What there is for those who claim: all but what sessions have that said nothing yet. */
-function restOf(
-  book: RateBook,
-  isKnown: RatePlanning['isKnown'],
+/** Returns the quota minus the shares of sessions that have not yet reported their demand. */
+function computeAvailable(
+  account: RateAccount,
+  isKnown: RatePlanInput['isKnown'],
 ): { limit: number; burst: number } {
-  let { limit, burst } = book.quota;
-  for (const [session, { held }] of book.shares) {
+  let { limit, burst } = account.quota;
+  for (const [session, { held }] of account.shares) {
     if (isKnown(session)) continue;
     limit -= held.rate;
     burst -= held.burst;
@@ -158,34 +239,51 @@ function restOf(
   return { limit: Math.max(0, limit), burst: Math.max(0, burst) };
 }
 
-/** Whether somebody should have a share and has none: that is no trifle. */
-function isAnyWithout(book: RateBook, targets: Targets['sizes']): boolean {
-  for (const [session, { rate }] of targets) if (rate > 0 && !book.shares.has(session)) return true;
+/** Whether a session should have a share but has none. The hysteresis does not apply then. */
+function hasMissingShare(account: RateAccount, targets: Targets['sizes']): boolean {
+  for (const [session, { rate }] of targets)
+    if (rate > 0 && !account.shares.has(session)) return true;
   return false;
 }
 
-/** Whether more is missing than is free. */
-function isAnyShort(book: RateBook, targets: Targets['sizes']): boolean {
-  let { rate, burst } = book.free;
+/** Whether reaching the targets needs more than the free capacity. */
+function hasShortfall(account: RateAccount, targets: Targets['sizes']): boolean {
+  let { rate, burst } = account.free;
   for (const [session, target] of targets) {
-    const held = book.shares.get(session)?.held ?? NOTHING;
+    const held = account.shares.get(session)?.held ?? EMPTY_SIZE;
     rate -= Math.max(0, target.rate - held.rate);
     burst -= Math.max(0, target.burst - held.burst);
   }
   return rate < 0 || burst < 0;
 }
 
-function exceeds(has: RateShareSize, target: RateShareSize, slack: number): boolean {
-  return has.rate - target.rate > slack * has.rate || has.burst - target.burst > slack * has.burst;
+function exceeds(current: RateShareSize, target: RateShareSize, hysteresis: number): boolean {
+  return (
+    current.rate - target.rate > hysteresis * current.rate ||
+    current.burst - target.burst > hysteresis * current.burst
+  );
+}
+
+function isFarAbove(current: RateShareSize, target: RateShareSize, hysteresis: number): boolean {
+  return (
+    target.rate === 0 ||
+    isFar(current.rate, target.rate, hysteresis) ||
+    isFar(current.burst, target.burst, hysteresis)
+  );
+}
+
+/** Whether the difference exceeds both the hysteresis and the noise in a small share's demand. */
+function isFar(from: number, to: number, hysteresis: number): boolean {
+  return from - to > Math.max(hysteresis * from, Math.sqrt(from));
 }
 
 function lower(a: RateShareSize, b: RateShareSize): RateShareSize {
   return { rate: Math.min(a.rate, b.rate), burst: Math.min(a.burst, b.burst) };
 }
 
-function raise(has: RateShareSize, target: RateShareSize, free: RateShareSize): RateShareSize {
+function raise(current: RateShareSize, target: RateShareSize, free: RateShareSize): RateShareSize {
   return {
-    rate: Math.max(has.rate, Math.min(target.rate, has.rate + free.rate)),
-    burst: Math.max(has.burst, Math.min(target.burst, has.burst + free.burst)),
+    rate: Math.max(current.rate, Math.min(target.rate, current.rate + free.rate)),
+    burst: Math.max(current.burst, Math.min(target.burst, current.burst + free.burst)),
   };
 }

@@ -1,41 +1,44 @@
-/** What one session holds of one resource, as the ledger knows it. */
+/** The ledger's records of sessions (each is one run of a replica) and their shares. */
 import type { WallMs } from '../time.ts';
 import type { SessionId } from './command.ts';
-import type { RateShareSize } from './token-bucket.ts';
+import type { RateShareSize } from './rate-bucket.ts';
 
 export interface Session {
   readonly id: SessionId;
   readonly instance: string;
   readonly incarnation: number;
-  /** Of the last report that was counted; 0 before the first. */
+  /** Sequence number of the last applied report, or 0. */
   readonly sequence: number;
 }
 
-/** When a share was last changed: its fencing numbers. */
+/** Identifies a share's last change, so that stale commands can be rejected. */
 export interface ShareStamp {
-  /** Of the leader whose command it was. */
+  /** The term of the leader that proposed the change. */
   readonly term: number;
-  /** One counter for all shares and sessions of the ledger, so it tells which of two is later. */
+  /** Comes from one ledger-wide counter, so it orders all changes. */
   readonly generation: number;
 }
 
-/** Sums over the life of the share, which is one window. */
+/** A share of a count quota (hits per fixed window). The totals are cumulative within the window. */
 export interface CountShare extends ShareStamp {
   readonly window: WallMs;
   readonly granted: number;
-  /** As reported. */
+  /** Usage that the replica has reported. */
   readonly used: number;
   readonly returned: number;
 }
 
-/** What its holder may be spending is `held`; while a decrease is under way, `target` is less. */
+/**
+ * A share of a rate quota. The replica may be spending `held`. While the share is being lowered (revoked), `target` is
+ * smaller.
+ */
 export interface RateShare extends ShareStamp {
   readonly held: RateShareSize;
   readonly target: RateShareSize;
 }
 
-/** Hits that may be spent still, or are spent and not reported. */
-export function outstandingOf({ granted, used, returned }: CountShare): number {
+/** Returns the hits that are unspent, or spent but not yet reported. */
+export function computeOutstanding({ granted, used, returned }: CountShare): number {
   return granted - used - returned;
 }
 

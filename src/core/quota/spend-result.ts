@@ -1,16 +1,15 @@
-/** What a holder says when it is asked for hits. Numbers: it is asked for every request. */
+/** The result of spending from a share. The values are numbers because this is on the request path. */
 export const SpendResult = {
-  /** Spent. */
-  ADMITTED: 0,
-  /** The limit is reached: the share is used up and there is no more, or a rate's bucket is empty. */
+  SPENT: 0,
+  /** The limit is reached: a count quota is exhausted, or a rate quota's bucket is empty. */
   OVER: 1,
-  /** The share does not suffice, and nobody knows whether there is more; the leader is being asked. */
-  SHORT: 2,
-  /** Too little is left for everybody: the leader has it, and decides. */
+  /** The share is too small, but more may be available. This replica is requesting a larger share. */
+  INSUFFICIENT: 2,
+  /** The Raft leader must decide, because it holds what is left of the quota. */
   AT_LEADER: 3,
-  /** The lease is over, or none was given yet: the rule's failure mode decides. */
-  LAPSED: 4,
-  /** The resource is not tracked. */
+  /** There is no valid lease, so the rule's failure mode decides. */
+  EXPIRED: 4,
+  /** This replica does not lease the counter. */
   UNKNOWN: 5,
 } as const;
 export type SpendResult = (typeof SpendResult)[keyof typeof SpendResult];

@@ -1,10 +1,10 @@
 /**
- * The follower's side of replication (thesis, 3.5): entries are taken only behind a position that both
- * logs have, which makes the logs equal up to there; what contradicts the leader is cut, and nothing else.
+ * The follower's side of log replication (Raft thesis, 3.5). A follower appends entries only after a position that both
+ * logs share, and truncates only entries that conflict with the leader's.
  */
-import { drop } from './dropping.ts';
+
 import {
-  entryBytes,
+  computeEntryBytes,
   type LogIndex,
   type NodeId,
   type Position,
@@ -12,19 +12,19 @@ import {
 } from './log-entry.ts';
 import type { Append, AppendReply } from './message.ts';
 import type { RaftNode } from './raft-node.ts';
-import { sendWhenDurable } from './sending.ts';
+import { dropMessage, sendWhenDurable } from './sending.ts';
 
-/** An append of the leader of this term, which has been heard already. */
-export function onAppend(node: RaftNode, from: NodeId, append: Append): void {
-  if (contradictsCommitted(node, append)) {
-    drop(node, from, 'conflicts-with-committed');
+/** Handles AppendEntries from the leader of the current term. */
+export function handleAppend(node: RaftNode, from: NodeId, append: Append): void {
+  if (conflictsWithCommitted(node, append)) {
+    dropMessage(node, from, 'conflicts-with-committed');
     return;
   }
   const { round } = append;
-  const { prev, entries } = behindCommitted(node, append);
+  const { prev, entries } = skipCommitted(node, append);
   if (!hasPosition(node, prev)) {
-    const conflict = node.log.conflictAt(prev.index);
-    reply(node, from, {
+    const conflict = node.log.buildConflictHint(prev.index);
+    sendReply(node, from, {
       kind: 'append-reply',
       isMatch: false,
       prevIndex: prev.index,
@@ -33,31 +33,31 @@ export function onAppend(node: RaftNode, from: NodeId, append: Append): void {
     });
     return;
   }
-  const taken = thatFit(node, entries);
-  appendMissing(node, taken);
-  const match = prev.index + taken.length;
+  const accepted = limitToCapacity(node, entries);
+  appendMissing(node, accepted);
+  const match = prev.index + accepted.length;
   node.commit = Math.max(node.commit, Math.min(append.commit, match));
-  replyMatch(node, from, { match, isFull: taken.length < entries.length, round });
+  sendMatchReply(node, from, { match, isFull: accepted.length < entries.length, round });
 }
 
-/** The disk will hold the leader's log up to `match` when this is sent. */
-export function replyMatch(
+/** The reply is sent once this follower has the leader's entries up to `match` on disk. */
+export function sendMatchReply(
   node: RaftNode,
   to: NodeId,
   { match, isFull = false, round }: { match: LogIndex; isFull?: boolean; round: number },
 ): void {
-  reply(node, to, { kind: 'append-reply', isMatch: true, match, isFull, round });
+  sendReply(node, to, { kind: 'append-reply', isMatch: true, match, isFull, round });
 }
 
-function reply(node: RaftNode, to: NodeId, body: AppendReply): void {
+function sendReply(node: RaftNode, to: NodeId, body: AppendReply): void {
   sendWhenDurable(node, to, body);
 }
 
 /**
- * Every leader has all that is committed (3.6.3): what it sends of it is known to be equal, and is skipped.
- * An append that came late may begin far below.
+ * Skips the entries that this follower has committed. They must match, because every leader has all committed entries
+ * (3.6.3). A delayed append may start far below the commit index.
  */
-function behindCommitted(
+function skipCommitted(
   node: RaftNode,
   { prev, entries }: Append,
 ): Pick<Append, 'prev' | 'entries'> {
@@ -67,59 +67,56 @@ function behindCommitted(
   return { prev: committed ?? prev, entries: entries.slice(skipped) };
 }
 
-/** This cannot be, unless a voter lost its log. Then to take nothing is the only safe answer. */
-function contradictsCommitted(node: RaftNode, { prev, entries }: Append): boolean {
+/** True only if a voter lost its log. The append must then be dropped. */
+function conflictsWithCommitted(node: RaftNode, { prev, entries }: Append): boolean {
   return [prev, ...entries].some(({ index, term }) => {
-    const own = index <= node.commit ? node.log.positionAt(index) : null;
-    return own !== null && own.term !== term;
+    const local = index <= node.commit ? node.log.positionAt(index) : null;
+    return local !== null && local.term !== term;
   });
 }
 
 function hasPosition(node: RaftNode, { index, term }: Position): boolean {
-  const own = node.log.positionAt(index);
-  return own !== null && own.term === term;
+  const local = node.log.positionAt(index);
+  return local !== null && local.term === term;
 }
 
 /**
- * Entries up to the first for which the log has no room. It is full only as long as a snapshot could free
- * some of it: what waits for a quorum must find room, or a log full of it would never be committed.
+ * Returns the entries that fit within `logBytesMax`. The maximum applies only while a snapshot could free space.
+ * Otherwise, a log full of uncommitted entries could never accept the entry that commits them.
  */
-function thatFit(
+function limitToCapacity(
   { log, options, applied }: RaftNode,
   entries: readonly RaftEntry[],
 ): readonly RaftEntry[] {
   if (applied <= log.base.index) return entries;
   let bytes = log.bytes;
-  const cut = entries.findIndex((entry) => {
-    if (log.at(entry.index) === null) bytes += entryBytes(entry);
+  const overflowIndex = entries.findIndex((entry) => {
+    if (log.at(entry.index) === null) bytes += computeEntryBytes(entry);
     return bytes > options.limits.logBytesMax;
   });
-  return cut < 0 ? entries : entries.slice(0, cut);
+  return overflowIndex < 0 ? entries : entries.slice(0, overflowIndex);
 }
 
-/**
- * Only a real conflict cuts the log: an append that came late must not take away what later ones brought
- * (3.5). What is cut cannot be committed.
- */
+/** Truncates the log only at a real conflict, so a delayed append cannot remove newer entries (3.5). */
 function appendMissing(node: RaftNode, entries: readonly RaftEntry[]): void {
   const { log, durability } = node;
-  const missing = entries.slice(countOfEqual(node, entries));
+  const missing = entries.slice(countMatching(node, entries));
   const [first] = missing;
   if (first === undefined) return;
   if (first.index <= log.last.index) {
     log.truncateFrom(first.index);
-    durability.noteTruncated(first.index);
+    durability.recordTruncation(first.index);
   }
   log.append(missing);
-  durability.noteAppended(first.index);
+  durability.recordAppend(first.index);
 }
 
-/** How many of `entries`, from the first, the log has already. */
-function countOfEqual(node: RaftNode, entries: readonly RaftEntry[]): number {
+/** Counts the leading `entries` that are already in the log. */
+function countMatching(node: RaftNode, entries: readonly RaftEntry[]): number {
   const isEqual = ({ index, term }: RaftEntry): boolean => {
-    const own = node.log.at(index);
-    return own?.term === term;
+    const local = node.log.at(index);
+    return local?.term === term;
   };
-  const differing = entries.findIndex((entry) => !isEqual(entry));
-  return differing < 0 ? entries.length : differing;
+  const mismatchIndex = entries.findIndex((entry) => !isEqual(entry));
+  return mismatchIndex < 0 ? entries.length : mismatchIndex;
 }

@@ -1,6 +1,6 @@
 /**
- * Everything that a node wants done. Effects of one step are carried out in order; a persist may go on
- * while later ones are carried out, because the node itself holds back what must wait for it.
+ * An action that a Raft node returns from `step`, for the caller to execute in order. Later effects need not wait for a
+ * persist (a disk write), because the node holds back every effect that depends on the write.
  */
 import type { MonotonicMs } from '../time.ts';
 import type { LogIndex, NodeId, RaftEntry, Term } from './log-entry.ts';
@@ -10,23 +10,23 @@ import type { Snapshot } from './snapshot.ts';
 export type Effect =
   | Persist
   | Send
-  /** Committed entries, each index once and in order; no-ops (payload null) among them. */
+  /** Committed entries, including no-ops. Each index is applied once, in order. */
   | { readonly kind: 'apply'; readonly entries: readonly RaftEntry[] }
-  /** Replace the state machine's whole state. It is on the disk already. */
+  /** Replaces the state machine's state. The snapshot is already durable. */
   | { readonly kind: 'install-snapshot'; readonly snapshot: Snapshot }
-  /** The disk may forget entries up to here: the snapshot that it has stands for them. */
+  /** Storage may discard entries up to `through`, which a durable snapshot covers. */
   | { readonly kind: 'compact'; readonly through: LogIndex }
-  /** Tick at this time; replaces the timer before. */
+  /** Schedules a tick, replacing the previous timer. */
   | { readonly kind: 'set-timer'; readonly at: MonotonicMs }
   | Accepted
-  | Refused
+  | Rejected
   | Dropped
   | RoleChanged;
 
 /**
- * Write, fsync, then answer with `persisted`. At most one is out at a time; what changes meanwhile goes
- * with the next (group commit). The snapshot first; then the rest as one, all of it or nothing: term and vote,
- * the cut, the entries. A failed fsync must end the process: what it left behind is unknown.
+ * The caller writes, fsyncs and then reports `persisted`. At most one persist is in flight (group commit). The snapshot
+ * is written first, then the term, vote, truncation and entries atomically. A failed fsync must end the process,
+ * because the disk state is unknown.
  */
 export interface Persist {
   readonly kind: 'persist';
@@ -34,12 +34,12 @@ export interface Persist {
   readonly term: Term;
   readonly vote: NodeId | null;
   readonly snapshot: Snapshot | null;
-  /** Forget entries from this index on; null leaves them. */
+  /** Entries from this index on are deleted. Null deletes nothing. */
   readonly truncateFrom: LogIndex | null;
   readonly entries: readonly RaftEntry[];
 }
 
-/** May be lost, repeated, late or out of order. */
+/** Delivery may be lost, duplicated, delayed or reordered. */
 export interface Send {
   readonly kind: 'send';
   readonly to: NodeId;
@@ -47,8 +47,8 @@ export interface Send {
 }
 
 /**
- * The proposal is in the leader's log: its first command at `index`, the others behind. Committed if an
- * entry with this index and term is applied; lost if the index is applied with another term.
+ * The proposal is in the leader's log, starting at `index`. If the entry that is applied at `index` has this `term`,
+ * the proposal is committed. Otherwise, it was overwritten.
  */
 export interface Accepted {
   readonly kind: 'accepted';
@@ -57,34 +57,33 @@ export interface Accepted {
   readonly term: Term;
 }
 
-/** A request that was not, or will not be, done. */
-export interface Refused {
+/** A proposal, leadership transfer or snapshot that the node rejected or that timed out. */
+export interface Rejected {
   readonly kind: 'refused';
-  readonly request: 'propose' | 'transfer' | 'snapshot-made';
-  /** The request's; for a snapshot its index. */
+  readonly request: 'propose' | 'transfer' | 'snapshot-created';
+  /** The request ID, or the index for a snapshot. */
   readonly id: number;
-  readonly reason: RaftRefusalReason;
-  /** Whom to ask instead, if known. */
+  readonly reason: RaftRejectionReason;
+  /** The current leader, if known. */
   readonly leader: NodeId | null;
 }
 
-export type RaftRefusalReason =
+export type RaftRejectionReason =
   | 'not-leader'
-  /** A transfer of leadership is under way. */
+  /** A leadership transfer is in progress. */
   | 'transferring'
   | 'transfer-timed-out'
-  /** The transfer's target is not another voter. */
   | 'no-such-peer'
   | 'empty'
   | 'too-large'
-  /** Back-pressure: too much waits for a quorum. */
+  /** Backpressure: too many entries are uncommitted. */
   | 'uncommitted-full'
-  /** Back-pressure: the state machine has made no snapshot for too long. */
+  /** Backpressure: the log needs a snapshot to free space. */
   | 'log-full'
-  /** A snapshot of entries that are not applied, or that a later snapshot stands for. */
+  /** The snapshot's index is not applied yet, or a later snapshot covers it. */
   | 'out-of-range';
 
-/** A message that was not taken: worth a log line and a metric. */
+/** An incoming message was discarded. The caller should log and count it. */
 export interface Dropped {
   readonly kind: 'dropped';
   readonly from: NodeId;
@@ -98,14 +97,14 @@ export type MessageDropReason =
   | 'unknown-sender'
   | 'old-incarnation'
   | 'malformed'
-  /** Two leaders in one term: some voter lost its vote. */
+  /** Two leaders share a term, so a voter must have lost its recorded vote. */
   | 'second-leader'
-  /** A leader that does not have what is committed: some voter lost its log. */
+  /** The leader lacks a committed entry, so a voter must have lost its log. */
   | 'conflicts-with-committed'
   | 'snapshot-too-large'
   | 'snapshot-corrupt';
 
-/** The node is something else now, or follows somebody else, or in another term. */
+/** The node's role, term or leader changed. */
 export interface RoleChanged {
   readonly kind: 'role-changed';
   readonly role: 'follower' | 'pre-candidate' | 'candidate' | 'leader';

@@ -1,28 +1,30 @@
 /**
- * The candidate's side of elections (thesis, 3.4), with a pre-vote before each (9.6): a node that cannot
- * win, because it is cut off or behind, does not raise its term and so does not disturb a leader when it
- * comes back. Votes are counted by voter, and its own only when it is on the disk.
+ * Leader election (Raft thesis, 3.4). Each election starts with a pre-vote (9.6), so a partitioned or lagging node does
+ * not raise its term and disrupt the leader when it returns.
+ *
+ * A voter grants one vote per term, to a candidate whose log is at least as up to date as its own (3.6.1). A
+ * candidate's own vote counts only once it is durable.
  */
-import { enterTerm, waitForLeader } from './following.ts';
+import { enterTerm, hasActiveLeader, resetElectionTimer } from './following.ts';
 import { becomeLeader } from './leadership.ts';
-import type { NodeId } from './log-entry.ts';
-import type { PreVoteReply, VoteReply } from './message.ts';
+import type { NodeId, Position } from './log-entry.ts';
+import type { PreVote, PreVoteReply, Vote, VoteReply } from './message.ts';
 import type { RaftNode } from './raft-node.ts';
 import type { Role } from './role.ts';
 import { sendWhenDurable } from './sending.ts';
 
-/** Asks whether it would win the next term. Its own answer is yes, and changes nothing. */
+/** Asks the peers whether this node would win the next term. The term and vote do not change. */
 export function startPreVote(node: RaftNode): void {
   node.role = { kind: 'pre-candidate', granted: new Set() };
-  waitForLeader(node);
+  resetElectionTimer(node);
   const campaignTerm = node.term + 1;
   for (const peer of node.peers) {
-    sendWhenDurable(node, peer, { kind: 'pre-vote', campaignTerm, last: positionOf(node) });
+    sendWhenDurable(node, peer, { kind: 'pre-vote', campaignTerm, last: getLastPosition(node) });
   }
   tallyPreVote(node);
 }
 
-export function onPreVoteReply(node: RaftNode, from: NodeId, reply: PreVoteReply): void {
+export function handlePreVoteReply(node: RaftNode, from: NodeId, reply: PreVoteReply): void {
   const { role } = node;
   if (role.kind !== 'pre-candidate' || reply.campaignTerm !== node.term + 1) return;
   if (!reply.isGranted) return;
@@ -30,40 +32,71 @@ export function onPreVoteReply(node: RaftNode, from: NodeId, reply: PreVoteReply
   tallyPreVote(node);
 }
 
-/** The election itself. `isTransfer`: the leader asked for it (3.10), so followers need not be loyal. */
+/** Starts an election. With `isTransfer` (3.10), followers vote even if they have an active leader. */
 export function campaign(node: RaftNode, isTransfer: boolean): void {
   enterTerm(node, node.term + 1, node.id);
-  const voteSequence = node.durability.covering;
+  const voteSequence = node.durability.pendingSequence;
   node.role = { kind: 'candidate', granted: new Set(), voteSequence };
-  waitForLeader(node);
+  resetElectionTimer(node);
   for (const peer of node.peers) {
-    sendWhenDurable(node, peer, { kind: 'vote', last: positionOf(node), isTransfer });
+    sendWhenDurable(node, peer, { kind: 'vote', last: getLastPosition(node), isTransfer });
   }
 }
 
-export function onVoteReply(node: RaftNode, from: NodeId, reply: VoteReply): void {
+export function handleVoteReply(node: RaftNode, from: NodeId, reply: VoteReply): void {
   const { role } = node;
   if (role.kind !== 'candidate' || !reply.isGranted) return;
   role.granted.add(from);
   tallyVotes(node);
 }
 
-/** Called for every vote, and when the disk has its own. */
+/**
+ * Called after every vote and every completed disk write, because the candidate's own vote counts only once it is
+ * durable.
+ */
 export function tallyVotes(node: RaftNode): void {
   const { role } = node;
   if (role.kind !== 'candidate' || !node.durability.isDurable(role.voteSequence)) return;
-  if (isQuorum(node, role)) becomeLeader(node);
+  if (hasQuorum(node, role)) becomeLeader(node);
 }
 
 function tallyPreVote(node: RaftNode): void {
   const { role } = node;
-  if (role.kind === 'pre-candidate' && isQuorum(node, role)) campaign(node, false);
+  if (role.kind === 'pre-candidate' && hasQuorum(node, role)) campaign(node, false);
 }
 
-function isQuorum(node: RaftNode, role: Extract<Role, { granted: Set<NodeId> }>): boolean {
+function hasQuorum(node: RaftNode, role: Extract<Role, { granted: Set<NodeId> }>): boolean {
   return role.granted.size + 1 >= node.quorum;
 }
 
-function positionOf({ log: { last } }: RaftNode): { index: number; term: number } {
+function getLastPosition({ log: { last } }: RaftNode): { index: number; term: number } {
   return { index: last.index, term: last.term };
+}
+
+/** Grants a pre-vote if this node would vote and has no active leader (9.6). No state changes. */
+export function handlePreVote(node: RaftNode, from: NodeId, { campaignTerm, last }: PreVote): void {
+  const isGranted = campaignTerm > node.term && isUpToDate(node, last) && !hasActiveLeader(node);
+  sendWhenDurable(node, from, { kind: 'pre-vote-reply', campaignTerm, isGranted });
+}
+
+/** Handles RequestVote for the current term. A granted vote is persisted before the reply is sent. */
+export function handleVote(node: RaftNode, from: NodeId, { last }: Vote): void {
+  const isGranted = canVoteFor(node, from) && isUpToDate(node, last);
+  if (isGranted) {
+    node.vote = from;
+    node.durability.recordHardState();
+    resetElectionTimer(node);
+  }
+  sendWhenDurable(node, from, { kind: 'vote-reply', isGranted });
+}
+
+/** The same candidate may ask again, because the first reply may be lost. */
+function canVoteFor(node: RaftNode, candidate: NodeId): boolean {
+  return node.vote === null || node.vote === candidate;
+}
+
+/** The higher last term wins. With equal terms, the longer log wins. */
+function isUpToDate(node: RaftNode, { index, term }: Position): boolean {
+  const local = node.log.last;
+  return term > local.term || (term === local.term && index >= local.index);
 }

@@ -1,26 +1,26 @@
 /**
- * A leader's view of one follower (thesis, 3.5 and 10.2.2).
+ * A leader's replication state for one follower (Raft thesis, 3.5 and 10.2.2).
  *
- *   probe      its log's end is unknown: one append at a time, until one matches
- *   replicate  it matches: appends go ahead of the answers, up to the in-flight limit
- *   snapshot   it needs entries that are gone: chunks of a snapshot, one at a time
+ *   probe      the follower's last index is unknown: one append at a time until one matches
+ *   replicate  the logs match: appends are pipelined, up to the in-flight limit
+ *   snapshot   the follower needs compacted entries: one snapshot chunk at a time
  */
 import type { LogIndex, NodeId } from './log-entry.ts';
 import type { Snapshot } from './snapshot.ts';
 
 export type ProgressState =
-  /** `isWaiting`: a probe is out. Should it be lost, the answer to a heartbeat brings the next. */
+  /** `isWaiting` means a probe is in flight. If it is lost, a heartbeat reply triggers the next. */
   | { readonly kind: 'probe'; isWaiting: boolean }
-  /** Last index of each append with entries that is out, oldest first. */
+  /** `inFlight` has the last index of each unacknowledged append, oldest first. */
   | { readonly kind: 'replicate'; inFlight: LogIndex[] }
-  /** Keeps its snapshot to the end, though the leader may have a later one meanwhile. */
+  /** The transfer finishes with this snapshot even if the leader creates a newer one. */
   | { readonly kind: 'snapshot'; readonly snapshot: Snapshot; offset: number };
 
 export class FollowerProgress {
   readonly peer: NodeId;
-  /** Its disk holds the leader's log up to here. Never goes back. */
+  /** The highest index known to be durable on the follower. Never decreases. */
   match: LogIndex = 0;
-  /** The next entry to send it. Above `match`. */
+  /** The next index to send. Always greater than `match`. */
   next: LogIndex;
   state: ProgressState = { kind: 'probe', isWaiting: false };
 
@@ -29,19 +29,18 @@ export class FollowerProgress {
     this.next = next;
   }
 
-  /** Starts over at `next`, no lower than what is known to match. */
+  /** Restarts probing at `next`, but never at or below `match`. */
   probeFrom(next: LogIndex, isWaiting = false): void {
     this.next = Math.max(next, this.match + 1);
     this.state = { kind: 'probe', isWaiting };
   }
 
-  /** Its process started again: what was in flight to it is lost, what it acknowledged is not. */
-  noteRestart(): void {
+  /** The follower restarted: in-flight appends are lost, but acknowledged entries are not. */
+  recordRestart(): void {
     this.probeFrom(this.state.kind === 'replicate' ? this.match + 1 : this.next);
   }
 
-  /** Whether an append with entries may go now. */
-  canTakeEntries(inFlightMax: number): boolean {
+  canSendEntries(inFlightMax: number): boolean {
     switch (this.state.kind) {
       case 'probe':
         return !this.state.isWaiting;
@@ -52,8 +51,8 @@ export class FollowerProgress {
     }
   }
 
-  /** An append went out whose entries end at `last`. */
-  noteSent(last: LogIndex): void {
+  /** Records an append whose entries end at `last`. */
+  recordSent(last: LogIndex): void {
     if (this.state.kind === 'probe') this.state.isWaiting = true;
     else if (this.state.kind === 'replicate') {
       this.state.inFlight.push(last);
@@ -61,8 +60,8 @@ export class FollowerProgress {
     }
   }
 
-  /** It has everything up to `match`: no more probing, and what was in flight up to there is over. */
-  noteMatch(match: LogIndex): void {
+  /** Records an acknowledgment up to `match`, which ends probing and frees in-flight capacity. */
+  recordMatch(match: LogIndex): void {
     this.match = Math.max(this.match, match);
     this.next = Math.max(this.next, this.match + 1);
     const { state } = this;
@@ -71,8 +70,8 @@ export class FollowerProgress {
     this.state = { kind: 'replicate', inFlight: inFlight.filter((last) => last > this.match) };
   }
 
-  /** Whether a refusal at `prevIndex` says something new, and is not an answer that came late. */
-  isNews(prevIndex: LogIndex): boolean {
+  /** Whether a rejection of the append that followed `prevIndex` is current, rather than a delayed reply. */
+  isCurrentRejection(prevIndex: LogIndex): boolean {
     if (this.state.kind === 'snapshot' || prevIndex <= this.match) return false;
     return this.state.kind === 'probe' ? prevIndex === this.next - 1 : prevIndex < this.next;
   }

@@ -1,55 +1,55 @@
-/** Becoming a follower: at a higher term (thesis, 3.3), on hearing a leader (3.4), without a quorum (6.2). */
-import type { RaftRefusalReason, Refused } from './effect.ts';
+/** A node becomes a follower on a higher term (Raft thesis, 3.3), a leader's message (3.4) or quorum loss (6.2). */
+import type { RaftRejectionReason, Rejected } from './effect.ts';
 import type { NodeId, Term } from './log-entry.ts';
 import type { RaftNode } from './raft-node.ts';
 import type { Follower } from './role.ts';
 
 /**
- * A follower of `term`, which is not below its own, and of nobody yet. In a new term it has no vote, and
- * what it was about to say of the old one is not sent any more.
+ * Becomes a follower with no known leader. `term` must not be lower than the current term. A higher term clears the
+ * vote and drops the messages that wait for a disk write.
  */
 export function becomeFollower(node: RaftNode, term: Term): void {
   if (term > node.term) enterTerm(node, term, null);
-  if (node.role.kind === 'leader') waitForLeader(node);
-  node.role = { kind: 'follower', leader: null, heardAt: null, incoming: null };
+  if (node.role.kind === 'leader') resetElectionTimer(node);
+  node.role = { kind: 'follower', leader: null, lastContactAt: null, incoming: null };
 }
 
-/** Term and vote change together, and never without the disk. */
+/** Changes the term and the vote together, so that they are persisted in one write. */
 export function enterTerm(node: RaftNode, term: Term, vote: NodeId | null): void {
   node.term = term;
   node.vote = vote;
   node.durability.dropHeld();
-  node.durability.noteHardState();
+  node.durability.recordHardState();
 }
 
-/** A message of this term's leader came: `from` is followed, and the wait for it starts again. */
-export function hearLeader(node: RaftNode, from: NodeId): Follower {
+/** Records a message from the current term's leader and resets the election timer. */
+export function followLeader(node: RaftNode, from: NodeId): Follower {
   const { role } = node;
-  const isKnown = role.kind === 'follower' && role.leader === from;
-  const incoming = isKnown ? role.incoming : null;
-  const follower: Follower = { kind: 'follower', leader: from, heardAt: node.now, incoming };
+  const isSameLeader = role.kind === 'follower' && role.leader === from;
+  const incoming = isSameLeader ? role.incoming : null;
+  const follower: Follower = { kind: 'follower', leader: from, lastContactAt: node.now, incoming };
   node.role = follower;
-  waitForLeader(node);
+  resetElectionTimer(node);
   return follower;
 }
 
-/** The election timer starts again, with the timeout that was drawn last (3.4). */
-export function waitForLeader(node: RaftNode): void {
+/** Uses the most recently randomized election timeout (3.4). */
+export function resetElectionTimer(node: RaftNode): void {
   node.electionDeadline = node.now + node.electionTimeoutMs;
 }
 
-/** Within T of a leader's message there is no reason to want another (4.2.3). */
-export function isInTouchWithLeader({ role, now, options }: RaftNode): boolean {
+/** A leader counts as active for one election timeout after its last message (4.2.3). */
+export function hasActiveLeader({ role, now, options }: RaftNode): boolean {
   if (role.kind === 'leader') return true;
-  if (role.kind !== 'follower' || role.heardAt === null) return false;
-  return now - role.heardAt < options.electionTimeoutMs;
+  if (role.kind !== 'follower' || role.lastContactAt === null) return false;
+  return now - role.lastContactAt < options.electionTimeoutMs;
 }
 
-export function refuse(
+export function rejectRequest(
   node: RaftNode,
-  request: Refused['request'],
+  request: Rejected['request'],
   id: number,
-  reason: RaftRefusalReason,
+  reason: RaftRejectionReason,
 ): void {
   node.effects.push({ kind: 'refused', request, id, reason, leader: node.leader });
 }

@@ -1,32 +1,32 @@
 /**
- * Heartbeat rounds: a leader numbers them, every append carries the latest number, every answer brings it
- * back. So an answer with round r says that its sender was a follower of this term after r was begun; a
- * quorum of such answers confirms the leader as of then (thesis, 6.2 and 6.4). All that counts on "I was
- * the leader at t" counts from the time a round was *begun*, never from when answers came.
+ * A leader numbers its heartbeat rounds. Every append carries the latest number and every reply echoes it. A reply for
+ * round r proves that its sender followed this leader after r started. A quorum of replies therefore *confirms* the
+ * round (Raft thesis, 6.2 and 6.4). This proves leadership only at the *start* of the round, not when the replies
+ * arrived.
  */
 import type { MonotonicMs } from '../time.ts';
 import type { NodeId } from './log-entry.ts';
 
 /**
- * Rounds whose time is remembered: a leader without a quorum steps down after ten, and a few more come of requests.
- * Were one forgotten, its answers would only count for less.
+ * The number of unconfirmed rounds that are remembered. A leader without a quorum steps down after 10 rounds, so this
+ * is ample. Forgetting a round is safe: its replies just confirm nothing.
  */
 const ROUNDS_MAX = 256;
-/** Heartbeats of an election timeout: who answered none of so many is taken for gone. */
-const LATELY = 10;
+/** One election timeout of heartbeats. A peer that acknowledged none of them is considered down. */
+const RECENT_ROUNDS = 10;
 
 export class HeartbeatRounds {
   readonly #quorum: number;
-  /** Latest round that each peer answered. */
-  readonly #answered = new Map<NodeId, number>();
-  /** Begun and not confirmed, oldest first. */
-  #open: { readonly round: number; readonly begunAt: MonotonicMs }[] = [];
+  /** The latest round that each peer acknowledged. */
+  readonly #acked = new Map<NodeId, number>();
+  /** Oldest first. */
+  #unconfirmed: { readonly round: number; readonly startedAt: MonotonicMs }[] = [];
   #latest = 0;
-  /** Latest round that a quorum answered; 0 before the first. */
+  /** The latest round acknowledged by a quorum, or 0. */
   #confirmed = 0;
   #confirmedAt: MonotonicMs | null = null;
 
-  /** `quorum`: how many voters are one, the leader itself among them. */
+  /** `quorum` includes the leader. */
   constructor(quorum: number) {
     this.#quorum = quorum;
   }
@@ -35,40 +35,40 @@ export class HeartbeatRounds {
     return this.#latest;
   }
 
-  /** When the latest round that a quorum answered was begun; null before the first. */
+  /** The start time of the latest round acknowledged by a quorum, or null. */
   get confirmedAt(): MonotonicMs | null {
     return this.#confirmedAt;
   }
 
-  begin(now: MonotonicMs): number {
-    this.#open.push({ round: ++this.#latest, begunAt: now });
-    if (this.#open.length > ROUNDS_MAX) this.#open.shift();
+  start(now: MonotonicMs): number {
+    this.#unconfirmed.push({ round: ++this.#latest, startedAt: now });
+    if (this.#unconfirmed.length > ROUNDS_MAX) this.#unconfirmed.shift();
     this.#confirm();
     return this.#latest;
   }
 
-  answer(peer: NodeId, round: number): void {
-    if (round > this.#latest || round <= (this.#answered.get(peer) ?? 0)) return;
-    this.#answered.set(peer, round);
+  recordAck(peer: NodeId, round: number): void {
+    if (round > this.#latest || round <= (this.#acked.get(peer) ?? 0)) return;
+    this.#acked.set(peer, round);
     this.#confirm();
   }
 
-  hasAnswered(peer: NodeId): boolean {
-    return (this.#answered.get(peer) ?? 0) > 0;
+  hasAcked(peer: NodeId): boolean {
+    return (this.#acked.get(peer) ?? 0) > 0;
   }
 
-  hasAnsweredLately(peer: NodeId): boolean {
-    const answered = this.#answered.get(peer) ?? 0;
-    return answered > 0 && answered >= this.#latest - LATELY;
+  hasAckedRecently(peer: NodeId): boolean {
+    const acked = this.#acked.get(peer) ?? 0;
+    return acked > 0 && acked >= this.#latest - RECENT_ROUNDS;
   }
 
   #confirm(): void {
-    const rounds = [this.#latest, ...this.#answered.values()].sort((a, b) => b - a);
+    const rounds = [this.#latest, ...this.#acked.values()].sort((a, b) => b - a);
     const confirmed = rounds[this.#quorum - 1] ?? 0;
     if (confirmed <= this.#confirmed) return;
     this.#confirmed = confirmed;
-    const begun = this.#open.findLast(({ round }) => round <= confirmed);
-    if (begun) this.#confirmedAt = begun.begunAt;
-    this.#open = this.#open.filter(({ round }) => round > confirmed);
+    const confirmedRound = this.#unconfirmed.findLast(({ round }) => round <= confirmed);
+    if (confirmedRound) this.#confirmedAt = confirmedRound.startedAt;
+    this.#unconfirmed = this.#unconfirmed.filter(({ round }) => round > confirmed);
   }
 }

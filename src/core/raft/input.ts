@@ -1,4 +1,4 @@
-/** Everything that can happen to a node. */
+/** An event that the caller passes to a Raft node's `step` function. */
 import type { LogIndex, NodeId } from './log-entry.ts';
 import type { Message } from './message.ts';
 
@@ -6,37 +6,37 @@ export type Input =
   | { readonly kind: 'message'; readonly message: Message }
   | Tick
   | Propose
-  /** The persist effect with this sequence, and all before it, are on the disk (fsync included). */
+  /** The disk write (`persist` effect) with this sequence number, and all earlier ones, are fsynced. */
   | { readonly kind: 'persisted'; readonly sequence: number }
   | Transfer
-  | SnapshotMade;
+  | SnapshotCreated;
 
-/** Time has passed: at the latest when the last timer effect said; earlier or more often is harmless. */
+/** Must arrive by the time of the last `set-timer` effect. Earlier or extra ticks are harmless. */
 export interface Tick {
   readonly kind: 'tick';
-  /** Uniform in [0, 1): draws the next election timeout from [T, 2T) (3.4). */
-  readonly chance: number;
+  /** Uniform in [0, 1). Selects the next election timeout, from 1 to 2 times `electionTimeoutMs` (Raft thesis, 3.4). */
+  readonly random: number;
 }
 
-/** Commands for the log, all or none. Answered by `accepted` or `refused`. */
+/** Appends all commands or none. Results in an `accepted` or `refused` effect. */
 export interface Propose {
   readonly kind: 'propose';
-  /** The caller's, to tell the answers apart. */
+  /** Chosen by the caller to identify the result. */
   readonly id: number;
   readonly payloads: readonly Uint8Array[];
 }
 
-/** Give leadership away, e.g. before stopping (3.10). */
+/** Transfers leadership, for example before shutdown (3.10). */
 export interface Transfer {
   readonly kind: 'transfer';
   readonly id: number;
-  /** null: to the follower that is furthest. */
+  /** Null selects the most up-to-date follower. */
   readonly to: NodeId | null;
 }
 
-/** The state machine as it was after applying the entry at `index`. */
-export interface SnapshotMade {
-  readonly kind: 'snapshot-made';
+/** The serialized state machine after applying the entry at `index`. */
+export interface SnapshotCreated {
+  readonly kind: 'snapshot-created';
   readonly index: LogIndex;
   readonly bytes: Uint8Array;
 }

@@ -1,22 +1,24 @@
 /**
- * What a leader does by itself: begins its term with a no-op, sends heartbeats, and steps down when it
- * has no quorum (CheckQuorum: thesis, 6.2) or no disk.
+ * A leader starts its term with a no-op, accepts proposals and sends heartbeats. It steps down if it loses its quorum
+ * (CheckQuorum, Raft thesis, 6.2) or its disk stalls.
  */
 import type { MonotonicMs } from '../time.ts';
+import type { RaftRejectionReason } from './effect.ts';
 import { FollowerProgress } from './follower-progress.ts';
-import { becomeFollower, refuse } from './following.ts';
+import { becomeFollower, rejectRequest } from './following.ts';
 import { HeartbeatRounds } from './heartbeat-rounds.ts';
-import { entryBytes } from './log-entry.ts';
+import type { Propose } from './input.ts';
+import { computeEntryBytes, type RaftEntry } from './log-entry.ts';
 import type { RaftNode } from './raft-node.ts';
-import { sendHeartbeat } from './replication.ts';
+import { replicate, sendHeartbeat } from './replication.ts';
 import type { Leader } from './role.ts';
 
-/** Heartbeats per election timeout: several may be lost before anybody wants another leader. */
+/** Several heartbeats can be lost before a follower starts an election. */
 const HEARTBEATS_PER_TIMEOUT = 10;
 
 /**
- * The no-op is the first entry that this leader may count to commit, and what is before it is committed
- * with it (3.6.2, 6.4). No bound holds it up: without it nothing would move.
+ * Appends a no-op, because a leader commits earlier entries only together with one from its own term (3.6.2, 6.4). Size
+ * limits do not apply to the no-op.
  */
 export function becomeLeader(node: RaftNode): void {
   const { log } = node;
@@ -33,46 +35,87 @@ export function becomeLeader(node: RaftNode): void {
   };
   node.role = leader;
   log.append([{ index, term: node.term, payload: null }]);
-  node.durability.noteAppended(index);
+  node.durability.recordAppend(index);
   const uncommitted = log.slice(node.commit + 1, index);
-  leader.uncommittedBytes = uncommitted.reduce((sum, entry) => sum + entryBytes(entry), 0);
-  beat(node, leader);
+  leader.uncommittedBytes = uncommitted.reduce((sum, entry) => sum + computeEntryBytes(entry), 0);
+  broadcastHeartbeat(node, leader);
 }
 
-/** A heartbeat round: everybody hears the leader, and gets what it lacks as far as it may be sent. */
-export function beat(node: RaftNode, leader: Leader): void {
-  leader.rounds.begin(node.now);
+/** Starts a heartbeat round, which also sends each follower its missing entries. */
+function broadcastHeartbeat(node: RaftNode, leader: Leader): void {
+  leader.rounds.start(node.now);
   leader.nextHeartbeatAt = node.now + node.options.electionTimeoutMs / HEARTBEATS_PER_TIMEOUT;
   for (const progress of leader.followers.values()) sendHeartbeat(node, leader, progress);
 }
 
 export function tickLeader(node: RaftNode, leader: Leader): void {
-  if (node.now >= stepDownAt(node, leader)) {
+  if (node.now >= computeStepDownTime(node, leader)) {
     becomeFollower(node, node.term);
     return;
   }
   if (leader.transfer !== null && node.now >= leader.transfer.deadline) {
     const { id } = leader.transfer;
     leader.transfer = null;
-    refuse(node, 'transfer', id, 'transfer-timed-out');
+    rejectRequest(node, 'transfer', id, 'transfer-timed-out');
   }
-  if (node.now >= leader.nextHeartbeatAt) beat(node, leader);
+  if (node.now >= leader.nextHeartbeatAt) broadcastHeartbeat(node, leader);
 }
 
-/** When a leader must be ticked next. */
-export function leaderDeadline(node: RaftNode, leader: Leader): MonotonicMs {
-  const transferAt = leader.transfer?.deadline ?? Infinity;
-  return Math.min(leader.nextHeartbeatAt, transferAt, stepDownAt(node, leader));
+/** Returns when the leader needs its next tick. */
+export function computeLeaderDeadline(node: RaftNode, leader: Leader): MonotonicMs {
+  const transferDeadline = leader.transfer?.deadline ?? Infinity;
+  return Math.min(leader.nextHeartbeatAt, transferDeadline, computeStepDownTime(node, leader));
 }
 
 /**
- * An election timeout after the last round that a quorum answered was begun: nobody can have been elected
- * before, for those who answered were loyal until then (4.2.3). The same for a disk that stands still:
- * others can do better, and nothing that waits for it would ever be granted.
+ * A leader steps down one election timeout after the start of the last heartbeat round that a quorum acknowledged. No
+ * other leader can be elected sooner, because that quorum ignores vote requests until then (4.2.3). A leader also steps
+ * down if a disk write takes an election timeout, because it cannot apply anything without its disk.
  */
-function stepDownAt(node: RaftNode, leader: Leader): MonotonicMs {
+function computeStepDownTime(node: RaftNode, leader: Leader): MonotonicMs {
   if (node.peers.length === 0) return Infinity;
-  const inTouchAt = Math.max(leader.electedAt, leader.rounds.confirmedAt ?? leader.electedAt);
-  const diskAt = node.durability.waitingSince ?? Infinity;
-  return Math.min(inTouchAt, diskAt) + node.options.electionTimeoutMs;
+  const quorumContactAt = Math.max(leader.electedAt, leader.rounds.confirmedAt ?? leader.electedAt);
+  const persistStartedAt = node.durability.waitingSince ?? Infinity;
+  return Math.min(quorumContactAt, persistStartedAt) + node.options.electionTimeoutMs;
+}
+
+/** Appends the proposed commands or rejects them (3.5; size limits: 10.2). */
+export function handlePropose(node: RaftNode, proposal: Propose): void {
+  const { role, log, term } = node;
+  if (role.kind !== 'leader') {
+    rejectRequest(node, 'propose', proposal.id, 'not-leader');
+    return;
+  }
+  const first = log.last.index + 1;
+  const entries = proposal.payloads.map((payload, i) => ({ index: first + i, term, payload }));
+  const bytes = entries.reduce((sum, entry) => sum + computeEntryBytes(entry), 0);
+  const reason = findRejectionReason(node, role, entries, bytes);
+  if (reason !== null) {
+    rejectRequest(node, 'propose', proposal.id, reason);
+    return;
+  }
+  log.append(entries);
+  node.durability.recordAppend(first);
+  role.uncommittedBytes += bytes;
+  node.effects.push({ kind: 'accepted', id: proposal.id, index: first, term });
+  for (const progress of role.followers.values()) replicate(node, role, progress);
+}
+
+/**
+ * Returns why the proposal is rejected, or null. `uncommitted-full` and `log-full` are backpressure, so a retry may
+ * succeed.
+ */
+function findRejectionReason(
+  { log, options: { limits } }: RaftNode,
+  leader: Leader,
+  entries: readonly RaftEntry[],
+  bytes: number,
+): RaftRejectionReason | null {
+  if (leader.transfer !== null) return 'transferring';
+  if (entries.length === 0) return 'empty';
+  const isTooLarge = ({ payload }: RaftEntry): boolean =>
+    (payload?.length ?? 0) > limits.payloadBytesMax;
+  if (entries.some(isTooLarge) || bytes > limits.uncommittedBytesMax) return 'too-large';
+  if (leader.uncommittedBytes + bytes > limits.uncommittedBytesMax) return 'uncommitted-full';
+  return log.bytes + bytes > limits.logBytesMax ? 'log-full' : null;
 }

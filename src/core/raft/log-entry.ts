@@ -1,32 +1,32 @@
-/** The words of the replicated log (Ongaro's thesis, 3.5): indices, terms, entries. */
+/** Types for the replicated log. Section numbers in this folder refer to Diego Ongaro's Raft thesis. */
 
-/** A voter's name; unique in its cluster and never given to another disk. */
+/** Unique within the cluster. A voter whose disk was replaced must not reuse its ID. */
 export type NodeId = string;
 
-/** An epoch with at most one leader; 0 before the first election. Whole, up to 2^53 − 1. */
+/** An epoch with at most one leader. A safe integer, 0 before the first election. */
 export type Term = number;
 
-/** Place of an entry in the log; the first is 1, 0 means before it. */
+/** Entries are numbered from 1. Index 0 precedes the first entry. */
 export type LogIndex = number;
 
-/** Where a log stands: two logs that share a position are equal up to it (log matching, 3.5). */
+/** Two logs that share a position are identical up to it (Log Matching, 3.5). */
 export interface Position {
   readonly index: LogIndex;
   readonly term: Term;
 }
 
-/** One command for the state machine. Never changed once made: logs, messages and effects share it. */
+/** A state machine command. Immutable, because logs, messages and effects share it. */
 export interface RaftEntry extends Position {
-  /** Opaque to Raft; null is the no-op that each leader's term begins with (6.4). */
+  /** Opaque to Raft. Null marks the no-op that starts each leader's term (6.4). */
   readonly payload: Uint8Array | null;
 }
 
 export const LOG_START: Position = { index: 0, term: 0 };
 
-/** What an entry costs beside its payload: index, term and framing, on the disk and in memory. */
+/** Accounts for the index, term and framing, on disk and in memory. */
 const ENTRY_OVERHEAD_BYTES = 32;
 
-/** The size that every bound in bytes counts. */
-export function entryBytes(entry: RaftEntry): number {
+/** Returns the size that counts toward byte limits. */
+export function computeEntryBytes(entry: RaftEntry): number {
   return ENTRY_OVERHEAD_BYTES + (entry.payload?.length ?? 0);
 }

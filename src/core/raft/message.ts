@@ -1,11 +1,11 @@
 /**
- * What voters say to each other. A message is an envelope, the same for all, and a body. The term in the
- * envelope is always the sender's own; a pre-vote names the term that it would campaign in beside it.
+ * Messages between voters: a common envelope and a body. The envelope always has the sender's current term. A pre-vote
+ * carries its proposed term in the body.
  */
 import type { LogIndex, NodeId, Position, RaftEntry, Term } from './log-entry.ts';
 import type { SnapshotMeta } from './snapshot.ts';
 
-/** Of the meaning below. A node refuses any other, so a change of meaning is a new number. */
+/** Increment this when the meaning of a message changes. Nodes drop other versions. */
 export const MESSAGE_VERSION = 1;
 
 export interface Message {
@@ -13,9 +13,9 @@ export interface Message {
   readonly clusterId: string;
   readonly from: NodeId;
   readonly to: NodeId;
-  /** The sender's. */
+  /** Increases each time the sender restarts. */
   readonly incarnation: number;
-  /** The sender's, when it made the message. */
+  /** The sender's term when it created the message. */
   readonly term: Term;
   readonly body: MessageBody;
 }
@@ -31,7 +31,7 @@ export type MessageBody =
   | SnapshotReply
   | TimeoutNow;
 
-/** "Would you vote for me?" Changes nothing at either side (9.6). */
+/** Asks whether the recipient would grant a vote. Changes no state (Raft thesis, 9.6). */
 export interface PreVote {
   readonly kind: 'pre-vote';
   readonly campaignTerm: Term;
@@ -40,16 +40,16 @@ export interface PreVote {
 
 export interface PreVoteReply {
   readonly kind: 'pre-vote-reply';
-  /** Of the question, so that an answer to an earlier one does not count. */
+  /** Echoed from the request, so that stale replies are ignored. */
   readonly campaignTerm: Term;
   readonly isGranted: boolean;
 }
 
-/** RequestVote (3.4), for the envelope's term. */
+/** RequestVote (3.4) for the envelope's term. */
 export interface Vote {
   readonly kind: 'vote';
   readonly last: Position;
-  /** The leader itself asked for this election, so it may disturb its followers (4.2.3). */
+  /** The leader requested this election, so followers vote despite having an active leader (4.2.3). */
   readonly isTransfer: boolean;
 }
 
@@ -58,26 +58,26 @@ export interface VoteReply {
   readonly isGranted: boolean;
 }
 
-/** AppendEntries (3.5); without entries, a heartbeat. */
+/** AppendEntries (3.5). An append without entries is a heartbeat. */
 export interface Append {
   readonly kind: 'append';
-  /** Directly before `entries`. */
+  /** The position immediately before `entries`. */
   readonly prev: Position;
   readonly entries: readonly RaftEntry[];
-  /** The leader's. */
+  /** The leader's commit index. */
   readonly commit: LogIndex;
-  /** Heartbeat round that was the leader's latest when it sent this; comes back with the answer. */
+  /** The leader's latest heartbeat round, which the reply echoes. */
   readonly round: number;
 }
 
 export type AppendReply = AppendMatch | AppendConflict;
 
-/** The follower's disk holds the leader's log up to `match`. */
+/** The follower has the leader's entries up to `match` on disk. */
 export interface AppendMatch {
   readonly kind: 'append-reply';
   readonly isMatch: true;
   readonly match: LogIndex;
-  /** It took no more because its log is full: try again at the next heartbeat. */
+  /** The follower's log is full. The leader retries at the next heartbeat. */
   readonly isFull: boolean;
   readonly round: number;
 }
@@ -91,15 +91,15 @@ export interface AppendConflict {
   readonly round: number;
 }
 
-/** Saves a round trip per entry when logs differ (3.5, at its end). */
+/** Lets the leader skip a whole term instead of backing up one entry per round trip (3.5). */
 export interface ConflictHint {
-  /** First index of `term` at the follower; where `term` is null, the first that it does not have. */
+  /** The follower's first index of `term`, or its first missing index if `term` is null. */
   readonly index: LogIndex;
-  /** The follower's term at the index that was refused; null when it has nothing there. */
+  /** The follower's term at the rejected index, or null if it has no entry there. */
   readonly term: Term | null;
 }
 
-/** InstallSnapshot (5.1). It counts as a heartbeat, too. */
+/** InstallSnapshot (5.1). Also counts as a heartbeat. */
 export interface SnapshotChunk {
   readonly kind: 'snapshot-chunk';
   readonly snapshot: SnapshotMeta;
@@ -108,7 +108,7 @@ export interface SnapshotChunk {
   readonly round: number;
 }
 
-/** Send on from `received`. The last chunk is answered by an append reply, once it is on the disk. */
+/** The leader continues at offset `received`. The last chunk gets an append reply instead, once it is durable. */
 export interface SnapshotReply {
   readonly kind: 'snapshot-reply';
   readonly snapshot: SnapshotMeta;
@@ -116,7 +116,7 @@ export interface SnapshotReply {
   readonly round: number;
 }
 
-/** "Campaign at once": the end of a transfer of leadership (3.10). */
+/** Tells the target of a leadership transfer to campaign immediately (3.10). */
 export interface TimeoutNow {
   readonly kind: 'timeout-now';
 }

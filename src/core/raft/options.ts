@@ -1,44 +1,42 @@
-/** What a node is told about itself and its cluster, checked once, when it is made. */
+/** A node's configuration, validated when the node is created. */
 import type { DurationMs } from '../time.ts';
 import type { NodeId } from './log-entry.ts';
 
 export interface RaftOptions {
   readonly id: NodeId;
-  /** Messages of other clusters are refused. Not empty. */
+  /** Must not be empty. Messages from other clusters are dropped. */
   readonly clusterId: string;
-  /**
-   * Grows with every start of this voter's process. A peer drops what an earlier incarnation sent. Whole,
-   * from 0.
-   */
+  /** A nonnegative integer that increases with every process start. Peers drop messages from earlier incarnations. */
   readonly incarnation: number;
-  /** All voters, this one among them: 1, 3 or 5, the same list at every voter, for ever. */
+  /** All 1, 3 or 5 voters, including this one. Identical on every voter and never changes. */
   readonly voters: readonly NodeId[];
   /**
-   * T: followers wait between T and 2T for their leader (thesis, 3.4), heartbeats go every T/10, a
-   * leader without a quorum for T steps down. 10..60,000; far above a round trip and an fsync (3.9).
+   * The election timeout T, from 10 to 60,000 ms. It must far exceed a round trip plus an fsync (Raft thesis, 3.9).
+   * Followers campaign after T to 2T (3.4). A leader sends heartbeats every T/10 and steps down after T without a
+   * quorum.
    */
   readonly electionTimeoutMs: DurationMs;
   readonly limits: RaftLimits;
 }
 
-/** A bound on everything that could grow. Bytes of entries are `entryBytes`. */
+/** Size limits of a Raft node. Entry sizes are measured with `computeEntryBytes`. */
 export interface RaftLimits {
-  /** Of one command. */
+  /** Per command. */
   readonly payloadBytesMax: number;
-  /** Entries of one append; a single larger entry still goes, alone. */
+  /** Per append. A single larger entry is sent alone. */
   readonly appendBytesMax: number;
-  /** Appends with entries that one follower may be sent before it answers (10.2.2). */
+  /** Unacknowledged appends with entries, per follower (10.2.2). */
   readonly inFlightMax: number;
-  /** Entries that a leader holds uncommitted; proposals beyond are refused. */
+  /** A leader rejects proposals while its uncommitted entries would exceed this size. */
   readonly uncommittedBytesMax: number;
   /**
-   * Entries in memory. Beyond, proposals are refused, and a follower takes no more until it snapshots what it
-   * applied; only what waits for a quorum (the bound above, and a no-op per term) may go further.
+   * The maximum size of the in-memory log. Beyond it, leaders reject proposals and followers accept no entries until
+   * they take a snapshot. Only uncommitted entries (`uncommittedBytesMax` plus one no-op per term) may exceed it.
    */
   readonly logBytesMax: number;
   readonly snapshotBytesMax: number;
   readonly chunkBytesMax: number;
-  /** Messages that wait for the disk. Beyond, they are lost, which Raft allows. */
+  /** The maximum number of messages that wait for a disk write. Further messages are dropped, which Raft tolerates. */
   readonly heldMax: number;
 }
 
@@ -57,25 +55,28 @@ const VOTER_COUNTS: readonly number[] = [1, 3, 5];
 const ELECTION_MS_MIN = 10;
 const ELECTION_MS_MAX = 60_000;
 
-/** Throws a RangeError that names the first option that makes no sense. */
+/** Throws a RangeError that names the first invalid option. */
 export function assertOptions(options: RaftOptions): void {
   const { id, clusterId, incarnation, voters, electionTimeoutMs: timeout } = options;
   if (!VOTER_COUNTS.includes(voters.length)) {
-    throw new RangeError(`a cluster has 1, 3 or 5 voters, not ${voters.length}`);
+    throw new RangeError(`invalid voter list: expected 1, 3 or 5 voters, got ${voters.length}`);
   }
-  if (new Set(voters).size < voters.length) throw new RangeError('a voter is named twice');
+  if (new Set(voters).size < voters.length)
+    throw new RangeError('invalid voter list: duplicate voter ID');
   if (!voters.includes(id)) throw new RangeError(`node ${id} is not one of the voters`);
-  if (clusterId === '') throw new RangeError('the cluster id is empty');
-  if (!isCount(incarnation)) throw new RangeError(`the incarnation ${incarnation} is no count`);
+  if (clusterId === '') throw new RangeError('the cluster ID must not be empty');
+  if (!isNonNegativeInteger(incarnation))
+    throw new RangeError(`invalid incarnation ${incarnation}: expected a nonnegative integer`);
   if (!(timeout >= ELECTION_MS_MIN && timeout <= ELECTION_MS_MAX)) {
-    throw new RangeError(`an election timeout of ${timeout} ms is out of 10..60,000`);
+    throw new RangeError(`invalid election timeout of ${timeout} ms: expected 10 to 60,000 ms`);
   }
   for (const [name, value] of Object.entries(options.limits)) {
-    if (!isCount(value) || value < 1) throw new RangeError(`the limit ${name} is ${value}`);
+    if (!isNonNegativeInteger(value) || value < 1)
+      throw new RangeError(`Raft limit ${name} is ${value}: expected a positive integer`);
   }
 }
 
-/** Whole, from 0, exact: what indices, terms, rounds and sizes must be. */
-export function isCount(value: unknown): boolean {
+/** Indexes, terms, rounds and sizes must be nonnegative safe integers. */
+export function isNonNegativeInteger(value: unknown): boolean {
   return Number.isSafeInteger(value) && Number(value) >= 0;
 }

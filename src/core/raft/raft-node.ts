@@ -1,95 +1,86 @@
 /**
- * A voter's whole state. The object is changed in place by `step` and by nothing else; there is no other
- * state, so two nodes that are restored alike and take the same inputs give the same effects. What others
- * may look at is `statusOf`.
+ * A voter's entire state. Only `step` mutates it, so two nodes restored from the same state produce the same effects
+ * for the same inputs. Other modules read it through `getRaftStatus`.
  *
- * Persistent: term, vote, log, snapshot (thesis, 3.8). Volatile: everything else; after a restart a node
- * is a follower, and its state machine stands where its snapshot does.
+ * The term, vote, log and snapshot are persistent (Raft thesis, 3.8). After a restart, a node is a follower and its
+ * state machine starts from the snapshot.
  */
 import type { DurationMs, MonotonicMs } from '../time.ts';
 import { Durability } from './durability.ts';
 import type { Effect, RoleChanged } from './effect.ts';
-import { LOG_START, type LogIndex, type NodeId, type RaftEntry, type Term } from './log-entry.ts';
+import { LOG_START, type LogIndex, type NodeId, type Term } from './log-entry.ts';
 import { assertOptions, type RaftOptions } from './options.ts';
 import { RaftLog } from './raft-log.ts';
-import { assertRestorable, entriesBehind } from './restored-state.ts';
+import { assertRestorable, type RestoredState, selectEntriesAfter } from './restored-state.ts';
 import type { Role } from './role.ts';
 import type { Snapshot } from './snapshot.ts';
-
-/** What a disk held when the process started. `EMPTY_DISK` for a new voter, and only then. */
-export interface RestoredState {
-  readonly term: Term;
-  readonly vote: NodeId | null;
-  readonly snapshot: Snapshot | null;
-  /** May begin before the snapshot's end; without gaps from there. */
-  readonly entries: readonly RaftEntry[];
-}
-
-export const EMPTY_DISK: RestoredState = { term: 0, vote: null, snapshot: null, entries: [] };
 
 export class RaftNode {
   readonly options: RaftOptions;
   readonly log: RaftLog;
   readonly durability: Durability;
-  /** Of the step under way. Never goes back, whatever the caller's clock does. */
+  /** The time of the current step. Never decreases, even if the caller's clock does. */
   now: MonotonicMs;
   term: Term;
   vote: NodeId | null;
-  role: Role = { kind: 'follower', leader: null, heardAt: null, incoming: null };
-  /** The latest on the disk; the log may begin before its end, never behind it. */
+  role: Role = { kind: 'follower', leader: null, lastContactAt: null, incoming: null };
+  /** The latest durable snapshot. The log's base may be earlier. */
   snapshot: Snapshot | null;
-  /** Of the latest that its own state machine made, on the disk or on its way there. */
-  madeIndex: LogIndex = 0;
+  /** The index of the state machine's latest snapshot, whether or not it is durable yet. */
+  createdSnapshotIndex: LogIndex = 0;
   commit: LogIndex;
   applied: LogIndex;
   electionTimeoutMs: DurationMs;
-  /** Of a node that is not the leader. */
+  /** Unused while the node is the leader. */
   electionDeadline: MonotonicMs;
-  /** Highest incarnation seen of each peer; voters are static, so it is bounded. */
+  /**
+   * The highest incarnation (a number that grows with each restart) seen from each peer. Bounded, because the voters
+   * are fixed.
+   */
   readonly incarnations = new Map<NodeId, number>();
-  /** Of the step under way. */
+  /** The actions that the current step returns to its caller. */
   effects: Effect[] = [];
-  /** What was told last, to tell only changes. */
-  toldRole: RoleChanged | null = null;
-  toldTimer: MonotonicMs | null = null;
+  /** The last emitted role and timer, so that only changes are emitted. */
+  emittedRole: RoleChanged | null = null;
+  emittedTimer: MonotonicMs | null = null;
 
   /**
-   * A node from what its disk held; its first tick should come at once. `chance` as in a tick. Throws a
-   * RangeError when the options make no sense or the disk's contents contradict themselves.
+   * Creates a node from its persisted state. The caller should tick it immediately. `random` is uniform in [0, 1).
+   * Throws a RangeError if the options are invalid or the state is inconsistent.
    */
   static restore(
     options: RaftOptions,
-    disk: RestoredState,
+    restored: RestoredState,
     now: MonotonicMs,
-    chance: number,
+    random: number,
   ): RaftNode {
     assertOptions(options);
-    assertRestorable(options, disk);
-    return new RaftNode(options, disk, now, chance);
+    assertRestorable(options, restored);
+    return new RaftNode(options, restored, now, random);
   }
 
   private constructor(
     options: RaftOptions,
     { term, vote, snapshot, entries }: RestoredState,
     now: MonotonicMs,
-    chance: number,
+    random: number,
   ) {
     const base = snapshot?.meta ?? LOG_START;
     this.options = options;
     this.log = new RaftLog(base);
-    this.log.append(entriesBehind(base, entries));
+    this.log.append(selectEntriesAfter(base, entries));
     this.durability = new Durability(this.log.last.index, options.limits.heldMax);
     const { index: last } = this.log.last;
-    // Entries of another history were left out: the disk must forget them before it is given new ones.
-    if ((entries.at(-1)?.index ?? 0) > last) this.durability.noteTruncated(last + 1);
+    // Entries that conflict with the snapshot were skipped. Storage must delete them before the next append.
+    if ((entries.at(-1)?.index ?? 0) > last) this.durability.recordTruncation(last + 1);
     this.now = now;
     this.term = term;
     this.vote = vote;
     this.snapshot = snapshot;
     this.commit = base.index;
     this.applied = base.index;
-    this.electionTimeoutMs = options.electionTimeoutMs * (1 + chance);
-    // A single voter has nobody to wait for: its first tick elects it, on the same path as any other.
+    this.electionTimeoutMs = options.electionTimeoutMs * (1 + random);
+    // A single voter elects itself on its first tick, through the normal election path.
     this.electionDeadline = options.voters.length === 1 ? now : now + this.electionTimeoutMs;
   }
 
@@ -105,7 +96,7 @@ export class RaftNode {
     return this.options.voters.filter((voter) => voter !== this.id);
   }
 
-  /** Itself, or whom it follows; null while it does not know. */
+  /** The current leader, which may be this node. Null if unknown. */
   get leader(): NodeId | null {
     if (this.role.kind === 'leader') return this.id;
     return this.role.kind === 'follower' ? this.role.leader : null;

@@ -1,44 +1,47 @@
-/** What a message's term means, before its body does (thesis, 3.3), and who takes the body. */
-import { onAppend } from './appending.ts';
-import { drop } from './dropping.ts';
-import { campaign, onPreVoteReply, onVoteReply } from './election.ts';
-import { becomeFollower, hearLeader, isInTouchWithLeader } from './following.ts';
+/** Checks an incoming message's term (Raft thesis, 3.3), then dispatches its body. */
+import { handleAppend } from './appending.ts';
+import {
+  campaign,
+  handlePreVote,
+  handlePreVoteReply,
+  handleVote,
+  handleVoteReply,
+} from './election.ts';
+import { becomeFollower, followLeader, hasActiveLeader } from './following.ts';
+import { handleSnapshotChunk, handleSnapshotReply } from './install-snapshot.ts';
 import type { NodeId } from './log-entry.ts';
 import type { Append, AppendReply, Message, SnapshotChunk, SnapshotReply } from './message.ts';
-import { whyDrop } from './message-check.ts';
+import { findDropReason } from './message-check.ts';
 import type { RaftNode } from './raft-node.ts';
-import { onAppendReply } from './replication.ts';
-import { sendWhenDurable } from './sending.ts';
-import { onSnapshotChunk } from './snapshot-receiving.ts';
-import { onSnapshotReply } from './snapshot-sending.ts';
-import { onPreVote, onVote } from './voting.ts';
+import { handleAppendReply } from './replication.ts';
+import { dropMessage, sendWhenDurable } from './sending.ts';
 
 export function receive(node: RaftNode, message: Message): void {
-  const reason = whyDrop(node, message);
+  const reason = findDropReason(node, message);
   if (reason !== null) {
-    drop(node, message.from, reason);
+    dropMessage(node, message.from, reason);
     return;
   }
-  noteIncarnation(node, message);
+  recordIncarnation(node, message);
   const { from, term, body } = message;
-  if (body.kind === 'pre-vote') onPreVote(node, from, body);
-  else if (term < node.term) answerOldTerm(node, message);
+  if (body.kind === 'pre-vote') handlePreVote(node, from, body);
+  else if (term < node.term) rejectStaleTerm(node, message);
   else {
     if (term > node.term) {
       if (isDisruptive(node, message)) return;
       becomeFollower(node, term);
     }
-    takeBody(node, message);
+    dispatch(node, message);
   }
 }
 
-/** A follower that hears its leader does not even look at the term of a server that does not (4.2.3). */
+/** A node with an active leader ignores vote requests, even from a higher term (4.2.3). */
 function isDisruptive(node: RaftNode, { body }: Message): boolean {
-  return body.kind === 'vote' && !body.isTransfer && isInTouchWithLeader(node);
+  return body.kind === 'vote' && !body.isTransfer && hasActiveLeader(node);
 }
 
-/** A request of an old term is answered, so that its sender learns of the new one; an answer is not. */
-function answerOldTerm(node: RaftNode, { from, body }: Message): void {
+/** Rejects stale requests so that the sender learns the new term. Stale replies are ignored. */
+function rejectStaleTerm(node: RaftNode, { from, body }: Message): void {
   if (body.kind === 'vote') {
     sendWhenDurable(node, from, { kind: 'vote-reply', isGranted: false });
   } else if (body.kind === 'append' || body.kind === 'snapshot-chunk') {
@@ -49,27 +52,27 @@ function answerOldTerm(node: RaftNode, { from, body }: Message): void {
   }
 }
 
-/** A message of the node's own term. */
-function takeBody(node: RaftNode, { from, body }: Message): void {
+/** Handles a message from the current term. */
+function dispatch(node: RaftNode, { from, body }: Message): void {
   switch (body.kind) {
-    case 'pre-vote': // Taken whatever its term.
+    case 'pre-vote': // Already handled, regardless of term.
       return;
     case 'pre-vote-reply':
-      onPreVoteReply(node, from, body);
+      handlePreVoteReply(node, from, body);
       return;
     case 'vote':
-      onVote(node, from, body);
+      handleVote(node, from, body);
       return;
     case 'vote-reply':
-      onVoteReply(node, from, body);
+      handleVoteReply(node, from, body);
       return;
     case 'append':
     case 'snapshot-chunk':
-      takeFromLeader(node, from, body);
+      handleLeaderMessage(node, from, body);
       return;
     case 'append-reply':
     case 'snapshot-reply':
-      takeFromFollower(node, from, body);
+      handleFollowerMessage(node, from, body);
       return;
     case 'timeout-now':
       if (node.role.kind === 'follower') campaign(node, true);
@@ -77,28 +80,32 @@ function takeBody(node: RaftNode, { from, body }: Message): void {
   }
 }
 
-/** There is one leader in a term, and it is the one that was heard first. */
-function takeFromLeader(node: RaftNode, from: NodeId, body: Append | SnapshotChunk): void {
+/** A term has one leader. Messages from a second one are dropped. */
+function handleLeaderMessage(node: RaftNode, from: NodeId, body: Append | SnapshotChunk): void {
   if (node.leader !== null && node.leader !== from) {
-    drop(node, from, 'second-leader');
+    dropMessage(node, from, 'second-leader');
     return;
   }
-  const follower = hearLeader(node, from);
-  if (body.kind === 'append') onAppend(node, from, body);
-  else onSnapshotChunk(node, follower, from, body);
+  const follower = followLeader(node, from);
+  if (body.kind === 'append') handleAppend(node, from, body);
+  else handleSnapshotChunk(node, follower, from, body);
 }
 
-function takeFromFollower(node: RaftNode, from: NodeId, body: AppendReply | SnapshotReply): void {
+function handleFollowerMessage(
+  node: RaftNode,
+  from: NodeId,
+  body: AppendReply | SnapshotReply,
+): void {
   const { role } = node;
   const progress = role.kind === 'leader' ? role.followers.get(from) : undefined;
   if (role.kind !== 'leader' || progress === undefined) return;
-  if (body.kind === 'append-reply') onAppendReply(node, role, progress, body);
-  else onSnapshotReply(node, role, progress, body);
+  if (body.kind === 'append-reply') handleAppendReply(node, role, progress, body);
+  else handleSnapshotReply(node, role, progress, body);
 }
 
-/** A first message says nothing new; a higher incarnation, that the peer started again. */
-function noteIncarnation({ incarnations, role }: RaftNode, { from, incarnation }: Message): void {
+/** A higher incarnation than the last one seen means that the peer restarted. */
+function recordIncarnation({ incarnations, role }: RaftNode, { from, incarnation }: Message): void {
   const known = incarnations.get(from) ?? incarnation;
   incarnations.set(from, incarnation);
-  if (known < incarnation && role.kind === 'leader') role.followers.get(from)?.noteRestart();
+  if (known < incarnation && role.kind === 'leader') role.followers.get(from)?.recordRestart();
 }

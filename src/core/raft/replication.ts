@@ -1,19 +1,19 @@
 /**
- * The leader's side of replication (thesis, 3.5): appends with the position before them, as far ahead of
- * the answers as the in-flight limit allows (10.2.2), and back to where the logs agree when refused.
+ * The leader's side of log replication (Raft thesis, 3.5). Appends are pipelined up to the in-flight limit (10.2.2).
+ * After a rejection, the leader backs up to where the logs match. This module also commits and applies entries (3.6.2).
  */
-import { advanceCommit } from './commit.ts';
 import type { FollowerProgress } from './follower-progress.ts';
+import { sendChunk, startSnapshot } from './install-snapshot.ts';
+import { computeEntryBytes } from './log-entry.ts';
 import type { AppendReply } from './message.ts';
 import type { RaftNode } from './raft-node.ts';
 import type { Leader } from './role.ts';
 import { sendNow } from './sending.ts';
-import { sendChunk, startSnapshot } from './snapshot-sending.ts';
-import { finishTransfer } from './transfer.ts';
+import { tryFinishTransfer } from './transfer.ts';
 
 /**
- * One message at least: so the follower hears its leader, and a lost append shows as a gap. What it was sent
- * and did not answer is not sent again before it answers: one that is gone costs no more than this.
+ * Always sends at least one message, which resets the follower's election timer and exposes lost appends.
+ * Unacknowledged entries are not resent until the follower replies, so an unreachable follower costs little.
  */
 export function sendHeartbeat(node: RaftNode, leader: Leader, progress: FollowerProgress): void {
   if (progress.state.kind === 'snapshot') {
@@ -21,41 +21,43 @@ export function sendHeartbeat(node: RaftNode, leader: Leader, progress: Follower
     return;
   }
   const { inFlightMax, appendBytesMax } = node.options.limits;
-  const bytesMax = progress.canTakeEntries(inFlightMax) ? appendBytesMax : 0;
+  const bytesMax = progress.canSendEntries(inFlightMax) ? appendBytesMax : 0;
   sendAppend(node, leader, progress, bytesMax);
   replicate(node, leader, progress);
-  if (leader.transfer?.to === progress.peer) finishTransfer(node, leader.transfer, progress);
+  if (leader.transfer?.to === progress.peer) tryFinishTransfer(node, leader.transfer, progress);
 }
 
-/** Sends what the follower lacks, until it has been sent all or may be sent no more. */
+/** Sends missing entries until none are left or the in-flight limit is reached. */
 export function replicate(node: RaftNode, leader: Leader, progress: FollowerProgress): void {
   const { inFlightMax, appendBytesMax } = node.options.limits;
   for (let sent = 0; sent < inFlightMax; sent++) {
-    if (progress.next > node.log.last.index || !progress.canTakeEntries(inFlightMax)) return;
+    if (progress.next > node.log.last.index || !progress.canSendEntries(inFlightMax)) return;
     sendAppend(node, leader, progress, appendBytesMax);
   }
 }
 
-export function onAppendReply(
+export function handleAppendReply(
   node: RaftNode,
   leader: Leader,
   progress: FollowerProgress,
   reply: AppendReply,
 ): void {
-  leader.rounds.answer(progress.peer, reply.round);
+  leader.rounds.recordAck(progress.peer, reply.round);
   if (reply.isMatch) {
-    progress.noteMatch(Math.min(reply.match, node.log.last.index));
+    progress.recordMatch(Math.min(reply.match, node.log.last.index));
     if (reply.isFull) progress.probeFrom(progress.match + 1, true);
     advanceCommit(node, leader);
     replicate(node, leader, progress);
-    if (leader.transfer?.to === progress.peer) finishTransfer(node, leader.transfer, progress);
-  } else if (progress.isNews(reply.prevIndex)) {
-    progress.probeFrom(Math.min(node.log.nextAfter(reply.conflict), reply.prevIndex));
+    if (leader.transfer?.to === progress.peer) tryFinishTransfer(node, leader.transfer, progress);
+  } else if (progress.isCurrentRejection(reply.prevIndex)) {
+    progress.probeFrom(Math.min(node.log.findNextIndex(reply.conflict), reply.prevIndex));
     replicate(node, leader, progress);
   }
 }
 
-/** One append with entries up to `bytesMax`; with 0 none. Without what goes before, a snapshot. */
+/**
+ * Sends one append with up to `bytesMax` of entries (0 for none), or a snapshot if the previous entry was compacted.
+ */
 function sendAppend(
   node: RaftNode,
   leader: Leader,
@@ -73,5 +75,35 @@ function sendAppend(
   const round = leader.rounds.latest;
   sendNow(node, progress.peer, { kind: 'append', prev: { index, term }, entries, commit, round });
   const last = entries.at(-1);
-  if (last !== undefined) progress.noteSent(last.index);
+  if (last !== undefined) progress.recordSent(last.index);
+}
+
+/**
+ * Commits up to the highest index that is durable on a quorum, if that entry is from the current term. An entry from an
+ * older term can still be overwritten even though a quorum has it (figure 3.7).
+ */
+export function advanceCommit(node: RaftNode, leader: Leader): void {
+  const matchIndexes = [...leader.followers.values()].map(({ match }) => match);
+  matchIndexes.push(node.durability.durableIndex);
+  const index = matchIndexes.sort((a, b) => b - a)[node.quorum - 1] ?? 0;
+  if (index <= node.commit) return;
+  if (node.log.at(index)?.term !== node.term) return;
+  for (const entry of node.log.slice(node.commit + 1, index)) {
+    leader.uncommittedBytes -= computeEntryBytes(entry);
+  }
+  node.commit = index;
+}
+
+/**
+ * Applies entries that are both committed and durable on this node, so the state machine is never ahead of the log on
+ * disk. Entries that follow a received snapshot become durable no earlier than the snapshot, so they are applied after
+ * the snapshot is installed.
+ */
+export function applyCommitted(node: RaftNode): void {
+  const { log, durability } = node;
+  const entries = log.slice(node.applied + 1, Math.min(node.commit, durability.durableIndex));
+  const last = entries.at(-1);
+  if (last === undefined) return;
+  node.applied = last.index;
+  node.effects.push({ kind: 'apply', entries });
 }

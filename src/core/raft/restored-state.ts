@@ -1,41 +1,57 @@
-/** Whether what a disk held can have been written by this code; a node must not guess about it. */
-import type { Position, RaftEntry } from './log-entry.ts';
-import { isCount, type RaftOptions } from './options.ts';
-import type { RestoredState } from './raft-node.ts';
-import { isIntact } from './snapshot.ts';
+/** Validates the state read from disk, so that a node never starts from inconsistent data. */
+import type { NodeId, Position, RaftEntry, Term } from './log-entry.ts';
+import { isNonNegativeInteger, type RaftOptions } from './options.ts';
+import { isIntact, type Snapshot } from './snapshot.ts';
 
-/** Throws a RangeError that says what contradicts what. */
-export function assertRestorable({ voters }: RaftOptions, disk: RestoredState): void {
-  const { term, vote, snapshot, entries } = disk;
-  if (!isCount(term)) throw new RangeError(`the disk's term ${term} is no count`);
+/** The persisted state at startup. Only a new voter may use `EMPTY_DISK`. */
+export interface RestoredState {
+  readonly term: Term;
+  readonly vote: NodeId | null;
+  readonly snapshot: Snapshot | null;
+  /** May overlap the snapshot. Contiguous after the snapshot. */
+  readonly entries: readonly RaftEntry[];
+}
+
+export const EMPTY_DISK: RestoredState = { term: 0, vote: null, snapshot: null, entries: [] };
+
+/** Throws a RangeError that describes the first inconsistency. */
+export function assertRestorable({ voters }: RaftOptions, restored: RestoredState): void {
+  const { term, vote, snapshot, entries } = restored;
+  if (!isNonNegativeInteger(term))
+    throw new RangeError(`invalid stored term ${term}: expected a nonnegative integer`);
   if (vote !== null && !voters.includes(vote)) {
-    throw new RangeError(`the disk's vote is for ${vote}, who is not one of the voters`);
+    throw new RangeError(`the stored vote is for ${vote}, which is not one of the voters`);
   }
   if (snapshot !== null && !isIntact(snapshot)) {
-    throw new RangeError(`the disk's snapshot at ${snapshot.meta.index} fails its checksum`);
+    throw new RangeError(`the stored snapshot at index ${snapshot.meta.index} fails its checksum`);
   }
-  const kept = entriesBehind(snapshot?.meta ?? { index: 0, term: 0 }, entries);
+  const remaining = selectEntriesAfter(snapshot?.meta ?? { index: 0, term: 0 }, entries);
   let last: Position = snapshot?.meta ?? { index: 0, term: 0 };
-  for (const entry of kept) {
+  for (const entry of remaining) {
     if (entry.index !== last.index + 1) {
-      throw new RangeError(`the disk's log has ${entry.index} behind ${last.index}`);
+      throw new RangeError(`the stored log has a gap: entry ${entry.index} follows ${last.index}`);
     }
     if (entry.term < last.term) {
-      throw new RangeError(`the disk's log goes back to term ${entry.term} at ${entry.index}`);
+      throw new RangeError(
+        `the stored log's term decreases to ${entry.term} at index ${entry.index}`,
+      );
     }
     last = entry;
   }
   if (last.term > term) {
-    throw new RangeError(`the disk's log is of term ${last.term}, its own term is ${term}`);
+    throw new RangeError(
+      `the stored log ends in term ${last.term}, but the stored term is ${term}`,
+    );
   }
 }
 
 /**
- * Entries that a snapshot up to `base` leaves. A crash between writing an installed snapshot and cutting
- * the log leaves entries of another history: they show by another term at the snapshot's end, and go.
+ * Returns the entries after a snapshot that ends at `base`. A crash between installing a snapshot and truncating the
+ * log can leave conflicting entries. The stored log then has a different term at the base index, and all entries are
+ * discarded.
  */
-export function entriesBehind(base: Position, entries: readonly RaftEntry[]): RaftEntry[] {
-  const atBase = entries.find(({ index }) => index === base.index);
-  if (atBase !== undefined && atBase.term !== base.term) return [];
+export function selectEntriesAfter(base: Position, entries: readonly RaftEntry[]): RaftEntry[] {
+  const baseEntry = entries.find(({ index }) => index === base.index);
+  if (baseEntry !== undefined && baseEntry.term !== base.term) return [];
   return entries.filter(({ index }) => index > base.index);
 }

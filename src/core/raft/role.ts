@@ -1,9 +1,9 @@
 /**
- * What a node is at the moment; each role carries only what that role needs (thesis, 3.4 and 9.6).
+ * A node's role and the state specific to it (Raft thesis, 3.4 and 9.6).
  *
- *   follower ──timeout──▶ pre-candidate ──a quorum would vote──▶ candidate ──a quorum voted──▶ leader
+ *   follower ──timeout──▶ pre-candidate ──quorum of pre-votes──▶ candidate ──quorum of votes──▶ leader
  *      ▲                        │                                   │                            │
- *      └── a leader is heard, or a higher term, or (leader) no quorum for an election timeout ───┘
+ *      └── message from a leader, higher term, or (leader) no quorum for an election timeout ────┘
  */
 import type { MonotonicMs } from '../time.ts';
 import type { FollowerProgress } from './follower-progress.ts';
@@ -15,38 +15,41 @@ export type Role = Follower | PreCandidate | Candidate | Leader;
 
 export interface Follower {
   readonly kind: 'follower';
-  /** Known once it was heard in this term. */
+  /** Null until this term's leader sends a message. */
   readonly leader: NodeId | null;
-  /** Null with the leader. */
-  readonly heardAt: MonotonicMs | null;
+  /** When the leader's last message arrived. Null if `leader` is null. */
+  readonly lastContactAt: MonotonicMs | null;
   incoming: IncomingSnapshot | null;
 }
 
-/** A snapshot that came in part. */
+/** A partially received snapshot. */
 export interface IncomingSnapshot {
   readonly meta: SnapshotMeta;
-  /** Of the whole size; bounded by the limit on snapshots. */
+  /** Allocated at full size, up to `snapshotBytesMax`. */
   readonly bytes: Uint8Array;
   received: number;
 }
 
 export interface PreCandidate {
   readonly kind: 'pre-candidate';
-  /** Peers that would vote for it. A set: an answer that comes twice counts once. */
+  /** Peers that granted a pre-vote. Duplicate replies count once. */
   readonly granted: Set<NodeId>;
 }
 
 export interface Candidate {
   readonly kind: 'candidate';
   readonly granted: Set<NodeId>;
-  /** Its own vote counts when this persist is on the disk. */
+  /**
+   * The sequence number of the disk write that stores the candidate's own vote. The vote counts only once that write is
+   * durable.
+   */
   readonly voteSequence: number;
 }
 
 export interface Leader {
   readonly kind: 'leader';
   readonly electedAt: MonotonicMs;
-  /** Of the no-op that its term began with. */
+  /** The index of the no-op that started this term. */
   readonly firstIndex: LogIndex;
   readonly followers: ReadonlyMap<NodeId, FollowerProgress>;
   readonly rounds: HeartbeatRounds;

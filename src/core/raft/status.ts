@@ -1,4 +1,4 @@
-/** What others may know about a node: leases, metrics, the admin API. */
+/** A read-only view of a node for leases, metrics and the admin API. */
 import type { MonotonicMs } from '../time.ts';
 import type { RoleChanged } from './effect.ts';
 import type { ProgressState } from './follower-progress.ts';
@@ -14,23 +14,26 @@ export interface RaftStatus {
   readonly commit: LogIndex;
   readonly applied: LogIndex;
   readonly last: LogIndex;
-  /** Of the latest snapshot on the disk; 0 before the first. */
+  /** The index of the latest durable snapshot, or 0. */
   readonly snapshotIndex: LogIndex;
-  /** In memory. When they grow, it is time for a snapshot. */
+  /** The size of the in-memory log, which determines when to take a snapshot. */
   readonly logEntries: number;
   readonly logBytes: number;
-  /** null unless it leads. */
+  /** Null unless the node is the leader. */
   readonly leading: LeaderStatus | null;
 }
 
 export interface LeaderStatus {
   readonly electedAt: MonotonicMs;
   /**
-   * Begin of the latest heartbeat round of this term that a quorum answered: nobody else can have been
-   * elected before it. null until one was. Leases may be granted from here, never from "now".
+   * The start of this term's latest heartbeat round acknowledged by a quorum, or null. No other leader was elected
+   * before then. Leases must be measured from this time, never from now.
    */
   readonly confirmedAt: MonotonicMs | null;
-  /** Its no-op is applied: the state machine holds all that earlier leaders committed. */
+  /**
+   * True once the no-op entry that starts this term is applied, so the state machine has everything that earlier
+   * leaders committed.
+   */
   readonly isReady: boolean;
   readonly uncommittedBytes: number;
   readonly followers: readonly FollowerStatus[];
@@ -43,7 +46,7 @@ export interface FollowerStatus {
   readonly next: LogIndex;
 }
 
-export function statusOf(node: RaftNode): RaftStatus {
+export function getRaftStatus(node: RaftNode): RaftStatus {
   return {
     id: node.id,
     role: node.role.kind,
@@ -55,11 +58,11 @@ export function statusOf(node: RaftNode): RaftStatus {
     snapshotIndex: node.snapshot?.meta.index ?? 0,
     logEntries: node.log.length,
     logBytes: node.log.bytes,
-    leading: node.role.kind === 'leader' ? leaderStatusOf(node, node.role) : null,
+    leading: node.role.kind === 'leader' ? getLeaderStatus(node, node.role) : null,
   };
 }
 
-function leaderStatusOf({ applied }: RaftNode, leader: Leader): LeaderStatus {
+function getLeaderStatus({ applied }: RaftNode, leader: Leader): LeaderStatus {
   return {
     electedAt: leader.electedAt,
     confirmedAt: leader.rounds.confirmedAt,

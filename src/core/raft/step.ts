@@ -1,90 +1,90 @@
 /**
- * The one way to change a node: `step` takes an input and gives the effects, in the order in which they are
- * to be carried out. No clock, no chance, no IO, no await: between "have I voted" and "vote" nothing can
- * come. Time and chance are in the inputs.
+ * `step` is the only way to change a Raft node. It takes an input and returns effects (such as writes and sends) for
+ * the caller to execute in order. It is synchronous and deterministic: it does no I/O, and time and randomness are
+ * inputs.
  */
 import type { MonotonicMs } from '../time.ts';
-import { advanceCommit, applyCommitted } from './commit.ts';
-import { onSnapshotDurable, onSnapshotMade } from './compaction.ts';
+import { handleSnapshotCreated, handleSnapshotDurable } from './compaction.ts';
 import type { Effect } from './effect.ts';
 import { startPreVote, tallyVotes } from './election.ts';
 import type { Input, Tick } from './input.ts';
-import { leaderDeadline, tickLeader } from './leadership.ts';
-import { onPropose } from './proposals.ts';
+import { computeLeaderDeadline, handlePropose, tickLeader } from './leadership.ts';
 import type { RaftNode } from './raft-node.ts';
 import { receive } from './receiving.ts';
-import { onTransfer } from './transfer.ts';
+import { advanceCommit, applyCommitted } from './replication.ts';
+import { handleTransfer } from './transfer.ts';
 
-/** Changes `node`. `now` by the node's own monotonic clock; one that went back is taken as standing. */
+/** Mutates `node`. `now` is the node's monotonic time. A value earlier than the last one is ignored. */
 export function step(node: RaftNode, input: Input, now: MonotonicMs): readonly Effect[] {
   node.now = Math.max(node.now, now);
   node.effects = [];
-  take(node, input);
-  settle(node);
+  dispatch(node, input);
+  finishStep(node);
   return node.effects;
 }
 
-function take(node: RaftNode, input: Input): void {
+function dispatch(node: RaftNode, input: Input): void {
   switch (input.kind) {
     case 'message':
       receive(node, input.message);
       return;
     case 'tick':
-      onTick(node, input);
+      handleTick(node, input);
       return;
     case 'propose':
-      onPropose(node, input);
+      handlePropose(node, input);
       return;
     case 'persisted':
-      onPersisted(node, input.sequence);
+      handlePersisted(node, input.sequence);
       return;
     case 'transfer':
-      onTransfer(node, input);
+      handleTransfer(node, input);
       return;
-    case 'snapshot-made':
-      onSnapshotMade(node, input);
+    case 'snapshot-created':
+      handleSnapshotCreated(node, input);
       return;
   }
 }
 
-/** Each tick draws the timeout anew (thesis, 3.4), so that two that collided once do not again. */
-function onTick(node: RaftNode, { chance }: Tick): void {
-  node.electionTimeoutMs = node.options.electionTimeoutMs * (1 + chance);
-  node.toldTimer = null; // It went off, maybe a little early: it must be set again in any case.
+/** Every tick randomizes the election timeout (Raft thesis, 3.4), so that split votes do not repeat. */
+function handleTick(node: RaftNode, { random }: Tick): void {
+  node.electionTimeoutMs = node.options.electionTimeoutMs * (1 + random);
+  node.emittedTimer = null; // The timer fired, possibly early, so it must always be set again.
   if (node.role.kind === 'leader') tickLeader(node, node.role);
   else if (node.now >= node.electionDeadline) startPreVote(node);
 }
 
-/** The disk has more: messages may go, its own vote and log count. */
-function onPersisted(node: RaftNode, sequence: number): void {
+/** Releases the messages that waited for this disk write. The node's own vote and entries now count toward a quorum. */
+function handlePersisted(node: RaftNode, sequence: number): void {
   const { sends, snapshot } = node.durability.acknowledge(sequence);
   node.effects.push(...sends);
-  if (snapshot !== null) onSnapshotDurable(node, snapshot);
+  if (snapshot !== null) handleSnapshotDurable(node, snapshot);
   tallyVotes(node);
   if (node.role.kind === 'leader') advanceCommit(node, node.role);
 }
 
-/** What follows from any input. */
-function settle(node: RaftNode): void {
+/** Runs after every input. */
+function finishStep(node: RaftNode): void {
   applyCommitted(node);
   const persist = node.durability.flush(node, node.log, node.now);
   if (persist !== null) node.effects.unshift(persist);
-  tellRole(node);
-  tellTimer(node);
+  emitRoleChange(node);
+  emitTimerChange(node);
 }
 
-function tellRole(node: RaftNode): void {
-  const { term, leader, toldRole: told } = node;
+function emitRoleChange(node: RaftNode): void {
+  const { term, leader, emittedRole: previous } = node;
   const role = node.role.kind;
-  if (told?.role === role && told.term === term && told.leader === leader) return;
-  node.toldRole = { kind: 'role-changed', role, term, leader };
-  node.effects.push(node.toldRole);
+  if (previous?.role === role && previous.term === term && previous.leader === leader) return;
+  node.emittedRole = { kind: 'role-changed', role, term, leader };
+  node.effects.push(node.emittedRole);
 }
 
-function tellTimer(node: RaftNode): void {
+function emitTimerChange(node: RaftNode): void {
   const { role } = node;
-  const at = role.kind === 'leader' ? leaderDeadline(node, role) : node.electionDeadline;
-  if (at === node.toldTimer) return;
-  node.toldTimer = at;
-  node.effects.push({ kind: 'set-timer', at });
+  const deadline =
+    role.kind === 'leader' ? computeLeaderDeadline(node, role) : node.electionDeadline;
+  if (deadline === node.emittedTimer) return;
+  node.emittedTimer = deadline;
+  node.effects.push({ kind: 'set-timer', at: deadline });
 }

@@ -1,34 +1,34 @@
 /**
- * Leadership transfer (thesis, 3.10): the leader takes no more proposals, brings its successor up to date,
- * and tells it to campaign at once. Not done within an election timeout, it goes on leading.
+ * Leadership transfer (Raft thesis, 3.10). The leader rejects new proposals, brings the successor up to date and tells
+ * it to campaign. The transfer is aborted after one election timeout.
  */
 
 import type { FollowerProgress } from './follower-progress.ts';
-import { refuse } from './following.ts';
+import { rejectRequest } from './following.ts';
 import type { Transfer } from './input.ts';
 import type { NodeId } from './log-entry.ts';
 import type { RaftNode } from './raft-node.ts';
 import type { Leader, LeadershipTransfer } from './role.ts';
 import { sendNow } from './sending.ts';
 
-export function onTransfer(node: RaftNode, { id, to }: Transfer): void {
+export function handleTransfer(node: RaftNode, { id, to }: Transfer): void {
   const { role } = node;
   if (role.kind !== 'leader') {
-    refuse(node, 'transfer', id, 'not-leader');
+    rejectRequest(node, 'transfer', id, 'not-leader');
     return;
   }
-  const successor = role.followers.get(to ?? furthest(role) ?? '');
-  if (successor === undefined) refuse(node, 'transfer', id, 'no-such-peer');
-  else if (role.transfer !== null) refuse(node, 'transfer', id, 'transferring');
+  const successor = role.followers.get(to ?? findMostUpToDate(role) ?? '');
+  if (successor === undefined) rejectRequest(node, 'transfer', id, 'no-such-peer');
+  else if (role.transfer !== null) rejectRequest(node, 'transfer', id, 'transferring');
   else {
     const deadline = node.now + node.options.electionTimeoutMs;
     role.transfer = { id, to: successor.peer, deadline };
-    finishTransfer(node, role.transfer, successor);
+    tryFinishTransfer(node, role.transfer, successor);
   }
 }
 
-/** The successor has the whole log. Asked again with each answer: this message, too, may be lost. */
-export function finishTransfer(
+/** Sends TimeoutNow if the successor has the whole log. Called repeatedly, because the message may be lost. */
+export function tryFinishTransfer(
   node: RaftNode,
   { to }: LeadershipTransfer,
   { match }: FollowerProgress,
@@ -36,8 +36,8 @@ export function finishTransfer(
   if (match === node.log.last.index) sendNow(node, to, { kind: 'timeout-now' });
 }
 
-/** Of the followers that were heard in this term, the one whose disk holds most. */
-function furthest({ followers, rounds }: Leader): NodeId | null {
-  const heard = [...followers.values()].filter(({ peer }) => rounds.hasAnswered(peer));
-  return heard.sort((a, b) => b.match - a.match)[0]?.peer ?? null;
+/** Considers only followers that replied in this term. */
+function findMostUpToDate({ followers, rounds }: Leader): NodeId | null {
+  const responsive = [...followers.values()].filter(({ peer }) => rounds.hasAcked(peer));
+  return responsive.sort((a, b) => b.match - a.match)[0]?.peer ?? null;
 }

@@ -1,52 +1,56 @@
 /**
- * Months of the Gregorian calendar in UTC, counted through: year 2026, January is 2026 × 12. Reckoned by hand, since the
- * clock's own type is not for here. Years are taken to begin with March, so that the leap day is their last; 400 of them
- * have always the same number of days.
+ * Gregorian calendar arithmetic in UTC, without `Date`, which `src/core` does not use. A month is a running number:
+ * January 2026 is 2026 × 12. Internally, years start in March so that the leap day comes last.
  */
 import type { WallMs } from '../time.ts';
 
 const DAY_MS = 86_400_000;
-/** In 400 years. */
+/** The number of days in every 400-year cycle. */
 const ERA_DAYS = 146_097;
-/** From 1 March of the year 0 to 1 January 1970. */
+/** The number of days from March 1 of year 0 to January 1, 1970. */
 const EPOCH_DAY = 719_468;
 
-/** When the month begins. */
-export function monthStart(month: number): WallMs {
+export function getMonthStart(month: number): WallMs {
   const sinceMarch = month - 2;
   const year = Math.floor(sinceMarch / 12);
   const leapDays = Math.floor(year / 4) - Math.floor(year / 100) + Math.floor(year / 400);
-  return (year * 365 + leapDays + daysBefore(sinceMarch - year * 12) - EPOCH_DAY) * DAY_MS;
+  return (year * 365 + leapDays + countDaysBefore(sinceMarch - year * 12) - EPOCH_DAY) * DAY_MS;
 }
 
-export function daysIn(month: number): number {
-  return (monthStart(month + 1) - monthStart(month)) / DAY_MS;
+export function daysInMonth(month: number): number {
+  return (getMonthStart(month + 1) - getMonthStart(month)) / DAY_MS;
 }
 
-/** The month that `now` lies in. */
-export function monthAt(now: WallMs): number {
+/** Returns the month that contains `now`. */
+export function findMonth(now: WallMs): number {
   const day = Math.floor(now / DAY_MS) + EPOCH_DAY;
-  // By the average length; it may be one too many or too few.
+  // This estimate from the average month length may be off by one.
   let month = Math.floor((day * 4800) / ERA_DAYS) + 2;
-  while (monthStart(month) > now) month -= 1;
-  while (monthStart(month + 1) <= now) month += 1;
+  while (getMonthStart(month) > now) month -= 1;
+  while (getMonthStart(month + 1) <= now) month += 1;
   return month;
 }
 
-/** `2026-12-24T10:00:00Z` */
-export function instantText(at: WallMs): string {
-  const month = monthAt(at);
-  const seconds = Math.floor((at - monthStart(month)) / 1000);
-  const day = [Math.floor(month / 12), two((month % 12) + 1), two(1 + seconds / 86_400)].join('-');
-  const time = [(seconds / 3600) % 24, (seconds / 60) % 60, seconds % 60].map(two).join(':');
+/** Formats as `2026-12-24T10:00:00Z`. */
+export function formatInstant(instant: WallMs): string {
+  const month = findMonth(instant);
+  const seconds = Math.floor((instant - getMonthStart(month)) / 1000);
+  const day = [
+    Math.floor(month / 12),
+    padTwoDigits((month % 12) + 1),
+    padTwoDigits(1 + seconds / 86_400),
+  ].join('-');
+  const time = [(seconds / 3600) % 24, (seconds / 60) % 60, seconds % 60]
+    .map(padTwoDigits)
+    .join(':');
   return `${day}T${time}Z`;
 }
 
-function two(number: number): string {
+function padTwoDigits(number: number): string {
   return String(Math.floor(number)).padStart(2, '0');
 }
 
-/** Days of a year that begins with March, before its month: 31, 30, 31, 30, 31 and so on. */
-function daysBefore(month: number): number {
+/** Returns the days before `month` in a year that starts in March. The lengths repeat as 31, 30, 31, 30, 31. */
+function countDaysBefore(month: number): number {
   return Math.floor((153 * month + 2) / 5);
 }

@@ -1,87 +1,80 @@
 /**
- * The compiled rules of one domain, and the compiler that builds them from the pre-order list of
- * descriptors. A domain is never changed after `finish`: a reload builds a new one beside it.
+ * The compiled rules of one domain, and the compiler that builds them from a pre-order list of descriptors. A domain is
+ * immutable after `finish`, so a reload builds a new one.
  */
-import { nearThreshold } from '../counting/near-limit.ts';
 import type { RuleStats } from '../counting/rule-stats.ts';
-import type { RuleTally } from '../counting/rule-tally.ts';
 import { Check } from '../verdict/check.ts';
-import type { FailureMode } from '../verdict/failure-mode.ts';
-import { formatFor, type KeyFormat } from './key-format.ts';
-import { type Limit, NO_LIMIT } from './limit.ts';
+import { CustomStartDays, type StartDayLookup } from './custom-starts.ts';
+import { type KeyFormat, selectKeyFormat } from './key-format.ts';
+import { computeKeyTags, computeSingleLimitKeyTag } from './key-tags.ts';
+import type { Limit } from './limit.ts';
 import {
+  DEFAULT_DOMAIN_SETTINGS,
   type DescriptorConfig,
-  type DomainTerms,
+  type DomainSettings,
   type LimitConfig,
-  NO_LIMIT_TERMS,
-  NO_TERMS,
+  type OnLimit,
   type RequiredKey,
 } from './limits-file.ts';
 import {
   attachRule,
+  type CompileOptions,
   compileLimit,
-  type LimitParts,
-  sharedValue,
-  withoutDots,
+  findSharedValue,
+  type RuleDefinition,
+  replaceDots,
 } from './node-compiler.ts';
-import { ownKeysOf, soleKey } from './own-keys.ts';
-import { type KnownStarts, OwnStarts } from './own-starts.ts';
-import { type Descriptor, type Entry, type LimitOverride, legibleValue } from './request.ts';
+import { type Descriptor, type Entry, getPrintableValue, type LimitOverride } from './request.ts';
+import { createRequestRule, findCounterpart } from './request-rule.ts';
 import type { Rule } from './rule.ts';
-import { listName, NO_NODES, NodeKind, type NodeSpec, nodeKind, RuleNode } from './rule-node.ts';
-import { type Calendar, isInFlight } from './window.ts';
+import {
+  classifyNode,
+  formatListName,
+  NO_NODES,
+  NodeKind,
+  type NodeSpec,
+  RuleNode,
+} from './rule-node.ts';
+import { isConcurrencyWindow, NO_WINDOW } from './window.ts';
 
-export interface CompileOptions {
-  readonly keyFormat: KeyFormat;
-  /** The windows that rules and overrides are counted in. */
-  readonly calendar: Calendar;
-  /** NEAR_LIMIT_RATIO, 0..1. */
-  readonly nearLimitRatio: number;
-  /** STORE_FAILURE_MODE: of rules whose file says nothing, and of overrides. */
-  readonly failureMode: FailureMode;
-  /** SANITIZE_DESCRIPTOR_METRIC_DOTS: what is bound has `_` for each `.` of keys and values. */
-  readonly hidesMetricDots?: boolean;
-  /** For paths that limits files name. */
-  readonly bindStats: (domain: string, path: string) => RuleStats;
-  /** `limit` is the name of the tally. Absent where nothing is counted. */
-  readonly bindTally?: (domain: string, path: string, limit: string) => RuleTally;
-  /** For paths that hold values of a request. */
-  readonly bindCallerStats: (domain: string, path: string) => RuleStats;
-}
-
-/** What was compiled. */
-interface CompiledTree extends DomainTerms {
+interface CompiledTree extends DomainSettings {
   readonly root: RuleNode;
   readonly rules: readonly Rule[];
   readonly leased: readonly RuleNode[];
-  readonly countsInFlight: boolean;
+  readonly hasConcurrencyLimits: boolean;
   readonly hasReplaces: boolean;
-  readonly countsRefused: boolean;
-  readonly hasMarks: boolean;
+  readonly countsRejected: boolean;
+  readonly hasThresholds: boolean;
+  readonly hasBlocks: boolean;
 }
 
 export class DomainRules {
   readonly domain: string;
-  /** The domain itself: its children are the first level. */
+  /** The children of the root are the top-level descriptors. */
   readonly root: RuleNode;
-  /** One for each rate_limit, in the order of the file. */
+  /** One rule for each limit, in file order. */
   readonly rules: readonly Rule[];
-  /** Nodes of those with `quota: leased`. */
+  /** The nodes whose limit has `quota: leased`. */
   readonly leased: readonly RuleNode[];
-  /** `charge: all_or_nothing`: the charges of one request are made whole or not at all. */
-  readonly chargesWhole: boolean;
-  /** Some limit counts requests in flight. */
-  readonly countsInFlight: boolean;
-  /** Some limit switches off others. */
+  /** `charge: all_or_nothing`: a request charges either all of its counters or none. */
+  readonly isAllOrNothing: boolean;
+  readonly hasConcurrencyLimits: boolean;
+  /** At least one limit has `replaces`. */
   readonly hasReplaces: boolean;
-  /** Some limit is used up by refused requests, too, because its file says so. */
-  readonly countsRefused: boolean;
-  /** Somebody wants to know when counters of it pass a mark. */
-  readonly hasMarks: boolean;
-  /** Null where there are none. */
+  /** At least one limit has `charge: all`. */
+  readonly countsRejected: boolean;
+  /** At least one limit has `warn_near` or `suggest`. */
+  readonly hasThresholds: boolean;
+  /** At least one limit has `block_for`. */
+  readonly hasBlocks: boolean;
+  /** At least one limit has `keep_periods`. */
+  readonly keepsUsage: boolean;
+  /** Null if the domain has no `required_keys`. */
   readonly requiredKeys: readonly RequiredKey[] | null;
-  /** Null where no limit has `starts_on`. */
-  readonly starts: OwnStarts | null;
+  /** The top-level `on_limit`. Each rule has already inherited it. */
+  readonly onLimit: OnLimit | null;
+  /** Null if no limit has `starts_on`. */
+  readonly customStartDays: CustomStartDays | null;
   readonly #options: CompileOptions;
 
   constructor(domain: string, tree: CompiledTree, options: CompileOptions) {
@@ -89,15 +82,20 @@ export class DomainRules {
     this.root = tree.root;
     this.rules = tree.rules;
     this.leased = tree.leased;
-    this.chargesWhole = tree.chargesWhole;
-    this.countsInFlight = tree.countsInFlight;
+    this.isAllOrNothing = tree.isAllOrNothing;
+    this.hasConcurrencyLimits = tree.hasConcurrencyLimits;
     this.hasReplaces = tree.hasReplaces;
-    this.countsRefused = tree.countsRefused;
-    this.hasMarks = tree.hasMarks;
+    this.countsRejected = tree.countsRejected;
+    this.hasThresholds = tree.hasThresholds;
+    this.hasBlocks = tree.hasBlocks;
+    this.keepsUsage = tree.rules.some((rule) => rule.options.keptPeriods !== undefined);
     this.requiredKeys = tree.requiredKeys.length === 0 ? null : tree.requiredKeys;
+    this.onLimit = tree.onLimit;
     const { keyFormat } = options;
-    const hasStarts = tree.rules.some(({ startsOn }) => startsOn !== null);
-    this.starts = hasStarts ? new OwnStarts(tree.rules, { domain, keyFormat }) : null;
+    const hasStartDays = tree.rules.some(({ startsOn }) => startsOn !== null);
+    this.customStartDays = hasStartDays
+      ? new CustomStartDays(tree.rules, { domain, keyFormat })
+      : null;
     this.#options = options;
   }
 
@@ -106,56 +104,71 @@ export class DomainRules {
   }
 
   /**
-   * Fills `check` with the rule for `descriptor`, its counter key and where it is counted; leaves it as
-   * it is when no rule applies. An override must have a known unit (see `isUnit`): check it before. Where the
-   * descriptor has several limits, returns the places of the others: `matchAt` fills a check for each.
+   * Fills `check` with the rule, counter key and statistics for `descriptor`, or leaves it unchanged if no rule
+   * matches. The caller must first validate a request-supplied limit with `isUnit`.
+   *
+   * Returns the nodes of the descriptor's additional limits. Call `matchNode` for each.
    */
   match(descriptor: Descriptor, check: Check): readonly RuleNode[] {
     const { entries, limit } = descriptor;
+    const node = this.#findNode(entries);
     if (limit !== null) {
-      this.#matchOverride(entries, limit, check);
+      this.#matchRequestLimit(node, descriptor, limit, check);
       return NO_NODES;
     }
-    const node = this.#walk(entries);
     if (node === null || node.rule === null) return NO_NODES;
-    this.matchAt(node, descriptor, check);
-    return node.further;
+    this.matchNode(node, descriptor, check);
+    return node.additionalNodes;
   }
 
-  /** The descriptor as rules describe it: to be asked before `match`, and for what depends on its entries. */
-  read(asked: Descriptor, known: KnownStarts | null): Descriptor {
-    return this.starts === null ? asked : this.starts.read(asked, known);
+  /** Moves the `starts_on` entries out of the descriptor. Call it before `match` or any other use of the entries. */
+  extractStartDays(requested: Descriptor, lookup: StartDayLookup | null): Descriptor {
+    return this.customStartDays === null
+      ? requested
+      : this.customStartDays.extract(requested, lookup);
   }
 
-  /** A check for each limit of the descriptor; one without a rule where none applies. */
-  matchEach(asked: Descriptor): Check[] {
-    const descriptor = this.read(asked, null);
+  /** Returns a check for each limit of the descriptor, or one check without a rule if none matches. */
+  matchEach(requested: Descriptor): Check[] {
+    const descriptor = this.extractStartDays(requested, null);
     const first = new Check();
-    const further = this.match(descriptor, first).map((node) => {
+    const additional = this.match(descriptor, first).map((node) => {
       const check = new Check();
-      this.matchAt(node, descriptor, check);
+      this.matchNode(node, descriptor, check);
       return check;
     });
-    return [first, ...further];
+    return [first, ...additional];
   }
 
-  /** Fills `check` for the descriptor that led to `found`, which must have a rule. */
-  matchAt(found: RuleNode, descriptor: Descriptor, check: Check): void {
-    const node = this.starts === null ? found : this.starts.nodeFor(found, descriptor);
+  /** Fills `check` for the descriptor that matched `found`, which must have a rule. */
+  matchNode(found: RuleNode, descriptor: Descriptor, check: Check): void {
+    const node =
+      this.customStartDays === null ? found : this.customStartDays.resolveNode(found, descriptor);
     const { entries } = descriptor;
     const rule = node.rule as Rule;
     check.rule = rule;
-    check.stats = node.statParts === null ? rule.stats : this.#dynamicStats(node, entries);
+    check.stats = node.statParts === null ? rule.stats : this.#bindDynamicStats(node, entries);
     if (rule.unlimited) return;
     check.limit = rule.limit;
-    const format = formatFor(rule, this.#options.keyFormat);
-    const rest = node.hasDynamicKey ? null : joinValues(entries, node, format);
-    if (rest === null) this.#spellKey(check, entries, node);
-    else nameCounter(check, node.keyScope, rest);
+    const format = selectKeyFormat(rule, this.#options.keyFormat);
+    const suffix = node.hasDynamicKey ? null : joinValues(entries, node, format);
+    if (suffix === null) this.#buildKey(check, entries, node);
+    else setCounterKey(check, node.keyScope, suffix);
   }
 
-  /** The node of the last entry, or null when the walk ends before it. */
-  #walk(entries: readonly Entry[]): RuleNode | null {
+  /**
+   * Returns a descriptor's identifier, which does not depend on its limits. Values are hashed if counter keys hash
+   * them.
+   */
+  identify({ entries }: Descriptor): string {
+    const format = this.#options.keyFormat.extended;
+    const keys = entries.map(({ key }) => key);
+    const values = entries.map((entry) => format.formatValuePart(getPrintableValue(entry), false));
+    return format.formatScope(this.domain, NO_WINDOW, keys, '') + values.join('');
+  }
+
+  /** Returns the node of the last entry, or null if an entry does not match. */
+  #findNode(entries: readonly Entry[]): RuleNode | null {
     let node: RuleNode | null = this.root;
     for (let i = 0; i < entries.length; i++) {
       node = node.step(entries[i] as Entry);
@@ -164,78 +177,75 @@ export class DomainRules {
     return node;
   }
 
-  /** An override in the request skips the tree: shadow, quota, replaces and name are off. */
-  #matchOverride(entries: readonly Entry[], limit: LimitOverride, check: Check): void {
+  /**
+   * Handles a descriptor that supplies its own limit. `node` is the descriptor's match in the file, if any. The
+   * descriptor gets its own counter, even with `share_threshold`.
+   */
+  #matchRequestLimit(
+    node: RuleNode | null,
+    descriptor: Descriptor,
+    limit: LimitOverride,
+    check: Check,
+  ): void {
+    const { entries } = descriptor;
     const parts = entries.map((entry) =>
-      entry.value === '' ? entry.key : `${entry.key}_${legibleValue(entry)}`,
+      entry.value === '' ? entry.key : `${entry.key}_${getPrintableValue(entry)}`,
     );
     const path = parts.join('.');
-    const { hidesMetricDots = false, bindCallerStats } = this.#options;
-    const rule: Rule = {
-      requestsPerUnit: limit.requestsPerUnit,
-      limit: this.#limitOf(limit),
-      name: '',
-      unlimited: false,
-      shadowMode: false,
-      quotaMode: false,
-      replaces: [],
-      countsRefused: false,
-      terms: NO_LIMIT_TERMS,
-      marks: null,
-      plans: null,
-      startsOn: null,
-      shown: [],
-      metadata: null,
-      onLimit: null,
-      ownKey: null,
-      nearThreshold: nearThreshold(limit.requestsPerUnit, this.#options.nearLimitRatio),
-      path,
-      descriptorPath: path,
-      stats: bindCallerStats(
-        this.domain,
-        hidesMetricDots ? parts.map(withoutDots).join('.') : path,
-      ),
-      tally: null,
-    };
+    const { replacesMetricDots = false, bindCallerSuppliedStats } = this.#options;
+    const stats = bindCallerSuppliedStats(
+      this.domain,
+      replacesMetricDots ? parts.map(replaceDots).join('.') : path,
+    );
+    const found = node?.rule ? findCounterpart([node, ...node.additionalNodes], limit) : undefined;
+    const counterpart = found
+      ? (this.customStartDays?.resolveNode(found, descriptor) ?? found).rule
+      : null;
+    const source = { entries, limit, counterpart, onLimit: this.onLimit, path, stats };
+    const rule = createRequestRule(source, this.#options);
     check.rule = rule;
-    check.stats = rule.stats;
+    check.stats = stats;
     check.limit = rule.limit;
-    this.#spellKey(check, entries, null);
+    this.#buildKey(check, entries, null);
   }
 
-  #limitOf({ requestsPerUnit, unit, unitMultiplier }: LimitOverride): Limit {
-    const { calendar, failureMode } = this.#options;
-    const window = calendar.of(unit, unitMultiplier);
-    return Object.freeze({ ...NO_LIMIT, capacity: requestsPerUnit, window, failureMode });
-  }
-
-  /** The counter key from the request's own entries; `node` gives the shared patterns of its path. */
-  #spellKey(check: Check, entries: readonly Entry[], node: RuleNode | null): void {
+  /** Builds the counter key from the request's entries. `node` supplies the `share_threshold` patterns on its path. */
+  #buildKey(check: Check, entries: readonly Entry[], node: RuleNode | null): void {
     const rule = check.rule as Rule;
-    const values = entries.map(legibleValue);
-    const marks = entries.map(({ bytes }) => (bytes === undefined ? '.' : '%'));
+    const values = entries.map(getPrintableValue);
+    const encodingFlags = entries.map(({ bytes }) => (bytes === undefined ? '.' : '%'));
     let level = entries.length - 1;
-    for (let at = node; at !== null && at.parent !== null; at = at.parent) {
-      const shared = sharedValue(at);
+    for (
+      let current = node;
+      current !== null && current.parent !== null;
+      current = current.parent
+    ) {
+      const shared = findSharedValue(current);
       if (shared !== null) {
         values[level] = shared;
-        marks[level] = '.';
+        encodingFlags[level] = '.';
       }
       level -= 1;
     }
-    const plain = formatFor(rule, this.#options.keyFormat);
-    const format = marks.includes('%') ? plain.forBytes(marks.join('')) : plain;
+    const plain = selectKeyFormat(rule, this.#options.keyFormat);
+    const format = encodingFlags.includes('%')
+      ? plain.withEncodingFlags(encodingFlags.join(''))
+      : plain;
     const keys = entries.map(({ key }) => key);
-    let rest = format.head(this.domain);
+    let suffix = format.formatHead(this.domain);
     for (const [index, value] of values.entries()) {
-      rest += format.keyPart(keys[index] as string);
-      rest += format.valuePart(value, index === values.length - 1);
+      suffix += format.formatKeyPart(keys[index] as string);
+      suffix += format.formatValuePart(value, index === values.length - 1);
     }
-    nameCounter(check, format.scope(this.domain, rule.limit.window, keys, rule.ownKey ?? ''), rest);
+    setCounterKey(
+      check,
+      format.formatScope(this.domain, rule.limit.window, keys, rule.keyTag ?? ''),
+      suffix,
+    );
   }
 
-  #dynamicStats(node: RuleNode, entries: readonly Entry[]): RuleStats {
-    const { hidesMetricDots = false, bindCallerStats } = this.#options;
+  #bindDynamicStats(node: RuleNode, entries: readonly Entry[]): RuleStats {
+    const { replacesMetricDots = false, bindCallerSuppliedStats } = this.#options;
     const parts = node.statParts as readonly (string | null)[];
     let path = '';
     for (const [index, part] of parts.entries()) {
@@ -243,54 +253,57 @@ export class DomainRules {
       const entry = entries[index] as Entry;
       const { key, value } = entry;
       const text =
-        part ?? (value === '' && !node.keepsEmptyValue ? key : `${key}_${legibleValue(entry)}`);
-      path += hidesMetricDots ? withoutDots(text) : text;
+        part ??
+        (value === '' && !node.keepsEmptyValue ? key : `${key}_${getPrintableValue(entry)}`);
+      path += replacesMetricDots ? replaceDots(text) : text;
     }
-    return bindCallerStats(this.domain, path + node.statEnd);
+    return bindCallerSuppliedStats(this.domain, path + node.statSuffix);
   }
 }
 
-/** The rest of the counter key; null when a value is one of bytes. */
+/** Returns the counter key's suffix, or null if a value is not valid UTF-8. */
 function joinValues(entries: readonly Entry[], node: RuleNode, format: KeyFormat): string | null {
   const { keyPieces, dynamicEntries } = node;
-  let rest = keyPieces[0] as string;
+  let suffix = keyPieces[0] as string;
   for (let i = 0; i < dynamicEntries.length; i++) {
-    const at = dynamicEntries[i] as number;
-    const { value, bytes } = entries[at] as Entry;
+    const entryIndex = dynamicEntries[i] as number;
+    const { value, bytes } = entries[entryIndex] as Entry;
     if (bytes !== undefined) return null;
-    rest += format.valuePart(value, at === entries.length - 1) + (keyPieces[i + 1] as string);
+    suffix +=
+      format.formatValuePart(value, entryIndex === entries.length - 1) +
+      (keyPieces[i + 1] as string);
   }
-  return rest;
+  return suffix;
 }
 
-function nameCounter(check: Check, scope: string, rest: string): void {
+function setCounterKey(check: Check, scope: string, suffix: string): void {
   check.scope = scope;
-  check.rest = rest;
-  check.key = scope + rest;
+  check.suffix = suffix;
+  check.key = scope + suffix;
 }
 
-function specOf(config: DescriptorConfig): NodeSpec {
+function toNodeSpec(config: DescriptorConfig): NodeSpec {
   const { key, value, cidr, values = cidr, valueToMetric, shareThreshold, metadata } = config;
   const spec = { key, value, valueToMetric, shareThreshold, metadata };
-  if (values === undefined) return { kind: nodeKind(key, value), ...spec };
+  if (values === undefined) return { kind: classifyNode(key, value), ...spec };
   const kind = cidr === undefined ? NodeKind.LIST : NodeKind.CIDR;
-  return { kind, ...spec, value: listName(values), values };
+  return { kind, ...spec, value: formatListName(values), values };
 }
 
-const USUAL_START = { key: '', day: 0 };
+const DEFAULT_START = { key: '', day: 0 };
 
-/** Builds one domain, descriptor by descriptor, so that the caller can pause between any two. */
+/** Builds a domain one descriptor at a time, so that the caller can yield between descriptors. */
 export class DomainCompiler {
   readonly #domain: string;
   readonly #options: CompileOptions;
   readonly #root: RuleNode;
-  /** Open nodes by depth: the node that a descriptor of depth d hangs under is #open[d]. */
-  readonly #open: RuleNode[];
+  /** The parent of a descriptor of depth d is `#ancestors[d]`. */
+  readonly #ancestors: RuleNode[];
   readonly #rules: Rule[] = [];
   readonly #leased: RuleNode[] = [];
-  #countsInFlight = false;
+  #hasConcurrencyLimits = false;
   #hasReplaces = false;
-  #countsRefused = false;
+  #countsRejected = false;
 
   constructor(domain: string, options: CompileOptions) {
     this.#domain = domain;
@@ -306,65 +319,75 @@ export class DomainCompiler {
       },
       null,
     );
-    this.#open = [this.#root];
+    this.#ancestors = [this.#root];
   }
 
-  /** Takes the next descriptor in pre-order. Duplicates must have been refused: the later one wins. */
+  /** Adds the next descriptor in pre-order. The caller must reject duplicates, or the later one wins. */
   add(config: DescriptorConfig): void {
-    const parent = this.#open[config.depth];
+    const parent = this.#ancestors[config.depth];
     if (parent === undefined)
       throw new RangeError(`descriptor of depth ${config.depth} has no parent`);
-    const node = new RuleNode(specOf(config), parent);
-    if (config.limit !== null) this.#attachAll(node, config, config.limit);
+    const node = new RuleNode(toNodeSpec(config), parent);
+    if (config.limit !== null) this.#attachLimits(node, config, config.limit);
     parent.addChild(node);
-    this.#open.length = config.depth + 1;
-    this.#open.push(node);
+    this.#ancestors.length = config.depth + 1;
+    this.#ancestors.push(node);
   }
 
-  #attachAll(node: RuleNode, modes: DescriptorConfig, first: LimitConfig): void {
-    const { furtherLimits } = modes;
-    const compiled = compileLimit(first, modes, this.#options);
+  #attachLimits(node: RuleNode, descriptor: DescriptorConfig, first: LimitConfig): void {
+    const { additionalLimits } = descriptor;
+    const compiled = compileLimit(first, descriptor, this.#options);
     if (first.isLeased === true) this.#leased.push(node);
-    if (furtherLimits === undefined) {
-      this.#attach(node, { limit: first, modes, compiled, ownKey: soleKey(first, compiled) });
+    if (additionalLimits === undefined) {
+      this.#attach(node, {
+        limit: first,
+        descriptor,
+        compiled,
+        keyTag: computeSingleLimitKeyTag(first, compiled),
+      });
       return;
     }
-    const others = furtherLimits.map((limit) => compileLimit(limit, modes, this.#options));
-    const all = [first, ...furtherLimits];
-    // One that begins on some day may begin on that of any other.
-    const usual = [compiled, ...others].map((asCompiled, index) => {
+    const others = additionalLimits.map((limit) => compileLimit(limit, descriptor, this.#options));
+    const all = [first, ...additionalLimits];
+    // With `starts_on`, a limit's window depends on the customer and may equal that of another limit. Key tags, which
+    // keep such counters apart, are therefore assigned as if every limit had the default start day.
+    const withDefaultStartDay = [compiled, ...others].map((asCompiled, index) => {
       const limit = all[index] as LimitConfig;
       if (limit.startsOn === undefined) return asCompiled;
-      return compileLimit({ ...limit, startsOn: USUAL_START }, modes, this.#options);
+      return compileLimit({ ...limit, startsOn: DEFAULT_START }, descriptor, this.#options);
     });
-    const [ownKey = null, ...further] = ownKeysOf(all, usual);
-    this.#attach(node, { limit: first, modes, compiled, ownKey });
-    node.further = furtherLimits.map((limit, index) => {
-      const place = new RuleNode(node.spec, node.parent);
-      const counted = { compiled: others[index] as Limit, ownKey: further[index] as string | null };
-      this.#attach(place, { limit, modes, ...counted });
-      return place;
+    const [keyTag = null, ...additional] = computeKeyTags(all, withDefaultStartDay);
+    this.#attach(node, { limit: first, descriptor, compiled, keyTag });
+    node.additionalNodes = additionalLimits.map((limit, index) => {
+      const sibling = new RuleNode(node.spec, node.parent);
+      const counted = {
+        compiled: others[index] as Limit,
+        keyTag: additional[index] as string | null,
+      };
+      this.#attach(sibling, { limit, descriptor, ...counted });
+      return sibling;
     });
   }
 
-  #attach(node: RuleNode, parts: LimitParts): void {
-    const rule = attachRule(node, this.#domain, parts, this.#options);
+  #attach(node: RuleNode, definition: RuleDefinition): void {
+    const rule = attachRule(node, this.#domain, definition, this.#options);
     this.#rules.push(rule);
-    if (isInFlight(rule.limit.window)) this.#countsInFlight = true;
+    if (isConcurrencyWindow(rule.limit.window)) this.#hasConcurrencyLimits = true;
     if (rule.replaces.length > 0) this.#hasReplaces = true;
-    if (rule.countsRefused) this.#countsRefused = true;
+    if (rule.countsRejected) this.#countsRejected = true;
   }
 
-  finish(terms: DomainTerms = NO_TERMS): DomainRules {
+  finish(settings: DomainSettings = DEFAULT_DOMAIN_SETTINGS): DomainRules {
     const tree = {
-      ...terms,
+      ...settings,
       root: this.#root,
       rules: this.#rules,
       leased: this.#leased,
-      countsInFlight: this.#countsInFlight,
+      hasConcurrencyLimits: this.#hasConcurrencyLimits,
       hasReplaces: this.#hasReplaces,
-      countsRefused: this.#countsRefused,
-      hasMarks: this.#rules.some(({ marks }) => marks !== null),
+      countsRejected: this.#countsRejected,
+      hasThresholds: this.#rules.some(({ thresholds }) => thresholds !== null),
+      hasBlocks: this.#rules.some(({ options }) => options.blockMs !== undefined),
     };
     return new DomainRules(this.#domain, tree, this.#options);
   }

@@ -1,20 +1,23 @@
-/** An explanation for a person or a program, whoever has the rules: `weir explain`, or a running replica. */
-import { isName, NAME_BYTES_MAX } from '../quota/bounds.ts';
-import { leasedQuota } from '../quota/leased-quota.ts';
+/**
+ * Formats the explanation of how a descriptor was matched, as text or JSON, for `weir explain` and for a running
+ * replica.
+ */
+import { isValidName, NAME_BYTES_MAX } from '../quota/bounds.ts';
+import { toLeasedQuota } from '../quota/quota.ts';
 import type { DomainRules } from './domain-rules.ts';
 import type { ExplainedLimit, Explanation } from './explain.ts';
 import type { Rule } from './rule.ts';
-import { UNIT_NAMES, unitText } from './unit.ts';
-import { isInFlight } from './window.ts';
+import { formatUnit, UNIT_NAMES } from './unit.ts';
+import { isConcurrencyWindow } from './window.ts';
 
-/** Enough to see a slip in the domain's name. */
-const DOMAINS_NAMED_MAX = 10;
+/** This many names are enough to spot a typo. */
+const LISTED_DOMAINS_MAX = 10;
 
-/** `failureText`: what is answered while the store cannot, and who says so. */
-export function explanationLines(
+/** `describeFailureMode` returns a rule's failure mode and where it is set. */
+export function formatExplanation(
   { levels, limits, reason }: Explanation,
-  { chargesWhole }: Pick<DomainRules, 'chargesWhole'>,
-  failureText: (rule: Rule) => string,
+  { isAllOrNothing }: Pick<DomainRules, 'isAllOrNothing'>,
+  describeFailureMode: (rule: Rule) => string,
 ): string[] {
   const lines: string[] = [];
   for (const [index, { entry, tried, matched }] of levels.entries()) {
@@ -24,17 +27,17 @@ export function explanationLines(
     }
   }
   if (limits.length === 0) return [...lines, `no limit: ${reason}`];
-  for (const limit of limits) lines.push(...linesOf(limit, failureText));
-  if (limits.length > 1) lines.push('all of these limits must admit a request');
+  for (const limit of limits) lines.push(...formatLimitLines(limit, describeFailureMode));
+  if (limits.length > 1) lines.push('a request must be within all of these limits');
   const isCounted = limits.some(({ rule }) => !rule.unlimited);
-  if (chargesWhole && isCounted) lines.push('charge: all_or_nothing (from the domain)');
+  if (isAllOrNothing && isCounted) lines.push('charge: all_or_nothing (from the domain)');
   return lines;
 }
 
-/** The same for a program. `counts`: what each counter says now, where it is known. */
-export function explanationObject(
+/** Builds the JSON form. `counts` has the current reading of each counter, if known. */
+export function explanationToJson(
   { levels, limits, reason }: Explanation,
-  failureText: (rule: Rule) => string,
+  describeFailureMode: (rule: Rule) => string,
   counts: readonly (object | null)[] = [],
 ): object {
   return {
@@ -49,61 +52,66 @@ export function explanationObject(
         name,
         requestsPerUnit,
         algorithm: window.meter?.algorithm ?? null,
-        unit: isInFlight(window) ? null : UNIT_NAMES[window.unit],
-        unitMultiplier: window.times,
+        unit: isConcurrencyWindow(window) ? null : UNIT_NAMES[window.unit],
+        unitMultiplier: window.multiplier,
         shadowMode,
         quotaMode,
         leased: isLeased,
+        ...(rule.isFromRequest && { fromRequest: true }),
         counter: counterKey,
-        onStoreFailure: failureText(rule),
+        onStoreFailure: describeFailureMode(rule),
         ...counts[index],
       };
     }),
   };
 }
 
-function linesOf(
+function formatLimitLines(
   { rule, counterKey }: ExplainedLimit,
-  failureText: (rule: Rule) => string,
+  describeFailureMode: (rule: Rule) => string,
 ): string[] {
   const lines = [`rule: ${rule.path}${rule.name === '' ? '' : ` (name: ${rule.name})`}`];
-  lines.push(`limit: ${limitText(rule, counterKey)}`);
+  lines.push(`limit: ${describeLimit(rule, counterKey)}`);
   if (counterKey !== '') lines.push(`counter: ${counterKey}`);
   if (rule.replaces.length > 0) lines.push(`replaces: ${rule.replaces.join(', ')}`);
-  lines.push(...rule.shown);
-  const dayless = rule.startsOn?.key ?? '';
-  if (dayless !== '') lines.push(`begins on: 1, as '${dayless}' has no day`);
+  lines.push(...rule.displayLines);
+  const startKey = rule.startsOn?.key ?? '';
+  if (startKey !== '')
+    lines.push(
+      `starts on: 1 (the default day), because '${startKey}' is missing or is not a valid day`,
+    );
   if (rule.unlimited) return lines;
-  lines.push(`on store failure: ${failureText(rule)}`);
+  lines.push(`on store failure: ${describeFailureMode(rule)}`);
   if (rule.limit.isCritical) lines.push('critical: yes');
   return lines;
 }
 
-/** What to say behind a domain that is not there: names of those that are. */
-export function otherDomains(domains: ReadonlySet<string>): string {
+/** Returns a suffix for an unknown-domain message that lists the known domains. */
+export function formatKnownDomains(domains: ReadonlySet<string>): string {
   if (domains.size === 0) return '';
-  const there = [...domains].slice(0, DOMAINS_NAMED_MAX).join(', ');
-  return `; there are: ${there}${domains.size > DOMAINS_NAMED_MAX ? ', …' : ''}`;
+  const names = [...domains].slice(0, LISTED_DOMAINS_MAX).join(', ');
+  return `; known domains: ${names}${domains.size > LISTED_DOMAINS_MAX ? ', …' : ''}`;
 }
 
-function limitText(rule: Rule, counterKey: string): string {
+function describeLimit(rule: Rule, counterKey: string): string {
   if (rule.unlimited) return 'unlimited';
   const { window, isLeased } = rule.limit;
-  const time = isInFlight(window)
+  const period = isConcurrencyWindow(window)
     ? 'in flight at once'
-    : `per ${unitText(window.unit, window.times)}`;
-  const amount = `${rule.requestsPerUnit} ${time}`;
+    : `per ${formatUnit(window.unit, window.multiplier)}`;
+  const amount = `${rule.requestsPerUnit} ${period}`;
   const modes = [
     rule.shadowMode && 'shadow mode',
     rule.quotaMode && 'quota mode',
-    isLeased && leaseText(rule, counterKey),
+    isLeased && describeLease(rule, counterKey),
   ];
   return [amount, ...modes.filter(Boolean)].join(', ');
 }
 
-function leaseText({ requestsPerUnit, limit }: Rule, counterKey: string): string {
-  if (!isName(counterKey)) return `not leased: its key is longer than ${NAME_BYTES_MAX} bytes`;
-  const quota = leasedQuota(requestsPerUnit, limit.window.unit);
+function describeLease({ requestsPerUnit, limit }: Rule, counterKey: string): string {
+  if (!isValidName(counterKey))
+    return `not leased: the counter key is longer than ${NAME_BYTES_MAX} bytes`;
+  const quota = toLeasedQuota(requestsPerUnit, limit.window.unit);
   if (quota.kind === 'count') return 'leased as a count per window';
   return `leased as a rate with a burst of ${quota.burst}`;
 }

@@ -1,98 +1,102 @@
 /**
- * How counter keys are spelled. A key is a scope, which all counters of a rule have in common, and a rest:
- * head, then for each entry its key part and its value part. The compiler joins what is constant, so
- * that a literal rule's key is one constant string, and the rest of a rule of one free value is that value.
- * Which part of a key is its scope depends on the descriptor and the window alone, not on the rule.
+ * The format of counter keys. A key is a scope, which all counters of a rule share, followed by a suffix. The suffix is
+ * a head (empty except in the envoyproxy/ratelimit format), then a key part and a value part for each descriptor entry.
+ * The compiler joins the constant parts in advance, so a rule whose values are all literal has a constant key. The
+ * scope depends only on the descriptor and the window, not on the rule.
  */
 import type { Rule } from './rule.ts';
 import type { LimitWindow } from './window.ts';
 
 export interface KeyFormat {
   readonly name: 'exact' | 'reference';
-  /** For counters that the reference does not have: the exact format, always, since they need their window. */
-  readonly own: KeyFormat;
   /**
-   * For keys with values of bytes, `marks` having a `%` for each entry whose value is one and a `.` for each
-   * other: no key of the format itself is the same.
+   * The format for kinds of counter that envoyproxy/ratelimit lacks, such as token buckets. It is always the exact
+   * format, which includes the window.
    */
-  forBytes(marks: string): KeyFormat;
-  /** `mark`: the `ownKey` of the rule. */
-  scope(domain: string, window: LimitWindow, keys: readonly string[], mark: string): string;
-  head(domain: string): string;
-  keyPart(key: string): string;
-  valuePart(value: string, isLast: boolean): string;
+  readonly extended: KeyFormat;
+  /**
+   * Returns the format for keys with values that are not UTF-8. `encodingFlags` has `%` for each such entry and `.` for
+   * each other entry. Its keys never collide with this format's.
+   */
+  withEncodingFlags(encodingFlags: string): KeyFormat;
+  formatScope(domain: string, window: LimitWindow, keys: readonly string[], keyTag: string): string;
+  formatHead(domain: string): string;
+  formatKeyPart(key: string): string;
+  formatValuePart(value: string, isLast: boolean): string;
 }
 
 /**
- * Unambiguous: each part but the last carries its length in UTF-16 units, so no two different descriptors
- * share a key. Examples: `h4:shop,4:path=/checkout`, an hour's counter of domain `shop`; with two entries
- * `h4:shop,4:user,4:path=5:alice,/checkout`. Values of bytes are marked before the `=`, where no other
- * key has anything: `h4:shop,4:user%=bÿ`. The mark of a limit stands behind its window: `h#5:trial,4:shop,4:user=alice`, or `h#1,…` for one without a name.
+ * An unambiguous format: every part except the last is prefixed with its length in UTF-16 code units.
+ *
+ *   h4:shop,4:path=/checkout                  an hourly counter in domain `shop`
+ *   h4:shop,4:user,4:path=5:alice,/checkout   two entries
+ *   h4:shop,4:user%=bÿ                        a value that is not UTF-8
+ *   h#5:trial,4:shop,4:user=alice             one of several limits (`h#1,…` if unnamed)
  */
-export function exactKeyFormat(prefix: string): KeyFormat {
-  return exactFormat(prefix, '');
+export function createExactKeyFormat(prefix: string): KeyFormat {
+  return createExactFormat(prefix, '');
 }
 
-function exactFormat(prefix: string, marks: string): KeyFormat {
+function createExactFormat(prefix: string, encodingFlags: string): KeyFormat {
   const format: KeyFormat = {
     name: 'exact',
-    get own() {
+    get extended() {
       return format;
     },
-    forBytes: (byteMarks) => exactFormat(prefix, byteMarks),
-    scope: (domain, window, keys, mark) => {
+    withEncodingFlags: (flags) => createExactFormat(prefix, flags),
+    formatScope: (domain, window, keys, keyTag) => {
       const parts = [domain, ...keys].map((part) => `${part.length}:${part}`);
-      return `${prefix}${window.id}${mark}${parts.join()}${marks}=`;
+      return `${prefix}${window.id}${keyTag}${parts.join()}${encodingFlags}=`;
     },
-    head: () => '',
-    keyPart: () => '',
-    valuePart: (value, isLast) => (isLast ? value : `${value.length}:${value},`),
+    formatHead: () => '',
+    formatKeyPart: () => '',
+    formatValuePart: (value, isLast) => (isLast ? value : `${value.length}:${value},`),
   };
   return format;
 }
 
-/** Something else in place of a value: always the same for the same. */
-export type HideValue = (value: string) => string;
+/** Replaces a value with a deterministic substitute. */
+export type ValueHasher = (value: string) => string;
 
-/** Exact keys that do not tell the values of requests. */
-export function hidingKeyFormat(prefix: string, hide: HideValue): KeyFormat {
-  return hiding(exactFormat(prefix, ''), hide);
+/** The exact format, with request values replaced by their hashes. */
+export function createHashingKeyFormat(prefix: string, hashValue: ValueHasher): KeyFormat {
+  return withHashedValues(createExactFormat(prefix, ''), hashValue);
 }
 
-function hiding(open: KeyFormat, hide: HideValue): KeyFormat {
+function withHashedValues(plain: KeyFormat, hashValue: ValueHasher): KeyFormat {
   const format: KeyFormat = {
-    ...open,
-    get own() {
+    ...plain,
+    get extended() {
       return format;
     },
-    forBytes: (marks) => hiding(open.forBytes(marks), hide),
-    valuePart: (value, isLast) => open.valuePart(hide(value), isLast),
+    withEncodingFlags: (encodingFlags) =>
+      withHashedValues(plain.withEncodingFlags(encodingFlags), hashValue),
+    formatValuePart: (value, isLast) => plain.formatValuePart(hashValue(value), isLast),
   };
   return format;
 }
 
 /**
- * The reference's own keys, so that both can count together on one Redis: `domain_key_value_`, to which
- * the store appends the start of the window in seconds. Ambiguous where parts contain `_`, so no part of
- * them is a scope of its own. Values of bytes are marked before the domain.
+ * The format of envoyproxy/ratelimit, so that it can share counters with Weir in one Redis: `domain_key_value_`, to
+ * which the store appends the window's start in seconds. Parts may contain `_`, so these keys are ambiguous and have no
+ * scope. If a value is not UTF-8, the encoding flags precede the domain.
  */
-export function referenceKeyFormat(prefix: string): KeyFormat {
-  return referenceFormat(prefix, '');
+export function createReferenceKeyFormat(prefix: string): KeyFormat {
+  return createReferenceFormat(prefix, '');
 }
 
-function referenceFormat(prefix: string, marks: string): KeyFormat {
+function createReferenceFormat(prefix: string, encodingFlags: string): KeyFormat {
   return {
     name: 'reference',
-    own: exactKeyFormat(prefix),
-    forBytes: (byteMarks) => referenceFormat(prefix, byteMarks),
-    scope: () => '',
-    head: (domain) => `${prefix}${marks}${domain}_`,
-    keyPart: (key) => `${key}_`,
-    valuePart: (value) => `${value}_`,
+    extended: createExactKeyFormat(prefix),
+    withEncodingFlags: (flags) => createReferenceFormat(prefix, flags),
+    formatScope: () => '',
+    formatHead: (domain) => `${prefix}${encodingFlags}${domain}_`,
+    formatKeyPart: (key) => `${key}_`,
+    formatValuePart: (value) => `${value}_`,
   };
 }
 
-/** How the counter of a rule is spelled. */
-export function formatFor({ ownKey }: Pick<Rule, 'ownKey'>, format: KeyFormat): KeyFormat {
-  return ownKey === null ? format : format.own;
+export function selectKeyFormat({ keyTag }: Pick<Rule, 'keyTag'>, format: KeyFormat): KeyFormat {
+  return keyTag === null ? format : format.extended;
 }

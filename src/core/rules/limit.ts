@@ -1,42 +1,46 @@
 /**
- * What a limit says of its counters. Compiled once for each rule, frozen, and referenced by all charges of it: so
- * whatever is added here reaches every store, also through those that copy charges. Whoever needs another limit (an
- * override, a part of one) makes a record of its own by spreading this one.
+ * The counting parameters of a rule. A `Limit` is compiled once, frozen and referenced by every charge, so a new field
+ * reaches every store, even through decorators that copy charges. Derive a changed limit by spreading the original.
  */
 import type { FailureMode } from '../verdict/failure-mode.ts';
 import { type LimitWindow, NO_WINDOW } from './window.ts';
 
-/** Of a fixed window: a budget of tokens or bytes may need more than the four bytes that an answer has for a number. */
+/**
+ * The maximum `requests_per_unit` of a fixed window. A budget of LLM tokens or bytes can exceed the 32 bits of a
+ * response field.
+ */
 export const REQUESTS_MAX = 1_000_000_000_000_000;
-/** Of all other limits, and hits that their counters hold, payments included: in Redis each number has four bytes. */
-export const HELD_MAX = 4_294_967_295;
+/**
+ * The maximum for all other limits and their counts, including costs charged after the response. Redis stores these
+ * numbers in 32 bits.
+ */
+export const COUNT_MAX = 4_294_967_295;
 
-/** The most that such a limit can allow. */
-export function mostOf({ window, isLeased }: Pick<Limit, 'window' | 'isLeased'>): number {
-  return !window.isMetered && !isLeased ? REQUESTS_MAX : HELD_MAX;
+export function getCapacityMax({ window, isLeased }: Pick<Limit, 'window' | 'isLeased'>): number {
+  return !window.isMetered && !isLeased ? REQUESTS_MAX : COUNT_MAX;
 }
 
 export interface Limit {
-  /** Hits that a counter holds: `requests_per_unit`, or the burst of a token bucket. 0 to `mostOf` it. */
+  /** `requests_per_unit`, or the burst of a token bucket. At most `getCapacityMax(limit)`. */
   readonly capacity: number;
-  /** NO_WINDOW only where nothing is counted; stores refuse it. */
+  /** NO_WINDOW only if nothing is counted. Stores reject NO_WINDOW. */
   readonly window: LimitWindow;
-  /** What is answered while the store cannot serve. */
+  /** Decides requests while the store is unavailable. */
   readonly failureMode: FailureMode;
-  /** Never shed while the store is taken back into use. */
+  /** While the circuit breaker ramps up after an outage, charges of a critical limit always reach the store. */
   readonly isCritical: boolean;
-  /** `quota: leased`: counted by shares that replicas lease, not in the store. */
+  /** `quota: leased`: replicas count against leased shares instead of the store. */
   readonly isLeased: boolean;
 }
 
-/** Why such a limit cannot allow so many; null where it can. */
-export function roomFault(limit: Limit, requests: number): string | null {
-  const most = mostOf(limit);
-  if (requests <= most) return null;
-  return `this limit counts to ${most}, and not to ${requests}: that needs one without algorithm and quota`;
+/** Returns why the limit cannot allow `requests`, or null if it can. */
+export function findCapacityProblem(limit: Limit, requests: number): string | null {
+  const capacityMax = getCapacityMax(limit);
+  if (requests <= capacityMax) return null;
+  return `${requests} exceeds this limit's maximum of ${capacityMax}: only a fixed window without quota: leased supports more`;
 }
 
-/** Of what is not counted. */
+/** The limit of a check that is not counted. */
 export const NO_LIMIT: Limit = Object.freeze({
   capacity: 0,
   window: NO_WINDOW,

@@ -1,150 +1,155 @@
 /**
- * What a limits file says, after its text was checked and before it is compiled: plain data, one
- * `DomainConfig` per file. It crosses from the parsing thread to the main one by structured clone.
+ * The contents of a limits file after validation and before compilation. This must stay plain data, because it is
+ * passed from the parser thread by structured clone.
  */
 import type { FailureMode } from '../verdict/failure-mode.ts';
 import type { StartDay } from './start-day.ts';
 import type { Unit } from './unit.ts';
 import type { LocalCalendar, Meter } from './window.ts';
 
-/** JSON as metadata may hold it. */
 export type JsonValue = null | boolean | number | string | JsonValue[] | JsonObject;
 export interface JsonObject {
   [key: string]: JsonValue;
 }
 
-/** What those who are on a plan may have in place of the limit, by the plan's name. */
+/** The number of requests that each plan allows, by plan name. */
 export type Plans = Readonly<Record<string, number>>;
 
-/** `starts_on` of a limit. */
+/** The `starts_on` of a limit. */
 export interface StartsOn {
-  /** Of the entry that has the day; '' where the file says the day. */
+  /** The key of the descriptor entry that supplies the day, or '' if the file gives the day. */
   readonly key: string;
-  /** Of the file; else 0. */
+  /** The day given in the file, or 0. */
   readonly day: StartDay;
 }
 
 /**
- * Keys of a limit that are taken as they stand: the table of fields says under which name. Each is read where it has its
- * meaning, and nothing between the file and that place names it.
+ * Options that are passed to the compiled rule unchanged. `limit-fields.ts` maps each YAML key to its property here.
  */
-export interface LimitTerms {
-  /** `calendar: true`, or `starts_on`. */
-  readonly isByCalendar?: true;
-  /** Of a token bucket; absent where it is `requestsPerUnit`. */
+export interface LimitOptions {
+  /** Set by `calendar: true` or `starts_on`. */
+  readonly usesCalendar?: true;
+  /** The capacity of a token bucket. Absent if it equals `requestsPerUnit`. */
   readonly burst?: number;
-  /** Clients are not told of it. */
+  /** The limit is not disclosed to clients. */
   readonly isHidden?: true;
   /** `warn_near` */
-  readonly isNearTold?: true;
+  readonly warnsNear?: true;
   readonly suggests?: true;
+  /** `block_for`. Absent or 0 if the limit has none. */
+  readonly blockMs?: number;
+  /** `keep_periods`: usage is recorded, and kept for this many periods after its own. At least 1. */
+  readonly keptPeriods?: number;
 }
 
-export const NO_LIMIT_TERMS: LimitTerms = Object.freeze({});
+export const NO_LIMIT_OPTIONS: LimitOptions = Object.freeze({});
 
-/** `rate_limit:` of a descriptor, or one of its `rate_limits:`. */
-export interface LimitConfig extends LimitTerms {
-  /** 0..REQUESTS_MAX; 0 (also when the file leaves it out) means always over. */
+/** The `rate_limit` of a descriptor, or one of its `rate_limits`. */
+export interface LimitConfig extends LimitOptions {
+  /** From 0 to REQUESTS_MAX. The default, 0, rejects every hit. */
   readonly requestsPerUnit: number;
-  /** UNKNOWN only when `unlimited`, and with `expiresMs`. */
+  /** UNKNOWN only for unlimited and concurrency limits. */
   readonly unit: Unit;
   readonly unlimited: boolean;
-  /** '' when the file gives none. */
+  /** '' if the limit has no name. */
   readonly name: string;
-  /** Names of the limits that this one replaces; none is empty or its own. */
+  /** The names of the limits that this one replaces. None is empty or the limit's own. */
   readonly replaces: readonly string[];
-  /** `unit_multiplier`: units in a window; absent for 1. */
+  /** The number of units in a window. Absent means 1. */
   readonly unitMultiplier?: number;
-  /** Of a month or year that begins on a day of the customer's own. */
+  /** Only for monthly and yearly limits. */
   readonly startsOn?: StartsOn;
   /** Absent for fixed windows. */
   readonly algorithm?: Meter['algorithm'];
   /**
-   * Of `concurrent`: then `requestsPerUnit` may be in flight, and each counts for so long at most. Whole seconds;
-   * absent for limits that have a unit.
+   * Set only for a concurrency limit, where `requestsPerUnit` is the number of slots. A slot expires after this time, a
+   * whole number of seconds.
    */
   readonly expiresMs?: number;
-  /** `requestsPerUnit` by plan; absent where the file has none. */
   readonly plans?: Plans;
-  /** What is shown of further keys, as `name: value`; absent where the file has none of them. */
-  readonly shown?: readonly string[];
-  /** Of one of several: what tells it from the others, its name or `100/minute`. */
+  /** The limit's optional keys as `name: value` lines, for display. */
+  readonly displayLines?: readonly string[];
+  /** Distinguishes the limit from the others of its descriptor: its name, or text such as `100/minute`. */
   readonly label?: string;
-  /** `shadow_mode` of one of several. */
-  readonly isOnTrial?: true;
-  /** `quota: leased`: present only where the file says so, and never when `unlimited`. */
+  /** The `shadow_mode` of an item of `rate_limits`. */
+  readonly isShadow?: true;
+  /** `quota: leased`. Never set together with `unlimited`. */
   readonly isLeased?: true;
 }
 
-/** `on_limit:` of a descriptor: what the answer to a refused request has besides. */
+/** The headers and body that `on_limit` adds to a rejection. */
 export interface OnLimit {
-  /** Keys in lower case, each once. */
+  /** Keys are lowercase and unique. */
   readonly headers: readonly { readonly key: string; readonly value: string }[];
-  /** '' when the file gives none. */
+  /** '' if there is no body. */
   readonly body: string;
-  /** As application/problem+json. */
+  /** The body is sent as RFC 9457 problem details (application/problem+json). */
   readonly isProblem?: boolean;
-  /** Something is to be filled in. */
-  readonly hasBlanks?: true;
+  /** A header or the body contains a placeholder such as `{seconds}`. */
+  readonly hasPlaceholders?: true;
 }
 
-/** Keys that hold for the descriptors below, too: a descriptor has what it says, or the nearest above. */
-export interface InheritedTerms extends LocalCalendar {
+/** Keys that a descriptor inherits from its nearest ancestor unless it sets them itself. */
+export interface InheritedSettings extends LocalCalendar {
   /** `on_store_failure` */
   readonly failureMode?: FailureMode;
   /** `critical` */
   readonly isCritical?: boolean;
   /** `charge: all` */
-  readonly countsRefused?: boolean;
+  readonly countsRejected?: boolean;
 }
 
 /**
- * One entry of a `descriptors:` list. The tree is kept as its pre-order list with depths, so that a
- * large file can be handed over and compiled in slices.
+ * One item of a `descriptors` list. The tree is stored as a pre-order list with depths, so that a large file can be
+ * transferred and compiled in slices.
  */
-export interface DescriptorConfig extends InheritedTerms {
-  /** 0 for the domain's own descriptors, 1 for their children, … Never more than one deeper than the one before. */
+export interface DescriptorConfig extends InheritedSettings {
+  /** 0 for top-level descriptors. It is at most 1 more than the previous descriptor's depth. */
   readonly depth: number;
   /** Never empty. */
   readonly key: string;
-  /** '' means any value that no sibling names. `*` in it (or in the key) is a wildcard. */
+  /** '' matches any value that no sibling matches. `*` in the value or the key is a wildcard. */
   readonly value: string;
-  /** In place of `value`, which is '' then: texts and wildcards, all different, of which one has to fit. */
+  /** Distinct literals and wildcards, any of which matches. If set, `value` is ''. */
   readonly values?: readonly string[];
-  /** In place of `value`, too: networks as `networkText` writes them, all different. */
+  /** Distinct networks in the form of `formatNetwork`. If set, `value` is ''. */
   readonly cidr?: readonly string[];
   readonly limit: LimitConfig | null;
-  /** Those of `rate_limits` after the first; absent where there is one or none. */
-  readonly furtherLimits?: readonly LimitConfig[];
+  /** The items of `rate_limits` after the first. Absent if there are none. */
+  readonly additionalLimits?: readonly LimitConfig[];
   readonly shadowMode: boolean;
   readonly quotaMode: boolean;
   readonly detailedMetric: boolean;
   readonly valueToMetric: boolean;
   readonly shareThreshold: boolean;
   readonly metadata: JsonObject | null;
-  /** Absent where the file has none. */
   readonly onLimit?: OnLimit;
 }
 
-/** A key that each request of the domain must have, in one of its descriptors. */
+/** A key that every request of the domain must have in one of its descriptors. */
 export interface RequiredKey {
   readonly key: string;
-  /** `on_missing_key: open`: who lacks it passes, as far as limits go. */
+  /** `on_missing_key: open`: a request is not rejected for lacking the key. */
   readonly isOpen: boolean;
 }
 
-/** What is said of a domain itself, at the top of any of its files. */
-export interface DomainTerms {
-  /** `charge: all_or_nothing`: the charges of one request are made whole or not at all. */
-  readonly chargesWhole: boolean;
-  /** Each once. */
+/** Domain-wide settings from the top level of any of the domain's files. */
+export interface DomainSettings {
+  /** `charge: all_or_nothing`: a request charges either all of its counters or none. */
+  readonly isAllOrNothing: boolean;
+  /** Has no duplicates. */
   readonly requiredKeys: readonly RequiredKey[];
+  /** The top-level `on_limit`, for rejections that no rule of the file causes, such as a missing required key. */
+  readonly onLimit: OnLimit | null;
 }
 
-export const NO_TERMS: DomainTerms = { chargesWhole: false, requiredKeys: [] };
+export const DEFAULT_DOMAIN_SETTINGS: DomainSettings = {
+  isAllOrNothing: false,
+  requiredKeys: [],
+  onLimit: null,
+};
 
-/** What a descriptor is where the file says nothing of it. */
-export const BARE_DESCRIPTOR: DescriptorConfig = {
+export const DEFAULT_DESCRIPTOR: DescriptorConfig = {
   depth: 0,
   key: '',
   value: '',
@@ -157,11 +162,13 @@ export const BARE_DESCRIPTOR: DescriptorConfig = {
   metadata: null,
 };
 
-/** One limits file, or with MERGE_DOMAIN_CONFIG several of the same domain in file order. */
+/** One limits file or, with MERGE_DOMAIN_CONFIG, all files of a domain in file order. */
 export interface DomainConfig {
   /** Never empty. */
   readonly domain: string;
-  /** Pre-order. */
+  /** In pre-order. */
   readonly descriptors: readonly DescriptorConfig[];
   readonly requiredKeys: readonly RequiredKey[];
+  /** The top-level `on_limit`, if the file has one. */
+  readonly onLimit?: OnLimit;
 }

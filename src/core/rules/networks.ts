@@ -1,114 +1,115 @@
 /**
- * Addresses and networks as text, and the table that finds the smallest network around an address.
+ * Parses and formats IP networks, and finds the most specific network that contains an address.
  *
- * An address is kept as a string of eight characters, 16 bits each. IPv4 is kept as the part of IPv6 that stands for
- * it (::ffff:a.b.c.d), so an address is the same however it is written.
+ * An address is a string of eight 16-bit characters. IPv4 addresses are stored as IPv4-mapped IPv6 addresses
+ * (::ffff:a.b.c.d), so every notation of an address gives the same string.
  */
 
 const ADDRESS_BITS = 128;
-/** Of IPv6 before an IPv4 address, and what they are. */
-const IPV4_AT = 96;
-const IPV4_HEAD = '\0\0\0\0\0\uffff';
-/** Longer texts are no address: a client may send any. */
+/** The length and the value of the IPv4-mapped prefix. */
+const IPV4_PREFIX_BITS = 96;
+const IPV4_PREFIX = '\0\0\0\0\0\uffff';
+/** Clients can send text of any length, so text longer than this is rejected before parsing. */
 const TEXT_LENGTH_MAX = 64;
-const LENGTH = /^(?:0|[1-9]\d{0,2})$/;
+const PREFIX_LENGTH = /^(?:0|[1-9]\d{0,2})$/;
 
 export interface Network {
   readonly address: string;
-  /** Leading bits that count, of 128. */
+  /** The prefix length, out of 128. */
   readonly bits: number;
 }
 
-/** `10.1.2.3`, `10.0.0.0/8`, `2001:db8::/32`; null for anything else. Bits behind the length may be set. */
-export function readNetwork(text: string): Network | null {
+/** Parses `10.1.2.3`, `10.0.0.0/8` or `2001:db8::/32`, and returns null for anything else. Host bits may be set. */
+export function parseNetwork(text: string): Network | null {
   if (text.length > TEXT_LENGTH_MAX) return null;
   const slash = text.indexOf('/');
-  const address = addressOf(slash < 0 ? text : text.slice(0, slash));
+  const address = parseAddress(slash < 0 ? text : text.slice(0, slash));
   if (address === null) return null;
   if (slash < 0) return { address, bits: ADDRESS_BITS };
   const length = text.slice(slash + 1);
-  const bits = Number(length) + (text.includes(':') ? 0 : IPV4_AT);
-  return LENGTH.test(length) && bits <= ADDRESS_BITS ? { address, bits } : null;
+  const bits = Number(length) + (text.includes(':') ? 0 : IPV4_PREFIX_BITS);
+  return PREFIX_LENGTH.test(length) && bits <= ADDRESS_BITS ? { address, bits } : null;
 }
 
-/** The one way to write it, always with its length; bits behind that are left out. */
-export function networkText({ address, bits }: Network): string {
-  const prefix = prefixOf(address, bits).padEnd(8, '\0');
-  const codes = Array.from({ length: 8 }, (_, at) => prefix.charCodeAt(at));
-  if (isIPv4(address) && bits >= IPV4_AT) {
+/** Returns the canonical form, with the prefix length and without host bits. */
+export function formatNetwork({ address, bits }: Network): string {
+  const prefix = takePrefix(address, bits).padEnd(8, '\0');
+  const codes = Array.from({ length: 8 }, (_, index) => prefix.charCodeAt(index));
+  if (isIPv4(address) && bits >= IPV4_PREFIX_BITS) {
     const bytes = codes.slice(6).flatMap((code) => [code >> 8, code & 255]);
-    return `${bytes.join('.')}/${bits - IPV4_AT}`;
+    return `${bytes.join('.')}/${bits - IPV4_PREFIX_BITS}`;
   }
   const groups = codes.map((code) => code.toString(16)).join(':');
   return `${groups.replace(/(?:^|:)0(?::0)+(?::|$)/, '::')}/${bits}`;
 }
 
-/** Networks with what each leads to. A look-up costs one of a map for each length that there is. */
+/** A longest-prefix-match table. A search costs one map lookup for each distinct prefix length. */
 export class NetworkTable<T> {
-  /** The longest first. */
-  readonly #lengths: { readonly bits: number; readonly byPrefix: Map<string, T> }[] = [];
+  /** Sorted longest first. */
+  readonly #tablesByLength: { readonly bits: number; readonly byPrefix: Map<string, T> }[] = [];
 
   add({ address, bits }: Network, value: T): void {
-    let same = this.#lengths.find((each) => each.bits === bits);
-    if (same === undefined) {
-      same = { bits, byPrefix: new Map() };
-      this.#lengths.push(same);
-      this.#lengths.sort((a, b) => b.bits - a.bits);
+    let table = this.#tablesByLength.find((entry) => entry.bits === bits);
+    if (table === undefined) {
+      table = { bits, byPrefix: new Map() };
+      this.#tablesByLength.push(table);
+      this.#tablesByLength.sort((a, b) => b.bits - a.bits);
     }
-    same.byPrefix.set(prefixOf(address, bits), value);
+    table.byPrefix.set(takePrefix(address, bits), value);
   }
 
-  /** Of the smallest network that holds the whole of `text`, an address or a network; null when none does. */
+  /** Returns the value of the most specific network that contains the address or network `text`, or null. */
   find(text: string): T | null {
-    const network = readNetwork(text);
+    const network = parseNetwork(text);
     if (network === null) return null;
-    // `::/0` is all of IPv6, and no IPv4.
-    const bitsMin = isIPv4(network.address) ? IPV4_AT : 0;
-    for (const { bits, byPrefix } of this.#lengths) {
+    // `::/0` matches all IPv6 addresses but no IPv4 address.
+    const bitsMin = isIPv4(network.address) ? IPV4_PREFIX_BITS : 0;
+    for (const { bits, byPrefix } of this.#tablesByLength) {
       if (bits < bitsMin) break;
       if (bits > network.bits) continue;
-      const found = byPrefix.get(prefixOf(network.address, bits));
+      const found = byPrefix.get(takePrefix(network.address, bits));
       if (found !== undefined) return found;
     }
     return null;
   }
 
-  /** Each once. */
+  /** Returns the distinct values. */
   values(): Iterable<T> {
-    return new Set(this.#lengths.flatMap(({ byPrefix }) => [...byPrefix.values()]));
+    return new Set(this.#tablesByLength.flatMap(({ byPrefix }) => [...byPrefix.values()]));
   }
 }
 
 function isIPv4(address: string): boolean {
-  return address.startsWith(IPV4_HEAD);
+  return address.startsWith(IPV4_PREFIX);
 }
 
-/** The leading bits, as characters. */
-function prefixOf(address: string, bits: number): string {
-  const whole = address.slice(0, bits >> 4);
-  const rest = bits & 15;
-  if (rest === 0) return whole;
-  return whole + String.fromCharCode(address.charCodeAt(bits >> 4) & (0xffff << (16 - rest)));
+function takePrefix(address: string, bits: number): string {
+  const fullGroups = address.slice(0, bits >> 4);
+  const extraBits = bits & 15;
+  if (extraBits === 0) return fullGroups;
+  return (
+    fullGroups + String.fromCharCode(address.charCodeAt(bits >> 4) & (0xffff << (16 - extraBits)))
+  );
 }
 
-function addressOf(text: string): string | null {
-  if (text.includes(':')) return ipv6Of(text);
-  const groups = ipv4Groups(text);
-  return groups === null ? null : IPV4_HEAD + groups;
+function parseAddress(text: string): string | null {
+  if (text.includes(':')) return parseIPv6(text);
+  const groups = parseIPv4(text);
+  return groups === null ? null : IPV4_PREFIX + groups;
 }
 
-/** Two characters. A zero before a digit is refused: some read it as octal. */
-function ipv4Groups(text: string): string | null {
+/** Returns two 16-bit characters. Leading zeros are rejected, because some parsers read them as octal. */
+function parseIPv4(text: string): string | null {
   let value = 0;
   let part = -1;
   let dots = 0;
-  for (let at = 0; at < text.length; at++) {
-    const digit = text.charCodeAt(at) - 48;
+  for (let index = 0; index < text.length; index++) {
+    const digit = text.charCodeAt(index) - 48;
     if (digit >= 0 && digit <= 9) {
       if (part === 0) return null;
       part = part < 0 ? digit : part * 10 + digit;
       if (part > 255) return null;
-    } else if (text[at] === '.' && part >= 0 && dots < 3) {
+    } else if (text[index] === '.' && part >= 0 && dots < 3) {
       value = value * 256 + part;
       part = -1;
       dots += 1;
@@ -118,54 +119,55 @@ function ipv4Groups(text: string): string | null {
   return String.fromCharCode(value >> 8, ((value & 255) << 8) | part);
 }
 
-/** A zone, as in `fe80::1%eth0`, is left out. */
-function ipv6Of(text: string): string | null {
+/** Ignores a zone, as in `fe80::1%eth0`. */
+function parseIPv6(text: string): string | null {
   const zone = text.indexOf('%');
   if (zone === text.length - 1) return null;
   const end = zone < 0 ? text.length : zone;
   let groups = '';
-  /** Characters before `::`; -1 without one. */
+  /** The number of groups before `::`, or -1 if there is no `::`. */
   let gap = -1;
-  for (let at = 0; at < end; ) {
-    if (text.startsWith('::', at)) {
+  for (let index = 0; index < end; ) {
+    if (text.startsWith('::', index)) {
       if (gap >= 0) return null;
       gap = groups.length;
-      at += 2;
+      index += 2;
       continue;
     }
-    // Each group but the first has a colon before it, unless `::` has just been read.
-    if (at > 0 && !(gap === groups.length && text[at - 1] === ':')) {
-      if (text[at] !== ':') return null;
-      at += 1;
+    // A colon precedes every group except the first and the one after `::`.
+    if (index > 0 && !(gap === groups.length && text[index - 1] === ':')) {
+      if (text[index] !== ':') return null;
+      index += 1;
     }
-    const next = groupEnd(text, at, end);
-    const group = text[next] === '.' ? ipv4Groups(text.slice(at, end)) : groupOf(text, at, next);
+    const next = findGroupEnd(text, index, end);
+    const group =
+      text[next] === '.' ? parseIPv4(text.slice(index, end)) : parseGroup(text, index, next);
     if (group === null) return null;
     groups += group;
-    at = group.length === 2 ? end : next;
+    index = group.length === 2 ? end : next;
   }
   if (gap < 0) return groups.length === 8 ? groups : null;
   if (groups.length > 7) return null;
   return groups.slice(0, gap) + '\0'.repeat(8 - groups.length) + groups.slice(gap);
 }
 
-/** Where the hexadecimal digits end that begin at `at`. */
-function groupEnd(text: string, at: number, end: number): number {
-  let next = at;
-  while (next < end && hexDigit(text.charCodeAt(next)) >= 0) next += 1;
+function findGroupEnd(text: string, index: number, end: number): number {
+  let next = index;
+  while (next < end && parseHexDigit(text.charCodeAt(next)) >= 0) next += 1;
   return next;
 }
 
-/** A character for one to four digits. */
-function groupOf(text: string, from: number, to: number): string | null {
+/** Converts one to four hexadecimal digits to one character. */
+function parseGroup(text: string, from: number, to: number): string | null {
   if (to === from || to - from > 4) return null;
   let value = 0;
-  for (let at = from; at < to; at++) value = value * 16 + hexDigit(text.charCodeAt(at));
+  for (let index = from; index < to; index++)
+    value = value * 16 + parseHexDigit(text.charCodeAt(index));
   return String.fromCharCode(value);
 }
 
-/** -1 for any other character. */
-function hexDigit(code: number): number {
+/** Returns -1 if the character is not a hexadecimal digit. */
+function parseHexDigit(code: number): number {
   if (code >= 48 && code <= 57) return code - 48;
   const letter = code | 32;
   return letter >= 97 && letter <= 102 ? letter - 87 : -1;

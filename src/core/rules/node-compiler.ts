@@ -1,133 +1,163 @@
 /**
- * Works out, once per rule at load, everything about its counter key and stats path that does not
- * depend on the request. A literal rule ends with one constant key; a default or wildcard rule with
- * pieces between which the request's values go.
+ * Precomputes the parts of a rule's counter key and stats path (its name in metrics) that do not depend on the request.
+ * A rule with a literal value at every level gets a constant key. A rule that matches several values gets constant
+ * pieces, between which the request's values are inserted.
  */
-import { nearThreshold } from '../counting/near-limit.ts';
-import type { CompileOptions } from './domain-rules.ts';
-import { formatFor, type KeyFormat } from './key-format.ts';
+import { computeNearThreshold, type RuleStats, type RuleTally } from '../counting/rule-stats.ts';
+import type { FailureMode } from '../verdict/failure-mode.ts';
+import { type KeyFormat, selectKeyFormat } from './key-format.ts';
 import type { Limit } from './limit.ts';
-import { type DescriptorConfig, type LimitConfig, NO_LIMIT_TERMS } from './limits-file.ts';
-import type { LimitMarks, OwnStart, Rule } from './rule.ts';
-import { compositeKey, NodeKind, RuleNode } from './rule-node.ts';
-import { type StartDay, startDayOf, startDayText } from './start-day.ts';
-import { limitText, Unit } from './unit.ts';
+import { type DescriptorConfig, type LimitConfig, NO_LIMIT_OPTIONS } from './limits-file.ts';
+import type { CustomStart, LimitThresholds, Rule } from './rule.ts';
+import { buildCompositeKey, NodeKind, RuleNode } from './rule-node.ts';
+import { formatStartDay, normalizeStartDay, type StartDay } from './start-day.ts';
+import { formatRate, Unit } from './unit.ts';
 import {
-  inFlightWindow,
+  type Calendar,
+  createConcurrencyWindow,
+  createMeteredWindow,
   type LimitWindow,
   type LocalCalendar,
-  meteredWindow,
   NO_WINDOW,
 } from './window.ts';
 
-const NONE_SHOWN: readonly string[] = [];
+const NO_DISPLAY_LINES: readonly string[] = [];
 
-export interface LimitParts {
+export interface RuleDefinition {
   readonly limit: LimitConfig;
-  readonly modes: DescriptorConfig;
+  readonly descriptor: DescriptorConfig;
   readonly compiled: Limit;
-  readonly ownKey: string | null;
+  readonly keyTag: string | null;
 }
 
-/** Attaches a rule to `node`, whose ancestors must be in place, and returns it. */
+export interface CompileOptions {
+  readonly keyFormat: KeyFormat;
+  readonly calendar: Calendar;
+  /** NEAR_LIMIT_RATIO, from 0 to 1. */
+  readonly nearLimitRatio: number;
+  /** STORE_FAILURE_MODE: the default for rules and request-supplied limits. */
+  readonly failureMode: FailureMode;
+  /** SANITIZE_DESCRIPTOR_METRIC_DOTS: replaces `.` with `_` in the keys and values of stats paths. */
+  readonly replacesMetricDots?: boolean;
+  /** Returns the statistics for a path defined by a limits file. */
+  readonly bindStats: (domain: string, path: string) => RuleStats;
+  /**
+   * Returns the totals of one limit across all descriptor values. `limit` identifies the limit within its rule. Absent
+   * if the rules serve no requests.
+   */
+  readonly bindTally?: (domain: string, path: string, limit: string) => RuleTally;
+  /** Returns the statistics for a path that contains request values. */
+  readonly bindCallerSuppliedStats: (domain: string, path: string) => RuleStats;
+}
+
+/** Attaches a rule to `node` and returns the rule. The node's ancestors must already be linked. */
 export function attachRule(
   node: RuleNode,
   domain: string,
-  parts: LimitParts,
+  definition: RuleDefinition,
   options: CompileOptions,
 ): Rule {
-  const levels = pathTo(node);
-  const { limit, modes, compiled, ownKey } = parts;
+  const levels = listPathNodes(node);
+  const { limit, descriptor, compiled, keyTag } = definition;
   const { label } = limit;
-  const names = levels.map(({ spec }) => compositeKey(spec));
+  const names = levels.map(({ spec }) => buildCompositeKey(spec));
   const descriptorPath = names.join('.');
-  if (label !== undefined) names.push(withoutDots(label));
+  if (label !== undefined) names.push(replaceDots(label));
   const path = names.join('.');
   const rule: Rule = {
     requestsPerUnit: limit.requestsPerUnit,
     limit: compiled,
     name: limit.name,
     unlimited: limit.unlimited,
-    shadowMode: modes.shadowMode || limit.isOnTrial === true,
-    quotaMode: modes.quotaMode,
+    shadowMode: descriptor.shadowMode || limit.isShadow === true,
+    quotaMode: descriptor.quotaMode,
     replaces: limit.replaces,
-    countsRefused: modes.countsRefused ?? false,
-    // A limit has no terms that shows none, and need not stay in memory.
-    terms: limit.shown === undefined ? NO_LIMIT_TERMS : limit,
-    marks: marksOf(limit),
+    countsRejected: descriptor.countsRejected ?? false,
+    // Every option has a display line, so a limit without display lines has no options. Its config need not stay in
+    // memory.
+    options: limit.displayLines === undefined ? NO_LIMIT_OPTIONS : limit,
+    thresholds: buildThresholds(limit),
     plans: limit.plans ?? null,
-    startsOn: ownStartOf(limit, modes, options),
-    shown: shownOf(limit, modes),
+    startsOn: buildCustomStart(limit, descriptor, options),
+    displayLines: buildDisplayLines(limit, descriptor),
     metadata: node.spec.metadata,
-    onLimit: modes.onLimit ?? null,
-    ownKey,
-    nearThreshold: nearThreshold(compiled.capacity, options.nearLimitRatio),
+    onLimit: descriptor.onLimit ?? null,
+    keyTag,
+    nearThreshold: computeNearThreshold(compiled.capacity, options.nearLimitRatio),
     path,
     descriptorPath,
     stats: options.bindStats(
       domain,
-      options.hidesMetricDots === true ? names.map(withoutDots).join('.') : path,
+      options.replacesMetricDots === true ? names.map(replaceDots).join('.') : path,
     ),
     tally: limit.unlimited
       ? null
-      : (options.bindTally?.(domain, path, label ?? limitText(limit)) ?? null),
+      : (options.bindTally?.(domain, path, label ?? formatRate(limit)) ?? null),
+    isFromRequest: false,
   };
   node.rule = Object.freeze(rule);
   if (!limit.unlimited)
-    compileKey(node, levels, rule, { domain, format: formatFor(rule, options.keyFormat) });
-  compileStats(node, levels, modes.detailedMetric);
-  if (label !== undefined) node.statEnd = `.${withoutDots(label)}`;
+    compileKey(node, levels, rule, { domain, format: selectKeyFormat(rule, options.keyFormat) });
+  compileStats(node, levels, descriptor.detailedMetric);
+  if (label !== undefined) node.statSuffix = `.${replaceDots(label)}`;
   return rule;
 }
 
-/** Parts of a limit that `suggest` compares it with. Without fixed windows a count goes up and down, and says nothing of others. */
-const PARTS = [0.1, 0.2, 0.3, 0.5, 0.7, 1, 1.5, 2, 3, 5, 10];
+/**
+ * `suggest` evaluates these multiples of a limit, and counts the clients that each would have rejected. This needs
+ * fixed windows. With other algorithms, the count also falls over time, so it does not show what a different limit
+ * would have rejected.
+ */
+const SUGGEST_FACTORS = [0.1, 0.2, 0.3, 0.5, 0.7, 1, 1.5, 2, 3, 5, 10];
 
-function marksOf(limit: LimitConfig): LimitMarks | null {
-  const { isNearTold, suggests, requestsPerUnit, algorithm } = limit;
-  if (isNearTold === undefined && suggests === undefined) return null;
-  const numbers = new Set([0, ...PARTS.map((part) => Math.round(part * requestsPerUnit))]);
+function buildThresholds(limit: LimitConfig): LimitThresholds | null {
+  const { warnsNear, suggests, requestsPerUnit, algorithm } = limit;
+  if (warnsNear === undefined && suggests === undefined) return null;
+  const candidates = new Set([
+    0,
+    ...SUGGEST_FACTORS.map((factor) => Math.round(factor * requestsPerUnit)),
+  ]);
   return {
-    isNearTold: isNearTold === true,
-    numbers: suggests === true && algorithm === undefined ? [...numbers] : [],
+    warnsNear: warnsNear === true,
+    candidateLimits: suggests === true && algorithm === undefined ? [...candidates] : [],
   };
 }
 
-function ownStartOf(
+function buildCustomStart(
   { startsOn, unit }: LimitConfig,
-  modes: DescriptorConfig,
+  descriptor: DescriptorConfig,
   { calendar }: CompileOptions,
-): OwnStart | null {
+): CustomStart | null {
   if (startsOn === undefined) return null;
-  return { key: startsOn.key, windowOn: (day) => calendar.local(unit, modes, day) };
+  return { key: startsOn.key, getWindow: (day) => calendar.getLocalWindow(unit, descriptor, day) };
 }
 
-/** The same place with the same rule, whose windows begin on another day. */
-export function startingNode(
+/** Copies a node and its rule, with windows that start on `day`. */
+export function copyNodeWithStart(
   node: RuleNode,
   day: StartDay,
   { domain, keyFormat }: { readonly domain: string; readonly keyFormat: KeyFormat },
 ): RuleNode {
-  const { limit, startsOn, shown, ...same } = node.rule as Rule;
-  const { windowOn } = startsOn as OwnStart;
+  const { limit, startsOn, displayLines, ...unchanged } = node.rule as Rule;
+  const { getWindow } = startsOn as CustomStart;
   const rule: Rule = Object.freeze({
-    ...same,
-    limit: Object.freeze({ ...limit, window: windowOn(day) }),
+    ...unchanged,
+    limit: Object.freeze({ ...limit, window: getWindow(day) }),
     startsOn: null,
-    shown: [...shown, `begins on: ${startDayText(day)}`],
+    displayLines: [...displayLines, `starts on: ${formatStartDay(day)}`],
   });
-  const place = new RuleNode(node.spec, node.parent);
-  place.rule = rule;
-  place.statParts = node.statParts;
-  place.statEnd = node.statEnd;
-  place.keepsEmptyValue = node.keepsEmptyValue;
-  compileKey(place, pathTo(place), rule, { domain, format: formatFor(rule, keyFormat) });
-  return place;
+  const copy = new RuleNode(node.spec, node.parent);
+  copy.rule = rule;
+  copy.statParts = node.statParts;
+  copy.statSuffix = node.statSuffix;
+  copy.keepsEmptyValue = node.keepsEmptyValue;
+  compileKey(copy, listPathNodes(copy), rule, { domain, format: selectKeyFormat(rule, keyFormat) });
+  return copy;
 }
 
 export function compileLimit(
   limit: LimitConfig,
-  modes: DescriptorConfig,
+  descriptor: DescriptorConfig,
   options: CompileOptions,
 ): Limit {
   const capacity = limit.burst ?? limit.requestsPerUnit;
@@ -135,53 +165,62 @@ export function compileLimit(
   return Object.freeze({
     capacity,
     window:
-      limit.isByCalendar === true
-        ? options.calendar.local(unit, modes, startDayOf(unit, startsOn?.day ?? 0))
-        : windowOf(limit, capacity, options),
-    failureMode: modes.failureMode ?? options.failureMode,
-    isCritical: modes.isCritical ?? false,
+      limit.usesCalendar === true
+        ? options.calendar.getLocalWindow(
+            unit,
+            descriptor,
+            normalizeStartDay(unit, startsOn?.day ?? 0),
+          )
+        : selectWindow(limit, capacity, options),
+    failureMode: descriptor.failureMode ?? options.failureMode,
+    isCritical: descriptor.isCritical ?? false,
     isLeased: limit.isLeased ?? false,
   });
 }
 
-/** With the calendar that a limit counts by, whoever says it. */
-function shownOf(
-  { shown = NONE_SHOWN, isByCalendar, unit }: LimitConfig,
+/** Adds the effective time zone and week start, which may be inherited. */
+function buildDisplayLines(
+  { displayLines = NO_DISPLAY_LINES, usesCalendar, unit }: LimitConfig,
   { timeZone = 'UTC', weekStart = 'Monday' }: LocalCalendar,
 ): readonly string[] {
-  if (isByCalendar !== true) return shown;
+  if (usesCalendar !== true) return displayLines;
   const week = unit === Unit.WEEK ? [`week_starts: ${weekStart.toLowerCase()}`] : [];
-  return [...shown, `timezone: ${timeZone}`, ...week];
+  return [...displayLines, `timezone: ${timeZone}`, ...week];
 }
 
-function windowOf(limit: LimitConfig, capacity: number, { calendar }: CompileOptions): LimitWindow {
+function selectWindow(
+  limit: LimitConfig,
+  capacity: number,
+  { calendar }: CompileOptions,
+): LimitWindow {
   const { unit, unitMultiplier, unlimited, algorithm, requestsPerUnit: requests } = limit;
   if (unlimited) return NO_WINDOW;
-  if (limit.expiresMs !== undefined) return inFlightWindow(limit.expiresMs, capacity);
+  if (limit.expiresMs !== undefined) return createConcurrencyWindow(limit.expiresMs, capacity);
   return algorithm === undefined
-    ? calendar.of(unit, unitMultiplier)
-    : meteredWindow(unit, unitMultiplier ?? 1, { algorithm, requests, capacity });
+    ? calendar.getWindow(unit, unitMultiplier)
+    : createMeteredWindow(unit, unitMultiplier ?? 1, { algorithm, requests, capacity });
 }
 
-/** One level of a path in statistics, as SANITIZE_DESCRIPTOR_METRIC_DOTS has it. */
-export function withoutDots(name: string): string {
+/** Applies SANITIZE_DESCRIPTOR_METRIC_DOTS to one level of a stats path. */
+export function replaceDots(name: string): string {
   return name.replaceAll('.', '_');
 }
 
 /** The nodes from the domain's first level down to `node`. */
-export function pathTo(node: RuleNode): RuleNode[] {
+export function listPathNodes(node: RuleNode): RuleNode[] {
   const levels: RuleNode[] = [];
-  for (let at: RuleNode = node; at.parent !== null; at = at.parent) levels.unshift(at);
+  for (let current: RuleNode = node; current.parent !== null; current = current.parent)
+    levels.unshift(current);
   return levels;
 }
 
-/** The value that replaces the request's own in the counter key, or null. */
-export function sharedValue(node: RuleNode): string | null {
+/** Returns the value that `share_threshold` puts in the counter key instead of the request's, or null. */
+export function findSharedValue(node: RuleNode): string | null {
   const { kind, key, value, values, shareThreshold } = node.spec;
   if (!shareThreshold || kind === NodeKind.LITERAL || kind === NodeKind.DEFAULT) return null;
-  // So the count goes on when the list gets longer.
+  // Using the first value keeps the count when values are appended to the list.
   if (values !== undefined) return values[0] as string;
-  return kind === NodeKind.VALUE_WILDCARD ? value : compositeKey({ key, value });
+  return kind === NodeKind.VALUE_WILDCARD ? value : buildCompositeKey({ key, value });
 }
 
 function compileKey(
@@ -192,14 +231,14 @@ function compileKey(
 ): void {
   const pieces: string[] = [];
   const dynamicEntries: number[] = [];
-  let piece = format.head(domain);
+  let piece = format.formatHead(domain);
   for (const [index, level] of levels.entries()) {
     const { kind, key, value } = level.spec;
     if (kind === NodeKind.KEY_WILDCARD) node.hasDynamicKey = true;
-    piece += format.keyPart(key);
-    const constant = kind === NodeKind.LITERAL ? value : sharedValue(level);
+    piece += format.formatKeyPart(key);
+    const constant = kind === NodeKind.LITERAL ? value : findSharedValue(level);
     if (constant !== null) {
-      piece += format.valuePart(constant, index === levels.length - 1);
+      piece += format.formatValuePart(constant, index === levels.length - 1);
     } else {
       pieces.push(piece);
       dynamicEntries.push(index);
@@ -208,22 +247,22 @@ function compileKey(
   }
   pieces.push(piece);
   const keys = levels.map(({ spec }) => spec.key);
-  node.keyScope = format.scope(domain, rule.limit.window, keys, rule.ownKey ?? '');
+  node.keyScope = format.formatScope(domain, rule.limit.window, keys, rule.keyTag ?? '');
   node.keyPieces = pieces;
   if (dynamicEntries.length > 0) node.dynamicEntries = dynamicEntries;
 }
 
 /**
- * Stats path, most telling first: a shared pattern, else the request's value where `detailed_metric`
- * (the whole path) or `value_to_metric` (one level) asks for it, else what the file says.
+ * Each level of the stats path is the first of these that applies: the pattern of a `share_threshold` node, the
+ * request's value (`detailed_metric` for the whole path, `value_to_metric` for one level), or the name in the file.
  */
 function compileStats(node: RuleNode, levels: readonly RuleNode[], isDetailed: boolean): void {
   const shared = levels.map((level) => {
-    const value = sharedValue(level);
+    const value = findSharedValue(level);
     if (value === null) return null;
     return level.spec.values === undefined
       ? `${level.spec.key}_${value}`
-      : compositeKey(level.spec);
+      : buildCompositeKey(level.spec);
   });
   const isDynamic = levels.some(
     ({ spec }, index) =>
@@ -236,6 +275,6 @@ function compileStats(node: RuleNode, levels: readonly RuleNode[], isDetailed: b
   node.statParts = levels.map(({ spec }, index) => {
     if (isDetailed) return shared[index] ?? null;
     if (shared[index] !== null) return shared[index] as string;
-    return spec.valueToMetric ? null : compositeKey(spec);
+    return spec.valueToMetric ? null : buildCompositeKey(spec);
   });
 }

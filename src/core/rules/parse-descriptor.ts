@@ -1,33 +1,39 @@
-/** `key=value,key=value` as people type it ─▶ a descriptor. */
-import { type Descriptor, descriptorOf, type Entry } from './request.ts';
+/** The `key=value,key=value` notation for descriptors. */
+import { createDescriptor, type Descriptor, type Entry } from './request.ts';
 
 /**
- * The first `=` of an entry ends its key; no `=` means an empty value. A comma or backslash that belongs
- * to a key or value is written `\,` or `\\`. Spaces behind a comma are none of either. Null when an entry has no key.
+ * The first `=` of an entry ends its key, and an entry without `=` has an empty value. `\,` and `\\` escape a comma and
+ * a backslash. Spaces after a comma are ignored. Returns null if an entry has no key.
  */
 export function parseDescriptor(text: string): Descriptor | null {
   const entries: Entry[] = [];
   for (const part of splitEscaped(text)) {
-    const at = part.indexOf('=');
-    const key = at === -1 ? part : part.slice(0, at);
+    const separator = part.indexOf('=');
+    const key = separator === -1 ? part : part.slice(0, separator);
     if (key === '') return null;
-    entries.push({ key, value: at === -1 ? '' : part.slice(at + 1) });
+    entries.push({ key, value: separator === -1 ? '' : part.slice(separator + 1) });
   }
-  return descriptorOf(entries);
+  return createDescriptor(entries);
 }
 
-/** As people type it. */
-export function descriptorText(entries: readonly Pick<Entry, 'key' | 'value'>[]): string {
-  const texts = entries.map(({ key, value }) => (value === '' ? key : `${key}=${value}`));
-  return texts.map((text) => text.replace(/^ |[\\,]/g, '\\$&')).join(',');
+/** The inverse of `parseDescriptor`. */
+export function formatDescriptor(entries: readonly Pick<Entry, 'key' | 'value'>[]): string {
+  let descriptor = '';
+  let separator = '';
+  for (const { key, value } of entries) {
+    const text = value === '' ? key : `${key}=${value}`;
+    descriptor += separator + text.replace(/^ |[\\,]/g, '\\$&');
+    separator = ',';
+  }
+  return descriptor;
 }
 
-/** To who typed it. */
-export function noDescriptor(text: string): string {
-  return `'${text}' is no descriptor: write key=value,key=value`;
+export function describeInvalidDescriptor(text: string): string {
+  return `invalid descriptor '${text}': use key=value,key=value`;
 }
 
 function splitEscaped(text: string): string[] {
+  if (!/[\\,]/.test(text)) return [text];
   const parts: string[] = [];
   let part = '';
   for (let i = 0; i < text.length; i++) {

@@ -1,108 +1,113 @@
 /**
- * Finds all pieces of many patterns in one pass over a text (Aho and Corasick, 1975), so that its cost does not grow
- * with their number. Each state stands for the longest beginning of a piece that the text so far ends with.
+ * An Aho-Corasick automaton (1975). It finds the pieces (literal text between `*`s) of many wildcard patterns in one
+ * pass over a text, so the cost does not grow with the number of patterns. Each state is a prefix of a piece. The
+ * current state is the longest prefix that ends at the current position in the text.
  */
 
-/** Of the table of steps: a search for a step that is not there ends soon. */
-const FULL_MAX = 1 / 4;
+/** A low load factor keeps failed lookups short. */
+const LOAD_FACTOR_MAX = 1 / 4;
 const ROOT = 0;
 const NONE = -1;
 
 export class PieceSearch {
-  /** Steps by state and character, as a hash table: `state * 65536 + code`, and the state that it leads to. */
-  readonly #steps: Float64Array;
+  /** The transitions, as an open-addressing hash table from `state * 65536 + code` to the next state. */
+  readonly #transitions: Float64Array;
   readonly #targets: Int32Array;
-  /** For each state the next shorter beginning that its text ends with. */
-  readonly #shorter: Int32Array;
-  /** For each state the piece that ends there, or NONE. */
+  /** For each state, its longest proper suffix that is also a state. */
+  readonly #failureLinks: Int32Array;
+  /** For each state, the piece that ends there, or NONE. */
   readonly #pieces: Int32Array;
-  /** For each state the nearest shorter one where a piece ends; ROOT for none. */
-  readonly #endsToo: Int32Array;
-  /** Where ASCII characters lead from the root: most steps of most texts. */
-  readonly #begins = new Int32Array(128);
+  /** For each state, its longest proper suffix that is a complete piece, or ROOT. */
+  readonly #outputLinks: Int32Array;
+  /** The ASCII transitions from the root, which are the most common ones. */
+  readonly #rootTransitions = new Int32Array(128);
 
-  /** `pieces`: none empty, no two the same. */
+  /** The pieces must be distinct and not empty. */
   constructor(pieces: readonly string[]) {
     const length = pieces.reduce((sum, piece) => sum + piece.length, 0);
-    const size = 2 ** Math.ceil(Math.log2(length / FULL_MAX + 1));
-    this.#steps = new Float64Array(size).fill(NONE);
+    const size = 2 ** Math.ceil(Math.log2(length / LOAD_FACTOR_MAX + 1));
+    this.#transitions = new Float64Array(size).fill(NONE);
     this.#targets = new Int32Array(size);
-    this.#shorter = new Int32Array(length + 1);
+    this.#failureLinks = new Int32Array(length + 1);
     this.#pieces = new Int32Array(length + 1).fill(NONE);
-    this.#endsToo = new Int32Array(length + 1);
-    this.#plant(pieces);
+    this.#outputLinks = new Int32Array(length + 1);
+    this.#build(pieces);
   }
 
-  /** All beginnings of a length before the longer ones, since these look at those. */
-  #plant(pieces: readonly string[]): void {
+  /** Builds the trie breadth first, because failure links point to shorter prefixes. */
+  #build(pieces: readonly string[]): void {
     const states = new Int32Array(pieces.length);
     let count = 1;
     let growing = [...pieces.keys()];
-    for (let at = 0; growing.length > 0; at += 1) {
-      const made: (readonly [state: number, parent: number, code: number])[] = [];
+    for (let position = 0; growing.length > 0; position += 1) {
+      const created: (readonly [state: number, parent: number, code: number])[] = [];
       for (const index of growing) {
         const parent = states[index] as number;
-        const code = (pieces[index] as string).charCodeAt(at);
-        const slot = this.#slotOf(parent, code);
-        if (this.#steps[slot] === NONE) {
-          this.#steps[slot] = parent * 65_536 + code;
+        const code = (pieces[index] as string).charCodeAt(position);
+        const slot = this.#findSlot(parent, code);
+        if (this.#transitions[slot] === NONE) {
+          this.#transitions[slot] = parent * 65_536 + code;
           this.#targets[slot] = count;
-          if (parent === ROOT && code < this.#begins.length) this.#begins[code] = count;
-          made.push([count, parent, code]);
+          if (parent === ROOT && code < this.#rootTransitions.length)
+            this.#rootTransitions[code] = count;
+          created.push([count, parent, code]);
           count += 1;
         }
         states[index] = this.#targets[slot] as number;
       }
       growing = growing.filter((index) => {
-        const isWhole = (pieces[index] as string).length === at + 1;
-        if (isWhole) this.#pieces[states[index] as number] = index;
-        return !isWhole;
+        const isComplete = (pieces[index] as string).length === position + 1;
+        if (isComplete) this.#pieces[states[index] as number] = index;
+        return !isComplete;
       });
-      for (const [state, parent, code] of made) {
-        const shorter = parent === ROOT ? ROOT : this.#step(this.#shorter[parent] as number, code);
-        this.#shorter[state] = shorter;
-        this.#endsToo[state] =
-          this.#pieces[shorter] === NONE ? (this.#endsToo[shorter] as number) : shorter;
+      for (const [state, parent, code] of created) {
+        const failureLink =
+          parent === ROOT ? ROOT : this.#step(this.#failureLinks[parent] as number, code);
+        this.#failureLinks[state] = failureLink;
+        this.#outputLinks[state] =
+          this.#pieces[failureLink] === NONE
+            ? (this.#outputLinks[failureLink] as number)
+            : failureLink;
       }
     }
   }
 
-  /** Where the step stands in the table, or would. */
-  #slotOf(state: number, code: number): number {
-    const mask = this.#steps.length - 1;
+  /** Returns the slot that holds the transition, or the empty slot where it belongs. */
+  #findSlot(state: number, code: number): number {
+    const mask = this.#transitions.length - 1;
     const step = state * 65_536 + code;
     let slot = (Math.imul(state, 0x9e37_79b1) ^ Math.imul(code, 0x85eb_ca6b)) >>> 7;
     for (;;) {
       slot &= mask;
-      const there = this.#steps[slot];
-      if (there === step || there === NONE) return slot;
+      const stored = this.#transitions[slot];
+      if (stored === step || stored === NONE) return slot;
       slot += 1;
     }
   }
 
   #step(from: number, code: number): number {
     let state = from;
-    while (state !== ROOT || code >= this.#begins.length) {
-      const slot = this.#slotOf(state, code);
-      if (this.#steps[slot] !== NONE) return this.#targets[slot] as number;
+    while (state !== ROOT || code >= this.#rootTransitions.length) {
+      const slot = this.#findSlot(state, code);
+      if (this.#transitions[slot] !== NONE) return this.#targets[slot] as number;
       if (state === ROOT) return ROOT;
-      state = this.#shorter[state] as number;
+      state = this.#failureLinks[state] as number;
     }
-    return this.#begins[code] as number;
+    return this.#rootTransitions[code] as number;
   }
 
   /**
-   * Tells `found` of each piece that ends before `end`, from the left; of those that end at one place, the longest first.
-   * It ends the search by returning true.
+   * Calls `onMatch` for each occurrence of a piece, ordered by end position and then longest first. Returning true
+   * stops the search.
    */
-  run(text: string, found: (piece: number, end: number) => boolean): void {
+  run(text: string, onMatch: (piece: number, end: number) => boolean): void {
     let state = ROOT;
-    for (let at = 0; at < text.length; at += 1) {
-      state = this.#step(state, text.charCodeAt(at));
+    for (let position = 0; position < text.length; position += 1) {
+      state = this.#step(state, text.charCodeAt(position));
       if (state === ROOT) continue;
-      let ending = this.#pieces[state] === NONE ? (this.#endsToo[state] as number) : state;
-      for (; ending !== ROOT; ending = this.#endsToo[ending] as number) {
-        if (found(this.#pieces[ending] as number, at + 1)) return;
+      let ending = this.#pieces[state] === NONE ? (this.#outputLinks[state] as number) : state;
+      for (; ending !== ROOT; ending = this.#outputLinks[ending] as number) {
+        if (onMatch(this.#pieces[ending] as number, position + 1)) return;
       }
     }
   }

@@ -1,17 +1,16 @@
-/** What a request may hold; beyond it the request is refused. */
+/** Size limits for a request. A request that exceeds one is invalid. */
 export interface RequestBounds {
-  /** REQUEST_DOMAIN_BYTES_MAX: a domain is written by hand in Envoy's configuration. */
+  /** REQUEST_DOMAIN_BYTES_MAX */
   readonly domainBytesMax: number;
-  /** REQUEST_DESCRIPTORS_MAX: one per `rate_limits` entry of a route, tens at most. */
+  /** REQUEST_DESCRIPTORS_MAX. Envoy sends one descriptor for each `rate_limits` item of a route. */
   readonly descriptorsMax: number;
-  /** REQUEST_ENTRIES_MAX: one per action of such an entry, some ten at most. */
+  /** REQUEST_ENTRIES_MAX, per descriptor. Envoy sends one entry for each action of a `rate_limits` item. */
   readonly entriesMax: number;
-  /** REQUEST_KEY_BYTES_MAX: keys are written by hand too. */
+  /** REQUEST_KEY_BYTES_MAX */
   readonly keyBytesMax: number;
   /**
-   * REQUEST_MESSAGE_BYTES_MAX: the whole message, or the body of POST /json. Requests have some hundred
-   * bytes; one that repeats all of Envoy's 60 KiB of headers in each of ten descriptors fits the
-   * default. More would only be memory that a hostile caller can ask for.
+   * REQUEST_MESSAGE_BYTES_MAX: the gRPC message or the body of POST /json. The default fits 10 descriptors that each
+   * repeat Envoy's full 60 KiB of headers. More would only let a hostile caller use more memory.
    */
   readonly messageBytesMax: number;
 }

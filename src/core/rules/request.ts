@@ -1,6 +1,6 @@
 /**
- * The question Envoy asks, decoded: `envoy.service.ratelimit.v3.RateLimitRequest` (rls.proto) with
- * its defaults applied where they carry no meaning and kept where they do.
+ * The decoded `envoy.service.ratelimit.v3.RateLimitRequest` (rls.proto). Unset fields get their defaults, unless being
+ * unset has its own meaning.
  */
 import type { StartDay } from './start-day.ts';
 
@@ -10,36 +10,36 @@ export interface Entry {
   /** May be empty. */
   readonly value: string;
   /**
-   * Present when the value is not UTF-8: all of its bytes, a character U+0000 to U+00FF each. `value` then
-   * has a lone surrogate for each byte that is no part of a character: it is for comparing only. Absent, not
-   * undefined, elsewhere: entries are made for every request.
+   * Set only if the value is not UTF-8. It holds all bytes, each as a character from U+0000 to U+00FF. `value` then has
+   * a lone surrogate for each invalid byte and is only good for comparison. Other entries omit the property, because
+   * every request allocates entries.
    */
   readonly bytes?: string;
 }
 
-/** The value as people, names and keys may have it: bytes that are not UTF-8 as if they were Latin-1. */
-export function legibleValue({ value, bytes }: Entry): string {
+/** Returns the value for use in output, names and keys. A value that is not UTF-8 is read as Latin-1. */
+export function getPrintableValue({ value, bytes }: Entry): string {
   return bytes ?? value;
 }
 
 /** `RateLimitDescriptor.RateLimitOverride`. */
 export interface LimitOverride {
-  /** 0..2^32-1. */
+  /** From 0 to 2^32 - 1. */
   readonly requestsPerUnit: number;
-  /** As sent: check with `isUnit` before use. */
+  /** Not validated. Check it with `isUnit` before use. */
   readonly unit: number;
-  /** Units in a window, as sent: check with `timesProblem` before use. Absent where the request says nothing. */
+  /** The number of units in a window. Not validated: check it with `findMultiplierProblem` before use. */
   readonly unitMultiplier?: number;
 }
 
-/** `hitsAddend` of a descriptor that does not set it. */
+/** The `hitsAddend` of a descriptor that does not set it. */
 export const HITS_UNSET = -1;
 
-/** Days on which a customer's months and years may begin. */
-export interface SaidStarts {
-  /** By a standing limit; 0 for none. */
-  readonly standing: StartDay;
-  /** By the request: 0 for what is no day. */
+/** The days on which a customer's monthly and yearly windows may start (`starts_on`). */
+export interface StartDays {
+  /** The day from a customer limit, or 0. */
+  readonly customerDay: StartDay;
+  /** The days from the request. An invalid day is 0. */
   readonly entries: readonly { readonly key: string; readonly day: StartDay }[];
 }
 
@@ -47,16 +47,20 @@ export interface SaidStarts {
 export interface Descriptor {
   readonly entries: readonly Entry[];
   readonly limit: LimitOverride | null;
-  /** 0..2^53-1, or HITS_UNSET. 0 is a peek. */
+  /** From 0 to 2^53 - 1, or HITS_UNSET. 0 reads the counter without charging it. */
   readonly hitsAddend: number;
-  /** Hits are given back instead of charged (field 4, since Envoy 1.38). */
+  /** The hits are refunded instead of charged (field 4, since Envoy 1.38). */
   readonly isNegativeHits: boolean;
-  /** Once `OwnStarts` has read them: its entries are without them then. Absent elsewhere. */
-  readonly starts?: SaidStarts;
+  /** Set once `CustomStartDays` has removed the start day entries from `entries`. */
+  readonly starts?: StartDays;
 }
 
-/** A descriptor that has entries alone. */
-export function descriptorOf(entries: readonly Entry[]): Descriptor {
+/** Returns the hits of a descriptor: its own `hits_addend`, otherwise that of its request, which is at least 1. */
+export function resolveHits({ hitsAddend }: Descriptor, requestHitsAddend: number): number {
+  return hitsAddend === HITS_UNSET ? Math.max(1, requestHitsAddend) : hitsAddend;
+}
+
+export function createDescriptor(entries: readonly Entry[]): Descriptor {
   return { entries, limit: null, hitsAddend: HITS_UNSET, isNegativeHits: false };
 }
 
@@ -64,6 +68,6 @@ export function descriptorOf(entries: readonly Entry[]): Descriptor {
 export interface RateLimitRequest {
   readonly domain: string;
   readonly descriptors: readonly Descriptor[];
-  /** 0..2^32-1; 0 means 1. */
+  /** From 0 to 2^32 - 1. 0 means 1. */
   readonly hitsAddend: number;
 }

@@ -1,56 +1,54 @@
 /**
- * A node of the compiled rule tree and the one step of the walk. Look-up cost is two map look-ups a
- * level, plus the wildcards of that one key: it grows with depth, not with the number of rules.
+ * A node of the compiled rule tree. Each level costs two map lookups plus the wildcards of one key, so matching time
+ * grows with depth, not with the number of rules.
  *
- * Order at each level (behaviour of the reference, but for networks): the exact value, then the smallest network
- * around it, then the first wildcard in file order, then the key without a value. There is no backtracking: once a child matched, its siblings are
- * never tried, even when nothing deeper fits.
+ * Each level tries the exact value, the most specific network, the first wildcard in file order, and then the key
+ * without a value. Except for networks, this is the order of envoyproxy/ratelimit. There is no backtracking: once a
+ * child matches, its siblings are never tried.
  */
-import { interned } from '../interned.ts';
+import { intern } from '../intern.ts';
 import type { JsonObject } from './limits-file.ts';
-import { type Network, NetworkTable, readNetwork } from './networks.ts';
+import { type Network, NetworkTable, parseNetwork } from './networks.ts';
 import type { Entry } from './request.ts';
 import type { Rule } from './rule.ts';
 import { compileWildcard, isWildcard } from './wildcard.ts';
 import { WildcardList } from './wildcard-list.ts';
 
-/** How a node's own entry relates to the entry of a request that reached it. */
+/** How a node matches a request's entry. */
 export const NodeKind = {
-  /** The request's value is the node's value. */
+  /** The values are equal. */
   LITERAL: 0,
-  /** The node's value holds `*`. */
+  /** The node's value contains `*`. */
   VALUE_WILDCARD: 1,
-  /** The node's key holds `*`: the pattern covers `key_value` as one text. */
+  /** The node's key contains `*`. The pattern is matched against `key_value`. */
   KEY_WILDCARD: 2,
-  /** The node has no value: any value that no sibling took. */
+  /** The node has no value and matches any value that no sibling matches. */
   DEFAULT: 3,
-  /** The request's value is one of the node's `values`, or fits a wildcard among them. */
+  /** The value matches one of the node's `values`, which may be wildcards. */
   LIST: 4,
-  /** The request's value is an address in one of the node's networks. */
+  /** The value is an address in one of the node's networks. */
   CIDR: 5,
 } as const;
 export type NodeKind = (typeof NodeKind)[keyof typeof NodeKind];
 
-/** What the limits file says about a node, kept for stats paths, counter keys and explanations. */
+/** The node as defined in the limits file, kept for stats paths, counter keys and explanations. */
 export interface NodeSpec {
   readonly kind: NodeKind;
   readonly key: string;
-  /** Of a list: how it is named. */
+  /** For LIST and CIDR nodes, the display name of the list. */
   readonly value: string;
-  /** Of a list alone; of networks as text. */
+  /** Set only for LIST and CIDR nodes. */
   readonly values?: readonly string[];
   readonly valueToMetric: boolean;
   readonly shareThreshold: boolean;
   readonly metadata: JsonObject | null;
 }
 
-/** The children that share one key. */
+/** The children that share one descriptor key. */
 export class KeyChildren {
-  /** Null where there are none: a key that takes any value is then spared a look-up. */
+  /** Null if there are none, which saves a lookup. */
   literals: Map<string, RuleNode> | null = null;
-  /** Null where there are none. */
   wildcards: WildcardList<RuleNode> | null = null;
-  /** Null where no rule has `cidr`. */
   networks: NetworkTable<RuleNode> | null = null;
   fallback: RuleNode | null = null;
 
@@ -68,27 +66,33 @@ export const NO_NODES: readonly RuleNode[] = [];
 export class RuleNode {
   readonly spec: NodeSpec;
   readonly parent: RuleNode | null;
-  /** Null for a leaf: most nodes are, and there may be a hundred thousand. */
+  /** Null for a leaf. This saves memory, because a domain may have 100,000 leaves. */
   #byKey: Map<string, KeyChildren> | null = null;
-  /** All wildcard children in file order; walked only when some child's key holds `*`. */
+  /** All wildcard children in file order. Used only if a child's key contains `*`. */
   #wildcards: WildcardList<RuleNode> | null = null;
   #hasKeyWildcards = false;
-  /** Null when the file gives this node no rate_limit. */
+  /** Null if the node has no limit. */
   rule: Rule | null = null;
-  /** For its limits after the first: the same place with another rule, each. */
-  further: readonly RuleNode[] = NO_NODES;
-  /** Of the counter key, see KeyFormat. */
+  /** One copy of this node for each limit after the first. */
+  additionalNodes: readonly RuleNode[] = NO_NODES;
+  /** The scope of the counter key (see KeyFormat). */
   keyScope = '';
-  /** Constant pieces of its rest; the values of `dynamicEntries` go between them. */
+  /**
+   * The constant pieces of the counter key's suffix. The values of the entries at the indexes in `dynamicEntries` go
+   * between them.
+   */
   keyPieces: readonly string[] = NO_PIECES;
   dynamicEntries: readonly number[] = NO_ENTRIES;
-  /** True when key or stats path depend on the request in a way that pieces can't express. */
+  /** True if the counter key depends on the request in a way that `keyPieces` cannot express. */
   hasDynamicKey = false;
-  /** Null when the stats path is constant; else one part per level, null where the request's own `key_value` goes. */
+  /**
+   * Null if the stats path (the rule's name in metrics) is constant. Otherwise, it has one part per level, where null
+   * stands for the request's `key_value`.
+   */
   statParts: readonly (string | null)[] | null = null;
-  /** What `statParts` are followed by. */
-  statEnd = '';
-  /** `detailed_metric` without a shared pattern: an empty value still leaves its `_`. */
+  /** The text that follows `statParts`. */
+  statSuffix = '';
+  /** With `detailed_metric` and no `share_threshold`, an empty value appears as `key_` in the stats path. */
   keepsEmptyValue = false;
 
   constructor(spec: NodeSpec, parent: RuleNode | null) {
@@ -102,13 +106,13 @@ export class RuleNode {
     let siblings = this.#byKey.get(key);
     if (siblings === undefined) {
       siblings = new KeyChildren();
-      this.#byKey.set(interned(key), siblings);
+      this.#byKey.set(intern(key), siblings);
     }
     for (const listed of values ?? [value]) {
       if (child.spec.kind !== NodeKind.CIDR) this.#addValue(siblings, listed, child);
       else {
         siblings.networks ??= new NetworkTable();
-        siblings.networks.add(readNetwork(listed) as Network, child);
+        siblings.networks.add(parseNetwork(listed) as Network, child);
       }
     }
   }
@@ -117,19 +121,19 @@ export class RuleNode {
     const { key } = node.spec;
     if (value === '') siblings.fallback = node;
     else siblings.addLiteral(value, node);
-    const kind = nodeKind(key, value);
+    const kind = classifyNode(key, value);
     if (kind === NodeKind.VALUE_WILDCARD) {
       siblings.wildcards ??= new WildcardList();
       siblings.wildcards.add(compileWildcard(value), node);
     }
     if (kind === NodeKind.VALUE_WILDCARD || kind === NodeKind.KEY_WILDCARD) {
       this.#wildcards ??= new WildcardList();
-      this.#wildcards.add(compileWildcard(compositeKey({ key, value })), node);
+      this.#wildcards.add(compileWildcard(buildCompositeKey({ key, value })), node);
       this.#hasKeyWildcards ||= kind === NodeKind.KEY_WILDCARD;
     }
   }
 
-  /** All children, by key and then literals before the default. */
+  /** Yields all children, grouped by key, with each key's default last. */
   *children(): Generator<RuleNode> {
     for (const { literals, networks, fallback } of this.#byKey?.values() ?? []) {
       for (const [value, node] of literals ?? []) {
@@ -141,44 +145,43 @@ export class RuleNode {
     }
   }
 
-  /** The wildcard children that `step` compares with an entry of this key, in its order. */
-  wildcardsFor(key: string): readonly RuleNode[] {
+  /** Returns the wildcard children that `step` tries for this key, in order. */
+  listWildcards(key: string): readonly RuleNode[] {
     const wildcards = this.#hasKeyWildcards ? this.#wildcards : this.#byKey?.get(key)?.wildcards;
     return wildcards?.values ?? NO_NODES;
   }
 
-  /** The children that have networks for this key. */
-  networksFor(key: string): Iterable<RuleNode> {
+  listNetworks(key: string): Iterable<RuleNode> {
     return this.#byKey?.get(key)?.networks?.values() ?? [];
   }
 
-  /** The child that `entry` leads to, or null. */
+  /** Returns the child that matches `entry`, or null. */
   step(entry: Entry): RuleNode | null {
     const siblings = this.#byKey?.get(entry.key);
     const exact = siblings?.literals?.get(entry.value);
     if (exact !== undefined) return exact;
     if (siblings !== undefined && siblings.networks !== null) {
-      const around = siblings.networks.find(entry.value);
-      if (around !== null) return around;
+      const inNetwork = siblings.networks.find(entry.value);
+      if (inNetwork !== null) return inNetwork;
     }
-    const wild = this.#hasKeyWildcards
+    const wildcardMatch = this.#hasKeyWildcards
       ? this.#wildcards?.find(`${entry.key}_${entry.value}`)
       : siblings?.wildcards?.find(entry.value);
-    return wild ?? siblings?.fallback ?? null;
+    return wildcardMatch ?? siblings?.fallback ?? null;
   }
 }
 
-/** The text that the reference compares a request's `key_value` with. */
-export function compositeKey(spec: { readonly key: string; readonly value: string }): string {
+/** Returns the text that envoyproxy/ratelimit compares with a request's `key_value`. */
+export function buildCompositeKey(spec: { readonly key: string; readonly value: string }): string {
   return spec.value === '' ? spec.key : `${spec.key}_${spec.value}`;
 }
 
-/** How a list is named in statistics and explanations: `free+more`, also when it gets longer. */
-export function listName([first = '', ...more]: readonly string[]): string {
+/** Names a list in statistics and explanations, such as `free+more`. The name stays the same as the list grows. */
+export function formatListName([first = '', ...more]: readonly string[]): string {
   return more.length === 0 ? first : `${first}+more`;
 }
 
-export function nodeKind(key: string, value: string): NodeKind {
+export function classifyNode(key: string, value: string): NodeKind {
   if (isWildcard(key)) return NodeKind.KEY_WILDCARD;
   if (value === '') return NodeKind.DEFAULT;
   return isWildcard(value) ? NodeKind.VALUE_WILDCARD : NodeKind.LITERAL;

@@ -1,31 +1,31 @@
 /**
- * Everything in force at one moment: limits files compiled. Replaced as a whole, never changed; the one
- * exception is nested metadata (see verdict/dynamic-metadata.ts).
+ * The active compiled limits. A rule set is replaced as a whole and never modified, except for nested metadata (see
+ * verdict/dynamic-metadata.ts).
  */
 import type { DomainRules } from './domain-rules.ts';
 
 /**
- * Stands in `brokenDomains` for a file whose domain cannot be told: any domain without rules may be its. No
- * domain has this name.
+ * The entry in `brokenDomains` for an invalid file whose domain cannot be read. That file could define any domain that
+ * has no rules. No real domain has this name.
  */
 export const ANY_DOMAIN = '';
 
 export interface RuleSet {
-  /** Counts up by one with each set that came into force, from 1. */
+  /** Starts at 1 and increases with each activated rule set. */
   readonly version: number;
   readonly domains: ReadonlyMap<string, DomainRules>;
   /**
-   * Domains that a limits file names but whose file was never valid, and ANY_DOMAIN: requests for them
-   * are answered as LIMITS_FAILURE_MODE says, rather than let through as those of an unknown domain.
+   * Domains whose limits file has never been valid, and possibly ANY_DOMAIN. LIMITS_FAILURE_MODE decides their
+   * requests, whereas requests for an unknown domain are allowed.
    */
   readonly brokenDomains: ReadonlySet<string>;
 }
 
-/** A limits file in force, whatever has become of the file since. */
+/** The text of an active limits file, which may since have changed on disk. */
 export interface LimitsText {
   readonly domain: string;
   readonly file: string;
-  /** Two texts with the same one are the same. */
+  /** Equal fingerprints mean equal texts. */
   readonly fingerprint: string;
   /** UTF-8. */
   readonly text: Uint8Array;

@@ -1,68 +1,83 @@
-/** A compiled rule: what a limits file (or an override in the request) says about a descriptor. */
-import type { RuleStats } from '../counting/rule-stats.ts';
-import type { RuleTally } from '../counting/rule-tally.ts';
+/** A compiled rule for a descriptor, from a limits file or a request-supplied limit. */
+import type { RuleStats, RuleTally } from '../counting/rule-stats.ts';
 import type { Limit } from './limit.ts';
-import type { JsonObject, LimitTerms, OnLimit, Plans } from './limits-file.ts';
+import type { JsonObject, LimitOptions, OnLimit, Plans } from './limits-file.ts';
 import type { StartDay } from './start-day.ts';
 import type { LimitWindow } from './window.ts';
 
-/** Counts whose passing is told. */
-export interface LimitMarks {
-  /** `warn_near`: that of `nearThreshold`. */
-  readonly isNearTold: boolean;
-  /** `suggest`: limits to compare with, ascending from 0. Empty for none. */
-  readonly numbers: readonly number[];
+/** Thresholds that are reported when a counter crosses them. */
+export interface LimitThresholds {
+  /** `warn_near`: report crossing `nearThreshold`. */
+  readonly warnsNear: boolean;
+  /** `suggest`: the alternative limits to evaluate, ascending from 0. Empty if it is off. */
+  readonly candidateLimits: readonly number[];
 }
 
-/** `starts_on` */
-export interface OwnStart {
-  /** Of the entry that has the day; '' where the file says one for all who have none of their own. */
+/** The rule's `starts_on`. */
+export interface CustomStart {
+  /** The key of the entry that supplies the day, or '' if the file sets a default day. */
   readonly key: string;
-  /** `day` is what `startDayOf` the unit gives. */
-  readonly windowOn: (day: StartDay) => LimitWindow;
+  /** `day` must come from `normalizeStartDay`. */
+  readonly getWindow: (day: StartDay) => LimitWindow;
 }
 
 export interface Rule {
-  /** 0 to `mostOf` its limit: an answer has less room for it. */
+  /** At most `getCapacityMax(limit)`, which may exceed the 32 bits of the response field. */
   readonly requestsPerUnit: number;
-  /** Shared by all charges of the rule. Without a window, and of no meaning, when `unlimited`. */
+  /** Shared by all charges of the rule. It is meaningless if `unlimited` is set. */
   readonly limit: Limit;
-  /** '' when it has none. */
+  /** '' if the limit has no name. */
   readonly name: string;
   readonly unlimited: boolean;
-  /** Counted as usual, answered OK. */
+  /** Hits are counted, but the response code is always OK. */
   readonly shadowMode: boolean;
-  /** The request is over only when all its quota rules are. */
+  /**
+   * `quota_mode`: exceeding this limit rejects a request only if no other backend has quota left (see quota-groups.ts).
+   */
   readonly quotaMode: boolean;
   readonly replaces: readonly string[];
-  /** `charge: all`: refused requests use up the limit, too. */
-  readonly countsRefused: boolean;
-  /** Further keys of the file, for who acts on them. */
-  readonly terms: LimitTerms;
-  /** Null where nobody watches for any. */
-  readonly marks: LimitMarks | null;
-  /** Null where it has none. */
+  /** `charge: all`: rejected requests also consume the limit. */
+  readonly countsRejected: boolean;
+  readonly options: LimitOptions;
+  /** Null without `warn_near` and `suggest`. */
+  readonly thresholds: LimitThresholds | null;
   readonly plans: Plans | null;
-  /** Where its windows begin on a day of the customer's own, while nobody has said which; null for all others. */
-  readonly startsOn: OwnStart | null;
-  /** Further keys of the file, as `name: value`, for who shows the rule. */
-  readonly shown: readonly string[];
+  /** Set if the rule has `starts_on` and the customer's day is not resolved yet. */
+  readonly startsOn: CustomStart | null;
+  /** The rule's optional keys as `name: value` lines, for display. */
+  readonly displayLines: readonly string[];
   readonly metadata: JsonObject | null;
-  /** What a client is told that this rule turns away; null for nothing. */
+  /** The headers and body of a rejection by this rule. */
   readonly onLimit: OnLimit | null;
   /**
-   * What tells its counter from those of other limits of the descriptor, as the key has it: '' where the window does.
-   * Null where the key is that of KEY_FORMAT. See own-keys.ts.
+   * Text in the counter key that distinguishes limits of one descriptor with the same window. If null, the key follows
+   * KEY_FORMAT. Otherwise, even if '', the key has the exact format.
    */
-  readonly ownKey: string | null;
-  /** Hits from which a request counts as near the limit: floor(limit × NEAR_LIMIT_RATIO) in float32. */
+  readonly keyTag: string | null;
+  /** The count above which hits are near the limit. */
   readonly nearThreshold: number;
-  /** Stats path within the domain, by the reference's rules, e.g. `key_value.subkey`. */
+  /** The stats path within the domain, as in envoyproxy/ratelimit, such as `key_value.subkey`. */
   readonly path: string;
-  /** The same without what tells several limits of a descriptor apart. */
+  /** `path` without the label that distinguishes a descriptor's limits. It never contains a value from a request. */
   readonly descriptorPath: string;
-  /** Bound when the rule was compiled. */
   readonly stats: RuleStats;
-  /** Null where nobody keeps one: limits that requests bring, and rules that answer no requests. */
+  /**
+   * The totals of this limit across all descriptor values. Null for a request-supplied limit that no rule matches, and
+   * for rules that serve no requests.
+   */
   readonly tally: RuleTally | null;
+  /** True when an operator's override for a single descriptor changed the limit. */
+  readonly isKeyOverride?: boolean;
+  /** Set only while the customer is blocked: the rule that applies without the block. */
+  readonly whenUnblocked?: Rule;
+  /** True if the request supplied the limit. */
+  readonly isFromRequest: boolean;
+}
+
+/**
+ * Returns the path under which a rule is listed. A request-supplied limit is listed under the file's rule, because its
+ * own path contains request values.
+ */
+export function getListedPath({ isFromRequest, path, descriptorPath }: Rule): string {
+  return isFromRequest ? descriptorPath : path;
 }

@@ -1,29 +1,29 @@
 /**
- * What the clocks of a place show, by the time zones that the runtime brings along. Local time is counted like a WallMs,
- * as if it were UTC, so that what cuts the calendar of UTC cuts any other. Asking takes microseconds: it is for when a
- * window changes, never for a request.
+ * Converts between UTC and local time with the runtime's time zone data. Local time is represented as a WallMs as if it
+ * were UTC, so the UTC calendar code works for every zone. A conversion takes microseconds, so do it once per window,
+ * never per request.
  */
 import type { DurationMs, WallMs } from '../time.ts';
 
 const SECOND_MS = 1000;
-/** No place is that far from UTC. */
+/** Every UTC offset is smaller than this. */
 const DAY_MS = 86_400_000;
-/** At the end of `12/24/2026, GMT+05:30`. */
+/** Matches the end of `12/24/2026, GMT+05:30`. */
 const OFFSET = /([+-])(\d\d):(\d\d)(?::(\d\d))?$/;
 
 export class TimeZone {
   readonly #format: Intl.DateTimeFormat;
 
-  /** `name` must be known: see `isTimeZone`. */
+  /** `name` must pass `isTimeZone`. */
   constructor(name: string) {
     this.#format = new Intl.DateTimeFormat('en', { timeZone: name, timeZoneName: 'longOffset' });
   }
 
-  localAt(now: WallMs): WallMs {
-    return now + this.#offsetAt(now);
+  toLocal(now: WallMs): WallMs {
+    return now + this.#findOffset(now);
   }
 
-  #offsetAt(now: WallMs): DurationMs {
+  #findOffset(now: WallMs): DurationMs {
     const [, sign, hours, minutes, seconds = 0] = OFFSET.exec(this.#format.format(now)) ?? [];
     if (sign === undefined) return 0;
     const offset = Number(hours) * 3600 + Number(minutes) * 60 + Number(seconds);
@@ -31,40 +31,46 @@ export class TimeZone {
   }
 
   /**
-   * The first second at which the clocks show `local` or later. They may never show it: where they are put on at
-   * midnight, the day begins at 01:00.
+   * Returns the first second at which the local time is `local` or later. A local time may be skipped: if daylight
+   * saving time starts at midnight, that day starts at 01:00.
    */
-  instantOf(local: WallMs): WallMs {
-    const [one, other] = [
-      local - this.#offsetAt(local - DAY_MS),
-      local - this.#offsetAt(local + DAY_MS),
+  toInstant(local: WallMs): WallMs {
+    const [byEarlierOffset, byLaterOffset] = [
+      local - this.#findOffset(local - DAY_MS),
+      local - this.#findOffset(local + DAY_MS),
     ];
-    if (one === other) return one;
-    // The clocks are changed about then.
-    let [before, from] = [Math.min(one, other) - SECOND_MS, Math.max(one, other)];
-    while (from - before > SECOND_MS) {
-      const middle = before + Math.floor((from - before) / 2 / SECOND_MS) * SECOND_MS;
-      if (this.localAt(middle) < local) before = middle;
-      else from = middle;
+    if (byEarlierOffset === byLaterOffset) return byEarlierOffset;
+    // The offset changes around this time, so use a binary search.
+    let [low, high] = [
+      Math.min(byEarlierOffset, byLaterOffset) - SECOND_MS,
+      Math.max(byEarlierOffset, byLaterOffset),
+    ];
+    while (high - low > SECOND_MS) {
+      const middle = low + Math.floor((high - low) / 2 / SECOND_MS) * SECOND_MS;
+      if (this.toLocal(middle) < local) low = middle;
+      else high = middle;
     }
-    return from;
+    return high;
   }
 }
 
-/** Names that were asked for, in lower case: some 600 zones exist. Asking the runtime takes 0.1 ms, for each rule of a file. */
-const KNOWN = new Set<string>();
+/**
+ * Caches valid names in lowercase, because validation takes 0.1 ms and runs for each rule. The cache is bounded,
+ * because there are only about 600 zones.
+ */
+const VALID_ZONES = new Set<string>();
 
-/** Whether it names a time zone, in any case. Offsets as `+02:00` do not: not every runtime takes them. */
+/** Names are case-insensitive. Offsets such as `+02:00` are rejected, because not every runtime supports them. */
 export function isTimeZone(name: string): boolean {
   if (!/^[a-z][\w+/-]*$/i.test(name)) return false;
-  const known = name.toLowerCase();
-  if (KNOWN.has(known)) return true;
+  const lowercase = name.toLowerCase();
+  if (VALID_ZONES.has(lowercase)) return true;
   try {
-    // It throws for what is no zone.
+    // This throws for an unknown zone.
     new Intl.DateTimeFormat('en', { timeZone: name }).resolvedOptions();
   } catch {
     return false;
   }
-  KNOWN.add(known);
+  VALID_ZONES.add(lowercase);
   return true;
 }

@@ -1,6 +1,6 @@
 /**
- * Units of a limit, by the numbers of `RateLimitResponse.RateLimit.Unit` (rls.proto). When their windows begin and
- * end is told by window.ts.
+ * The units of a limit, numbered as in `RateLimitResponse.RateLimit.Unit` (rls.proto). window.ts defines when their
+ * windows start and end.
  */
 import type { DurationMs } from '../time.ts';
 
@@ -17,12 +17,12 @@ export const Unit = {
 
 export type Unit = (typeof Unit)[keyof typeof Unit];
 
-/** Length of each unit in seconds, indexed by its number; 0 for UNKNOWN. */
+/** Indexed by unit. */
 export const UNIT_SECONDS: readonly number[] = [
   0, 1, 60, 3600, 86_400, 2_592_000, 31_536_000, 604_800,
 ];
 
-/** Name of each unit, indexed by its number. */
+/** Indexed by unit. */
 export const UNIT_NAMES: readonly string[] = [
   'UNKNOWN',
   'SECOND',
@@ -34,36 +34,35 @@ export const UNIT_NAMES: readonly string[] = [
   'WEEK',
 ];
 
-/** `minute`, or `5 minutes`. */
-export function unitText(unit: Unit, times = 1): string {
+/** Formats as `minute` or `5 minutes`. */
+export function formatUnit(unit: Unit, multiplier = 1): string {
   const name = (UNIT_NAMES[unit] as string).toLowerCase();
-  return times === 1 ? name : `${times} ${name}s`;
+  return multiplier === 1 ? name : `${multiplier} ${name}s`;
 }
 
-/** `100/minute`: a limit by what it allows. */
-export function limitText(limit: {
+/** Formats as `100/minute`. */
+export function formatRate(limit: {
   readonly requestsPerUnit: number;
   readonly unit: Unit;
   readonly unitMultiplier?: number;
 }): string {
-  return `${limit.requestsPerUnit}/${unitText(limit.unit, limit.unitMultiplier)}`;
+  return `${limit.requestsPerUnit}/${formatUnit(limit.unit, limit.unitMultiplier)}`;
 }
 
-/** One letter per unit for counter keys, indexed by its number; none for UNKNOWN. `m` is minute, `o` month. */
+/** The letter of each unit in counter keys. `m` is minute and `o` is month. */
 export const UNIT_LETTERS: readonly string[] = ['', 's', 'm', 'h', 'd', 'o', 'y', 'w'];
 
-/** The unit a limits file names, in any case; UNKNOWN when the name is none of the seven. */
-export function unitFromName(name: string): Unit {
+/** Names are case-insensitive. Returns UNKNOWN for any other text. */
+export function parseUnit(name: string): Unit {
   const index = UNIT_NAMES.indexOf(name.toUpperCase());
   return (index > 0 ? index : Unit.UNKNOWN) as Unit;
 }
 
-/** True for the seven units that have a length: false for UNKNOWN and numbers beyond the enum. */
+/** False for UNKNOWN and for numbers outside the enum. */
 export function isUnit(value: number): value is Unit {
   return value > 0 && value < UNIT_SECONDS.length;
 }
 
-/** Milliseconds of one of the seven units. */
-export function unitMs(unit: Unit): DurationMs {
+export function getUnitMs(unit: Unit): DurationMs {
   return (UNIT_SECONDS[unit] as number) * 1000;
 }

@@ -1,40 +1,40 @@
 /**
- * Patterns in the order of their file, of which the first that fits is meant. A client chooses what its requests say: if
- * each pattern were looked for by itself, the work could grow to the product of the text's length and their number. So
- * the pieces of many patterns are found in one pass over the text.
+ * Finds the first wildcard pattern, in file order, that matches a text. Clients control the text, and trying patterns
+ * one by one would cost text length × pattern count. The pieces (literal text between `*`s) of many patterns are
+ * therefore found in one pass.
  */
 import { PieceSearch } from './piece-search.ts';
-import { fitsEnds, matchesWildcard, type Wildcard } from './wildcard.ts';
+import { matchesEnds, matchesWildcard, type Wildcard } from './wildcard.ts';
 
-/** Patterns that are looked for together: it takes a moment to prepare them. */
-const PART_MAX = 1000;
-/** So few patterns are cheaper to look for each by itself, in a text that is no longer than usual. */
-const FEW_MAX = 7;
-const USUAL_LENGTH_MAX = 255;
+/** Patterns are indexed in chunks, because building an index blocks the event loop. */
+const CHUNK_SIZE = 1000;
+/** For a few patterns and a short text, trying each pattern is faster. */
+const LINEAR_PATTERNS_MAX = 7;
+const LINEAR_LENGTH_MAX = 255;
 
-export class WildcardList<Of> {
-  readonly #parts: Part[] = [];
-  readonly #values: Of[] = [];
+export class WildcardList<T> {
+  readonly #chunks: Chunk[] = [];
+  readonly #values: T[] = [];
 
-  add(wildcard: Wildcard, value: Of): void {
-    if (this.#values.length % PART_MAX === 0) {
-      this.#parts.at(-1)?.prepare();
-      this.#parts.push(new Part());
+  add(wildcard: Wildcard, value: T): void {
+    if (this.#values.length % CHUNK_SIZE === 0) {
+      this.#chunks.at(-1)?.prepare();
+      this.#chunks.push(new Chunk());
     }
-    this.#parts.at(-1)?.add(wildcard);
+    this.#chunks.at(-1)?.add(wildcard);
     this.#values.push(value);
   }
 
-  /** What was added with each, in order. */
-  get values(): readonly Of[] {
+  /** The values in insertion order. */
+  get values(): readonly T[] {
     return this.#values;
   }
 
-  /** That of the first pattern that `text` fits, or null. */
-  find(text: string): Of | null {
-    for (let at = 0; at < this.#parts.length; at += 1) {
-      const index = (this.#parts[at] as Part).find(text);
-      if (index !== NONE) return this.#values[at * PART_MAX + index] as Of;
+  /** Returns the value of the first pattern that matches `text`, or null. */
+  find(text: string): T | null {
+    for (let chunkIndex = 0; chunkIndex < this.#chunks.length; chunkIndex += 1) {
+      const index = (this.#chunks[chunkIndex] as Chunk).find(text);
+      if (index !== NONE) return this.#values[chunkIndex * CHUNK_SIZE + index] as T;
     }
     return null;
   }
@@ -42,78 +42,80 @@ export class WildcardList<Of> {
 
 const NONE = -1;
 
-/** A pattern of which some pieces were found. */
-interface Begun {
+interface PartialMatch {
   readonly index: number;
   readonly wildcard: Wildcard;
-  /** The piece that is looked for now, and from where on. */
+  /** The next piece to find, and the earliest position where it may start. */
   next: number;
   from: number;
 }
 
-interface Pieces {
+interface PieceIndex {
   readonly search: PieceSearch;
   readonly ids: ReadonlyMap<string, number>;
-  /** By piece: the patterns of which it is the first. */
-  readonly firstOf: readonly (readonly number[])[];
+  /** For each piece, the patterns whose `middle` starts with that piece. */
+  readonly patternsByFirstPiece: readonly (readonly number[])[];
 }
 
-class Part {
+class Chunk {
   readonly #wildcards: Wildcard[] = [];
-  /** Indexes of those with a star at an end, or between two ends, alone. */
-  readonly #plain: number[] = [];
-  #pieces: Pieces | null = null;
+  /** The indexes of the patterns that have only a prefix and a suffix. */
+  readonly #endsOnlyIndexes: number[] = [];
+  #pieces: PieceIndex | null = null;
 
   add(wildcard: Wildcard): void {
-    if (wildcard.middle.length === 0) this.#plain.push(this.#wildcards.length);
+    if (wildcard.middle.length === 0) this.#endsOnlyIndexes.push(this.#wildcards.length);
     this.#wildcards.push(wildcard);
     this.#pieces = null;
   }
 
-  prepare(): Pieces {
-    this.#pieces ??= piecesOf(this.#wildcards);
+  prepare(): PieceIndex {
+    this.#pieces ??= buildPieceIndex(this.#wildcards);
     return this.#pieces;
   }
 
-  /** Index of the first that fits, or NONE. */
+  /** Returns the index of the first matching pattern, or NONE. */
   find(text: string): number {
     const wildcards = this.#wildcards;
-    const withPieces = wildcards.length - this.#plain.length;
-    if (withPieces <= 1 || (withPieces <= FEW_MAX && text.length <= USUAL_LENGTH_MAX)) {
+    const countWithMiddle = wildcards.length - this.#endsOnlyIndexes.length;
+    if (
+      countWithMiddle <= 1 ||
+      (countWithMiddle <= LINEAR_PATTERNS_MAX && text.length <= LINEAR_LENGTH_MAX)
+    ) {
       for (let index = 0; index < wildcards.length; index += 1) {
         if (matchesWildcard(wildcards[index] as Wildcard, text)) return index;
       }
       return NONE;
     }
-    let before = wildcards.length;
-    for (const index of this.#plain) {
-      if (!fitsEnds(wildcards[index] as Wildcard, text)) continue;
-      before = index;
+    let indexBound = wildcards.length;
+    for (const index of this.#endsOnlyIndexes) {
+      if (!matchesEnds(wildcards[index] as Wildcard, text)) continue;
+      indexBound = index;
       break;
     }
-    const found = this.#findPieces(text, before);
+    const found = this.#findPieces(text, indexBound);
     return found === wildcards.length ? NONE : found;
   }
 
-  /** Index of the first before `before` whose pieces follow each other in `text`; else `before`. */
-  #findPieces(text: string, before: number): number {
-    const { search, ids, firstOf } = this.prepare();
-    const waiting = new Map<number, Begun[]>();
-    const waitingFor = (piece: number): Begun[] => {
-      const known = waiting.get(piece);
-      if (known !== undefined) return known;
-      const begun: Begun[] = [];
-      for (const index of firstOf[piece] as readonly number[]) {
+  /** Returns the lowest index below `indexBound` whose pieces occur in order in `text`, or else `indexBound`. */
+  #findPieces(text: string, indexBound: number): number {
+    const { search, ids, patternsByFirstPiece } = this.prepare();
+    const waiting = new Map<number, PartialMatch[]>();
+    const getWaiters = (piece: number): PartialMatch[] => {
+      const existing = waiting.get(piece);
+      if (existing !== undefined) return existing;
+      const partialMatches: PartialMatch[] = [];
+      for (const index of patternsByFirstPiece[piece] as readonly number[]) {
         const wildcard = this.#wildcards[index] as Wildcard;
-        if (fitsEnds(wildcard, text))
-          begun.push({ index, wildcard, next: 0, from: wildcard.prefix.length });
+        if (matchesEnds(wildcard, text))
+          partialMatches.push({ index, wildcard, next: 0, from: wildcard.prefix.length });
       }
-      waiting.set(piece, begun);
-      return begun;
+      waiting.set(piece, partialMatches);
+      return partialMatches;
     };
-    let best = before;
+    let best = indexBound;
     search.run(text, (piece, end) => {
-      const waiters = waitingFor(piece);
+      const waiters = getWaiters(piece);
       if (waiters.length === 0) return false;
       waiting.set(piece, []);
       for (const waiter of waiters) {
@@ -125,7 +127,7 @@ class Part {
           waiter.from = end;
         }
         if (waiter.next === middle.length) best = index;
-        else waitingFor(ids.get(middle[waiter.next] as string) as number).push(waiter);
+        else getWaiters(ids.get(middle[waiter.next] as string) as number).push(waiter);
       }
       return best === 0;
     });
@@ -133,12 +135,13 @@ class Part {
   }
 }
 
-function piecesOf(wildcards: readonly Wildcard[]): Pieces {
+function buildPieceIndex(wildcards: readonly Wildcard[]): PieceIndex {
   const pieces = [...new Set(wildcards.flatMap(({ middle }) => middle))];
   const ids = new Map(pieces.map((piece, id) => [piece, id]));
-  const firstOf: number[][] = pieces.map(() => []);
+  const patternsByFirstPiece: number[][] = pieces.map(() => []);
   for (const [index, { middle }] of wildcards.entries()) {
-    if (middle.length > 0) firstOf[ids.get(middle[0] as string) as number]?.push(index);
+    if (middle.length > 0)
+      patternsByFirstPiece[ids.get(middle[0] as string) as number]?.push(index);
   }
-  return { search: new PieceSearch(pieces), ids, firstOf };
+  return { search: new PieceSearch(pieces), ids, patternsByFirstPiece };
 }

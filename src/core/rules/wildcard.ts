@@ -1,4 +1,4 @@
-/** Wildcard patterns: `*` stands for any run of characters, also none; everything else is literal. */
+/** In a pattern, `*` matches zero or more characters. Everything else is literal. */
 
 export interface Wildcard {
   readonly pattern: string;
@@ -24,24 +24,23 @@ export function compileWildcard(pattern: string): Wildcard {
 }
 
 /**
- * True when the whole of `text` fits the pattern. Leftmost placement of each middle piece is enough:
- * pieces are literal, so an earlier fit never rules out a later one.
+ * Tests the entire text. Taking the leftmost occurrence of each middle piece is enough, because an earlier occurrence
+ * never prevents a later piece from matching.
  */
 export function matchesWildcard(wildcard: Wildcard, text: string): boolean {
-  if (!fitsEnds(wildcard, text)) return false;
+  if (!matchesEnds(wildcard, text)) return false;
   const { prefix, suffix, middle } = wildcard;
   const end = text.length - suffix.length;
   let from = prefix.length;
   for (const piece of middle) {
-    const at = text.indexOf(piece, from);
-    if (at < 0 || at + piece.length > end) return false;
-    from = at + piece.length;
+    const index = text.indexOf(piece, from);
+    if (index < 0 || index + piece.length > end) return false;
+    from = index + piece.length;
   }
   return true;
 }
 
-/** Whether `text` begins and ends as the pattern does. */
-export function fitsEnds({ prefix, suffix }: Wildcard, text: string): boolean {
+export function matchesEnds({ prefix, suffix }: Wildcard, text: string): boolean {
   return (
     text.length >= prefix.length + suffix.length && text.startsWith(prefix) && text.endsWith(suffix)
   );

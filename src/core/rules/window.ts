@@ -1,231 +1,278 @@
 /**
- * How long a limit counts before it begins anew: a unit, so many times, and where on the time line such windows
- * begin. Whoever has to know when a window begins or ends asks this value: stores, counter keys, expiry, answers.
- * A new kind of window is a new `Cut`, and nothing else has to learn of it.
+ * The time window of a limit: a unit, a multiplier and an alignment. Stores, counter keys and responses all get window
+ * boundaries from here, so a new kind of window needs only a new `Alignment`.
  *
- * Windows are cut from the Unix epoch in multiples of their length, so a week starts on Thursday 00:00 UTC, and a
- * month and a year are fixed lengths (30 and 365 days), as in the reference; unless settings say otherwise.
+ * By default, windows are aligned to the Unix epoch, as in envoyproxy/ratelimit. A week then starts on Thursday at
+ * 00:00 UTC, a month is 30 days and a year is 365 days.
  */
 import type { DurationMs, WallMs } from '../time.ts';
-import { daysIn, monthAt, monthStart } from './civil-month.ts';
+import { daysInMonth, findMonth, getMonthStart } from './civil-month.ts';
 import { NEW_YEAR, type StartDay } from './start-day.ts';
 import { TimeZone } from './time-zone.ts';
-import { isUnit, UNIT_LETTERS, UNIT_SECONDS, Unit, unitMs } from './unit.ts';
+import { getUnitMs, isUnit, UNIT_LETTERS, UNIT_SECONDS, Unit } from './unit.ts';
 
-/** Where the windows of one kind begin. */
-interface Cut {
-  /** Letters that follow the unit's in counter keys; '' for windows cut from the epoch. */
-  readonly mark: string;
-  /** Of the shortest: months differ. */
+/** Defines where windows start and end. */
+interface Alignment {
+  /** Follows the unit's letter in counter keys. It is '' for epoch-aligned windows. */
+  readonly keySuffix: string;
+  /** The length of the shortest window. */
   readonly lengthMs: DurationMs;
-  /** Windows differ in length, so what is kept for one is kept until it ends. */
-  readonly isUneven: boolean;
-  startAt(now: WallMs): WallMs;
-  /** When the window ends that begins at `start`. */
-  endOf(start: WallMs): WallMs;
+  /** If true, a counter's TTL is the time until its window ends. */
+  readonly hasVariableLength: boolean;
+  findStart(now: WallMs): WallMs;
+  computeEnd(start: WallMs): WallMs;
 }
 
-/** How a limit counts that has no windows of its own, but admits so many in any time of a window's length. */
+/** The parameters of a *metered* limit, meaning one that does not use fixed windows. */
 export interface Meter {
   /**
-   * - `token_bucket`: hits flow off evenly, `requests` in a length; `capacity` of them may come at once.
-   * - `sliding_window`: no time of a length has more than `capacity`.
-   * - `concurrent`: `capacity` may be in flight at once, and each lapses after a length.
+   * - `token_bucket`: refills evenly at `requests` per window length, and allows bursts of `capacity`.
+   * - `sliding_window`: allows at most `capacity` in any period of one window length.
+   * - `concurrent`: allows `capacity` requests in flight, each for at most one window length.
    */
   readonly algorithm: (typeof ALGORITHMS)[number] | 'concurrent';
   readonly requests: number;
   readonly capacity: number;
 }
 
-/** Those that a `rate_limit` may have. */
+/** The values of `algorithm` in a `rate_limit`. */
 export const ALGORITHMS = ['token_bucket', 'sliding_window'] as const;
-/** As marks of a `Cut`: such counters have keys of their own. */
-const METER_MARKS: Readonly<Record<Meter['algorithm'], string>> = {
+/** Each algorithm has its own counter keys. `if` stands for in flight. */
+const ALGORITHM_KEY_SUFFIXES: Readonly<Record<Meter['algorithm'], string>> = {
   token_bucket: 'tb',
   sliding_window: 'sw',
   concurrent: 'if',
 };
 
-/** When the window before begins, this one, the next, and the one after that. */
-export type Around = readonly [WallMs, WallMs, WallMs, WallMs];
+/** The starts of the previous window, the current one and the next two. */
+export type WindowBoundaries = readonly [WallMs, WallMs, WallMs, WallMs];
 
 export class LimitWindow {
   readonly unit: Unit;
-  /** Units in a window, `unit_multiplier`: nearly always 1. */
-  readonly times: number;
-  /** In counter keys, and by which windows are compared: `h`, `10m`, `wmon`, `o15cal`, `d[europe/berlin]`. No digit at its end. */
+  /** The number of units in a window (`unit_multiplier`). */
+  readonly multiplier: number;
+  /**
+   * Identifies the window in counter keys and comparisons: `h` (an hour), `10m` (10 minutes), `wmon` (a week from
+   * Monday), `o15cal` (a calendar month from the 15th), `d[europe/berlin]` (a local day). It never ends with a digit.
+   */
   readonly id: string;
-  /** Of the shortest window. 0 only for NO_WINDOW. */
+  /** The length of the shortest window. It is 0 only for NO_WINDOW. */
   readonly lengthMs: DurationMs;
-  /** The length in seconds of windows that anybody can reckon, since they are cut from the epoch; else 0. */
+  /** The length in seconds if the windows are epoch-aligned, otherwise 0. */
   readonly epochSeconds: number;
-  /** Null for a limit that counts in fixed windows. */
+  /** Null for fixed windows. */
   readonly meter: Meter | null;
-  /** It has no fixed windows. */
   readonly isMetered: boolean;
-  /** Algorithm, length in ms, requests and capacity: what a counter's server needs to know of the meter; else ''. */
-  readonly terms: string;
-  readonly #cut: Cut;
-  /** The window that was asked for last: nearly always the next is the same. */
+  /** The meter as sent to the store: algorithm, length in ms, requests and capacity. It is '' for fixed windows. */
+  readonly meterArgument: string;
+  readonly #alignment: Alignment;
+  /** Caches the most recent window, which nearly every call needs again. */
   #start: WallMs = 0;
   #end: WallMs = 0;
-  #around: Around = [0, 0, 0, 0];
+  #boundaries: WindowBoundaries = [0, 0, 0, 0];
 
-  constructor(unit: Unit, times: number, cut: Cut, meter: Meter | null = null) {
+  constructor(unit: Unit, multiplier: number, alignment: Alignment, meter: Meter | null = null) {
     this.meter = meter;
     this.isMetered = meter !== null;
-    this.terms =
+    this.meterArgument =
       meter === null
         ? ''
-        : `${meter.algorithm} ${cut.lengthMs} ${meter.requests} ${meter.capacity}`;
+        : `${meter.algorithm} ${alignment.lengthMs} ${meter.requests} ${meter.capacity}`;
     this.unit = unit;
-    this.times = times;
-    this.id = `${times === 1 ? '' : times}${UNIT_LETTERS[unit]}${cut.mark}`;
-    this.lengthMs = cut.lengthMs;
-    this.epochSeconds = cut.mark === '' ? cut.lengthMs / 1000 : 0;
-    this.#cut = cut;
+    this.multiplier = multiplier;
+    this.id = `${multiplier === 1 ? '' : multiplier}${UNIT_LETTERS[unit]}${alignment.keySuffix}`;
+    this.lengthMs = alignment.lengthMs;
+    this.epochSeconds = alignment.keySuffix === '' ? alignment.lengthMs / 1000 : 0;
+    this.#alignment = alignment;
   }
 
-  /** When the window began that `now` lies in. */
-  startAt(now: WallMs): WallMs {
-    if (now < this.#start || now >= this.#end) this.#find(now);
+  /** Returns the start of the window that contains `now`. */
+  findStart(now: WallMs): WallMs {
+    if (now < this.#start || now >= this.#end) this.#cacheWindow(now);
     return this.#start;
   }
 
-  /** The first millisecond of the next window. */
-  endAt(now: WallMs): WallMs {
-    if (now < this.#start || now >= this.#end) this.#find(now);
+  /** Returns the first millisecond of the next window. */
+  findEnd(now: WallMs): WallMs {
+    if (now < this.#start || now >= this.#end) this.#cacheWindow(now);
     return this.#end;
   }
 
-  /** The bounds of the window that `now` lies in, and of those beside it. */
-  around(now: WallMs): Around {
-    const start = this.startAt(now);
-    if (this.#around[1] !== start || this.#around[2] !== this.#end) {
+  getBoundaries(now: WallMs): WindowBoundaries {
+    const start = this.findStart(now);
+    if (this.#boundaries[1] !== start || this.#boundaries[2] !== this.#end) {
       const end = this.#end;
-      this.#around = [this.#cut.startAt(start - 1), start, end, this.#cut.endOf(end)];
+      this.#boundaries = [
+        this.#alignment.findStart(start - 1),
+        start,
+        end,
+        this.#alignment.computeEnd(end),
+      ];
     }
-    return this.#around;
+    return this.#boundaries;
   }
 
-  /** The same with another limit. */
   withMeter(meter: Meter): LimitWindow {
-    return new LimitWindow(this.unit, this.times, this.#cut, meter);
+    return new LimitWindow(this.unit, this.multiplier, this.#alignment, meter);
   }
 
-  /** Milliseconds until the window ends, 1 at least. */
-  msLeft(now: WallMs): DurationMs {
-    return this.endAt(now) - now;
+  /** Returns the time until the window ends, which is at least 1 ms. */
+  computeRemainingMs(now: WallMs): DurationMs {
+    return this.findEnd(now) - now;
   }
 
-  /** Whole seconds for which the reference keeps a counter that is charged now. */
-  secondsKept(now: WallMs): number {
-    return Math.ceil((this.#cut.isUneven ? this.msLeft(now) : this.lengthMs) / 1000);
+  /** Returns the TTL that envoyproxy/ratelimit gives a counter that is charged now. */
+  computeTtlSeconds(now: WallMs): number {
+    return Math.ceil(
+      (this.#alignment.hasVariableLength ? this.computeRemainingMs(now) : this.lengthMs) / 1000,
+    );
   }
 
-  #find(now: WallMs): void {
-    this.#start = this.#cut.startAt(now);
-    this.#end = this.#cut.endOf(this.#start);
+  #cacheWindow(now: WallMs): void {
+    this.#start = this.#alignment.findStart(now);
+    this.#end = this.#alignment.computeEnd(this.#start);
   }
 }
 
-/** For a limit that has no windows of its own. Each has a value of its own, as the meter is its. */
-export function meteredWindow(unit: Unit, times: number, meter: Meter): LimitWindow {
-  const lengthMs = unitMs(unit) * times;
-  return new LimitWindow(unit, times, evenCut(lengthMs, METER_MARKS[meter.algorithm]), meter);
+/** Each metered limit needs its own window object, because the window holds its meter. */
+export function createMeteredWindow(unit: Unit, multiplier: number, meter: Meter): LimitWindow {
+  const lengthMs = getUnitMs(unit) * multiplier;
+  return new LimitWindow(
+    unit,
+    multiplier,
+    alignEvenly(lengthMs, ALGORITHM_KEY_SUFFIXES[meter.algorithm]),
+    meter,
+  );
 }
 
-/** Requests in flight have no unit. There may be room at any moment, so it is worth while to ask again each second. */
-export const ASK_AGAIN_MS = 1000;
+/** A concurrency slot can become free at any moment, so clients are told to retry after 1 s. */
+export const CONCURRENCY_RETRY_MS = 1000;
 
-/** For so many requests in flight, each of which lapses after `expiresMs`: whole seconds. */
-export function inFlightWindow(expiresMs: DurationMs, capacity: number): LimitWindow {
-  const mark = `${expiresMs / 1000}${METER_MARKS.concurrent}`;
-  const cut = { ...evenCut(ASK_AGAIN_MS, mark), lengthMs: expiresMs };
-  return new LimitWindow(Unit.UNKNOWN, 1, cut, {
+/** `expiresMs` is the lifetime of a slot and must be a whole number of seconds. */
+export function createConcurrencyWindow(expiresMs: DurationMs, capacity: number): LimitWindow {
+  const keySuffix = `${expiresMs / 1000}${ALGORITHM_KEY_SUFFIXES.concurrent}`;
+  const alignment = { ...alignEvenly(CONCURRENCY_RETRY_MS, keySuffix), lengthMs: expiresMs };
+  return new LimitWindow(Unit.UNKNOWN, 1, alignment, {
     algorithm: 'concurrent',
     requests: capacity,
     capacity,
   });
 }
 
-/** Whether a limit counts requests in flight. */
-export function isInFlight({ meter }: Pick<LimitWindow, 'meter'>): boolean {
+const BLOCK_METER: Meter = { algorithm: 'token_bucket', requests: 1, capacity: 1 };
+
+/** The window of a `block_for` marker (block-marker.ts). All lengths have the same ID, and so share their counters. */
+export function createBlockWindow(lengthMs: DurationMs): LimitWindow {
+  return new LimitWindow(Unit.UNKNOWN, 1, alignEvenly(lengthMs, 'block'), BLOCK_METER);
+}
+
+export function isConcurrencyWindow({ meter }: Pick<LimitWindow, 'meter'>): boolean {
   return meter !== null && meter.algorithm === 'concurrent';
 }
 
-/** Even windows, of which one begins at `offsetMs` after the epoch. */
-function evenCut(lengthMs: DurationMs, mark = '', offsetMs: DurationMs = 0): Cut {
+/** Windows of equal length, one of which starts `offsetMs` after the epoch. */
+function alignEvenly(lengthMs: DurationMs, keySuffix = '', offsetMs: DurationMs = 0): Alignment {
   return {
-    mark,
+    keySuffix,
     lengthMs,
-    isUneven: false,
-    startAt: (now) => Math.floor((now - offsetMs) / lengthMs) * lengthMs + offsetMs,
-    endOf: (start) => start + lengthMs,
+    hasVariableLength: false,
+    findStart: (now) => Math.floor((now - offsetMs) / lengthMs) * lengthMs + offsetMs,
+    computeEnd: (start) => start + lengthMs,
   };
+}
+
+/** The ID of every retention window of one period contains this text, whatever its length. */
+export function formatRetentionMark({ id }: LimitWindow, start: WallMs): string {
+  return `(${id}@${start})`;
+}
+
+/**
+ * Returns the window of a counter that belongs to the period that begins at `start`, and outlives it by `periods` more.
+ * The window begins one period early, so that it also contains the time of a clock that is slightly behind.
+ */
+export function createRetentionWindow(
+  window: LimitWindow,
+  start: WallMs,
+  periods: number,
+): LimitWindow {
+  const first = window.findStart(start - 1);
+  let end = start;
+  for (let period = 0; period <= periods; period += 1) end = window.findEnd(end);
+  const keySuffix = `${formatRetentionMark(window, start)}${periods}kept`;
+  const lengthMs = end - first;
+  return new LimitWindow(window.unit, 1, alignEvenly(lengthMs, keySuffix, first % lengthMs));
 }
 
 const DAY_MS = 86_400_000;
 
 /**
- * Windows of 1 or 12 months of the calendar (UTC), of which one begins on `day` of month `first`, 0 for January. A month
- * without such a day has its last one in place of it.
+ * Two day-long windows, starting at 00:00 and at 12:00 UTC, for the marker counters in payment-markers.ts. At any time,
+ * one of the two lasts at least 12 more hours.
  */
-function monthsCut(months: 1 | 12, mark: string, first: number, day = 1): Cut {
-  const startIn = (month: number): WallMs =>
-    monthStart(month) + (Math.min(day, daysIn(month)) - 1) * DAY_MS;
+export const STAGGERED_DAYS: readonly LimitWindow[] = [
+  new LimitWindow(Unit.DAY, 1, alignEvenly(DAY_MS)),
+  new LimitWindow(Unit.DAY, 1, alignEvenly(DAY_MS, 'noon', DAY_MS / 2)),
+];
+
+/**
+ * Windows of 1 or 12 calendar months in UTC, one of which starts on `day` of month `first` (0 is January). In a shorter
+ * month, the window starts on the last day.
+ */
+function alignToMonths(months: 1 | 12, keySuffix: string, first: number, day = 1): Alignment {
+  const computeStart = (month: number): WallMs =>
+    getMonthStart(month) + (Math.min(day, daysInMonth(month)) - 1) * DAY_MS;
   return {
-    mark,
+    keySuffix,
     lengthMs: (months === 1 ? 28 : 365) * DAY_MS,
-    isUneven: true,
-    startAt: (now) => {
-      const month = monthAt(now);
+    hasVariableLength: true,
+    findStart: (now) => {
+      const month = findMonth(now);
       const startMonth = month - ((month - first + 12) % months);
-      const start = startIn(startMonth);
-      return start <= now ? start : startIn(startMonth - months);
+      const start = computeStart(startMonth);
+      return start <= now ? start : computeStart(startMonth - months);
     },
-    endOf: (start) => startIn(monthAt(start) + months),
+    computeEnd: (start) => computeStart(findMonth(start) + months),
   };
 }
 
-/** The 1st of each month. */
-const MONTH_CUT = monthsCut(1, 'cal', 0);
+/** Months that start on the 1st. */
+const MONTH_ALIGNMENT = alignToMonths(1, 'cal', 0);
 
-function yearCut(start: Month): Cut {
-  return monthsCut(12, markOf(start), MONTHS.indexOf(start));
+function alignToYear(start: Month): Alignment {
+  return alignToMonths(12, abbreviate(start), MONTHS.indexOf(start));
 }
 
-function weekCut(start: Weekday): Cut {
-  const days = WEEKDAYS.indexOf(start) - WEEKDAYS.indexOf(FROM_EPOCH.weekStart);
-  return evenCut(7 * DAY_MS, days === 0 ? '' : markOf(start), days * DAY_MS);
+function alignToWeek(start: Weekday): Alignment {
+  const days = WEEKDAYS.indexOf(start) - WEEKDAYS.indexOf(EPOCH_ALIGNED.weekStart);
+  return alignEvenly(7 * DAY_MS, days === 0 ? '' : abbreviate(start), days * DAY_MS);
 }
 
-/** Most that clocks are put on at once, in Antarctica/Troll: a day is so much shorter then. */
-const PUT_ON_MS_MAX = 2 * 3_600_000;
+/** The largest daylight saving shift (Antarctica/Troll). A local day can be this much shorter. */
+const DST_SHIFT_MS_MAX = 2 * 3_600_000;
 
-/** The windows of `civil`, which cuts the time of UTC, by the clocks of another place. */
-function zonedCut(civil: Cut, name: string, zone: TimeZone): Cut {
+/** Applies the UTC alignment `civil` to the local time of a zone. */
+function alignInZone(civil: Alignment, name: string, zone: TimeZone): Alignment {
   return {
-    mark: `${civil.mark}[${name.toLowerCase()}]`,
-    lengthMs: civil.lengthMs - PUT_ON_MS_MAX,
-    isUneven: true,
-    startAt: (now) => {
-      const local = civil.startAt(zone.localAt(now));
-      // Where clocks are put back over midnight they show the next day, and then the last one again.
-      const next = zone.instantOf(civil.endOf(local));
+    keySuffix: `${civil.keySuffix}[${name.toLowerCase()}]`,
+    lengthMs: civil.lengthMs - DST_SHIFT_MS_MAX,
+    hasVariableLength: true,
+    findStart: (now) => {
+      const local = civil.findStart(zone.toLocal(now));
+      // If clocks go back across midnight, the local date advances and then returns to the previous day.
+      const next = zone.toInstant(civil.computeEnd(local));
       if (next <= now) return next;
-      const start = zone.instantOf(local);
-      return start <= now ? start : zone.instantOf(civil.startAt(local - 1));
+      const start = zone.toInstant(local);
+      return start <= now ? start : zone.toInstant(civil.findStart(local - 1));
     },
-    endOf: (start) => zone.instantOf(civil.endOf(civil.startAt(zone.localAt(start)))),
+    computeEnd: (start) => zone.toInstant(civil.computeEnd(civil.findStart(zone.toLocal(start)))),
   };
 }
 
-/** Of what is not counted, and of units that there are not: it ends as it begins. */
+/** A window of length 0, for uncounted checks and unknown units. */
 export const NO_WINDOW = new LimitWindow(Unit.UNKNOWN, 1, {
-  ...evenCut(0, '?'),
-  startAt: (now) => now,
-  endOf: (start) => start,
+  ...alignEvenly(0, '?'),
+  findStart: (now) => now,
+  computeEnd: (start) => start,
 });
 
 export const WEEKDAYS = [
@@ -255,129 +302,132 @@ export const MONTHS = [
 ] as const;
 export type Month = (typeof MONTHS)[number];
 
-/** Which windows are cut by the calendar. */
+/** Which windows are aligned to the calendar instead of the epoch. */
 export interface CalendarOptions {
-  /** Months begin on the 1st. */
+  /** Months start on the 1st. */
   readonly months: boolean;
-  /** The day that weeks begin with. */
   readonly weekStart: Weekday;
-  /** The month that years begin with; null: they are cut from the epoch. */
+  /** Null if years are epoch-aligned. */
   readonly yearStart: Month | null;
 }
 
-/** All from the epoch, which was a Thursday. */
-export const FROM_EPOCH: CalendarOptions = {
+/** The epoch was a Thursday. */
+export const EPOCH_ALIGNED: CalendarOptions = {
   months: false,
   weekStart: 'Thursday',
   yearStart: null,
 };
 
-/** By whose calendar a limit counts that has `calendar: true`. */
+/** The calendar of a limit with `calendar: true`. */
 export interface LocalCalendar {
-  /** UTC when absent. */
+  /** Defaults to UTC. */
   readonly timeZone?: string;
-  /** Monday when absent. */
+  /** Defaults to Monday. */
   readonly weekStart?: Weekday;
 }
 
-/** Most units in a window. */
-export const TIMES_MAX = 10_000;
-/** Nothing that counts for longer is a limit. */
+export const UNIT_MULTIPLIER_MAX = 10_000;
+/** 10 years. */
 export const WINDOW_SECONDS_MAX = 10 * 31_536_000;
 
-/** The windows that limits are counted in: one object for each kind. */
+/** Creates and caches one `LimitWindow` for each kind of window. */
 export class Calendar {
   readonly #byUnit: readonly LimitWindow[];
-  /** Of several units, by id. TIMES_MAX for each unit at most, which takes some 10 MB. */
-  readonly #multiples = new Map<string, LimitWindow>();
+  /** Multi-unit windows by ID. There are at most UNIT_MULTIPLIER_MAX for each unit, about 10 MB in total. */
+  readonly #multiUnitWindows = new Map<string, LimitWindow>();
 
-  /** By the calendar of a place, and for each day that a month or year may begin on, as they are asked for. */
-  readonly #local = new Map<string, LimitWindow>();
-  /** There are some 600 names of them. */
+  /** Calendar windows by unit, week start, time zone and start day. */
+  readonly #localWindows = new Map<string, LimitWindow>();
+  /** Bounded, because there are only about 600 zone names. */
   readonly #zones = new Map<string, TimeZone>();
 
   constructor({ months, weekStart, yearStart }: CalendarOptions) {
-    const cuts = UNIT_SECONDS.map((seconds) => evenCut(seconds * 1000));
-    if (months) cuts[Unit.MONTH] = MONTH_CUT;
-    if (yearStart !== null) cuts[Unit.YEAR] = yearCut(yearStart);
-    cuts[Unit.WEEK] = weekCut(weekStart);
-    this.#byUnit = cuts.map((cut, unit) =>
-      unit === Unit.UNKNOWN ? NO_WINDOW : new LimitWindow(unit as Unit, 1, cut),
+    const alignments = UNIT_SECONDS.map((seconds) => alignEvenly(seconds * 1000));
+    if (months) alignments[Unit.MONTH] = MONTH_ALIGNMENT;
+    if (yearStart !== null) alignments[Unit.YEAR] = alignToYear(yearStart);
+    alignments[Unit.WEEK] = alignToWeek(weekStart);
+    this.#byUnit = alignments.map((alignment, unit) =>
+      unit === Unit.UNKNOWN ? NO_WINDOW : new LimitWindow(unit as Unit, 1, alignment),
     );
   }
 
   /**
-   * NO_WINDOW for a number that is no unit. Windows of several units are always cut from the epoch; `timesProblem`
-   * must have nothing against them.
+   * Returns NO_WINDOW for an unknown unit. Multi-unit windows are always epoch-aligned and must pass
+   * `findMultiplierProblem`.
    */
-  of(unit: number, times = 1): LimitWindow {
-    return times === 1 || !isUnit(unit)
+  getWindow(unit: number, multiplier = 1): LimitWindow {
+    return multiplier === 1 || !isUnit(unit)
       ? (this.#byUnit[unit] ?? NO_WINDOW)
-      : this.#multiple(unit, times);
+      : this.#getMultiUnitWindow(unit, multiplier);
   }
 
   /**
-   * Of a day, week, month or year that begins at midnight of a place, whatever settings say of such units. `start`: what
-   * `startDayOf` the unit gives; 0 for the 1st, and 1 January.
+   * Returns a day, week, month or year that starts at local midnight, regardless of the calendar settings. `start`
+   * comes from `normalizeStartDay`, and 0 means the 1st or January 1.
    */
-  local(
+  getLocalWindow(
     unit: Unit,
     { timeZone = 'UTC', weekStart = 'Monday' }: LocalCalendar,
     start: StartDay = 0,
   ): LimitWindow {
     const zone = timeZone.toLowerCase();
     const key = `${unit} ${weekStart} ${zone} ${start}`;
-    const known = this.#local.get(key);
-    if (known !== undefined) return known;
-    const civil = civilCut(unit, weekStart, start);
-    const cut = zone === 'utc' ? civil : zonedCut(civil, timeZone, this.#zone(zone));
-    const window = new LimitWindow(unit, 1, cut);
-    this.#local.set(key, window);
+    const cached = this.#localWindows.get(key);
+    if (cached !== undefined) return cached;
+    const civil = alignToCalendar(unit, weekStart, start);
+    const alignment = zone === 'utc' ? civil : alignInZone(civil, timeZone, this.#getZone(zone));
+    const window = new LimitWindow(unit, 1, alignment);
+    this.#localWindows.set(key, window);
     return window;
   }
 
-  #zone(name: string): TimeZone {
+  #getZone(name: string): TimeZone {
     const zone = this.#zones.get(name) ?? new TimeZone(name);
     this.#zones.set(name, zone);
     return zone;
   }
 
-  #multiple(unit: Unit, times: number): LimitWindow {
-    const id = `${times}${UNIT_LETTERS[unit]}`;
-    const known = this.#multiples.get(id);
-    if (known !== undefined) return known;
-    const window = new LimitWindow(unit, times, evenCut(unitMs(unit) * times));
-    this.#multiples.set(id, window);
+  #getMultiUnitWindow(unit: Unit, multiplier: number): LimitWindow {
+    const id = `${multiplier}${UNIT_LETTERS[unit]}`;
+    const cached = this.#multiUnitWindows.get(id);
+    if (cached !== undefined) return cached;
+    const window = new LimitWindow(unit, multiplier, alignEvenly(getUnitMs(unit) * multiplier));
+    this.#multiUnitWindows.set(id, window);
     return window;
   }
 
-  /** Units whose windows are not cut from the epoch. */
-  get ownUnits(): readonly Unit[] {
-    const own = this.#byUnit.filter((window) => window !== NO_WINDOW && window.epochSeconds === 0);
-    return own.map(({ unit }) => unit);
+  /** The units whose windows are not epoch-aligned. */
+  get calendarUnits(): readonly Unit[] {
+    const calendarWindows = this.#byUnit.filter(
+      (window) => window !== NO_WINDOW && window.epochSeconds === 0,
+    );
+    return calendarWindows.map(({ unit }) => unit);
   }
 }
 
-function civilCut(unit: Unit, weekStart: Weekday, start: StartDay): Cut {
-  if (unit === Unit.WEEK) return weekCut(weekStart);
-  if (unit === Unit.MONTH) return start <= 1 ? MONTH_CUT : monthsCut(1, `${start}cal`, 0, start);
-  if (unit !== Unit.YEAR) return evenCut(DAY_MS);
-  if (start === 0 || start === NEW_YEAR) return yearCut('January');
+function alignToCalendar(unit: Unit, weekStart: Weekday, start: StartDay): Alignment {
+  if (unit === Unit.WEEK) return alignToWeek(weekStart);
+  if (unit === Unit.MONTH)
+    return start <= 1 ? MONTH_ALIGNMENT : alignToMonths(1, `${start}cal`, 0, start);
+  if (unit !== Unit.YEAR) return alignEvenly(DAY_MS);
+  if (start === 0 || start === NEW_YEAR) return alignToYear('January');
   const [month, day] = [Math.floor(start / 100) - 1, start % 100];
-  // With the day also where it is 1: a year that settings cut in April has another counter beside this one.
-  return monthsCut(12, `${day}${markOf(MONTHS[month] as Month)}`, month, day);
+  // The suffix includes the day even if it is 1, so that the key differs from that of a YEAR_RATE_LIMIT_START_MONTH
+  // year.
+  return alignToMonths(12, `${day}${abbreviate(MONTHS[month] as Month)}`, month, day);
 }
 
-/** As it is without settings. */
-export const EPOCH_CALENDAR = new Calendar(FROM_EPOCH);
+/** The calendar with default settings. */
+export const EPOCH_CALENDAR = new Calendar(EPOCH_ALIGNED);
 
-/** What is wrong with a window of so many units; null when nothing is. */
-export function timesProblem(unit: Unit, times: number): string | null {
-  if (times < 1 || times > TIMES_MAX) return `is not from 1 to ${TIMES_MAX}`;
-  const seconds = (UNIT_SECONDS[unit] as number) * times;
-  return seconds > WINDOW_SECONDS_MAX ? 'makes a window of more than 10 years' : null;
+/** Returns why the multiplier is invalid for the unit, or null if it is valid. */
+export function findMultiplierProblem(unit: Unit, multiplier: number): string | null {
+  if (multiplier < 1 || multiplier > UNIT_MULTIPLIER_MAX)
+    return `is outside the range 1 to ${UNIT_MULTIPLIER_MAX}`;
+  const seconds = (UNIT_SECONDS[unit] as number) * multiplier;
+  return seconds > WINDOW_SECONDS_MAX ? 'makes the window longer than 10 years' : null;
 }
 
-function markOf(name: Weekday | Month): string {
+function abbreviate(name: Weekday | Month): string {
   return name.slice(0, 3).toLowerCase();
 }

@@ -1,51 +1,48 @@
-/** Limits that let requests pass though they are over. */
+/** Determines when shadow mode or quota mode allows a request that exceeds a limit. */
 import type { Descriptor } from '../rules/request.ts';
-import { Code } from './answer.ts';
 import type { Check } from './check.ts';
-import { isQuota, quotaGroups } from './quota-groups.ts';
-import { isCheckOver, overallCode } from './settle.ts';
+import { computeOverallCode, exceedsLimit } from './evaluate.ts';
+import { evaluateQuotaGroups, isInQuotaMode } from './quota-groups.ts';
+import { Code } from './response.ts';
 
-/** What holds for all rules. */
-export interface ModesForAll {
+export interface GlobalModes {
   /** SHADOW_MODE */
-  readonly isShadowForAll: boolean;
+  readonly isGlobalShadowMode: boolean;
   /** QUOTA_MODE */
-  readonly isQuotaForAll: boolean;
+  readonly isGlobalQuotaMode: boolean;
 }
 
 /**
- * Whether a check that is over its limit lets its request pass all the same: in shadow mode, and in quota mode
- * while another group of quotas has room. `checks` are all of the request, with their readings.
+ * Whether the request is allowed even though `check` is over its limit: in shadow mode, or in quota mode while another
+ * quota group (the limits of one backend) has remaining quota. `checks` are all checks of the request, with their
+ * readings.
  */
-export function isLetThrough(
+export function isAllowedOverLimit(
   check: Check,
   checks: readonly Check[],
   descriptors: readonly Descriptor[],
-  { isShadowForAll, isQuotaForAll }: ModesForAll,
+  { isGlobalShadowMode, isGlobalQuotaMode }: GlobalModes,
 ): boolean {
-  if (isShadowForAll || check.rule?.shadowMode === true) return true;
-  if (!isQuota(check.rule, isQuotaForAll)) return false;
-  const groups = quotaGroups(checks, descriptors, isQuotaForAll, turnsAway);
+  if (isGlobalShadowMode || check.rule?.shadowMode === true) return true;
+  if (!isInQuotaMode(check.rule, isGlobalQuotaMode)) return false;
+  const groups = evaluateQuotaGroups(checks, descriptors, isGlobalQuotaMode, exceedsEnforcedLimit);
   return [...groups.values()].includes(false);
 }
 
-/**
- * Whether a request that is answered OK would be turned away if no rule of it were in shadow mode. `checks` are
- * all of it, settled.
- */
-export function passesByShadow(
+/** Whether an allowed request would be rejected without shadow mode. `checks` are all its checks, already evaluated. */
+export function isAllowedOnlyByShadow(
   checks: readonly Check[],
   descriptors: readonly Descriptor[],
-  isQuotaForAll: boolean,
+  isGlobalQuotaMode: boolean,
 ): boolean {
   const asEnforced = checks.map((check) => ({
     rule: check.rule,
     code: check.isShadowOver ? Code.OVER_LIMIT : check.code,
   }));
-  return overallCode(asEnforced, descriptors, isQuotaForAll) === Code.OVER_LIMIT;
+  return computeOverallCode(asEnforced, descriptors, isGlobalQuotaMode) === Code.OVER_LIMIT;
 }
 
-function turnsAway(check: Check): boolean {
+function exceedsEnforcedLimit(check: Check): boolean {
   const { rule } = check;
-  return rule !== null && !rule.shadowMode && isCheckOver(check);
+  return rule !== null && !rule.shadowMode && exceedsLimit(check);
 }

@@ -1,57 +1,77 @@
 /**
- * One descriptor of one request on its way through: what matched, what is charged, what the store read
- * and what is answered. One object for all of it, because it is made for every descriptor of every
- * request. It is the `Charge` of the limiter's store port and the `Status` of the answer. Stores copy charges
- * by spreading them, so `limit` is a field, and no getter on the rule.
+ * The state of one limit during a request: its rule, its charge, the store's reading and the result. To save
+ * allocations, this one object is both the store's `Charge` and the response's `Status`. Those interfaces document the
+ * remaining fields. Stores copy charges by spreading, so `limit` must be a field, not a getter.
  */
 import type { RuleStats } from '../counting/rule-stats.ts';
 import { type Limit, NO_LIMIT } from '../rules/limit.ts';
 import type { Rule } from '../rules/rule.ts';
-import { Code } from './answer.ts';
 import type { DegradedReason } from './failure-mode.ts';
+import { Code } from './response.ts';
 
 export class Check {
-  /** Null when nothing matched, or another rule of the request replaces what did. */
+  /** Null if no rule matched, or if another rule of the request replaces it. */
   rule: Rule | null = null;
-  /** Counter key, and its two parts (see KeyFormat); '' when nothing is charged. */
+  /** The counter key and its two parts (see KeyFormat). They are '' if nothing is charged. */
   key = '';
   scope = '';
-  rest = '';
-  /** That of the rule; NO_LIMIT when nothing is charged. */
+  suffix = '';
+  /** NO_LIMIT if nothing is charged. */
   limit: Limit = NO_LIMIT;
-  /** Where this request is counted; differs from `rule.stats` when the stats path depends on values. */
+  /** Differs from `rule.stats` if the stats path contains request values. */
   stats: RuleStats | null = null;
   hits = 0;
   isRefund = false;
   isPayment = false;
-  asksForRoom = false;
-  /** False where passing the limit turns nobody away; only told where requests are charged whole. */
+  requiresQuota = false;
+  /** False if exceeding the limit does not reject the request. Set only for all-or-nothing requests. */
   isBinding = true;
-  /** Answered from the over-limit cache: nothing is charged. */
+  /** The counter is cached as over its limit, so nothing is charged. */
   isKnownOver = false;
-  /** Why the reading is not the store's own; null when it is. */
+  /** `block_for` rejects the check, whatever its reading. `resetMs` is then the time until the client may retry. */
+  isBlocked = false;
+  /** Why the reading did not come from the store, or null if it did. */
   degraded: DegradedReason | null = null;
-  /** The store could not serve it, and its failure mode is `error`. */
-  isUnserved = false;
+  /** The check has no reading: the store failed, and the failure mode is `error`. */
+  hasNoReading = false;
   before = 0;
   after = 0;
-  /** Hits that are admitted still, where the store knows that better than by `after`; else -1. */
+  /** The remaining quota if the store reports it directly, or -1 if it is derived from `after`. */
   left = -1;
   resetMs = 0;
-  /** Of a request in flight: which place it has, or gives back. 0 for none. */
-  place = 0;
+  /** The concurrency slot that the request holds or releases, or 0. */
+  slot = 0;
   code: Code = Code.OK;
   isShadowOver = false;
   remaining = 0;
 
-  /** Whole seconds until the window ends: 1..unit once charged. */
+  /** The seconds until the window ends, rounded up. */
   get resetSeconds(): number {
     return Math.ceil(this.resetMs / 1000);
   }
 
-  /** Takes the match back: the descriptor is answered as if no rule had matched. */
+  /** Undoes the match, as if no rule had matched the descriptor. */
   drop(): void {
     this.rule = null;
     this.stats = null;
+  }
+}
+
+/**
+ * Drops every check whose rule is named in another rule's `replaces`. Two rules that replace each other are both
+ * dropped. An unlimited rule can replace others but is never dropped, and neither is a blocked customer's rule.
+ */
+export function applyReplaces(checks: readonly Check[]): void {
+  let replaced: Set<string> | null = null;
+  for (const { rule } of checks) {
+    if (rule === null || rule.replaces.length === 0) continue;
+    replaced ??= new Set();
+    for (const name of rule.replaces) replaced.add(name);
+  }
+  if (replaced === null) return;
+  for (const check of checks) {
+    const { rule } = check;
+    if (rule === null || rule.unlimited || rule.whenUnblocked !== undefined) continue;
+    if (replaced.has(rule.name)) check.drop();
   }
 }

@@ -1,11 +1,12 @@
 /** The RateLimit-* headers (draft-polli-ratelimit-headers-00 form: one number each). */
 import type { Rule } from '../rules/rule.ts';
 import { UNIT_NAMES } from '../rules/unit.ts';
-import { isInFlight, type LimitWindow } from '../rules/window.ts';
+import { isConcurrencyWindow, type LimitWindow } from '../rules/window.ts';
 import type { WallMs } from '../time.ts';
-import { Code, type Header } from './answer.ts';
 import type { Check } from './check.ts';
-import { policyHeaders } from './policy-headers.ts';
+import { buildPolicyHeaders } from './policy-headers.ts';
+import { Code, type Header } from './response.ts';
+import type { EvaluatedRequest } from './retry-delay.ts';
 
 export interface HeaderNames {
   readonly limit: string;
@@ -13,45 +14,49 @@ export interface HeaderNames {
   readonly reset: string;
 }
 
-/** What an answer says in headers. */
-export interface AnswerHeaders {
-  /** LIMIT_RESPONSE_HEADERS_ENABLED: for the caller; null when it is off. */
+/** Which headers a response includes. */
+export interface HeaderOptions {
+  /** LIMIT_RESPONSE_HEADERS_ENABLED: headers for the client, or null if disabled. */
   readonly response: HeaderNames | null;
-  /** LIMIT_REQUEST_HEADERS_ENABLED: for the upstream; null when it is off. */
+  /** LIMIT_REQUEST_HEADERS_ENABLED: headers for the upstream, or null if disabled. */
   readonly request: HeaderNames | null;
-  /** LIMIT_PER_UNIT_HEADERS_ENABLED: for the caller, a limit for each unit. */
+  /** LIMIT_PER_UNIT_HEADERS_ENABLED: headers for the client, one pair for each unit. */
   readonly perUnit: boolean;
-  /** LIMIT_POLICY_HEADERS: for the caller, all limits by the standard. */
+  /** LIMIT_POLICY_HEADERS: the IETF headers, which list all limits. */
   readonly policy?: boolean;
 }
 
-/** `Seconds`, by number of the unit. */
-const UNIT_WORDS = UNIT_NAMES.map((name) => `${name.slice(0, 1)}${name.slice(1).toLowerCase()}s`);
+/** Names such as `Seconds`, indexed by unit. */
+const UNIT_SUFFIXES = UNIT_NAMES.map(
+  (name) => `${name.slice(0, 1)}${name.slice(1).toLowerCase()}s`,
+);
 
 /**
- * The descriptor that speaks in the headers: the one with the least remaining, the first on ties; but
- * each descriptor that is over outside quota mode takes over, the last of them for good. Null when no
- * descriptor has a limit.
+ * Selects the check that the headers report: the last one that is over its limit outside quota mode, or else the first
+ * one with the least remaining quota. Returns null if every check is unmatched, unlimited or `hidden`.
  */
-export function speakingCheck(checks: readonly Check[], isQuotaForAll: boolean): Check | null {
-  let least: Check | null = null;
-  let over: Check | null = null;
+export function selectReportedCheck(
+  checks: readonly Check[],
+  isGlobalQuotaMode: boolean,
+): Check | null {
+  let tightest: Check | null = null;
+  let exceeded: Check | null = null;
   for (const check of checks) {
     const { rule } = check;
-    if (rule === null || rule.unlimited || rule.terms.isHidden) continue;
-    if (check.code === Code.OVER_LIMIT && !(isQuotaForAll || rule.quotaMode)) over = check;
-    if (least === null || check.remaining < least.remaining) least = check;
+    if (rule === null || rule.unlimited || rule.options.isHidden) continue;
+    if (check.code === Code.OVER_LIMIT && !(isGlobalQuotaMode || rule.quotaMode)) exceeded = check;
+    if (tightest === null || check.remaining < tightest.remaining) tightest = check;
   }
-  return over ?? least;
+  return exceeded ?? tightest;
 }
 
-/** The three headers of the speaking descriptor, or null when none has a limit. */
-export function limitHeaders(
+/** Returns null if no check has a limit to report. */
+export function buildLimitHeaders(
   checks: readonly Check[],
   names: HeaderNames,
-  isQuotaForAll: boolean,
+  isGlobalQuotaMode: boolean,
 ): Header[] | null {
-  const check = speakingCheck(checks, isQuotaForAll);
+  const check = selectReportedCheck(checks, isGlobalQuotaMode);
   if (check === null) return null;
   return [
     { key: names.limit, value: String((check.rule as Rule).requestsPerUnit) },
@@ -60,43 +65,49 @@ export function limitHeaders(
   ];
 }
 
-/** The checks of a request, and the one of each descriptor that speaks for it. */
-export interface Spoken {
-  readonly checks: readonly Check[];
+/** `statuses` has the one check that represents each descriptor in the response. */
+export interface ReportedRequest extends EvaluatedRequest {
   readonly statuses: readonly Check[];
 }
 
-/** What the caller is told; null when no descriptor has a limit. */
-export function responseHeaders(
-  { checks, statuses }: Spoken,
-  { response, perUnit, policy = false }: AnswerHeaders,
-  { isQuotaForAll, wallNow }: { readonly isQuotaForAll: boolean; readonly wallNow: () => WallMs },
+/** Builds the headers for the client. Returns null if there are none. */
+export function buildResponseHeaders(
+  reported: ReportedRequest,
+  { response, perUnit, policy = false }: HeaderOptions,
+  {
+    isGlobalQuotaMode,
+    wallNow,
+  }: { readonly isGlobalQuotaMode: boolean; readonly wallNow: () => WallMs },
 ): Header[] | null {
-  const policies = policy ? policyHeaders(checks, isQuotaForAll, wallNow()) : [];
-  const ofUnits = perUnit ? [...policies, ...unitHeaders(checks)] : policies;
-  const ofOne = response === null ? null : limitHeaders(statuses, response, isQuotaForAll);
-  return ofOne === null && ofUnits.length === 0 ? null : [...ofUnits, ...(ofOne ?? [])];
+  const { checks, statuses } = reported;
+  const policies = policy ? buildPolicyHeaders(reported, isGlobalQuotaMode, wallNow()) : [];
+  const multiLimitHeaders = perUnit ? [...policies, ...buildUnitHeaders(checks)] : policies;
+  const singleLimitHeaders =
+    response === null ? null : buildLimitHeaders(statuses, response, isGlobalQuotaMode);
+  return singleLimitHeaders === null && multiLimitHeaders.length === 0
+    ? null
+    : [...multiLimitHeaders, ...(singleLimitHeaders ?? [])];
 }
 
-/** For each unit, as they come: the limit in force with the least remaining, the first on ties. */
-function unitHeaders(checks: readonly Check[]): Header[] {
-  const least = new Map<string, Check>();
+/** For each unit, reports the first enforced limit with the least remaining quota. */
+function buildUnitHeaders(checks: readonly Check[]): Header[] {
+  const tightest = new Map<string, Check>();
   for (const check of checks) {
     const { rule, remaining } = check;
     const { window } = check.limit;
-    if (rule === null || rule.unlimited || rule.shadowMode || rule.terms.isHidden) continue;
-    if (isInFlight(window)) continue;
-    const words = wordsOf(window);
-    const known = least.get(words);
-    if (known === undefined || remaining < known.remaining) least.set(words, check);
+    if (rule === null || rule.unlimited || rule.shadowMode || rule.options.isHidden) continue;
+    if (isConcurrencyWindow(window)) continue;
+    const suffix = formatUnitSuffix(window);
+    const existing = tightest.get(suffix);
+    if (existing === undefined || remaining < existing.remaining) tightest.set(suffix, check);
   }
-  return Array.from(least, ([words, { rule, remaining }]) => [
-    { key: `RateLimit-Limit-${words}`, value: String((rule as Rule).requestsPerUnit) },
-    { key: `RateLimit-Remaining-${words}`, value: String(remaining) },
+  return Array.from(tightest, ([suffix, { rule, remaining }]) => [
+    { key: `RateLimit-Limit-${suffix}`, value: String((rule as Rule).requestsPerUnit) },
+    { key: `RateLimit-Remaining-${suffix}`, value: String(remaining) },
   ]).flat();
 }
 
-/** `Minutes` or `10-Minutes`, however the window counts. */
-function wordsOf({ unit, times }: LimitWindow): string {
-  return times === 1 ? `${UNIT_WORDS[unit]}` : `${times}-${UNIT_WORDS[unit]}`;
+/** Formats as `Minutes` or `10-Minutes`, regardless of the algorithm. */
+function formatUnitSuffix({ unit, multiplier }: LimitWindow): string {
+  return multiplier === 1 ? `${UNIT_SUFFIXES[unit]}` : `${multiplier}-${UNIT_SUFFIXES[unit]}`;
 }

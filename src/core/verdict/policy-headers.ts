@@ -1,67 +1,79 @@
-/** `ratelimit-policy` and `ratelimit`, by draft 10 of the IETF: all limits that hold for the caller, each by its name. */
+/**
+ * Builds the `ratelimit-policy` and `ratelimit` headers (draft-ietf-httpapi-ratelimit-headers-10), which list every
+ * limit that applies to the client.
+ */
 import type { Rule } from '../rules/rule.ts';
-import { isInFlight } from '../rules/window.ts';
-import type { WallMs } from '../time.ts';
-import type { Header } from './answer.ts';
+import { isConcurrencyWindow } from '../rules/window.ts';
+import type { DurationMs, WallMs } from '../time.ts';
 import type { Check } from './check.ts';
-import { isQuota } from './quota-groups.ts';
-import { headerText, publicName } from './refusal-text.ts';
+import { formatPolicyName } from './rejection-text.ts';
+import type { Header } from './response.ts';
+import { computeNextQuotaMs, type EvaluatedRequest, findDecidingLimits } from './retry-delay.ts';
 
-/** A larger number makes the whole header invalid for who reads it (RFC 9651, 3.3.1). */
+/** A larger number makes the whole header invalid (RFC 9651, section 3.3.1). */
 const NUMBER_MAX = 999_999_999_999_999;
 
-/** None when no limit holds. Of quotas only that with most left: the others refuse nobody. */
-export function policyHeaders(
-  checks: readonly Check[],
-  isQuotaForAll: boolean,
+interface Policy {
+  readonly check: Check;
+  /** The time until more quota is available, sent as the `t` parameter. */
+  readonly waitMs: DurationMs;
+}
+
+/** Returns no headers if no limit that is disclosed to clients applies. */
+export function buildPolicyHeaders(
+  evaluated: EvaluatedRequest,
+  isGlobalQuotaMode: boolean,
   now: WallMs,
 ): Header[] {
-  const told = new Map<string, Check>();
-  let quota: Check | null = null;
-  for (const check of checks) {
+  const byName = new Map<string, Policy>();
+  for (const [check, delayMs] of findDecidingLimits(evaluated, isGlobalQuotaMode)) {
     const { rule, remaining } = check;
-    if (rule === null || !isTold(rule)) continue;
-    if (isQuota(rule, isQuotaForAll)) {
-      if (quota === null || remaining > quota.remaining) quota = check;
-    } else add(told, check);
+    if (rule === null || !isDisclosed(rule)) continue;
+    const policy = {
+      check,
+      waitMs: remaining === 0 && delayMs > 0 ? delayMs : computeNextQuotaMs(check),
+    };
+    const name = formatPolicyName(rule);
+    const known = byName.get(name);
+    if (known === undefined || isTighter(policy, known)) byName.set(name, policy);
   }
-  if (quota !== null) add(told, quota);
-  if (told.size === 0) return [];
-  const each = [...told].map(([name, check]) => [quoted(name), check] as const);
-  const policies = each.map(([name, check]) => `${name};${policyOf(check, now)}`);
-  const states = each.map(([name, check]) => `${name};${stateOf(check)}`);
+  if (byName.size === 0) return [];
+  const named = [...byName].map(([name, policy]) => [quote(name), policy] as const);
+  const policies = named.map(([name, { check }]) => `${name};${formatPolicy(check, now)}`);
+  const states = named.map(([name, policy]) => `${name};${formatState(policy)}`);
   return [
     { key: 'ratelimit-policy', value: policies.join(', ') },
     { key: 'ratelimit', value: states.join(', ') },
   ];
 }
 
-function isTold({ unlimited, shadowMode, terms, requestsPerUnit }: Rule): boolean {
-  return !unlimited && !shadowMode && !terms.isHidden && requestsPerUnit > 0;
+function isDisclosed({ unlimited, shadowMode, options, requestsPerUnit }: Rule): boolean {
+  return !unlimited && !shadowMode && !options.isHidden && requestsPerUnit > 0;
 }
 
-/** Of two with one name that with less left. */
-function add(told: Map<string, Check>, check: Check): void {
-  const name = publicName(check.rule as Rule);
-  const known = told.get(name);
-  if (known === undefined || check.remaining < known.remaining) told.set(name, check);
+/** Limits with the same name are one policy, and the tightest one is reported. */
+function isTighter({ check, waitMs }: Policy, other: Policy): boolean {
+  if (check.remaining !== other.check.remaining) return check.remaining < other.check.remaining;
+  return waitMs > other.waitMs;
 }
 
-function policyOf({ rule, limit: { window } }: Check, now: WallMs): string {
+function formatPolicy({ rule, limit: { window } }: Check, now: WallMs): string {
   const quota = Math.min((rule as Rule).requestsPerUnit, NUMBER_MAX);
-  if (isInFlight(window)) return `q=${quota};qu="concurrent-requests"`;
-  // Months differ.
-  const lengthMs = window.isMetered ? window.lengthMs : window.endAt(now) - window.startAt(now);
+  if (isConcurrencyWindow(window)) return `q=${quota};qu="concurrent-requests"`;
+  // Calendar windows vary in length.
+  const lengthMs = window.isMetered ? window.lengthMs : window.findEnd(now) - window.findStart(now);
   return `q=${quota};w=${lengthMs / 1000}`;
 }
 
-/** Nobody knows when a request in flight ends. */
-function stateOf({ remaining, resetSeconds, limit: { window } }: Check): string {
+/** Concurrency limits have no `t`, because the end of a request is unpredictable. */
+function formatState({ check: { remaining, limit }, waitMs }: Policy): string {
   const left = Math.min(remaining, NUMBER_MAX);
-  return isInFlight(window) ? `r=${left}` : `r=${left};t=${resetSeconds}`;
+  return isConcurrencyWindow(limit.window)
+    ? `r=${left}`
+    : `r=${left};t=${Math.ceil(waitMs / 1000)}`;
 }
 
-/** As a structured field has texts: of ASCII. */
-function quoted(name: string): string {
-  return `"${headerText(name).replaceAll(/["\\]/g, '\\$&')}"`;
+/** Formats an ASCII name as a structured field string. */
+function quote(name: string): string {
+  return `"${name.replaceAll(/["\\]/g, '\\$&')}"`;
 }

@@ -1,44 +1,44 @@
 /**
- * The quotas of one request, put together by where it could be sent. One backend and model may have several quotas,
- * as of a tenant and of everybody: it is exhausted when one of them is over. The request is turned away when
- * everything that it could be sent to is exhausted.
+ * In this file, a quota is a limit with `quota_mode`. The quotas of a request are grouped by the backend and model that
+ * could serve the request. A group may have several quotas, such as a tenant's and a global one, and is exhausted if
+ * any of them is exceeded. The request is rejected only if every group is exhausted.
  */
 import type { Descriptor, Entry } from '../rules/request.ts';
 import type { Rule } from '../rules/rule.ts';
 import type { Check } from './check.ts';
 
-/** Entries of a request that say where it could be sent, as Envoy AI Gateway names them. */
+/** The entry keys that Envoy AI Gateway uses for a request's destination. */
 export const BACKEND_KEY = 'backend_name';
 export const MODEL_KEY = 'model_name_override';
 
-/** Whether the descriptor turns the request away only together with all other groups. */
-export function isQuota(rule: Rule | null, isQuotaForAll: boolean): boolean {
-  return rule !== null && !rule.unlimited && (isQuotaForAll || rule.quotaMode);
+export function isInQuotaMode(rule: Rule | null, isGlobalQuotaMode: boolean): boolean {
+  if (rule === null || rule.unlimited) return false;
+  return rule.quotaMode || (isGlobalQuotaMode && rule.whenUnblocked === undefined);
 }
 
-/** By name of the group: whether it is exhausted. `descriptors` are those of the checks. */
-export function quotaGroups<C extends Pick<Check, 'rule'>>(
+/** Returns whether each group is exhausted, by group name. `descriptors` has the descriptor of each check. */
+export function evaluateQuotaGroups<C extends Pick<Check, 'rule'>>(
   checks: readonly C[],
   descriptors: readonly Descriptor[],
-  isQuotaForAll: boolean,
+  isGlobalQuotaMode: boolean,
   isOver: (check: C) => boolean,
 ): Map<string, boolean> {
   const groups = new Map<string, boolean>();
   for (const [index, check] of checks.entries()) {
-    if (!isQuota(check.rule, isQuotaForAll)) continue;
-    const name = groupName((descriptors[index] as Descriptor).entries);
+    if (!isInQuotaMode(check.rule, isGlobalQuotaMode)) continue;
+    const name = getGroupName((descriptors[index] as Descriptor).entries);
     groups.set(name, groups.get(name) === true || isOver(check));
   }
   return groups;
 }
 
-/** Backend and model where one of them is named, else all there is. */
-export function groupName(entries: readonly Entry[]): string {
-  const [backend, model] = [lastValue(entries, BACKEND_KEY), lastValue(entries, MODEL_KEY)];
+/** A group is identified by its backend and model or, if it has neither, by all its entries. */
+export function getGroupName(entries: readonly Entry[]): string {
+  const [backend, model] = [findLastValue(entries, BACKEND_KEY), findLastValue(entries, MODEL_KEY)];
   if (backend !== '' || model !== '') return JSON.stringify([backend, model]);
   return JSON.stringify(entries.map(({ key, value }) => [key, value]));
 }
 
-function lastValue(entries: readonly Entry[], key: string): string {
+function findLastValue(entries: readonly Entry[], key: string): string {
   return entries.findLast((entry) => entry.key === key)?.value ?? '';
 }

@@ -1,12 +1,15 @@
-/** Kinds of charges, and what a store's failures say of the store. */
+/** Classifies store calls and their outcomes for the circuit breakers. */
 import type { CallOutcome } from '../../core/breaker/breaker.ts';
 import type { ChargeGroup, StoreFailure } from '../../limiter/counter-store.ts';
 
-/** Classes of command with a breaker each: a fault may hit writes and leave reads. */
+/**
+ * A `peek` only reads, a `refund` subtracts hits, and a `check` adds them. Each class has its own breaker, because a
+ * failure may affect writes but not reads.
+ */
 export const COMMAND_CLASSES = ['check', 'refund', 'peek'] as const;
 export type CommandClass = (typeof COMMAND_CLASSES)[number];
 
-export function classOf(groups: readonly ChargeGroup[]): CommandClass {
+export function classifyCommand(groups: readonly ChargeGroup[]): CommandClass {
   let isPeek = true;
   for (const { charges } of groups) {
     for (const { isRefund, hits } of charges) {
@@ -18,32 +21,36 @@ export function classOf(groups: readonly ChargeGroup[]): CommandClass {
 }
 
 /**
- * A refusal of single counters is no fault of the store; being overloaded is ours, too little time is
- * its caller's, a connection that has just ended may be back at once, and a breaker further in speaks for itself.
+ * Only a failure of the whole store can open the breaker. These cannot: an error of one counter, overload of this
+ * process, a short caller deadline, a connection that just dropped, and an open breaker in an inner store.
  */
-export function outcomeOf(groups: readonly ChargeGroup[]): CallOutcome {
+export function classifyOutcome(groups: readonly ChargeGroup[]): CallOutcome {
   let outcome: CallOutcome = 'success';
   for (const { failure } of groups) {
-    if (failure === null || failure.code === 'refused' || failure.isOfOneServer === true) continue;
-    if (isOfStore(failure)) return 'failure';
+    if (failure === null || failure.code === 'refused' || failure.isSingleServer === true) continue;
+    if (isStoreFault(failure)) return 'failure';
     outcome = 'ignored';
   }
   return outcome;
 }
 
-/** Of a store over several servers: it has failed when nothing was served, for whatever reason. */
-export function wholeOutcomeOf(groups: readonly ChargeGroup[]): CallOutcome {
+/** A store with several servers has failed only if no charge got a reading. */
+export function classifyMultiServerOutcome(groups: readonly ChargeGroup[]): CallOutcome {
   let outcome: CallOutcome = 'ignored';
   for (const { charges, failure } of groups) {
-    const failed = failure?.parts?.reduce((sum, part) => sum + part.charges.length, 0);
+    const failedCharges = failure?.parts?.reduce((sum, part) => sum + part.charges.length, 0);
     if (failure === null || failure.code === 'refused') return 'success';
-    if (failed !== undefined && failed < charges.length) return 'success';
-    if (isOfStore(failure) || failure.code === 'breaker') outcome = 'failure';
+    if (failedCharges !== undefined && failedCharges < charges.length) return 'success';
+    if (isStoreFault(failure) || failure.code === 'breaker') outcome = 'failure';
   }
   return outcome;
 }
 
-/** Not of its caller, nor of a connection that is made anew. */
-function isOfStore({ code, isCallers, isBrief }: StoreFailure): boolean {
-  return code === 'timeout' ? isCallers !== true : code === 'unavailable' && isBrief !== true;
+/**
+ * Whether the store was slow or unreachable. A short caller deadline or a connection that just dropped proves neither.
+ */
+function isStoreFault({ code, isCallerDeadline, isTransient }: StoreFailure): boolean {
+  return code === 'timeout'
+    ? isCallerDeadline !== true
+    : code === 'unavailable' && isTransient !== true;
 }

@@ -1,118 +1,129 @@
 /**
- * Answers in place of a store that cannot: a charge's reading, by its failure mode.
+ * Produces readings from each limit's failure mode when the store fails a charge.
  *
- * A local share counts as the store does, up to the whole limit: from what the store said last (last-readings.ts),
- * and each hit here stands for as many in every replica. So of a limit of 100 with 60 used, each of 3 replicas
- * admits 13 more.
+ * The local fallback continues from the store's last reading (last-readings.ts). It multiplies each hit by the number
+ * of replicas, assuming that all see equal traffic. With 60 of 100 hits used, each of 3 replicas allows 13 more.
  */
-import { isInFlight } from '../../core/rules/window.ts';
+import { isConcurrencyWindow } from '../../core/rules/window.ts';
 import type { WallMs } from '../../core/time.ts';
-import { type DegradedReason, writeForced } from '../../core/verdict/failure-mode.ts';
+import type { DegradedReason } from '../../core/verdict/failure-mode.ts';
+import { writeForcedReading } from '../../core/verdict/reading.ts';
 import {
   type Charge,
   type ChargeGroup,
   ChargePolicy,
   COUNT_MAX,
 } from '../../limiter/counter-store.ts';
-import { ownGroup } from '../groups.ts';
+import { createInternalGroup } from '../groups.ts';
 import type { MemoryCounterStore } from '../memory/memory-counter-store.ts';
 
-export interface LocalShare {
-  /** Counters of this process alone. */
+export interface LocalFallback {
+  /** In-memory counters of this process. */
   readonly store: MemoryCounterStore;
-  /** Replicas that share what is left of a limit meanwhile. 1.. */
+  /** How many replicas divide the remaining quota. At least 1. */
   readonly replicas: number;
   readonly now: () => WallMs;
 }
 
 /**
- * Writes readings into the charges of a group that failed, but for those of mode `error`; true when
- * none of those is left. Charges that are made whole or not at all are so in the local share, too.
- * `open` reads as nothing counted, `closed` as over the limit, `local` as this process counts.
- * `isRefusedThere`: something that the store did serve turns the request away.
+ * Writes a reading into each charge of a failed group: zero for `open`, over the limit for `closed`, and the local
+ * count for `local`. Returns false if a charge has the mode `error` and gets no reading. An all-or-nothing group stays
+ * atomic in the fallback.
+ *
+ * @param isRejectedElsewhere Another charge, which got a reading from the store, rejects the request.
  */
 export function degrade(
   group: ChargeGroup,
   reason: DegradedReason,
-  local: LocalShare,
-  isRefusedThere = false,
+  local: LocalFallback,
+  isRejectedElsewhere = false,
 ): boolean {
-  let isServed = true;
-  const locals: Charge[] = [];
+  let hasAllReadings = true;
+  const localCharges: Charge[] = [];
   for (const charge of group.charges) {
     const mode = charge.limit.failureMode;
     if (mode === 'error') {
-      isServed = false;
+      hasAllReadings = false;
       continue;
     }
     charge.degraded = reason;
-    if (mode === 'local') locals.push(charge);
-    else writeForced(charge, mode, local.now());
+    if (mode === 'local') localCharges.push(charge);
+    else writeForcedReading(charge, mode, local.now());
   }
-  const isWhole = group.policy === ChargePolicy.ALL_OR_NOTHING;
-  const isRefused = isRefusedThere || (isWhole && group.charges.some(isClosed));
-  if (locals.length > 0) answerLocally(group, locals, { local, isRefused });
-  return isServed;
+  const isAllOrNothing = group.policy === ChargePolicy.ALL_OR_NOTHING;
+  const isRejected = isRejectedElsewhere || (isAllOrNothing && group.charges.some(failsClosed));
+  if (localCharges.length > 0) chargeFallback(group, localCharges, { local, isRejected });
+  return hasAllReadings;
 }
 
-/** Answers a whole group by this process's own share, whatever its failure modes: an operator said so. */
-export function answerByShare(group: ChargeGroup, local: LocalShare): void {
+/** Counts a group locally regardless of its failure modes, for a domain that an override has forced to `local`. */
+export function chargeForcedLocal(group: ChargeGroup, local: LocalFallback): void {
   for (const charge of group.charges) charge.degraded = 'override';
-  answerHere(group, local);
+  chargeLocalGroup(group, local);
 }
 
 /**
- * Whether all that a group gives back are places that a replica gave for the store, which knows none of them. Which
- * replica that was does not matter: together they have as many as they gave.
+ * Whether the group releases only concurrency slots that a local fallback granted (negative `slot`). Any replica can
+ * apply the release, because the total across replicas stays correct.
  */
-export function isHeldHere({ charges }: ChargeGroup): boolean {
+export function isLocalRelease({ charges }: ChargeGroup): boolean {
   return (
-    charges.every(({ isRefund, hits, place = 0 }) => isRefund && (place < 0 || hits === 0)) &&
-    charges.some(({ place = 0 }) => place < 0)
+    charges.every(({ isRefund, hits, slot = 0 }) => isRefund && (slot < 0 || hits === 0)) &&
+    charges.some(({ slot = 0 }) => slot < 0)
   );
 }
 
-/** Charges this process's counters alone, and so gives back what is held here. */
-export function answerHere(group: ChargeGroup, local: LocalShare): void {
+/** Charges only this process's counters. */
+export function chargeLocalGroup(group: ChargeGroup, local: LocalFallback): void {
   group.failure = null;
-  answerLocally(group, group.charges, { local, isRefused: false });
+  chargeFallback(group, group.charges, { local, isRejected: false });
 }
 
-/** Its failure mode turns the request away. */
-function isClosed({ limit, isBinding, isRefund }: Charge): boolean {
+/** Whether the charge rejects the request by failing closed. */
+function failsClosed({ limit, isBinding, isRefund }: Charge): boolean {
   return limit.failureMode === 'closed' && isBinding && !isRefund;
 }
 
-/** Whether it gives back a place that the store gave. */
-export function isEnd({ isRefund, place = 0 }: Charge): boolean {
-  return isRefund && place > 0;
+/** Whether the charge releases a concurrency slot that the shared store granted, rather than the local fallback. */
+export function isStoreRelease({ isRefund, slot = 0 }: Charge): boolean {
+  return isRefund && slot > 0;
 }
 
-/** From this process's counters. */
-function answerLocally(
+function chargeFallback(
   group: ChargeGroup,
   charges: readonly Charge[],
-  { local, isRefused }: { readonly local: LocalShare; readonly isRefused: boolean },
+  { local, isRejected }: { readonly local: LocalFallback; readonly isRejected: boolean },
 ): void {
   const { store, replicas } = local;
-  const isWhole = group.policy === ChargePolicy.ALL_OR_NOTHING;
-  const hitsOf = ({ hits, isRefund }: Charge): number =>
-    isRefused && !isRefund ? 0 : Math.min(COUNT_MAX, hits * replicas);
-  const isAlike =
-    replicas === 1 && !isRefused && !charges.some(({ limit }) => isInFlight(limit.window));
-  const shares = isAlike
+  const isAllOrNothing = group.policy === ChargePolicy.ALL_OR_NOTHING;
+  const scaleHits = ({ hits, isRefund }: Charge): number =>
+    isRejected && !isRefund ? 0 : Math.min(COUNT_MAX, hits * replicas);
+  const isUnscaled =
+    replicas === 1 &&
+    !isRejected &&
+    !charges.some(({ limit }) => isConcurrencyWindow(limit.window));
+  const scaledCharges = isUnscaled
     ? charges
-    : charges.map((charge) => ({ ...charge, hits: hitsOf(charge), place: isEnd(charge) ? -1 : 0 }));
-  const policy = isWhole ? ChargePolicy.ALL_OR_NOTHING : ChargePolicy.ALL;
-  const own = { ...ownGroup(shares), policy, requestId: group.requestId, isRepeat: false };
-  store.charge([own], { settled: () => {} });
-  if (own.isRepeat) group.isRepeat = true;
-  if (isAlike) return;
+    : charges.map((charge) => ({
+        ...charge,
+        hits: scaleHits(charge),
+        slot: isStoreRelease(charge) ? -1 : 0,
+      }));
+  const policy = isAllOrNothing ? ChargePolicy.ALL_OR_NOTHING : ChargePolicy.ALL;
+  const localGroup = {
+    ...createInternalGroup(scaledCharges),
+    policy,
+    requestId: group.requestId,
+    isRepeat: false,
+  };
+  store.charge([localGroup], { onComplete: () => {} });
+  if (localGroup.isRepeat) group.isRepeat = true;
+  if (isUnscaled) return;
   for (const [index, charge] of charges.entries()) {
-    const { before, after, resetMs, place = 0 } = shares[index] as Charge;
+    const { before, after, resetMs, slot = 0 } = scaledCharges[index] as Charge;
     charge.before = before;
     charge.after = after;
     charge.resetMs = resetMs;
-    if (place > 0) charge.place = -place;
+    if (slot > 0) charge.slot = -slot;
   }
 }

@@ -1,16 +1,17 @@
 /**
- * A CounterStore that answers whatever the store behind it does. A charge goes one way:
+ * A CounterStore that keeps serving when its inner store fails.
  *
- * 1. To the store, unless this process alone knows of it (`charge`).
- * 2. What the store served is read with the hits that it lacks (`#read`, losses.ts).
- * 3. What it could not serve is answered by the failure mode of each charge, and says so (`#degrade`, degrade.ts). A local
- *    share goes on from what the store said last (last-readings.ts).
- * 4. What the store lacks now is charged to it when it is back (replay.ts).
+ * 1. A group goes to the inner store, unless it is counted only locally.
+ * 2. Readings from the store are adjusted by the hits that await replay (pending-hits.ts).
+ * 3. Charges that failed get degraded readings by their failure mode (degrade.ts). The local fallback continues from
+ *    the store's last reading (last-readings.ts).
+ * 4. Hits that the store missed wait in the replay ledger (ledger.ts, unrelated to the quota ledger), and are replayed
+ *    when the store recovers (replay.ts).
  */
-import { isInFlight } from '../../core/rules/window.ts';
+import { isConcurrencyWindow } from '../../core/rules/window.ts';
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
 import type { DegradedReason, FailureMode } from '../../core/verdict/failure-mode.ts';
-import { isOver } from '../../core/verdict/is-over.ts';
+import { isOver } from '../../core/verdict/reading.ts';
 import {
   type Charge,
   type ChargeGroup,
@@ -20,47 +21,55 @@ import {
   type PendingOutcome,
   type StoreFailure,
 } from '../../limiter/counter-store.ts';
-import { ownCharge, ownGroup } from '../groups.ts';
-import { StoreAround } from '../store-around.ts';
-import { answerByShare, answerHere, degrade, isHeldHere, type LocalShare } from './degrade.ts';
-import { noteReadings } from './last-readings.ts';
-import { isFullOfEnds, lossOf, readWith } from './losses.ts';
+import { CounterStoreDecorator } from '../counter-store-decorator.ts';
+import { createInternalCharge, createInternalGroup } from '../groups.ts';
+import {
+  chargeForcedLocal,
+  chargeLocalGroup,
+  degrade,
+  isLocalRelease,
+  isStoreRelease,
+  type LocalFallback,
+} from './degrade.ts';
+import { copyReadings } from './last-readings.ts';
+import { addPendingHits, createReplayEntry, isBlockedByPendingReleases } from './pending-hits.ts';
 import { Replay } from './replay.ts';
 
-export interface GuardOptions {
+export interface GuardedStoreOptions {
   readonly inner: CounterStore;
-  readonly local: LocalShare;
+  readonly local: LocalFallback;
   readonly monotonic: () => MonotonicMs;
-  /** Longest that the store behind takes for a call. */
+  /** The inner store's timeout for one call. */
   readonly callMsMax?: DurationMs;
-  /** Counters whose local admissions are remembered. */
-  readonly ledgerEntriesMax?: number;
-  /** Of how many counters hits are left, when it is closed, that the store was not told of. */
-  readonly onUntold?: (counters: number) => void;
+  /** The maximum number of counters that await replay. */
+  readonly pendingCountersMax?: number;
+  /** Called on close with the number of counters whose hits were never replayed. */
+  readonly onUnreplayed?: (counters: number) => void;
 }
 
-const LEDGER_ENTRIES_MAX = 100_000;
+const PENDING_COUNTERS_MAX = 100_000;
 const CALL_MS_MAX = 10;
 
-/** A store that can be read and not written to goes on counting requests that have ended. */
-const FULL_OF_ENDS: StoreFailure = {
+/**
+ * Used when a request is over a concurrency limit only because the store has not yet accepted earlier slot releases.
+ */
+const PENDING_RELEASES_FAILURE: StoreFailure = {
   code: 'refused',
-  text: 'the counter store has still to be told of requests that have ended',
+  text: 'cannot check the concurrency limit: earlier slot releases are still pending',
 };
 
-export class GuardedCounterStore extends StoreAround {
-  readonly #options: GuardOptions;
-  /** Of what the store lacks. */
+export class GuardedCounterStore extends CounterStoreDecorator {
+  readonly #options: GuardedStoreOptions;
   readonly replay: Replay;
-  /** Charges answered in place of the store, by mode and reason. */
+  /** The number of degraded charges, by failure mode and reason. */
   readonly degradedCounts = new Map<string, number>();
 
-  constructor(options: GuardOptions) {
+  constructor(options: GuardedStoreOptions) {
     super(options.inner);
     this.#options = options;
     const { inner, local, monotonic, callMsMax = CALL_MS_MAX } = options;
-    const { ledgerEntriesMax = LEDGER_ENTRIES_MAX } = options;
-    this.replay = new Replay({ inner, now: local.now, monotonic, callMsMax, ledgerEntriesMax });
+    const { pendingCountersMax = PENDING_COUNTERS_MAX } = options;
+    this.replay = new Replay({ inner, now: local.now, monotonic, callMsMax, pendingCountersMax });
   }
 
   override async start(): Promise<void> {
@@ -71,98 +80,117 @@ export class GuardedCounterStore extends StoreAround {
   override async close(): Promise<void> {
     this.replay.stop();
     await this.inner.close();
-    if (this.replay.entries > 0) this.#options.onUntold?.(this.replay.entries);
+    if (this.replay.entries > 0) this.#options.onUnreplayed?.(this.replay.entries);
     await this.#options.local.store.close();
   }
 
   charge(groups: readonly ChargeGroup[], listener: ChargeListener): void {
-    const asked = groups.some(isLocal) ? this.#answerLocals(groups) : groups;
-    if (asked.length === 0) listener.settled(groups);
-    else this.inner.charge(asked, new GuardedCall(this, groups, listener));
+    const sent = groups.some(skipsInnerStore) ? this.#chargeLocalGroups(groups) : groups;
+    if (sent.length === 0) listener.onComplete(groups);
+    else this.inner.charge(sent, new GuardedCall(this, groups, listener));
   }
 
-  /** Answers those that are not for the store, which is told nothing of them; returns the others. */
-  #answerLocals(groups: readonly ChargeGroup[]): readonly ChargeGroup[] {
-    for (const group of groups.filter(isLocal)) {
+  /** Charges the groups that are counted only locally, and returns the others. */
+  #chargeLocalGroups(groups: readonly ChargeGroup[]): readonly ChargeGroup[] {
+    for (const group of groups.filter(skipsInnerStore)) {
+      // Without an override, the group is here because it releases slots that a local fallback granted.
       if (group.isLocal !== true) {
-        answerHere(group, this.#options.local);
+        chargeLocalGroup(group, this.#options.local);
         continue;
       }
-      answerByShare(group, this.#options.local);
-      for (const _ of group.charges) this.#count('local', 'override');
+      chargeForcedLocal(group, this.#options.local);
+      for (const _ of group.charges) this.#countDegraded('local', 'override');
     }
-    return groups.filter((group) => !isLocal(group));
+    return groups.filter((group) => !skipsInnerStore(group));
   }
 
-  /** For GuardedCall: the store has done what it can. */
-  settle(groups: readonly ChargeGroup[]): void {
-    let isAnyServed = false;
+  /**
+   * An inner store rolls back a request by releasing its concurrency slots, and calls this function if the release
+   * fails. The release is replayed only if Redis did not apply it. Returns false if the group has a request ID or
+   * contains any other kind of refund.
+   */
+  readonly retrySlotRelease = (failed: ChargeGroup): boolean => {
+    if (failed.requestId !== '' || !failed.charges.every(isStoreRelease)) return false;
+    for (const charge of failed.charges) {
+      const entry = createReplayEntry(charge, failed, this.#options.local);
+      if (entry !== null) this.replay.add(entry, failed.failure?.outcome);
+    }
+    return true;
+  };
+
+  /** Processes the inner store's results for a GuardedCall. */
+  complete(groups: readonly ChargeGroup[]): void {
+    let hasStoreReading = false;
     for (const group of groups) {
       if (group.failure === null) {
-        isAnyServed = true;
-        this.#read(group);
+        hasStoreReading = true;
+        this.#processReadings(group);
       } else this.#degrade(group, group.failure);
     }
-    if (isAnyServed) this.replay.soon();
+    if (hasStoreReading) this.replay.schedule();
   }
 
-  /** The store's readings, with what it lacks: first for the local share, then for the caller. */
-  #read(group: ChargeGroup): void {
-    const owed = this.replay.owed(group.charges);
-    noteReadings(group, owed, this.#options.local.store);
-    if (owed === null) return;
-    readWith(owed, group);
-    if (isFullOfEnds(group, owed)) this.#degrade(group, FULL_OF_ENDS);
+  /** Copies the readings to the local fallback, and then adds the hits that await replay. */
+  #processReadings(group: ChargeGroup): void {
+    const pendingHits = this.replay.listPendingHits(group.charges);
+    copyReadings(group, pendingHits, this.#options.local.store);
+    if (pendingHits === null) return;
+    addPendingHits(pendingHits, group);
+    if (isBlockedByPendingReleases(group, pendingHits))
+      this.#degrade(group, PENDING_RELEASES_FAILURE);
   }
 
-  /** Charges of other parts than those that failed have their readings. */
+  /**
+   * Applies failure modes. If the group was split across servers, only the charges of the failed parts are affected.
+   */
   #degrade(group: ChargeGroup, failure: StoreFailure): void {
     const { local } = this.#options;
     const parts = failure.parts ?? [group];
-    const isAnswered = isWhole(group, parts)
+    const hasReadings = coversGroup(group, parts)
       ? degrade(group, failure.code, local)
       : this.#degradeParts(parts, group, failure);
-    group.failure = isAnswered ? null : failure;
-    for (const part of parts) this.#noteLosses(part, group, part.failure ?? failure);
+    group.failure = hasReadings ? null : failure;
+    for (const part of parts) this.#recordFailedPart(part, group, part.failure ?? failure);
   }
 
-  /** Of a group whose other parts were served. */
   #degradeParts(parts: readonly ChargeGroup[], group: ChargeGroup, failure: StoreFailure): boolean {
-    const isRefused = isRefusedBeside(parts, group);
+    const isRejected = isRejectedByStoreReading(parts, group);
     return parts
-      .map((part) => degrade(part, (part.failure ?? failure).code, this.#options.local, isRefused))
+      .map((part) => degrade(part, (part.failure ?? failure).code, this.#options.local, isRejected))
       .every(Boolean);
   }
 
-  #noteLosses(part: ChargeGroup, group: ChargeGroup, { code, outcome }: StoreFailure): void {
-    // A retry has the place of the first try, and what it lost was noted then.
-    if (group.requestId === '' && part.charges.some(isStart)) this.#freeWhenLate(outcome);
+  #recordFailedPart(part: ChargeGroup, group: ChargeGroup, { code, outcome }: StoreFailure): void {
+    // A retry with a request ID gets the slot of the first attempt, whose pending hits are already recorded.
+    if (group.requestId === '' && part.charges.some(acquiresSlot)) this.#releaseLateSlots(outcome);
     const isRepeat = group.isRepeat === true || part.isRepeat === true;
     for (const charge of part.charges) {
-      this.#count(charge.limit.failureMode, code);
-      const loss = isRepeat ? null : lossOf(charge, group, this.#options.local);
-      if (loss !== null) this.replay.note(loss, outcome);
+      this.#countDegraded(charge.limit.failureMode, code);
+      const entry = isRepeat ? null : createReplayEntry(charge, group, this.#options.local);
+      if (entry !== null) this.replay.add(entry, outcome);
     }
   }
 
-  #count(mode: FailureMode, reason: DegradedReason): void {
+  #countDegraded(mode: FailureMode, reason: DegradedReason): void {
     const name = `${mode} ${reason}`;
     this.degradedCounts.set(name, (this.degradedCounts.get(name) ?? 0) + 1);
   }
 
-  /** The request was answered without the places that the store may still give it: nobody would hand them back. */
-  #freeWhenLate(outcome: PendingOutcome | undefined): void {
-    outcome?.onKnown((_, placed = []) => {
-      const groups = placed.map((taken) => {
-        const { limit, hits, place = 0 } = taken;
-        return ownGroup([{ ...ownCharge(taken, limit, hits), isRefund: true, place }]);
+  /** A timed-out call may still take concurrency slots. The client never learns of them, so they are released here. */
+  #releaseLateSlots(outcome: PendingOutcome | undefined): void {
+    outcome?.onKnown((_, lateCharges = []) => {
+      const groups = lateCharges.map((lateCharge) => {
+        const { limit, hits, slot = 0 } = lateCharge;
+        return createInternalGroup([
+          { ...createInternalCharge(lateCharge, limit, hits), isRefund: true, slot },
+        ]);
       });
-      if (groups.length > 0) this.charge(groups, { settled: () => {} });
+      if (groups.length > 0) this.charge(groups, { onComplete: () => {} });
     });
   }
 }
 
-/** A call on its way through the store: `groups` are all of it, the store is asked for some. */
+/** A call in flight. It holds all of the caller's groups, although the inner store may receive only some. */
 class GuardedCall implements ChargeListener {
   readonly #guard: GuardedCounterStore;
   readonly #groups: readonly ChargeGroup[];
@@ -178,29 +206,38 @@ class GuardedCall implements ChargeListener {
     this.#listener = listener;
   }
 
-  settled(asked: readonly ChargeGroup[]): void {
-    this.#guard.settle(asked);
-    this.#listener.settled(this.#groups);
+  onComplete(sent: readonly ChargeGroup[]): void {
+    this.#guard.complete(sent);
+    this.#listener.onComplete(this.#groups);
   }
 }
 
-/** Whether it asks for a place in flight. */
-function isStart({ isRefund, limit }: Charge): boolean {
-  return !isRefund && isInFlight(limit.window);
+function acquiresSlot({ isRefund, limit }: Charge): boolean {
+  return !isRefund && isConcurrencyWindow(limit.window);
 }
 
-/** True when no charge of the group was served: then they are answered as one. */
-function isWhole({ charges }: ChargeGroup, parts: readonly ChargeGroup[]): boolean {
+/** Whether the failed parts include every charge of the group. */
+function coversGroup({ charges }: ChargeGroup, parts: readonly ChargeGroup[]): boolean {
   return parts.reduce((sum, part) => sum + part.charges.length, 0) === charges.length;
 }
 
-/** Whether a charge that was served turns the request away: then what failed is not charged either. */
-function isRefusedBeside(parts: readonly ChargeGroup[], { charges, policy }: ChargeGroup): boolean {
+/**
+ * Whether a charge that got a reading from the inner store rejects an all-or-nothing request. The failed charges must
+ * then not be counted either.
+ */
+function isRejectedByStoreReading(
+  parts: readonly ChargeGroup[],
+  { charges, policy }: ChargeGroup,
+): boolean {
   if (policy !== ChargePolicy.ALL_OR_NOTHING) return false;
   const failed = new Set(parts.flatMap((part) => part.charges));
   return charges.some((charge) => charge.isBinding && isOver(charge) && !failed.has(charge));
 }
 
-function isLocal(group: ChargeGroup): boolean {
-  return group.isLocal === true || isHeldHere(group);
+/**
+ * Whether the group skips the inner store: an override forces local counting (`group.isLocal`), or the group only
+ * releases concurrency slots that a local fallback granted.
+ */
+function skipsInnerStore(group: ChargeGroup): boolean {
+  return group.isLocal === true || isLocalRelease(group);
 }

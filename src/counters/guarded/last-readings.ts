@@ -1,8 +1,8 @@
 /**
- * A local share goes on from what the store said last: what was over stays over until its window ends, or until enough
- * has flowed off by the clock. Each reading takes the place of the last, and of what was counted here since.
+ * Copies the shared store's readings to the in-memory fallback counters, so that an exceeded limit stays exceeded
+ * during an outage. Each reading overwrites the fallback's count, including hits that the fallback counted itself.
  */
-import { isOver } from '../../core/verdict/is-over.ts';
+import { isOver } from '../../core/verdict/reading.ts';
 import {
   type Charge,
   type ChargeGroup,
@@ -12,52 +12,60 @@ import {
 import { addHits } from '../count.ts';
 import type { MemoryCounterStore } from '../memory/memory-counter-store.ts';
 
-/** Counters that are remembered so: some 20 MB, while the store answers. */
-export const KNOWN_COUNTERS_MAX = 100_000;
+/** The maximum number of copied counters. That many take about 20 MB, even while the store is healthy. */
+export const LAST_READINGS_MAX = 100_000;
 /**
- * Those that have used up less than this part of their limit are not: they are the most by far, each would cost
- * a tenth of its charge, and without them a limit is passed by no more than that.
+ * Counters below 1/20 of their limit are not copied. They are the vast majority, copying adds a tenth to the cost of a
+ * charge, and omitting one lets an outage exceed its limit by at most 5%.
  */
-const USED_PARTS = 20;
+const USAGE_THRESHOLD_DIVISOR = 20;
 
-/** For a group with the store's readings. `owed`: hits that the store lacks, for each charge; null: none. */
-export function noteReadings(
+/** `pendingHits` has each charge's hits that await replay after an outage, or is null if there are none. */
+export function copyReadings(
   { charges, policy, requestId }: ChargeGroup,
-  owed: readonly number[] | null,
+  pendingHits: readonly number[] | null,
   local: MemoryCounterStore,
 ): void {
-  const isWhole = policy === ChargePolicy.ALL_OR_NOTHING;
-  // A retry reads what its first try read.
-  const isMaybeRetry = requestId !== '';
+  const isAllOrNothing = policy === ChargePolicy.ALL_OR_NOTHING;
+  const mayBeRetry = requestId !== '';
   for (let index = 0; index < charges.length; index += 1) {
     const charge = charges[index] as Charge;
-    if (isMaybeRetry && isMaybeOld(charge)) continue;
+    if (mayBeRetry && mayBeStale(charge)) continue;
     const { limit } = charge;
-    const reading = isWhole || limit.window.isMetered ? countOf(charge, isWhole) : charge.after;
-    const count = owed === null ? reading : Math.max(0, addHits(reading, owed[index] as number));
-    const isUsed = count > 0 && count * USED_PARTS >= limit.capacity;
-    local.note(charge, count, {
-      isWanted: isUsed && isForShare(charge),
-      isLeast: isMaybeRetry,
+    const reading =
+      isAllOrNothing || limit.window.isMetered
+        ? computeStoredCount(charge, isAllOrNothing)
+        : charge.after;
+    const count =
+      pendingHits === null ? reading : Math.max(0, addHits(reading, pendingHits[index] as number));
+    const isAboveThreshold = count > 0 && count * USAGE_THRESHOLD_DIVISOR >= limit.capacity;
+    local.adopt(charge, count, {
+      shouldCreate: isAboveThreshold && needsFallback(charge),
+      isLowerBound: mayBeRetry,
     });
   }
 }
 
-/** By failure mode `local`; and charges ahead of a hot counter (ownCharge), since nothing else is read of it. */
-function isForShare({ limit }: Charge): boolean {
+/**
+ * Whether the counter is worth copying: its failure mode is `local`, or the charge is internal (`createInternalCharge`
+ * marks it critical, with mode `error`). A prepaid counter's only readings come from internal charges.
+ */
+function needsFallback({ limit }: Charge): boolean {
   const { failureMode, isCritical } = limit;
   return failureMode === 'local' || (failureMode === 'error' && isCritical);
 }
 
-/** What was refused and changed nothing reads as if it had been made. */
-function countOf(charge: Charge, isWhole: boolean): number {
-  const { isBinding, isPayment, asksForRoom, limit, before, after } = charge;
-  if (asksForRoom === true) return before < limit.capacity ? after : before;
-  const changesNothing = limit.window.isMetered ? isPayment !== true : isWhole && isBinding;
+/**
+ * Returns the stored count. A rejected charge reports `after` as if it had been applied, even if it changed nothing.
+ */
+function computeStoredCount(charge: Charge, isAllOrNothing: boolean): number {
+  const { isBinding, isPayment, requiresQuota, limit, before, after } = charge;
+  if (requiresQuota === true) return before < limit.capacity ? after : before;
+  const changesNothing = limit.window.isMetered ? isPayment !== true : isAllOrNothing && isBinding;
   return changesNothing && isOver(charge) ? before : after;
 }
 
-/** A retry reads what its first try read, which may have flowed off, or have been in the last window. */
-function isMaybeOld({ limit: { window }, resetMs }: Charge): boolean {
+/** A retry gets the reading of its first attempt. Those hits may have expired or drained since. */
+function mayBeStale({ limit: { window }, resetMs }: Charge): boolean {
   return window.lengthMs - (window.isMetered ? 0 : resetMs) < IDEMPOTENCY_MS;
 }

@@ -1,44 +1,42 @@
 /**
- * What was admitted by local shares and never reached the store: hits by counter, to be charged there when
- * it is back, as long as their window lasts. Only hits that the store certainly did not count get in;
- * those of unknown outcome would be counted twice. The same goes for places of requests that ended meanwhile: until
- * the store is told to take them back, nobody can have them.
+ * The replay ledger holds hits that the local fallback allowed and the shared store has not counted, until their window
+ * ends. Hits with an unknown outcome are excluded, because they could be counted twice. Concurrency slot releases that
+ * the store missed are kept too. This ledger is unrelated to the quota ledger.
  *
- * Bounds: counters remembered, and the characters of their keys, which callers choose. Hits on further
- * ones are dropped and counted as such: the store then admits that much more than its limits, until the
- * windows end.
+ * The ledger caps both the number of counters and the total length of their keys, which clients control. Hits beyond a
+ * cap are dropped and added to `droppedHits`. The store then allows that many extra hits in their windows.
  */
 import type { Limit } from '../../core/rules/limit.ts';
-import { isInFlight, type LimitWindow } from '../../core/rules/window.ts';
+import { isConcurrencyWindow, type LimitWindow } from '../../core/rules/window.ts';
 import type { WallMs } from '../../core/time.ts';
 import { addHits } from '../count.ts';
-import { partAt } from '../memory/requests-in-flight.ts';
-import { PARTS } from '../memory/sliding-window.ts';
-import { hitsLeft, joinLots, type Lot } from './flowing-hits.ts';
+import { computeSlice } from '../memory/requests-in-flight.ts';
+import { SLICES } from '../memory/sliding-window.ts';
+import { countUndrainedHits, type HitBatch, mergeHitBatches } from './draining-hits.ts';
 
-export interface LedgerEntry {
+export interface ReplayEntry {
   readonly key: string;
   readonly limit: Limit;
   readonly hits: number;
-  /** When the window that they were admitted in ends, by the clock of the store; or when the place lapses. */
+  /** When the hits' window ends or the slot expires, by the store's clock. */
   readonly windowEnd: WallMs;
-  /** Of a counter without fixed windows: how they flow off until then. */
-  readonly lots?: readonly Lot[];
-  /** Of requests in flight that have ended: where the hits are to be given back. Else 0 or absent. */
-  readonly place?: number;
+  /** How the hits drain until `windowEnd`. Only for sliding windows and token buckets. */
+  readonly batches?: readonly HitBatch[];
+  /** The slot to release. 0 or absent for ordinary hits. */
+  readonly slot?: number;
 }
 
-/** Characters of a key for which there is room, on average over all: most have half of it. */
+/** The ledger is sized for this average key length. Most keys are half as long. */
 const KEY_CHARACTERS_MEAN_MAX = 256;
 
 export class ReplayLedger {
   readonly #entriesMax: number;
   readonly #charactersMax: number;
-  readonly #entries = new Map<string, LedgerEntry>();
-  /** Taken out last, and on their way to the store. */
-  readonly #taken = new Map<string, LedgerEntry>();
+  readonly #entries = new Map<string, ReplayEntry>();
+  /** The entries of the replay that is in flight. */
+  readonly #replaying = new Map<string, ReplayEntry>();
   #characters = 0;
-  /** Hits not remembered for want of room, and hits whose window ended before the store was back. */
+  /** Hits that will never be replayed: dropped because the ledger was full, or expired because their window ended. */
   droppedHits = 0;
   expiredHits = 0;
 
@@ -47,92 +45,92 @@ export class ReplayLedger {
     this.#charactersMax = entriesMax * KEY_CHARACTERS_MEAN_MAX;
   }
 
-  /** Of those that can be taken out. */
+  /** The number of entries, excluding those that are being replayed. */
   get size(): number {
     return this.#entries.size;
   }
 
-  /** With those on their way. */
+  /** The number of entries, including those that are being replayed. */
   get entries(): number {
-    return this.#entries.size + this.#taken.size;
+    return this.#entries.size + this.#replaying.size;
   }
 
-  /** Hits that the counter's store lacks, with those on their way; below 0 where it has still to give some back. */
-  hitsOf(key: string, window: LimitWindow, now: WallMs): number {
-    if (!isInFlight(window)) return this.#hitsAt(nameOf(key, window), now);
-    let ends = 0;
-    const last = partAt(window, now);
-    for (let place = last - PARTS; place <= last; place += 1) {
-      ends += this.#hitsAt(nameOf(key, window, place), now);
+  /** Returns the hits that the store has not counted yet. The result is negative for pending slot releases. */
+  countPendingHits(key: string, window: LimitWindow, now: WallMs): number {
+    if (!isConcurrencyWindow(window)) return this.#countHits(buildEntryKey(key, window), now);
+    let releases = 0;
+    const last = computeSlice(window, now);
+    for (let slot = last - SLICES; slot <= last; slot += 1) {
+      releases += this.#countHits(buildEntryKey(key, window, slot), now);
     }
-    return -ends;
+    return -releases;
   }
 
-  #hitsAt(name: string, now: WallMs): number {
+  #countHits(entryKey: string, now: WallMs): number {
     let sum = 0;
-    for (const entry of [this.#entries.get(name), this.#taken.get(name)]) {
-      // What is left of a window that has ended is no part of the next.
-      if (entry !== undefined && now < entry.windowEnd) sum += leftOf(entry, now);
+    for (const entry of [this.#entries.get(entryKey), this.#replaying.get(entryKey)]) {
+      // Hits from an ended window do not carry over.
+      if (entry !== undefined && now < entry.windowEnd) sum += countRemainingHits(entry, now);
     }
     return sum;
   }
 
-  /** Adds up what is of one counter and window; hits of a window that is over are lost. */
-  record(entry: LedgerEntry, now: WallMs): void {
-    const { key, limit, hits, windowEnd, place, lots } = entry;
+  /** Merges entries of the same counter and window. Hits of an older window expire. */
+  record(entry: ReplayEntry, now: WallMs): void {
+    const { key, limit, hits, windowEnd, slot, batches } = entry;
     if (hits === 0) return;
-    const name = nameOf(key, limit.window, place);
-    const known = this.#entries.get(name);
-    if (known === undefined) {
-      if (this.#hasRoom(key)) {
-        this.#entries.set(name, entry);
+    const entryKey = buildEntryKey(key, limit.window, slot);
+    const existing = this.#entries.get(entryKey);
+    if (existing === undefined) {
+      if (this.#hasCapacity(key)) {
+        this.#entries.set(entryKey, entry);
         this.#characters += key.length;
       } else this.droppedHits += hits;
-    } else if (lots !== undefined) {
-      const joined = joinLots(known.lots ?? [], lots, now);
-      const until = joined.at(-1)?.until ?? 0;
-      const all = addHits(known.hits, hits);
-      this.#entries.set(name, { ...known, hits: all, windowEnd: until, lots: joined });
-    } else if (known.windowEnd === windowEnd) {
-      this.#entries.set(name, { ...known, hits: addHits(known.hits, hits) });
+    } else if (batches !== undefined) {
+      const merged = mergeHitBatches(existing.batches ?? [], batches, now);
+      const until = merged.at(-1)?.until ?? 0;
+      const total = addHits(existing.hits, hits);
+      this.#entries.set(entryKey, { ...existing, hits: total, windowEnd: until, batches: merged });
+    } else if (existing.windowEnd === windowEnd) {
+      this.#entries.set(entryKey, { ...existing, hits: addHits(existing.hits, hits) });
     } else {
-      const [newer, older] = known.windowEnd > windowEnd ? [known, entry] : [entry, known];
+      const [newer, older] = existing.windowEnd > windowEnd ? [existing, entry] : [entry, existing];
       this.expiredHits += older.hits;
-      this.#entries.set(name, newer);
+      this.#entries.set(entryKey, newer);
     }
   }
 
-  /** Takes out up to `max` entries whose window still lasts at `lastsFrom`, oldest first. */
-  take(max: number, now: WallMs, lastsFrom = now): LedgerEntry[] {
-    this.#taken.clear();
-    for (const [name, entry] of this.#entries) {
-      if (this.#taken.size >= max) break;
-      this.#entries.delete(name);
+  /** Removes up to `max` entries for replay, oldest first. Discards those whose window ends by `cutoff`. */
+  take(max: number, now: WallMs, cutoff = now): ReplayEntry[] {
+    this.#replaying.clear();
+    for (const [entryKey, entry] of this.#entries) {
+      if (this.#replaying.size >= max) break;
+      this.#entries.delete(entryKey);
       this.#characters -= entry.key.length;
-      // What has flowed off would have done so in the store, too.
-      const isLost = entry.windowEnd <= lastsFrom && entry.lots === undefined;
+      // Drained hits are not lost: they would have drained in the store too.
+      const isLost = entry.windowEnd <= cutoff && entry.batches === undefined;
       if (isLost) this.expiredHits += entry.hits;
-      if (entry.windowEnd <= lastsFrom) continue;
-      this.#taken.set(name, { ...entry, hits: leftOf(entry, now) });
+      if (entry.windowEnd <= cutoff) continue;
+      this.#replaying.set(entryKey, { ...entry, hits: countRemainingHits(entry, now) });
     }
-    return [...this.#taken.values()];
+    return [...this.#replaying.values()];
   }
 
-  /** What was taken out has arrived, or is recorded again. */
-  forgetTaken(): void {
-    this.#taken.clear();
+  /** Call this when the replay of the taken entries has completed. */
+  clearTaken(): void {
+    this.#replaying.clear();
   }
 
-  #hasRoom(key: string): boolean {
+  #hasCapacity(key: string): boolean {
     const { size } = this.#entries;
     return size < this.#entriesMax && this.#characters + key.length <= this.#charactersMax;
   }
 }
 
-function leftOf({ hits, lots }: LedgerEntry, now: WallMs): number {
-  return lots === undefined ? hits : hitsLeft(lots, now);
+function countRemainingHits({ hits, batches }: ReplayEntry, now: WallMs): number {
+  return batches === undefined ? hits : countUndrainedHits(batches, now);
 }
 
-function nameOf(key: string, { id }: LimitWindow, place = 0): string {
-  return `${id} ${place} ${key}`;
+function buildEntryKey(key: string, { id }: LimitWindow, slot = 0): string {
+  return `${id} ${slot} ${key}`;
 }

@@ -1,7 +1,7 @@
 /**
- * What becomes of hits that were admitted in place of the store: those that it certainly did not count are
- * charged to it when it is back (ledger.ts). Of those that were under way nobody knows at first; the store finds
- * out by its next call, and where nobody else makes one, it is made here.
+ * Replays hits that the store missed during an outage: keeps them in a ReplayLedger, and charges them on recovery. Hits
+ * of an unanswered call are replayed only if the store's next call shows that it was not applied. Without traffic, this
+ * class sends that next call.
  */
 import type { DurationMs, MonotonicMs, WallMs } from '../../core/time.ts';
 import type {
@@ -11,201 +11,206 @@ import type {
   PendingOutcome,
   StoreFailure,
 } from '../../limiter/counter-store.ts';
-import { ownCharge, ownGroup, questionGroup } from '../groups.ts';
-import { type LedgerEntry, ReplayLedger } from './ledger.ts';
+import { Poller } from '../../runtime/poller.ts';
+import { createInternalCharge, createInternalGroup, createOutcomeQuery } from '../groups.ts';
+import { type ReplayEntry, ReplayLedger } from './ledger.ts';
 
 export interface ReplayOptions {
   readonly inner: CounterStore;
-  /** The clock of the store. */
+  /** The store's clock. */
   readonly now: () => WallMs;
   readonly monotonic: () => MonotonicMs;
-  /** Longest that the store takes for a call. */
+  /** The store's timeout for one call. */
   readonly callMsMax: DurationMs;
-  /** Counters whose local admissions are remembered. */
-  readonly ledgerEntriesMax: number;
+  /** The maximum number of counters that await replay. */
+  readonly pendingCountersMax: number;
 }
 
-/** Counters charged per replay: one call of the store each time, so that checks are not held up. */
+/** Counters per replay call. Small batches do not delay requests. */
 const REPLAY_ENTRIES_MAX = 500;
-/** After one that failed: where only part of the store is down, others succeed all the time. */
+/**
+ * The pause after a failed replay. Without it, successes on a partly available store would trigger constant retries.
+ */
 const REPLAY_PAUSE_MS = 100;
 /**
- * A replay must be made so many calls before its window ends: it may be made later than it should by one, along
- * with others that have more time, and a store knows its server's clock to within another.
+ * A replay must start this many call timeouts before the hits' window ends. Batching may delay the replay by one
+ * timeout, and the store's estimate of the Redis clock may be off by another.
  */
 const REPLAY_MARGIN_CALLS = 2;
-/** While there is something to tell or to find out: with no call of others, nothing says that the store is back. */
-const LOOK_EVERY_MS = 500;
-/** After one that was refused whole, as at maxmemory: it may be so for long. */
-const REFUSED_PAUSE_MS = 1000;
+/** Without traffic, only polling detects that the store has recovered. */
+const POLL_INTERVAL_MS = 500;
+/** The pause after Redis rejects the whole replay. A cause such as maxmemory may persist. */
+const ERROR_PAUSE_MS = 1000;
 
 export class Replay {
   readonly #options: ReplayOptions;
   readonly #ledger: ReplayLedger;
-  /** Hits that the store may have counted. As many as its calls without a reply have, which it bounds. */
-  readonly #open = new Set<LedgerEntry>();
+  /** Hits that the store may have counted. The store caps the number of its unanswered calls, which bounds this set. */
+  readonly #unresolved = new Set<ReplayEntry>();
   #isReplaying = false;
-  /** Asked for while one was under way. */
-  #isWanted = false;
-  #isAsking = false;
-  /** Runs while something is left to do. */
-  #timer: NodeJS.Timeout | null = null;
+  /** Another replay was requested while one was in flight. */
+  #isReplayRequested = false;
+  #isQuerying = false;
+  /** Runs while any entries remain. */
+  readonly #poller = new Poller(() => this.#poll());
   replayedHits = 0;
-  /** Hits that the store had counted after all. */
+  /** Hits that the store turned out to have counted. */
   confirmedHits = 0;
-  /** Hits that the store may or may not have counted: not replayed. */
+  /** Hits whose outcome could not be determined. They are not replayed. */
   unknownHits = 0;
 
   constructor(options: ReplayOptions) {
     this.#options = options;
-    this.#ledger = new ReplayLedger(options.ledgerEntriesMax);
+    this.#ledger = new ReplayLedger(options.pendingCountersMax);
   }
 
-  /** Counters with hits that the store lacks, and further ones with hits that it may lack. */
+  /** Counters that await replay, plus entries whose outcome is still pending. */
   get entries(): number {
-    return this.#ledger.entries + this.#open.size;
+    return this.#ledger.entries + this.#unresolved.size;
   }
 
-  /** Hits that will not be charged: no room, or their window ended first. */
+  /** Hits that will not be replayed, because the replay ledger was full or their window ended. */
   get lostHits(): number {
     return this.#ledger.droppedHits + this.#ledger.expiredHits;
   }
 
   /**
-   * For each charge the hits that the store certainly lacks; below 0 where it counts requests in flight that have ended.
-   * Null: nothing is lacking.
+   * Returns each charge's hits that await replay, or null if the replay ledger is empty. Pending concurrency slot
+   * releases are negative.
    */
-  owed(charges: readonly Charge[]): number[] | null {
+  listPendingHits(charges: readonly Charge[]): number[] | null {
     if (this.#ledger.entries === 0) return null;
     const now = this.#options.now();
-    return charges.map(({ key, limit }) => this.#ledger.hitsOf(key, limit.window, now));
+    return charges.map(({ key, limit }) => this.#ledger.countPendingHits(key, limit.window, now));
   }
 
-  /** Hits that were admitted. `outcome`: of the store's own call for them, if it was made. */
-  note(entry: LedgerEntry, outcome: PendingOutcome | undefined): void {
+  /** Adds hits that were allowed locally. `outcome` is present if the failed call reached the store. */
+  add(entry: ReplayEntry, outcome: PendingOutcome | undefined): void {
     if (outcome === undefined) this.#record(entry);
-    else this.#findOut(entry, outcome);
+    else this.#awaitOutcome(entry, outcome);
   }
 
-  /** What the store certainly did not count is remembered, and nothing else. */
-  #findOut(entry: LedgerEntry, outcome: PendingOutcome): void {
-    this.#open.add(entry);
-    this.#watch();
-    outcome.onKnown((known) => {
-      this.#open.delete(entry);
-      if (known === 'unknown') this.unknownHits += entry.hits;
-      else if (known === 'made') this.confirmedHits += entry.hits;
+  /** Records the entry only if the store confirms that it did not apply the call. */
+  #awaitOutcome(entry: ReplayEntry, outcome: PendingOutcome): void {
+    this.#unresolved.add(entry);
+    this.#startPolling();
+    outcome.onKnown((result) => {
+      this.#unresolved.delete(entry);
+      if (result === 'unknown') this.unknownHits += entry.hits;
+      else if (result === 'applied') this.confirmedHits += entry.hits;
       else {
         this.#record(entry);
-        this.soon();
+        this.schedule();
       }
     });
   }
 
-  #record(entry: LedgerEntry): void {
+  #record(entry: ReplayEntry): void {
     this.#ledger.record(entry, this.#options.now());
-    this.#watch();
+    this.#startPolling();
   }
 
-  #watch(): void {
-    this.#timer ??= setInterval(() => this.#look(), LOOK_EVERY_MS).unref();
+  #startPolling(): void {
+    this.#poller.start(POLL_INTERVAL_MS);
   }
 
-  #look(): void {
-    if (this.#open.size > 0) this.#ask();
-    this.soon();
+  #poll(): void {
+    if (this.#unresolved.size > 0) this.#queryOutcomes();
+    this.schedule();
   }
 
   stop(): void {
-    if (this.#timer !== null) clearInterval(this.#timer);
-    this.#timer = null;
+    this.#poller.stop();
   }
 
-  /** Any call to a server tells of all before it; which counters are on which server, only the store knows. */
-  #ask(): void {
-    if (this.#isAsking) return;
-    this.#isAsking = true;
-    const questions = new Map<string, ChargeGroup>();
-    for (const entry of [...this.#open].slice(0, REPLAY_ENTRIES_MAX)) {
-      questions.set(entry.key, questionGroup(entry, entry.limit));
-      // The others' turn is next: the server of these may stay away.
-      this.#open.delete(entry);
-      this.#open.add(entry);
+  /**
+   * Sends a zero-hit query for each unresolved counter. Any reply from a Redis server reveals which earlier calls it
+   * applied. Each counter is queried because only the inner store knows which server has it.
+   */
+  #queryOutcomes(): void {
+    if (this.#isQuerying) return;
+    this.#isQuerying = true;
+    const queries = new Map<string, ChargeGroup>();
+    for (const entry of [...this.#unresolved].slice(0, REPLAY_ENTRIES_MAX)) {
+      queries.set(entry.key, createOutcomeQuery(entry, entry.limit));
+      // Moves the entry to the back, so that a server that stays down cannot starve the others.
+      this.#unresolved.delete(entry);
+      this.#unresolved.add(entry);
     }
-    this.#options.inner.charge([...questions.values()], {
-      settled: () => {
-        this.#isAsking = false;
+    this.#options.inner.charge([...queries.values()], {
+      onComplete: () => {
+        this.#isQuerying = false;
       },
     });
   }
 
-  /** To be called when the store may have come back; it is noticed by any success, too. */
-  soon(): void {
+  /** Schedules a replay. Call it whenever the store may have recovered. */
+  schedule(): void {
     if (this.#ledger.size === 0) {
       if (this.entries === 0) this.stop();
       return;
     }
-    this.#isWanted = this.#isReplaying;
+    this.#isReplayRequested = this.#isReplaying;
     if (this.#isReplaying) return;
     this.#isReplaying = true;
     setImmediate(() => this.#replay());
   }
 
   /**
-   * One call after the other until the ledger is empty. Whether the store is healthy is not asked: part
-   * of it may be, and what is charged elsewhere fails and is kept.
+   * Sends one batch at a time until the replay ledger is empty. The store's `isHealthy` is ignored, because some of its
+   * servers may be available, and failed entries are kept.
    */
   #replay(): void {
     const { inner, now, monotonic, callMsMax } = this.#options;
     const time = now();
-    const lastsFrom = time + REPLAY_MARGIN_CALLS * callMsMax;
-    const entries = this.#ledger.take(REPLAY_ENTRIES_MAX, time, lastsFrom);
+    const cutoff = time + REPLAY_MARGIN_CALLS * callMsMax;
+    const entries = this.#ledger.take(REPLAY_ENTRIES_MAX, time, cutoff);
     if (entries.length === 0) {
       this.#isReplaying = false;
       return;
     }
     const startedAt = monotonic();
     const groups = entries.map((entry) =>
-      replayGroup(entry, startedAt + entry.windowEnd - lastsFrom),
+      createReplayGroup(entry, startedAt + entry.windowEnd - cutoff),
     );
     inner.charge(groups, {
-      settled: () => {
-        this.#ledger.forgetTaken();
+      onComplete: () => {
+        this.#ledger.clearTaken();
         for (const [index, { failure }] of groups.entries()) {
-          this.#noteReplay(entries[index] as LedgerEntry, failure);
+          this.#recordResult(entries[index] as ReplayEntry, failure);
         }
         const isDone = groups.every(({ failure }) => failure === null);
-        if (isDone) this.#end(true);
-        else setTimeout(() => this.#end(this.#isWanted), pauseAfter(groups)).unref();
+        if (isDone) this.#finish(true);
+        else setTimeout(() => this.#finish(this.#isReplayRequested), choosePause(groups)).unref();
       },
     });
   }
 
-  /** After a failure the next call that succeeds begins again, or the timer. */
-  #end(isContinued: boolean): void {
+  /** After a failure, the next successful call or the poller restarts the replay. */
+  #finish(shouldContinue: boolean): void {
     this.#isReplaying = false;
-    if (isContinued) this.soon();
+    if (shouldContinue) this.schedule();
   }
 
-  #noteReplay(entry: LedgerEntry, failure: StoreFailure | null): void {
+  #recordResult(entry: ReplayEntry, failure: StoreFailure | null): void {
     if (failure === null) this.replayedHits += entry.hits;
-    else this.note(entry, failure.outcome);
+    else this.add(entry, failure.outcome);
   }
 }
 
-function pauseAfter(groups: readonly ChargeGroup[]): DurationMs {
-  const isRefused = groups.every(({ failure }) => failure?.code === 'refused');
-  return isRefused ? REFUSED_PAUSE_MS : REPLAY_PAUSE_MS;
+function choosePause(groups: readonly ChargeGroup[]): DurationMs {
+  const isAllErrors = groups.every(({ failure }) => failure?.code === 'refused');
+  return isAllErrors ? ERROR_PAUSE_MS : REPLAY_PAUSE_MS;
 }
 
-/** A group of its own, so that one that is refused does not speak for the others. */
-function replayGroup(
-  { key, limit, hits, place = 0 }: LedgerEntry,
+/** Each entry has its own group, so that one error does not fail the others. */
+function createReplayGroup(
+  { key, limit, hits, slot = 0 }: ReplayEntry,
   deadlineMs: MonotonicMs,
 ): ChargeGroup {
-  const isRefund = place > 0;
-  // They were admitted: there need not be room for them.
+  const isRefund = slot > 0;
+  // The hits were already allowed, so they count even beyond the limit.
   const isPayment = !isRefund && limit.window.isMetered;
-  const charge = { ...ownCharge({ key }, limit, hits), isRefund, place, isPayment };
-  return { ...ownGroup([charge]), deadlineMs };
+  const charge = { ...createInternalCharge({ key }, limit, hits), isRefund, slot, isPayment };
+  return { ...createInternalGroup([charge]), deadlineMs };
 }

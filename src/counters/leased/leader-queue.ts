@@ -1,299 +1,319 @@
 /**
- * Charges of one resource that its share does not suffice for, on their way to the leader. One question
- * is under way at a time; what comes meanwhile goes with the next, so that a limit that is used up and
- * asked for by everybody costs the leader one question per round trip and replica. What it said is remembered
- * for a moment. An answer to this replica as a lessee may have changed its share: then that is tried anew,
- * and nothing is remembered.
+ * Queues the charges of one resource (a leased counter) that exceed this replica's share, for the quota leader to
+ * decide. One query is in flight at a time, and later charges are batched into the next. An exhausted limit therefore
+ * costs the leader one query per round trip per replica. Rejections are cached briefly. A lease response clears the
+ * cache, and the waiting charges try the share again.
  *
- * A question may take longer than those wait who asked it. Then nobody else waits for its answer either. What the
- * leader admits so late of a count is for whoever comes next in that window: else a leader that is slow would lose
- * what it gives.
+ * While a query is overdue, new charges do not wait for it. For count quotas (windows longer than a second), hits
+ * granted too late become credit for later charges in the same window, so that they are not wasted.
  */
 import type { Quota } from '../../core/quota/quota.ts';
 import { SpendResult } from '../../core/quota/spend-result.ts';
 import { EPOCH_CALENDAR } from '../../core/rules/window.ts';
 import type { DurationMs, MonotonicMs, WallMs } from '../../core/time.ts';
-import type { LeaderWord, LeasedShares } from './lease-port.ts';
 import type { LeasedCounts } from './leased-counts.ts';
+import type { LeaderDecision, LeasedShares } from './leased-shares.ts';
 
-/** That there is no more of a window, until it ends: others may give hits back, and are found so much later. */
-const COUNT_OVER_MS: DurationMs = 100;
-/** That the leader's bucket is empty: a token for each replica of a small rate comes sooner. */
-const RATE_OVER_MS: DurationMs = 50;
-/** A question is given up after this, if nobody waits for longer: what is answered later is lost. */
-const QUESTION_MS: DurationMs = 250;
-/** What nobody had is given up after this, though its window lasts: a queue must end for who comes no more. */
-const CREDIT_MS: DurationMs = 10_000;
-/** That nobody could say: so often a leader is looked for while there is none. */
-const SILENT_MS: DurationMs = 200;
+/** How long a count quota's rejection is cached. Hits that other replicas return are noticed only after this time. */
+const COUNT_REJECTION_TTL_MS: DurationMs = 100;
+/** Shorter for a rate (per-second) quota, because the leader's token bucket refills. */
+const RATE_REJECTION_TTL_MS: DurationMs = 50;
+/** Minimum query timeout. Hits granted after the timeout are lost. */
+const QUERY_TIMEOUT_MS_MIN: DurationMs = 250;
+/** Credit expires after this long even within its window, so that idle queues can be dropped. */
+const CREDIT_TTL_MS: DurationMs = 10_000;
+/** How long to wait after a failed query before looking for a leader again. */
+const FAILURE_BACKOFF_MS: DurationMs = 200;
 
-/** A charge that waits. */
-export interface Waiting {
+export interface WaitingCharge {
   readonly hits: number;
   readonly giveUpAt: MonotonicMs;
-  /** Tries the share once more, and is settled with ADMITTED when that suffices now. */
+  /** Tries to spend from the share again. If it returns SPENT, the charge is done and `complete` is not called. */
   readonly retry: () => SpendResult;
-  /** With the leader's ADMITTED or OVER, or LAPSED when nobody could say in time. */
-  readonly settle: (result: SpendResult) => void;
+  /** Receives the leader's SPENT or OVER, or EXPIRED on timeout. */
+  readonly complete: (result: SpendResult) => void;
 }
 
-/** The leader's word that it has not so many hits of a limit. */
-interface Refusal {
-  readonly from: number;
+/** The leader's rejection of `hitsMin` or more hits under `limit`. */
+interface Rejection {
+  readonly hitsMin: number;
   readonly limit: number;
-  /** The window's end: a count that is used up is so until then, unless the leader says otherwise. */
+  /** The window's end. An exhausted count quota stays exhausted until then, unless the leader reports otherwise. */
   readonly until: MonotonicMs;
 }
 
-interface Window {
+interface ShareWindow {
   readonly window: WallMs;
   readonly until: MonotonicMs;
-  /** Hits of it may be spent until then. */
+  /** Hits from this window can be spent until this time. */
   readonly usableUntil: MonotonicMs;
 }
 
-export interface LeaderQueueParts {
+export interface LeaderQueueDependencies {
   readonly shares: LeasedShares;
   readonly monotonic: () => MonotonicMs;
   readonly wall: () => WallMs;
   readonly counts: LeasedCounts;
-  /** An answer that takes longer is waited for by nobody. */
+  /** Maximum time that a charge waits for the leader. */
   readonly decideMs: DurationMs;
 }
 
 export class LeaderQueue {
-  readonly #parts: LeaderQueueParts;
+  readonly #deps: LeaderQueueDependencies;
   readonly #resource: string;
   #quota: Quota;
-  #waiting: Waiting[] = [];
-  #isAsking = false;
-  /** Since when the leader owes an answer; Infinity: it owes none. */
-  #owedSince: MonotonicMs = Infinity;
-  /** The leader has refused `#overFrom` hits; the next answer is waited for. */
-  #isHeld = false;
-  /** A share may have come since it was tried. */
-  #isChanged = false;
+  #waiters: WaitingCharge[] = [];
+  #isQuerying = false;
+  /** When the wait for the leader began, or Infinity if nothing is pending. */
+  #pendingSince: MonotonicMs = Infinity;
+  /** A share is expected in the next lease response, so the leader is not queried. */
+  #isAwaitingShare = false;
+  /** A lease response arrived after the share was last tried. */
+  #hasNewLease = false;
   #timer: NodeJS.Timeout | undefined;
-  /** When the timer comes; Infinity: it is not set. */
+  /** When the timer fires, or Infinity if it is not set. */
   #timerAt: MonotonicMs = Infinity;
-  #overUntil: MonotonicMs = -Infinity;
-  /** So many hits at once and more are known to be over. */
-  #overFrom = 0;
-  #refusal: Refusal | null = null;
-  #silentUntil: MonotonicMs = -Infinity;
-  /** Hits that the leader admitted and nobody has had yet, and until when they may be had. */
+  #rejectionCachedUntil: MonotonicMs = -Infinity;
+  /** Charges of at least this many hits are rejected until `#rejectionCachedUntil`. */
+  #rejectedHitsMin = 0;
+  #rejection: Rejection | null = null;
+  #backoffUntil: MonotonicMs = -Infinity;
+  /** Hits that the leader granted but no charge has used yet. */
   #credit = 0;
   #creditUntil: MonotonicMs = -Infinity;
 
-  constructor(resource: string, quota: Quota, parts: LeaderQueueParts) {
+  constructor(resource: string, quota: Quota, deps: LeaderQueueDependencies) {
     this.#resource = resource;
     this.#quota = quota;
-    this.#parts = parts;
+    this.#deps = deps;
   }
 
-  /** Forgets what is too old; true when it remembers nothing then, and nobody waits. */
-  forget(now: MonotonicMs): boolean {
-    this.#dropCredit(now);
-    if (this.#isAsking || this.#waiting.length > 0) return false;
-    return now >= this.#overUntil && now >= this.#silentUntil && this.#credit === 0;
+  /** Drops expired credit. Returns true if the queue has no waiters and no cached state. */
+  prune(now: MonotonicMs): boolean {
+    this.#expireCredit(now);
+    if (this.#isQuerying || this.#waiters.length > 0) return false;
+    return now >= this.#rejectionCachedUntil && now >= this.#backoffUntil && this.#credit === 0;
   }
 
-  /** What is known already, or was admitted and is left; null: it is to be asked. */
-  answer(hits: number, now: MonotonicMs): SpendResult | null {
-    if (this.#takeCredit(hits, now)) return SpendResult.ADMITTED;
-    if (now < this.#overUntil && hits >= this.#overFrom) return SpendResult.OVER;
-    const isLate = now - this.#owedSince >= this.#parts.decideMs;
-    return isLate || now < this.#silentUntil ? SpendResult.LAPSED : null;
+  /** Decides from credit or cached results. Returns null if the leader must be queried. */
+  decideFromCache(hits: number, now: MonotonicMs): SpendResult | null {
+    if (this.#takeCredit(hits, now)) return SpendResult.SPENT;
+    if (now < this.#rejectionCachedUntil && hits >= this.#rejectedHitsMin) return SpendResult.OVER;
+    const isLate = now - this.#pendingSince >= this.#deps.decideMs;
+    return isLate || now < this.#backoffUntil ? SpendResult.EXPIRED : null;
   }
 
-  /** The leader has said that so many are too many, and nothing since that could have changed it. */
+  /** Whether the leader rejected this many hits and nothing has changed since. */
   isKnownOver(hits: number, limit: number, now: MonotonicMs): boolean {
-    const known = this.#refusal;
-    return known !== null && known.limit === limit && hits >= known.from && now < known.until;
+    const rejection = this.#rejection;
+    return (
+      rejection !== null &&
+      rejection.limit === limit &&
+      hits >= rejection.hitsMin &&
+      now < rejection.until
+    );
   }
 
-  add(waiting: Waiting, quota: Quota): void {
+  add(waiter: WaitingCharge, quota: Quota): void {
     this.#quota = quota;
-    this.#waiting.push(waiting);
-    this.#arm(waiting.giveUpAt);
-    if (!this.#isHeld) this.#askSoon();
+    this.#waiters.push(waiter);
+    this.#setTimer(waiter.giveUpAt);
+    if (!this.#isAwaitingShare) this.#scheduleQuery();
   }
 
-  /** There was a new answer: what was known may have changed. */
-  changed(): void {
-    this.#overUntil = -Infinity;
-    this.#silentUntil = -Infinity;
-    this.#refusal = null;
-    this.#isChanged = true;
-    if (this.#isHeld) this.#owedSince = Infinity;
-    this.#isHeld = false;
-    if (this.#waiting.length > 0) this.#askSoon();
+  /** Clears cached results and retries the waiting charges. */
+  onLeaseResponse(): void {
+    this.#rejectionCachedUntil = -Infinity;
+    this.#backoffUntil = -Infinity;
+    this.#rejection = null;
+    this.#hasNewLease = true;
+    if (this.#isAwaitingShare) this.#pendingSince = Infinity;
+    this.#isAwaitingShare = false;
+    if (this.#waiters.length > 0) this.#scheduleQuery();
   }
 
-  /** Nobody is to wait any more. */
+  /** Completes all waiting charges with EXPIRED. */
   close(): void {
-    this.#settleAll(SpendResult.LAPSED);
+    this.#completeAll(SpendResult.EXPIRED);
     clearTimeout(this.#timer);
   }
 
-  #askSoon(): void {
-    if (this.#isAsking) return;
-    this.#isAsking = true;
-    // What else comes in this turn goes along.
+  #scheduleQuery(): void {
+    if (this.#isQuerying) return;
+    this.#isQuerying = true;
+    // The microtask batches all charges from the current synchronous run.
     queueMicrotask(() => void this.#run());
   }
 
-  /** Each round settles at least the first of those that wait, or leaves all to the next answer. */
+  /** Queries the leader until no charge is waiting, or until the queue must wait for the next lease response. */
   async #run(): Promise<void> {
-    while (this.#waiting.length > 0) {
-      if (this.#isChanged) this.#retry();
-      this.#giveUp();
-      const [first] = this.#waiting;
-      if (first === undefined || !(await this.#ask(first))) break;
+    while (this.#waiters.length > 0) {
+      if (this.#hasNewLease) this.#retryWaiters();
+      this.#expireWaiters();
+      const [first] = this.#waiters;
+      if (first === undefined || this.#awaitFirstGrant() || !(await this.#query(first))) break;
     }
-    this.#isAsking = false;
+    this.#isQuerying = false;
   }
 
-  #retry(): void {
-    this.#isChanged = false;
-    const tried = this.#waiting;
-    // Who is answered may ask again at once.
-    this.#waiting = [];
-    const kept = tried.filter((waiter) => waiter.retry() !== SpendResult.ADMITTED);
-    this.#waiting = [...kept, ...this.#waiting];
+  /**
+   * A first grant takes one Raft commit, and so would the query. The query would also make the leader hold a share of
+   * every replica's resources.
+   */
+  #awaitFirstGrant(): boolean {
+    if (!this.#deps.shares.isAwaitingGrant(this.#resource)) return false;
+    this.#isAwaitingShare = true;
+    this.#pendingSince = this.#deps.monotonic();
+    return true;
   }
 
-  /** False when there is nothing to ask until the next answer. */
-  async #ask(first: Waiting): Promise<boolean> {
-    const { shares, monotonic, counts } = this.#parts;
+  #retryWaiters(): void {
+    this.#hasNewLease = false;
+    const tried = this.#waiters;
+    // A completed charge may enqueue another synchronously.
+    this.#waiters = [];
+    const remaining = tried.filter((waiter) => waiter.retry() !== SpendResult.SPENT);
+    this.#waiters = [...remaining, ...this.#waiters];
+  }
+
+  /** Returns false if the queue must wait for the next lease response. */
+  async #query(first: WaitingCharge): Promise<boolean> {
+    const { shares, monotonic, counts } = this.#deps;
     const now = monotonic();
-    const hits = this.#waiting.reduce((sum, waiter) => sum + waiter.hits, 0);
-    const waitedFor = this.#waiting.reduce(
+    const hits = this.#waiters.reduce((sum, waiter) => sum + waiter.hits, 0);
+    const latestDeadline = this.#waiters.reduce(
       (latest, waiter) => Math.max(latest, waiter.giveUpAt),
       now,
     );
-    const question = { resource: this.#resource, quota: this.#quota, hits, least: first.hits };
-    counts.questions += 1;
-    this.#owedSince = now;
-    const window = this.#window(now);
-    const word = await shares.decide(question, Math.max(QUESTION_MS, waitedFor - now));
-    return this.#take(word, first, window);
+    const query = { resource: this.#resource, quota: this.#quota, hits, least: first.hits };
+    counts.queries += 1;
+    this.#pendingSince = now;
+    const window = this.#findWindow(now);
+    const decision = await shares.decide(
+      query,
+      Math.max(QUERY_TIMEOUT_MS_MIN, latestDeadline - now),
+    );
+    return this.#handleDecision(decision, first, window);
   }
 
-  #take(word: LeaderWord | null, { hits: least }: Waiting, asked: Window | null): boolean {
-    if (word?.result === SpendResult.OVER) return this.#refuse(least);
-    this.#owedSince = Infinity;
-    if (word?.result === SpendResult.ADMITTED) {
-      this.#refusal = null;
-      this.#deal(word.admitted, asked);
+  #handleDecision(
+    decision: LeaderDecision | null,
+    { hits: hitsMin }: WaitingCharge,
+    queryWindow: ShareWindow | null,
+  ): boolean {
+    if (decision?.result === SpendResult.OVER) return this.#handleRejection(hitsMin);
+    this.#pendingSince = Infinity;
+    if (decision?.result === SpendResult.SPENT) {
+      this.#rejection = null;
+      this.#distribute(decision.admitted, queryWindow);
     } else {
-      this.#silentUntil = this.#parts.monotonic() + SILENT_MS;
-      this.#settleAll(SpendResult.LAPSED);
+      this.#backoffUntil = this.#deps.monotonic() + FAILURE_BACKOFF_MS;
+      this.#completeAll(SpendResult.EXPIRED);
     }
     return true;
   }
 
   /**
-   * The leader has no more. Where this replica has no share of a rate yet, one is on its way: that is waited
-   * for, since it is what the leader has just given, and can spare no more: that says nothing of the limit.
+   * If this replica's share of a rate quota is still pending, the charges wait for that share. The leader may have just
+   * granted its spare capacity to the share, so the rejection does not prove that the limit is reached.
    */
-  #refuse(least: number): boolean {
-    if (this.#isChanged) this.#retry();
-    this.#overFrom = least;
-    const share = this.#parts.shares.find(this.#resource)?.share;
-    this.#isHeld = share?.kind === 'rate' && share.isAwaited;
-    if (this.#isHeld) return false;
-    this.#owedSince = Infinity;
-    this.#noteOver(least);
-    this.#settle((waiter) => waiter.hits >= least, SpendResult.OVER);
+  #handleRejection(hitsMin: number): boolean {
+    if (this.#hasNewLease) this.#retryWaiters();
+    this.#rejectedHitsMin = hitsMin;
+    const share = this.#deps.shares.find(this.#resource)?.share;
+    this.#isAwaitingShare = share?.kind === 'rate' && share.isPending;
+    if (this.#isAwaitingShare) return false;
+    this.#pendingSince = Infinity;
+    this.#cacheRejection(hitsMin);
+    this.#completeMatching((waiter) => waiter.hits >= hitsMin, SpendResult.OVER);
     return true;
   }
 
-  /** Such as those that were refused are over from now on. */
-  #noteOver(from: number): void {
-    const now = this.#parts.monotonic();
+  #cacheRejection(hitsMin: number): void {
+    const now = this.#deps.monotonic();
     const { kind, unit, limit } = this.#quota;
     if (kind === 'rate') {
-      this.#overUntil = now + RATE_OVER_MS;
+      this.#rejectionCachedUntil = now + RATE_REJECTION_TTL_MS;
       return;
     }
     const until =
-      this.#window(now)?.until ?? now + EPOCH_CALENDAR.of(unit).msLeft(this.#parts.wall());
-    this.#refusal = { from, limit, until };
-    this.#overUntil = Math.min(now + COUNT_OVER_MS, until);
+      this.#findWindow(now)?.until ??
+      now + EPOCH_CALENDAR.getWindow(unit).computeRemainingMs(this.#deps.wall());
+    this.#rejection = { hitsMin, limit, until };
+    this.#rejectionCachedUntil = Math.min(now + COUNT_REJECTION_TTL_MS, until);
   }
 
-  /** In their order, to those that it suffices for; the rest is for who comes next. */
-  #deal(admitted: number, asked: Window | null): void {
+  /** Distributes granted hits to the waiters in order, and keeps the rest as credit. */
+  #distribute(admitted: number, queryWindow: ShareWindow | null): void {
     let left = admitted;
-    const isDealt = ({ hits }: Waiting): boolean => {
+    const tryAssign = ({ hits }: WaitingCharge): boolean => {
       if (hits > left) return false;
       left -= hits;
       return true;
     };
-    this.#settle(isDealt, SpendResult.ADMITTED);
-    const now = this.#parts.monotonic();
-    const window = this.#window(now);
-    // Admitted between the question and now, which are of one window.
-    if (asked === null || window === null || asked.window !== window.window) {
-      this.#parts.counts.wastedHits += left;
+    this.#completeMatching(tryAssign, SpendResult.SPENT);
+    const now = this.#deps.monotonic();
+    const window = this.#findWindow(now);
+    // Credit is safe only if the query and its response fall in the same window.
+    if (queryWindow === null || window === null || queryWindow.window !== window.window) {
+      this.#deps.counts.wastedHits += left;
       return;
     }
-    this.#dropCredit(now);
+    this.#expireCredit(now);
     this.#credit += left;
-    this.#creditUntil = Math.min(window.usableUntil, now + CREDIT_MS);
+    this.#creditUntil = Math.min(window.usableUntil, now + CREDIT_TTL_MS);
   }
 
   #takeCredit(hits: number, now: MonotonicMs): boolean {
-    this.#dropCredit(now);
+    this.#expireCredit(now);
     if (hits > this.#credit) return false;
     this.#credit -= hits;
     return true;
   }
 
-  #dropCredit(now: MonotonicMs): void {
+  #expireCredit(now: MonotonicMs): void {
     if (this.#credit === 0 || now < this.#creditUntil) return;
-    this.#parts.counts.wastedHits += this.#credit;
+    this.#deps.counts.wastedHits += this.#credit;
     this.#credit = 0;
   }
 
-  /** The present window of a count, as far as the share knows it. */
-  #window(now: MonotonicMs): Window | null {
-    const share = this.#parts.shares.find(this.#resource)?.share;
+  /** Returns the current window of a count quota, or null if it is unknown. */
+  #findWindow(now: MonotonicMs): ShareWindow | null {
+    const share = this.#deps.shares.find(this.#resource)?.share;
     if (share?.kind !== 'count' || now >= share.windowEndsAt) return null;
     return { window: share.window, until: share.windowEndsAt, usableUntil: share.endsAt };
   }
 
-  #settle(isMeant: (waiting: Waiting) => boolean, result: SpendResult): void {
-    const settled: Waiting[] = [];
-    const kept: Waiting[] = [];
-    for (const waiting of this.#waiting) (isMeant(waiting) ? settled : kept).push(waiting);
-    this.#waiting = kept;
-    for (const { settle } of settled) settle(result);
+  #completeMatching(matches: (waiter: WaitingCharge) => boolean, result: SpendResult): void {
+    const completed: WaitingCharge[] = [];
+    const remaining: WaitingCharge[] = [];
+    for (const waiter of this.#waiters) (matches(waiter) ? completed : remaining).push(waiter);
+    this.#waiters = remaining;
+    for (const { complete } of completed) complete(result);
   }
 
-  #settleAll(result: SpendResult): void {
-    this.#settle(() => true, result);
+  #completeAll(result: SpendResult): void {
+    this.#completeMatching(() => true, result);
   }
 
-  #arm(at: MonotonicMs): void {
-    if (at >= this.#timerAt) return;
+  #setTimer(deadline: MonotonicMs): void {
+    if (deadline >= this.#timerAt) return;
     clearTimeout(this.#timer);
-    this.#timerAt = at;
-    const ms = Math.max(0, Math.ceil(at - this.#parts.monotonic()));
-    this.#timer = setTimeout(() => this.#giveUp(), ms).unref();
+    this.#timerAt = deadline;
+    const ms = Math.max(0, Math.ceil(deadline - this.#deps.monotonic()));
+    this.#timer = setTimeout(() => this.#expireWaiters(), ms).unref();
   }
 
-  #giveUp(): void {
+  #expireWaiters(): void {
     this.#timerAt = Infinity;
-    const now = this.#parts.monotonic();
-    const isDue = ({ giveUpAt }: Waiting): boolean => giveUpAt <= now;
-    this.#settle(isDue, SpendResult.LAPSED);
-    if (this.#waiting.length > 0) this.#arm(earliest(this.#waiting));
+    const now = this.#deps.monotonic();
+    const isDue = ({ giveUpAt }: WaitingCharge): boolean => giveUpAt <= now;
+    this.#completeMatching(isDue, SpendResult.EXPIRED);
+    if (this.#waiters.length > 0) this.#setTimer(findEarliestDeadline(this.#waiters));
   }
 }
 
-/** Infinity when nobody waits. */
-function earliest(waiting: readonly Waiting[]): MonotonicMs {
-  return waiting.reduce((least, { giveUpAt }) => Math.min(least, giveUpAt), Infinity);
+/** Returns Infinity if there are no waiters. */
+function findEarliestDeadline(waiters: readonly WaitingCharge[]): MonotonicMs {
+  return waiters.reduce((earliest, { giveUpAt }) => Math.min(earliest, giveUpAt), Infinity);
 }

@@ -1,4 +1,3 @@
-/** A batch that shares decide in part: on its way until the store and the leader have said the rest. */
 import type { SpendResult } from '../../core/quota/spend-result.ts';
 import type { MonotonicMs } from '../../core/time.ts';
 import type {
@@ -7,105 +6,111 @@ import type {
   ChargeListener,
   CounterStore,
 } from '../../limiter/counter-store.ts';
-import type { GiveBackCounts } from '../split/give-back.ts';
-import { chargesByPlace, PartGroup } from '../split/part-group.ts';
-import { settleParts } from '../split/settle-parts.ts';
+import { mergeParts } from '../split/merge-parts.ts';
+import { PartGroup, partitionByShard } from '../split/part-group.ts';
+import type { RollbackSender } from '../split/rollback.ts';
 import type { LeasedDecider } from './leased-decider.ts';
-import { AT_SHARES, LeasedPart } from './leased-part.ts';
+import { LeasedPart, SHARES_TARGET } from './leased-part.ts';
 
-const AT_STORE = 0;
+/** Each charge goes to the inner store (STORE_TARGET) or to this replica's shares (SHARES_TARGET). */
+const STORE_TARGET = 0;
 
-export interface LeasedCallParts {
+export interface LeasedCallDependencies {
   readonly inner: CounterStore;
   readonly decider: LeasedDecider;
-  readonly giveBacks: GiveBackCounts;
+  readonly rollbacks: RollbackSender;
   readonly groups: readonly ChargeGroup[];
   readonly listener: ChargeListener;
 }
 
-/** A group of which shares decide some or all. */
-interface Split {
+/** A group that contains leased charges, divided into parts by target. */
+interface SplitGroup {
   readonly group: ChargeGroup;
   readonly parts: readonly PartGroup[];
 }
 
+/** A batch with leased charges. It completes once the shares, the leader and the inner store have responded. */
 export class LeasedCall implements ChargeListener {
-  readonly #parts: LeasedCallParts;
+  readonly #deps: LeasedCallDependencies;
+  /** When the call began. `decider.moment()` returns the current time, and `at` is its monotonic reading. */
   readonly #startedAt: MonotonicMs;
-  readonly #splits: Split[] = [];
-  #open = 1;
+  readonly #splits: SplitGroup[] = [];
+  #pendingCount = 1;
 
-  constructor(parts: LeasedCallParts) {
-    this.#parts = parts;
-    this.#startedAt = parts.decider.moment().at;
+  constructor(deps: LeasedCallDependencies) {
+    this.#deps = deps;
+    this.#startedAt = deps.decider.moment().at;
   }
 
-  /** `first`: what the very first charge came to, if it was tried already. */
-  run(first: SpendResult | null = null): void {
-    const { inner, groups } = this.#parts;
-    const asked: ChargeGroup[] = [];
-    for (const group of groups) this.#add(group, asked, first);
-    if (asked.length > 0) {
-      this.#open += 1;
-      inner.charge(asked, this);
+  /** `firstResult` is the result of spending the first charge from its share, if the caller already tried that. */
+  run(firstResult: SpendResult | null = null): void {
+    const { inner, groups } = this.#deps;
+    const storeGroups: ChargeGroup[] = [];
+    for (const group of groups) this.#add(group, storeGroups, firstResult);
+    if (storeGroups.length > 0) {
+      this.#pendingCount += 1;
+      inner.charge(storeGroups, this);
     }
-    this.#close();
+    this.#finishOne();
   }
 
-  /** The store has said its part. */
-  settled(): void {
-    this.#close();
+  onComplete(): void {
+    this.#finishOne();
   }
 
-  #add(group: ChargeGroup, asked: ChargeGroup[], first: SpendResult | null): void {
-    const places = group.isLocal === true ? null : chargesByPlace(group, this.#placeOf);
-    for (const [place, charges] of places ?? [])
-      if (place === AT_STORE) this.#noteUntracked(charges);
-    if (places === null || (places.length === 1 && places[0]?.[0] === AT_STORE)) {
-      asked.push(group);
+  #add(group: ChargeGroup, storeGroups: ChargeGroup[], firstResult: SpendResult | null): void {
+    const targets = group.isLocal === true ? null : partitionByShard(group, this.#chooseTarget);
+    for (const [target, charges] of targets ?? [])
+      if (target === STORE_TARGET) this.#countUnleasableCharges(charges);
+    if (targets === null || (targets.length === 1 && targets[0]?.[0] === STORE_TARGET)) {
+      storeGroups.push(group);
       return;
     }
-    const parts = places.map(([place, charges]) => {
-      if (place === AT_SHARES) return this.#decide(group, charges, first);
-      const part = new PartGroup(place, charges, group);
-      asked.push(part);
+    const parts = targets.map(([target, charges]) => {
+      if (target === SHARES_TARGET) return this.#decide(group, charges, firstResult);
+      const part = new PartGroup(target, charges, group);
+      storeGroups.push(part);
       return part;
     });
     if (parts.length > 0) this.#splits.push({ group, parts });
   }
 
-  #noteUntracked(charges: readonly Charge[]): void {
-    const { results } = this.#parts.decider.counts;
+  #countUnleasableCharges(charges: readonly Charge[]): void {
+    const { results } = this.#deps.decider.counts;
     for (const { limit } of charges) if (limit.isLeased) results.untracked += 1;
   }
 
-  readonly #placeOf = (charge: Charge): number => {
-    const { decider } = this.#parts;
-    if (!charge.limit.isLeased) return AT_STORE;
-    return decider.heldOf(charge, this.#startedAt) === null ? AT_STORE : AT_SHARES;
+  readonly #chooseTarget = (charge: Charge): number => {
+    const { decider } = this.#deps;
+    if (!charge.limit.isLeased) return STORE_TARGET;
+    return decider.resolveResource(charge, this.#startedAt) === null ? STORE_TARGET : SHARES_TARGET;
   };
 
-  #decide(group: ChargeGroup, charges: readonly Charge[], first: SpendResult | null): LeasedPart {
-    const part = new LeasedPart(group, charges, this.#parts.decider);
-    this.#open += 1;
-    part.decide(() => this.#close(), first);
+  #decide(
+    group: ChargeGroup,
+    charges: readonly Charge[],
+    firstResult: SpendResult | null,
+  ): LeasedPart {
+    const part = new LeasedPart(group, charges, this.#deps.decider);
+    this.#pendingCount += 1;
+    part.decide(() => this.#finishOne(), firstResult);
     return part;
   }
 
-  #close(): void {
-    this.#open -= 1;
-    if (this.#open > 0) return;
-    for (const split of this.#splits) this.#settle(split);
-    this.#parts.listener.settled(this.#parts.groups);
+  #finishOne(): void {
+    this.#pendingCount -= 1;
+    if (this.#pendingCount > 0) return;
+    for (const split of this.#splits) this.#mergeParts(split);
+    this.#deps.listener.onComplete(this.#deps.groups);
   }
 
-  #settle({ group, parts }: Split): void {
-    const { inner, decider, giveBacks } = this.#parts;
-    for (const back of settleParts(group, parts)) {
-      if (back.part instanceof LeasedPart) back.part.giveBack();
+  #mergeParts({ group, parts }: SplitGroup): void {
+    const { inner, decider, rollbacks } = this.#deps;
+    for (const rollback of mergeParts(group, parts)) {
+      if (rollback.part instanceof LeasedPart) rollback.part.refund();
       else {
         const times = { startedAt: this.#startedAt, now: decider.moment().at };
-        giveBacks.make([back], times, () => inner);
+        rollbacks.send([rollback], times, () => inner);
       }
     }
   }

@@ -1,39 +1,38 @@
 /**
- * A CounterStore around another: charges of leased limits are decided by this replica's share of them, in
- * memory and mostly before `charge` returns, and never reach the store. All others go there as they are.
+ * A CounterStore decorator that decides leased limits in memory from this replica's shares, usually before `charge`
+ * returns. All other charges go to the inner store unchanged. So do charges of a leased limit if this replica or the
+ * quota ledger has no capacity for another counter.
  *
- * What decides is handed in by `begin`, before the first leased limit comes into force. Until then all charges are passed
- * on: most replicas never have such a limit, nor load the code for it.
- *
- * A limit that cannot be leased (there are too many, here or in the ledger) is counted in the store: by those
- * replicas that cannot, beside those that can.
+ * The lease code is supplied through `enableLeases` before the first leased limit becomes active. Most replicas never
+ * load it.
  */
 import { SpendResult } from '../../core/quota/spend-result.ts';
 import type { Charge, ChargeGroup, ChargeListener } from '../../limiter/counter-store.ts';
-import { GiveBackCounts } from '../split/give-back.ts';
-import { StoreAround } from '../store-around.ts';
+import { CounterStoreDecorator } from '../counter-store-decorator.ts';
+import { RollbackSender } from '../split/rollback.ts';
 import { LeasedCounts } from './leased-counts.ts';
 import type { LeasedDecider } from './leased-decider.ts';
 
-/** What decides charges of leased limits. */
 export interface Leases {
   readonly decider: LeasedDecider;
-  /** A batch that shares decide in part. `first`: what its very first charge came to, if it was tried already. */
+  /**
+   * Runs a batch with leased charges. `firstResult` is the result of spending the first charge from its share, if that
+   * was already tried.
+   */
   readonly call: (
     groups: readonly ChargeGroup[],
     listener: ChargeListener,
-    first: SpendResult | null,
+    firstResult: SpendResult | null,
   ) => void;
 }
 
 const NO_COUNTS = new LeasedCounts();
 
-export class LeasedCounterStore extends StoreAround {
-  readonly giveBacks = new GiveBackCounts();
+export class LeasedCounterStore extends CounterStoreDecorator {
+  readonly rollbacks = new RollbackSender();
   #leases: Leases | null = null;
 
-  /** From now on leased limits are decided by shares. */
-  begin(leases: Leases): void {
+  enableLeases(leases: Leases): void {
     this.#leases = leases;
   }
 
@@ -41,23 +40,24 @@ export class LeasedCounterStore extends StoreAround {
     return this.#leases?.decider.counts ?? NO_COUNTS;
   }
 
-  /** Hits that failure mode `local` admitted, and what became of them since. */
+  /** Hits allowed without a share: `paid` were later deducted from a share, and `lost` never were. */
   get localHits(): { readonly paid: number; readonly lost: number } {
     const debts = this.#leases?.decider.debts;
     return { paid: debts?.paidHits ?? 0, lost: debts?.lostHits ?? 0 };
   }
 
-  /** Leased counters that the ledger has no room for, and that are counted in the store. */
+  /** Number of leased counters that were charged in the inner store during the last minute. */
   get untrackedResources(): number {
-    return this.#leases?.decider.untracked.size ?? 0;
+    const decider = this.#leases?.decider;
+    return decider?.untracked.countCharged(decider.moment().at) ?? 0;
   }
 
-  /** Charges that wait for the leader now. */
-  get waiting(): number {
-    return this.#leases?.decider.questions.waiting ?? 0;
+  /** Number of charges waiting for the leader. */
+  get waitingCount(): number {
+    return this.#leases?.decider.leaderQueues.waitingCount ?? 0;
   }
 
-  /** What waits for the leader is answered first, by its failure mode. */
+  /** Decides the charges that wait for the leader by their failure modes, then closes the inner store. */
   override close(): Promise<void> {
     this.#leases?.decider.close();
     return this.inner.close();
@@ -83,11 +83,11 @@ export class LeasedCounterStore extends StoreAround {
         }
       }
     }
-    if (groups.some(hasLeased)) leases.call(groups, listener, null);
+    if (groups.some(hasLeasedCharge)) leases.call(groups, listener, null);
     else this.inner.charge(groups, listener);
   }
 
-  /** The way of nearly every request: one charge, and the share knows. */
+  /** The fast path for a single charge, which the share can usually decide. */
   #chargeOne(
     charge: Charge,
     groups: readonly ChargeGroup[],
@@ -95,20 +95,20 @@ export class LeasedCounterStore extends StoreAround {
     { decider, call }: Leases,
   ): void {
     const moment = decider.moment();
-    const held = decider.heldOf(charge, moment.at);
+    const held = decider.resolveResource(charge, moment.at);
     if (held === null) {
       decider.counts.results.untracked += 1;
       this.inner.charge(groups, listener);
       return;
     }
     const result = decider.spend(charge, held, moment);
-    if (result === SpendResult.ADMITTED || result === SpendResult.OVER) {
+    if (result === SpendResult.SPENT || result === SpendResult.OVER) {
       (groups[0] as ChargeGroup).failure = null;
-      listener.settled(groups);
+      listener.onComplete(groups);
     } else call(groups, listener, result);
   }
 }
 
-function hasLeased({ charges }: ChargeGroup): boolean {
+function hasLeasedCharge({ charges }: ChargeGroup): boolean {
   return charges.some(({ limit }) => limit.isLeased);
 }

@@ -1,17 +1,17 @@
-/** What became of charges of leased limits: for metrics. Labels are of closed sets. */
+/** The outcome of a leased charge, used as a metric label. */
 import type { FailureMode } from '../../core/verdict/failure-mode.ts';
 
 export type LeaseResult =
-  /** Admitted by this replica's own share. */
+  /** Allowed by this replica's share. */
   | 'share'
-  /** Admitted by the leader, which was asked. */
+  /** Allowed by the quota leader. */
   | 'leader'
   | 'over'
-  /** Over by what the leader had said before: it did not answer in time whether that has changed. */
+  /** Rejected because the leader had already reported the limit as exhausted, and did not respond again in time. */
   | 'withheld'
-  /** Nobody could say in time: answered by the failure mode. */
+  /** Decided by the failure mode, because no decision arrived in time. */
   | 'lapsed'
-  /** More limits than one replica or the ledger can lease, or a key that is too long: counted in the store. */
+  /** Counted in the inner store, because too many counters are already leased or the key is too long. */
   | 'untracked';
 
 export class LeasedCounts {
@@ -23,14 +23,14 @@ export class LeasedCounts {
     lapsed: 0,
     untracked: 0,
   };
-  /** Charges that were answered by their failure modes. */
+  /** Number of charges decided by each failure mode. */
   readonly degraded = new Map<FailureMode, number>();
-  /** Questions to the leader. */
-  questions = 0;
-  /** Hits that the leader admitted, and that nobody waited for any more. */
+  /** Number of queries sent to the leader. */
+  queries = 0;
+  /** Hits that the leader granted but no charge used. */
   wastedHits = 0;
 
-  degrade(mode: FailureMode): void {
+  recordDegraded(mode: FailureMode): void {
     this.results.lapsed += 1;
     this.degraded.set(mode, (this.degraded.get(mode) ?? 0) + 1);
   }

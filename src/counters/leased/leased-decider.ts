@@ -1,52 +1,59 @@
-/** One charge of a leased limit: by the share that this replica has of it, else by the leader. */
+/**
+ * Decides one leased charge from this replica's share, or by querying the quota leader. A resource is a leased counter.
+ * Per-second limits are rate quotas, and limits with longer windows are count quotas.
+ */
 import type { HeldResource } from '../../core/quota/holder.ts';
 import type { Moment } from '../../core/quota/lease-clock.ts';
-import { leasedQuota } from '../../core/quota/leased-quota.ts';
-import type { Quota } from '../../core/quota/quota.ts';
+import { type Quota, toLeasedQuota } from '../../core/quota/quota.ts';
 import { SpendResult } from '../../core/quota/spend-result.ts';
 import { NO_WINDOW } from '../../core/rules/window.ts';
 import type { DurationMs, MonotonicMs, WallMs } from '../../core/time.ts';
 import type { Charge, CounterStore } from '../../limiter/counter-store.ts';
-import type { LocalShare } from '../guarded/degrade.ts';
-import { changeCount } from './change-count.ts';
-import { LeaderQuestions } from './leader-questions.ts';
-import type { LeasedShares } from './lease-port.ts';
+import { changeCount } from '../groups.ts';
+import type { LocalFallback } from '../guarded/degrade.ts';
+import { LeaderQueues } from './leader-queues.ts';
 import { LeasedCounts } from './leased-counts.ts';
 import { LeasedRequests } from './leased-requests.ts';
+import type { LeasedShares } from './leased-shares.ts';
 import { LocalDebts } from './local-debts.ts';
-import { readAdmitted, readOnly, readOver, readRefunded } from './reading.ts';
+import {
+  writeAllowedReading,
+  writeCurrentReading,
+  writeRefundedReading,
+  writeRejectedReading,
+} from './reading.ts';
 import { isGranted, UntrackedLimits } from './untracked-limits.ts';
 
 export interface DeciderOptions {
   readonly shares: LeasedShares;
   /**
-   * By which shares are spent. It may stand still within a turn of the loop, since all that is decided in one is
-   * told at its end: a process that is stopped amid one tells it too late either way.
+   * The clock for spending shares. It may be cached for one event loop turn, because all of that turn's responses are
+   * sent at its end anyway.
    */
   readonly moment: () => Moment;
-  /** By which callers' deadlines are kept. */
+  /** The clock for callers' deadlines. */
   readonly monotonic: () => MonotonicMs;
-  /** The longest that the leader is waited for; a caller's own deadline may be sooner. */
+  /** Maximum wait for the leader. A caller's deadline may be earlier. */
   readonly decideMs: DurationMs;
-  /** For failure mode `local`. */
-  readonly local: LocalShare;
-  /** Counts what cannot be leased. */
+  /** Used for failure mode `local`. */
+  readonly local: LocalFallback;
+  /** The store for limits that cannot be leased. */
   readonly inner: CounterStore;
 }
 
-export interface AskListener {
+export interface LeaderListener {
   readonly deadlineMs: MonotonicMs;
-  /** By the share, after all. */
-  spent(): void;
-  said(result: SpendResult): void;
+  /** Called instead of `onResult` if the share covers the charge before the leader responds. */
+  onSpent(): void;
+  onResult(result: SpendResult): void;
 }
 
-/** An answer must reach its caller before the deadline. */
-const ANSWER_MS: DurationMs = 1;
+/** Time reserved for the response to reach the caller before its deadline. */
+const RESPONSE_MARGIN_MS: DurationMs = 1;
 
 export class LeasedDecider {
   readonly counts = new LeasedCounts();
-  readonly questions: LeaderQuestions;
+  readonly leaderQueues: LeaderQueues;
   readonly requests = new LeasedRequests();
   readonly debts: LocalDebts;
   readonly untracked: UntrackedLimits;
@@ -63,164 +70,174 @@ export class LeasedDecider {
     this.debts = new LocalDebts((name, limit, hits) =>
       changeCount(local.store, name, limit, -hits),
     );
-    const onCounted = (resource: string): void =>
-      this.debts.payElsewhere(resource, moment(), (...hits) => changeCount(inner, ...hits));
-    this.untracked = new UntrackedLimits({ shares, onCounted });
-    // Before what waits for the answer is tried: it comes after what was admitted.
-    shares.onAnswer((received) => {
-      this.untracked.answered(received, moment().at);
+    const onMovedToStore = (resource: string): void =>
+      this.debts.transfer(resource, moment(), (...hits) => changeCount(inner, ...hits));
+    this.untracked = new UntrackedLimits({ shares, onMovedToStore });
+    // Registered before LeaderQueues' listener, so that debts (hits used without a share) are paid before waiting
+    // charges retry.
+    shares.onResponse((outcome) => {
+      this.untracked.onResponse(outcome, moment().at);
       this.debts.pay(shares, moment());
     });
     const wall = (): WallMs => moment().wall;
     const { counts } = this;
-    this.questions = new LeaderQuestions({ shares, monotonic, wall, counts, decideMs });
+    this.leaderQueues = new LeaderQueues({ shares, monotonic, wall, counts, decideMs });
   }
 
-  get local(): LocalShare {
+  get local(): LocalFallback {
     return this.#options.local;
   }
 
-  /** What is held of the charge's limit; null: it cannot be leased. The same until the next answer. */
-  heldOf({ key, limit }: Charge, now: MonotonicMs): HeldResource | null {
+  /**
+   * Returns the charge's tracked resource, or null if it cannot be leased. The result is stable until the next lease
+   * response.
+   */
+  resolveResource({ key, limit }: Charge, now: MonotonicMs): HeldResource | null {
     const { capacity, window } = limit;
-    const known = this.#shares.find(key);
-    if (known?.quota.limit === capacity && isGranted(known.share)) return known;
+    const tracked = this.#shares.find(key);
+    if (tracked?.quota.limit === capacity && isGranted(tracked.share)) return tracked;
     if (window === NO_WINDOW) return null;
-    const quota = leasedQuota(capacity, window.unit);
-    if (this.untracked.isCounted(key, quota, now)) return null;
-    if (!this.#shares.track(key, quota, now)) return null;
+    const quota = toLeasedQuota(capacity, window.unit);
+    if (this.untracked.isCountedInStore(key, quota, now) || !this.#shares.track(key, quota, now)) {
+      this.untracked.recordCharge(key, now);
+      return null;
+    }
     const held = this.#shares.find(key) ?? null;
-    if (held !== null && !isGranted(held.share)) this.untracked.note(key, now);
+    if (held !== null && !isGranted(held.share)) this.untracked.awaitGrant(key, now);
     return held;
   }
 
-  /** Writes the reading where the share knows the answer: ADMITTED or OVER. A refund and a peek are always that. */
+  /**
+   * Writes the charge's reading if the result is SPENT or OVER. Refunds and zero-hit checks always have one of these
+   * results.
+   */
   spend(charge: Charge, held: HeldResource, moment: Moment): SpendResult {
     const { at: now, wall } = moment;
     const { hits } = charge;
     const { share, quota } = held;
     if (charge.isRefund) {
-      readRefunded(charge, share, share.unspend(hits, now), moment);
-      return SpendResult.ADMITTED;
+      writeRefundedReading(charge, share, share.refund(hits, now), moment);
+      return SpendResult.SPENT;
     }
     if (charge.isPayment === true) return this.#pay(charge, held, moment);
-    if (charge.asksForRoom === true && this.#isUsedUp(charge, held, moment)) {
-      this.over(charge, held, wall);
+    if (charge.requiresQuota === true && this.#isExhausted(charge, held, moment)) {
+      this.reject(charge, held, wall);
       return SpendResult.OVER;
     }
     const result =
-      hits === 0 || hits > mostOf(quota)
-        ? alwaysOf(hits)
-        : this.#shares.spendOn(held, hits, now, wall);
-    if (result === SpendResult.ADMITTED) {
+      hits === 0 || hits > computeMaxHits(quota)
+        ? decideWithoutShare(hits)
+        : this.#shares.spendHeld(held, hits, now, wall);
+    if (result === SpendResult.SPENT) {
       this.counts.results.share += 1;
-      readAdmitted(charge, held.share, moment);
-    } else if (result === SpendResult.OVER) this.over(charge, held, wall);
+      writeAllowedReading(charge, held.share, moment);
+    } else if (result === SpendResult.OVER) this.reject(charge, held, wall);
     return result;
-  }
-
-  /** What was used up already is spent, or owed until there is a share for it. */
-  #pay(charge: Charge, held: HeldResource, moment: Moment): SpendResult {
-    const { share } = held;
-    if (share.kind === 'count') this.debts.charge(charge, this.#shares, moment);
-    else {
-      // What it has: a second later nobody knows of the rest.
-      const hits = Math.min(charge.hits, share.leftAt(moment.at));
-      if (hits > 0) this.#shares.spendOn(held, hits, moment.at, moment.wall);
-    }
-    if (this.#isUsedUp(charge, held, moment)) {
-      this.over(charge, held, moment.wall);
-      return SpendResult.OVER;
-    }
-    this.counts.results.share += 1;
-    readAdmitted(charge, share, moment);
-    return SpendResult.ADMITTED;
-  }
-
-  /** As far as this replica knows: what is owed takes all that the leader said to be left, or others have it. */
-  #isUsedUp({ key, limit }: Charge, { share }: HeldResource, moment: Moment): boolean {
-    if (share.kind === 'rate') return isGranted(share) && share.leftAt(moment.at) === 0;
-    if (share.isKnownOver(moment.at)) return true;
-    const known = share.outlook(moment.at);
-    const left = known === null ? limit.capacity : known.own + known.free;
-    const owed = this.debts.hitsOf(key, moment);
-    return owed > 0 && owed >= left;
-  }
-
-  over(charge: Charge, { share }: HeldResource, wall: WallMs): void {
-    this.counts.results.over += 1;
-    readOver(charge, share, wall);
   }
 
   /**
-   * Asks the leader. The listener is told ADMITTED or OVER with the reading written, or LAPSED; unless the
-   * share suffices all the same before the leader has answered.
+   * Records usage that already happened. Hits that the share cannot cover become a debt, to be deducted from it later.
    */
-  ask(charge: Charge, held: HeldResource, listener: AskListener): void {
+  #pay(charge: Charge, held: HeldResource, moment: Moment): SpendResult {
+    const { share } = held;
+    if (share.kind === 'count') this.debts.recordUsage(charge, this.#shares, moment);
+    else {
+      // Rate quotas carry no debt, so only the available tokens are spent.
+      const hits = Math.min(charge.hits, share.getTokens(moment.at));
+      if (hits > 0) this.#shares.spendHeld(held, hits, moment.at, moment.wall);
+    }
+    if (this.#isExhausted(charge, held, moment)) {
+      this.reject(charge, held, moment.wall);
+      return SpendResult.OVER;
+    }
+    this.counts.results.share += 1;
+    writeAllowedReading(charge, share, moment);
+    return SpendResult.SPENT;
+  }
+
+  /** Whether the limit is known to be exhausted, or the debts cover all the quota last reported as remaining. */
+  #isExhausted({ key, limit }: Charge, { share }: HeldResource, moment: Moment): boolean {
+    if (share.kind === 'rate') return isGranted(share) && share.getTokens(moment.at) === 0;
+    if (share.isKnownOver(moment.at)) return true;
+    const availability = share.getAvailability(moment.at);
+    const left = availability === null ? limit.capacity : availability.own + availability.free;
+    const owed = this.debts.getUnpaidHits(key, moment);
+    return owed > 0 && owed >= left;
+  }
+
+  reject(charge: Charge, { share }: HeldResource, wall: WallMs): void {
+    this.counts.results.over += 1;
+    writeRejectedReading(charge, share, wall);
+  }
+
+  /** Queries the leader. The listener receives SPENT or OVER with the reading written, or EXPIRED. */
+  queryLeader(charge: Charge, held: HeldResource, listener: LeaderListener): void {
     const { deadlineMs } = listener;
     const latest = this.#options.monotonic() + this.#options.decideMs;
-    this.questions.ask(charge.key, held.quota, {
+    this.leaderQueues.submit(charge.key, held.quota, {
       hits: charge.hits,
-      giveUpAt: deadlineMs === 0 ? latest : Math.min(latest, deadlineMs - ANSWER_MS),
+      giveUpAt: deadlineMs === 0 ? latest : Math.min(latest, deadlineMs - RESPONSE_MARGIN_MS),
       retry: () => this.#retry(charge, held, listener),
-      settle: (result) => listener.said(this.#settle(charge, held, result)),
+      complete: (result) => listener.onResult(this.#applyLeaderResult(charge, held, result)),
     });
   }
 
-  /** What is told of the leader's word. Its silence is no failure where it has said that the limit is used up. */
-  #settle(charge: Charge, held: HeldResource, result: SpendResult): SpendResult {
+  /** Applies the leader's result. A timeout becomes OVER if the leader already reported the limit as exhausted. */
+  #applyLeaderResult(charge: Charge, held: HeldResource, result: SpendResult): SpendResult {
     const { results } = this.counts;
     const moment = this.moment();
     const { at: now, wall } = moment;
-    if (result === SpendResult.ADMITTED) {
+    if (result === SpendResult.SPENT) {
       results.leader += 1;
-      readAdmitted(charge, held.share, moment);
-    } else if (result === SpendResult.OVER) this.over(charge, held, wall);
+      writeAllowedReading(charge, held.share, moment);
+    } else if (result === SpendResult.OVER) this.reject(charge, held, wall);
     else if (this.#isKnownOver(charge, held, now)) {
       results.withheld += 1;
-      readOver(charge, held.share, wall);
+      writeRejectedReading(charge, held.share, wall);
       return SpendResult.OVER;
     }
     return result;
   }
 
-  /** By the leader's own word, which holds until the window ends or it says otherwise: with or without a lease. */
+  /** The leader's rejection stays valid until the window ends or the leader reports otherwise, even without a lease. */
   #isKnownOver({ key, hits, limit }: Charge, held: HeldResource, now: MonotonicMs): boolean {
     const { share } = this.#shares.find(key) ?? held;
     if (share.kind === 'count' && share.isKnownOver(now)) return true;
-    return this.questions.isKnownOver(key, hits, limit.capacity);
+    return this.leaderQueues.isKnownOver(key, hits, limit.capacity);
   }
 
-  /** Its refusals are nothing to count: the leader is being asked. */
-  #retry(charge: Charge, held: HeldResource, listener: AskListener): SpendResult {
+  /**
+   * Tries the share again for a waiting charge. A failure is not recorded, because the leader query is still pending.
+   */
+  #retry(charge: Charge, held: HeldResource, listener: LeaderListener): SpendResult {
     const moment = this.moment();
     const { at: now, wall } = moment;
-    const result = this.#shares.retryOn(held, charge.hits, now, wall);
-    if (result !== SpendResult.ADMITTED) return result;
+    const result = this.#shares.retrySpendHeld(held, charge.hits, now, wall);
+    if (result !== SpendResult.SPENT) return result;
     this.counts.results.share += 1;
-    readAdmitted(charge, held.share, moment);
-    listener.spent();
+    writeAllowedReading(charge, held.share, moment);
+    listener.onSpent();
     return result;
   }
 
-  /** What waits for the leader is answered by its failure mode, now and from now on. */
+  /** Makes the failure modes decide all current and future waiting charges. */
   close(): void {
-    this.questions.close();
+    this.leaderQueues.close();
     this.requests.clear();
   }
 
-  /** The charge is not made: it reads what there is. */
-  readOnly(charge: Charge, { share }: HeldResource, moment: Moment): void {
-    readOnly(charge, share, moment);
+  /** Writes the current reading without spending. */
+  peek(charge: Charge, { share }: HeldResource, moment: Moment): void {
+    writeCurrentReading(charge, share, moment);
   }
 }
 
-/** Hits that can be admitted at once, whatever happens. */
-function mostOf(quota: Quota): number {
+/** Returns the largest charge that the quota could ever allow. */
+function computeMaxHits(quota: Quota): number {
   return quota.kind === 'rate' ? Math.min(quota.burst, quota.limit) : quota.limit;
 }
 
-/** A peek passes, and more than the whole limit never does. */
-function alwaysOf(hits: number): SpendResult {
-  return hits === 0 ? SpendResult.ADMITTED : SpendResult.OVER;
+/** A zero-hit check always passes, and an oversized charge never does. */
+function decideWithoutShare(hits: number): SpendResult {
+  return hits === 0 ? SpendResult.SPENT : SpendResult.OVER;
 }

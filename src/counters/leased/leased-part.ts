@@ -1,234 +1,242 @@
 /**
- * The charges of one group that shares decide. Each is spent at once if the share suffices; for the others
- * the leader is asked. What nobody can say is answered by the failure mode of its rule. When all are
- * decided, charges that depend on one another are settled as a store of one place would: what was spent
- * in vain is spent no more. Only what the leader admitted cannot be given back: it is admitted too little
- * by that, until its window ends.
+ * The leased charges of one group. Each is decided by this replica's share, then by the quota leader, then by its
+ * rule's failure mode. If the charges depend on each other and one is rejected, the others are refunded. Hits granted
+ * by the leader cannot be refunded, so they are lost until the window ends.
  *
- * A request's id is remembered for its charges here, as stores do for theirs. One that comes again while the
- * first still waits is not charged either; it is answered by failure modes.
+ * Requests are deduplicated by ID. A duplicate that arrives while the original is still waiting is not charged, and is
+ * decided by failure modes.
  */
 
 import type { HeldResource } from '../../core/quota/holder.ts';
 import type { Moment } from '../../core/quota/lease-clock.ts';
 import { SpendResult } from '../../core/quota/spend-result.ts';
-import { isOver } from '../../core/verdict/is-over.ts';
+import { isOver } from '../../core/verdict/reading.ts';
 import {
   type Charge,
   type ChargeGroup,
   ChargePolicy,
   type StoreFailure,
 } from '../../limiter/counter-store.ts';
-import { isDependent, requestKey } from '../groups.ts';
+import { buildRetryKey, isDependent } from '../groups.ts';
 import { PartGroup } from '../split/part-group.ts';
-import { answerByFailureMode } from './by-failure-mode.ts';
+import { applyFailureModes } from './failure-modes.ts';
 import type { LeasedDecider } from './leased-decider.ts';
-import type { Remembered } from './leased-requests.ts';
+import type { RequestState } from './leased-requests.ts';
 import type { OwedHits } from './local-debts.ts';
 import type { Share } from './reading.ts';
 
-/** Number of the place that shares are, beside the store's. */
-export const AT_SHARES = 1;
+/** The `shard` of a part with leased charges. A part for the inner store has shard 0. */
+export const SHARES_TARGET = 1;
 
-const NO_LEASE: StoreFailure = {
+const NO_LEASE_FAILURE: StoreFailure = {
   code: 'lease',
-  text: 'the lease of a global quota is over, and its leader did not answer in time',
+  text: 'global quota unavailable: the local share is exhausted or expired, and the quota leader did not respond in time',
 };
 
-interface Spent {
+interface SpentHits {
   readonly share: Share;
-  /** Of a count. */
+  /** Identifies the window in which the hits were spent. Always 0 for a rate (per-second) quota. */
   readonly window: number;
   readonly hits: number;
 }
 
-interface Leased {
+interface LeasedCharge {
   readonly charge: Charge;
   readonly held: HeldResource;
-  /** What was spent here; null when nothing was. */
-  spent: Spent | null;
-  /** What its failure mode admitted, and the share is to pay. */
+  /** Hits spent from the local share, or null. */
+  spent: SpentHits | null;
+  /** Hits that the failure mode allowed, to be deducted from the share later. */
   owed: OwedHits | null;
   result: SpendResult;
 }
 
 export class LeasedPart extends PartGroup {
   readonly #decider: LeasedDecider;
-  readonly #leased: Leased[] = [];
+  readonly #entries: LeasedCharge[] = [];
   readonly #moment: Moment;
-  /** By which the request is known again; '' when it has no id. */
-  readonly #name: string;
-  #remembered: Remembered = 'new';
-  #open = 1;
+  /** The deduplication key, or '' if the request has no ID. */
+  readonly #requestKey: string;
+  #requestState: RequestState = 'new';
+  #pendingCount = 1;
   #onDone: () => void = () => {};
 
-  /** Every charge must be one that the decider can lease. */
+  /** The decider must be able to lease every charge. */
   constructor(group: ChargeGroup, charges: readonly Charge[], decider: LeasedDecider) {
-    super(AT_SHARES, charges, group);
+    super(SHARES_TARGET, charges, group);
     this.#decider = decider;
     this.#moment = decider.moment();
-    this.#name = group.requestId === '' ? '' : requestKey(this);
+    this.#requestKey = group.requestId === '' ? '' : buildRetryKey(this);
   }
 
   /**
-   * Calls `onDone` once, before it returns where nobody has to be asked. `first`: what the first charge came
-   * to, if it was tried already.
+   * Calls `onDone` once, synchronously unless the leader is queried. `firstResult` is the result of spending the first
+   * charge from its share, if that was already tried.
    */
-  decide(onDone: () => void, first: SpendResult | null = null): void {
+  decide(onDone: () => void, firstResult: SpendResult | null = null): void {
     this.#onDone = onDone;
     for (const charge of this.charges) {
-      const held = this.#decider.heldOf(charge, this.#moment.at) as HeldResource;
-      this.#leased.push({ charge, held, spent: null, owed: null, result: SpendResult.UNKNOWN });
+      const held = this.#decider.resolveResource(charge, this.#moment.at) as HeldResource;
+      this.#entries.push({ charge, held, spent: null, owed: null, result: SpendResult.UNKNOWN });
     }
-    if (this.#name === '' || this.#isNew()) {
-      this.#spendAll(first);
-      // Where one is refused already, nobody needs to say what the others would have been.
-      if (!isDependent(this) || !this.#isRefused()) this.#askForRest();
+    if (this.#requestKey === '' || this.#beginRequest()) {
+      this.#spendAll(firstResult);
+      // If the charges depend on each other and one is already rejected, the other results do not matter.
+      if (!isDependent(this) || !this.#isGroupRejected()) this.#queryLeader();
     }
-    this.#close();
+    this.#finishOne();
   }
 
-  /** What was spent of shares, or is owed to them, is no more; the readings are the caller's affair. */
-  giveBack(): void {
+  /** Refunds spent hits and cancels debts. The caller updates the readings. */
+  refund(): void {
     const moment = this.#decider.moment();
-    for (const one of this.#leased) {
-      const { spent, owed } = one;
-      if (spent !== null && isSpendable(spent)) spent.share.unspend(spent.hits, moment.at);
-      if (owed !== null) this.#decider.debts.takeBack(owed, moment);
-      one.spent = null;
-      one.owed = null;
+    for (const entry of this.#entries) {
+      const { spent, owed } = entry;
+      if (spent !== null && isRefundable(spent)) spent.share.refund(spent.hits, moment.at);
+      if (owed !== null) this.#decider.debts.cancel(owed, moment);
+      entry.spent = null;
+      entry.owed = null;
     }
-    if (this.#name !== '') this.#decider.requests.forget(this.#name);
+    if (this.#requestKey !== '') this.#decider.requests.forget(this.#requestKey);
   }
 
-  /** False for a request that was decided before, which reads what it read then, or is being decided. */
-  #isNew(): boolean {
+  /** Returns false for a duplicate request. If the original was decided, its readings are reused. */
+  #beginRequest(): boolean {
     const { wall } = this.#moment;
-    for (const { charge, held } of this.#leased) {
-      this.#decider.readOnly(charge, held, this.#moment);
+    for (const { charge, held } of this.#entries) {
+      this.#decider.peek(charge, held, this.#moment);
     }
-    this.#remembered = this.#decider.requests.begin(this.#name, this.charges, wall);
-    if (this.#remembered === 'known') {
-      for (const one of this.#leased) {
-        one.charge.left = -1;
-        one.result = isOver(one.charge) ? SpendResult.OVER : SpendResult.ADMITTED;
+    this.#requestState = this.#decider.requests.begin(this.#requestKey, this.charges, wall);
+    if (this.#requestState === 'decided') {
+      for (const entry of this.#entries) {
+        entry.charge.left = -1;
+        entry.result = isOver(entry.charge) ? SpendResult.OVER : SpendResult.SPENT;
       }
     }
-    return this.#remembered === 'new';
+    return this.#requestState === 'new';
   }
 
-  #spendAll(first: SpendResult | null): void {
-    let tried = first;
-    for (const one of this.#leased) {
-      note(one, tried ?? this.#decider.spend(one.charge, one.held, this.#moment));
-      tried = null;
+  #spendAll(firstResult: SpendResult | null): void {
+    let knownResult = firstResult;
+    for (const entry of this.#entries) {
+      recordSpend(
+        entry,
+        knownResult ?? this.#decider.spend(entry.charge, entry.held, this.#moment),
+      );
+      knownResult = null;
     }
   }
 
-  #askForRest(): void {
-    for (const one of this.#leased) {
-      if (isSaid(one)) continue;
-      this.#open += 1;
-      this.#decider.ask(one.charge, one.held, {
+  #queryLeader(): void {
+    for (const entry of this.#entries) {
+      if (hasDecision(entry)) continue;
+      this.#pendingCount += 1;
+      this.#decider.queryLeader(entry.charge, entry.held, {
         deadlineMs: this.deadlineMs,
-        spent: () => {
-          note(one, SpendResult.ADMITTED);
-          this.#close();
+        onSpent: () => {
+          recordSpend(entry, SpendResult.SPENT);
+          this.#finishOne();
         },
-        said: (result) => {
-          one.result = result;
-          this.#close();
+        onResult: (result) => {
+          entry.result = result;
+          this.#finishOne();
         },
       });
     }
   }
 
-  #close(): void {
-    this.#open -= 1;
-    if (this.#open > 0) return;
-    if (this.#remembered !== 'known') this.#settle();
-    if (this.#name !== '' && this.#remembered === 'new') {
-      const isDecided = this.#leased.every(isSaid);
-      this.#decider.requests.end(this.#name, this.charges, this.#moment.wall, isDecided);
+  #finishOne(): void {
+    this.#pendingCount -= 1;
+    if (this.#pendingCount > 0) return;
+    if (this.#requestState !== 'decided') this.#finalize();
+    if (this.#requestKey !== '' && this.#requestState === 'new') {
+      const isDecided = this.#entries.every(hasDecision);
+      this.#decider.requests.end(this.#requestKey, this.charges, this.#moment.wall, isDecided);
     }
     this.#onDone();
   }
 
-  #settle(): void {
-    const wasRefused = isDependent(this) && this.#isRefused();
-    if (!wasRefused) this.#degrade();
-    if (isDependent(this) && (wasRefused || this.#isRefused())) this.#undo();
+  #finalize(): void {
+    const wasRejected = isDependent(this) && this.#isGroupRejected();
+    if (!wasRejected) this.#degrade();
+    if (isDependent(this) && (wasRejected || this.#isGroupRejected())) this.#undo();
     else if (this.failure !== null && this.policy === ChargePolicy.ALL_OR_NOTHING) {
-      this.failure = NO_LEASE;
+      this.failure = NO_LEASE_FAILURE;
       this.#undo();
     }
   }
 
-  /** Whether one turns the others away. */
-  #isRefused(): boolean {
-    const isAny = this.policy === ChargePolicy.STOP_WHEN_OVER;
-    return this.#leased.some((one) => isRefused(one) && (isAny || one.charge.isBinding));
+  /** Whether a rejected charge cancels the others. */
+  #isGroupRejected(): boolean {
+    const stopsOnAny = this.policy === ChargePolicy.STOP_WHEN_OVER;
+    return this.#entries.some(
+      (entry) => isRejected(entry) && (stopsOnAny || entry.charge.isBinding),
+    );
   }
 
-  /** All that are not over read their share, as it is without them. Refunds stay made. */
+  /**
+   * Refunds the group and rereads the charges that were not rejected. Charges that are themselves refunds stay applied.
+   */
   #undo(): void {
-    this.giveBack();
+    this.refund();
     const moment = this.#decider.moment();
-    for (const one of this.#leased) {
-      if (one.charge.isRefund || isRefused(one)) continue;
-      this.#decider.readOnly(one.charge, one.held, moment);
+    for (const entry of this.#entries) {
+      if (entry.charge.isRefund || isRejected(entry)) continue;
+      this.#decider.peek(entry.charge, entry.held, moment);
     }
   }
 
-  /** Answers what nobody could say. */
+  /** Applies failure modes to the undecided charges. */
   #degrade(): void {
-    const unsaid = this.#leased.filter((one) => !isSaid(one));
-    if (unsaid.length === 0) return;
+    const undecided = this.#entries.filter((entry) => !hasDecision(entry));
+    if (undecided.length === 0) return;
     const { local, counts, debts } = this.#decider;
     const { at: now } = this.#decider.moment();
-    const { isServed, isRepeat } = answerByFailureMode(unsaid, this, { local, now });
-    // Of a request that comes again while the first still waits, the first is charged.
-    const isCharged = !isRepeat && this.#remembered !== 'waiting';
-    for (const one of unsaid) {
-      const { charge } = one;
-      counts.degrade(charge.limit.failureMode);
-      if (isCharged) one.owed = debts.note(charge, this.#moment);
-      // As any other reading that is over: the settling of parts asks what there was before.
+    const { hasReadings, isRepeat } = applyFailureModes(undecided, this, { local, now });
+    // If the original request is still waiting, only the original is charged.
+    const isCharged = !isRepeat && this.#requestState !== 'waiting';
+    for (const entry of undecided) {
+      const { charge } = entry;
+      counts.recordDegraded(charge.limit.failureMode);
+      if (isCharged) entry.owed = debts.recordDegraded(charge, this.#moment);
+      // mergeParts uses `before` to detect a rejection, so it must be at the limit, as in other over-limit readings.
       if (isOver(charge)) charge.before = charge.limit.capacity;
     }
-    if (isServed) return;
-    const failed = unsaid.flatMap(({ charge }) => (charge.degraded === null ? [charge] : []));
-    const part = new PartGroup(AT_SHARES, failed, this);
-    part.failure = NO_LEASE;
-    this.failure = { ...NO_LEASE, parts: [part] };
+    if (hasReadings) return;
+    const failed = undecided.flatMap(({ charge }) => (charge.degraded === null ? [charge] : []));
+    const part = new PartGroup(SHARES_TARGET, failed, this);
+    part.failure = NO_LEASE_FAILURE;
+    this.failure = { ...NO_LEASE_FAILURE, parts: [part] };
   }
 }
 
-/** What this replica's share came to. */
-function note(one: Leased, result: SpendResult): void {
-  const { charge, held } = one;
-  one.result = result;
-  if (result !== SpendResult.ADMITTED || charge.isRefund) return;
+/** Records the result of spending from the local share. */
+function recordSpend(entry: LeasedCharge, result: SpendResult): void {
+  const { charge, held } = entry;
+  entry.result = result;
+  if (result !== SpendResult.SPENT || charge.isRefund) return;
   const { share } = held;
-  one.spent = { share, window: windowOf(share), hits: charge.hits };
+  entry.spent = { share, window: getWindow(share), hits: charge.hits };
 }
 
-/** The window that it was spent in lasts. A share of a lost session is nobody's, and takes it without harm. */
-function isSpendable({ share, window }: Spent): boolean {
-  return windowOf(share) === window;
+/**
+ * Whether the share is still in the window in which the hits were spent. If the share was discarded since, refunding to
+ * it is harmless.
+ */
+function isRefundable({ share, window }: SpentHits): boolean {
+  return getWindow(share) === window;
 }
 
-/** Of a rate always the same. */
-function windowOf(share: Share): number {
+/** Returns 0 for a rate quota, which has no windows. */
+function getWindow(share: Share): number {
   return share.kind === 'count' ? share.window : 0;
 }
 
-/** The share or the leader said it. */
-function isSaid({ result }: Pick<Leased, 'result'>): boolean {
-  return result === SpendResult.ADMITTED || result === SpendResult.OVER;
+/** Whether the share or the leader decided the charge. */
+function hasDecision({ result }: Pick<LeasedCharge, 'result'>): boolean {
+  return result === SpendResult.SPENT || result === SpendResult.OVER;
 }
 
-function isRefused({ charge, result }: Leased): boolean {
-  if (isSaid({ result })) return result === SpendResult.OVER;
+function isRejected({ charge, result }: LeasedCharge): boolean {
+  if (hasDecision({ result })) return result === SpendResult.OVER;
   return charge.degraded !== null && isOver(charge);
 }

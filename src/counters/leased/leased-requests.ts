@@ -1,32 +1,35 @@
-/** Requests that carried an id: those that were decided, and those that wait for the leader. */
+/** Deduplicates client requests for leased limits by ID, both decided ones and those waiting for the quota leader. */
 import type { WallMs } from '../../core/time.ts';
 import type { Charge } from '../../limiter/counter-store.ts';
 import { RecentRequests } from '../memory/recent-requests.ts';
 
-/** `known`: the charges read what they read then. `waiting`: the first of that name is not decided yet. */
-export type Remembered = 'new' | 'known' | 'waiting';
+/** A duplicate is `decided` if the original request has a result, and `waiting` otherwise. */
+export type RequestState = 'new' | 'decided' | 'waiting';
 
 export class LeasedRequests {
   readonly #decided = new RecentRequests();
-  /** No more than may wait for the leader. */
+  /** Bounded by the number of charges that may wait for the leader. */
   readonly #waiting = new Set<string>();
 
-  begin(name: string, charges: readonly Charge[], wall: WallMs): Remembered {
-    if (this.#waiting.has(name)) return 'waiting';
-    if (this.#decided.recall(name, charges, wall)) return 'known';
-    this.#waiting.add(name);
+  begin(key: string, charges: readonly Charge[], wall: WallMs): RequestState {
+    if (this.#waiting.has(key)) return 'waiting';
+    if (this.#decided.recall(key, charges, wall)) return 'decided';
+    this.#waiting.add(key);
     return 'new';
   }
 
-  /** Of a new one: `isDecided` when shares or the leader have said it, and not a failure mode. */
-  end(name: string, charges: readonly Charge[], wall: WallMs, isDecided: boolean): void {
-    this.#waiting.delete(name);
-    if (isDecided) this.#decided.remember(name, charges, wall);
+  /**
+   * Ends a request for which `begin` returned `new`. It is remembered only if a share or the leader decided it, not a
+   * failure mode.
+   */
+  end(key: string, charges: readonly Charge[], wall: WallMs, isDecided: boolean): void {
+    this.#waiting.delete(key);
+    if (isDecided) this.#decided.remember(key, charges, wall);
   }
 
-  /** What was made is given back: a retry is decided anew. */
-  forget(name: string): void {
-    this.#decided.forget(name);
+  /** Forgets a refunded request, so that a retry is decided again. */
+  forget(key: string): void {
+    this.#decided.forget(key);
   }
 
   clear(): void {

@@ -1,14 +1,15 @@
-/** What a LeasedCounterStore begins with. */
+/** The lazily loaded entry point that connects the lease code to a LeasedCounterStore. */
 import { LeasedCall } from './leased-call.ts';
 import type { LeasedCounterStore } from './leased-counter-store.ts';
 import { type DeciderOptions, LeasedDecider } from './leased-decider.ts';
 
-/** `options.inner` is the store that `store` is around. */
-export function beginLeases(store: LeasedCounterStore, options: DeciderOptions): void {
+/** `options.inner` must be the store that `store` wraps. */
+export function attachLeases(store: LeasedCounterStore, options: DeciderOptions): void {
   const decider = new LeasedDecider(options);
-  const parts = { inner: options.inner, decider, giveBacks: store.giveBacks };
-  store.begin({
+  const deps = { inner: options.inner, decider, rollbacks: store.rollbacks };
+  store.enableLeases({
     decider,
-    call: (groups, listener, first) => new LeasedCall({ ...parts, groups, listener }).run(first),
+    call: (groups, listener, firstResult) =>
+      new LeasedCall({ ...deps, groups, listener }).run(firstResult),
   });
 }

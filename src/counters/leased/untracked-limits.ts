@@ -1,143 +1,173 @@
 /**
- * Limits that should be leased, but for which the ledger has no room. They are counted in the store, like those that
- * this replica has no room to track. After a minute a charge asks the leader for them again, a few at a time: the ledger does
- * not know the hits in the store, so what can be leased should be.
+ * Lists the resources (leased counters) that do not fit in the quota ledger, and are counted in the inner store
+ * instead. The ledger cannot see those hits, so after a minute this replica requests shares for them again, a few at a
+ * time.
  *
- * Nobody says that the ledger is full. This replica concludes it from answers, while it has a lease:
- * - A count that the ledger knows is in each answer to a request that wants it, even when nothing is left of it. So a
- *   count that is missing from answer after answer is not in the ledger.
- * - A rate may be missing because others hold all of it, one of which may have died. So the longest lease is waited
- *   for first. A share that comes meanwhile ends the wait.
- * Only answers change where a limit is counted, so all charges of one batch see the same.
+ * The leader never reports that the ledger is full. This replica infers it from responses while it has a lease:
+ * - A count quota (a window longer than a second) in the ledger gets a grant, even if exhausted. One without a
+ *   grant after several responses is not in the ledger.
+ * - A rate quota (per second) may be missing because other replicas, possibly dead, hold all of it. The replica first
+ *   waits longer than any lease.
+ *
+ * Only lease responses change where a limit is counted, so all charges in a batch agree.
  */
 import { RESOURCES_MAX, SHARES_PER_SESSION_MAX } from '../../core/quota/bounds.ts';
-import type { ReceivedAnswer } from '../../core/quota/holder.ts';
+import type { ResponseOutcome } from '../../core/quota/holder.ts';
 import type { Quota } from '../../core/quota/quota.ts';
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
-import type { LeasedShares } from './lease-port.ts';
+import type { LeasedShares } from './leased-shares.ts';
 import type { Share } from './reading.ts';
 
-/** The first may answer a request of before. */
-const ANSWERS_MIN = 2;
-/** Just less than a refresh: a commit may take longer than the leader waits for it. */
-const COUNT_MS: DurationMs = 2_000;
-/** A lease of ten seconds, an election, a refresh, and some more. */
-const RATE_MS: DurationMs = 20_000;
-/** Answers so far apart say nothing of the time between: a lease may have ended, or a leader died. */
-const GAP_MS: DurationMs = 5_000;
-/** After it was asked for in vain: a full ledger has room when others were idle for a minute. */
-const AGAIN_MS: DurationMs = 60_000;
-/** Asked for again at once: each costs the leader entries of its log with every request. */
-const AGAIN_MAX = 4;
-/** Without answers nothing is judged, while the holder tracks others meanwhile: the first are forgotten. */
+/** The first response may belong to a lease request that was sent before the resource was added. */
+const RESPONSES_MIN = 2;
+/**
+ * How long a count quota may lack a grant: slightly less than the renewal interval. The wait is needed because the
+ * leader may respond before the grant is committed.
+ */
+const COUNT_WAIT_MS: DurationMs = 2_000;
+/** How long a rate quota may lack a grant. It covers a 10 s lease, an election, a renewal and a margin. */
+const RATE_WAIT_MS: DurationMs = 20_000;
+/** A longer gap between lease responses restarts the wait for a grant, because a lease or leader may have been lost. */
+const RESPONSE_GAP_MS_MAX: DurationMs = 5_000;
+/** Delay before requesting a share again. A full ledger frees resources that have been idle for a minute. */
+const RETRY_DELAY_MS: DurationMs = 60_000;
+/** Maximum concurrent retries. Each adds Raft log entries to every lease request. */
+const RETRIES_MAX = 4;
+/** Caps `#waits`, which grows while no lease responses arrive. When the map is full, its oldest entry is dropped. */
 const WAITS_MAX = SHARES_PER_SESSION_MAX;
-/** Beyond as many as a ledger holds the one that was asked for longest ago is forgotten. */
+/** Caps the resources listed as counted in the store. Beyond it, the one with the earliest retry time is forgotten. */
 const REMEMBERED_MAX = RESOURCES_MAX;
 
-interface Wait {
-  /** With a lease all the time, and answers. */
+/** A resource counts as untracked for this long after its last charge in the store. */
+const CHARGED_MS: DurationMs = 60_000;
+
+interface GrantWait {
+  /** Start of the uninterrupted period with a lease and regular responses. */
   since: MonotonicMs;
-  answers: number;
+  responses: number;
 }
 
-export interface UntrackedParts {
+export interface UntrackedLimitsDependencies {
   readonly shares: Pick<LeasedShares, 'find' | 'track' | 'leasedUntil'>;
-  /** The resource is counted in the store from now on. */
-  readonly onCounted: (resource: string) => void;
+  readonly onMovedToStore: (resource: string) => void;
 }
 
 export class UntrackedLimits {
-  readonly #parts: UntrackedParts;
-  /** Tracked, charged, and nothing granted yet. */
-  readonly #waits = new Map<string, Wait>();
-  /** Counted in the store, and asked for as long as the holder tracks them. */
-  readonly #asked = new Set<string>();
-  /** Counted in the store and not asked for, until then at least; the earliest first. */
-  readonly #resting = new Map<string, MonotonicMs>();
-  #answeredAt: MonotonicMs = -Infinity;
+  readonly #deps: UntrackedLimitsDependencies;
+  /** Resources that were charged but have no grant yet. */
+  readonly #waits = new Map<string, GrantWait>();
+  /** Resources counted in the store for which this replica is still requesting a share. */
+  readonly #requested = new Set<string>();
+  /**
+   * Resources counted in the store for which no share is being requested, with their retry times in ascending order.
+   */
+  readonly #retryTimes = new Map<string, MonotonicMs>();
+  /** The time of each resource's last charge in the store, for whatever reason, in ascending order. */
+  readonly #chargedAt = new Map<string, MonotonicMs>();
+  #lastResponseAt: MonotonicMs = -Infinity;
 
-  constructor(parts: UntrackedParts) {
-    this.#parts = parts;
+  constructor(deps: UntrackedLimitsDependencies) {
+    this.#deps = deps;
   }
 
-  /** Resources that are counted in the store. */
+  /** Number of resources that did not fit in the ledger. */
   get size(): number {
-    return this.#asked.size + this.#resting.size;
+    return this.#requested.size + this.#retryTimes.size;
   }
 
-  /** Whether charges of it are for the store. A charge is what has it asked for again. */
-  isCounted(resource: string, quota: Quota, now: MonotonicMs): boolean {
-    if (this.#asked.has(resource)) return true;
-    const again = this.#resting.get(resource);
-    if (again === undefined) return false;
-    if (now >= again && this.#asked.size < AGAIN_MAX) this.#askAgain(resource, quota, now);
+  /** Records a charge that goes to the store because the ledger or this replica is full, or the key is too long. */
+  recordCharge(resource: string, now: MonotonicMs): void {
+    if (!this.#chargedAt.delete(resource) && this.#chargedAt.size >= REMEMBERED_MAX) {
+      const [oldest = ''] = this.#chargedAt.keys();
+      this.#chargedAt.delete(oldest);
+    }
+    this.#chargedAt.set(resource, now);
+  }
+
+  /** Counts the resources that were recently charged in the store and have no share yet, up to REMEMBERED_MAX. */
+  countCharged(now: MonotonicMs): number {
+    for (const [resource, chargedAt] of this.#chargedAt) {
+      const share = this.#deps.shares.find(resource)?.share;
+      if (now - chargedAt > CHARGED_MS || (share !== undefined && isGranted(share)))
+        this.#chargedAt.delete(resource);
+    }
+    return this.#chargedAt.size;
+  }
+
+  /** Whether the resource is counted in the store. Also requests it again if a retry is due. */
+  isCountedInStore(resource: string, quota: Quota, now: MonotonicMs): boolean {
+    if (this.#requested.has(resource)) return true;
+    const retryAt = this.#retryTimes.get(resource);
+    if (retryAt === undefined) return false;
+    if (now >= retryAt && this.#requested.size < RETRIES_MAX)
+      this.#requestAgain(resource, quota, now);
     return true;
   }
 
-  /** A charge of a resource that nothing was granted of yet. */
-  note(resource: string, now: MonotonicMs): void {
+  /** Starts waiting for the resource's first grant. */
+  awaitGrant(resource: string, now: MonotonicMs): void {
     if (this.#waits.has(resource)) return;
     const [first] = this.#waits.keys();
     if (first !== undefined && this.#waits.size >= WAITS_MAX) this.#waits.delete(first);
-    this.#waits.set(resource, { since: now, answers: 0 });
+    this.#waits.set(resource, { since: now, responses: 0 });
   }
 
-  /** To be called with each answer, before anybody looks at what it brought. */
-  answered(received: ReceivedAnswer, now: MonotonicMs): void {
-    if (received === 'refused') return;
-    const isLeased = received === 'taken' && now < this.#parts.shares.leasedUntil;
-    const isAnew = !isLeased || now - this.#answeredAt > GAP_MS;
-    this.#answeredAt = now;
+  /** Call this for each lease response, before other listeners run. */
+  onResponse(outcome: ResponseOutcome, now: MonotonicMs): void {
+    if (outcome === 'refused') return;
+    const isLeased = outcome === 'accepted' && now < this.#deps.shares.leasedUntil;
+    const shouldRestart = !isLeased || now - this.#lastResponseAt > RESPONSE_GAP_MS_MAX;
+    this.#lastResponseAt = now;
     for (const [resource, wait] of this.#waits) {
-      if (isAnew) restart(wait, now);
-      this.#judge(resource, wait, now);
+      if (shouldRestart) restartWait(wait, now);
+      this.#checkWait(resource, wait, now);
     }
     if (!isLeased) return;
-    for (const resource of this.#asked) this.#look(resource, now);
+    for (const resource of this.#requested) this.#checkRequested(resource, now);
   }
 
-  #judge(resource: string, wait: Wait, now: MonotonicMs): void {
-    const share = this.#parts.shares.find(resource)?.share;
-    wait.answers += 1;
+  #checkWait(resource: string, wait: GrantWait, now: MonotonicMs): void {
+    const share = this.#deps.shares.find(resource)?.share;
+    wait.responses += 1;
     if (share === undefined || isGranted(share)) this.#waits.delete(resource);
-    else if (wait.answers >= ANSWERS_MIN && now - wait.since >= msFor(share)) {
+    else if (wait.responses >= RESPONSES_MIN && now - wait.since >= getWaitMs(share)) {
       this.#waits.delete(resource);
-      this.#asked.add(resource);
-      this.#forget();
-      this.#parts.onCounted(resource);
+      this.#requested.add(resource);
+      this.#evictOldest();
+      this.#deps.onMovedToStore(resource);
     }
   }
 
-  #look(resource: string, now: MonotonicMs): void {
-    const share = this.#parts.shares.find(resource)?.share;
+  #checkRequested(resource: string, now: MonotonicMs): void {
+    const share = this.#deps.shares.find(resource)?.share;
     if (share !== undefined && !isGranted(share)) return;
-    this.#asked.delete(resource);
-    if (share === undefined) this.#resting.set(resource, now + AGAIN_MS);
+    this.#requested.delete(resource);
+    if (share === undefined) this.#retryTimes.set(resource, now + RETRY_DELAY_MS);
   }
 
-  #askAgain(resource: string, quota: Quota, now: MonotonicMs): void {
-    this.#resting.delete(resource);
-    if (this.#parts.shares.track(resource, quota, now)) this.#asked.add(resource);
-    else this.#resting.set(resource, now + AGAIN_MS);
+  #requestAgain(resource: string, quota: Quota, now: MonotonicMs): void {
+    this.#retryTimes.delete(resource);
+    if (this.#deps.shares.track(resource, quota, now)) this.#requested.add(resource);
+    else this.#retryTimes.set(resource, now + RETRY_DELAY_MS);
   }
 
-  /** Those that rest alone: what is asked for is no more than a replica tracks. */
-  #forget(): void {
-    const [oldest] = this.#resting.keys();
-    if (oldest !== undefined && this.size > REMEMBERED_MAX) this.#resting.delete(oldest);
+  /** Evicts only resources that await a retry, because the number of requested ones is already capped. */
+  #evictOldest(): void {
+    const [oldest] = this.#retryTimes.keys();
+    if (oldest !== undefined && this.size > REMEMBERED_MAX) this.#retryTimes.delete(oldest);
   }
 }
 
-function restart(wait: Wait, now: MonotonicMs): void {
+function restartWait(wait: GrantWait, now: MonotonicMs): void {
   wait.since = now;
-  wait.answers = 0;
+  wait.responses = 0;
 }
 
-/** Something was granted of it, or the ledger said that there is nothing left. */
+/** Whether the leader granted a share or reported that none is available. */
 export function isGranted(share: Share): boolean {
-  return share.kind === 'count' ? share.window >= 0 : !share.isAwaited;
+  return share.kind === 'count' ? share.window >= 0 : !share.isPending;
 }
 
-function msFor({ kind }: Share): DurationMs {
-  return kind === 'count' ? COUNT_MS : RATE_MS;
+function getWaitMs({ kind }: Share): DurationMs {
+  return kind === 'count' ? COUNT_WAIT_MS : RATE_WAIT_MS;
 }

@@ -1,109 +1,111 @@
 /**
- * Counters of one window whose keys have a part in common, by the rest of them. While there are few, they
- * are one Map. From SPLIT_KEYS on they are spread over SHARDS Maps by a hash, since V8 rehashes a whole Map
- * when it grows: no insertion and no eviction then stalls the process for more than about 1 ms at a million
- * counters, and while there are few no charge pays for the hash.
+ * The counters of one window and key scope (a prefix that many keys share). A small table is a single Map, so no shard
+ * has to be computed. At SHARDING_THRESHOLD keys it is sharded, because V8 rehashes a whole Map when it grows. With a
+ * million counters, no insertion or eviction then blocks for more than about 1 ms.
  *
- * Eviction takes the shards in turn. In a shard the counters with the smallest counts go first,
- * within a power of two the oldest first: forgetting a count near its limit would admit a whole
- * limit again. One pass frees a sixteenth of the shard, so an insertion pays for 16 visited
- * counters on average.
+ * Eviction visits the shards in turn and removes the smallest counts first, because evicting a count near its limit
+ * would give that client its whole quota again. Among counts of equal bit length, the oldest go first. One pass frees
+ * 1/16 of a shard, so an insertion visits 16 counters on average.
  */
 import { hashKey } from './key.ts';
 import type { MeteredCount } from './metered-count.ts';
 
-/** A counter: an object, so that a charge looks its key up once. */
+/** An object, so that a charge needs only one lookup. */
 export interface Counter {
   count: number;
-  /** Only of a limit without fixed windows. */
+  /** The state of a sliding window, token bucket or concurrency counter. Absent for fixed windows. */
   metered?: MeteredCount;
 }
 
 type Counters = Map<string, Counter>;
 
-/** Splitting this many takes about 1 ms. */
-const SPLIT_KEYS = 4096;
-/** A power of two. 16 k counters in each at a million. */
+/** Splitting this many keys takes about 1 ms. */
+const SHARDING_THRESHOLD = 4096;
+/** Must be a power of two. */
 const SHARDS = 64;
-/** Part of a shard that one eviction frees: 1 / 16. */
-const EVICTED_PART = 16;
-/** Classes of counts, by their power of two: 0, 1, 2-3, 4-7, … 2^52..2^53-1. */
-const CLASSES = 54;
+/** One eviction frees 1/16 of a shard. */
+const EVICTION_DIVISOR = 16;
+/** Counts are classed by bit length: 0, 1, 2-3, 4-7, … 2^52..2^53-1. */
+const SIZE_CLASSES = 54;
 
 export class CounterTable {
   #shards: Counters[] = [new Map()];
-  #keys = 0;
-  /** The shard that the next eviction begins at. */
-  #turn = 0;
+  #keyCount = 0;
+  /** The shard at which the next eviction starts. */
+  #nextShard = 0;
 
-  get keys(): number {
-    return this.#keys;
+  get keyCount(): number {
+    return this.#keyCount;
   }
 
   get(key: string): Counter | undefined {
-    return this.#shardOf(key).get(key);
+    return this.#findShard(key).get(key);
   }
 
-  /** Keeps a counter that is not there yet. The key must not share memory with longer strings. */
+  /** Yields every key that stays in the table, even if counters are added between steps. */
+  *keys(): Generator<string> {
+    for (const shard of this.#shards) yield* shard.keys();
+  }
+
+  /** Adds a new counter. The key must not be a slice of a longer string (see `detachString`). */
   add(key: string, count: number): Counter {
-    if (this.#keys === SPLIT_KEYS && this.#shards.length === 1) this.#split();
+    if (this.#keyCount === SHARDING_THRESHOLD && this.#shards.length === 1) this.#split();
     const counter = { count };
-    this.#shardOf(key).set(key, counter);
-    this.#keys += 1;
+    this.#findShard(key).set(key, counter);
+    this.#keyCount += 1;
     return counter;
   }
 
-  /** Frees a sixteenth of the shard whose turn it is, and returns how many. There must be a counter. */
+  /** Evicts part of the next shard, and returns the number of counters removed. The table must not be empty. */
   evict(): number {
-    while (this.#shardAt(this.#turn).size === 0) this.#turn += 1;
-    const shard = this.#shardAt(this.#turn);
-    this.#turn = (this.#turn + 1) % SHARDS;
+    while (this.#getShard(this.#nextShard).size === 0) this.#nextShard += 1;
+    const shard = this.#getShard(this.#nextShard);
+    this.#nextShard = (this.#nextShard + 1) % SHARDS;
     const freed = evictFrom(shard);
-    this.#keys -= freed;
+    this.#keyCount -= freed;
     return freed;
   }
 
-  #shardOf(key: string): Counters {
+  #findShard(key: string): Counters {
     const shards = this.#shards;
     return shards[shards.length === 1 ? 0 : hashKey(key) & (SHARDS - 1)] as Counters;
   }
 
-  #shardAt(turn: number): Counters {
-    return this.#shards[turn % this.#shards.length] as Counters;
+  #getShard(index: number): Counters {
+    return this.#shards[index % this.#shards.length] as Counters;
   }
 
   #split(): void {
-    const all = this.#shards[0] as Counters;
+    const counters = this.#shards[0] as Counters;
     this.#shards = Array.from({ length: SHARDS }, () => new Map());
-    for (const [key, counter] of all) this.#shardOf(key).set(key, counter);
+    for (const [key, counter] of counters) this.#findShard(key).set(key, counter);
   }
 }
 
 function evictFrom(shard: Counters): number {
-  const quota = Math.ceil(shard.size / EVICTED_PART);
-  const sizes = new Uint32Array(CLASSES);
+  const evictionCount = Math.ceil(shard.size / EVICTION_DIVISOR);
+  const sizes = new Uint32Array(SIZE_CLASSES);
   for (const { count } of shard.values()) {
-    const its = classOf(count);
-    sizes[its] = (sizes[its] as number) + 1;
+    const countClass = computeBitLength(count);
+    sizes[countClass] = (sizes[countClass] as number) + 1;
   }
-  let last = 0;
-  let left = quota;
-  while ((sizes[last] as number) < left) {
-    left -= sizes[last] as number;
-    last += 1;
+  let lastClass = 0;
+  let remaining = evictionCount;
+  while ((sizes[lastClass] as number) < remaining) {
+    remaining -= sizes[lastClass] as number;
+    lastClass += 1;
   }
-  // Now: everything below class `last`, and `left` counters of it.
+  // Evicts every counter below `lastClass`, and `remaining` counters of that class.
   for (const [key, { count }] of shard) {
-    const its = classOf(count);
-    if (its > last || (its === last && left === 0)) continue;
-    if (its === last) left -= 1;
+    const countClass = computeBitLength(count);
+    if (countClass > lastClass || (countClass === lastClass && remaining === 0)) continue;
+    if (countClass === lastClass) remaining -= 1;
     shard.delete(key);
   }
-  return quota;
+  return evictionCount;
 }
 
-/** Bits of the count: 0 for 0, 1 for 1, 2 for 2 and 3. */
-function classOf(count: number): number {
+function computeBitLength(count: number): number {
   if (count < 0x8000_0000) return 32 - Math.clz32(count);
   return Math.floor(Math.log2(count)) + 1;
 }

@@ -1,42 +1,45 @@
 /**
- * What the memory store does with a key. The functions lean on how V8 lays out strings; the test
- * of bytes per key fails when that changes.
+ * Key handling for the memory store. It depends on how V8 lays out strings, and bytes-per-key.test.ts fails if that
+ * changes.
  */
 import { hash } from 'node:crypto';
 
 /**
- * A hash of every character: keys of one rule may differ anywhere. About 2 ns per character; keys are
- * strings of several kinds to V8, and a method of theirs that is found anew for each costs 10 ns more.
+ * Hashes every character, because keys may differ anywhere. This takes about 2 ns per character. V8 has several string
+ * types, so calling `key.charCodeAt` directly would add 10 ns for the method lookup.
  */
 export function hashKey(key: string): number {
   const { length } = key;
   let sum = length;
-  for (let at = 0; at < length; at += 1) {
-    sum = (Math.imul(sum, 31) + String.prototype.charCodeAt.call(key, at)) | 0;
+  for (let index = 0; index < length; index += 1) {
+    sum = (Math.imul(sum, 31) + String.prototype.charCodeAt.call(key, index)) | 0;
   }
-  // The low bits choose the shard: fold the others in.
+  // The low bits select the shard, so the high bits are folded in.
   return (sum ^ (sum >>> 15) ^ (sum >>> 7)) >>> 0;
 }
 
-/** In UTF-16 units. Names, paths and addresses are below it. */
+/** In UTF-16 code units. Typical names, paths and addresses are shorter. */
 const LENGTH_MAX = 256;
 const HASH_LENGTH = 64;
 
 /**
- * The text itself, or when it is long its beginning and its hash. Callers choose long ones as they like: kept
- * whole, a few thousand would drive out the counters of everybody else.
+ * Replaces the end of a long key with a hash. Clients control key length, and a few thousand huge keys could otherwise
+ * evict all other counters.
  */
-export function boundedText(text: string): string {
+export function shortenKey(text: string): string {
   if (text.length <= LENGTH_MAX) return text;
-  // Longer by one than any that is kept as it is.
+  // The result is one character longer than any unchanged key, so they cannot collide.
   return text.slice(0, LENGTH_MAX + 1 - HASH_LENGTH) + hash('sha256', text);
 }
 
+export function isShortenedKey(stored: string): boolean {
+  return stored.length > LENGTH_MAX;
+}
+
 /**
- * The same text in a string of its own. A key is built by joining parts, some cut out of a
- * request's bytes; kept as it is, it would keep all of them (and twice the length once it is
- * flattened).
+ * Copies a string. Keys are built from slices of a request, and storing one as it is would keep the whole request in
+ * memory.
  */
-export function ownString(key: string): string {
+export function detachString(key: string): string {
   return key.length < 2 ? key : [key.slice(0, 1), key.slice(1)].join('');
 }

@@ -1,58 +1,56 @@
 /**
- * Counters in this process: exact fixed windows by the host's clock, for one replica, for tests,
- * and as the local fallback. Nothing is scanned to expire: the tables of a window are dropped whole when
- * it ends, on the first charge after it or by a sweep when nobody charges.
+ * In-process counters that use the host's clock, for a single replica, for tests, and as the local fallback. Expiry
+ * needs no scan: a window's tables are dropped whole by the next charge or sweep.
  *
- * A clock that goes back: within the window before the current one, the current window is kept (it
- * lasts longer by less than one; nothing is lost and nothing counted twice). Further back, a
- * new, empty window begins, since the old counts would otherwise stand still for as long as the
- * step: one limit may then be admitted twice.
+ * If the clock goes back into the previous window, the current window is kept and lasts longer. After a larger step, a
+ * new window starts, because the old counts would otherwise be frozen for the length of the step. A client may then get
+ * its quota twice.
  *
- * Bounds: `keysMax` counters, of which larger ones count several times (`sizeOf`), and the length of what is kept of a
- * key (key.ts); beyond the first, a new
- * key evicts from the table that has most counters (counter-table.ts says which).
+ * Memory is limited by `keysMax` and by a maximum key length (key.ts). A metered counter (sliding window, token bucket
+ * or concurrency) counts as two or three keys. When the store is full, a new key evicts from the largest table
+ * (counter-table.ts).
  */
 import { type LimitWindow, type Meter, NO_WINDOW } from '../../core/rules/window.ts';
 import type { WallMs } from '../../core/time.ts';
-import type {
-  Charge,
-  ChargeGroup,
-  ChargeListener,
-  CounterStore,
-  StoreFailure,
+import {
+  type Charge,
+  type ChargeGroup,
+  type ChargeListener,
+  ChargePolicy,
+  type CounterStore,
+  type StoreFailure,
 } from '../../limiter/counter-store.ts';
-import { ChargePolicy } from '../../limiter/counter-store.ts';
-import { countAfter, countRead, NO_UNIT, wouldPass } from '../count.ts';
-import { isDependent, requestKey, tryOut } from '../groups.ts';
-import { type Repeat, repeatUnref } from '../repeat.ts';
+import { type Repeat, repeatInBackground } from '../../runtime/poller.ts';
+import { applyCharge, NO_UNIT_FAILURE, toReportedCount, wouldExceed } from '../count.ts';
+import { buildRetryKey, isDependent, simulateCharges } from '../groups.ts';
 import type { Counter, CounterTable } from './counter-table.ts';
-import { keptMs, type MeteredCount, newMeteredCount, sizeOf } from './metered-count.ts';
+import type { MeteredCount } from './metered-count.ts';
+import { computeTtlMs, createMeteredCount, getCounterSize } from './meters.ts';
 import { RecentRequests } from './recent-requests.ts';
-import { emptyAfterMs } from './token-bucket.ts';
-import { UnitTable } from './unit-table.ts';
+import { computeDrainMs } from './token-bucket.ts';
+import { WindowTable } from './window-table.ts';
 
-/** Counters kept unless told otherwise: about 130 MB with keys of 40 characters. */
+/** About 130 MB with keys of 40 characters. */
 export const MEMORY_KEYS_MAX_DEFAULT = 1_000_000;
-/** Idle windows are freed within this: half a second is short beside what collecting them takes. */
-const SWEEP_EVERY_MS = 500;
+/** Ended windows are freed within this time, which is short compared with garbage collection. */
+const SWEEP_INTERVAL_MS = 500;
 
 export interface MemoryStoreOptions {
-  /** Cuts the windows; called once per `charge`. */
+  /** Called once per `charge`. */
   readonly now: () => WallMs;
-  /** 1.. ; MEMORY_KEYS_MAX_DEFAULT when absent. */
+  /** At least 1. Defaults to MEMORY_KEYS_MAX_DEFAULT. */
   readonly keysMax?: number;
-  /** Counters from which on `note` adds none but those that have reached their limit. 0.. ; keysMax when absent. */
-  readonly notedMax?: number;
-  /** The sweep's timer; by default one that does not keep the process running. */
+  /** Beyond this many counters, `adopt` adds only those that have reached their limit. Defaults to `keysMax`. */
+  readonly adoptedMax?: number;
+  /** Schedules the sweep. The default timer does not keep the process alive. */
   readonly repeat?: Repeat;
 }
 
-/** How a reading of another store is taken over. */
-export interface Note {
-  /** A counter that is not here is added. */
-  readonly isWanted: boolean;
-  /** The reading may be an older one: the counter is at least that. */
-  readonly isLeast: boolean;
+export interface AdoptOptions {
+  /** Whether to create the counter if it does not exist. */
+  readonly shouldCreate: boolean;
+  /** The reading may be stale, so it must not lower the count. */
+  readonly isLowerBound: boolean;
 }
 
 export class MemoryCounterStore implements CounterStore {
@@ -60,48 +58,52 @@ export class MemoryCounterStore implements CounterStore {
   readonly isHealthy = true;
   readonly #now: () => WallMs;
   readonly #keysMax: number;
-  readonly #notedMax: number;
+  readonly #adoptedMax: number;
   readonly #repeat: Repeat;
-  /** By the window's id; those whose window has ended are swept. */
-  readonly #tables = new Map<string, UnitTable>();
+  /** By window ID. */
+  readonly #tables = new Map<string, WindowTable>();
   readonly #requests = new RecentRequests();
   #keyCount = 0;
-  /** The same by their size. */
-  #used = 0;
+  /** The number of counters, weighted by their size. */
+  #usedSize = 0;
   #evictions = 0;
-  #notesDropped = 0;
+  #droppedReadings = 0;
   #stopSweep: (() => void) | null = null;
 
   constructor(options: MemoryStoreOptions) {
     this.#now = options.now;
     this.#keysMax = options.keysMax ?? MEMORY_KEYS_MAX_DEFAULT;
-    this.#notedMax = options.notedMax ?? this.#keysMax;
-    this.#repeat = options.repeat ?? repeatUnref;
+    this.#adoptedMax = options.adoptedMax ?? this.#keysMax;
+    this.#repeat = options.repeat ?? repeatInBackground;
     if (!Number.isSafeInteger(this.#keysMax) || this.#keysMax < 1) {
       throw new RangeError(`keysMax must be a whole number of at least 1, not ${this.#keysMax}`);
     }
   }
 
-  /** Counters kept now, of windows not yet dropped. */
   get keyCount(): number {
     return this.#keyCount;
   }
 
-  /** Counters evicted for want of room since the start. */
   get evictions(): number {
     return this.#evictions;
   }
 
-  /** Times that `note` left a counter out for want of room. */
-  get notesDropped(): number {
-    return this.#notesDropped;
+  /** How often `adopt` skipped a counter because the store was full. */
+  get droppedReadings(): number {
+    return this.#droppedReadings;
   }
 
   async start(): Promise<void> {
-    this.#stopSweep ??= this.#repeat(() => this.sweep(), SWEEP_EVERY_MS);
+    this.#stopSweep ??= this.#repeat(() => this.sweep(), SWEEP_INTERVAL_MS);
   }
 
-  /** Frees the windows that have ended. Costs nothing per counter. */
+  /** Returns the tables whose windows have not ended, each with its window ID. */
+  listTables(): (readonly [id: string, table: WindowTable])[] {
+    const now = this.#now();
+    return [...this.#tables].filter(([, { end }]) => now < end);
+  }
+
+  /** Frees the windows that have ended, at no cost per counter. */
   sweep(): void {
     const now = this.#now();
     for (const [id, table] of this.#tables) {
@@ -116,24 +118,27 @@ export class MemoryCounterStore implements CounterStore {
     for (let index = 0; index < groups.length; index += 1) {
       const group = groups[index] as ChargeGroup;
       group.failure =
-        group.requestId === '' ? this.#chargeGroup(group, now) : this.#chargeOnce(group, now);
+        group.requestId === ''
+          ? this.#chargeGroup(group, now)
+          : this.#chargeIdempotently(group, now);
     }
-    listener.settled(groups);
+    listener.onComplete(groups);
   }
 
   #chargeGroup(group: ChargeGroup, now: WallMs): StoreFailure | null {
     if (!isDependent(group)) return this.#chargeAll(group.charges, now);
     const { charges, policy } = group;
     if (policy === ChargePolicy.STOP_WHEN_OVER) return this.#chargeUnlessOver(charges, now);
-    return this.#chargeWhole(charges, now);
+    return this.#chargeAllOrNothing(charges, now);
   }
 
-  #chargeOnce(group: ChargeGroup, now: WallMs): StoreFailure | null {
-    const key = requestKey(group);
-    // A retry is read like a peek first, for its reset.
-    for (const charge of group.charges) if (!this.#charge(charge, now, false)) return NO_UNIT;
-    if (group.policy === ChargePolicy.GIVE_BACK) {
-      this.#giveBack(group.charges, this.#requests.forget(key), now);
+  #chargeIdempotently(group: ChargeGroup, now: WallMs): StoreFailure | null {
+    const key = buildRetryKey(group);
+    // Reads the counters first, so that a retry gets a current `resetMs`.
+    for (const charge of group.charges)
+      if (!this.#charge(charge, now, false)) return NO_UNIT_FAILURE;
+    if (group.policy === ChargePolicy.ROLLBACK) {
+      this.#rollBack(group.charges, this.#requests.forget(key), now);
       return null;
     }
     if (this.#requests.recall(key, group.charges, now)) {
@@ -145,16 +150,16 @@ export class MemoryCounterStore implements CounterStore {
     return failure;
   }
 
-  #giveBack(charges: readonly Charge[], madeAt: WallMs | null, now: WallMs): void {
-    if (madeAt === null) return;
+  #rollBack(charges: readonly Charge[], chargedAt: WallMs | null, now: WallMs): void {
+    if (chargedAt === null) return;
     for (const charge of charges) {
-      const table = this.#tableAt(charge.limit.window, now);
-      if (table !== null && madeAt >= table.start) this.#charge(charge, now, true);
+      const table = this.#ensureTable(charge.limit.window, now);
+      if (table !== null && chargedAt >= table.start) this.#charge(charge, now, true);
     }
   }
 
   onHealth(_listener: (isHealthy: boolean) => void): void {
-    // It never changes.
+    // The memory store is always healthy.
   }
 
   async close(): Promise<void> {
@@ -167,167 +172,179 @@ export class MemoryCounterStore implements CounterStore {
 
   #chargeAll(charges: readonly Charge[], now: WallMs): StoreFailure | null {
     for (let index = 0; index < charges.length; index += 1) {
-      if (!this.#charge(charges[index] as Charge, now, true)) return NO_UNIT;
+      if (!this.#charge(charges[index] as Charge, now, true)) return NO_UNIT_FAILURE;
     }
     return null;
   }
 
-  /** Whether any would pass is decided on the counters as they are before the group. */
+  /** Decides from the counts as they were before the group. */
   #chargeUnlessOver(charges: readonly Charge[], now: WallMs): StoreFailure | null {
-    let anyOver = false;
+    let isAnyOver = false;
     for (const charge of charges) {
-      if (!this.#charge(charge, now, false)) return NO_UNIT;
-      anyOver ||= wouldPass(charge.before, charge);
+      if (!this.#charge(charge, now, false)) return NO_UNIT_FAILURE;
+      isAnyOver ||= wouldExceed(charge.before, charge);
     }
-    // Decided before anything is made: a counter may be in the group twice.
-    const isMade = charges.map(
-      (charge) => !anyOver || charge.isRefund || wouldPass(charge.before, charge),
+    // Decided before any charge is applied, because the group may name a counter twice.
+    const shouldApply = charges.map(
+      (charge) => !isAnyOver || charge.isRefund || wouldExceed(charge.before, charge),
     );
-    charges.forEach((charge, index) => this.#charge(charge, now, isMade[index] as boolean));
+    charges.forEach((charge, index) => this.#charge(charge, now, shouldApply[index] as boolean));
     return null;
   }
 
-  #chargeWhole(charges: readonly Charge[], now: WallMs): StoreFailure | null {
-    for (const charge of charges) if (!this.#charge(charge, now, false)) return NO_UNIT;
+  #chargeAllOrNothing(charges: readonly Charge[], now: WallMs): StoreFailure | null {
+    for (const charge of charges) if (!this.#charge(charge, now, false)) return NO_UNIT_FAILURE;
     const before = charges.map((charge) => charge.before);
-    const tried = tryOut(charges, before);
-    const isRefused = tried.some(({ isOver }) => isOver);
+    const simulated = simulateCharges(charges, before);
+    const isRejected = simulated.some(({ isOver }) => isOver);
     for (const [index, charge] of charges.entries()) {
-      this.#charge(charge, now, !isRefused || charge.isRefund);
-      const { after, isOver } = tried[index] as (typeof tried)[number];
+      this.#charge(charge, now, !isRejected || charge.isRefund);
+      const { after, isOver } = simulated[index] as (typeof simulated)[number];
       if (isOver) charge.after = after;
-      else if (charge.asksForRoom === true) charge.after = countRead(charge.before, charge);
+      else if (charge.requiresQuota === true) charge.after = toReportedCount(charge.before, charge);
     }
     return null;
   }
 
   /**
-   * From now on the charge's counter is `count`, as another store has read it, by whose clock its window lasts
-   * for `resetMs` more.
+   * Sets the charge's counter to `count`, as read from another store. The charge's `resetMs` is by that store's clock.
    */
-  note(charge: Charge, count: number, { isWanted, isLeast }: Note): void {
-    if (!isWanted && this.#keyCount === 0) return;
+  adopt(charge: Charge, count: number, { shouldCreate, isLowerBound }: AdoptOptions): void {
+    if (!shouldCreate && this.#keyCount === 0) return;
     const { resetMs, limit } = charge;
     const { window } = limit;
     const now = this.#now();
     if (window.isMetered) {
-      this.#noteMetered(charge, count, { isWanted, isLeast }, now);
+      this.#adoptMetered(charge, count, { shouldCreate, isLowerBound }, now);
       return;
     }
-    const table = this.#tableAt(window, now);
-    // Read at the end of the last window, or by a clock that is not known yet.
+    const table = this.#ensureTable(window, now);
+    // Skips a reading from the previous window, or from a store whose clock is not yet known.
     if (table === null || Math.abs(table.end - now - resetMs) > window.lengthMs / 2) return;
     const counter = table.get(charge);
-    if (counter !== undefined) counter.count = isLeast ? Math.max(counter.count, count) : count;
-    else if (isWanted) this.#addNoted(table, charge, count);
+    if (counter !== undefined)
+      counter.count = isLowerBound ? Math.max(counter.count, count) : count;
+    else if (shouldCreate) this.#addAdopted(table, charge, count);
   }
 
-  #noteMetered(charge: Charge, count: number, { isWanted, isLeast }: Note, now: WallMs): void {
+  #adoptMetered(
+    charge: Charge,
+    count: number,
+    { shouldCreate, isLowerBound }: AdoptOptions,
+    now: WallMs,
+  ): void {
     const { window } = charge.limit;
-    const table = this.#generation(window, now);
+    const table = this.#ensureGeneration(window, now);
     const counter = table.get(charge);
-    const known = counter?.metered ?? this.#formerOf(charge);
-    if (known === undefined && !isWanted) return;
-    const metered = known ?? newMeteredCount(window.meter as Meter);
-    metered.become(count, { now, window, isLeast });
+    const existing = counter?.metered ?? this.#findInOlderTables(charge);
+    if (existing === undefined && !shouldCreate) return;
+    const metered = existing ?? createMeteredCount(window.meter as Meter);
+    metered.adopt(count, { now, window, isLowerBound });
     if (counter !== undefined) counter.count = metered.count;
-    else if (metered.count > 0) this.#addNoted(table, charge, metered.count, metered);
-    this.#keepOverdrawn(charge, metered, now);
+    else if (metered.count > 0) this.#addAdopted(table, charge, metered.count, metered);
+    this.#retainOverdrawn(charge, metered, now);
   }
 
-  /** Makes the charge, or only reads its counter; false when it has no window. */
-  #charge(charge: Charge, now: WallMs, isMade: boolean): boolean {
+  /** Applies the charge, or only reads its counter. Returns false if the charge has no window. */
+  #charge(charge: Charge, now: WallMs, shouldApply: boolean): boolean {
     const { window } = charge.limit;
     if (window.meter !== null) {
-      this.#chargeMetered(charge, window.meter, now, isMade);
+      this.#chargeMetered(charge, window.meter, now, shouldApply);
       return true;
     }
-    const table = this.#tableAt(window, now);
+    const table = this.#ensureTable(window, now);
     if (table === null) return false;
     const counter = table.get(charge);
     const before = counter === undefined ? 0 : counter.count;
-    const after = isMade ? countAfter(before, charge) : before;
+    const after = shouldApply ? applyCharge(before, charge) : before;
     if (counter !== undefined) counter.count = after;
     else if (after > 0) this.#add(table, charge, after);
     charge.before = before;
     charge.after = after;
-    // After a clock went back the window that is kept has not begun.
+    // If the clock went back, the current window has not started yet.
     charge.resetMs = table.end - Math.max(now, table.start);
     return true;
   }
 
-  /** A counter without fixed windows: one that nobody charges is gone when it is empty. */
-  #chargeMetered(charge: Charge, meter: Meter, now: WallMs, isMade: boolean): void {
+  #chargeMetered(charge: Charge, meter: Meter, now: WallMs, shouldApply: boolean): void {
     const { window } = charge.limit;
-    const table = this.#generation(window, now);
-    const known = table.get(charge);
-    const metered = known?.metered ?? this.#formerOf(charge) ?? newMeteredCount(meter);
-    metered.charge(charge, now, isMade);
-    if (known !== undefined) known.count = metered.count;
+    const table = this.#ensureGeneration(window, now);
+    const existing = table.get(charge);
+    const metered =
+      existing?.metered ?? this.#findInOlderTables(charge) ?? createMeteredCount(meter);
+    metered.charge(charge, now, shouldApply);
+    if (existing !== undefined) existing.count = metered.count;
     else if (metered.count > 0) this.#add(table, charge, metered.count).metered = metered;
-    if (metered.count > meter.capacity) this.#keepOverdrawn(charge, metered, now);
+    if (metered.count > meter.capacity) this.#retainOverdrawn(charge, metered, now);
   }
 
-  /** From the tables that are not charged any more. */
-  #formerOf(charge: Charge): MeteredCount | undefined {
+  /** Looks in the previous generation, and in the tables of token buckets that are filled beyond their burst. */
+  #findInOlderTables(charge: Charge): MeteredCount | undefined {
     const { id } = charge.limit.window;
     return (
-      this.#tables.get(formerId(id))?.get(charge)?.metered ??
-      this.#tables.get(overdrawnId(id))?.get(charge)?.metered ??
-      this.#tables.get(formerId(overdrawnId(id)))?.get(charge)?.metered
+      this.#tables.get(toPreviousId(id))?.get(charge)?.metered ??
+      this.#tables.get(toOverdrawnId(id))?.get(charge)?.metered ??
+      this.#tables.get(toPreviousId(toOverdrawnId(id)))?.get(charge)?.metered
     );
   }
 
-  /** A bucket that holds more than its burst takes longer to be empty than its table lasts. */
-  #keepOverdrawn(charge: Charge, metered: MeteredCount, now: WallMs): void {
+  /**
+   * Payments can fill a token bucket beyond its burst. Such a bucket may still be draining when its regular table is
+   * dropped, so it is also kept in a longer-lived table.
+   */
+  #retainOverdrawn(charge: Charge, metered: MeteredCount, now: WallMs): void {
     const { window } = charge.limit;
     const { algorithm, capacity } = window.meter as Meter;
     if (algorithm !== 'token_bucket' || metered.count <= capacity) return;
-    const lastsMs = emptyAfterMs(window, metered.count);
-    const table = this.#generation(window, now, { id: overdrawnId(window.id), lastsMs });
+    const ttlMs = computeDrainMs(window, metered.count);
+    const table = this.#ensureGeneration(window, now, {
+      id: toOverdrawnId(window.id),
+      ttlMs,
+    });
     if (table.get(charge) === undefined) {
       this.#add(table, charge, metered.count).metered = metered;
     }
   }
 
   /**
-   * The table that such counters are charged in now. When it has lasted as long as they take to be empty, another takes
-   * its place. Those that are charged again are taken over; the others are dropped with the old table.
+   * Returns the current generation of sliding window, token bucket or concurrency counters. A table is rotated once its
+   * counters have had time to drain. Counters that are charged again move to the new table, and the rest are dropped
+   * with the old one.
    */
-  #generation(
+  #ensureGeneration(
     window: LimitWindow,
     now: WallMs,
-    { id, lastsMs } = { id: window.id, lastsMs: keptMs(window) },
-  ): UnitTable {
+    { id, ttlMs } = { id: window.id, ttlMs: computeTtlMs(window) },
+  ): WindowTable {
     let table = this.#tables.get(id);
-    if (table === undefined || now >= table.turnsAt) {
-      const former = this.#tables.get(formerId(id));
-      if (table === undefined || former === undefined || now >= former.end) {
+    if (table === undefined || now >= table.rotatesAt) {
+      const previous = this.#tables.get(toPreviousId(id));
+      if (table === undefined || previous === undefined || now >= previous.end) {
         if (table !== undefined) {
-          if (former !== undefined) this.#drop(former);
-          this.#tables.set(formerId(id), table);
+          if (previous !== undefined) this.#drop(previous);
+          this.#tables.set(toPreviousId(id), table);
         }
-        table = new UnitTable(sizeOf(window));
-        table.turnsAt = now + lastsMs;
+        table = new WindowTable(getCounterSize(window));
+        table.rotatesAt = now + ttlMs;
         this.#tables.set(id, table);
       }
     }
-    table.end = Math.max(table.end, now + lastsMs);
+    table.end = Math.max(table.end, now + ttlMs);
     return table;
   }
 
-  #add(table: UnitTable, charge: Charge, count: number): Counter {
-    while (this.#used > 0 && this.#used + table.size > this.#keysMax) this.#evict();
+  #add(table: WindowTable, charge: Charge, count: number): Counter {
+    while (this.#usedSize > 0 && this.#usedSize + table.counterSize > this.#keysMax) this.#evict();
     this.#keyCount += 1;
-    this.#used += table.size;
+    this.#usedSize += table.counterSize;
     return table.add(charge, count);
   }
 
-  /** One that has reached its limit pushes out others. */
-  #addNoted(table: UnitTable, charge: Charge, count: number, metered?: MeteredCount): void {
-    if (this.#used >= this.#notedMax) {
+  /** When the store is full, only a counter that has reached its limit evicts others. */
+  #addAdopted(table: WindowTable, charge: Charge, count: number, metered?: MeteredCount): void {
+    if (this.#usedSize >= this.#adoptedMax) {
       if (count < charge.limit.capacity) {
-        this.#notesDropped += 1;
+        this.#droppedReadings += 1;
         return;
       }
       this.#evict();
@@ -337,52 +354,52 @@ export class MemoryCounterStore implements CounterStore {
   }
 
   #evict(): void {
-    let [fullest, most, size]: [CounterTable | null, number, number] = [null, 0, 0];
-    for (const each of this.#tables.values()) {
-      for (const table of each.tables()) {
-        const used = table.keys * each.size;
-        if (used > most) [fullest, most, size] = [table, used, each.size];
+    let [largest, largestSize, size]: [CounterTable | null, number, number] = [null, 0, 0];
+    for (const windowTable of this.#tables.values()) {
+      for (const table of windowTable.tables()) {
+        const used = table.keyCount * windowTable.counterSize;
+        if (used > largestSize)
+          [largest, largestSize, size] = [table, used, windowTable.counterSize];
       }
     }
-    // There is one: nothing is evicted while there is no counter.
-    const freed = (fullest as CounterTable).evict();
+    const freed = (largest as CounterTable).evict();
     this.#evictions += freed;
     this.#keyCount -= freed;
-    this.#used -= freed * size;
+    this.#usedSize -= freed * size;
   }
 
-  /** The counters of the window that lasts now; null for NO_WINDOW. */
-  #tableAt(window: LimitWindow, now: WallMs): UnitTable | null {
+  /** Returns the table of the current window, or null for NO_WINDOW. */
+  #ensureTable(window: LimitWindow, now: WallMs): WindowTable | null {
     const table = this.#tables.get(window.id);
     if (table !== undefined && now < table.end && now >= table.start) return table;
-    return window === NO_WINDOW ? null : this.#roll(window, now, table);
+    return window === NO_WINDOW ? null : this.#startWindow(window, now, table);
   }
 
-  /** Begins the window, unless the clock went back by less than one. */
-  #roll(window: LimitWindow, now: WallMs, known = new UnitTable()): UnitTable {
-    const end = window.endAt(now);
-    if (end === known.start) return known;
-    this.#drop(known);
-    known.start = window.startAt(now);
-    known.end = end;
-    this.#tables.set(window.id, known);
-    return known;
+  /** Starts a new window, unless the clock went back by less than one window. */
+  #startWindow(window: LimitWindow, now: WallMs, existing = new WindowTable()): WindowTable {
+    const end = window.findEnd(now);
+    if (end === existing.start) return existing;
+    this.#drop(existing);
+    existing.start = window.findStart(now);
+    existing.end = end;
+    this.#tables.set(window.id, existing);
+    return existing;
   }
 
-  #drop(counters: UnitTable): void {
-    for (const { keys } of counters.tables()) {
-      this.#keyCount -= keys;
-      this.#used -= keys * counters.size;
+  #drop(table: WindowTable): void {
+    for (const { keyCount } of table.tables()) {
+      this.#keyCount -= keyCount;
+      this.#usedSize -= keyCount * table.counterSize;
     }
-    counters.clear();
+    table.clear();
   }
 }
 
-/** No window's own id has it. */
-function formerId(id: string): string {
+/** Returns the ID of the table's previous generation. No window ID ends with this suffix. */
+function toPreviousId(id: string): string {
   return `${id}<`;
 }
 
-function overdrawnId(id: string): string {
+function toOverdrawnId(id: string): string {
   return `${id}>`;
 }

@@ -1,74 +1,78 @@
 /**
- * Readings of requests that carried an id, so that a retry reads them and charges nothing. Kept in
- * two generations: the older is dropped whole when the younger is IDEMPOTENCY_MS old or full, so a
- * request is remembered for that long at least, unless READINGS_MAX come in it. Of a request's name only
- * the hash is kept: callers choose how long its counters' keys are.
+ * Remembers the readings of requests with an ID, so that a retry gets the same readings and charges nothing.
+ *
+ * There are two generations, which rotate when the newer is IDEMPOTENCY_MS old or full. Keys are hashed, because
+ * clients control their length.
  */
 import { hash } from 'node:crypto';
 import type { WallMs } from '../../core/time.ts';
 import { type Charge, IDEMPOTENCY_MS } from '../../limiter/counter-store.ts';
 
-/** Of one generation, and each request counts as one more: some 20 MB. */
+/** The capacity of one generation, about 20 MB. A request uses one unit per reading, plus one. */
 const READINGS_MAX = 100_000;
 
-interface Kept {
-  readonly at: WallMs;
-  readonly readings: readonly Pick<Charge, 'before' | 'after' | 'place'>[];
+interface RecentRequest {
+  readonly chargedAt: WallMs;
+  readonly readings: readonly Pick<Charge, 'before' | 'after' | 'slot'>[];
 }
 
 export class RecentRequests {
-  #young = new Map<string, Kept>();
-  #old = new Map<string, Kept>();
-  /** Of the younger. */
-  #readings = 0;
-  #since: WallMs = 0;
+  #current = new Map<string, RecentRequest>();
+  #previous = new Map<string, RecentRequest>();
+  /** The size of the current generation, in the units of READINGS_MAX. */
+  #readingCount = 0;
+  #rotatedAt: WallMs = 0;
 
-  /** Writes what the request read before; false when it is a new one. */
-  recall(name: string, charges: readonly Charge[], now: WallMs): boolean {
-    this.#turn(now);
-    const key = keyOf(name);
-    const kept = this.#young.get(key) ?? this.#old.get(key);
-    if (kept === undefined) return false;
+  /** Writes the remembered readings into `charges`. Returns false for a new request. */
+  recall(requestKey: string, charges: readonly Charge[], now: WallMs): boolean {
+    this.#rotate(now);
+    const key = hashRequestKey(requestKey);
+    const request = this.#current.get(key) ?? this.#previous.get(key);
+    if (request === undefined) return false;
     for (const [index, charge] of charges.entries()) {
-      const { before, after, place = 0 } = kept.readings[index] as Kept['readings'][number];
+      const {
+        before,
+        after,
+        slot = 0,
+      } = request.readings[index] as RecentRequest['readings'][number];
       charge.before = before;
       charge.after = after;
-      if (place !== 0) charge.place = place;
+      if (slot !== 0) charge.slot = slot;
     }
     return true;
   }
 
-  remember(name: string, charges: readonly Charge[], now: WallMs): void {
-    const readings = charges.map(({ before, after, place = 0 }) => ({ before, after, place }));
-    this.#young.set(keyOf(name), { at: now, readings });
-    this.#readings += 1 + readings.length;
+  remember(requestKey: string, charges: readonly Charge[], now: WallMs): void {
+    const readings = charges.map(({ before, after, slot = 0 }) => ({ before, after, slot }));
+    this.#current.set(hashRequestKey(requestKey), { chargedAt: now, readings });
+    this.#readingCount += 1 + readings.length;
   }
 
-  /** When the request was charged, if it is remembered. Then it is no more. */
-  forget(name: string): WallMs | null {
-    const key = keyOf(name);
-    const kept = this.#young.get(key) ?? this.#old.get(key);
-    this.#young.delete(key);
-    this.#old.delete(key);
-    return kept?.at ?? null;
+  /** Removes the request, and returns when it was charged, or null if it is unknown. */
+  forget(requestKey: string): WallMs | null {
+    const key = hashRequestKey(requestKey);
+    const request = this.#current.get(key) ?? this.#previous.get(key);
+    this.#current.delete(key);
+    this.#previous.delete(key);
+    return request?.chargedAt ?? null;
   }
 
   clear(): void {
-    this.#young = new Map();
-    this.#old = new Map();
-    this.#readings = 0;
+    this.#current = new Map();
+    this.#previous = new Map();
+    this.#readingCount = 0;
   }
 
-  #turn(now: WallMs): void {
-    const age = Math.abs(now - this.#since);
-    if (age < IDEMPOTENCY_MS && this.#readings < READINGS_MAX) return;
-    this.#old = age < 2 * IDEMPOTENCY_MS ? this.#young : new Map();
-    this.#young = new Map();
-    this.#readings = 0;
-    this.#since = now;
+  #rotate(now: WallMs): void {
+    const age = Math.abs(now - this.#rotatedAt);
+    if (age < IDEMPOTENCY_MS && this.#readingCount < READINGS_MAX) return;
+    this.#previous = age < 2 * IDEMPOTENCY_MS ? this.#current : new Map();
+    this.#current = new Map();
+    this.#readingCount = 0;
+    this.#rotatedAt = now;
   }
 }
 
-function keyOf(name: string): string {
-  return hash('sha256', name, 'base64');
+function hashRequestKey(requestKey: string): string {
+  return hash('sha256', requestKey, 'base64');
 }

@@ -1,71 +1,68 @@
 /**
- * Requests in flight, by the part of time that each was counted in. A part is a PARTS-th of the time after which a
- * request does not count any more, so one whose end nobody told lapses at most one part late, and never early. What is
- * given back says which part it was counted in: an end that comes after that has lapsed frees nobody else's place.
- * in-flight.lua reckons the same.
+ * A concurrency counter. Slots are counted per time slice, which is 1/SLICES of the expiry time, so an unreleased slot
+ * expires at most one slice late and never early. A charge's `slot` is its slice number, so releasing an expired slot
+ * cannot free another request's slot. in-flight.lua implements the same algorithm.
  */
-import { ASK_AGAIN_MS, type LimitWindow, type Meter } from '../../core/rules/window.ts';
+import { CONCURRENCY_RETRY_MS, type LimitWindow, type Meter } from '../../core/rules/window.ts';
 import type { WallMs } from '../../core/time.ts';
 import type { Charge } from '../../limiter/counter-store.ts';
 import { addHits } from '../count.ts';
-import type { MeteredCount, Told } from './metered-count.ts';
-import { PARTS } from './sliding-window.ts';
+import type { MeteredCount, ReadingContext } from './metered-count.ts';
+import { SLICES } from './sliding-window.ts';
 
-/** Number of the part that requests are counted in now. */
-export function partAt({ lengthMs }: LimitWindow, now: WallMs): number {
-  return Math.floor(now / (lengthMs / PARTS));
+export function computeSlice({ lengthMs }: LimitWindow, now: WallMs): number {
+  return Math.floor(now / (lengthMs / SLICES));
 }
 
-/** When requests do not count any more that were counted in the part `place`. */
-export function lapsesAt({ lengthMs }: LimitWindow, place: number): WallMs {
-  return (place + 1 + PARTS) * (lengthMs / PARTS);
+/** Returns when the slots of the given slice expire. */
+export function computeSlotExpiry({ lengthMs }: LimitWindow, slice: number): WallMs {
+  return (slice + 1 + SLICES) * (lengthMs / SLICES);
 }
 
 export class RequestsInFlight implements MeteredCount {
-  readonly #own = new Parts();
-  /** Those that another store has, as it told last: it knows of none that were counted here in its place. */
-  #others: Parts | null = null;
+  readonly #local = new SliceCounts();
+  /** The slots that another store last reported. They exclude those that were granted locally. */
+  #adopted: SliceCounts | null = null;
 
   get count(): number {
-    return this.#own.count + (this.#others?.count ?? 0);
+    return this.#local.count + (this.#adopted?.count ?? 0);
   }
 
-  charge(charge: Charge, now: WallMs, isMade: boolean): void {
-    const { limit, hits, isRefund, place = 0 } = charge;
+  charge(charge: Charge, now: WallMs, shouldApply: boolean): void {
+    const { limit, hits, isRefund, slot = 0 } = charge;
     const { window } = limit;
     const { capacity } = window.meter as Meter;
-    this.#own.moveTo(partAt(window, now));
-    this.#others?.moveTo(partAt(window, now));
+    this.#local.moveTo(computeSlice(window, now));
+    this.#adopted?.moveTo(computeSlice(window, now));
     const before = this.count;
     const isOver = !isRefund && hits > 0 && before + hits > capacity;
-    if (isMade && isRefund) {
-      // Below 0 it was counted elsewhere.
-      if (place < 0) this.#others?.giveBack(hits, 0);
-      else this.#own.giveBack(hits, place);
-    } else if (isMade && !isOver && hits > 0) {
-      this.#own.add(hits);
-      charge.place = this.#own.last;
+    if (shouldApply && isRefund) {
+      // A negative slot was granted by the shared store, so it is among the adopted slots.
+      if (slot < 0) this.#adopted?.release(hits, 0);
+      else this.#local.release(hits, slot);
+    } else if (shouldApply && !isOver && hits > 0) {
+      this.#local.add(hits);
+      charge.slot = this.#local.newestSlice;
     }
     charge.before = before;
-    charge.after = isMade && isOver ? addHits(before, hits) : this.count;
-    charge.resetMs = ASK_AGAIN_MS;
+    charge.after = shouldApply && isOver ? addHits(before, hits) : this.count;
+    charge.resetMs = CONCURRENCY_RETRY_MS;
   }
 
-  become(count: number, { now, window, isLeast }: Told): void {
-    this.#others ??= new Parts();
-    this.#others.moveTo(partAt(window, now));
-    const more = count - this.#others.count;
-    if (more > 0) this.#others.add(more);
-    else if (!isLeast) this.#others.giveBack(-more, 0);
+  adopt(count: number, { now, window, isLowerBound }: ReadingContext): void {
+    this.#adopted ??= new SliceCounts();
+    this.#adopted.moveTo(computeSlice(window, now));
+    const difference = count - this.#adopted.count;
+    if (difference > 0) this.#adopted.add(difference);
+    else if (!isLowerBound) this.#adopted.release(-difference, 0);
   }
 }
 
-/** Hits by the part of time that they came in. */
-class Parts {
-  /** The latest first. */
-  readonly #hits: number[] = new Array<number>(PARTS + 1).fill(0);
-  /** Number of the last part since the epoch. */
-  last = 0;
+class SliceCounts {
+  /** The slots taken in each slice, newest first. */
+  readonly #hits: number[] = new Array<number>(SLICES + 1).fill(0);
+  /** The number of slices since the Unix epoch. */
+  newestSlice = 0;
   count = 0;
 
   add(hits: number): void {
@@ -73,29 +70,33 @@ class Parts {
     this.count += hits;
   }
 
-  /** A clock that went back a little stands still: the parts must keep their numbers. */
-  moveTo(part: number): void {
-    const passed = part - this.last;
-    if (passed <= 0 && passed >= -PARTS) return;
-    this.last = part;
-    if (passed < 0 || this.count === 0) return;
-    const gone = Math.min(passed, PARTS + 1);
-    for (let index = PARTS + 1 - gone; index <= PARTS; index += 1) this.#take(index, Infinity);
-    this.#hits.copyWithin(gone, 0);
-    this.#hits.fill(0, 0, gone);
+  /**
+   * Advances to `slice` and expires old slots. Ignores a small backward clock step, because a release finds its slot by
+   * slice number.
+   */
+  moveTo(slice: number): void {
+    const elapsed = slice - this.newestSlice;
+    if (elapsed <= 0 && elapsed >= -SLICES) return;
+    this.newestSlice = slice;
+    if (elapsed < 0 || this.count === 0) return;
+    const expired = Math.min(elapsed, SLICES + 1);
+    for (let index = SLICES + 1 - expired; index <= SLICES; index += 1) this.#take(index, Infinity);
+    this.#hits.copyWithin(expired, 0);
+    this.#hits.fill(0, 0, expired);
   }
 
-  /** Of the part `place`; of the oldest where it is 0, for then the others lapse late rather than early. */
-  giveBack(hits: number, place: number): void {
-    if (place !== 0) {
-      this.#take(this.last - place, hits);
+  /** If `slice` is 0, releases the oldest slots, so that the others expire late rather than early. */
+  release(hits: number, slice: number): void {
+    if (slice !== 0) {
+      this.#take(this.newestSlice - slice, hits);
       return;
     }
-    let left = hits;
-    for (let index = PARTS; index >= 0 && left > 0; index -= 1) left -= this.#take(index, left);
+    let remaining = hits;
+    for (let index = SLICES; index >= 0 && remaining > 0; index -= 1)
+      remaining -= this.#take(index, remaining);
   }
 
-  /** Takes so many of a part, or what it has; returns how many. None of a part that there is not. */
+  /** Removes up to `hits` from a slice, and returns how many it removed. `index` may be out of range. */
   #take(index: number, hits: number): number {
     const taken = Math.min(hits, this.#hits[index] ?? 0);
     if (taken === 0) return 0;

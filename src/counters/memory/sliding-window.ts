@@ -1,94 +1,100 @@
 /**
- * A sliding window, as the hits of its last parts. Any time of the window's length lies within PARTS + 1 parts that
- * follow one another, and those together never hold more than the limit. So it is kept in any such time, to the hit,
- * and 20 of 21 parts of it are there to use under steady demand. What is refused changes nothing. A payment is added
- * all the same, and flows off as late as other hits. meters.lua reckons the same.
+ * A sliding window, counted in time slices. Any interval of the window's length lies within SLICES + 1 consecutive
+ * slices, whose total never exceeds the limit. The limit is therefore strict, and about 95% (20/21) of it is usable
+ * under steady demand.
+ *
+ * Rejected hits are not counted. Payments are always counted, and expire like other hits. meters.lua implements the
+ * same algorithm.
  */
-import { HELD_MAX } from '../../core/rules/limit.ts';
+import { COUNT_MAX } from '../../core/rules/limit.ts';
 import type { LimitWindow, Meter } from '../../core/rules/window.ts';
 import type { DurationMs, WallMs } from '../../core/time.ts';
 import type { Charge } from '../../limiter/counter-store.ts';
-import { addHits, excessOf, hitsWanted } from '../count.ts';
-import type { MeteredCount, Told } from './metered-count.ts';
+import { addHits, computeExcess, computeRequiredHits } from '../count.ts';
+import type { MeteredCount, ReadingContext } from './metered-count.ts';
 
-/** Each length of whole seconds can be cut into so many. */
-export const PARTS = 20;
+/** The number of slices per window. With 20, a slice of any window is a whole number of milliseconds. */
+export const SLICES = 20;
 
 export class SlidingWindow implements MeteredCount {
-  /** Hits of each part, the oldest first. */
-  readonly #parts: number[] = new Array<number>(PARTS + 1).fill(0);
-  /** Number of the last part since the epoch. */
-  #last = 0;
+  /** The hits of each slice, oldest first. */
+  readonly #slices: number[] = new Array<number>(SLICES + 1).fill(0);
+  /** The number of slices since the Unix epoch. */
+  #newestSlice = 0;
   count = 0;
 
-  charge(charge: Charge, now: WallMs, isMade: boolean): void {
+  charge(charge: Charge, now: WallMs, shouldApply: boolean): void {
     const { limit, hits, isRefund, isPayment = false } = charge;
     const { window } = limit;
     const { capacity } = window.meter as Meter;
-    const partMs = window.lengthMs / PARTS;
-    this.#moveTo(Math.floor(now / partMs));
+    const sliceMs = window.lengthMs / SLICES;
+    this.#moveTo(Math.floor(now / sliceMs));
     const before = this.count;
-    const wanted = hitsWanted(charge);
-    const isRefused = wanted > 0 && before + wanted > capacity;
-    const isAdded = isMade && !isRefund && !isRefused && hits > 0;
-    if (isAdded) this.#add(Math.min(hits, HELD_MAX - before));
-    else if (isMade && isRefund) this.#takeBack(hits);
+    const required = computeRequiredHits(charge);
+    const isRejected = required > 0 && before + required > capacity;
+    const isAdded = shouldApply && !isRefund && !isRejected && hits > 0;
+    if (isAdded) this.#add(Math.min(hits, COUNT_MAX - before));
+    else if (shouldApply && isRefund) this.#refund(hits);
     charge.before = before;
-    charge.after = isMade && isRefused ? addHits(before, wanted) : this.count;
-    if (isAdded && !isPayment) charge.resetMs = msKept(window, now);
+    charge.after = shouldApply && isRejected ? addHits(before, required) : this.count;
+    if (isAdded && !isPayment) charge.resetMs = computeHitTtlMs(window, now);
     else {
-      const awaited = isPayment ? 1 : wanted;
-      charge.resetMs = this.#msUntilLeft(excessOf(this.count, awaited, capacity), now, partMs);
+      const nextHits = isPayment ? 1 : required;
+      charge.resetMs = this.#computeExpiryMs(
+        computeExcess(this.count, nextHits, capacity),
+        now,
+        sliceMs,
+      );
     }
   }
 
-  become(count: number, { now, window, isLeast }: Told): void {
-    this.#moveTo(Math.floor(now / (window.lengthMs / PARTS)));
+  adopt(count: number, { now, window, isLowerBound }: ReadingContext): void {
+    this.#moveTo(Math.floor(now / (window.lengthMs / SLICES)));
     if (count > this.count) this.#add(count - this.count);
-    else if (!isLeast) this.#takeBack(this.count - count);
+    else if (!isLowerBound) this.#refund(this.count - count);
   }
 
   #add(hits: number): void {
-    this.#parts[PARTS] = (this.#parts[PARTS] as number) + hits;
+    this.#slices[SLICES] = (this.#slices[SLICES] as number) + hits;
     this.count += hits;
   }
 
-  /** A clock that went back takes the hits along. */
-  #moveTo(part: number): void {
-    const passed = part - this.#last;
-    this.#last = part;
-    if (passed <= 0 || this.count === 0) return;
-    const gone = Math.min(passed, PARTS + 1);
-    for (let index = 0; index < gone; index += 1) this.count -= this.#parts[index] as number;
-    this.#parts.copyWithin(0, gone);
-    this.#parts.fill(0, PARTS + 1 - gone);
+  /** Advances to `slice` and expires old hits. If the clock goes back, the hits keep their age. */
+  #moveTo(slice: number): void {
+    const elapsed = slice - this.#newestSlice;
+    this.#newestSlice = slice;
+    if (elapsed <= 0 || this.count === 0) return;
+    const expired = Math.min(elapsed, SLICES + 1);
+    for (let index = 0; index < expired; index += 1) this.count -= this.#slices[index] as number;
+    this.#slices.copyWithin(0, expired);
+    this.#slices.fill(0, SLICES + 1 - expired);
   }
 
-  /** The latest first. */
-  #takeBack(hits: number): void {
-    let left = hits;
-    for (let index = PARTS; index >= 0 && left > 0; index -= 1) {
-      const taken = Math.min(left, this.#parts[index] as number);
-      this.#parts[index] = (this.#parts[index] as number) - taken;
+  /** Removes the newest hits first. */
+  #refund(hits: number): void {
+    let remaining = hits;
+    for (let index = SLICES; index >= 0 && remaining > 0; index -= 1) {
+      const taken = Math.min(remaining, this.#slices[index] as number);
+      this.#slices[index] = (this.#slices[index] as number) - taken;
       this.count -= taken;
-      left -= taken;
+      remaining -= taken;
     }
   }
 
-  /** When so many of the oldest hits do not count any more. */
-  #msUntilLeft(hits: number, now: WallMs, partMs: DurationMs): DurationMs {
-    let left = hits;
+  /** Returns the time until this many of the oldest hits have expired. */
+  #computeExpiryMs(hits: number, now: WallMs, sliceMs: DurationMs): DurationMs {
+    let remaining = hits;
     let index = 0;
-    while (index < PARTS && left > (this.#parts[index] as number)) {
-      left -= this.#parts[index] as number;
+    while (index < SLICES && remaining > (this.#slices[index] as number)) {
+      remaining -= this.#slices[index] as number;
       index += 1;
     }
-    return hits === 0 ? 1 : (this.#last + 1 + index) * partMs - now;
+    return hits === 0 ? 1 : (this.#newestSlice + 1 + index) * sliceMs - now;
   }
 }
 
-/** Until hits that are made now do not count any more. */
-export function msKept({ lengthMs }: LimitWindow, now: WallMs): DurationMs {
-  const partMs = lengthMs / PARTS;
-  return (Math.floor(now / partMs) + 1 + PARTS) * partMs - now;
+/** Returns the time until a hit that is counted now expires. */
+export function computeHitTtlMs({ lengthMs }: LimitWindow, now: WallMs): DurationMs {
+  const sliceMs = lengthMs / SLICES;
+  return (Math.floor(now / sliceMs) + 1 + SLICES) * sliceMs - now;
 }

@@ -1,12 +1,12 @@
 /**
- * A CounterStore around another that charges hot counters ahead: what is asked of them most of the time is
- * then decided in memory (prepaid-key.ts). Only requests of one charge and without an id are; all others go to
- * the store as they are, as does what the prepaid hits do not suffice for. The counter there is right at any
- * time, whoever else charges it.
+ * A CounterStore decorator that charges hot counters in advance, in chunks of many hits, and then decides most requests
+ * in memory (see PrepaidKey). Only single-charge requests without an ID qualify. Everything else, including charges
+ * that exceed the prepaid hits, goes to the inner store, whose counter stays correct for all other clients.
  */
 
+import { HotKeySketch } from '../../core/quota/hot-key-sketch.ts';
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
-import { isOver } from '../../core/verdict/is-over.ts';
+import { isOver } from '../../core/verdict/reading.ts';
 import {
   type Charge,
   type ChargeGroup,
@@ -15,80 +15,87 @@ import {
   ChargePolicy,
   type CounterStore,
 } from '../../limiter/counter-store.ts';
-import { ownCharge, ownGroup } from '../groups.ts';
-import { type Repeat, repeatUnref } from '../repeat.ts';
-import { StoreAround } from '../store-around.ts';
-import { HotKeys } from './hot-keys.ts';
+import { type Repeat, repeatInBackground } from '../../runtime/poller.ts';
+import { CounterStoreDecorator } from '../counter-store-decorator.ts';
+import { createInternalCharge, createInternalGroup } from '../groups.ts';
 import { PrepaidKey } from './prepaid-key.ts';
 
-/** Heat is looked at, and what has cooled down is given back, once a second. */
-const LOOK_EVERY_MS: DurationMs = 1000;
-/** A key that is asked for less than this part of the rate of promotion has cooled down. */
-const COOL_PART = 0.5;
-/** A chunk that takes longer than this to charge is of no use. */
+/** Interval for promoting hot keys and demoting cold ones. */
+const REVIEW_INTERVAL_MS: DurationMs = 1000;
+/** A key is demoted below this fraction of the promotion rate. */
+const DEMOTION_RATIO = 0.5;
+/** Deadline for charging a chunk. */
 const CHUNK_MS_MAX: DurationMs = 1000;
 
 export interface PrepaidOptions {
   readonly inner: CounterStore;
   readonly monotonic: () => MonotonicMs;
-  /** Hits a second of one key from which it is charged ahead. 1.. */
+  /** The rate at which a key is promoted to prepaid. At least 1. */
   readonly hitsPerSecond: number;
-  /** 1.. ; hotter keys go before others. */
+  /** Maximum number of prepaid keys. Hotter keys are promoted first. */
   readonly keysMax: number;
-  /** By default a timer that does not keep the process running. */
+  /** Defaults to a timer that does not keep the process alive. */
   readonly repeat?: Repeat;
 }
 
-/** Sums since the start. charged = spent + given back + lost + what is held now. */
-export class PrepaidCounts {
+/** The size of the heavy-hitter sketch, which finds every key with more than 1/2048 of all hits. */
+const SKETCH_KEYS = 2048;
+/**
+ * A key is hot when its count in the sketch reaches this multiple of the promotion rate. The counts are halved every
+ * second. A key at exactly the promotion rate therefore reaches 1.5× after about 2 s, and converges to 2×.
+ */
+const HOT_COUNT_FACTOR = 1.5;
+
+/** Totals since startup. charged = spent + refunded + lost + currently held. */
+class PrepaidCounts {
   chargedHits = 0;
   spentHits = 0;
-  givenBackHits = 0;
-  /** Their window or the process ended first, or it is not known what became of them. */
+  refundedHits = 0;
+  /** Hits that were unspent when their window ended, or whose charge or refund has an unknown outcome. */
   lostHits = 0;
 }
 
-export class PrepaidCounterStore extends StoreAround {
+export class PrepaidCounterStore extends CounterStoreDecorator {
   readonly counts = new PrepaidCounts();
   readonly #options: PrepaidOptions;
-  readonly #hot: HotKeys;
+  readonly #hotKeys: HotKeys;
   readonly #keys = new Map<string, PrepaidKey>();
-  /** Keys that were hot in the last second, and are charged ahead when they are asked for next. */
-  #hotNow: Set<string> = new Set();
-  #stopLooking: (() => void) | null = null;
-  /** Calls of its own: one for each key, and for each that is given back. */
-  #underWay = 0;
+  /** Keys that were hot in the last second. Their next charge promotes them. */
+  #candidates: Set<string> = new Set();
+  #stopReviews: (() => void) | null = null;
+  /** Number of chunk and refund calls in flight. */
+  #inFlight = 0;
   #onIdle: (() => void) | null = null;
 
   constructor(options: PrepaidOptions) {
     super(options.inner);
     this.#options = options;
-    this.#hot = new HotKeys(options.hitsPerSecond);
+    this.#hotKeys = new HotKeys(options.hitsPerSecond);
   }
 
-  /** Counters that are charged ahead now. */
+  /** Number of prepaid keys. */
   get keyCount(): number {
     return this.#keys.size;
   }
 
   override async start(): Promise<void> {
-    const { repeat = repeatUnref } = this.#options;
-    this.#stopLooking ??= repeat(() => this.#look(), LOOK_EVERY_MS);
+    const { repeat = repeatInBackground } = this.#options;
+    this.#stopReviews ??= repeat(() => this.#reviewKeys(), REVIEW_INTERVAL_MS);
     await this.inner.start();
   }
 
-  /** What is unspent is given back before the store is closed. */
+  /** Refunds unspent hits before closing the inner store. */
   override async close(): Promise<void> {
-    this.#stopLooking?.();
-    this.#hotNow = new Set();
+    this.#stopReviews?.();
+    this.#candidates = new Set();
     for (const prepaid of this.#keys.values()) this.#demote(prepaid);
-    await this.#idle();
+    await this.#waitUntilIdle();
     await this.inner.close();
   }
 
-  /** Resolves when none of its own calls is under way: within the store's own timeout. */
-  #idle(): Promise<void> {
-    if (this.#underWay === 0) return Promise.resolve();
+  /** Resolves when no chunk or refund is in flight. The inner store's timeout bounds the wait. */
+  #waitUntilIdle(): Promise<void> {
+    if (this.#inFlight === 0) return Promise.resolve();
     return new Promise((resolve) => {
       this.#onIdle = resolve;
     });
@@ -97,10 +104,10 @@ export class PrepaidCounterStore extends StoreAround {
   charge(groups: readonly ChargeGroup[], listener: ChargeListener): void {
     if (groups.length === 1) {
       const group = groups[0] as ChargeGroup;
-      const charge = soleCharge(group);
+      const charge = findPrepayableCharge(group);
       if (charge !== null && this.#spend(charge)) {
         group.failure = null;
-        listener.settled(groups);
+        listener.onComplete(groups);
         return;
       }
     }
@@ -114,16 +121,16 @@ export class PrepaidCounterStore extends StoreAround {
     const now = this.#options.monotonic();
     const isSpent = prepaid.spend(charge, now);
     if (isSpent) this.counts.spentHits += hits;
-    const chunk = prepaid.wanted(limit.capacity, now);
-    if (chunk > 0) this.#chargeAhead(prepaid, chunk, charge, now);
+    const chunk = prepaid.computeChunk(limit.capacity, now);
+    if (chunk > 0) this.#chargeChunk(prepaid, chunk, charge, now);
     return isSpent;
   }
 
-  /** Null unless it was hot in the last second. */
+  /** Returns null unless the key was hot in the last second. */
   #promote(charge: Charge): PrepaidKey | null {
     const { key, limit, hits } = charge;
-    if (!this.#hotNow.delete(key)) {
-      this.#hot.record(key, hits);
+    if (!this.#candidates.delete(key)) {
+      this.#hotKeys.record(key, hits);
       return null;
     }
     const prepaid = new PrepaidKey(charge, limit, this.#options.monotonic());
@@ -131,10 +138,10 @@ export class PrepaidCounterStore extends StoreAround {
     return prepaid;
   }
 
-  #chargeAhead(prepaid: PrepaidKey, hits: number, { limit }: Charge, sentAt: MonotonicMs): void {
-    const charge: Charge = { ...ownCharge(prepaid.name, limit, hits), isBinding: true };
+  #chargeChunk(prepaid: PrepaidKey, hits: number, { limit }: Charge, sentAt: MonotonicMs): void {
+    const charge: Charge = { ...createInternalCharge(prepaid.name, limit, hits), isBinding: true };
     const group: ChargeGroup = {
-      ...ownGroup([charge]),
+      ...createInternalGroup([charge]),
       policy: ChargePolicy.ALL_OR_NOTHING,
       deadlineMs: sentAt + CHUNK_MS_MAX,
     };
@@ -142,74 +149,98 @@ export class PrepaidCounterStore extends StoreAround {
     this.#send(group, () => {
       prepaid.isCharging = false;
       const now = this.#options.monotonic();
-      if (group.failure === null) this.#charged(prepaid, charge, sentAt);
+      if (group.failure === null) this.#onChunkCharged(prepaid, charge, sentAt);
       else {
         prepaid.pause(now);
-        group.failure.outcome?.onKnown((known) => this.#foundOut(known, hits));
+        group.failure.outcome?.onKnown((outcome) => this.#onLateOutcome(outcome, hits));
       }
-      // It has cooled down meanwhile, or the end has come.
-      if (this.#keys.get(prepaid.name.key) !== prepaid) this.#giveBack(prepaid);
+      // The key was demoted, or the store was closed, during the call.
+      if (this.#keys.get(prepaid.name.key) !== prepaid) this.#refundUnspent(prepaid);
     });
   }
 
-  #charged(prepaid: PrepaidKey, charge: Charge, sentAt: MonotonicMs): void {
-    prepaid.charged(charge, sentAt, this.#options.monotonic());
+  #onChunkCharged(prepaid: PrepaidKey, charge: Charge, sentAt: MonotonicMs): void {
+    prepaid.applyChunk(charge, sentAt, this.#options.monotonic());
     if (!isOver(charge)) this.counts.chargedHits += charge.hits;
     this.counts.lostHits += prepaid.takeLost();
   }
 
-  /** Of a chunk without an answer: nobody can spend it, and its counter may have it. */
-  #foundOut(known: ChargeOutcome, hits: number): void {
-    if (known === 'not-made') return;
+  /** A chunk without a response cannot be spent, but may still have been counted. */
+  #onLateOutcome(outcome: ChargeOutcome, hits: number): void {
+    if (outcome === 'not-applied') return;
     this.counts.chargedHits += hits;
     this.counts.lostHits += hits;
   }
 
-  /** Once a second. */
-  #look(): void {
+  #reviewKeys(): void {
     const { hitsPerSecond, keysMax, monotonic } = this.#options;
     const now = monotonic();
     for (const prepaid of this.#keys.values()) {
-      if (prepaid.perSecond(now) < hitsPerSecond * COOL_PART) this.#demote(prepaid);
+      if (prepaid.getHitsPerSecond(now) < hitsPerSecond * DEMOTION_RATIO) this.#demote(prepaid);
     }
-    const places = Math.max(0, keysMax - this.#keys.size);
-    this.#hotNow = new Set(this.#hot.endSecond().slice(0, places));
+    const freeCapacity = Math.max(0, keysMax - this.#keys.size);
+    this.#candidates = new Set(this.#hotKeys.endSecond().slice(0, freeCapacity));
   }
 
   #demote(prepaid: PrepaidKey): void {
     this.#keys.delete(prepaid.name.key);
-    // A chunk under way is given back with the rest, when it is known.
-    if (!prepaid.isCharging) this.#giveBack(prepaid);
+    // If a chunk is in flight, its callback issues the refund.
+    if (!prepaid.isCharging) this.#refundUnspent(prepaid);
   }
 
-  #giveBack(prepaid: PrepaidKey): void {
+  #refundUnspent(prepaid: PrepaidKey): void {
     const { hits, until } = prepaid.takeUnspent(this.#options.monotonic());
     this.counts.lostHits += prepaid.takeLost();
     if (hits === 0) return;
-    const refund: Charge = { ...ownCharge(prepaid.name, prepaid.limit, hits), isRefund: true };
-    const group: ChargeGroup = { ...ownGroup([refund]), deadlineMs: until };
+    const refund: Charge = {
+      ...createInternalCharge(prepaid.name, prepaid.limit, hits),
+      isRefund: true,
+    };
+    const group: ChargeGroup = { ...createInternalGroup([refund]), deadlineMs: until };
     this.#send(group, () => {
-      if (group.failure === null) this.counts.givenBackHits += hits;
+      if (group.failure === null) this.counts.refundedHits += hits;
       else this.counts.lostHits += hits;
     });
   }
 
-  #send(group: ChargeGroup, settled: () => void): void {
-    this.#underWay += 1;
+  #send(group: ChargeGroup, onDone: () => void): void {
+    this.#inFlight += 1;
     this.inner.charge([group], {
-      settled: () => {
-        settled();
-        this.#underWay -= 1;
-        if (this.#underWay === 0) this.#onIdle?.();
+      onComplete: () => {
+        onDone();
+        this.#inFlight -= 1;
+        if (this.#inFlight === 0) this.#onIdle?.();
       },
     });
   }
 }
 
-/** A charge that nothing depends on, and that is to be counted as it is; null for any other group. */
-function soleCharge({ charges, requestId, isLocal }: ChargeGroup): Charge | null {
+/** Returns the group's only charge if it can be prepaid, or null. */
+function findPrepayableCharge({ charges, requestId, isLocal }: ChargeGroup): Charge | null {
   if (charges.length !== 1 || requestId !== '' || isLocal === true) return null;
   const charge = charges[0] as Charge;
   const isPlain = !charge.isRefund && charge.hits > 0 && !charge.limit.window.isMetered;
   return isPlain ? charge : null;
+}
+
+/** Finds this replica's hot counters in bounded memory. */
+class HotKeys {
+  readonly #sketch = new HotKeySketch(SKETCH_KEYS);
+  readonly #countMin: number;
+
+  /** `perSecond` is the rate at which a key counts as hot. */
+  constructor(perSecond: number) {
+    this.#countMin = perSecond * HOT_COUNT_FACTOR;
+  }
+
+  record(key: string, hits: number): void {
+    this.#sketch.record(key, hits);
+  }
+
+  /** Returns the hot keys, hottest first, and decays the counts. Call it once per second. */
+  endSecond(): string[] {
+    const hot = this.#sketch.findHotKeys(this.#countMin).map(({ key }) => key);
+    this.#sketch.decay();
+    return hot;
+  }
 }

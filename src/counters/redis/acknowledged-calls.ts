@@ -1,91 +1,110 @@
 /**
- * Calls that a server has acknowledged, so that it shows when one does not know of them any more: the
- * new primary of a failover lacks what the old one had not replicated yet, a server that is back from
- * its disk what was not written. The calls of a client are kept with the counters, under its sequence key,
- * and reach replica and disk in the same order; each reply tells the last that there were. So what was
- * acknowledged after those is missing, with its hits: exactly, as far back as calls are remembered here.
- * Only when two replicas are promoted in turn, the second may have what was missing at the first.
+ * Detects acknowledged calls that Redis has since lost, in a failover before they were replicated or in a restart
+ * before they were persisted.
  *
- * A server that knows of no call at all has lost its data, or evicted the key: nobody can tell how many
- * hits that is. It is only counted how often.
+ * Each Redis client numbers its calls. charge.lua stores the last numbers in a sequence key, one per bin (a set of
+ * counters that are on one server). Numbers and counters therefore reach Redis replicas and disk in the same order.
+ * Every reply lists those numbers. An acknowledged call with a higher number was lost, along with its hits.
+ *
+ * The count of lost hits is exact for the last HISTORY_MAX calls, with one exception: two Redis replicas are promoted
+ * in turn, and the second has calls that the first lacked.
+ *
+ * A server that lists no calls has lost its data or evicted the sequence key. The number of lost hits is then unknown,
+ * so only the occurrence is counted, unless the caller knows that the server was replaced (`countAllAsLost`).
  */
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
 
-/** Those of some seconds, beyond any lag that a replica may have and still be promoted. */
-const REMEMBERED_MAX = 65_536;
-const REMEMBERED_FIRST = 1024;
-/** The script's key has gone by then: less than SEQUENCE_SECONDS. */
-const KEPT_MS: DurationMs = 590_000;
+/** Covers several seconds of calls, more than a Redis replica can lag and still be promoted. */
+const HISTORY_MAX = 65_536;
+const HISTORY_INITIAL = 1024;
+/** Slightly less than SEQUENCE_SECONDS in charge.lua, after which the sequence key expires. */
+const SEQUENCE_TTL_MS: DurationMs = 590_000;
 
-/** What a reply says of its call and of those before it. */
-export interface CallHeard {
+export interface AcknowledgedCall {
   readonly number: number;
-  /** Hits that it added. */
+  /** The hits that the call added. */
   readonly hits: number;
-  /** Numbers of the last calls made before it, newest first, 0 for none. */
-  readonly made: readonly number[];
+  /** The numbers of the last calls applied before this one, newest first, padded with 0. */
+  readonly appliedCalls: readonly number[];
 }
 
-/** Of the hits and calls of this process. */
-export interface CallsLost {
-  /** Hits acknowledged that the server does not know of any more. */
+export interface LossCounts {
+  /** Acknowledged hits that the server no longer has. */
   readonly lostHits: number;
-  /** Times that a server knew of no call at all. */
-  readonly forgotten: number;
+  /** How many times a server had lost its whole call history. */
+  readonly historyLosses: number;
 }
 
-/** Of a bin. */
-interface Last {
+interface LastCall {
   number: number;
-  at: MonotonicMs;
+  acknowledgedAt: MonotonicMs;
+  /** The call that created the current sequence key. */
+  firstNumber: number;
 }
 
-export class AcknowledgedCalls implements CallsLost {
+export class AcknowledgedCalls implements LossCounts {
   lostHits = 0;
-  forgotten = 0;
-  /** The last acknowledged by bin. */
-  readonly #last = new Map<number, Last>();
-  /** A ring of those remembered, which grows while it is too small. */
-  #bins = new Uint16Array(REMEMBERED_FIRST);
-  #numbers = new Float64Array(REMEMBERED_FIRST);
-  #hits = new Float64Array(REMEMBERED_FIRST);
-  /** Calls ever remembered. */
+  historyLosses = 0;
+  readonly #lastCallByBin = new Map<number, LastCall>();
+  /** A ring buffer of recent calls, which grows up to HISTORY_MAX. */
+  #bins = new Uint16Array(HISTORY_INITIAL);
+  #numbers = new Float64Array(HISTORY_INITIAL);
+  #hits = new Float64Array(HISTORY_INITIAL);
+  /** The total number of calls written to the ring buffer. */
   #count = 0;
 
-  /** `hits` of 0: a call that added none, or came too late. */
-  heard(bin: number, call: CallHeard, now: MonotonicMs): void {
-    const last = this.#last.get(bin);
-    // Of two servers that the bin moved between the earlier may be heard later.
-    if (last !== undefined && last.number < call.number) this.#compare(bin, call, last, now);
+  /** Records a reply. `call.hits` is 0 if the call added nothing or missed its deadline. */
+  record(bin: number, call: AcknowledgedCall, now: MonotonicMs): void {
+    const last = this.#lastCallByBin.get(bin);
+    // If the bin moved between servers, replies can arrive out of order.
+    if (last !== undefined && last.number < call.number) this.#detectLoss(bin, call, last, now);
     if (call.hits === 0) return;
-    if (last === undefined) this.#last.set(bin, { number: call.number, at: now });
+    if (last === undefined)
+      this.#lastCallByBin.set(bin, {
+        number: call.number,
+        acknowledgedAt: now,
+        firstNumber: call.number,
+      });
     else {
+      if (now - last.acknowledgedAt >= SEQUENCE_TTL_MS) last.firstNumber = call.number;
       last.number = Math.max(last.number, call.number);
-      last.at = now;
+      last.acknowledgedAt = now;
     }
-    this.#remember(bin, call);
+    this.#append(bin, call);
   }
 
-  /** Whether a server that has kept everything must know of a call still. */
+  /** Returns true if the bin's sequence key cannot have expired yet. */
   isRecent(bin: number, now: MonotonicMs): boolean {
-    const last = this.#last.get(bin);
-    return last !== undefined && now - last.at < KEPT_MS;
+    const last = this.#lastCallByBin.get(bin);
+    return last !== undefined && now - last.acknowledgedAt < SEQUENCE_TTL_MS;
   }
 
-  #compare(bin: number, { made }: CallHeard, last: Last, now: MonotonicMs): void {
-    const newest = made[0] ?? 0;
+  /** Counts the remembered hits under the bin's sequence key as lost. */
+  countAllAsLost(bin: number, now: MonotonicMs): void {
+    const last = this.#lastCallByBin.get(bin);
+    if (last !== undefined && this.isRecent(bin, now))
+      this.lostHits += this.#takeHitsAfter(last.firstNumber - 1, bin);
+  }
+
+  #detectLoss(
+    bin: number,
+    { appliedCalls }: AcknowledgedCall,
+    last: LastCall,
+    now: MonotonicMs,
+  ): void {
+    const newest = appliedCalls[0] ?? 0;
     if (newest >= last.number) return;
-    if (newest > 0) this.lostHits += this.#forgetAfter(newest, bin);
-    else if (now - last.at < KEPT_MS) this.forgotten += 1;
+    if (newest > 0) this.lostHits += this.#takeHitsAfter(newest, bin);
+    else if (now - last.acknowledgedAt < SEQUENCE_TTL_MS) this.historyLosses += 1;
     last.number = newest;
   }
 
-  #remember(bin: number, { number, hits }: CallHeard): void {
-    if (this.#count === this.#bins.length && this.#count < REMEMBERED_MAX) this.#grow();
-    const at = this.#count % this.#bins.length;
-    this.#bins[at] = bin;
-    this.#numbers[at] = number;
-    this.#hits[at] = hits;
+  #append(bin: number, { number, hits }: AcknowledgedCall): void {
+    if (this.#count === this.#bins.length && this.#count < HISTORY_MAX) this.#grow();
+    const index = this.#count % this.#bins.length;
+    this.#bins[index] = bin;
+    this.#numbers[index] = number;
+    this.#hits[index] = hits;
     this.#count += 1;
   }
 
@@ -100,16 +119,16 @@ export class AcknowledgedCalls implements CallsLost {
     this.#hits.set(hits);
   }
 
-  /** Hits of the bin's calls after `number`, each counted once. */
-  #forgetAfter(number: number, bin: number): number {
+  /** Sums and clears the hits of the bin's calls after `number`, so that each loss counts once. */
+  #takeHitsAfter(number: number, bin: number): number {
     const size = this.#bins.length;
     let sum = 0;
     for (let call = this.#count - 1; call >= Math.max(0, this.#count - size); call -= 1) {
-      const at = call % size;
-      if (this.#bins[at] !== bin) continue;
-      if ((this.#numbers[at] as number) <= number) break;
-      sum += this.#hits[at] as number;
-      this.#hits[at] = 0;
+      const index = call % size;
+      if (this.#bins[index] !== bin) continue;
+      if ((this.#numbers[index] as number) <= number) break;
+      sum += this.#hits[index] as number;
+      this.#hits[index] = 0;
     }
     return sum;
   }

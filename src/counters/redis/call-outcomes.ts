@@ -1,13 +1,13 @@
 /**
- * Calls whose outcome is unknown: the connection was lost before the reply. Each call of this client
- * has a number that the script keeps in the server (charge.lua, Sequence); the reply to a later call
- * says which of the last were made, and with it the earlier ones are found out. A server that knows none of
- * them was started anew without its data, and they are to be made again; or it is the same run of it, which
- * has evicted that key alone, and nobody can tell.
+ * Resolves the outcome of calls whose connection was lost before the reply.
  *
- * One of these serves all connections to the servers of one topology, as counters may move from one
- * server to another. Bounds: CALLS_MAX calls for each bin, and at most as many groups in each as a
- * call may carry; what is pushed out is `unknown` for ever.
+ * Each call has a number that charge.lua stores in a sequence key in Redis (see "Sequence" there). The reply to a later
+ * call lists the last numbers that were applied. If it lists none, the server's run ID decides. A restarted server has
+ * lost its data, so the calls must be repeated. A server with the same run ID has evicted only the sequence key, so the
+ * outcome of the calls stays unknown.
+ *
+ * All connections of a topology share one instance, because counters can move between servers. The instance tracks at
+ * most CALLS_MAX calls per bin (a set of counters that are on one server), and resolves older calls as `unknown`.
  */
 import { randomBytes } from 'node:crypto';
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
@@ -17,124 +17,162 @@ import type {
   OutcomeListener,
   PendingOutcome,
 } from '../../limiter/counter-store.ts';
-import { AcknowledgedCalls, type CallHeard } from './acknowledged-calls.ts';
+import { type AcknowledgedCall, AcknowledgedCalls } from './acknowledged-calls.ts';
 
-/** As many as the script remembers. */
+/** Matches the number of calls that the script remembers. */
 const CALLS_MAX = 8;
-/** The script's key has gone by then: less than SEQUENCE_SECONDS. */
-const KEPT_MS: DurationMs = 590_000;
+/** Slightly less than SEQUENCE_SECONDS in charge.lua, after which the sequence key expires. */
+const SEQUENCE_TTL_MS: DurationMs = 590_000;
 const CLIENT_BYTES = 16;
 
-/** The outcome of a group, to be told when it is known. */
-export class LateOutcome implements PendingOutcome {
+/** The outcome of a group, which notifies its listeners once it is known. */
+export class DeferredOutcome implements PendingOutcome {
   #outcome: ChargeOutcome | null = null;
-  #placed: readonly Charge[] = [];
-  /** One for each charge of the group. */
+  #slotCharges: readonly Charge[] = [];
   #listeners: OutcomeListener[] = [];
 
   onKnown(listener: OutcomeListener): void {
     if (this.#outcome === null) this.#listeners.push(listener);
-    else listener(this.#outcome, this.#placed);
+    else listener(this.#outcome, this.#slotCharges);
   }
 
-  /** Once; later calls change nothing. */
-  tell(outcome: ChargeOutcome, placed: readonly Charge[] = []): void {
+  /** Only the first call has an effect. */
+  resolve(outcome: ChargeOutcome, slotCharges: readonly Charge[] = []): void {
     if (this.#outcome !== null) return;
     this.#outcome = outcome;
-    this.#placed = placed;
+    this.#slotCharges = slotCharges;
     const listeners = this.#listeners;
     this.#listeners = [];
-    for (const listener of listeners) listener(outcome, placed);
+    for (const listener of listeners) listener(outcome, slotCharges);
   }
 }
 
-/** What a reply tells of calls. */
-export interface CallsTold {
-  /** Numbers of the last calls made, newest first, 0 for none. */
-  readonly made: readonly number[];
-  /** Calls of lower numbers are refused from now on. */
-  readonly refusedBefore: number;
-  /** Names the run of the server that says so; 0 when it does not tell. */
-  readonly run: number;
+/** What a reply reports about the client's earlier calls. */
+export interface SequenceReport {
+  /** The numbers of the last applied calls, newest first, padded with 0. */
+  readonly appliedCalls: readonly number[];
+  /** The applied calls that may have skipped some of their counters. */
+  readonly partialCalls?: readonly number[];
+  /** The server rejects calls with a lower number from now on. */
+  readonly fencedBefore: number;
+  /** The server's run ID, or 0 if it is unknown. */
+  readonly runId: number;
 }
 
-/** The reply to a call of this client. */
-export interface CallReply extends CallHeard {
-  /** Whether its number, or that of a later one, keeps older calls out from now on. */
-  readonly isKept: boolean;
-  readonly run: number;
+export interface CallReply extends AcknowledgedCall, Pick<SequenceReport, 'partialCalls'> {
+  /** True if the server stored this call's number or a later one, so that it will never apply an older call. */
+  readonly isFenced: boolean;
+  readonly runId: number;
 }
 
-interface UnknownCall {
+interface UnresolvedCall {
   readonly number: number;
-  readonly groups: readonly LateOutcome[];
-  readonly at: MonotonicMs;
+  readonly groups: readonly DeferredOutcome[];
+  readonly lostAt: MonotonicMs;
 }
 
 export class CallOutcomes {
-  /** Names this client in the server: nobody else may have the same. */
-  readonly client = randomBytes(CLIENT_BYTES).toString('hex');
-  /** Those whose outcome was known, until a server lost it. */
+  /** Identifies this client in Redis, so it must be unique. */
+  readonly clientId = randomBytes(CLIENT_BYTES).toString('hex');
   readonly acknowledged = new AcknowledgedCalls();
-  #number = 0;
-  /** By bin, oldest first. */
-  readonly #calls = new Map<number, UnknownCall[]>();
-  /** The run of the server that each bin was at last. */
-  readonly #runs = new Map<number, number>();
+  #lastNumber = 0;
+  /** The unresolved calls of each bin, oldest first. */
+  readonly #calls = new Map<number, UnresolvedCall[]>();
+  /** The run ID of the server that last served each bin. */
+  readonly #runIds = new Map<number, number>();
 
-  /** Of the next call. */
-  nextNumber(): number {
-    this.#number += 1;
-    return this.#number;
+  /** For each bin whose server may have lost data, the last call number that was issued before then. */
+  readonly #suspectBins = new Map<number, number>();
+  readonly #onOpen: () => void;
+
+  /** `onOpen` is called when a bin is added to `listOpenBins`. */
+  constructor(onOpen: () => void = () => {}) {
+    this.#onOpen = onOpen;
   }
 
-  /** The reply to the call of this number will not come. Nobody knows of one without a number. */
-  await(bin: number, number: number, groups: readonly LateOutcome[], now: MonotonicMs): void {
+  /** Returns the bins that need a numbered call, to resolve a lost call or to detect lost data. */
+  listOpenBins(): number[] {
+    return [...new Set([...this.#calls.keys(), ...this.#suspectBins.keys()])];
+  }
+
+  /** Reports that the bin has a new server or connection, which may lack acknowledged calls. */
+  suspectLoss(bin: number, now: MonotonicMs): void {
+    if (!this.acknowledged.isRecent(bin, now)) return;
+    this.#suspectBins.set(bin, this.#lastNumber);
+    this.#onOpen();
+  }
+
+  nextNumber(): number {
+    this.#lastNumber += 1;
+    return this.#lastNumber;
+  }
+
+  /** Tracks a call whose reply will never arrive. An unnumbered call resolves as `unknown`. */
+  trackLostCall(
+    bin: number,
+    number: number,
+    groups: readonly DeferredOutcome[],
+    now: MonotonicMs,
+  ): void {
     if (groups.length === 0) return;
     if (number === 0) {
-      tellAll({ number, groups, at: now }, 'unknown');
+      resolveGroups({ number, groups, lostAt: now }, 'unknown');
       return;
     }
     const calls = this.#calls.get(bin) ?? [];
-    calls.push({ number, groups, at: now });
+    calls.push({ number, groups, lostAt: now });
     this.#calls.set(bin, calls);
-    if (calls.length > CALLS_MAX) tellAll(calls.shift() as UnknownCall, 'unknown');
+    if (calls.length > CALLS_MAX) resolveGroups(calls.shift() as UnresolvedCall, 'unknown');
+    this.#onOpen();
   }
 
-  replied(bin: number, reply: CallReply, now: MonotonicMs): void {
-    const { made, run, isKept, number } = reply;
-    this.found(bin, { made, run, refusedBefore: isKept ? number : 0 }, now);
-    this.acknowledged.heard(bin, reply, now);
+  recordReply(bin: number, reply: CallReply, now: MonotonicMs): void {
+    const { appliedCalls, partialCalls = [], runId, isFenced, number } = reply;
+    if (number > (this.#suspectBins.get(bin) ?? Infinity)) {
+      this.#suspectBins.delete(bin);
+      // A promoted Redis replica lacks the whole sequence key if the bin's first call was recent.
+      if (appliedCalls[0] === 0 && runId !== this.#runIds.get(bin))
+        this.acknowledged.countAllAsLost(bin, now);
+    }
+    const fencedBefore = isFenced ? number : 0;
+    this.resolveCalls(bin, { appliedCalls, partialCalls, runId, fencedBefore }, now);
+    this.acknowledged.record(bin, reply, now);
   }
 
-  /** A call that may still be made stays unknown. */
-  found(bin: number, { made, refusedBefore, run }: CallsTold, now: MonotonicMs): void {
-    const lastRun = this.#runs.get(bin);
-    if (run !== lastRun) this.#runs.set(bin, run);
+  /** Resolves the bin's tracked calls. A call that could still be applied stays unresolved. */
+  resolveCalls(
+    bin: number,
+    { appliedCalls, partialCalls, fencedBefore, runId }: SequenceReport,
+    now: MonotonicMs,
+  ): void {
+    const lastRunId = this.#runIds.get(bin);
+    if (runId !== lastRunId) this.#runIds.set(bin, runId);
     const calls = this.#calls.get(bin);
     if (calls === undefined) return;
-    const oldest = made.at(-1) ?? 0;
-    const isSameRun = run > 0 && run === lastRun;
-    const isEvicted = made[0] === 0 && isSameRun && this.acknowledged.isRecent(bin, now);
-    const open: UnknownCall[] = [];
+    const oldest = appliedCalls.at(-1) ?? 0;
+    const isSameRun = runId > 0 && runId === lastRunId;
+    const isEvicted = appliedCalls[0] === 0 && isSameRun && this.acknowledged.isRecent(bin, now);
+    const unresolved: UnresolvedCall[] = [];
     for (const call of calls) {
-      if (made.includes(call.number)) tellAll(call, 'made');
-      else if (isEvicted || call.number < oldest || now - call.at > KEPT_MS) {
-        tellAll(call, 'unknown');
-      } else if (call.number < refusedBefore) tellAll(call, 'not-made');
-      else open.push(call);
+      if (partialCalls?.includes(call.number) === true) resolveGroups(call, 'unknown');
+      else if (appliedCalls.includes(call.number)) resolveGroups(call, 'applied');
+      else if (isEvicted || call.number < oldest || now - call.lostAt > SEQUENCE_TTL_MS) {
+        resolveGroups(call, 'unknown');
+      } else if (call.number < fencedBefore) resolveGroups(call, 'not-applied');
+      else unresolved.push(call);
     }
-    if (open.length > 0) this.#calls.set(bin, open);
+    if (unresolved.length > 0) this.#calls.set(bin, unresolved);
     else this.#calls.delete(bin);
   }
 
-  /** Nobody will ask any more. */
+  /** Resolves all remaining calls as `unknown`. */
   close(): void {
-    for (const calls of this.#calls.values()) for (const call of calls) tellAll(call, 'unknown');
+    for (const calls of this.#calls.values())
+      for (const call of calls) resolveGroups(call, 'unknown');
     this.#calls.clear();
   }
 }
 
-function tellAll({ groups }: UnknownCall, outcome: ChargeOutcome): void {
-  for (const group of groups) group.tell(outcome);
+function resolveGroups({ groups }: UnresolvedCall, outcome: ChargeOutcome): void {
+  for (const group of groups) group.resolve(outcome);
 }

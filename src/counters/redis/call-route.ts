@@ -1,34 +1,48 @@
 /**
- * Which call of the script a group's charges go into: groups of one route share a call. A single Redis
- * has one route; where keys are spread over several servers there is one for each bin, since the keys of
- * a call must be on one server.
+ * Decides which script call carries a group's charges: groups with the same route share a call. A single Redis has one
+ * route. With several servers counters are hashed into bins, and each bin has a route, because all keys of a call must
+ * be on one server. In a cluster, a node call can carry the groups of several routes (cluster/node-calls.ts).
  */
+import type { ChargeGroup } from '../../limiter/counter-store.ts';
+
 export interface CallRoute {
-  /** The calls of a bin are numbered together, wherever they go. */
+  /** The calls of a bin share one sequence key, which records the applied calls, whichever server they reach. */
   readonly bin: number;
-  /** Follows the prefix of each key: the hash tag of the bin, or ''. */
+  /** The bin's hash tag, inserted after the key prefix, or '' for none. */
   readonly tag: string;
-  /** Goes before all other keys, by whole name, for what sends a call where its first key belongs; or ''. */
-  readonly firstKey: string;
+  /** A key to send before all others, for proxies that route by the first key, or '' for none. */
+  readonly routingKey: string;
   /**
-   * Calls of one place meet the same server of those behind the address: 0 where there is one server. Null when
-   * nobody can tell which.
+   * Calls with the same shard reach the same server behind the address. It is 0 for a single server, and null if the
+   * server cannot be determined.
    */
-  readonly place: number | null;
-  /** The slot is being moved to the node, which only takes such calls then. */
+  readonly shard: number | null;
+  /** True if the bin's hash slot is migrating to the node, which then requires ASKING before the call. */
   readonly isAsking: boolean;
   /**
-   * False for a call that may only have the keys of its counters: should it be lost, it will never be
-   * found out what became of it.
+   * False if the call must omit the sequence key and carry only counter keys. The outcome of such a call stays unknown
+   * if its reply is lost.
    */
   readonly isSequenced: boolean;
+  /** True for a node call, whose `bin` and `tag` apply only to the sequence key. */
+  readonly isNodeCall: boolean;
 }
 
-export const ONLY_ROUTE: CallRoute = {
+/** Combines the groups of several bins into one call. */
+export interface NodeCallRouter {
+  /** Null while the node gets one call per bin. */
+  readonly route: CallRoute | null;
+  canJoin(group: ChargeGroup): boolean;
+  /** Reports that the node redirected a call with this route. */
+  onRedirected(route: CallRoute): void;
+}
+
+export const DEFAULT_ROUTE: CallRoute = {
   bin: 0,
   tag: '',
-  firstKey: '',
-  place: 0,
+  routingKey: '',
+  shard: 0,
   isAsking: false,
   isSequenced: true,
+  isNodeCall: false,
 };

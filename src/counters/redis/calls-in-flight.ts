@@ -1,58 +1,60 @@
 /**
- * Calls that were sent and have not come to their end, oldest first. As long as Redis answers as it
- * usually does that is one, and what comes meanwhile gathers for the next. But where a reply takes a
- * good part of the time that callers give, who just missed a call cannot wait for its reply and then for
- * their own: so from some age of the last call on another one follows it.
+ * Tracks the Redis calls that await a reply, oldest first.
  *
- * With FOLLOW_SHARE of the timeout between them, a caller waits for no longer than that and for its own
- * reply. So many calls are out at once when each takes 0.8 of the timeout, which is when breakers
- * call them slow; more would only pile up at a server that does not answer.
+ * Normally one call is in flight, and new groups queue for the next. When replies are slow, a group queued just after a
+ * call was sent has no time for two round trips. So another call may start once the last one has been in flight for
+ * CALL_INTERVAL_RATIO × the timeout.
+ *
+ * CALLS_MAX is reached when each call takes 80% of the timeout, which the circuit breakers count as slow. More calls
+ * would only pile up at an unresponsive server.
  */
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
 import type { StoreFailure } from '../../limiter/counter-store.ts';
 import type { ChargeCall } from './charge-call.ts';
 import type { QueuedCharges } from './charge-queue.ts';
 
-/** Half of those that the script remembers: two connections may be lost in a row with all their calls. */
+/**
+ * Half as many calls as charge.lua remembers, so that outcomes can be resolved even if two connections in a row are
+ * lost with all their calls.
+ */
 const CALLS_MAX = 4;
-const FOLLOW_SHARE = 0.2;
+const CALL_INTERVAL_RATIO = 0.2;
 
 export class CallsInFlight {
-  readonly #followMs: DurationMs;
+  readonly #intervalMs: DurationMs;
   readonly #calls: ChargeCall[] = [];
 
-  /** `timeoutMs`: what the store has at most for a call. */
   constructor(timeoutMs: DurationMs) {
-    this.#followMs = timeoutMs * FOLLOW_SHARE;
+    this.#intervalMs = timeoutMs * CALL_INTERVAL_RATIO;
   }
 
   get isEmpty(): boolean {
     return this.#calls.length === 0;
   }
 
-  /** When the next call may go: Infinity while as many are out as may be, -Infinity while none is. */
-  get nextAt(): MonotonicMs {
+  /** When the next call may start: Infinity at CALLS_MAX, and -Infinity with no call in flight. */
+  get nextCallAt(): MonotonicMs {
     const { length } = this.#calls;
     if (length === CALLS_MAX) return Infinity;
     return length === 0
       ? -Infinity
-      : (this.#calls[length - 1] as ChargeCall).sentAt + this.#followMs;
+      : (this.#calls[length - 1] as ChargeCall).sentAt + this.#intervalMs;
   }
 
-  /** Infinity when there is none. */
+  /** Infinity if no call is in flight. */
   get oldestSentAt(): MonotonicMs {
     return this.#calls[0]?.sentAt ?? Infinity;
   }
 
-  /** Infinity when nobody waits. */
+  /** Infinity if no caller is waiting. */
   get earliestDeadline(): MonotonicMs {
     let earliest = Infinity;
     for (const call of this.#calls) earliest = Math.min(earliest, call.earliestDeadline);
     return earliest;
   }
 
-  get isWaitedFor(): boolean {
-    return this.#calls.some((call) => call.isWaitedFor);
+  get hasWaiters(): boolean {
+    return this.#calls.some((call) => call.hasWaiters);
   }
 
   begin(call: ChargeCall, now: MonotonicMs): void {
@@ -61,12 +63,15 @@ export class CallsInFlight {
   }
 
   end(call: ChargeCall): void {
-    const at = this.#calls.indexOf(call);
-    if (at >= 0) this.#calls.splice(at, 1);
+    const index = this.#calls.indexOf(call);
+    if (index >= 0) this.#calls.splice(index, 1);
   }
 
-  /** As ChargeCall does for each. */
-  leaveDue(now: MonotonicMs, failureOf: (entry: QueuedCharges) => StoreFailure): QueuedCharges[] {
-    return this.#calls.flatMap((call) => call.leaveDue(now, failureOf));
+  /** See {@link ChargeCall.abandonExpired}. */
+  abandonExpired(
+    now: MonotonicMs,
+    toFailure: (entry: QueuedCharges) => StoreFailure,
+  ): QueuedCharges[] {
+    return this.#calls.flatMap((call) => call.abandonExpired(now, toFailure));
   }
 }

@@ -1,20 +1,21 @@
 /**
- * A batch: the charges of many groups, as one call of charge.lua. It has two kinds of parts:
+ * Encodes the charges of many groups as one call of charge.lua or add.lua, and decodes the reply. A batch has two kinds
+ * of items:
  *
- * - A **run** is the sum of several charges of one counter. They only add, or only give back; peeks fit into both. One
- *   number goes out, and one comes back: the count before the run. From that each charge is told, in order, what it
- *   would have read alone. Runs of one counter keep their order. Of a token bucket or a sliding window, all charges of a
- *   run have as many hits (metered-run.ts).
- * - A **vector** is a dependent group: its charges are made or not made depending on each other, or it carries a
- *   request's id. The script decides it as a whole. So it does with requests in flight, since each has a place of its own.
+ * A **run** merges several charges of one counter that all add or all refund. A zero-hit read can join either kind. The
+ * script gets their sum and returns the count before the run, from which each charge derives the reading it would have
+ * had alone. Runs of one counter keep their order. For a token bucket or sliding window, all charges of a run have
+ * equal hits (metered-run.ts).
  *
- * The runs come first, then the vectors, each in the order given. That is right, because all groups of a batch wait at
- * the same time: calls that were sent then could have been served in any order.
+ * A **vector** is a group that the script must evaluate as a unit: its charges depend on each other, it has a request
+ * ID, or it takes a concurrency slot.
+ *
+ * Runs are applied before vectors. This reordering is safe because all groups of a batch are concurrent.
  */
 
-import { isInFlight, type LimitWindow, NO_WINDOW } from '../../core/rules/window.ts';
+import { isConcurrencyWindow, type LimitWindow, NO_WINDOW } from '../../core/rules/window.ts';
 import type { WallMs } from '../../core/time.ts';
-import { isOver } from '../../core/verdict/is-over.ts';
+import { isOver } from '../../core/verdict/reading.ts';
 import {
   type Charge,
   type ChargeGroup,
@@ -23,176 +24,209 @@ import {
   type CounterName,
   type StoreFailure,
 } from '../../limiter/counter-store.ts';
-import { countAfter, countRead, NO_UNIT } from '../count.ts';
-import { isDependent, ownGroup } from '../groups.ts';
-import type { ArgumentWriter } from './command-writer.ts';
+import { applyCharge, NO_UNIT_FAILURE, toReportedCount } from '../count.ts';
+import { createInternalGroup, isDependent } from '../groups.ts';
+import type { ArgumentWriter } from './connection/command-writer.ts';
 import {
-  boundedKey,
+  applyKeyPlan,
+  buildRequestKey,
   KEY_CHARACTERS_MAX,
   type KeyParts,
   type KeyPlan,
-  plannedKey,
-  sentRequestKey,
+  shortenKey,
   writeKey,
   writeWindow,
 } from './counter-key.ts';
-import { dealAlone, dealOfRun } from './metered-run.ts';
-import { failureOf } from './redis-errors.ts';
+import { writeRunReading, writeVectorReading } from './metered-run.ts';
+import { toStoreFailure } from './redis-errors.ts';
 import {
-  hitsAdmitted,
+  canJoin,
+  countAppliedHits,
+  createRun,
+  getOperation,
   joinRun,
-  mayJoin,
-  newRun,
+  Operation,
   type Run,
   Section,
-  Way,
-  wayOf,
   writeHits,
 } from './run.ts';
-import { ScriptReply } from './script-reply.ts';
+import { CALL_DIGITS, ScriptReply } from './script-reply.ts';
 
-/** What a call says besides its charges. */
-export interface CallHead {
-  /** For the way there (CallRoute), or '': the script is to be the one that takes it away. */
-  readonly firstKey: string;
-  /** By the server's clock; null: made whenever it arrives, and the server says which run of it this is. */
+export interface CallHeader {
+  /**
+   * A first key that only selects the server behind a proxy, or ''. If set, the script must be the variant that removes
+   * this key.
+   */
+  readonly routingKey: string;
+  /** In Redis time. If null, the call has no deadline, and the reply includes the server's run ID. */
   readonly deadline: WallMs | null;
-  /** Which of the client's calls it is; null for one that charges nothing. */
+  /** Null for a call that charges nothing. */
   readonly sequence: { readonly key: string; readonly number: number } | null;
 }
 
-/** What became of a batch. `made` are the last calls that were. */
+/** The header of a reply. `appliedCalls` lists the numbers of the client's last applied calls. */
 export interface BatchOutcome {
-  readonly kind: (typeof KINDS)[number];
-  /** The server's clock. */
+  readonly kind: (typeof OUTCOME_KINDS)[number];
+  /** The Redis time. */
   readonly clock: WallMs;
-  readonly made: readonly number[];
-  /** Names the server's run, where the call asked for it; else 0. */
-  readonly run: number;
-  /** Texts of the errors that single counters met. */
+  readonly appliedCalls: readonly number[];
+  /** The applied calls that may have skipped some of their counters. */
+  readonly partialCalls: readonly number[];
+  /** The server's run ID if the call requested it, otherwise 0. */
+  readonly runId: number;
+  /** The error texts of individual counters. */
   readonly errors: readonly string[];
 }
 
-/** Whether the script has written down the number of the call, or that of a later one. */
-export function hasLeftNumber({ kind }: BatchOutcome): boolean {
-  return kind === 'made' || kind === 'overtaken';
+/** Returns true if Redis has stored the number of this call or of a later one. */
+export function isSequenceStored({ kind }: BatchOutcome): boolean {
+  return kind === 'applied' || kind === 'overtaken';
 }
 
-/** Calls that the script remembers as made, and tells. */
-export const CALLS_TOLD = 8;
-/** By the second number of a reply. */
-const KINDS = ['made', 'late', 'overtaken', 'unkept'] as const;
+/** How many applied call numbers the script stores and returns. */
+export const CALLS_REPORTED = 8;
+/** Indexed by the second integer of a reply. charge.lua defines the outcomes. */
+const OUTCOME_KINDS = ['applied', 'late', 'overtaken', 'unrecorded'] as const;
+
+/** In Redis, a call's number is followed by one more digit, which is 1 if the call may have skipped counters. */
+const MARK_BASE = 10;
 
 export class ChargeBatch {
   readonly #keys: KeyPlan;
-  /** The run of each charge, in the order of groups and charges. */
+  readonly #isNodeCall: boolean;
+  #usesAddScript = false;
+  /** The run of each charge, in the order in which the charges were added. */
   readonly #runs: Run[] = [];
-  /** How many of `#runs` were dealt out. */
-  #dealt = 0;
-  /** By the window's id, since keys of the reference format do not tell it, or by its terms. */
+  /** How many of `#runs` have been distributed, that is, written into their charges as readings. */
+  #distributedCount = 0;
+  /**
+   * The runs of each window. Keyed by the window's ID or `meterArgument` (its algorithm and parameters), because keys
+   * in the envoyproxy/ratelimit format don't identify the window.
+   */
   readonly #sections = new Map<string, Section>();
   readonly #vectors: ChargeGroup[] = [];
   readonly #vectorRuns: Run[] = [];
-  /** From the reply: the time by the clock that cuts the windows. */
-  #time: WallMs = 0;
-  /** The server's. */
-  #clock: WallMs = 0;
+  /** The time of the reply, by the clock that determines the windows. */
+  #windowTime: WallMs = 0;
+  #redisTime: WallMs = 0;
 
-  /** True while it only reads. */
+  /** True while the batch only reads. */
   isPeek = true;
-  /** The call has a number, by which a later one finds it; and its reply tells what became of others. */
+  /** True if the call needs a sequence number, so that its outcome can be resolved later. */
   isNumbered = false;
-  /** Hits that counters have more, from the reply. A request that was a repeat counts as well. */
+  /** The hits that the call added, according to the reply. Includes the hits of retried requests. */
   hitsAdded = 0;
-  /** Of the group dealt out last, if it had left: charges that were counted as in flight. */
-  unclaimed: readonly Charge[] = [];
+  /**
+   * If the last distributed group was abandoned (it timed out before the reply), its charges that took a concurrency
+   * slot.
+   */
+  abandonedSlots: readonly Charge[] = [];
 
-  constructor(keys: KeyPlan) {
+  constructor(keys: KeyPlan, isNodeCall = false) {
     this.#keys = keys;
+    this.#isNodeCall = isNodeCall;
+    // A node call needs its sequence key even for reads, because that is its only declared key.
+    this.isNumbered = isNodeCall;
   }
 
-  add(group: ChargeGroup): void {
+  /** `tag` is the hash tag of the group's counters, if it differs from the call's. */
+  add(group: ChargeGroup, tag?: string): void {
     const charges = group.charges;
-    if (isDependent(group) || group.requestId !== '' || hasInFlight(charges)) {
-      this.#addVector(group);
+    if (isDependent(group) || group.requestId !== '' || hasConcurrencyLimit(charges)) {
+      this.#addVector(group, tag);
       return;
     }
     for (let index = 0; index < charges.length; index += 1) {
-      this.#runs.push(this.#runOf(charges[index] as Charge));
+      this.#runs.push(this.#addToRun(charges[index] as Charge, tag));
     }
   }
 
-  #addVector(group: ChargeGroup): void {
-    const isSound = group.charges.every(({ limit }) => limit.window !== NO_WINDOW);
-    if (isSound) this.#vectors.push(group);
+  #addVector(group: ChargeGroup, tag: string | undefined): void {
+    const hasWindows = group.charges.every(({ limit }) => limit.window !== NO_WINDOW);
+    if (hasWindows) this.#vectors.push(group);
     this.isNumbered = true;
     if (group.requestId !== '') this.isPeek = false;
     for (const { key, hits, limit } of group.charges) {
       if (hits > 0) this.isPeek = false;
-      const parts = { scope: '', rest: plannedKey(key, this.#keys) };
-      const run = newRun(parts, Way.VECTOR, 0, limit.window.isMetered);
+      const parts = { scope: '', suffix: applyKeyPlan(key, this.#keys), tag };
+      const run = createRun(parts, Operation.VECTOR, 0, limit.window.isMetered);
       this.#runs.push(run);
-      if (isSound) this.#vectorRuns.push(run);
-      else run.failure = NO_UNIT;
+      if (hasWindows) this.#vectorRuns.push(run);
+      else run.failure = NO_UNIT_FAILURE;
     }
   }
 
-  #runOf(charge: Charge): Run {
+  #addToRun(charge: Charge, tag: string | undefined): Run {
     const { hits, limit } = charge;
     const { window } = limit;
-    const way = wayOf(charge);
+    const operation = getOperation(charge);
     if (hits > 0) {
       this.isPeek = false;
       this.isNumbered = true;
     }
-    const { scope, rest } = partsOf(charge);
+    const { scope, suffix } = splitKey(charge);
     const isMetered = window.isMetered;
     const section =
-      this.#sections.get(isMetered ? window.terms : window.id) ?? this.#newSection(window);
-    const runs = section?.open.get(scope);
-    const open = runs?.get(rest);
-    if (open !== undefined && mayJoin(open, way, hits)) {
-      joinRun(open, way, hits);
-      return open;
+      this.#sections.get(isMetered ? window.meterArgument : window.id) ?? this.#addSection(window);
+    const runs = section?.openRuns.get(scope);
+    const openRun = runs?.get(suffix);
+    if (openRun !== undefined && canJoin(openRun, operation, hits)) {
+      joinRun(openRun, operation, hits);
+      return openRun;
     }
-    const isCut = this.#keys.format === 'exact' || scope !== '';
-    const run = newRun(
-      { scope, rest: isCut ? rest : plannedKey(charge.key, this.#keys) },
-      way,
+    const isShortened = this.#keys.format === 'exact' || scope !== '';
+    const run = createRun(
+      { scope, suffix: isShortened ? suffix : applyKeyPlan(charge.key, this.#keys), tag },
+      operation,
       hits,
       isMetered,
     );
     if (section === null) {
-      run.failure = NO_UNIT;
+      run.failure = NO_UNIT_FAILURE;
       return run;
     }
     section.runs.push(run);
-    if (runs === undefined) section.open.set(scope, new Map([[rest, run]]));
-    else runs.set(rest, run);
+    if (runs === undefined) section.openRuns.set(scope, new Map([[suffix, run]]));
+    else runs.set(suffix, run);
     return run;
   }
 
-  /** Null for NO_WINDOW. */
-  #newSection(window: LimitWindow): Section | null {
+  /** Returns null for NO_WINDOW. */
+  #addSection(window: LimitWindow): Section | null {
     if (window === NO_WINDOW) return null;
     const section = new Section(window);
-    this.#sections.set(window.terms || window.id, section);
+    this.#sections.set(window.meterArgument || window.id, section);
     return section;
   }
 
-  /** Writes KEYS and ARGV of the script, after their number. */
-  encode(to: ArgumentWriter, { firstKey, deadline, sequence }: CallHead): void {
-    to.integer(this.#keyCount + (sequence === null ? 0 : 1) + (firstKey === '' ? 0 : 1));
-    if (firstKey !== '') to.text(firstKey);
-    if (sequence !== null) to.text(sequence.key);
+  /** Returns true if add.lua can apply the batch. The reply is then expected from that script. */
+  selectAddScript({ deadline, sequence }: CallHeader): boolean {
+    if (deadline === null || sequence === null) return false;
+    if (this.#keys.format !== 'exact' || this.#vectors.length > 0) return false;
     for (const { window, runs } of this.#sections.values()) {
-      for (const run of runs) writeKey(to, run, window, this.#keys);
+      if (window.epochSeconds === 0 || window.isMetered || !runs.every(isAddition)) return false;
     }
-    this.#encodeVectorKeys(to);
-    to.text(deadline === null ? '' : String(deadline));
-    to.text(sequence === null ? '' : String(sequence.number));
-    this.#encodeRuns(to);
-    this.#encodeVectors(to);
+    this.#usesAddScript = true;
+    return true;
+  }
+
+  /** Writes the number of keys, then the script's KEYS and ARGV. */
+  encode(writer: ArgumentWriter, { routingKey, deadline, sequence }: CallHeader): void {
+    const isNodeCall = this.#isNodeCall;
+    const declared = isNodeCall ? 0 : this.#keyCount;
+    writer.integer(declared + (sequence === null ? 0 : 1) + (routingKey === '' ? 0 : 1));
+    if (routingKey !== '') writer.text(routingKey);
+    if (sequence !== null) writer.text(sequence.key);
+    if (!isNodeCall) this.#encodeKeys(writer);
+    writer.text(deadline === null ? '' : String(deadline));
+    if (sequence === null) writer.text('');
+    else
+      writer.text(String(sequence.number).padStart(CALL_DIGITS - 1, '0'), isNodeCall ? '1' : '0');
+    this.#encodeRuns(writer);
+    this.#encodeVectors(writer);
+    if (!isNodeCall) return;
+    this.#encodeKeys(writer);
+    writer.integer(this.#keyCount);
   }
 
   get #keyCount(): number {
@@ -202,186 +236,208 @@ export class ChargeBatch {
     return count;
   }
 
-  #encodeVectorKeys(to: ArgumentWriter): void {
-    let at = 0;
+  #encodeKeys(writer: ArgumentWriter): void {
+    for (const { window, runs } of this.#sections.values()) {
+      for (const run of runs) writeKey(writer, run, window, this.#keys);
+    }
+    let offset = 0;
     for (const group of this.#vectors) {
       for (const { limit } of group.charges) {
-        writeKey(to, this.#vectorRuns[at] as Run, limit.window, this.#keys);
-        at += 1;
+        writeKey(writer, this.#vectorRuns[offset] as Run, limit.window, this.#keys);
+        offset += 1;
       }
-      if (group.requestId !== '') to.text(sentRequestKey(group, this.#keys));
+      if (group.requestId !== '') writer.text(buildRequestKey(group, this.#keys));
     }
   }
 
-  #encodeRuns(to: ArgumentWriter): void {
-    to.text(this.#keys.format === 'exact' ? '' : String(this.#keys.jitterSeconds));
-    to.integer(this.#sections.size);
+  #encodeRuns(writer: ArgumentWriter): void {
+    writer.text(this.#keys.format === 'exact' ? '' : String(this.#keys.jitterSeconds));
+    writer.integer(this.#sections.size);
     for (const { window, runs } of this.#sections.values()) {
-      writeWindow(to, window, this.#keys);
-      to.integer(runs.length);
+      writeWindow(writer, window, this.#keys);
+      writer.integer(runs.length);
     }
     for (const { runs } of this.#sections.values()) {
-      for (const run of runs) writeHits(to, run);
+      for (const run of runs) writeHits(writer, run);
     }
   }
 
-  #encodeVectors(to: ArgumentWriter): void {
-    to.integer(this.#vectors.length);
+  #encodeVectors(writer: ArgumentWriter): void {
+    writer.integer(this.#vectors.length);
     for (const { charges, policy, requestId } of this.#vectors) {
-      to.integer(charges.length);
-      to.integer(policy);
-      to.integer(requestId === '' ? 0 : 1);
+      writer.integer(charges.length);
+      writer.integer(policy);
+      writer.integer(requestId === '' ? 0 : 1);
       for (const charge of charges) {
-        const { isRefund, isBinding, limit, place } = charge;
-        const isFree = isRefund || (policy === ChargePolicy.ALL_OR_NOTHING && !isBinding);
-        writeWindow(to, limit.window, this.#keys, isRefund ? place : 0);
-        writeAsked(to, charge);
-        // A count at the limit leaves no room for what is asked for.
-        const most = charge.asksForRoom === true ? limit.capacity - 1 : limit.capacity;
-        to.integer(isFree ? COUNT_MAX : most);
+        const { isRefund, isBinding, limit, slot } = charge;
+        const isUnbounded = isRefund || (policy === ChargePolicy.ALL_OR_NOTHING && !isBinding);
+        writeWindow(writer, limit.window, this.#keys, isRefund ? slot : 0);
+        writeChargeHits(writer, charge);
+        // A check for remaining quota must fail when the count is exactly at the limit.
+        const maxCount = charge.requiresQuota === true ? limit.capacity - 1 : limit.capacity;
+        writer.integer(isUnbounded ? COUNT_MAX : maxCount);
       }
     }
   }
 
-  /** Takes in the script's reply; null when it is none, and nothing may be dealt out. */
+  /** Parses the script's reply. Returns null if it is malformed, and then nothing may be distributed. */
   read(reply: unknown): BatchOutcome | null {
-    const numbers = new ScriptReply(reply);
-    const clock = numbers.count();
-    const kind = KINDS[numbers.count()];
-    const made: number[] = [];
-    for (let call = 0; call < CALLS_TOLD; call += 1) made.push(numbers.count());
-    const run = numbers.count();
-    const { errors } = numbers;
-    if (kind === 'made' || kind === 'unkept') this.#readCounts(numbers, clock);
-    return numbers.isSound && kind !== undefined ? { kind, clock, made, run, errors } : null;
+    const reader = new ScriptReply(reply, this.#usesAddScript);
+    const clock = reader.readCount();
+    const kind = OUTCOME_KINDS[reader.readCount()];
+    const appliedCalls: number[] = [];
+    const partialCalls: number[] = [];
+    for (let call = 0; call < CALLS_REPORTED; call += 1) {
+      const stored = this.#usesAddScript ? (reader.storedCalls[call] ?? 0) : reader.readCount();
+      const number = Math.floor(stored / MARK_BASE);
+      appliedCalls.push(number);
+      if (stored > number * MARK_BASE) partialCalls.push(number);
+    }
+    const runId = this.#usesAddScript ? 0 : reader.readCount();
+    const { errors } = reader;
+    if (kind === 'applied' || kind === 'unrecorded') this.#readCounts(reader, clock);
+    return reader.isValid && kind !== undefined
+      ? { kind, clock, appliedCalls, partialCalls, runId, errors }
+      : null;
   }
 
-  #readCounts(numbers: ScriptReply, clock: WallMs): void {
-    this.#time = this.#keys.format === 'exact' ? clock : this.#keys.now;
-    this.#clock = clock;
+  #readCounts(reader: ScriptReply, clock: WallMs): void {
+    this.#windowTime = this.#keys.format === 'exact' ? clock : this.#keys.now;
+    this.#redisTime = clock;
     for (const { window, runs } of this.#sections.values()) {
       for (const run of runs) {
-        take(run, numbers.countOrError(), numbers.errors);
-        if (run.isMetered) run.detail = numbers.count();
-        if ((run.way !== Way.ADD && run.way < Way.PAY) || run.failure !== null) continue;
-        this.hitsAdded += run.isMetered ? hitsAdmitted(run, window) : run.hits;
+        setRunResult(run, reader.readCountOrError(), reader.errors);
+        if (run.isMetered) run.detail = reader.readCount();
+        if (
+          (run.operation !== Operation.ADD && run.operation < Operation.PAY) ||
+          run.failure !== null
+        )
+          continue;
+        this.hitsAdded += run.isMetered ? countAppliedHits(run, window) : run.hits;
       }
     }
-    let at = 0;
+    let offset = 0;
     for (const { charges } of this.#vectors) {
-      const runs = this.#vectorRuns.slice(at, at + charges.length);
-      at += charges.length;
-      readVector(runs, numbers);
+      const runs = this.#vectorRuns.slice(offset, offset + charges.length);
+      offset += charges.length;
+      readVector(runs, reader);
     }
     this.#addVectorHits();
   }
 
   #addVectorHits(): void {
-    let at = 0;
+    let offset = 0;
     for (const { charges, policy } of this.#vectors) {
-      const runs = this.#vectorRuns.slice(at, at + charges.length);
-      at += charges.length;
-      const isRefused = ({ after }: Run, index: number): boolean => {
+      const runs = this.#vectorRuns.slice(offset, offset + charges.length);
+      offset += charges.length;
+      const isRejected = ({ after }: Run, index: number): boolean => {
         const { isBinding, isRefund, limit } = charges[index] as Charge;
         return isBinding && isOver({ isRefund, after, limit });
       };
-      // Refused whole: those that are over read as if they had been made.
-      if (policy === ChargePolicy.ALL_OR_NOTHING && runs.some(isRefused)) continue;
+      // The whole group was rejected, although its over-limit charges read as if they were applied.
+      if (policy === ChargePolicy.ALL_OR_NOTHING && runs.some(isRejected)) continue;
       for (const [index, run] of runs.entries()) {
-        // Without room for it nothing was added, but for payments.
+        // An over-limit charge to a sliding window, token bucket or concurrency limit adds nothing, unless it is a
+        // payment.
         const isPayment = charges[index]?.isPayment === true;
-        if (run.isMetered && !isPayment && isRefused(run, index)) continue;
+        if (run.isMetered && !isPayment && isRejected(run, index)) continue;
         this.hitsAdded += Math.max(0, run.after - run.count);
       }
     }
   }
 
   /**
-   * Writes the readings of the group whose turn it is; what it fails with, or null. Into a group that
-   * has left nothing is written: its caller was answered, and may use it again.
+   * Writes the readings into the next group, and returns its failure or null. An abandoned (timed-out) group is left
+   * untouched, because its caller may already have reused it.
    */
-  deal({ charges }: ChargeGroup, hasLeft: boolean): StoreFailure | null {
+  distribute({ charges }: ChargeGroup, isAbandoned: boolean): StoreFailure | null {
     let failure: StoreFailure | null = null;
-    if (this.unclaimed.length > 0) this.unclaimed = [];
+    if (this.abandonedSlots.length > 0) this.abandonedSlots = [];
     for (let index = 0; index < charges.length; index += 1) {
       const charge = charges[index] as Charge;
-      const run = this.#runs[this.#dealt] as Run;
-      this.#dealt += 1;
+      const run = this.#runs[this.#distributedCount] as Run;
+      this.#distributedCount += 1;
       failure ??= run.failure;
       if (run.isMetered) {
-        const dealt = hasLeft ? { ...charge } : charge;
-        if (run.way === Way.VECTOR) dealAlone(run, run.after, dealt);
-        else dealOfRun(run, dealt, this.#clock);
-        if (hasLeft && isPlaced(dealt, run)) this.unclaimed = [...this.unclaimed, dealt];
+        const target = isAbandoned ? { ...charge } : charge;
+        if (run.operation === Operation.VECTOR) writeVectorReading(run, run.after, target);
+        else writeRunReading(run, target, this.#redisTime);
+        if (isAbandoned && holdsSlot(target, run))
+          this.abandonedSlots = [...this.abandonedSlots, target];
         continue;
       }
       const before = run.count;
-      const after = run.way === Way.VECTOR ? run.after : countAfter(before, charge);
-      if (run.way !== Way.VECTOR) run.count = after;
-      if (hasLeft) continue;
+      const after = run.operation === Operation.VECTOR ? run.after : applyCharge(before, charge);
+      if (run.operation !== Operation.VECTOR) run.count = after;
+      if (isAbandoned) continue;
       charge.before = before;
-      charge.after = countRead(after, charge);
-      charge.resetMs = charge.limit.window.msLeft(this.#time);
+      charge.after = toReportedCount(after, charge);
+      charge.resetMs = charge.limit.window.computeRemainingMs(this.#windowTime);
     }
     return failure;
   }
 
-  /** Of the group dealt out last: whether any of its charges was made. One of 0 hits makes nothing. */
-  wasAnyMade({ charges }: ChargeGroup): boolean {
+  /** Returns true if any charge of the last distributed group changed a counter. */
+  wasAnyApplied({ charges }: ChargeGroup): boolean {
     return charges.some(({ hits }, index) => {
-      const { failure, way, count, after } = this.#runOfLast(charges, index);
-      return hits > 0 && failure === null && (way !== Way.VECTOR || after !== count);
+      const { failure, operation, count, after } = this.#getLastGroupRun(charges, index);
+      return hits > 0 && failure === null && (operation !== Operation.VECTOR || after !== count);
     });
   }
 
-  /** Of the group dealt out last: its charges that failed, each with its own failure. */
-  failedParts({ charges, policy, requestId }: ChargeGroup): ChargeGroup[] {
+  /** Returns the failed charges of the last distributed group, each as a group with its own failure. */
+  getFailedParts({ charges, policy, requestId }: ChargeGroup): ChargeGroup[] {
     return charges.flatMap((charge, index) => {
-      const { failure } = this.#runOfLast(charges, index);
-      return failure === null ? [] : [{ ...ownGroup([charge]), policy, requestId, failure }];
+      const { failure } = this.#getLastGroupRun(charges, index);
+      return failure === null
+        ? []
+        : [{ ...createInternalGroup([charge]), policy, requestId, failure }];
     });
   }
 
-  #runOfLast({ length }: readonly Charge[], index: number): Run {
-    return this.#runs[this.#dealt - length + index] as Run;
+  #getLastGroupRun({ length }: readonly Charge[], index: number): Run {
+    return this.#runs[this.#distributedCount - length + index] as Run;
   }
 }
 
-/** The same of a charge that is no part of a run. */
-function writeAsked(to: ArgumentWriter, charge: Charge): void {
-  writeHits(to, { way: wayOf(charge), hits: charge.hits, times: 1 });
+function isAddition({ operation }: Run): boolean {
+  return operation === Operation.ADD;
 }
 
-function hasInFlight(charges: readonly Charge[]): boolean {
+function writeChargeHits(writer: ArgumentWriter, charge: Charge): void {
+  writeHits(writer, { operation: getOperation(charge), hits: charge.hits, times: 1 });
+}
+
+function hasConcurrencyLimit(charges: readonly Charge[]): boolean {
   for (let index = 0; index < charges.length; index += 1) {
-    if (isInFlight((charges[index] as Charge).limit.window)) return true;
+    if (isConcurrencyWindow((charges[index] as Charge).limit.window)) return true;
   }
   return false;
 }
 
-/** Whether the call has counted it as in flight. */
-function isPlaced({ limit }: Charge, { detail }: Run): boolean {
-  return detail > 0 && isInFlight(limit.window);
+/** Returns true if the call gave the charge a concurrency slot. */
+function holdsSlot({ limit }: Charge, { detail }: Run): boolean {
+  return detail > 0 && isConcurrencyWindow(limit.window);
 }
 
-/** Long keys are cut, and have one part. */
-function partsOf({ key, scope = '', rest = '' }: CounterName): KeyParts {
+/** A key over the maximum length is shortened and has no scope. */
+function splitKey({ key, scope = '', suffix = '' }: CounterName): KeyParts {
   return scope === '' || key.length > KEY_CHARACTERS_MAX
-    ? { scope: '', rest: boundedKey(key) }
-    : { scope, rest };
+    ? { scope: '', suffix: shortenKey(key) }
+    : { scope, suffix };
 }
 
-function readVector(runs: readonly Run[], numbers: ScriptReply): void {
+function readVector(runs: readonly Run[], reader: ScriptReply): void {
   for (const run of runs) {
-    const before = numbers.countOrError();
-    take(run, before, numbers.errors);
-    if (before < 0) numbers.skip();
-    else run.after = numbers.count();
+    const before = reader.readCountOrError();
+    setRunResult(run, before, reader.errors);
+    if (before < 0) reader.skip();
+    else run.after = reader.readCount();
   }
-  for (const run of runs) if (run.isMetered) run.detail = numbers.count();
+  for (const run of runs) if (run.isMetered) run.detail = reader.readCount();
 }
 
-function take(run: Run, before: number, errors: readonly string[]): void {
-  if (before < 0) run.failure = failureOf(errors[-before - 1] ?? '');
+function setRunResult(run: Run, before: number, errors: readonly string[]): void {
+  if (before < 0) run.failure = toStoreFailure(errors[-before - 1] ?? '');
   else run.count = before;
 }

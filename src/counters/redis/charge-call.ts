@@ -1,153 +1,168 @@
 /**
- * A call in flight: the entries that wait for it, and its parts, one call of the script for each
- * route that they take. The parts go out in one write, and the entries are settled together when every
- * part has come to an end.
+ * One flush of the ChargeQueue. Each entry holds the groups of one `charge` call. The flush makes one script call (a
+ * part) for each route, because all keys of a script call must be on one server. The parts are sent in one write, and
+ * the entries complete together once every part has ended.
  *
- * An entry whose time is up leaves before that. Its caller was answered and may use its groups again,
- * so nothing is written into them; what became of its charges is told to its outcomes instead.
+ * An entry whose deadline passes before then is abandoned: it fails with a timeout. Its caller may reuse the groups, so
+ * the late reply is not written into them. The reply only resolves the entry's `deferredOutcomes`, which report whether
+ * Redis applied each group.
  */
 import type { MonotonicMs } from '../../core/time.ts';
 import type { ChargeGroup, ChargeOutcome, StoreFailure } from '../../limiter/counter-store.ts';
 import { isDependent } from '../groups.ts';
-import { LateOutcome } from './call-outcomes.ts';
-import type { CallRoute } from './call-route.ts';
+import { DeferredOutcome } from './call-outcomes.ts';
+import type { CallRoute, NodeCallRouter } from './call-route.ts';
 import { type BatchOutcome, ChargeBatch } from './charge-batch.ts';
-import { type CallBounds, type QueuedCharges, settleGroups } from './charge-queue.ts';
+import { type CallBounds, type QueuedCharges, setGroupFailures } from './charge-queue.ts';
 import type { KeyPlan } from './counter-key.ts';
 import { type CallFailure, isFromScript } from './redis-errors.ts';
 import { UNEXPECTED_REPLY } from './script-reply.ts';
 
-/** After a defect of ours while a reply was dealt out: the server may have made what is left of the call. */
-export const BROKEN_OFF: StoreFailure = {
+/**
+ * The failure after a bug interrupted writing a reply into the groups. Redis may have applied the remaining charges.
+ */
+export const INTERRUPTED_FAILURE: StoreFailure = {
   ...UNEXPECTED_REPLY,
   outcome: { onKnown: (listener) => listener('unknown') },
 };
 
-/** What the calls of a store have in common. */
-export interface StoreCallPlan {
-  readonly routeOf: (group: ChargeGroup) => CallRoute;
-  readonly keysOf: (route: CallRoute) => KeyPlan;
-  /** Of groups that were sent and whose connection was lost just now. */
-  readonly lost: () => StoreFailure;
-  /** Of groups whose call came too late to be made. */
-  readonly late: StoreFailure;
-  /** The same of groups whose callers gave too little time for it to tell of the server. */
-  readonly hasty: StoreFailure;
+/** The failure of every group in a node call whose anchor was redirected. The redirection does not apply to them. */
+export const ANCHOR_MOVED_FAILURE: StoreFailure = {
+  code: 'refused',
+  text: 'redis cluster: the slot of the sequence key has moved',
+};
+
+/** What all calls of a store share. */
+export interface CallContext {
+  readonly getRoute: (group: ChargeGroup) => CallRoute;
+  readonly nodeCalls?: NodeCallRouter | null;
+  readonly getKeyPlan: (route: CallRoute) => KeyPlan;
+  /** Returns the failure for groups whose connection was just lost. */
+  readonly getLostFailure: () => StoreFailure;
+  /** The failure for groups whose call reached Redis after its deadline. */
+  readonly lateFailure: StoreFailure;
+  /** Replaces `lateFailure` if the caller's deadline was too short to blame Redis. */
+  readonly shortDeadlineFailure: StoreFailure;
 }
 
-/** Tells who waits for an entry, and never throws. */
-export type Settle = (entry: QueuedCharges) => void;
+/** Notifies the entry's listener. Must not throw. */
+export type CompleteEntry = (entry: QueuedCharges) => void;
 
-/** One call of the script. */
+/** One script call. */
 export class CallPart {
   readonly route: CallRoute;
   readonly batch: ChargeBatch;
-  /** Of the call in its client's sequence; 0 for one that only reads, or has none. */
+  /** The call's sequence number, or 0 if the call is read-only or its route has no sequence key. */
   number = 0;
   sentAt: MonotonicMs = 0;
-  /** Outcomes of the groups whose part was lost. */
-  readonly lostGroups: LateOutcome[] = [];
-  #end: BatchOutcome | CallFailure | 'lost' | null = null;
+  /** The outcomes to resolve later if this part's reply was lost. */
+  readonly lostGroups: DeferredOutcome[] = [];
+  #result: BatchOutcome | CallFailure | 'lost' | null = null;
 
   constructor(route: CallRoute, keys: KeyPlan) {
     this.route = route;
-    this.batch = new ChargeBatch(keys);
+    this.batch = new ChargeBatch(keys, route.isNodeCall);
   }
 
   get hasEnded(): boolean {
-    return this.#end !== null;
+    return this.#result !== null;
   }
 
-  /** What is asked, for metrics and log. */
+  /** The `command` label for metrics and logs. */
   get command(): 'peek' | 'charge' {
     return this.batch.isPeek ? 'peek' : 'charge';
   }
 
-  /** What the script says, or null when it is no reply of the script. */
-  replied(reply: unknown): BatchOutcome | null {
+  /** Returns null if the reply is malformed. */
+  recordReply(reply: unknown): BatchOutcome | null {
     const outcome = this.batch.read(reply);
-    this.#end = outcome ?? UNEXPECTED_REPLY;
+    this.#result = outcome ?? UNEXPECTED_REPLY;
     return outcome;
   }
 
-  /** Null when the connection was lost. */
-  failed(failure: CallFailure | null): void {
-    this.#end = failure ?? 'lost';
+  /** `failure` is null if the connection was lost. */
+  recordFailure(failure: CallFailure | null): void {
+    this.#result = failure ?? 'lost';
   }
 
-  /** Deals the group's readings out; what it fails with, or null. */
-  settle(group: ChargeGroup, left: LateOutcome | null, plan: StoreCallPlan): StoreFailure | null {
-    const end = this.#end;
-    if (end === 'lost') return this.#lose(left, plan.lost());
-    let failure: StoreFailure | null = plan.late;
-    let outcome: ChargeOutcome = 'not-made';
-    if (end === null || 'code' in end) {
-      if (end?.isLost === true) return this.#lose(left, end);
-      failure = end ?? UNEXPECTED_REPLY;
-      if (!this.batch.isPeek && mayBeMade(failure)) return partlyMade(failure, left);
-    } else if (end.kind === 'made' || end.kind === 'unkept') {
-      failure = this.batch.deal(group, left !== null);
-      if (failure === null) outcome = 'made';
-      else if (end.kind === 'made' && this.batch.wasAnyMade(group)) {
-        // Who has left hears of the group as a whole.
-        if (left !== null || !isEachAlone(group)) return partlyMade(failure, left);
-        return { ...failure, parts: this.batch.failedParts(group) };
+  /** Writes the group's readings, and returns its failure or null. */
+  complete(
+    group: ChargeGroup,
+    deferred: DeferredOutcome | null,
+    context: CallContext,
+  ): StoreFailure | null {
+    const result = this.#result;
+    if (result === 'lost') return this.#markLost(deferred, context.getLostFailure());
+    let failure: StoreFailure | null = context.lateFailure;
+    let outcome: ChargeOutcome = 'not-applied';
+    if (result === null || 'code' in result) {
+      if (result?.isLost === true) return this.#markLost(deferred, result);
+      failure = result ?? UNEXPECTED_REPLY;
+      if (!this.batch.isPeek && mayBeApplied(failure)) return toPartialFailure(failure, deferred);
+    } else if (result.kind === 'applied' || result.kind === 'unrecorded') {
+      failure = this.batch.distribute(group, deferred !== null);
+      if (failure === null) outcome = 'applied';
+      else if (result.kind === 'applied' && this.batch.wasAnyApplied(group)) {
+        // An abandoned group has a single outcome, so it cannot fail partially.
+        if (deferred !== null || !areChargesIndependent(group))
+          return toPartialFailure(failure, deferred);
+        return { ...failure, parts: this.batch.getFailedParts(group) };
       }
     }
-    left?.tell(outcome, this.batch.unclaimed);
+    deferred?.resolve(outcome, this.batch.abandonedSlots);
     return failure;
   }
 
-  #lose(left: LateOutcome | null, lost: StoreFailure): StoreFailure {
+  #markLost(deferred: DeferredOutcome | null, lost: StoreFailure): StoreFailure {
     if (this.batch.isPeek) {
-      left?.tell('not-made');
+      deferred?.resolve('not-applied');
       return lost;
     }
-    const outcome = left ?? new LateOutcome();
+    const outcome = deferred ?? new DeferredOutcome();
     this.lostGroups.push(outcome);
     return { ...lost, outcome };
   }
 }
 
-/** Whether each charge is made whatever becomes of the others, as what is given back always is. */
-function isEachAlone(group: ChargeGroup): boolean {
+/** Returns true if each charge is applied regardless of the others, as refunds always are. */
+function areChargesIndependent(group: ChargeGroup): boolean {
   return (
     !isDependent(group) || group.charges.every((charge) => charge.isRefund || charge.hits === 0)
   );
 }
 
-/** Which of a group's charges were made is not kept: making them again could charge some twice. */
-function partlyMade(failure: StoreFailure, left: LateOutcome | null): StoreFailure {
-  const outcome = left ?? new LateOutcome();
-  outcome.tell('unknown');
+/** Marks the outcome as unknown, because repeating a partly applied group could count hits twice. */
+function toPartialFailure(failure: StoreFailure, deferred: DeferredOutcome | null): StoreFailure {
+  const outcome = deferred ?? new DeferredOutcome();
+  outcome.resolve('unknown');
   return { ...failure, outcome };
 }
 
-/** Something else than the script answered, or it ended on its way: what it made stays made. */
-function mayBeMade(failure: StoreFailure): boolean {
+/** Returns true for a malformed reply or an aborted script, whose writes Redis does not roll back. */
+function mayBeApplied(failure: StoreFailure): boolean {
   return failure === UNEXPECTED_REPLY || isFromScript(failure.text);
 }
 
 export class ChargeCall {
-  readonly #plan: StoreCallPlan;
+  readonly #context: CallContext;
   readonly #entries: QueuedCharges[] = [];
   readonly #parts = new Map<CallRoute, CallPart>();
-  /** Of each group, as a route may change meanwhile. */
-  readonly #partOfGroup: CallPart[] = [];
-  /** Groups before it are dealt out. */
-  #dealt = 0;
+  /** Recorded per group, because a group's route can change while the call is in flight. */
+  readonly #groupParts: CallPart[] = [];
+  /** How many groups have received their results. */
+  #distributedCount = 0;
   sentAt: MonotonicMs = 0;
   #charges = 0;
   #characters = 0;
-  /** At or before the earliest deadline of those that wait. */
-  #earliest: MonotonicMs = Infinity;
-  #latest: MonotonicMs = 0;
-  #waiting = 0;
-  /** Entries before it are settled. */
-  #settled = 0;
+  /** A lower bound on the deadlines of the waiting entries. */
+  #earliestDeadline: MonotonicMs = Infinity;
+  #latestDeadline: MonotonicMs = 0;
+  #waitingCount = 0;
+  /** How many entries have been completed. */
+  #completedCount = 0;
 
-  constructor(plan: StoreCallPlan) {
-    this.#plan = plan;
+  constructor(context: CallContext) {
+    this.#context = context;
   }
 
   get charges(): number {
@@ -158,7 +173,7 @@ export class ChargeCall {
     return this.#parts.values();
   }
 
-  /** Whether there are several. */
+  /** True if the call has more than one part. */
   get isSplit(): boolean {
     return this.#parts.size > 1;
   }
@@ -168,20 +183,20 @@ export class ChargeCall {
     return true;
   }
 
-  get isWaitedFor(): boolean {
-    return this.#waiting > 0;
+  get hasWaiters(): boolean {
+    return this.#waitingCount > 0;
   }
 
-  /** Infinity when nobody waits. */
+  /** Infinity if no caller is waiting. */
   get earliestDeadline(): MonotonicMs {
-    return this.#earliest;
+    return this.#earliestDeadline;
   }
 
   get latestDeadline(): MonotonicMs {
-    return this.#latest;
+    return this.#latestDeadline;
   }
 
-  /** The first entry always fits: one that is beyond a bound goes alone. */
+  /** The first entry always fits, so an oversized entry is sent alone. */
   fits(entry: QueuedCharges, { chargesPerCallMax, charactersPerCallMax }: CallBounds): boolean {
     if (this.#entries.length === 0) return true;
     return (
@@ -192,88 +207,109 @@ export class ChargeCall {
 
   add(entry: QueuedCharges): void {
     this.#entries.push(entry);
-    this.#waiting += 1;
+    this.#waitingCount += 1;
     this.#charges += entry.charges;
     this.#characters += entry.characters;
-    this.#earliest = Math.min(this.#earliest, entry.deadline);
-    this.#latest = Math.max(this.#latest, entry.deadline);
+    this.#earliestDeadline = Math.min(this.#earliestDeadline, entry.deadline);
+    this.#latestDeadline = Math.max(this.#latestDeadline, entry.deadline);
   }
 
-  /** Makes the parts, when every entry is added. Throws what a group that cannot be read throws. */
+  /** Builds the parts after the last `add`. Throws if a group cannot be read. */
   prepare(): void {
+    const { nodeCalls, getRoute } = this.#context;
+    const nodeRoute = nodeCalls?.route ?? null;
+    if (nodeCalls && nodeRoute !== null) this.#createBinParts(nodeCalls);
     for (const { groups } of this.#entries) {
       for (const group of groups) {
-        const part = this.#partFor(group);
-        part.batch.add(group);
-        this.#partOfGroup.push(part);
+        const route = getRoute(group);
+        const part = this.#parts.get(route) ?? this.#getOrCreatePart(nodeRoute ?? route);
+        part.batch.add(group, route.tag);
+        this.#groupParts.push(part);
       }
     }
   }
 
-  #partFor(group: ChargeGroup): CallPart {
-    const route = this.#plan.routeOf(group);
+  /**
+   * Creates the parts of the groups that cannot join the node call. Other groups of those bins use the same parts,
+   * which keeps the charges of each counter in order.
+   */
+  #createBinParts(nodeCalls: NodeCallRouter): void {
+    for (const { groups } of this.#entries) {
+      for (const group of groups) {
+        if (!nodeCalls.canJoin(group)) this.#getOrCreatePart(this.#context.getRoute(group));
+      }
+    }
+  }
+
+  #getOrCreatePart(route: CallRoute): CallPart {
     let part = this.#parts.get(route);
     if (part === undefined) {
-      part = new CallPart(route, this.#plan.keysOf(route));
+      part = new CallPart(route, this.#context.getKeyPlan(route));
       this.#parts.set(route, part);
     }
     return part;
   }
 
-  /** Takes leave of the entries whose deadline has come, and gives them, failed. */
-  leaveDue(now: MonotonicMs, failureOf: (entry: QueuedCharges) => StoreFailure): QueuedCharges[] {
-    if (now < this.#earliest) return [];
-    const due: QueuedCharges[] = [];
-    this.#earliest = Infinity;
+  /** Fails and returns the entries whose deadline has passed. */
+  abandonExpired(
+    now: MonotonicMs,
+    toFailure: (entry: QueuedCharges) => StoreFailure,
+  ): QueuedCharges[] {
+    if (now < this.#earliestDeadline) return [];
+    const expired: QueuedCharges[] = [];
+    this.#earliestDeadline = Infinity;
     for (const entry of this.#entries) {
-      if (entry.left !== null) continue;
+      if (entry.deferredOutcomes !== null) continue;
       if (entry.deadline > now) {
-        this.#earliest = Math.min(this.#earliest, entry.deadline);
+        this.#earliestDeadline = Math.min(this.#earliestDeadline, entry.deadline);
         continue;
       }
-      entry.left = entry.groups.map(() => new LateOutcome());
-      const failure = failureOf(entry);
+      entry.deferredOutcomes = entry.groups.map(() => new DeferredOutcome());
+      const failure = toFailure(entry);
       for (const [index, group] of entry.groups.entries()) {
-        group.failure = { ...failure, outcome: entry.left[index] as LateOutcome };
+        group.failure = { ...failure, outcome: entry.deferredOutcomes[index] as DeferredOutcome };
       }
-      due.push(entry);
+      expired.push(entry);
     }
-    this.#waiting -= due.length;
-    return due;
+    this.#waitingCount -= expired.length;
+    return expired;
   }
 
-  /** When every part has ended: deals out, and settles every entry that still waits. */
-  settle(settle: Settle): void {
-    while (this.#settled < this.#entries.length) {
-      const entry = this.#entries[this.#settled] as QueuedCharges;
-      this.#dealOut(entry);
-      this.#settled += 1;
-      if (entry.left !== null) continue;
-      this.#waiting -= 1;
-      settle(entry);
-    }
-  }
-
-  #dealOut({ groups, left, isHasty }: QueuedCharges): void {
-    const { late, hasty } = this.#plan;
-    for (const [index, group] of groups.entries()) {
-      const outcome = left?.[index] ?? null;
-      const part = this.#partOfGroup[this.#dealt] as CallPart;
-      this.#dealt += 1;
-      const failure = part.settle(group, outcome, this.#plan);
-      if (outcome === null) group.failure = failure === late && isHasty ? hasty : failure;
+  /** Writes the replies into the groups and completes the waiting entries. Every part must have ended. */
+  complete(completeEntry: CompleteEntry): void {
+    while (this.#completedCount < this.#entries.length) {
+      const entry = this.#entries[this.#completedCount] as QueuedCharges;
+      this.#distribute(entry);
+      this.#completedCount += 1;
+      if (entry.deferredOutcomes !== null) continue;
+      this.#waitingCount -= 1;
+      completeEntry(entry);
     }
   }
 
-  /** After a defect: fails every entry that still waits. */
-  fail(failure: StoreFailure, settle: Settle): void {
-    for (; this.#settled < this.#entries.length; this.#settled += 1) {
-      const entry = this.#entries[this.#settled] as QueuedCharges;
-      for (const outcome of entry.left ?? []) outcome.tell('unknown');
-      if (entry.left !== null) continue;
-      this.#waiting -= 1;
-      settleGroups(entry, failure);
-      settle(entry);
+  #distribute({ groups, deferredOutcomes: deferred, hasShortDeadline }: QueuedCharges): void {
+    const { lateFailure, shortDeadlineFailure } = this.#context;
+    for (let index = 0; index < groups.length; index += 1) {
+      const group = groups[index] as ChargeGroup;
+      const outcome = deferred?.[index] ?? null;
+      const part = this.#groupParts[this.#distributedCount] as CallPart;
+      this.#distributedCount += 1;
+      const failure = part.complete(group, outcome, this.#context);
+      if (outcome === null)
+        group.failure =
+          failure === lateFailure && hasShortDeadline ? shortDeadlineFailure : failure;
+    }
+  }
+
+  /** Fails every waiting entry after an internal error. */
+  fail(failure: StoreFailure, completeEntry: CompleteEntry): void {
+    for (; this.#completedCount < this.#entries.length; this.#completedCount += 1) {
+      const entry = this.#entries[this.#completedCount] as QueuedCharges;
+      for (const outcome of entry.deferredOutcomes ?? []) outcome.resolve('unknown');
+      if (entry.deferredOutcomes !== null) continue;
+      this.#waitingCount -= 1;
+      setGroupFailures(entry, failure);
+      completeEntry(entry);
     }
   }
 }

@@ -1,7 +1,7 @@
 /**
- * Groups that wait for their call, oldest first, and when their callers stop waiting. What one
- * `charge` brought stays together as an entry, so that its listener is called once; an entry that is
- * larger than one call may be is cut into parts that report to the entry's listener together.
+ * The queue of groups that wait for a Redis call, oldest first. The groups of one `charge` call form one entry, so that
+ * its listener is called once. An entry too large for one Redis call is split, and its listener is called after the
+ * last piece.
  */
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
 import type {
@@ -10,108 +10,118 @@ import type {
   ChargeListener,
   StoreFailure,
 } from '../../limiter/counter-store.ts';
-import type { LateOutcome } from './call-outcomes.ts';
+import { hasPriority } from '../groups.ts';
+import type { DeferredOutcome } from './call-outcomes.ts';
+import { QUEUED_CHARACTERS_PER_GROUP } from './redis-options.ts';
 
 export interface QueuedCharges {
   readonly groups: readonly ChargeGroup[];
   readonly listener: ChargeListener;
-  /** When its callers stop waiting. */
   readonly deadline: MonotonicMs;
-  /** They give less than HASTY_SHARE of the time that the store has. */
-  readonly isHasty: boolean;
-  /** By group, once its callers were answered without the store. */
-  left: LateOutcome[] | null;
+  /** True if the callers allow less than SHORT_DEADLINE_RATIO of the store's timeout. */
+  readonly hasShortDeadline: boolean;
+  /**
+   * Null unless the deadline passed while the call was in flight. Then it has one outcome per group, which reports
+   * later whether Redis applied the group.
+   */
+  deferredOutcomes: DeferredOutcome[] | null;
   readonly charges: number;
-  /** UTF-16 units of its keys, and CHARGE_CHARACTERS more for each charge. */
+  /** The UTF-16 length of the keys, plus the overhead of each charge. */
   readonly characters: number;
 }
 
-/** How large an entry may be that goes as one. */
 export interface CallBounds {
   readonly chargesPerCallMax: number;
   readonly charactersPerCallMax: number;
 }
 
-/** What a charge takes besides its key: its object, its numbers in the call and in the reply. */
-const CHARGE_CHARACTERS = 128;
-/** What is left of a caller's time for the answer to reach it. Timers alone may be a millisecond late. */
-export const ANSWER_MS: DurationMs = 2;
-/** A caller that gives less of the store's time does not tell a slow server by giving up. */
-const HASTY_SHARE = 0.5;
-/** Above this many taken entries at its front, the array is cut. */
-const TAKEN_MAX = 1024;
+/** Covers a charge's object, and its numbers in the call and the reply. */
+const CHARGE_OVERHEAD_CHARACTERS = 128;
+/** Reserved from a caller's deadline for delivering the response. Timers alone can be 1 ms late. */
+export const RESPONSE_MARGIN_MS: DurationMs = 2;
+/** A timeout does not indicate a slow server if the caller allowed less than this fraction of the timeout. */
+const SHORT_DEADLINE_RATIO = 0.5;
+/** The array is compacted only after this many entries have been dequeued. */
+const COMPACT_THRESHOLD = 1024;
+
+/** The fraction of the queue's capacity that is reserved for refunds and critical rules. */
+const RESERVED_RATIO = 0.1;
 
 export class ChargeQueue {
   #entries: QueuedCharges[] = [];
-  /** Entries before it are taken. */
+  /** The index of the oldest entry still queued. */
   #head = 0;
   #groups = 0;
-  #groupsMax = 0;
+  #groupsHighWater = 0;
+  #charges = 0;
   #characters = 0;
-  /** At or before the earliest deadline of those that wait. */
-  #earliest: MonotonicMs = Infinity;
+  /** A lower bound on the deadlines of the queued entries. */
+  #earliestDeadline: MonotonicMs = Infinity;
 
-  /** Groups waiting. */
   get groups(): number {
     return this.#groups;
   }
 
-  /** Characters of the entries waiting. */
+  get charges(): number {
+    return this.#charges;
+  }
+
   get characters(): number {
     return this.#characters;
   }
 
-  /** Most groups that ever waited. */
   get groupsHighWater(): number {
-    return this.#groupsMax;
+    return this.#groupsHighWater;
   }
 
-  /** Infinity when nothing waits. */
+  /** Infinity if the queue is empty. */
   get earliestDeadline(): MonotonicMs {
-    return this.#groups === 0 ? Infinity : this.#earliest;
+    return this.#groups === 0 ? Infinity : this.#earliestDeadline;
   }
 
   push(entry: QueuedCharges): void {
-    this.#earliest = Math.min(this.earliestDeadline, entry.deadline);
+    this.#earliestDeadline = Math.min(this.earliestDeadline, entry.deadline);
     this.#entries.push(entry);
     this.#groups += entry.groups.length;
+    this.#charges += entry.charges;
     this.#characters += entry.characters;
-    if (this.#groups > this.#groupsMax) this.#groupsMax = this.#groups;
+    if (this.#groups > this.#groupsHighWater) this.#groupsHighWater = this.#groups;
   }
 
-  /** The oldest, which stays. */
   peek(): QueuedCharges | undefined {
     return this.#entries[this.#head];
   }
 
-  /** Takes those whose deadline has come, oldest first. */
-  takeDue(now: MonotonicMs): QueuedCharges[] {
+  /** Removes and returns the entries whose deadline has passed, oldest first. */
+  takeExpired(now: MonotonicMs): QueuedCharges[] {
     if (now < this.earliestDeadline) return [];
     const waiting = this.#entries.slice(this.#head);
-    const due = waiting.filter(({ deadline }) => deadline <= now);
+    const expired = waiting.filter(({ deadline }) => deadline <= now);
     this.#entries = waiting.filter(({ deadline }) => deadline > now);
     this.#head = 0;
-    this.#earliest = this.#entries.reduce(
-      (least, entry) => Math.min(least, entry.deadline),
+    this.#earliestDeadline = this.#entries.reduce(
+      (earliest, entry) => Math.min(earliest, entry.deadline),
       Infinity,
     );
-    for (const { groups, characters } of due) {
+    for (const { groups, charges, characters } of expired) {
+      this.#charges -= charges;
       this.#groups -= groups.length;
       this.#characters -= characters;
     }
-    return due;
+    return expired;
   }
 
-  /** Takes the oldest, which must be there. */
+  /** Removes and returns the oldest entry. The queue must not be empty. */
   shift(): QueuedCharges {
     const entry = this.#entries[this.#head] as QueuedCharges;
     this.#head += 1;
     this.#groups -= entry.groups.length;
+    this.#charges -= entry.charges;
     this.#characters -= entry.characters;
     if (this.#head === this.#entries.length) {
       this.#entries = [];
       this.#head = 0;
-    } else if (this.#head > TAKEN_MAX && this.#head * 2 > this.#entries.length) {
+    } else if (this.#head > COMPACT_THRESHOLD && this.#head * 2 > this.#entries.length) {
       this.#entries = this.#entries.slice(this.#head);
       this.#head = 0;
     }
@@ -119,8 +129,7 @@ export class ChargeQueue {
   }
 }
 
-/** `timeoutMs`: what the store has at most. */
-export function entryOf(
+export function createEntry(
   groups: readonly ChargeGroup[],
   listener: ChargeListener,
   { now, timeoutMs }: { readonly now: MonotonicMs; readonly timeoutMs: DurationMs },
@@ -129,36 +138,44 @@ export function entryOf(
   let charges = 0;
   let characters = 0;
   for (let index = 0; index < groups.length; index += 1) {
-    const { charges: ofGroup, deadlineMs } = groups[index] as ChargeGroup;
-    if (deadlineMs > 0 && deadlineMs - ANSWER_MS < deadline) deadline = deadlineMs - ANSWER_MS;
-    charges += ofGroup.length;
-    for (let at = 0; at < ofGroup.length; at += 1)
-      characters += charactersOf(ofGroup[at] as Charge);
+    const { charges: groupCharges, deadlineMs } = groups[index] as ChargeGroup;
+    if (deadlineMs > 0 && deadlineMs - RESPONSE_MARGIN_MS < deadline)
+      deadline = deadlineMs - RESPONSE_MARGIN_MS;
+    charges += groupCharges.length;
+    for (let chargeIndex = 0; chargeIndex < groupCharges.length; chargeIndex += 1)
+      characters += countCharacters(groupCharges[chargeIndex] as Charge);
   }
-  const isHasty = deadline - now < timeoutMs * HASTY_SHARE;
-  return { groups, listener, deadline, isHasty, left: null, charges, characters };
+  const hasShortDeadline = deadline - now < timeoutMs * SHORT_DEADLINE_RATIO;
+  return {
+    groups,
+    listener,
+    deadline,
+    hasShortDeadline,
+    deferredOutcomes: null,
+    charges,
+    characters,
+  };
 }
 
-function charactersOf({ key }: Charge): number {
-  return key.length + CHARGE_CHARACTERS;
+function countCharacters({ key }: Charge): number {
+  return key.length + CHARGE_OVERHEAD_CHARACTERS;
 }
 
-/** Writes the failure, or null, into every group. */
-export function settleGroups({ groups }: QueuedCharges, failure: StoreFailure | null): void {
+export function setGroupFailures({ groups }: QueuedCharges, failure: StoreFailure | null): void {
   for (const group of groups) group.failure = failure;
 }
 
 /**
- * Cuts the entry into parts within the bounds, except that a group stays whole. When the last part
- * has settled, the entry's listener is told.
+ * Splits an entry into entries within the bounds, without splitting any group. The original listener is called when the
+ * last of them completes.
  */
-export function partsOf(entry: QueuedCharges, bounds: CallBounds): QueuedCharges[] {
+export function splitEntry(entry: QueuedCharges, bounds: CallBounds): QueuedCharges[] {
   const slices: Slice[] = [];
   let slice: Slice | undefined;
   for (const group of entry.groups) {
     const charges = group.charges.length;
-    const characters = group.charges.reduce((sum, charge) => sum + charactersOf(charge), 0);
-    if (slice === undefined || !hasRoom(slice, { charges, characters }, bounds)) {
+    const characters = group.charges.reduce((sum, charge) => sum + countCharacters(charge), 0);
+    if (slice === undefined || !hasCapacity(slice, { charges, characters }, bounds)) {
       slice = { groups: [], charges: 0, characters: 0 };
       slices.push(slice);
     }
@@ -166,11 +183,11 @@ export function partsOf(entry: QueuedCharges, bounds: CallBounds): QueuedCharges
     slice.charges += charges;
     slice.characters += characters;
   }
-  let open = slices.length;
+  let pendingCount = slices.length;
   const listener = {
-    settled: () => {
-      open -= 1;
-      if (open === 0) entry.listener.settled(entry.groups);
+    onComplete: () => {
+      pendingCount -= 1;
+      if (pendingCount === 0) entry.listener.onComplete(entry.groups);
     },
   };
   return slices.map((sliced) => ({ ...entry, ...sliced, listener }));
@@ -182,14 +199,41 @@ interface Slice {
   characters: number;
 }
 
-function hasRoom(
+function hasCapacity(
   slice: Slice,
-  more: Pick<Slice, 'charges' | 'characters'>,
+  addition: Pick<Slice, 'charges' | 'characters'>,
   bounds: CallBounds,
 ): boolean {
   return (
     slice.charges === 0 ||
-    (slice.charges + more.charges <= bounds.chargesPerCallMax &&
-      slice.characters + more.characters <= bounds.charactersPerCallMax)
+    (slice.charges + addition.charges <= bounds.chargesPerCallMax &&
+      slice.characters + addition.characters <= bounds.charactersPerCallMax)
   );
+}
+
+export class QueueBounds {
+  readonly #groupsMax: number;
+  /** Above this size, the queue accepts only refunds and critical rules. */
+  readonly #unreservedMax: number;
+  readonly charactersMax: number;
+
+  constructor(groupsMax: number) {
+    this.#groupsMax = groupsMax;
+    this.#unreservedMax = Math.ceil(groupsMax * (1 - RESERVED_RATIO));
+    this.charactersMax = groupsMax * QUEUED_CHARACTERS_PER_GROUP;
+  }
+
+  /** Returns the bound that the entry would exceed, or null if it can be queued. */
+  findExceededBound(
+    queue: ChargeQueue,
+    { groups, characters }: QueuedCharges,
+  ): 'overloaded' | 'tooLong' | null {
+    const queued = queue.groups + groups.length;
+    if (queued > this.#unreservedMax && (queued > this.#groupsMax || !hasPriority(groups))) {
+      return 'overloaded';
+    }
+    // An empty queue accepts a request of any length, because the server already caps request size.
+    const isTooLong = queue.characters + characters > this.charactersMax;
+    return isTooLong && queue.groups > 0 ? 'tooLong' : null;
+  }
 }

@@ -1,30 +1,30 @@
 /**
- * Counter keys as Redis gets them with the exact format. Values of entries may be whole tokens, and
- * a caller chooses them: a key beyond the bound is cut there, and the SHA-256 of the whole follows,
- * so that a counter costs Redis, the connection and the script no more than that.
+ * Formats counter keys for Redis. In Weir's `exact` format, a counter keeps its key and expires with its window. In the
+ * `reference` format of envoyproxy/ratelimit, each key ends with the start of its window.
  *
- * Still unambiguous: keys sent as they are have at most KEY_CHARACTERS_MAX UTF-16 units, shortened
- * ones always more, and of those the hash tells one from another. The prefix of all keys stays in
- * front. Keys of the reference's format are not shortened, since both services must meet in one key, but where
- * there may be a twemproxy: it closes the connection for a key beyond its buffer of 16 KiB.
+ * Callers choose descriptor values, which can be entire access tokens. So in the exact format, a long key is truncated
+ * and followed by the SHA-256 of the full key.
+ *
+ * Keys stay unique: a shortened key is always longer than KEY_CHARACTERS_MAX, and an unchanged key never is.
+ * Reference-format keys must match those of envoyproxy/ratelimit, so they are shortened only behind a proxy. twemproxy
+ * closes the connection if a key exceeds its 16 KiB buffer.
  */
 import { hash } from 'node:crypto';
-import { isInFlight, type LimitWindow } from '../../core/rules/window.ts';
+import { isConcurrencyWindow, type LimitWindow } from '../../core/rules/window.ts';
 import type { WallMs } from '../../core/time.ts';
 import type { ChargeGroup } from '../../limiter/counter-store.ts';
-import { requestKey } from '../groups.ts';
+import { buildRetryKey } from '../groups.ts';
 import type { CallRoute } from './call-route.ts';
-import type { ArgumentWriter } from './command-writer.ts';
+import type { ArgumentWriter } from './connection/command-writer.ts';
 
-/** How keys are written, and by whose clock they expire. */
+/** How the keys of a call are formatted, and which clock decides their expiry. */
 export type KeyPlan =
   | {
       readonly format: 'exact';
-      /** What all keys begin with. */
       readonly prefix: string;
-      /** Follows the prefix: the hash tag of the bin in a cluster, else ''. */
+      /** The hash tag that selects the cluster slot, inserted after the prefix, or '' for none. */
       readonly tag: string;
-      /** This host's clock: the server's own decides. */
+      /** The local clock, used only to propose window bounds. The Redis clock selects the window. */
       readonly clock: () => WallMs;
     }
   | {
@@ -32,11 +32,10 @@ export type KeyPlan =
       readonly prefix: string;
       readonly now: WallMs;
       readonly jitterSeconds: number;
-      /** Longer ones are cut. */
+      /** Longer keys are shortened. */
       readonly charactersMax: number;
     };
 
-/** What a store is told of its keys. */
 export interface KeyOptions {
   readonly keyFormat: KeyPlan['format'];
   readonly keyPrefix: string;
@@ -45,102 +44,116 @@ export interface KeyOptions {
   readonly random: () => number;
 }
 
-/** Of one call. */
-export function keyPlanOf(
-  { tag, place }: Pick<CallRoute, 'tag' | 'place'>,
+export function createKeyPlan(
+  { tag, shard }: Pick<CallRoute, 'tag' | 'shard'>,
   options: KeyOptions,
 ): KeyPlan {
   const { keyFormat, keyPrefix, expirationJitterMaxSeconds, now, random } = options;
-  // Without a script no counter ends with its window, and so its key must name that.
-  if (keyFormat === 'exact' && place !== null) {
+  // `shard` is null if calls may run without a script. A counter then cannot expire with its window, so the key must
+  // identify the window.
+  if (keyFormat === 'exact' && shard !== null) {
     return { format: 'exact', prefix: keyPrefix, tag, clock: now };
   }
   const jitterSeconds = Math.floor(random() * expirationJitterMaxSeconds);
-  const charactersMax = place === null ? PROXIED_CHARACTERS_MAX : Infinity;
+  const charactersMax = shard === null ? PROXIED_CHARACTERS_MAX : Infinity;
   return { format: 'reference', prefix: keyPrefix, now: now(), jitterSeconds, charactersMax };
 }
 
-/** In bytes at most three times that. */
+/** At most 12 KiB in UTF-8, which fits twemproxy's buffer. */
 const PROXIED_CHARACTERS_MAX = 4096;
 
-/** In UTF-16 units. Descriptors of names, paths and addresses are far below it. */
+/** In UTF-16 units. Descriptors of names, paths and addresses are far shorter. */
 export const KEY_CHARACTERS_MAX = 1024;
 
-/** The key itself, or its first KEY_CHARACTERS_MAX units, `#sha256:` and 64 hex digits. */
-export function boundedKey(key: string): string {
+/** Returns the key, or if it is too long, its first KEY_CHARACTERS_MAX units, `#sha256:` and 64 hex digits. */
+export function shortenKey(key: string): string {
   if (key.length <= KEY_CHARACTERS_MAX) return key;
-  // The cut may fall into a surrogate pair: a U+FFFD is sent for that half, the hash has it whole.
+  // The cut can split a surrogate pair. That half is sent as U+FFFD, but the hash covers the original.
   return `${key.slice(0, KEY_CHARACTERS_MAX)}#sha256:${hash('sha256', key)}`;
 }
 
-/** The key as the plan sends it, but for the window that the reference's format appends. */
-export function plannedKey(key: string, plan: KeyPlan): string {
-  const isSentWhole = plan.format === 'reference' && key.length <= plan.charactersMax;
-  return isSentWhole ? key : boundedKey(key);
+/** Shortens the key as the plan requires. The result omits the reference format's window suffix. */
+export function applyKeyPlan(key: string, plan: KeyPlan): string {
+  const isSentUnchanged = plan.format === 'reference' && key.length <= plan.charactersMax;
+  return isSentUnchanged ? key : shortenKey(key);
 }
 
-/** A key in two pieces, of which the first may be empty. */
+/** A key in two pieces. `scope` may be empty. */
 export interface KeyParts {
   readonly scope: string;
-  readonly rest: string;
+  readonly suffix: string;
+  /** Overrides the plan's hash tag, because the counters of a node call are in different bins. */
+  readonly tag?: string | undefined;
 }
 
-/** Writes a counter's key as the server gets it. */
 export function writeKey(
-  to: ArgumentWriter,
-  { scope, rest }: KeyParts,
+  writer: ArgumentWriter,
+  { scope, suffix, tag: ownTag }: KeyParts,
   window: LimitWindow,
   plan: KeyPlan,
 ): void {
   if (plan.format === 'reference') {
-    to.text(scope + rest, window.isMetered ? '' : String(window.startAt(plan.now) / 1000));
-  } else if (plan.tag === '') to.text(scope, rest);
-  else to.text(plan.prefix + plan.tag, (scope + rest).slice(plan.prefix.length));
+    writer.text(scope + suffix, window.isMetered ? '' : String(window.findStart(plan.now) / 1000));
+    return;
+  }
+  const { prefix } = plan;
+  const tag = ownTag ?? plan.tag;
+  if (tag === '') writer.text(scope, suffix);
+  else if (scope.length >= prefix.length)
+    writer.text(prefix + tag, scope.slice(prefix.length), suffix);
+  else writer.text(prefix, tag, (scope + suffix).slice(prefix.length));
 }
 
 /**
- * Writes what charge.lua needs to know of a window: its length where it can reckon the rest, else the seconds that the
- * reference keeps a counter for and four bounds, from the begin of the last window to the end of the next. One of the
- * middle windows is the present one by the server's clock, if that is not a whole window from ours. Of a limit without
- * fixed windows, its meter; `place`: of requests in flight that are given back.
+ * Writes a window argument for charge.lua.
+ *
+ * An epoch-aligned window is sent as its length. A sliding window, token bucket or concurrency limit is sent as its
+ * parameters. Any other window is sent as the reference format's TTL and four boundaries, from the start of the
+ * previous window to the end of the next. The Redis time falls within those boundaries unless the clocks differ by a
+ * full window.
+ *
+ * `slot` is the concurrency slot that a refund releases.
  */
 export function writeWindow(
-  to: ArgumentWriter,
+  writer: ArgumentWriter,
   window: LimitWindow,
   plan: KeyPlan,
-  place = 0,
+  slot = 0,
 ): void {
   if (window.epochSeconds > 0) {
-    to.integer(window.epochSeconds);
+    writer.integer(window.epochSeconds);
     return;
   }
-  if (window.terms !== '') {
-    to.text(isInFlight(window) ? placeTerms(window, place) : window.terms);
+  if (window.meterArgument !== '') {
+    writer.text(
+      isConcurrencyWindow(window) ? formatConcurrencyArgument(window, slot) : window.meterArgument,
+    );
     return;
   }
   const now = plan.format === 'exact' ? plan.clock() : plan.now;
-  to.text([window.secondsKept(now), ...window.around(now)].join(' '));
+  writer.text([window.computeTtlSeconds(now), ...window.getBoundaries(now)].join(' '));
 }
 
-function placeTerms({ lengthMs, meter }: LimitWindow, place: number): string {
-  // What this process counted was never in the store: a place that has long lapsed.
-  return `concurrent ${lengthMs} ${place < 0 ? 1 : place} ${meter?.capacity}`;
+function formatConcurrencyArgument({ lengthMs, meter }: LimitWindow, slot: number): string {
+  // The local fallback granted a negative slot, so Redis never counted it. Slot 1 has long expired, and releases
+  // nothing.
+  return `concurrent ${lengthMs} ${slot < 0 ? 1 : slot} ${meter?.capacity}`;
 }
 
-/** Where the readings of a request with an id are kept: of one length, whatever callers choose. */
-export function sentRequestKey(group: ChargeGroup, plan: KeyPlan): string {
-  return `${front(plan)}weir:request:${hash('sha256', requestKey(group))}`;
+/** Returns the key that stores the readings of a request ID. Hashing gives it a fixed length. */
+export function buildRequestKey(group: ChargeGroup, plan: KeyPlan): string {
+  return `${getFullPrefix(plan)}weir:request:${hash('sha256', buildRetryKey(group))}`;
 }
 
 /**
- * Where the last calls of one client are kept; `client` is 128 random bits in hex. Each bin has its own, also where
- * no tag tells them apart.
+ * Returns the key that stores a client's last call numbers. Each bin (see call-route.ts) has its own key, even without
+ * a hash tag.
  */
-export function sequenceKey(client: string, { bin, tag }: CallRoute, plan: KeyPlan): string {
-  const sender = bin === 0 || tag !== '' ? client : `${client}:${bin}`;
-  return `${front(plan)}weir:sequence:${sender}`;
+export function buildSequenceKey(clientId: string, { bin, tag }: CallRoute, plan: KeyPlan): string {
+  const sender = bin === 0 || tag !== '' ? clientId : `${clientId}:${bin}`;
+  return `${getFullPrefix(plan)}weir:sequence:${sender}`;
 }
 
-function front(plan: KeyPlan): string {
+function getFullPrefix(plan: KeyPlan): string {
   return plan.format === 'exact' ? plan.prefix + plan.tag : plan.prefix;
 }

@@ -1,63 +1,61 @@
 /**
- * One timer for the earliest of many times. Timers come before sockets: after a stall of ours a reply
- * may lie there that is in time, so the sockets are read first.
+ * One timer for the earliest of many deadlines. Node runs timers before I/O, so after an event loop stall a reply that
+ * arrived in time may still be unread. Expiry therefore waits until the sockets have been read.
  */
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
 
-/** Node's timers come up to a millisecond late: this is the middle. */
-const GRAIN_MS: DurationMs = 0.5;
-/** Of a very short timeout no more than this is given up. */
-const GRAIN_SHARE = 0.1;
+/** Deadlines expire this much early, because Node's timers fire 0 to 1 ms late. */
+const SLACK_MS: DurationMs = 0.5;
+/** Caps the slack as a fraction of a very short timeout. */
+const SLACK_RATIO_MAX = 0.1;
 
 export class DeadlineTimer {
   readonly #monotonic: () => MonotonicMs;
-  readonly #due: (now: MonotonicMs) => void;
-  /**
-   * What is due within it is due now: the next look would be late by a millisecond or two.
-   */
-  readonly #grainMs: DurationMs;
+  readonly #onExpire: (now: MonotonicMs) => void;
+  /** Deadlines this close count as expired, because the next timer would be 1 to 2 ms late. */
+  readonly #slackMs: DurationMs;
   #timer: NodeJS.Timeout | null = null;
-  /** When it is due; Infinity while it is not armed. */
-  #at: MonotonicMs = Infinity;
+  /** Infinity while the timer is not armed. */
+  #deadline: MonotonicMs = Infinity;
 
   /**
-   * `due` is called once, with the time until which all is due, and must arm it for what comes next.
-   * `timeoutMs`: what is waited for at most.
+   * `onExpire` is called once per arming, with the time up to which deadlines have expired. It must rearm the timer for
+   * the next deadline.
    */
   constructor(
     monotonic: () => MonotonicMs,
     timeoutMs: DurationMs,
-    due: (now: MonotonicMs) => void,
+    onExpire: (now: MonotonicMs) => void,
   ) {
     this.#monotonic = monotonic;
-    this.#due = due;
-    this.#grainMs = Math.min(GRAIN_MS, timeoutMs * GRAIN_SHARE);
+    this.#onExpire = onExpire;
+    this.#slackMs = Math.min(SLACK_MS, timeoutMs * SLACK_RATIO_MAX);
   }
 
-  /** Does nothing when it is due by then already, or for Infinity. */
-  arm(at: MonotonicMs): void {
-    if (at >= this.#at) return;
+  /** Does nothing if the timer is already armed for `deadline` or earlier, or if `deadline` is Infinity. */
+  arm(deadline: MonotonicMs): void {
+    if (deadline >= this.#deadline) return;
     this.clear();
-    this.#at = at;
+    this.#deadline = deadline;
     this.#timer = setTimeout(
-      this.#timeUp,
-      Math.max(1, Math.ceil(at - this.#monotonic() - this.#grainMs)),
+      this.#onTimeout,
+      Math.max(1, Math.ceil(deadline - this.#monotonic() - this.#slackMs)),
     );
   }
 
   clear(): void {
     if (this.#timer !== null) clearTimeout(this.#timer);
     this.#timer = null;
-    this.#at = Infinity;
+    this.#deadline = Infinity;
   }
 
-  readonly #timeUp = (): void => {
+  readonly #onTimeout = (): void => {
     this.#timer = null;
     setImmediate(this.#expire);
   };
 
   readonly #expire = (): void => {
-    this.#at = Infinity;
-    this.#due(this.#monotonic() + this.#grainMs);
+    this.#deadline = Infinity;
+    this.#onExpire(this.#monotonic() + this.#slackMs);
   };
 }

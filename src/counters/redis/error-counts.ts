@@ -1,24 +1,21 @@
 /**
- * How often what failed where: errors by class, node and command. It also says which of them are
- * worth a line in the log, since errors come by the thousand and for days.
+ * Counts Redis errors by class, node and command. Also throttles their log lines, because an outage can produce
+ * thousands of errors for days.
  */
-import { type DueLine, RepeatedLines } from '../../core/repeated-lines.ts';
+import { type DueLine, LogThrottle } from '../../core/log-throttle.ts';
 import type { MonotonicMs } from '../../core/time.ts';
 
-/**
- * What was asked for when an error came. A call carries what many requests brought: it is a `peek`
- * when all of them only read.
- */
+/** The values of the `command` label. A batch is a `peek` only if all its charges are reads. */
 export const ERROR_COMMANDS = ['charge', 'peek', 'events', 'connect', 'sentinel', 'other'] as const;
 
-/** Nodes with counts of their own: a cluster has fewer. */
+/** The maximum number of `node` label values. Further nodes share the label OTHER_NODE. */
 export const ERROR_NODES_MAX = 64;
 export const OTHER_NODE = 'other';
 
 export interface ErrorLabels {
-  /** `name` of a row in redis-errors.ts. */
+  /** The `name` of a row in redis-error-rows.ts. */
   readonly class: string;
-  /** Address of the server, or `other`. */
+  /** The server's address, or `other`. */
   readonly node: string;
   readonly command: string;
 }
@@ -30,35 +27,36 @@ interface Count {
 
 export class ErrorCounts {
   readonly #nodes = new Set<string>();
-  /** Bounded by classes × nodes × commands, each of them closed. */
+  /** Bounded by classes × nodes × commands. */
   readonly #counts = new Map<string, Count>();
-  /** Bounded by classes × nodes. */
-  readonly #lines = new RepeatedLines();
+  readonly #logThrottle = new LogThrottle();
 
-  /** Counts one; null when it has no line. */
-  note(labels: ErrorLabels, text: string, now: MonotonicMs): DueLine | null {
+  /** Counts an error. Returns null if its log line is suppressed. */
+  record(labels: ErrorLabels, text: string, now: MonotonicMs): DueLine | null {
     this.#add(labels);
-    return this.line(labels.class, labels.node, text, now);
+    return this.throttle(labels.class, labels.node, text, now);
   }
 
-  /** Of what is no error; null when it has no line. */
-  line(name: string, node: string, text: string, now: MonotonicMs): DueLine | null {
-    return this.#lines.due(`${name} ${this.#nodeOf(node)}`, text, now);
+  /** Throttles a log line without counting an error. Returns null if the line is suppressed. */
+  throttle(name: string, node: string, text: string, now: MonotonicMs): DueLine | null {
+    return this.#logThrottle.record(`${name} ${this.#toNodeLabel(node)}`, text, now);
   }
 
-  /** The node was well for a while: what comes now begins anew. */
-  recovered(node: string): void {
-    const end = ` ${this.#nodeOf(node)}`;
-    this.#lines.forget((name) => name.endsWith(end));
+  /** Resets log throttling for a node that has been healthy for a while. */
+  resetThrottling(node: string): void {
+    const suffix = ` ${this.#toNodeLabel(node)}`;
+    this.#logThrottle.forget((name) => name.endsWith(suffix));
   }
 
   entries(): Iterable<{ readonly labels: Record<keyof ErrorLabels, string>; value: number }> {
     return this.#counts.values();
   }
 
-  #add({ class: name, node: asked, command: wanted }: ErrorLabels): void {
-    const node = this.#nodeOf(asked);
-    const command = (ERROR_COMMANDS as readonly string[]).includes(wanted) ? wanted : 'other';
+  #add({ class: name, node: rawNode, command: rawCommand }: ErrorLabels): void {
+    const node = this.#toNodeLabel(rawNode);
+    const command = (ERROR_COMMANDS as readonly string[]).includes(rawCommand)
+      ? rawCommand
+      : 'other';
     const key = `${name} ${command} ${node}`;
     const count = this.#counts.get(key);
     if (count === undefined) {
@@ -66,7 +64,7 @@ export class ErrorCounts {
     } else count.value += 1;
   }
 
-  #nodeOf(node: string): string {
+  #toNodeLabel(node: string): string {
     if (this.#nodes.has(node)) return node;
     if (this.#nodes.size >= ERROR_NODES_MAX) return OTHER_NODE;
     this.#nodes.add(node);

@@ -1,69 +1,72 @@
 /**
- * What the script tells of a counter without fixed windows, and what each charge reads by it. Charges of as many hits
- * are a run: the script finds out how many of them there is room for, and tells the count before all of them and one
- * number besides (meters.lua). By these two each reads here what it would have read alone.
+ * Derives the readings of metered counters (those without fixed windows) from the reply of charge.lua. A run consists
+ * of `times` charges to one counter, all with equal hits. The script applies as many as fit, and returns the count
+ * before the run and a detail value (meters.lua). Each charge gets the reading it would have had alone.
  */
-import { HELD_MAX } from '../../core/rules/limit.ts';
-import { ASK_AGAIN_MS, type LimitWindow, type Meter } from '../../core/rules/window.ts';
+import { COUNT_MAX } from '../../core/rules/limit.ts';
+import { CONCURRENCY_RETRY_MS, type LimitWindow, type Meter } from '../../core/rules/window.ts';
 import type { WallMs } from '../../core/time.ts';
 import type { Charge } from '../../limiter/counter-store.ts';
-import { countAfter, countRead } from '../count.ts';
-import { msKept } from '../memory/sliding-window.ts';
+import { applyCharge, toReportedCount } from '../count.ts';
+import { computeHitTtlMs } from '../memory/sliding-window.ts';
 import { chargeLevel } from '../memory/token-bucket.ts';
 
 export interface MeteredRun {
-  /** Hits of each charge. */
+  /** The hits of each charge. */
   readonly hits: number;
   times: number;
-  /** Before the next charge to deal out. */
+  /** The count before the next charge of the run. */
   count: number;
   /**
-   * Of a bucket, by how much it is less full than `count` says. Of a window, the ms until there is room for the last
-   * charge, or until it is empty. Of a request in flight, its place.
+   * For a token bucket, what rounding up to `count` added: `count` × window length minus the exact level. For a sliding
+   * window, the milliseconds until the last charge fits or the window is empty. For a concurrency limit, the slot.
    */
   detail: number;
 }
 
-/** Writes the reading of the charge whose turn it is, by the server's clock. */
-export function dealOfRun(run: MeteredRun, charge: Charge, now: WallMs): void {
+/** Writes the reading of the run's next charge. `now` is the Redis time. */
+export function writeRunReading(run: MeteredRun, charge: Charge, now: WallMs): void {
   const { limit, hits, isRefund, isPayment = false } = charge;
   const { window } = limit;
   const { algorithm, capacity } = window.meter as Meter;
   if (algorithm === 'token_bucket') {
-    const level = chargeLevel(charge, levelOf(run, window), true);
+    const level = chargeLevel(charge, computeLevel(run, window), true);
     run.count = Math.ceil(level / window.lengthMs);
     run.detail = run.count * window.lengthMs - level;
     return;
   }
   charge.before = run.count;
   if (isPayment) {
-    const isMade = charge.asksForRoom !== true || run.count < capacity;
-    charge.after = isMade ? Math.min(HELD_MAX, run.count + hits) : run.count + 1;
+    const isApplied = charge.requiresQuota !== true || run.count < capacity;
+    charge.after = isApplied ? Math.min(COUNT_MAX, run.count + hits) : run.count + 1;
     charge.resetMs = run.detail;
     return;
   }
-  charge.after = countRead(countAfter(run.count, charge), charge);
+  charge.after = toReportedCount(applyCharge(run.count, charge), charge);
   const isAdded = !isRefund && hits > 0 && charge.after <= capacity;
-  charge.resetMs = isAdded ? msKept(window, now) : run.detail;
+  charge.resetMs = isAdded ? computeHitTtlMs(window, now) : run.detail;
   if (isAdded) run.count = charge.after;
 }
 
-/** The same of a charge that was decided with others, after which the count is `after`. */
-export function dealAlone(run: MeteredRun, after: number, charge: Charge): void {
+/**
+ * Writes the reading of a charge in a vector (a group that the script evaluates as a unit). `after` is the resulting
+ * count.
+ */
+export function writeVectorReading(run: MeteredRun, after: number, charge: Charge): void {
   const { window } = charge.limit;
   const { algorithm, capacity } = window.meter as Meter;
-  const needsRoom = !charge.isRefund && charge.isPayment !== true;
-  const isMade = after !== run.count && (!needsRoom || after <= capacity);
+  const needsCapacity = !charge.isRefund && charge.isPayment !== true;
+  const isApplied = after !== run.count && (!needsCapacity || after <= capacity);
   if (algorithm === 'token_bucket') {
-    chargeLevel(charge, levelOf(run, window), isMade);
+    chargeLevel(charge, computeLevel(run, window), isApplied);
   } else if (algorithm === 'concurrent') {
-    charge.resetMs = ASK_AGAIN_MS;
-    if (run.detail > 0) charge.place = run.detail;
+    charge.resetMs = CONCURRENCY_RETRY_MS;
+    if (run.detail > 0) charge.slot = run.detail;
   } else charge.resetMs = run.detail;
   charge.before = run.count;
-  charge.after = isMade ? after : countRead(after, charge);
+  charge.after = isApplied ? after : toReportedCount(after, charge);
 }
 
-function levelOf({ count, detail }: MeteredRun, { lengthMs }: LimitWindow): number {
+function computeLevel({ count, detail }: MeteredRun, { lengthMs }: LimitWindow): number {
   return count * lengthMs - detail;
 }

@@ -1,63 +1,66 @@
 /**
- * A server's clock as seen from here. Every reply tells it; it was read some time between sending and
- * receiving, which bounds how far it is ahead of our monotonic clock. The narrowest bounds are kept,
- * for a while, since clocks drift; bounds that contradict them are those of a clock that was set.
+ * Estimates a Redis server's clock. Each reply has a timestamp taken between send and receive, which bounds that
+ * clock's offset from the local monotonic clock. The narrowest bounds are kept until they expire, or until a reply
+ * contradicts them because the clock was stepped.
  */
 import type { DurationMs, MonotonicMs, WallMs } from '../../core/time.ts';
 
-/** Crystals drift by less than 0.1 ms in this time. */
-const KEPT_MS = 10_000;
+/** How long bounds are kept. Clocks drift by less than 0.1 ms in this time. */
+const BOUNDS_TTL_MS = 10_000;
 
-/** Positive: the server's clock is ahead. */
-export interface ClockAhead {
+/** Positive if the Redis clock is ahead. */
+export interface ClockOffset {
   readonly ms: number;
-  /** What the round trip may explain of it. */
+  /** How much of the offset the round trip could explain. */
   readonly uncertaintyMs: DurationMs;
 }
 
-const UNKNOWN: ClockAhead = { ms: 0, uncertaintyMs: 0 };
+const UNKNOWN: ClockOffset = { ms: 0, uncertaintyMs: 0 };
 
 export class RedisClock {
-  /** The server's clock minus ours is between the two. */
-  #least = -Infinity;
-  #most = Infinity;
-  #since: MonotonicMs = 0;
-  /** Names the run of the server, as it says while its clock is unknown here; 0 before, or when it does not. */
-  run = 0;
+  /** Bounds on the Redis clock minus the local monotonic clock. */
+  #minOffset = -Infinity;
+  #maxOffset = Infinity;
+  #observedAt: MonotonicMs = 0;
+  /**
+   * The server's run ID, which changes on restart, or 0 if it is unknown. Only calls sent before the clock is known
+   * request it.
+   */
+  runId = 0;
 
   /** False before the first reply. */
   get isKnown(): boolean {
-    return this.#most < Infinity;
+    return this.#maxOffset < Infinity;
   }
 
-  /** `redisMs` is whole: the clock was in that ms. */
+  /** `redisMs` is rounded down to the millisecond. */
   observe(sentAt: MonotonicMs, receivedAt: MonotonicMs, redisMs: WallMs): void {
-    const least = redisMs - receivedAt;
-    const most = redisMs + 1 - sentAt;
-    const isNarrower = most - least <= this.#most - this.#least;
-    const isContrary = least > this.#most || most < this.#least;
-    if (!isNarrower && !isContrary && receivedAt - this.#since < KEPT_MS) return;
-    this.#least = least;
-    this.#most = most;
-    this.#since = receivedAt;
+    const minOffset = redisMs - receivedAt;
+    const maxOffset = redisMs + 1 - sentAt;
+    const isNarrower = maxOffset - minOffset <= this.#maxOffset - this.#minOffset;
+    const isContradictory = minOffset > this.#maxOffset || maxOffset < this.#minOffset;
+    if (!isNarrower && !isContradictory && receivedAt - this.#observedAt < BOUNDS_TTL_MS) return;
+    this.#minOffset = minOffset;
+    this.#maxOffset = maxOffset;
+    this.#observedAt = receivedAt;
   }
 
-  /** What the clock says at `time`, or later than that: never earlier. Null before the first reply. */
-  latestAt(time: MonotonicMs): WallMs | null {
-    return this.isKnown ? Math.ceil(time + this.#most) : null;
+  /** Returns an upper bound on the Redis time at `time`, or null before the first reply. */
+  toRedisTime(time: MonotonicMs): WallMs | null {
+    return this.isKnown ? Math.ceil(time + this.#maxOffset) : null;
   }
 
-  /** How far it is ahead of a wall clock that says `wall` at `time`; 0 before the first reply. */
-  aheadOf(wall: WallMs, time: MonotonicMs): ClockAhead {
+  /** Returns the offset from a wall clock that reads `wall` at `time`, or 0 before the first reply. */
+  measureOffset(wall: WallMs, time: MonotonicMs): ClockOffset {
     if (!this.isKnown) return UNKNOWN;
-    const middle = (this.#least + this.#most) / 2;
-    return { ms: middle + time - wall, uncertaintyMs: this.#most - middle };
+    const middle = (this.#minOffset + this.#maxOffset) / 2;
+    return { ms: middle + time - wall, uncertaintyMs: this.#maxOffset - middle };
   }
 
-  /** Another server may answer from now on. */
-  forget(): void {
-    this.#least = -Infinity;
-    this.#most = Infinity;
-    this.run = 0;
+  /** Call this when a different server may be replying. */
+  reset(): void {
+    this.#minOffset = -Infinity;
+    this.#maxOffset = Infinity;
+    this.runId = 0;
   }
 }

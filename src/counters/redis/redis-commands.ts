@@ -1,53 +1,57 @@
 /**
- * Redis for a person's command: one question after another, with promises, over one connection that is made
- * when it is needed. What fails is told in a sentence with advice; the next question tries anew.
+ * A promise-based Redis client for operator commands, with one connection that opens on demand. Errors include advice,
+ * and the next command reconnects if necessary.
  */
 
 import { Redis } from 'ioredis';
-import { within } from '../../waits.ts';
-import { ioredisOptions } from './peer-options.ts';
-import type { PrimarySource } from './primary-source.ts';
-import { primarySourceOf } from './primary-source-of.ts';
-import { connectionErrorRow, isRefusal, redisErrorRow } from './redis-errors.ts';
-import { logIn } from './redis-login.ts';
-import { type CompleteRedisOptions, type NodeAddress, redisAddressText } from './redis-options.ts';
+import { awaitWithin } from '../../runtime/waits.ts';
+import { createPrimarySource } from './connection/create-primary-source.ts';
+import { buildClientOptions } from './connection/peer-options.ts';
+import type { PrimarySource } from './connection/primary-source.ts';
+import { logIn } from './connection/redis-login.ts';
+import { classifyConnectionError, classifyReplyError, isReplyError } from './redis-errors.ts';
+import {
+  formatRedisAddress,
+  type NodeAddress,
+  type ResolvedRedisOptions,
+} from './redis-options.ts';
 
-/** Of a whole reply: a page of entries over a slow line. */
+/** The reply timeout, long enough to read a page of stream entries over a slow link. */
 const SILENCE_MAX_MS = 5000;
 
-/** `text` is for a person, and holds no credentials. */
+/** The message is meant for an operator and contains no credentials. */
 export class RedisCommandError extends Error {
-  /** What Redis itself answered; null when it was not reached. */
-  readonly refusal: string | null;
+  /** The error reply from Redis, or null if Redis was not reached. */
+  readonly replyError: string | null;
 
-  constructor(text: string, refusal: string | null) {
-    super(text);
+  constructor(message: string, replyError: string | null) {
+    super(message);
     this.name = 'RedisCommandError';
-    this.refusal = refusal;
+    this.replyError = replyError;
   }
 }
 
 export class RedisCommands {
-  readonly #options: CompleteRedisOptions;
+  readonly #options: ResolvedRedisOptions;
   readonly #source: PrimarySource;
   #redis: Redis | null = null;
   #connecting: Promise<Redis> | null = null;
   #node: string;
   #cause: Error | null = null;
 
-  constructor(options: CompleteRedisOptions) {
+  constructor(options: ResolvedRedisOptions) {
     this.#options = options;
-    this.#node = redisAddressText(options.address);
-    this.#source = primarySourceOf(options);
+    this.#node = formatRedisAddress(options.address);
+    this.#source = createPrimarySource(options);
     this.#source.start({
-      moved: () => this.#leave(),
-      failed: (error) => {
+      onMoved: () => this.#disconnect(),
+      onError: (error) => {
         this.#cause = error;
       },
     });
   }
 
-  /** Text in replies is text. Rejects with a RedisCommandError, at the latest after some seconds. */
+  /** Decodes replies as strings. Rejects with a RedisCommandError, within a few seconds at most. */
   async call(command: string, args: readonly (string | number)[]): Promise<unknown> {
     try {
       if (this.#redis === null) {
@@ -58,22 +62,22 @@ export class RedisCommands {
       }
       return await this.#redis.call(command, [...args]);
     } catch (error) {
-      throw this.#told(error as Error);
+      throw this.#toCommandError(error as Error);
     }
   }
 
   close(): void {
     this.#source.close();
-    this.#leave();
+    this.#disconnect();
   }
 
   async #connect(): Promise<Redis> {
-    const address = await this.#find();
-    this.#node = redisAddressText(address);
+    const address = await this.#findPrimary();
+    this.#node = formatRedisAddress(address);
     this.#cause = null;
     const { tls, connectTimeoutMs } = this.#options;
-    const how = { connectTimeoutMs, silenceMaxMs: SILENCE_MAX_MS };
-    const redis = new Redis(ioredisOptions({ address, tls, ...how }));
+    const timeouts = { connectTimeoutMs, silenceMaxMs: SILENCE_MAX_MS };
+    const redis = new Redis(buildClientOptions({ address, tls, ...timeouts }));
     redis.on('error', (error: Error) => {
       this.#cause ??= error;
     });
@@ -90,27 +94,29 @@ export class RedisCommands {
     return redis;
   }
 
-  /** A search does not end by itself. */
-  async #find(): Promise<NodeAddress> {
-    const address = (await within(this.#source.find(), this.#options.startMaxMs)) ?? null;
-    if (address === null) throw new Error(this.#source.describe() || 'it was not found');
+  /** Adds a timeout, because discovery would otherwise retry forever. */
+  async #findPrimary(): Promise<NodeAddress> {
+    const address = (await awaitWithin(this.#source.find(), this.#options.startMaxMs)) ?? null;
+    if (address === null) throw new Error(this.#source.describe() || 'the primary was not found');
     return address;
   }
 
-  #leave(): void {
+  #disconnect(): void {
     const redis = this.#redis;
     this.#redis = null;
     redis?.disconnect();
   }
 
-  #told(error: Error): RedisCommandError {
-    const isAnswer = isRefusal(error);
-    // What ended the connection, or a search, says more than that there is none.
-    const cause = isAnswer ? error : (this.#cause ?? error);
-    const row = isRefusal(cause) ? redisErrorRow(cause.message) : connectionErrorRow(cause);
-    if (!isAnswer || row.isReconnected) this.#leave();
+  #toCommandError(error: Error): RedisCommandError {
+    const isFromRedis = isReplyError(error);
+    // The socket or discovery error is more informative than "connection closed".
+    const cause = isFromRedis ? error : (this.#cause ?? error);
+    const row = isReplyError(cause)
+      ? classifyReplyError(cause.message)
+      : classifyConnectionError(cause);
+    if (!isFromRedis || row.shouldReconnect) this.#disconnect();
     this.#cause = null;
-    const text = `redis ${this.#node}: ${cause.message}. ${row.advice}`;
-    return new RedisCommandError(text, isAnswer ? error.message : null);
+    const message = `redis ${this.#node}: ${cause.message.replace(/\.$/, '')}. ${row.advice}`;
+    return new RedisCommandError(message, isFromRedis ? error.message : null);
   }
 }

@@ -1,15 +1,14 @@
 /**
- * Counters in one Redis, shared by every replica.
+ * Stores counters in one Redis server, shared by all Weir replicas.
  *
- * Group commit: while a call is in flight, groups gather; when its reply is here, they all go as
- * the next call. The busier the service, the larger the calls and the fewer of them per charge. A reply
- * that takes long is not waited for (calls-in-flight.ts).
+ * Batching works like a database's group commit. Charge groups queue while a script call is in flight, and are sent
+ * together when its reply arrives, or earlier if the reply is slow (calls-in-flight.ts). Higher load therefore means
+ * larger calls and fewer calls per charge. A busy replica also holds small calls briefly (call-pacer.ts).
  *
- * Deadlines: each group is answered within `timeoutMs` of its `charge`, and by its caller's deadline,
- * whatever Redis does. The call carries the last deadline of its groups in Redis's own time, so that
- * one which arrives later charges nothing. A call that is late still holds its place: nothing more is
- * sent to a peer that does not answer. What became of charges whose callers were answered without
- * Redis is told by their outcome (call-outcomes.ts), so that they are neither lost nor made twice.
+ * Every group completes within `timeoutMs` and by its caller's deadline, whatever Redis does. A call carries the latest
+ * deadline of its groups in Redis time, and charges nothing if it arrives later. An overdue call still counts as in
+ * flight, so calls don't pile up at an unresponsive server. The outcome of timed-out charges is resolved afterward
+ * (call-outcomes.ts), so that they are neither lost nor counted twice.
  */
 import type { MonotonicMs } from '../../core/time.ts';
 import type {
@@ -18,88 +17,119 @@ import type {
   CounterStore,
   StoreFailure,
 } from '../../limiter/counter-store.ts';
-import type { CallsLost } from './acknowledged-calls.ts';
+import type { LossCounts } from './acknowledged-calls.ts';
 import { CallOutcomes } from './call-outcomes.ts';
+import { CallHold, CallPacer } from './call-pacer.ts';
 import { CallsInFlight } from './calls-in-flight.ts';
-import { hasLeftNumber } from './charge-batch.ts';
-import { BROKEN_OFF, type CallPart, ChargeCall, type StoreCallPlan } from './charge-call.ts';
-import { ChargeQueue, entryOf, partsOf, type QueuedCharges, settleGroups } from './charge-queue.ts';
-import { keyPlanOf, sequenceKey } from './counter-key.ts';
-import { DeadlineTimer } from './deadline-timer.ts';
-import { QueueBounds } from './queue-bounds.ts';
-import type { ClockAhead } from './redis-clock.ts';
-import { RedisConnection } from './redis-connection.ts';
-import { tooManyLimitsText, UNEXPECTED_TEXT } from './redis-error-rows.ts';
+import { isSequenceStored } from './charge-batch.ts';
 import {
-  type CompleteRedisOptions,
-  completeOptions,
+  ANCHOR_MOVED_FAILURE,
+  type CallContext,
+  type CallPart,
+  ChargeCall,
+  INTERRUPTED_FAILURE,
+} from './charge-call.ts';
+import {
+  ChargeQueue,
+  createEntry,
+  QueueBounds,
+  type QueuedCharges,
+  setGroupFailures,
+  splitEntry,
+} from './charge-queue.ts';
+import { RedisConnection } from './connection/redis-connection.ts';
+import { buildSequenceKey, createKeyPlan } from './counter-key.ts';
+import { DeadlineTimer } from './deadline-timer.ts';
+import type { ClockOffset } from './redis-clock.ts';
+import { formatTooManyLimits, UNEXPECTED_TEXT } from './redis-error-rows.ts';
+import { type CallFailure, isRedirectionFailure, isSlotRefusal } from './redis-errors.ts';
+import {
   type RedisStoreOptions,
+  type ResolvedRedisOptions,
+  resolveRedisOptions,
 } from './redis-options.ts';
 import { ServerClocks } from './server-clocks.ts';
-import { notSent, type StoreFailures, storeFailures, tooLarge } from './store-failures.ts';
+import {
+  createNotSentFailure,
+  createStoreFailures,
+  createTooLargeFailure,
+  type StoreFailures,
+} from './store-failures.ts';
+
+const CHARGE_SCRIPTS = { direct: 'script', routed: 'routedScript' } as const;
+const ADD_SCRIPTS = { direct: 'addScript', routed: 'routedAddScript' } as const;
 
 export class RedisCounterStore implements CounterStore {
   readonly name = 'redis';
-  readonly #options: CompleteRedisOptions;
+  readonly #options: ResolvedRedisOptions;
   readonly #connection: RedisConnection;
   readonly #outcomes: CallOutcomes;
   readonly #clocks = new ServerClocks();
-  readonly #plan: StoreCallPlan;
+  readonly #callContext: CallContext;
   readonly #failures: StoreFailures;
   readonly #bounds: QueueBounds;
   readonly #healthListeners: ((isHealthy: boolean) => void)[] = [];
   readonly #queue = new ChargeQueue();
   readonly #inFlight: CallsInFlight;
   readonly #timer: DeadlineTimer;
-  #isFlushPlanned = false;
+  /** Null if the pacer is shared. */
+  readonly #ownPacer: CallPacer | null;
+  readonly #hold: CallHold;
+  #isFlushScheduled = false;
   #wasReady = false;
   #closing: Promise<void> | null = null;
   #onIdle: (() => void) | null = null;
-  /** Charges put into calls. */
+  /** The number of charges sent. */
   charges = 0;
-  /** Calls of the script: batches. */
+  /** The number of script calls sent. */
   calls = 0;
   #timeouts = 0;
   overloads = 0;
-  /** Calls that arrived after their deadline and charged nothing. */
+  /** The number of calls that arrived after their deadline and charged nothing. */
   lateCalls = 0;
 
-  /** Throws a RangeError for an option out of its bounds. */
+  /** Throws a RangeError if an option is out of range. */
   constructor(options: RedisStoreOptions) {
-    this.#options = completeOptions(options);
+    this.#options = resolveRedisOptions(options);
     this.#outcomes = this.#options.outcomes ?? new CallOutcomes();
     const { monotonic, timeoutMs } = this.#options;
     this.#inFlight = new CallsInFlight(timeoutMs);
     this.#timer = new DeadlineTimer(monotonic, timeoutMs, (now) => this.#expire(now));
+    const { pacer = new CallPacer(timeoutMs) } = this.#options;
+    this.#ownPacer = pacer === this.#options.pacer ? null : pacer;
+    this.#hold = new CallHold(pacer, () => this.#flush());
     this.#bounds = new QueueBounds(this.#options.groupsQueuedMax);
-    this.#failures = storeFailures(this.#options, this.#bounds.charactersMax);
-    this.#plan = {
-      routeOf: this.#options.routeOf,
-      keysOf: (route) => keyPlanOf(route, this.#options),
-      lost: () => this.#noConnection,
-      late: this.#failures.late,
-      hasty: this.#failures.hasty,
+    this.#failures = createStoreFailures(this.#options, this.#bounds.charactersMax);
+    this.#callContext = {
+      getRoute: this.#options.getRoute,
+      nodeCalls: this.#options.nodeCalls,
+      getKeyPlan: (route) => createKeyPlan(route, this.#options),
+      getLostFailure: () => this.#noConnectionFailure,
+      lateFailure: this.#failures.late,
+      shortDeadlineFailure: this.#failures.shortDeadline,
     };
-    this.#connection = new RedisConnection(this.#options, (isReady) => this.#changed(isReady));
+    this.#connection = new RedisConnection(this.#options, (isReady) =>
+      this.#onConnectionChange(isReady),
+    );
   }
 
-  /** How far a server's clock is ahead of `now`, that of the furthest; 0 before the first reply. */
-  get clockAhead(): ClockAhead {
+  /** The largest offset of any server's clock from the local clock, or 0 before the first reply. */
+  get clockOffset(): ClockOffset {
     const { now, monotonic } = this.#options;
-    return this.#clocks.aheadOf(now(), monotonic());
+    return this.#clocks.measureOffset(now(), monotonic());
   }
 
   get isHealthy(): boolean {
     return this.#connection.isReady && this.#closing === null;
   }
 
-  /** What one `charge` brought counts once. */
+  /** The number of `charge` calls that timed out, however many groups each had. */
   get timeouts(): number {
     return this.#timeouts;
   }
 
-  /** What Redis had acknowledged and lost. */
-  get lost(): CallsLost {
+  /** Counts the hits that Redis acknowledged and then lost, as in a failover. */
+  get lost(): LossCounts {
     return this.#outcomes.acknowledged;
   }
 
@@ -107,7 +137,6 @@ export class RedisCounterStore implements CounterStore {
     return this.#connection.reconnects;
   }
 
-  /** Groups waiting for their call, and the most that ever did. */
   get groupsQueued(): number {
     return this.#queue.groups;
   }
@@ -124,121 +153,133 @@ export class RedisCounterStore implements CounterStore {
     return this.#connection.start();
   }
 
+  /** See {@link RedisConnection.evaluate}. */
+  evaluate(script: string, key: string, args: readonly string[]): Promise<unknown> {
+    return this.#connection.evaluate(script, key, args);
+  }
+
   charge(groups: readonly ChargeGroup[], listener: ChargeListener): void {
     const { monotonic, timeoutMs } = this.#options;
     const now = monotonic();
-    const entry = entryOf(groups, listener, { now, timeoutMs });
-    const failure = this.#failureOf(entry, now);
+    this.#ownPacer?.recordRequest(now);
+    const entry = createEntry(groups, listener, { now, timeoutMs });
+    const failure = this.#checkAdmission(entry, now);
     if (failure !== null || entry.charges === 0) {
-      settleGroups(entry, failure);
-      this.#settle(entry);
-    } else if (this.#isWithinOneCall(entry)) {
+      setGroupFailures(entry, failure);
+      this.#completeEntry(entry);
+    } else if (this.#fitsOneCall(entry)) {
       this.#enqueue(entry, now);
     } else {
-      for (const part of partsOf(entry, this.#options)) this.#enqueue(part, now);
+      for (const part of splitEntry(entry, this.#options)) this.#enqueue(part, now);
     }
   }
 
-  /** Why the entry cannot be taken at all, or null. */
-  #failureOf(entry: QueuedCharges, now: MonotonicMs): StoreFailure | null {
+  /** Returns the reason why the entry cannot be queued, or null. */
+  #checkAdmission(entry: QueuedCharges, now: MonotonicMs): StoreFailure | null {
     if (entry.charges === 0) return null;
-    const { isReady, isReturning } = this.#connection;
-    if (!(isReady || isReturning) || this.#closing !== null) return this.#noConnection;
+    const { isReady, isReconnecting } = this.#connection;
+    if (!(isReady || isReconnecting) || this.#closing !== null) return this.#noConnectionFailure;
     if (entry.deadline <= now) {
       this.#timeouts += 1;
-      this.#options.pool.hasty += 1;
-      return this.#failures.hasty;
+      this.#options.pool.shortDeadlineTimeouts += 1;
+      return this.#failures.shortDeadline;
     }
-    const overload = this.#bounds.excessOf(this.#queue, entry);
+    const overload = this.#bounds.findExceededBound(this.#queue, entry);
     if (overload === null) return null;
     this.overloads += 1;
     this.#options.pool.overloaded += 1;
     return this.#failures[overload];
   }
 
-  get #noConnection(): StoreFailure {
-    return this.#failures[this.#connection.hasJustEnded ? 'ended' : 'unavailable'];
+  get #noConnectionFailure(): StoreFailure {
+    return this.#failures[this.#connection.hasJustEnded ? 'justDisconnected' : 'unavailable'];
   }
 
-  #isWithinOneCall({ charges, characters }: QueuedCharges): boolean {
+  #fitsOneCall({ charges, characters }: QueuedCharges): boolean {
     const { chargesPerCallMax, charactersPerCallMax } = this.#options;
     return charges <= chargesPerCallMax && characters <= charactersPerCallMax;
   }
 
-  /** Waits for what was charged, at most `timeoutMs`, and closes the connection. */
+  /** Waits up to `timeoutMs` for pending charges, then closes the connection. */
   close(): Promise<void> {
-    this.#closing ??= this.#finish();
+    this.#closing ??= this.#shutDown();
     return this.#closing;
   }
 
-  async #finish(): Promise<void> {
-    if (this.#isWaitedFor()) {
+  async #shutDown(): Promise<void> {
+    if (this.#hasWaiters()) {
       await new Promise<void>((resolve) => {
         this.#onIdle = resolve;
       });
     }
     this.#timer.clear();
     await this.#connection.close();
-    // Shared ones wait for what another server may tell.
+    // A CallOutcomes shared with other cluster nodes stays open, because they may still resolve its calls.
     if (this.#options.outcomes === undefined) this.#outcomes.close();
   }
 
   #enqueue(entry: QueuedCharges, now: MonotonicMs): void {
-    const { chargesAloneMax } = this.#options;
-    if (entry.charges > chargesAloneMax) {
-      this.#connection.noteRefusal(tooManyLimitsText(entry.charges, chargesAloneMax), 'charge');
-      settleGroups(entry, tooLarge(entry.charges));
-      this.#settle(entry);
+    const { chargesPerGroupMax } = this.#options;
+    if (entry.charges > chargesPerGroupMax) {
+      this.#connection.reportReplyError(
+        formatTooManyLimits(entry.charges, chargesPerGroupMax),
+        'charge',
+      );
+      setGroupFailures(entry, createTooLargeFailure(entry.charges));
+      this.#completeEntry(entry);
       return;
     }
+    const isFirst = this.#queue.groups === 0;
     this.#queue.push(entry);
+    this.#hold.update(isFirst, this.#queue.charges, entry.deadline - now);
     const nextAt = this.#nextCallAt;
     this.#timer.arm(nextAt > now ? Math.min(nextAt, entry.deadline) : entry.deadline);
-    if (nextAt > now || this.#isFlushPlanned) return;
-    this.#isFlushPlanned = true;
-    setImmediate(this.#flushPlanned);
+    if (nextAt > now || this.#isFlushScheduled) return;
+    this.#isFlushScheduled = true;
+    setImmediate(this.#runScheduledFlush);
   }
 
   /**
-   * When what waits may go. While the server's clock is not known, a call has no deadline there, and
-   * would be made however late: then one at a time is enough.
+   * When queued groups may be sent. Until the Redis clock is known, calls have no deadline and would be applied however
+   * late, so only one is sent at a time.
    */
   get #nextCallAt(): MonotonicMs {
-    if (this.#connection.isReturning) return Infinity;
-    return this.#inFlight.isEmpty || this.#clocks.isAnyKnown ? this.#inFlight.nextAt : Infinity;
+    if (this.#connection.isReconnecting || this.#hold.isActive) return Infinity;
+    return this.#inFlight.isEmpty || this.#clocks.isAnyKnown ? this.#inFlight.nextCallAt : Infinity;
   }
 
-  #mayCall(now: MonotonicMs): boolean {
+  #maySendCall(now: MonotonicMs): boolean {
     return this.#nextCallAt <= now;
   }
 
-  readonly #flushPlanned = (): void => {
-    this.#isFlushPlanned = false;
+  readonly #runScheduledFlush = (): void => {
+    this.#isFlushScheduled = false;
     this.#flush();
   };
 
   #flush(now = this.#options.monotonic()): void {
-    while (this.#queue.groups > 0 && this.#mayCall(now)) {
-      const call = this.#nextCall();
+    while (this.#queue.groups > 0 && this.#maySendCall(now)) {
+      const call = this.#buildNextCall();
       try {
         call.prepare();
       } catch (error) {
-        call.fail(notSent(error), this.#settle);
+        call.fail(createNotSentFailure(error), this.#completeEntry);
         continue;
       }
       this.#inFlight.begin(call, this.#options.monotonic());
       this.charges += call.charges;
-      this.#connection.together(call.isSplit, () => {
+      this.#connection.withCork(call.isSplit, () => {
         for (const part of call.parts) this.#send(call, part);
       });
     }
     if (this.#queue.groups > 0) this.#timer.arm(this.#nextCallAt);
-    // Earlier than any deadline only where a store may wait for longer than a server may be silent.
+    // Arms the check for a silent connection. The check is due before the groups' deadlines only if `timeoutMs` exceeds
+    // `silenceMaxMs`.
     this.#timer.arm(this.#inFlight.oldestSentAt + this.#options.silenceMaxMs);
   }
 
-  #nextCall(): ChargeCall {
-    const call = new ChargeCall(this.#plan);
+  #buildNextCall(): ChargeCall {
+    const call = new ChargeCall(this.#callContext);
     let next = this.#queue.peek();
     while (next !== undefined && call.fits(next, this.#options)) {
       call.add(this.#queue.shift());
@@ -249,151 +290,182 @@ export class RedisCounterStore implements CounterStore {
 
   #send(call: ChargeCall, part: CallPart): void {
     const { batch, route } = part;
-    const { isAsking, firstKey } = route;
-    const deadline = this.#clocks.latestAt(route.place, call.latestDeadline);
+    const { isAsking, routingKey } = route;
+    const deadline = this.#clocks.toRedisTime(route.shard, call.latestDeadline);
     const isSequenced = route.isSequenced && batch.isNumbered;
     this.calls += 1;
     this.#options.pool.calls += 1;
     part.sentAt = this.#options.monotonic();
     part.number = isSequenced ? this.#outcomes.nextNumber() : 0;
-    const key = sequenceKey(this.#outcomes.client, route, keyPlanOf(route, this.#options));
+    const key = buildSequenceKey(
+      this.#outcomes.clientId,
+      route,
+      createKeyPlan(route, this.#options),
+    );
     const sequence = isSequenced ? { key, number: part.number } : null;
+    const header = { routingKey, deadline, sequence };
+    const names = batch.selectAddScript(header) ? ADD_SCRIPTS : CHARGE_SCRIPTS;
     this.#connection.call(
       {
         command: part.command,
         isAsking,
-        script: this.#options[firstKey === '' ? 'script' : 'scriptBehindFirstKey'],
-        encode: (to) => batch.encode(to, { firstKey, deadline, sequence }),
+        script: this.#options[routingKey === '' ? names.direct : names.routed],
+        encode: (writer) => batch.encode(writer, header),
       },
       {
-        replied: (reply) => {
-          this.#heard(part, reply);
-          this.#landed(call);
+        onReply: (reply) => {
+          this.#onReply(part, reply);
+          this.#onPartEnded(call);
         },
-        failed: (failure) => {
-          this.#options.onCallEnded(this.#options.monotonic() - part.sentAt);
-          this.#options.pool.failures += 1;
-          if (failure?.code === 'refused') this.#options.pool.refusedAt = this.#options.monotonic();
-          part.failed(failure);
-          this.#landed(call);
+        onFailure: (failure) => {
+          this.#onFailure(part, failure);
+          this.#onPartEnded(call);
         },
       },
     );
   }
 
-  #heard(part: CallPart, reply: unknown): void {
+  #onFailure(part: CallPart, failure: CallFailure | null): void {
+    const { monotonic, onCallEnded, pool, nodeCalls } = this.#options;
+    const now = monotonic();
+    onCallEnded(now - part.sentAt);
+    pool.failures += 1;
+    if (failure?.code === 'refused') pool.callRejectedAt = now;
+    const hasAnchorMoved =
+      part.route.isNodeCall && failure !== null && isRedirectionFailure(failure);
+    if (hasAnchorMoved) nodeCalls?.onRedirected(part.route);
+    part.recordFailure(hasAnchorMoved ? ANCHOR_MOVED_FAILURE : failure);
+  }
+
+  #onReply(part: CallPart, reply: unknown): void {
     const now = this.#options.monotonic();
     this.#options.onCallEnded(now - part.sentAt);
-    const outcome = part.replied(reply);
+    const outcome = part.recordReply(reply);
     const { pool } = this.#options;
     if (outcome === null) {
       pool.failures += 1;
-      this.#connection.noteRefusal(UNEXPECTED_TEXT, part.command);
+      this.#connection.reportReplyError(UNEXPECTED_TEXT, part.command);
       return;
     }
-    pool.answers += 1;
-    const { place } = part.route;
-    this.#clocks.observe(place, { sentAt: part.sentAt, receivedAt: now }, outcome);
+    pool.replies += 1;
+    const { shard } = part.route;
+    this.#clocks.observe(shard, { sentAt: part.sentAt, receivedAt: now }, outcome);
     if (outcome.kind === 'late') this.lateCalls += 1;
     if (part.number > 0) {
-      pool.refusedAt = outcome.kind === 'unkept' ? now : -Infinity;
-      const { number, batch } = part;
-      const call = { number, hits: batch.hitsAdded, made: outcome.made };
-      const told = { ...call, isKept: hasLeftNumber(outcome), run: this.#clocks.runOf(place) };
-      this.#outcomes.replied(part.route.bin, told, now);
+      pool.callRejectedAt = outcome.kind === 'unrecorded' ? now : -Infinity;
+      const callReply = {
+        number: part.number,
+        hits: part.batch.hitsAdded,
+        appliedCalls: outcome.appliedCalls,
+        partialCalls: outcome.partialCalls,
+        isFenced: isSequenceStored(outcome),
+        runId: this.#clocks.getRunId(shard),
+      };
+      this.#outcomes.recordReply(part.route.bin, callReply, now);
     }
-    for (const text of outcome.errors) this.#connection.noteRefusal(text, part.command);
+    for (const text of outcome.errors) {
+      // The cluster resends a counter that a node call skipped, so the refusal is not an error.
+      if (!(part.route.isNodeCall && isSlotRefusal(text)))
+        this.#connection.reportReplyError(text, part.command);
+    }
   }
 
   /**
-   * The next call goes out before this one is dealt out: Redis works while we do. Calls never land
-   * within `call`, so that a queue of calls that cannot be sent does not nest here.
+   * Sends the next call before writing this reply into its groups, so that Redis works in parallel. Calls never end
+   * synchronously, so a series of unsendable calls cannot recurse here.
    */
-  #landed(call: ChargeCall): void {
+  #onPartEnded(call: ChargeCall): void {
     if (!call.hasEnded) return;
     this.#inFlight.end(call);
     this.#flush();
-    this.#dealOut(call);
-    if (this.#onIdle !== null && !this.#isWaitedFor()) this.#onIdle();
+    this.#distribute(call);
+    if (this.#onIdle !== null && !this.#hasWaiters()) this.#onIdle();
   }
 
-  /** A defect on the way fails what is not dealt out yet: no entry is left without an answer. */
-  #dealOut(call: ChargeCall): void {
+  /** Completes the call's entries. If that throws, the remaining entries fail, so that every entry gets a response. */
+  #distribute(call: ChargeCall): void {
     try {
-      call.settle(this.#settle);
+      call.complete(this.#completeEntry);
     } catch (error) {
-      this.#connection.noteDefect(error);
-      call.fail(BROKEN_OFF, this.#settle);
+      this.#connection.reportBug(error);
+      call.fail(INTERRUPTED_FAILURE, this.#completeEntry);
     }
     const now = this.#options.monotonic();
     for (const { route, number, lostGroups } of call.parts) {
-      this.#outcomes.await(route.bin, number, lostGroups, now);
+      this.#outcomes.trackLostCall(route.bin, number, lostGroups, now);
     }
   }
 
-  /** What a listener throws is a defect of its own: the entries after it are settled all the same. */
-  readonly #settle = (entry: QueuedCharges): void => {
+  /** An exception from one listener must not stop the following entries from completing. */
+  readonly #completeEntry = (entry: QueuedCharges): void => {
     try {
-      entry.listener.settled(entry.groups);
+      entry.listener.onComplete(entry.groups);
     } catch (error) {
-      this.#connection.noteDefect(error);
+      this.#connection.reportBug(error);
     }
   };
 
-  /** Fails everything whose time is up, and comes back when the next is. */
+  /** Fails the expired entries and rearms the timer for the next deadline. */
   #expire(now: MonotonicMs): void {
-    const isThere = this.#connection.isReady;
-    const failureOf = (entry: QueuedCharges): StoreFailure =>
-      isThere ? this.#timeUpOf(entry, now) : this.#noConnection;
-    const sent = this.#inFlight.leaveDue(now, failureOf);
-    const due = this.#queue.takeDue(now);
-    for (const entry of due) settleGroups(entry, failureOf(entry));
-    if (isThere) this.#timeouts += sent.length + due.length;
+    const isConnected = this.#connection.isReady;
+    const toFailure = (entry: QueuedCharges): StoreFailure =>
+      isConnected ? this.#recordTimeout(entry, now) : this.#noConnectionFailure;
+    const sent = this.#inFlight.abandonExpired(now, toFailure);
+    const queued = this.#queue.takeExpired(now);
+    for (const entry of queued) setGroupFailures(entry, toFailure(entry));
+    if (isConnected) this.#timeouts += sent.length + queued.length;
     this.#flush(now);
     const { earliestDeadline } = this.#inFlight;
-    const next = Math.min(earliestDeadline, this.#queue.earliestDeadline, this.#replyDueAt(now));
+    const next = Math.min(
+      earliestDeadline,
+      this.#queue.earliestDeadline,
+      this.#enforceReplyDeadline(now),
+    );
     this.#timer.arm(next);
-    for (const entry of sent) this.#settle(entry);
-    for (const entry of due) this.#settle(entry);
-    if (this.#onIdle !== null && !this.#isWaitedFor()) this.#onIdle();
+    for (const entry of sent) this.#completeEntry(entry);
+    for (const entry of queued) this.#completeEntry(entry);
+    if (this.#onIdle !== null && !this.#hasWaiters()) this.#onIdle();
   }
 
-  /** When a call must have its reply, whatever trickles in: beyond it the connection is dropped. */
-  #replyDueAt(now: MonotonicMs): MonotonicMs {
+  /** Drops the connection if the oldest call's complete reply is overdue. Otherwise returns when it is due. */
+  #enforceReplyDeadline(now: MonotonicMs): MonotonicMs {
     const dueAt = this.#inFlight.oldestSentAt + this.#options.silenceMaxMs;
     if (now < dueAt) return dueAt;
     this.#connection.drop();
     return Infinity;
   }
 
-  /** Of a server that does not answer, every deadline tells, however short. */
-  #timeUpOf({ isHasty }: QueuedCharges, now: MonotonicMs): StoreFailure {
+  /**
+   * Counts a timeout and returns its failure. If the caller's deadline was short, the timeout is blamed on Redis only
+   * if Redis has been silent for all of `timeoutMs`.
+   */
+  #recordTimeout({ hasShortDeadline }: QueuedCharges, now: MonotonicMs): StoreFailure {
     const isSilent = now - this.#inFlight.oldestSentAt >= this.#options.timeoutMs;
     const { pool } = this.#options;
-    if (isHasty && !isSilent) {
-      pool.hasty += 1;
-      return this.#failures.hasty;
+    if (hasShortDeadline && !isSilent) {
+      pool.shortDeadlineTimeouts += 1;
+      return this.#failures.shortDeadline;
     }
     pool.timedOut += 1;
     return this.#failures.timedOut;
   }
 
-  #isWaitedFor(): boolean {
-    return this.#queue.groups > 0 || this.#inFlight.isWaitedFor;
+  #hasWaiters(): boolean {
+    return this.#queue.groups > 0 || this.#inFlight.hasWaiters;
   }
 
-  #changed(isReady: boolean): void {
-    if (isReady) this.#clocks.forget();
+  #onConnectionChange(isReady: boolean): void {
+    if (isReady) this.#clocks.reset();
     if (isReady !== this.#wasReady) for (const listener of this.#healthListeners) listener(isReady);
     this.#wasReady = isReady;
     if (isReady) this.#flush();
-    else if (!this.#connection.isReturning) this.#failQueue();
+    else if (!this.#connection.isReconnecting) this.#failQueue();
   }
 
   #failQueue(): void {
-    for (const entry of this.#queue.takeDue(Infinity)) {
-      settleGroups(entry, this.#noConnection);
-      this.#settle(entry);
+    for (const entry of this.#queue.takeExpired(Infinity)) {
+      setGroupFailures(entry, this.#noConnectionFailure);
+      this.#completeEntry(entry);
     }
   }
 }

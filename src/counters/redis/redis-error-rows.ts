@@ -1,151 +1,171 @@
-/**
- * What can go wrong between Weir and a Redis, as data: one row per class. How an error finds its row is told by
- * redis-errors.ts.
- */
+/** The table of Redis error classes, one row each. redis-errors.ts matches errors to rows. */
 import type { StoreFailureCode } from '../../limiter/counter-store.ts';
 
-/** What is done about an error, besides failing the groups it hit. */
 export interface RedisErrorRow {
-  /** Value of the label `class`: from this table only. */
+  /** The value of the `class` label. */
   readonly name: string;
-  /** Beginnings of error texts, whole words; for the connection's own, codes. */
-  readonly stands: readonly string[];
-  /** `unavailable` is the fault of the server or the way there and counts for the breaker. */
+  /** Whole-word prefixes of the error text or, for connection errors, prefixes of the error code. */
+  readonly prefixes: readonly string[];
+  /** `unavailable` blames the server or the network, and counts toward the circuit breaker. */
   readonly code: StoreFailureCode;
-  /** The same call is sent again at once, with the script's text. */
-  readonly isRetried: boolean;
-  /** The connection is given up: another one may reach a server that can serve. */
-  readonly isReconnected: boolean;
-  /** Whether the call was made is unknown, as when a connection is lost. */
+  /** True to resend the call immediately with the script's source. */
+  readonly shouldRetry: boolean;
+  /** True to reconnect, because a new connection may reach a working server. */
+  readonly shouldReconnect: boolean;
+  /** True if the call may have been applied, as when a connection is lost. */
   readonly isLost?: boolean;
   readonly severity: 'INFO' | 'WARN' | 'ERROR';
   /** One sentence for the operator. */
   readonly advice: string;
-  /** The same where a Sentinel said it. */
+  /** Replaces `advice` if the error came from a Sentinel. */
   readonly sentinelAdvice?: string;
 }
 
-/** What a row says beside its name and its stands; `advice` is all that it must. */
-type Words = Pick<RedisErrorRow, 'advice'> & Partial<RedisErrorRow>;
+type RowOptions = Pick<RedisErrorRow, 'advice'> & Partial<RedisErrorRow>;
 
-function refused(name: string, stands: readonly string[], words: Words): RedisErrorRow {
-  const usual = {
+function defineErrorRow(
+  name: string,
+  prefixes: readonly string[],
+  options: RowOptions,
+): RedisErrorRow {
+  const defaults = {
     code: 'refused',
-    isRetried: false,
-    isReconnected: false,
+    shouldRetry: false,
+    shouldReconnect: false,
     severity: 'ERROR',
   } as const;
-  return { name, stands, ...usual, ...words };
+  return { name, prefixes, ...defaults, ...options };
 }
 
-function outage(name: string, stands: readonly string[], words: Words): RedisErrorRow {
-  return refused(name, stands, { code: 'unavailable', severity: 'WARN', ...words });
+function defineOutage(
+  name: string,
+  prefixes: readonly string[],
+  options: RowOptions,
+): RedisErrorRow {
+  return defineErrorRow(name, prefixes, { code: 'unavailable', severity: 'WARN', ...options });
 }
 
-/** Said also by a server that a failover left behind, where the address stands for whoever is primary. */
-function elsewhere(name: string, stands: readonly string[], words: Words): RedisErrorRow {
-  return outage(name, stands, { isReconnected: true, ...words });
+/** For errors that a former primary can return after a failover, when the address now leads to the new one. */
+function defineReconnect(
+  name: string,
+  prefixes: readonly string[],
+  options: RowOptions,
+): RedisErrorRow {
+  return defineOutage(name, prefixes, { shouldReconnect: true, ...options });
 }
 
-/** Our own word for a reply that makes no sense: no server says it. */
+/** Weir's own error code for a malformed reply. */
 const UNEXPECTED = 'UNEXPECTED';
 
-/** What is told of such a reply. */
 export const UNEXPECTED_TEXT = `${UNEXPECTED} reply to the charge script`;
 
-/** Our own word, too: such a request is not sent. */
+/** Weir's own error code for a request that is too large to send. */
 const TOO_MANY_LIMITS = 'TOO_MANY_LIMITS';
 
-/** What is told of a request with more limits than a call can have. */
-export function tooManyLimitsText(limits: number, max: number): string {
-  return `${TOO_MANY_LIMITS} in a request: ${limits}, and Redis takes ${max} in one call`;
+export function formatTooManyLimits(limits: number, max: number): string {
+  return `${TOO_MANY_LIMITS} the request has ${limits} limits, but the maximum per Redis call is ${max}`;
 }
 
-/** Errors that a server answers with. */
+/** Error replies from a server. */
 export const REPLY_ERRORS: readonly RedisErrorRow[] = [
-  refused('noscript', ['NOSCRIPT'], {
-    isRetried: true,
+  defineErrorRow('noscript', ['NOSCRIPT'], {
+    shouldRetry: true,
     severity: 'INFO',
-    advice: 'Usual after a restart or SCRIPT FLUSH: the script was sent along and nothing is lost.',
-  }),
-  elsewhere('loading', ['LOADING'], {
-    advice: 'Redis reads its data from disk after a start: wait for it.',
-  }),
-  outage('busy', ['BUSY'], {
-    advice: 'A script of somebody else blocks Redis: find it, and end it with SCRIPT KILL.',
-  }),
-  elsewhere('masterdown', ['MASTERDOWN'], {
     advice:
-      'A replica without its primary was asked: name the primary, or use REDIS_TYPE=SENTINEL.',
+      'This is normal after a restart or SCRIPT FLUSH: Weir resends the script and no hits are lost.',
   }),
-  elsewhere('noreplicas', ['NOREPLICAS'], {
-    advice: 'Too few replicas for min-replicas-to-write are connected: bring them back.',
+  defineReconnect('loading', ['LOADING'], {
+    advice: 'Redis is loading its data from disk after a restart: wait for it to finish.',
   }),
-  outage('tryagain', ['TRYAGAIN'], { advice: 'Usual while a cluster moves slots; it passes.' }),
-  outage('clusterdown', ['CLUSTERDOWN'], {
-    advice: 'The cluster does not serve this slot: look at CLUSTER INFO on its nodes.',
-  }),
-  elsewhere('readonly', ['READONLY'], {
-    advice: 'A replica was written to, as after a failover: the primary is looked for again.',
-  }),
-  elsewhere('moved', ['MOVED'], {
-    advice: 'A node of a cluster was taken for a single Redis: set REDIS_TYPE=CLUSTER.',
-  }),
-  elsewhere('ask', ['ASK'], {
-    advice: 'A node of a cluster was taken for a single Redis: set REDIS_TYPE=CLUSTER.',
-  }),
-  elsewhere('unblocked', ['UNBLOCKED'], {
-    advice: 'The server changed its role, as in a failover: the primary is looked for again.',
-  }),
-  refused('oom', ['OOM'], {
+  defineOutage('busy', ['BUSY'], {
     advice:
-      'Redis is at maxmemory and may not evict: raise it, or set maxmemory-policy volatile-ttl.',
+      "Another client's script is blocking Redis: find the client and stop the script with SCRIPT KILL.",
   }),
-  refused('misconf', ['MISCONF'], {
-    advice: 'Redis cannot save its data and refuses writes: look at its log and its disk.',
+  defineReconnect('masterdown', ['MASTERDOWN'], {
+    advice:
+      'Weir reached a Redis replica that has lost its primary: point REDIS_URL at the primary, or use REDIS_TYPE=SENTINEL.',
   }),
-  refused('noauth', ['NOAUTH', 'ERR invalid password'], {
-    advice: 'Redis wants a password: set REDIS_AUTH.',
-    sentinelAdvice: 'The Sentinel wants a password of its own: set REDIS_SENTINEL_AUTH.',
+  defineReconnect('noreplicas', ['NOREPLICAS'], {
+    advice:
+      'Fewer Redis replicas are connected than min-replicas-to-write requires: restore the replicas.',
   }),
-  // Redis 6 and newer, then older ones. Nothing is refused for it.
-  refused(
+  defineOutage('tryagain', ['TRYAGAIN'], {
+    advice: 'This is normal while a cluster migrates slots, and needs no action.',
+  }),
+  defineOutage('clusterdown', ['CLUSTERDOWN'], {
+    advice: 'The cluster is not serving this slot: check CLUSTER INFO on its nodes.',
+  }),
+  defineReconnect('readonly', ['READONLY'], {
+    advice:
+      'Weir wrote to a Redis replica, usually after a failover: Weir reconnects to find the primary.',
+  }),
+  defineReconnect('moved', ['MOVED'], {
+    advice: 'The server is a Redis Cluster node: set REDIS_TYPE=CLUSTER.',
+  }),
+  defineReconnect('ask', ['ASK'], {
+    advice: 'The server is a Redis Cluster node: set REDIS_TYPE=CLUSTER.',
+  }),
+  defineReconnect('unblocked', ['UNBLOCKED'], {
+    advice:
+      'The server changed its role, usually in a failover: Weir reconnects to find the primary.',
+  }),
+  defineErrorRow('oom', ['OOM'], {
+    advice:
+      'Redis has reached maxmemory and cannot evict keys: raise maxmemory, or set maxmemory-policy volatile-ttl.',
+  }),
+  defineErrorRow('misconf', ['MISCONF'], {
+    advice:
+      'Redis rejects writes because it cannot persist its data: check the Redis log and disk.',
+  }),
+  defineErrorRow('noauth', ['NOAUTH', 'ERR invalid password'], {
+    advice: 'Redis requires a password: set REDIS_AUTH.',
+    sentinelAdvice: 'The Sentinel requires its own password: set REDIS_SENTINEL_AUTH.',
+  }),
+  // The texts of Redis 6 and later, then of older versions. The connection stays usable.
+  defineErrorRow(
     'no_password',
     ['ERR AUTH <password> called without', 'ERR Client sent AUTH, but no password'],
     {
       severity: 'WARN',
-      advice: 'Redis lets in whoever comes: give it a password, or leave REDIS_AUTH out.',
+      advice:
+        'Redis has no password and accepts any client: configure a password in Redis, or unset REDIS_AUTH.',
     },
   ),
-  refused('wrongpass', ['WRONGPASS'], {
-    advice: 'User or password is wrong: compare REDIS_AUTH with ACL LIST on Redis.',
-    sentinelAdvice: 'User or password of the Sentinel is wrong: look at REDIS_SENTINEL_AUTH.',
+  defineErrorRow('wrongpass', ['WRONGPASS'], {
+    advice: 'The user name or password is wrong: compare REDIS_AUTH with ACL LIST in Redis.',
+    sentinelAdvice: 'The Sentinel user name or password is wrong: check REDIS_SENTINEL_AUTH.',
   }),
-  // Of a command within a script: Redis up to 7.0, then later ones and Valkey.
-  refused('noperm', ['NOPERM', 'ERR The user executing the script', 'ERR ACL failure in script'], {
-    advice: 'The user of REDIS_AUTH lacks a right: docs/redis.md lists the commands it needs.',
-    sentinelAdvice:
-      'The user of REDIS_SENTINEL_AUTH lacks a right: docs/redis.md lists the commands it needs.',
-  }),
-  // The others are of a command within a script: Redis up to 7.0, Valkey.
-  refused(
+  // The last two prefixes come from commands inside a script: Redis up to 7.0, then later versions and Valkey.
+  defineErrorRow(
+    'noperm',
+    ['NOPERM', 'ERR The user executing the script', 'ERR ACL failure in script'],
+    {
+      advice:
+        'The REDIS_AUTH user lacks a permission: docs/guides/redis.md lists the required commands.',
+      sentinelAdvice:
+        'The REDIS_SENTINEL_AUTH user lacks a permission: docs/guides/redis.md lists the required commands.',
+    },
+  ),
+  // The last two prefixes come from commands inside a script: Redis up to 7.0, then Valkey.
+  defineErrorRow(
     'unknown_command',
     ['ERR unknown command', 'ERR Unknown Redis command', 'ERR Unknown command'],
     {
       advice:
-        'The server lacks a command: it is too old, has the command renamed, or is a proxy, which needs REDIS_TYPE=PROXY.',
-      sentinelAdvice: 'It is no Sentinel: name Sentinels in REDIS_URL, or set REDIS_TYPE=SINGLE.',
+        'The server does not support a command: it is too old, the command was renamed, or it is a proxy and needs REDIS_TYPE=PROXY.',
+      sentinelAdvice:
+        'The server is not a Sentinel: list Sentinels in REDIS_URL, or set REDIS_TYPE=SINGLE.',
     },
   ),
-  elsewhere('max_clients', ['ERR max number of clients reached'], {
-    advice: 'Redis takes no more connections: raise its maxclients.',
+  defineReconnect('max_clients', ['ERR max number of clients reached'], {
+    advice: 'Redis has reached its connection limit: raise maxclients.',
   }),
-  refused('no_database', ['ERR DB index is out of range', 'ERR SELECT'], {
+  defineErrorRow('no_database', ['ERR DB index is out of range', 'ERR SELECT'], {
     advice:
-      'The database number in REDIS_URL does not exist there: raise databases, or leave it out.',
+      'The database number in REDIS_URL does not exist: raise databases in Redis, or remove the number.',
   }),
-  // Of Envoy, then of twemproxy, which says `ERR unknown` of a server that closed its connection.
-  outage(
+  // Envoy's texts, then twemproxy's, which returns `ERR unknown` if a server closes its connection.
+  defineOutage(
     'behind_proxy',
     [
       'upstream failure',
@@ -158,62 +178,64 @@ export const REPLY_ERRORS: readonly RedisErrorRow[] = [
     {
       isLost: true,
       advice:
-        'The proxy does not reach one of the servers behind it: the counters of the others are well.',
+        'The proxy cannot reach one of its Redis servers: counters on the other servers are unaffected.',
     },
   ),
-  outage('unknown_primary', ['ERR No such master with that name', 'IDONTKNOW'], {
+  defineOutage('unknown_primary', ['ERR No such master with that name', 'IDONTKNOW'], {
     severity: 'ERROR',
-    advice: 'The Sentinel does not know the name that REDIS_URL begins with: see SENTINEL MASTERS.',
-  }),
-  refused('wrongtype', ['WRONGTYPE'], {
     advice:
-      'Something else lies under the key of a counter: set CACHE_KEY_PREFIX or another database.',
+      'The Sentinel does not know the primary name (the first item of REDIS_URL): compare the name with SENTINEL MASTERS.',
   }),
-  refused('crossslot', ['CROSSSLOT'], {
+  defineErrorRow('wrongtype', ['WRONGTYPE'], {
+    advice: "A counter's key holds other data: set CACHE_KEY_PREFIX, or use another database.",
+  }),
+  defineErrorRow('crossslot', ['CROSSSLOT'], {
     advice:
-      'A cluster was taken for a single Redis: set REDIS_TYPE=CLUSTER, or REDIS_TYPE=PROXY where one ' +
-      'address stands for all of it and CLUSTER is refused.',
+      'The server is part of a Redis Cluster: set REDIS_TYPE=CLUSTER, or REDIS_TYPE=PROXY if one address serves the whole cluster and CLUSTER commands are blocked.',
   }),
-  refused('no_cluster', ['ERR This instance has cluster support disabled'], {
-    advice: 'A single Redis was taken for a node of a cluster: set REDIS_TYPE=SINGLE.',
+  defineErrorRow('no_cluster', ['ERR This instance has cluster support disabled'], {
+    advice: 'The server is a standalone Redis, not a cluster node: set REDIS_TYPE=SINGLE.',
   }),
-  refused('unexpected', [UNEXPECTED], {
-    advice: 'The reply is not one of the script: a proxy, or something else than Redis, answers.',
-  }),
-  refused('too_many_limits', [TOO_MANY_LIMITS], {
+  defineErrorRow('unexpected', [UNEXPECTED], {
     advice:
-      'No Redis takes a request with so many limits: lower REQUEST_DESCRIPTORS_MAX, so that it is refused to its caller.',
+      "The reply did not come from Weir's script: check whether REDIS_URL points to a proxy or to a server that is not Redis.",
   }),
-  refused('err', ['ERR'], {
-    advice: 'The text says what Redis refused; a counter that holds no number is the usual cause.',
+  defineErrorRow('too_many_limits', [TOO_MANY_LIMITS], {
+    advice:
+      'The request has more limits than one Redis call can take: lower REQUEST_DESCRIPTORS_MAX so that such requests fail as invalid.',
+  }),
+  defineErrorRow('err', ['ERR'], {
+    advice:
+      'Redis rejected the command: see the error text. The usual cause is a counter key with a non-numeric value.',
   }),
 ];
 
-/** What has no row of its own. */
-export const UNKNOWN_REPLY = refused('other', [], {
-  advice: 'An error that Weir does not know: the text is all there is.',
+/** The class of error replies that match no row. */
+export const UNKNOWN_REPLY = defineErrorRow('other', [], {
+  advice: 'Weir does not recognize this error: see the error text.',
 });
 
-/** Errors of the connection itself. Calls that were under way have an unknown outcome. */
+/** Connection errors. Calls in flight have an unknown outcome. */
 export const CONNECTION_ERRORS: readonly RedisErrorRow[] = [
-  outage('refused', ['ECONNREFUSED', 'ENOENT', 'EACCES'], {
-    advice: 'Nothing listens there: is Redis running, and is REDIS_URL right?',
-  }),
-  outage('reset', ['ECONNRESET', 'EPIPE', 'ECONNABORTED'], {
+  defineOutage('refused', ['ECONNREFUSED', 'ENOENT', 'EACCES'], {
     advice:
-      'The other side cut the connection: look for a restart, a proxy, or TLS on one side only.',
+      'Nothing is listening at this address: check that Redis is running and that REDIS_URL is correct.',
   }),
-  outage('unreachable', ['EHOSTUNREACH', 'ENETUNREACH', 'EHOSTDOWN', 'EADDRNOTAVAIL'], {
-    advice: 'The network has no way there: look at routes and network policies.',
-  }),
-  outage('timed_out', ['ETIMEDOUT', 'SOCKET_TIMEOUT'], {
+  defineOutage('reset', ['ECONNRESET', 'EPIPE', 'ECONNABORTED'], {
     advice:
-      'The server or the network does not answer: look at the load of Redis, at firewalls, and whether only one side uses TLS.',
+      'The peer reset the connection: check for a Redis restart, a proxy, or TLS enabled on only one side.',
   }),
-  outage('name_not_found', ['ENOTFOUND', 'EAI_AGAIN', 'EAI_FAIL', 'EAI_NODATA'], {
-    advice: 'The name of the host cannot be resolved: compare REDIS_URL with the DNS.',
+  defineOutage('unreachable', ['EHOSTUNREACH', 'ENETUNREACH', 'EHOSTDOWN', 'EADDRNOTAVAIL'], {
+    advice: 'There is no network route to Redis: check routes and network policies.',
   }),
-  outage(
+  defineOutage('timed_out', ['ETIMEDOUT', 'SOCKET_TIMEOUT'], {
+    advice:
+      'Redis did not respond: check the load on Redis, firewalls, and whether TLS is enabled on only one side.',
+  }),
+  defineOutage('name_not_found', ['ENOTFOUND', 'EAI_AGAIN', 'EAI_FAIL', 'EAI_NODATA'], {
+    advice: 'The host name cannot be resolved: check REDIS_URL and DNS.',
+  }),
+  defineOutage(
     'tls',
     [
       'ERR_TLS',
@@ -230,43 +252,43 @@ export const CONNECTION_ERRORS: readonly RedisErrorRow[] = [
     {
       severity: 'ERROR',
       advice:
-        'TLS failed: the certificate of Redis must be for the host in REDIS_URL, and from an authority ' +
-        'that the system knows or REDIS_TLS_CACERT names.',
+        'The TLS handshake failed: the Redis certificate must match the host in REDIS_URL and be issued by a system CA or a CA in REDIS_TLS_CACERT.',
     },
   ),
-  outage('protocol', ['PARSER'], {
-    severity: 'ERROR',
-    advice: 'The answer is not the protocol of Redis: what listens there is something else.',
-  }),
-  outage('no_primary', ['NO_PRIMARY'], {
-    advice: 'No primary can be found by the Sentinels: the text says what each of them answered.',
-  }),
-  outage('is_sentinel', ['IS_SENTINEL'], {
+  defineOutage('protocol', ['PARSER'], {
     severity: 'ERROR',
     advice:
-      'Set REDIS_TYPE=SENTINEL, and REDIS_URL to the name of the primary, a comma and this address.',
+      'The reply does not use the Redis protocol: check that REDIS_URL points to a Redis server.',
   }),
-  outage('auth_file', ['AUTH_FILE'], {
-    severity: 'ERROR',
-    advice: 'REDIS_AUTH_FILE must name a file that holds a password, or user:password.',
+  defineOutage('no_primary', ['NO_PRIMARY'], {
+    advice:
+      'The Sentinels did not return a usable primary: the error text lists the response from each one.',
   }),
-  outage('aws_credentials', ['AWS_CREDENTIALS'], {
+  defineOutage('is_sentinel', ['IS_SENTINEL'], {
     severity: 'ERROR',
     advice:
-      'REDIS_AWS_IAM_AUTH needs AWS credentials in the environment or in a file, and a region: the text says where ' +
-      'they were looked for.',
+      'The server is a Sentinel: set REDIS_TYPE=SENTINEL, and set REDIS_URL to the primary name, a comma and this address.',
   }),
-  outage('hung_up', ['HUNG_UP'], {
+  defineOutage('auth_file', ['AUTH_FILE'], {
+    severity: 'ERROR',
+    advice: 'REDIS_AUTH_FILE must point to a file that contains a password or user:password.',
+  }),
+  defineOutage('aws_credentials', ['AWS_CREDENTIALS'], {
+    severity: 'ERROR',
     advice:
-      'Something takes connections and ends them at once: a balancer without servers behind it, a ' +
-      'proxy, or TLS on one side only.',
+      'REDIS_AWS_IAM_AUTH requires a region and AWS credentials in the environment or a file: the error text lists where Weir looked.',
   }),
-  outage('lost', [], {
-    advice: 'The connection ended with calls under way: whether they counted is unknown.',
+  defineOutage('hung_up', ['HUNG_UP'], {
+    advice:
+      'The peer accepts connections and closes them immediately: check for a load balancer without backends, a proxy, or TLS enabled on only one side.',
+  }),
+  defineOutage('lost', [], {
+    advice:
+      'The connection closed with calls in flight: it is unknown whether those calls were counted.',
   }),
 ];
 
-/** All rows, for metrics and for the page that shows them. */
+/** All rows, for metrics and documentation. */
 export const REDIS_ERROR_ROWS: readonly RedisErrorRow[] = [
   ...REPLY_ERRORS,
   UNKNOWN_REPLY,

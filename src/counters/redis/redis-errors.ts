@@ -1,7 +1,6 @@
 /**
- * Which row of redis-error-rows.ts an error has. Errors that Redis answers with are told by how their text begins,
- * the longest beginning first; what has no row is refused as it stands. Errors of the connection itself have codes
- * of the system, of TLS and of the client.
+ * Classifies errors by the rows of redis-error-rows.ts. Error replies match by their longest prefix. Connection errors
+ * match by their system, TLS or ioredis code.
  */
 import type { StoreFailure } from '../../limiter/counter-store.ts';
 import {
@@ -11,96 +10,113 @@ import {
   UNKNOWN_REPLY,
 } from './redis-error-rows.ts';
 
-const LOST = CONNECTION_ERRORS.at(-1) as RedisErrorRow;
+const CONNECTION_LOST_ROW = CONNECTION_ERRORS.at(-1) as RedisErrorRow;
 
-const BY_WORD = byFirstWord();
+const ROWS_BY_FIRST_WORD = indexByFirstWord();
 
-function byFirstWord(): ReadonlyMap<string, readonly [start: string, row: RedisErrorRow][]> {
+function indexByFirstWord(): ReadonlyMap<string, readonly [prefix: string, row: RedisErrorRow][]> {
   const map = new Map<string, [string, RedisErrorRow][]>();
-  const starts = REPLY_ERRORS.flatMap((row) => row.stands.map((start) => [start, row] as const));
-  for (const [start, row] of starts.toSorted(([a], [b]) => b.length - a.length)) {
-    const word = firstWord(start);
-    map.set(word, [...(map.get(word) ?? []), [start, row]]);
+  const prefixes = REPLY_ERRORS.flatMap((row) =>
+    row.prefixes.map((prefix) => [prefix, row] as const),
+  );
+  for (const [prefix, row] of prefixes.toSorted(([a], [b]) => b.length - a.length)) {
+    const word = getFirstWord(prefix);
+    map.set(word, [...(map.get(word) ?? []), [prefix, row]]);
   }
   return map;
 }
 
-function firstWord(text: string): string {
+function getFirstWord(text: string): string {
   const end = text.indexOf(' ');
   return end < 0 ? text : text.slice(0, end);
 }
 
-/** What Redis up to 6.2 puts before the error that a command of a script met. */
-const OF_SCRIPT = /^(?:ERR Error running script \(call to \w+\): )?(?:@?user_script: ?\d+: )+-?/;
+/** The prefix that Redis up to 6.2 adds to the error of a command inside a script. */
+const SCRIPT_PREFIX =
+  /^(?:ERR Error running script \(call to \w+\): )?(?:@?user_script: ?\d+: )+-?/;
 
-/** The error as the command alone would have had it. */
-function withoutScript(text: string): string {
-  const its = text.replace(OF_SCRIPT, '');
-  // Those servers leave out the code as well, where it is ERR.
-  return its === text || /^[A-Z]{2,}(?: |$)/.test(its) ? its : `ERR ${its}`;
+function stripScriptPrefix(text: string): string {
+  const stripped = text.replace(SCRIPT_PREFIX, '');
+  // Redis up to 6.2 also omits the error code if it is ERR.
+  return stripped === text || /^[A-Z]{2,}(?: |$)/.test(stripped) ? stripped : `ERR ${stripped}`;
 }
 
-/** The row of an error's text. */
-export function redisErrorRow(whole: string): RedisErrorRow {
-  const text = withoutScript(whole);
-  const rows = BY_WORD.get(firstWord(text)) ?? [];
-  return rows.find(([start]) => text.startsWith(start))?.[1] ?? UNKNOWN_REPLY;
+export function classifyReplyError(message: string): RedisErrorRow {
+  const text = stripScriptPrefix(message);
+  const rows = ROWS_BY_FIRST_WORD.get(getFirstWord(text)) ?? [];
+  return rows.find(([prefix]) => text.startsWith(prefix))?.[1] ?? UNKNOWN_REPLY;
 }
 
-/** The same for a person who set up Sentinels, where one of them said it. */
-export function sentinelErrorRow(text: string): RedisErrorRow {
-  const row = redisErrorRow(text);
+/** Like `classifyReplyError`, but with the advice for Sentinels. */
+export function classifySentinelError(text: string): RedisErrorRow {
+  const row = classifyReplyError(text);
   return { ...row, advice: row.sentinelAdvice ?? row.advice };
 }
 
-/** An answer of Redis, not an error of the way there. */
-export function isRefusal(error: unknown): error is Error {
+/** Returns true for an error reply from Redis, as opposed to a connection error. */
+export function isReplyError(error: unknown): error is Error {
   return error instanceof Error && error.name === 'ReplyError';
 }
 
-/** The row of an error that is no answer of Redis. */
-export function connectionErrorRow(error: unknown): RedisErrorRow {
-  const code = codeOf(error);
-  const isIts = ({ stands }: RedisErrorRow) => stands.some((start) => code.startsWith(start));
-  return code === '' ? LOST : (CONNECTION_ERRORS.find(isIts) ?? LOST);
+export function classifyConnectionError(error: unknown): RedisErrorRow {
+  const code = getErrorCode(error);
+  const matchesCode = ({ prefixes }: RedisErrorRow) =>
+    prefixes.some((prefix) => code.startsWith(prefix));
+  return code === ''
+    ? CONNECTION_LOST_ROW
+    : (CONNECTION_ERRORS.find(matchesCode) ?? CONNECTION_LOST_ROW);
 }
 
-/** What ioredis says of bytes that are no answer, or one answer too many. */
-const NOT_REDIS = /^(?:Unknown RESP type|Command queue state error)/;
+/** The ioredis messages for invalid RESP and for an unsolicited reply. */
+const PROTOCOL_ERROR = /^(?:Unknown RESP type|Command queue state error)/;
 
-/** The client gives silence and broken answers no code. */
-function codeOf(error: unknown): string {
+/** ioredis sets no code for socket timeouts and protocol errors, so this supplies one. */
+function getErrorCode(error: unknown): string {
   if (!(error instanceof Error)) return '';
-  if (NOT_REDIS.test(error.message)) return 'PARSER';
+  if (PROTOCOL_ERROR.test(error.message)) return 'PARSER';
   if (error.message.startsWith('Socket timeout')) return 'SOCKET_TIMEOUT';
   const { code } = error as NodeJS.ErrnoException;
   return typeof code === 'string' ? code : '';
 }
 
-/** A node of a cluster says that the call belongs to another one, or is to be made differently. */
 export function isRedirection(text: string): boolean {
   return /^(?:MOVED|ASK|TRYAGAIN) /.test(text);
 }
 
-/** The script had begun when a command of it was refused. */
+export function isRedirectionFailure({ text }: StoreFailure): boolean {
+  return /^redis: (?:MOVED|ASK|TRYAGAIN) /.test(text);
+}
+
+/**
+ * Returns true if a cluster node refused a script's command because the node does not serve the key's slot. The
+ * wording around these phrases differs between servers.
+ */
+export function isSlotRefusal(text: string): boolean {
+  return text.includes('non local key') || text.includes('slot not served');
+}
+
+/** Returns true if a command failed after the script had started. */
 export function isFromScript(text: string): boolean {
   return text.includes('@user_script');
 }
 
-/** What a group is failed with. */
-export function failureOf(text: string): StoreFailure {
-  return { code: redisErrorRow(text).code, text: `redis: ${text}` };
+export function toStoreFailure(text: string): StoreFailure {
+  return { code: classifyReplyError(text).code, text: `redis: ${text}` };
 }
 
-/** What a whole call fails with that was answered so. */
+/** The failure of a whole call. */
 export interface CallFailure extends StoreFailure {
-  /** It may have been made all the same. */
+  /** True if the call may still have been applied. */
   readonly isLost?: boolean;
 }
 
-/** `isOfOneServer`: there are others behind the same address. */
-export function callFailureOf(text: string, isOfOneServer: boolean): CallFailure {
-  const failure = failureOf(text);
-  if (!isOfOneServer) return failure;
-  return { ...failure, isOfOneServer, isLost: redisErrorRow(text).isLost === true };
+/** `isProxied` means that the address is a proxy, so the error may concern only one of the servers behind it. */
+export function toCallFailure(text: string, isProxied: boolean): CallFailure {
+  const failure = toStoreFailure(text);
+  if (!isProxied) return failure;
+  return {
+    ...failure,
+    isSingleServer: isProxied,
+    isLost: classifyReplyError(text).isLost === true,
+  };
 }

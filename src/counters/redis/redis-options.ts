@@ -1,143 +1,154 @@
-/**
- * What the Redis store is told. Everything has a default but where Redis is and how keys are
- * written.
- */
+/** The options of the Redis store. Only `address` and `keyFormat` are required. */
 import type { DurationMs, MonotonicMs, WallMs } from '../../core/time.ts';
 import type { ChargeGroup } from '../../limiter/counter-store.ts';
 import type { CallOutcomes } from './call-outcomes.ts';
-import { type CallRoute, ONLY_ROUTE } from './call-route.ts';
+import type { CallPacer } from './call-pacer.ts';
+import { type CallRoute, DEFAULT_ROUTE, type NodeCallRouter } from './call-route.ts';
+import { PoolCounts } from './connection/pool-counts.ts';
+import type { RedisLogin } from './connection/redis-login.ts';
+import type { RedisTls } from './connection/redis-tls.ts';
 import { ErrorCounts } from './error-counts.ts';
-import { KEEP_ALIVE_MS } from './peer-options.ts';
-import { PoolCounts } from './pool-counts.ts';
 import type { Endpoint } from './proxy/endpoint.ts';
 import type { RedisErrorRow } from './redis-error-rows.ts';
-import type { RedisLogin } from './redis-login.ts';
-import type { RedisTls } from './redis-tls.ts';
-import { behindFirstKey, loadScript, type Script } from './scripts/load.ts';
+import { loadScript, type Script, withRoutingKey } from './scripts/load.ts';
+
+/** Firewalls drop connections that are idle for a few minutes. */
+export const KEEP_ALIVE_MS: DurationMs = 10_000;
 
 export interface HostPort {
   readonly host: string;
   readonly port: number;
 }
 
-/** One server. */
 export type NodeAddress = HostPort | { readonly path: string };
 
-/** A primary that Sentinels watch, by its name there. */
+/** A primary that Sentinels monitor under the name `primary`. */
 export interface SentinelAddress {
   readonly primary: string;
   /** At most SENTINELS_MAX. */
   readonly sentinels: readonly SentinelHost[];
 }
 
-/** A Sentinel has users of its own. */
+/** A Sentinel has its own credentials. */
 export interface SentinelHost extends HostPort {
   readonly username?: string;
   readonly password?: string;
 }
 
-/** More than anybody runs: each is polled several times a second. */
+/** Bounds the polling load, since each Sentinel is queried several times per second. */
 export const SENTINELS_MAX = 32;
 
-/** Whichever node of a cluster owns a slot. */
+/** Whichever cluster node owns the slot. */
 export interface SlotAddress {
-  /** Nodes to find the others by. */
+  /** The nodes from which the others are discovered. */
   readonly seeds: readonly HostPort[];
   readonly slot: number;
 }
 
 export type RedisAddress = NodeAddress | SentinelAddress | SlotAddress;
 
-/** What happened to the connection, for the log. `text` holds no credentials. */
+/** A connection event for the log. `text` contains no credentials. */
 export interface RedisEvent {
   readonly kind: 'ready' | 'lost' | 'moved' | 'proxy' | 'scriptless' | 'error';
   readonly address: string;
   readonly text: string;
-  /** Of an error that has a row in redis-errors.ts, and what was asked for when it came. */
+  /** The error's class, and the command that failed. */
   readonly row?: RedisErrorRow;
   readonly command?: string;
-  /** Errors of the class at this server that had no event since its last one, and since when they come. */
+  /**
+   * How many errors of this class and server were suppressed since the last event, and how long they have been
+   * occurring.
+   */
   readonly leftOut?: number;
-  readonly lastsMs?: DurationMs;
-  /** Of `ready`: how long there was no connection, where an event told of that; 0 where none did. */
-  readonly awayMs?: DurationMs;
-  /** The same was told not long ago, and will be told again if it goes on. */
+  readonly elapsedMs?: DurationMs;
+  /** For `ready`: the length of the outage, or 0 if no outage was reported. */
+  readonly outageMs?: DurationMs;
+  /** True if the same event was reported recently. */
   readonly isRepeated?: boolean;
 }
 
 export interface RedisStoreOptions extends RedisLogin {
   readonly db?: number;
   readonly address: RedisAddress;
-  /** For the Sentinels too. Null or absent: no TLS. */
+  /** Also applies to the Sentinels. Null or absent disables TLS. */
   readonly tls?: RedisTls | null;
-  /** What a call carries out; the charge script when absent. */
+  /** Defaults to the charge script. */
   readonly script?: Script;
-  /** Where errors are counted; may be shared by several stores. */
+  /** Several stores may share `errors` and `pool`. */
   readonly errors?: ErrorCounts;
-  /** The same for connections and calls. */
   readonly pool?: PoolCounts;
   /**
-   * `reference`: the store appends the window's start, by `now`, and sets a TTL with each charge.
+   * With `reference`, the format of envoyproxy/ratelimit, the store appends the window's start to each key and sets a
+   * TTL on every charge. With `exact`, a key expires when its window ends.
    */
   readonly keyFormat: 'exact' | 'reference';
-  /** Each group is answered within this, counted from `charge`. */
+  /** Every group completes within this time of the `charge` call. */
   readonly timeoutMs?: DurationMs;
-  /** Reference format only: up to so many seconds, exclusive, are added to each TTL. */
+  /** Reference format only: the exclusive maximum of the random seconds added to each TTL. */
   readonly expirationJitterMaxSeconds?: number;
-  /** Cuts the windows of the reference format; the exact one goes by Redis's clock. */
+  /** Determines the windows of the reference format. The exact format uses the Redis clock. */
   readonly now?: () => WallMs;
-  /** 0..1, exclusive: chooses the jitter. */
+  /** Returns a number in [0, 1) for the jitter. */
   readonly random?: () => number;
   readonly monotonic?: () => MonotonicMs;
   readonly onEvent?: (event: RedisEvent) => void;
-  /** Told of each script call how long it took, from being sent to its reply or its loss. */
+  /** Receives the duration of each script call, from sending until its reply or failure. */
   readonly onCallEnded?: (durationMs: DurationMs) => void;
-  /** `start` rejects after this; the store keeps connecting all the same. */
+  /** `start` rejects after this long, but the store keeps trying to connect. */
   readonly startMaxMs?: DurationMs;
   readonly connectTimeoutMs?: DurationMs;
-  /** TCP asks after a silent connection so often; below 0 never. */
+  /** The TCP keepalive interval. A negative value disables keepalive. */
   readonly keepAliveMs?: DurationMs;
-  /** A connection that owes a reply and has been silent for this long is dropped. */
+  /** The connection is dropped if a reply is pending for this long. */
   readonly silenceMaxMs?: DurationMs;
-  /** Longest pause between two attempts to connect. */
+  /** The maximum delay between connection attempts. */
   readonly retryMaxMs?: DurationMs;
-  /** Charges in one call of the script: bounds how long it keeps Redis busy (about 0.5 µs each). */
+  /** Bounds how long one script call blocks Redis, at about 0.5 µs per charge. */
   readonly chargesPerCallMax?: number;
-  /** The same of a single group, which is not cut: one with more than `chargesPerCallMax` has a call of its own. */
-  readonly chargesAloneMax?: number;
+  /** The maximum size of a group. A group is never split, so one above `chargesPerCallMax` gets its own call. */
+  readonly chargesPerGroupMax?: number;
   /**
-   * Characters of the keys in one call, and 128 for each charge; a group that is larger goes alone.
-   * Bounds what is copied and hashed in one turn, far from the longest string there can be.
+   * The maximum total key length of a call, plus 128 per charge. A larger group gets its own call. This bounds the
+   * copying and hashing in one event loop turn.
    */
   readonly charactersPerCallMax?: number;
   /**
-   * Groups that wait for their call; beyond it they fail at once as overloaded. So they do beyond
-   * QUEUED_CHARACTERS_PER_GROUP times it in characters, unless nothing else waits.
+   * Groups beyond this queue length fail immediately as overloaded. A nonempty queue also holds at most
+   * `groupsQueuedMax` × QUEUED_CHARACTERS_PER_GROUP characters.
    */
   readonly groupsQueuedMax?: number;
-  /** What all keys begin with: those of the charges do already. */
+  /** The prefix of all keys. The keys of charges already include it. */
   readonly keyPrefix?: string;
-  /** The route of a group, which all its charges share. */
-  readonly routeOf?: (group: ChargeGroup) => CallRoute;
-  /** Answers that send a call elsewhere (MOVED, ASK, TRYAGAIN) are refusals for the caller to follow. */
+  readonly getRoute?: (group: ChargeGroup) => CallRoute;
+  readonly nodeCalls?: NodeCallRouter | null;
+  /** All stores of a cluster share one pacer, to which the cluster reports its requests. */
+  readonly pacer?: CallPacer;
+  /** If true, redirections (MOVED, ASK, TRYAGAIN) are returned as failures for the caller to follow. */
   readonly isClusterNode?: boolean;
-  /** What is found out of the address; null or absent: it is a Redis, whatever it says. */
+  /** Detects proxies. If null or absent, the address is assumed to be a Redis server. */
   readonly endpoint?: Endpoint | null;
-  /** Shared by all stores of a cluster; one of its own when absent. */
+  /**
+   * Resolves calls whose reply was lost. All stores of a cluster share one instance. By default, the store creates its
+   * own.
+   */
   readonly outcomes?: CallOutcomes;
 }
 
-type Absent = 'username' | 'password' | 'authFile' | 'iam' | 'outcomes';
-export type CompleteRedisOptions = Required<Omit<RedisStoreOptions, Absent>> &
-  Pick<RedisStoreOptions, Absent> & {
-    /** `script` for calls with a first key that only says where they go. */
-    readonly scriptBehindFirstKey: Script;
+type OptionalKey = 'username' | 'password' | 'authFile' | 'iam' | 'outcomes' | 'pacer';
+export type ResolvedRedisOptions = Required<Omit<RedisStoreOptions, OptionalKey>> &
+  Pick<RedisStoreOptions, OptionalKey> & {
+    /**
+     * The variant of `script` for calls with a routing key: a first key that only selects the server behind a proxy.
+     */
+    readonly routedScript: Script;
+    /** The cheaper script for calls that only add to fixed windows, and its variant for calls with a routing key. */
+    readonly addScript: Script;
+    readonly routedAddScript: Script;
+    /** The scripts that each new connection loads into Redis. */
+    readonly preloadedScripts: readonly Script[];
   };
 
-/**
- * Some ten ordinary charges, each with the 128 characters that count for it besides its key: more
- * than a request has, so that this bound is felt by large requests only.
- */
+/** Enough for about 10 typical charges with their overhead, so that only large requests reach this bound. */
 export const QUEUED_CHARACTERS_PER_GROUP = 2048;
 
 const DEFAULTS = {
@@ -154,21 +165,22 @@ const DEFAULTS = {
   connectTimeoutMs: 1000,
   keepAliveMs: KEEP_ALIVE_MS,
   silenceMaxMs: 500,
-  // With an attempt itself it stays below a second: so soon does Redis decide again when it is back.
+  // Keeps recovery under one second after Redis returns, including the attempt itself.
   retryMaxMs: 500,
   chargesPerCallMax: 4096,
-  // Redis takes 1,048,576 arguments, and a charge may have 4.
-  chargesAloneMax: 100_000,
+  // Redis accepts 1,048,576 arguments, and a charge needs up to 4.
+  chargesPerGroupMax: 100_000,
   charactersPerCallMax: 4_194_304,
   groupsQueuedMax: 65_536,
   keyPrefix: '',
-  routeOf: () => ONLY_ROUTE,
+  getRoute: () => DEFAULT_ROUTE,
+  nodeCalls: null,
   isClusterNode: false,
   endpoint: null,
 };
 
-/** Numbers that must be whole, with their least value. */
-const WHOLE = {
+/** The integer options and their minimums. */
+const INTEGER_MINIMUMS = {
   db: 0,
   timeoutMs: 1,
   expirationJitterMaxSeconds: 0,
@@ -177,39 +189,46 @@ const WHOLE = {
   silenceMaxMs: 1,
   retryMaxMs: 1,
   chargesPerCallMax: 1,
-  chargesAloneMax: 1,
+  chargesPerGroupMax: 1,
   charactersPerCallMax: 1,
   groupsQueuedMax: 1,
 } as const;
 
-/** Fills in the defaults; throws a RangeError that names the option and its bound. */
-export function completeOptions(options: RedisStoreOptions): CompleteRedisOptions {
+/** Applies the defaults. Throws a RangeError that names any option out of range. */
+export function resolveRedisOptions(options: RedisStoreOptions): ResolvedRedisOptions {
   const { script = loadScript('charge') } = options;
-  const scripts = { script, scriptBehindFirstKey: behindFirstKey(script) };
-  const complete = {
+  const addScript = loadScript('add');
+  const scripts = {
+    script,
+    routedScript: withRoutingKey(script),
+    addScript,
+    routedAddScript: withRoutingKey(addScript),
+    preloadedScripts: options.script === undefined ? [script, addScript] : [script],
+  };
+  const resolved = {
     ...DEFAULTS,
     errors: new ErrorCounts(),
     pool: new PoolCounts(),
     ...options,
     ...scripts,
   };
-  for (const [name, least] of Object.entries(WHOLE)) {
-    const value = complete[name as keyof typeof WHOLE];
-    if (!Number.isSafeInteger(value) || value < least) {
-      throw new RangeError(`${name} must be a whole number of at least ${least}, not ${value}`);
+  for (const [name, minimum] of Object.entries(INTEGER_MINIMUMS)) {
+    const value = resolved[name as keyof typeof INTEGER_MINIMUMS];
+    if (!Number.isSafeInteger(value) || value < minimum) {
+      throw new RangeError(`${name} must be an integer of at least ${minimum}, got ${value}`);
     }
   }
-  const { address } = complete;
+  const { address } = resolved;
   if ('sentinels' in address && address.sentinels.length > SENTINELS_MAX) {
     throw new RangeError(
-      `there may be ${SENTINELS_MAX} sentinels, not ${address.sentinels.length}`,
+      `at most ${SENTINELS_MAX} Sentinels are supported, got ${address.sentinels.length}`,
     );
   }
-  return complete;
+  return resolved;
 }
 
-/** `host:port`, the path of the socket, the name of the primary, or what is looked for in a cluster. */
-export function redisAddressText(address: RedisAddress): string {
+/** Returns `host:port`, the socket path, the primary's name or the cluster slot. */
+export function formatRedisAddress(address: RedisAddress): string {
   if ('path' in address) return address.path;
   if ('slot' in address) return `owner of slot ${address.slot}`;
   if ('sentinels' in address) return `primary ${address.primary}`;

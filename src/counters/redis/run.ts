@@ -1,103 +1,132 @@
-/** Runs of a batch: what charge-batch.ts sends as one number, and what is told of it. */
+/** A run merges several charges of one counter into one script argument (see charge-batch.ts). */
 import type { LimitWindow, Meter } from '../../core/rules/window.ts';
 import type { Charge, StoreFailure } from '../../limiter/counter-store.ts';
 import { addHits } from '../count.ts';
-import type { ArgumentWriter } from './command-writer.ts';
+import type { ArgumentWriter } from './connection/command-writer.ts';
 import type { KeyParts } from './counter-key.ts';
 import type { MeteredRun } from './metered-run.ts';
 
 /**
- * Which way a run counts. A run of peeks alone may still become ADD or TAKE. The last three are of counters without fixed
- * windows: questions for room, which all read the same; a single payment; and one that must find room for a hit.
+ * What a run does to its counter. A READ run can still become ADD or REFUND. VECTOR marks a charge that depends on the
+ * other charges of its request, so the script evaluates them together. The last three apply only to metered counters
+ * (those without fixed windows): a check for remaining quota, an unconditional payment, and a payment that needs quota
+ * for one hit.
  */
-export const Way = {
+export const Operation = {
   READ: 0,
   ADD: 1,
-  TAKE: 2,
+  REFUND: 2,
   VECTOR: 3,
-  ASK: 4,
+  CHECK_QUOTA: 4,
   PAY: 5,
-  PAY_WITH_ROOM: 6,
+  PAY_IF_QUOTA: 6,
 } as const;
-export type Way = (typeof Way)[keyof typeof Way];
+export type Operation = (typeof Operation)[keyof typeof Operation];
 
-/** Its key is as it is sent, but for the start of the window that the reference's format appends. */
+/**
+ * The key has already been shortened if it was too long. It lacks the window start that the envoyproxy/ratelimit key
+ * format appends.
+ */
 export interface Run extends KeyParts, MeteredRun {
-  way: Way;
-  /** Sum of the run's hits; of each charge where there are `times` of them. */
+  operation: Operation;
+  /** The total hits of the run or, for a metered run, the hits of each charge. */
   hits: number;
-  /** From the reply: the count before the next charge to deal out. */
+  /** Set from the reply. The run's charges get their readings in order, and this is the count before the next one. */
   count: number;
-  /** From the reply, of a vector's charge: the count after it. */
+  /** Set from the reply, for vectors only: the count after the charge. */
   after: number;
   isMetered: boolean;
   failure: StoreFailure | null;
 }
 
-/** The runs of one kind of window. */
+/** The runs that share one kind of window. */
 export class Section {
   readonly window: LimitWindow;
-  /** In order; the script gets them so. */
+  /** In the order in which the script applies them. */
   readonly runs: Run[] = [];
   /**
-   * The run that a further charge of the counter may join, by scope and rest. Long keys are slow to compare, so
-   * these are by what is sent of them.
+   * The latest run of each counter, which further charges may join. Keyed by `scope`, then by the shortened `suffix`,
+   * because long keys are slow to compare.
    */
-  readonly open = new Map<string, Map<string, Run>>();
+  readonly openRuns = new Map<string, Map<string, Run>>();
 
   constructor(window: LimitWindow) {
     this.window = window;
   }
 }
 
-export function newRun({ scope, rest }: KeyParts, way: Way, hits: number, isMetered: boolean): Run {
-  const counts = { count: 0, after: 0, detail: 0, times: 1 };
-  return { scope, rest, way, hits, ...counts, isMetered, failure: null };
+export function createRun(
+  { scope, suffix, tag }: KeyParts,
+  operation: Operation,
+  hits: number,
+  isMetered: boolean,
+): Run {
+  return {
+    scope,
+    suffix,
+    tag,
+    operation,
+    hits,
+    count: 0,
+    after: 0,
+    detail: 0,
+    times: 1,
+    isMetered,
+    failure: null,
+  };
 }
 
-/** What a charge does to its counter. */
-export function wayOf(charge: Charge): Way {
-  const { hits, isRefund, isPayment = false, asksForRoom = false, limit } = charge;
+export function getOperation(charge: Charge): Operation {
+  const { hits, isRefund, isPayment = false, requiresQuota = false, limit } = charge;
   const isMetered = limit.window.isMetered;
-  if (isMetered && isPayment) return asksForRoom ? Way.PAY_WITH_ROOM : Way.PAY;
-  if (isMetered && asksForRoom) return Way.ASK;
-  return hits === 0 ? Way.READ : isRefund ? Way.TAKE : Way.ADD;
+  if (isMetered && isPayment) return requiresQuota ? Operation.PAY_IF_QUOTA : Operation.PAY;
+  if (isMetered && requiresQuota) return Operation.CHECK_QUOTA;
+  return hits === 0 ? Operation.READ : isRefund ? Operation.REFUND : Operation.ADD;
 }
 
-/** As charge.lua reads them. */
+/** Writes the hits in the format that charge.lua expects. */
 export function writeHits(
-  to: ArgumentWriter,
-  { way, hits, times }: Pick<Run, 'way' | 'hits' | 'times'>,
+  writer: ArgumentWriter,
+  { operation, hits, times }: Pick<Run, 'operation' | 'hits' | 'times'>,
 ): void {
-  if (way === Way.ASK) to.text('0?');
-  else if (way === Way.PAY) to.text(`${hits}+`);
-  else if (way === Way.PAY_WITH_ROOM) to.text(`${hits}!`);
-  else if (times > 1) to.text(`${hits} ${times}`);
-  else to.integer(way === Way.TAKE ? -hits : hits);
+  if (operation === Operation.CHECK_QUOTA) writer.text('0?');
+  else if (operation === Operation.PAY) writer.text(`${hits}+`);
+  else if (operation === Operation.PAY_IF_QUOTA) writer.text(`${hits}!`);
+  else if (times > 1) writer.text(`${hits} ${times}`);
+  else writer.integer(operation === Operation.REFUND ? -hits : hits);
 }
 
-/** Whether one more charge, of so many hits, fits into a run of its counter. */
-export function mayJoin(run: Run, way: Way, hits: number): boolean {
+export function canJoin(run: Run, operation: Operation, hits: number): boolean {
   if (run.isMetered) {
-    return run.way === way && run.hits === hits && way !== Way.TAKE && way < Way.PAY;
+    return (
+      run.operation === operation &&
+      run.hits === hits &&
+      operation !== Operation.REFUND &&
+      operation < Operation.PAY
+    );
   }
-  return run.way === way || run.way === Way.READ || way === Way.READ;
+  return (
+    run.operation === operation || run.operation === Operation.READ || operation === Operation.READ
+  );
 }
 
-/** Adds a charge to a run that it may join. */
-export function joinRun(run: Run, way: Way, hits: number): void {
+/** Call this only if `canJoin` returns true. */
+export function joinRun(run: Run, operation: Operation, hits: number): void {
   if (run.isMetered) {
     run.times += 1;
     return;
   }
-  if (run.way === Way.READ) run.way = way;
+  if (run.operation === Operation.READ) run.operation = operation;
   run.hits = addHits(run.hits, hits);
 }
 
-/** Hits that its counter, without fixed windows, has more. */
-export function hitsAdmitted({ way, hits, times, count }: Run, window: LimitWindow): number {
+/** Returns the hits that a metered run added to its counter. */
+export function countAppliedHits(
+  { operation, hits, times, count }: Run,
+  window: LimitWindow,
+): number {
   const { capacity } = window.meter as Meter;
-  if (way === Way.PAY) return hits;
-  if (way === Way.PAY_WITH_ROOM) return count < capacity ? hits : 0;
+  if (operation === Operation.PAY) return hits;
+  if (operation === Operation.PAY_IF_QUOTA) return count < capacity ? hits : 0;
   return hits * Math.max(0, Math.min(times, Math.floor((capacity - count) / hits)));
 }

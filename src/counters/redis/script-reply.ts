@@ -1,16 +1,12 @@
 /**
- * A reply of charge.lua, checked while it is read. Something that is no Redis, a proxy with an
- * answer of its own or another script under the name may answer anything; numbers made up from it
- * would let everything pass. So the reply counts as a whole or not at all: after the last number,
- * `isSound` says whether there were exactly the integers expected, each a count or the mark of an
- * error text, and then exactly the texts that were marked.
+ * Reads and validates a reply from charge.lua or add.lua. A proxy or a server that is not Redis can return anything, and numbers
+ * guessed from such a reply could allow every request. So the reply is used only if `isValid` is true after the last
+ * read.
  *
- * The integers come as one string, a list by MessagePack's specification: the client's own reading of a
- * list of integers takes 0.2 µs for each.
+ * The integers arrive as one MessagePack array, because ioredis takes 0.2 µs to parse each RESP integer.
  */
 import type { StoreFailure } from '../../limiter/counter-store.ts';
 
-/** What a call fails with whose reply is not one of the script. */
 export const UNEXPECTED_REPLY: StoreFailure = {
   code: 'refused',
   text: 'redis: unexpected reply',
@@ -18,106 +14,136 @@ export const UNEXPECTED_REPLY: StoreFailure = {
 
 const NO_BYTES = new Uint8Array(0);
 
-/** First bytes of MessagePack: a list of up to 15, lists with their number in 2 and 4 bytes. */
-const LIST_FEW = 0x90;
-const LIST_16 = 0xdc;
-const LIST_32 = 0xdd;
-/** Integers in 1, 2, 4 and 8 bytes, without and with a sign; none of the script takes 8 with one. */
+/** The MessagePack markers fixarray, array 16 and array 32. */
+const FIXARRAY = 0x90;
+const ARRAY_16 = 0xdc;
+const ARRAY_32 = 0xdd;
+/** The markers fixstr and str 8. */
+const FIXSTR = 0xa0;
+const STR_8 = 0xd9;
+/** The first of the markers for 1-, 2-, 4- and 8-byte integers. The script never sends int 64. */
 const UNSIGNED = 0xcc;
 const SIGNED = 0xd0;
-/** Bytes from here on are integers -32..-1 of their own. */
-const NEGATIVE = 0xe0;
+/** Bytes from this value up encode -32 to -1 (negative fixint). */
+const NEGATIVE_FIXINT = 0xe0;
+
+/** The digits of a call number, as the scripts receive and store it. A space follows each stored number but the last. */
+export const CALL_DIGITS = 15;
+const ZERO = 48;
 
 export class ScriptReply {
+  /** For a reply from add.lua, the numbers in the sequence key, newest first. */
+  readonly storedCalls: number[] = [];
   readonly #bytes: Uint8Array;
-  /** Texts of the errors that single counters met. */
+  /** The error texts of individual counters. */
   readonly errors: readonly string[];
-  #isSound = true;
-  #at = 0;
-  /** Integers that are not read yet. */
-  #left: number;
-  #errorsMarked = 0;
+  #isValid = true;
+  #offset = 0;
+  /** The number of unread integers. */
+  #remaining: number;
+  #errorsReferenced = 0;
 
-  constructor(reply: unknown) {
-    const [list, ...texts]: readonly unknown[] = Array.isArray(reply) ? reply : [];
+  constructor(reply: unknown, isFromAddScript = false) {
+    const bare = isFromAddScript ? [reply] : [];
+    const [list, ...texts]: readonly unknown[] = Array.isArray(reply) ? reply : bare;
     this.#bytes = list instanceof Uint8Array ? list : NO_BYTES;
-    this.#left = this.#listLength();
+    if (isFromAddScript) this.#readStoredCalls();
+    this.#remaining = this.#readArrayLength();
     const areTexts = texts.every((text) => text instanceof Uint8Array);
-    if (!areTexts) this.#isSound = false;
+    if (!areTexts) this.#isValid = false;
     this.errors = areTexts ? texts.map(String) : [];
   }
 
-  /** Asked when everything was read. */
-  get isSound(): boolean {
-    const isReadToEnd = this.#left === 0 && this.#at === this.#bytes.length;
-    return this.#isSound && isReadToEnd && this.#errorsMarked === this.errors.length;
+  /** True if the reply had exactly the expected integers and error texts. Check it after the last read. */
+  get isValid(): boolean {
+    const isReadToEnd = this.#remaining === 0 && this.#offset === this.#bytes.length;
+    return this.#isValid && isReadToEnd && this.#errorsReferenced === this.errors.length;
   }
 
-  /** The next integer, 0..2^53-1. */
-  count(): number {
-    const value = this.#next();
-    if (value < 0) this.#isSound = false;
+  /** Reads a non-negative safe integer. */
+  readCount(): number {
+    const value = this.#readInteger();
+    if (value < 0) this.#isValid = false;
     return value;
   }
 
-  /** The next integer, or -e for the e-th of `errors`. */
-  countOrError(): number {
-    const value = this.#next();
+  /** Reads a count, or -n for the nth entry of `errors`. */
+  readCountOrError(): number {
+    const value = this.#readInteger();
     if (value < 0) {
-      if (-value > this.errors.length) this.#isSound = false;
-      else if (-value > this.#errorsMarked) this.#errorsMarked = -value;
+      if (-value > this.errors.length) this.#isValid = false;
+      else if (-value > this.#errorsReferenced) this.#errorsReferenced = -value;
     }
     return value;
   }
 
-  /** Passes over an integer that means nothing. */
   skip(): void {
-    this.#next();
+    this.#readInteger();
   }
 
-  #listLength(): number {
-    const first = this.#byte();
-    if (first >= LIST_FEW && first < LIST_FEW + 16) return first - LIST_FEW;
-    if (first === LIST_16) return this.#unsigned(2);
-    if (first === LIST_32) return this.#unsigned(4);
-    this.#isSound = false;
+  #readStoredCalls(): void {
+    const marker = this.#readByte();
+    const isShort = marker >= FIXSTR && marker < FIXSTR + 32;
+    if (!isShort && marker !== STR_8) this.#isValid = false;
+    const length = isShort ? marker - FIXSTR : this.#readByte();
+    if (length > 0 && length % (CALL_DIGITS + 1) !== CALL_DIGITS) this.#isValid = false;
+    const end = this.#offset + length;
+    for (; this.#offset < end; this.#offset += 1) {
+      let number = 0;
+      for (let place = 0; place < CALL_DIGITS; place += 1) {
+        const digit = this.#readByte() - ZERO;
+        if (digit < 0 || digit > 9) this.#isValid = false;
+        number = number * 10 + digit;
+      }
+      this.storedCalls.push(number);
+    }
+    this.#offset = end;
+  }
+
+  #readArrayLength(): number {
+    const marker = this.#readByte();
+    if (marker >= FIXARRAY && marker < FIXARRAY + 16) return marker - FIXARRAY;
+    if (marker === ARRAY_16) return this.#readUnsigned(2);
+    if (marker === ARRAY_32) return this.#readUnsigned(4);
+    this.#isValid = false;
     return 0;
   }
 
-  /** 0 where there is none: then the reply is not sound. */
-  #next(): number {
-    this.#left -= 1;
-    const first = this.#byte();
-    if (first < 0x80) return first;
-    if (first >= NEGATIVE) return first - 0x100;
-    if (first >= UNSIGNED && first < SIGNED) return this.#exact(this.#unsigned(1 << (first & 3)));
-    if (first >= SIGNED && first < SIGNED + 3) return this.#signed(1 << (first & 3));
-    this.#isSound = false;
+  /** Returns 0 and marks the reply invalid if the next value is not an integer. */
+  #readInteger(): number {
+    this.#remaining -= 1;
+    const marker = this.#readByte();
+    if (marker < 0x80) return marker;
+    if (marker >= NEGATIVE_FIXINT) return marker - 0x100;
+    if (marker >= UNSIGNED && marker < SIGNED)
+      return this.#checkSafeInteger(this.#readUnsigned(1 << (marker & 3)));
+    if (marker >= SIGNED && marker < SIGNED + 3) return this.#readSigned(1 << (marker & 3));
+    this.#isValid = false;
     return 0;
   }
 
-  #exact(value: number): number {
+  #checkSafeInteger(value: number): number {
     if (Number.isSafeInteger(value)) return value;
-    this.#isSound = false;
+    this.#isValid = false;
     return 0;
   }
 
-  #signed(bytes: number): number {
-    const value = this.#unsigned(bytes);
-    const above = 2 ** (8 * bytes);
-    return value < above / 2 ? value : value - above;
+  #readSigned(bytes: number): number {
+    const value = this.#readUnsigned(bytes);
+    const range = 2 ** (8 * bytes);
+    return value < range / 2 ? value : value - range;
   }
 
-  /** Big end first. */
-  #unsigned(bytes: number): number {
+  /** Reads a big-endian integer. */
+  #readUnsigned(bytes: number): number {
     let value = 0;
-    for (let i = 0; i < bytes; i += 1) value = value * 0x100 + this.#byte();
+    for (let i = 0; i < bytes; i += 1) value = value * 0x100 + this.#readByte();
     return value;
   }
 
-  #byte(): number {
-    const byte = this.#bytes[this.#at];
-    this.#at += 1;
+  #readByte(): number {
+    const byte = this.#bytes[this.#offset];
+    this.#offset += 1;
     return byte ?? 0;
   }
 }

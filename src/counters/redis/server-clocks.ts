@@ -1,64 +1,62 @@
-/**
- * The clocks of the servers that a store's calls reach: one, or, behind a proxy, one for each place that calls
- * go to (call-route.ts).
- */
+/** Tracks the clock of each server that a store reaches: one, or one per shard behind a proxy (call-route.ts). */
 import type { MonotonicMs, WallMs } from '../../core/time.ts';
 import type { CallRoute } from './call-route.ts';
 import type { BatchOutcome } from './charge-batch.ts';
-import { type ClockAhead, RedisClock } from './redis-clock.ts';
+import { type ClockOffset, RedisClock } from './redis-clock.ts';
 
-type Place = CallRoute['place'];
-type ServerTold = Pick<BatchOutcome, 'clock' | 'run'>;
+type Shard = CallRoute['shard'];
+type ServerInfo = Pick<BatchOutcome, 'clock' | 'runId'>;
 
 interface RoundTrip {
   readonly sentAt: MonotonicMs;
   readonly receivedAt: MonotonicMs;
 }
 
-/** Where nobody can tell the server: no deadline, and nothing that the server should say of itself. */
-const NEVER: WallMs = 8_640_000_000_000_000;
+/**
+ * A far-future deadline, for calls whose server cannot be determined. Null is not used, because the script treats
+ * a missing deadline as a request for the server's run ID, and would run INFO on every call.
+ */
+const NO_DEADLINE: WallMs = 8_640_000_000_000_000;
 
 export class ServerClocks {
-  /** By place: as many as there are bins. */
+  /** Indexed by shard. */
   #clocks: (RedisClock | undefined)[] = [];
 
-  /** True when some server has told its own. */
   get isAnyKnown(): boolean {
     return this.#clocks.length > 0;
   }
 
-  /** What a reply from there says of its server. */
-  observe(place: Place, { sentAt, receivedAt }: RoundTrip, { clock, run }: ServerTold): void {
-    if (place === null) return;
-    this.#clocks[place] ??= new RedisClock();
-    const its = this.#clocks[place];
-    its.observe(sentAt, receivedAt, clock);
-    if (run > 0) its.run = run;
+  observe(shard: Shard, { sentAt, receivedAt }: RoundTrip, { clock, runId }: ServerInfo): void {
+    if (shard === null) return;
+    this.#clocks[shard] ??= new RedisClock();
+    const serverClock = this.#clocks[shard];
+    serverClock.observe(sentAt, receivedAt, clock);
+    if (runId > 0) serverClock.runId = runId;
   }
 
-  /** What the clock there says at `time`, or later than that: never earlier. Null until it is known. */
-  latestAt(place: Place, time: MonotonicMs): WallMs | null {
-    return place === null ? NEVER : (this.#clocks[place]?.latestAt(time) ?? null);
+  /** Returns an upper bound on the shard's Redis time at `time`, or null until its clock is known. */
+  toRedisTime(shard: Shard, time: MonotonicMs): WallMs | null {
+    return shard === null ? NO_DEADLINE : (this.#clocks[shard]?.toRedisTime(time) ?? null);
   }
 
-  /** Names the run of the server there; 0 while it is unknown. */
-  runOf(place: Place): number {
-    return place === null ? 0 : (this.#clocks[place]?.run ?? 0);
+  /** Returns 0 while the run ID is unknown. */
+  getRunId(shard: Shard): number {
+    return shard === null ? 0 : (this.#clocks[shard]?.runId ?? 0);
   }
 
-  /** Of the clock that is furthest from `wall`, the wall clock at `time`. */
-  aheadOf(wall: WallMs, time: MonotonicMs): ClockAhead {
-    let furthest = new RedisClock().aheadOf(wall, time);
+  /** Returns the largest offset between a Redis clock and the local wall clock, which read `wall` at `time`. */
+  measureOffset(wall: WallMs, time: MonotonicMs): ClockOffset {
+    let largest = new RedisClock().measureOffset(wall, time);
     for (const clock of this.#clocks) {
-      const ahead = clock?.aheadOf(wall, time) ?? furthest;
-      const isFirst = furthest.uncertaintyMs === 0;
-      if (isFirst || Math.abs(ahead.ms) > Math.abs(furthest.ms)) furthest = ahead;
+      const offset = clock?.measureOffset(wall, time) ?? largest;
+      const isFirst = largest.uncertaintyMs === 0;
+      if (isFirst || Math.abs(offset.ms) > Math.abs(largest.ms)) largest = offset;
     }
-    return furthest;
+    return largest;
   }
 
-  /** Other servers may answer from now on. */
-  forget(): void {
+  /** Forgets all clocks. Call this when the servers behind the address may have changed. */
+  reset(): void {
     this.#clocks = [];
   }
 }

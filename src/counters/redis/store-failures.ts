@@ -1,60 +1,58 @@
-/** What groups fail with that the store itself turns down or gives up, as texts for the operator. */
-import { errorText } from '../../core/error-text.ts';
+/** The failures that RedisCounterStore produces itself, as opposed to errors from Redis. */
+import { getErrorMessage } from '../../core/error-text.ts';
 import type { StoreFailure } from '../../limiter/counter-store.ts';
-import { type CompleteRedisOptions, redisAddressText } from './redis-options.ts';
+import { formatRedisAddress, type ResolvedRedisOptions } from './redis-options.ts';
 
 export interface StoreFailures {
-  /** There is no connection, or it was lost with the groups' call under way. */
+  /** There is no connection, or it was lost with the call in flight. */
   readonly unavailable: StoreFailure;
-  /** The same where it was well until just now. */
-  readonly ended: StoreFailure;
-  /** The server took longer than the store gives it. */
+  /** Like `unavailable`, but a stable connection ended only a moment ago. */
+  readonly justDisconnected: StoreFailure;
+  /** Redis did not reply within the store's timeout. */
   readonly timedOut: StoreFailure;
-  /** The caller gave so much less that it says nothing of the server. */
-  readonly hasty: StoreFailure;
-  /** The call reached the server after its deadline and charged nothing. */
+  /** The caller's deadline passed, but was too short to blame Redis. */
+  readonly shortDeadline: StoreFailure;
+  /** The call reached Redis after its deadline and charged nothing. */
   readonly late: StoreFailure;
-  /** As many groups wait as may. */
+  /** The queue has reached its maximum number of charge groups (requests). */
   readonly overloaded: StoreFailure;
-  /** Those that wait have as many characters as they may. */
+  /** The queued counter keys have reached their maximum total length. */
   readonly tooLong: StoreFailure;
 }
 
-export function storeFailures(
-  { address, timeoutMs, groupsQueuedMax }: CompleteRedisOptions,
+export function createStoreFailures(
+  { address, timeoutMs, groupsQueuedMax }: ResolvedRedisOptions,
   charactersQueuedMax: number,
 ): StoreFailures {
-  const server = `redis ${redisAddressText(address)}`;
+  const server = `redis ${formatRedisAddress(address)}`;
   const unavailable = { code: 'unavailable', text: `${server}: no connection` } as const;
   return {
     unavailable,
-    ended: { ...unavailable, isBrief: true },
+    justDisconnected: { ...unavailable, isTransient: true },
     timedOut: { code: 'timeout', text: `${server}: no reply in ${timeoutMs} ms` },
-    hasty: {
+    shortDeadline: {
       code: 'timeout',
-      text: `${server}: no reply in the time that the caller gave`,
-      isCallers: true,
+      text: `${server}: no reply before the caller's deadline`,
+      isCallerDeadline: true,
     },
-    late: { code: 'timeout', text: `${server}: not begun in time` },
+    late: { code: 'timeout', text: `${server}: the call arrived after its deadline` },
     overloaded: {
       code: 'overloaded',
-      text: `redis: ${groupsQueuedMax} requests wait already`,
+      text: `redis: the queue is full (${groupsQueuedMax} requests)`,
     },
     tooLong: {
       code: 'overloaded',
-      text: `redis: requests of ${charactersQueuedMax} characters wait already`,
+      text: `redis: the queue is full (${charactersQueuedMax} characters of keys)`,
     },
   };
 }
 
-/** Of a group with more charges than Redis takes in one call. */
-export function tooLarge(charges: number): StoreFailure {
-  const text = `redis: ${charges} limits in one request, more than Redis takes in one call`;
+export function createTooLargeFailure(charges: number): StoreFailure {
+  const text = `redis: the request has ${charges} limits, too many for one call`;
   return { code: 'overloaded', text };
 }
 
-/** Of groups that could not be made into a call. */
-export function notSent(error: unknown): StoreFailure {
-  const text = errorText(error);
+export function createNotSentFailure(error: unknown): StoreFailure {
+  const text = getErrorMessage(error);
   return { code: 'overloaded', text: `redis: not sent: ${text}` };
 }

@@ -1,6 +1,6 @@
 /**
- * A group whose counters live in several places (stores, nodes of a cluster) is charged in parts, one
- * for each place. The parts hold the charges of the group itself, so readings need no copying.
+ * A group whose counters are on several shards (stores or cluster nodes) is charged in one part per shard. Parts share
+ * the group's charge objects, so readings need no copying.
  */
 import { NO_WINDOW } from '../../core/rules/window.ts';
 import type { MonotonicMs } from '../../core/time.ts';
@@ -10,65 +10,68 @@ import type {
   ChargePolicy,
   StoreFailure,
 } from '../../limiter/counter-store.ts';
-import { NO_UNIT } from '../count.ts';
+import { NO_UNIT_FAILURE } from '../count.ts';
 
 export class PartGroup implements ChargeGroup {
-  /** Number of the place that all its counters live in. */
-  readonly place: number;
+  /** The index of the shard that has all counters of this part. */
+  readonly shard: number;
   readonly charges: readonly Charge[];
   readonly policy: ChargePolicy;
   readonly deadlineMs: MonotonicMs;
   readonly requestId: string;
   failure: StoreFailure | null = null;
-  readonly #of: PartOf;
+  readonly #parent: ParentGroup;
 
-  constructor(place: number, charges: readonly Charge[], of: PartOf) {
-    this.place = place;
+  constructor(shard: number, charges: readonly Charge[], parent: ParentGroup) {
+    this.shard = shard;
     this.charges = charges;
-    this.policy = of.policy;
-    this.deadlineMs = of.deadlineMs;
-    this.requestId = of.requestId;
-    this.#of = of;
+    this.policy = parent.policy;
+    this.deadlineMs = parent.deadlineMs;
+    this.requestId = parent.requestId;
+    this.#parent = parent;
   }
 
-  isLetThrough(charge: Charge): boolean {
-    return this.#of.isLetThrough?.(charge) ?? false;
+  isAllowedOverLimit(charge: Charge): boolean {
+    return this.#parent.isAllowedOverLimit?.(charge) ?? false;
   }
 }
 
-/** What a part takes over from its group. */
-export type PartOf = Pick<ChargeGroup, 'policy' | 'deadlineMs' | 'requestId' | 'isLetThrough'>;
+/** The fields that a part inherits from its group. */
+export type ParentGroup = Pick<
+  ChargeGroup,
+  'policy' | 'deadlineMs' | 'requestId' | 'isAllowedOverLimit'
+>;
 
-export type PlaceOf = (charge: Charge) => number;
+export type ShardSelector = (charge: Charge) => number;
 
 /**
- * The group's charges by place, in the order in which the places are first named; charges of one place
- * keep theirs. Nearly every group has one place: then its own array is all there is. None when there
- * is nothing to charge, and the group is settled already: it is empty, or one of several places cannot
- * but refuse its part.
+ * Partitions a group's charges by shard, preserving their order. Most groups have one shard, and their array is reused.
+ * Returns an empty list if the group is empty, or if it fails because it spans shards and one of its limits has no
+ * window.
  */
-export function chargesByPlace(
+export function partitionByShard(
   group: ChargeGroup,
-  placeOf: PlaceOf,
-): readonly (readonly [place: number, charges: readonly Charge[]])[] {
+  selectShard: ShardSelector,
+): readonly (readonly [shard: number, charges: readonly Charge[]])[] {
   const { charges } = group;
   group.failure = null;
   if (charges.length === 0) return [];
-  const first = placeOf(charges[0] as Charge);
-  let same = 1;
-  while (same < charges.length && placeOf(charges[same] as Charge) === first) same += 1;
-  if (same === charges.length) return [[first, charges]];
+  const first = selectShard(charges[0] as Charge);
+  let prefixLength = 1;
+  while (prefixLength < charges.length && selectShard(charges[prefixLength] as Charge) === first)
+    prefixLength += 1;
+  if (prefixLength === charges.length) return [[first, charges]];
   if (charges.some(({ limit }) => limit.window === NO_WINDOW)) {
-    group.failure = NO_UNIT;
+    group.failure = NO_UNIT_FAILURE;
     return [];
   }
-  const places = new Map<number, Charge[]>([[first, charges.slice(0, same)]]);
-  for (let index = same; index < charges.length; index += 1) {
+  const byShard = new Map<number, Charge[]>([[first, charges.slice(0, prefixLength)]]);
+  for (let index = prefixLength; index < charges.length; index += 1) {
     const charge = charges[index] as Charge;
-    const place = placeOf(charge);
-    const its = places.get(place);
-    if (its === undefined) places.set(place, [charge]);
-    else its.push(charge);
+    const shard = selectShard(charge);
+    const shardCharges = byShard.get(shard);
+    if (shardCharges === undefined) byShard.set(shard, [charge]);
+    else shardCharges.push(charge);
   }
-  return [...places];
+  return [...byShard];
 }

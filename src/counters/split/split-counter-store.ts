@@ -1,26 +1,34 @@
 /**
- * Counters in several stores, each counter in one of them: with a second Redis, limits per second are
- * in that one. A batch goes to each store that it concerns as one `charge`, all at the same time, and
- * is settled when all have. Charges that depend on one another across stores: settle-parts.ts.
+ * Distributes counters over several stores, such as a second Redis for per-second limits. A batch is sent to its stores
+ * concurrently, as one call each, and completes when all have replied. merge-parts.ts handles charges that depend on
+ * each other across stores.
  */
+
+import { Unit } from '../../core/rules/unit.ts';
 import type { MonotonicMs } from '../../core/time.ts';
 import type { ChargeGroup, ChargeListener, CounterStore } from '../../limiter/counter-store.ts';
-import { GiveBackCounts } from './give-back.ts';
-import { chargesByPlace, PartGroup, type PlaceOf } from './part-group.ts';
-import { joinParts } from './settle-parts.ts';
+import { mergeBatch } from './merge-parts.ts';
+import { PartGroup, partitionByShard, type ShardSelector } from './part-group.ts';
+import { RollbackSender } from './rollback.ts';
 
 export interface SplitOptions {
   readonly name: string;
-  /** At least one. */
+  /** Must not be empty. */
   readonly stores: readonly CounterStore[];
-  /** Index into `stores`; the same for each charge of a counter. */
-  readonly placeOf: PlaceOf;
+  /** Returns an index into `stores`, which must be constant for a counter. */
+  readonly selectShard: ShardSelector;
+  readonly monotonic: () => MonotonicMs;
+}
+
+export interface PerSecondSplitOptions {
+  readonly main: CounterStore;
+  readonly perSecond: CounterStore;
   readonly monotonic: () => MonotonicMs;
 }
 
 export class SplitCounterStore implements CounterStore {
   readonly name: string;
-  readonly giveBacks = new GiveBackCounts();
+  readonly rollbacks = new RollbackSender();
   readonly #options: SplitOptions;
   readonly #listeners: ((isHealthy: boolean) => void)[] = [];
   #wasHealthy = false;
@@ -28,11 +36,11 @@ export class SplitCounterStore implements CounterStore {
   constructor(options: SplitOptions) {
     this.#options = options;
     this.name = options.name;
-    for (const store of options.stores) store.onHealth(() => this.#changed());
+    for (const store of options.stores) store.onHealth(() => this.#updateHealth());
     this.#wasHealthy = this.isHealthy;
   }
 
-  /** True when all stores are: each has counters that no other has. */
+  /** True only if all stores are healthy, because each has counters that no other has. */
   get isHealthy(): boolean {
     return this.#options.stores.every((store) => store.isHealthy);
   }
@@ -41,14 +49,14 @@ export class SplitCounterStore implements CounterStore {
     this.#listeners.push(listener);
   }
 
-  #changed(): void {
+  #updateHealth(): void {
     const { isHealthy } = this;
     if (isHealthy === this.#wasHealthy) return;
     this.#wasHealthy = isHealthy;
     for (const listener of this.#listeners) listener(isHealthy);
   }
 
-  /** Waits for all, and rejects with what the first of those that failed says. */
+  /** Waits for all stores, and rejects with the first store's error if any failed. */
   async start(): Promise<void> {
     const starts = await Promise.allSettled(this.#options.stores.map((store) => store.start()));
     const failed = starts.find(({ status }) => status === 'rejected');
@@ -60,31 +68,49 @@ export class SplitCounterStore implements CounterStore {
   }
 
   charge(groups: readonly ChargeGroup[], listener: ChargeListener): void {
-    const { stores, placeOf, monotonic } = this.#options;
+    const { stores, selectShard, monotonic } = this.#options;
     const startedAt = monotonic();
     const byStore: PartGroup[][] = stores.map(() => []);
     const parts = groups.map((group) =>
-      chargesByPlace(group, placeOf).map(([place, charges]) => {
-        const part = new PartGroup(place, charges, group);
-        byStore[place]?.push(part);
+      partitionByShard(group, selectShard).map(([shard, charges]) => {
+        const part = new PartGroup(shard, charges, group);
+        byStore[shard]?.push(part);
         return part;
       }),
     );
-    let open = 1;
-    const settled = (): void => {
-      open -= 1;
-      if (open > 0) return;
-      const backs = joinParts(groups, parts);
-      if (backs.length > 0) {
-        this.giveBacks.make(backs, { startedAt, now: monotonic() }, ({ place }) => stores[place]);
+    let pendingCalls = 1;
+    const onComplete = (): void => {
+      pendingCalls -= 1;
+      if (pendingCalls > 0) return;
+      const rollbacks = mergeBatch(groups, parts);
+      if (rollbacks.length > 0) {
+        this.rollbacks.send(
+          rollbacks,
+          { startedAt, now: monotonic() },
+          ({ shard }) => stores[shard],
+        );
       }
-      listener.settled(groups);
+      listener.onComplete(groups);
     };
-    for (const [place, ofStore] of byStore.entries()) {
-      if (ofStore.length === 0) continue;
-      open += 1;
-      stores[place]?.charge(ofStore, { settled });
+    for (const [shard, storeParts] of byStore.entries()) {
+      if (storeParts.length === 0) continue;
+      pendingCalls += 1;
+      stores[shard]?.charge(storeParts, { onComplete });
     }
-    settled();
+    onComplete();
   }
+}
+
+/** Per-second limits get their own Redis, because they are most of the load and need no persistence. */
+export function createPerSecondSplit({
+  main,
+  perSecond,
+  monotonic,
+}: PerSecondSplitOptions): SplitCounterStore {
+  return new SplitCounterStore({
+    name: main.name,
+    stores: [main, perSecond],
+    selectShard: ({ limit }) => (limit.window.unit === Unit.SECOND ? 1 : 0),
+    monotonic,
+  });
 }

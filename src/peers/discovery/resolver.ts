@@ -1,35 +1,35 @@
 /**
- * Names to addresses, by the system. Host names go the way of every other program (`getaddrinfo`: hosts
- * file, search domains of a Kubernetes pod), SRV names to the name server.
+ * DNS resolution. Host names use `getaddrinfo`, so the hosts file and Kubernetes search domains apply. SRV queries go
+ * directly to the name server.
  *
- * `getaddrinfo` blocks a thread of the pool that also syncs the raft log, for as long as a name server is
- * silent. So one is asked at a time, whatever many voters there are.
+ * While a name server is unresponsive, `getaddrinfo` blocks a thread in the pool that also syncs the Raft log. Host
+ * lookups therefore run one at a time.
  */
 import { lookup, resolveSrv } from 'node:dns/promises';
 
-export interface ServicePlace {
+export interface SrvTarget {
   readonly host: string;
   readonly port: number;
 }
 
 export interface Resolver {
-  /** IP addresses of a host. Rejects when there is none. */
-  addresses(host: string): Promise<readonly string[]>;
-  /** Targets of an SRV name. */
-  services(name: string): Promise<readonly ServicePlace[]>;
+  /** Resolves a host to IP addresses. Rejects if it has none. */
+  resolveHost(host: string): Promise<readonly string[]>;
+  /** Resolves an SRV name to its targets. */
+  resolveService(name: string): Promise<readonly SrvTarget[]>;
 }
 
 export class SystemResolver implements Resolver {
-  /** Callers ask once at a time and voter, so what waits here is as many as voters at most. */
-  #last: Promise<unknown> = Promise.resolve();
+  /** The tail of the lookup queue, which holds at most one lookup per voter. */
+  #queueTail: Promise<unknown> = Promise.resolve();
 
-  addresses(host: string): Promise<readonly string[]> {
-    const turn = this.#last.then(() => lookup(host, { all: true }));
-    this.#last = turn.catch(() => undefined);
-    return turn.then((found) => found.map(({ address }) => address));
+  resolveHost(host: string): Promise<readonly string[]> {
+    const pending = this.#queueTail.then(() => lookup(host, { all: true }));
+    this.#queueTail = pending.catch(() => undefined);
+    return pending.then((results) => results.map(({ address }) => address));
   }
 
-  async services(name: string): Promise<readonly ServicePlace[]> {
+  async resolveService(name: string): Promise<readonly SrvTarget[]> {
     const records = await resolveSrv(name);
     return records.map(({ name: host, port }) => ({ host, port }));
   }

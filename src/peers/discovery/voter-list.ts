@@ -1,12 +1,12 @@
-/** Lists of voters are compared by their ids: addresses may change, and the order says nothing. */
+/** Compares voter IDs only, ignoring order. Addresses may change. */
 import type { NodeId } from '../../core/raft/log-entry.ts';
 
-export function isSameList(a: readonly NodeId[], b: readonly NodeId[]): boolean {
-  return listText(a) === listText(b);
+export function isSameVoterList(a: readonly NodeId[], b: readonly NodeId[]): boolean {
+  return formatVoterList(a) === formatVoterList(b);
 }
 
-/** `'a', 'b'`: for people. */
-export function listText(voters: readonly NodeId[]): string {
+/** Formats sorted IDs as `'a', 'b'`. */
+export function formatVoterList(voters: readonly NodeId[]): string {
   return voters
     .toSorted()
     .map((id) => `'${id}'`)

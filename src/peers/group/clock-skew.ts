@@ -1,95 +1,102 @@
 /**
- * How far wall clocks are apart. A request that a voter answered with its wall clock says where that clock
- * was between two moments of ours, so half a round trip is what is not known; of the latest samples the one
- * with the shortest round trip counts. Samples are kept against the monotonic clock, so that a step of
- * our own wall clock shows at once.
+ * Estimates wall clock skew from the timestamps in voters' responses. A sample's uncertainty is half its round trip, so
+ * the recent sample with the shortest round trip is used. Samples are stored relative to the monotonic clock, so a step
+ * (sudden jump) of the local wall clock shows immediately.
  */
 import type { NodeId } from '../../core/raft/log-entry.ts';
 import type { DurationMs, MonotonicMs, WallMs } from '../../core/time.ts';
-import { type Clocks, momentOf } from '../clocks.ts';
+import { type Clocks, readMoment } from '../clocks.ts';
+import type { ClockState, GroupEvent } from './group-options.ts';
 
-/** Worth a line in the log and an alarm. */
+/** Skew at which Weir logs a warning and alerts. */
 export const SKEW_WARN_MS = 50;
 
-/** Samples of a voter that are looked at. */
+/** Samples kept per voter. */
 const SAMPLES_MAX = 8;
-/** Clocks drift; older samples say little. */
+/** Older samples are ignored because clocks drift. */
 const SAMPLE_AGE_MS_MAX = 60_000;
-/** Between two samples a clock may move by so much, and by this part of the time: both sides may be slewed. */
-const MOVE_MS_MAX = 500;
-const MOVE_RATIO_MAX = 0.2;
+/**
+ * Between samples, an offset may change by this much plus DRIFT_RATIO_MAX of the elapsed time, because NTP may be
+ * slewing both clocks. A larger change is a step.
+ */
+const DRIFT_MS_MAX = 500;
+const DRIFT_RATIO_MAX = 0.2;
 
 interface Sample {
   readonly at: MonotonicMs;
-  /** Their wall clock minus our monotonic one. */
+  /** The voter's wall clock minus the local monotonic clock. */
   readonly offset: number;
   readonly uncertaintyMs: DurationMs;
 }
 
-/** Positive: their clock is ahead of ours. */
+/** `skewMs` is positive if the voter's clock is ahead of the local clock. */
 export interface PeerSkew {
   readonly id: NodeId;
   readonly skewMs: number;
   readonly uncertaintyMs: DurationMs;
 }
 
+const RECOVERY_RATIO = 0.8;
+const LOCAL_ID = '';
+
 export class ClockSkew {
   readonly #clocks: Clocks;
-  readonly #voters: number;
-  readonly #onMoved: () => void;
-  /** By voter: bounded by the list of voters. */
+  readonly #voterCount: number;
+  readonly #onClockStep: () => void;
+  /** Bounded by the voter list. */
   readonly #samples = new Map<NodeId, Sample[]>();
 
   /**
-   * `voters`: how many there are in all. `onMoved`: a voter's clock was set, or this machine stood still with both of
-   * its clocks; nobody can tell which.
+   * `voterCount` includes this replica if it votes. `onClockStep` is called when another voter's clock jumps relative to the
+   * local monotonic clock. Either that clock was stepped or this machine was paused, and the two cases are
+   * indistinguishable.
    */
-  constructor(clocks: Clocks, voters: number, onMoved: () => void = () => {}) {
+  constructor(clocks: Clocks, voterCount: number, onClockStep: () => void = () => {}) {
     this.#clocks = clocks;
-    this.#voters = voters;
-    this.#onMoved = onMoved;
+    this.#voterCount = voterCount;
+    this.#onClockStep = onClockStep;
   }
 
-  /** A voter, not itself, had `wallMs` on its clock between `sentAt` and now. */
+  /** Records that another voter's clock read `wallMs` at some point between `sentAt` and now. */
   observe(id: NodeId, sentAt: MonotonicMs, wallMs: WallMs): void {
     const now = this.#clocks.monotonic();
     if (!Number.isFinite(wallMs) || now < sentAt) return;
     const uncertaintyMs = (now - sentAt) / 2;
     const sample = { at: now, offset: wallMs - sentAt - uncertaintyMs, uncertaintyMs };
     const samples = this.#samples.get(id) ?? [];
-    const hasMoved = isMove(samples.at(-1), sample);
-    this.#samples.set(id, [...(hasMoved ? [] : samples), sample].slice(-SAMPLES_MAX));
-    if (hasMoved) this.#onMoved();
+    const hasStepped = isClockStep(samples.at(-1), sample);
+    this.#samples.set(id, [...(hasStepped ? [] : samples), sample].slice(-SAMPLES_MAX));
+    if (hasStepped) this.#onClockStep();
   }
 
-  peers(): PeerSkew[] {
-    return this.#skews(SAMPLE_AGE_MS_MAX);
+  listPeerSkews(): PeerSkew[] {
+    return this.#computeSkews(SAMPLE_AGE_MS_MAX);
   }
 
   /**
-   * The latest time that a majority of the voters' clocks has reached, if this one is a voter: no minority can move it
-   * ahead. Of two clocks of three that is the one behind. null while fewer than a majority are known. A voter that is
-   * away has the clock that it had: else one that is wrong would count for more meanwhile.
+   * The latest time that a majority of the voters' clocks has reached, so a minority of fast clocks cannot advance it.
+   * Valid only on a voter, and null until a majority is known. An unreachable voter keeps its last offset, so that a
+   * wrong clock does not gain influence.
    */
   get majorityTime(): WallMs | null {
     const wall = this.#clocks.wall();
-    const clocks = [wall, ...this.#skews(Infinity).map(({ skewMs }) => wall + skewMs)];
-    return clocks.sort((a, b) => b - a)[this.#voters >> 1] ?? null;
+    const clocks = [wall, ...this.#computeSkews(Infinity).map(({ skewMs }) => wall + skewMs)];
+    return clocks.sort((a, b) => b - a)[this.#voterCount >> 1] ?? null;
   }
 
   /**
-   * How far, for certain, this replica's own clock is off the median of the voters'; 0 while nothing says so. One that
-   * is not known is taken to agree with this one: suspicion needs a majority.
+   * A lower bound on the distance between the local clock and the median of the voters' clocks. A voter without samples
+   * counts as having no skew, so the value is nonzero only if a majority disagrees with the local clock.
    */
-  get ownMs(): DurationMs {
-    const clocks = this.peers().map(certainSkewOf);
-    while (clocks.length < this.#voters) clocks.push(0);
+  get localSkewMs(): DurationMs {
+    const clocks = this.listPeerSkews().map(computeMinimumSkew);
+    while (clocks.length < this.#voterCount) clocks.push(0);
     const median = clocks.sort((a, b) => a - b)[clocks.length >> 1] ?? 0;
     return Math.abs(median);
   }
 
-  #skews(ageMsMax: DurationMs): PeerSkew[] {
-    const { at, wall } = momentOf(this.#clocks);
+  #computeSkews(ageMsMax: DurationMs): PeerSkew[] {
+    const { at, wall } = readMoment(this.#clocks);
     return [...this.#samples].flatMap(([id, samples]) => {
       const [best] = samples
         .filter((sample) => at - sample.at <= ageMsMax)
@@ -101,13 +108,50 @@ export class ClockSkew {
   }
 }
 
-function isMove(before: Sample | undefined, { at, offset, uncertaintyMs }: Sample): boolean {
-  if (before === undefined) return false;
-  const known = uncertaintyMs + before.uncertaintyMs + MOVE_RATIO_MAX * (at - before.at);
-  return Math.abs(offset - before.offset) > MOVE_MS_MAX + known;
+function isClockStep(previous: Sample | undefined, { at, offset, uncertaintyMs }: Sample): boolean {
+  if (previous === undefined) return false;
+  const toleranceMs = uncertaintyMs + previous.uncertaintyMs + DRIFT_RATIO_MAX * (at - previous.at);
+  return Math.abs(offset - previous.offset) > DRIFT_MS_MAX + toleranceMs;
 }
 
-/** The part of a skew that the round trip cannot explain. */
-export function certainSkewOf({ skewMs, uncertaintyMs }: PeerSkew): number {
+/** Returns the part of the skew that the round trip cannot explain. */
+function computeMinimumSkew({ skewMs, uncertaintyMs }: PeerSkew): number {
   return Math.sign(skewMs) * Math.max(0, Math.abs(skewMs) - uncertaintyMs);
+}
+
+/**
+ * Emits an event when a clock becomes skewed or recovers. Operators should correct skew, although lease safety does not
+ * depend on synchronized clocks. The recovery threshold is lower, to prevent flapping.
+ */
+export class ClockMonitor {
+  readonly #skew: ClockSkew;
+  readonly #onEvent: (event: GroupEvent) => void;
+  /** The skewed clocks, bounded by the voter list plus this replica. */
+  readonly #skewedIds = new Set<string>();
+
+  constructor(skew: ClockSkew, onEvent: (event: GroupEvent) => void) {
+    this.#skew = skew;
+    this.#onEvent = onEvent;
+  }
+
+  /** The state of the local clock: `off` means skewed. */
+  get state(): ClockState {
+    return this.#skewedIds.has(LOCAL_ID) ? 'off' : 'good';
+  }
+
+  poll(): void {
+    this.#update(LOCAL_ID, this.#skew.localSkewMs);
+    for (const peer of this.#skew.listPeerSkews())
+      this.#update(peer.id, Math.abs(computeMinimumSkew(peer)));
+  }
+
+  #update(id: string, skewMs: DurationMs): void {
+    const wasSkewed = this.#skewedIds.has(id);
+    const isSkewed = skewMs >= (wasSkewed ? SKEW_WARN_MS * RECOVERY_RATIO : SKEW_WARN_MS);
+    if (isSkewed === wasSkewed) return;
+    if (isSkewed) this.#skewedIds.add(id);
+    else this.#skewedIds.delete(id);
+    const state = isSkewed ? 'off' : 'good';
+    this.#onEvent({ kind: 'clock', id: id === LOCAL_ID ? null : id, state, skewMs });
+  }
 }

@@ -1,7 +1,9 @@
 /**
- * The leader's side at work: a grantor for each term that this voter leads, from when its ledger holds all
- * that earlier leaders committed. Requests are answered after what they asked for is applied, or after
- * a bound by what the ledger says then: an answer is right at any time.
+ * Serves lease requests on the Raft leader. In each term that this voter leads, it waits for the quota ledger to catch
+ * up and then creates a Grantor, which turns lease requests into ledger commands. The response is sent once those
+ * commands are applied, or after a timeout. It is built from the current ledger, so it is correct in either case.
+ *
+ * A holder is a replica that requests shares, and a session is its record in the ledger.
  */
 
 import { status } from '@grpc/grpc-js';
@@ -10,174 +12,179 @@ import { Grantor, type LeaderMoment } from '../../core/quota/grantor.ts';
 import type { LeaseRequest } from '../../core/quota/message.ts';
 import type { QuotaOptions } from '../../core/quota/options.ts';
 import type { DurationMs, MonotonicMs, WallMs } from '../../core/time.ts';
-import { within } from '../../waits.ts';
+import { Poller } from '../../runtime/poller.ts';
+import { awaitWithin } from '../../runtime/waits.ts';
 import type { Clocks } from '../clocks.ts';
 import type { LeaseReply, NotLeader } from '../messages/lease-messages.ts';
 import { PeerCallError } from '../transport/voter-channel.ts';
-import type { GroupEvent } from './group-event.ts';
+import type { GroupEvent } from './group-options.ts';
 import type { PeerCounts } from './peer-counts.ts';
 import type { Voter } from './voter.ts';
 
-/** Requests that wait for their commands: each replica of the largest fleet one. */
+/** Allows one waiting lease request per replica at the maximum fleet size. */
 const WAITING_MAX = 1024;
-/** What time alone brings about is looked at so often. */
 const TICK_MS = 200;
-/** A new session first opens, then names its quotas, then gets shares: so many rounds in one request. */
+/** One lease request may open a session, create its quotas and get shares, each in a separate round of proposals. */
 const ROUNDS_MAX = 3;
 
-export interface GrantingParts {
+export interface GrantingDependencies {
   readonly options: QuotaOptions;
   readonly voter: Voter;
-  /** The instance that is this replica's as a holder. */
-  readonly own: string;
+  /** This replica's name as a holder. */
+  readonly ownInstance: string;
   readonly clocks: Clocks;
   readonly counts: PeerCounts;
-  /** By a majority of the voters' clocks; null while too few are known, and then it grants nothing. */
+  /**
+   * Returns the time that a majority of the voters' clocks has reached, or null while too few clocks are known. Nothing
+   * is granted while it is null.
+   */
   readonly time: () => WallMs | null;
-  /** Whether no voter is known that could not apply `set-time`. */
+  /** Whether every connected voter can apply `set-time`, the command that moves the ledger's time back. */
   readonly maySetTime: () => boolean;
   readonly onEvent: (event: GroupEvent) => void;
 }
 
 export class Granting {
-  readonly #parts: GrantingParts;
-  /** Long enough for a commit on a busy disk, short enough that the holder asks no second time. */
+  readonly #deps: GrantingDependencies;
+  /** Long enough for a commit on a busy disk, but shorter than the holder's retry interval. */
   readonly #waitMs: DurationMs;
   #grantor: Grantor | null = null;
   #term = 0;
   #waiting = 0;
-  /** Sessions whose end is proposed. */
-  readonly #ending = new Set<SessionId>();
-  #timer: NodeJS.Timeout | undefined;
+  readonly #expiringSessions = new Set<SessionId>();
+  readonly #poller = new Poller(() => this.#tick());
 
-  constructor(parts: GrantingParts) {
-    this.#parts = parts;
-    this.#waitMs = parts.options.retryMs * 0.8;
+  constructor(deps: GrantingDependencies) {
+    this.#deps = deps;
+    this.#waitMs = deps.options.retryMs * 0.8;
   }
 
-  /** It answers requests. */
   get isGranting(): boolean {
-    return this.#grantor !== null && this.#parts.time() !== null;
+    return this.#grantor !== null && this.#deps.time() !== null;
   }
 
-  /** Until when each session may be spending; empty unless it leads. For metrics and the admin API. */
-  promises(): ReadonlyMap<number, MonotonicMs> {
-    const { voter, clocks } = this.#parts;
+  /** Returns the time until which each session's holder may still spend its shares. Empty unless this voter leads. */
+  getLeaseDeadlines(): ReadonlyMap<number, MonotonicMs> {
+    const { voter, clocks } = this.#deps;
     const grantor = this.#grantor;
     if (grantor === null) return new Map();
     const now = clocks.monotonic();
     return new Map(
-      [...voter.ledger.sessions.keys()].map((id) => [id, grantor.promisedUntil(id, now)]),
+      [...voter.ledger.sessions.keys()].map((id) => [id, grantor.getLeaseDeadline(id, now)]),
     );
   }
 
-  /** After each step of the voter. */
+  /** Starts or stops granting to match the Raft role. Call this after each input that the voter processes. */
   update(): void {
-    const { options, voter, own, clocks } = this.#parts;
+    const { options, voter, ownInstance, clocks } = this.#deps;
     const { term, leading } = voter.status;
     if (leading === null || !leading.isReady || voter.failure !== null) {
       this.close();
       return;
     }
-    // A second one in a term would know nothing of what the first has promised, and end all sessions at once.
+    // A second grantor in the same term would not know the first one's leases and would expire every session.
     if (this.#term === term) return;
     this.#term = term;
     this.#grantor = new Grantor(options, voter.ledger, {
       term,
       electedAt: leading.electedAt,
       since: { at: clocks.monotonic(), wall: clocks.wall() },
-      own,
+      ownInstance,
     });
-    this.#timer ??= setInterval(() => this.#tick(), TICK_MS).unref();
+    this.#poller.start(TICK_MS);
   }
 
-  /** Rejects with a PeerCallError when there are too many at once. */
+  /** Rejects with a PeerCallError if too many requests are waiting. */
   async serve(request: LeaseRequest): Promise<LeaseReply> {
     const grantor = this.#grantor;
-    if (grantor === null || this.#moment() === null) return this.#notLeader();
+    if (grantor === null || this.#readClocks() === null) return this.#buildNotLeader();
     if (this.#waiting >= WAITING_MAX) {
-      throw new PeerCallError(status.RESOURCE_EXHAUSTED, `${WAITING_MAX} requests are at work`);
+      throw new PeerCallError(
+        status.RESOURCE_EXHAUSTED,
+        `too many concurrent lease requests: the limit is ${WAITING_MAX}`,
+      );
     }
     this.#waiting += 1;
     try {
-      await this.#provide(grantor, request);
+      await this.#proposeForRequest(grantor, request);
     } finally {
       this.#waiting -= 1;
     }
-    const moment = this.#moment();
-    if (this.#grantor !== grantor || moment === null) return this.#notLeader();
-    const { leading } = this.#parts.voter.status;
+    const moment = this.#readClocks();
+    if (this.#grantor !== grantor || moment === null) return this.#buildNotLeader();
+    const { leading } = this.#deps.voter.status;
     const isAlone = leading?.followers.length === 0;
-    return grantor.answer(request, moment, isAlone ? Infinity : (leading?.confirmedAt ?? null));
+    return grantor.respond(request, moment, isAlone ? Infinity : (leading?.confirmedAt ?? null));
   }
 
   close(): void {
-    clearInterval(this.#timer);
-    this.#timer = undefined;
+    this.#poller.stop();
     this.#grantor = null;
   }
 
-  #moment(): LeaderMoment | null {
-    const { clocks, time: timeOf } = this.#parts;
-    const time = timeOf();
+  #readClocks(): LeaderMoment | null {
+    const { clocks, time: getTime } = this.#deps;
+    const time = getTime();
     return time === null ? null : { at: clocks.monotonic(), wall: clocks.wall(), time };
   }
 
-  async #provide(grantor: Grantor, request: LeaseRequest): Promise<void> {
-    const { clocks } = this.#parts;
+  async #proposeForRequest(grantor: Grantor, request: LeaseRequest): Promise<void> {
+    const { clocks } = this.#deps;
     const giveUpAt = clocks.monotonic() + this.#waitMs;
     for (let round = 1; round <= ROUNDS_MAX; round++) {
-      const moment = this.#moment();
+      const moment = this.#readClocks();
       const commands = moment === null ? [] : grantor.receive(request, moment);
       if (commands.length === 0) return;
       const isApplied = await this.#apply(commands, giveUpAt - clocks.monotonic());
-      // What only prepares lets the same request get more; what gives must not be done twice.
-      if (!isApplied || this.#grantor !== grantor || !commands.every(isPreparing)) return;
+      // Only setup commands lead to another round. Repeating a grant would apply it twice.
+      if (!isApplied || this.#grantor !== grantor || !commands.every(isSetupCommand)) return;
     }
   }
 
-  async #apply(commands: readonly Command[], withinMs: DurationMs): Promise<boolean> {
-    const { voter, counts } = this.#parts;
-    const isApplied = await within(voter.propose(commands), Math.max(0, withinMs));
+  async #apply(commands: readonly Command[], timeoutMs: DurationMs): Promise<boolean> {
+    const { voter, counts } = this.#deps;
+    const isApplied = await awaitWithin(voter.propose(commands), Math.max(0, timeoutMs));
     if (isApplied === undefined) counts.proposals.late += 1;
     return isApplied === true;
   }
 
   #tick(): void {
-    const moment = this.#moment();
+    const moment = this.#readClocks();
     if (this.#grantor === null || moment === null) return;
     const commands = this.#grantor
       .tick(moment)
-      .filter(({ kind }) => kind !== 'set-time' || this.#parts.maySetTime());
+      .filter(({ kind }) => kind !== 'set-time' || this.#deps.maySetTime());
     if (commands.length > 0) void this.#proposeTick(commands);
   }
 
-  /** Tells, once each, of the sessions that were ended because they were renewed no more. */
+  /** Proposes the commands and emits one event per expired session. */
   async #proposeTick(commands: readonly Command[]): Promise<void> {
-    const { voter, onEvent } = this.#parts;
+    const { voter, onEvent } = this.#deps;
     const term = this.#term;
     const expired = commands.flatMap((command) => {
-      if (command.kind !== 'expire-session' || this.#ending.has(command.session)) return [];
+      if (command.kind !== 'expire-session' || this.#expiringSessions.has(command.session))
+        return [];
       const { session } = command;
       const instance = voter.ledger.sessions.get(session)?.instance ?? '';
       return [{ kind: 'session-expired', instance, session, term } as const];
     });
-    for (const { session } of expired) this.#ending.add(session);
+    for (const { session } of expired) this.#expiringSessions.add(session);
     const isApplied = await voter.propose(commands);
     for (const event of expired) {
-      this.#ending.delete(event.session);
+      this.#expiringSessions.delete(event.session);
       if (isApplied) onEvent(event);
     }
   }
 
-  #notLeader(): NotLeader {
-    const { status: known, failure } = this.#parts.voter;
-    // Who cannot grant yet, or any more, is not one to ask; who has failed knows nothing new.
-    const isKnown = failure === null && known.leader !== known.id;
-    return { kind: 'not-leader', leader: isKnown ? known.leader : null };
+  #buildNotLeader(): NotLeader {
+    const { status: raftStatus, failure } = this.#deps.voter;
+    // Never redirect to this voter, because it cannot grant. A failed voter does not redirect at all, because its view
+    // of the leader is stale.
+    const canRedirect = failure === null && raftStatus.leader !== raftStatus.id;
+    return { kind: 'not-leader', leader: canRedirect ? raftStatus.leader : null };
   }
 }
 
-function isPreparing({ kind }: Command): boolean {
+function isSetupCommand({ kind }: Command): boolean {
   return kind === 'open-session' || kind === 'set-quota';
 }

@@ -1,41 +1,86 @@
+import type { status } from '@grpc/grpc-js';
 import type { HybridClock } from '../../core/hlc/hybrid-clock.ts';
 import type { QuotaOptions } from '../../core/quota/options.ts';
 import type { NodeId } from '../../core/raft/log-entry.ts';
 import type { DurationMs } from '../../core/time.ts';
 import type { Clocks } from '../clocks.ts';
 import type { Resolver } from '../discovery/resolver.ts';
-import type { VoterAddress } from '../discovery/voter-place.ts';
+import type { VoterAddress } from '../discovery/voter-endpoint.ts';
+import type { PeerRejection } from '../transport/peer-rejection.ts';
 import type { PeerTls } from '../transport/peer-tls.ts';
-import type { GroupEvent } from './group-event.ts';
 import type { HealthReadings } from './health-score.ts';
+import type { LeaselessReason } from './lessee.ts';
+import type { VoterEvent } from './voter.ts';
 
 export interface GroupOptions {
-  /** Replicas of other clusters are refused. */
+  /** Replicas with another cluster ID are rejected. */
   readonly clusterId: string;
-  /** This replica's: a voter's id, or any other name that no other replica has. */
+  /** This replica's unique name. For a voter, it is the ID in `voters`. */
   readonly nodeId: NodeId;
-  /** 3 or 5, the same list at every replica; empty: this replica is alone, and the only voter. */
+  /** 3 or 5 voters, identical on every replica. If empty, this replica is the only voter. */
   readonly voters: readonly VoterAddress[];
-  /** Where this voter's peers find it; null for who is none, or alone. Port 0 is no use here. */
+  /** The peer listener's address, or null for a non-voter or standalone replica. The port must not be 0. */
   readonly listen: { readonly host: string; readonly port: number } | null;
   readonly tls: PeerTls | null;
-  /** Calls `renew` with other certificates, which fit together, until what it returns is called. */
+  /** Calls `renew` with each new valid set of TLS certificates. Returns a function that stops watching. */
   readonly watchTls?: ((renew: (tls: PeerTls) => void) => () => void) | null;
-  /** That certificates of replicas which are no voters may carry; empty: any. See carriesName. */
+  /** Certificate names allowed for non-voters. If empty, any name is allowed. */
   readonly peerNames: readonly string[];
-  /** Of a voter; null only for one that is alone, which then forgets everything at its end. */
+  /** A voter's data directory. If null, a standalone voter keeps its state in memory only. */
   readonly directory: string | null;
-  /** T of Raft: see RaftOptions. */
+  /** Raft's election timeout. See RaftOptions. */
   readonly electionTimeoutMs: DurationMs;
   readonly quota: QuotaOptions;
   readonly clocks: Clocks;
-  /** This replica's: it travels with what is said. */
-  readonly hybrid: HybridClock;
+  /** Timestamps peer messages. */
+  readonly hybridClock: HybridClock;
   readonly resolver: Resolver;
-  /** What the service knows of itself. */
-  readonly readings: () => Pick<HealthReadings, 'errorRatio' | 'isStoreHealthy'>;
+  /** Returns the service's inputs to the health score. */
+  readonly readHealth: () => Pick<HealthReadings, 'errorRatio' | 'isStoreHealthy'>;
   readonly onEvent: (event: GroupEvent) => void;
 }
+
+/** Events that the group emits for logging. */
+export type GroupEvent =
+  | VoterEvent
+  | { readonly kind: 'peer-found'; readonly id: NodeId }
+  | {
+      readonly kind: 'peer-lost';
+      readonly id: NodeId;
+      readonly code: status;
+      readonly details: string;
+    }
+  /** A peer was rejected or sent an invalid message. */
+  | ({ readonly kind: 'caller-refused' } & PeerRejection)
+  /** A warning from reading the data directory at startup. */
+  | { readonly kind: 'storage-note'; readonly note: string }
+  /** This voter does not participate, because its disk is empty but the group is not new. */
+  | { readonly kind: 'disk-lost'; readonly error: Error }
+  | { readonly kind: 'storage-opened'; readonly isNew: boolean; readonly incarnation: number }
+  /**
+   * As leader of `term`, this replica ended a session (the ledger record of one replica) because its lease was not
+   * renewed.
+   */
+  | {
+      readonly kind: 'session-expired';
+      readonly instance: string;
+      readonly session: number;
+      readonly term: number;
+    }
+  /** This replica cannot get a lease. `failure` describes its last failed call, or is ''. */
+  | { readonly kind: 'leaseless'; readonly reason: LeaselessReason; readonly failure: string }
+  /** Two voters' ledgers differ at the same index. */
+  | { readonly kind: 'diverged'; readonly id: NodeId; readonly index: number }
+  /** A wall clock became skewed or recovered. `id` is null for this replica's clock. */
+  | {
+      readonly kind: 'clock';
+      readonly id: NodeId | null;
+      readonly state: ClockState;
+      readonly skewMs: DurationMs;
+    };
+
+/** `off` means that the wall clock is skewed. */
+export type ClockState = 'good' | 'off';
 
 export function isVoter({ voters, nodeId }: GroupOptions): boolean {
   return voters.length === 0 || voters.some(({ id }) => id === nodeId);

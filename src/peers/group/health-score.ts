@@ -1,42 +1,77 @@
 /**
- * How well a replica is, 0..1, as it says itself with each lease request: its weight when a rate is shared out.
- * It is a product, so each trouble alone tells. Never quite 0: who gets nothing could not show that it is
- * well again. A replica that says nothing at all loses its session instead.
+ * A replica's self-reported health from 0 to 1. The leader gives a healthier replica a larger share of a rate quota.
+ * The score is a product of factors, so any single problem lowers it. It never reaches 0, because a replica without a
+ * share could not show that it has recovered.
  */
 import type { QuotaOptions } from '../../core/quota/options.ts';
-import type { DurationMs } from '../../core/time.ts';
+import type { DurationMs, MonotonicMs } from '../../core/time.ts';
+import { Poller } from '../../runtime/poller.ts';
 
 export interface HealthReadings {
-  /** Since the leader last answered it; 0 before it ever asked. */
-  readonly answerAgeMs: DurationMs;
+  /** Time since the leader's last lease response, or 0 before the first lease request. */
+  readonly responseAgeMs: DurationMs;
   readonly loopLagMs: DurationMs;
-  /** Of its decisions, the part that the store could not serve. 0..1. */
+  /** The fraction of decisions for which the counter store failed. */
   readonly errorRatio: number;
   readonly isStoreHealthy: boolean;
 }
 
 const SCORE_MIN = 0.05;
-/** A loop that is late by less is only busy. */
-const LAG_MS_FINE = 20;
-/** And by so much cannot keep anybody's deadline. */
-const LAG_MS_BAD = 500;
-/** Without the store it decides leased rules still, and nothing else. */
-const STORELESS = 0.5;
+/** Event loop lag up to this value does not lower the score. */
+const HEALTHY_LAG_MS = 20;
+/** At this lag, the replica misses every deadline. */
+const UNHEALTHY_LAG_MS = 500;
+/** Without its counter store, a replica can still decide leased limits, so the score is only reduced. */
+const STORE_DOWN_FACTOR = 0.5;
 
-export function healthScore(
+const SAMPLE_INTERVAL_MS = 100;
+const LAG_DECAY = 0.9;
+
+export function computeHealthScore(
   readings: HealthReadings,
   { renewMs, ttlMs }: Pick<QuotaOptions, 'renewMs' | 'ttlMs'>,
 ): number {
-  const { answerAgeMs, loopLagMs, errorRatio, isStoreHealthy } = readings;
+  const { responseAgeMs, loopLagMs, errorRatio, isStoreHealthy } = readings;
   const score =
-    falling(answerAgeMs, 2 * renewMs, ttlMs) *
-    falling(loopLagMs, LAG_MS_FINE, LAG_MS_BAD) *
+    rampDown(responseAgeMs, 2 * renewMs, ttlMs) *
+    rampDown(loopLagMs, HEALTHY_LAG_MS, UNHEALTHY_LAG_MS) *
     (1 - Math.min(1, Math.max(0, errorRatio))) *
-    (isStoreHealthy ? 1 : STORELESS);
+    (isStoreHealthy ? 1 : STORE_DOWN_FACTOR);
   return Math.max(SCORE_MIN, score);
 }
 
-/** 1 up to `fine`, then evenly down to 0 at `bad`. */
-function falling(value: number, fine: number, bad: number): number {
-  return Math.min(1, Math.max(0, (bad - value) / (bad - fine)));
+/** Returns 1 up to `healthy`, falling linearly to 0 at `unhealthy`. */
+function rampDown(value: number, healthy: number, unhealthy: number): number {
+  return Math.min(1, Math.max(0, (unhealthy - value) / (unhealthy - healthy)));
+}
+
+/** Measures event loop lag as a peak that decays by 10% per sample. */
+export class LoopLag {
+  readonly #monotonic: () => MonotonicMs;
+  readonly #poller = new Poller(() => this.#sample());
+  #expectedAt: MonotonicMs = 0;
+  #lagMs: DurationMs = 0;
+
+  constructor(monotonic: () => MonotonicMs) {
+    this.#monotonic = monotonic;
+  }
+
+  get ms(): DurationMs {
+    return this.#lagMs;
+  }
+
+  start(): void {
+    this.#expectedAt = this.#monotonic() + SAMPLE_INTERVAL_MS;
+    this.#poller.start(SAMPLE_INTERVAL_MS);
+  }
+
+  stop(): void {
+    this.#poller.stop();
+  }
+
+  #sample(): void {
+    const now = this.#monotonic();
+    this.#lagMs = Math.max(now - this.#expectedAt, this.#lagMs * LAG_DECAY, 0);
+    this.#expectedAt = now + SAMPLE_INTERVAL_MS;
+  }
 }

@@ -1,59 +1,60 @@
 /**
- * Who is asked: the voter that answered last, then whom a voter names, then the others. A request goes to
- * each voter once at most; who asks comes again by itself.
+ * Sends a call to the Raft leader. It tries the last known leader, then any voter it is redirected to, then the other
+ * voters. Each voter is tried at most once per call, so retrying is up to the caller.
  */
 import type { NodeId } from '../../core/raft/log-entry.ts';
 import type { NotLeader } from '../messages/lease-messages.ts';
 
-/** What one voter says; null: nothing, the call failed. */
+/** Calls one voter. Resolves to null if the call fails. */
 export type Attempt<T> = (voter: NodeId) => Promise<T | NotLeader | null>;
 
 export class LeaderRoute {
   readonly #voters: readonly NodeId[];
-  #known: NodeId | null = null;
-  /** Where to begin when nothing is known: not always at the same voter. */
-  #next: number;
+  #leader: NodeId | null = null;
+  /** The voter to try first when no leader is known. It rotates through the list. */
+  #nextIndex: number;
 
-  /** `first`: place in the list of the voter to begin with. */
-  constructor(voters: readonly NodeId[], first: number) {
+  constructor(voters: readonly NodeId[], firstIndex: number) {
     this.#voters = voters;
-    this.#next = first;
+    this.#nextIndex = firstIndex;
   }
 
-  /** Whoever answered as the leader last. */
+  /** The voter that last responded as leader. */
   get leader(): NodeId | null {
-    return this.#known;
+    return this.#leader;
   }
 
-  /** The leader's answer, or null when nobody leads as far as `triesMax` voters know. */
-  async ask<T extends { readonly kind?: string }>(
+  /** Resolves to the leader's response, or null if no leader is found within `triesMax` calls. */
+  async call<T extends { readonly kind?: string }>(
     attempt: Attempt<T>,
     triesMax: number,
   ): Promise<T | null> {
     const untried = new Set(this.#voters);
-    let voter = this.#known ?? this.#begin();
+    let voter = this.#leader ?? this.#pickFirst();
     for (let tries = 0; tries < triesMax && voter !== undefined; tries++) {
       untried.delete(voter);
       const reply = await attempt(voter);
       if (reply !== null && reply.kind !== 'not-leader') {
-        this.#known = voter;
+        this.#leader = voter;
         return reply as T;
       }
-      if (this.#known === voter) this.#known = null;
-      const told = (reply as NotLeader | null)?.leader ?? null;
-      voter = told !== null && untried.has(told) ? told : this.#after(voter, untried);
+      if (this.#leader === voter) this.#leader = null;
+      const redirect = (reply as NotLeader | null)?.leader ?? null;
+      voter =
+        redirect !== null && untried.has(redirect)
+          ? redirect
+          : this.#findNextUntried(voter, untried);
     }
     return null;
   }
 
-  #begin(): NodeId | undefined {
-    return this.#voters[this.#next++ % this.#voters.length];
+  #pickFirst(): NodeId | undefined {
+    return this.#voters[this.#nextIndex++ % this.#voters.length];
   }
 
-  /** The next in the list that was not tried. */
-  #after(voter: NodeId, untried: ReadonlySet<NodeId>): NodeId | undefined {
-    const at = this.#voters.indexOf(voter);
-    return [...this.#voters.slice(at + 1), ...this.#voters.slice(0, at)].find((id) =>
+  #findNextUntried(voter: NodeId, untried: ReadonlySet<NodeId>): NodeId | undefined {
+    const index = this.#voters.indexOf(voter);
+    return [...this.#voters.slice(index + 1), ...this.#voters.slice(0, index)].find((id) =>
       untried.has(id),
     );
   }

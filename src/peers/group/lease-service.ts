@@ -1,4 +1,7 @@
-/** What this voter answers to lessees elsewhere. */
+/**
+ * Serves calls from other replicas. A lease call requests or renews shares. A spend call asks the leader to decide hits
+ * that the caller's share cannot cover.
+ */
 import { status } from '@grpc/grpc-js';
 import type { WallMs } from '../../core/time.ts';
 import type {
@@ -13,22 +16,22 @@ import {
   encodeLeaseReply,
   LEASE_VERSION,
 } from '../messages/lease-messages.ts';
-import { amountOf, MalformedPeerMessage, wholeOf } from '../messages/whole.ts';
+import { decodeAmount, decodeInteger, MalformedPeerMessage } from '../messages/wire-values.ts';
 import { PeerCallError } from '../transport/voter-channel.ts';
-import type { SpendQuestion } from './lessee.ts';
-import { encodeDecided, type OwnVoter } from './voter-calls.ts';
+import type { SpendQuery } from './lessee.ts';
+import { encodeSpendDecision, type LocalVoter } from './voter-calls.ts';
 
-/** A caller that waits longer comes again. */
+/** The longest that a spend call waits for a decision, even if the caller allows more time. */
 const WAIT_MS_MAX = 1000;
 
 export class LeaseService {
-  readonly #voter: OwnVoter;
+  readonly #voter: LocalVoter;
 
-  constructor(voter: OwnVoter) {
+  constructor(voter: LocalVoter) {
     this.#voter = voter;
   }
 
-  /** Rejects with MalformedPeerMessage or PeerCallError. `arrivedAt`: when the request came. */
+  /** Rejects with MalformedPeerMessage or PeerCallError. */
   readonly lease = async (request: LeaseRequest, arrivedAt: WallMs): Promise<LeaseResponse> => {
     assertVersion(request.version);
     const reply = await this.#voter.granting.serve(decodeLeaseRequest(request));
@@ -37,22 +40,25 @@ export class LeaseService {
 
   readonly spend = async (request: SpendRequest): Promise<SpendResponse> => {
     assertVersion(request.version);
-    const withinMs = Math.min(amountOf(request.withinMs), WAIT_MS_MAX);
-    return encodeDecided(await this.#voter.decide(decisionOf(request), withinMs));
+    const timeoutMs = Math.min(decodeAmount(request.withinMs), WAIT_MS_MAX);
+    return encodeSpendDecision(await this.#voter.decide(decodeSpendQuery(request), timeoutMs));
   };
 }
 
-/** Of none at all nothing is to be decided. */
-function decisionOf({ resource, quota, hits: most, least }: SpendRequest): SpendQuestion {
-  const hits = wholeOf(most);
-  const atLeast = wholeOf(least) || hits;
-  if (hits === 0 || atLeast > hits) throw new MalformedPeerMessage(`${atLeast} to ${hits} hits`);
-  return { resource, quota: decodeQuota(quota), hits, least: atLeast };
+/** Throws MalformedPeerMessage if `hits` is 0 or less than `least`. */
+function decodeSpendQuery({ resource, quota, hits: wireHits, least }: SpendRequest): SpendQuery {
+  const hits = decodeInteger(wireHits);
+  const hitsMin = decodeInteger(least) || hits;
+  if (hits === 0 || hitsMin > hits)
+    throw new MalformedPeerMessage(
+      `invalid spend request: cannot grant from ${hitsMin} to ${hits} hits`,
+    );
+  return { resource, quota: decodeQuota(quota), hits, least: hitsMin };
 }
 
-/** Another meaning must not be guessed at: the holder tries a voter that knows it. */
+/** An unknown version is rejected, so that the calling replica tries a voter that supports it. */
 function assertVersion(version: number): void {
   if (version === LEASE_VERSION) return;
-  const details = `leases of version ${version} are not known here, only ${LEASE_VERSION}`;
+  const details = `unsupported lease protocol version ${version}: this voter supports only version ${LEASE_VERSION}`;
   throw new PeerCallError(status.FAILED_PRECONDITION, details);
 }

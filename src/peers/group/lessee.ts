@@ -1,231 +1,248 @@
 /**
- * This replica as a holder of leases: the holder of core/quota with its clocks, its timer and the way to the
- * leader. The store asks it for hits; everything else it does by itself. It says nothing to anybody before it is
- * told to begin, or the first resource is tracked.
+ * The client side of leasing. LeasedCounterStore spends hits through this class. It connects a Holder (the lease logic,
+ * without I/O) to real clocks, a renewal timer and the Raft leader.
+ *
+ * A resource is one leased counter, and a session is this replica's record in the quota ledger. Nothing is sent until
+ * `begin` is called or the first resource is tracked.
  */
 
 import type { HeldCount } from '../../core/quota/held-count.ts';
 import type { HeldRate } from '../../core/quota/held-rate.ts';
-import { type HeldResource, Holder, type ReceivedAnswer } from '../../core/quota/holder.ts';
+import { type HeldResource, Holder, type ResponseOutcome } from '../../core/quota/holder.ts';
 import type { LeaseRequest } from '../../core/quota/message.ts';
 import type { QuotaOptions } from '../../core/quota/options.ts';
 import type { Quota } from '../../core/quota/quota.ts';
 import { SpendResult } from '../../core/quota/spend-result.ts';
 import type { NodeId } from '../../core/raft/log-entry.ts';
 import type { DurationMs, MonotonicMs, WallMs } from '../../core/time.ts';
-import { type Clocks, momentOf } from '../clocks.ts';
+import { type Clocks, readMoment } from '../clocks.ts';
 import type { LeaseReply, NotLeader } from '../messages/lease-messages.ts';
 import { LeaderRoute } from './leader-route.ts';
 import type { PeerCounts } from './peer-counts.ts';
 
-/** Requests under way at once; each has its bounds, so a next one waits a little. */
-const UNDER_WAY_MAX = 4;
-/** Voters that are asked for one decision: the one that led, and whom it names. */
-const DECISION_TRIES = 2;
+/** Maximum concurrent lease requests. Each has a timeout, so the next one waits only briefly. */
+const IN_FLIGHT_MAX = 4;
+/** A spend query (see `decide`) tries the last known leader and one other voter. */
+const SPEND_ATTEMPTS = 2;
 
-/** What a voter is asked. Resolves to null when the call fails. */
-export interface VoterPort {
+/** Calls to a voter. Each resolves to null on failure. */
+export interface VoterClient {
   lease(voter: NodeId, request: LeaseRequest, timeoutMs: DurationMs): Promise<LeaseReply | null>;
   spend(
     voter: NodeId,
-    asked: SpendQuestion,
+    query: SpendQuery,
     timeoutMs: DurationMs,
-  ): Promise<Decided | NotLeader | null>;
+  ): Promise<SpendDecision | NotLeader | null>;
 }
 
-/** Two starts in one millisecond, of replicas that share a name by mistake: one session would be spent by both. */
-const STARTS_PER_MS = 1024;
-/** Who waits for an answer at once; beyond, nobody does. */
-const LISTENING_MAX = 1024;
+/**
+ * An incarnation identifies one run of a replica. It combines the start time with a random number below this value, so
+ * that two replicas with the same name and start time do not share a session.
+ */
+const INCARNATIONS_PER_MS = 1024;
+/** Maximum number of callers waiting for a lease response. */
+const LISTENERS_MAX = 1024;
 
-export interface SpendQuestion {
+export interface SpendQuery {
   readonly resource: string;
   readonly quota: Quota;
-  /** At most so many, in one piece or not. 1.. */
+  /** The most hits to grant. At least 1. */
   readonly hits: number;
-  /** At least so many, or none. 1..hits. */
+  /** The fewest hits to grant, from 1 to `hits`. */
   readonly least: number;
 }
 
-export interface Decided {
+export interface SpendDecision {
   readonly kind: 'decided';
-  /** ADMITTED, OVER, or SHORT where the leader cannot say. */
+  /** SPENT, OVER, or INSUFFICIENT if the leader cannot decide. */
   readonly result: SpendResult;
-  /** least..hits when it is ADMITTED, else 0. */
+  /** From `least` to `hits` if the result is SPENT, otherwise 0. */
   readonly admitted: number;
 }
 
-export interface LesseeParts {
+export interface LesseeDependencies {
   readonly options: QuotaOptions;
   readonly instance: string;
   readonly voters: readonly NodeId[];
   readonly clocks: Clocks;
   readonly counts: PeerCounts;
-  readonly port: VoterPort;
-  /** 0..1, see healthScore. */
+  readonly voterClient: VoterClient;
+  /** Returns the health score, from 0 to 1. */
   readonly health: () => number;
-  /** It has asked in vain for the time of a lease. Told once, until it is given one. */
-  readonly onLeaseless: (why: Leaseless) => void;
+  /** Called once when lease requests have failed for a full lease TTL, and not again until a lease has been granted. */
+  readonly onLeaseless: (reason: LeaselessReason) => void;
 }
 
-/** `refused`: no session was opened for it. `unanswered`: nobody answered as the leader. */
-export type Leaseless = 'refused' | 'unanswered';
+/** `refused` means that the leader opened no session. `unanswered` means that no leader responded. */
+export type LeaselessReason = 'refused' | 'unanswered';
 
 export class Lessee {
-  readonly #parts: LesseeParts;
+  readonly #deps: LesseeDependencies;
   readonly #holder: Holder;
   readonly #route: LeaderRoute;
-  readonly #listeners = new Set<(received: ReceivedAnswer) => void>();
+  readonly #listeners = new Set<(outcome: ResponseOutcome) => void>();
   #timer: NodeJS.Timeout | undefined;
-  /** The holder's wish that the timer was set for; Infinity: it is not set. */
-  #armedFor: MonotonicMs = Infinity;
-  #underWay = 0;
+  /** When the next lease request is due, or Infinity if the timer is not set. */
+  #scheduledAt: MonotonicMs = Infinity;
+  /** The voter that sent the last accepted response. Another voter may be too old to understand a partial request. */
+  #baseVoter: NodeId | null = null;
+  #inFlight = 0;
   #isRunning = false;
-  #hasBegun = false;
-  #answeredAt: MonotonicMs | null = null;
-  /** Since when it asks in vain; Infinity: that was told. */
-  #leaselessAt: MonotonicMs | null = null;
-  #onLeft: (() => void) | null = null;
+  #needsSession = false;
+  #lastResponseAt: MonotonicMs | null = null;
+  /** When lease requests began to fail, or Infinity once that has been reported. */
+  #leaselessSince: MonotonicMs | null = null;
+  #onLeaveComplete: (() => void) | null = null;
 
-  /** Throws a RangeError for bad options. */
-  constructor(parts: LesseeParts) {
-    const { options, instance, voters, clocks } = parts;
-    this.#parts = parts;
-    this.#holder = new Holder(options, instance, incarnationOf(clocks));
-    // Beside a voter one asks it first: it is near, and knows who leads.
-    const own = voters.indexOf(instance);
+  /** Throws a RangeError for invalid options. */
+  constructor(deps: LesseeDependencies) {
+    const { options, instance, voters, clocks } = deps;
+    this.#deps = deps;
+    this.#holder = new Holder(options, instance, createIncarnation(clocks));
+    // A local voter is tried first, because it is fastest and knows the leader.
+    const ownIndex = voters.indexOf(instance);
     this.#route = new LeaderRoute(
       voters,
-      own >= 0 ? own : Math.floor(clocks.random() * voters.length),
+      ownIndex >= 0 ? ownIndex : Math.floor(clocks.random() * voters.length),
     );
   }
 
   get instance(): string {
-    return this.#parts.instance;
+    return this.#deps.instance;
   }
 
-  /** Whom it last had an answer from; null before the first, and when that one failed it. */
+  /** The voter that last responded as leader. Null initially and after a call to it fails. */
   get leader(): NodeId | null {
     return this.#route.leader;
   }
 
-  /** By the monotonic clock; −Infinity without a lease. */
+  /** The lease's expiry, or -Infinity without a lease. */
   get leasedUntil(): MonotonicMs {
     return this.#holder.leasedUntil;
   }
 
-  /** 0 without one. */
+  /** 0 without a session. */
   get session(): number {
     return this.#holder.session;
   }
 
-  /** Since an answer was taken; 0 before the first request. */
-  get answerAgeMs(): DurationMs {
-    return this.#answeredAt === null ? 0 : this.#parts.clocks.monotonic() - this.#answeredAt;
+  /** Time since the last accepted lease response, or 0 before the first lease request. */
+  get responseAgeMs(): DurationMs {
+    return this.#lastResponseAt === null ? 0 : this.#deps.clocks.monotonic() - this.#lastResponseAt;
   }
 
-  /** Leased limits are in force: a session is opened before the first of them is asked for. */
+  /** Opens a session as soon as leased limits are active, before their first charge. */
   begin(): void {
-    if (this.#hasBegun) return;
-    this.#hasBegun = true;
-    this.#answeredAt = this.#parts.clocks.monotonic();
-    this.#arm();
+    if (this.#needsSession) return;
+    this.#needsSession = true;
+    this.#lastResponseAt = this.#deps.clocks.monotonic();
+    this.#schedule();
   }
 
-  /** As Holder.track: false when there are too many; then the resource is not leased. */
-  track(resource: string, quota: Quota, now: MonotonicMs): boolean {
-    const isTracked = this.#holder.track(resource, quota, now);
+  /** Starts requesting shares of a resource. Returns false if it cannot be leased. See Holder.track. */
+  track(resource: string, quota: Quota, now: MonotonicMs, isBorrowed = false): boolean {
+    const isTracked = this.#holder.track(resource, quota, now, isBorrowed);
     if (isTracked) this.begin();
     return isTracked;
   }
 
-  /** As Holder.spend. */
-  spend(resource: string, hits: number, now: MonotonicMs, wall: WallMs): SpendResult {
-    const held = this.#holder.find(resource);
-    return held === undefined ? SpendResult.UNKNOWN : this.spendOn(held, hits, now, wall);
+  isAwaitingGrant(resource: string): boolean {
+    return this.#holder.isAwaitingGrant(resource);
   }
 
-  /** As Holder.find. */
+  /** Spends all of `hits` from the local share, or none. */
+  spend(resource: string, hits: number, now: MonotonicMs, wall: WallMs): SpendResult {
+    const held = this.#holder.find(resource);
+    return held === undefined ? SpendResult.UNKNOWN : this.spendHeld(held, hits, now, wall);
+  }
+
+  /** Do not retain the result, because idle resources are dropped. */
   find(resource: string): HeldResource | undefined {
     return this.#holder.find(resource);
   }
 
-  /** As `spend`, of what `find` gave. */
-  spendOn(held: HeldResource, hits: number, now: MonotonicMs, wall: WallMs): SpendResult {
-    const result = this.#holder.spendOn(held, hits, now, wall);
-    if (this.#holder.isHurried) this.#hurry();
+  /** Like `spend`, for a resource returned by `find`. */
+  spendHeld(held: HeldResource, hits: number, now: MonotonicMs, wall: WallMs): SpendResult {
+    const result = this.#holder.spendHeld(held, hits, now, wall);
+    if (this.#holder.needsEarlyRequest) this.#rescheduleIfDueEarlier();
     return result;
   }
 
-  /** As Holder.retryOn. */
-  retryOn(held: HeldResource, hits: number, now: MonotonicMs, wall: WallMs): SpendResult {
-    const result = this.#holder.retryOn(held, hits, now, wall);
-    if (this.#holder.isHurried) this.#hurry();
+  /** Like `spendHeld`, but does not add the hits again to the demand reported to the leader. */
+  retrySpendHeld(held: HeldResource, hits: number, now: MonotonicMs, wall: WallMs): SpendResult {
+    const result = this.#holder.retrySpendHeld(held, hits, now, wall);
+    if (this.#holder.needsEarlyRequest) this.#rescheduleIfDueEarlier();
     return result;
   }
 
-  /** As Holder.shareOf: null when nothing can be spent of it now. */
-  shareOf(resource: string, now: MonotonicMs, wall: WallMs): HeldCount | HeldRate | null {
-    return this.#holder.shareOf(resource, now, wall);
+  /** Returns the share if it can be spent now, or null. */
+  findSpendableShare(
+    resource: string,
+    now: MonotonicMs,
+    wall: WallMs,
+  ): HeldCount | HeldRate | null {
+    return this.#holder.findSpendableShare(resource, now, wall);
   }
 
   /**
-   * Called after each answer that changed something: shares may have grown, shrunk or gone
-   * (`session-lost`). Not amid a `spend`. Returns what ends it.
+   * Calls `listener` after each lease response that is not stale, never during a `spend`. Returns an unsubscribe
+   * function.
    */
-  onAnswer(listener: (received: ReceivedAnswer) => void): () => void {
+  onResponse(listener: (outcome: ResponseOutcome) => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
   }
 
-  /** Resolves to true with the next answer of that kind, to false when none comes in that time. */
-  answered(withinMs: DurationMs): Promise<boolean> {
-    if (withinMs <= 0 || this.#listeners.size >= LISTENING_MAX) return Promise.resolve(false);
+  /** Resolves to true on the next lease response that is not stale, or to false on timeout. */
+  waitForResponse(timeoutMs: DurationMs): Promise<boolean> {
+    if (timeoutMs <= 0 || this.#listeners.size >= LISTENERS_MAX) return Promise.resolve(false);
     return new Promise((resolve) => {
-      const end = (isAnswered: boolean): void => {
+      const finish = (hasResponse: boolean): void => {
         clearTimeout(timer);
-        forget();
-        resolve(isAnswered);
+        unsubscribe();
+        resolve(hasResponse);
       };
-      const timer = setTimeout(() => end(false), withinMs).unref();
-      const forget = this.onAnswer(() => end(true));
+      const timer = setTimeout(() => finish(false), timeoutMs).unref();
+      const unsubscribe = this.onResponse(() => finish(true));
     });
   }
 
   /**
-   * What the leader says of hits that the share does not suffice for. null when nobody could say in time; then
-   * hits may be lost, never gained.
+   * Asks the leader to decide hits that exceed this replica's share. Resolves to null on timeout. The leader may have
+   * spent the hits by then, which wastes quota but never exceeds the limit.
    */
-  async decide(asked: SpendQuestion, timeoutMs: DurationMs): Promise<Decided | null> {
-    const { clocks, port } = this.#parts;
+  async decide(query: SpendQuery, timeoutMs: DurationMs): Promise<SpendDecision | null> {
+    const { clocks, voterClient } = this.#deps;
     const giveUpAt = clocks.monotonic() + timeoutMs;
-    const attempt = (voter: NodeId): Promise<Decided | NotLeader | null> => {
-      const left = giveUpAt - clocks.monotonic();
-      return left <= 0 ? Promise.resolve(null) : port.spend(voter, asked, left);
+    const attempt = (voter: NodeId): Promise<SpendDecision | NotLeader | null> => {
+      const remainingMs = giveUpAt - clocks.monotonic();
+      return remainingMs <= 0
+        ? Promise.resolve(null)
+        : voterClient.spend(voter, query, remainingMs);
     };
-    return await this.#route.ask(attempt, DECISION_TRIES);
+    return await this.#route.call(attempt, SPEND_ATTEMPTS);
   }
 
-  /** Requests go out from now on. */
+  /** Enables sending lease requests. */
   start(): void {
     this.#isRunning = true;
-    this.#arm();
+    this.#schedule();
   }
 
-  /** As Holder.endLease. */
+  /** Ends the lease because the clocks may have paused, and requests a new one. */
   endLease(): void {
     this.#holder.endLease();
-    this.#hurry();
+    this.#rescheduleIfDueEarlier();
   }
 
-  /** Spends no more, reports all, closes its session. Resolves when that is done, or time is up. */
-  leave(withinMs: DurationMs): Promise<void> {
+  /** Stops spending, reports all usage and closes the session. Resolves when done or on timeout. */
+  leave(timeoutMs: DurationMs): Promise<void> {
     this.#holder.leave();
     if (!this.#isRunning || this.#holder.hasLeft) return Promise.resolve();
-    this.#arm();
+    this.#schedule();
     return new Promise((resolve) => {
-      const timer = setTimeout(resolve, withinMs);
-      this.#onLeft = () => {
+      const timer = setTimeout(resolve, timeoutMs);
+      this.#onLeaveComplete = () => {
         clearTimeout(timer);
         resolve();
       };
@@ -235,76 +252,83 @@ export class Lessee {
   stop(): void {
     this.#isRunning = false;
     clearTimeout(this.#timer);
-    this.#onLeft?.();
+    this.#onLeaveComplete?.();
   }
 
-  /** A share that runs low is asked for at once, not when the timer comes. */
-  #hurry(): void {
-    if (this.#holder.nextRequestAt < this.#armedFor) this.#arm();
+  /** Reschedules the timer if the next lease request is now due earlier. */
+  #rescheduleIfDueEarlier(): void {
+    if (this.#holder.nextRequestAt < this.#scheduledAt) this.#schedule();
   }
 
-  #arm(): void {
+  #schedule(): void {
     clearTimeout(this.#timer);
-    this.#armedFor = Infinity;
-    if (!this.#isRunning || !this.#hasBegun || this.#holder.hasLeft) return;
-    const { clocks, options } = this.#parts;
+    this.#scheduledAt = Infinity;
+    if (!this.#isRunning || !this.#needsSession || this.#holder.hasLeft) return;
+    const { clocks, options } = this.#deps;
     const now = clocks.monotonic();
-    // With all places taken the next answer, or this, comes to it.
-    const soonest = this.#underWay < UNDER_WAY_MAX ? now : now + options.urgentMs;
-    this.#armedFor = this.#holder.nextRequestAt;
-    const ms = Math.ceil(Math.max(soonest, this.#armedFor) - now);
+    // If IN_FLIGHT_MAX requests are in flight, retry after `urgentMs`, or sooner if one finishes.
+    const soonest = this.#inFlight < IN_FLIGHT_MAX ? now : now + options.urgentMs;
+    this.#scheduledAt = this.#holder.nextRequestAt;
+    const ms = Math.ceil(Math.max(soonest, this.#scheduledAt) - now);
     this.#timer = setTimeout(() => this.#onTimer(), ms).unref();
   }
 
   #onTimer(): void {
-    const { clocks, health } = this.#parts;
-    const { at, wall } = momentOf(clocks);
-    if (at >= this.#holder.nextRequestAt && this.#underWay < UNDER_WAY_MAX) {
-      void this.#ask(this.#holder.request(at, wall, health()));
+    const { clocks, health } = this.#deps;
+    const { at, wall } = readMoment(clocks);
+    if (at >= this.#holder.nextRequestAt && this.#inFlight < IN_FLIGHT_MAX) {
+      void this.#send(this.#holder.request(at, wall, health()));
     }
-    this.#arm();
+    this.#schedule();
   }
 
-  async #ask(request: LeaseRequest): Promise<void> {
-    const { port, options, voters } = this.#parts;
-    this.#underWay += 1;
-    const attempt = (voter: NodeId): Promise<LeaseReply | null> =>
-      port.lease(voter, request, options.retryMs * 2);
-    const reply = await this.#route.ask(attempt, voters.length);
-    this.#underWay -= 1;
-    if (reply !== null) this.#take(reply);
+  async #send(request: LeaseRequest): Promise<void> {
+    const { voterClient, options, voters } = this.#deps;
+    this.#inFlight += 1;
+    let lastVoter: NodeId | null = null;
+    const attempt = (voter: NodeId): Promise<LeaseReply | null> => {
+      lastVoter = voter;
+      const sent = voter === this.#baseVoter ? request : this.#holder.toFullRequest(request);
+      return voterClient.lease(voter, sent, options.retryMs * 2);
+    };
+    const reply = await this.#route.call(attempt, voters.length);
+    this.#inFlight -= 1;
+    if (reply !== null) this.#handleReply(reply, lastVoter);
     else {
-      this.#parts.counts.leases.no_leader += 1;
-      this.#noteLeaseless('unanswered');
+      this.#deps.counts.leases.no_leader += 1;
+      this.#recordLeaseless('unanswered');
     }
-    this.#arm();
+    this.#schedule();
   }
 
-  #take(reply: LeaseReply): void {
+  #handleReply(reply: LeaseReply, voter: NodeId | null): void {
     if (reply.kind === 'not-leader') return;
-    const { clocks, counts } = this.#parts;
-    const { at, wall } = momentOf(clocks);
+    const { clocks, counts } = this.#deps;
+    const { at, wall } = readMoment(clocks);
     counts.leases[reply.kind] += 1;
-    const received = this.#holder.receive(reply, at, wall);
-    if (received === 'taken') this.#answeredAt = at;
-    if (reply.kind === 'granted') this.#leaselessAt = null;
-    else if (reply.reason === 'not-opened') this.#noteLeaseless('refused');
-    this.#holder.isAtLeader = this.#route.leader === this.instance;
-    if (received !== 'stale') for (const listener of this.#listeners) listener(received);
-    if (this.#holder.hasLeft) this.#onLeft?.();
+    const outcome = this.#holder.receive(reply, at, wall);
+    if (outcome === 'accepted') {
+      this.#lastResponseAt = at;
+      this.#baseVoter = voter;
+    }
+    if (reply.kind === 'granted') this.#leaselessSince = null;
+    else if (reply.reason === 'not-opened') this.#recordLeaseless('refused');
+    this.#holder.isOnLeader = this.#route.leader === this.instance;
+    if (outcome !== 'stale') for (const listener of this.#listeners) listener(outcome);
+    if (this.#holder.hasLeft) this.#onLeaveComplete?.();
   }
 
-  /** An election, a commit that is late, or the former session of a process that began anew look the same at first. */
-  #noteLeaseless(why: Leaseless): void {
-    const { clocks, options, onLeaseless } = this.#parts;
+  /** Waits a full TTL before reporting, because an election, a slow commit or a restart can cause brief failures. */
+  #recordLeaseless(reason: LeaselessReason): void {
+    const { clocks, options, onLeaseless } = this.#deps;
     const now = clocks.monotonic();
-    if (now - (this.#leaselessAt ??= now) <= options.ttlMs || !this.#isRunning) return;
-    this.#leaselessAt = Infinity;
-    onLeaseless(why);
+    if (now - (this.#leaselessSince ??= now) <= options.ttlMs || !this.#isRunning) return;
+    this.#leaselessSince = Infinity;
+    onLeaseless(reason);
   }
 }
 
-/** Grows with each start, as far as the wall clock does. */
-function incarnationOf({ wall, random }: Clocks): number {
-  return Math.floor(wall()) * STARTS_PER_MS + Math.floor(random() * STARTS_PER_MS);
+/** The result increases with each start, unless the wall clock moved back. */
+function createIncarnation({ wall, random }: Clocks): number {
+  return Math.floor(wall()) * INCARNATIONS_PER_MS + Math.floor(random() * INCARNATIONS_PER_MS);
 }

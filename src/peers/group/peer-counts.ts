@@ -1,26 +1,26 @@
-/** What is counted between replicas, for metrics. Labels are of closed sets. */
+/** Counters for peer traffic, exported as metrics. Every label has a fixed set of values. */
 import type { MessageBody } from '../../core/raft/message.ts';
-import type { PeerRefusalCause } from '../transport/peer-refusal.ts';
+import type { PeerRejectionCause } from '../transport/peer-rejection.ts';
 
 export type MessageKind = MessageBody['kind'] | 'unknown';
 
 export type MessageEvent =
   | 'sent'
   | 'received'
-  /** No connection, or a queue that is full. */
+  /** There was no connection, or the send queue was full. */
   | 'not_sent'
-  /** Received, and not taken: see the log. */
+  /** Received but discarded. The log gives the reason. */
   | 'dropped';
 
 export type LeaseOutcome = 'granted' | 'refused' | 'no_leader' | 'failed';
 
 export type ProposalOutcome =
   | 'applied'
-  /** Another leader wrote over it. */
+  /** Overwritten by another leader. */
   | 'lost'
-  /** By Raft's bounds, or by who leads no more. */
+  /** Rejected by Raft's size limits, or this voter lost leadership. */
   | 'refused'
-  /** Not known when its time was up. */
+  /** The outcome was still unknown at the timeout. */
   | 'late';
 
 export class PeerCounts {
@@ -37,8 +37,8 @@ export class PeerCounts {
     refused: 0,
     late: 0,
   };
-  /** Peers, and messages of peers, that this voter turned away. */
-  readonly refusals: Record<PeerRefusalCause, number> = {
+  /** Peers and peer messages that this voter rejected. */
+  readonly rejections: Record<PeerRejectionCause, number> = {
     handshake: 0,
     certificate: 0,
     name: 0,
@@ -47,24 +47,24 @@ export class PeerCounts {
     voters: 0,
     message: 0,
   };
-  /** Voters whose ledger was found to be another than ours at the same index. */
+  /** Times that another voter's ledger differed at the same index. */
   divergences = 0;
   snapshots = 0;
-  /** Hybrid times of peers that were too far ahead, or none. */
-  timesRefused = 0;
-  /** Hits that holders reported beyond what they were granted. */
+  /** Peer timestamps that were invalid or too far ahead. */
+  rejectedTimestamps = 0;
+  /** Hits that replicas reported as spent beyond the shares that they were granted. */
   excessHits = 0;
 
-  message(kind: MessageKind, event: MessageEvent): void {
+  recordMessage(kind: MessageKind, event: MessageEvent): void {
     const key = `${kind} ${event}`;
     this.#messages.set(key, (this.#messages.get(key) ?? 0) + 1);
   }
 
-  messageCount(kind: MessageKind, event: MessageEvent): number {
+  getMessageCount(kind: MessageKind, event: MessageEvent): number {
     return this.#messages.get(`${kind} ${event}`) ?? 0;
   }
 
-  /** Those that are not 0. */
+  /** Yields the nonzero counts. */
   *messages(): Iterable<{ readonly kind: string; readonly event: string; readonly count: number }> {
     for (const [key, count] of this.#messages) {
       const [kind = '', event = ''] = key.split(' ');

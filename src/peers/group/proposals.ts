@@ -1,63 +1,66 @@
-/** Proposals whose fate is awaited, in the order of the log. Bounded by who may propose: see Granting. */
+/**
+ * Tracks the leader's Raft proposals, in log order, until each is applied or fails. The Granting class limits how many
+ * can be pending.
+ */
 import type { Accepted } from '../../core/raft/effect.ts';
 import type { LogIndex, RaftEntry, Term } from '../../core/raft/log-entry.ts';
 import type { PeerCounts, ProposalOutcome } from './peer-counts.ts';
 
-interface Waiting {
+interface PendingProposal {
   readonly count: number;
-  readonly settle: (isApplied: boolean) => void;
+  readonly resolve: (isApplied: boolean) => void;
 }
 
-interface InLog extends Waiting {
-  readonly last: LogIndex;
+interface AppendedProposal extends PendingProposal {
+  readonly lastIndex: LogIndex;
   readonly term: Term;
 }
 
 export class Proposals {
   readonly #counts: PeerCounts;
-  readonly #asked = new Map<number, Waiting>();
-  #inLog: InLog[] = [];
+  readonly #submitted = new Map<number, PendingProposal>();
+  #appended: AppendedProposal[] = [];
 
   constructor(counts: PeerCounts) {
     this.#counts = counts;
   }
 
-  /** Resolves to whether its commands were applied as they were proposed. */
+  /** Resolves to true if all of the proposal's commands were applied. */
   add(id: number, count: number): Promise<boolean> {
-    return new Promise((settle) => this.#asked.set(id, { count, settle }));
+    return new Promise((resolve) => this.#submitted.set(id, { count, resolve }));
   }
 
-  accepted({ id, index, term }: Accepted): void {
-    const waiting = this.#asked.get(id);
-    if (waiting === undefined) return;
-    this.#asked.delete(id);
-    this.#inLog.push({ ...waiting, last: index + waiting.count - 1, term });
+  onAccepted({ id, index, term }: Accepted): void {
+    const proposal = this.#submitted.get(id);
+    if (proposal === undefined) return;
+    this.#submitted.delete(id);
+    this.#appended.push({ ...proposal, lastIndex: index + proposal.count - 1, term });
   }
 
-  refused(id: number): void {
-    const waiting = this.#asked.get(id);
-    this.#asked.delete(id);
-    if (waiting !== undefined) this.#end(waiting, 'refused');
+  onRejected(id: number): void {
+    const proposal = this.#submitted.get(id);
+    this.#submitted.delete(id);
+    if (proposal !== undefined) this.#complete(proposal, 'refused');
   }
 
-  applied({ index, term }: RaftEntry): void {
-    for (let first = this.#inLog[0]; first !== undefined; first = this.#inLog[0]) {
-      if (first.last > index) return;
-      this.#inLog.shift();
-      this.#end(first, first.term === term ? 'applied' : 'lost');
+  onApplied({ index, term }: RaftEntry): void {
+    for (let first = this.#appended[0]; first !== undefined; first = this.#appended[0]) {
+      if (first.lastIndex > index) return;
+      this.#appended.shift();
+      this.#complete(first, first.term === term ? 'applied' : 'lost');
     }
   }
 
-  /** It leads no more: what becomes of them is nothing to wait for. */
-  endAll(): void {
-    const waiting = [...this.#asked.values(), ...this.#inLog];
-    this.#asked.clear();
-    this.#inLog = [];
-    for (const one of waiting) this.#end(one, 'refused');
+  /** Fails all pending proposals after this voter loses leadership. */
+  failAll(): void {
+    const pending = [...this.#submitted.values(), ...this.#appended];
+    this.#submitted.clear();
+    this.#appended = [];
+    for (const proposal of pending) this.#complete(proposal, 'refused');
   }
 
-  #end({ settle }: Waiting, outcome: ProposalOutcome): void {
+  #complete({ resolve }: PendingProposal, outcome: ProposalOutcome): void {
     this.#counts.proposals[outcome] += 1;
-    settle(outcome === 'applied');
+    resolve(outcome === 'applied');
   }
 }

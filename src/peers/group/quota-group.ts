@@ -1,10 +1,11 @@
 /**
- * This replica's part in the group that shares out global quotas. Two roles, each of its own:
+ * This replica's membership in the group that divides global quotas into shares. A replica has up to two independent
+ * roles:
  *
- * - A lessee, always: it holds shares and spends them.
- * - A voter, if the list of voters names it, or if there is no list: then it is the only one. When its disk
- *   fails the voter ends, says so, and is tried anew with pauses, as a start of the process would; the lessee goes on
- *   with another leader, and where there is none, rules are answered by their failure modes once the lease is over.
+ * - Every replica is a lessee, which holds and spends shares.
+ * - It is also a Raft voter if the voter list names it or is empty. After a disk failure, the voter stops and is
+ *   reopened periodically, while the lessee uses another leader. With no leader, failure modes apply once the lease
+ *   expires.
  */
 import { create } from '@bufbuild/protobuf';
 import type { Ledger } from '../../core/quota/ledger.ts';
@@ -12,34 +13,31 @@ import type { NodeId } from '../../core/raft/log-entry.ts';
 import type { RaftStatus } from '../../core/raft/status.ts';
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
 import { CallerSchema } from '../../gen/weir/peer/v1/peer_pb.ts';
-import { VoterPlace } from '../discovery/voter-place.ts';
+import { VoterEndpoint } from '../discovery/voter-endpoint.ts';
 import type { NotLeader } from '../messages/lease-messages.ts';
-import { PeerTime } from '../messages/peer-time.ts';
+import { PeerTime } from '../messages/wire-values.ts';
 import { StorageError, type StorageErrorCode } from '../storage/storage-error.ts';
-import { clientCredentialsOf, type PeerTls } from '../transport/peer-tls.ts';
+import { createClientCredentials, type PeerTls } from '../transport/peer-tls.ts';
 import { VoterChannel } from '../transport/voter-channel.ts';
-import { ClockSkew, type PeerSkew } from './clock-skew.ts';
-import { ClockWatch } from './clock-watch.ts';
-import type { ClockState, GroupEvent } from './group-event.ts';
-import { type GroupOptions, isVoter } from './group-options.ts';
-import { healthScore } from './health-score.ts';
-import { type Decided, Lessee, type SpendQuestion } from './lessee.ts';
-import { LoopLag } from './loop-lag.ts';
+import { ClockMonitor, ClockSkew, type PeerSkew } from './clock-skew.ts';
+import { type ClockState, type GroupEvent, type GroupOptions, isVoter } from './group-options.ts';
+import { computeHealthScore, LoopLag } from './health-score.ts';
+import { Lessee, type SpendDecision, type SpendQuery } from './lessee.ts';
 import { PeerCounts } from './peer-counts.ts';
-import { spendSoon } from './spend-soon.ts';
+import { spendAtLeader } from './spend-at-leader.ts';
 import { VoterCalls } from './voter-calls.ts';
 import { VoterRole } from './voter-role.ts';
 
-/** Links and clocks are looked at so often. */
+/** Interval for checking peer links and clock skew. */
 const TICK_MS = 250;
-/** What a stop waits for at most: the last report, then a successor. */
-const LEAVE_MS = 1500;
-const TRANSFER_MS = 2000;
+/** Shutdown timeouts for the last usage report to the leader, and for the leadership transfer. */
+const LEAVE_TIMEOUT_MS = 1500;
+const TRANSFER_TIMEOUT_MS = 2000;
 
-/** Between two attempts to begin anew with a disk that failed: each reads the whole directory. */
-const REOPEN_MS = 5000;
-/** What may pass by itself, or by somebody who makes room. */
-const PASSING: ReadonlySet<StorageErrorCode> = new Set([
+/** Each attempt to reopen a failed disk reads the whole directory. */
+const REOPEN_DELAY_MS = 5000;
+/** Errors that may clear on their own or when an operator frees space. */
+const TRANSIENT_ERROR_CODES: ReadonlySet<StorageErrorCode> = new Set([
   'locked',
   'disk-full',
   'not-writable',
@@ -51,14 +49,14 @@ const PASSING: ReadonlySet<StorageErrorCode> = new Set([
 export interface GroupStatus {
   readonly isStarted: boolean;
   readonly isVoter: boolean;
-  /** Voters that the list names, this one included; 0 without a list. */
+  /** Length of the voter list, or 0 without one. */
   readonly voters: number;
-  /** null unless it is a voter that started, and has not failed. */
+  /** Null unless this replica is a running voter. */
   readonly raft: RaftStatus | null;
-  /** Why it is no voter now. */
+  /** Why the voter is not running. */
   readonly failure: Error | null;
   readonly connectedPeers: number;
-  /** As far as this replica knows. */
+  /** The leader as last seen by this replica. */
   readonly leader: NodeId | null;
   readonly health: number;
   readonly clock: ClockState;
@@ -72,42 +70,42 @@ export class QuotaGroup {
   readonly counts = new PeerCounts();
   readonly #options: GroupOptions;
   readonly #skew: ClockSkew;
-  readonly #clock: ClockWatch;
+  readonly #clockMonitor: ClockMonitor;
   readonly #time: PeerTime;
   readonly #lag: LoopLag;
   readonly #channels: ReadonlyMap<NodeId, VoterChannel>;
-  #role: VoterRole | null = null;
-  /** In place of those of the options; null before the first renewal. */
+  #voterRole: VoterRole | null = null;
+  /** Overrides `options.tls` after the first certificate renewal. */
   #renewedTls: PeerTls | null = null;
   #failure: Error | null = null;
-  #reopening: NodeJS.Timeout | undefined;
+  #reopenTimer: NodeJS.Timeout | undefined;
   #timer: NodeJS.Timeout | undefined;
-  #stopWatching: (() => void) | undefined;
+  #stopWatchingTls: (() => void) | undefined;
   #isStopped = false;
 
-  /** Throws a RangeError for options that make no sense. Connects to nobody yet. */
+  /** Throws a RangeError for invalid options. Opens no connections. */
   constructor(options: GroupOptions) {
     const { voters, nodeId, tls, resolver, clocks, clusterId, quota } = options;
     const onEvent = (event: GroupEvent): void => {
-      if (event.kind !== 'voter-failed' || this.#noteFailure(event.error)) options.onEvent(event);
+      if (event.kind !== 'voter-failed' || this.#recordFailure(event.error)) options.onEvent(event);
     };
     this.#options = { ...options, onEvent };
     this.#skew = new ClockSkew(clocks, voters.length, () => this.lessee.endLease());
-    this.#clock = new ClockWatch(this.#skew, onEvent);
-    this.#time = new PeerTime(options.hybrid, clocks.wall, this.counts);
+    this.#clockMonitor = new ClockMonitor(this.#skew, onEvent);
+    this.#time = new PeerTime(options.hybridClock, clocks.wall, this.counts);
     this.#lag = new LoopLag(clocks.monotonic);
-    const credentials = clientCredentialsOf(tls);
+    const credentials = createClientCredentials(tls);
     const others = voters.filter(({ id }) => id !== nodeId);
     this.#channels = new Map(
       others.map((voter) => {
-        const place = new VoterPlace(voter, resolver, clocks.monotonic);
-        return [voter.id, new VoterChannel(place, credentials)];
+        const endpoint = new VoterEndpoint(voter, resolver, clocks.monotonic);
+        return [voter.id, new VoterChannel(endpoint, credentials)];
       }),
     );
-    const port = new VoterCalls({
+    const voterClient = new VoterCalls({
       caller: create(CallerSchema, { clusterId, nodeId }),
       channels: this.#channels,
-      own: () => this.#role,
+      localVoter: () => this.#voterRole,
       ownId: nodeId,
       clocks,
       skew: this.#skew,
@@ -120,130 +118,142 @@ export class QuotaGroup {
       voters: voters.length === 0 ? [nodeId] : voters.map(({ id }) => id),
       clocks,
       counts: this.counts,
-      port,
-      health: () => this.#health(),
-      onLeaseless: (why) => onEvent({ kind: 'leaseless', why, failure: port.failure }),
+      voterClient,
+      health: () => this.#computeHealth(),
+      onLeaseless: (reason) =>
+        onEvent({ kind: 'leaseless', reason, failure: voterClient.lastFailure }),
     });
   }
 
-  /** Rejects with a message for the operator when its port cannot be had, or its directory is another's. */
+  /** Rejects if the peer port cannot be bound or the directory belongs to another voter. */
   async start(): Promise<void> {
     this.#lag.start();
-    this.#stopWatching = this.#options.watchTls?.((tls) => this.#renewTls(tls));
+    this.#stopWatchingTls = this.#options.watchTls?.((tls) => this.#renewTls(tls));
     this.#timer = setInterval(() => this.#tick(), TICK_MS).unref();
-    if (isVoter(this.#options)) this.#role = await this.#openRole();
-    if (this.#isStopped) await this.#role?.close(0);
+    if (isVoter(this.#options)) this.#voterRole = await this.#openVoterRole();
+    if (this.#isStopped) await this.#voterRole?.close(0);
     else this.lessee.start();
   }
 
-  /** Gives back its shares and its leadership first, as far as that goes quickly. Never rejects. */
+  /** Gives up this replica's shares and transfers leadership, each with a timeout. Never rejects. */
   async stop(): Promise<void> {
     if (this.#isStopped) return;
     this.#isStopped = true;
-    clearTimeout(this.#reopening);
-    this.#stopWatching?.();
-    await this.lessee.leave(LEAVE_MS);
+    clearTimeout(this.#reopenTimer);
+    this.#stopWatchingTls?.();
+    await this.lessee.leave(LEAVE_TIMEOUT_MS);
     this.lessee.stop();
-    await this.#role?.close(TRANSFER_MS);
+    await this.#voterRole?.close(TRANSFER_TIMEOUT_MS);
     clearInterval(this.#timer);
     this.#lag.stop();
     for (const channel of this.#channels.values()) channel.close();
   }
 
   get status(): GroupStatus {
-    const voter = this.#role?.voter;
-    // What a voter that failed says of itself was true until then.
+    const voter = this.#voterRole?.voter;
+    // A failed voter's status is stale.
     const raft = voter?.failure === null ? voter.status : null;
     return {
       isStarted: this.#timer !== undefined,
       isVoter: isVoter(this.#options),
       voters: this.#options.voters.length,
       raft,
-      failure: this.#failure ?? this.#role?.lostDisk ?? null,
-      connectedPeers: this.#role?.connectedPeers ?? 0,
+      failure: this.#failure ?? this.#voterRole?.lostDisk ?? null,
+      connectedPeers: this.#voterRole?.connectedPeers ?? 0,
       leader: raft?.leader ?? this.lessee.leader,
-      health: this.#health(),
-      clock: this.#clock.state,
-      skews: this.#skew.peers(),
+      health: this.#computeHealth(),
+      clock: this.#clockMonitor.state,
+      skews: this.#skew.listPeerSkews(),
       session: this.lessee.session,
       leasedUntil: this.lessee.leasedUntil,
     };
   }
 
-  /** As this voter has applied it; null for who is none. */
+  /** This voter's applied ledger, or null on a non-voter. */
   get ledger(): Ledger | null {
-    return this.#role?.voter.ledger ?? null;
+    return this.#voterRole?.voter.ledger ?? null;
   }
 
-  /** Until when each session may be spending, by this leader's clock; empty unless it leads. */
-  promises(): ReadonlyMap<number, MonotonicMs> {
-    return this.#role?.granting.promises() ?? new Map();
+  /**
+   * Returns the time until which each replica may still spend its shares, by session. Empty unless this replica leads.
+   */
+  getLeaseDeadlines(): ReadonlyMap<number, MonotonicMs> {
+    return this.#voterRole?.granting.getLeaseDeadlines() ?? new Map();
   }
 
-  async #openRole(): Promise<VoterRole | null> {
+  async #openVoterRole(): Promise<VoterRole | null> {
     const role = await VoterRole.open({
       options: this.#options,
       counts: this.counts,
       skew: this.#skew,
       time: this.#time,
       channels: this.#channels,
-      decide: (asked, withinMs) => this.#decide(asked, withinMs),
+      decide: (query, timeoutMs) => this.#decide(query, timeoutMs),
     });
-    if (this.#renewedTls !== null) role?.renew(this.#renewedTls);
+    if (this.#renewedTls !== null) role?.reloadTls(this.#renewedTls);
     return role;
   }
 
-  /** Gives whether it is news: the same failure may come again until somebody has made room. */
-  #noteFailure(error: Error): boolean {
-    const isNews = this.#failure === null;
+  /** Returns true for the first failure only, so that repeated reopen failures are logged once. */
+  #recordFailure(error: Error): boolean {
+    const isFirst = this.#failure === null;
     this.#failure = error;
-    if (error instanceof StorageError && PASSING.has(error.code) && !this.#isStopped) {
-      this.#reopening = setTimeout(() => void this.#reopen(), REOPEN_MS).unref();
+    if (
+      error instanceof StorageError &&
+      TRANSIENT_ERROR_CODES.has(error.code) &&
+      !this.#isStopped
+    ) {
+      this.#reopenTimer = setTimeout(() => void this.#reopen(), REOPEN_DELAY_MS).unref();
     }
-    return isNews;
+    return isFirst;
   }
 
-  /** As a start of the process would: nothing that the failed voter had in memory is used. */
+  /** Reopens the voter from disk, reusing none of its in-memory state. */
   async #reopen(): Promise<void> {
-    const failed = this.#role;
-    this.#role = null;
+    const failed = this.#voterRole;
+    this.#voterRole = null;
     await failed?.close(0);
     if (this.#isStopped) return;
     try {
-      this.#role = await this.#openRole();
-      if (this.#role !== null) this.#failure = null;
+      this.#voterRole = await this.#openVoterRole();
+      if (this.#voterRole !== null) this.#failure = null;
     } catch (error) {
-      // Its port, which it had before.
-      this.#noteFailure(new StorageError('io', (error as Error).message, error));
+      // The peer port could not be bound again.
+      this.#recordFailure(new StorageError('io', (error as Error).message, error));
     }
-    if (this.#isStopped) await this.#role?.close(0);
+    if (this.#isStopped) await this.#voterRole?.close(0);
   }
 
   #renewTls(tls: PeerTls): void {
     this.#renewedTls = tls;
-    const credentials = clientCredentialsOf(tls);
-    for (const channel of this.#channels.values()) channel.renew(credentials);
-    this.#role?.renew(tls);
+    const credentials = createClientCredentials(tls);
+    for (const channel of this.#channels.values()) channel.setCredentials(credentials);
+    this.#voterRole?.reloadTls(tls);
   }
 
   #tick(): void {
-    this.#clock.look();
-    this.#role?.tick();
+    this.#clockMonitor.poll();
+    this.#voterRole?.tick();
   }
 
-  #health(): number {
-    const { readings, quota } = this.#options;
-    const { answerAgeMs } = this.lessee;
-    return healthScore({ ...readings(), answerAgeMs, loopLagMs: this.#lag.ms }, quota);
+  #computeHealth(): number {
+    const { readHealth, quota } = this.#options;
+    const { responseAgeMs } = this.lessee;
+    return computeHealthScore({ ...readHealth(), responseAgeMs, loopLagMs: this.#lag.ms }, quota);
   }
 
-  /** This leader's own share is the rest that is too little to be shared out. */
-  async #decide(asked: SpendQuestion, withinMs: DurationMs): Promise<Decided | NotLeader> {
-    const role = this.#role;
+  /**
+   * Decides hits that another replica's share cannot cover. The leader spends them from its own share, which holds any
+   * remaining quota that is too small to divide.
+   */
+  async #decide(query: SpendQuery, timeoutMs: DurationMs): Promise<SpendDecision | NotLeader> {
+    const role = this.#voterRole;
     if (role === null || !role.granting.isGranting) {
       const { leader = null, id = '' } = role?.voter.status ?? {};
       return { kind: 'not-leader', leader: leader === id ? null : leader };
     }
-    return await spendSoon(this.lessee, this.#options.clocks, asked, withinMs);
+    const { clocks } = this.#options;
+    const sessions = role.voter.ledger.sessions.size;
+    return await spendAtLeader({ lessee: this.lessee, clocks, sessions }, query, timeoutMs);
   }
 }

@@ -1,4 +1,4 @@
-/** The way to the voters for a lessee: over the network, or within the process to this replica's own. */
+/** Sends this replica's lease and spend calls to voters, over the network or directly to the voter in this process. */
 import { create } from '@bufbuild/protobuf';
 import type { LeaseRequest } from '../../core/quota/message.ts';
 import { SpendResult } from '../../core/quota/spend-result.ts';
@@ -15,25 +15,24 @@ import type { Clocks } from '../clocks.ts';
 import {
   decodeLeaseReply,
   encodeLeaseRequest,
+  encodeQuota,
   LEASE_VERSION,
   type LeaseReply,
   type NotLeader,
-  wireQuotaOf,
 } from '../messages/lease-messages.ts';
-import type { PeerTime } from '../messages/peer-time.ts';
-import { wholeOf } from '../messages/whole.ts';
+import { decodeInteger, type PeerTime } from '../messages/wire-values.ts';
 import { LEASE, SPEND } from '../transport/peer-rpc.ts';
 import type { VoterChannel } from '../transport/voter-channel.ts';
 import type { ClockSkew } from './clock-skew.ts';
 import type { Granting } from './granting.ts';
-import type { Decided, SpendQuestion, VoterPort } from './lessee.ts';
+import type { SpendDecision, SpendQuery, VoterClient } from './lessee.ts';
 import type { PeerCounts } from './peer-counts.ts';
 
-export interface VoterCallsParts {
+export interface VoterCallsDependencies {
   readonly caller: Caller;
   readonly channels: ReadonlyMap<NodeId, VoterChannel>;
-  /** Of the voter in this process; null while there is none. */
-  readonly own: () => OwnVoter | null;
+  /** Returns the voter in this process, or null. */
+  readonly localVoter: () => LocalVoter | null;
   readonly ownId: NodeId;
   readonly clocks: Clocks;
   readonly skew: ClockSkew;
@@ -41,18 +40,18 @@ export interface VoterCallsParts {
   readonly time: PeerTime;
 }
 
-export interface OwnVoter {
+export interface LocalVoter {
   readonly granting: Granting;
-  readonly decide: (asked: SpendQuestion, withinMs: DurationMs) => Promise<Decided | NotLeader>;
+  readonly decide: (query: SpendQuery, timeoutMs: DurationMs) => Promise<SpendDecision | NotLeader>;
 }
 
-export class VoterCalls implements VoterPort {
-  readonly #parts: VoterCallsParts;
-  /** What the last lease request failed with that failed; '' before. */
-  failure = '';
+export class VoterCalls implements VoterClient {
+  readonly #deps: VoterCallsDependencies;
+  /** Describes the last failed lease request, or is '' if none has failed. */
+  lastFailure = '';
 
-  constructor(parts: VoterCallsParts) {
-    this.#parts = parts;
+  constructor(deps: VoterCallsDependencies) {
+    this.#deps = deps;
   }
 
   async lease(
@@ -60,40 +59,40 @@ export class VoterCalls implements VoterPort {
     request: LeaseRequest,
     timeoutMs: DurationMs,
   ): Promise<LeaseReply | null> {
-    const { caller, channels, own, ownId, clocks, skew, counts, time } = this.#parts;
-    const local = voter === ownId ? own() : null;
+    const { caller, channels, localVoter, ownId, clocks, skew, counts, time } = this.#deps;
+    const local = voter === ownId ? localVoter() : null;
     try {
       if (local !== null) return await local.granting.serve(request);
       const sentAt = clocks.monotonic();
-      const asked = encodeLeaseRequest(request, caller.clusterId);
-      asked.time = time.stamp();
-      const response = await channels.get(voter)?.call(LEASE, asked, timeoutMs);
+      const wireRequest = encodeLeaseRequest(request, caller.clusterId);
+      wireRequest.time = time.stamp();
+      const response = await channels.get(voter)?.call(LEASE, wireRequest, timeoutMs);
       if (response === undefined) return null;
-      time.take(response);
+      time.observe(response);
       skew.observe(voter, sentAt, response.wallMs);
       return decodeLeaseReply(response);
     } catch (error) {
       counts.leases.failed += 1;
-      this.failure = `${voter}: ${(error as Error).message}`;
+      this.lastFailure = `${voter}: ${(error as Error).message}`;
       return null;
     }
   }
 
   async spend(
     voter: NodeId,
-    asked: SpendQuestion,
+    query: SpendQuery,
     timeoutMs: DurationMs,
-  ): Promise<Decided | NotLeader | null> {
-    const { caller, channels, own, ownId, time } = this.#parts;
-    const local = voter === ownId ? own() : null;
-    if (local !== null) return await local.decide(asked, timeoutMs);
-    const { resource, quota, hits, least } = asked;
+  ): Promise<SpendDecision | NotLeader | null> {
+    const { caller, channels, localVoter, ownId, time } = this.#deps;
+    const local = voter === ownId ? localVoter() : null;
+    if (local !== null) return await local.decide(query, timeoutMs);
+    const { resource, quota, hits, least } = query;
     try {
       const request = create(SpendRequestSchema, {
         caller,
         version: LEASE_VERSION,
         resource,
-        quota: wireQuotaOf(quota),
+        quota: encodeQuota(quota),
         hits: BigInt(hits),
         least: BigInt(least),
         withinMs: timeoutMs,
@@ -101,22 +100,22 @@ export class VoterCalls implements VoterPort {
       });
       const response = await channels.get(voter)?.call(SPEND, request, timeoutMs);
       if (response === undefined) return null;
-      time.take(response);
-      return decidedOf(response);
+      time.observe(response);
+      return decodeSpendDecision(response);
     } catch {
       return null;
     }
   }
 }
 
-export function encodeDecided(decided: Decided | NotLeader): SpendResponse {
-  if (decided.kind === 'not-leader') {
-    const value = { leader: decided.leader ?? '' };
+export function encodeSpendDecision(decision: SpendDecision | NotLeader): SpendResponse {
+  if (decision.kind === 'not-leader') {
+    const value = { leader: decision.leader ?? '' };
     return create(SpendResponseSchema, { outcome: { case: 'notLeader', value } });
   }
-  const { result, admitted } = decided;
+  const { result, admitted } = decision;
   const value =
-    result === SpendResult.ADMITTED
+    result === SpendResult.SPENT
       ? SpendVerdict.ADMITTED
       : result === SpendResult.OVER
         ? SpendVerdict.OVER
@@ -127,15 +126,15 @@ export function encodeDecided(decided: Decided | NotLeader): SpendResponse {
   });
 }
 
-/** Throws MalformedMessage. */
-function decidedOf({ outcome, admitted }: SpendResponse): Decided | NotLeader {
+/** Throws MalformedPeerMessage. */
+function decodeSpendDecision({ outcome, admitted }: SpendResponse): SpendDecision | NotLeader {
   if (outcome.case === 'notLeader') {
     return { kind: 'not-leader', leader: outcome.value.leader || null };
   }
   const verdict = outcome.value ?? SpendVerdict.UNDECIDED;
   if (verdict === SpendVerdict.ADMITTED) {
-    return { kind: 'decided', result: SpendResult.ADMITTED, admitted: wholeOf(admitted) };
+    return { kind: 'decided', result: SpendResult.SPENT, admitted: decodeInteger(admitted) };
   }
-  const result = verdict === SpendVerdict.OVER ? SpendResult.OVER : SpendResult.SHORT;
+  const result = verdict === SpendVerdict.OVER ? SpendResult.OVER : SpendResult.INSUFFICIENT;
   return { kind: 'decided', result, admitted: 0 };
 }

@@ -1,16 +1,18 @@
-/** A voter with all that it needs: its disk, its port, links to the others, and the granting while it leads. */
+/**
+ * Assembles a voter with its storage, its peer server, its links to the other voters, and the component that grants
+ * leases. `standing` is a voter's bootstrap phase (see ClusterBootstrap).
+ */
 
 import { create } from '@bufbuild/protobuf';
-import { COMMAND_KINDS } from '../../core/quota/command-codec.ts';
-import { FOUNDED, Founding } from '../../core/raft/founding.ts';
+import { COMMAND_KIND_COUNT } from '../../core/quota/command-codec.ts';
+import { BOOTSTRAPPED_STATE, ClusterBootstrap } from '../../core/raft/cluster-bootstrap.ts';
 import type { NodeId } from '../../core/raft/log-entry.ts';
 import { RAFT_LIMITS, type RaftOptions } from '../../core/raft/options.ts';
-import { EMPTY_DISK, type RestoredState } from '../../core/raft/raft-node.ts';
+import { EMPTY_DISK, type RestoredState } from '../../core/raft/restored-state.ts';
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
 import { CallerSchema, type ExchangeResponse } from '../../gen/weir/peer/v1/peer_pb.ts';
-import { within } from '../../waits.ts';
-import type { PeerTime } from '../messages/peer-time.ts';
-import { decodeStanding } from '../messages/standing.ts';
+import { awaitWithin } from '../../runtime/waits.ts';
+import { decodeStanding, type PeerTime } from '../messages/wire-values.ts';
 import { RaftStorage } from '../storage/raft-storage.ts';
 import { LOST_DISK_ADVICE, StorageError } from '../storage/storage-error.ts';
 import { PeerLink } from '../transport/peer-link.ts';
@@ -18,24 +20,23 @@ import { PeerServer } from '../transport/peer-server.ts';
 import type { PeerTls } from '../transport/peer-tls.ts';
 import type { VoterChannel } from '../transport/voter-channel.ts';
 import type { ClockSkew } from './clock-skew.ts';
-import { type Checkpoint, Divergence } from './divergence.ts';
+import { type Checkpoint, DivergenceDetector } from './divergence.ts';
 import { Granting } from './granting.ts';
 import type { GroupOptions } from './group-options.ts';
 import { LeaseService } from './lease-service.ts';
 import type { PeerCounts } from './peer-counts.ts';
-import { Voter } from './voter.ts';
-import type { OwnVoter } from './voter-calls.ts';
-import { VOLATILE_DISK, type VoterDisk } from './voter-disk.ts';
+import { VOLATILE_DISK, Voter, type VoterDisk } from './voter.ts';
+import type { LocalVoter } from './voter-calls.ts';
 
-export interface VoterRoleParts {
+export interface VoterRoleDependencies {
   readonly options: GroupOptions;
   readonly counts: PeerCounts;
   readonly skew: ClockSkew;
   readonly time: PeerTime;
-  /** To the other voters. */
+  /** Channels to the other voters. */
   readonly channels: ReadonlyMap<NodeId, VoterChannel>;
-  /** What the leader says when it is asked to decide. */
-  readonly decide: OwnVoter['decide'];
+  /** Decides hits that another replica's share cannot cover. */
+  readonly decide: LocalVoter['decide'];
 }
 
 interface OpenedDisk {
@@ -44,28 +45,28 @@ interface OpenedDisk {
   readonly incarnation: number;
 }
 
-/** A voter that answers no probe in so many election timeouts is tried anew. */
-const SILENT_TIMEOUTS = 2;
-const SILENCE_MS_MIN = 1000;
+/** A link reconnects after this many election timeouts without a probe response. */
+const PROBE_TIMEOUT_FACTOR = 2;
+const PROBE_TIMEOUT_MS_MIN = 1000;
 
-export class VoterRole implements OwnVoter {
+export class VoterRole implements LocalVoter {
   readonly granting: Granting;
   readonly voter: Voter;
-  readonly decide: OwnVoter['decide'];
-  readonly #parts: VoterRoleParts;
+  readonly decide: LocalVoter['decide'];
+  readonly #deps: VoterRoleDependencies;
   readonly #links: ReadonlyMap<NodeId, PeerLink>;
   readonly #server: PeerServer | null;
-  readonly #divergence = new Divergence();
-  readonly #founding: Founding;
-  #isFounding = false;
+  readonly #divergence = new DivergenceDetector();
+  readonly #bootstrap: ClusterBootstrap;
+  #isBootstrapping = false;
   #lostDisk: StorageError | null = null;
 
   /**
-   * null when its disk cannot be used: the event `voter-failed` says why. Rejects with a message for the
-   * operator when its port cannot be had, or its directory is not that of this voter of this group.
+   * Resolves to null if the disk is unusable, after emitting `voter-failed`. Rejects if the peer port cannot be bound
+   * or the directory belongs to another voter or group.
    */
-  static async open(parts: VoterRoleParts): Promise<VoterRole | null> {
-    const role = await VoterRole.#fromDisk(parts);
+  static async open(deps: VoterRoleDependencies): Promise<VoterRole | null> {
+    const role = await VoterRole.#openFromDisk(deps);
     if (role === null) return null;
     try {
       await role.#server?.listen();
@@ -73,41 +74,43 @@ export class VoterRole implements OwnVoter {
       await role.voter.close();
       throw error;
     }
-    if (role.#founding.own === 'new') role.#tryFounding();
+    if (role.#bootstrap.standing === 'new') role.#tryBootstrap();
     else role.voter.start();
     return role;
   }
 
-  static async #fromDisk(parts: VoterRoleParts): Promise<VoterRole | null> {
+  static async #openFromDisk(deps: VoterRoleDependencies): Promise<VoterRole | null> {
     let opened: OpenedDisk | null = null;
     try {
-      opened = await openDisk(parts.options);
-      return new VoterRole(parts, opened);
+      opened = await openDisk(deps.options);
+      return new VoterRole(deps, opened);
     } catch (error) {
       await opened?.disk.close();
       if (error instanceof StorageError && error.code === 'other-identity') throw error;
-      parts.options.onEvent({ kind: 'voter-failed', error: error as Error });
+      deps.options.onEvent({ kind: 'voter-failed', error: error as Error });
       return null;
     }
   }
 
-  private constructor(parts: VoterRoleParts, opened: OpenedDisk) {
-    const { options, counts, skew, channels } = parts;
+  private constructor(deps: VoterRoleDependencies, opened: OpenedDisk) {
+    const { options, counts, skew, channels } = deps;
     const { clocks, quota, nodeId, onEvent } = options;
-    this.#parts = parts;
-    this.decide = parts.decide;
-    this.#links = new Map([...channels.values()].map((channel) => this.#linkOf(channel, opened)));
-    this.#founding = new Founding([...channels.keys()], opened.restored);
+    this.#deps = deps;
+    this.decide = deps.decide;
+    this.#links = new Map(
+      [...channels.values()].map((channel) => this.#createLink(channel, opened)),
+    );
+    this.#bootstrap = new ClusterBootstrap([...channels.keys()], opened.restored);
     this.voter = new Voter({
-      options: raftOptionsOf(options, opened.incarnation),
-      restored: this.#founding.own === 'new' ? FOUNDED : opened.restored,
+      options: buildRaftOptions(options, opened.incarnation),
+      restored: this.#bootstrap.standing === 'new' ? BOOTSTRAPPED_STATE : opened.restored,
       disk: opened.disk,
       clocks,
       counts,
       send: (to, message) => this.#links.get(to)?.send(message),
-      mayCampaign: () => this.#founding.mayCampaign,
+      mayCampaign: () => this.#bootstrap.canCampaign,
       onStep: () => {
-        this.#founding.noteTerm(this.voter.status.term);
+        this.#bootstrap.recordTerm(this.voter.status.term);
         this.granting.update();
       },
       onEvent,
@@ -115,47 +118,47 @@ export class VoterRole implements OwnVoter {
     this.granting = new Granting({
       options: quota,
       voter: this.voter,
-      own: nodeId,
+      ownInstance: nodeId,
       clocks,
       counts,
       time: () => skew.majorityTime,
       maySetTime: () => [...this.#links.values()].every(canSetTime),
       onEvent,
     });
-    this.#server = this.#newServer();
+    this.#server = this.#createServer();
   }
 
-  /** Voters whose streams are up, this one not among them. */
+  /** Number of other voters with an open stream. */
   get connectedPeers(): number {
     return [...this.#links.values()].filter(({ isConnected }) => isConnected).length;
   }
 
-  /** Why it takes no part, though its disk is well: it is empty, and the group is older. */
+  /** The error to report if this voter cannot participate because its disk is empty but the group is not new. */
   get lostDisk(): StorageError | null {
     return this.#lostDisk;
   }
 
-  /** As PeerServer.renew. */
-  renew(tls: PeerTls): void {
-    this.#server?.renew(tls);
+  /** See PeerServer.reloadTls. */
+  reloadTls(tls: PeerTls): void {
+    this.#server?.reloadTls(tls);
   }
 
-  /** Several times a second. */
+  /** Call this several times per second. */
   tick(): void {
     for (const link of this.#links.values()) link.tick();
   }
 
-  /** Hands leadership over if it has it, and waits for that at most so long. */
-  async close(withinMs: DurationMs): Promise<void> {
-    await within(this.voter.transfer(), withinMs);
+  /** Transfers leadership, if held, waiting at most `timeoutMs` for it. */
+  async close(timeoutMs: DurationMs): Promise<void> {
+    await awaitWithin(this.voter.transfer(), timeoutMs);
     this.granting.close();
-    await this.#server?.close(withinMs);
+    await this.#server?.close(timeoutMs);
     for (const link of this.#links.values()) link.close();
     await this.voter.close();
   }
 
-  #newServer(): PeerServer | null {
-    const { options, counts, time, channels } = this.#parts;
+  #createServer(): PeerServer | null {
+    const { options, counts, time, channels } = this.#deps;
     const { listen, tls, clusterId, nodeId, peerNames, clocks, onEvent } = options;
     if (listen === null) return null;
     const { lease, spend } = new LeaseService(this);
@@ -164,74 +167,79 @@ export class VoterRole implements OwnVoter {
       tls,
       clusterId,
       ownId: nodeId,
-      standing: () => this.#founding.own,
+      standing: () => this.#bootstrap.standing,
       names: peerNames,
-      places: new Map([...channels].map(([id, { place }]) => [id, place])),
+      endpoints: new Map([...channels].map(([id, { endpoint }]) => [id, endpoint])),
       monotonic: clocks.monotonic,
       wall: clocks.wall,
       counts,
       time,
       handlers: {
         onMessage: (message) => this.voter.receive(message),
-        onCheckpoint: (from, checkpoint) => this.#compare(from, checkpoint),
+        onCheckpoint: (from, checkpoint) => this.#compareCheckpoint(from, checkpoint),
         lease,
         spend,
-        onRefused: (refusal) => onEvent({ kind: 'caller-refused', ...refusal }),
+        onRejected: (rejection) => onEvent({ kind: 'caller-refused', ...rejection }),
       },
     });
   }
 
-  #linkOf(channel: VoterChannel, { incarnation }: OpenedDisk): [NodeId, PeerLink] {
-    const { options, counts, time } = this.#parts;
+  #createLink(channel: VoterChannel, { incarnation }: OpenedDisk): [NodeId, PeerLink] {
+    const { options, counts, time } = this.#deps;
     const { clusterId, nodeId, electionTimeoutMs, clocks, onEvent } = options;
-    const { id } = channel.place.voter;
-    const voters = idsOf(options);
+    const { id } = channel.endpoint.voter;
+    const voters = listVoterIds(options);
     const link = new PeerLink(id, {
       channel,
       caller: create(CallerSchema, { clusterId, nodeId, incarnation: BigInt(incarnation), voters }),
       clocks,
       counts,
       time,
-      silenceMs: Math.max(SILENCE_MS_MIN, electionTimeoutMs * SILENT_TIMEOUTS),
+      probeTimeoutMs: Math.max(PROBE_TIMEOUT_MS_MIN, electionTimeoutMs * PROBE_TIMEOUT_FACTOR),
       checkpoint: () => this.voter.checkpoint,
-      onFound: () => onEvent({ kind: 'peer-found', id }),
-      onAnswer: (sentAt, answer) => this.#hear(id, sentAt, answer),
-      onLost: (code, details) => onEvent({ kind: 'peer-lost', id, code, details }),
+      onConnected: () => onEvent({ kind: 'peer-found', id }),
+      onProbeResponse: (sentAt, response) => this.#handleProbeResponse(id, sentAt, response),
+      onDisconnected: (code, details) => onEvent({ kind: 'peer-lost', id, code, details }),
     });
     return [id, link];
   }
 
-  #hear(from: NodeId, sentAt: MonotonicMs, { wallMs, standing }: ExchangeResponse): void {
-    this.#parts.skew.observe(from, sentAt, wallMs);
-    this.#founding.hear(from, decodeStanding(standing));
-    this.#tryFounding();
-    const { older } = this.#founding;
-    if (older === null) this.#lostDisk = null;
+  #handleProbeResponse(
+    from: NodeId,
+    sentAt: MonotonicMs,
+    { wallMs, standing }: ExchangeResponse,
+  ): void {
+    this.#deps.skew.observe(from, sentAt, wallMs);
+    this.#bootstrap.recordPeerStanding(from, decodeStanding(standing));
+    this.#tryBootstrap();
+    const { existingMember } = this.#bootstrap;
+    if (existingMember === null) this.#lostDisk = null;
     else if (this.#lostDisk === null) {
-      const what = `the directory of this voter is empty, but '${older}' has voted in this group before`;
-      this.#lostDisk = new StorageError('corrupt', `${what}. ${LOST_DISK_ADVICE}`);
-      this.#parts.options.onEvent({ kind: 'disk-lost', error: this.#lostDisk });
+      const cause = `this voter's data directory is empty, but '${existingMember}' has voted in this group before`;
+      this.#lostDisk = new StorageError('corrupt', `${cause}. ${LOST_DISK_ADVICE}`);
+      this.#deps.options.onEvent({ kind: 'disk-lost', error: this.#lostDisk });
     }
   }
 
-  #tryFounding(): void {
-    if (this.#isFounding || !this.#founding.isDue) return;
-    this.#isFounding = true;
-    this.voter.found(() => this.#founding.found());
+  #tryBootstrap(): void {
+    if (this.#isBootstrapping || !this.#bootstrap.canBootstrap) return;
+    this.#isBootstrapping = true;
+    this.voter.bootstrap(() => this.#bootstrap.becomeFounder());
   }
 
-  #compare(from: NodeId, theirs: Checkpoint): void {
-    if (!this.#divergence.isNews(this.voter.checkpoint, from, theirs)) return;
-    this.#parts.counts.divergences += 1;
-    this.#parts.options.onEvent({ kind: 'diverged', id: from, index: theirs.index });
+  #compareCheckpoint(from: NodeId, remote: Checkpoint): void {
+    if (!this.#divergence.detect(this.voter.checkpoint, from, remote)) return;
+    this.#deps.counts.divergences += 1;
+    this.#deps.options.onEvent({ kind: 'diverged', id: from, index: remote.index });
   }
 }
 
 async function openDisk(options: GroupOptions): Promise<OpenedDisk> {
   const { directory, clusterId, nodeId, clocks, onEvent } = options;
-  const voters = idsOf(options);
+  const voters = listVoterIds(options);
   if (directory === null) {
-    if (options.voters.length > 0) throw new Error('a voter among others needs a directory');
+    if (options.voters.length > 0)
+      throw new Error('cannot start the voter: a voter with peers needs a data directory');
     const incarnation = Math.floor(clocks.wall());
     return { disk: VOLATILE_DISK, restored: EMPTY_DISK, incarnation };
   }
@@ -242,24 +250,26 @@ async function openDisk(options: GroupOptions): Promise<OpenedDisk> {
   return { disk: storage, restored, incarnation };
 }
 
-function raftOptionsOf(options: GroupOptions, incarnation: number): RaftOptions {
+function buildRaftOptions(options: GroupOptions, incarnation: number): RaftOptions {
   const { nodeId, clusterId, electionTimeoutMs } = options;
   return {
     id: nodeId,
     clusterId,
     incarnation,
-    voters: idsOf(options),
+    voters: listVoterIds(options),
     electionTimeoutMs,
     limits: RAFT_LIMITS,
   };
 }
 
-/** Of all voters. */
-function idsOf({ nodeId, voters }: GroupOptions): NodeId[] {
+function listVoterIds({ nodeId, voters }: GroupOptions): NodeId[] {
   return voters.length === 0 ? [nodeId] : voters.map(({ id }) => id);
 }
 
-/** One that is away is sent a snapshot when it is back: see Voter. */
+/**
+ * Whether proposing `set-time` is safe for this peer. Older versions cannot decode that ledger command. It is safe for
+ * a disconnected voter, which on reconnecting receives a snapshot instead of the log entry (see Voter).
+ */
 function canSetTime({ isConnected, commandKinds }: PeerLink): boolean {
-  return !isConnected || commandKinds >= COMMAND_KINDS;
+  return !isConnected || commandKinds >= COMMAND_KIND_COUNT;
 }

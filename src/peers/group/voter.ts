@@ -1,58 +1,58 @@
 /**
- * A voter at work: Raft's core between a disk, the peers, a timer and the ledger. Inputs are taken one after
- * the other, effects carried out in their order, and nothing waits in between.
+ * Connects the Raft state machine to the disk, the peers, a timer and the quota ledger. Inputs are processed one at a
+ * time. The resulting effects, such as writes and sends, run in order without blocking.
  *
- * Fail-stop: when the disk fails, or an entry cannot be read, or a step throws, the voter says nothing any
- * more until the process starts again. It may have forgotten a vote or an entry that others rely on.
+ * The voter is fail-stop: after a disk error, an unreadable entry or an exception, it sends nothing more, because it
+ * may have lost a vote or entry that others rely on.
  *
- * Every CHECKPOINT_ENTRIES the ledger is encoded, at the same indices on every voter: for a snapshot, and
- * for its fingerprint, by which voters find out that they hold different ledgers.
+ * Every CHECKPOINT_ENTRIES entries, all voters snapshot and fingerprint the ledger at the same index, to detect
+ * divergence.
  */
 
 import type { Command } from '../../core/quota/command.ts';
 import { decodeCommand, encodeCommand } from '../../core/quota/command-codec.ts';
 import { Ledger } from '../../core/quota/ledger.ts';
 import { decodeLedger, encodeLedger, hashLedger } from '../../core/quota/ledger-codec.ts';
-import type { Dropped, Effect, Refused, RoleChanged } from '../../core/raft/effect.ts';
-import { FOUNDING } from '../../core/raft/founding.ts';
+import { BOOTSTRAP_PERSIST } from '../../core/raft/cluster-bootstrap.ts';
+import type { Dropped, Effect, Persist, Rejected, RoleChanged } from '../../core/raft/effect.ts';
 import type { Input } from '../../core/raft/input.ts';
 import {
-  entryBytes,
+  computeEntryBytes,
   type LogIndex,
   type NodeId,
   type RaftEntry,
 } from '../../core/raft/log-entry.ts';
 import type { Message } from '../../core/raft/message.ts';
 import type { RaftOptions } from '../../core/raft/options.ts';
-import { RaftNode, type RestoredState } from '../../core/raft/raft-node.ts';
+import { RaftNode } from '../../core/raft/raft-node.ts';
+import type { RestoredState } from '../../core/raft/restored-state.ts';
 import type { Snapshot } from '../../core/raft/snapshot.ts';
-import { type RaftStatus, statusOf } from '../../core/raft/status.ts';
+import { getRaftStatus, type RaftStatus } from '../../core/raft/status.ts';
 import { step } from '../../core/raft/step.ts';
 import type { MonotonicMs } from '../../core/time.ts';
 import type { Clocks } from '../clocks.ts';
 import type { Checkpoint } from './divergence.ts';
 import type { PeerCounts } from './peer-counts.ts';
 import { Proposals } from './proposals.ts';
-import type { VoterDisk } from './voter-disk.ts';
 
-/** Entries between two checkpoints: a restart applies as many, in some milliseconds. */
+/** Replaying this many entries after a restart takes a few milliseconds. */
 export const CHECKPOINT_ENTRIES = 4096;
-/** Large entries bring a snapshot sooner: the log in memory holds 64 MiB. */
+/** Large entries trigger an earlier snapshot, because the in-memory log is limited to 64 MiB. */
 const SNAPSHOT_BYTES = 8 * 1024 * 1024;
-/** Of one proposal, so that its append is not the only one that fits under way. */
+/** Keeps one proposal from using up Raft's limit on bytes in flight. */
 const PROPOSAL_BYTES_MAX = 256 * 1024;
 
-export interface VoterParts {
+export interface VoterDependencies {
   readonly options: RaftOptions;
   readonly restored: RestoredState;
   readonly disk: VoterDisk;
   readonly clocks: Clocks;
   readonly counts: PeerCounts;
-  /** May lose it. */
+  /** Delivery is not guaranteed. */
   readonly send: (to: NodeId, message: Message) => void;
-  /** False: it lets others lead. */
+  /** While this returns false, the voter starts no election. */
   readonly mayCampaign: () => boolean;
-  /** After each input: role, ledger or what is confirmed may have changed. */
+  /** Called after each input, which may change the role, the ledger or the last heartbeat that a majority confirmed. */
   readonly onStep: () => void;
   readonly onEvent: (event: VoterEvent) => void;
 }
@@ -64,11 +64,30 @@ export interface VoterFailed {
   readonly error: Error;
 }
 
+/** A voter's storage. The first failure stops the voter. */
+export interface VoterDisk {
+  /** Resolves once the data is durable. Calls do not overlap. */
+  persist(effect: Persist): Promise<void>;
+  compact(through: LogIndex): Promise<void>;
+  /** Never rejects. */
+  close(): Promise<void>;
+}
+
+/**
+ * Storage for a standalone replica without a data directory. No peer relies on its state, so it may be lost on exit,
+ * like in-memory counters.
+ */
+export const VOLATILE_DISK: VoterDisk = {
+  persist: () => Promise.resolve(),
+  compact: () => Promise.resolve(),
+  close: () => Promise.resolve(),
+};
+
 export class Voter {
-  readonly #parts: VoterParts;
+  readonly #deps: VoterDependencies;
   readonly #node: RaftNode;
   readonly #proposals: Proposals;
-  /** Filled only by what one input brings about, and empty when it is done with. */
+  /** Queues inputs that arise while another is processed. It is empty otherwise. */
   readonly #inputs: Input[] = [];
   #ledger = new Ledger();
   #isStarted = false;
@@ -78,25 +97,26 @@ export class Voter {
   #isClosed = false;
   #checkpoint: Checkpoint | null = null;
   #bytesSinceSnapshot = 0;
-  #transfer: { readonly id: number; readonly settle: (isDone: boolean) => void } | null = null;
+  #transfer: { readonly id: number; readonly resolve: (isTransferred: boolean) => void } | null =
+    null;
   #lastId = 0;
 
-  /** Throws a RangeError when options or disk make no sense. */
-  constructor(parts: VoterParts) {
-    const { options, restored, clocks } = parts;
-    this.#parts = parts;
-    this.#proposals = new Proposals(parts.counts);
+  /** Throws a RangeError if the options or the restored state are invalid. */
+  constructor(deps: VoterDependencies) {
+    const { options, restored, clocks } = deps;
+    this.#deps = deps;
+    this.#proposals = new Proposals(deps.counts);
     this.#node = RaftNode.restore(options, restored, clocks.monotonic(), clocks.random());
     if (restored.snapshot !== null) this.#ledger = decodeLedger(restored.snapshot.bytes);
   }
 
-  /** Changes with each applied entry, and is another object after a snapshot of the leader's. */
+  /** Mutated by each applied entry, and replaced when a snapshot is installed. */
   get ledger(): Ledger {
     return this.#ledger;
   }
 
   get status(): RaftStatus {
-    return statusOf(this.#node);
+    return getRaftStatus(this.#node);
   }
 
   get failure(): Error | null {
@@ -107,77 +127,77 @@ export class Voter {
     return this.#checkpoint;
   }
 
-  /** Until then it takes no message. */
+  /** Messages are ignored until this is called. */
   start(): void {
     this.#isStarted = true;
     this.#tick();
   }
 
-  /** Starts as a founder: see Founding. */
-  found(onFounded: () => void): void {
-    this.#watch(this.#parts.disk.persist(FOUNDING), () => {
-      onFounded();
+  /** Starts as a founding member of a new group. See ClusterBootstrap. */
+  bootstrap(onBootstrapped: () => void): void {
+    this.#afterDiskWrite(this.#deps.disk.persist(BOOTSTRAP_PERSIST), () => {
+      onBootstrapped();
       this.start();
     });
   }
 
   receive(message: Message): void {
     if (!this.#isStarted) return;
-    if (message.body.kind === 'timeout-now' && !this.#parts.mayCampaign()) return;
-    this.#take({ kind: 'message', message });
+    if (message.body.kind === 'timeout-now' && !this.#deps.mayCampaign()) return;
+    this.#process({ kind: 'message', message });
   }
 
   /**
-   * Resolves to whether all of them were applied, as this leader's; false as soon as some were refused or
-   * lost, or it leads no more. Until then nothing is known: who waits needs a bound.
+   * Resolves to true if all commands were applied, or to false if any was rejected or lost, or leadership ended. It has
+   * no timeout, so the caller needs one.
    */
   async propose(commands: readonly Command[]): Promise<boolean> {
-    const settled = chunksOf(commands.map(encodeCommand)).map((payloads) => {
+    const results = splitIntoProposals(commands.map(encodeCommand)).map((payloads) => {
       const id = ++this.#lastId;
-      const waiting = this.#proposals.add(id, payloads.length);
-      this.#take({ kind: 'propose', id, payloads });
-      return waiting;
+      const result = this.#proposals.add(id, payloads.length);
+      this.#process({ kind: 'propose', id, payloads });
+      return result;
     });
-    return (await Promise.all(settled)).every(Boolean);
+    return (await Promise.all(results)).every(Boolean);
   }
 
-  /** Gives leadership away. Resolves to whether somebody took it; at once if it does not lead. */
+  /** Transfers leadership and resolves to whether it succeeded. Resolves to false immediately on a non-leader. */
   transfer(): Promise<boolean> {
-    if (this.#node.role.kind !== 'leader' || this.#transfer !== null || this.#isDone) {
+    if (this.#node.role.kind !== 'leader' || this.#transfer !== null || this.#isStopped) {
       return Promise.resolve(false);
     }
     const id = ++this.#lastId;
     return new Promise((resolve) => {
-      this.#transfer = { id, settle: resolve };
-      this.#take({ kind: 'transfer', id, to: null });
+      this.#transfer = { id, resolve };
+      this.#process({ kind: 'transfer', id, to: null });
     });
   }
 
-  /** Says nothing any more, and leaves the disk to others. */
+  /** Stops sending and releases the disk. */
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#stop();
-    await this.#parts.disk.close();
+    await this.#deps.disk.close();
   }
 
-  get #isDone(): boolean {
+  get #isStopped(): boolean {
     return this.#failure !== null || this.#isClosed;
   }
 
   #tick(): void {
     const isLeader = this.#node.role.kind === 'leader';
-    if (isLeader || this.#parts.mayCampaign()) {
-      this.#take({ kind: 'tick', chance: this.#parts.clocks.random() });
-    } else this.#setTimer(this.#parts.clocks.monotonic() + this.#parts.options.electionTimeoutMs);
+    if (isLeader || this.#deps.mayCampaign()) {
+      this.#process({ kind: 'tick', random: this.#deps.clocks.random() });
+    } else this.#setTimer(this.#deps.clocks.monotonic() + this.#deps.options.electionTimeoutMs);
   }
 
-  #take(input: Input): void {
+  #process(input: Input): void {
     this.#inputs.push(input);
     if (this.#isStepping) return;
     this.#isStepping = true;
     try {
       for (let next = this.#inputs.shift(); next !== undefined; next = this.#inputs.shift()) {
-        if (!this.#isDone) this.#step(next);
+        if (!this.#isStopped) this.#step(next);
       }
     } catch (error) {
       this.#fail(error);
@@ -185,58 +205,58 @@ export class Voter {
       this.#inputs.length = 0;
       this.#isStepping = false;
     }
-    if (this.#isDone) this.#proposals.endAll();
-    this.#parts.onStep();
+    if (this.#isStopped) this.#proposals.failAll();
+    this.#deps.onStep();
   }
 
   #step(input: Input): void {
-    for (const effect of step(this.#node, input, this.#parts.clocks.monotonic())) {
-      this.#carryOut(effect);
+    for (const effect of step(this.#node, input, this.#deps.clocks.monotonic())) {
+      this.#runEffect(effect);
     }
   }
 
-  #carryOut(effect: Effect): void {
+  #runEffect(effect: Effect): void {
     switch (effect.kind) {
       case 'persist': {
         const { sequence } = effect;
-        this.#watch(this.#parts.disk.persist(effect), () =>
-          this.#take({ kind: 'persisted', sequence }),
+        this.#afterDiskWrite(this.#deps.disk.persist(effect), () =>
+          this.#process({ kind: 'persisted', sequence }),
         );
         return;
       }
       case 'compact':
-        this.#watch(this.#parts.disk.compact(effect.through), () => undefined);
+        this.#afterDiskWrite(this.#deps.disk.compact(effect.through), () => undefined);
         return;
       case 'send':
-        this.#parts.send(effect.to, effect.message);
+        this.#deps.send(effect.to, effect.message);
         return;
       case 'apply':
         for (const entry of effect.entries) this.#apply(entry);
         return;
       case 'install-snapshot':
-        this.#install(effect.snapshot);
+        this.#installSnapshot(effect.snapshot);
         return;
       case 'set-timer':
         this.#setTimer(effect.at);
         return;
       case 'accepted':
-        this.#proposals.accepted(effect);
+        this.#proposals.onAccepted(effect);
         return;
       case 'refused':
-        this.#onRefused(effect);
+        this.#onRejected(effect);
         return;
       case 'role-changed':
-        this.#onRole(effect);
+        this.#onRoleChanged(effect);
         return;
       case 'dropped':
-        this.#parts.onEvent(effect);
+        this.#deps.onEvent(effect);
         return;
     }
   }
 
-  #watch(work: Promise<void>, then: () => void): void {
-    work.then(then).catch((error: unknown) => {
-      if (!this.#isDone) this.#fail(error);
+  #afterDiskWrite(write: Promise<void>, onSuccess: () => void): void {
+    write.then(onSuccess).catch((error: unknown) => {
+      if (!this.#isStopped) this.#fail(error);
     });
   }
 
@@ -245,25 +265,26 @@ export class Voter {
     const command = payload === null ? null : decodeCommand(payload);
     if (command !== null) {
       const outcome = this.#ledger.apply(command, term);
-      if (outcome.kind === 'reported') this.#parts.counts.excessHits += outcome.excess;
+      if (outcome.kind === 'reported') this.#deps.counts.excessHits += outcome.excess;
     }
-    // The version before does not know this command: it is to find a snapshot in its place, on its disk and elsewhere.
-    const isNewKind = command?.kind === 'set-time';
-    this.#bytesSinceSnapshot += entryBytes(entry);
+    // Older versions cannot decode the `set-time` command. An immediate snapshot replaces that log entry, so neither a
+    // rollback nor a lagging peer has to read it.
+    const isSetTime = command?.kind === 'set-time';
+    this.#bytesSinceSnapshot += computeEntryBytes(entry);
     if (index % CHECKPOINT_ENTRIES === 0) {
       this.#checkpoint = { index, fingerprint: hashLedger(this.#ledger) };
-      this.#snapshot(index);
-    } else if (isNewKind || this.#bytesSinceSnapshot >= SNAPSHOT_BYTES) this.#snapshot(index);
-    this.#proposals.applied(entry);
+      this.#takeSnapshot(index);
+    } else if (isSetTime || this.#bytesSinceSnapshot >= SNAPSHOT_BYTES) this.#takeSnapshot(index);
+    this.#proposals.onApplied(entry);
   }
 
-  #snapshot(index: LogIndex): void {
+  #takeSnapshot(index: LogIndex): void {
     this.#bytesSinceSnapshot = 0;
-    this.#parts.counts.snapshots += 1;
-    this.#inputs.push({ kind: 'snapshot-made', index, bytes: encodeLedger(this.#ledger) });
+    this.#deps.counts.snapshots += 1;
+    this.#inputs.push({ kind: 'snapshot-created', index, bytes: encodeLedger(this.#ledger) });
   }
 
-  #install({ meta, bytes }: Snapshot): void {
+  #installSnapshot({ meta, bytes }: Snapshot): void {
     this.#ledger = decodeLedger(bytes);
     this.#bytesSinceSnapshot = 0;
     if (meta.index % CHECKPOINT_ENTRIES === 0) {
@@ -271,59 +292,59 @@ export class Voter {
     }
   }
 
-  #onRefused({ request, id }: Refused): void {
-    if (request === 'propose') this.#proposals.refused(id);
+  #onRejected({ request, id }: Rejected): void {
+    if (request === 'propose') this.#proposals.onRejected(id);
     else if (request === 'transfer' && id === this.#transfer?.id) this.#endTransfer(false);
   }
 
-  #onRole(role: RoleChanged): void {
+  #onRoleChanged(role: RoleChanged): void {
     if (role.role !== 'leader') {
-      this.#proposals.endAll();
+      this.#proposals.failAll();
       this.#endTransfer(true);
     }
-    this.#parts.onEvent(role);
+    this.#deps.onEvent(role);
   }
 
-  #endTransfer(isDone: boolean): void {
+  #endTransfer(isTransferred: boolean): void {
     const transfer = this.#transfer;
     this.#transfer = null;
-    transfer?.settle(isDone);
+    transfer?.resolve(isTransferred);
   }
 
-  #setTimer(at: MonotonicMs): void {
+  #setTimer(deadline: MonotonicMs): void {
     clearTimeout(this.#timer);
-    if (this.#isDone) return;
-    // Rounded up: one that is early would only be set again.
-    const ms = Math.max(0, Math.ceil(at - this.#parts.clocks.monotonic()));
+    if (this.#isStopped) return;
+    // Round up, because an early timer would only be set again.
+    const ms = Math.max(0, Math.ceil(deadline - this.#deps.clocks.monotonic()));
     this.#timer = setTimeout(() => this.#tick(), ms).unref();
   }
 
   #fail(error: unknown): void {
     this.#failure = error instanceof Error ? error : new Error(String(error));
     this.#stop();
-    void this.#parts.disk.close();
-    this.#parts.onEvent({ kind: 'voter-failed', error: this.#failure });
-    this.#parts.onStep();
+    void this.#deps.disk.close();
+    this.#deps.onEvent({ kind: 'voter-failed', error: this.#failure });
+    this.#deps.onStep();
   }
 
   #stop(): void {
     clearTimeout(this.#timer);
-    this.#proposals.endAll();
+    this.#proposals.failAll();
     this.#endTransfer(false);
   }
 }
 
-/** All or none of a proposal are taken; what is too much for one goes as several. */
-function chunksOf(payloads: readonly Uint8Array[]): Uint8Array[][] {
+/** Splits payloads into proposals of at most PROPOSAL_BYTES_MAX. Raft accepts each proposal atomically. */
+function splitIntoProposals(payloads: readonly Uint8Array[]): Uint8Array[][] {
   const chunks: Uint8Array[][] = [];
-  let room = 0;
+  let remainingBytes = 0;
   for (const payload of payloads) {
-    if (chunks.length === 0 || payload.length > room) {
+    if (chunks.length === 0 || payload.length > remainingBytes) {
       chunks.push([]);
-      room = PROPOSAL_BYTES_MAX;
+      remainingBytes = PROPOSAL_BYTES_MAX;
     }
     chunks.at(-1)?.push(payload);
-    room -= payload.length;
+    remainingBytes -= payload.length;
   }
   return chunks;
 }

@@ -1,10 +1,10 @@
-/** What holders and the leader say to each other, on the wire. */
+/** Converts lease requests and replies to and from protobuf. */
 import { create } from '@bufbuild/protobuf';
 import type {
   CountGrant,
   Grant,
-  LeaseAnswer,
-  LeaseRefusal,
+  GrantedLease,
+  LeaseRejection,
   LeaseRequest,
   RateGrant,
   Want,
@@ -24,27 +24,28 @@ import {
   type Report as WireReport,
   type LedgerVersion as WireVersion,
 } from '../../gen/weir/peer/v1/peer_pb.ts';
-import { amountOf, MalformedPeerMessage, present, wholeOf } from './whole.ts';
+import { decodeAmount, decodeInteger, MalformedPeerMessage, requireField } from './wire-values.ts';
 
-/** Of the meaning of lease requests and answers. A leader refuses any other. */
+/** The lease protocol version. A leader rejects any other. */
 export const LEASE_VERSION = 1;
 
-/** What a voter says to a lease request; `leader` null: it knows of none. */
-export type LeaseReply = LeaseAnswer | LeaseRefusal | NotLeader;
+/** A voter's reply to a lease request. `leader` is null if the voter knows of none. */
+export type LeaseReply = GrantedLease | LeaseRejection | NotLeader;
 
 export interface NotLeader {
   readonly kind: 'not-leader';
   readonly leader: string | null;
 }
 
-const REASONS = [
+const REJECTION_REASONS = [
   ['no-session', RefusalReason.NO_SESSION],
   ['ending', RefusalReason.ENDING],
   ['not-opened', RefusalReason.NOT_OPENED],
 ] as const;
 
-const BEYONDS = [
-  ['ask', Beyond.ASK],
+/** What a replica does with hits beyond its share: request a larger share, let the leader decide, or reject them. */
+const BEYOND_VALUES = [
+  ['request-more', Beyond.ASK],
   ['leader', Beyond.LEADER],
   ['over', Beyond.OVER],
 ] as const;
@@ -56,122 +57,136 @@ export function encodeLeaseRequest(request: LeaseRequest, clusterId: string): Wi
     version: LEASE_VERSION,
     id: BigInt(id),
     session: BigInt(session),
-    seen: wireVersionOf(seen),
+    seen: encodeVersion(seen),
     health,
-    ...(report === null ? {} : { report: wireReportOf(report) }),
+    ...(report === null ? {} : { report: encodeReport(report) }),
     wants: wants.map(({ resource, quota, perSecond, left, need }) => ({
       resource,
-      quota: wireQuotaOf(quota),
+      quota: encodeQuota(quota),
       perSecond,
       left: BigInt(Math.max(0, left)),
       need: BigInt(need),
     })),
+    base: BigInt(request.base),
+    dropped: [...request.dropped],
     isLeaving,
   });
 }
 
-/** Throws MalformedPeerMessage. Names and quotas are the ledger's to judge. */
+/** Throws MalformedPeerMessage. The ledger validates names and quotas later. */
 export function decodeLeaseRequest(wire: WireLeaseRequest): LeaseRequest {
   const { id, session, seen, health, report, wants, isLeaving } = wire;
-  const { nodeId, incarnation } = present(wire.caller, 'its caller');
+  const { nodeId, incarnation } = requireField(wire.caller, 'the caller');
   return {
-    id: wholeOf(id),
+    id: decodeInteger(id),
     instance: nodeId,
-    incarnation: wholeOf(incarnation),
-    session: wholeOf(session),
-    seen: versionOf(seen),
-    health: amountOf(health),
-    report: report === undefined ? null : reportOf(report),
+    incarnation: decodeInteger(incarnation),
+    session: decodeInteger(session),
+    seen: decodeVersion(seen),
+    health: decodeAmount(health),
+    report: report === undefined ? null : decodeReport(report),
     wants: wants.map(
       ({ resource, quota, perSecond, left, need }): Want => ({
         resource,
         quota: decodeQuota(quota),
-        perSecond: amountOf(perSecond),
-        left: wholeOf(left),
-        need: wholeOf(need),
+        perSecond: decodeAmount(perSecond),
+        left: decodeInteger(left),
+        need: decodeInteger(need),
       }),
     ),
+    base: decodeInteger(wire.base),
+    dropped: wire.dropped,
     isLeaving,
   };
 }
 
-/** `wallMs`: when the request came. */
+/** `wallMs` is when the request arrived. */
 export function encodeLeaseReply(reply: LeaseReply, wallMs: WallMs): LeaseResponse {
-  return create(LeaseResponseSchema, { wallMs, outcome: wireOutcomeOf(reply) });
+  return create(LeaseResponseSchema, { wallMs, outcome: encodeOutcome(reply) });
 }
 
-function wireOutcomeOf(reply: LeaseReply) {
+function encodeOutcome(reply: LeaseReply) {
   if (reply.kind === 'not-leader') {
     return { case: 'notLeader' as const, value: { leader: reply.leader ?? '' } };
   }
-  const head = { id: BigInt(reply.id), version: wireVersionOf(reply.version) };
+  const common = { id: BigInt(reply.id), version: encodeVersion(reply.version) };
   if (reply.kind === 'refused') {
-    const reason = REASONS.find(([name]) => name === reply.reason)?.[1];
-    return { case: 'refused' as const, value: { ...head, reason: reason as RefusalReason } };
+    const reason = REJECTION_REASONS.find(([name]) => name === reply.reason)?.[1];
+    return { case: 'refused' as const, value: { ...common, reason: reason as RefusalReason } };
   }
   const { session, grantedMs, sequence, grants } = reply;
   const value = {
-    ...head,
+    ...common,
     session: BigInt(session),
     grantedMs,
     sequence: BigInt(sequence),
-    grants: grants.map(wireGrantOf),
+    serial: BigInt(reply.serial),
+    pollMs: reply.pollMs,
+    isPartial: reply.isPartial,
+    grants: grants.map(encodeGrant),
   };
   return { case: 'granted' as const, value };
 }
 
-/** Throws MalformedPeerMessage, also for an outcome that this version does not know. */
+/** Throws MalformedPeerMessage if the reply is invalid or its outcome is unknown. */
 export function decodeLeaseReply({ outcome }: LeaseResponse): LeaseReply {
   switch (outcome.case) {
     case 'notLeader':
       return { kind: 'not-leader', leader: outcome.value.leader || null };
     case 'refused': {
       const { id, version, reason } = outcome.value;
-      const known = REASONS.find(([, number]) => number === reason)?.[0];
-      const head = { id: wholeOf(id), version: versionOf(version) };
-      return { kind: 'refused', ...head, reason: present(known, 'a known reason') };
+      const knownReason = REJECTION_REASONS.find(([, wireValue]) => wireValue === reason)?.[0];
+      const common = { id: decodeInteger(id), version: decodeVersion(version) };
+      return {
+        kind: 'refused',
+        ...common,
+        reason: requireField(knownReason, 'a known rejection reason'),
+      };
     }
     case 'granted': {
       const { id, session, version, grantedMs, sequence, grants } = outcome.value;
       return {
         kind: 'granted',
-        id: wholeOf(id),
-        session: wholeOf(session),
-        version: versionOf(version),
-        grantedMs: amountOf(grantedMs),
-        sequence: wholeOf(sequence),
-        grants: grants.map(grantOf).filter((grant) => grant !== null),
+        id: decodeInteger(id),
+        session: decodeInteger(session),
+        version: decodeVersion(version),
+        grantedMs: decodeAmount(grantedMs),
+        sequence: decodeInteger(sequence),
+        serial: decodeInteger(outcome.value.serial),
+        pollMs: decodeAmount(outcome.value.pollMs),
+        isPartial: outcome.value.isPartial,
+        grants: grants.map(decodeGrant).filter((grant) => grant !== null),
       };
     }
     default:
-      throw new MalformedPeerMessage('an answer without a known outcome');
+      throw new MalformedPeerMessage('the lease response has an unknown outcome');
   }
 }
 
-export function wireQuotaOf(quota: Quota) {
+export function encodeQuota(quota: Quota) {
   const { limit, unit } = quota;
   const burst = quota.kind === 'rate' ? { burst: BigInt(quota.burst) } : {};
   return { limit: BigInt(limit), unit, ...burst };
 }
 
-/** The numbers of units are those of Envoy on both sides; whether it makes sense is the ledger's to say. */
+/** Both sides use Envoy's numbers for units. The ledger validates the unit later. */
 export function decodeQuota(wire: WireQuota | undefined): Quota {
-  const { limit, unit, burst } = present(wire, 'a quota');
-  const head = { limit: wholeOf(limit), unit: unit as Unit };
-  if (burst === undefined) return { kind: 'count', ...head };
-  return { kind: 'rate', ...head, burst: wholeOf(burst) };
+  const { limit, unit, burst } = requireField(wire, 'the quota');
+  const common = { limit: decodeInteger(limit), unit: unit as Unit };
+  if (burst === undefined) return { kind: 'count', ...common };
+  return { kind: 'rate', ...common, burst: decodeInteger(burst) };
 }
 
-function wireVersionOf({ term, generation }: { term: number; generation: number }) {
+function encodeVersion({ term, generation }: { term: number; generation: number }) {
   return { term: BigInt(term), generation: BigInt(generation) };
 }
 
-function versionOf(wire: WireVersion | undefined) {
-  const { term, generation } = present(wire, 'a version');
-  return { term: wholeOf(term), generation: wholeOf(generation) };
+function decodeVersion(wire: WireVersion | undefined) {
+  const { term, generation } = requireField(wire, 'the version');
+  return { term: decodeInteger(term), generation: decodeInteger(generation) };
 }
 
-function wireReportOf({ sequence, items }: NonNullable<LeaseRequest['report']>) {
+function encodeReport({ sequence, items }: NonNullable<LeaseRequest['report']>) {
   return {
     sequence: BigInt(sequence),
     items: items.map(({ resource, window, used, returned }) => ({
@@ -183,25 +198,29 @@ function wireReportOf({ sequence, items }: NonNullable<LeaseRequest['report']>) 
   };
 }
 
-function reportOf({ sequence, items }: WireReport): NonNullable<LeaseRequest['report']> {
+function decodeReport({ sequence, items }: WireReport): NonNullable<LeaseRequest['report']> {
   return {
-    sequence: wholeOf(sequence),
+    sequence: decodeInteger(sequence),
     items: items.map(({ resource, window, used, returned }) => ({
       resource,
-      window: wholeOf(window),
-      used: wholeOf(used),
-      returned: wholeOf(returned),
+      window: decodeInteger(window),
+      used: decodeInteger(used),
+      returned: decodeInteger(returned),
     })),
   };
 }
 
-function wireGrantOf(grant: Grant) {
+function encodeGrant(grant: Grant) {
   const { resource } = grant;
-  const beyond = BEYONDS.find(([name]) => name === grant.beyond)?.[1] as Beyond;
-  return { resource, beyond, share: grant.kind === 'count' ? wireCount(grant) : wireRate(grant) };
+  const beyond = BEYOND_VALUES.find(([name]) => name === grant.beyond)?.[1] as Beyond;
+  return {
+    resource,
+    beyond,
+    share: grant.kind === 'count' ? encodeCountGrant(grant) : encodeRateGrant(grant),
+  };
 }
 
-function wireCount(grant: CountGrant) {
+function encodeCountGrant(grant: CountGrant) {
   const { window, endsInMs, granted, used, returned, isRevoked, free } = grant;
   const value = {
     window: BigInt(window),
@@ -215,14 +234,17 @@ function wireCount(grant: CountGrant) {
   return { case: 'count' as const, value };
 }
 
-function wireRate({ rate, burst, tokens }: RateGrant) {
+function encodeRateGrant({ rate, burst, tokens }: RateGrant) {
   const value = { rate: BigInt(rate), burst: BigInt(burst), tokens: BigInt(tokens) };
   return { case: 'rate' as const, value };
 }
 
-/** null for a kind of a newer leader: then the holder has no share of it, which is always safe. */
-function grantOf({ resource, beyond: number, share }: WireGrant): Grant | null {
-  const beyond = BEYONDS.find(([, known]) => known === number)?.[0] ?? 'ask';
+/**
+ * Returns null for an unknown kind of share from a newer leader. The replica then has no share, which is always safe.
+ */
+function decodeGrant({ resource, beyond: wireValue, share }: WireGrant): Grant | null {
+  const beyond =
+    BEYOND_VALUES.find(([, candidate]) => candidate === wireValue)?.[0] ?? 'request-more';
   switch (share.case) {
     case 'count': {
       const { window, endsInMs, granted, used, returned, isRevoked, free } = share.value;
@@ -230,13 +252,13 @@ function grantOf({ resource, beyond: number, share }: WireGrant): Grant | null {
         kind: 'count',
         resource,
         beyond,
-        window: wholeOf(window),
-        endsInMs: amountOf(endsInMs),
-        granted: wholeOf(granted),
-        used: wholeOf(used),
-        returned: wholeOf(returned),
+        window: decodeInteger(window),
+        endsInMs: decodeAmount(endsInMs),
+        granted: decodeInteger(granted),
+        used: decodeInteger(used),
+        returned: decodeInteger(returned),
         isRevoked,
-        free: wholeOf(free),
+        free: decodeInteger(free),
       };
     }
     case 'rate': {
@@ -245,9 +267,9 @@ function grantOf({ resource, beyond: number, share }: WireGrant): Grant | null {
         kind: 'rate',
         resource,
         beyond,
-        rate: wholeOf(rate),
-        burst: wholeOf(burst),
-        tokens: wholeOf(tokens),
+        rate: decodeInteger(rate),
+        burst: decodeInteger(burst),
+        tokens: decodeInteger(tokens),
       };
     }
     default:

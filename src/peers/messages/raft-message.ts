@@ -1,6 +1,6 @@
 /**
- * Raft's messages on the wire. A kind that this version does not know is told apart from nonsense: it
- * comes from a newer voter, and Raft may lose any message.
+ * Converts Raft messages to and from protobuf. An unknown kind is not an error: it comes from a newer voter, and Raft
+ * tolerates dropping it.
  */
 import { create, type MessageInitShape } from '@bufbuild/protobuf';
 import type { Position, RaftEntry } from '../../core/raft/log-entry.ts';
@@ -21,7 +21,7 @@ import {
   type Position as WirePosition,
   type SnapshotMeta as WireSnapshotMeta,
 } from '../../gen/weir/peer/v1/peer_pb.ts';
-import { present, wholeOf } from './whole.ts';
+import { decodeInteger, requireField } from './wire-values.ts';
 
 type WireBody = NonNullable<MessageInitShape<typeof RaftMessageSchema>['body']>;
 
@@ -34,23 +34,23 @@ export function encodeRaftMessage(message: Message): RaftMessage {
     to,
     incarnation: BigInt(incarnation),
     term: BigInt(term),
-    body: wireBodyOf(body),
+    body: encodeBody(body),
   });
 }
 
-/** null for a kind that is not known. Throws MalformedMessage for what makes no sense. */
+/** Returns null for an unknown kind. Throws MalformedPeerMessage if the message is invalid. */
 export function decodeRaftMessage(message: RaftMessage): Message | null {
   const { version, clusterId, from, to } = message;
-  const body = bodyOf(message.body);
+  const body = decodeBody(message.body);
   if (body === null) return null;
-  const incarnation = wholeOf(message.incarnation);
-  return { version, clusterId, from, to, incarnation, term: wholeOf(message.term), body };
+  const incarnation = decodeInteger(message.incarnation);
+  return { version, clusterId, from, to, incarnation, term: decodeInteger(message.term), body };
 }
 
-function wireBodyOf(body: MessageBody): WireBody {
+function encodeBody(body: MessageBody): WireBody {
   switch (body.kind) {
     case 'pre-vote': {
-      const value = { campaignTerm: BigInt(body.campaignTerm), last: wirePositionOf(body.last) };
+      const value = { campaignTerm: BigInt(body.campaignTerm), last: encodePosition(body.last) };
       return { case: 'preVote', value };
     }
     case 'pre-vote-reply': {
@@ -59,23 +59,23 @@ function wireBodyOf(body: MessageBody): WireBody {
     }
     case 'vote': {
       const { isTransfer } = body;
-      return { case: 'vote', value: { last: wirePositionOf(body.last), isTransfer } };
+      return { case: 'vote', value: { last: encodePosition(body.last), isTransfer } };
     }
     case 'vote-reply':
       return { case: 'voteReply', value: { isGranted: body.isGranted } };
     case 'append':
-      return { case: 'append', value: wireAppendOf(body) };
+      return { case: 'append', value: encodeAppend(body) };
     case 'append-reply':
-      return { case: 'appendReply', value: wireAppendReplyOf(body) };
+      return { case: 'appendReply', value: encodeAppendReply(body) };
     case 'snapshot-chunk': {
       const { offset, bytes, round } = body;
-      const snapshot = wireMetaOf(body.snapshot);
+      const snapshot = encodeSnapshotMeta(body.snapshot);
       const value = { snapshot, offset: BigInt(offset), bytes, round: BigInt(round) };
       return { case: 'snapshotChunk', value };
     }
     case 'snapshot-reply': {
       const { received, round } = body;
-      const snapshot = wireMetaOf(body.snapshot);
+      const snapshot = encodeSnapshotMeta(body.snapshot);
       const value = { snapshot, received: BigInt(received), round: BigInt(round) };
       return { case: 'snapshotReply', value };
     }
@@ -84,39 +84,47 @@ function wireBodyOf(body: MessageBody): WireBody {
   }
 }
 
-function bodyOf(body: RaftMessage['body']): MessageBody | null {
+function decodeBody(body: RaftMessage['body']): MessageBody | null {
   switch (body.case) {
     case 'preVote': {
       const { campaignTerm, last } = body.value;
       return {
         kind: 'pre-vote',
-        campaignTerm: wholeOf(campaignTerm),
-        last: positionOf(last),
+        campaignTerm: decodeInteger(campaignTerm),
+        last: decodePosition(last),
       };
     }
     case 'preVoteReply': {
       const { campaignTerm, isGranted } = body.value;
-      return { kind: 'pre-vote-reply', campaignTerm: wholeOf(campaignTerm), isGranted };
+      return { kind: 'pre-vote-reply', campaignTerm: decodeInteger(campaignTerm), isGranted };
     }
     case 'vote': {
       const { last, isTransfer } = body.value;
-      return { kind: 'vote', last: positionOf(last), isTransfer };
+      return { kind: 'vote', last: decodePosition(last), isTransfer };
     }
     case 'voteReply':
       return { kind: 'vote-reply', isGranted: body.value.isGranted };
     case 'append':
-      return appendOf(body.value);
+      return decodeAppend(body.value);
     case 'appendReply':
-      return appendReplyOf(body.value);
+      return decodeAppendReply(body.value);
     case 'snapshotChunk': {
       const { snapshot, offset, bytes, round } = body.value;
-      const at = { offset: wholeOf(offset), bytes, round: wholeOf(round) };
-      return { kind: 'snapshot-chunk', snapshot: metaOf(snapshot), ...at } satisfies SnapshotChunk;
+      const fields = { offset: decodeInteger(offset), bytes, round: decodeInteger(round) };
+      return {
+        kind: 'snapshot-chunk',
+        snapshot: decodeSnapshotMeta(snapshot),
+        ...fields,
+      } satisfies SnapshotChunk;
     }
     case 'snapshotReply': {
       const { snapshot, received, round } = body.value;
-      const at = { received: wholeOf(received), round: wholeOf(round) };
-      return { kind: 'snapshot-reply', snapshot: metaOf(snapshot), ...at } satisfies SnapshotReply;
+      const fields = { received: decodeInteger(received), round: decodeInteger(round) };
+      return {
+        kind: 'snapshot-reply',
+        snapshot: decodeSnapshotMeta(snapshot),
+        ...fields,
+      } satisfies SnapshotReply;
     }
     case 'timeoutNow':
       return { kind: 'timeout-now' };
@@ -125,9 +133,9 @@ function bodyOf(body: RaftMessage['body']): MessageBody | null {
   }
 }
 
-function wireAppendOf({ prev, entries, commit, round }: Append) {
+function encodeAppend({ prev, entries, commit, round }: Append) {
   return {
-    prev: wirePositionOf(prev),
+    prev: encodePosition(prev),
     entries: entries.map(({ term, payload }) => ({
       term: BigInt(term),
       ...(payload === null ? {} : { payload }),
@@ -137,24 +145,24 @@ function wireAppendOf({ prev, entries, commit, round }: Append) {
   };
 }
 
-function appendOf({ prev, entries, commit, round }: WireAppend): Append {
-  const before = positionOf(prev);
+function decodeAppend({ prev, entries, commit, round }: WireAppend): Append {
+  const prevPosition = decodePosition(prev);
   return {
     kind: 'append',
-    prev: before,
+    prev: prevPosition,
     entries: entries.map(
-      ({ term, payload }, at): RaftEntry => ({
-        index: before.index + at + 1,
-        term: wholeOf(term),
+      ({ term, payload }, i): RaftEntry => ({
+        index: prevPosition.index + i + 1,
+        term: decodeInteger(term),
         payload: payload ?? null,
       }),
     ),
-    commit: wholeOf(commit),
-    round: wholeOf(round),
+    commit: decodeInteger(commit),
+    round: decodeInteger(round),
   };
 }
 
-function wireAppendReplyOf(reply: AppendReply) {
+function encodeAppendReply(reply: AppendReply) {
   const round = BigInt(reply.round);
   if (reply.isMatch) {
     const value = { index: BigInt(reply.match), isFull: reply.isFull };
@@ -169,37 +177,45 @@ function wireAppendReplyOf(reply: AppendReply) {
   return { round, result: { case: 'conflict' as const, value } };
 }
 
-function appendReplyOf({ round, result }: WireAppendReply): AppendReply | null {
-  const head = { kind: 'append-reply', round: wholeOf(round) } as const;
+function decodeAppendReply({ round, result }: WireAppendReply): AppendReply | null {
+  const common = { kind: 'append-reply', round: decodeInteger(round) } as const;
   switch (result.case) {
     case 'match': {
       const { index, isFull } = result.value;
-      return { ...head, isMatch: true, match: wholeOf(index), isFull };
+      return { ...common, isMatch: true, match: decodeInteger(index), isFull };
     }
     case 'conflict': {
       const { prevIndex, index, term } = result.value;
-      const conflict = { index: wholeOf(index), term: term === undefined ? null : wholeOf(term) };
-      return { ...head, isMatch: false, prevIndex: wholeOf(prevIndex), conflict };
+      const conflict = {
+        index: decodeInteger(index),
+        term: term === undefined ? null : decodeInteger(term),
+      };
+      return { ...common, isMatch: false, prevIndex: decodeInteger(prevIndex), conflict };
     }
     default:
       return null;
   }
 }
 
-function wirePositionOf({ index, term }: Position) {
+function encodePosition({ index, term }: Position) {
   return { index: BigInt(index), term: BigInt(term) };
 }
 
-function positionOf(position: WirePosition | undefined): Position {
-  const { index, term } = present(position, 'a position');
-  return { index: wholeOf(index), term: wholeOf(term) };
+function decodePosition(position: WirePosition | undefined): Position {
+  const { index, term } = requireField(position, 'the log position');
+  return { index: decodeInteger(index), term: decodeInteger(term) };
 }
 
-function wireMetaOf({ index, term, size, checksum }: SnapshotMeta) {
+function encodeSnapshotMeta({ index, term, size, checksum }: SnapshotMeta) {
   return { index: BigInt(index), term: BigInt(term), size: BigInt(size), checksum };
 }
 
-function metaOf(meta: WireSnapshotMeta | undefined): SnapshotMeta {
-  const { index, term, size, checksum } = present(meta, "a snapshot's place");
-  return { index: wholeOf(index), term: wholeOf(term), size: wholeOf(size), checksum };
+function decodeSnapshotMeta(meta: WireSnapshotMeta | undefined): SnapshotMeta {
+  const { index, term, size, checksum } = requireField(meta, 'the snapshot metadata');
+  return {
+    index: decodeInteger(index),
+    term: decodeInteger(term),
+    size: decodeInteger(size),
+    checksum,
+  };
 }

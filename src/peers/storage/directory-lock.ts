@@ -1,40 +1,37 @@
 /**
- * One process per directory. Node has no flock, so a lock is a file that names its holder: process,
- * when it started, machine, and boot. It counts as long as that process lives.
+ * Allows one process per directory. Node has no flock, so a lock is a file that records its holder's PID, start time,
+ * host name and boot ID. The lock is valid while that process is alive.
  *
- * Whoever wants the directory first makes a lock of its own, under a name that is never used again,
- * and then looks at all the others: a live one means to step back, those of dead processes are
- * removed. Of two that come at once at least one sees the other, so never both go on; both may step
- * back. The file is written and synced under another name and then linked, so there is no moment,
- * and no crash, that leaves a lock without its holder in it.
+ * A process first creates its own lock under a unique name, then checks the other locks. It gives up if one is valid,
+ * and removes stale ones. If two processes race, at least one sees the other, so both may fail but never both succeed.
+ * The file is written and synced under a temporary name and then hard-linked, so a lock is never empty, even after a
+ * crash.
  *
- * A machine is known by its host name. Nobody here can tell whether another host's process lives, so
- * its lock is respected: the error says whose it is and what to do. Two containers of one host name
- * do not see each other's processes either: that a volume is given to one at a time is up to
- * whoever mounts it.
+ * A lock from another host name is always respected, because its process cannot be checked. Containers that share a
+ * host name cannot see each other's processes, so the operator must mount the volume in only one at a time.
  */
 import { constants, readFileSync } from 'node:fs';
 import { link, open, readdir, readFile, rm } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
-import { isLock, LOCK_PREFIX, TEMPORARY_SUFFIX } from './file-names.ts';
+import { isLockFile, LOCK_PREFIX, TEMPORARY_SUFFIX } from './file-names.ts';
 import { StorageError } from './storage-error.ts';
 
-interface Holder {
+interface LockHolder {
   readonly pid: number;
-  /** In ticks since the boot, to tell a process from one that had its id before. '' if unknown. */
+  /** The process's start time in clock ticks since boot, used to detect PID reuse. Empty if unknown. */
   readonly startedAt: string;
   readonly host: string;
   readonly boot: string;
 }
 
-/** Resolves to what gives the lock back. Rejects with a StorageError `locked` if another has it. */
+/** Resolves to a function that releases the lock. Rejects with a `locked` StorageError if the lock is held. */
 export async function lockDirectory(path: string): Promise<() => Promise<void>> {
-  const own = `${LOCK_PREFIX}${process.pid}-${Math.random().toString(36).slice(2)}`;
-  const release = (): Promise<void> => rm(join(path, own), { force: true });
-  await makeLock(path, own);
+  const lockName = `${LOCK_PREFIX}${process.pid}-${Math.random().toString(36).slice(2)}`;
+  const release = (): Promise<void> => rm(join(path, lockName), { force: true });
+  await createLockFile(path, lockName);
   try {
-    const others = (await readdir(path)).filter((name) => isLock(name) && name !== own);
+    const others = (await readdir(path)).filter((name) => isLockFile(name) && name !== lockName);
     for (const name of others) await assertStale(join(path, name));
     for (const name of others) await rm(join(path, name), { force: true });
   } catch (error) {
@@ -44,11 +41,11 @@ export async function lockDirectory(path: string): Promise<() => Promise<void>> 
   return release;
 }
 
-async function makeLock(path: string, name: string): Promise<void> {
+async function createLockFile(path: string, name: string): Promise<void> {
   const temporary = join(path, name + TEMPORARY_SUFFIX);
   const file = await open(temporary, constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL);
   try {
-    await file.writeFile(`${JSON.stringify(thisProcess())}\n`);
+    await file.writeFile(`${JSON.stringify(describeCurrentProcess())}\n`);
     await file.sync();
     await link(temporary, join(path, name));
   } finally {
@@ -57,71 +54,71 @@ async function makeLock(path: string, name: string): Promise<void> {
   }
 }
 
-/** `file`: another's lock. Rejects with a StorageError that says whose it is. */
+/** Rejects with a StorageError that identifies the holder, unless the lock is stale. */
 async function assertStale(file: string): Promise<void> {
   const text = await readFile(file, 'utf8').catch(() => null);
-  if (text === null) return; // Given back a moment ago.
+  if (text === null) return; // The lock was just released.
   const holder = parseHolder(text);
   if (holder === null) {
-    const advice = 'remove it once no process uses the directory';
-    throw new StorageError('locked', `the lock ${file} cannot be read: ${advice}`);
+    const advice = 'Remove the file if no process is using the directory.';
+    throw new StorageError('locked', `cannot parse the lock file ${file}. ${advice}`);
   }
   const { pid, host } = holder;
   if (host !== hostname()) {
-    const advice = 'remove it once you know that this process has ended';
+    const advice = 'Remove the lock file if that process has exited.';
     throw new StorageError(
       'locked',
-      `process ${pid} of host '${host}' has it by ${file}: ${advice}`,
+      `locked by process ${pid} on host '${host}' (${file}). ${advice}`,
     );
   }
   if (isAlive(holder)) {
-    const advice = 'two processes cannot be one voter';
-    throw new StorageError('locked', `process ${pid} has it by the lock ${file}: ${advice}`);
+    const advice = 'Stop that process, or give each voter its own directory.';
+    throw new StorageError('locked', `locked by process ${pid} (${file}). ${advice}`);
   }
 }
 
-function parseHolder(text: string): Holder | null {
+function parseHolder(text: string): LockHolder | null {
   try {
-    const { pid, startedAt, host, boot } = JSON.parse(text) as Holder;
-    const isWhole = [startedAt, host, boot].every((field) => typeof field === 'string');
-    return Number.isSafeInteger(pid) && isWhole ? { pid, startedAt, host, boot } : null;
+    const { pid, startedAt, host, boot } = JSON.parse(text) as LockHolder;
+    const isComplete = [startedAt, host, boot].every((field) => typeof field === 'string');
+    return Number.isSafeInteger(pid) && isComplete ? { pid, startedAt, host, boot } : null;
   } catch {
     return null;
   }
 }
 
-function isAlive({ pid, startedAt, boot }: Holder): boolean {
-  if (boot !== bootId()) return false;
+function isAlive({ pid, startedAt, boot }: LockHolder): boolean {
+  if (boot !== readBootId()) return false;
   try {
     process.kill(pid, 0);
   } catch (error) {
-    // EPERM: it lives, and is another user's.
+    // EPERM means that the process is alive but belongs to another user.
     if ((error as NodeJS.ErrnoException).code === 'ESRCH') return false;
   }
-  return startedAt === startOf(pid);
+  return startedAt === readStartTime(pid);
 }
 
-function thisProcess(): Holder {
+function describeCurrentProcess(): LockHolder {
   const { pid } = process;
-  return { pid, startedAt: startOf(pid), host: hostname(), boot: bootId() };
+  return { pid, startedAt: readStartTime(pid), host: hostname(), boot: readBootId() };
 }
 
 /**
- * Field 22 of /proc/PID/stat, and 3 is the state; the second, in parentheses, may hold anything. A
- * zombie has ended, though nobody asked how.
+ * Reads field 22 (starttime) of /proc/PID/stat. Field 2 is in parentheses and may contain spaces. Returns '' for a
+ * zombie, whose state (field 3) is Z.
  */
-function startOf(pid: number): string {
-  const stat = readIfAny(`/proc/${pid}/stat`);
+function readStartTime(pid: number): string {
+  const stat = readFileOrEmpty(`/proc/${pid}/stat`);
   const fields = stat.slice(stat.lastIndexOf(')') + 1).split(' ');
   return fields[1] === 'Z' ? '' : (fields[20] ?? '');
 }
 
-function bootId(): string {
-  return readIfAny('/proc/sys/kernel/random/boot_id').trim();
+function readBootId(): string {
+  return readFileOrEmpty('/proc/sys/kernel/random/boot_id').trim();
 }
 
-/** '' where there is no such file: not on Linux. */
-function readIfAny(path: string): string {
+/** Returns '' if the file cannot be read, as on systems other than Linux. */
+function readFileOrEmpty(path: string): string {
   try {
     return readFileSync(path, 'utf8');
   } catch {

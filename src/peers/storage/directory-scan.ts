@@ -1,17 +1,21 @@
 /**
- * A voter's directory, read and judged, without changing anything: for a start and for `weir raft
- * inspect`. Files come in as bytes, so it is the same for both. Nothing here throws: what is wrong
- * is found, all of it, and told with file and offset.
+ * Validates a voter's directory without changing it, for both startup and `weir raft inspect`. The scan never throws.
+ * It reports every finding with its file and offset.
  */
 import { LOG_START, type NodeId, type RaftEntry, type Term } from '../../core/raft/log-entry.ts';
-import { entriesBehind } from '../../core/raft/restored-state.ts';
-import type { Snapshot, SnapshotMeta } from '../../core/raft/snapshot.ts';
-import { IDENTITY_FILE, segmentName, segmentNumber, snapshotIndex } from './file-names.ts';
+import { selectEntriesAfter } from '../../core/raft/restored-state.ts';
+import type { Snapshot } from '../../core/raft/snapshot.ts';
+import {
+  formatSegmentName,
+  IDENTITY_FILE,
+  parseSegmentNumber,
+  parseSnapshotIndex,
+} from './file-names.ts';
 import { decodeIdentity, type Identity } from './identity.ts';
 import { LogReplay } from './log-replay.ts';
 import { type ScannedRecord, scanSegment } from './segment.ts';
 import { SegmentSpans } from './segment-spans.ts';
-import { decodeSnapshot } from './snapshot-file.ts';
+import { decodeSnapshot, type SnapshotSummary } from './snapshot-file.ts';
 
 export interface StorageFinding {
   readonly file: string;
@@ -19,7 +23,7 @@ export interface StorageFinding {
   readonly what: string;
 }
 
-export function findingText({ file, offset, what }: StorageFinding): string {
+export function formatFinding({ file, offset, what }: StorageFinding): string {
   return `${file} at byte ${offset}: ${what}`;
 }
 
@@ -27,15 +31,8 @@ export interface SegmentSummary {
   readonly name: string;
   readonly bytes: number;
   readonly records: readonly ScannedRecord[];
-  /** Bytes from the start that are log. */
+  /** The length of the segment's undamaged prefix. `weir raft inspect` prints this field name. */
   readonly soundBytes: number;
-}
-
-export interface SnapshotSummary {
-  readonly name: string;
-  readonly bytes: number;
-  /** null when it is damaged. */
-  readonly meta: SnapshotMeta | null;
 }
 
 export interface DirectoryScan {
@@ -44,23 +41,23 @@ export interface DirectoryScan {
   readonly snapshots: readonly SnapshotSummary[];
   readonly segments: readonly SegmentSummary[];
   readonly spans: SegmentSpans;
-  /** Of the next record. */
+  /** The sequence number of the next log record. */
   readonly nextNumber: number;
   readonly term: Term;
   readonly vote: NodeId | null;
-  /** The latest that is intact. */
+  /** The latest intact snapshot. */
   readonly snapshot: Snapshot | null;
-  /** All that the log holds, behind the snapshot or not. */
+  /** All entries in the log, including those that the snapshot covers. */
   readonly entries: readonly RaftEntry[];
-  /** A crash explains it; a start drops it. */
+  /** An incomplete write left by a crash. Startup discards it. */
   readonly torn: StorageFinding | null;
-  /** Damage that takes nothing away: a spare snapshot's, or one that the log can make good. */
+  /** Damaged snapshots, which are harmless if another snapshot or the log covers their entries. */
   readonly warnings: readonly StorageFinding[];
-  /** The directory does not hold what was acknowledged, or is none. */
+  /** Findings that prevent startup: acknowledged data is missing, or the identity is invalid. */
   readonly problems: readonly StorageFinding[];
 }
 
-/** `files`: by name, every file of the directory that is the storage's. */
+/** `files` maps the name of each data file to its contents. */
 export function scanDirectory(files: ReadonlyMap<string, Uint8Array>): DirectoryScan {
   return new Scanner(files).scan();
 }
@@ -83,20 +80,20 @@ class Scanner {
 
   scan(): DirectoryScan {
     const identity = this.#readIdentity();
-    for (const name of this.#named(snapshotIndex)) this.#readSnapshot(name);
-    const names = this.#named(segmentNumber);
+    for (const name of this.#listFiles(parseSnapshotIndex)) this.#readSnapshot(name);
+    const names = this.#listFiles(parseSegmentNumber);
     for (const name of names) this.#readSegment(name, name === names.at(-1));
     if (identity !== null && names.length === 0) {
-      this.#report(segmentName(1), 0, 'the log is missing');
+      this.#addProblem(formatSegmentName(1), 0, 'the log is missing');
     }
-    if (this.#problems.length === 0) this.#checkReach();
+    if (this.#problems.length === 0) this.#checkCoverage();
     return {
       identity,
       snapshots: this.#snapshots,
       segments: this.#segments,
       spans: this.#spans,
       nextNumber: this.#nextNumber,
-      ...this.#hardState(),
+      ...this.#computeHardState(),
       snapshot: this.#snapshot,
       entries: this.#replay.entries,
       torn: this.#torn,
@@ -105,23 +102,23 @@ class Scanner {
     };
   }
 
-  #named(numberOf: (name: string) => number | null): string[] {
-    return [...this.#files.keys()].filter((name) => numberOf(name) !== null).sort();
+  #listFiles(parseNumber: (name: string) => number | null): string[] {
+    return [...this.#files.keys()].filter((name) => parseNumber(name) !== null).sort();
   }
 
   #readIdentity(): Identity | null {
     const file = this.#files.get(IDENTITY_FILE);
-    const identity = file === undefined ? 'it is missing' : decodeIdentity(file);
-    if (typeof identity !== 'string') return identity;
-    this.#report(IDENTITY_FILE, 0, identity);
+    const identity = file === undefined ? { problem: 'the file is missing' } : decodeIdentity(file);
+    if (!('problem' in identity)) return identity;
+    this.#addProblem(IDENTITY_FILE, 0, identity.problem);
     return null;
   }
 
   #readSnapshot(name: string): void {
     const file = this.#files.get(name) as Uint8Array;
     const snapshot = decodeSnapshot(file);
-    if (typeof snapshot === 'string') {
-      this.#warnings.push({ file: name, offset: 0, what: snapshot });
+    if ('problem' in snapshot) {
+      this.#warnings.push({ file: name, offset: 0, what: snapshot.problem });
       this.#snapshots.push({ name, bytes: file.length, meta: null });
     } else {
       this.#snapshot = snapshot;
@@ -131,17 +128,17 @@ class Scanner {
 
   #readSegment(name: string, isLast: boolean): void {
     const bytes = this.#files.get(name) as Uint8Array;
-    const firstNumber = segmentNumber(name) as number;
+    const firstNumber = parseSegmentNumber(name) as number;
     const { records, damage } = scanSegment(bytes, firstNumber);
     if (this.#spans.active !== null && firstNumber !== this.#nextNumber) {
-      this.#report(name, 0, `the records ${this.#nextNumber} to ${firstNumber - 1} are missing`);
+      this.#addProblem(name, 0, `records ${this.#nextNumber} to ${firstNumber - 1} are missing`);
     }
     if (damage !== null) {
       const finding = { file: name, offset: damage.offset, what: damage.what };
       if (damage.isTorn && isLast) this.#torn = finding;
       else this.#problems.push(finding);
     }
-    this.#spans.begin(name);
+    this.#spans.addSegment(name);
     for (const record of records) this.#replayRecord(name, record);
     const soundBytes = Math.min(damage?.offset ?? bytes.length, bytes.length);
     this.#segments.push({ name, bytes: bytes.length, records, soundBytes });
@@ -149,45 +146,46 @@ class Scanner {
   }
 
   #replayRecord(file: string, { offset, bytes, record }: ScannedRecord): void {
-    const what = this.#replay.apply(record);
-    if (what !== null) this.#report(file, offset, what);
-    this.#spans.note(record, bytes);
+    const problem = this.#replay.apply(record);
+    if (problem !== null) this.#addProblem(file, offset, problem);
+    this.#spans.addRecord(record, bytes);
   }
 
   /**
-   * A snapshot is on the disk before the record that stands on it. So it, or the log instead of it,
-   * must reach as far as that record says, and from there to the log's end there is no gap.
+   * Checks that no entries are missing between the snapshot and the log. The last record refers to a snapshot that was
+   * durable before the record was written. An intact snapshot or the log must therefore reach that snapshot's index.
+   * The log must also continue after the intact snapshot without a gap.
    */
-  #checkReach(): void {
+  #checkCoverage(): void {
     const { snapshot: needed, entries } = this.#replay;
     const base = this.#snapshot?.meta ?? LOG_START;
-    const [first] = entriesBehind(base, entries);
-    const isGap = first !== undefined && first.index !== base.index + 1;
-    const isReached =
+    const [first] = selectEntriesAfter(base, entries);
+    const hasGap = first !== undefined && first.index !== base.index + 1;
+    const isCovered =
       base.index >= needed.index ||
       entries.some(({ index, term }) => index === needed.index && term === needed.term);
-    if (isReached && !isGap) return;
-    const index = isGap ? first.index - 1 : needed.index;
+    if (isCovered && !hasGap) return;
+    const index = hasGap ? first.index - 1 : needed.index;
     const damaged = this.#warnings.at(-1);
-    const what = `everything up to entry ${index} needs a snapshot that is `;
-    this.#report(
+    const prefix = `the snapshot that covers entries up to ${index} is `;
+    this.#addProblem(
       damaged?.file ?? 'snapshot-*',
       0,
-      damaged === undefined ? `${what}missing` : `${what}damaged: ${damaged.what}`,
+      damaged === undefined ? `${prefix}missing` : `${prefix}damaged: ${damaged.what}`,
     );
   }
 
   /**
-   * A crash between a snapshot and its record leaves a snapshot of a later term than the log knows.
-   * That this voter voted in that term cannot have been told: it would be in the log.
+   * Returns the term and vote. A crash between writing a snapshot and its log record can leave a snapshot with a higher
+   * term than the log. This voter cannot have voted in that term, or the log would contain the vote.
    */
-  #hardState(): { term: Term; vote: NodeId | null } {
+  #computeHardState(): { term: Term; vote: NodeId | null } {
     const { term, vote } = this.#replay;
     const snapshotTerm = this.#snapshot?.meta.term ?? 0;
     return snapshotTerm > term ? { term: snapshotTerm, vote: null } : { term, vote };
   }
 
-  #report(file: string, offset: number, what: string): void {
-    this.#problems.push({ file, offset, what });
+  #addProblem(file: string, offset: number, description: string): void {
+    this.#problems.push({ file, offset, what: description });
   }
 }

@@ -1,40 +1,75 @@
 /**
- * What the storage asks of a file system: one flat directory. The promises are those of POSIX on
- * ext4 and XFS, and no more, so that a simulated disk can be as unkind as a real one:
+ * The file system interface for Raft storage: one flat directory. It guarantees only what POSIX does on ext4 and XFS,
+ * so a simulated disk can fail in the same ways:
  *
- * - What was written may be lost, in part and in any order of its sectors, until its file's
- *   `sync`.
- * - A name that was made, replaced or removed may be as before until `syncDirectory`, each for
- *   itself. A rename is atomic: its target is the old file or the new one.
- * - After a failed `sync` nothing is known of what was written since the last: it may be readable
- *   and yet never reach the disk, and another `sync` would not tell.
+ * - Until a file's `sync`, any of its written sectors may be lost.
+ * - Until `syncDirectory`, each create, rename or remove may be lost independently. A rename is
+ *   atomic: its target is either the old file or the new one.
+ * - After a failed `sync`, unsynced data may be readable yet never reach the disk, and another
+ *   `sync` would not report that.
  *
- * Every call rejects with an error that has the system's `code` (ENOSPC, EIO, EROFS…).
+ * Failures reject with an error that has the system's `code`, such as ENOSPC, EIO or EROFS.
  */
+import { TEMPORARY_SUFFIX } from './file-names.ts';
+import { StorageError } from './storage-error.ts';
 
 export interface Disk {
-  /** Every name in the directory, in no order. */
+  /** Lists file names in no particular order. */
   list(): Promise<readonly string[]>;
-  /** A whole file. */
   read(name: string): Promise<Uint8Array>;
-  /** A new, empty file for writing; EEXIST if there is one. */
+  /** Creates an empty file for writing. Rejects with EEXIST if it exists. */
   create(name: string): Promise<DiskFile>;
-  /** Takes the place of `to`, if there is one. An open file stays open under its new name. */
+  /** Replaces `to` if it exists. An open file stays open. */
   rename(from: string, to: string): Promise<void>;
   remove(name: string): Promise<void>;
-  /** Makes durable which names there are. */
+  /** Makes creates, renames and removes durable. */
   syncDirectory(): Promise<void>;
   /**
-   * Keeps every other process out of the directory until the answer is called; what a dead process
-   * left is taken over. Rejects with a StorageError `locked` when another has it.
+   * Locks the directory, taking over stale locks, and resolves to a release function. Rejects with a `locked`
+   * StorageError if another process holds the lock.
    */
   lock(): Promise<() => Promise<void>>;
 }
 
 export interface DiskFile {
-  /** How many bytes were written, from the first on: maybe fewer than there are. */
+  /** Resolves to the number of bytes written, which may be fewer than requested. */
   write(bytes: Uint8Array, offset: number): Promise<number>;
-  /** Makes durable what was written, and the file's size. */
+  /** Makes the file's contents and size durable. */
   sync(): Promise<void>;
   close(): Promise<void>;
+}
+
+/** Writes all of `bytes`, continuing after partial writes. */
+export async function writeAll(file: DiskFile, bytes: Uint8Array, offset: number): Promise<void> {
+  for (let written = 0; written < bytes.length; ) {
+    const count = await file.write(bytes.subarray(written), offset + written);
+    if (count <= 0)
+      throw new StorageError('io', 'write failed: 0 bytes were written and no error was reported');
+    written += count;
+  }
+}
+
+/**
+ * Creates or replaces a file atomically: a crash leaves either the old or the new contents. Returns the file, still
+ * open for writing.
+ */
+export async function writeFileAtomically(
+  disk: Disk,
+  name: string,
+  bytes: Uint8Array,
+): Promise<DiskFile> {
+  const temporary = name + TEMPORARY_SUFFIX;
+  const file = await disk.create(temporary);
+  try {
+    await writeAll(file, bytes, 0);
+    await file.sync();
+    await disk.rename(temporary, name);
+    await disk.syncDirectory();
+    return file;
+  } catch (error) {
+    await file.close().catch(() => undefined);
+    // On a full disk, the temporary file would use space that the next attempt needs.
+    await disk.remove(temporary).catch(() => undefined);
+    throw error;
+  }
 }

@@ -1,58 +1,62 @@
 /**
- * Whose directory it is. The file is there from the end of a directory's making on, so that one
- * that is missing beside a log, or a log that is missing beside it, shows. A person can read it,
- * and had better not change it: a voter under another one's name votes twice.
+ * The identity file records which voter owns a Raft data directory. It is written last when the directory is created,
+ * so a missing identity or a missing log is detectable. It is human-readable but must not be edited: a voter that takes
+ * another's ID could vote twice.
  */
 import { crc32 } from 'node:zlib';
+import { getErrorMessage, type Invalid } from '../../core/error-text.ts';
 import type { NodeId } from '../../core/raft/log-entry.ts';
 
-/** Of the whole directory. Another one is refused, older or newer. */
-export const FORMAT = 1;
+/** The format version of the whole directory. Any other version is rejected. */
+export const FORMAT_VERSION = 1;
 
 export interface Identity {
   readonly format: number;
   readonly clusterId: string;
   readonly nodeId: NodeId;
-  /** How often the directory was opened: the voter's incarnation. */
+  /** The number of times the directory was opened. It is the voter's incarnation, which distinguishes its restarts. */
   readonly starts: number;
-  /** All voters of its group, by id and in order; null where a program wrote it that does not know of it. */
+  /** The sorted IDs of all voters. Null if an older version wrote the file. */
   readonly voters: readonly NodeId[] | null;
 }
 
 export function encodeIdentity(identity: Identity): Uint8Array {
   const { format, clusterId, nodeId, starts, voters } = identity;
-  // A program that knows no `voters` reads the rest, and writes the file without them.
-  const checksum = checksumOf(identity);
-  const list = voters === null ? {} : { voters, votersChecksum: listChecksumOf(voters) };
-  const fields = { format, clusterId, nodeId, starts, checksum, ...list };
+  // `voters` has a separate checksum, so that older versions can still read the other fields.
+  const checksum = computeChecksum(identity);
+  const voterFields =
+    voters === null ? {} : { voters, votersChecksum: computeVotersChecksum(voters) };
+  const fields = { format, clusterId, nodeId, starts, checksum, ...voterFields };
   return new TextEncoder().encode(`${JSON.stringify(fields, null, 2)}\n`);
 }
 
-/** The identity, or what is wrong with the file. */
-export function decodeIdentity(file: Uint8Array): Identity | string {
+export function decodeIdentity(file: Uint8Array): Identity | Invalid {
   let fields: Partial<Record<string, unknown>> | null;
   try {
     fields = JSON.parse(new TextDecoder().decode(file)) as typeof fields;
   } catch (error) {
-    return (error as Error).message;
+    return { problem: getErrorMessage(error) };
   }
   const { format, clusterId, nodeId, starts, checksum, voters = null } = fields ?? {};
-  if (typeof format !== 'number') return 'it has no format';
-  if (format !== FORMAT) return `its format is ${format}, this version of Weir knows ${FORMAT}`;
+  if (typeof format !== 'number') return { problem: 'the format field is missing' };
+  if (format !== FORMAT_VERSION)
+    return {
+      problem: `unsupported format ${format}: this version of Weir reads format ${FORMAT_VERSION}`,
+    };
   if (typeof clusterId !== 'string' || typeof nodeId !== 'string' || typeof starts !== 'number') {
-    return 'a field is missing';
+    return { problem: 'clusterId, nodeId or starts is missing' };
   }
   const identity = { format, clusterId, nodeId, starts, voters: voters as Identity['voters'] };
   const isIntact =
-    checksum === checksumOf(identity) &&
-    (voters === null || fields?.['votersChecksum'] === listChecksumOf(voters));
-  return isIntact ? identity : 'it fails its checksum: it was changed';
+    checksum === computeChecksum(identity) &&
+    (voters === null || fields?.['votersChecksum'] === computeVotersChecksum(voters));
+  return isIntact ? identity : { problem: 'checksum mismatch: the file was edited or is corrupt' };
 }
 
-function listChecksumOf(voters: unknown): number {
+function computeVotersChecksum(voters: unknown): number {
   return crc32(JSON.stringify(voters));
 }
 
-function checksumOf({ format, clusterId, nodeId, starts }: Omit<Identity, 'voters'>): number {
+function computeChecksum({ format, clusterId, nodeId, starts }: Omit<Identity, 'voters'>): number {
   return crc32(JSON.stringify([format, clusterId, nodeId, starts]));
 }

@@ -1,25 +1,23 @@
 /**
- * What one persist says, as one record: all of it is on the disk or nothing. Every record repeats
- * term, vote and the snapshot that the log stands on, so that the records before it may be
- * forgotten as soon as their entries are not needed.
+ * A log record holds the data of one `RaftStorage.persist` call, and is written atomically. Every record repeats the
+ * term, vote and snapshot position, so earlier records can be deleted as soon as their entries are compacted.
  */
-import { ByteReader } from '../../core/quota/byte-reader.ts';
-import { ByteWriter } from '../../core/quota/byte-writer.ts';
+import { ByteReader, ByteWriter } from '../../core/quota/bytes.ts';
 import type { LogIndex, NodeId, Position, RaftEntry, Term } from '../../core/raft/log-entry.ts';
-import { RECORD_HEADER_BYTES, sealFrame } from './frame.ts';
+import { RECORD_HEADER_BYTES, writeFrameHeader } from './frame.ts';
 
 export interface LogRecord {
   readonly term: Term;
   readonly vote: NodeId | null;
-  /** The latest snapshot that was on the disk; LOG_START before the first. */
+  /** The latest durable snapshot, or LOG_START. */
   readonly snapshot: Position;
-  /** Entries from this index on are forgotten, before `entries`; null leaves them. */
+  /** Entries from this index on are deleted before `entries` are appended. Null deletes nothing. */
   readonly truncateFrom: LogIndex | null;
-  /** Without gaps. */
+  /** Must be contiguous. */
   readonly entries: readonly RaftEntry[];
 }
 
-/** The record with its frame, as it is written. */
+/** Returns the encoded record with its frame header. `number` is the record's sequence number in the log. */
 export function encodeRecord(record: LogRecord, number: number): Uint8Array {
   const { term, vote, snapshot, truncateFrom, entries } = record;
   const writer = new ByteWriter(RECORD_HEADER_BYTES);
@@ -28,24 +26,24 @@ export function encodeRecord(record: LogRecord, number: number): Uint8Array {
   writer.number(truncateFrom ?? 0).number(entries[0]?.index ?? 0);
   writer.number(entries.length);
   for (const entry of entries) {
-    // 0 is no payload, so that an empty one is told apart.
+    // The length is stored plus 1, so that 0 means a no-op entry (null payload), not an empty payload.
     writer.number(entry.term).number(entry.payload === null ? 0 : entry.payload.length + 1);
     if (entry.payload !== null) writer.raw(entry.payload);
   }
-  return sealFrame(writer.finish(), number);
+  return writeFrameHeader(writer.finish(), number);
 }
 
-/** Payloads are views of the bytes. @throws MalformedBytes when `encodeRecord` did not make them. */
+/** The returned payloads are views into `bytes`. Throws MalformedBytes if the record is invalid. */
 export function decodeRecord(bytes: Uint8Array): LogRecord {
   const reader = new ByteReader(bytes);
   const term = reader.number();
   const vote = reader.text();
   const snapshot = { index: reader.number(), term: reader.number() };
   const truncateFrom = reader.number();
-  const first = reader.number();
+  const firstIndex = reader.number();
   const count = reader.number();
   const entries: RaftEntry[] = [];
-  for (let i = 0; i < count; i++) entries.push(decodeEntry(reader, first + i));
+  for (let i = 0; i < count; i++) entries.push(decodeEntry(reader, firstIndex + i));
   reader.end();
   return {
     term,

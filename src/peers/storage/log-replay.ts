@@ -1,7 +1,4 @@
-/**
- * Records, one after the other, make what the log says. The records are trusted; whether they fit
- * is not.
- */
+/** Rebuilds the Raft state from log records, checking that each is consistent with the previous ones. */
 import {
   LOG_START,
   type LogIndex,
@@ -15,20 +12,20 @@ import type { LogRecord } from './log-record.ts';
 export class LogReplay {
   term: Term = 0;
   vote: NodeId | null = null;
-  /** The latest that a record stands on. */
+  /** The snapshot position in the latest record. */
   snapshot: Position = LOG_START;
-  /** Without gaps; from where the first record that is left begins. */
+  /** Contiguous entries, from the oldest record still on disk onward. */
   readonly entries: RaftEntry[] = [];
 
-  /** What is wrong with a record that comes next; null when it fits, and is taken. */
+  /** Applies the record and returns null, or returns a description of the inconsistency. */
   apply(record: LogRecord): string | null {
     const { term, vote, snapshot, truncateFrom, entries } = record;
-    if (term < this.term) return `the term goes back from ${this.term} to ${term}`;
+    if (term < this.term) return `the term decreases from ${this.term} to ${term}`;
     if (truncateFrom !== null) this.#truncate(truncateFrom);
     const last = this.entries.at(-1)?.index ?? 0;
-    const place = placeOf(record, last);
-    if (place === 'nowhere') return `entry ${entries[0]?.index} does not follow ${last}`;
-    if (place === 'instead') this.entries.length = 0;
+    const placement = findPlacement(record, last);
+    if (placement === 'invalid') return `entry ${entries[0]?.index} does not follow ${last}`;
+    if (placement === 'replace') this.entries.length = 0;
     this.term = term;
     this.vote = vote;
     this.snapshot = snapshot;
@@ -45,14 +42,14 @@ export class LogReplay {
 }
 
 /**
- * Where a record's entries go, which were not cut by it: behind the last that is there (0: none),
- * or instead of all, because the snapshot that the record stands on fills the gap.
+ * Decides how a record's entries join the log. `lastIndex` is the log's last index after truncation, or 0 if it is
+ * empty. Entries that start after a gap replace the log, provided that the record's snapshot covers the gap.
  */
-export function placeOf(
+export function findPlacement(
   { entries: [first], snapshot }: LogRecord,
   lastIndex: LogIndex,
-): 'behind' | 'instead' | 'nowhere' {
-  if (first === undefined || lastIndex === 0 || first.index === lastIndex + 1) return 'behind';
-  const isFilled = first.index > lastIndex && first.index <= snapshot.index + 1;
-  return isFilled ? 'instead' : 'nowhere';
+): 'append' | 'replace' | 'invalid' {
+  if (first === undefined || lastIndex === 0 || first.index === lastIndex + 1) return 'append';
+  const isGapCovered = first.index > lastIndex && first.index <= snapshot.index + 1;
+  return isGapCovered ? 'replace' : 'invalid';
 }

@@ -1,108 +1,113 @@
-/** The log's end: one record at a time, each on the disk before the next begins. */
+/**
+ * Appends records to the Raft log, which is a series of files called segments. Each record is durable before the next
+ * one starts.
+ */
 
 import type { LogIndex } from '../../core/raft/log-entry.ts';
-import type { Disk, DiskFile } from './disk.ts';
-import { writeAll } from './durable-writes.ts';
-import { segmentName } from './file-names.ts';
+import { type Disk, type DiskFile, writeAll } from './disk.ts';
+import { formatSegmentName } from './file-names.ts';
 import { RECORD_HEADER_BYTES } from './frame.ts';
 import { encodeRecord, type LogRecord } from './log-record.ts';
-import { placeOf } from './log-replay.ts';
+import { findPlacement } from './log-replay.ts';
 import { encodeSegmentHeader, SEGMENT_HEADER_BYTES } from './segment.ts';
 import type { SegmentSpans } from './segment-spans.ts';
-import type { StorageBounds } from './storage-bounds.ts';
 import { StorageError } from './storage-error.ts';
+import type { StorageLimits } from './storage-limits.ts';
 
-export interface LogEnd {
+export interface LogTail {
   readonly disk: Disk;
-  readonly bounds: StorageBounds;
+  readonly limits: StorageLimits;
   readonly spans: SegmentSpans;
-  /** The active segment, which ends with the record before `nextNumber`. */
+  /** The segment being appended to. Its last record has the number `nextNumber - 1`. */
   readonly file: DiskFile;
   readonly nextNumber: number;
-  /** Of its entries; 0 is none. */
+  /** The index of the last entry, or 0. */
   readonly lastIndex: LogIndex;
 }
 
 export class LogWriter {
   readonly #disk: Disk;
-  readonly #bounds: StorageBounds;
-  readonly #spans: SegmentSpans;
+  readonly #limits: StorageLimits;
+  readonly #segmentSpans: SegmentSpans;
   #file: DiskFile;
   #nextNumber: number;
   #lastIndex: LogIndex;
 
-  constructor({ disk, bounds, spans, file, nextNumber, lastIndex }: LogEnd) {
+  constructor({ disk, limits, spans, file, nextNumber, lastIndex }: LogTail) {
     this.#disk = disk;
-    this.#bounds = bounds;
-    this.#spans = spans;
+    this.#limits = limits;
+    this.#segmentSpans = spans;
     this.#file = file;
     this.#nextNumber = nextNumber;
     this.#lastIndex = lastIndex;
   }
 
   /**
-   * Resolves when the record is on the disk. `room`: bytes that the directory may still grow by.
-   * After a failure nothing more may be appended: where the file ends is not known.
+   * Resolves once the record is durable. `availableBytes` is how much the directory may still grow. Do not append after
+   * a failure, because the end of the file is unknown.
    */
-  async append(record: LogRecord, room: number): Promise<void> {
-    const lastIndex = this.#follow(record);
+  async append(record: LogRecord, availableBytes: number): Promise<void> {
+    const lastIndex = this.#validateRecord(record);
     const bytes = encodeRecord(record, this.#nextNumber);
-    this.#checkSize(bytes.length, room);
-    const size = this.#spans.active?.bytes ?? 0;
-    const isFull = size + bytes.length > this.#bounds.segmentBytesMax;
-    if (isFull && size > SEGMENT_HEADER_BYTES) await this.#begin(bytes);
+    this.#checkSize(bytes.length, availableBytes);
+    const size = this.#segmentSpans.active?.bytes ?? 0;
+    const isFull = size + bytes.length > this.#limits.segmentBytesMax;
+    if (isFull && size > SEGMENT_HEADER_BYTES) await this.#startSegment(bytes);
     else {
       await writeAll(this.#file, bytes, size);
       await this.#file.sync();
     }
     this.#nextNumber++;
     this.#lastIndex = lastIndex;
-    this.#spans.note(record, bytes.length);
+    this.#segmentSpans.addRecord(record, bytes.length);
   }
 
   close(): Promise<void> {
     return this.#file.close();
   }
 
-  /** A segment with its first record. Its name is synced too, or a crash would lose both. */
-  async #begin(first: Uint8Array): Promise<void> {
-    const name = segmentName(this.#nextNumber);
+  /** Starts a segment with its first record. Syncs the directory too, or a crash could lose the file. */
+  async #startSegment(firstRecord: Uint8Array): Promise<void> {
+    const name = formatSegmentName(this.#nextNumber);
     const header = encodeSegmentHeader(this.#nextNumber);
     const file = await this.#disk.create(name);
-    const sealed = this.#file;
+    const previousFile = this.#file;
     this.#file = file;
-    await sealed.close();
-    await writeAll(file, Buffer.concat([header, first]), 0);
+    await previousFile.close();
+    await writeAll(file, Buffer.concat([header, firstRecord]), 0);
     await file.sync();
     await this.#disk.syncDirectory();
-    this.#spans.begin(name);
+    this.#segmentSpans.addSegment(name);
   }
 
-  /** The last index with this record. What would not be read back is not written. */
-  #follow(record: LogRecord): LogIndex {
+  /** Returns the last index after this record. Throws if replay would reject the record. */
+  #validateRecord(record: LogRecord): LogIndex {
     const { truncateFrom, entries } = record;
     const last = Math.min(this.#lastIndex, (truncateFrom ?? Infinity) - 1);
     const first = entries[0]?.index ?? 0;
-    const isGapless = entries.every(({ index }, i) => index === first + i);
-    // An empty log begins behind the snapshot; in what is read back it may begin anywhere.
-    const isBehind = last > 0 || first <= record.snapshot.index + 1;
-    if (!isGapless || !isBehind || placeOf(record, last) === 'nowhere') {
-      const what = `the entries from ${first} on do not follow ${last}`;
-      throw new StorageError('misuse', what);
+    const isContiguous = entries.every(({ index }, i) => index === first + i);
+    // An empty log must start right after the snapshot, although replay would not check that.
+    const isValidStart = last > 0 || first <= record.snapshot.index + 1;
+    if (!isContiguous || !isValidStart || findPlacement(record, last) === 'invalid') {
+      const message = `cannot append entries at index ${first}: they are not contiguous with the log, which ends at ${last}`;
+      throw new StorageError('misuse', message);
     }
     return entries.at(-1)?.index ?? last;
   }
 
-  #checkSize(bytes: number, room: number): void {
-    const { recordBytesMax, directoryBytesMax } = this.#bounds;
+  #checkSize(bytes: number, availableBytes: number): void {
+    const { recordBytesMax, directoryBytesMax } = this.#limits;
     if (bytes - RECORD_HEADER_BYTES > recordBytesMax) {
-      throw new StorageError('too-large', `a record of ${bytes} bytes, ${recordBytesMax} at most`);
-    }
-    if (bytes + SEGMENT_HEADER_BYTES > room) {
       throw new StorageError(
         'too-large',
-        `the directory would pass its bound of ${directoryBytesMax} bytes: no snapshot freed room ` +
-          'for too long. The next start compacts the log.',
+        `cannot write a log record of ${bytes} bytes: the limit is ${recordBytesMax}`,
+      );
+    }
+    if (bytes + SEGMENT_HEADER_BYTES > availableBytes) {
+      throw new StorageError(
+        'too-large',
+        `the Raft directory would exceed its limit of ${directoryBytesMax} bytes because no recent ` +
+          'snapshot freed space. Restart the voter to compact the log.',
       );
     }
   }

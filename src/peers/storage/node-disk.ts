@@ -1,11 +1,9 @@
 /**
- * The port on the real file system.
+ * Implements Disk on the real file system.
  *
- * A file's bytes are synced with fdatasync. It leaves out only times; the new size of a file that
- * grew is needed to read the bytes, so it is written too (POSIX, and so on ext4 and XFS). A name is
- * the directory's: it needs an fsync of the directory, and so does the name of a new directory in
- * its parent. On macOS Node's fsync asks for F_FULLFSYNC, without which bytes stay in the drive's
- * cache.
+ * Files are synced with fdatasync, which skips timestamps but includes the file size. Creating or renaming a file needs
+ * an fsync of the directory, and a new directory needs an fsync of its parent. On macOS, Node's fsync uses F_FULLFSYNC,
+ * which also flushes the drive's cache.
  */
 import { constants } from 'node:fs';
 import { type FileHandle, mkdir, open, readdir, readFile, rename, rm } from 'node:fs/promises';
@@ -13,14 +11,11 @@ import { dirname, join, resolve } from 'node:path';
 import { lockDirectory } from './directory-lock.ts';
 import type { Disk, DiskFile } from './disk.ts';
 
-/** Others have no business here: entries may name customers. */
+/** Owner only, because entries may contain customer names. */
 const DIRECTORY_MODE = 0o700;
 const FILE_MODE = 0o600;
 
-/**
- * The directory, made if it is missing but its parent is there: a path that is wrong is not made
- * up.
- */
+/** Creates the directory if it is missing, but not its parents, so that a mistyped path fails. */
 export async function openNodeDisk(directory: string): Promise<Disk> {
   const path = resolve(directory);
   try {

@@ -1,64 +1,58 @@
 /**
- * A voter's disk: what Raft must not forget, in one directory that one process uses. A log of
- * records in segments, snapshots, and an identity; how each lies on the disk is in the file that
- * makes it.
+ * A voter's persistent Raft state: log segments, snapshots and an identity file in one locked directory.
  *
- * Fail-stop: after the first failure every call is refused with that error, and the process must
- * end. There is no way back within it, because after a failed sync nobody knows what the disk
- * holds; a start finds out. The same goes for a full disk: what was acknowledged is there, and a
- * start with room goes on from it.
+ * The storage is fail-stop. After the first failure, every call rejects with that error, because only reopening the
+ * directory can determine what the disk holds after a failed sync. A full disk also stops the storage. Acknowledged
+ * data stays intact, and the voter resumes from that data once there is free space.
  */
 import type { Persist } from '../../core/raft/effect.ts';
 import type { LogIndex, NodeId } from '../../core/raft/log-entry.ts';
-import { EMPTY_DISK, type RestoredState } from '../../core/raft/raft-node.ts';
-import { entriesBehind } from '../../core/raft/restored-state.ts';
-import { type DirectoryScan, findingText, scanDirectory } from './directory-scan.ts';
+import {
+  EMPTY_DISK,
+  type RestoredState,
+  selectEntriesAfter,
+} from '../../core/raft/restored-state.ts';
+import { type DirectoryScan, formatFinding, scanDirectory } from './directory-scan.ts';
 import type { Disk } from './disk.ts';
 import { LogWriter } from './log-writer.ts';
 import { openNodeDisk } from './node-disk.ts';
 import {
   assertUsable,
-  beginLog,
-  isUnused,
+  createLog,
+  isUninitialized,
   readFiles,
   resumeLog,
   writeIdentity,
 } from './recovery.ts';
 import type { SegmentSpans } from './segment-spans.ts';
-import { SnapshotFiles } from './snapshot-files.ts';
-import { completeBounds, type StorageBounds } from './storage-bounds.ts';
+import { SnapshotFiles } from './snapshot-file.ts';
 import { StorageError, translateError } from './storage-error.ts';
+import { resolveStorageLimits, type StorageLimits } from './storage-limits.ts';
 
 export interface StorageOptions {
   readonly clusterId: string;
   readonly nodeId: NodeId;
-  /** Ids of all voters, this one among them. A directory that has no list yet takes this one on. */
+  /** The IDs of all voters, including this one. Stored if the directory has no voter list yet. */
   readonly voters: readonly NodeId[];
-  readonly bounds?: Partial<StorageBounds>;
-  /** In place of the directory on the real one. */
+  readonly limits?: Partial<StorageLimits>;
+  /** Replaces the real file system. */
   readonly disk?: Disk;
 }
 
 export interface OpenedStorage {
   readonly storage: RaftStorage;
   readonly restored: RestoredState;
-  /**
-   * How often this directory was opened, this time included: grows with every start, crashes
-   * included.
-   */
+  /** The number of times the directory was opened, including this time. */
   readonly incarnation: number;
-  /**
-   * There was nothing: a voter that never ran. For one that did, its disk is lost, and it must not
-   * go on under its id.
-   */
+  /** The directory was empty. If the voter ran before, it lost its disk and must not rejoin under the same ID. */
   readonly isNew: boolean;
-  /** What was dropped or is damaged without harm: worth a line in the log each. */
+  /** Warnings about discarded incomplete writes and harmless corruption, for the caller to log. */
   readonly notes: readonly string[];
 }
 
-interface Parts {
+interface RaftStorageDependencies {
   readonly disk: Disk;
-  readonly bounds: StorageBounds;
+  readonly limits: StorageLimits;
   readonly spans: SegmentSpans;
   readonly log: LogWriter;
   readonly snapshots: SnapshotFiles;
@@ -66,97 +60,105 @@ interface Parts {
 }
 
 export class RaftStorage {
-  readonly #parts: Parts;
+  readonly #deps: RaftStorageDependencies;
   #failure: StorageError | null = null;
   #isClosed = false;
   #persist: Promise<void> | null = null;
-  /** Compactions, one after the other. */
+  /** Compactions run one at a time. */
   #compaction: Promise<void> = Promise.resolve();
 
   /**
-   * Takes the directory, which is made if only it is missing, and gives what it holds. Rejects with
-   * a StorageError, and then nothing that was acknowledged was changed.
+   * Locks the directory, creating it if needed, and restores its state. On failure, rejects with a StorageError and
+   * leaves acknowledged data unchanged.
    */
   static async open(directory: string, options: StorageOptions): Promise<OpenedStorage> {
-    const doing = `opening the raft storage in ${directory}`;
+    const operation = `cannot open the Raft storage in ${directory}`;
     try {
-      const bounds = completeBounds(options.bounds);
+      const limits = resolveStorageLimits(options.limits);
       const disk = options.disk ?? (await openNodeDisk(directory));
       const release = await disk.lock();
       try {
-        return await openLocked({ disk, bounds, release }, options);
+        return await openLocked({ disk, limits, release }, options);
       } catch (error) {
         await release().catch(() => undefined);
         throw error;
       }
     } catch (error) {
-      if (!(error instanceof StorageError)) throw translateError(error, doing);
-      throw new StorageError(error.code, `${doing}: ${error.message}`, error.cause);
+      if (!(error instanceof StorageError)) throw translateError(error, operation);
+      throw new StorageError(error.code, `${operation}: ${error.message}`, error.cause);
     }
   }
 
-  constructor(parts: Parts) {
-    this.#parts = parts;
+  constructor(deps: RaftStorageDependencies) {
+    this.#deps = deps;
   }
 
   /**
-   * Resolves when all of the effect is on the disk. One at a time. After a crash before that: the
-   * state before, or the state before with the snapshot, or all.
+   * Resolves once the data is durable. Calls must not overlap. A crash during the call persists nothing, only the
+   * snapshot, or everything.
    */
   async persist(effect: Persist): Promise<void> {
     this.#assertUsable();
-    if (this.#persist !== null) throw new StorageError('misuse', 'a persist is out already');
+    if (this.#persist !== null)
+      throw new StorageError('misuse', 'cannot persist: another persist is in progress');
     this.#persist = this.#write(effect);
     try {
       await this.#persist;
     } catch (error) {
-      throw this.#fail(error, 'writing the raft log');
+      throw this.#fail(error, 'cannot write the Raft log');
     } finally {
       this.#persist = null;
     }
   }
 
   /**
-   * Forgets entries up to `through`, as far as whole segments hold nothing else, and old snapshots.
-   * A snapshot on the disk must stand for them. May run beside a persist: it touches other files.
+   * Deletes old snapshots, and segments with no entries after `through`. A durable snapshot must cover `through`. May
+   * run concurrently with a persist, because it touches different files.
    */
   async compact(through: LogIndex): Promise<void> {
     this.#assertUsable();
-    if (!this.#parts.snapshots.covers(through)) {
-      const { index } = this.#parts.snapshots.latest;
-      const what = `no snapshot stands for the entries up to ${through}: the latest is of ${index}`;
-      throw this.#fail(new StorageError('misuse', what), '');
+    if (!this.#deps.snapshots.covers(through)) {
+      const { index } = this.#deps.snapshots.latest;
+      const message = `cannot compact through index ${through}: the latest snapshot ends at ${index}`;
+      throw this.#fail(new StorageError('misuse', message), '');
     }
     this.#compaction = this.#compaction.then(() => this.#removeOld(through));
     try {
       await this.#compaction;
     } catch (error) {
-      throw this.#fail(error, 'compacting the raft log');
+      throw this.#fail(error, 'cannot compact the Raft log');
     }
   }
 
-  /** Waits for what is under way, and leaves the directory to others. Never rejects. */
+  /** Waits for pending writes and releases the lock. Never rejects. */
   async close(): Promise<void> {
     if (this.#isClosed) return;
     this.#isClosed = true;
     await Promise.allSettled([this.#persist, this.#compaction]);
-    await Promise.allSettled([this.#parts.log.close()]);
-    await Promise.allSettled([this.#parts.release()]);
+    await Promise.allSettled([this.#deps.log.close()]);
+    await Promise.allSettled([this.#deps.release()]);
   }
 
   async #write({ term, vote, snapshot, truncateFrom, entries }: Persist): Promise<void> {
-    const { bounds, snapshots, spans, log } = this.#parts;
+    const { limits, snapshots, spans, log } = this.#deps;
     if (snapshot !== null) await snapshots.write(snapshot);
-    const room = bounds.directoryBytesMax - spans.bytes - snapshots.bytes;
-    await log.append({ term, vote, snapshot: snapshots.latest, truncateFrom, entries }, room);
+    const availableBytes = limits.directoryBytesMax - spans.bytes - snapshots.bytes;
+    await log.append(
+      { term, vote, snapshot: snapshots.latest, truncateFrom, entries },
+      availableBytes,
+    );
   }
 
-  /** The oldest first, each for good before the next, so that no crash can leave a hole. */
+  /** Deletes the oldest segment first and syncs each deletion, so that a crash cannot leave a gap. */
   async #removeOld(through: LogIndex): Promise<void> {
-    const { disk, snapshots, spans } = this.#parts;
+    const { disk, snapshots, spans } = this.#deps;
     await snapshots.removeOld();
-    for (let old = spans.removable(through); old !== null; old = spans.removable(through)) {
-      await disk.remove(old.name);
+    for (
+      let segment = spans.findRemovable(through);
+      segment !== null;
+      segment = spans.findRemovable(through)
+    ) {
+      await disk.remove(segment.name);
       await disk.syncDirectory();
       spans.dropOldest();
     }
@@ -164,32 +166,32 @@ export class RaftStorage {
 
   #assertUsable(): void {
     if (this.#failure !== null) throw this.#failure;
-    if (this.#isClosed) throw new StorageError('closed', 'the raft storage is closed');
+    if (this.#isClosed) throw new StorageError('closed', 'the Raft storage is closed');
   }
 
-  /** The first failure stands for all that follow. */
-  #fail(error: unknown, doing: string): StorageError {
-    this.#failure ??= translateError(error, doing);
+  /** Later calls fail with the first error. */
+  #fail(error: unknown, operation: string): StorageError {
+    this.#failure ??= translateError(error, operation);
     return this.#failure;
   }
 }
 
-type Taken = Pick<Parts, 'disk' | 'bounds' | 'release'>;
+type LockedDisk = Pick<RaftStorageDependencies, 'disk' | 'limits' | 'release'>;
 
-async function openLocked(taken: Taken, options: StorageOptions): Promise<OpenedStorage> {
-  const { disk, bounds } = taken;
+async function openLocked(locked: LockedDisk, options: StorageOptions): Promise<OpenedStorage> {
+  const { disk, limits } = locked;
   const files = await readFiles(disk);
-  const scan = isUnused(files) ? null : scanDirectory(files);
+  const scan = isUninitialized(files) ? null : scanDirectory(files);
   if (scan !== null) assertUsable(scan, options);
-  const end = scan === null ? await beginLog(disk, bounds) : await resumeLog(taken, scan, files);
+  const tail = scan === null ? await createLog(disk, limits) : await resumeLog(locked, scan, files);
   const snapshots = new SnapshotFiles(disk, scan?.snapshots ?? [], scan?.snapshot?.meta ?? null);
-  const parts = { ...taken, spans: end.spans, log: new LogWriter(end), snapshots };
-  const storage = new RaftStorage(parts);
+  const deps = { ...locked, spans: tail.spans, log: new LogWriter(tail), snapshots };
+  const storage = new RaftStorage(deps);
   try {
     const incarnation = await writeIdentity(disk, options, scan?.identity?.starts ?? 0);
     await storage.compact(0);
-    const restored = scan === null ? EMPTY_DISK : restoredFrom(scan);
-    const notes = scan === null ? [] : notesOf(scan);
+    const restored = scan === null ? EMPTY_DISK : toRestoredState(scan);
+    const notes = scan === null ? [] : formatNotes(scan);
     return { storage, restored, incarnation, isNew: scan === null, notes };
   } catch (error) {
     await storage.close();
@@ -197,14 +199,16 @@ async function openLocked(taken: Taken, options: StorageOptions): Promise<Opened
   }
 }
 
-function restoredFrom({ term, vote, snapshot, entries }: DirectoryScan): RestoredState {
+function toRestoredState({ term, vote, snapshot, entries }: DirectoryScan): RestoredState {
   const base = snapshot?.meta ?? { index: 0, term: 0 };
-  return { term, vote, snapshot, entries: entriesBehind(base, entries) };
+  return { term, vote, snapshot, entries: selectEntriesAfter(base, entries) };
 }
 
-function notesOf({ torn, warnings }: DirectoryScan): string[] {
+function formatNotes({ torn, warnings }: DirectoryScan): string[] {
   return [
-    ...(torn === null ? [] : [`a write that a crash cut short was dropped: ${findingText(torn)}`]),
-    ...warnings.map((warning) => `damaged, and not needed: ${findingText(warning)}`),
+    ...(torn === null ? [] : [`discarded a torn write left by a crash: ${formatFinding(torn)}`]),
+    ...warnings.map(
+      (warning) => `ignored a damaged file that is not needed: ${formatFinding(warning)}`,
+    ),
   ];
 }

@@ -1,155 +1,164 @@
 /**
- * From what a crash left to a log that goes on. What was read may be in the system's cache alone:
- * of a process that was killed before its sync, or whose sync failed, after which the cache and the
- * disk differ and the system says no more. So the last segment is written anew and synced, without
- * its torn tail, before anything that it says is acted upon. The bytes of sealed segments and of
- * snapshots were synced before their names were made; the names are synced before that.
+ * Recovers the Raft log at startup. After a killed process or a failed sync, readable data may exist only in the page
+ * cache. So the last segment (log file) is rewritten without any incomplete final record, and synced before its
+ * contents are used. The contents of earlier segments and of snapshots are already durable, so only the directory needs
+ * a sync.
  */
 import { LOG_START, type NodeId } from '../../core/raft/log-entry.ts';
-import { entriesBehind } from '../../core/raft/restored-state.ts';
-import { isSameList, listText } from '../discovery/voter-list.ts';
-import { type DirectoryScan, findingText } from './directory-scan.ts';
-import type { Disk } from './disk.ts';
-import { putFile } from './durable-writes.ts';
+import { selectEntriesAfter } from '../../core/raft/restored-state.ts';
+import { formatVoterList, isSameVoterList } from '../discovery/voter-list.ts';
+import { type DirectoryScan, formatFinding } from './directory-scan.ts';
+import { type Disk, writeFileAtomically } from './disk.ts';
 import {
+  formatSegmentName,
   IDENTITY_FILE,
-  isOurs,
-  isScanned,
-  isTemporary,
-  segmentName,
-  segmentNumber,
+  isDataFile,
+  isStorageFile,
+  isTemporaryFile,
+  parseSegmentNumber,
 } from './file-names.ts';
-import { encodeIdentity, FORMAT, type Identity } from './identity.ts';
+import { encodeIdentity, FORMAT_VERSION, type Identity } from './identity.ts';
 import { encodeRecord, type LogRecord } from './log-record.ts';
-import type { LogEnd } from './log-writer.ts';
+import type { LogTail } from './log-writer.ts';
 import { encodeSegmentHeader, SEGMENT_HEADER_BYTES } from './segment.ts';
 import { SegmentSpans } from './segment-spans.ts';
-import type { StorageBounds } from './storage-bounds.ts';
 import { LOST_DISK_ADVICE, StorageError } from './storage-error.ts';
+import type { StorageLimits } from './storage-limits.ts';
 
-/** Other programs' that any directory may hold: ext4 makes it at the top of each file system. */
-const FOREIGN_ALLOWED: readonly string[] = ['lost+found'];
+/** ext4 creates this directory at the root of every file system. */
+const IGNORED_NAMES: readonly string[] = ['lost+found'];
 
-/** The storage's files by name, without locks; those that a crash left half-made are removed. */
+/** Reads the data files and removes temporary files left by a crash. */
 export async function readFiles(disk: Disk): Promise<Map<string, Uint8Array>> {
   const files = new Map<string, Uint8Array>();
   const names = await disk.list();
   for (const name of names) {
-    if (isTemporary(name)) await disk.remove(name);
-    else if (isScanned(name)) files.set(name, await disk.read(name));
+    if (isTemporaryFile(name)) await disk.remove(name);
+    else if (isDataFile(name)) files.set(name, await disk.read(name));
   }
-  // A snapshot may have its name in the cache alone; what is written next will stand on it.
+  // A snapshot's directory entry may exist only in the page cache, and the next record will refer to the file.
   await disk.syncDirectory();
-  const foreign = names.find((name) => !isOurs(name) && !FOREIGN_ALLOWED.includes(name));
-  if (files.size === 0 && foreign !== undefined) {
+  const unexpected = names.find((name) => !isStorageFile(name) && !IGNORED_NAMES.includes(name));
+  if (files.size === 0 && unexpected !== undefined) {
     throw new StorageError(
       'other-identity',
-      `the directory holds '${foreign}' and is no voter's: give an empty one to a new voter`,
+      `the directory contains '${unexpected}' but no Raft state. A new voter needs an empty directory.`,
     );
   }
   return files;
 }
 
-/** Whether there is nothing yet, or a directory whose making was cut short. */
-export function isUnused(files: ReadonlyMap<string, Uint8Array>): boolean {
-  const [only = segmentName(1)] = files.keys();
-  const size = files.get(only)?.length ?? SEGMENT_HEADER_BYTES;
-  return files.size <= 1 && only === segmentName(1) && size === SEGMENT_HEADER_BYTES;
+/** Returns true if the directory is empty or its initialization was interrupted. */
+export function isUninitialized(files: ReadonlyMap<string, Uint8Array>): boolean {
+  const [firstName = formatSegmentName(1)] = files.keys();
+  const size = files.get(firstName)?.length ?? SEGMENT_HEADER_BYTES;
+  return files.size <= 1 && firstName === formatSegmentName(1) && size === SEGMENT_HEADER_BYTES;
 }
 
-/** Whose directory is wanted. */
-export type Owner = Pick<Identity, 'clusterId' | 'nodeId'> & { readonly voters: readonly NodeId[] };
+/** The voter that is opening the directory. */
+export type DirectoryOwner = Pick<Identity, 'clusterId' | 'nodeId'> & {
+  readonly voters: readonly NodeId[];
+};
 
-/** Throws a StorageError that says why this voter cannot start from this directory. */
-export function assertUsable(scan: DirectoryScan, { clusterId, nodeId, voters }: Owner): void {
+/** Throws a StorageError if this voter cannot start from the directory. */
+export function assertUsable(
+  scan: DirectoryScan,
+  { clusterId, nodeId, voters }: DirectoryOwner,
+): void {
   const { identity, problems } = scan;
-  const [first] = problems;
+  const [firstProblem] = problems;
   if (identity !== null && (identity.clusterId !== clusterId || identity.nodeId !== nodeId)) {
     throw new StorageError(
       'other-identity',
-      `the directory is that of voter '${identity.nodeId}' of cluster '${identity.clusterId}', ` +
-        `not of '${nodeId}' of '${clusterId}': a voter never takes another one's directory`,
+      `the directory belongs to voter '${identity.nodeId}' of cluster '${identity.clusterId}', ` +
+        `not to voter '${nodeId}' of cluster '${clusterId}'. Check QUOTA_DATA_DIR.`,
     );
   }
-  const known = identity?.voters ?? voters;
-  if (!isSameList(known, voters)) {
+  const storedVoters = identity?.voters ?? voters;
+  if (!isSameVoterList(storedVoters, voters)) {
     throw new StorageError(
       'other-identity',
-      `its group has the voters ${listText(known)}, but QUOTA_PEERS names ${listText(voters)}. The list cannot be ` +
-        'changed, as a part of the voters could then decide without the others: set it as it was. For other ' +
-        'voters begin a new group, with another QUOTA_CLUSTER_ID and empty directories at all of them',
+      `the stored group has the voters ${formatVoterList(storedVoters)}, but QUOTA_PEERS names ${formatVoterList(voters)}. The list cannot be ` +
+        'changed, because that could create two separate majorities. Restore QUOTA_PEERS. To change the ' +
+        'voters, start a new group with a different QUOTA_CLUSTER_ID and empty directories on all voters.',
     );
   }
-  if (first === undefined) return;
+  if (firstProblem === undefined) return;
   const more = problems.length === 1 ? '' : ` (and ${problems.length - 1} more)`;
-  const what = findingText(first) + more;
-  throw first.file === IDENTITY_FILE
-    ? new StorageError('other-identity', `${what}. Restore this file, or give the right directory.`)
-    : new StorageError('corrupt', `${what}. ${LOST_DISK_ADVICE}`);
+  const description = formatFinding(firstProblem) + more;
+  throw firstProblem.file === IDENTITY_FILE
+    ? new StorageError(
+        'other-identity',
+        `${description}. Restore the file, or check QUOTA_DATA_DIR.`,
+      )
+    : new StorageError('corrupt', `${description}. ${LOST_DISK_ADVICE}`);
 }
 
-/** An empty log. The identity is written after it: with it the directory is complete. */
-export async function beginLog(disk: Disk, bounds: StorageBounds): Promise<LogEnd> {
+/** Creates an empty log. Writing the identity afterward completes the directory. */
+export async function createLog(disk: Disk, limits: StorageLimits): Promise<LogTail> {
   const spans = new SegmentSpans();
-  const name = segmentName(1);
-  const file = await putFile(disk, name, encodeSegmentHeader(1));
-  spans.begin(name);
-  return { disk, bounds, spans, file, nextNumber: 1, lastIndex: 0 };
+  const name = formatSegmentName(1);
+  const file = await writeFileAtomically(disk, name, encodeSegmentHeader(1));
+  spans.addSegment(name);
+  return { disk, limits, spans, file, nextNumber: 1, lastIndex: 0 };
 }
 
-/** The log of a scan without problems, open at its end. */
+/** Opens the log for appending. The scan must have no problems. */
 export async function resumeLog(
-  { disk, bounds }: Pick<LogEnd, 'disk' | 'bounds'>,
+  { disk, limits }: Pick<LogTail, 'disk' | 'limits'>,
   scan: DirectoryScan,
   files: ReadonlyMap<string, Uint8Array>,
-): Promise<LogEnd> {
+): Promise<LogTail> {
   const { spans, nextNumber, entries } = scan;
+  // `soundBytes` is the length of the segment's undamaged prefix.
   const { name = '', soundBytes = 0 } = scan.segments.at(-1) ?? {};
-  const repair = repairOf(scan, bounds);
+  const repair = buildRepairRecord(scan, limits);
   const added = repair === null ? new Uint8Array() : encodeRecord(repair, nextNumber);
-  const header = encodeSegmentHeader(segmentNumber(name) ?? nextNumber);
+  const header = encodeSegmentHeader(parseSegmentNumber(name) ?? nextNumber);
   const records = files.get(name)?.subarray(header.length, Math.max(soundBytes, header.length));
-  const file = await putFile(
+  const file = await writeFileAtomically(
     disk,
     name,
     Buffer.concat([header, records ?? new Uint8Array(), added]),
   );
   const lastIndex = (repair?.entries ?? entries).at(-1)?.index ?? 0;
-  if (repair === null) return { disk, bounds, spans, file, nextNumber, lastIndex };
-  spans.note(repair, added.length);
-  return { disk, bounds, spans, file, nextNumber: nextNumber + 1, lastIndex };
+  if (repair === null) return { disk, limits, spans, file, nextNumber, lastIndex };
+  spans.addRecord(repair, added.length);
+  return { disk, limits, spans, file, nextNumber: nextNumber + 1, lastIndex };
 }
 
 /**
- * What the log must be told before it goes on: to forget entries of another history than the
- * snapshot's, or those before a gap that only the snapshot fills, for what is appended next would
- * be read behind them. A log that has grown large is told to forget everything and gets what counts
- * once more, so that all older segments can go.
+ * Returns a record that replaces all log entries, or null if none is needed. There are two cases. Entries that conflict
+ * with the snapshot or end before it must be deleted, or replay would append new entries to them. A large log is
+ * reduced to the entries after the snapshot, so that older segments can be deleted.
  */
-function repairOf(scan: DirectoryScan, { directoryBytesMax }: StorageBounds): LogRecord | null {
+function buildRepairRecord(
+  scan: DirectoryScan,
+  { directoryBytesMax }: StorageLimits,
+): LogRecord | null {
   const { term, vote, entries, spans } = scan;
   const snapshot = scan.snapshot?.meta ?? LOG_START;
-  const kept = entriesBehind(snapshot, entries);
-  const isForeign = entries.length > 0 && kept.length === 0;
-  if (!isForeign && spans.bytes <= directoryBytesMax / 2) return null;
-  return { term, vote, snapshot, truncateFrom: 1, entries: kept };
+  const liveEntries = selectEntriesAfter(snapshot, entries);
+  const isSuperseded = entries.length > 0 && liveEntries.length === 0;
+  if (!isSuperseded && spans.bytes <= directoryBytesMax / 2) return null;
+  return { term, vote, snapshot, truncateFrom: 1, entries: liveEntries };
 }
 
-/** Counts a start; the first when there was none. */
+/** Increments the start count and returns it. */
 export async function writeIdentity(
   disk: Disk,
-  { clusterId, nodeId, voters }: Owner,
-  startsBefore: number,
+  { clusterId, nodeId, voters }: DirectoryOwner,
+  previousStarts: number,
 ): Promise<number> {
-  const starts = startsBefore + 1;
+  const starts = previousStarts + 1;
   const bytes = encodeIdentity({
-    format: FORMAT,
+    format: FORMAT_VERSION,
     clusterId,
     nodeId,
     starts,
     voters: voters.toSorted(),
   });
-  const file = await putFile(disk, IDENTITY_FILE, bytes);
+  const file = await writeFileAtomically(disk, IDENTITY_FILE, bytes);
   await file.close();
   return starts;
 }

@@ -1,6 +1,6 @@
 /**
- * Which segments there are and up to which index each holds entries that count, which decides when
- * it may go. Only the oldest can go, so that what is left is always the end of the log.
+ * Tracks the size and last entry of each segment (a file of the Raft log), to determine when the segment can be
+ * deleted. Segments are deleted oldest first, so the remaining log has no gaps.
  */
 import type { LogIndex } from '../../core/raft/log-entry.ts';
 import type { LogRecord } from './log-record.ts';
@@ -9,14 +9,14 @@ import { SEGMENT_HEADER_BYTES } from './segment.ts';
 export interface SegmentSpan {
   readonly name: string;
   bytes: number;
-  /** Of its entries that were not cut since; 0 is none. */
+  /** The index of the last entry that was not truncated, or 0. */
   lastIndex: LogIndex;
 }
 
 export class SegmentSpans {
   #spans: SegmentSpan[] = [];
 
-  /** The one that is written to. */
+  /** The segment being appended to. */
   get active(): SegmentSpan | null {
     return this.#spans.at(-1) ?? null;
   }
@@ -25,13 +25,13 @@ export class SegmentSpans {
     return this.#spans.reduce((sum, { bytes }) => sum + bytes, 0);
   }
 
-  /** A segment without records. */
-  begin(name: string): void {
+  /** Adds an empty segment. */
+  addSegment(name: string): void {
     this.#spans.push({ name, bytes: SEGMENT_HEADER_BYTES, lastIndex: 0 });
   }
 
-  /** A record of so many bytes was added to the active one. */
-  note({ truncateFrom, entries }: LogRecord, bytes: number): void {
+  /** Accounts for a record appended to the active segment. */
+  addRecord({ truncateFrom, entries }: LogRecord, bytes: number): void {
     if (truncateFrom !== null) {
       for (const span of this.#spans) span.lastIndex = Math.min(span.lastIndex, truncateFrom - 1);
     }
@@ -42,10 +42,10 @@ export class SegmentSpans {
   }
 
   /**
-   * The oldest, if it holds nothing behind `through` and the next has a record, which repeats term
-   * and vote: after a crash the last segment may have none.
+   * Returns the oldest segment if it has no entries after `through`. The next segment must contain a record, so that
+   * the term and vote stay on disk. After a crash, that segment may be empty.
    */
-  removable(through: LogIndex): SegmentSpan | null {
+  findRemovable(through: LogIndex): SegmentSpan | null {
     const [oldest, next] = this.#spans;
     if (oldest === undefined || next === undefined) return null;
     return oldest.lastIndex <= through && next.bytes > SEGMENT_HEADER_BYTES ? oldest : null;

@@ -1,33 +1,28 @@
-/**
- * Everything that storage can fail with, and the one place where the system's errors become ours.
- */
+/** Storage errors and their translation from system errors. */
 
-/** The advice for a disk that is not what was acknowledged: to go on with less would break Raft. */
+/** A voter that rejoins without data it acknowledged would break Raft's safety. */
 export const LOST_DISK_ADVICE =
-  'A voter whose disk lost something must not come back under its id: restore this very directory, or let the ' +
-  'other voters go on without it until the group begins anew, with another QUOTA_CLUSTER_ID and empty directories.';
+  'A voter that lost data must not rejoin under the same ID. Restore its original directory, or run without ' +
+  'this voter until you start a new group with a different QUOTA_CLUSTER_ID and empty directories.';
 
 export type StorageErrorCode =
-  /** Another process uses the directory. */
+  /** Another process is using the directory. */
   | 'locked'
-  /**
-   * The directory is another voter's, another cluster's or another format's, or no voter's at all.
-   */
+  /** The directory has a different voter, cluster or format, or is not a voter's directory. */
   | 'other-identity'
-  /** It does not hold what was acknowledged. */
+  /** Acknowledged data is missing or damaged. */
   | 'corrupt'
   | 'disk-full'
-  /** EROFS, EACCES, EPERM. */
+  /** EROFS, EACCES or EPERM. */
   | 'not-writable'
-  /** EIO and all else that the system says. */
+  /** EIO or any other system error. */
   | 'io'
-  /** A bound of ours: of a record or of the directory. */
+  /** A record or the directory would exceed its size limit. */
   | 'too-large'
-  /** The caller asked for what makes no sense: entries that do not follow, two persists at once. */
+  /** A bug in the caller, such as noncontiguous entries or concurrent persists. */
   | 'misuse'
   | 'closed';
 
-/** Its message says what, which file, and what to do. */
 export class StorageError extends Error {
   readonly code: StorageErrorCode;
 
@@ -38,7 +33,7 @@ export class StorageError extends Error {
   }
 }
 
-const CODES: Readonly<Record<string, StorageErrorCode>> = {
+const CODES_BY_ERRNO: Readonly<Record<string, StorageErrorCode>> = {
   ENOSPC: 'disk-full',
   EDQUOT: 'disk-full',
   EROFS: 'not-writable',
@@ -47,15 +42,15 @@ const CODES: Readonly<Record<string, StorageErrorCode>> = {
 };
 
 const ADVICE: Readonly<Partial<Record<StorageErrorCode, string>>> = {
-  'disk-full': 'Make room and start again: nothing that was acknowledged is lost.',
+  'disk-full': 'Free some disk space and restart. No acknowledged data was lost.',
   'not-writable': 'The directory must be writable by this process.',
-  io: 'What reached the disk is unknown, so the process must end; look at the disk before a start.',
+  io: 'The state of the disk is unknown, so the voter stopped and will reopen its storage. Check the disk.',
 };
 
-/** `doing` reads as "while …": `writing 0001.log`. */
-export function translateError(error: unknown, doing: string): StorageError {
+/** `operation` prefixes the message, for example `cannot write the Raft log`. */
+export function translateError(error: unknown, operation: string): StorageError {
   if (error instanceof StorageError) return error;
   const { code: errno = '', message } = error as NodeJS.ErrnoException;
-  const code = CODES[errno] ?? 'io';
-  return new StorageError(code, `${doing}: ${message}. ${ADVICE[code]}`, error);
+  const code = CODES_BY_ERRNO[errno] ?? 'io';
+  return new StorageError(code, `${operation}: ${message}. ${ADVICE[code]}`, error);
 }

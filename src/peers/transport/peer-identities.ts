@@ -1,94 +1,143 @@
 /**
- * Who may say what, by the certificate that it shows:
+ * Authorizes peers by their TLS certificates:
  *
- * - As a voter, only who has a certificate of that voter's host.
- * - As another replica, only who has one of the names that the operator allows, if any are set. Where `{id}` is in
- *   the name, the certificate is of one replica alone.
- * - As a replica that has leases, only who has a name in common with the certificate that they were given to. The
- *   leader alone knows it, and a new one learns it from the first who comes.
+ * - A voter needs a certificate for that voter's host.
+ * - Any other replica needs a name from QUOTA_PEER_NAMES, if that is set. A name containing `{id}`
+ *   ties the certificate to one replica.
+ * - While a replica holds a lease, its certificate must share a name with the certificate that
+ *   obtained the lease. Only the leader tracks this, and a new leader trusts the first certificate it sees.
  */
-import type { PeerCertificate } from 'node:tls';
+import { checkServerIdentity, type PeerCertificate } from 'node:tls';
 import type { NodeId } from '../../core/raft/log-entry.ts';
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
-import type { VoterPlace } from '../discovery/voter-place.ts';
-import { carriesHost, carriesName, namesIn } from './peer-names.ts';
-import type { PeerRefusalCause } from './peer-refusal.ts';
+import type { VoterEndpoint } from '../discovery/voter-endpoint.ts';
+import type { PeerRejectionCause } from './peer-rejection.ts';
 
-/** A session is renewed four times in this; when it is over, its name is free. */
-const LEASED_MS: DurationMs = 10_000;
-/** As many sessions as a ledger has, and as many that have just ended. */
+/**
+ * How long a replica ID stays bound to the certificate that last obtained a lease for it. A running replica renews its
+ * lease four times in this period.
+ */
+const BINDING_TTL_MS: DurationMs = 10_000;
+/** Fits the maximum number of replicas with a lease, plus as many that recently left. */
 const LESSEES_MAX = 2048;
 
-export interface IdentityParts {
+export interface PeerIdentitiesOptions {
   readonly ownId: NodeId;
   /** The other voters. */
-  readonly places: ReadonlyMap<NodeId, Pick<VoterPlace, 'serverName'>>;
-  /** That certificates of replicas may carry; empty: any. */
+  readonly endpoints: ReadonlyMap<NodeId, Pick<VoterEndpoint, 'serverName'>>;
+  /** The allowed certificate names for replicas. Empty allows any. */
   readonly names: readonly string[];
   readonly monotonic: () => MonotonicMs;
 }
 
-/** `isPassing`: it may be right soon. */
+/** `isTransient` means that a retry may succeed soon. */
 export interface IdentityProblem {
-  readonly cause: PeerRefusalCause;
+  readonly cause: PeerRejectionCause;
   readonly reason: string;
-  readonly isPassing?: boolean;
+  readonly isTransient?: boolean;
 }
 
-interface Lessee {
+interface LesseeBinding {
   readonly names: readonly string[];
-  readonly at: MonotonicMs;
+  readonly boundAt: MonotonicMs;
 }
+
+/** Matches one name in `DNS:a, URI:b`. Node quotes names that contain a separator. */
+const ALT_NAME_PATTERN = /(?:DNS|IP Address|URI|email):("(?:[^"\\]|\\.)*"|[^,]*)/g;
 
 export class PeerIdentities {
-  readonly #parts: IdentityParts;
-  /** Those that were given leases, the latest last. */
-  readonly #lessees = new Map<NodeId, Lessee>();
+  readonly #options: PeerIdentitiesOptions;
+  /** Replicas that were granted leases, most recent last. */
+  readonly #lessees = new Map<NodeId, LesseeBinding>();
 
-  constructor(parts: IdentityParts) {
-    this.#parts = parts;
+  constructor(options: PeerIdentitiesOptions) {
+    this.#options = options;
   }
 
-  /** Of who calls itself a voter; null: it is one. `certificate` is undefined without TLS. */
-  voterProblem(id: NodeId, certificate: PeerCertificate | undefined): IdentityProblem | null {
-    const host = this.#parts.places.get(id)?.serverName;
+  /** Returns null if the caller may act as voter `id`. `certificate` is undefined without TLS. */
+  checkVoter(id: NodeId, certificate: PeerCertificate | undefined): IdentityProblem | null {
+    const host = this.#options.endpoints.get(id)?.serverName;
     if (host === undefined) {
-      return { cause: 'identity', reason: `'${id}' is no other voter of this cluster` };
+      return { cause: 'identity', reason: `'${id}' is not one of the other voters in QUOTA_PEERS` };
     }
     if (certificate === undefined) return null;
     if (host === '') {
-      // It comes again soon, and the record is looked up meanwhile.
-      return { cause: 'identity', reason: `no SRV record names '${id}' yet`, isPassing: true };
+      // The peer retries soon, and the SRV record is resolved in the meantime.
+      return {
+        cause: 'identity',
+        reason: `the SRV record for '${id}' is not resolved yet`,
+        isTransient: true,
+      };
     }
-    if (carriesHost(certificate, host)) return null;
-    const reason = `the certificate does not carry ${host}, the host of '${id}'`;
+    if (matchesHost(certificate, host)) return null;
+    const reason = `the certificate is not valid for ${host}, the host of voter '${id}'`;
     return { cause: 'identity', reason };
   }
 
-  /** Of who wants leases. */
-  lesseeProblem(id: NodeId, certificate: PeerCertificate | undefined): IdentityProblem | null {
-    const { ownId, places, names } = this.#parts;
+  /** Returns null if the caller may request leases as `id`. */
+  checkLessee(id: NodeId, certificate: PeerCertificate | undefined): IdentityProblem | null {
+    const { ownId, endpoints, names } = this.#options;
     if (certificate === undefined) return null;
-    if (id === ownId) return { cause: 'identity', reason: `'${id}' is this voter itself` };
-    if (places.has(id)) return this.voterProblem(id, certificate);
-    if (names.length > 0 && !names.some((name) => carriesName(certificate, name, id))) {
-      const reason = `the certificate carries none of QUOTA_PEER_NAMES for the replica '${id}'`;
+    if (id === ownId)
+      return { cause: 'identity', reason: `the caller uses this voter's own ID '${id}'` };
+    if (endpoints.has(id)) return this.checkVoter(id, certificate);
+    if (names.length > 0 && !names.some((name) => matchesName(certificate, name, id))) {
+      const reason = `the certificate matches no name in QUOTA_PEER_NAMES for replica '${id}'`;
       return { cause: 'name', reason };
     }
-    const known = this.#lessees.get(id);
-    if (known === undefined || this.#parts.monotonic() - known.at > LEASED_MS) return null;
-    const own = namesIn(certificate);
-    if (known.names.some((name) => own.includes(name))) return null;
-    const reason = `'${id}' has leases by another certificate, of ${known.names.join(', ')}`;
+    const binding = this.#lessees.get(id);
+    if (binding === undefined || this.#options.monotonic() - binding.boundAt > BINDING_TTL_MS)
+      return null;
+    const presentedNames = getCertificateNames(certificate);
+    if (binding.names.some((name) => presentedNames.includes(name))) return null;
+    const reason = `'${id}' already holds leases under a different certificate (${binding.names.join(', ')})`;
     return { cause: 'identity', reason };
   }
 
-  /** It was given leases, or its session was closed. */
-  noteLease(id: NodeId, certificate: PeerCertificate | undefined, isOpen: boolean): void {
+  /** Binds `id` to the certificate, or unbinds it if the replica has given up its lease. */
+  recordLease(id: NodeId, certificate: PeerCertificate | undefined, hasLease: boolean): void {
     this.#lessees.delete(id);
-    if (certificate === undefined || !isOpen) return;
+    if (certificate === undefined || !hasLease) return;
     const [oldest] = this.#lessees.keys();
     if (oldest !== undefined && this.#lessees.size >= LESSEES_MAX) this.#lessees.delete(oldest);
-    this.#lessees.set(id, { names: namesIn(certificate), at: this.#parts.monotonic() });
+    this.#lessees.set(id, {
+      names: getCertificateNames(certificate),
+      boundAt: this.#options.monotonic(),
+    });
   }
+}
+
+/** Returns the subject alternative names in lowercase, or the common name if there are none. */
+export function getCertificateNames({
+  subjectaltname = '',
+  subject,
+}: PeerCertificate): readonly string[] {
+  const names = [...subjectaltname.matchAll(ALT_NAME_PATTERN)].map(([, name = '']) =>
+    (name.startsWith('"') ? (JSON.parse(name) as string) : name).toLowerCase(),
+  );
+  const subjectName = subject?.CN as string | readonly string[] | undefined;
+  return names.length > 0 ? names : [subjectName ?? []].flat().map((name) => name.toLowerCase());
+}
+
+/** Follows RFC 6125, including wildcards. */
+function matchesHost(certificate: PeerCertificate | undefined, host: string): boolean {
+  return certificate !== undefined && checkServerIdentity(host, certificate) === undefined;
+}
+
+/** In `allowedName`, `{id}` stands for the peer's ID, and `*` matches one DNS label or URI segment. */
+export function matchesName(
+  certificate: PeerCertificate,
+  allowedName: string,
+  id: string,
+): boolean {
+  const parts = allowedName.toLowerCase().split(/(\*|\{id\})/);
+  if (!parts.includes('*') && !allowedName.includes('://')) {
+    if (matchesHost(certificate, allowedName.replaceAll('{id}', id))) return true;
+  }
+  const pattern = parts.map((part) => {
+    if (part === '*') return '[^./]+';
+    return (part === '{id}' ? id.toLowerCase() : part).replace(/[^a-z0-9]/g, '\\$&');
+  });
+  const matcher = new RegExp(`^${pattern.join('')}$`);
+  return getCertificateNames(certificate).some((name) => matcher.test(name));
 }

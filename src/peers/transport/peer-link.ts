@@ -1,10 +1,8 @@
 /**
- * What one voter says to another: a stream that is opened again whenever it ends. Raft bears the loss of any
- * message, so nothing is kept for a peer that cannot be reached, and a peer that reads too slowly costs a
- * queue of a fixed size. A heartbeat takes the place of one that still waits: the newer says all that the
- * older did.
+ * The outbound stream from one voter to another, reopened whenever it ends. Raft tolerates message loss, so nothing is
+ * buffered for an unreachable peer, and a slow peer has a bounded queue. A new heartbeat replaces a queued one.
  *
- * A probe goes along twice a second, traffic or not. Its answer tells that the peer lives, and its clock.
+ * A probe is sent every 500 ms regardless of traffic. Its response shows that the peer is alive and reports its clock.
  */
 
 import { create } from '@bufbuild/protobuf';
@@ -21,39 +19,42 @@ import {
 import type { Clocks } from '../clocks.ts';
 import type { Checkpoint } from '../group/divergence.ts';
 import type { PeerCounts } from '../group/peer-counts.ts';
-import type { PeerTime } from '../messages/peer-time.ts';
 import { encodeRaftMessage } from '../messages/raft-message.ts';
+import type { PeerTime } from '../messages/wire-values.ts';
 import type { ExchangeStream, VoterChannel } from './voter-channel.ts';
 
-/** Requests that wait for a peer. A leader has at most 16 appends under way to it, and a few answers. */
+/** A leader has at most 16 appends in flight per peer, plus a few replies. */
 export const LINK_QUEUE_MAX = 64;
-/** Entries of the appends that wait: as many as Raft has under way at most. */
+/** Matches the maximum bytes of log entries that Raft keeps in flight. */
 const QUEUE_BYTES_MAX = 4 * 1024 * 1024;
-const PROBE_MS = 500;
-/** Between two attempts, growing twofold; a peer that refuses us is asked at the longest alone. */
+const PROBE_INTERVAL_MS = 500;
+/**
+ * The reconnect delay doubles from the minimum to the maximum. If the peer rejected this voter, the delay is
+ * REJECTED_RETRY_MS.
+ */
 const RETRY_MS_MIN = 100;
 const RETRY_MS_MAX = 1000;
-const REFUSED_MS = 5000;
-/** Looks that must both find a peer silent: after a pause of our own, its answers wait unread. */
-const SILENT_LOOKS = 2;
+const REJECTED_RETRY_MS = 5000;
+/** A probe must be overdue for two ticks, because its response may be waiting unread after this process was paused. */
+const OVERDUE_TICKS_MAX = 2;
 
-export interface LinkParts {
+export interface PeerLinkOptions {
   readonly channel: VoterChannel;
   readonly caller: Caller;
   readonly clocks: Clocks;
   readonly counts: PeerCounts;
   readonly time: PeerTime;
-  /** A peer that answers no probe in so long is given up, and tried anew. */
-  readonly silenceMs: DurationMs;
+  /** The stream is reopened if a probe gets no response within this time. */
+  readonly probeTimeoutMs: DurationMs;
   readonly checkpoint: () => Checkpoint | null;
-  /** The first answer of a stream. */
-  readonly onFound: () => void;
-  readonly onAnswer: (sentAt: MonotonicMs, answer: ExchangeResponse) => void;
-  /** A stream that had an answer, or was refused, ended; `code` is gRPC's. */
-  readonly onLost: (code: status, details: string) => void;
+  /** Called on a stream's first response. */
+  readonly onConnected: () => void;
+  readonly onProbeResponse: (sentAt: MonotonicMs, response: ExchangeResponse) => void;
+  /** Called when an established or rejected stream ends. `code` is a gRPC status. */
+  readonly onDisconnected: (code: status, details: string) => void;
 }
 
-interface Waiting {
+interface QueuedMessage {
   readonly request: ExchangeRequest;
   readonly kind: Message['body']['kind'];
   readonly isHeartbeat: boolean;
@@ -62,32 +63,32 @@ interface Waiting {
 
 export class PeerLink {
   readonly id: NodeId;
-  readonly #parts: LinkParts;
+  readonly #options: PeerLinkOptions;
   #stream: ExchangeStream | null = null;
   #isWritable = false;
-  #hasAnswered = false;
+  #hasResponded = false;
   #commandKinds = 0;
-  #queue: Waiting[] = [];
+  #queue: QueuedMessage[] = [];
   #queueBytes = 0;
-  #probe = 0;
+  #probeId = 0;
   #probedAt: MonotonicMs = -Infinity;
-  /** The probe whose answer is awaited, and when it went; one at a time. */
-  #awaited: { readonly probe: number; readonly sentAt: MonotonicMs } | null = null;
-  #silentLooks = 0;
+  /** At most one probe is outstanding. */
+  #pendingProbe: { readonly probe: number; readonly sentAt: MonotonicMs } | null = null;
+  #overdueTicks = 0;
   #retryAt: MonotonicMs = -Infinity;
   #retryMs: DurationMs = RETRY_MS_MIN;
 
-  constructor(id: NodeId, parts: LinkParts) {
+  constructor(id: NodeId, options: PeerLinkOptions) {
     this.id = id;
-    this.#parts = parts;
+    this.#options = options;
   }
 
-  /** It answered since the stream was opened. */
+  /** True once the peer has responded on the current stream. */
   get isConnected(): boolean {
-    return this.#stream !== null && this.#hasAnswered;
+    return this.#stream !== null && this.#hasResponded;
   }
 
-  /** How many kinds of commands the peer can apply, as it said last. */
+  /** The number of ledger command kinds that the peer last reported it can apply. Older versions know fewer. */
   get commandKinds(): number {
     return this.#commandKinds;
   }
@@ -96,121 +97,128 @@ export class PeerLink {
     return this.#queue.length;
   }
 
-  /** Sent soon, or lost. */
+  /** Best effort: drops the message if there is no stream or the queue is full. */
   send(message: Message): void {
     const { kind } = message.body;
-    const waiting = waitingOf(message, this.#parts);
-    if (this.#stream === null || !this.#enqueue(waiting)) {
-      this.#parts.counts.message(kind, 'not_sent');
+    const item = toQueuedMessage(message, this.#options);
+    if (this.#stream === null || !this.#enqueue(item)) {
+      this.#options.counts.recordMessage(kind, 'not_sent');
       return;
     }
-    this.#pump();
+    this.#flushQueue();
   }
 
-  /** Several times a second: opens the stream, sends probes, gives up on a silent peer. */
+  /** Call several times per second. Opens the stream, sends probes and detects timeouts. */
   tick(): void {
-    const now = this.#parts.clocks.monotonic();
+    const now = this.#options.clocks.monotonic();
     if (this.#stream === null) {
       if (now >= this.#retryAt) this.#open();
       return;
     }
-    if (this.#awaited !== null && now - this.#awaited.sentAt >= this.#parts.silenceMs) {
-      this.#silentLooks += 1;
-      if (this.#silentLooks >= SILENT_LOOKS) this.#end(status.DEADLINE_EXCEEDED, 'it is silent');
-    } else if (this.#awaited === null && now - this.#probedAt >= PROBE_MS) this.#sendProbe();
+    if (
+      this.#pendingProbe !== null &&
+      now - this.#pendingProbe.sentAt >= this.#options.probeTimeoutMs
+    ) {
+      this.#overdueTicks += 1;
+      if (this.#overdueTicks >= OVERDUE_TICKS_MAX)
+        this.#end(status.DEADLINE_EXCEEDED, 'the peer did not respond to a probe in time');
+    } else if (this.#pendingProbe === null && now - this.#probedAt >= PROBE_INTERVAL_MS)
+      this.#sendProbe();
   }
 
   close(): void {
     this.#retryAt = Infinity;
     const stream = this.#stream;
-    this.#drop();
+    this.#reset();
     stream?.cancel();
   }
 
   #open(): void {
-    const stream = this.#parts.channel.exchange();
+    const stream = this.#options.channel.openExchangeStream();
     if (stream === null) {
       this.#backOff();
       return;
     }
     this.#stream = stream;
     this.#isWritable = true;
-    this.#hasAnswered = false;
-    const ifCurrent = (then: () => void): void => {
-      if (this.#stream === stream) then();
+    this.#hasResponded = false;
+    const ifCurrent = (action: () => void): void => {
+      if (this.#stream === stream) action();
     };
     stream.on('data', (response) => ifCurrent(() => this.#onResponse(response)));
     stream.on('drain', () =>
       ifCurrent(() => {
         this.#isWritable = true;
-        this.#pump();
+        this.#flushQueue();
       }),
     );
     stream.on('error', ({ code, details }: { code?: status; details?: string }) =>
       ifCurrent(() => this.#end(code ?? status.UNKNOWN, details ?? '')),
     );
-    stream.on('end', () => ifCurrent(() => this.#end(status.UNAVAILABLE, 'it ended the stream')));
+    stream.on('end', () =>
+      ifCurrent(() => this.#end(status.UNAVAILABLE, 'the peer closed the stream')),
+    );
     this.#sendProbe();
   }
 
   #onResponse(response: ExchangeResponse): void {
     const { probe, commandKinds } = response;
-    this.#parts.time.take(response);
-    const awaited = this.#awaited;
-    if (awaited === null || Number(probe) !== awaited.probe) return;
-    this.#awaited = null;
-    this.#silentLooks = 0;
-    if (!this.#hasAnswered) this.#parts.onFound();
-    this.#hasAnswered = true;
+    this.#options.time.observe(response);
+    const pending = this.#pendingProbe;
+    if (pending === null || Number(probe) !== pending.probe) return;
+    this.#pendingProbe = null;
+    this.#overdueTicks = 0;
+    if (!this.#hasResponded) this.#options.onConnected();
+    this.#hasResponded = true;
     this.#commandKinds = commandKinds;
     this.#retryMs = RETRY_MS_MIN;
-    this.#parts.onAnswer(awaited.sentAt, response);
+    this.#options.onProbeResponse(pending.sentAt, response);
   }
 
-  /** Past the queue: it must not be kept from going by what it is to tell of. */
+  /** Probes bypass the queue, so that a backlog cannot delay them. */
   #sendProbe(): void {
     if (!this.#isWritable) return;
-    const { caller, clocks, checkpoint, time } = this.#parts;
+    const { caller, clocks, checkpoint, time } = this.#options;
     const sentAt = clocks.monotonic();
-    this.#probe += 1;
+    this.#probeId += 1;
     this.#probedAt = sentAt;
-    this.#awaited = { probe: this.#probe, sentAt };
-    const made = checkpoint();
+    this.#pendingProbe = { probe: this.#probeId, sentAt };
+    const latest = checkpoint();
     this.#write(
       create(ExchangeRequestSchema, {
         caller,
-        probe: BigInt(this.#probe),
+        probe: BigInt(this.#probeId),
         time: time.stamp(),
-        ...(made === null
+        ...(latest === null
           ? {}
-          : { checkpoint: { index: BigInt(made.index), fingerprint: made.fingerprint } }),
+          : { checkpoint: { index: BigInt(latest.index), fingerprint: latest.fingerprint } }),
       }),
     );
   }
 
-  /** False when there is no room. */
-  #enqueue(waiting: Waiting): boolean {
-    if (waiting.isHeartbeat) {
-      const older = this.#queue.findIndex(({ isHeartbeat }) => isHeartbeat);
-      if (older >= 0) {
-        this.#queue[older] = waiting;
-        this.#parts.counts.message(waiting.kind, 'not_sent');
+  /** Returns false if the queue is full. */
+  #enqueue(item: QueuedMessage): boolean {
+    if (item.isHeartbeat) {
+      const queuedIndex = this.#queue.findIndex(({ isHeartbeat }) => isHeartbeat);
+      if (queuedIndex >= 0) {
+        this.#queue[queuedIndex] = item;
+        this.#options.counts.recordMessage(item.kind, 'not_sent');
         return true;
       }
     }
-    const bytes = this.#queueBytes + waiting.bytes;
+    const bytes = this.#queueBytes + item.bytes;
     if (this.#queue.length >= LINK_QUEUE_MAX || bytes > QUEUE_BYTES_MAX) return false;
-    this.#queue.push(waiting);
+    this.#queue.push(item);
     this.#queueBytes = bytes;
     return true;
   }
 
-  #pump(): void {
+  #flushQueue(): void {
     while (this.#isWritable && this.#stream !== null) {
       const next = this.#queue.shift();
       if (next === undefined) return;
       this.#queueBytes -= next.bytes;
-      this.#parts.counts.message(next.kind, 'sent');
+      this.#options.counts.recordMessage(next.kind, 'sent');
       this.#write(next.request);
     }
   }
@@ -221,40 +229,40 @@ export class PeerLink {
 
   #end(code: status, details: string): void {
     const stream = this.#stream;
-    const isNews = this.#hasAnswered || isRefusal(code);
-    this.#drop();
+    const shouldReport = this.#hasResponded || isRejection(code);
+    this.#reset();
     stream?.cancel();
     this.#backOff(code);
-    // Who is silent, or refuses us, may have the address that the voter had.
-    void this.#parts.channel.place.refresh(true);
-    if (isNews) this.#parts.onLost(code, details);
+    // The voter may have moved, and another process may now have its address.
+    void this.#options.channel.endpoint.refresh(true);
+    if (shouldReport) this.#options.onDisconnected(code, details);
   }
 
-  #drop(): void {
-    for (const { kind } of this.#queue) this.#parts.counts.message(kind, 'not_sent');
+  #reset(): void {
+    for (const { kind } of this.#queue) this.#options.counts.recordMessage(kind, 'not_sent');
     this.#stream = null;
     this.#queue = [];
     this.#queueBytes = 0;
-    this.#awaited = null;
-    this.#silentLooks = 0;
+    this.#pendingProbe = null;
+    this.#overdueTicks = 0;
   }
 
   #backOff(code: status = status.UNAVAILABLE): void {
-    const { monotonic, random } = this.#parts.clocks;
-    const pause = isRefusal(code) ? REFUSED_MS : this.#retryMs;
-    this.#retryAt = monotonic() + pause * (0.5 + random() / 2);
+    const { monotonic, random } = this.#options.clocks;
+    const delayMs = isRejection(code) ? REJECTED_RETRY_MS : this.#retryMs;
+    this.#retryAt = monotonic() + delayMs * (0.5 + random() / 2);
     this.#retryMs = Math.min(RETRY_MS_MAX, this.#retryMs * 2);
   }
 }
 
-function isRefusal(code: status): boolean {
+function isRejection(code: status): boolean {
   return code === status.FAILED_PRECONDITION || code === status.PERMISSION_DENIED;
 }
 
-function waitingOf(message: Message, { caller, time }: LinkParts): Waiting {
+function toQueuedMessage(message: Message, { caller, time }: PeerLinkOptions): QueuedMessage {
   const { body } = message;
   const entries = body.kind === 'append' ? body.entries : [];
-  const chunk = body.kind === 'snapshot-chunk' ? body.bytes.length : 0;
+  const chunkBytes = body.kind === 'snapshot-chunk' ? body.bytes.length : 0;
   return {
     request: create(ExchangeRequestSchema, {
       caller,
@@ -263,6 +271,6 @@ function waitingOf(message: Message, { caller, time }: LinkParts): Waiting {
     }),
     kind: body.kind,
     isHeartbeat: body.kind === 'append' && entries.length === 0,
-    bytes: entries.reduce((sum, { payload }) => sum + (payload?.length ?? 0), chunk),
+    bytes: entries.reduce((sum, { payload }) => sum + (payload?.length ?? 0), chunkBytes),
   };
 }

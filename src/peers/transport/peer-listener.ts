@@ -1,9 +1,9 @@
 /**
- * The socket that peers connect to: plain, or with mutual TLS. It hands on connections whose certificate comes from
- * the group's authorities, and tells of the others, which the gRPC library would drop without a word.
+ * Accepts peer connections, in plaintext or with mutual TLS. Connections with a certificate from the group's CA go to
+ * `onConnection`. The others are rejected and reported, whereas grpc-js would drop them silently.
  *
- * Certificates can be changed while it listens. Connections of before go on, unless the authorities have changed:
- * then all end, and who still belongs to the group is back at once.
+ * Certificates can be reloaded. Existing connections stay open unless the CA changed. In that case all are closed, and
+ * peers that are still trusted reconnect.
  */
 import { lookup } from 'node:dns/promises';
 import { createServer, isIP, type Server, type Socket } from 'node:net';
@@ -13,88 +13,94 @@ import {
   type TlsOptions,
   type Server as TlsServer,
 } from 'node:tls';
-import type { PeerRefusal } from './peer-refusal.ts';
+import type { PeerRejection } from './peer-rejection.ts';
 import type { PeerTls } from './peer-tls.ts';
 
-/** Each replica has one, or two for a moment: four times the largest fleet. */
+/** 4× the maximum number of replicas. Each replica has one connection, or briefly two. */
 const CONNECTIONS_MAX = 4096;
-/** Peers are near each other; whoever connects and says nothing must not stay. */
+/** Peers have low latency, and an idle client must not occupy a connection for long. */
 const HANDSHAKE_MS_MAX = 5000;
-/** With forward secrecy and without weak parts; TLS 1.3 has no others. */
+/** AEAD ciphers with forward secrecy. TLS 1.3 has no others. */
 const CIPHERS =
   'ECDHE-ECDSA-AES128-GCM-SHA256:ECDHE-RSA-AES128-GCM-SHA256:ECDHE-ECDSA-AES256-GCM-SHA384:' +
   'ECDHE-RSA-AES256-GCM-SHA384:ECDHE-ECDSA-CHACHA20-POLY1305:ECDHE-RSA-CHACHA20-POLY1305';
 
-/** The machine does not have the address, or its family. */
-const NOT_HERE = new Set(['EADDRNOTAVAIL', 'EAFNOSUPPORT']);
+/** The host lacks the address or its address family. */
+const ADDRESS_UNAVAILABLE_CODES = new Set(['EADDRNOTAVAIL', 'EAFNOSUPPORT']);
 
-export interface PeerListenerParts {
+export interface PeerListenerOptions {
   readonly listen: { readonly host: string; readonly port: number };
   readonly tls: PeerTls | null;
   readonly onConnection: (socket: Socket) => void;
-  readonly onRefused: (refusal: PeerRefusal) => void;
-  /** Addresses of a name; asks the system when absent. */
-  readonly addressesOf?: (name: string) => Promise<readonly { readonly address: string }[]>;
+  readonly onRejected: (rejection: PeerRejection) => void;
+  /** Defaults to the system resolver. */
+  readonly lookupAddresses?: (name: string) => Promise<readonly { readonly address: string }[]>;
 }
 
 export class PeerListener {
-  readonly #parts: PeerListenerParts;
+  readonly #options: PeerListenerOptions;
   readonly #servers: Server[] = [];
   readonly #sockets = new Set<Socket>();
   #tls: PeerTls | null;
 
-  constructor(parts: PeerListenerParts) {
-    this.#parts = parts;
-    this.#tls = parts.tls;
+  constructor(options: PeerListenerOptions) {
+    this.#options = options;
+    this.#tls = options.tls;
   }
 
-  /** Resolves to the port. Rejects with a message for the operator. */
+  /** Resolves to the bound port. Rejects with a message for the operator. */
   async listen(): Promise<number> {
-    const { host, port } = this.#parts.listen;
-    const { addressesOf = (name) => lookup(name, { all: true }) } = this.#parts;
+    const { host, port } = this.#options.listen;
+    const { lookupAddresses = (name) => lookup(name, { all: true }) } = this.#options;
     try {
       if (host === '' || isIP(host) !== 0) return await this.#bind(host || '::', port);
-      return await this.#bindAll(await addressesOf(host), port);
+      return await this.#bindAll(await lookupAddresses(host), port);
     } catch (error) {
       this.close();
-      const where = `${isIP(host) === 6 ? `[${host}]` : host}:${port}`;
-      const text = (error as Error).message;
-      throw new Error(`peers: cannot listen on QUOTA_LISTEN=${where}: ${text}`, { cause: error });
+      const endpoint = `${isIP(host) === 6 ? `[${host}]` : host}:${port}`;
+      const reason = (error as Error).message;
+      throw new Error(`peers: cannot listen on QUOTA_LISTEN=${endpoint}: ${reason}`, {
+        cause: error,
+      });
     }
   }
 
-  /** The texts must fit together (assertPeerTls). */
-  renew(tls: PeerTls): void {
+  /** The caller must validate `tls` with assertPeerTls first. */
+  reloadTls(tls: PeerTls): void {
     const isNewCa = this.#tls?.ca.equals(tls.ca) === false;
     this.#tls = tls;
-    for (const server of this.#servers) (server as TlsServer).setSecureContext(contextOf(tls));
+    for (const server of this.#servers) (server as TlsServer).setSecureContext(toTlsOptions(tls));
     if (isNewCa) for (const socket of this.#sockets) socket.destroy();
   }
 
-  /** Takes no more connections; those that are open are whose they were handed to. */
+  /** Stops accepting connections. The code that received a connection through `onConnection` must close it. */
   close(): void {
     for (const server of this.#servers.splice(0)) server.close();
   }
 
-  /** A name such as localhost stands for addresses of both families, of which the machine may have one alone. */
-  async #bindAll(found: readonly { readonly address: string }[], port: number): Promise<number> {
-    let bound = port;
-    let missing: unknown;
-    for (const address of new Set(found.map((entry) => entry.address))) {
+  /** A name such as localhost may resolve to both IPv4 and IPv6, while the host supports only one. */
+  async #bindAll(
+    addresses: readonly { readonly address: string }[],
+    port: number,
+  ): Promise<number> {
+    let boundPort = port;
+    let lastError: unknown;
+    for (const address of new Set(addresses.map((entry) => entry.address))) {
       try {
-        bound = await this.#bind(address, bound);
+        boundPort = await this.#bind(address, boundPort);
       } catch (error) {
-        if (!NOT_HERE.has((error as NodeJS.ErrnoException).code ?? '')) throw error;
+        if (!ADDRESS_UNAVAILABLE_CODES.has((error as NodeJS.ErrnoException).code ?? ''))
+          throw error;
         this.#servers.pop();
-        missing = error;
+        lastError = error;
       }
     }
-    if (this.#servers.length === 0) throw missing;
-    return bound;
+    if (this.#servers.length === 0) throw lastError;
+    return boundPort;
   }
 
   #bind(host: string, port: number): Promise<number> {
-    const server = this.#newServer();
+    const server = this.#createServer();
     server.maxConnections = CONNECTIONS_MAX;
     this.#servers.push(server);
     return new Promise((resolve, reject) => {
@@ -107,52 +113,52 @@ export class PeerListener {
     });
   }
 
-  #newServer(): Server {
-    if (this.#tls === null) return createServer((socket) => this.#take(socket));
-    const options: TlsOptions = {
-      ...contextOf(this.#tls),
+  #createServer(): Server {
+    if (this.#tls === null) return createServer((socket) => this.#accept(socket));
+    const tlsOptions: TlsOptions = {
+      ...toTlsOptions(this.#tls),
       requestCert: true,
-      // Looked at below: the library ends such a connection without telling anybody.
+      // #authorize rejects untrusted certificates instead, because Node would close the connection without a report.
       rejectUnauthorized: false,
       ALPNProtocols: ['h2'],
       handshakeTimeout: HANDSHAKE_MS_MAX,
     };
-    const server = createTlsServer(options, (socket) => this.#check(socket));
+    const server = createTlsServer(tlsOptions, (socket) => this.#authorize(socket));
     server.on('tlsClientError', ({ code, message }: NodeJS.ErrnoException, socket) => {
-      const reason = `the handshake failed: ${code ?? message}`;
-      this.#parts.onRefused({ ...refusedOf(socket), cause: 'handshake', reason });
-      // Node leaves open who has said nothing in time.
+      const reason = `the TLS handshake failed: ${code ?? message}`;
+      this.#options.onRejected({ ...describePeer(socket), cause: 'handshake', reason });
+      // Node leaves the socket open after a handshake timeout.
       socket.destroy();
     });
     return server;
   }
 
-  #check(socket: TLSSocket): void {
+  #authorize(socket: TLSSocket): void {
     if (socket.authorized) {
-      this.#take(socket);
+      this.#accept(socket);
       return;
     }
-    const hasNone = socket.getPeerX509Certificate() === undefined;
-    const reason = hasNone
-      ? 'it shows no certificate'
-      : `QUOTA_TLS_CA does not vouch for its certificate: ${String(socket.authorizationError)}`;
-    this.#parts.onRefused({ ...refusedOf(socket), cause: 'certificate', reason });
+    const hasNoCertificate = socket.getPeerX509Certificate() === undefined;
+    const reason = hasNoCertificate
+      ? 'the peer presented no certificate'
+      : `the peer's certificate failed verification against QUOTA_TLS_CA: ${String(socket.authorizationError)}`;
+    this.#options.onRejected({ ...describePeer(socket), cause: 'certificate', reason });
     socket.destroy();
   }
 
-  #take(socket: Socket): void {
+  #accept(socket: Socket): void {
     socket.on('error', () => undefined);
     socket.on('close', () => this.#sockets.delete(socket));
     this.#sockets.add(socket);
-    this.#parts.onConnection(socket);
+    this.#options.onConnection(socket);
   }
 }
 
-function contextOf({ cert, key, ca }: PeerTls): TlsOptions {
+function toTlsOptions({ cert, key, ca }: PeerTls): TlsOptions {
   return { cert, key, ca, ciphers: CIPHERS, minVersion: 'TLSv1.2' };
 }
 
-function refusedOf(socket: TLSSocket): Pick<PeerRefusal, 'caller' | 'address' | 'subject'> {
+function describePeer(socket: TLSSocket): Pick<PeerRejection, 'caller' | 'address' | 'subject'> {
   const subject = socket.getPeerX509Certificate()?.subject ?? '';
   return { caller: '', address: socket.remoteAddress ?? '', subject };
 }

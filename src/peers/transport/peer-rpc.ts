@@ -1,4 +1,4 @@
-/** The methods of the peers' service as grpc-js wants them: a path, and how messages become bytes. */
+/** Defines the peer service's methods for grpc-js: each method's path and codecs. */
 import { type DescMessage, fromBinary, type MessageShape, toBinary } from '@bufbuild/protobuf';
 import {
   ExchangeRequestSchema,
@@ -11,36 +11,36 @@ import {
 } from '../../gen/weir/peer/v1/peer_pb.ts';
 
 /**
- * Of one message. The largest are a lease request of 1,024 wants with the longest names, some 600 KiB, and
- * an append: 256 KiB of entries.
+ * The largest messages are a lease request for 1,024 counters with the longest names (about 600 KiB) and a Raft append
+ * (256 KiB of entries).
  */
 export const MESSAGE_BYTES_MAX = 1024 * 1024;
 
-export interface Side<T> {
+export interface Codec<T> {
   readonly toBytes: (message: T) => Buffer;
   readonly fromBytes: (bytes: Buffer) => T;
 }
 
 export interface Method<Request, Response> {
   readonly path: string;
-  readonly request: Side<Request>;
-  readonly response: Side<Response>;
+  readonly request: Codec<Request>;
+  readonly response: Codec<Response>;
 }
 
-export const EXCHANGE = methodOf('Exchange', ExchangeRequestSchema, ExchangeResponseSchema);
-export const LEASE = methodOf('Lease', LeaseRequestSchema, LeaseResponseSchema);
-export const SPEND = methodOf('Spend', SpendRequestSchema, SpendResponseSchema);
+export const EXCHANGE = defineMethod('Exchange', ExchangeRequestSchema, ExchangeResponseSchema);
+export const LEASE = defineMethod('Lease', LeaseRequestSchema, LeaseResponseSchema);
+export const SPEND = defineMethod('Spend', SpendRequestSchema, SpendResponseSchema);
 
-function methodOf<A extends DescMessage, B extends DescMessage>(
+function defineMethod<RequestSchema extends DescMessage, ResponseSchema extends DescMessage>(
   name: string,
-  request: A,
-  response: B,
-): Method<MessageShape<A>, MessageShape<B>> {
+  request: RequestSchema,
+  response: ResponseSchema,
+): Method<MessageShape<RequestSchema>, MessageShape<ResponseSchema>> {
   const path = `/${PeerService.typeName}/${name}`;
-  return { path, request: sideOf(request), response: sideOf(response) };
+  return { path, request: createCodec(request), response: createCodec(response) };
 }
 
-function sideOf<D extends DescMessage>(schema: D): Side<MessageShape<D>> {
+function createCodec<D extends DescMessage>(schema: D): Codec<MessageShape<D>> {
   return {
     toBytes: (message) => {
       const { buffer, byteOffset, byteLength } = toBinary(schema, message);

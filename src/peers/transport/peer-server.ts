@@ -1,9 +1,9 @@
 /**
- * What peers may call, on grpc-js. Every voter has such a port; who only holds leases has none.
+ * The gRPC server for peers. Only voters run one.
  *
- * Bounded: a stream for each other voter, the newest one; messages up to MESSAGE_BYTES_MAX; lease requests
- * at work (the handler refuses more). Whoever is of another cluster, or is not who it says it is, is refused before
- * anything that it says is looked at.
+ * It keeps only the newest stream from each voter and limits messages to MESSAGE_BYTES_MAX. The lease handler limits
+ * concurrent lease requests. A caller from another cluster or with the wrong identity is rejected before its request is
+ * processed.
  */
 import type { PeerCertificate } from 'node:tls';
 import { create } from '@bufbuild/protobuf';
@@ -16,8 +16,8 @@ import {
   type sendUnaryData,
   status,
 } from '@grpc/grpc-js';
-import { COMMAND_KINDS } from '../../core/quota/command-codec.ts';
-import type { Standing } from '../../core/raft/founding.ts';
+import { COMMAND_KIND_COUNT } from '../../core/quota/command-codec.ts';
+import type { Standing } from '../../core/raft/cluster-bootstrap.ts';
 import type { NodeId } from '../../core/raft/log-entry.ts';
 import type { Message } from '../../core/raft/message.ts';
 import type { DurationMs, MonotonicMs, WallMs } from '../../core/time.ts';
@@ -31,36 +31,40 @@ import {
   type SpendRequest,
   type SpendResponse,
 } from '../../gen/weir/peer/v1/peer_pb.ts';
-import { isSameList, listText } from '../discovery/voter-list.ts';
-import type { VoterPlace } from '../discovery/voter-place.ts';
+import type { VoterEndpoint } from '../discovery/voter-endpoint.ts';
+import { formatVoterList, isSameVoterList } from '../discovery/voter-list.ts';
 import type { Checkpoint } from '../group/divergence.ts';
 import type { PeerCounts } from '../group/peer-counts.ts';
-import type { PeerTime, Timed } from '../messages/peer-time.ts';
 import { decodeRaftMessage } from '../messages/raft-message.ts';
-import { encodeStanding } from '../messages/standing.ts';
-import { MalformedPeerMessage, wholeOf } from '../messages/whole.ts';
+import {
+  decodeInteger,
+  encodeStanding,
+  MalformedPeerMessage,
+  type PeerTime,
+  type Timestamped,
+} from '../messages/wire-values.ts';
 import { type IdentityProblem, PeerIdentities } from './peer-identities.ts';
 import { PeerListener } from './peer-listener.ts';
-import type { PeerRefusal, PeerRefusalCause } from './peer-refusal.ts';
+import type { PeerRejection, PeerRejectionCause } from './peer-rejection.ts';
 import { EXCHANGE, LEASE, MESSAGE_BYTES_MAX, type Method, SPEND } from './peer-rpc.ts';
 import type { PeerTls } from './peer-tls.ts';
 import { PeerCallError } from './voter-channel.ts';
 
-/** Calls at work on one connection: a replica has a few. */
+/** Concurrent calls per connection. A replica needs only a few. */
 const STREAMS_MAX = 64;
-/** Answers to probes that a peer does not read; then it gets no more. */
-const UNREAD_MAX = 16;
+/** Once this many probe responses are buffered for a peer, further probes get no response. */
+const UNREAD_RESPONSES_MAX = 16;
 
 export interface PeerServerOptions {
   readonly listen: { readonly host: string; readonly port: number };
   readonly tls: PeerTls | null;
   readonly clusterId: string;
   readonly ownId: NodeId;
-  /** See Founding. */
+  /** Returns this voter's bootstrap phase. See ClusterBootstrap. */
   readonly standing: () => Standing;
   /** The other voters. */
-  readonly places: ReadonlyMap<NodeId, Pick<VoterPlace, 'serverName'>>;
-  /** See IdentityParts. */
+  readonly endpoints: ReadonlyMap<NodeId, Pick<VoterEndpoint, 'serverName'>>;
+  /** The certificate names that replicas may use. Empty allows any. */
   readonly names: readonly string[];
   readonly monotonic: () => MonotonicMs;
   readonly wall: () => WallMs;
@@ -69,15 +73,15 @@ export interface PeerServerOptions {
   readonly handlers: PeerHandlers;
 }
 
-/** Rejections with a PeerCallError are told to the caller, others are INTERNAL. */
+/** A PeerCallError is returned to the caller with its status. Unexpected errors become INTERNAL. */
 export interface PeerHandlers {
   readonly onMessage: (message: Message) => void;
   readonly onCheckpoint: (from: NodeId, checkpoint: Checkpoint) => void;
-  /** `arrivedAt`: the wall clock when the request came. */
+  /** `arrivedAt` is the wall time when the request arrived. */
   readonly lease: (request: LeaseRequest, arrivedAt: WallMs) => Promise<LeaseResponse>;
   readonly spend: (request: SpendRequest) => Promise<SpendResponse>;
-  /** A caller that was refused, or a message that makes no sense. */
-  readonly onRefused: (refusal: PeerRefusal) => void;
+  /** Reports a rejected caller or a malformed message. */
+  readonly onRejected: (rejection: PeerRejection) => void;
 }
 
 type Stream = ServerDuplexStream<ExchangeRequest, ExchangeResponse>;
@@ -87,11 +91,10 @@ interface Status {
   readonly details: string;
 }
 
-interface Refusal extends Status {
-  readonly cause: PeerRefusalCause;
+interface Rejection extends Status {
+  readonly cause: PeerRejectionCause;
 }
 
-/** What grpc-js tells of a call's connection. */
 type Call = Pick<Stream, 'getPeer' | 'getAuthContext'>;
 
 export class PeerServer {
@@ -100,7 +103,6 @@ export class PeerServer {
   readonly #injector: ConnectionInjector;
   readonly #listener: PeerListener;
   readonly #identities: PeerIdentities;
-  /** By voter. */
   readonly #streams = new Map<NodeId, Stream>();
 
   constructor(options: PeerServerOptions) {
@@ -114,51 +116,55 @@ export class PeerServer {
     const exchange = (stream: Stream): void => this.#serveExchange(stream);
     const { path, request, response } = EXCHANGE;
     this.#server.register(path, exchange, response.toBytes, request.fromBytes, 'bidi');
-    this.#addUnary(LEASE, (asked, call) => this.#lease(asked, call));
+    this.#addUnary(LEASE, (leaseRequest, call) => this.#handleLease(leaseRequest, call));
     this.#addUnary(SPEND, options.handlers.spend);
     this.#identities = new PeerIdentities(options);
-    // TLS is the listener's affair.
+    // The credentials are insecure because PeerListener has already terminated TLS.
     this.#injector = this.#server.createConnectionInjector(ServerCredentials.createInsecure());
     this.#listener = new PeerListener({
       listen: options.listen,
       tls: options.tls,
       onConnection: (socket) => this.#injector.injectConnection(socket),
-      onRefused: (refusal) => this.#tell(refusal),
+      onRejected: (rejection) => this.#report(rejection),
     });
   }
 
-  /** Resolves to the port. Rejects with a message for the operator. */
+  /** Resolves to the bound port. Rejects with a message for the operator. */
   listen(): Promise<number> {
     return this.#listener.listen();
   }
 
-  /** As PeerListener.renew. */
-  renew(tls: PeerTls): void {
-    this.#listener.renew(tls);
+  /** See PeerListener.reloadTls. */
+  reloadTls(tls: PeerTls): void {
+    this.#listener.reloadTls(tls);
   }
 
-  /** Streams end at once, calls at work may take so long. */
+  /** Ends streams immediately. Calls in progress get `graceMs` to finish. */
   close(graceMs: DurationMs): Promise<void> {
     this.#listener.close();
-    for (const stream of this.#streams.values()) refuse(stream, UNAVAILABLE);
+    for (const stream of this.#streams.values()) endWithStatus(stream, SHUTTING_DOWN);
     return new Promise((resolve) => {
-      const giveUp = setTimeout(() => {
+      const forceTimer = setTimeout(() => {
         this.#server.forceShutdown();
         resolve();
       }, graceMs);
       this.#server.tryShutdown(() => {
-        clearTimeout(giveUp);
+        clearTimeout(forceTimer);
         resolve();
       });
     });
   }
 
-  async #lease(asked: LeaseRequest, call: Call): Promise<LeaseResponse> {
+  async #handleLease(leaseRequest: LeaseRequest, call: Call): Promise<LeaseResponse> {
     const { handlers, wall } = this.#options;
-    const response = await handlers.lease(asked, wall());
-    const isOpen = response.outcome.case === 'granted';
-    if (isOpen || asked.isLeaving) {
-      this.#identities.noteLease(asked.caller?.nodeId ?? '', certificateOf(call), isOpen);
+    const response = await handlers.lease(leaseRequest, wall());
+    const hasLease = response.outcome.case === 'granted';
+    if (hasLease || leaseRequest.isLeaving) {
+      this.#identities.recordLease(
+        leaseRequest.caller?.nodeId ?? '',
+        getCertificate(call),
+        hasLease,
+      );
     }
     return response;
   }
@@ -167,173 +173,186 @@ export class PeerServer {
     let from: NodeId | null = null;
     stream.on('error', () => undefined);
     stream.on('data', (request: ExchangeRequest) => {
-      const refusal = this.#refusalOf(request.caller) ?? this.#foreign(request, from, stream);
-      if (refusal !== null) {
-        this.#refused(stream, request.caller, refusal.cause, refusal.details);
-        refuse(stream, refusal);
+      const rejection =
+        this.#checkCluster(request.caller) ?? this.#checkSender(request, from, stream);
+      if (rejection !== null) {
+        this.#reportCall(stream, request.caller, rejection.cause, rejection.details);
+        endWithStatus(stream, rejection);
         return;
       }
-      from ??= this.#begin(request.caller?.nodeId ?? '', stream);
-      this.#take(from, request, stream);
+      from ??= this.#registerStream(request.caller?.nodeId ?? '', stream);
+      this.#handleExchangeRequest(from, request, stream);
     });
-    const gone = (): void => {
+    const unregister = (): void => {
       if (from !== null && this.#streams.get(from) === stream) this.#streams.delete(from);
     };
-    stream.on('cancelled', gone);
-    stream.on('close', gone);
+    stream.on('cancelled', unregister);
+    stream.on('close', unregister);
     stream.on('end', () => {
-      gone();
+      unregister();
       stream.end();
     });
   }
 
-  #begin(from: NodeId, stream: Stream): NodeId {
-    const older = this.#streams.get(from);
-    if (older !== undefined) refuse(older, REPLACED);
+  #registerStream(from: NodeId, stream: Stream): NodeId {
+    const previous = this.#streams.get(from);
+    if (previous !== undefined) endWithStatus(previous, REPLACED);
     this.#streams.set(from, stream);
     return from;
   }
 
-  #take(from: NodeId, request: ExchangeRequest, stream: Stream): void {
+  #handleExchangeRequest(from: NodeId, request: ExchangeRequest, stream: Stream): void {
     const { counts, handlers, wall, time, standing } = this.#options;
-    time.take(request);
+    time.observe(request);
     try {
-      if (request.probe > 0n && stream.writableLength < UNREAD_MAX) {
+      if (request.probe > 0n && stream.writableLength < UNREAD_RESPONSES_MAX) {
         const { probe } = request;
         const response = {
           probe,
           wallMs: wall(),
           time: time.stamp(),
           standing: encodeStanding(standing()),
-          commandKinds: COMMAND_KINDS,
+          commandKinds: COMMAND_KIND_COUNT,
         };
         stream.write(create(ExchangeResponseSchema, response));
       }
       const { checkpoint } = request;
       if (checkpoint !== undefined) {
         const { index, fingerprint } = checkpoint;
-        handlers.onCheckpoint(from, { index: wholeOf(index), fingerprint });
+        handlers.onCheckpoint(from, { index: decodeInteger(index), fingerprint });
       }
       if (request.message === undefined) return;
       const message = decodeRaftMessage(request.message);
-      if (message === null) counts.message('unknown', 'dropped');
+      if (message === null) counts.recordMessage('unknown', 'dropped');
       else if (message.from === from) {
-        counts.message(message.body.kind, 'received');
+        counts.recordMessage(message.body.kind, 'received');
         handlers.onMessage(message);
-      } else throw new MalformedPeerMessage(`it is said to be of ${message.from}`);
+      } else
+        throw new MalformedPeerMessage(`the sender ${message.from} is not the stream's caller`);
     } catch (error) {
       if (!(error instanceof MalformedPeerMessage)) throw error;
-      counts.message('unknown', 'dropped');
-      this.#refused(stream, request.caller, 'message', error.message);
+      counts.recordMessage('unknown', 'dropped');
+      this.#reportCall(stream, request.caller, 'message', error.message);
     }
   }
 
-  #refused(call: Call, caller: Caller | undefined, cause: PeerRefusalCause, reason: string): void {
-    const subject = textOf(certificateOf(call)?.subject);
-    this.#tell({ cause, caller: caller?.nodeId ?? '', address: call.getPeer(), subject, reason });
+  #reportCall(
+    call: Call,
+    caller: Caller | undefined,
+    cause: PeerRejectionCause,
+    reason: string,
+  ): void {
+    const subject = formatSubject(getCertificate(call)?.subject);
+    this.#report({ cause, caller: caller?.nodeId ?? '', address: call.getPeer(), subject, reason });
   }
 
-  #tell(refusal: PeerRefusal): void {
+  #report(rejection: PeerRejection): void {
     const { counts, handlers } = this.#options;
-    counts.refusals[refusal.cause] += 1;
-    handlers.onRefused(refusal);
+    counts.rejections[rejection.cause] += 1;
+    handlers.onRejected(rejection);
   }
 
-  #refusalOf(caller: Caller | undefined): Refusal | null {
+  #checkCluster(caller: Caller | undefined): Rejection | null {
     const { clusterId } = this.#options;
     if (caller?.clusterId === clusterId) return null;
-    const details = `this is the cluster '${clusterId}', not '${caller?.clusterId ?? ''}'`;
+    const details = `QUOTA_CLUSTER_ID mismatch: the server has '${clusterId}', the caller has '${caller?.clusterId ?? ''}'`;
     return { code: status.FAILED_PRECONDITION, details, cause: 'cluster' };
   }
 
-  /** Only another voter, the same all along, and with a certificate of its host. */
-  #foreign(request: ExchangeRequest, from: NodeId | null, stream: Stream): Refusal | null {
+  /** The sender must be another voter with a certificate for its host, and must not change during the stream. */
+  #checkSender(request: ExchangeRequest, from: NodeId | null, stream: Stream): Rejection | null {
     const id = request.caller?.nodeId ?? '';
     if (from === id) return null;
     if (from === null) {
       return (
-        refusalFor(this.#identities.voterProblem(id, certificateOf(stream))) ??
-        this.#otherVoters(request.caller)
+        toRejection(this.#identities.checkVoter(id, getCertificate(stream))) ??
+        this.#checkVoterList(request.caller)
       );
     }
-    return refusalFor({ cause: 'identity', reason: 'a stream has one sender' });
+    return toRejection({ cause: 'identity', reason: "the caller's ID changed during the stream" });
   }
 
-  /** Two lists have majorities that do not know of each other. */
-  #otherVoters(caller: Caller | undefined): Refusal | null {
-    const { ownId, places } = this.#options;
-    const theirs = caller?.voters ?? [];
-    const own = [ownId, ...places.keys()];
-    if (theirs.length === 0 || isSameList(theirs, own)) return null;
-    const details = `QUOTA_PEERS names ${listText(own)} here, and ${listText(theirs)} at '${caller?.nodeId}': it must be the same at all voters`;
+  /** Different voter lists could form disjoint majorities. */
+  #checkVoterList(caller: Caller | undefined): Rejection | null {
+    const { ownId, endpoints } = this.#options;
+    const remoteVoters = caller?.voters ?? [];
+    const localVoters = [ownId, ...endpoints.keys()];
+    if (remoteVoters.length === 0 || isSameVoterList(remoteVoters, localVoters)) return null;
+    const details = `QUOTA_PEERS mismatch: the server has ${formatVoterList(localVoters)}, but caller '${caller?.nodeId}' has ${formatVoterList(remoteVoters)}. Use the same list on all voters.`;
     return { code: status.FAILED_PRECONDITION, details, cause: 'voters' };
   }
 
-  #addUnary<A extends Timed & { readonly caller?: Caller | undefined }, B extends Timed>(
+  #addUnary<
+    A extends Timestamped & { readonly caller?: Caller | undefined },
+    B extends Timestamped,
+  >(
     { path, request, response }: Method<A, B>,
-    answer: (request: A, call: Call) => Promise<B>,
+    handle: (request: A, call: Call) => Promise<B>,
   ): void {
     const serve = (call: ServerUnaryCall<A, B>, callback: sendUnaryData<B>): void => {
       const { caller } = call.request;
       const id = caller?.nodeId ?? '';
-      const refusal =
-        this.#refusalOf(caller) ??
-        refusalFor(this.#identities.lesseeProblem(id, certificateOf(call)));
-      if (refusal !== null) {
-        this.#refused(call, caller, refusal.cause, refusal.details);
-        callback(refusal);
+      const rejection =
+        this.#checkCluster(caller) ??
+        toRejection(this.#identities.checkLessee(id, getCertificate(call)));
+      if (rejection !== null) {
+        this.#reportCall(call, caller, rejection.cause, rejection.details);
+        callback(rejection);
         return;
       }
       const { time } = this.#options;
-      time.take(call.request);
-      void reply(answer(call.request, call), time, callback);
+      time.observe(call.request);
+      void respond(handle(call.request, call), time, callback);
     };
     this.#server.register(path, serve, response.toBytes, request.fromBytes, 'unary');
   }
 }
 
-const UNAVAILABLE = { code: status.UNAVAILABLE, details: 'this voter is stopping' };
-const REPLACED = { code: status.ABORTED, details: 'there is a newer one' };
+const SHUTTING_DOWN = { code: status.UNAVAILABLE, details: 'the voter is shutting down' };
+const REPLACED = {
+  code: status.ABORTED,
+  details: 'replaced by a newer stream from the same voter',
+};
 
-function refusalFor(problem: IdentityProblem | null): Refusal | null {
+function toRejection(problem: IdentityProblem | null): Rejection | null {
   if (problem === null) return null;
-  const { cause, reason: details, isPassing } = problem;
-  const code = isPassing === true ? status.UNAVAILABLE : status.PERMISSION_DENIED;
+  const { cause, reason: details, isTransient } = problem;
+  const code = isTransient === true ? status.UNAVAILABLE : status.PERMISSION_DENIED;
   return { code, details, cause };
 }
 
-/** Undefined without TLS: with it nobody comes as far as this without one. */
-function certificateOf(call: Call): PeerCertificate | undefined {
+/** Returns undefined without TLS. With TLS, the listener requires a certificate. */
+function getCertificate(call: Call): PeerCertificate | undefined {
   return call.getAuthContext().sslPeerCertificate;
 }
 
-/** `CN=a,O=b` */
-function textOf(subject: PeerCertificate['subject'] | undefined): string {
+/** Formats a subject as `CN=a,O=b`. */
+function formatSubject(subject: PeerCertificate['subject'] | undefined): string {
   return Object.entries(subject ?? {})
     .map(([name, value]) => `${name}=${[value].flat().join('+')}`)
     .join(',');
 }
 
-/** grpc-js takes a status other than OK as an 'error' event that carries it. */
-function refuse(stream: Stream, refusal: Status): void {
-  stream.emit('error', refusal);
+/** grpc-js ends a stream with a non-OK status when that status is emitted as an 'error' event. */
+function endWithStatus(stream: Stream, rejection: Status): void {
+  stream.emit('error', rejection);
 }
 
-async function reply<B extends Timed>(
-  answer: Promise<B>,
+async function respond<B extends Timestamped>(
+  pending: Promise<B>,
   time: PeerTime,
   callback: sendUnaryData<B>,
 ): Promise<void> {
   try {
-    const response = await answer;
+    const response = await pending;
     response.time = time.stamp();
     callback(null, response);
   } catch (error) {
-    callback(statusOf(error));
+    callback(toStatus(error));
   }
 }
 
-function statusOf(error: unknown): Status {
+function toStatus(error: unknown): Status {
   if (error instanceof PeerCallError) return { code: error.code, details: error.message };
   if (error instanceof MalformedPeerMessage) {
     return { code: status.INVALID_ARGUMENT, details: error.message };

@@ -1,14 +1,14 @@
-/** TLS between replicas, always mutual. Who may say what by its certificate: peer-identities.ts. */
+/** TLS between replicas is always mutual. See peer-identities.ts for authorization. */
 import { type ChannelCredentials, credentials } from '@grpc/grpc-js';
 
-/** PEM texts. */
+/** All fields are PEM-encoded. */
 export interface PeerTls {
   readonly cert: Buffer;
   readonly key: Buffer;
   readonly ca: Buffer;
 }
 
-export function clientCredentialsOf(tls: PeerTls | null): ChannelCredentials {
+export function createClientCredentials(tls: PeerTls | null): ChannelCredentials {
   if (tls === null) return credentials.createInsecure();
   return credentials.createSsl(tls.ca, tls.key, tls.cert);
 }

@@ -1,6 +1,6 @@
 /**
- * The way to one voter, for all that is said to it. The library connects, and connects again; where to is
- * ours, so that a voter that moved is found at once.
+ * The gRPC channel to one voter, shared by all calls to it. grpc-js handles reconnection, but this class resolves the
+ * addresses, so that a voter's new address is found quickly.
  */
 import {
   type CallOptions,
@@ -13,12 +13,12 @@ import {
 } from '@grpc/grpc-js';
 import type { DurationMs } from '../../core/time.ts';
 import type { ExchangeRequest, ExchangeResponse } from '../../gen/weir/peer/v1/peer_pb.ts';
-import type { VoterPlace } from '../discovery/voter-place.ts';
+import type { VoterEndpoint } from '../discovery/voter-endpoint.ts';
 import { EXCHANGE, MESSAGE_BYTES_MAX, type Method } from './peer-rpc.ts';
 
 export type ExchangeStream = ClientDuplexStream<ExchangeRequest, ExchangeResponse>;
 
-/** A call that came to no answer; `code` is gRPC's. */
+/** A failed call to a peer. `code` is a gRPC status. */
 export class PeerCallError extends Error {
   readonly code: status;
 
@@ -29,67 +29,72 @@ export class PeerCallError extends Error {
   }
 }
 
-/** A voter that is back must be heard within an election; a connection costs little. */
+/** A restarted voter must be reached within an election timeout, and connections are cheap. */
 const RECONNECT_MS_MIN = 100;
 const RECONNECT_MS_MAX = 1000;
 /**
- * To connect takes no longer, or is begun anew: where packets are lost the system tries ever more rarely, and a
- * handshake whose other side has vanished never ends.
+ * A connection attempt that takes longer than this is restarted. Otherwise TCP would keep backing off after packet
+ * loss, and a handshake with a vanished peer would never end.
  */
 const CONNECT_MS_MAX = 3000;
-/** A connection that is silent is asked for an answer, as a peer may vanish without a word: well within a lease. */
+/** Keepalive pings detect a vanished peer well before a lease expires. */
 const KEEPALIVE_MS = 1000;
-const KEEPALIVE_ANSWER_MS = 2000;
+const KEEPALIVE_TIMEOUT_MS = 2000;
 
 export class VoterChannel {
-  readonly place: VoterPlace;
+  readonly endpoint: VoterEndpoint;
   #credentials: ChannelCredentials;
   #client: Client | null = null;
-  /** What the client connects to. */
+  /** The current client's target. */
   #target = '';
-  /** Counts clients that failed: of two families of addresses, each has its turn. */
-  #turn = 0;
-  /** The client did; however many calls failed with it, they are one failure. */
+  /** Incremented for each failed client, to alternate between IPv4 and IPv6. */
+  #attempt = 0;
+  /** Whether the current client failed. Several failed calls count as one failure. */
   #hasFailed = false;
-  /** Runs while the client has yet to connect. */
-  #giveUp: NodeJS.Timeout | null = null;
+  /** Runs until the client has connected. */
+  #connectTimer: NodeJS.Timeout | null = null;
   #isClosed = false;
 
-  constructor(place: VoterPlace, credentials: ChannelCredentials) {
-    this.place = place;
+  constructor(endpoint: VoterEndpoint, credentials: ChannelCredentials) {
+    this.endpoint = endpoint;
     this.#credentials = credentials;
-    void place.refresh(false);
+    void endpoint.refresh(false);
   }
 
-  /** null while no address is known. Its failures are told by its events. */
-  exchange(): ExchangeStream | null {
+  /**
+   * Opens the stream that carries Raft messages. Returns null while no address is known. The stream reports failures as
+   * events.
+   */
+  openExchangeStream(): ExchangeStream | null {
     const { path, request, response } = EXCHANGE;
-    const client = this.#current();
+    const client = this.#getClient();
     if (client === null) return null;
     const stream = client.makeBidiStreamRequest(path, request.toBytes, response.fromBytes);
-    stream.on('error', ({ code }: Partial<ServiceError>) => this.#noteFailure(client, code));
+    stream.on('error', ({ code }: Partial<ServiceError>) => this.#recordFailure(client, code));
     return stream;
   }
 
-  /** Rejects with a PeerCallError, at the latest when the time is up. */
+  /** Rejects with a PeerCallError on failure or timeout. */
   call<A, B>(method: Method<A, B>, request: A, timeoutMs: DurationMs): Promise<B> {
-    const client = this.#current();
+    const client = this.#getClient();
     if (client === null) {
-      return Promise.reject(new PeerCallError(status.UNAVAILABLE, 'no address is known'));
+      return Promise.reject(
+        new PeerCallError(status.UNAVAILABLE, "the voter's address is not resolved"),
+      );
     }
-    const { path, request: asked, response } = method;
-    // The library's deadlines are on the wall clock.
+    const { path, request: requestCodec, response } = method;
+    // grpc-js deadlines use the wall clock.
     const options: CallOptions = { deadline: Date.now() + timeoutMs };
     return new Promise((resolve, reject) => {
-      const done = (error: ServiceError | null, answer?: B): void => {
-        if (error === null) resolve(answer as B);
+      const done = (error: ServiceError | null, result?: B): void => {
+        if (error === null) resolve(result as B);
         else {
-          this.#noteFailure(client, error.code);
+          this.#recordFailure(client, error.code);
           reject(new PeerCallError(error.code, error.details));
         }
       };
       try {
-        const { toBytes } = asked;
+        const { toBytes } = requestCodec;
         client.makeUnaryRequest(path, toBytes, response.fromBytes, request, options, done);
       } catch (error) {
         reject(new PeerCallError(status.INTERNAL, String(error)));
@@ -97,61 +102,62 @@ export class VoterChannel {
     });
   }
 
-  /** For all that is begun from now on: a stream that is open goes on. */
-  renew(credentials: ChannelCredentials): void {
+  /** Applies to new calls. An open stream continues. */
+  setCredentials(credentials: ChannelCredentials): void {
     this.#credentials = credentials;
-    this.#drop();
+    this.#closeClient();
   }
 
   close(): void {
     this.#isClosed = true;
-    this.#drop();
+    this.#closeClient();
   }
 
-  /** A call or a stream failed: the voter may be somewhere else by now. */
-  #noteFailure(client: Client, code: status | undefined): void {
+  /** A failure may mean that the voter's address changed. */
+  #recordFailure(client: Client, code: status | undefined): void {
     if (code !== status.UNAVAILABLE && code !== status.DEADLINE_EXCEEDED) return;
-    void this.place.refresh(true);
-    // Who is slow to answer is there; and what went with a client that was given up is no news.
+    void this.endpoint.refresh(true);
+    // A timeout does not mark the client as failed, because a slow voter is still reachable. Failures of a replaced
+    // client are ignored.
     if (code === status.UNAVAILABLE && client === this.#client) this.#hasFailed = true;
   }
 
-  #current(): Client | null {
+  #getClient(): Client | null {
     if (this.#isClosed) return null;
-    void this.place.refresh(false);
-    if (this.#hasFailed) this.#turn += 1;
+    void this.endpoint.refresh(false);
+    if (this.#hasFailed) this.#attempt += 1;
     this.#hasFailed = false;
-    const target = targetOf(this.place.targets, this.#turn);
+    const target = formatTarget(this.endpoint.targets, this.#attempt);
     if (target === '') return null;
-    if (target !== this.#target) this.#drop();
+    if (target !== this.#target) this.#closeClient();
     this.#target = target;
-    this.#client ??= this.#newClient(target);
-    this.#watch(this.#client);
+    this.#client ??= this.#createClient(target);
+    this.#startConnectTimer(this.#client);
     return this.#client;
   }
 
-  /** By a timer of ours: the library's `waitForReady` brings a client that is closed meanwhile back to life. */
-  #watch(client: Client): void {
+  /** Uses its own timer, because `waitForReady` in grpc-js revives a client that was closed meanwhile. */
+  #startConnectTimer(client: Client): void {
     const isReady = () =>
       client.getChannel().getConnectivityState(false) === connectivityState.READY;
-    if (this.#giveUp !== null || isReady()) return;
-    this.#giveUp = setTimeout(() => {
-      this.#giveUp = null;
+    if (this.#connectTimer !== null || isReady()) return;
+    this.#connectTimer = setTimeout(() => {
+      this.#connectTimer = null;
       if (isReady()) return;
       this.#hasFailed = true;
-      this.#drop();
+      this.#closeClient();
     }, CONNECT_MS_MAX);
   }
 
-  #drop(): void {
-    if (this.#giveUp !== null) clearTimeout(this.#giveUp);
-    this.#giveUp = null;
+  #closeClient(): void {
+    if (this.#connectTimer !== null) clearTimeout(this.#connectTimer);
+    this.#connectTimer = null;
     this.#client?.close();
     this.#client = null;
   }
 
-  #newClient(target: string): Client {
-    const { serverName } = this.place;
+  #createClient(target: string): Client {
+    const { serverName } = this.endpoint;
     return new Client(target, this.#credentials, {
       'grpc.ssl_target_name_override': serverName,
       'grpc.default_authority': serverName,
@@ -160,11 +166,11 @@ export class VoterChannel {
       'grpc.initial_reconnect_backoff_ms': RECONNECT_MS_MIN,
       'grpc.max_reconnect_backoff_ms': RECONNECT_MS_MAX,
       'grpc.keepalive_time_ms': KEEPALIVE_MS,
-      'grpc.keepalive_timeout_ms': KEEPALIVE_ANSWER_MS,
+      'grpc.keepalive_timeout_ms': KEEPALIVE_TIMEOUT_MS,
       'grpc.use_local_subchannel_pool': 1,
-      // A request that may have been counted is not repeated behind our back.
+      // A request that may already have been counted must not be retried.
       'grpc.enable_retries': 0,
-      // Replicas are near each other: a proxy that the environment names is not meant for them.
+      // An HTTP proxy set in the environment is not meant for traffic between replicas.
       'grpc.enable_http_proxy': 0,
       'grpc.service_config_disable_resolution': 1,
       'grpc.enable_channelz': 0,
@@ -172,12 +178,12 @@ export class VoterChannel {
   }
 }
 
-/** As the library spells addresses: those of one family. */
-function targetOf(targets: readonly string[], turn: number): string {
+/** Formats the addresses of one IP family as a grpc-js target. */
+function formatTarget(targets: readonly string[], attempt: number): string {
   const families = [
     { name: 'ipv4', members: targets.filter((target) => !target.startsWith('[')) },
     { name: 'ipv6', members: targets.filter((target) => target.startsWith('[')) },
   ].filter(({ members }) => members.length > 0);
-  const family = families[turn % families.length];
+  const family = families[attempt % families.length];
   return family === undefined ? '' : `${family.name}:${family.members.join(',')}`;
 }

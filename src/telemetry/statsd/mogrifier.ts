@@ -1,14 +1,14 @@
 /**
- * Mogrifiers turn parts of a statistic's name into tags for Datadog: a pattern, a new name, and tags in which
- * `$1` stands for what the pattern's first group found.
+ * A mogrifier turns parts of a stat name into Datadog tags. It has a pattern, a new name (`to`) and tags. In the name
+ * and tags, `$1` is the pattern's first capture group.
  */
-import { goPattern } from '../go-pattern.ts';
+import { compileGoPattern } from '../go-pattern.ts';
 
-export interface MogrifierText {
+export interface MogrifierConfig {
   readonly name: string;
   readonly pattern: string;
   readonly to: string;
-  /** `tag:value`, each. */
+  /** Each is `tag:value`. */
   readonly tags: readonly string[];
 }
 
@@ -18,33 +18,33 @@ export type Mogrifier = (name: string) => {
 };
 
 /** `$0`, `$1`, …; `$12` is the twelfth group. */
-const GROUP = /\$\d+/g;
+const GROUP_REFERENCE = /\$\d+/g;
 
-/** The first pattern that fits wins. Throws a message for the operator for a pattern that is none. */
-export function mogrifierOf(texts: readonly MogrifierText[]): Mogrifier {
-  const all = texts.map((text) => ({ ...text, compiled: compiled(text) }));
+/** The first matching pattern wins. Throws an error for the operator if a pattern is invalid. */
+export function compileMogrifiers(configs: readonly MogrifierConfig[]): Mogrifier {
+  const mogrifiers = configs.map((text) => ({ ...text, compiled: compilePattern(text) }));
   return (name) => {
-    for (const { compiled: pattern, to, tags } of all) {
-      const found = pattern.matcher(name);
-      if (!found.find()) continue;
-      const fill = (text: string): string =>
-        text.replaceAll(GROUP, (written) => {
-          const group = Number(written.slice(1));
-          return group <= found.groupCount() ? (found.group(group) ?? '') : written;
+    for (const { compiled: pattern, to, tags } of mogrifiers) {
+      const matcher = pattern.matcher(name);
+      if (!matcher.find()) continue;
+      const expand = (text: string): string =>
+        text.replaceAll(GROUP_REFERENCE, (reference) => {
+          const group = Number(reference.slice(1));
+          return group <= matcher.groupCount() ? (matcher.group(group) ?? '') : reference;
         });
-      return { name: fill(to), tags: tags.map(fill) };
+      return { name: expand(to), tags: tags.map(expand) };
     }
     return { name, tags: [] };
   };
 }
 
-function compiled({ name, pattern }: MogrifierText): ReturnType<typeof goPattern> {
+function compilePattern({ name, pattern }: MogrifierConfig): ReturnType<typeof compileGoPattern> {
   try {
-    return goPattern(pattern);
+    return compileGoPattern(pattern);
   } catch (cause) {
-    const why = cause instanceof Error ? cause.message : String(cause);
+    const reason = cause instanceof Error ? cause.message : String(cause);
     throw new Error(
-      `DOG_STATSD_MOGRIFIER_${name}_PATTERN is no regular expression in Go's syntax: ${why}`,
+      `DOG_STATSD_MOGRIFIER_${name}_PATTERN is not a valid regular expression in Go's syntax: ${reason}`,
       { cause },
     );
   }

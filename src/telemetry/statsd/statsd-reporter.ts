@@ -1,18 +1,19 @@
 /**
- * Sends what was added to the counts, each `everyMs`, to a statsd server. It reads the counts that the
- * pages show, so a request pays nothing for it but one more number for its duration.
+ * Periodically sends count deltas to a statsd server. It reads the same counts as `/metrics`, so statsd costs each
+ * request only one more increment, for its duration.
  */
 import type { DurationMs } from '../../core/time.ts';
+import { Poller } from '../../runtime/poller.ts';
 import type { CountsReporter } from '../counts-exchange.ts';
-import { eventLoopTurn } from '../page-text.ts';
+import { yieldToEventLoop } from '../page-text.ts';
 import type { LineFormat } from './line-format.ts';
 import type { LineSender } from './line-sender.ts';
-import { ReportStats } from './report-stats.ts';
+import { ReportConverter } from './report-stats.ts';
 
-/** Lines made in one turn of the event loop: some 2 ms of it. */
-const TURN_LINES = 2000;
+/** About 2 ms of work. */
+const LINES_PER_TURN = 2000;
 
-export interface StatsdReporterParts {
+export interface StatsdReporterOptions {
   readonly counts: CountsReporter;
   readonly format: LineFormat;
   readonly sender: LineSender;
@@ -20,20 +21,20 @@ export interface StatsdReporterParts {
 }
 
 export class StatsdReporter {
-  readonly #parts: StatsdReporterParts;
-  readonly #stats = new ReportStats();
-  #timer: NodeJS.Timeout | null = null;
+  readonly #options: StatsdReporterOptions;
+  readonly #converter = new ReportConverter();
+  readonly #poller = new Poller(() => void this.report());
   #reporting: Promise<void> | null = null;
 
-  constructor(parts: StatsdReporterParts) {
-    this.#parts = parts;
+  constructor(options: StatsdReporterOptions) {
+    this.#options = options;
   }
 
   start(): void {
-    this.#timer ??= setInterval(() => void this.report(), this.#parts.everyMs).unref();
+    this.#poller.start(this.#options.everyMs);
   }
 
-  /** One at a time: a report that takes longer than the interval has the next one's place. */
+  /** Reports never overlap: while one is running, the next is skipped. */
   report(): Promise<void> {
     this.#reporting ??= this.#report().finally(() => {
       this.#reporting = null;
@@ -41,26 +42,26 @@ export class StatsdReporter {
     return this.#reporting;
   }
 
-  /** Sends what came since the last report. Never rejects. */
+  /** Sends a final report. Never rejects. */
   async stop(graceMs: DurationMs): Promise<void> {
-    if (this.#timer !== null) clearInterval(this.#timer);
+    this.#poller.stop();
     await this.#reporting;
     await this.report();
-    await this.#parts.sender.close(graceMs);
+    await this.#options.sender.close(graceMs);
   }
 
   async #report(): Promise<void> {
-    const { counts, format, sender } = this.#parts;
+    const { counts, format, sender } = this.#options;
     let lines: string[] = [];
     const flush = async (): Promise<void> => {
       sender.send(lines);
       lines = [];
-      await eventLoopTurn();
+      await yieldToEventLoop();
     };
     for (const report of counts.take()) {
-      for (const stat of this.#stats.of(report)) {
+      for (const stat of this.#converter.convert(report)) {
         lines.push(format(stat));
-        if (lines.length >= TURN_LINES) await flush();
+        if (lines.length >= LINES_PER_TURN) await flush();
       }
     }
     await flush();

@@ -1,27 +1,46 @@
-/** What the spans of a request say. */
+/** Builds the attributes of the spans of a request. */
 import type { Attributes } from '@opentelemetry/api';
 import type { RequestTrace, TracedStatus } from '../../rpc/request-trace.ts';
-import { requestText } from './request-text.ts';
-import { statusName } from './status-names.ts';
-import type { TracingOptions } from './tracing.ts';
+import type { TracingOptions } from './tracing-options.ts';
 
-type Answer = RequestTrace['answer'];
+type TracedResponse = RequestTrace['response'];
 type Request = NonNullable<RequestTrace['request']>;
+type Descriptor = Request['descriptors'][number];
 
 const CODE_NAMES = ['UNKNOWN', 'OK', 'OVER_LIMIT'];
-/** `Unit.SECOND`: what the second Redis counts. */
+/** The value of `Unit.SECOND`. If REDIS_PERSECOND is set, limits with this unit are counted in a second Redis. */
 const SECOND = 1;
 
-/** Of a gRPC call; `method` is `package.Service/Method`. Attributes without a value are left out. */
-export function callAttributes(
+const STATUS_NAMES = [
+  'OK',
+  'CANCELLED',
+  'UNKNOWN',
+  'INVALID_ARGUMENT',
+  'DEADLINE_EXCEEDED',
+  'NOT_FOUND',
+  'ALREADY_EXISTS',
+  'PERMISSION_DENIED',
+  'RESOURCE_EXHAUSTED',
+  'FAILED_PRECONDITION',
+  'ABORTED',
+  'OUT_OF_RANGE',
+  'UNIMPLEMENTED',
+  'INTERNAL',
+  'UNAVAILABLE',
+  'DATA_LOSS',
+  'UNAUTHENTICATED',
+];
+
+/** `method` is `package.Service/Method`. Undefined attributes are omitted. */
+export function buildCallAttributes(
   method: string,
-  { code, ends }: TracedStatus,
+  { code, endpoints }: TracedStatus,
   conventions: TracingOptions['conventions'],
 ): Attributes {
   const attributes: Attributes = {
-    'server.address': ends.localAddress,
-    'server.port': ends.localPort,
-    'rpc.response.status_code': statusName(code),
+    'server.address': endpoints.localAddress,
+    'server.port': endpoints.localPort,
+    'rpc.response.status_code': getStatusName(code),
   };
   if (conventions !== 'stable') {
     const [service, name] = method.split('/');
@@ -29,8 +48,8 @@ export function callAttributes(
     attributes['rpc.service'] = service;
     attributes['rpc.method'] = name;
     attributes['rpc.grpc.status_code'] = code;
-    attributes['net.sock.peer.addr'] = ends.remoteAddress;
-    attributes['net.sock.peer.port'] = ends.remotePort;
+    attributes['net.sock.peer.addr'] = endpoints.remoteAddress;
+    attributes['net.sock.peer.port'] = endpoints.remotePort;
   }
   if (conventions !== 'old') {
     attributes['rpc.system.name'] = 'grpc';
@@ -39,31 +58,64 @@ export function callAttributes(
   return attributes;
 }
 
-export function decisionAttributes(
+export function buildDecisionAttributes(
   request: Request,
-  { answer, failure }: RequestTrace,
-  tellsTexts: boolean,
+  { response, failure }: RequestTrace,
+  includesPayloads: boolean,
 ): Attributes {
-  const statuses = answer?.statuses ?? [];
+  const statuses = response?.statuses ?? [];
   const rules = statuses.flatMap(({ rule }) => (rule === null ? [] : [rule.path]));
   const degraded = statuses.find((status) => (status.degraded ?? null) !== null)?.degraded;
   return {
     domain: request.domain,
-    ...(tellsTexts && { 'request string': requestText(request) }),
+    ...(includesPayloads && { 'request string': formatRequest(request) }),
     ...(rules.length > 0 && { 'weir.rule': rules.join(',') }),
-    ...(answer !== null && failure === null && { 'weir.code': CODE_NAMES[answer.overallCode] }),
+    ...(response !== null && failure === null && { 'weir.code': CODE_NAMES[response.overallCode] }),
     ...(degraded && { 'weir.degraded': degraded }),
   };
 }
 
-/** Null when Redis was asked for nothing. */
-export function pipelineAttributes(
-  answer: Answer,
+/** Returns null if the request did not call Redis. */
+export function buildPipelineAttributes(
+  response: TracedResponse,
   redis: TracingOptions['redis'],
 ): Attributes | null {
-  const asked = answer?.charges?.filter(({ limit }) => !limit.isLeased) ?? [];
-  if (asked.length === 0 || redis === 'none') return null;
+  const charges = response?.charges?.filter(({ limit }) => !limit.isLeased) ?? [];
+  if (charges.length === 0 || redis === 'none') return null;
   const perSecond =
-    redis === 'two' ? asked.filter(({ limit }) => limit.window.unit === SECOND).length : 0;
-  return { 'pipeline length': asked.length - perSecond, 'perSecondPipeline length': perSecond };
+    redis === 'two' ? charges.filter(({ limit }) => limit.window.unit === SECOND).length : 0;
+  return { 'pipeline length': charges.length - perSecond, 'perSecondPipeline length': perSecond };
+}
+
+/** Uses the protobuf text format, as envoyproxy/ratelimit does in its spans. */
+function formatRequest({ domain, descriptors, hitsAddend }: Request): string {
+  return joinFields([
+    formatField('domain', domain),
+    ...descriptors.map((descriptor) => `descriptors:{${formatDescriptor(descriptor)}}`),
+    hitsAddend > 0 ? `hits_addend:${hitsAddend}` : '',
+  ]);
+}
+
+function formatDescriptor({ entries, limit, hitsAddend, isNegativeHits }: Descriptor): string {
+  return joinFields([
+    ...entries.map(({ key, value }) => {
+      return `entries:{${joinFields([formatField('key', key), formatField('value', value)])}}`;
+    }),
+    limit === null ? '' : `limit:{requests_per_unit:${limit.requestsPerUnit} unit:${limit.unit}}`,
+    hitsAddend < 0 ? '' : `hits_addend:{value:${hitsAddend}}`,
+    isNegativeHits ? 'is_negative_hits:true' : '',
+  ]);
+}
+
+/** Omits empty fields. */
+function formatField(name: string, text: string): string {
+  return text === '' ? '' : `${name}:${JSON.stringify(text)}`;
+}
+
+function joinFields(fields: readonly string[]): string {
+  return fields.filter((text) => text !== '').join(' ');
+}
+
+export function getStatusName(code: number): string {
+  return STATUS_NAMES[code] ?? `CODE(${code})`;
 }

@@ -1,4 +1,4 @@
-/** Where spans go: OpenTelemetry's own exporters and queue, which read their `OTEL_…` variables themselves. */
+/** Exports spans through OpenTelemetry's exporters and queue, which read their own `OTEL_…` variables. */
 import { randomUUID } from 'node:crypto';
 import {
   type Attributes,
@@ -18,32 +18,31 @@ import {
   resourceFromAttributes,
 } from '@opentelemetry/resources';
 import { AlwaysOnSampler, BatchSpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace';
-import { SpanWriter } from './span-writer.ts';
-import { TraceIds } from './trace-ids.ts';
-import type { SpanCounts, TracingOptions } from './tracing.ts';
+import { SpanWriter, TraceIdGenerator } from './span-writer.ts';
+import type { SpanCounts, TracingOptions } from './tracing-options.ts';
 
-/** The conventions that the names of the resource follow, as in the reference. */
+/** The same schema as in envoyproxy/ratelimit. */
 const SCHEMA = 'https://opentelemetry.io/schemas/1.7.0';
 
-/** Writing a batch keeps requests waiting: 0.6 ms with so many, 2.7 ms with the 512 that are usual. */
+/** Encoding a batch blocks the event loop for 0.6 ms at this size, and 2.7 ms at OpenTelemetry's default of 512. */
 const BATCH_SPANS = 128;
 
-/** Reads the environment once. `counts` is kept up to date, and `log` told of what goes wrong. */
-export function openExport(
+/** Reads the environment once. Updates `counts` continuously and reports errors to `log`. */
+export function createSpanWriter(
   options: TracingOptions,
   counts: SpanCounts,
   log: (reason: string) => void,
 ): SpanWriter {
-  setGlobalErrorHandler((error) => log(reasonOf(error)));
+  setGlobalErrorHandler((error) => log(getReason(error)));
   diag.setLogger(
     { error: log, warn: log, info: ignore, debug: ignore, verbose: ignore },
     { logLevel: DiagLogLevel.WARN, suppressOverrideMessage: true },
   );
-  const ids = new TraceIds();
-  const queueSpans = positive('OTEL_BSP_MAX_QUEUE_SIZE', 2048);
+  const ids = new TraceIdGenerator();
+  const queueSpans = readPositiveEnv('OTEL_BSP_MAX_QUEUE_SIZE', 2048);
   const provider = new TracerProvider({
-    resource: resourceOf(options),
-    // Whoever makes a span has decided already.
+    resource: buildResource(options),
+    // `Tracing` has already made the sampling decision.
     sampler: new AlwaysOnSampler(),
     idGenerator: ids,
     spanProcessors: [
@@ -52,21 +51,21 @@ export function openExport(
         maxQueueSize: queueSpans,
         maxExportBatchSize: Math.min(
           queueSpans,
-          positive('OTEL_BSP_MAX_EXPORT_BATCH_SIZE', BATCH_SPANS),
+          readPositiveEnv('OTEL_BSP_MAX_EXPORT_BATCH_SIZE', BATCH_SPANS),
         ),
-        scheduledDelayMillis: positive('OTEL_BSP_SCHEDULE_DELAY', 5000),
-        exportTimeoutMillis: positive('OTEL_BSP_EXPORT_TIMEOUT', 30_000),
-        selfObsMeterProvider: countingInto(counts),
+        scheduledDelayMillis: readPositiveEnv('OTEL_BSP_SCHEDULE_DELAY', 5000),
+        exportTimeoutMillis: readPositiveEnv('OTEL_BSP_EXPORT_TIMEOUT', 30_000),
+        selfObsMeterProvider: createCountingMeterProvider(counts),
       }),
     ],
   });
   return new SpanWriter(options, provider, ids);
 }
 
-/** What the environment says of the resource holds unless a setting of ours says it. */
-function resourceOf(options: TracingOptions): Resource {
+/** Weir's settings override the resource attributes from the environment. */
+function buildResource(options: TracingOptions): Resource {
   const { serviceName, serviceNamespace, serviceInstanceId } = options;
-  const ours = resourceFromAttributes(
+  const configured = resourceFromAttributes(
     {
       'service.name': serviceName,
       'service.namespace': serviceNamespace,
@@ -74,31 +73,31 @@ function resourceOf(options: TracingOptions): Resource {
     },
     { schemaUrl: SCHEMA },
   );
-  return detectResources({ detectors: [envDetector] }).merge(ours);
+  return detectResources({ detectors: [envDetector] }).merge(configured);
 }
 
 function ignore(): void {}
 
-function positive(variable: string, byDefault: number): number {
-  const value = getNumberFromEnv(variable) ?? byDefault;
-  return value > 0 ? value : byDefault;
+function readPositiveEnv(variable: string, fallback: number): number {
+  const value = getNumberFromEnv(variable) ?? fallback;
+  return value > 0 ? value : fallback;
 }
 
-/** The queue counts its spans in a metric of OpenTelemetry's; this is as much of a meter as it takes. */
-function countingInto(counts: SpanCounts): MeterProvider {
+/** A minimal meter that captures the span counts that the batch processor reports. */
+function createCountingMeterProvider(counts: SpanCounts): MeterProvider {
   const add = (count: number, attributes: Attributes = {}): void => {
     const cause = attributes['error.type'];
     if (cause === undefined) counts.sent += count;
     else if (cause === 'queue_full') counts.dropped += count;
     else counts.failed += count;
   };
-  // The one that counts nothing is shared, and must stay so.
+  // OpenTelemetry shares its no-op meter, so derive from it instead of modifying it.
   const meter: Meter = Object.create(createNoopMeter(), {
     createCounter: { value: () => ({ add }) },
   });
   return { getMeter: () => meter };
 }
 
-function reasonOf(error: unknown): string {
+function getReason(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }

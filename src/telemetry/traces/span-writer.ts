@@ -1,4 +1,4 @@
-/** Makes the spans of a request: names, scopes and parents are the reference's. */
+/** Creates a request's spans, with the same names, scopes and parents as envoyproxy/ratelimit. */
 import {
   type Attributes,
   type Context,
@@ -11,19 +11,22 @@ import {
 } from '@opentelemetry/api';
 import { CompositePropagator, W3CTraceContextPropagator } from '@opentelemetry/core';
 import { B3Propagator } from '@opentelemetry/propagator-b3';
-import type { TracerProvider } from '@opentelemetry/sdk-trace';
+import type { IdGenerator, TracerProvider } from '@opentelemetry/sdk-trace';
 import type { RequestTrace, TracedStatus, TraceOrigin } from '../../rpc/request-trace.ts';
-import { callAttributes, decisionAttributes, pipelineAttributes } from './span-attributes.ts';
-import { statusName } from './status-names.ts';
-import type { TraceIds } from './trace-ids.ts';
-import type { TracingOptions } from './tracing.ts';
+import {
+  buildCallAttributes,
+  buildDecisionAttributes,
+  buildPipelineAttributes,
+  getStatusName,
+} from './span-attributes.ts';
+import type { TracingOptions } from './tracing-options.ts';
 
 type Caller = NonNullable<TraceOrigin['caller']>;
 
 const GRPC_SCOPE = 'go.opentelemetry.io/contrib/instrumentation/google.golang.org/grpc/otelgrpc';
 const CALL_SPAN = 'envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit';
-/** Statuses by which a server says that it is at fault itself. */
-const SERVER_FAULTS: ReadonlySet<string> = new Set([
+/** The gRPC statuses that mark a server span as failed. */
+const SERVER_ERRORS: ReadonlySet<string> = new Set([
   'UNKNOWN',
   'DEADLINE_EXCEEDED',
   'UNIMPLEMENTED',
@@ -37,123 +40,161 @@ const HEADERS: TextMapGetter<Caller> = {
   get: (caller, name) => caller.header?.(name) || undefined,
 };
 
-interface Part {
+interface SpanSpec {
   readonly name: string;
-  readonly fromMs: number;
-  readonly toMs: number;
+  readonly startMs: number;
+  readonly endMs: number;
   readonly attributes: Attributes;
   readonly kind?: SpanKind;
-  /** What went wrong; '' when nothing did. */
-  readonly fault?: string;
+  readonly errorMessage?: string;
 }
+
+const UINT32_RANGE = 2 ** 32;
 
 export class SpanWriter {
   readonly #options: TracingOptions;
   readonly #provider: TracerProvider;
-  readonly #ids: TraceIds;
-  readonly #callers = new CompositePropagator({
+  readonly #ids: TraceIdGenerator;
+  readonly #propagator = new CompositePropagator({
     propagators: [new W3CTraceContextPropagator(), new B3Propagator()],
   });
-  readonly #call: Tracer;
-  readonly #decision: Tracer;
-  readonly #redis: Tracer;
-  readonly #json: Tracer;
-  /** Milliseconds from the monotonic clock to the wall clock. */
-  #wallAheadMs = 0;
+  readonly #callTracer: Tracer;
+  readonly #decisionTracer: Tracer;
+  readonly #redisTracer: Tracer;
+  readonly #jsonTracer: Tracer;
+  /** The wall clock minus the monotonic clock. */
+  #wallOffsetMs = 0;
 
-  constructor(options: TracingOptions, provider: TracerProvider, ids: TraceIds) {
+  constructor(options: TracingOptions, provider: TracerProvider, ids: TraceIdGenerator) {
     this.#options = options;
     this.#provider = provider;
     this.#ids = ids;
-    this.#call = provider.getTracer(GRPC_SCOPE);
-    this.#decision = provider.getTracer('ratelimit');
-    this.#redis = provider.getTracer('redis.fixedCacheImpl');
-    this.#json = provider.getTracer('ratelimit server');
+    this.#callTracer = provider.getTracer(GRPC_SCOPE);
+    this.#decisionTracer = provider.getTracer('ratelimit');
+    this.#redisTracer = provider.getTracer('redis.fixedCacheImpl');
+    this.#jsonTracer = provider.getTracer('ratelimit server');
   }
 
   write(trace: RequestTrace): void {
-    const context = this.#contextOf(trace.origin);
+    const context = this.#extractContext(trace.origin);
     if (context === null) return;
-    this.#readClocks();
+    this.#updateWallOffset();
     const { status } = trace;
     if (status === null) this.#writeJson(trace, context);
-    else this.#writeDecision(trace, trace.answeredMs, this.#writeCall(trace, status, context));
+    else this.#writeDecision(trace, trace.respondedMs, this.#writeCall(trace, status, context));
   }
 
-  /** Sends what waits. */
+  /** Flushes the queued spans. */
   close(): Promise<void> {
     return this.#provider.shutdown();
   }
 
-  /** Null when the caller's headers turn out to name no span, and the request is not sampled by itself. */
-  #contextOf({ caller, chance }: TraceOrigin): Context | null {
+  /** Returns null if the caller's headers contain no valid span and the request is not sampled locally. */
+  #extractContext({ caller, random }: TraceOrigin): Context | null {
     const context =
-      caller === null ? ROOT_CONTEXT : this.#callers.extract(ROOT_CONTEXT, caller, HEADERS);
+      caller === null ? ROOT_CONTEXT : this.#propagator.extract(ROOT_CONTEXT, caller, HEADERS);
     if (traces.getSpanContext(context) !== undefined) return context;
-    this.#ids.chance = chance;
-    return chance < this.#options.samplingRate ? ROOT_CONTEXT : null;
+    this.#ids.samplingValue = random;
+    return random < this.#options.samplingRate ? ROOT_CONTEXT : null;
   }
 
   #writeCall(trace: RequestTrace, status: TracedStatus, context: Context): Context {
-    const code = statusName(status.code);
-    return this.#span(this.#call, context, {
+    const code = getStatusName(status.code);
+    return this.#writeSpan(this.#callTracer, context, {
       name: CALL_SPAN,
       kind: SpanKind.SERVER,
-      fromMs: status.arrivedMs,
-      toMs: trace.answeredMs,
-      attributes: callAttributes(CALL_SPAN, status, this.#options.conventions),
-      ...(SERVER_FAULTS.has(code) && { fault: status.text }),
+      startMs: status.arrivedMs,
+      endMs: trace.respondedMs,
+      attributes: buildCallAttributes(CALL_SPAN, status, this.#options.conventions),
+      ...(SERVER_ERRORS.has(code) && { errorMessage: status.text }),
     });
   }
 
-  /** Returns the context of the first span. */
-  #writeDecision(trace: RequestTrace, toMs: number, context: Context): Context {
-    const { request, answer, failure, chargedMs, readMs, beganMs } = trace;
+  /**
+   * Writes the decision span and the Redis span. Returns the parent for further spans: `context`, or the decision span
+   * if `context` has no span.
+   */
+  #writeDecision(trace: RequestTrace, endMs: number, context: Context): Context {
+    const { request, response, failure, chargedMs, readMs, startMs } = trace;
     if (request === null) return context;
-    const decided = this.#span(this.#decision, context, {
+    const decisionContext = this.#writeSpan(this.#decisionTracer, context, {
       name: 'ShouldRateLimit Execution',
-      fromMs: beganMs,
-      toMs,
-      attributes: decisionAttributes(request, trace, this.#options.tellsTexts),
-      ...(failure !== null && { fault: failure.text }),
+      startMs,
+      endMs,
+      attributes: buildDecisionAttributes(request, trace, this.#options.includesRequestText),
+      ...(failure !== null && { errorMessage: failure.text }),
     });
-    const parent = context === ROOT_CONTEXT ? decided : context;
-    const attributes = pipelineAttributes(answer, this.#options.redis);
+    const parent = context === ROOT_CONTEXT ? decisionContext : context;
+    const attributes = buildPipelineAttributes(response, this.#options.redis);
     if (attributes !== null) {
       const name = 'Redis Pipeline Execution';
-      this.#span(this.#redis, parent, { name, fromMs: chargedMs, toMs: readMs, attributes });
+      this.#writeSpan(this.#redisTracer, parent, {
+        name,
+        startMs: chargedMs,
+        endMs: readMs,
+        attributes,
+      });
     }
     return parent;
   }
 
   #writeJson(trace: RequestTrace, context: Context): void {
-    const { readMs, answeredMs, json } = trace;
+    const { readMs, respondedMs, json } = trace;
     if (readMs === 0) return;
-    this.#span(this.#json, this.#writeDecision(trace, readMs, context), {
+    this.#writeSpan(this.#jsonTracer, this.#writeDecision(trace, readMs, context), {
       name: 'NewJsonHandler Remaining Execution',
-      fromMs: readMs,
-      toMs: answeredMs,
-      attributes: this.#options.tellsTexts ? { response: json } : {},
+      startMs: readMs,
+      endMs: respondedMs,
+      attributes: this.#options.includesRequestText ? { response: json } : {},
     });
   }
 
-  /** Returns the context of its children. */
-  #span(tracer: Tracer, context: Context, part: Part): Context {
-    const { name, kind = SpanKind.INTERNAL, attributes, fromMs, toMs, fault } = part;
-    const startTime = fromMs + this.#wallAheadMs;
+  /** Returns the context for child spans. */
+  #writeSpan(tracer: Tracer, context: Context, spec: SpanSpec): Context {
+    const { name, kind = SpanKind.INTERNAL, attributes, startMs, endMs, errorMessage } = spec;
+    const startTime = startMs + this.#wallOffsetMs;
     const span = tracer.startSpan(name, { kind, attributes, startTime }, context);
-    if (fault !== undefined) span.setStatus({ code: SpanStatusCode.ERROR, message: fault });
-    span.end(toMs + this.#wallAheadMs);
+    if (errorMessage !== undefined)
+      span.setStatus({ code: SpanStatusCode.ERROR, message: errorMessage });
+    span.end(endMs + this.#wallOffsetMs);
     return traces.setSpan(ROOT_CONTEXT, span);
   }
 
   /**
-   * The wall clock tells whole milliseconds, so what it is ahead is at least what it seems, and less than one
-   * more. A clock that was set back shows by a larger difference.
+   * `Date.now()` is truncated to milliseconds, so a measured offset can be up to 1 ms too low. The highest offset is
+   * therefore kept, unless a drop of 1 ms or more shows that the wall clock was set back.
    */
-  #readClocks(): void {
-    const aheadMs = Date.now() - performance.now();
-    const isWithin = aheadMs <= this.#wallAheadMs && aheadMs > this.#wallAheadMs - 1;
-    if (!isWithin) this.#wallAheadMs = aheadMs;
+  #updateWallOffset(): void {
+    const offsetMs = Date.now() - performance.now();
+    const isRoundingError = offsetMs <= this.#wallOffsetMs && offsetMs > this.#wallOffsetMs - 1;
+    if (!isRoundingError) this.#wallOffsetMs = offsetMs;
   }
+}
+
+export class TraceIdGenerator implements IdGenerator {
+  /**
+   * The random number (0 to 1) that made the next trace's sampling decision. It is encoded in the trace ID, so that
+   * other samplers can compare it with their own rates.
+   */
+  samplingValue = 0;
+
+  generateTraceId(): string {
+    return (
+      formatHex32(Math.random()) +
+      formatHex32(Math.random()) +
+      formatHex32(this.samplingValue) +
+      formatHex32(Math.random())
+    );
+  }
+
+  generateSpanId(): string {
+    // An all-zero ID is invalid.
+    return formatHex32(Math.random()) + formatHex32(Math.random() / 2 + 0.5);
+  }
+}
+
+function formatHex32(random: number): string {
+  return Math.floor(random * UINT32_RANGE)
+    .toString(16)
+    .padStart(8, '0');
 }

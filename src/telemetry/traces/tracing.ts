@@ -1,40 +1,18 @@
 /**
- * Decides which requests are traced, and makes their spans when the answers have left. The packages that
- * export them are loaded by `start`: nothing of them is in a process that traces nothing.
+ * Samples requests and creates their spans after the response has been sent. `start` loads the exporter packages, so a
+ * process without tracing never loads them.
  */
 
 import type { DurationMs } from '../../core/time.ts';
 import type { RequestTrace, RequestTracer, TraceOrigin } from '../../rpc/request-trace.ts';
-import { within } from '../../waits.ts';
-import { callerSamples } from './sampling.ts';
+import { awaitWithin } from '../../runtime/waits.ts';
+import { readSamplingDecision } from './sampling.ts';
 import type { SpanWriter } from './span-writer.ts';
+import type { SpanCounts, TracingOptions } from './tracing-options.ts';
 
-export interface TracingOptions {
-  readonly serviceName: string;
-  readonly serviceNamespace: string;
-  /** '' for one made by chance. */
-  readonly serviceInstanceId: string;
-  readonly protocol: 'http' | 'grpc';
-  /** 0 to 1, of the requests whose callers have not decided. */
-  readonly samplingRate: number;
-  /** Spans hold the whole request, and its answer as JSON. */
-  readonly tellsTexts: boolean;
-  /** Names of the attributes of a call: OTEL_SEMCONV_STABILITY_OPT_IN. */
-  readonly conventions: 'stable' | 'old' | 'both';
-  /** Counters are in Redis; `two`: those of limits per second in one of their own. */
-  readonly redis: 'none' | 'one' | 'two';
-}
-
-/** Spans by what became of them. `dropped`: there was no room for them. */
-export interface SpanCounts {
-  sent: number;
-  failed: number;
-  dropped: number;
-}
-
-/** Requests whose spans are still to be made: as many as are answered in one turn, and some. */
-const WAITING_MAX = 1024;
-/** Some 10 µs each: other requests have their turn in between. */
+/** The maximum number of requests waiting for their spans. One event loop turn completes somewhat fewer. */
+const PENDING_MAX = 1024;
+/** Creating one request's spans takes about 10 µs. */
 const REQUESTS_PER_TURN = 32;
 const SPANS_PER_REQUEST = 3;
 
@@ -43,51 +21,51 @@ export class Tracing implements RequestTracer {
   readonly #options: TracingOptions;
   readonly #log: (reason: string) => void;
   #writer: SpanWriter | null = null;
-  #waiting: RequestTrace[] = [];
+  #pending: RequestTrace[] = [];
 
-  /** `log` is told what goes wrong with the export, as often as it does. */
+  /** `log` is called for every export error, without throttling. */
   constructor(options: TracingOptions, log: (reason: string) => void) {
     this.#options = options;
     this.#log = log;
   }
 
-  /** Never rejects: without its packages nothing is traced. */
+  /** Never rejects. If the packages fail to load, nothing is traced. */
   async start(): Promise<void> {
     try {
-      const { openExport } = await import('./span-export.ts');
-      this.#writer = openExport(this.#options, this.spans, this.#log);
+      const { createSpanWriter: createWriter } = await import('./span-export.ts');
+      this.#writer = createWriter(this.#options, this.spans, this.#log);
     } catch (error) {
       this.#log(String(error));
     }
   }
 
-  originOf(call: TraceOrigin['caller']): TraceOrigin | null {
+  sample(call: TraceOrigin['caller']): TraceOrigin | null {
     if (this.#writer === null) return null;
-    const isSampled = call === null ? null : callerSamples(call);
+    const isSampled = call === null ? null : readSamplingDecision(call);
     if (isSampled === false) return null;
-    const chance = Math.random();
-    if (isSampled === true) return { caller: call, chance };
-    return chance < this.#options.samplingRate ? { caller: null, chance } : null;
+    const random = Math.random();
+    if (isSampled === true) return { caller: call, random };
+    return random < this.#options.samplingRate ? { caller: null, random } : null;
   }
 
   finished(trace: RequestTrace): void {
-    if (this.#waiting.length >= WAITING_MAX) this.spans.dropped += SPANS_PER_REQUEST;
-    else if (this.#waiting.push(trace) === 1) setImmediate(this.#writeSome);
+    if (this.#pending.length >= PENDING_MAX) this.spans.dropped += SPANS_PER_REQUEST;
+    else if (this.#pending.push(trace) === 1) setImmediate(this.#drain);
   }
 
-  /** Sends what waits, for so long at most. Never rejects. */
+  /** Flushes pending spans for at most `graceMs`. Never rejects. */
   async stop(graceMs: DurationMs): Promise<void> {
-    while (this.#waiting.length > 0) this.#write();
-    if (this.#writer !== null) await within(this.#writer.close(), graceMs);
+    while (this.#pending.length > 0) this.#write();
+    if (this.#writer !== null) await awaitWithin(this.#writer.close(), graceMs);
   }
 
-  readonly #writeSome = (): void => {
+  readonly #drain = (): void => {
     this.#write();
-    if (this.#waiting.length > 0) setImmediate(this.#writeSome);
+    if (this.#pending.length > 0) setImmediate(this.#drain);
   };
 
   #write(): void {
-    for (const trace of this.#waiting.splice(0, REQUESTS_PER_TURN)) {
+    for (const trace of this.#pending.splice(0, REQUESTS_PER_TURN)) {
       try {
         this.#writer?.write(trace);
       } catch (error) {

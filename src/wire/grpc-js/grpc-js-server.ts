@@ -1,9 +1,9 @@
 /**
- * RpcServer on @grpc/grpc-js: the conservative listener. Messages stay bytes on both sides; what
- * they mean is the handlers' business.
+ * An RpcServer on @grpc/grpc-js, an alternative to Weir's own HTTP/2 server (the native listener). Handlers receive and
+ * return raw message bytes.
  *
- * A handler that throws costs its own call an INTERNAL, never the process. Streams are open-ended,
- * so a drain ends them at once with UNAVAILABLE and spends its grace on unary calls only.
+ * If a handler throws, only its call fails, with INTERNAL. Streaming calls never end on their own, so a drain ends them
+ * immediately with UNAVAILABLE and uses the grace period for unary calls.
  */
 import {
   Server,
@@ -15,26 +15,35 @@ import {
   type sendUnaryData,
 } from '@grpc/grpc-js';
 import {
-  bindFailure,
   clearStaleSocket,
+  formatBindError,
+  formatListenAddress,
   type ListenAddress,
-  listenAddressText,
 } from '../listen-address.ts';
 import {
   GrpcStatus,
   type RpcServer,
+  type RpcServerOptions,
   type StreamHandler,
   type UnaryHandler,
 } from '../rpc-server.ts';
-import type { RpcServerOptions } from '../rpc-server-options.ts';
-import { assertTlsFits, callerCarriesName, SAN_DENIAL, type ServerTls } from '../tls/server-tls.ts';
-import { GrpcJsStreamCall } from './stream-call.ts';
-import { AskedGrpcJsCall, GrpcJsUnaryCall } from './unary-call.ts';
+import {
+  assertValidTls,
+  hasSubjectAltName,
+  SAN_DENIAL,
+  type ServerTls,
+} from '../tls/server-tls.ts';
+import { GrpcJsStreamCall, GrpcJsUnaryCall, GrpcJsUnaryCallWithHeaders } from './calls.ts';
 
-/** Beyond this a Node timer fires at once; the jitter of + 10 % must fit too. */
+/** A longer Node timer would fire immediately. The value leaves room for 10% jitter. */
 const TIMER_MS_MAX = 1_900_000_000;
-/** Connections that were cut are gone at once; one that is amid its TLS handshake is not waited for. */
-const CUT_MS_MAX = 500;
+/** How long a drain waits after the grace period. Only connections in a TLS handshake remain open by then. */
+const FORCE_CLOSE_DELAY_MS = 500;
+/**
+ * The maximum rate of canceled calls on one connection, as in the native listener. Envoy cancels every call that times
+ * out.
+ */
+const RESETS_PER_SECOND_MAX = 50_000;
 
 type BytesCall = ServerUnaryCall<Uint8Array, Uint8Array>;
 type BytesStream = ServerWritableStream<Uint8Array, Uint8Array>;
@@ -42,34 +51,35 @@ type BytesStream = ServerWritableStream<Uint8Array, Uint8Array>;
 export class GrpcJsServer implements RpcServer {
   readonly #options: RpcServerOptions;
   readonly #server: Server;
-  /** Bounded by concurrentStreamsMax per connection, and by the handlers' own bounds. */
+  /** Bounded by `concurrentStreamsMax` per connection, and by the handlers' own limits. */
   readonly #streams = new Set<GrpcJsStreamCall>();
-  /** What grpc-js knows the listener by; '' until it listens. */
-  #bound = '';
+  /** The address that identifies the listener in grpc-js, or '' before `listen`. */
+  #boundTarget = '';
   #drained: Promise<void> | null = null;
 
   constructor(options: RpcServerOptions) {
     this.#options = options;
-    this.#server = new Server(grpcJsOptions(options));
+    this.#server = new Server(buildServerOptions(options));
+    raiseResetLimit(this.#server);
     for (const [path, handler] of options.methods.unary) this.#addUnary(path, handler);
     for (const [path, handler] of options.methods.serverStreaming) this.#addStream(path, handler);
-    for (const [path, handler] of options.methods.conversations ?? []) {
+    for (const [path, handler] of options.methods.bidiStreaming ?? []) {
       this.#addStream(path, handler, 'bidi');
     }
   }
 
   async listen(): Promise<number> {
     const { listen, tls } = this.#options;
-    const credentials = credentialsOf(tls);
+    const credentials = createCredentials(tls);
     if ('socketPath' in listen) await clearStaleSocket(listen.socketPath);
     return new Promise((resolve, reject) => {
-      this.#server.bindAsync(bindTarget(listen), credentials, (error, port) => {
+      this.#server.bindAsync(formatBindTarget(listen), credentials, (error, port) => {
         if (error !== null) {
-          reject(new Error(bindFailure(listen, error.message)));
+          reject(new Error(formatBindError(listen, error.message)));
           return;
         }
         const isUnix = 'socketPath' in listen;
-        this.#bound = bindTarget(isUnix ? listen : { host: listen.host, port });
+        this.#boundTarget = formatBindTarget(isUnix ? listen : { host: listen.host, port });
         resolve(isUnix ? 0 : port);
       });
     });
@@ -80,16 +90,16 @@ export class GrpcJsServer implements RpcServer {
       for (const stream of this.#streams) {
         stream.end(GrpcStatus.UNAVAILABLE, 'the server is shutting down');
       }
-      const cutMs = Math.min(graceMs, TIMER_MS_MAX);
-      // In this order: grpc-js's drain forgets connections that its shutdown has begun to close. Its
-      // forceShutdown finds no connections at all unless channelz is on, so it cannot do the cutting.
-      if (this.#bound !== '') this.#server.drain(this.#bound, cutMs);
-      const giveUp = setTimeout(() => {
+      const cappedGraceMs = Math.min(graceMs, TIMER_MS_MAX);
+      // The order matters: `drain` skips connections that `tryShutdown` has started to close. `forceShutdown` cannot
+      // replace `drain`, because it finds no connections unless channelz is enabled.
+      if (this.#boundTarget !== '') this.#server.drain(this.#boundTarget, cappedGraceMs);
+      const forceTimer = setTimeout(() => {
         this.#server.forceShutdown();
         resolve();
-      }, cutMs + CUT_MS_MAX);
+      }, cappedGraceMs + FORCE_CLOSE_DELAY_MS);
       this.#server.tryShutdown(() => {
-        clearTimeout(giveUp);
+        clearTimeout(forceTimer);
         resolve();
       });
     });
@@ -97,7 +107,8 @@ export class GrpcJsServer implements RpcServer {
   }
 
   #addUnary(path: string, handler: UnaryHandler): void {
-    const UnaryCall = this.#options.askedHeaders === undefined ? GrpcJsUnaryCall : AskedGrpcJsCall;
+    const UnaryCall =
+      this.#options.exposedHeaders === undefined ? GrpcJsUnaryCall : GrpcJsUnaryCallWithHeaders;
     const serve = (call: BytesCall, callback: sendUnaryData<Uint8Array>): void => {
       const unary = new UnaryCall(call, callback);
       try {
@@ -107,20 +118,20 @@ export class GrpcJsServer implements RpcServer {
         this.#options.log(`gRPC: the handler of ${path} threw`, error);
       }
     };
-    const guarded = (call: BytesCall, callback: sendUnaryData<Uint8Array>): void => {
-      const refusal = this.#refusalOf(call);
-      if (refusal === null) serve(call, callback);
-      else callback(refusal);
+    const authorizeAndServe = (call: BytesCall, callback: sendUnaryData<Uint8Array>): void => {
+      const denial = this.#checkClientSan(call);
+      if (denial === null) serve(call, callback);
+      else callback(denial);
     };
-    this.#server.register(path, guarded, toBuffer, sameBytes, 'unary');
+    this.#server.register(path, authorizeAndServe, toBuffer, passThrough, 'unary');
   }
 
   #addStream(path: string, handler: StreamHandler, type: StreamType = 'serverStream'): void {
     const serve = (stream: BytesStream): void => {
       const call = new GrpcJsStreamCall(stream);
-      const refusal = this.#refusalOf(stream);
-      if (refusal !== null) {
-        stream.emit('error', refusal);
+      const denial = this.#checkClientSan(stream);
+      if (denial !== null) {
+        stream.emit('error', denial);
         return;
       }
       this.#streams.add(call);
@@ -137,67 +148,79 @@ export class GrpcJsServer implements RpcServer {
         serveMessage(stream.request);
         return;
       }
-      const conversation = stream as unknown as ServerDuplexStream<Uint8Array, Uint8Array>;
-      conversation.on('data', serveMessage);
-      conversation.on('end', () => call.end(GrpcStatus.OK, ''));
+      const duplex = stream as unknown as ServerDuplexStream<Uint8Array, Uint8Array>;
+      duplex.on('data', serveMessage);
+      duplex.on('end', () => call.end(GrpcStatus.OK, ''));
     };
-    this.#server.register(path, serve, toBuffer, sameBytes, type);
+    this.#server.register(path, serve, toBuffer, passThrough, type);
   }
 
-  /** Why a call never reaches its handler, or null. */
-  #refusalOf(call: BytesCall | BytesStream): Refusal | null {
+  /** Returns the error for a client whose certificate lacks the required SAN, otherwise null. */
+  #checkClientSan(call: BytesCall | BytesStream): Denial | null {
     const name = this.#options.tls?.clientSan ?? '';
-    if (name === '' || callerCarriesName(call.getAuthContext(), name)) return null;
+    if (name === '' || hasSubjectAltName(call.getAuthContext(), name)) return null;
     const subject = String(call.getAuthContext().sslPeerCertificate?.subject.CN ?? '');
     const address = call.getPeer();
-    this.#options.refused?.({ cause: 'name', address, reason: SAN_DENIAL, subject });
+    this.#options.onRejection?.({ cause: 'name', address, reason: SAN_DENIAL, subject });
     return { code: GrpcStatus.UNAUTHENTICATED, details: SAN_DENIAL };
   }
 }
 
 type StreamType = 'serverStream' | 'bidi';
 
-interface Refusal {
+interface Denial {
   readonly code: number;
   readonly details: string;
 }
 
-/** The address in grpc-js's own spelling. */
-function bindTarget(address: ListenAddress): string {
-  const text = listenAddressText(address);
+/** Formats the address in the syntax of grpc-js. */
+function formatBindTarget(address: ListenAddress): string {
+  const text = formatListenAddress(address);
   return 'socketPath' in address ? `unix:${text}` : text;
 }
 
-function credentialsOf(tls: ServerTls | null): ServerCredentials {
+function createCredentials(tls: ServerTls | null): ServerCredentials {
   if (tls === null) return ServerCredentials.createInsecure();
-  assertTlsFits(tls);
+  assertValidTls(tls);
   const pairs = [{ cert_chain: tls.cert, private_key: tls.key }];
   return ServerCredentials.createSsl(tls.clientCa, pairs, tls.clientCa !== null);
 }
 
-function grpcJsOptions(options: RpcServerOptions): ServerOptions {
-  const age = options.connectionAgeMsMax;
-  const grace = options.connectionAgeGraceMs;
-  const silence = options.keepaliveMs;
+function buildServerOptions(options: RpcServerOptions): ServerOptions {
+  const ageMs = options.connectionAgeMsMax;
+  const graceMs = options.connectionAgeGraceMs;
+  const keepaliveMs = options.keepaliveMs;
   return {
     'grpc.max_receive_message_length': options.receiveBytesMax,
     'grpc.max_send_message_length': options.sendBytesMax,
     'grpc.max_concurrent_streams': options.concurrentStreamsMax,
     'grpc.keepalive_timeout_ms': Math.min(options.keepaliveTimeoutMs, TIMER_MS_MAX),
-    // Its per-call bookkeeping is for a debugging service that is not offered here.
+    // Channelz tracks every call for a debugging service that Weir does not offer.
     'grpc.enable_channelz': 0,
-    ...(silence > 0 && { 'grpc.keepalive_time_ms': Math.min(silence, TIMER_MS_MAX) }),
-    ...(age > 0 && { 'grpc.max_connection_age_ms': Math.min(age, TIMER_MS_MAX) }),
-    ...(grace > 0 && { 'grpc.max_connection_age_grace_ms': Math.min(grace, TIMER_MS_MAX) }),
+    ...(keepaliveMs > 0 && { 'grpc.keepalive_time_ms': Math.min(keepaliveMs, TIMER_MS_MAX) }),
+    ...(ageMs > 0 && { 'grpc.max_connection_age_ms': Math.min(ageMs, TIMER_MS_MAX) }),
+    ...(graceMs > 0 && { 'grpc.max_connection_age_grace_ms': Math.min(graceMs, TIMER_MS_MAX) }),
   };
 }
 
-/** grpc-js copies the bytes into its own frame before it returns, by a method of Buffer. */
+/**
+ * By default, Node closes a connection after a burst of 1,000 canceled calls, which fails its other calls too. grpc-js
+ * has no option for that limit, but passes its private `commonServerOptions` to `http2.createServer`. Node 20 ignores
+ * the two options set here.
+ */
+function raiseResetLimit(server: Server): void {
+  Object.assign(server['commonServerOptions'], {
+    streamResetBurst: RESETS_PER_SECOND_MAX,
+    streamResetRate: RESETS_PER_SECOND_MAX,
+  });
+}
+
+/** Wraps without copying. grpc-js needs a Buffer, and copies it into its own frame before it returns. */
 function toBuffer(bytes: Uint8Array): Buffer {
   if (Buffer.isBuffer(bytes)) return bytes;
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
-function sameBytes(bytes: Buffer): Uint8Array {
+function passThrough(bytes: Buffer): Uint8Array {
   return bytes;
 }

@@ -1,39 +1,50 @@
 /**
- * Memory of request messages that have arrived only in part. One connection's share is bounded, and
- * so is the sum over all: a thousand peers that each send half a message must not add up.
+ * Caps the memory that buffers partially received gRPC messages ("assemblies"), both per connection and in total.
+ * Otherwise, 1,000 peers that each send half a message could exhaust the process's memory.
  *
- * When the sum is reached, whoever holds most gives way: the asker, whose call is then refused, or
- * another connection, whose calls in pieces all are. A caller with one ordinary request is never that.
+ * At the total cap, the connection that holds the most memory is evicted: all its incomplete calls fail. If that
+ * connection is itself requesting more memory, only the requesting call fails. A client with one ordinary request never
+ * holds the most.
  */
-import type { GrpcCounters } from './grpc-service.ts';
+
+export interface AssemblyCounters {
+  /** Requests rejected because their connection, or the server, buffered too many incomplete requests. */
+  assembliesRejected: number;
+  /** Connections that lost all their incomplete requests because they held the most memory when it ran out. */
+  assembliesEvicted: number;
+}
+
 import type { AssemblyBudget } from './message-reader.ts';
 
-export interface AssemblyBounds {
-  /** Bytes of one connection. */
+export interface AssemblyLimits {
+  /** Per connection. */
   readonly assemblyBytesMax: number;
-  /** Bytes of all connections together. */
+  /** For all connections together. */
   readonly assemblyTotalBytesMax: number;
 }
 
 export class AssemblyMemory {
-  readonly bounds: AssemblyBounds;
-  readonly counters: GrpcCounters;
-  /** Held now, by all connections. */
+  readonly limits: AssemblyLimits;
+  readonly counters: AssemblyCounters;
+  /** Currently held by all connections. */
   bytes = 0;
-  /** Connections that hold anything; bounded by connectionsMax. */
+  /** The connections that hold memory. Bounded by `connectionsMax`. */
   readonly holders = new Set<ConnectionAssembly>();
 
-  constructor(bounds: AssemblyBounds, counters: GrpcCounters) {
-    this.bounds = bounds;
+  constructor(limits: AssemblyLimits, counters: AssemblyCounters) {
+    this.limits = limits;
     this.counters = counters;
   }
 
-  /** Has holders give up, of more than `bytesOfAsker` until `bytes` more fit; false when that is nobody. */
-  makeRoom(bytes: number, bytesOfAsker: number): boolean {
-    while (this.bytes + bytes > this.bounds.assemblyTotalBytesMax) {
+  /**
+   * Makes space for `bytes` by evicting connections that hold more than `requesterBytes`, largest first. Returns false
+   * if that frees too little.
+   */
+  evictToFit(bytes: number, requesterBytes: number): boolean {
+    while (this.bytes + bytes > this.limits.assemblyTotalBytesMax) {
       let largest: ConnectionAssembly | null = null;
       for (const holder of this.holders) {
-        if (holder.bytes > (largest?.bytes ?? bytesOfAsker)) largest = holder;
+        if (holder.bytes > (largest?.bytes ?? requesterBytes)) largest = holder;
       }
       if (largest === null) return false;
       this.counters.assembliesEvicted++;
@@ -43,10 +54,10 @@ export class AssemblyMemory {
   }
 }
 
-/** One connection's share. */
+/** One connection's part of the memory. */
 export class ConnectionAssembly implements AssemblyBudget {
   readonly #memory: AssemblyMemory;
-  /** Refuses the connection's calls that came in part, which gives all it holds. */
+  /** Fails the connection's incomplete calls, which releases all its memory. */
   readonly evict: () => void;
   bytes = 0;
 
@@ -55,20 +66,20 @@ export class ConnectionAssembly implements AssemblyBudget {
     this.evict = evict;
   }
 
-  take(bytes: number): boolean {
+  tryReserve(bytes: number): boolean {
     const memory = this.#memory;
-    const bytesThen = this.bytes + bytes;
-    if (bytesThen > memory.bounds.assemblyBytesMax || !memory.makeRoom(bytes, bytesThen)) {
-      memory.counters.assembliesRefused++;
+    const bytesAfter = this.bytes + bytes;
+    if (bytesAfter > memory.limits.assemblyBytesMax || !memory.evictToFit(bytes, bytesAfter)) {
+      memory.counters.assembliesRejected++;
       return false;
     }
-    this.bytes = bytesThen;
+    this.bytes = bytesAfter;
     memory.bytes += bytes;
     memory.holders.add(this);
     return true;
   }
 
-  give(bytes: number): void {
+  release(bytes: number): void {
     if (bytes === 0) return;
     this.bytes -= bytes;
     this.#memory.bytes -= bytes;

@@ -1,64 +1,64 @@
 /**
- * What a request's header fields ask for, read once for each different head.
+ * Decides from the request headers how to serve a call. The result, a plan, is computed once per distinct header block.
  *
- * `te` may be missing: the reference's server accepts that, and a present one other than `trailers`
- * is malformed HTTP/2 already.
+ * The `te` header may be missing, because envoyproxy/ratelimit does not require it either. The HTTP/2 layer already
+ * rejects any value other than `trailers`.
  */
 import type { HeaderField } from '../http2/hpack/header-field.ts';
 import type { RequestHead } from '../http2/request-head.ts';
 import {
   GrpcStatus,
+  parseRequestId,
   REQUEST_ID_HEADER,
   type RpcMethods,
-  requestIdOf,
   type StreamHandler,
   type UnaryHandler,
 } from '../rpc-server.ts';
-import { trailersOnly, unknownEncoding } from './answer-blocks.ts';
+import { encodeTrailersOnly, encodeUnsupportedEncoding } from './response-blocks.ts';
 
-export type CallPlan = UnaryPlan | StreamPlan | RefusedPlan | PlainPlan;
+export type CallPlan = UnaryPlan | StreamPlan | ErrorPlan | NonGrpcPlan;
 
-export interface CallTerms {
+export interface CallParams {
   readonly path: string;
-  /** From the request's head on; 0 when the caller named none. */
+  /** Counted from the arrival of the headers; 0 if the client set no timeout. */
   readonly timeoutMs: number;
-  /** Compressed messages are gzip; otherwise there may be none. */
+  /** If false, compressed messages are invalid. */
   readonly isGzip: boolean;
-  /** '' when the caller gave none. */
+  /** The `idempotency-key` header; '' if the client sent none. */
   readonly requestId: string;
 }
 
-export interface UnaryPlan extends CallTerms {
+export interface UnaryPlan extends CallParams {
   readonly kind: 'unary';
   readonly handler: UnaryHandler;
-  /** Null: RESOURCE_EXHAUSTED. */
+  /** Handles an oversized message. If null, the call fails with RESOURCE_EXHAUSTED. */
   readonly tooLarge: UnaryHandler | null;
-  /** Where handlers ask for some: the fields that were kept. */
+  /** The header fields that handlers can read. Set only if the server has `exposedHeaders`. */
   readonly fields?: readonly HeaderField[];
 }
 
-export interface StreamPlan extends CallTerms {
-  readonly kind: 'stream' | 'conversation';
+export interface StreamPlan extends CallParams {
+  readonly kind: 'stream' | 'bidi';
   readonly handler: StreamHandler;
 }
 
-/** gRPC that cannot be served: the answer's only block. */
-export interface RefusedPlan {
-  readonly kind: 'refused';
+/** A gRPC call that cannot be served. `block` is the encoded header block of its Trailers-Only response. */
+export interface ErrorPlan {
+  readonly kind: 'error';
   readonly text: string;
   readonly block: Uint8Array;
 }
 
-/** No gRPC: answered in plain HTTP. */
-export interface PlainPlan {
-  readonly kind: 'plain';
+/** The request gets a plain HTTP response. */
+export interface NonGrpcPlan {
+  readonly kind: 'non-grpc';
   readonly httpStatus: number;
   readonly text: string;
 }
 
-/** Longer than the names of methods, and of what a call is mistaken in. */
-const SHOWN_LENGTH_MAX = 100;
-/** A timeout of nothing is one all the same: 0 stands for none. */
+/** How much of a header value an error message quotes. Real method names are shorter. */
+const QUOTED_LENGTH_MAX = 100;
+/** Replaces a `grpc-timeout` of zero, because a `timeoutMs` of 0 means no timeout. */
 const TIMEOUT_MS_MIN = 1e-6;
 
 export function planCall(head: RequestHead, methods: RpcMethods): CallPlan {
@@ -70,64 +70,72 @@ export function planCall(head: RequestHead, methods: RpcMethods): CallPlan {
     if (name === 'content-type') contentType = value;
     else if (name === 'grpc-timeout') timeout = value;
     else if (name === 'grpc-encoding') encoding = value;
-    else if (name === REQUEST_ID_HEADER) requestId = joined(requestId, value);
+    else if (name === REQUEST_ID_HEADER) requestId = joinValues(requestId, value);
   }
-  if (!isGrpc(contentType)) return plain(415, 'content-type must be application/grpc\n');
-  if (head.method !== 'POST') return plain(405, 'the method must be POST\n');
+  if (!isGrpc(contentType))
+    return createNonGrpcPlan(415, 'content-type must be application/grpc\n');
+  if (head.method !== 'POST') return createNonGrpcPlan(405, 'the method must be POST\n');
   const timeoutMs = timeout === '' ? 0 : parseGrpcTimeout(timeout);
   if (timeoutMs < 0) {
-    return refused(GrpcStatus.INTERNAL, `malformed grpc-timeout: ${shown(timeout)}`);
+    return createErrorPlan(
+      GrpcStatus.INTERNAL,
+      `malformed grpc-timeout: ${truncateValue(timeout)}`,
+    );
   }
   if (encoding !== 'identity' && encoding !== 'gzip') {
-    const text = `grpc-encoding ${shown(encoding)} is not supported`;
-    return { kind: 'refused', text, block: unknownEncoding(GrpcStatus.UNIMPLEMENTED, text) };
+    const text = `grpc-encoding ${truncateValue(encoding)} is not supported`;
+    return {
+      kind: 'error',
+      text,
+      block: encodeUnsupportedEncoding(GrpcStatus.UNIMPLEMENTED, text),
+    };
   }
-  const terms = {
+  const params = {
     path: head.path,
-    requestId: requestIdOf(requestId),
+    requestId: parseRequestId(requestId),
     timeoutMs: timeout === '' ? 0 : Math.max(timeoutMs, TIMEOUT_MS_MIN),
     isGzip: encoding === 'gzip',
   };
-  return routed(terms, methods);
+  return routeCall(params, methods);
 }
 
-function routed(terms: CallTerms, methods: RpcMethods): CallPlan {
-  const unary = methods.unary.get(terms.path);
+function routeCall(params: CallParams, methods: RpcMethods): CallPlan {
+  const unary = methods.unary.get(params.path);
   if (unary !== undefined) {
-    const tooLarge = methods.tooLarge?.get(terms.path) ?? null;
-    return { kind: 'unary', handler: unary, tooLarge, ...terms };
+    const tooLarge = methods.tooLarge?.get(params.path) ?? null;
+    return { kind: 'unary', handler: unary, tooLarge, ...params };
   }
-  const streaming = methods.serverStreaming.get(terms.path);
-  if (streaming !== undefined) return { kind: 'stream', handler: streaming, ...terms };
-  const conversation = methods.conversations?.get(terms.path);
-  if (conversation !== undefined) return { kind: 'conversation', handler: conversation, ...terms };
-  return refused(GrpcStatus.UNIMPLEMENTED, `unknown method ${shown(terms.path)}`);
+  const streaming = methods.serverStreaming.get(params.path);
+  if (streaming !== undefined) return { kind: 'stream', handler: streaming, ...params };
+  const bidi = methods.bidiStreaming?.get(params.path);
+  if (bidi !== undefined) return { kind: 'bidi', handler: bidi, ...params };
+  return createErrorPlan(GrpcStatus.UNIMPLEMENTED, `unknown method ${truncateValue(params.path)}`);
 }
 
-/** Several fields of one name are one list (RFC 9110, 5.3). */
-function joined(before: string, value: string): string {
-  return before === '' ? value : `${before}, ${value}`;
+/** Combines repeated fields into one list (RFC 9110, 5.3). */
+function joinValues(previous: string, value: string): string {
+  return previous === '' ? value : `${previous}, ${value}`;
 }
 
-/** What a caller sent, as far as its answer repeats it: answers are kept with heads that may come again. */
-function shown(text: string): string {
-  return text.slice(0, SHOWN_LENGTH_MAX);
+/** Truncates client input for an error message, because the message stays in memory as long as its plan is cached. */
+function truncateValue(text: string): string {
+  return text.slice(0, QUOTED_LENGTH_MAX);
 }
 
-/** `application/grpc`, a subtype of it, or either with parameters. */
+/** Matches `application/grpc`, with an optional subtype or parameters. */
 function isGrpc(contentType: string): boolean {
   return /^application\/grpc(?:$|[+;])/.test(contentType);
 }
 
-function plain(httpStatus: number, text: string): PlainPlan {
-  return { kind: 'plain', httpStatus, text };
+function createNonGrpcPlan(httpStatus: number, text: string): NonGrpcPlan {
+  return { kind: 'non-grpc', httpStatus, text };
 }
 
-function refused(status: GrpcStatus, text: string): RefusedPlan {
-  return { kind: 'refused', text, block: trailersOnly(status, text) };
+function createErrorPlan(status: GrpcStatus, text: string): ErrorPlan {
+  return { kind: 'error', text, block: encodeTrailersOnly(status, text) };
 }
 
-/** The header grpc-timeout: up to eight digits and a unit. */
+/** The `grpc-timeout` header: up to 8 digits and a unit. */
 const TIMEOUT = /^([0-9]{1,8})([HMSmun])$/;
 
 const UNIT_MS: Readonly<Record<string, number>> = {
@@ -139,7 +147,7 @@ const UNIT_MS: Readonly<Record<string, number>> = {
   n: 1e-6,
 };
 
-/** Milliseconds, with a fraction; -1 when the text is no timeout. */
+/** Returns milliseconds, possibly fractional, or -1 if the value is invalid. */
 function parseGrpcTimeout(text: string): number {
   const match = TIMEOUT.exec(text);
   return match === null ? -1 : Number(match[1]) * (UNIT_MS[match[2] as string] as number);

@@ -1,75 +1,58 @@
 /**
- * gRPC over HTTP/2 requests: what all connections of a server share, and the listener of each.
+ * The gRPC layer on top of HTTP/2. GrpcService holds the state that a server's connections share, and GrpcConnection
+ * turns one connection's requests into calls.
  */
-import type { TellRefusal } from '../http2/connection-state.ts';
-import { type ShortAnswer, UNANSWERED } from '../http2/frame-sender.ts';
+import type { ReportRejection } from '../http2/connection-state.ts';
+import { NO_RESPONSE, type PreparedResponse } from '../http2/frame-sender.ts';
 import type { RequestListener } from '../http2/request-frames.ts';
 import type { RequestHead } from '../http2/request-head.ts';
 import type { Http2Stream, StreamOwner } from '../http2/stream.ts';
-import { type ConnectionEnds, GrpcStatus, type RpcMethods } from '../rpc-server.ts';
-import { trailersOnly } from './answer-blocks.ts';
-import { type AssemblyBounds, AssemblyMemory, ConnectionAssembly } from './assembly-memory.ts';
-import { type CallPlan, planCall, type RefusedPlan } from './call-plan.ts';
-import { ConversationGrpcCall } from './conversation-call.ts';
-import { type Gunzip, MessageFault, PREFIX_BYTES } from './message-reader.ts';
-import { isNeverShed, type Overload } from './overload.ts';
-import { PlainRequest, RefusedRequest } from './refused-request.ts';
-import { StreamGrpcCall } from './stream-call.ts';
+import { type ConnectionEndpoints, GrpcStatus } from '../rpc-server.ts';
+import { AssemblyMemory, ConnectionAssembly } from './assembly-memory.ts';
+import type {
+  CallContext,
+  GrpcCounters,
+  GrpcServiceOptions,
+  OpenStreamCall,
+  PartialCall,
+} from './call-context.ts';
+import { type CallPlan, type ErrorPlan, planCall } from './call-plan.ts';
+import { FailedRequest, NonGrpcRequest } from './invalid-requests.ts';
+import { MessageFailure, PREFIX_BYTES } from './message-reader.ts';
+import { isNeverShed, type OverloadController } from './overload.ts';
+import { encodeTrailersOnly } from './response-blocks.ts';
+import { BidiGrpcCall, StreamGrpcCall } from './stream-call.ts';
 import { UnaryGrpcCall } from './unary-call.ts';
 
-export interface GrpcServiceOptions extends AssemblyBounds {
-  readonly methods: RpcMethods;
-  /** Longer messages, also once inflated, become RESOURCE_EXHAUSTED. */
-  readonly receiveBytesMax: number;
-  /** Longer replies become RESOURCE_EXHAUSTED. */
-  readonly sendBytesMax: number;
-  readonly gunzip: Gunzip;
-  /** See RpcServerOptions. */
-  readonly askedHeaders?: ReadonlySet<string>;
-  /** Absent where the listener serves all that comes. */
-  readonly overload?: Overload;
-  /** Told of exceptions that handlers threw. */
-  readonly log: (message: string, error: unknown) => void;
+/** What the gRPC layer needs from the socket below it. */
+export interface ConnectionTransport {
+  readonly report: ReportRejection;
+  readonly endpoints?: ConnectionEndpoints;
+  /** Counts decompressed bytes against the read budget: the bytes that the connection may read per event loop turn. */
+  countBytes(bytes: number): void;
+  /**
+   * The estimated time that a call and its response wait in socket buffers. Accessing this property schedules the next
+   * measurement.
+   */
+  readonly queueDelayMs?: number;
+  /** The round-trip time without queuing. */
+  readonly baseRttMs?: number;
 }
 
-/** What the calls of a connection tell it. */
-export interface ConnectionTurn {
-  readonly report: TellRefusal;
-  readonly ends?: ConnectionEnds;
-  /** A message became so many bytes, which count as if they had come. */
-  spend(bytes: number): void;
-  /** How long an answer to what is read now will have waited in sockets. Measured only while somebody asks. */
-  readonly lagMs?: number;
-  /** And how long it takes to go there and back. */
-  readonly wayMs?: number;
-}
-
-export interface GrpcCounters {
-  callsStarted: number;
-  /** Requests answered without a handler: unknown method, no gRPC, a bad message. */
-  callsRefused: number;
-  /** Calls whose callers had given up, or were to have given up, when the answer was ready. */
-  callsLate: number;
-  /** Requests refused because their connection, or all together, held too much in pieces. */
-  assembliesRefused: number;
-  /** Connections whose requests in pieces were all refused: they held most when others had no room. */
-  assembliesEvicted: number;
-}
-
-const STOPPING = [GrpcStatus.UNAVAILABLE, 'the server is shutting down'] as const;
+const SHUTDOWN_STATUS = [GrpcStatus.UNAVAILABLE, 'the server is shutting down'] as const;
 
 export class GrpcService {
   readonly options: GrpcServiceOptions;
   readonly counters: GrpcCounters = {
     callsStarted: 0,
-    callsRefused: 0,
+    callsInvalid: 0,
     callsLate: 0,
-    assembliesRefused: 0,
+    assembliesRejected: 0,
     assembliesEvicted: 0,
   };
   readonly assembly: AssemblyMemory;
-  /** Bounded by the connections' streams. */
-  readonly #streams = new Set<StreamGrpcCall>();
+  /** The open streaming calls. Bounded by `concurrentStreamsMax` per connection. */
+  readonly #streams = new Set<OpenStreamCall>();
   #isStopping = false;
 
   constructor(options: GrpcServiceOptions) {
@@ -78,16 +61,17 @@ export class GrpcService {
   }
 
   /**
-   * The listener of one connection; `denial` is the reason why its calls are all refused, or ''.
+   * Creates the gRPC layer of one connection. If `denial` is set, every call fails with UNAUTHENTICATED and that
+   * message.
    */
-  connect(denial: string, turn: ConnectionTurn): GrpcConnection {
-    return new GrpcConnection(this, denial, turn);
+  connect(denial: string | null, transport: ConnectionTransport): GrpcConnection {
+    return new GrpcConnection(this, denial, transport);
   }
 
-  /** False when the server stops, which ends the call. */
-  watch(call: StreamGrpcCall): boolean {
+  /** Tracks the call until it closes. If the server is shutting down, ends the call instead and returns false. */
+  trackStream(call: OpenStreamCall): boolean {
     if (this.#isStopping) {
-      call.end(...STOPPING);
+      call.end(...SHUTDOWN_STATUS);
       return false;
     }
     this.#streams.add(call);
@@ -95,67 +79,61 @@ export class GrpcService {
     return true;
   }
 
-  /** Ends streams whose callers want no more by now. */
+  /** Ends the streams whose deadline has passed. */
   tick(nowMs: number): void {
     for (const call of this.#streams) {
       if (call.deadlineMs === 0 || call.deadlineMs > nowMs) continue;
-      call.end(GrpcStatus.DEADLINE_EXCEEDED, 'the deadline of the stream has passed');
+      call.end(GrpcStatus.DEADLINE_EXCEEDED, 'deadline exceeded');
     }
   }
 
-  /**
-   * Streams are open-ended: a server that stops ends them, and those that callers begin before they
-   * have read that they should go elsewhere.
-   */
+  /** Ends all streams for shutdown, including those that clients open before they receive GOAWAY. */
   endStreams(): void {
     this.#isStopping = true;
-    for (const call of this.#streams) call.end(...STOPPING);
+    for (const call of this.#streams) call.end(...SHUTDOWN_STATUS);
   }
 }
 
-/** A call whose request has come in part. */
-export interface PartialCall {
-  /** Refuses it and gives its memory back. */
-  giveUp(): void;
-}
+/** `#shedIfLate` never sheds the calls in this many bytes at the start of a socket read (about 10 calls). */
+const EXEMPT_READ_BYTES = 1024;
 
-/** Of one read: some ten calls. */
-const LITTLE_BYTES = 1024;
-
-const NO_TURN: ShortAnswer = {
-  head: new Uint8Array(0),
+const SHED_RESPONSE: PreparedResponse = {
+  headers: new Uint8Array(0),
   message: new Uint8Array(0),
-  trailers: trailersOnly(GrpcStatus.RESOURCE_EXHAUSTED, ''),
+  trailers: encodeTrailersOnly(GrpcStatus.RESOURCE_EXHAUSTED, ''),
 };
 
-export class GrpcConnection implements RequestListener {
+export class GrpcConnection implements RequestListener, CallContext {
   readonly service: GrpcService;
   readonly assembly: ConnectionAssembly;
-  /** Those that hold memory of `assembly`; bounded by the connection's streams. */
-  readonly partial = new Set<PartialCall>();
+  /**
+   * The calls that hold memory from `assembly`, the budget for reassembling messages. Bounded by
+   * `concurrentStreamsMax`.
+   */
+  readonly partialCalls = new Set<PartialCall>();
   readonly #denial: Uint8Array | null;
-  readonly #turn: ConnectionTurn;
-  /** The turn of the overload that `#served` counts, and the calls served in it. */
-  #servedTurn = 0;
-  #served = 0;
+  readonly #transport: ConnectionTransport;
+  /** `#callsInTurn` is the number of calls counted in the event loop turn `#budgetTurn`. */
+  #budgetTurn = 0;
+  #callsInTurn = 0;
 
-  constructor(service: GrpcService, denial: string, turn: ConnectionTurn) {
+  constructor(service: GrpcService, denial: string | null, transport: ConnectionTransport) {
     this.service = service;
-    this.#turn = turn;
+    this.#transport = transport;
     this.assembly = new ConnectionAssembly(service.assembly, () => {
-      for (const call of this.partial) call.giveUp();
+      for (const call of this.partialCalls) call.evict();
     });
-    this.#denial = denial === '' ? null : trailersOnly(GrpcStatus.UNAUTHENTICATED, denial);
+    this.#denial = denial === null ? null : encodeTrailersOnly(GrpcStatus.UNAUTHENTICATED, denial);
   }
 
-  get ends(): ConnectionEnds {
-    return this.#turn.ends ?? {};
+  get endpoints(): ConnectionEndpoints {
+    return this.#transport.endpoints ?? {};
   }
 
-  /** A few bytes can become a thousand times as many: the work is theirs, not the few's. */
-  gunzip(bytes: Uint8Array, bytesMax: number): Uint8Array | MessageFault {
+  /** A message can expand 1,000×, so its decompressed size counts against the read budget. */
+  gunzip(bytes: Uint8Array, bytesMax: number): Uint8Array | MessageFailure {
     const outcome = this.service.options.gunzip(bytes, bytesMax);
-    this.#turn.spend(outcome instanceof MessageFault ? bytesMax : outcome.length);
+    this.#transport.countBytes(outcome instanceof MessageFailure ? bytesMax : outcome.length);
     return outcome;
   }
 
@@ -164,7 +142,7 @@ export class GrpcConnection implements RequestListener {
     let plan = head.memo as CallPlan | null;
     if (plan === null) {
       plan = planCall(head, options.methods);
-      if (options.askedHeaders !== undefined && plan.kind === 'unary') {
+      if (options.exposedHeaders !== undefined && plan.kind === 'unary') {
         plan = { ...plan, fields: head.fields };
       }
       head.memo = plan;
@@ -177,81 +155,86 @@ export class GrpcConnection implements RequestListener {
       counters.callsStarted++;
       return new StreamGrpcCall(this, stream, plan);
     }
-    if (plan.kind === 'conversation' && this.#denial === null) {
+    if (plan.kind === 'bidi' && this.#denial === null) {
       counters.callsStarted++;
-      return new ConversationGrpcCall(this, stream, plan);
+      return new BidiGrpcCall(this, stream, plan);
     }
-    if (plan.kind === 'plain') {
-      this.refuse(plan.text.trim());
-      return new PlainRequest(stream, plan);
+    if (plan.kind === 'non-grpc') {
+      this.reportInvalidCall(plan.text.trim());
+      return new NonGrpcRequest(stream, plan);
     }
     if (this.#denial !== null) {
-      // Whoever denied it has told so.
-      counters.callsRefused++;
-      return new RefusedRequest(stream, this.#denial);
+      // The TLS layer has already reported the denial.
+      counters.callsInvalid++;
+      return new FailedRequest(stream, this.#denial);
     }
-    const { text, block } = plan as RefusedPlan;
-    this.refuse(text);
-    return new RefusedRequest(stream, block);
+    const { text, block } = plan as ErrorPlan;
+    this.reportInvalidCall(text);
+    return new FailedRequest(stream, block);
   }
 
-  get isPressed(): boolean {
-    return this.service.options.overload?.isOn === true;
+  get isOverloaded(): boolean {
+    return this.service.options.overload?.isActive === true;
   }
 
-  /** Only asked in an overload: what was asked a moment ago, and calls that get no turn. */
-  answerShort(
+  /**
+   * During overload, returns the cached response to an identical request, or an error response that sheds the call.
+   * Returns null if the call must be served normally.
+   */
+  findPreparedResponse(
     { memo }: RequestHead,
     bytes: Uint8Array,
     start: number,
     end: number,
-  ): ShortAnswer | null {
-    const overload = this.service.options.overload as Overload;
+  ): PreparedResponse | null {
+    const overload = this.service.options.overload as OverloadController;
     const plan = memo as CallPlan | null;
     if (plan?.kind !== 'unary' || plan.requestId !== '' || this.#denial !== null) return null;
-    const known = overload.known(bytes, start + PREFIX_BYTES, end);
-    if (known === null) return null;
-    const isRefusable = !isNeverShed(plan.timeoutMs, bytes, end);
-    const late = isRefusable && start > LITTLE_BYTES ? this.#answerLate(plan.timeoutMs) : null;
-    if (late !== null) {
-      overload.shed++;
-      return late;
+    const cached = overload.lookUp(bytes, start + PREFIX_BYTES, end);
+    if (cached === null) return null;
+    const canShed = !isNeverShed(plan.timeoutMs, bytes, end);
+    const lateResponse =
+      canShed && start > EXEMPT_READ_BYTES ? this.#shedIfLate(plan.timeoutMs) : null;
+    if (lateResponse !== null) {
+      overload.shedCount++;
+      return lateResponse;
     }
-    if (known !== undefined) return known;
-    const hasTurn =
-      overload.hasTime || this.#servedTurn !== overload.turn || this.#served < overload.calls;
-    if (hasTurn || !isRefusable) return null;
-    overload.shed++;
-    return NO_TURN;
+    if (cached !== undefined) return cached;
+    const isWithinTurnBudget =
+      overload.isEarlyInTurn ||
+      this.#budgetTurn !== overload.turn ||
+      this.#callsInTurn < overload.callsPerTurn;
+    if (isWithinTurnBudget || !canShed) return null;
+    overload.shedCount++;
+    return SHED_RESPONSE;
   }
 
   /**
-   * What a call gets whose answer would come when the caller has given up, or nearly so: half of the time that the way there
-   * and back leaves, since who serves the oldest that can just be in time is late for all that come after them. A caller that
-   * still waits hears it, as each call without an answer takes a place from those that a proxy may have open. Null where an
-   * answer is in time. Who asks little is not at fault, and is not asked about.
+   * Returns the response that sheds a call that would finish too late, or null if the call has enough time.
+   *
+   * A call is shed once the queue delay exceeds half of (timeout - base RTT). Serving calls that barely meet their
+   * deadline would make all later calls miss theirs. If the client is still waiting, it gets an error, which frees one
+   * of its HTTP/2 streams. Otherwise nothing is sent.
    */
-  #answerLate(timeoutMs: number): ShortAnswer | null {
+  #shedIfLate(timeoutMs: number): PreparedResponse | null {
     if (timeoutMs === 0) return null;
-    const { lagMs = 0, wayMs = 0 } = this.#turn;
-    const leftMs = Math.max(timeoutMs - wayMs, 0);
-    if (lagMs * 2 <= leftMs) return null;
-    return lagMs < leftMs ? NO_TURN : UNANSWERED;
+    const { queueDelayMs = 0, baseRttMs = 0 } = this.#transport;
+    const remainingMs = Math.max(timeoutMs - baseRttMs, 0);
+    if (queueDelayMs * 2 <= remainingMs) return null;
+    return queueDelayMs < remainingMs ? SHED_RESPONSE : NO_RESPONSE;
   }
 
-  /** False when others are to be served first: see Overload. */
-  hasTurn(overload: Overload): boolean {
-    if (this.#servedTurn !== overload.turn) {
-      this.#servedTurn = overload.turn;
-      this.#served = 0;
+  tryAdmit(overload: OverloadController): boolean {
+    if (this.#budgetTurn !== overload.turn) {
+      this.#budgetTurn = overload.turn;
+      this.#callsInTurn = 0;
     }
-    this.#served++;
-    return overload.hasTime || this.#served <= overload.calls;
+    this.#callsInTurn++;
+    return overload.isEarlyInTurn || this.#callsInTurn <= overload.callsPerTurn;
   }
 
-  /** Counts and tells of a call that no handler gets. */
-  refuse(reason: string): void {
-    this.service.counters.callsRefused++;
-    this.#turn.report('call', reason);
+  reportInvalidCall(reason: string): void {
+    this.service.counters.callsInvalid++;
+    this.#transport.report('call', reason);
   }
 }

@@ -1,15 +1,15 @@
 /**
- * The one message of a unary or server-streaming request: five bytes of prefix (a compressed flag,
- * a length), then the message.
+ * Reads the single message of a unary or server-streaming request: a 5-byte prefix (compressed flag and length), then
+ * the payload.
  *
- * A message that arrives whole, as nearly all do, is handed over where it lies. One in pieces is put
- * together in memory that grows with what has arrived, not with what was announced.
+ * Nearly all messages arrive in one piece and are passed on without copying. Others are reassembled in a buffer that
+ * grows with the bytes received, not with the declared length.
  */
 import { gunzipSync } from 'node:zlib';
 import { GrpcStatus } from '../rpc-server.ts';
 
-/** Why a message cannot be taken. */
-export class MessageFault {
+/** Why a message was rejected. */
+export class MessageFailure {
   readonly status: GrpcStatus;
   readonly text: string;
 
@@ -19,17 +19,17 @@ export class MessageFault {
   }
 }
 
-/** Memory for messages in pieces, one connection's together. */
+/** One connection's memory budget for incomplete messages. */
 export interface AssemblyBudget {
-  /** False when there is no room for so many more bytes. */
-  take(bytes: number): boolean;
-  give(bytes: number): void;
+  /** Returns false if the bytes do not fit in the budget. */
+  tryReserve(bytes: number): boolean;
+  release(bytes: number): void;
 }
 
-/** Inflates at most `bytesMax` bytes; a fault when it is more, or no gzip. */
-export type Gunzip = (bytes: Uint8Array, bytesMax: number) => Uint8Array | MessageFault;
+/** Decompresses a message. Returns a failure if it is not valid gzip or expands beyond `bytesMax`. */
+export type Gunzip = (bytes: Uint8Array, bytesMax: number) => Uint8Array | MessageFailure;
 
-export interface MessageTerms {
+export interface MessageReaderOptions {
   readonly isGzip: boolean;
   readonly receiveBytesMax: number;
   readonly gunzip: Gunzip;
@@ -37,100 +37,111 @@ export interface MessageTerms {
 }
 
 export const PREFIX_BYTES = 5;
+
+/** Scratch space for `encodeMessagePrefix`. */
+const prefix = new Uint8Array(PREFIX_BYTES);
 const ASSEMBLY_BYTES_MIN = 1024;
-const NOTHING = new Uint8Array(0);
+const NO_BYTES = new Uint8Array(0);
 
 export class MessageReader {
-  readonly #terms: MessageTerms;
-  #assembly: Uint8Array = NOTHING;
-  #held = 0;
+  readonly #options: MessageReaderOptions;
+  #assembly: Uint8Array = NO_BYTES;
+  #bufferedBytes = 0;
 
-  constructor(terms: MessageTerms) {
-    this.#terms = terms;
+  constructor(options: MessageReaderOptions) {
+    this.#options = options;
   }
 
   /**
-   * Adds bytes[start, end). Null while the request is not complete; then the message, valid until
-   * this returns to the transport.
+   * Adds bytes[start, end). Returns the message or a failure, or null while the request is incomplete. The message may
+   * share the socket's read buffer, so the caller must use it synchronously.
    */
   read(bytes: Uint8Array, start: number, end: number, isLast: boolean): MessageOutcome {
-    if (isLast && this.#held === 0) return this.#open(bytes, start, end);
-    const fault = this.#add(bytes, start, end);
-    if (fault !== null) return fault;
-    return isLast ? this.#open(this.#assembly, 0, this.#held) : null;
+    if (isLast && this.#bufferedBytes === 0) return this.#parse(bytes, start, end);
+    const failure = this.#add(bytes, start, end);
+    if (failure !== null) return failure;
+    return isLast ? this.#parse(this.#assembly, 0, this.#bufferedBytes) : null;
   }
 
-  /** Gives the memory of pieces back. */
+  /** Releases the reassembly buffer. */
   clear(): void {
-    this.#terms.budget.give(this.#assembly.length);
-    this.#assembly = NOTHING;
-    this.#held = 0;
+    this.#options.budget.release(this.#assembly.length);
+    this.#assembly = NO_BYTES;
+    this.#bufferedBytes = 0;
   }
 
-  #add(bytes: Uint8Array, start: number, end: number): MessageFault | null {
-    const held = this.#held + end - start;
-    if (!this.#makeRoom(held)) {
-      return new MessageFault(GrpcStatus.RESOURCE_EXHAUSTED, 'too many incomplete requests');
+  #add(bytes: Uint8Array, start: number, end: number): MessageFailure | null {
+    const bufferedBytes = this.#bufferedBytes + end - start;
+    if (!this.#ensureCapacity(bufferedBytes)) {
+      return new MessageFailure(GrpcStatus.RESOURCE_EXHAUSTED, 'too many incomplete requests');
     }
-    this.#assembly.set(bytes.subarray(start, end), this.#held);
-    this.#held = held;
-    if (held < PREFIX_BYTES) return null;
-    const length = messageLength(this.#assembly, 0);
-    return this.#faultOf(length, held - PREFIX_BYTES > length);
+    this.#assembly.set(bytes.subarray(start, end), this.#bufferedBytes);
+    this.#bufferedBytes = bufferedBytes;
+    if (bufferedBytes < PREFIX_BYTES) return null;
+    const length = readMessageLength(this.#assembly, 0);
+    return this.#checkLength(length, bufferedBytes - PREFIX_BYTES > length);
   }
 
-  #makeRoom(bytes: number): boolean {
+  #ensureCapacity(bytes: number): boolean {
     const { length } = this.#assembly;
     if (bytes <= length) return true;
-    const larger = Math.max(bytes, length * 2, ASSEMBLY_BYTES_MIN);
-    if (!this.#terms.budget.take(larger - length)) return false;
-    const assembly = new Uint8Array(larger);
+    const capacity = Math.max(bytes, length * 2, ASSEMBLY_BYTES_MIN);
+    if (!this.#options.budget.tryReserve(capacity - length)) return false;
+    const assembly = new Uint8Array(capacity);
     assembly.set(this.#assembly);
     this.#assembly = assembly;
     return true;
   }
 
-  #open(bytes: Uint8Array, start: number, end: number): MessageOutcome {
-    const body = end - start;
-    if (body < PREFIX_BYTES) {
-      return new MessageFault(GrpcStatus.INTERNAL, 'the request holds no message');
+  #parse(bytes: Uint8Array, start: number, end: number): MessageOutcome {
+    const bodyBytes = end - start;
+    if (bodyBytes < PREFIX_BYTES) {
+      return new MessageFailure(GrpcStatus.INTERNAL, 'the request contains no message');
     }
-    const length = messageLength(bytes, start);
-    const fault = this.#faultOf(length, body - PREFIX_BYTES > length);
-    if (fault !== null) return fault;
-    if (body - PREFIX_BYTES < length) {
-      return new MessageFault(GrpcStatus.INTERNAL, 'the message ends before its length');
-    }
-    const at = bytes.byteOffset + start + PREFIX_BYTES;
-    const message = new Uint8Array(bytes.buffer, at, length);
-    const flag = bytes[start] as number;
-    return flag === 0 ? message : this.#inflate(flag, message);
-  }
-
-  #inflate(flag: number, message: Uint8Array): Uint8Array | MessageFault {
-    if (flag !== 1) {
-      return new MessageFault(GrpcStatus.INTERNAL, `${flag} is no compressed flag of a message`);
-    }
-    const { isGzip, gunzip, receiveBytesMax } = this.#terms;
-    if (isGzip) return gunzip(message, receiveBytesMax);
-    return new MessageFault(GrpcStatus.INTERNAL, 'a compressed message without grpc-encoding');
-  }
-
-  #faultOf(length: number, hasMore: boolean): MessageFault | null {
-    const { receiveBytesMax } = this.#terms;
-    if (length > receiveBytesMax) {
-      return new MessageFault(
-        GrpcStatus.RESOURCE_EXHAUSTED,
-        `a message of ${length} bytes is larger than the ${receiveBytesMax} that are taken`,
+    const length = readMessageLength(bytes, start);
+    const failure = this.#checkLength(length, bodyBytes - PREFIX_BYTES > length);
+    if (failure !== null) return failure;
+    if (bodyBytes - PREFIX_BYTES < length) {
+      return new MessageFailure(
+        GrpcStatus.INTERNAL,
+        'the message is shorter than its declared length',
       );
     }
-    return hasMore ? new MessageFault(GrpcStatus.INTERNAL, 'more than one message') : null;
+    const offset = bytes.byteOffset + start + PREFIX_BYTES;
+    const message = new Uint8Array(bytes.buffer, offset, length);
+    const flag = bytes[start] as number;
+    return flag === 0 ? message : this.#decompress(flag, message);
+  }
+
+  #decompress(flag: number, message: Uint8Array): Uint8Array | MessageFailure {
+    if (flag !== 1) {
+      return new MessageFailure(GrpcStatus.INTERNAL, `invalid compressed flag ${flag}`);
+    }
+    const { isGzip, gunzip, receiveBytesMax } = this.#options;
+    if (isGzip) return gunzip(message, receiveBytesMax);
+    return new MessageFailure(
+      GrpcStatus.INTERNAL,
+      'the message is compressed, but grpc-encoding is not gzip',
+    );
+  }
+
+  #checkLength(length: number, hasMore: boolean): MessageFailure | null {
+    const { receiveBytesMax } = this.#options;
+    if (length > receiveBytesMax) {
+      return new MessageFailure(
+        GrpcStatus.RESOURCE_EXHAUSTED,
+        `the message is too large: ${length} bytes, the maximum is ${receiveBytesMax}`,
+      );
+    }
+    return hasMore
+      ? new MessageFailure(GrpcStatus.INTERNAL, 'the request contains more than one message')
+      : null;
   }
 }
 
-export type MessageOutcome = Uint8Array | MessageFault | null;
+export type MessageOutcome = Uint8Array | MessageFailure | null;
 
-function messageLength(bytes: Uint8Array, start: number): number {
+function readMessageLength(bytes: Uint8Array, start: number): number {
   const high = bytes[start + 1] as number;
   const rest =
     ((bytes[start + 2] as number) << 16) |
@@ -140,10 +151,10 @@ function messageLength(bytes: Uint8Array, start: number): number {
 }
 
 /**
- * The message of a body that is one plain, uncompressed message of an allowed size, as nearly every
- * body is: a view on it. Null for any other, which MessageReader judges.
+ * The fast path: returns a view of the message if the body is exactly one uncompressed message of an allowed size.
+ * Otherwise returns null, and MessageReader handles the body.
  */
-export function readWhole(
+export function readCompleteMessage(
   bytes: Uint8Array,
   start: number,
   end: number,
@@ -151,24 +162,33 @@ export function readWhole(
 ): Uint8Array | null {
   const length = end - start - PREFIX_BYTES;
   if (length < 0 || length > bytesMax || bytes[start] !== 0) return null;
-  const announced =
+  const declaredLength =
     ((bytes[start + 1] as number) << 24) |
     ((bytes[start + 2] as number) << 16) |
     ((bytes[start + 3] as number) << 8) |
     (bytes[start + 4] as number);
-  if (announced !== length) return null;
+  if (declaredLength !== length) return null;
   return new Uint8Array(bytes.buffer, bytes.byteOffset + start + PREFIX_BYTES, length);
 }
 
-/** Inflates a message of bounded size; done at once, as its bound is some milliseconds of work. */
-export function gunzipMessage(bytes: Uint8Array, bytesMax: number): Uint8Array | MessageFault {
+/** Decompresses synchronously. The size limit keeps the work to a few milliseconds. */
+export function gunzipMessage(bytes: Uint8Array, bytesMax: number): Uint8Array | MessageFailure {
   try {
     return gunzipSync(bytes, { maxOutputLength: Math.max(bytesMax, 1) });
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ERR_BUFFER_TOO_LARGE') {
-      const text = `a compressed message is larger than the ${bytesMax} bytes that are taken`;
-      return new MessageFault(GrpcStatus.RESOURCE_EXHAUSTED, text);
+      const text = `the decompressed message is too large: the maximum is ${bytesMax} bytes`;
+      return new MessageFailure(GrpcStatus.RESOURCE_EXHAUSTED, text);
     }
-    return new MessageFault(GrpcStatus.INTERNAL, 'a compressed message that is no gzip');
+    return new MessageFailure(GrpcStatus.INTERNAL, 'the compressed message is not valid gzip');
   }
+}
+
+/** Returns a shared buffer, which is valid until this function is called again. */
+export function encodeMessagePrefix(length: number): Uint8Array {
+  prefix[1] = length >>> 24;
+  prefix[2] = length >>> 16;
+  prefix[3] = length >>> 8;
+  prefix[4] = length;
+  return prefix;
 }

@@ -1,207 +1,235 @@
 /**
- * Which calls are served while more come than can be answered.
+ * Detects overload and decides which calls to shed.
  *
- * A caller waits for 20 ms or so. Without this, a process that is a little behind works through calls in the order in
- * which they came, most of them given up long ago: it answers nobody in time, and their proxies let everything pass. So
- * while there is no idle moment, each connection has so many calls served in a turn of the event loop that a turn, and
- * what the store still owes, takes a few milliseconds. The others are told at once that there is no room for them. Callers
- * that ask little are served as ever.
+ * Envoy waits about 20 ms. Without shedding, a process that falls behind works through calls that have already timed
+ * out. No response arrives in time, and the proxies fail open for every request.
  *
- * A calm process pays one look at the clock for a thousand calls.
+ * Overload means that the event loop is never idle. Each connection then gets a budget of calls per turn (one iteration
+ * of the event loop). The budget adapts to keep each turn and the counter store's backlog to a few milliseconds. Calls
+ * above the budget fail immediately, and clients that send little are unaffected.
+ *
+ * Without overload, the cost is one check per 1,024 calls.
  */
 import { Http2Counters } from '../http2/counters.ts';
-import type { ShortAnswer } from '../http2/frame-sender.ts';
-import type { Alike } from '../rpc-server.ts';
-import { OK_BLOCKS } from './answer-blocks.ts';
-import { PREFIX_BYTES } from './message-reader.ts';
-import { isRefund, RepeatedRequests } from './repeated-requests.ts';
-import { messagePrefix } from './request-body.ts';
+import type { PreparedResponse } from '../http2/frame-sender.ts';
+import type { RepeatPolicy } from '../rpc-server.ts';
+import { encodeMessagePrefix, PREFIX_BYTES } from './message-reader.ts';
+import { OK_BLOCKS } from './response-blocks.ts';
+import { isRefund, ResponseCache } from './response-cache.ts';
 
-/** A call is to be answered within so much time. Envoy waits for 20 ms by default. */
-const WAIT_MS = 12;
-/** A turn is to take so much of it, whatever the store does: who asks little waits for a turn, too. */
-const TURN_MS = 6;
-/** The part of it in which nobody is counted: few connections with many calls are served as far as there is time. */
-const FREE_MS = 3;
-/** Without an idle moment for so long, it is no short burst. */
-const BUSY_MS = 60;
-/** And with some for so long, it is over: a moment without calls says nothing of the next. */
-const CALM_MS = 200;
-/** Less idle time than this share is none. */
-const IDLE_SHARE = 0.03;
-/** What a repeated answer saves, at least: with as much idle time as that there would be none without it. */
-const SAVED_MS = 0.001;
-/** Calls between two looks at the clock in calm times, and the least time. */
-const LOOK_CALLS = 1024;
-const LOOK_MS = 20;
-/** Calls of one connection in a turn: where it begins, and the least. */
-const CALLS_FIRST = 64;
-const CALLS_MIN = 4;
-const CALLS_MAX = 1000;
-/** How fast the number may change from turn to turn. */
-const GROWTH = 1.2;
-const SHRINK = 0.5;
+/** The target latency of a call: one turn plus the wait for the counter store. */
+const TARGET_LATENCY_MS = 12;
+/**
+ * The target duration of a turn, even if the store has no backlog. A long turn also delays clients that send little.
+ */
+const TARGET_TURN_MS = 6;
+/**
+ * The call budget does not apply for this long at the start of a turn, so that a few busy connections can use the
+ * available time.
+ */
+const BUDGET_EXEMPT_MS = 3;
+/** Overload starts after this long without idle time. Anything shorter is a burst. */
+const ENTER_AFTER_MS = 60;
+/**
+ * Overload ends once the event loop has had idle time in every sample for this long. A shorter lull may be temporary.
+ */
+const EXIT_AFTER_MS = 200;
+/** A smaller fraction of idle time counts as none. */
+const IDLE_FRACTION_MIN = 0.03;
+/**
+ * A cached response saves at least this much time. The savings are subtracted from the idle time, so that overload does
+ * not end merely because the cache is working.
+ */
+const SAVED_PER_CACHE_HIT_MS = 0.001;
+/** Without overload, idle time is sampled after this many calls, and at most once per interval. */
+const SAMPLE_INTERVAL_CALLS = 1024;
+const SAMPLE_INTERVAL_MS = 20;
+/** The initial, minimum and maximum budget of calls per connection and turn. */
+const CALLS_PER_TURN_INITIAL = 64;
+const CALLS_PER_TURN_MIN = 4;
+const CALLS_PER_TURN_MAX = 1000;
+/** The largest factors by which the budget changes between turns. */
+const GROWTH_FACTOR_MAX = 1.2;
+const SHRINK_FACTOR_MIN = 0.5;
 
-/** A caller that waits for longer is no proxy with a user behind it: it rather has its answer late. */
-const PATIENT_MS = 1000;
+/**
+ * A client whose timeout is at least this long is not a proxy with a waiting user. It prefers a late response to an
+ * error.
+ */
+const LONG_TIMEOUT_MS = 1000;
 
-/** Whether the call whose request ends at `end` is served however many come; `timeoutMs`: how long its caller waits. */
+/** Returns true for refunds and for calls with a long timeout. The request ends at `bytes[end]`. */
 export function isNeverShed(timeoutMs: number, bytes: Uint8Array, end: number): boolean {
-  return timeoutMs >= PATIENT_MS || isRefund(bytes, end);
+  return timeoutMs >= LONG_TIMEOUT_MS || isRefund(bytes, end);
 }
 
-/** Of a listener that answers all calls, however late. */
+/** An idle-time source that disables overload detection. */
 export const alwaysIdle = (): number => performance.now();
 
-export class Overload {
-  /** True while calls may be turned away. */
-  isOn = false;
-  /** Calls of each connection that are served in a turn. */
-  calls = CALLS_FIRST;
-  /** The turn is young: whoever is read now is served without counting. */
-  hasTime = false;
-  /** Number of the turn. */
+export class OverloadController {
+  /** True while calls may be shed. */
+  isActive = false;
+  /** How many calls of each connection are served per turn. */
+  callsPerTurn = CALLS_PER_TURN_INITIAL;
+  /** True early in a turn, when `callsPerTurn` does not apply. */
+  isEarlyInTurn = false;
+  /** The number of the current turn. */
   turn = 0;
-  /** Calls turned away. */
-  shed = 0;
-  /** How long the last turn took; 0 in calm times. */
+  /** The total number of shed calls. */
+  shedCount = 0;
+  /** The duration of the last turn; 0 without overload. */
   lastTurnMs = 0;
-  /** Told when it begins and when it ends. */
-  onChange: (isOn: boolean) => void = () => {};
-  /** Told at the end of each turn how many calls were turned away in it, where there were any. */
+  /** Called when overload starts or ends. */
+  onChange: (isActive: boolean) => void = () => {};
+  /** Called at the end of each turn that shed calls. */
   onShed: (calls: number) => void = () => {};
-  readonly #repeated = new RepeatedRequests();
+  readonly #cache = new ResponseCache();
   readonly #idleMs: () => number;
   #counters: Readonly<Http2Counters> = new Http2Counters();
-  #dueAt = LOOK_CALLS;
-  #lookedMs = 0;
-  #idleAtMs = 0;
-  #repeatedAt = 0;
+  #nextSampleAtStreamCount = SAMPLE_INTERVAL_CALLS;
+  #sampledMs = 0;
+  #sampledIdleMs = 0;
+  #sampledCacheHits = 0;
   #busySinceMs = 0;
-  #calmSinceMs = 0;
-  #isTurning = false;
-  #turnMs = 0;
-  #shedAt = 0;
-  #closedAt = 0;
-  /** Calls answered a millisecond, smoothed. */
-  #rate = 1;
-  /** How long the store will take for what it was asked. */
-  #owedMs = 0;
+  #idleSinceMs = 0;
+  #isInTurn = false;
+  #turnStartMs = 0;
+  #shedAtTurnStart = 0;
+  #closedAtTurnStart = 0;
+  /** Completed calls per millisecond, as a moving average. */
+  #callsPerMs = 1;
+  /** The estimated time that the store needs for the calls in flight. */
+  #backlogMs = 0;
 
-  /** `idleMs`: for how long the event loop had nothing to do since the process began. */
+  /** `idleMs` returns the total idle time of the event loop since the process started. */
   constructor(idleMs = () => performance.eventLoopUtilization().idle) {
     this.#idleMs = idleMs;
   }
 
-  /** Those of the listener that is looked after. */
-  watch(counters: Readonly<Http2Counters>): void {
+  /** Sets the HTTP/2 counters from which the load is measured. */
+  setCounters(counters: Readonly<Http2Counters>): void {
     this.#counters = counters;
   }
 
   /**
-   * The answer that the same request had a moment ago; null where it is served before others, and undefined where
-   * nothing is known.
+   * Returns the cached response to an identical request, null if the request has priority and must not be shed, or
+   * undefined on a cache miss.
    */
-  known(bytes: Uint8Array, start: number, end: number): ShortAnswer | null | undefined {
-    return this.#repeated.answer(bytes, start, end, this.#turnMs);
+  lookUp(bytes: Uint8Array, start: number, end: number): PreparedResponse | null | undefined {
+    return this.#cache.lookUp(bytes, start, end, this.#turnStartMs);
   }
 
-  /** What becomes of others like a request that had this answer. */
-  remember(request: Uint8Array, answer: Uint8Array, alike: Alike): void {
-    if (alike === 'first') {
-      this.#repeated.serveFirst(request, this.#turnMs);
+  /**
+   * Applies the handler's policy to later identical requests: they get this response from the cache, or are never shed.
+   */
+  applyRepeatPolicy(request: Uint8Array, response: Uint8Array, policy: RepeatPolicy): void {
+    if (policy === 'priority') {
+      this.#cache.prioritize(request, this.#turnStartMs);
       return;
     }
-    const message = new Uint8Array(PREFIX_BYTES + answer.length);
-    message.set(messagePrefix(answer.length));
-    message.set(answer, PREFIX_BYTES);
-    this.#repeated.remember(request, { ...OK_BLOCKS, message }, alike, this.#turnMs);
+    const message = new Uint8Array(PREFIX_BYTES + response.length);
+    message.set(encodeMessagePrefix(response.length));
+    message.set(response, PREFIX_BYTES);
+    this.#cache.remember(request, { ...OK_BLOCKS, message }, policy, this.#turnStartMs);
   }
 
-  /** Requests that had the answer of one before, unseen. */
-  get repeated(): number {
-    return this.#repeated.count;
+  /** The total number of responses served from the cache. */
+  get cacheHits(): number {
+    return this.#cache.hitCount;
   }
 
-  /** Tells how many requests had an answer unseen. */
-  settle(): void {
-    this.#repeated.settle();
+  /** Passes the cache hits since the last flush to each cached response's `onReused` callback. */
+  flushCacheHits(): void {
+    this.#cache.flushHits();
   }
 
-  /** To be called now and then, at least after each read of a socket. */
-  look(nowMs: number): void {
+  /** Updates the overload state. Call it periodically and for every socket read. */
+  poll(nowMs: number): void {
     const { streamsOpened } = this.#counters;
-    if (this.isOn) {
+    if (this.isActive) {
       this.#beginTurn(nowMs);
-      this.hasTime = nowMs - this.#turnMs + this.#owedMs < FREE_MS;
+      this.isEarlyInTurn = nowMs - this.#turnStartMs + this.#backlogMs < BUDGET_EXEMPT_MS;
       return;
     }
-    if (streamsOpened < this.#dueAt) return;
-    this.#dueAt = streamsOpened + LOOK_CALLS;
-    if (nowMs - this.#lookedMs < LOOK_MS) return;
+    if (streamsOpened < this.#nextSampleAtStreamCount) return;
+    this.#nextSampleAtStreamCount = streamsOpened + SAMPLE_INTERVAL_CALLS;
+    if (nowMs - this.#sampledMs < SAMPLE_INTERVAL_MS) return;
     if (!this.#isBusy(nowMs)) this.#busySinceMs = 0;
     else if (this.#busySinceMs === 0) this.#busySinceMs = nowMs;
-    else if (nowMs - this.#busySinceMs >= BUSY_MS) this.begin(nowMs);
+    else if (nowMs - this.#busySinceMs >= ENTER_AFTER_MS) this.begin(nowMs);
   }
 
-  /** Whether there was no idle moment since the last time. */
+  /** Returns true if the event loop had no idle time since the last sample. */
   #isBusy(nowMs: number): boolean {
     const idleMs = this.#idleMs();
-    const { repeated } = this;
-    const savedMs = (repeated - this.#repeatedAt) * SAVED_MS;
-    const isBusy = idleMs - this.#idleAtMs < IDLE_SHARE * (nowMs - this.#lookedMs) + savedMs;
-    this.#repeatedAt = repeated;
-    this.#lookedMs = nowMs;
-    this.#idleAtMs = idleMs;
+    const { cacheHits } = this;
+    const savedMs = (cacheHits - this.#sampledCacheHits) * SAVED_PER_CACHE_HIT_MS;
+    const isBusy =
+      idleMs - this.#sampledIdleMs < IDLE_FRACTION_MIN * (nowMs - this.#sampledMs) + savedMs;
+    this.#sampledCacheHits = cacheHits;
+    this.#sampledMs = nowMs;
+    this.#sampledIdleMs = idleMs;
     return isBusy;
   }
 
-  /** Also for who knows beforehand. Ends by itself when there is idle time. */
+  /** Enters overload immediately. Overload ends on its own once there is idle time. */
   begin(nowMs = performance.now()): void {
-    if (!this.isOn) this.onChange(true);
-    this.isOn = true;
-    this.calls = CALLS_FIRST;
-    this.#calmSinceMs = 0;
+    if (!this.isActive) this.onChange(true);
+    this.isActive = true;
+    this.callsPerTurn = CALLS_PER_TURN_INITIAL;
+    this.#idleSinceMs = 0;
     this.#beginTurn(nowMs);
   }
 
-  /** Where nothing comes no turn begins, so that the event loop can be idle. */
+  /** Only `poll` and `begin` start turns. If each turn started the next, the event loop would never be idle. */
   #beginTurn(nowMs: number): void {
-    if (this.#isTurning) return;
-    this.#isTurning = true;
-    this.#turnMs = nowMs;
-    this.#shedAt = this.shed;
-    this.#closedAt = this.#counters.streamsClosed;
+    if (this.#isInTurn) return;
+    this.#isInTurn = true;
+    this.#turnStartMs = nowMs;
+    this.#shedAtTurnStart = this.shedCount;
+    this.#closedAtTurnStart = this.#counters.streamsClosed;
     setImmediate(this.#endTurn);
   }
 
   readonly #endTurn = (): void => {
     const nowMs = performance.now();
-    const spanMs = Math.max(nowMs - this.#turnMs, 0.01);
+    const turnMs = Math.max(nowMs - this.#turnStartMs, 0.01);
     const { streamsClosed, streamsOpened } = this.#counters;
-    const hasShed = this.shed > this.#shedAt;
-    if (hasShed) this.onShed(this.shed - this.#shedAt);
-    const answered = streamsClosed - this.#closedAt - (this.shed - this.#shedAt);
-    this.#rate += (answered / spanMs - this.#rate) / 8;
-    this.#owedMs = (streamsOpened - streamsClosed) / Math.max(this.#rate, 1);
-    this.#isTurning = false;
-    this.lastTurnMs = spanMs;
+    const hasShed = this.shedCount > this.#shedAtTurnStart;
+    if (hasShed) this.onShed(this.shedCount - this.#shedAtTurnStart);
+    const completed =
+      streamsClosed - this.#closedAtTurnStart - (this.shedCount - this.#shedAtTurnStart);
+    this.#callsPerMs += (completed / turnMs - this.#callsPerMs) / 8;
+    this.#backlogMs = (streamsOpened - streamsClosed) / Math.max(this.#callsPerMs, 1);
+    this.#isInTurn = false;
+    this.lastTurnMs = turnMs;
     this.turn++;
-    this.settle();
-    const change = Math.min(TURN_MS / spanMs, WAIT_MS / (spanMs + this.#owedMs));
-    if (change < 1) this.calls = Math.max(CALLS_MIN, this.calls * Math.max(change, SHRINK));
-    else if (hasShed) this.calls = Math.min(CALLS_MAX, this.calls * Math.min(change, GROWTH));
-    if (nowMs - this.#lookedMs < LOOK_MS) return;
-    if (this.#isBusy(nowMs)) this.#calmSinceMs = 0;
-    else if (this.#calmSinceMs === 0) this.#calmSinceMs = nowMs;
-    else if (nowMs - this.#calmSinceMs >= CALM_MS) this.#end();
+    this.flushCacheHits();
+    const factor = Math.min(
+      TARGET_TURN_MS / turnMs,
+      TARGET_LATENCY_MS / (turnMs + this.#backlogMs),
+    );
+    if (factor < 1)
+      this.callsPerTurn = Math.max(
+        CALLS_PER_TURN_MIN,
+        this.callsPerTurn * Math.max(factor, SHRINK_FACTOR_MIN),
+      );
+    else if (hasShed)
+      this.callsPerTurn = Math.min(
+        CALLS_PER_TURN_MAX,
+        this.callsPerTurn * Math.min(factor, GROWTH_FACTOR_MAX),
+      );
+    if (nowMs - this.#sampledMs < SAMPLE_INTERVAL_MS) return;
+    if (this.#isBusy(nowMs)) this.#idleSinceMs = 0;
+    else if (this.#idleSinceMs === 0) this.#idleSinceMs = nowMs;
+    else if (nowMs - this.#idleSinceMs >= EXIT_AFTER_MS) this.#end();
   };
 
   #end(): void {
-    this.isOn = false;
+    this.isActive = false;
     this.lastTurnMs = 0;
     this.onChange(false);
-    this.#repeated.forget();
+    this.#cache.clear();
     this.#busySinceMs = 0;
   }
 }

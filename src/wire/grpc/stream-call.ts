@@ -1,47 +1,57 @@
 /**
- * A server-streaming call. Its messages wait in the stream's outbox while the reader is slow.
+ * Server-streaming and bidirectional calls. While the client is slow to read, responses wait in the stream's `outbox`.
  */
 import type { Http2Stream, StreamOwner } from '../http2/stream.ts';
 import { GrpcStatus, STREAM_BACKLOG_MAX, type StreamCall } from '../rpc-server.ts';
-import { OK_BLOCKS, statusTrailers, trailersOnly } from './answer-blocks.ts';
+import type { CallContext, PartialCall } from './call-context.ts';
 import type { StreamPlan } from './call-plan.ts';
-import type { GrpcConnection, PartialCall } from './grpc-service.ts';
-import { MessageFault, type MessageOutcome, type MessageReader } from './message-reader.ts';
 import {
+  encodeMessagePrefix,
+  MessageFailure,
+  type MessageOutcome,
+  type MessageReader,
+  PREFIX_BYTES,
+} from './message-reader.ts';
+import {
+  computeDeadline,
   createReader,
-  deadlineOf,
-  GIVEN_UP,
+  EVICTED,
+  failInvalidMessage,
   HANDLER_THREW,
-  messagePrefix,
-  refuseFault,
 } from './request-body.ts';
+import { encodeTrailers, encodeTrailersOnly, OK_BLOCKS } from './response-blocks.ts';
+
+/** Disables the request timeout, because a client may pause indefinitely between messages. */
+const NEVER = Number.POSITIVE_INFINITY;
+/** The maximum size of one message of a bidirectional call. gRPC server reflection requests contain only names. */
+const MESSAGE_BYTES_MAX = 4096;
 
 export class StreamGrpcCall implements StreamCall, StreamOwner, PartialCall {
-  /** On the monotonic clock; 0 when the caller named none. */
+  /** On the monotonic clock; 0 if the client set no deadline. */
   readonly deadlineMs: number;
-  readonly #connection: GrpcConnection;
+  readonly #connection: CallContext;
   readonly #stream: Http2Stream;
   readonly #plan: StreamPlan;
   readonly #reader: MessageReader;
   readonly #closeListeners: (() => void)[] = [];
-  #hasHead = false;
+  #hasSentHeaders = false;
   #hasEnded = false;
   #hasClosed = false;
 
-  constructor(connection: GrpcConnection, stream: Http2Stream, plan: StreamPlan) {
+  constructor(connection: CallContext, stream: Http2Stream, plan: StreamPlan) {
     this.#connection = connection;
     this.#stream = stream;
     this.#plan = plan;
     this.#reader = createReader(connection, plan);
-    this.deadlineMs = deadlineOf(stream, plan);
+    this.deadlineMs = computeDeadline(stream, plan);
   }
 
   onBody(bytes: Uint8Array, start: number, end: number, isLast: boolean): void {
-    this.#take(this.#reader.read(bytes, start, end, isLast));
+    this.#onReadResult(this.#reader.read(bytes, start, end, isLast));
   }
 
   onAbort(): boolean {
-    this.#connection.partial.delete(this);
+    this.#connection.partialCalls.delete(this);
     this.#reader.clear();
     this.#close();
     return false;
@@ -50,21 +60,24 @@ export class StreamGrpcCall implements StreamCall, StreamOwner, PartialCall {
   send(message: Uint8Array): void {
     if (this.#hasEnded || this.#hasClosed) return;
     if ((this.#stream.outbox?.parts.length ?? 0) >= STREAM_BACKLOG_MAX) {
-      this.end(GrpcStatus.RESOURCE_EXHAUSTED, `stream: ${STREAM_BACKLOG_MAX} messages not read`);
+      this.end(
+        GrpcStatus.RESOURCE_EXHAUSTED,
+        `the client is too slow: ${STREAM_BACKLOG_MAX} messages are unread`,
+      );
       return;
     }
     const { sender } = this.#stream;
-    if (!this.#hasHead) sender.head(this.#stream, OK_BLOCKS.head);
-    this.#hasHead = true;
-    sender.body(this.#stream, messagePrefix(message.length), message);
+    if (!this.#hasSentHeaders) sender.sendHeaders(this.#stream, OK_BLOCKS.headers);
+    this.#hasSentHeaders = true;
+    sender.sendData(this.#stream, encodeMessagePrefix(message.length), message);
   }
 
   end(status: GrpcStatus, message: string): void {
     if (this.#hasEnded || this.#hasClosed) return;
     this.#hasEnded = true;
     const { sender } = this.#stream;
-    if (this.#hasHead) sender.end(this.#stream, statusTrailers(status, message));
-    else sender.headOnly(this.#stream, trailersOnly(status, message));
+    if (this.#hasSentHeaders) sender.end(this.#stream, encodeTrailers(status, message));
+    else sender.sendHeadersOnly(this.#stream, encodeTrailersOnly(status, message));
     this.#close();
   }
 
@@ -73,27 +86,28 @@ export class StreamGrpcCall implements StreamCall, StreamOwner, PartialCall {
     else this.#closeListeners.push(listener);
   }
 
-  giveUp(): void {
-    this.#take(GIVEN_UP);
+  evict(): void {
+    this.#onReadResult(EVICTED);
   }
 
-  #take(outcome: MessageOutcome): void {
-    const { partial } = this.#connection;
+  #onReadResult(outcome: MessageOutcome): void {
+    const { partialCalls } = this.#connection;
     if (outcome === null) {
-      partial.add(this);
+      partialCalls.add(this);
       return;
     }
-    partial.delete(this);
-    if (outcome instanceof MessageFault) refuseFault(this.#connection, this.#stream, outcome);
+    partialCalls.delete(this);
+    if (outcome instanceof MessageFailure)
+      failInvalidMessage(this.#connection, this.#stream, outcome);
     else this.#handle(outcome);
     this.#reader.clear();
   }
 
   #handle(message: Uint8Array): void {
-    if (this.#connection.service.watch(this)) this.serve(message);
+    if (this.#connection.service.trackStream(this)) this.serve(message);
   }
 
-  /** Never throws. */
+  /** Calls the handler. If the handler throws, ends the call with INTERNAL. */
   protected serve(message: Uint8Array): void {
     try {
       this.#plan.handler(message, this);
@@ -107,5 +121,46 @@ export class StreamGrpcCall implements StreamCall, StreamOwner, PartialCall {
     if (this.#hasClosed) return;
     this.#hasClosed = true;
     for (const listener of this.#closeListeners) listener();
+  }
+}
+
+/** A bidirectional call. Each request message is handled as it arrives. */
+export class BidiGrpcCall extends StreamGrpcCall {
+  /** False if the server was already shutting down. */
+  readonly #isTracked: boolean;
+  readonly #http2Stream: Http2Stream;
+  /** The received part of an incomplete message. */
+  #remainder: Buffer = Buffer.alloc(0);
+
+  constructor(connection: CallContext, stream: Http2Stream, plan: StreamPlan) {
+    super(connection, stream, plan);
+    this.#isTracked = connection.service.trackStream(this);
+    this.#http2Stream = stream;
+    stream.incompleteSinceMs = NEVER;
+  }
+
+  override onBody(bytes: Uint8Array, start: number, end: number, isLast: boolean): void {
+    if (!this.#isTracked) return;
+    const body = Buffer.concat([this.#remainder, bytes.subarray(start, end)]);
+    let offset = 0;
+    while (body.length - offset >= PREFIX_BYTES) {
+      const length = body.readUInt32BE(offset + 1);
+      if (body[offset] !== 0 || length > MESSAGE_BYTES_MAX) {
+        const text = `each message must be uncompressed and at most ${MESSAGE_BYTES_MAX} bytes`;
+        this.end(GrpcStatus.RESOURCE_EXHAUSTED, text);
+        return;
+      }
+      const messageEnd = offset + PREFIX_BYTES + length;
+      if (messageEnd > body.length) break;
+      this.serve(body.subarray(offset + PREFIX_BYTES, messageEnd));
+      offset = messageEnd;
+    }
+    const { sender, incompleteSinceMs } = this.#http2Stream;
+    const isNewMessage = offset > 0 || incompleteSinceMs === NEVER;
+    if (offset === body.length) this.#http2Stream.incompleteSinceMs = NEVER;
+    else if (isNewMessage) this.#http2Stream.incompleteSinceMs = sender.nowMs;
+    // Copies the remainder, so that it does not keep the handled messages in memory.
+    this.#remainder = Buffer.from(body.subarray(offset));
+    if (isLast) this.end(GrpcStatus.OK, '');
   }
 }

@@ -1,58 +1,58 @@
 /**
- * A unary call: the stream's owner and the handler's call in one object, the only one made for it
- * beside the stream.
+ * A unary call. One object both receives the HTTP/2 stream's events (StreamOwner) and is passed to the handler
+ * (UnaryCall), which saves an allocation.
  *
- * An answer after the caller went away is dropped; until it comes, the call keeps its place on the
- * connection, so that no caller has more work going on than concurrentStreamsMax.
+ * A response to a canceled call is dropped. Until the handler responds, the call still counts against the connection's
+ * maximum number of calls, so that canceling does not let a client start unlimited work.
  */
 
 import type { Http2Stream, StreamOwner } from '../http2/stream.ts';
 import {
-  type Alike,
-  type ConnectionEnds,
+  type ConnectionEndpoints,
   GrpcStatus,
+  type RepeatPolicy,
   type UnaryCall,
   type UnaryHandler,
 } from '../rpc-server.ts';
-import { OK_BLOCKS, trailersOnly } from './answer-blocks.ts';
+import type { CallContext, PartialCall } from './call-context.ts';
 import type { UnaryPlan } from './call-plan.ts';
-import type { GrpcConnection, PartialCall } from './grpc-service.ts';
 import {
-  MessageFault,
+  encodeMessagePrefix,
+  MessageFailure,
   type MessageOutcome,
   type MessageReader,
-  readWhole,
+  readCompleteMessage,
 } from './message-reader.ts';
-import { isNeverShed, type Overload } from './overload.ts';
+import { isNeverShed, type OverloadController } from './overload.ts';
 import {
+  computeDeadline,
   createReader,
-  deadlineOf,
-  GIVEN_UP,
+  EVICTED,
+  failInvalidMessage,
   HANDLER_THREW,
-  messagePrefix,
-  refuseFault,
 } from './request-body.ts';
+import { encodeTrailersOnly, OK_BLOCKS } from './response-blocks.ts';
 
 const NO_MESSAGE = new Uint8Array(0);
-const NO_TURN = trailersOnly(GrpcStatus.RESOURCE_EXHAUSTED, 'more calls than can be answered');
+const SHED_TRAILERS = encodeTrailersOnly(GrpcStatus.RESOURCE_EXHAUSTED, 'the server is overloaded');
 
 export class UnaryGrpcCall implements UnaryCall, StreamOwner, PartialCall {
   readonly deadlineMs: number;
-  readonly #connection: GrpcConnection;
+  readonly #connection: CallContext;
   readonly #stream: Http2Stream;
   readonly #plan: UnaryPlan;
-  /** The request while its answer may be kept for others like it. */
-  #asked: Uint8Array | null = null;
-  /** Made when the message is not one plain piece. */
+  /** The request bytes, set while the response may be cached. */
+  #cacheableRequest: Uint8Array | null = null;
+  /** Created only if the message is fragmented, compressed or invalid. */
   #reader: MessageReader | null = null;
-  /** The handler has the call and has not answered. */
-  #isWorking = false;
+  /** True while the handler has the call and has not responded. */
+  #isHandling = false;
 
-  constructor(connection: GrpcConnection, stream: Http2Stream, plan: UnaryPlan) {
+  constructor(connection: CallContext, stream: Http2Stream, plan: UnaryPlan) {
     this.#connection = connection;
     this.#stream = stream;
     this.#plan = plan;
-    this.deadlineMs = deadlineOf(stream, plan);
+    this.deadlineMs = computeDeadline(stream, plan);
   }
 
   get arrivedMs(): number {
@@ -68,38 +68,40 @@ export class UnaryGrpcCall implements UnaryCall, StreamOwner, PartialCall {
     return '';
   }
 
-  get ends(): ConnectionEnds {
-    return this.#connection.ends;
+  get endpoints(): ConnectionEndpoints {
+    return this.#connection.endpoints;
   }
 
   onBody(bytes: Uint8Array, start: number, end: number, isLast: boolean): void {
-    // The rest of a message that was too large: its answer is being made, or waits for the caller.
-    if (this.#isWorking || this.#stream.outbox !== null) return;
+    // Discards the rest of an oversized message, whose response is already pending.
+    if (this.#isHandling || this.#stream.outbox !== null) return;
     const { receiveBytesMax } = this.#connection.service.options;
-    const whole =
-      isLast && this.#reader === null ? readWhole(bytes, start, end, receiveBytesMax) : null;
-    if (whole !== null) {
+    const message =
+      isLast && this.#reader === null
+        ? readCompleteMessage(bytes, start, end, receiveBytesMax)
+        : null;
+    if (message !== null) {
       const { overload } = this.#connection.service.options;
-      if (overload?.isOn === true) this.#handlePressed(whole, overload);
-      else this.#handle(whole, this.#plan.handler);
+      if (overload?.isActive === true) this.#handleDuringOverload(message, overload);
+      else this.#handle(message, this.#plan.handler);
       return;
     }
     this.#reader ??= createReader(this.#connection, this.#plan);
-    this.#take(this.#reader.read(bytes, start, end, isLast));
+    this.#onReadResult(this.#reader.read(bytes, start, end, isLast));
   }
 
   onAbort(): boolean {
     this.#clearReader();
-    return this.#isWorking;
+    return this.#isHandling;
   }
 
-  giveUp(): void {
-    this.#take(GIVEN_UP);
+  evict(): void {
+    this.#onReadResult(EVICTED);
   }
 
   onUnread(listener: () => void): void {
     if (this.#stream.isClosed) listener();
-    else this.#stream.unread = listener;
+    else this.#stream.onUnread = listener;
   }
 
   reply(message: Uint8Array): void {
@@ -107,66 +109,70 @@ export class UnaryGrpcCall implements UnaryCall, StreamOwner, PartialCall {
     const { sendBytesMax } = this.#connection.service.options;
     const stream = this.#stream;
     if (message.length > sendBytesMax) {
-      const text = `a reply of ${message.length} bytes is larger than the ${sendBytesMax} that are sent`;
-      stream.sender.headOnly(stream, trailersOnly(GrpcStatus.RESOURCE_EXHAUSTED, text));
+      const text = `the response is too large: ${message.length} bytes, the maximum is ${sendBytesMax}`;
+      stream.sender.sendHeadersOnly(
+        stream,
+        encodeTrailersOnly(GrpcStatus.RESOURCE_EXHAUSTED, text),
+      );
       return;
     }
-    stream.sender.answer(stream, OK_BLOCKS, messagePrefix(message.length), message);
+    stream.sender.sendResponse(stream, OK_BLOCKS, encodeMessagePrefix(message.length), message);
   }
 
-  replyAlike(message: Uint8Array, alike: Alike): void {
+  replyWithPolicy(message: Uint8Array, policy: RepeatPolicy): void {
     const { overload } = this.#connection.service.options;
-    if (this.#asked !== null) overload?.remember(this.#asked, message, alike);
+    if (this.#cacheableRequest !== null)
+      overload?.applyRepeatPolicy(this.#cacheableRequest, message, policy);
     this.reply(message);
   }
 
   fail(status: GrpcStatus, message: string): void {
-    if (this.#finish()) this.#stream.sender.headOnly(this.#stream, trailersOnly(status, message));
+    if (this.#finish())
+      this.#stream.sender.sendHeadersOnly(this.#stream, encodeTrailersOnly(status, message));
   }
 
-  #take(outcome: MessageOutcome): void {
+  #onReadResult(outcome: MessageOutcome): void {
     if (outcome === null) {
-      this.#connection.partial.add(this);
+      this.#connection.partialCalls.add(this);
       return;
     }
     const { handler, tooLarge } = this.#plan;
-    if (!(outcome instanceof MessageFault)) this.#handle(outcome, handler);
+    if (!(outcome instanceof MessageFailure)) this.#handle(outcome, handler);
     else if (tooLarge !== null && outcome.status === GrpcStatus.RESOURCE_EXHAUSTED) {
       this.#handle(NO_MESSAGE, tooLarge);
-    } else refuseFault(this.#connection, this.#stream, outcome);
+    } else failInvalidMessage(this.#connection, this.#stream, outcome);
     this.#clearReader();
   }
 
-  /** While more calls come than can be answered. */
-  #handlePressed(message: Uint8Array, overload: Overload): void {
+  #handleDuringOverload(message: Uint8Array, overload: OverloadController): void {
     const { length } = message;
-    const known = overload.known(message, 0, length);
-    if (known !== undefined && known !== null && this.requestId === '') {
-      this.#stream.sender.answer(this.#stream, known, known.message, NO_MESSAGE);
-      known.sent?.();
+    const cached = overload.lookUp(message, 0, length);
+    if (cached !== undefined && cached !== null && this.requestId === '') {
+      this.#stream.sender.sendResponse(this.#stream, cached, cached.message, NO_MESSAGE);
+      cached.onSent?.();
       return;
     }
-    const isFirst = known === null || isNeverShed(this.#plan.timeoutMs, message, length);
-    if (!this.#connection.hasTurn(overload) && !isFirst) {
-      overload.shed++;
-      this.#stream.sender.headOnly(this.#stream, NO_TURN);
+    const hasPriority = cached === null || isNeverShed(this.#plan.timeoutMs, message, length);
+    if (!this.#connection.tryAdmit(overload) && !hasPriority) {
+      overload.shedCount++;
+      this.#stream.sender.sendHeadersOnly(this.#stream, SHED_TRAILERS);
       return;
     }
-    this.#asked = message;
+    this.#cacheableRequest = message;
     this.#handle(message, this.#plan.handler);
-    // Its bytes are the transport's again.
-    this.#asked = null;
+    // `message` points into the socket's read buffer, which may be reused from now on.
+    this.#cacheableRequest = null;
   }
 
   #clearReader(): void {
     if (this.#reader === null) return;
-    this.#connection.partial.delete(this);
+    this.#connection.partialCalls.delete(this);
     this.#reader.clear();
     this.#reader = null;
   }
 
   #handle(message: Uint8Array, handler: UnaryHandler): void {
-    this.#isWorking = true;
+    this.#isHandling = true;
     try {
       handler(message, this);
     } catch (error) {
@@ -176,10 +182,10 @@ export class UnaryGrpcCall implements UnaryCall, StreamOwner, PartialCall {
     }
   }
 
-  /** False when the call is answered already, or nobody waits for the answer. */
+  /** Returns false if the call already has a response, was canceled or missed its deadline. */
   #finish(): boolean {
-    if (!this.#isWorking) return false;
-    this.#isWorking = false;
+    if (!this.#isHandling) return false;
+    this.#isHandling = false;
     const stream = this.#stream;
     const { sender } = stream;
     const isInTime = this.deadlineMs === 0 || sender.now() < this.deadlineMs;

@@ -1,37 +1,37 @@
-/**
- * What the parts of one connection share: its bounds, counters, streams and sender, and the ways in
- * which a stream or the connection fails.
- */
+/** The state that the components of one connection share, and the handling of stream errors and connection errors. */
 import type { Http2Counters } from './counters.ts';
 import { type Flood, FloodGuard, Flood as Kind } from './flood-guard.ts';
 import { FrameSender, type SenderListener, type SenderOptions } from './frame-sender.ts';
 import type { Http2Limits } from './limits.ts';
 import { ErrorCode, INT31_MAX } from './protocol.ts';
-import { Ending } from './recent-streams.ts';
+import { CloseReason } from './recent-streams.ts';
 import type { Http2Stream } from './stream.ts';
 import { StreamTable } from './stream-table.ts';
 
-export interface StateOptions extends SenderOptions {
+export interface ConnectionStateOptions extends SenderOptions {
   readonly limits: Http2Limits;
   readonly counters: Http2Counters;
-  readonly report: TellRefusal;
-  /** See RpcServerOptions. */
-  readonly askedHeaders?: ReadonlySet<string> | undefined;
+  readonly report: ReportRejection;
+  /** The request headers that gRPC handlers can read, in lowercase. */
+  readonly exposedHeaders?: ReadonlySet<string> | undefined;
 }
 
-/** Told what one side refused the other, all of the connection or a call, and why: see WireRefusal. */
-export type TellRefusal = (
+/** Reports why a connection or a call failed. See WireRejection for the causes. */
+export type ReportRejection = (
   cause: 'connection' | 'call' | 'goaway' | 'idle',
   reason: string,
 ) => void;
 
 /**
- * Until it has read this side's settings a peer cannot know how many streams it may open. Envoy begins
- * with up to 1024 when many requests waited for the connection.
+ * Multiplies `concurrentStreamsMax` until the peer acknowledges the server's SETTINGS, which announce that maximum.
+ * Envoy opens up to 1,024 streams if many requests were waiting for the connection.
  */
-const UNTOLD_FACTOR = 4;
-/** Calls that the peer gave up are no streams to it, but work to this side. */
-const OUTLIVED_FACTOR = 4;
+const BEFORE_SETTINGS_FACTOR = 4;
+/**
+ * An orphaned call is a canceled call whose handler is still running. A connection may have this many times
+ * `concurrentStreamsMax` of them.
+ */
+const ORPHANED_FACTOR = 4;
 
 export class ConnectionState implements SenderListener {
   readonly limits: Http2Limits;
@@ -39,41 +39,40 @@ export class ConnectionState implements SenderListener {
   readonly guard: FloodGuard;
   readonly streams: StreamTable;
   readonly sender: FrameSender;
-  readonly report: TellRefusal;
-  readonly askedHeaders: ReadonlySet<string> | undefined;
-  /** The peer has acknowledged this side's settings. */
-  isToldSettings = false;
-  /** No more is read or sent once the output has gone: the transport may be closed. */
+  readonly report: ReportRejection;
+  readonly exposedHeaders: ReadonlySet<string> | undefined;
+  areSettingsAcknowledged = false;
+  /** Once true, nothing more is read, and the transport may close after it has sent the output. */
   isFinished = false;
-  /** New streams above it are ignored: the peer has been told to go elsewhere. */
+  /** The last stream ID in the final GOAWAY of a graceful shutdown; INT31_MAX until then. Higher IDs are ignored. */
   lastIdAccepted = INT31_MAX;
 
-  constructor(options: StateOptions) {
-    const { limits, counters, report, askedHeaders } = options;
+  constructor(options: ConnectionStateOptions) {
+    const { limits, counters, report, exposedHeaders } = options;
     this.limits = limits;
     this.counters = counters;
     this.guard = new FloodGuard(limits, counters);
     this.streams = new StreamTable(limits.concurrentStreamsMax);
     this.sender = new FrameSender(options, this);
     this.report = report;
-    this.askedHeaders = askedHeaders;
+    this.exposedHeaders = exposedHeaders;
   }
 
   get nowMs(): number {
     return this.sender.nowMs;
   }
 
-  /** No further call may begin now. */
+  /** True if a new stream must be refused. */
   get isFull(): boolean {
     const { concurrentStreamsMax } = this.limits;
-    const { openCount, outlivedCount } = this.streams;
-    const openMax = this.isToldSettings
+    const { openCount, orphanedCount } = this.streams;
+    const openMax = this.areSettingsAcknowledged
       ? concurrentStreamsMax
-      : concurrentStreamsMax * UNTOLD_FACTOR;
-    return openCount >= openMax || outlivedCount >= concurrentStreamsMax * OUTLIVED_FACTOR;
+      : concurrentStreamsMax * BEFORE_SETTINGS_FACTOR;
+    return openCount >= openMax || orphanedCount >= concurrentStreamsMax * ORPHANED_FACTOR;
   }
 
-  /** The connection cannot go on (RFC 9113, 5.4.1). `text` tells whoever debugs the peer. */
+  /** Handles a connection error (RFC 9113, 5.4.1). `text` becomes the debug data of GOAWAY. */
   fail(code: ErrorCode, text: string): void {
     if (this.isFinished) return;
     this.counters.connectionsFailed++;
@@ -82,65 +81,65 @@ export class ConnectionState implements SenderListener {
     this.finish();
   }
 
-  /** A connection whose peer has been told the last stream is over with that stream. */
-  finishWhenLeft(): void {
+  /** After the final GOAWAY, finishes the connection once its last stream has closed. */
+  finishIfDrained(): void {
     if (this.isFinished || this.lastIdAccepted === INT31_MAX) return;
     if (this.streams.openCount === 0) this.finish();
   }
 
-  /** Ends all streams; what is in the output may still be sent. */
+  /** Aborts all streams. Buffered output may still be sent. */
   finish(): void {
     this.isFinished = true;
-    for (const stream of this.streams.open()) this.#abort(stream, Ending.RESET_BY_US);
+    for (const stream of this.streams.openStreams()) this.#abort(stream, CloseReason.RESET_BY_US);
   }
 
-  /** The peer broke a rule or bound on one stream, open or not (5.4.2). */
+  /** Handles a stream error (RFC 9113, 5.4.2). The stream need not be open. */
   failStream(id: number, code: ErrorCode, text: string): void {
     this.counters.streamsFailed++;
     this.report('call', text);
-    this.cutStream(id, code);
+    this.resetStream(id, code);
     this.countFlood(Kind.RESET);
   }
 
-  /** Ends a stream by this side's own choice. */
-  cutStream(id: number, code: ErrorCode): void {
+  /** Sends RST_STREAM without counting an error. */
+  resetStream(id: number, code: ErrorCode): void {
     this.sender.reset(id, code);
     const stream = this.streams.get(id);
-    if (stream === undefined) this.streams.recent.add(id, Ending.RESET_BY_US);
-    else this.#abort(stream, Ending.RESET_BY_US);
+    if (stream === undefined) this.streams.recent.add(id, CloseReason.RESET_BY_US);
+    else this.#abort(stream, CloseReason.RESET_BY_US);
   }
 
-  peerReset(stream: Http2Stream): void {
+  onPeerReset(stream: Http2Stream): void {
     this.counters.streamsReset++;
-    this.#abort(stream, Ending.RESET_BY_PEER);
+    this.#abort(stream, CloseReason.RESET_BY_PEER);
   }
 
-  /** Counts a frame that brings no work; too many end the connection. */
+  /** Counts a frame toward the flood limit for its kind. Exceeding the limit closes the connection. */
   countFlood(kind: Flood): void {
-    if (this.guard.exceeds(kind))
-      this.fail(ErrorCode.ENHANCE_YOUR_CALM, 'too many frames a second');
+    if (this.guard.countAndCheck(kind))
+      this.fail(ErrorCode.ENHANCE_YOUR_CALM, 'too many frames per second');
   }
 
-  onAnswered(stream: Http2Stream): void {
+  onResponseSent(stream: Http2Stream): void {
     this.counters.streamsClosed++;
     if (stream.isRemoteDone) {
-      this.streams.complete(stream, Ending.COMPLETE);
+      this.streams.complete(stream, CloseReason.COMPLETE);
     } else {
-      // RFC 9113, 8.1: the rest of the request is not wanted.
+      // RFC 9113, 8.1: asks the peer to stop sending the request.
       this.sender.reset(stream.id, ErrorCode.NO_ERROR);
-      this.streams.complete(stream, Ending.RESET_BY_US);
+      this.streams.complete(stream, CloseReason.RESET_BY_US);
     }
-    this.finishWhenLeft();
+    this.finishIfDrained();
   }
 
-  onCancelled(stream: Http2Stream): void {
-    this.cutStream(stream.id, ErrorCode.CANCEL);
-    this.finishWhenLeft();
+  onCanceled(stream: Http2Stream): void {
+    this.resetStream(stream.id, ErrorCode.CANCEL);
+    this.finishIfDrained();
   }
 
-  #abort(stream: Http2Stream, ending: Ending): void {
+  #abort(stream: Http2Stream, reason: CloseReason): void {
     this.counters.streamsClosed++;
     this.sender.drop(stream);
-    this.streams.abort(stream, ending);
+    this.streams.abort(stream, reason);
   }
 }

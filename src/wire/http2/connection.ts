@@ -1,19 +1,19 @@
 /**
- * One HTTP/2 connection, server side, without a socket: bytes and times in, frames out.
+ * The server side of one HTTP/2 connection, without I/O: it takes bytes and timestamps, and produces frames.
  *
  *   transport ── receive(bytes) ──▶ FrameReader ─▶ RequestFrames ─▶ RequestListener (the calls)
  *                                              └─▶ ControlFrames
- *   transport ◀── output ── FrameSender ◀── answers, whenever they come
+ *   transport ◀── output ── FrameSender ◀── responses, at any time
  *
- * The transport sends what is in `output` when it is told that something is, and closes the socket
- * once `isFinished` and the output is sent. `tick` is its clock: about once a second.
+ * The transport (the socket's owner) writes `output` when notified, and closes the socket once `isFinished` is true and
+ * the output is sent. It calls `tick` about once a second.
  *
- * Leaving gracefully takes two steps (RFC 9113, 6.8): a GOAWAY that refuses nothing, with a PING;
- * when its answer shows that the peer has read it, a GOAWAY with the last stream taken. Calls up to
- * that one are answered, then the connection is finished.
+ * Graceful shutdown has two steps (RFC 9113, 6.8). The server sends a GOAWAY that still accepts all streams, and a
+ * PING. After the PING is acknowledged, the server sends a GOAWAY with the last accepted stream ID and finishes the
+ * calls up to that ID.
  */
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
-import { ConnectionState, type StateOptions } from './connection-state.ts';
+import { ConnectionState, type ConnectionStateOptions } from './connection-state.ts';
 import { ControlFrames } from './control-frames.ts';
 import { Flood } from './flood-guard.ts';
 import { type Frame, type FrameListener, FrameReader } from './frame-reader.ts';
@@ -27,19 +27,19 @@ import {
   SettingId,
 } from './protocol.ts';
 import { RequestFrames, type RequestListener } from './request-frames.ts';
-import { RoundTrip } from './round-trip.ts';
+import { RoundTripMonitor } from './round-trip.ts';
 
-export interface ConnectionOptions extends StateOptions {
+export interface ConnectionOptions extends ConnectionStateOptions {
   readonly listener: RequestListener;
-  /** Monotonic. */
+  /** On the monotonic clock. */
   readonly nowMs: number;
 }
 
-/** So much is read as in calm times: to look for answers at hand first would be more work than it saves. */
-const FEW_CALLS_BYTES = 256;
-/** The peer has this long to answer the PING between the two steps of leaving. */
-const LEAVE_STEP_MS = 1000;
-const LEAVE_PING = Uint8Array.of(0x77, 0x65, 0x69, 0x72, 0x2d, 0x62, 0x79, 0x65);
+/** Chunks up to this size skip the overload fast path (`readFastPath`), which would cost more than it saves. */
+const SMALL_CHUNK_BYTES = 256;
+/** The final GOAWAY is sent after this time, even if the peer has not acknowledged the PING. */
+const FINAL_GOAWAY_DELAY_MS = 1000;
+const SHUTDOWN_PING = Uint8Array.of(0x77, 0x65, 0x69, 0x72, 0x2d, 0x62, 0x79, 0x65);
 const KEEPALIVE_PING = Uint8Array.of(0x77, 0x65, 0x69, 0x72, 0x2d, 0x68, 0x69, 0x3f);
 
 export class Http2Connection implements FrameListener {
@@ -48,103 +48,102 @@ export class Http2Connection implements FrameListener {
   readonly #requests: RequestFrames;
   readonly #control: ControlFrames;
   readonly #listener: RequestListener;
-  readonly #roundTrip: RoundTrip;
+  readonly #roundTrip: RoundTripMonitor;
   #prefaceBytes = 0;
   #hasSettings = false;
-  /** When the frame began that has arrived only in part. */
-  #frameBeganMs: number;
-  #heardMs: number;
-  /** When the unanswered keepalive PING was sent; 0 without one. */
-  #pingedMs = 0;
-  /** When the first step of leaving was taken; 0 while staying. */
-  #leavingMs = 0;
+  /** When the current incomplete frame started to arrive. */
+  #partialFrameSinceMs: number;
+  #lastReceivedMs: number;
+  /** When the unacknowledged keepalive PING was sent; 0 if there is none. */
+  #keepaliveSentMs = 0;
+  /** When graceful shutdown started; 0 if it has not. */
+  #shutdownStartMs = 0;
 
   constructor(options: ConnectionOptions) {
     const { limits, counters, listener, nowMs } = options;
     this.#state = new ConnectionState(options);
     this.#requests = new RequestFrames(this.#state, listener);
     this.#listener = listener;
-    this.#roundTrip = new RoundTrip(this.#state.sender, nowMs);
-    this.#control = new ControlFrames(this.#state, (payload) => this.#onPong(payload));
-    this.#frameBeganMs = nowMs;
-    this.#heardMs = nowMs;
+    this.#roundTrip = new RoundTripMonitor(this.#state.sender, nowMs);
+    this.#control = new ControlFrames(this.#state, (payload) => this.#onPingAck(payload));
+    this.#partialFrameSinceMs = nowMs;
+    this.#lastReceivedMs = nowMs;
     this.#state.sender.nowMs = nowMs;
     counters.connectionsOpened++;
-    this.#greet(limits);
+    this.#sendPreface(limits);
   }
 
-  /** Nothing more is to be said after the output: the transport may be closed. */
+  /** True if the transport may close after it has sent the output. */
   get isFinished(): boolean {
     return this.#state.isFinished;
   }
 
-  /** Calls that are neither answered nor given up. */
+  /** Open streams, plus canceled calls whose handlers are still running. */
   get callCount(): number {
-    return this.#state.streams.workCount;
+    return this.#state.streams.callCount;
   }
 
-  /** Some call came whole, and has no answer yet. */
-  get isAtWork(): boolean {
-    return this.#state.streams.isAtWork;
+  /** True if a complete request is waiting for its response. */
+  get hasActiveCall(): boolean {
+    return this.#state.streams.hasActiveCall;
   }
 
-  /** It grows with each call. */
   get lastStreamId(): number {
     return this.#state.streams.lastId;
   }
 
-  /** Bytes of answers that wait for the peer's windows. */
-  get heldBytes(): number {
-    return this.#state.sender.heldBytes;
+  /** Response bytes that are blocked by flow control. */
+  get blockedBytes(): number {
+    return this.#state.sender.blockedBytes;
   }
 
-  /** The same of those that had waited for `ms` at least. */
-  heldBytesAfter(ms: DurationMs, nowMs: MonotonicMs): number {
+  /** Returns the bytes that flow control has blocked for at least `ms`. */
+  countBytesBlockedAtLeast(ms: DurationMs, nowMs: MonotonicMs): number {
     let bytes = 0;
-    if (this.heldBytes === 0) return bytes;
-    for (const { outbox } of this.#state.streams.open()) {
-      if (outbox !== null && nowMs - outbox.beganMs >= ms) bytes += outbox.bytes;
+    if (this.blockedBytes === 0) return bytes;
+    for (const { outbox } of this.#state.streams.openStreams()) {
+      if (outbox !== null && nowMs - outbox.blockedSinceMs >= ms) bytes += outbox.bytes;
     }
     return bytes;
   }
 
-  get isLeaving(): boolean {
-    return this.#leavingMs > 0;
+  get isShuttingDown(): boolean {
+    return this.#shutdownStartMs > 0;
   }
 
   /**
-   * Reads a chunk; it may be reused afterwards. Returns how much of it was read: all, unless `pause`
-   * was called meanwhile, and then the rest comes first when the transport goes on.
+   * Processes a chunk, which the caller may then reuse. Returns the number of bytes consumed. After a `pause`, the
+   * caller must pass the remaining bytes again before any new input.
    */
   receive(chunk: Uint8Array, nowMs: number): number {
     const state = this.#state;
     if (state.isFinished) return chunk.length;
     state.sender.nowMs = nowMs;
     state.guard.advance(nowMs);
-    this.#heardMs = nowMs;
-    this.#pingedMs = 0;
-    const { cutCount } = this.#reader;
-    const mayBeShort = chunk.length > FEW_CALLS_BYTES && this.#listener.isPressed === true;
-    this.#reader.shortcut = mayBeShort ? this.#requests.takeShort : null;
-    const at = this.#prefaceBytes < CLIENT_PREFACE.length ? this.#readPreface(chunk) : 0;
-    const end = at < 0 ? chunk.length : this.#reader.read(chunk, at);
+    this.#lastReceivedMs = nowMs;
+    this.#keepaliveSentMs = 0;
+    const { splitFrameCount } = this.#reader;
+    const usesFastPath = chunk.length > SMALL_CHUNK_BYTES && this.#listener.isOverloaded === true;
+    this.#reader.fastPath = usesFastPath ? this.#requests.readFastPath : null;
+    const offset = this.#prefaceBytes < CLIENT_PREFACE.length ? this.#readPreface(chunk) : 0;
+    const end = offset < 0 ? chunk.length : this.#reader.read(chunk, offset);
     state.counters.bytesReceived += end;
-    if (cutCount !== this.#reader.cutCount) this.#frameBeganMs = nowMs;
-    state.finishWhenLeft();
+    if (splitFrameCount !== this.#reader.splitFrameCount) this.#partialFrameSinceMs = nowMs;
+    state.finishIfDrained();
     return end;
   }
 
-  /** How long an answer to what is read now will have waited on its way; 0 where that is not known. */
-  get lagMs(): number {
-    return this.#roundTrip.queueMs(this.#state.nowMs);
+  /** The estimated time that a call and its response wait in socket buffers; 0 if unknown. */
+  get queueDelayMs(): number {
+    return this.#roundTrip.estimateQueueDelayMs(this.#state.nowMs);
   }
 
-  /** How long it is on its way in any case. */
-  get wayMs(): number {
-    return this.#roundTrip.wayMs;
+  /** The round-trip time without queuing. */
+  get baseRttMs(): number {
+    return this.#roundTrip.baseRttMs;
   }
 
-  /** Somebody asks for `lagMs`: what is sent next is to take a PING along, by `ping`. */
+  /** True if the transport should call `ping` with its next write, to measure `queueDelayMs`. */
   get isPingDue(): boolean {
     return this.#roundTrip.isDue && !this.#state.isFinished;
   }
@@ -153,65 +152,69 @@ export class Http2Connection implements FrameListener {
     this.#roundTrip.ping(nowMs);
   }
 
-  /** The call at hand was so much work that others come before the next. */
+  /** Stops reading after the current frame, so that other connections get their turn. */
   pause(): void {
     this.#reader.pause();
   }
 
-  /** Looks after what has been waiting too long. */
+  /** Enforces timeouts and sends keepalives. */
   tick(nowMs: number): void {
     const state = this.#state;
     if (state.isFinished) return;
     state.sender.nowMs = nowMs;
-    this.#checkArrival(nowMs);
+    this.#checkFrameTimeout(nowMs);
     if (!state.isFinished) this.#checkStreams(nowMs);
     state.streams.recent.tick(nowMs);
     if (!state.isFinished) this.#checkKeepalive(nowMs);
-    const isStepDue = this.#leavingMs > 0 && nowMs - this.#leavingMs >= LEAVE_STEP_MS;
-    if (isStepDue) this.#takeSecondStep();
-    state.finishWhenLeft();
+    const isFinalGoAwayDue =
+      this.#shutdownStartMs > 0 && nowMs - this.#shutdownStartMs >= FINAL_GOAWAY_DELAY_MS;
+    if (isFinalGoAwayDue) this.#sendFinalGoAway();
+    state.finishIfDrained();
   }
 
-  /** Asks the peer to go elsewhere; calls in flight are answered. */
-  leave(nowMs: number): void {
-    if (this.#state.isFinished || this.#leavingMs > 0) return;
-    this.#leavingMs = Math.max(nowMs, 1);
+  /** Starts graceful shutdown. Calls in flight still get their responses. */
+  startShutdown(nowMs: number): void {
+    if (this.#state.isFinished || this.#shutdownStartMs > 0) return;
+    this.#shutdownStartMs = Math.max(nowMs, 1);
     this.#state.sender.goAway(INT31_MAX, ErrorCode.NO_ERROR, '');
-    this.#state.sender.ping(LEAVE_PING, false);
+    this.#state.sender.ping(SHUTDOWN_PING, false);
   }
 
-  /** Gives up the calls in flight and says so. */
-  cut(): void {
+  /** Sends GOAWAY and aborts the calls in flight. */
+  abort(): void {
     if (this.#state.isFinished) return;
     this.#state.sender.goAway(this.#state.streams.lastId, ErrorCode.NO_ERROR, '');
     this.#state.finish();
   }
 
-  /** Whether it matters if the peer has read the answers that were sent since then. */
-  isWatchedSince(ms: MonotonicMs): boolean {
-    return this.#state.streams.recent.isWatchedSince(ms);
+  /**
+   * Returns true if a response sent since `ms` has an `onUnread` callback, which runs if the peer did not read the
+   * response.
+   */
+  hasUnreadListenerSince(ms: MonotonicMs): boolean {
+    return this.#state.streams.recent.hasUnreadListenerSince(ms);
   }
 
-  /** Says something that asks for nothing, to learn whether the peer is there. */
+  /** Sends a PING to find out whether the peer is still connected. */
   probe(): void {
     this.#state.sender.ping(KEEPALIVE_PING, false);
   }
 
-  /** The transport is gone, or takes nothing any more. The peer has read no answer that was sent since `unreadSinceMs`. */
-  lose(unreadSinceMs: MonotonicMs = Number.POSITIVE_INFINITY): void {
+  /** Call when the transport has closed or stalled. The peer has not read any response sent since `unreadSinceMs`. */
+  onTransportLost(unreadSinceMs: MonotonicMs = Number.POSITIVE_INFINITY): void {
     if (!this.#state.isFinished) this.#state.finish();
-    this.#state.streams.recent.giveUpSince(unreadSinceMs);
+    this.#state.streams.recent.markUnreadSince(unreadSinceMs);
   }
 
   onFrame(frame: Frame): boolean {
     const state = this.#state;
-    const expected = this.#requests.blocks.streamId;
+    const continuationStreamId = this.#requests.blocks.streamId;
     if (!this.#hasSettings && frame.type !== FrameType.SETTINGS) {
-      state.fail(ErrorCode.PROTOCOL_ERROR, 'the first frame is no SETTINGS (RFC 9113, 3.4)');
-    } else if ((frame.type === FrameType.CONTINUATION) !== expected > 0) {
-      state.fail(ErrorCode.PROTOCOL_ERROR, 'CONTINUATION missing or out of place (RFC 9113, 6.10)');
-    } else if (expected > 0 && frame.streamId !== expected) {
-      state.fail(ErrorCode.PROTOCOL_ERROR, 'CONTINUATION of another stream (RFC 9113, 6.10)');
+      state.fail(ErrorCode.PROTOCOL_ERROR, 'the first frame is not SETTINGS (RFC 9113, 3.4)');
+    } else if ((frame.type === FrameType.CONTINUATION) !== continuationStreamId > 0) {
+      state.fail(ErrorCode.PROTOCOL_ERROR, 'missing or unexpected CONTINUATION (RFC 9113, 6.10)');
+    } else if (continuationStreamId > 0 && frame.streamId !== continuationStreamId) {
+      state.fail(ErrorCode.PROTOCOL_ERROR, 'CONTINUATION on the wrong stream (RFC 9113, 6.10)');
     } else {
       this.#dispatch(frame);
     }
@@ -239,7 +242,7 @@ export class Http2Connection implements FrameListener {
       case FrameType.SETTINGS:
         this.#hasSettings = true;
         this.#control.onSettings(frame);
-        if (this.#state.isToldSettings) this.#roundTrip.onGreeted(this.#state.nowMs);
+        if (this.#state.areSettingsAcknowledged) this.#roundTrip.onSettingsAck(this.#state.nowMs);
         return;
       case FrameType.PRIORITY:
         return this.#control.onPriority(frame);
@@ -251,11 +254,11 @@ export class Http2Connection implements FrameListener {
           'PUSH_PROMISE from a client (RFC 9113, 8.4)',
         );
       default:
-        return this.#state.countFlood(Flood.IDLE_FRAME);
+        return this.#state.countFlood(Flood.NO_OP_FRAME);
     }
   }
 
-  #greet(limits: Http2Limits): void {
+  #sendPreface(limits: Http2Limits): void {
     const pairs: [number, number][] = [
       [SettingId.MAX_CONCURRENT_STREAMS, limits.concurrentStreamsMax],
       [SettingId.MAX_HEADER_LIST_SIZE, limits.headerBlockBytesMax],
@@ -270,54 +273,56 @@ export class Http2Connection implements FrameListener {
     this.#requests.openWindow();
   }
 
-  /** Where the frames begin in the chunk; -1 while they do not. */
+  /** Returns the offset of the first frame in the chunk, or -1 if the preface is incomplete or invalid. */
   #readPreface(chunk: Uint8Array): number {
-    const due = CLIENT_PREFACE.length - this.#prefaceBytes;
-    const length = Math.min(due, chunk.length);
+    const missingBytes = CLIENT_PREFACE.length - this.#prefaceBytes;
+    const length = Math.min(missingBytes, chunk.length);
     for (let i = 0; i < length; i++) {
       if (chunk[i] === CLIENT_PREFACE[this.#prefaceBytes + i]) continue;
       this.#state.fail(ErrorCode.PROTOCOL_ERROR, 'not HTTP/2 (RFC 9113, 3.4)');
       return -1;
     }
     this.#prefaceBytes += length;
-    return length < due ? -1 : length;
+    return length < missingBytes ? -1 : length;
   }
 
-  #onPong(payload: Uint8Array): void {
-    this.#roundTrip.onPong(payload, this.#state.sender.nowMs);
-    if (this.#leavingMs > 0 && payload.every((byte, i) => byte === LEAVE_PING[i])) {
-      this.#takeSecondStep();
+  #onPingAck(payload: Uint8Array): void {
+    this.#roundTrip.onPingAck(payload, this.#state.sender.nowMs);
+    if (this.#shutdownStartMs > 0 && payload.every((byte, i) => byte === SHUTDOWN_PING[i])) {
+      this.#sendFinalGoAway();
     }
   }
 
-  #takeSecondStep(): void {
+  #sendFinalGoAway(): void {
     const state = this.#state;
     if (state.isFinished || state.lastIdAccepted !== INT31_MAX) return;
     state.lastIdAccepted = state.streams.lastId;
     state.sender.goAway(state.lastIdAccepted, ErrorCode.NO_ERROR, '');
   }
 
-  /** Slow writers: the preface and SETTINGS, a frame, a header block. */
-  #checkArrival(nowMs: number): void {
+  /** Closes the connection if the preface, SETTINGS, a frame or a header block arrives too slowly. */
+  #checkFrameTimeout(nowMs: number): void {
     const { limits } = this.#state;
     const { blocks } = this.#requests;
-    const isCut = !this.#hasSettings || this.#reader.isInsideFrame;
+    const isIncomplete = !this.#hasSettings || this.#reader.isInsideFrame;
     const isLate =
-      (isCut && nowMs - this.#frameBeganMs >= limits.requestMsMax) ||
-      (blocks.streamId > 0 && nowMs - blocks.beganMs >= limits.requestMsMax);
-    if (isLate) this.#stall('too slow to send a frame');
+      (isIncomplete && nowMs - this.#partialFrameSinceMs >= limits.requestMsMax) ||
+      (blocks.streamId > 0 && nowMs - blocks.startMs >= limits.requestMsMax);
+    if (isLate) this.#failStalled('timed out waiting for a complete frame');
   }
 
-  /** Slow writers of requests, slow readers of answers. Bounded by concurrentStreamsMax. */
+  /** Resets streams whose request arrives too slowly or whose response is not being read. */
   #checkStreams(nowMs: number): void {
     const state = this.#state;
     const { requestMsMax, stallMsMax } = state.limits;
-    for (const stream of state.streams.open()) {
+    for (const stream of state.streams.openStreams()) {
       const isLate = !stream.isRemoteDone && nowMs - stream.incompleteSinceMs >= requestMsMax;
-      const isStuck = stream.outbox !== null && nowMs - stream.outbox.sinceMs >= stallMsMax;
+      const isStuck = stream.outbox !== null && nowMs - stream.outbox.lastProgressMs >= stallMsMax;
       if (!isLate && !isStuck) continue;
       state.counters.stalls++;
-      const text = isLate ? 'too slow to send a request' : 'too slow to read an answer';
+      const text = isLate
+        ? 'timed out waiting for a complete request'
+        : 'timed out waiting for the client to read a response';
       state.failStream(stream.id, ErrorCode.ENHANCE_YOUR_CALM, text);
     }
   }
@@ -325,15 +330,16 @@ export class Http2Connection implements FrameListener {
   #checkKeepalive(nowMs: number): void {
     const { keepaliveMs, keepaliveTimeoutMs } = this.#state.limits;
     if (keepaliveMs === 0) return;
-    if (this.#pingedMs > 0) {
-      if (nowMs - this.#pingedMs >= keepaliveTimeoutMs) this.#stall('no answer to a PING');
-    } else if (nowMs - this.#heardMs >= keepaliveMs) {
-      this.#pingedMs = Math.max(nowMs, 1);
+    if (this.#keepaliveSentMs > 0) {
+      if (nowMs - this.#keepaliveSentMs >= keepaliveTimeoutMs)
+        this.#failStalled('keepalive PING timed out');
+    } else if (nowMs - this.#lastReceivedMs >= keepaliveMs) {
+      this.#keepaliveSentMs = Math.max(nowMs, 1);
       this.#state.sender.ping(KEEPALIVE_PING, false);
     }
   }
 
-  #stall(text: string): void {
+  #failStalled(text: string): void {
     this.#state.counters.stalls++;
     this.#state.fail(ErrorCode.ENHANCE_YOUR_CALM, text);
   }

@@ -1,35 +1,32 @@
-/**
- * What the wire counts, all connections of a server together: plain numbers that only rise, for
- * metrics to read at their own pace.
- */
+/** Monotonic counters for all connections of a server. Metrics read them on demand. */
 export class Http2Counters {
   connectionsOpened = 0;
   connectionsClosed = 0;
-  /** Connections ended by this side for a broken or hostile peer. */
+  /** Connections that the server closed because the peer violated the protocol or a limit. */
   connectionsFailed = 0;
-  /** Connections that peers ended with an error. */
-  connectionsGivenUp = 0;
+  /** Connections that the peer closed with an error code. */
+  connectionsAbortedByPeer = 0;
   streamsOpened = 0;
   streamsClosed = 0;
-  /** Streams refused because the connection had concurrentStreamsMax at work. */
+  /** Streams refused because the connection was at `concurrentStreamsMax`. */
   streamsRefused = 0;
   /** Streams that the peer reset. */
   streamsReset = 0;
-  /** Streams reset by this side because the peer broke a rule or a bound. */
+  /** Streams that the server reset because the peer violated the protocol or a limit. */
   streamsFailed = 0;
-  /** Requests or answers that made no progress for too long, and transports that did not take all they were given. */
+  /** Requests, responses and socket writes that made no progress for too long. */
   stalls = 0;
-  /** Header blocks beyond headerBlockBytesMax, or in more CONTINUATION frames than continuationFramesMax allows. */
+  /** Header blocks that exceeded `headerBlockBytesMax` or `continuationFramesMax`. */
   headersTooLarge = 0;
-  /** Connections ended because answers piled up, theirs or all together. */
+  /** Connections closed because unsent responses exceeded the per-connection or total limit. */
   overflows = 0;
   resetFloods = 0;
   pingFloods = 0;
   settingsFloods = 0;
   emptyDataFloods = 0;
   windowUpdateFloods = 0;
-  idleFrameFloods = 0;
-  /** Header blocks that were read field by field, not found as a whole. */
+  noOpFrameFloods = 0;
+  /** Header blocks that missed the cache and were decoded. */
   headerBlocksDecoded = 0;
   bytesReceived = 0;
   bytesSent = 0;

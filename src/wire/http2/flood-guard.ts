@@ -1,6 +1,7 @@
 /**
- * Frames that ask for work and bring none, counted per second. Kinds that ordinary peers send in
- * proportion to their calls have a further allowance for each call of that second.
+ * Caps the rate of HTTP/2 frames that cost work but carry no request. `Flood` lists the kinds, which are counted
+ * separately. Ordinary peers send some kinds in proportion to their calls, so each call raises the caps for those
+ * kinds.
  */
 import type { Http2Counters } from './counters.ts';
 import type { Http2Limits } from './limits.ts';
@@ -11,8 +12,8 @@ export const Flood = {
   SETTINGS: 2,
   EMPTY_DATA: 3,
   WINDOW_UPDATE: 4,
-  IDLE_FRAME: 5,
-  /** Of a call that was answered before the peer gave it up. */
+  NO_OP_FRAME: 5,
+  /** RST_STREAM for a call that already has its response. */
   LATE_RESET: 6,
 } as const;
 export type Flood = (typeof Flood)[keyof typeof Flood];
@@ -23,19 +24,18 @@ const COUNTERS = [
   'settingsFloods',
   'emptyDataFloods',
   'windowUpdateFloods',
-  'idleFrameFloods',
+  'noOpFrameFloods',
   'resetFloods',
 ] as const satisfies readonly (keyof Http2Counters)[];
 
-/** Kinds of which ordinary peers send more the more calls they make. */
-const IN_PROPORTION: readonly Flood[] = [Flood.PING, Flood.WINDOW_UPDATE, Flood.LATE_RESET];
+const PROPORTIONAL_KINDS: readonly Flood[] = [Flood.PING, Flood.WINDOW_UPDATE, Flood.LATE_RESET];
 
 const PERIOD_MS = 1000;
-/** A PING and two WINDOW_UPDATEs for each call are ordinary. */
-const FREE_PER_REQUEST = 4;
+/** One PING and two WINDOW_UPDATE frames per call are normal. */
+const ALLOWANCE_PER_REQUEST = 4;
 
 export class FloodGuard {
-  readonly #boundsMax: readonly number[];
+  readonly #limits: readonly number[];
   readonly #counters: Http2Counters;
   readonly #counts = COUNTERS.map(() => 0);
   #requests = 0;
@@ -43,18 +43,18 @@ export class FloodGuard {
 
   constructor(limits: Http2Limits, counters: Http2Counters) {
     this.#counters = counters;
-    this.#boundsMax = [
+    this.#limits = [
       limits.resetsPerSecondMax,
       limits.pingsPerSecondMax,
       limits.settingsPerSecondMax,
       limits.emptyDataPerSecondMax,
       limits.windowUpdatesPerSecondMax,
-      limits.idleFramesPerSecondMax,
+      limits.noOpFramesPerSecondMax,
       limits.resetsPerSecondMax,
     ];
   }
 
-  /** Told the time before a chunk is read. */
+  /** Resets the counts once the one-second period has ended. Call it before reading a chunk. */
   advance(nowMs: number): void {
     if (nowMs < this.#periodEndMs) return;
     this.#periodEndMs = nowMs + PERIOD_MS;
@@ -70,12 +70,14 @@ export class FloodGuard {
     this.#requests += count;
   }
 
-  /** Counts one; true when that is more than the peer may send. */
-  exceeds(kind: Flood): boolean {
+  /** Counts one frame. Returns true if the peer has exceeded its limit. */
+  countAndCheck(kind: Flood): boolean {
     const count = (this.#counts[kind] as number) + 1;
     this.#counts[kind] = count;
-    const free = IN_PROPORTION.includes(kind) ? this.#requests * FREE_PER_REQUEST : 0;
-    if (count <= (this.#boundsMax[kind] as number) + free) return false;
+    const allowance = PROPORTIONAL_KINDS.includes(kind)
+      ? this.#requests * ALLOWANCE_PER_REQUEST
+      : 0;
+    if (count <= (this.#limits[kind] as number) + allowance) return false;
     this.#counters[COUNTERS[kind]]++;
     return true;
   }

@@ -1,18 +1,18 @@
 /**
- * Header blocks seen before on this connection, and the heads they mean.
+ * Caches the decoded form (RequestHead) of a connection's header blocks.
  *
- * A caller's second call is its first one over again: the same bytes. They mean the same as long as
- * the dynamic table has not changed, which its generation tells; blocks that change it are not kept.
- * So a call costs one look here instead of ten fields.
+ * A client usually sends the same block for every call, so one lookup replaces decoding about 10 fields. Blocks refer
+ * to the HPACK dynamic table, whose generation number increases with every change. A cache entry is therefore valid for
+ * one generation only. Blocks that change the table are not cached.
  *
- * All slots are of one generation: heads of an older one would keep fields alive that have left the
- * table, up to a whole table for each slot.
+ * A new generation clears all cache slots. Otherwise each slot could keep up to a whole table of evicted fields in
+ * memory.
  */
 import type { RequestHead } from './request-head.ts';
 
-/** Callers use few blocks: one for each method and timeout. */
+/** Clients use few distinct blocks: one per method and timeout. */
 const SLOTS = 16;
-/** Longer blocks hold something unusual, which will not come again. */
+/** Longer blocks contain unusual fields and are unlikely to repeat. */
 const BLOCK_BYTES_MAX = 512;
 
 class Slot {
@@ -29,15 +29,15 @@ export class HeaderBlockCache {
   readonly #slots: (Slot | undefined)[] = [];
   #generation = -1;
 
-  /** The head of the block in bytes[start, end), or null when it is not known. */
+  /** Returns the cached head for bytes[start, end), or null. */
   find(bytes: Uint8Array, start: number, end: number, generation: number): RequestHead | null {
     if (generation !== this.#generation) return null;
-    const slot = this.#slots[slotOf(bytes, start, end)];
+    const slot = this.#slots[computeSlot(bytes, start, end)];
     const length = end - start;
     if (slot === undefined || slot.length !== length) return null;
-    const known = slot.bytes;
+    const cached = slot.bytes;
     for (let i = 0; i < length; i++) {
-      if (known[i] !== bytes[start + i]) return null;
+      if (cached[i] !== bytes[start + i]) return null;
     }
     return slot.head;
   }
@@ -49,7 +49,7 @@ export class HeaderBlockCache {
       this.#generation = generation;
       this.#slots.length = 0;
     }
-    const index = slotOf(block, 0, length);
+    const index = computeSlot(block, 0, length);
     while (this.#slots.length <= index) this.#slots.push(undefined);
     let slot = this.#slots[index];
     if (slot === undefined || slot.bytes.length < length) slot = new Slot(length);
@@ -60,8 +60,8 @@ export class HeaderBlockCache {
   }
 }
 
-/** Blocks of one caller differ in length, at the end (the newest field) or in the middle. */
-function slotOf(bytes: Uint8Array, start: number, end: number): number {
+/** Hashes only the length, the last byte (the newest field) and the middle byte, where a client's blocks differ. */
+function computeSlot(bytes: Uint8Array, start: number, end: number): number {
   const last = bytes[end - 1] ?? 0;
   const middle = bytes[(start + end) >>> 1] ?? 0;
   return (end - start + last * 3 + middle * 7) & (SLOTS - 1);

@@ -1,90 +1,90 @@
 import { INITIAL_WINDOW_BYTES } from './protocol.ts';
 
 /**
- * Bounds of one connection. Together they bound its memory:
+ * The resource limits of one HTTP/2 connection. Together they cap its memory:
  *
- *   hpackTableBytesMax (three times over, as objects)  the peer's dynamic table
- *   + one frame and two texts of 16 KiB each           what has arrived only in part
- *   + untakenBytesMax                                  answers that the peer does not take, after a second
- *   + concurrentStreamsMax x a stream record           calls (about half a KiB each)
- *   + what the listener keeps of request bodies, which it bounds itself
+ *   3 × hpackTableBytesMax (as objects)        the peer's dynamic table
+ *   + one frame and two strings of 16 KiB      partially received input
+ *   + unsentBytesMax                           responses that the peer has not read for a second
+ *   + concurrentStreamsMax × about 0.5 KiB     open calls
+ *   + request bodies, which the gRPC layer caps separately
  *
- * Floods are counted per connection and second. A peer that passes a bound loses its connection with
- * ENHANCE_YOUR_CALM; others notice nothing.
+ * The `…PerSecondMax` fields stop frame floods. A peer that exceeds one loses its connection with ENHANCE_YOUR_CALM.
+ * Other connections are unaffected.
  */
 export interface Http2Limits {
   /**
-   * Calls open on one connection; more are refused with REFUSED_STREAM, which callers may retry. Four times
-   * as many may be at work that the peer has given up.
+   * The maximum number of open streams. Further streams get REFUSED_STREAM, which clients may retry. In addition, the
+   * handlers of 4× as many canceled calls may still be running.
    */
   readonly concurrentStreamsMax: number;
-  /** Encoded size of one request's header block, of which no more than a field is held. */
+  /** The encoded size of a request's header block. At most one field of it is buffered. */
   readonly headerBlockBytesMax: number;
-  /** CONTINUATION frames of one header block, beside those that are at least half full. */
+  /** CONTINUATION frames per header block, not counting those that are at least half full. */
   readonly continuationFramesMax: number;
   /** SETTINGS_HEADER_TABLE_SIZE. */
   readonly hpackTableBytesMax: number;
-  /** Bytes of request bodies that the peer may send ahead, on all streams together. */
+  /** The receive window of the connection. */
   readonly connectionWindowBytes: number;
-  /** The same for one stream: SETTINGS_INITIAL_WINDOW_SIZE. */
+  /** The receive window of each stream: SETTINGS_INITIAL_WINDOW_SIZE. */
   readonly streamWindowBytes: number;
   /**
-   * Bytes of answers that have waited for the peer for a second, for its windows or for the transport. Those that are younger
-   * are as many as the calls that may be open ask for: the peer had no time to read them.
+   * The maximum size of the responses that flow control or the socket has blocked for at least a second. Newer
+   * responses are limited only by the number of open calls, because the peer has had no time to read them.
    */
-  readonly untakenBytesMax: number;
-  /** Requests that came in part and ended by RST_STREAM, whoever sent it, except by our own choice. */
+  readonly unsentBytesMax: number;
+  /** Streams that the peer resets before the request is complete, or that the server resets because of an error. */
   readonly resetsPerSecondMax: number;
   readonly pingsPerSecondMax: number;
   readonly settingsPerSecondMax: number;
-  /** DATA frames without data that do not end their stream. */
+  /** Empty DATA frames without END_STREAM. */
   readonly emptyDataPerSecondMax: number;
   readonly windowUpdatesPerSecondMax: number;
-  /** PRIORITY, unknown types and whatever else asks for nothing. */
-  readonly idleFramesPerSecondMax: number;
-  /** Time for the preface, a frame, a header block and a request to arrive completely. */
+  /** PRIORITY, GOAWAY and frames of unknown types. */
+  readonly noOpFramesPerSecondMax: number;
+  /** The time for the preface, a frame, a header block or a request to arrive completely. */
   readonly requestMsMax: number;
   /**
-   * Time for which an answer may wait for the peer's window without progress, and for which the transport may have something
-   * that it has not taken: it does not tell of less.
+   * How long a response may be blocked by flow control without progress. Also how long a whole socket write may take,
+   * because Node does not report partial writes.
    */
   readonly stallMsMax: number;
-  /** A connection from which nothing came for this long is pinged; 0: never. */
+  /** A connection that has received nothing for this long is pinged. 0 disables keepalive. */
   readonly keepaliveMs: number;
-  /** Then something must come within this time. */
+  /** How long to wait for any data after a keepalive PING. */
   readonly keepaliveTimeoutMs: number;
 }
 
 export const HTTP2_LIMITS: Http2Limits = {
-  // A call lasts about a Redis round trip: at 1 ms this is a million calls a second and connection.
+  // A call takes about one Redis round trip. At 1 ms, this allows a million calls/s per connection.
   concurrentStreamsMax: 1000,
-  // Envoy copies fields of its clients (tracestate, baggage) into its calls, and lets clients send 60 KiB,
-  // or what max_request_headers_kb says: 8 MiB at most.
+  // Envoy copies client headers (tracestate, baggage) into its calls. It accepts 60 KiB by default, and up to 8 MiB
+  // with max_request_headers_kb.
   headerBlockBytesMax: 16_777_216,
-  // Some senders split early.
+  // Some clients split blocks before a frame is full.
   continuationFramesMax: 8,
-  // The value that holds when nobody says anything.
+  // The protocol default.
   hpackTableBytesMax: 4096,
-  // Sixteen of the largest requests by default. What comes is read at once: memory has bounds of its own.
+  // Fits 16 requests of the default maximum size. Input is read immediately and its memory is limited separately.
   connectionWindowBytes: 16_777_216,
   streamWindowBytes: INITIAL_WINDOW_BYTES,
-  // A thousand answers of 32 KiB: a busy Envoy with small windows takes more than a second for them.
-  untakenBytesMax: 33_554_432,
-  // Callers with short timeouts reset in earnest when a store or this process is slow, also calls whose
-  // message has not come yet. So this only ends what costs several per cent of a core.
+  // 1,000 responses of 32 KiB. A busy Envoy with small windows needs more than a second to read them.
+  unsentBytesMax: 33_554_432,
+  // Clients with short timeouts reset many calls when the counter store or this process is slow, some before they send
+  // the message. This limit only stops floods that cost several percent of a core.
   resetsPerSecondMax: 50_000,
-  // gRPC clients measure the round trip with one ping after another; 4 more per request are free.
+  // gRPC clients send consecutive PINGs to measure the round trip. Each request allows 4 more in that second.
   pingsPerSecondMax: 1000,
-  // Ordinary peers send one or two in a connection's life.
+  // Ordinary peers send one or two per connection.
   settingsPerSecondMax: 50,
   emptyDataPerSecondMax: 1000,
-  // Two for each answer, at worst: 4 more per request are free.
+  // Peers send at most two per response. Each request allows 4 more in that second.
   windowUpdatesPerSecondMax: 2000,
-  idleFramesPerSecondMax: 1000,
-  // Requests are one or two frames; ten seconds are for networks in trouble.
+  noOpFramesPerSecondMax: 1000,
+  // A request is one or two frames, so 10 s tolerates a bad network.
   requestMsMax: 10_000,
   stallMsMax: 20_000,
-  // The gRPC libraries' own values: two hours, twenty seconds.
+  // The defaults of the gRPC libraries: 2 hours and 20 seconds.
   keepaliveMs: 7_200_000,
   keepaliveTimeoutMs: 20_000,
 };

@@ -1,25 +1,25 @@
 /**
- * Streams by their id. A peer counts ids up, so the last bits of an id are a place of its own among
- * those open at the same time, and a stream that outlives many others moves to a Map.
+ * Maps stream IDs to open streams. IDs are sequential, so their low bits index an array. A long-lived stream moves to a
+ * Map when a newer stream needs its slot.
  *
- * Why not a Map for all: V8 links each table that a Map has outgrown to the next one. Once one of them
- * is old, streams that have ended long ago stay in memory until a major collection: with a call of the
- * store between request and answer, a sixth of all memory used outlived its request.
+ * A Map alone makes garbage collection slower, because V8 links each outgrown hash table to its successor. Once one
+ * table reaches the old generation, closed streams survive until a major collection. With one counter store call per
+ * request, that affected a sixth of all allocated memory.
  */
-interface Numbered {
-  /** Odd, as of all streams that clients open. */
+interface HasStreamId {
+  /** Always odd, as for all client-initiated streams. */
   readonly id: number;
 }
 
-/** Powers of two: places at first, and at most, 8 KiB. */
-const PLACES_MIN = 64;
-const PLACES_MAX = 1024;
+/** Both must be powers of two. The largest array takes 8 KiB. */
+const SLOTS_MIN = 64;
+const SLOTS_MAX = 1024;
 
-export class OpenStreams<Stream extends Numbered> {
-  /** By the id's bits above the first, which is always set; empty until the first stream. */
-  #places: (Stream | null)[] = [];
-  /** Streams whose place a later one has. */
-  readonly #outplaced = new Map<number, Stream>();
+export class OpenStreams<Stream extends HasStreamId> {
+  /** Indexed by the ID without its lowest bit. Empty until the first stream opens. */
+  #slots: (Stream | null)[] = [];
+  /** Streams whose slot a newer stream has taken. */
+  readonly #displaced = new Map<number, Stream>();
   #size = 0;
 
   get size(): number {
@@ -27,47 +27,47 @@ export class OpenStreams<Stream extends Numbered> {
   }
 
   get(id: number): Stream | undefined {
-    const stream = this.#places[this.#placeOf(id)];
+    const stream = this.#slots[this.#computeSlot(id)];
     if (stream !== undefined && stream !== null && stream.id === id) return stream;
-    return this.#outplaced.size === 0 ? undefined : this.#outplaced.get(id);
+    return this.#displaced.size === 0 ? undefined : this.#displaced.get(id);
   }
 
-  /** Its id is not there yet. */
+  /** The ID must not be present. */
   add(stream: Stream): void {
-    if (this.#places.length === 0) this.#places = new Array<Stream | null>(PLACES_MIN).fill(null);
-    let at = this.#placeOf(stream.id);
-    while (this.#places[at] !== null && this.#places.length < PLACES_MAX) {
-      this.#widen();
-      at = this.#placeOf(stream.id);
+    if (this.#slots.length === 0) this.#slots = new Array<Stream | null>(SLOTS_MIN).fill(null);
+    let index = this.#computeSlot(stream.id);
+    while (this.#slots[index] !== null && this.#slots.length < SLOTS_MAX) {
+      this.#grow();
+      index = this.#computeSlot(stream.id);
     }
-    const before = this.#places[at] as Stream | null;
-    if (before !== null) this.#outplaced.set(before.id, before);
-    this.#places[at] = stream;
+    const occupant = this.#slots[index] as Stream | null;
+    if (occupant !== null) this.#displaced.set(occupant.id, occupant);
+    this.#slots[index] = stream;
     this.#size += 1;
   }
 
   delete(stream: Stream): void {
-    const at = this.#placeOf(stream.id);
-    if (this.#places[at] === stream) this.#places[at] = null;
-    else if (!this.#outplaced.delete(stream.id)) return;
+    const index = this.#computeSlot(stream.id);
+    if (this.#slots[index] === stream) this.#slots[index] = null;
+    else if (!this.#displaced.delete(stream.id)) return;
     this.#size -= 1;
   }
 
   *values(): Generator<Stream> {
-    yield* this.#outplaced.values();
-    for (const stream of this.#places) if (stream !== null) yield stream;
+    yield* this.#displaced.values();
+    for (const stream of this.#slots) if (stream !== null) yield stream;
   }
 
-  #placeOf(id: number): number {
-    return (id >>> 1) & (this.#places.length - 1);
+  #computeSlot(id: number): number {
+    return (id >>> 1) & (this.#slots.length - 1);
   }
 
-  /** Streams that had a place each have one among twice as many. */
-  #widen(): void {
-    const before = this.#places;
-    this.#places = new Array<Stream | null>(before.length * 2).fill(null);
-    for (const stream of before) {
-      if (stream !== null) this.#places[this.#placeOf(stream.id)] = stream;
+  /** Doubles the array. Streams in distinct slots cannot collide afterward. */
+  #grow(): void {
+    const oldSlots = this.#slots;
+    this.#slots = new Array<Stream | null>(oldSlots.length * 2).fill(null);
+    for (const stream of oldSlots) {
+      if (stream !== null) this.#slots[this.#computeSlot(stream.id)] = stream;
     }
   }
 }

@@ -1,69 +1,68 @@
 /**
- * Bytes on their way out: everything that a connection says in one tick, in one piece.
+ * Collects the frames that a connection produces in one event loop callback, so that they are sent in one socket write.
  *
- * The memory comes from the transport when the first byte is written and goes back with `take`, so a
- * connection that is silent owns none. What a tick brings is bounded by the calls that may be open, and what the peer
- * then leaves waiting by the transport.
+ * The memory is acquired for the first frame and handed over by `take`, so an idle connection holds none. The maximum
+ * number of concurrent streams caps one callback's output, and the socket layer caps what the peer leaves unread.
  */
 import { FRAME_HEADER_BYTES } from './protocol.ts';
 
-/** Where output memory comes from. */
 export interface OutputMemory {
-  /** At least `bytesMin` bytes, of any content. */
+  /** Returns at least `bytesMin` uninitialized bytes. */
   acquire(bytesMin: number): Uint8Array;
   release(bytes: Uint8Array): void;
 }
 
-const NOTHING = new Uint8Array(0);
-/** Below this a loop beats the call of `set`. */
+const NO_BYTES = new Uint8Array(0);
+/** Up to this size, a loop is faster than `set`. */
 const LOOP_BYTES_MAX = 48;
 
 export class OutputBuffer {
-  bytes: Uint8Array = NOTHING;
+  bytes: Uint8Array = NO_BYTES;
   length = 0;
   readonly #memory: OutputMemory;
-  readonly #onFirst: () => void;
+  readonly #onFirstWrite: () => void;
 
-  /** `onFirst` is called when the buffer goes from empty to not empty. */
-  constructor(memory: OutputMemory, onFirst: () => void) {
+  /** `onFirstWrite` is called when the buffer becomes nonempty. */
+  constructor(memory: OutputMemory, onFirstWrite: () => void) {
     this.#memory = memory;
-    this.#onFirst = onFirst;
+    this.#onFirstWrite = onFirstWrite;
   }
 
-  /** Makes room for so many more bytes. Callers then write exactly that many. */
+  /** Ensures capacity for `bytes` more bytes. Call it before writing them. */
   reserve(bytes: number): void {
     const needed = this.length + bytes;
-    if (this.length === 0) this.#onFirst();
+    if (this.length === 0) this.#onFirstWrite();
     if (needed > this.bytes.length) this.#grow(Math.max(needed, this.bytes.length * 2));
   }
 
   #grow(bytes: number): void {
     const larger = this.#memory.acquire(bytes);
-    larger.set(this.bytes.subarray(0, this.length));
+    if (this.length > 0) larger.set(this.bytes.subarray(0, this.length));
     if (this.bytes.length > 0) this.#memory.release(this.bytes);
     this.bytes = larger;
   }
 
-  /** A frame header; `kind` is the type shifted left by 8, with the flags below it. */
-  frame(length: number, kind: number, streamId: number): void {
-    const { bytes, length: at } = this;
-    bytes[at] = length >>> 16;
-    bytes[at + 1] = length >>> 8;
-    bytes[at + 2] = length;
-    bytes[at + 3] = kind >>> 8;
-    bytes[at + 4] = kind;
-    bytes[at + 5] = streamId >>> 24;
-    bytes[at + 6] = streamId >>> 16;
-    bytes[at + 7] = streamId >>> 8;
-    bytes[at + 8] = streamId;
-    this.length = at + FRAME_HEADER_BYTES;
+  /** Writes a frame header. `typeAndFlags` is `type << 8 | flags`. */
+  putFrameHeader(length: number, typeAndFlags: number, streamId: number): void {
+    const { bytes, length: offset } = this;
+    bytes[offset] = length >>> 16;
+    bytes[offset + 1] = length >>> 8;
+    bytes[offset + 2] = length;
+    bytes[offset + 3] = typeAndFlags >>> 8;
+    bytes[offset + 4] = typeAndFlags;
+    bytes[offset + 5] = streamId >>> 24;
+    bytes[offset + 6] = streamId >>> 16;
+    bytes[offset + 7] = streamId >>> 8;
+    bytes[offset + 8] = streamId;
+    this.length = offset + FRAME_HEADER_BYTES;
   }
 
   put(source: Uint8Array): void {
-    const { bytes, length: at } = this;
-    if (source.length > LOOP_BYTES_MAX) bytes.set(source, at);
-    else for (let i = 0; i < source.length; i++) bytes[at + i] = source[i] as number;
-    this.length = at + source.length;
+    const { bytes, length: offset } = this;
+    const { length } = source;
+    if (length > LOOP_BYTES_MAX) bytes.set(source, offset);
+    else for (let i = 0; i < length; i++) bytes[offset + i] = source[i] as number;
+    this.length = offset + length;
   }
 
   putUint16(value: number): void {
@@ -76,10 +75,13 @@ export class OutputBuffer {
     this.putUint16(value & 0xffff);
   }
 
-  /** Hands over the memory and starts anew; the new owner gives it back with `release`. */
+  /**
+   * Hands the written bytes to the caller and empties the buffer. The caller must return them with
+   * `OutputMemory.release`.
+   */
   take(): Uint8Array {
     const { bytes } = this;
-    this.bytes = NOTHING;
+    this.bytes = NO_BYTES;
     this.length = 0;
     return bytes;
   }

@@ -1,4 +1,4 @@
-/** Numbers of RFC 9113: frame types and flags (6), error codes (7), settings (6.5.2). */
+/** Constants from RFC 9113: frame types and flags (section 6), error codes (7) and settings (6.5.2). */
 
 export const FrameType = {
   DATA: 0,
@@ -47,33 +47,31 @@ export const SettingId = {
   MAX_HEADER_LIST_SIZE: 6,
 } as const;
 
-/** What a client sends before its first frame (3.4), as bytes. */
+/** The client connection preface (RFC 9113, 3.4). */
 export const CLIENT_PREFACE: Uint8Array = Uint8Array.from(
   'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n',
   (character) => character.charCodeAt(0),
 );
 
 export const FRAME_HEADER_BYTES = 9;
-/** The frame size that every peer takes; none larger is allowed in, none larger is sent. */
+/** The default maximum frame size. The server neither accepts nor sends larger frames. */
 export const FRAME_BYTES_MAX = 16_384;
-/** Largest SETTINGS_MAX_FRAME_SIZE. */
-export const FRAME_BYTES_LIMIT = 16_777_215;
-/** Stream ids, windows and their increments have 31 bits. */
+export const FRAME_SIZE_SETTING_MAX = 16_777_215;
+/** Stream IDs, windows and window increments have 31 bits. */
 export const INT31_MAX = 0x7fff_ffff;
-/** Size of every flow-control window until somebody changes it. */
+/** The default size of every flow-control window. */
 export const INITIAL_WINDOW_BYTES = 65_535;
 
-/** The 32-bit number at bytes[at], without its top bit. */
-export function readUint31(bytes: Uint8Array, at: number): number {
+/** Reads a big-endian 32-bit integer and ignores its top bit. */
+export function readUint31(bytes: Uint8Array, offset: number): number {
   return (
-    (((bytes[at] as number) & 0x7f) << 24) |
-    ((bytes[at + 1] as number) << 16) |
-    ((bytes[at + 2] as number) << 8) |
-    (bytes[at + 3] as number)
+    (((bytes[offset] as number) & 0x7f) << 24) |
+    ((bytes[offset + 1] as number) << 16) |
+    ((bytes[offset + 2] as number) << 8) |
+    (bytes[offset + 3] as number)
   );
 }
 
-/** The 32-bit number at bytes[at]. */
-export function readUint32(bytes: Uint8Array, at: number): number {
-  return readUint31(bytes, at) + ((bytes[at] as number) >>> 7) * 0x8000_0000;
+export function readUint32(bytes: Uint8Array, offset: number): number {
+  return readUint31(bytes, offset) + ((bytes[offset] as number) >>> 7) * 0x8000_0000;
 }

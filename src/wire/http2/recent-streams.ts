@@ -1,133 +1,137 @@
 /**
- * How the latest streams of a connection ended, and who is to hear if a peer did not read an answer. The peer cannot know
- * at once that a stream is over here: frames of it that come later are no error, and a reset means that the peer gave the
- * call up before it had its answer.
+ * Remembers how a connection's recent streams closed, and whom to notify if the peer did not read a response.
  *
- * The peer may have as many calls on their way as it may open, so that many are remembered.
+ * The peer learns about a closed stream with a delay, so late frames are not always errors. A late RST_STREAM means
+ * that the peer canceled the call before it received the response. The history covers as many streams as the peer may
+ * have open.
  */
 import type { MonotonicMs } from '../../core/time.ts';
 
-export const Ending = {
-  /** Never opened, or too long ago to be remembered. */
+export const CloseReason = {
+  /** Never opened, or closed too long ago. */
   UNKNOWN: 0,
-  /** Request and answer are complete. */
+  /** Both the request and the response are complete. */
   COMPLETE: 1,
   RESET_BY_PEER: 2,
-  /** The peer may have frames on their way, which are no error. */
+  /** The peer may still have frames in flight, which are not errors. */
   RESET_BY_US: 3,
 } as const;
-export type Ending = (typeof Ending)[keyof typeof Ending];
+export type CloseReason = (typeof CloseReason)[keyof typeof CloseReason];
 
-/** A power of two, as are all numbers of places. */
-const PLACES_MIN = 64;
-/** A peer that has not read this side's settings opens up to 1024 calls, as Envoy does. */
-const CALLS_UNTOLD = 1024;
-/** 32 KiB, where callers may open any number of calls: each connection that lasts comes to have them. */
-const PLACES_MAX = 8192;
-/** By then a peer has read an answer, or has given up: watchers hold what requests made, and may not do so for ever. */
-const WATCH_MS = 30_000;
+/** Slot counts are powers of two. */
+const SLOTS_MIN = 64;
+/** Before it receives the server's SETTINGS, a peer such as Envoy opens up to 1,024 streams. */
+const STREAMS_BEFORE_SETTINGS = 1024;
+/**
+ * Caps the history at 32 KiB even if `concurrentStreamsMax` is high, because every long-lived connection fills its
+ * history.
+ */
+const SLOTS_MAX = 8192;
+/**
+ * `onUnread` listeners keep request state in memory, so they expire after this time. By then, the peer has read the
+ * response or canceled.
+ */
+const LISTENER_TTL_MS = 30_000;
 
-/** Shared by connections on which nothing has ended. */
-const NO_ENDINGS = new Uint32Array(0);
+/** Shared by connections without closed streams. */
+const NO_ENTRIES = new Uint32Array(0);
 
-interface Watcher {
-  readonly unread: () => void;
-  /** When the answer was sent. */
-  readonly atMs: MonotonicMs;
+interface UnreadListener {
+  readonly onUnread: () => void;
+  readonly sentMs: MonotonicMs;
 }
 
 export class RecentStreams {
-  readonly #placesMax: number;
-  /** By the last bits of ids, as a peer counts them up: half of the id, which is odd, and the ending in two bits. */
-  #endings = NO_ENDINGS;
-  /** At the same places; empty while nobody watches. */
-  #watchers: (Watcher | null)[] = [];
+  readonly #slotsMax: number;
+  /** Indexed by the low bits of the stream ID. Each entry is `(id >>> 1) * 4 + reason`. */
+  #entries = NO_ENTRIES;
+  /** Parallel to `#entries`. Empty while there are no listeners. */
+  #listeners: (UnreadListener | null)[] = [];
 
-  /** `callsMax`: that the peer may have open. */
-  constructor(callsMax: number) {
-    let places = PLACES_MIN;
-    while (places < Math.min(Math.max(callsMax, CALLS_UNTOLD), PLACES_MAX)) places *= 2;
-    this.#placesMax = places;
+  constructor(concurrentStreamsMax: number) {
+    let slotCount = SLOTS_MIN;
+    while (slotCount < Math.min(Math.max(concurrentStreamsMax, STREAMS_BEFORE_SETTINGS), SLOTS_MAX))
+      slotCount *= 2;
+    this.#slotsMax = slotCount;
   }
 
-  add(id: number, ending: Ending): void {
-    let at = this.#placeOf(id);
-    while ((this.#endings[at] ?? 1) > 0 && this.#endings.length < this.#placesMax) {
-      this.#widen();
-      at = this.#placeOf(id);
+  add(id: number, reason: CloseReason): void {
+    let index = this.#computeSlot(id);
+    while ((this.#entries[index] ?? 1) > 0 && this.#entries.length < this.#slotsMax) {
+      this.#grow();
+      index = this.#computeSlot(id);
     }
-    this.#endings[at] = (id >>> 1) * 4 + ending;
-    if (this.#watchers.length > 0) this.#watchers[at] = null;
+    this.#entries[index] = (id >>> 1) * 4 + reason;
+    if (this.#listeners.length > 0) this.#listeners[index] = null;
   }
 
-  endingOf(id: number): Ending {
-    const known = this.#endings[this.#placeOf(id)] ?? 0;
-    return Math.floor(known / 4) === id >>> 1 ? ((known % 4) as Ending) : Ending.UNKNOWN;
+  getCloseReason(id: number): CloseReason {
+    const entry = this.#entries[this.#computeSlot(id)] ?? 0;
+    return Math.floor(entry / 4) === id >>> 1 ? ((entry % 4) as CloseReason) : CloseReason.UNKNOWN;
   }
 
-  /** The stream was added with its answer, sent at `atMs`: `unread` is called if the peer turns out not to have read it. */
-  watch(id: number, unread: () => void, atMs: MonotonicMs): void {
-    if (this.#watchers.length === 0) this.#watchers = nobody(this.#endings.length);
-    this.#watchers[this.#placeOf(id)] = { unread, atMs };
+  /** Calls `onUnread` if the peer turns out not to have read the response. Call `add` for the stream first. */
+  addUnreadListener(id: number, onUnread: () => void, sentMs: MonotonicMs): void {
+    if (this.#listeners.length === 0) this.#listeners = createEmptySlots(this.#entries.length);
+    this.#listeners[this.#computeSlot(id)] = { onUnread, sentMs };
   }
 
-  /** The peer gave the call up, which is over here. */
-  giveUp(id: number): void {
-    if (this.#watchers.length > 0 && this.endingOf(id) !== Ending.UNKNOWN) {
-      this.#tell(this.#placeOf(id));
-    }
-  }
-
-  /** Whether somebody wants to hear of an answer that was sent since then. */
-  isWatchedSince(ms: MonotonicMs): boolean {
-    return this.#watchers.some((watcher) => watcher !== null && watcher.atMs >= ms);
-  }
-
-  /** The peer went away, and read no answer that was sent since then. */
-  giveUpSince(ms: MonotonicMs): void {
-    for (let at = 0; at < this.#watchers.length; at++) {
-      if ((this.#watchers[at]?.atMs ?? -1) >= ms) this.#tell(at);
+  /** Call when the peer resets a stream that is already closed. */
+  markUnread(id: number): void {
+    if (this.#listeners.length > 0 && this.getCloseReason(id) !== CloseReason.UNKNOWN) {
+      this.#notify(this.#computeSlot(id));
     }
   }
 
-  /** To be called now and then: lets go of what watchers hold. */
+  hasUnreadListenerSince(ms: MonotonicMs): boolean {
+    return this.#listeners.some((listener) => listener !== null && listener.sentMs >= ms);
+  }
+
+  /** Call when the peer has disconnected without reading the responses sent since `ms`. */
+  markUnreadSince(ms: MonotonicMs): void {
+    for (let index = 0; index < this.#listeners.length; index++) {
+      if ((this.#listeners[index]?.sentMs ?? -1) >= ms) this.#notify(index);
+    }
+  }
+
+  /** Drops expired listeners. Call it periodically. */
   tick(nowMs: MonotonicMs): void {
-    let isWatched = false;
-    for (let at = 0; at < this.#watchers.length; at++) {
-      const watcher = this.#watchers[at] ?? null;
-      if (watcher === null) continue;
-      if (nowMs - watcher.atMs >= WATCH_MS) this.#watchers[at] = null;
-      else isWatched = true;
+    let hasListeners = false;
+    for (let index = 0; index < this.#listeners.length; index++) {
+      const listener = this.#listeners[index] ?? null;
+      if (listener === null) continue;
+      if (nowMs - listener.sentMs >= LISTENER_TTL_MS) this.#listeners[index] = null;
+      else hasListeners = true;
     }
-    if (!isWatched) this.#watchers = [];
+    if (!hasListeners) this.#listeners = [];
   }
 
-  #tell(at: number): void {
-    const watcher = this.#watchers[at] ?? null;
-    this.#watchers[at] = null;
-    watcher?.unread();
+  #notify(index: number): void {
+    const listener = this.#listeners[index] ?? null;
+    this.#listeners[index] = null;
+    listener?.onUnread();
   }
 
-  #placeOf(id: number): number {
-    return (id >>> 1) & (this.#endings.length - 1);
+  #computeSlot(id: number): number {
+    return (id >>> 1) & (this.#entries.length - 1);
   }
 
-  /** Streams that had a place each have one among twice as many. */
-  #widen(): void {
-    const endings = this.#endings;
-    const watchers = this.#watchers;
-    this.#endings = new Uint32Array(Math.max(endings.length * 2, PLACES_MIN));
-    if (watchers.length > 0) this.#watchers = nobody(this.#endings.length);
-    for (let before = 0; before < endings.length; before++) {
-      const known = endings[before] as number;
-      const at = Math.floor(known / 4) & (this.#endings.length - 1);
-      if (known === 0) continue;
-      this.#endings[at] = known;
-      if (watchers.length > 0) this.#watchers[at] = watchers[before] ?? null;
+  /** Doubles the arrays. Streams in distinct slots cannot collide afterward. */
+  #grow(): void {
+    const entries = this.#entries;
+    const listeners = this.#listeners;
+    this.#entries = new Uint32Array(Math.max(entries.length * 2, SLOTS_MIN));
+    if (listeners.length > 0) this.#listeners = createEmptySlots(this.#entries.length);
+    for (let oldIndex = 0; oldIndex < entries.length; oldIndex++) {
+      const entry = entries[oldIndex] as number;
+      const index = Math.floor(entry / 4) & (this.#entries.length - 1);
+      if (entry === 0) continue;
+      this.#entries[index] = entry;
+      if (listeners.length > 0) this.#listeners[index] = listeners[oldIndex] ?? null;
     }
   }
 }
 
-function nobody(places: number): null[] {
-  return new Array<null>(places).fill(null);
+function createEmptySlots(slotCount: number): null[] {
+  return new Array<null>(slotCount).fill(null);
 }

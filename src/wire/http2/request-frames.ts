@@ -1,12 +1,11 @@
-/**
- * HEADERS, CONTINUATION, DATA and RST_STREAM: what becomes a request.
- */
-import { CallPair } from './call-pair.ts';
+/** Turns HEADERS, CONTINUATION, DATA and RST_STREAM frames into requests. */
+
 import type { ConnectionState } from './connection-state.ts';
 import { Flood } from './flood-guard.ts';
-import type { Frame, Shortcut } from './frame-reader.ts';
-import { type ShortAnswer, UNANSWERED } from './frame-sender.ts';
-import { HeaderBlocks } from './header-blocks.ts';
+import { FramePair } from './frame-pair.ts';
+import type { FastPath, Frame } from './frame-reader.ts';
+import { NO_RESPONSE, type PreparedResponse } from './frame-sender.ts';
+import { HeaderBlockReader } from './header-block-reader.ts';
 import {
   ErrorCode,
   Flag,
@@ -16,119 +15,120 @@ import {
   INT31_MAX,
   readUint31,
 } from './protocol.ts';
-import { Ending } from './recent-streams.ts';
+import { CloseReason } from './recent-streams.ts';
 import type { RequestHead } from './request-head.ts';
 import { Http2Stream, type StreamOwner } from './stream.ts';
 
 export interface RequestListener {
-  /** A well-formed request; what is returned takes its body, whose last part may follow at once. */
+  /** Called for a well-formed request. The returned owner receives the body. */
   onRequest(stream: Http2Stream, head: RequestHead): StreamOwner;
-  /** False in calm times: then `answerShort` is not asked. */
-  readonly isPressed?: boolean;
-  /** The answer to the whole request with the body bytes[start, end), or null where it needs a stream. */
-  answerShort?(
+  /** `findPreparedResponse` is called only while this is true. */
+  readonly isOverloaded?: boolean;
+  /** Returns a pre-encoded response to the request with the body bytes[start, end), or null to serve it normally. */
+  findPreparedResponse?(
     head: RequestHead,
     bytes: Uint8Array,
     start: number,
     end: number,
-  ): ShortAnswer | null;
+  ): PreparedResponse | null;
 }
 
-/** The stream a priority field depends on, and a weight. */
+/** The size of the priority fields in a HEADERS frame: the stream dependency and the weight. */
 const PRIORITY_BYTES = 5;
 const RESET_BYTES = FRAME_HEADER_BYTES + 4;
-/** A window is topped up when half of it is used. */
-const TOP_UP_SHARE = 2;
+/** A receive window is replenished when half of it is used. */
+const REPLENISH_DIVISOR = 2;
 
 export class RequestFrames {
-  readonly blocks: HeaderBlocks;
-  readonly #pair = new CallPair();
+  readonly blocks: HeaderBlockReader;
+  readonly #pair = new FramePair();
   readonly #state: ConnectionState;
   readonly #listener: RequestListener;
   #receiveWindow: number = INITIAL_WINDOW_BYTES;
-  /** END_STREAM of the HEADERS frame that CONTINUATION frames go on with. */
+  /** The END_STREAM flag of the HEADERS frame that is being continued. */
   #endsStream = false;
 
   constructor(state: ConnectionState, listener: RequestListener) {
     this.#state = state;
     this.#listener = listener;
-    this.blocks = new HeaderBlocks(state);
+    this.blocks = new HeaderBlockReader(state);
   }
 
-  /** Opens the connection's window as far as its bound. */
+  /** Raises the connection's receive window to its configured size. */
   openWindow(): void {
-    const more = this.#state.limits.connectionWindowBytes - this.#receiveWindow;
-    if (more <= 0) return;
-    this.#receiveWindow += more;
-    this.#state.sender.windowUpdate(0, more);
+    const increment = this.#state.limits.connectionWindowBytes - this.#receiveWindow;
+    if (increment <= 0) return;
+    this.#receiveWindow += increment;
+    this.#state.sender.sendWindowUpdate(0, increment);
   }
 
   /**
-   * Calls in a row that came whole, each in two frames as most callers write them, and to which the listener has an
-   * answer at hand: no stream is made for them. Costs a third of what they would otherwise.
+   * The overload fast path. Handles consecutive calls that consist of one HEADERS and one DATA frame, as long as the
+   * listener has a prepared response. It creates no Http2Stream objects and costs a third of the normal path.
    */
-  readonly takeShort: Shortcut = (bytes, start) => {
+  readonly readFastPath: FastPath = (bytes, start) => {
     const { streams, sender, counters, guard, lastIdAccepted } = this.#state;
     const listener = this.#listener;
     const { blocks } = this;
     let { lastId } = streams;
     let calls = 0;
     let windowBytes = 0;
-    let at = start;
-    if (this.blocks.streamId > 0 || lastIdAccepted !== INT31_MAX) return at;
+    let offset = start;
+    if (this.blocks.streamId > 0 || lastIdAccepted !== INT31_MAX) return offset;
     const pair = this.#pair;
     for (;;) {
-      const givenUp =
-        bytes[at + 3] === FrameType.RST_STREAM ? this.#lateReset(bytes, at, lastId) : 0;
-      if (givenUp > 0) {
-        this.#onResetOf(undefined, givenUp);
-        at += RESET_BYTES;
+      const resetId =
+        bytes[offset + 3] === FrameType.RST_STREAM
+          ? this.#readLateResetId(bytes, offset, lastId)
+          : 0;
+      if (resetId > 0) {
+        this.#handleReset(undefined, resetId);
+        offset += RESET_BYTES;
         if (this.#state.isFinished) return bytes.length;
         continue;
       }
-      if (!pair.read(bytes, at)) break;
+      if (!pair.read(bytes, offset)) break;
       const { streamId, headStart, headEnd, bodyStart, bodyEnd } = pair;
       const length = bodyEnd - bodyStart;
-      const isNext = (streamId & 1) === 1 && streamId > lastId;
-      if (!isNext || windowBytes + length > this.#receiveWindow) break;
-      const head = blocks.knownHead(bytes, headStart, headEnd);
+      const isNewStream = (streamId & 1) === 1 && streamId > lastId;
+      if (!isNewStream || windowBytes + length > this.#receiveWindow) break;
+      const head = blocks.findCachedHead(bytes, headStart, headEnd);
       if (head === null || head.contentLength >= 0) break;
-      const answer = listener.answerShort?.(head, bytes, bodyStart, bodyEnd) ?? null;
-      if (answer === null) break;
-      if (answer !== UNANSWERED && !sender.answerShort(streamId, answer)) break;
-      answer.sent?.();
+      const response = listener.findPreparedResponse?.(head, bytes, bodyStart, bodyEnd) ?? null;
+      if (response === null) break;
+      if (response !== NO_RESPONSE && !sender.sendPrepared(streamId, response)) break;
+      response.onSent?.();
       lastId = streamId;
       calls++;
       windowBytes += length;
-      at = bodyEnd;
+      offset = bodyEnd;
     }
-    if (calls === 0) return at;
+    if (calls === 0) return offset;
     streams.lastId = lastId;
     counters.streamsOpened += calls;
     counters.streamsClosed += calls;
     guard.countRequests(calls);
-    this.#takeFromWindow(windowBytes);
-    return at;
+    this.#consumeWindow(windowBytes);
+    return offset;
   };
 
-  /** Which call that is over the frame gives up, 0 for none: most that a flood brings, when its callers give up. */
-  #lateReset(bytes: Uint8Array, at: number, lastId: number): number {
-    const isWhole = bytes.length - at >= RESET_BYTES && bytes[at + 2] === 4;
-    if (!isWhole || bytes[at + 1] !== 0 || bytes[at] !== 0) return 0;
-    const id = readUint31(bytes, at + 5);
+  /**
+   * Returns the stream ID if the frame resets a closed stream, otherwise 0. Such frames dominate once clients time out.
+   */
+  #readLateResetId(bytes: Uint8Array, offset: number, lastId: number): number {
+    const isComplete = bytes.length - offset >= RESET_BYTES && bytes[offset + 2] === 4;
+    if (!isComplete || bytes[offset + 1] !== 0 || bytes[offset] !== 0) return 0;
+    const id = readUint31(bytes, offset + 5);
     return id <= lastId && this.#state.streams.get(id) === undefined ? id : 0;
   }
 
   onHeaders(frame: Frame): void {
     const id = frame.streamId;
     if (id % 2 === 0) {
-      this.#state.fail(
-        ErrorCode.PROTOCOL_ERROR,
-        'HEADERS on a stream that clients cannot open (RFC 9113, 5.1.1)',
-      );
+      this.#state.fail(ErrorCode.PROTOCOL_ERROR, 'HEADERS on an even stream ID (RFC 9113, 5.1.1)');
       return;
     }
-    if (!this.#strip(frame)) return;
+    if (!this.#stripHeadersFrame(frame)) return;
     const endsStream = (frame.flags & Flag.END_STREAM) !== 0;
     const isRequest = id > this.#state.streams.lastId;
     const { blocks } = this;
@@ -146,7 +146,7 @@ export class RequestFrames {
   onContinuation(frame: Frame): void {
     const { blocks } = this;
     const id = frame.streamId;
-    blocks.proceed(frame);
+    blocks.readContinuation(frame);
     if (this.#state.isFinished || (frame.flags & Flag.END_HEADERS) === 0 || !blocks.end()) return;
     if (id > this.#state.streams.lastId) this.#onRequest(id, blocks.takeHead(), this.#endsStream);
     else this.#onTrailers(id, this.#endsStream);
@@ -160,14 +160,15 @@ export class RequestFrames {
       return;
     }
     const length = frame.end - frame.start;
-    if (!this.#takeFromWindow(length) || !this.#stripPadding(frame)) return;
+    if (!this.#consumeWindow(length) || !this.#stripPadding(frame)) return;
     if (frame.start === frame.end && (frame.flags & Flag.END_STREAM) === 0) {
       state.countFlood(Flood.EMPTY_DATA);
       if (state.isFinished) return;
     }
     const stream = state.streams.get(id);
     if (stream === undefined) this.#onLateFrame(id);
-    else if (stream.isRemoteDone) state.failStream(id, ErrorCode.STREAM_CLOSED, AFTER_END);
+    else if (stream.isRemoteDone)
+      state.failStream(id, ErrorCode.STREAM_CLOSED, AFTER_END_STREAM_MESSAGE);
     else this.#onBody(stream, frame, length);
   }
 
@@ -175,28 +176,28 @@ export class RequestFrames {
     const state = this.#state;
     const id = frame.streamId;
     if (frame.end - frame.start !== 4) {
-      state.fail(ErrorCode.FRAME_SIZE_ERROR, 'RST_STREAM of a wrong size (RFC 9113, 6.4)');
+      state.fail(ErrorCode.FRAME_SIZE_ERROR, 'RST_STREAM with an invalid length (RFC 9113, 6.4)');
     } else if (id === 0 || (id > state.streams.lastId && id <= state.lastIdAccepted)) {
       state.fail(ErrorCode.PROTOCOL_ERROR, 'RST_STREAM on an idle stream (RFC 9113, 6.4)');
     } else {
-      this.#onResetOf(state.streams.get(id), id);
+      this.#handleReset(state.streams.get(id), id);
     }
   }
 
   /**
-   * Callers with short timeouts reset each call that is late, thousands at once when this process or its
-   * store was slow. Such calls came whole and are counted; a flood is what asks for nothing.
+   * Clients with short timeouts reset every late call, thousands at a time after this process or the counter store
+   * stalls. Resetting an open stream whose request is complete is therefore not treated as a flood.
    */
-  #onResetOf(stream: Http2Stream | undefined, id: number): void {
+  #handleReset(stream: Http2Stream | undefined, id: number): void {
     const state = this.#state;
     if (stream === undefined) {
-      state.streams.recent.giveUp(id);
+      state.streams.recent.markUnread(id);
       state.countFlood(Flood.LATE_RESET);
       return;
     }
-    const isWhole = stream.isRemoteDone;
-    state.peerReset(stream);
-    if (!isWhole) state.countFlood(Flood.RESET);
+    const isComplete = stream.isRemoteDone;
+    state.onPeerReset(stream);
+    if (!isComplete) state.countFlood(Flood.RESET);
   }
 
   #onRequest(id: number, head: RequestHead | null, endsStream: boolean): void {
@@ -207,19 +208,22 @@ export class RequestFrames {
     if (head === null) {
       state.failStream(id, ErrorCode.PROTOCOL_ERROR, 'malformed header fields (RFC 9113, 8.1.1)');
     } else if (endsStream && head.contentLength > 0) {
-      state.failStream(id, ErrorCode.PROTOCOL_ERROR, WRONG_LENGTH);
+      state.failStream(id, ErrorCode.PROTOCOL_ERROR, WRONG_LENGTH_MESSAGE);
     } else if (state.isFull) {
       state.counters.streamsRefused++;
-      state.cutStream(id, ErrorCode.REFUSED_STREAM);
-      state.report('call', 'more calls at once than GRPC_MAX_CONCURRENT_STREAMS');
+      state.resetStream(id, ErrorCode.REFUSED_STREAM);
+      state.report(
+        'call',
+        'too many concurrent calls on one connection (GRPC_MAX_CONCURRENT_STREAMS)',
+      );
       state.countFlood(Flood.RESET);
-    } else this.#open(id, head, endsStream);
+    } else this.#openStream(id, head, endsStream);
   }
 
-  #open(id: number, head: RequestHead, endsStream: boolean): void {
+  #openStream(id: number, head: RequestHead, endsStream: boolean): void {
     const { streams, limits, sender, counters, guard } = this.#state;
     const stream = new Http2Stream(id, sender, limits.streamWindowBytes);
-    stream.bodyBytesDue = head.contentLength;
+    stream.remainingBodyBytes = head.contentLength;
     stream.isRemoteDone = endsStream;
     streams.add(stream);
     counters.streamsOpened++;
@@ -229,21 +233,22 @@ export class RequestFrames {
     if (endsStream && !stream.isClosed) owner.onBody(NO_BYTES, 0, 0, true);
   }
 
-  /** The trailers are read. */
+  /** Called after the trailer block has been decoded. */
   #onTrailers(id: number, endsStream: boolean): void {
     const state = this.#state;
     const stream = state.streams.get(id);
     if (stream === undefined) {
-      const ending = state.streams.recent.endingOf(id);
-      if (ending === Ending.RESET_BY_US) return;
-      const code = ending === Ending.UNKNOWN ? ErrorCode.PROTOCOL_ERROR : ErrorCode.STREAM_CLOSED;
+      const reason = state.streams.recent.getCloseReason(id);
+      if (reason === CloseReason.RESET_BY_US) return;
+      const code =
+        reason === CloseReason.UNKNOWN ? ErrorCode.PROTOCOL_ERROR : ErrorCode.STREAM_CLOSED;
       state.fail(code, 'HEADERS on a closed stream (RFC 9113, 5.1)');
     } else if (stream.isRemoteDone) {
-      state.failStream(id, ErrorCode.STREAM_CLOSED, AFTER_END);
+      state.failStream(id, ErrorCode.STREAM_CLOSED, AFTER_END_STREAM_MESSAGE);
     } else if (!endsStream || !this.blocks.areTrailersValid) {
       state.failStream(id, ErrorCode.PROTOCOL_ERROR, 'malformed trailers (RFC 9113, 8.1)');
-    } else if (stream.bodyBytesDue > 0) {
-      state.failStream(id, ErrorCode.PROTOCOL_ERROR, WRONG_LENGTH);
+    } else if (stream.remainingBodyBytes > 0) {
+      state.failStream(id, ErrorCode.PROTOCOL_ERROR, WRONG_LENGTH_MESSAGE);
     } else {
       stream.isRemoteDone = true;
       stream.owner?.onBody(NO_BYTES, 0, 0, true);
@@ -263,28 +268,31 @@ export class RequestFrames {
       );
       return;
     }
-    if (stream.bodyBytesDue >= 0) {
-      stream.bodyBytesDue -= end - start;
-      if (stream.bodyBytesDue < 0 || (isLast && stream.bodyBytesDue > 0)) {
-        state.failStream(stream.id, ErrorCode.PROTOCOL_ERROR, WRONG_LENGTH);
+    if (stream.remainingBodyBytes >= 0) {
+      stream.remainingBodyBytes -= end - start;
+      if (stream.remainingBodyBytes < 0 || (isLast && stream.remainingBodyBytes > 0)) {
+        state.failStream(stream.id, ErrorCode.PROTOCOL_ERROR, WRONG_LENGTH_MESSAGE);
         return;
       }
     }
     stream.isRemoteDone = isLast;
     stream.owner?.onBody(frame.bytes, start, end, isLast);
-    if (!isLast && !stream.isClosed) this.#topUp(stream);
+    if (!isLast && !stream.isClosed) this.#replenishWindow(stream);
   }
 
-  #topUp(stream: Http2Stream): void {
+  #replenishWindow(stream: Http2Stream): void {
     const { streamWindowBytes } = this.#state.limits;
     const used = streamWindowBytes - stream.receiveWindow;
-    if (used * TOP_UP_SHARE < streamWindowBytes) return;
+    if (used * REPLENISH_DIVISOR < streamWindowBytes) return;
     stream.receiveWindow += used;
-    this.#state.sender.windowUpdate(stream.id, used);
+    this.#state.sender.sendWindowUpdate(stream.id, used);
   }
 
-  /** Counts against the connection's window, padding and frames of no use included. */
-  #takeFromWindow(length: number): boolean {
+  /**
+   * Subtracts a DATA frame's length from the connection's receive window. Padding and discarded frames count too.
+   * Returns false if the window is exceeded.
+   */
+  #consumeWindow(length: number): boolean {
     const state = this.#state;
     this.#receiveWindow -= length;
     if (this.#receiveWindow < 0) {
@@ -296,26 +304,26 @@ export class RequestFrames {
     }
     const size = Math.max(state.limits.connectionWindowBytes, INITIAL_WINDOW_BYTES);
     const used = size - this.#receiveWindow;
-    if (used * TOP_UP_SHARE >= size) {
+    if (used * REPLENISH_DIVISOR >= size) {
       this.#receiveWindow += used;
-      state.sender.windowUpdate(0, used);
+      state.sender.sendWindowUpdate(0, used);
     }
     return true;
   }
 
-  /** DATA on a stream that is not open: no harm when this side cut it short. */
+  /** Handles DATA on a stream that is not open. That is harmless if the server reset the stream. */
   #onLateFrame(id: number): void {
     const state = this.#state;
     if (id > state.streams.lastId) {
       if (id <= state.lastIdAccepted)
         state.fail(ErrorCode.PROTOCOL_ERROR, 'DATA on an idle stream (RFC 9113, 5.1)');
-    } else if (state.streams.recent.endingOf(id) !== Ending.RESET_BY_US) {
-      state.failStream(id, ErrorCode.STREAM_CLOSED, AFTER_END);
+    } else if (state.streams.recent.getCloseReason(id) !== CloseReason.RESET_BY_US) {
+      state.failStream(id, ErrorCode.STREAM_CLOSED, AFTER_END_STREAM_MESSAGE);
     }
   }
 
-  /** Takes padding and priority fields off a HEADERS frame. */
-  #strip(frame: Frame): boolean {
+  /** Removes the padding and priority fields from a HEADERS frame. */
+  #stripHeadersFrame(frame: Frame): boolean {
     if (!this.#stripPadding(frame)) return false;
     if ((frame.flags & Flag.PRIORITY) === 0) return true;
     if (frame.end - frame.start < PRIORITY_BYTES) {
@@ -350,6 +358,6 @@ export class RequestFrames {
 }
 
 const NO_BYTES = new Uint8Array(0);
-/** Of errors that several frames can make. */
-const AFTER_END = 'a frame after the end of its request (RFC 9113, 5.1)';
-const WRONG_LENGTH = 'a body of another length than announced (RFC 9113, 8.1.1)';
+/** Messages that several frame types share. */
+const AFTER_END_STREAM_MESSAGE = 'frame after END_STREAM (RFC 9113, 5.1)';
+const WRONG_LENGTH_MESSAGE = 'body length does not match content-length (RFC 9113, 8.1.1)';

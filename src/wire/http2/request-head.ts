@@ -1,10 +1,9 @@
 /**
- * The header fields of a request, checked as a whole (RFC 9113, 8.3.1): each pseudo-field once, all
- * before the ordinary fields, none missing. What makes a single field malformed is HeaderField's
- * business.
+ * The header fields of a request, validated together (RFC 9113, 8.3.1): each required pseudo-header appears once,
+ * before all regular fields. HeaderField validates individual fields.
  *
- * Only fields that say how the call is served are kept, and those that handlers ask for. The others are what
- * the caller's own clients sent, for instance `tracestate`, and may be many or long.
+ * Only fields that control the call or that handlers read are retained. The others, such as `tracestate`, come from the
+ * proxy's clients and may be numerous or long.
  */
 import type { FieldSink } from './hpack/decoder.ts';
 import { type HeaderField, HeaderFieldKind } from './hpack/header-field.ts';
@@ -14,64 +13,62 @@ export class RequestHead {
   scheme = '';
   path = '';
   authority = '';
-  /** The body's size as announced, or -1. */
+  /** -1 if the header is absent. */
   contentLength = -1;
-  /** Those that are kept, in their order. */
+  /** The retained fields, in order. */
   readonly fields: HeaderField[] = [];
-  /**
-   * What the listener made of these fields, kept with them: callers repeat themselves, and the same
-   * bytes come as the same head again and again.
-   */
+  /** Lets the gRPC layer cache what it derived from the fields. Identical header blocks share one RequestHead. */
   memo: unknown = null;
 }
 
-/** More digits than any size that fits a bound; a number of them is still exact. */
+/** 15 digits exceed every size limit and still fit exactly in a double. */
 const CONTENT_LENGTH = /^[0-9]{1,15}$/;
 /**
- * There are four that say how a call is served, each once, beside those asked for. A byte can name a field, so
- * a block could ask for millions.
+ * The maximum number of retained gRPC fields; a normal call has at most four. HPACK can repeat a field with one byte,
+ * so a block could otherwise hold millions.
  */
 const FIELDS_MAX = 16;
 
-/** Makes the head of a request from its fields, one by one. */
+/** Builds a RequestHead from decoded fields. */
 export class HeadBuilder implements FieldSink {
   #head = new RequestHead();
-  /** A bit for each pseudo-field that came. */
+  /** One bit per pseudo-header received. */
   #seen = 0;
-  #hasOrdinary = false;
+  #hasRegularField = false;
   #isMalformed = false;
-  readonly #asked: ReadonlySet<string> | undefined;
+  readonly #exposedHeaders: ReadonlySet<string> | undefined;
   readonly #fieldsMax: number;
 
-  /** `asked`: names of further fields to keep, the first of each. */
-  constructor(asked?: ReadonlySet<string>) {
-    this.#asked = asked;
-    this.#fieldsMax = FIELDS_MAX + (asked?.size ?? 0);
+  /** Also retains the first field of each name in `exposedHeaders`. */
+  constructor(exposedHeaders?: ReadonlySet<string>) {
+    this.#exposedHeaders = exposedHeaders;
+    this.#fieldsMax = FIELDS_MAX + (exposedHeaders?.size ?? 0);
   }
 
   add(field: HeaderField): void {
     const { kind, value } = field;
     const head = this.#head;
     if (kind === HeaderFieldKind.REGULAR) {
-      this.#hasOrdinary = true;
-      if (this.#asked !== undefined && this.#asked.has(field.name)) keepFirst(head.fields, field);
-    } else if (kind === HeaderFieldKind.OF_CALL) {
-      this.#hasOrdinary = true;
+      this.#hasRegularField = true;
+      if (this.#exposedHeaders !== undefined && this.#exposedHeaders.has(field.name))
+        keepFirst(head.fields, field);
+    } else if (kind === HeaderFieldKind.GRPC) {
+      this.#hasRegularField = true;
       if (head.fields.length < this.#fieldsMax) head.fields.push(field);
       else this.#isMalformed = true;
     } else if (kind === HeaderFieldKind.CONTENT_LENGTH) {
-      this.#hasOrdinary = true;
+      this.#hasRegularField = true;
       if (!addContentLength(head, value)) this.#isMalformed = true;
     } else this.#addPseudo(kind, value);
   }
 
-  /** The head of all that was added since the last; null when the request is malformed. */
+  /** Returns the head, or null if the request is malformed, and resets the builder. */
   finish(): RequestHead | null {
     const head = this.#head;
     const isMalformed = this.#isMalformed;
     this.#head = new RequestHead();
     this.#seen = 0;
-    this.#hasOrdinary = false;
+    this.#hasRegularField = false;
     this.#isMalformed = false;
     const isComplete = head.method !== '' && head.scheme !== '' && head.path !== '';
     return isComplete && !isMalformed ? head : null;
@@ -79,7 +76,7 @@ export class HeadBuilder implements FieldSink {
 
   #addPseudo(kind: HeaderFieldKind, value: string): void {
     const bit = 1 << kind;
-    if (kind === HeaderFieldKind.MALFORMED || (this.#seen & bit) !== 0 || this.#hasOrdinary) {
+    if (kind === HeaderFieldKind.MALFORMED || (this.#seen & bit) !== 0 || this.#hasRegularField) {
       this.#isMalformed = true;
       return;
     }
@@ -92,16 +89,16 @@ export class HeadBuilder implements FieldSink {
   }
 }
 
-/** Trailers say nothing that is looked at; they must hold no pseudo-fields. */
-export class TrailerCheck implements FieldSink {
+/** Checks that trailers contain no pseudo-headers or malformed fields. Their content is ignored. */
+export class TrailerValidator implements FieldSink {
   isValid = true;
 
   add({ kind }: HeaderField): void {
-    const isOrdinary =
+    const isRegular =
       kind === HeaderFieldKind.REGULAR ||
-      kind === HeaderFieldKind.OF_CALL ||
+      kind === HeaderFieldKind.GRPC ||
       kind === HeaderFieldKind.CONTENT_LENGTH;
-    if (!isOrdinary) this.isValid = false;
+    if (!isRegular) this.isValid = false;
   }
 }
 
@@ -109,7 +106,7 @@ function keepFirst(fields: HeaderField[], field: HeaderField): void {
   if (!fields.some(({ name }) => name === field.name)) fields.push(field);
 }
 
-/** Several are allowed when they agree. */
+/** Returns false if the value is invalid or differs from an earlier `content-length` header. */
 function addContentLength(head: RequestHead, value: string): boolean {
   if (!CONTENT_LENGTH.test(value)) return false;
   const length = Number(value);

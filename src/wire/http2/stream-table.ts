@@ -1,44 +1,40 @@
-/** The streams of one connection: those that are open, and the latest that were. */
+/** The open and recently closed streams of one connection. */
 import { OpenStreams } from './open-streams.ts';
-import { type Ending, RecentStreams } from './recent-streams.ts';
+import { type CloseReason, RecentStreams } from './recent-streams.ts';
 import type { Http2Stream } from './stream.ts';
 
 export class StreamTable {
-  /** Highest stream id seen. */
+  /** The highest stream ID received. */
   lastId = 0;
-  /** Streams that ended while a handler was at work for them, and still is. */
-  outlivedCount = 0;
-  /** The stream opened last while it is open; most end before the next, and go nowhere else. */
+  /** Aborted streams whose handler is still running. */
+  orphanedCount = 0;
+  /** The newest stream, while it is open. Most streams close before the next one opens and never enter `#older`. */
   #latest: Http2Stream | null = null;
-  /** The others that are open. */
   readonly #older = new OpenStreams<Http2Stream>();
   readonly recent: RecentStreams;
 
-  /** `callsMax`: that the peer may have open. */
-  constructor(callsMax: number) {
-    this.recent = new RecentStreams(callsMax);
+  constructor(concurrentStreamsMax: number) {
+    this.recent = new RecentStreams(concurrentStreamsMax);
   }
 
   get openCount(): number {
     return this.#older.size + (this.#latest === null ? 0 : 1);
   }
 
-  /** Streams that work goes on for. */
-  get workCount(): number {
-    return this.openCount + this.outlivedCount;
+  get callCount(): number {
+    return this.openCount + this.orphanedCount;
   }
 
-  /** Whether a request that came whole has no answer yet. */
-  get isAtWork(): boolean {
-    if (this.outlivedCount > 0) return true;
-    for (const { isRemoteDone, outbox } of this.open()) {
+  /** True if a complete request is waiting for its response. */
+  get hasActiveCall(): boolean {
+    if (this.orphanedCount > 0) return true;
+    for (const { isRemoteDone, outbox } of this.openStreams()) {
       if (isRemoteDone && outbox === null) return true;
     }
     return false;
   }
 
-  /** Bounded by concurrentStreamsMax. */
-  *open(): Generator<Http2Stream> {
+  *openStreams(): Generator<Http2Stream> {
     yield* this.#older.values();
     if (this.#latest !== null) yield this.#latest;
   }
@@ -54,29 +50,32 @@ export class StreamTable {
     this.#latest = stream;
   }
 
-  /** The stream is over for both sides, with its answer written. */
-  complete(stream: Http2Stream, ending: Ending): void {
-    const { id, unread } = stream;
-    this.#close(stream, ending);
-    if (unread !== null) this.recent.watch(id, unread, stream.sender.now());
+  /** Closes a stream whose response has been written. */
+  complete(stream: Http2Stream, reason: CloseReason): void {
+    const { id, onUnread } = stream;
+    this.#close(stream, reason);
+    if (onUnread !== null) this.recent.addUnreadListener(id, onUnread, stream.sender.now());
   }
 
-  /** Ends the stream before its answer: its owner is told, and may hold the place. */
-  abort(stream: Http2Stream, ending: Ending): void {
-    this.#close(stream, ending);
-    stream.unread?.();
+  /**
+   * Closes a stream before its response is sent. If its handler is still running, the stream counts in `orphanedCount`
+   * until `stream.release()`.
+   */
+  abort(stream: Http2Stream, reason: CloseReason): void {
+    this.#close(stream, reason);
+    stream.onUnread?.();
     if (stream.owner?.onAbort() !== true) return;
-    this.outlivedCount++;
-    stream.keepPlace(() => {
-      this.outlivedCount--;
+    this.orphanedCount++;
+    stream.holdUntilReleased(() => {
+      this.orphanedCount--;
     });
   }
 
-  #close(stream: Http2Stream, ending: Ending): void {
+  #close(stream: Http2Stream, reason: CloseReason): void {
     stream.isClosed = true;
     stream.outbox = null;
     if (this.#latest === stream) this.#latest = null;
     else this.#older.delete(stream);
-    this.recent.add(stream.id, ending);
+    this.recent.add(stream.id, reason);
   }
 }

@@ -1,59 +1,81 @@
 /**
- * One request and its answer.
+ * One request and its response.
  *
- * States, by RFC 9113's names: open; half-closed (remote) once `isRemoteDone`; closed once
- * `isClosed`. There is no lasting half-closed (local): when the answer is complete before the
- * request, the rest of the request is refused and the stream is closed.
+ * In the terms of RFC 9113, a stream is open, then half-closed (remote) once `isRemoteDone`, then closed once
+ * `isClosed`. It never stays half-closed (local): if the response completes before the request, the server resets the
+ * stream.
  */
 import type { MonotonicMs } from '../../core/time.ts';
-import type { FrameSender } from './frame-sender.ts';
 
-/** What takes a request's body and learns of its end. */
+/** Receives the body of a request and is notified if the stream is aborted. */
 export interface StreamOwner {
-  /** The next part of the body, bytes[start, end), valid only during the call. May be empty. */
+  /** Receives the next part of the body, bytes[start, end). It may be empty and is valid only during the call. */
   onBody(bytes: Uint8Array, start: number, end: number, isLast: boolean): void;
   /**
-   * The peer or the connection went away; what is sent from now on is ignored. Returns true when
-   * work for the call goes on: it then holds its place on the connection until `stream.release()`.
+   * Called when the stream is reset or the connection closes. Later sends are ignored. Return true if a handler is
+   * still running: the call then counts against the connection's maximum number of calls until `stream.release()`.
    */
   onAbort(): boolean;
 }
 
-/** What waits for the peer's flow-control windows. */
+/** Response data that is blocked by flow control. */
 export interface Outbox {
   readonly parts: Uint8Array[];
   /** Bytes of the first part that have been sent. */
   offset: number;
   bytes: number;
-  /** The trailers' block that ends the stream after the parts; null while more may follow. */
+  /** The trailers to send after the parts; null while more parts may follow. */
   trailers: Uint8Array | null;
-  /** Since when something of it waits. */
-  readonly beganMs: MonotonicMs;
-  /** Since when nothing of it could be sent. */
-  sinceMs: number;
+  /** When the data was first blocked. */
+  readonly blockedSinceMs: MonotonicMs;
+  /** When data was last sent. */
+  lastProgressMs: number;
+}
+
+/** Pre-encoded header blocks that surround a body. Each fits in one frame. */
+export interface ResponseBlocks {
+  readonly headers: Uint8Array;
+  readonly trailers: Uint8Array;
+}
+
+/** The part of a connection's FrameSender that the owner of a stream uses. The methods are documented there. */
+export interface StreamSender {
+  readonly nowMs: MonotonicMs;
+  readonly now: () => MonotonicMs;
+  readonly initialWindow: number;
+  sendResponse(
+    stream: Http2Stream,
+    blocks: ResponseBlocks,
+    prefix: Uint8Array,
+    body: Uint8Array,
+  ): void;
+  sendHeaders(stream: Http2Stream, block: Uint8Array): void;
+  sendData(stream: Http2Stream, prefix: Uint8Array, part: Uint8Array): void;
+  end(stream: Http2Stream, trailers: Uint8Array): void;
+  sendHeadersOnly(stream: Http2Stream, block: Uint8Array): void;
+  cancel(stream: Http2Stream): void;
 }
 
 export class Http2Stream {
   readonly id: number;
-  readonly sender: FrameSender;
+  readonly sender: StreamSender;
   readonly openedMs: number;
-  /** Since when the peer has been sending what is not complete: its request, or a message where it may send many. */
+  /** When the incomplete request started to arrive. In a bidirectional call, when the incomplete message did. */
   incompleteSinceMs: MonotonicMs;
   owner: StreamOwner | null = null;
   isRemoteDone = false;
   isClosed = false;
-  /** Bytes that the peer still takes on this stream; negative after it lowered its window. */
+  /** Can become negative if the peer lowers its initial window size. */
   sendWindow: number;
-  /** Bytes that the peer may still send on this stream. */
   receiveWindow: number;
-  /** Bytes of the body still due by content-length; -1 when unknown. */
-  bodyBytesDue = -1;
+  /** Body bytes that `content-length` still promises; -1 without that header. */
+  remainingBodyBytes = -1;
   outbox: Outbox | null = null;
-  /** To be called if the peer turns out not to have read the answer. */
-  unread: (() => void) | null = null;
+  /** Called if the peer turns out not to have read the response. */
+  onUnread: (() => void) | null = null;
   #onRelease: (() => void) | null = null;
 
-  constructor(id: number, sender: FrameSender, receiveWindow: number) {
+  constructor(id: number, sender: StreamSender, receiveWindow: number) {
     this.id = id;
     this.sender = sender;
     this.sendWindow = sender.initialWindow;
@@ -62,12 +84,12 @@ export class Http2Stream {
     this.incompleteSinceMs = sender.nowMs;
   }
 
-  /** The stream keeps its place after its end, until `release`. */
-  keepPlace(onRelease: () => void): void {
+  /** Registers the callback for `release`. Until then, the closed stream still counts as a call in flight. */
+  holdUntilReleased(onRelease: () => void): void {
     this.#onRelease = onRelease;
   }
 
-  /** The work that outlived the stream is done. */
+  /** Call when the handler of an aborted stream has finished. */
   release(): void {
     const release = this.#onRelease;
     this.#onRelease = null;

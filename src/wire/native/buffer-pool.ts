@@ -1,14 +1,14 @@
 import type { OutputMemory } from '../http2/output-buffer.ts';
 
-/** An answer or a few: most that a connection has in one tick. */
+/** Fits a few responses, the usual size of one socket write. */
 const SMALL_BYTES = 1024;
-/** Some hundred answers. */
+/** Fits a few hundred responses. */
 const LARGE_BYTES = 16_384;
-/** Buffers kept: as many connections as have output in one tick, 1 MiB of either size. */
-const SMALL_MAX = 1024;
-const LARGE_MAX = 64;
+/** The pool keeps up to 1 MiB of each size. */
+const SMALL_BUFFERS_MAX = 1024;
+const LARGE_BUFFERS_MAX = 64;
 
-/** Output memory that connections take turns with; larger pieces are made as they are needed. */
+/** Output buffers that all connections share. Larger buffers are allocated on demand. */
 export class BufferPool implements OutputMemory {
   readonly #small: Uint8Array[] = [];
   readonly #large: Uint8Array[] = [];
@@ -21,7 +21,8 @@ export class BufferPool implements OutputMemory {
 
   release(bytes: Uint8Array): void {
     const { length } = bytes;
-    if (length === SMALL_BYTES && this.#small.length < SMALL_MAX) this.#small.push(bytes);
-    else if (length === LARGE_BYTES && this.#large.length < LARGE_MAX) this.#large.push(bytes);
+    if (length === SMALL_BYTES && this.#small.length < SMALL_BUFFERS_MAX) this.#small.push(bytes);
+    else if (length === LARGE_BYTES && this.#large.length < LARGE_BUFFERS_MAX)
+      this.#large.push(bytes);
   }
 }

@@ -1,118 +1,128 @@
 /**
- * A socket with an Http2Connection on it: bytes across, pressure both ways, age, and the end.
+ * Connects a socket to an Http2Connection, and handles backpressure, maximum age and closing. For fairness, each
+ * connection has a read budget: `turnBytesMax` bytes per event loop turn.
  */
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
-import type { ConnectionTurn, GrpcService } from '../grpc/grpc-service.ts';
-import type { Overload } from '../grpc/overload.ts';
+import type { ConnectionTransport, GrpcService } from '../grpc/grpc-service.ts';
+import type { OverloadController } from '../grpc/overload.ts';
 import { Http2Connection } from '../http2/connection.ts';
-import type { TellRefusal } from '../http2/connection-state.ts';
+import type { ReportRejection } from '../http2/connection-state.ts';
 import type { Http2Counters } from '../http2/counters.ts';
 import type { Http2Limits } from '../http2/limits.ts';
 import { OutputBuffer, type OutputMemory } from '../http2/output-buffer.ts';
-import type { ConnectionEnds } from '../rpc-server.ts';
-import type { RpcServerOptions } from '../rpc-server-options.ts';
-import type { Caller } from './caller-room.ts';
-import type { Flusher } from './flusher.ts';
-import type { Turns } from './turns.ts';
-import type { AnswerHolder, UntakenAnswers } from './untaken-answers.ts';
+import type { ConnectionEndpoints, RpcServerOptions } from '../rpc-server.ts';
+import type { EvictableConnection } from './connection-limiter.ts';
+import { keepReadingAfterPeerClosed } from './peer-closed.ts';
+import type { Flusher, TurnScheduler } from './turns.ts';
+import type { ResponseHolder, UnsentResponses } from './unsent-responses.ts';
 
-export interface ConnectionTimes {
-  /** Leaves at this age; 0: never. */
+export interface ConnectionTimeouts {
+  /** Graceful shutdown starts at this age. 0 means never. */
   readonly ageMsMax: number;
-  /** Then calls may finish for this long; 0: for ever. */
+  /** How long calls may take to finish after graceful shutdown starts. 0 means no limit. */
   readonly ageGraceMs: number;
   readonly lingerMs: number;
 }
 
 /** What all connections of a server share. */
-export interface ConnectionPlace {
+export interface SharedConnectionState {
   readonly service: GrpcService;
   readonly limits: Http2Limits;
   readonly counters: Http2Counters;
   readonly memory: OutputMemory;
   readonly flusher: Flusher;
-  readonly turns: Turns;
-  readonly untaken: UntakenAnswers;
-  readonly overload: Overload;
-  readonly refused: RpcServerOptions['refused'];
+  readonly turns: TurnScheduler;
+  readonly unsent: UnsentResponses;
+  readonly overload: OverloadController;
+  readonly onRejection: RpcServerOptions['onRejection'];
   readonly turnBytesMax: number;
   readonly backlogBytesMax: number;
 }
 
 /**
- * A socket is read again in one turn only when it filled a read: shorter chunks end its turn. Not so with
- * TLS, where a read becomes as many chunks as the peer made records.
+ * Only chunks of at least this size count against the read budget, because Node reads a socket again in the same turn
+ * only after a full read. With TLS, every chunk counts, because one read yields a chunk per record.
  */
 const LARGE_CHUNK_BYTES = 16_384;
-/** A peer that could not read its answers for so long leaves them. */
-const UNTAKEN_MS = 1000;
-/** A peer that is gone refuses what it is sent, and no more can be sent from then on. That takes the way there and back. */
-const REFUSAL_MS = 1;
-/** By then it has done so, however far it is. */
-const REFUSAL_MS_MAX = 100;
+/** Responses count against `unsentBytesMax` once they have been blocked for this long. */
+const UNSENT_GRACE_MS = 1000;
+/** A peer that has closed the connection responds to further data with a TCP reset, which arrives within this time. */
+const TCP_RESET_WAIT_MS = 100;
 
-export class NativeConnection implements ConnectionTurn, AnswerHolder, Caller {
+export class NativeConnection implements ConnectionTransport, ResponseHolder, EvictableConnection {
   readonly #socket: Socket;
-  readonly #place: ConnectionPlace;
-  readonly #times: ConnectionTimes;
+  readonly #shared: SharedConnectionState;
+  readonly #timeouts: ConnectionTimeouts;
   readonly #output: OutputBuffer;
   readonly #http2: Http2Connection;
   readonly #isSecure: boolean;
-  readonly #bornMs: number;
-  /** When the transport last had taken all it was given. */
-  #movedMs: number;
-  /** When something was sent last, and the time before. */
-  #sentMs: MonotonicMs = 0;
-  #sentBeforeMs: MonotonicMs = 0;
-  /** As `place.untaken` knows it. */
-  #untakenBytes = 0;
-  /** When its age made it leave; 0 before. */
-  #agedMs = 0;
-  /** When nothing was left to say; 0 before. */
-  #finishedMs = 0;
+  readonly #openedMs: number;
+  /** When the socket last had no pending writes. */
+  #drainedMs: number;
+  /** The times of the last two writes. */
+  #lastWriteMs: MonotonicMs = 0;
+  #previousWriteMs: MonotonicMs = 0;
+  /**
+   * The time of the last write before a TCP reset; Infinity without a reset. The peer did not read that write or any
+   * later one. The peer may have read earlier responses, so it remains responsible for releasing the concurrency slots
+   * that they granted.
+   */
+  #unreadSinceMs: MonotonicMs = Number.POSITIVE_INFINITY;
+  /** The value last reported to `shared.unsent`. */
+  #reportedUnsentBytes = 0;
+  /** When `retire` was called; 0 if it has not been. */
+  #retiredMs = 0;
+  /** When the server closed its side of the socket; 0 if it has not. */
+  #writeClosedMs = 0;
   #turn = -1;
   #turnBytes = 0;
-  /** What is left of a chunk after the connection has had its turn. */
-  #rest: Buffer | null = null;
-  #isWaiting = false;
+  /** The unread part of a chunk, left over when the read budget ran out. */
+  #remainder: Buffer | null = null;
+  #isWaitingForTurn = false;
   #isPaused = false;
   #isFlushDue = false;
 
-  /** `denial` is the reason why calls of this peer are refused, or ''. */
-  constructor(socket: Socket, place: ConnectionPlace, times: ConnectionTimes, denial: string) {
+  /** If `denial` is set, every call on this connection fails with UNAUTHENTICATED and that message. */
+  constructor(
+    socket: Socket,
+    shared: SharedConnectionState,
+    timeouts: ConnectionTimeouts,
+    denial: string | null,
+  ) {
     const nowMs = performance.now();
     this.#socket = socket;
     this.#isSecure = socket instanceof TLSSocket;
-    this.#place = place;
-    this.#times = times;
-    this.#bornMs = nowMs;
-    this.#movedMs = nowMs;
-    const { limits, counters, memory, service } = place;
-    this.#output = new OutputBuffer(memory, () => this.#haveOutput());
+    this.#shared = shared;
+    this.#timeouts = timeouts;
+    this.#openedMs = nowMs;
+    this.#drainedMs = nowMs;
+    const { limits, counters, memory, service } = shared;
+    this.#output = new OutputBuffer(memory, () => this.#scheduleFlush());
     const listener = service.connect(denial, this);
     const output = this.#output;
     const { report } = this;
-    const { askedHeaders } = service.options;
-    const { now } = place.flusher;
-    const parts = { limits, counters, output, listener, report, nowMs, now, askedHeaders };
-    this.#http2 = new Http2Connection(parts);
+    const { exposedHeaders } = service.options;
+    const { now } = shared.flusher;
+    const http2Options = { limits, counters, output, listener, report, nowMs, now, exposedHeaders };
+    this.#http2 = new Http2Connection(http2Options);
     socket.on('data', (chunk: Buffer) => this.#onData(chunk));
     socket.on('drain', () => this.#onDrain());
-    // So that it can be found out whether the peer has read its last answers.
+    // Staying half-open lets the server find out whether the peer read the last responses.
     socket.allowHalfOpen = true;
+    keepReadingAfterPeerClosed(socket, () => this.#recordTcpReset(this.#previousWriteMs));
     socket.once('end', () => this.#onEnd());
     socket.on('error', (error) => this.#onError(error));
     socket.once('close', () => this.#onClose());
   }
 
-  readonly report: TellRefusal = (cause, reason) => {
+  readonly report: ReportRejection = (cause, reason) => {
     const address = this.#socket.remoteAddress ?? '';
-    this.#place.refused?.({ cause, address, reason, subject: '' });
+    this.#shared.onRejection?.({ cause, address, reason, subject: '' });
   };
 
-  get ends(): ConnectionEnds {
+  get endpoints(): ConnectionEndpoints {
     return this.#socket;
   }
 
@@ -120,139 +130,145 @@ export class NativeConnection implements ConnectionTurn, AnswerHolder, Caller {
     return this.#http2.callCount;
   }
 
-  get isAtWork(): boolean {
-    return this.#http2.isAtWork;
+  get hasActiveCall(): boolean {
+    return this.#http2.hasActiveCall;
   }
 
   get lastStreamId(): number {
     return this.#http2.lastStreamId;
   }
 
-  get lagMs(): number {
-    return this.#http2.lagMs;
+  get queueDelayMs(): number {
+    return this.#http2.queueDelayMs;
   }
 
-  get wayMs(): number {
-    return this.#http2.wayMs;
+  get baseRttMs(): number {
+    return this.#http2.baseRttMs;
   }
 
-  /** 0 once it is on its way out: its memory is free in a moment. */
-  get untakenBytes(): number {
+  /** 0 once the socket is destroyed, because its memory is about to be freed. */
+  get unsentBytes(): number {
     if (this.#socket.destroyed) return 0;
-    return this.#socket.writableLength + this.#output.length + this.#http2.heldBytes;
+    return this.#socket.writableLength + this.#output.length + this.#http2.blockedBytes;
   }
 
   destroy(): void {
-    this.report('connection', 'it does not take its answers');
-    this.#place.counters.overflows++;
-    this.#end();
+    this.report('connection', 'the client is not reading its responses');
+    this.#shared.counters.overflows++;
+    this.#destroyStalled();
   }
 
   flush(nowMs: MonotonicMs): void {
     this.#isFlushDue = false;
     const socket = this.#socket;
     const output = this.#output;
-    // What the peer does not take yet stays here, in one piece.
+    // Under backpressure, the output stays in the buffer and is later sent in one write.
     if (output.length > 0 && !socket.destroyed && !socket.writableNeedDrain) {
       if (this.#http2.isPingDue) this.#http2.ping(performance.now());
       const { length } = output;
       const bytes = output.take();
-      this.#place.counters.bytesSent += length;
-      socket.write(bytes.subarray(0, length));
-      // The system has it all: the memory is free again.
-      if (socket.writableLength === 0) this.#place.memory.release(bytes);
-      else if (socket.writableLength === length) this.#movedMs = nowMs;
-      this.#sentBeforeMs = this.#sentMs;
-      this.#sentMs = nowMs;
-      this.#regulate();
+      this.#shared.counters.bytesSent += length;
+      this.#previousWriteMs = this.#lastWriteMs;
+      this.#lastWriteMs = nowMs;
+      if (!this.#hasTcpReset) socket.write(bytes.subarray(0, length));
+      // If the kernel accepted everything, the buffer can be reused.
+      if (socket.writableLength === 0) this.#shared.memory.release(bytes);
+      else if (socket.writableLength === length) this.#drainedMs = nowMs;
+      this.#updateBackpressure();
       if (this.#http2.isFinished) this.#finish();
     }
-    this.#tellUntaken();
+    this.#reportUnsentBytes();
   }
 
   tick(nowMs: number): void {
-    const { ageMsMax, ageGraceMs, lingerMs } = this.#times;
+    const { ageMsMax, ageGraceMs, lingerMs } = this.#timeouts;
     if (this.#socket.writableLength > 0) {
-      if (nowMs - this.#movedMs >= this.#place.limits.stallMsMax) this.#stall();
+      if (nowMs - this.#drainedMs >= this.#shared.limits.stallMsMax) this.#failStalled();
     } else {
-      this.#movedMs = nowMs;
-      if (this.#finishedMs > 0 && nowMs - this.#finishedMs >= lingerMs) this.#socket.destroy();
+      this.#drainedMs = nowMs;
+      if (this.#writeClosedMs > 0 && nowMs - this.#writeClosedMs >= lingerMs)
+        this.#socket.destroy();
     }
-    if (this.#untakenAfter(UNTAKEN_MS, nowMs) > this.#place.limits.untakenBytesMax) this.destroy();
+    if (this.#countBytesUnsentAtLeast(UNSENT_GRACE_MS, nowMs) > this.#shared.limits.unsentBytesMax)
+      this.destroy();
     this.#http2.tick(nowMs);
-    if (this.#agedMs === 0) {
-      if (ageMsMax === 0 || nowMs - this.#bornMs < ageMsMax) return;
+    if (this.#retiredMs === 0) {
+      if (ageMsMax === 0 || nowMs - this.#openedMs < ageMsMax) return;
       this.retire(nowMs);
     }
-    if (ageGraceMs > 0 && nowMs - this.#agedMs >= ageGraceMs) this.#http2.cut();
+    if (ageGraceMs > 0 && nowMs - this.#retiredMs >= ageGraceMs) this.#http2.abort();
   }
 
-  /** Leaves as if it had reached its age. */
+  /** Starts graceful shutdown and the grace period, as if the connection had reached its maximum age. */
   retire(nowMs: number): void {
-    if (this.#agedMs > 0) return;
-    this.#agedMs = Math.max(nowMs, 1);
-    this.leave(nowMs);
+    if (this.#retiredMs > 0) return;
+    this.#retiredMs = Math.max(nowMs, 1);
+    this.startShutdown(nowMs);
   }
 
-  leave(nowMs: number): void {
-    this.#http2.leave(nowMs);
+  startShutdown(nowMs: number): void {
+    this.#http2.startShutdown(nowMs);
   }
 
-  /** Gives up the calls in flight, says so and closes. */
-  cut(): void {
-    this.#http2.cut();
+  /** Sends GOAWAY, aborts the calls in flight and closes. */
+  abort(): void {
+    this.#http2.abort();
   }
 
-  giveWay(): void {
-    this.report('idle', 'it has no call, and a newer one needs its place (GRPC_CONNECTIONS_MAX)');
-    this.#http2.cut();
+  evict(): void {
+    this.report('idle', 'GRPC_CONNECTIONS_MAX is reached, and a new connection needs the slot');
+    this.#http2.abort();
     this.flush(performance.now());
     this.#socket.destroySoon();
   }
 
   resume(): void {
-    this.#isWaiting = false;
-    const rest = this.#rest;
-    this.#rest = null;
-    if (rest === null) this.#regulate();
-    else this.#onData(rest);
+    this.#isWaitingForTurn = false;
+    const remainder = this.#remainder;
+    this.#remainder = null;
+    if (remainder === null) {
+      this.#updateBackpressure();
+      return;
+    }
+    this.#onData(remainder);
+    if (this.#socket.readableEnded) this.#onEnd();
   }
 
-  spend(bytes: number): void {
-    this.#countTurn(bytes);
-    if (this.#isWaiting) this.#http2.pause();
+  countBytes(bytes: number): void {
+    this.#chargeReadBudget(bytes);
+    if (this.#isWaitingForTurn) this.#http2.pause();
   }
 
   #onData(chunk: Buffer): void {
     const nowMs = performance.now();
-    this.#place.overload.look(nowMs);
+    this.#shared.overload.poll(nowMs);
     const end = this.#http2.receive(chunk, nowMs);
-    if (end < chunk.length) this.#rest = chunk.subarray(end);
+    if (end < chunk.length) this.#remainder = chunk.subarray(end);
     if (this.#http2.isFinished) this.#finish();
-    if (this.#isSecure || end >= LARGE_CHUNK_BYTES) this.#countTurn(end);
-    this.#regulate();
+    if (this.#isSecure || end >= LARGE_CHUNK_BYTES) this.#chargeReadBudget(end);
+    this.#updateBackpressure();
   }
 
-  #countTurn(bytes: number): void {
-    const { turns, turnBytesMax } = this.#place;
+  #chargeReadBudget(bytes: number): void {
+    const { turns, turnBytesMax } = this.#shared;
     const turn = turns.current();
     if (turn !== this.#turn) {
       this.#turn = turn;
       this.#turnBytes = 0;
     }
     this.#turnBytes += bytes;
-    if (this.#turnBytes < turnBytesMax || this.#isWaiting) return;
-    this.#isWaiting = true;
+    if (this.#turnBytes < turnBytesMax || this.#isWaitingForTurn) return;
+    this.#isWaitingForTurn = true;
     turns.wait(this);
   }
 
-  /** Reads only while the peer has its turn and takes its answers. */
-  #regulate(): void {
+  /** Pauses reading while the connection is over its read budget or the peer is not reading its responses. */
+  #updateBackpressure(): void {
     const { writableLength, writableNeedDrain } = this.#socket;
-    // Without a 'drain' to come nothing would end the pause.
+    // Only a 'drain' event resumes reading, so reading pauses for a slow peer only if the socket will emit that event.
     const isBehind =
-      writableNeedDrain && writableLength + this.#output.length > this.#place.backlogBytesMax;
-    const isPaused = (this.#isWaiting || isBehind) && this.#finishedMs === 0;
+      writableNeedDrain && writableLength + this.#output.length > this.#shared.backlogBytesMax;
+    const isPaused = (this.#isWaitingForTurn || isBehind) && this.#writeClosedMs === 0;
     if (isPaused === this.#isPaused) return;
     this.#isPaused = isPaused;
     if (isPaused) this.#socket.pause();
@@ -260,72 +276,89 @@ export class NativeConnection implements ConnectionTurn, AnswerHolder, Caller {
   }
 
   #onDrain(): void {
-    this.#movedMs = performance.now();
-    this.flush(this.#movedMs);
-    this.#regulate();
+    this.#drainedMs = performance.now();
+    this.flush(this.#drainedMs);
+    this.#updateBackpressure();
   }
 
-  #stall(): void {
-    this.#place.counters.stalls++;
-    this.report('connection', 'it does not take its answers');
-    this.#end();
+  #failStalled(): void {
+    this.#shared.counters.stalls++;
+    this.report('connection', 'the client is not reading its responses');
+    this.#destroyStalled();
   }
 
-  /** The peer takes nothing any more. */
-  #end(): void {
-    this.#http2.lose(this.#movedMs);
+  /** Destroys the connection of a peer that has stopped reading. */
+  #destroyStalled(): void {
+    this.#http2.onTransportLost(this.#drainedMs);
     this.#socket.destroy();
-    this.#tellUntaken();
+    this.#reportUnsentBytes();
   }
 
-  #untakenAfter(ms: DurationMs, nowMs: MonotonicMs): number {
-    const isBehind = this.#socket.writableLength > 0 && nowMs - this.#movedMs >= ms;
-    const sent = isBehind ? this.#socket.writableLength + this.#output.length : 0;
-    return sent + this.#http2.heldBytesAfter(ms, nowMs);
+  #countBytesUnsentAtLeast(ms: DurationMs, nowMs: MonotonicMs): number {
+    const isBehind = this.#socket.writableLength > 0 && nowMs - this.#drainedMs >= ms;
+    const socketBytes = isBehind ? this.#socket.writableLength + this.#output.length : 0;
+    return socketBytes + this.#http2.countBytesBlockedAtLeast(ms, nowMs);
   }
 
-  #tellUntaken(): void {
-    const change = this.untakenBytes - this.#untakenBytes;
+  #reportUnsentBytes(): void {
+    const change = this.unsentBytes - this.#reportedUnsentBytes;
     if (change === 0) return;
-    this.#untakenBytes += change;
-    this.#place.untaken.change(change);
+    this.#reportedUnsentBytes += change;
+    this.#shared.unsent.adjust(change);
   }
 
-  /** A 'close' follows. What could not be sent tells that what was sent before it was refused. */
+  get #hasTcpReset(): boolean {
+    return this.#unreadSinceMs !== Number.POSITIVE_INFINITY;
+  }
+
+  #recordTcpReset(lastWriteMs: MonotonicMs): void {
+    if (!this.#hasTcpReset) this.#unreadSinceMs = lastWriteMs;
+  }
+
+  /** Needs no cleanup of the socket, because a 'close' event follows. */
   #onError({ syscall }: NodeJS.ErrnoException): void {
-    const refusedMs = syscall === 'write' ? this.#sentBeforeMs : this.#sentMs;
-    this.#http2.lose(refusedMs - REFUSAL_MS);
+    this.#recordTcpReset(syscall === 'write' ? this.#previousWriteMs : this.#lastWriteMs);
+    this.#http2.onTransportLost(this.#unreadSinceMs);
   }
 
-  /** The peer has closed the connection, perhaps before it was sent its last answers: an attempt to send more will tell. */
+  /**
+   * The peer has closed the connection, perhaps before it received the last responses. In that case those responses
+   * trigger a TCP reset, which the server detects by writing once more (`probe`).
+   */
   #onEnd(): void {
-    this.#http2.lose();
-    const isAsked =
-      !this.#socket.writableEnded && this.#http2.isWatchedSince(this.#sentMs - REFUSAL_MS);
-    if (isAsked) setTimeout(() => this.#http2.probe(), REFUSAL_MS_MAX);
+    // A paused socket also emits 'end'. `resume` calls this method again after the remaining input.
+    if (this.#remainder !== null) return;
+    if (this.#hasTcpReset) {
+      this.#socket.destroy();
+      return;
+    }
+    this.#http2.onTransportLost();
+    const needsProbe =
+      !this.#socket.writableEnded && this.#http2.hasUnreadListenerSince(this.#lastWriteMs);
+    if (needsProbe) setTimeout(() => this.#http2.probe(), TCP_RESET_WAIT_MS);
     else this.#socket.end();
   }
 
-  #haveOutput(): void {
+  #scheduleFlush(): void {
     if (this.#isFlushDue) return;
     this.#isFlushDue = true;
-    this.#place.flusher.add(this);
+    this.#shared.flusher.add(this);
   }
 
-  /** The last frame is written or about to be: this side closes, and waits for the peer's close. */
+  /** Closes the server's side once all output is written, and waits for the peer to close. */
   #finish(): void {
-    if (this.#finishedMs > 0 || this.#output.length > 0) return;
-    this.#finishedMs = Math.max(performance.now(), 1);
+    if (this.#writeClosedMs > 0 || this.#output.length > 0) return;
+    this.#writeClosedMs = Math.max(performance.now(), 1);
     this.#socket.end();
-    // What still comes is read and dropped, or the system would reset what is on its way out.
-    this.#regulate();
+    // Keeps reading and discarding input. Otherwise the kernel would send a TCP reset and drop the pending output.
+    this.#updateBackpressure();
   }
 
   #onClose(): void {
-    this.#http2.lose();
+    this.#http2.onTransportLost(this.#unreadSinceMs);
     const bytes = this.#output.take();
-    if (bytes.length > 0) this.#place.memory.release(bytes);
-    this.#tellUntaken();
-    this.#place.counters.connectionsClosed++;
+    if (bytes.length > 0) this.#shared.memory.release(bytes);
+    this.#reportUnsentBytes();
+    this.#shared.counters.connectionsClosed++;
   }
 }

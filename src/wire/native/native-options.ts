@@ -1,36 +1,39 @@
-import type { Overload } from '../grpc/overload.ts';
+import type { OverloadController } from '../grpc/overload.ts';
 import { HTTP2_LIMITS, type Http2Limits } from '../http2/limits.ts';
-import type { RpcServerOptions } from '../rpc-server-options.ts';
+import type { RpcServerOptions } from '../rpc-server.ts';
+import type { TlsContext } from '../tls/tls-context.ts';
 
-export interface NativeServerOptions extends RpcServerOptions {
-  /** What is particular to this listener; what is left out is as in NATIVE_TUNING. */
+export interface NativeServerOptions extends Omit<RpcServerOptions, 'tls'> {
+  /** Null for plaintext. */
+  readonly tls: TlsContext | null;
+  /** Overrides for NATIVE_TUNING. */
   readonly tuning?: Partial<NativeTuning>;
-  /** Shared with who decides. All calls are served when absent. */
-  readonly overload?: Overload;
-  /** No port is bound: another process accepts the connections, and they come by `take`. */
-  readonly isHanded?: boolean;
+  /** Decides which calls to shed. Shared with the rate limiter. If omitted, calls are never shed. */
+  readonly overload?: OverloadController;
+  /** If true, no port is bound. Another process accepts connections and passes them to `adoptSocket`. */
+  readonly usesHandoff?: boolean;
 }
 
 export interface NativeTuning extends Omit<Http2Limits, keyof SharedLimits> {
-  /** More are closed at once. Each idle one costs about 10 KiB, with TLS 62 KiB. */
+  /** An idle connection uses about 10 KiB, or 62 KiB with TLS. */
   readonly connectionsMax: number;
-  /** Memory of one connection's messages that have arrived only in part. */
+  /** Memory for the incomplete messages of one connection. */
   readonly assemblyBytesMax: number;
-  /** The same of all connections together. */
+  /** Memory for the incomplete messages of all connections. */
   readonly assemblyTotalBytesMax: number;
-  /** Answers that peers have not taken, of all connections together. */
-  readonly untakenTotalBytesMax: number;
-  /** Bytes read from one connection before the others have their turn. */
+  /** Memory for the unsent responses of all connections. */
+  readonly unsentTotalBytesMax: number;
+  /** Bytes read from one connection per event loop turn. */
   readonly turnBytesMax: number;
-  /** With more output than this waiting for the peer, its requests are not read. */
+  /** Reading pauses while more output than this is waiting for the peer. */
   readonly backlogBytesMax: number;
-  /** How often connections are looked after: the grain of all times above a call's. */
+  /** How often connection timeouts are checked, and therefore their resolution. */
   readonly tickMs: number;
-  /** After the last frame a peer has this long to close, before it is cut off. */
+  /** How long the peer has to close the socket after the last frame. */
   readonly lingerMs: number;
 }
 
-/** Limits that both listeners' options name. */
+/** The HTTP/2 limits that come from RpcServerOptions, because they also apply to the grpc-js listener. */
 type SharedLimits = Pick<
   Http2Limits,
   'concurrentStreamsMax' | 'keepaliveMs' | 'keepaliveTimeoutMs'
@@ -38,19 +41,19 @@ type SharedLimits = Pick<
 
 export const NATIVE_TUNING: NativeTuning = {
   ...HTTP2_LIMITS,
-  // Envoy has one connection a worker: this is 600 Envoys of 16 workers, and 100 MiB when idle,
+  // Envoy opens one connection per worker, so this allows 600 Envoys with 16 workers each. Idle, they use 100 MiB, or
   // 600 MiB with TLS.
   connectionsMax: 10_000,
-  // Envoy sends calls of 16 KiB and more in pieces, and a thousand of them at a time.
+  // Envoy splits calls of 16 KiB or more into several frames, and sends up to 1,000 concurrently.
   assemblyBytesMax: 33_554_432,
-  // Requests come whole, so this is hardly used: room for 60 of the largest at once. Memory that was
-  // outgrown and not yet collected comes on top, about as much again.
+  // This memory is rarely used, because most requests arrive in one piece. It holds 60 requests of the maximum size.
+  // Outgrown buffers can double the memory until they are garbage-collected.
   assemblyTotalBytesMax: 134_217_728,
-  // Answers have some hundred bytes: half a million of them. What a turn of the event loop brings is on top.
-  untakenTotalBytesMax: 134_217_728,
-  // One read of a full socket: some five hundred small calls, a millisecond or two of work.
+  // Fits about 500,000 typical responses, excluding the output of the current turn.
+  unsentTotalBytesMax: 134_217_728,
+  // One full socket read: about 500 small calls, or 1 to 2 ms of work.
   turnBytesMax: 65_536,
-  // Answers are small: a peer this far behind is not reading.
+  // Responses are small, so a peer this far behind is not reading.
   backlogBytesMax: 262_144,
   tickMs: 1000,
   lingerMs: 1000,

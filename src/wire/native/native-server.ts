@@ -1,6 +1,6 @@
 /**
- * RpcServer on our own HTTP/2: sockets and their life; what the bytes mean is http2's business, what
- * the requests mean grpc's.
+ * An RpcServer on Weir's own HTTP/2 implementation. It manages the sockets, ../http2 parses the bytes, and ../grpc
+ * turns requests into calls.
  */
 
 import { createServer, type Server, type Socket } from 'node:net';
@@ -9,83 +9,85 @@ import {
   type TLSSocket,
   type Server as TlsServer,
 } from 'node:tls';
-import { type GrpcCounters, GrpcService } from '../grpc/grpc-service.ts';
+import { Poller } from '../../runtime/poller.ts';
+import type { GrpcCounters } from '../grpc/call-context.ts';
+import { GrpcService } from '../grpc/grpc-service.ts';
 import { gunzipMessage, PREFIX_BYTES } from '../grpc/message-reader.ts';
-import { alwaysIdle, Overload } from '../grpc/overload.ts';
+import { alwaysIdle, OverloadController } from '../grpc/overload.ts';
 import { Http2Counters } from '../http2/counters.ts';
 import type { Http2Limits } from '../http2/limits.ts';
-import { bindFailure, clearStaleSocket } from '../listen-address.ts';
+import { clearStaleSocket, formatBindError } from '../listen-address.ts';
 import type { RpcServer } from '../rpc-server.ts';
-import { ClientTrust } from '../tls/client-trust.ts';
+import type { ClientTrust } from '../tls/client-trust.ts';
 import {
-  handshakeRefusal,
+  createTlsRejection,
+  createTlsRejectionCounts,
   NO_HTTP2,
-  noRefusals,
-  type RefusalCounts,
-  type TlsRefusal,
-  tlsRefusalOf,
-} from '../tls/refusal.ts';
+  type TlsRejection,
+  type TlsRejectionCounts,
+  toHandshakeRejection,
+} from '../tls/rejection.ts';
 import type { ServerTls } from '../tls/server-tls.ts';
-import { tlsOptions } from '../tls/tls-options.ts';
+import type { TlsContext } from '../tls/tls-context.ts';
 import { BufferPool } from './buffer-pool.ts';
-import { CallerRoom } from './caller-room.ts';
-import { Flusher } from './flusher.ts';
-import { type ConnectionPlace, NativeConnection } from './native-connection.ts';
-import type { NativeServerOptions, NativeTuning } from './native-options.ts';
-import { NATIVE_TUNING } from './native-options.ts';
-import { Turns } from './turns.ts';
-import { UntakenAnswers } from './untaken-answers.ts';
+import { ConnectionLimiter } from './connection-limiter.ts';
+import { NativeConnection, type SharedConnectionState } from './native-connection.ts';
+import { NATIVE_TUNING, type NativeServerOptions, type NativeTuning } from './native-options.ts';
+import { Flusher, TurnScheduler } from './turns.ts';
+import { UnsentResponses } from './unsent-responses.ts';
 
-/** Beyond this a Node timer fires at once. */
+/** Node fires a timer with a longer delay immediately. */
 const TIMER_MS_MAX = 2_147_483_647;
-/** Age differs by chance, so that connections made together do not all leave together. */
+/** Keeps connections that opened together from closing together. */
 const AGE_JITTER = 0.1;
 
-/** What a metrics page shows of this listener. */
 export interface NativeCounters {
   readonly http2: Http2Counters;
   readonly grpc: Readonly<GrpcCounters>;
-  /** Connections closed at once: connectionsMax had calls at work. */
-  connectionsRefused: number;
-  /** TLS handshakes that failed, and peers that did not ask for HTTP/2 in theirs. */
+  /** New connections that were closed because GRPC_CONNECTIONS_MAX was reached and none could be evicted. */
+  connectionsRejected: number;
+  /** TLS handshakes that failed or did not negotiate HTTP/2. */
   handshakesFailed: number;
   /**
-   * Those but for peers that just left, and callers whose certificate lacks the name: their connection
-   * stays, their calls fail.
+   * Rejected TLS clients by cause, excluding peers that disconnected on their own. A client without the required SAN
+   * stays connected, but its calls fail.
    */
-  readonly refusals: RefusalCounts;
+  readonly tlsRejections: TlsRejectionCounts;
 }
 
 export class NativeServer implements RpcServer {
   readonly counters: NativeCounters;
-  readonly overload: Overload;
+  readonly overload: OverloadController;
   readonly #options: NativeServerOptions;
   readonly #tuning: NativeTuning;
   readonly #service: GrpcService;
-  readonly #place: ConnectionPlace;
+  readonly #shared: SharedConnectionState;
   readonly #server: Server;
   /** Bounded by connectionsMax. */
   readonly #connections = new Set<NativeConnection>();
-  readonly #room: CallerRoom;
+  readonly #connectionLimiter: ConnectionLimiter;
   readonly #trust: ClientTrust | null;
-  #ticker: NodeJS.Timeout | undefined;
-  #destroyer: NodeJS.Timeout | undefined;
-  /** The sockets below them, also those amid a TLS handshake. */
+  /**
+   * Checks timeouts only after the sockets were read (setImmediate), so that a stall of this process is not blamed on
+   * its peers.
+   */
+  readonly #ticker = new Poller(() => void setImmediate(() => this.#tick()));
+  #destroyTimer: NodeJS.Timeout | undefined;
+  /** The raw sockets, including those in a TLS handshake. */
   readonly #sockets = new Set<Socket>();
   #drained: Promise<void> | null = null;
-  /** Of a drain without a port of its own: called when the last socket has closed. */
-  #emptied: () => void = () => {};
+  /** Called when the last socket closes. Completes a drain if this server is not listening, as in a worker. */
+  #onLastSocketClosed: () => void = () => {};
 
-  /** Throws with a message for the operator when the TLS texts do not fit together. */
   constructor(options: NativeServerOptions) {
     const tuning = { ...NATIVE_TUNING, ...options.tuning };
     this.#options = options;
     this.#tuning = tuning;
-    // At least one message of the largest size, in memory that was doubled as it came.
+    // One message of the maximum size must fit, in a buffer that grows by doubling.
     const assemblyBytesMin = 2 * (options.receiveBytesMax + PREFIX_BYTES);
     const http2 = new Http2Counters();
-    const { overload = new Overload(alwaysIdle) } = options;
-    overload.watch(http2);
+    const { overload = new OverloadController(alwaysIdle) } = options;
+    overload.setCounters(http2);
     this.overload = overload;
     this.#service = new GrpcService({
       ...options,
@@ -97,113 +99,106 @@ export class NativeServer implements RpcServer {
     this.counters = {
       http2,
       grpc: this.#service.counters,
-      connectionsRefused: 0,
+      connectionsRejected: 0,
       handshakesFailed: 0,
-      refusals: noRefusals(),
+      tlsRejections: createTlsRejectionCounts(),
     };
-    this.#place = {
+    this.#shared = {
       service: this.#service,
-      limits: limitsOf(options, tuning),
+      limits: computeLimits(options, tuning),
       counters: this.counters.http2,
       memory: new BufferPool(),
       flusher: new Flusher(),
-      turns: new Turns(),
-      untaken: new UntakenAnswers(this.#connections, tuning.untakenTotalBytesMax),
+      turns: new TurnScheduler(),
+      unsent: new UnsentResponses(this.#connections, tuning.unsentTotalBytesMax),
       overload,
-      refused: options.refused,
+      onRejection: options.onRejection,
       turnBytesMax: tuning.turnBytesMax,
       backlogBytesMax: tuning.backlogBytesMax,
     };
     this.#server = this.#createServer(options.tls);
-    this.#trust = options.tls === null ? null : new ClientTrust(options.tls);
-    this.#room = new CallerRoom(tuning.connectionsMax);
+    this.#trust = options.tls?.trust ?? null;
+    this.#connectionLimiter = new ConnectionLimiter(tuning.connectionsMax);
     this.#server.on('connection', (socket: Socket) => {
-      if (!this.#room.enter(socket, performance.now())) {
-        this.#refuseMore(socket);
+      if (!this.#connectionLimiter.tryAdd(socket, performance.now())) {
+        this.#rejectExcessConnection(socket);
         return;
       }
       this.#sockets.add(socket);
       socket.once('close', () => {
         this.#sockets.delete(socket);
-        if (this.#sockets.size === 0) this.#emptied();
+        if (this.#sockets.size === 0) this.#onLastSocketClosed();
       });
-      if (options.tls === null) this.#accept(socket, '');
+      if (options.tls === null) this.#accept(socket, null);
     });
   }
 
-  /** Connections now open. */
   get connectionCount(): number {
     return this.#connections.size;
   }
 
-  /** Connections closed for a newer one. */
-  get connectionsDisplaced(): number {
-    return this.#room.displaced;
+  /** Connections that were closed to admit a newer one. */
+  get connectionsEvicted(): number {
+    return this.#connectionLimiter.evictedCount;
   }
 
-  /** Calls now at work. */
+  /** The number of calls in flight. */
   get callCount(): number {
     let calls = 0;
     for (const connection of this.#connections) calls += connection.callCount;
     return calls;
   }
 
-  /** Bytes of requests that have arrived only in part. */
+  /** The memory used by incomplete requests. */
   get assemblyBytes(): number {
     return this.#service.assembly.bytes;
   }
 
   async listen(): Promise<number> {
-    const { listen, isHanded } = this.#options;
-    if (isHanded === true) {
-      this.#startTicking();
+    const { listen, usesHandoff } = this.#options;
+    if (usesHandoff === true) {
+      this.#ticker.start(this.#tuning.tickMs);
       return 0;
     }
     const isUnix = 'socketPath' in listen;
     if (isUnix) await clearStaleSocket(listen.socketPath);
     return new Promise((resolve, reject) => {
       const server = this.#server;
-      const fail = (error: Error): void => reject(new Error(bindFailure(listen, error.message)));
+      const fail = (error: Error): void =>
+        reject(new Error(formatBindError(listen, error.message)));
       server.once('error', fail);
-      const done = (): void => {
+      const onListening = (): void => {
         server.removeListener('error', fail);
-        // An accept that failed (no file descriptors) costs that caller its connection, no more.
+        // A failed accept, for example without free file descriptors, affects only that client.
         server.on('error', (error) => this.#options.log('gRPC: the listener failed', error));
-        this.#startTicking();
+        this.#ticker.start(this.#tuning.tickMs);
         const address = server.address();
         resolve(address === null || typeof address === 'string' ? 0 : address.port);
       };
-      if (isUnix) server.listen(listen.socketPath, done);
-      else server.listen(listen.port, listen.host, done);
+      if (isUnix) server.listen(listen.socketPath, onListening);
+      else server.listen(listen.port, listen.host, onListening);
     });
   }
 
-  /** A connection that another process accepted, of which nothing was read yet. */
-  take(socket: Socket): void {
+  /** Serves a socket that another process accepted and has not read from. */
+  adoptSocket(socket: Socket): void {
     socket.setNoDelay(true);
     this.#server.emit('connection', socket);
-    // It was accepted paused, so that nothing was read in the wrong place.
+    // The socket was accepted paused, so that the other process read nothing.
     if (this.#options.tls === null && !socket.destroyed) socket.resume();
   }
 
   /**
-   * New connections use these from now on. Open ones go on, but for callers that would not be let in any
-   * more: they are asked to leave. Whether callers need a certificate stays as it was. Throws with a message
-   * for the operator, and keeps what it has, when the texts do not fit together or the listener was not
-   * started for them.
+   * Applies new TLS files to new connections, and gracefully closes open connections that are no longer trusted. Throws
+   * and keeps the previous files if the new ones are invalid. Also throws if the reload would enable TLS, or enable or
+   * disable client certificates.
    */
   reloadTls(tls: ServerTls): void {
-    const before = this.#options.tls;
-    if (before === null) {
+    const context = this.#options.tls;
+    if (context === null) {
       throw new Error('gRPC: the listener was started without GRPC_SERVER_USE_TLS');
     }
-    if ((before.clientCa === null) !== (tls.clientCa === null)) {
-      throw new Error(
-        'gRPC: a reload cannot set or unset GRPC_CLIENT_TLS_CACERT: restart for that',
-      );
-    }
-    (this.#server as TlsServer).setSecureContext(tlsOptions(tls));
-    this.#trust?.reload(tls);
+    context.reload(this.#server as TlsServer, tls);
   }
 
   drain(graceMs: number): Promise<void> {
@@ -215,111 +210,105 @@ export class NativeServer implements RpcServer {
     const closed = new Promise<void>((resolve) => {
       if (this.#server.listening) this.#server.close(() => resolve());
       else if (this.#sockets.size === 0) resolve();
-      else this.#emptied = resolve;
+      else this.#onLastSocketClosed = resolve;
     });
     this.#service.endStreams();
     const nowMs = performance.now();
-    for (const connection of this.#connections) connection.leave(nowMs);
-    const cut = setTimeout(() => this.#cut(), Math.min(graceMs, TIMER_MS_MAX));
+    for (const connection of this.#connections) connection.startShutdown(nowMs);
+    const graceTimer = setTimeout(() => this.#abortAll(), Math.min(graceMs, TIMER_MS_MAX));
     await closed;
-    clearTimeout(cut);
-    clearTimeout(this.#destroyer);
-    clearInterval(this.#ticker);
+    clearTimeout(graceTimer);
+    clearTimeout(this.#destroyTimer);
+    this.#ticker.stop();
   }
 
-  /** The grace is over: peers hear that, and have a last moment to close. */
-  #cut(): void {
-    for (const connection of this.#connections) connection.cut();
-    this.#destroyer = setTimeout(() => {
+  /** Ends the grace period: aborts all calls, then destroys the sockets that peers do not close in time. */
+  #abortAll(): void {
+    for (const connection of this.#connections) connection.abort();
+    this.#destroyTimer = setTimeout(() => {
       for (const socket of this.#sockets) socket.destroy();
     }, this.#tuning.lingerMs);
   }
 
-  #createServer(tls: ServerTls | null): Server {
+  #createServer(tls: TlsContext | null): Server {
     if (tls === null) return createServer({ noDelay: true });
     const server = createTlsServer({
-      ...tlsOptions(tls),
+      ...tls.initialOptions,
       ALPNProtocols: ['h2'],
       handshakeTimeout: this.#tuning.requestMsMax,
       noDelay: true,
     });
     server.on('secureConnection', (socket) => this.#acceptSecure(socket));
     server.on('tlsClientError', (error, socket) => {
-      this.#refuse(handshakeRefusal(error, socket), socket);
+      this.#rejectHandshake(toHandshakeRejection(error, socket), socket);
     });
     return server;
   }
 
-  #refuseMore(socket: Socket): void {
-    this.counters.connectionsRefused++;
+  #rejectExcessConnection(socket: Socket): void {
+    this.counters.connectionsRejected++;
     const { remoteAddress: address = '' } = socket;
-    const reason = 'more connections than GRPC_CONNECTIONS_MAX, all with calls at work';
-    this.#options.refused?.({ cause: 'connection', address, reason, subject: '' });
+    const reason = 'GRPC_CONNECTIONS_MAX is reached, and no connection is idle';
+    this.#options.onRejection?.({ cause: 'connection', address, reason, subject: '' });
     socket.destroy();
   }
 
   #acceptSecure(socket: TLSSocket): void {
     if (socket.alpnProtocol !== 'h2') {
-      this.#refuse(tlsRefusalOf(socket, 'protocol', NO_HTTP2), socket);
+      this.#rejectHandshake(createTlsRejection(socket, 'protocol', NO_HTTP2), socket);
       return;
     }
-    const fault = this.#trust?.faultOf(socket) ?? null;
-    if (fault !== null && fault.cause !== 'name') {
-      this.#refuse(fault, socket);
+    const rejection = this.#trust?.verify(socket) ?? null;
+    if (rejection !== null && rejection.cause !== 'name') {
+      this.#rejectHandshake(rejection, socket);
       return;
     }
-    if (fault !== null) this.#tell(fault);
-    const connection = this.#accept(socket, fault?.reason ?? '');
-    this.#trust?.admit(socket, () => connection.retire(performance.now()));
+    if (rejection !== null) this.#reportRejection(rejection);
+    const connection = this.#accept(socket, rejection?.reason ?? null);
+    this.#trust?.track(socket, () => connection.retire(performance.now()));
   }
 
-  /** `refusal` is null for a peer that left by itself. */
-  #refuse(refusal: TlsRefusal | null, socket: TLSSocket): void {
+  /** `rejection` is null if the peer disconnected on its own. */
+  #rejectHandshake(rejection: TlsRejection | null, socket: TLSSocket): void {
     this.counters.handshakesFailed++;
-    if (refusal !== null) this.#tell(refusal);
+    if (rejection !== null) this.#reportRejection(rejection);
     socket.destroy();
   }
 
-  #tell(refusal: TlsRefusal): void {
-    this.counters.refusals[refusal.cause]++;
-    this.#options.refused?.(refusal);
+  #reportRejection(rejection: TlsRejection): void {
+    this.counters.tlsRejections[rejection.cause]++;
+    this.#options.onRejection?.(rejection);
   }
 
-  #accept(socket: Socket, denial: string): NativeConnection {
+  #accept(socket: Socket, denial: string | null): NativeConnection {
     const { connectionAgeMsMax, connectionAgeGraceMs } = this.#options;
-    const spread = 1 + AGE_JITTER * (2 * Math.random() - 1);
-    const times = {
-      ageMsMax: connectionAgeMsMax * spread,
+    const jitter = 1 + AGE_JITTER * (2 * Math.random() - 1);
+    const timeouts = {
+      ageMsMax: connectionAgeMsMax * jitter,
       ageGraceMs: connectionAgeGraceMs,
       lingerMs: this.#tuning.lingerMs,
     };
-    const connection = new NativeConnection(socket, this.#place, times, denial);
+    const connection = new NativeConnection(socket, this.#shared, timeouts, denial);
     this.#connections.add(connection);
-    this.#room.seat(socket, connection);
+    this.#connectionLimiter.attach(socket, connection);
     socket.once('close', () => this.#connections.delete(connection));
-    // Its handshake was longer than the server's life.
-    if (this.#drained !== null) connection.leave(performance.now());
+    // The drain started during this connection's handshake.
+    if (this.#drained !== null) connection.startShutdown(performance.now());
     return connection;
-  }
-
-  #startTicking(): void {
-    // After the sockets were read: a process that stood still must not hold its own silence against them.
-    const tick = (): void => void setImmediate(() => this.#tick());
-    this.#ticker = setInterval(tick, this.#tuning.tickMs).unref();
   }
 
   #tick(): void {
     const nowMs = performance.now();
     this.#service.tick(nowMs);
-    this.#room.tick(nowMs);
+    this.#connectionLimiter.tick(nowMs);
     for (const connection of this.#connections) connection.tick(nowMs);
-    // An overload ends also when nobody asks any more.
-    this.overload.look(nowMs);
+    // Overload must also end if traffic stops completely.
+    this.overload.poll(nowMs);
   }
 }
 
-/** The bounds on answers leave room for one of the largest size, and windows let a whole request come. */
-function limitsOf(options: NativeServerOptions, tuning: NativeTuning): Http2Limits {
+/** Raises the HTTP/2 window and buffer sizes so that a request and a response of the maximum size always fit. */
+function computeLimits(options: NativeServerOptions, tuning: NativeTuning): Http2Limits {
   const { concurrentStreamsMax, keepaliveMs, keepaliveTimeoutMs, sendBytesMax } = options;
   const requestBytesMax = options.receiveBytesMax + PREFIX_BYTES;
   return {
@@ -327,9 +316,9 @@ function limitsOf(options: NativeServerOptions, tuning: NativeTuning): Http2Limi
     concurrentStreamsMax,
     keepaliveMs,
     keepaliveTimeoutMs,
-    // A window that is too small costs a call the way there and back, and Envoy waits for 20 ms.
+    // A small window would cost a call an extra round trip, and Envoy waits only 20 ms.
     streamWindowBytes: Math.max(tuning.streamWindowBytes, requestBytesMax),
     connectionWindowBytes: Math.max(tuning.connectionWindowBytes, requestBytesMax),
-    untakenBytesMax: Math.max(tuning.untakenBytesMax, 2 * sendBytesMax),
+    unsentBytesMax: Math.max(tuning.unsentBytesMax, 2 * sendBytesMax),
   };
 }

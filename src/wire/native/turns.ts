@@ -1,41 +1,78 @@
 /**
- * Fairness between connections: a turn of the event loop reads all sockets that have something, and
- * one of them may have megabytes. Who has had its share waits for the next turn, or for one after it where
- * many wait: a turn has to be short for those that ask little.
+ * Shares the event loop fairly between connections. One turn (an iteration of the loop) reads every readable socket,
+ * and a socket may hold megabytes. Each connection may therefore read only `turnBytesMax` bytes and then waits for a
+ * later turn. Short turns keep latency low for clients that send little.
  */
+import type { MonotonicMs } from '../../core/time.ts';
 
-/** Of those that wait; half a MiB of small calls is two milliseconds of work, or ten where each needs a decision. */
-const READERS_MAX = 8;
+/**
+ * How many waiting connections resume per turn. Together they read 0.5 MiB of small calls. That takes 2 ms, or 10 ms if
+ * each call needs a rate limit decision.
+ */
+const RESUMES_PER_TURN_MAX = 8;
 
 export interface Reader {
   resume(): void;
 }
 
-export class Turns {
-  #number = 0;
-  #isOpen = false;
+/**
+ * A connection whose output is written at the end of the current event loop callback. All responses to one socket read
+ * or one counter store batch then share one write.
+ */
+export interface Flushable {
+  flush(nowMs: MonotonicMs): void;
+}
+
+export class TurnScheduler {
+  #turn = 0;
+  #isInTurn = false;
   /** Bounded by connectionsMax. */
   #waiting: Reader[] = [];
 
-  /** The turn at hand. */
+  /** Returns the number of the current turn, starting one if necessary. */
   current(): number {
-    if (!this.#isOpen) {
-      this.#isOpen = true;
-      setImmediate(this.#end);
+    if (!this.#isInTurn) {
+      this.#isInTurn = true;
+      setImmediate(this.#endTurn);
     }
-    return this.#number;
+    return this.#turn;
   }
 
-  /** Resumed when the next turn begins. */
+  /** Resumes the reader in a later turn, in FIFO order. */
   wait(reader: Reader): void {
     this.#waiting.push(reader);
   }
 
-  readonly #end = (): void => {
-    this.#isOpen = false;
-    this.#number++;
-    const next = this.#waiting.splice(0, READERS_MAX);
+  readonly #endTurn = (): void => {
+    this.#isInTurn = false;
+    this.#turn++;
+    const next = this.#waiting.splice(0, RESUMES_PER_TURN_MAX);
     if (this.#waiting.length > 0) this.current();
     for (const reader of next) reader.resume();
+  };
+}
+
+export class Flusher {
+  /** Lists each connection at most once, so it is bounded by `connectionsMax`. */
+  #pending: Flushable[] = [];
+  /** 0 until the clock is first read in this callback. */
+  #nowMs: MonotonicMs = 0;
+
+  /** Reads the clock once for all responses of a callback. */
+  readonly now = (): MonotonicMs => {
+    if (this.#nowMs === 0 || this.#pending.length === 0) this.#nowMs = performance.now();
+    return this.#nowMs;
+  };
+
+  add(connection: Flushable): void {
+    if (this.#pending.push(connection) === 1) queueMicrotask(this.#flush);
+  }
+
+  readonly #flush = (): void => {
+    const pending = this.#pending;
+    const nowMs = this.now();
+    this.#pending = [];
+    this.#nowMs = 0;
+    for (const connection of pending) connection.flush(nowMs);
   };
 }

@@ -1,11 +1,9 @@
 /**
- * `envoy.service.ratelimit.v3.RateLimitRequest` from its bytes, by the field numbers of rls.proto
- * and ratelimit.proto. Written by hand because it runs for every request, and the generated code
- * needs four times as long for the same result (test/wire/rls compares the two).
+ * Decodes `envoy.service.ratelimit.v3.RateLimitRequest`. The decoder is handwritten because it runs for every request
+ * and the generated code takes 4× as long. The tests in test/wire/rls compare the two.
  *
- * As proto3 has it: the last of a repeated scalar wins, the parts of a repeated embedded message
- * are merged, unknown fields are passed over, and so are known ones that come with another wire
- * type.
+ * It follows proto3: the last occurrence of a scalar wins, occurrences of an embedded message are merged, and unknown
+ * fields and fields with the wrong wire type are skipped.
  */
 import {
   type Descriptor,
@@ -31,13 +29,12 @@ const OVERRIDE_UNIT = 0x10;
 const OVERRIDE_UNIT_MULTIPLIER = 0x1a;
 const WRAPPER_VALUE = 0x08;
 
-/** Decoding never pauses, so one reader serves all. */
+/** Decoding is synchronous, so all requests can share one reader. */
 const reader = new WireReader();
 
 /**
- * Decodes a request. Counts of descriptors and entries are the caller's to check; the work and the
- * objects made are at most proportional to the message.
- * @throws MalformedMessage, and nothing else, when the bytes are no such message.
+ * Decodes a request in time and memory proportional to its size. The caller must limit the number of descriptors and
+ * entries. Throws only MalformedMessageError.
  */
 export function decodeRateLimitRequest(bytes: Uint8Array): RateLimitRequest {
   reader.open(bytes);
@@ -54,7 +51,7 @@ function decodeRequest(): RateLimitRequest {
   let descriptors: Descriptor[] | null = null;
   while (!reader.isAtEnd) {
     const tag = reader.tag();
-    if (tag === REQUEST_DOMAIN) domain = reader.knownText('domain');
+    if (tag === REQUEST_DOMAIN) domain = reader.cachedText('domain');
     else if (tag === REQUEST_DESCRIPTORS) descriptors = append(descriptors, decodeDescriptor());
     else if (tag === REQUEST_HITS_ADDEND) hitsAddend = reader.uint32();
     else reader.skip(tag);
@@ -67,7 +64,7 @@ function decodeDescriptor(): Descriptor {
   let limit: LimitOverride | null = null;
   let hitsAddend = HITS_UNSET;
   let isNegativeHits = false;
-  const outer = reader.enter();
+  const outerEnd = reader.enter();
   while (!reader.isAtEnd) {
     const tag = reader.tag();
     if (tag === DESCRIPTOR_ENTRIES) entries = append(entries, decodeEntry());
@@ -76,71 +73,72 @@ function decodeDescriptor(): Descriptor {
     else if (tag === DESCRIPTOR_IS_NEGATIVE_HITS) isNegativeHits = reader.bool();
     else reader.skip(tag);
   }
-  reader.leave(outer);
+  reader.leave(outerEnd);
   return { entries: entries ?? [], limit, hitsAddend, isNegativeHits };
 }
 
 function decodeEntry(): Entry {
   let key = '';
   let value = '';
-  const outer = reader.enter();
+  const outerEnd = reader.enter();
   while (!reader.isAtEnd) {
     const tag = reader.tag();
-    if (tag === ENTRY_KEY) key = reader.knownText('entry key');
+    if (tag === ENTRY_KEY) key = reader.cachedText('entry key');
     else if (tag === ENTRY_VALUE) value = reader.text();
     else reader.skip(tag);
   }
-  reader.leave(outer);
-  const bytes = reader.takeBytes();
+  reader.leave(outerEnd);
+  const bytes = reader.takeInvalidBytes();
   return bytes === null ? { key, value } : { key, value, bytes };
 }
 
-/** `previous` is what earlier parts of the same field said. */
+/** Decodes a descriptor's `limit` (Envoy's RateLimitOverride), merged into `previous` if the field occurred before. */
 function decodeOverride(previous: LimitOverride | null): LimitOverride {
   let requestsPerUnit = previous === null ? 0 : previous.requestsPerUnit;
   let unit = previous === null ? 0 : previous.unit;
   let unitMultiplier = previous?.unitMultiplier;
-  const outer = reader.enter();
+  const outerEnd = reader.enter();
   while (!reader.isAtEnd) {
     const tag = reader.tag();
     if (tag === OVERRIDE_REQUESTS_PER_UNIT) requestsPerUnit = reader.uint32();
     else if (tag === OVERRIDE_UNIT) unit = reader.int32();
-    else if (tag === OVERRIDE_UNIT_MULTIPLIER) unitMultiplier = decodeCount(unitMultiplier ?? 0);
+    else if (tag === OVERRIDE_UNIT_MULTIPLIER)
+      unitMultiplier = decodeUint32Value(unitMultiplier ?? 0);
     else reader.skip(tag);
   }
-  reader.leave(outer);
+  reader.leave(outerEnd);
   return unitMultiplier === undefined
     ? { requestsPerUnit, unit }
     : { requestsPerUnit, unit, unitMultiplier };
 }
 
-/** A UInt32Value: present but empty is 0. */
-function decodeCount(previous: number): number {
+/** Decodes a UInt32Value. An empty wrapper means 0. */
+function decodeUint32Value(previous: number): number {
   let count = previous;
-  const outer = reader.enter();
+  const outerEnd = reader.enter();
   while (!reader.isAtEnd) {
     const tag = reader.tag();
     if (tag === WRAPPER_VALUE) count = reader.uint32();
     else reader.skip(tag);
   }
-  reader.leave(outer);
+  reader.leave(outerEnd);
   return count;
 }
 
-/** A UInt64Value: present but empty is 0. Numbers that cannot be counted exactly are the highest that can. */
+/** Decodes a UInt64Value. An empty wrapper means 0, and large values are capped at MAX_SAFE_INTEGER. */
 function decodeHitsAddend(previous: number): number {
   let hits = previous === HITS_UNSET ? 0 : previous;
-  const outer = reader.enter();
+  const outerEnd = reader.enter();
   while (!reader.isAtEnd) {
     const tag = reader.tag();
     if (tag === WRAPPER_VALUE) hits = reader.uint53();
     else reader.skip(tag);
   }
-  reader.leave(outer);
+  reader.leave(outerEnd);
   return hits;
 }
 
-/** A literal of one holds one; growing an empty array would make room for seventeen. */
+/** Starts a list as an array literal, which V8 sizes exactly. Pushing to an empty array would allocate 17 elements. */
 function append<T>(list: T[] | null, item: T): T[] {
   if (list === null) return [item];
   list.push(item);

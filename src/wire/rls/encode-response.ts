@@ -1,11 +1,10 @@
 /**
- * `envoy.service.ratelimit.v3.RateLimitResponse` to bytes, by the field numbers of rls.proto.
- * Fields that have proto3's default are left out, the others come in the order of their numbers, so
- * the bytes are those of any canonical protobuf writer. Written backwards: see wire-writer.ts.
+ * Encodes `envoy.service.ratelimit.v3.RateLimitResponse`. Defaults are omitted and fields are in numerical order, so
+ * the bytes match those of any canonical protobuf encoder. The message is written backward (see wire-writer.ts).
  */
 import type { JsonObject } from '../../core/rules/limits-file.ts';
 import type { Rule } from '../../core/rules/rule.ts';
-import type { Answer, Header, Status } from '../../core/verdict/answer.ts';
+import type { Header, RateLimitResponse, Status } from '../../core/verdict/response.ts';
 import { writeStruct } from './encode-struct.ts';
 import { WireWriter } from './wire-writer.ts';
 
@@ -30,33 +29,29 @@ const DURATION_SECONDS = 0x08;
 const HEADER_KEY = 0x0a;
 const HEADER_VALUE = 0x12;
 
-/** A number that needs more than its four bytes is told as this one. */
+/** Larger numbers are capped at this value. */
 const UINT32_MAX = 4_294_967_295;
 
-/** Encoding never pauses, so one writer serves all. */
+/** Encoding is synchronous, so all responses can share one writer. */
 const writer = new WireWriter();
 
-/** Encodes an answer; the bytes are valid until the next one is encoded. */
-export function encodeRateLimitResponse(answer: Answer): Uint8Array {
-  const { statuses, responseHeaders, requestHeaders, dynamicMetadata } = answer;
+/** Returns a view of a shared buffer, which is valid until this function is called again. */
+export function encodeRateLimitResponse(response: RateLimitResponse): Uint8Array {
+  const { statuses, responseHeaders, requestHeaders, dynamicMetadata } = response;
   writer.start();
   if (dynamicMetadata !== null) writeMetadata(dynamicMetadata);
-  if (answer.rawBody !== undefined) writeText(RESPONSE_RAW_BODY, answer.rawBody);
+  if (response.rawBody !== undefined) writeText(RESPONSE_RAW_BODY, response.rawBody);
   if (requestHeaders !== null) writeHeaders(REQUEST_HEADERS_TO_ADD, requestHeaders);
   if (responseHeaders !== null) writeHeaders(RESPONSE_HEADERS_TO_ADD, responseHeaders);
   for (let i = statuses.length - 1; i >= 0; i--) writeStatus(statuses[i] as Status);
-  if (answer.overallCode !== 0) {
-    writer.byte(answer.overallCode);
-    writer.byte(RESPONSE_OVERALL_CODE);
-  }
+  writeNumber(RESPONSE_OVERALL_CODE, response.overallCode);
   return writer.finish();
 }
 
 function writeMetadata(metadata: JsonObject): void {
   const mark = writer.written;
   writeStruct(writer, metadata);
-  writer.length(mark);
-  writer.byte(RESPONSE_DYNAMIC_METADATA);
+  writer.message(RESPONSE_DYNAMIC_METADATA, mark);
 }
 
 function writeHeaders(tag: number, headers: readonly Header[]): void {
@@ -65,50 +60,46 @@ function writeHeaders(tag: number, headers: readonly Header[]): void {
     const mark = writer.written;
     writeText(HEADER_VALUE, value);
     writeText(HEADER_KEY, key);
-    writer.length(mark);
-    writer.byte(tag);
+    writer.message(tag, mark);
   }
 }
 
 function writeStatus(status: Status): void {
   const { rule } = status;
   const mark = writer.written;
-  const isHidden = rule?.terms.isHidden === true;
+  const isHidden = rule?.options.isHidden === true;
   const hasLimit = rule !== null && !rule.unlimited && !isHidden;
   if (status.isShadowOver) writer.number(STATUS_SHADOW_OVER_LIMIT, 1);
   if (hasLimit) writeDuration(status.resetSeconds);
   if (!isHidden) writeNumber(STATUS_LIMIT_REMAINING, Math.min(status.remaining, UINT32_MAX));
   if (hasLimit) writeLimit(rule);
   writeNumber(STATUS_CODE, status.code);
-  writer.length(mark);
-  writer.byte(RESPONSE_STATUSES);
+  writer.message(RESPONSE_STATUSES, mark);
 }
 
 function writeLimit(rule: Rule): void {
   const mark = writer.written;
-  const { unit, times } = rule.limit.window;
-  if (times > 1) writeMultiplier(times);
+  const { unit, multiplier } = rule.limit.window;
+  if (multiplier > 1) writeMultiplier(multiplier);
   writeText(LIMIT_NAME, rule.name);
   writeNumber(LIMIT_UNIT, unit);
   writeNumber(LIMIT_REQUESTS_PER_UNIT, Math.min(rule.requestsPerUnit, UINT32_MAX));
-  writer.length(mark);
-  writer.byte(STATUS_CURRENT_LIMIT);
+  writer.message(STATUS_CURRENT_LIMIT, mark);
 }
 
-/** A UInt32Value. */
-function writeMultiplier(times: number): void {
+/** Writes a UInt32Value. */
+function writeMultiplier(multiplier: number): void {
   const mark = writer.written;
-  writer.number(WRAPPER_VALUE, times);
-  writer.length(mark);
-  writer.byte(LIMIT_UNIT_MULTIPLIER);
+  writer.number(WRAPPER_VALUE, multiplier);
+  writer.message(LIMIT_UNIT_MULTIPLIER, mark);
 }
 
-/** A Duration of whole seconds, present even when it is 0. */
+/** Writes a Duration of whole seconds, even if it is 0. */
 function writeDuration(seconds: number): void {
   const mark = writer.written;
-  writeNumber(DURATION_SECONDS, seconds);
-  writer.length(mark);
-  writer.byte(STATUS_DURATION_UNTIL_RESET);
+  // A slowly refilling token bucket that is far overdrawn can take more than 2^32 seconds to reset.
+  writeNumber(DURATION_SECONDS, Math.min(seconds, UINT32_MAX));
+  writer.message(STATUS_DURATION_UNTIL_RESET, mark);
 }
 
 function writeNumber(tag: number, value: number): void {

@@ -1,4 +1,4 @@
-/** JSON as `google.protobuf.Struct` (struct.proto), written backwards like all of an answer. */
+/** Encodes JSON as `google.protobuf.Struct`. Like the rest of a response, it is written backward. */
 import type { JsonObject, JsonValue } from '../../core/rules/limits-file.ts';
 import type { WireWriter } from './wire-writer.ts';
 
@@ -15,9 +15,9 @@ const VALUE_STRUCT = 0x2a;
 const VALUE_LIST = 0x32;
 
 /**
- * Objects and lists inside each other. Each costs up to three nested messages, and protobuf's
- * readers, Envoy's among them, refuse a message with more than 100: what lies deeper is written as
- * null, which costs a value where a refused answer would cost the decision.
+ * The maximum nesting of objects and arrays. Each level takes up to three nested messages, and protobuf parsers,
+ * including Envoy's, reject more than 100. Deeper values become null, which loses a value instead of the whole
+ * decision.
  */
 export const STRUCT_DEPTH_MAX = 30;
 

@@ -1,85 +1,93 @@
 /**
- * Strings that keep coming back, by their bytes. Domains and entry keys are few, so a request's
- * `shop` or `remote_address` is nearly always a string made before. Finding it costs a third of
- * making it (decoding a request with names of 25 characters: 0.24 µs against 0.40 µs), and a string
- * that was looked up before carries its hash, which spares the rule tree from hashing it again.
+ * Caches decoded strings by their bytes. There are few distinct domains and entry keys, so nearly every lookup hits, at
+ * a third of the cost of decoding. A request with 25-character names decodes in 0.24 µs instead of 0.40 µs. V8 also
+ * keeps the hash of a reused string, which speeds up rule lookups.
  *
- * A direct-mapped table: a newcomer takes the slot of whatever hashed there, so memory is bounded
- * by slots × length and hostile keys cost no more than a miss each.
+ * The table is direct-mapped: a new string replaces the one in its slot. Memory is therefore bounded, and a hostile key
+ * costs only a miss.
  */
-import { interned } from '../../core/interned.ts';
+import { intern } from '../../core/intern.ts';
 
-/** Slots are 2^10; a fleet's domains and keys number in the hundreds. */
+/** A fleet has hundreds of distinct domains and keys. */
 const SLOT_BITS = 10;
 const SLOTS = 2 ** SLOT_BITS;
-/** Longer strings are not kept: 1024 of them, twice, is all that the cache can hold: 300 KiB. */
+/** Longer strings are not cached, which caps the cache at about 300 KiB. */
 const CACHED_BYTES_MAX = 64;
 
 /** 2^32 divided by the golden ratio. */
-const SPREAD = 0x9e3779b1;
+const HASH_MULTIPLIER = 0x9e3779b1;
 
-/** Bytes are compared with bytes: V8 has several kinds of strings, and looks up which one first. */
-interface Kept {
+/**
+ * Lookups compare `bytes`. Comparing with `text` would be slower, because V8 must check the string's internal
+ * representation.
+ */
+interface CacheEntry {
   readonly bytes: Uint8Array;
   text: string;
-  /** Not before it comes again: a miss stays cheap. */
+  /** A string is interned on its first hit, which keeps misses cheap. */
   isInterned: boolean;
 }
 
-/** Null for bytes that have no text to keep. */
+/** Returns null if the bytes cannot be decoded. That result is not cached. */
 type Decode = (bytes: Uint8Array, start: number, end: number) => string | null;
 
 export class TextCache {
-  readonly #slots = new Array<Kept | undefined>(SLOTS).fill(undefined);
+  readonly #slots = new Array<CacheEntry | undefined>(SLOTS).fill(undefined);
   readonly #decode: Decode;
 
   constructor(decode: Decode) {
     this.#decode = decode;
   }
 
-  /** What `decode` says of `bytes[start, end)`. */
+  /** Returns the result of `decode` for bytes[start, end). */
   read(bytes: Uint8Array, start: number, end: number): string | null {
     const length = end - start;
     if (length > CACHED_BYTES_MAX) return this.#decode(bytes, start, end);
-    const slot = slotOf(bytes, start, end);
-    const kept = this.#slots[slot];
-    if (kept !== undefined && areSame(kept.bytes, bytes, start, length)) {
-      return kept.isInterned ? kept.text : intern(kept);
+    const slot = computeSlot(bytes, start, end);
+    const entry = this.#slots[slot];
+    if (entry !== undefined && areBytesEqual(entry.bytes, bytes, start, length)) {
+      return entry.isInterned ? entry.text : internEntry(entry);
     }
     const text = this.#decode(bytes, start, end);
     if (text === null) return null;
-    const own = new Uint8Array(bytes.subarray(start, end));
-    this.#slots[slot] = { bytes: own, text, isInterned: false };
+    const copy = new Uint8Array(bytes.subarray(start, end));
+    this.#slots[slot] = { bytes: copy, text, isInterned: false };
     return text;
   }
 }
 
-function intern(kept: Kept): string {
-  kept.isInterned = true;
-  kept.text = interned(kept.text);
-  return kept.text;
+function internEntry(entry: CacheEntry): string {
+  entry.isInterned = true;
+  entry.text = intern(entry.text);
+  return entry.text;
 }
 
-function areSame(kept: Uint8Array, bytes: Uint8Array, start: number, length: number): boolean {
-  if (kept.length !== length) return false;
+function areBytesEqual(
+  cached: Uint8Array,
+  bytes: Uint8Array,
+  start: number,
+  length: number,
+): boolean {
+  if (cached.length !== length) return false;
   for (let i = 0; i < length; i++) {
-    if (kept[i] !== bytes[start + i]) return false;
+    if (cached[i] !== bytes[start + i]) return false;
   }
   return true;
 }
 
-/** Takes four bytes at a time; the multiplication carries every bit to the upper ones, which choose. */
-function slotOf(bytes: Uint8Array, start: number, end: number): number {
+/** Hashes 4 bytes at a time. The multiplication mixes every bit into the high bits, which select the slot. */
+function computeSlot(bytes: Uint8Array, start: number, end: number): number {
   let hash = end - start;
-  let at = start;
-  for (; at + 4 <= end; at += 4) {
+  let offset = start;
+  for (; offset + 4 <= end; offset += 4) {
     const word =
-      (bytes[at] as number) |
-      ((bytes[at + 1] as number) << 8) |
-      ((bytes[at + 2] as number) << 16) |
-      ((bytes[at + 3] as number) << 24);
-    hash = Math.imul(hash ^ (hash >>> 15) ^ word, SPREAD);
+      (bytes[offset] as number) |
+      ((bytes[offset + 1] as number) << 8) |
+      ((bytes[offset + 2] as number) << 16) |
+      ((bytes[offset + 3] as number) << 24);
+    hash = Math.imul(hash ^ (hash >>> 15) ^ word, HASH_MULTIPLIER);
   }
-  for (; at < end; at++) hash = Math.imul(hash ^ (hash >>> 15) ^ (bytes[at] as number), SPREAD);
+  for (; offset < end; offset++)
+    hash = Math.imul(hash ^ (hash >>> 15) ^ (bytes[offset] as number), HASH_MULTIPLIER);
   return hash >>> (32 - SLOT_BITS);
 }

@@ -1,15 +1,14 @@
 /**
- * Reads protobuf's wire format from untrusted bytes: never beyond the message it is in, never in
- * more than linear time, and with MalformedMessage as its only way to fail.
+ * Reads the protobuf wire format (protobuf.dev, "Encoding") from untrusted bytes. It never reads past the current
+ * message, runs in linear time, and throws only MalformedMessageError.
  *
- * One reader is used again and again; `open` starts a message. `enter` and `leave` go into an
- * embedded one, whose bytes then are all that the reader sees. Source: protobuf.dev, "Encoding".
+ * A reader is reusable: `open` starts a message. Between `enter` and `leave`, the reader sees only the embedded
+ * message.
  */
-import { byteText } from './byte-text.ts';
-import { MalformedMessage } from './malformed-message.ts';
+import { decodeLossless } from './lossless-utf8.ts';
 import { TextCache } from './text-cache.ts';
 
-/** The lower three bits of a tag; the field's number is the rest. */
+/** The low three bits of a tag. The other bits are the field number. */
 const WireType = {
   VARINT: 0,
   FIXED64: 1,
@@ -19,95 +18,96 @@ const WireType = {
   FIXED32: 5,
 } as const;
 
-/** Nested groups that are skipped; protobuf's own readers stop at 100 messages too. */
+/** The maximum nesting of skipped groups. The official protobuf parsers also stop at 100. */
 export const GROUP_DEPTH_MAX = 100;
-/** A 64-bit varint in 7-bit pieces. */
+/** A 64-bit value in 7-bit groups. */
 const VARINT_BYTES_MAX = 10;
-/** Protobuf messages end below 2 GiB. */
+/** Protobuf messages are smaller than 2 GiB. */
 const LENGTH_MAX = 2 ** 31 - 1;
-/** Up to here a string is cheaper made from char codes than by the decoder. */
+/** Up to this length, String.fromCharCode is faster than TextDecoder. */
 const SHORT_TEXT_MAX = 20;
 
 const NO_BYTES: Uint8Array = new Uint8Array(0);
-/** `ignoreBOM` keeps a leading U+FEFF: in a protobuf string it is text. */
+/** `ignoreBOM` keeps a leading U+FEFF, which is an ordinary character in a protobuf string. */
 const utf8 = new TextDecoder('utf-8', { ignoreBOM: true });
 const strictUtf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 export class WireReader {
   #bytes: Uint8Array = NO_BYTES;
-  #at = 0;
+  #offset = 0;
   #end = 0;
   /** Upper 32 bits of the last varint read. */
   #high = 0;
   readonly #cache = new TextCache(decodeText);
-  /** The last text's bytes, when they are not UTF-8. */
-  #foreign: string | null = null;
+  /** The bytes of the last string, if they were not valid UTF-8. */
+  #invalidBytes: string | null = null;
 
   open(bytes: Uint8Array): void {
     this.#bytes = bytes;
-    this.#at = 0;
+    this.#offset = 0;
     this.#end = bytes.length;
-    this.#foreign = null;
+    this.#invalidBytes = null;
   }
 
-  /** Lets go of the message, so that a reader at rest keeps no memory alive. */
+  /** Drops the reference to the message, so that it can be collected. */
   close(): void {
     this.#bytes = NO_BYTES;
   }
 
-  /** True at the end of the message that the reader is in. */
+  /** True at the end of the current message, which may be an embedded one. */
   get isAtEnd(): boolean {
-    return this.#at >= this.#end;
+    return this.#offset >= this.#end;
   }
 
-  /** Goes into the embedded message that starts here; give the result to `leave` at its end. */
+  /** Enters an embedded message. Pass the result to `leave` at its end. */
   enter(): number {
-    const length = this.#length();
-    const outer = this.#end;
-    this.#end = this.#at + length;
-    return outer;
+    const length = this.#readLength();
+    const outerEnd = this.#end;
+    this.#end = this.#offset + length;
+    return outerEnd;
   }
 
-  leave(outer: number): void {
-    this.#end = outer;
+  leave(outerEnd: number): void {
+    this.#end = outerEnd;
   }
 
-  /** A field's number and wire type. Those of fields below 16 are one byte, and nearly all there are. */
+  /** Reads a tag. The fast path covers field numbers below 16, which take one byte. */
   tag(): number {
-    const at = this.#at;
-    if (at < this.#end) {
-      const byte = this.#bytes[at] as number;
+    const position = this.#offset;
+    if (position < this.#end) {
+      const byte = this.#bytes[position] as number;
       if (byte < 0x80 && byte > 7) {
-        this.#at = at + 1;
+        this.#offset = position + 1;
         return byte;
       }
     }
-    return this.#longTag();
+    return this.#readLongTag();
   }
 
-  #longTag(): number {
-    const start = this.#at;
+  #readLongTag(): number {
+    const start = this.#offset;
     const tag = this.uint32();
-    const bytes = this.#at - start;
-    if (bytes > 5 || this.#high !== 0) throw new MalformedMessage('tag beyond 32 bits', start);
-    if (tag >>> 3 === 0) throw new MalformedMessage('field number 0', start);
+    const bytes = this.#offset - start;
+    if (bytes > 5 || this.#high !== 0)
+      throw new MalformedMessageError('tag exceeds 32 bits', start);
+    if (tag >>> 3 === 0) throw new MalformedMessageError('invalid field number 0', start);
     return tag;
   }
 
-  /** The lower 32 bits of a varint, unsigned: protobuf cuts longer ones down. */
+  /** Reads a varint, truncated to 32 bits as protobuf specifies. */
   uint32(): number {
-    if (this.#at < this.#end) {
-      const byte = this.#bytes[this.#at] as number;
+    if (this.#offset < this.#end) {
+      const byte = this.#bytes[this.#offset] as number;
       if (byte < 0x80) {
-        this.#at++;
+        this.#offset++;
         this.#high = 0;
         return byte;
       }
     }
-    return this.#longVarint();
+    return this.#readLongVarint();
   }
 
-  /** The lower 32 bits of a varint, signed: how enums are read. */
+  /** Reads a signed 32-bit varint, such as an enum. */
   int32(): number {
     return this.uint32() | 0;
   }
@@ -116,154 +116,159 @@ export class WireReader {
     return this.uint32() !== 0 || this.#high !== 0;
   }
 
-  /** A 64-bit varint as a double's whole number; 2^53-1 for all that are beyond. */
+  /** Reads a 64-bit varint, capped at MAX_SAFE_INTEGER. */
   uint53(): number {
     const low = this.uint32();
     return this.#high > 0x1f_ffff ? Number.MAX_SAFE_INTEGER : this.#high * 2 ** 32 + low;
   }
 
-  /** A string that is unlike most others, such as an entry's value. It may be no UTF-8: see `takeBytes`. */
+  /** Reads a string without caching, such as an entry value. It may be invalid UTF-8 (see `takeInvalidBytes`). */
   text(): string {
-    const length = this.#length();
-    const start = this.#at;
-    this.#at = start + length;
-    this.#foreign = null;
-    return decodeText(this.#bytes, start, this.#at) ?? this.#foreignText(start);
+    const length = this.#readLength();
+    const start = this.#offset;
+    this.#offset = start + length;
+    this.#invalidBytes = null;
+    return decodeText(this.#bytes, start, this.#offset) ?? this.#decodeInvalidText(start);
   }
 
-  /** Of the last `text`, a character each, when they are not UTF-8; else null. They are told once. */
-  takeBytes(): string | null {
-    const bytes = this.#foreign;
-    if (bytes !== null) this.#foreign = null;
+  /**
+   * If the last string read by `text()` was invalid UTF-8, returns its bytes as a Latin-1 string, once. Otherwise
+   * returns null.
+   */
+  takeInvalidBytes(): string | null {
+    const bytes = this.#invalidBytes;
+    if (bytes !== null) this.#invalidBytes = null;
     return bytes;
   }
 
-  /** A string that is likely the same as in an earlier message, such as a domain, and must be UTF-8. */
-  knownText(what: string): string {
-    const length = this.#length();
-    const start = this.#at;
-    this.#at = start + length;
-    const known = this.#cache.read(this.#bytes, start, this.#at);
-    if (known !== null) return known;
-    const text = byteText(this.#bytes, start, this.#at);
-    if (!text.isWellFormed()) throw new MalformedMessage(`${what} is not valid UTF-8`, start);
+  /** Reads a string that is likely to repeat, such as a domain. It must be valid UTF-8. */
+  cachedText(fieldName: string): string {
+    const length = this.#readLength();
+    const start = this.#offset;
+    this.#offset = start + length;
+    const cached = this.#cache.read(this.#bytes, start, this.#offset);
+    if (cached !== null) return cached;
+    const text = decodeLossless(this.#bytes, start, this.#offset);
+    if (!text.isWellFormed())
+      throw new MalformedMessageError(`${fieldName} is not valid UTF-8`, start);
     return text;
   }
 
-  #foreignText(start: number): string {
-    const text = byteText(this.#bytes, start, this.#at);
+  #decodeInvalidText(start: number): string {
+    const text = decodeLossless(this.#bytes, start, this.#offset);
     if (!text.isWellFormed()) {
       const { buffer, byteOffset } = this.#bytes;
-      const bytes = Buffer.from(buffer, byteOffset + start, this.#at - start);
-      this.#foreign = bytes.toString('latin1');
+      const bytes = Buffer.from(buffer, byteOffset + start, this.#offset - start);
+      this.#invalidBytes = bytes.toString('latin1');
     }
     return text;
   }
 
-  /** Passes over the field that `tag` opened: a field unknown, or known with another wire type. */
+  /** Skips the value of the field that `tag` introduced. */
   skip(tag: number): void {
     this.#skip(tag, 1);
   }
 
   #skip(tag: number, depth: number): void {
-    const start = this.#at;
+    const start = this.#offset;
     switch (tag & 7) {
       case WireType.VARINT:
         this.uint32();
         return;
       case WireType.FIXED64:
-        this.#pass(8);
+        this.#advance(8);
         return;
       case WireType.BYTES:
-        this.#pass(this.#length());
+        this.#advance(this.#readLength());
         return;
       case WireType.FIXED32:
-        this.#pass(4);
+        this.#advance(4);
         return;
       case WireType.GROUP_START:
         this.#skipGroup(tag, depth);
         return;
       case WireType.GROUP_END:
-        throw new MalformedMessage('end of a group that was never begun', start);
+        throw new MalformedMessageError('end-group tag without a start', start);
       default:
-        throw new MalformedMessage(`wire type ${tag & 7}`, start);
+        throw new MalformedMessageError(`invalid wire type ${tag & 7}`, start);
     }
   }
 
-  #skipGroup(opening: number, depth: number): void {
+  #skipGroup(startTag: number, depth: number): void {
     if (depth > GROUP_DEPTH_MAX) {
-      throw new MalformedMessage(`groups nested deeper than ${GROUP_DEPTH_MAX}`, this.#at);
+      throw new MalformedMessageError(`groups nested deeper than ${GROUP_DEPTH_MAX}`, this.#offset);
     }
     for (;;) {
       const tag = this.tag();
       if ((tag & 7) !== WireType.GROUP_END) this.#skip(tag, depth + 1);
-      else if (tag >>> 3 === opening >>> 3) return;
-      else throw new MalformedMessage('end of another group', this.#at);
+      else if (tag >>> 3 === startTag >>> 3) return;
+      else throw new MalformedMessageError('mismatched end-group tag', this.#offset);
     }
   }
 
-  #pass(count: number): void {
-    if (count > this.#end - this.#at) throw new MalformedMessage('message cut short', this.#at);
-    this.#at += count;
+  #advance(count: number): void {
+    if (count > this.#end - this.#offset)
+      throw new MalformedMessageError('truncated message', this.#offset);
+    this.#offset += count;
   }
 
-  /** A length, checked against what is left. Most are one byte. */
-  #length(): number {
-    const at = this.#at;
-    if (at < this.#end) {
-      const byte = this.#bytes[at] as number;
-      if (byte < 0x80 && byte < this.#end - at) {
-        this.#at = at + 1;
+  /** Reads a length and checks it against the remaining bytes. The fast path covers one byte. */
+  #readLength(): number {
+    const position = this.#offset;
+    if (position < this.#end) {
+      const byte = this.#bytes[position] as number;
+      if (byte < 0x80 && byte < this.#end - position) {
+        this.#offset = position + 1;
         return byte;
       }
     }
-    return this.#longLength();
+    return this.#readLongLength();
   }
 
-  #longLength(): number {
-    const start = this.#at;
+  #readLongLength(): number {
+    const start = this.#offset;
     const length = this.uint32();
     if (length > LENGTH_MAX || this.#high !== 0) {
-      throw new MalformedMessage('length beyond 2^31-1', start);
+      throw new MalformedMessageError('length exceeds 2^31-1', start);
     }
-    if (length > this.#end - this.#at) {
-      throw new MalformedMessage(`length ${length} beyond the end`, start);
+    if (length > this.#end - this.#offset) {
+      throw new MalformedMessageError(`length ${length} exceeds the remaining input`, start);
     }
     return length;
   }
 
-  /** A varint of any length; the lower half is returned, the upper left in #high. */
-  #longVarint(): number {
-    const start = this.#at;
+  /** Reads a varint of any length. Returns the low 32 bits and stores the high bits in `#high`. */
+  #readLongVarint(): number {
+    const start = this.#offset;
     const bytes = this.#bytes;
     let low = 0;
     let high = 0;
     for (let i = 0; i < VARINT_BYTES_MAX; i++) {
-      const at = start + i;
-      if (at >= this.#end) throw new MalformedMessage('message cut short', at);
-      const byte = bytes[at] as number;
-      const seven = byte & 0x7f;
-      if (i < 4) low |= seven << (7 * i);
+      const position = start + i;
+      if (position >= this.#end) throw new MalformedMessageError('truncated message', position);
+      const byte = bytes[position] as number;
+      const bits = byte & 0x7f;
+      if (i < 4) low |= bits << (7 * i);
       else if (i === 4) {
-        low |= seven << 28;
-        high = seven >>> 4;
-      } else high |= seven << (7 * i - 32);
+        low |= bits << 28;
+        high = bits >>> 4;
+      } else high |= bits << (7 * i - 32);
       if (byte < 0x80) {
-        this.#at = at + 1;
+        this.#offset = position + 1;
         this.#high = high >>> 0;
         return low >>> 0;
       }
     }
-    throw new MalformedMessage(`varint longer than ${VARINT_BYTES_MAX} bytes`, start);
+    throw new MalformedMessageError(`varint longer than ${VARINT_BYTES_MAX} bytes`, start);
   }
 }
 
-/** Char codes of a short string, by its length: written anew for each, and kept by none. */
+/** A scratch array of char codes for each short length. */
 const CODES = Array.from({ length: SHORT_TEXT_MAX + 1 }, (_, length) =>
   new Array<number>(length).fill(0),
 );
 
-/** Null when the bytes may be no UTF-8: `byteText` reads them then. */
+/** Returns null if the bytes may be invalid UTF-8. `decodeLossless` then handles them. */
 function decodeText(bytes: Uint8Array, start: number, end: number): string | null {
   const length = end - start;
   if (length > SHORT_TEXT_MAX) return decodeLong(bytes.subarray(start, end));
@@ -277,8 +282,8 @@ function decodeText(bytes: Uint8Array, start: number, end: number): string | nul
 }
 
 /**
- * An exception costs as much as five requests, and clients choose how many there are. So the decoder that
- * throws, the quicker one by some 15 ns, is used only until it does.
+ * The strict decoder is about 15 ns faster, but it throws on invalid UTF-8. An exception costs as much as five
+ * requests, and clients can trigger one at will. The strict decoder is therefore used only until it first throws.
  */
 let isStrict = true;
 
@@ -291,6 +296,18 @@ function decodeLong(bytes: Uint8Array): string | null {
     }
   }
   const text = utf8.decode(bytes);
-  // It stands for what is wrong, and for itself.
+  // U+FFFD is either a replacement for invalid bytes or part of the input.
   return text.includes('\ufffd') ? null : text;
+}
+
+/** Thrown if bytes are not a valid protobuf message. */
+export class MalformedMessageError extends Error {
+  override readonly name = 'MalformedMessageError';
+  /** The position of the error, from 0 to the length of the message. */
+  readonly offset: number;
+
+  constructor(reason: string, offset: number) {
+    super(`${reason} at byte ${offset}`);
+    this.offset = offset;
+  }
 }

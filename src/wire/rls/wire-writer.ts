@@ -1,21 +1,21 @@
 /**
- * Writes protobuf's wire format from its end to its beginning. An embedded message is preceded by
- * its length; written backwards, the length is known when its turn comes, so nothing is measured
- * first and nothing is moved. Fields are therefore written last to first, and of a field its value
- * before its tag.
+ * Writes the protobuf wire format backward. The length that precedes an embedded message is then known when it is
+ * needed, without measuring or moving bytes. Callers write fields from last to first, and each value before its tag.
  *
- * One writer is used again and again: `start` begins a message, `finish` returns it, in the writer's
- * own memory. Whoever keeps it copies it.
+ * A writer is reusable: `start` begins a message, and `finish` returns a view of the writer's buffer. Copy the view to
+ * keep it.
  */
 
-/** Room kept between messages: an answer of 256 statuses needs about 8 KiB. */
+/** The largest buffer kept between messages. A response with 256 statuses needs about 8 KiB. */
 const RETAINED_BYTES_MAX = 64 * 1024;
 const INITIAL_BYTES = 4096;
-/** A varint of 32 bits. */
 const VARINT32_BYTES_MAX = 5;
-/** UTF-8 takes at most three bytes for a UTF-16 unit. */
+/** UTF-8 takes at most three bytes per UTF-16 code unit. */
 const UTF8_BYTES_PER_UNIT = 3;
-/** Views of up to so many bytes are kept, at some 100 bytes each: answers have the same few sizes. */
+/**
+ * `finish` caches one Uint8Array view per message length up to this one. A view takes about 100 bytes, and responses
+ * have few distinct lengths.
+ */
 const VIEW_BYTES_MAX = 256;
 
 const utf8 = new TextEncoder();
@@ -23,124 +23,140 @@ const double = new DataView(new ArrayBuffer(8));
 
 export class WireWriter {
   #bytes = new Uint8Array(INITIAL_BYTES);
-  /** Where the message starts so far; it ends at the end of the room. */
-  #at = INITIAL_BYTES;
-  /** The last bytes of the room, by how many they are. */
+  /** The start of the message so far. The message ends at the end of the buffer. */
+  #offset = INITIAL_BYTES;
+  /** Views of the end of the buffer, indexed by length. */
   #views: (Uint8Array | undefined)[] = [];
 
   start(): void {
-    if (this.#bytes.length > RETAINED_BYTES_MAX) this.#move(new Uint8Array(INITIAL_BYTES));
-    this.#at = this.#bytes.length;
+    if (this.#bytes.length > RETAINED_BYTES_MAX) this.#replaceBuffer(new Uint8Array(INITIAL_BYTES));
+    this.#offset = this.#bytes.length;
   }
 
-  /** The message, valid until the next `start`. */
+  /** Returns the message, which is valid until the next `start`. */
   finish(): Uint8Array {
     const length = this.written;
-    if (length > VIEW_BYTES_MAX) return this.#bytes.subarray(this.#at);
-    const view = this.#views[length] ?? this.#bytes.subarray(this.#at);
+    if (length > VIEW_BYTES_MAX) return this.#bytes.subarray(this.#offset);
+    const view = this.#views[length] ?? this.#bytes.subarray(this.#offset);
     this.#views[length] = view;
     return view;
   }
 
-  /** Bytes written so far; give it to `length` to write how many came since. */
+  /** The number of bytes written. Read it before writing an embedded message, and pass it to `message` afterward. */
   get written(): number {
-    return this.#bytes.length - this.#at;
+    return this.#bytes.length - this.#offset;
   }
 
-  /** The length of what was written since `written` was `mark`. */
+  /** Writes the number of bytes written since `mark`. */
   length(mark: number): void {
     this.uint32(this.written - mark);
   }
 
-  /** One byte: a tag of a field below 16, a bool, an enum below 128. */
-  byte(value: number): void {
-    this.#reserve(1);
-    this.#bytes[--this.#at] = value;
+  /** Writes the length and the tag of the embedded message that was written since `mark`. */
+  message(tag: number, mark: number): void {
+    this.number(tag, this.written - mark);
   }
 
-  /** A whole number 0..2^32-1. */
+  /** Writes one byte: a tag whose field number is below 16, a bool, or an enum below 128. */
+  byte(value: number): void {
+    this.#reserve(1);
+    this.#bytes[--this.#offset] = value;
+  }
+
+  /** Writes a varint from 0 to 2^32-1. */
   uint32(value: number): void {
     this.#reserve(VARINT32_BYTES_MAX);
     if (value < 0x80) {
-      this.#bytes[--this.#at] = value;
+      this.#bytes[--this.#offset] = value;
       return;
     }
-    this.#at = putVarint(this.#bytes, this.#at, value);
+    this.#offset = putVarint(this.#bytes, this.#offset, value);
   }
 
-  /** A field of a whole number 1..2^32-1, with its tag. */
+  /** Writes a varint field and its tag. The common case is short, so that V8 inlines it at every call site. */
   number(tag: number, value: number): void {
+    const offset = this.#offset - 2;
+    if (value >= 0x80 || offset < 0) {
+      this.#writeLongNumber(tag, value);
+      return;
+    }
+    const bytes = this.#bytes;
+    bytes[offset] = tag;
+    bytes[offset + 1] = value;
+    this.#offset = offset;
+  }
+
+  #writeLongNumber(tag: number, value: number): void {
     this.#reserve(VARINT32_BYTES_MAX + 1);
     const bytes = this.#bytes;
-    let at = this.#at;
-    if (value < 0x80) bytes[--at] = value;
-    else at = putVarint(bytes, at, value);
-    bytes[--at] = tag;
-    this.#at = at;
+    const offset = putVarint(bytes, this.#offset, value) - 1;
+    bytes[offset] = tag;
+    this.#offset = offset;
   }
 
-  /** 64-bit floating point, little end first. */
+  /** Writes a little-endian 64-bit float. */
   double(value: number): void {
     this.#reserve(8);
-    this.#at -= 8;
+    this.#offset -= 8;
     double.setFloat64(0, value, true);
-    for (let i = 0; i < 8; i++) this.#bytes[this.#at + i] = double.getUint8(i);
+    for (let i = 0; i < 8; i++) this.#bytes[this.#offset + i] = double.getUint8(i);
   }
 
-  /** A string with its length before it; a lone surrogate becomes U+FFFD. */
+  /** Writes a length-prefixed string. A lone surrogate becomes U+FFFD. */
   text(value: string): void {
     const units = value.length;
     this.#reserve(units * UTF8_BYTES_PER_UNIT + VARINT32_BYTES_MAX);
     const bytes = this.#bytes;
-    let at = this.#at;
+    let offset = this.#offset;
     for (let i = units - 1; i >= 0; i--) {
       const unit = value.charCodeAt(i);
       if (unit > 0x7f) {
-        this.#wideText(value);
+        this.#writeNonAscii(value);
         return;
       }
-      bytes[--at] = unit;
+      bytes[--offset] = unit;
     }
-    this.#at = at;
+    this.#offset = offset;
     this.uint32(units);
   }
 
-  /** Text beyond ASCII: the encoder writes forwards, below, and the result is moved up. */
-  #wideText(value: string): void {
-    const from = this.#at - value.length * UTF8_BYTES_PER_UNIT;
-    const { written } = utf8.encodeInto(value, this.#bytes.subarray(from, this.#at));
-    this.#bytes.copyWithin(this.#at - written, from, from + written);
-    this.#at -= written;
+  /** TextEncoder writes forward, so the string is encoded into the free space and then moved into place. */
+  #writeNonAscii(value: string): void {
+    const from = this.#offset - value.length * UTF8_BYTES_PER_UNIT;
+    const { written } = utf8.encodeInto(value, this.#bytes.subarray(from, this.#offset));
+    this.#bytes.copyWithin(this.#offset - written, from, from + written);
+    this.#offset -= written;
     this.uint32(written);
   }
 
   #reserve(count: number): void {
-    if (count > this.#at) this.#grow(count);
+    if (count > this.#offset) this.#grow(count);
   }
 
   #grow(count: number): void {
     const { written } = this;
-    const room = new Uint8Array(Math.max(this.#bytes.length * 2, written + count));
-    const at = room.length - written;
-    room.set(this.#bytes.subarray(this.#at), at);
-    this.#move(room);
-    this.#at = at;
+    const buffer = new Uint8Array(Math.max(this.#bytes.length * 2, written + count));
+    const offset = buffer.length - written;
+    buffer.set(this.#bytes.subarray(this.#offset), offset);
+    this.#replaceBuffer(buffer);
+    this.#offset = offset;
   }
 
-  #move(room: Uint8Array<ArrayBuffer>): void {
-    this.#bytes = room;
+  #replaceBuffer(buffer: Uint8Array<ArrayBuffer>): void {
+    this.#bytes = buffer;
     this.#views = [];
   }
 }
 
-/** Writes a varint from 0x80 up that ends before `end`, last byte first; returns where it begins. */
+/** Writes a varint that ends before `end`. Returns its start. */
 function putVarint(bytes: Uint8Array, end: number, value: number): number {
-  let at = end;
-  let shift = value < 0x4000 ? 7 : value < 0x20_0000 ? 14 : value < 0x1000_0000 ? 21 : 28;
-  bytes[--at] = value >>> shift;
-  while (shift > 0) {
-    shift -= 7;
-    bytes[--at] = ((value >>> shift) & 0x7f) | 0x80;
+  // A varint holds 7 bits per byte, and 0 takes one byte too.
+  const start = end - 1 - (((31 - Math.clz32(value | 1)) / 7) | 0);
+  let rest = value >>> 0;
+  for (let offset = start; offset < end - 1; offset++) {
+    bytes[offset] = rest | 0x80;
+    rest >>>= 7;
   }
-  return at;
+  bytes[end - 1] = rest;
+  return start;
 }

@@ -1,104 +1,101 @@
-/**
- * Which callers a port with TLS lets in, and whom it asks to leave when the authorities or the list of
- * revoked certificates change.
- */
+/** Authorizes TLS clients, and rechecks open connections when the CAs or the revocation list change. */
 import type { X509Certificate } from 'node:crypto';
 import type { TLSSocket } from 'node:tls';
-import { certificatesOf } from './pem.ts';
-import { type TlsRefusal, tlsRefusalOf } from './refusal.ts';
+import { parseCertificates } from './pem.ts';
+import { createTlsRejection, type TlsRejection } from './rejection.ts';
 import { Revocations } from './revocations.ts';
-import { callerCarriesName, SAN_DENIAL, type ServerTls } from './server-tls.ts';
+import { hasSubjectAltName, SAN_DENIAL, type ServerTls } from './server-tls.ts';
 
-/** Guests looked at in one turn of the event loop: each costs a signature or two, 0.1 ms. */
-const REVIEWS_PER_TURN = 5;
-/** A certificate, its authority, and those above: longer chains are nobody's. */
+/** Connections rechecked per event loop turn. Each costs one or two signature checks, about 0.1 ms. */
+const RECHECKS_PER_TURN = 5;
+/** Far longer than any real certificate chain. */
 const CHAIN_LENGTH_MAX = 10;
 
-interface Guest {
+interface Client {
   readonly socket: TLSSocket;
-  readonly leave: () => void;
+  readonly disconnect: () => void;
 }
 
 export class ClientTrust {
-  #authorities: readonly X509Certificate[] | null = null;
+  #caCertificates: readonly X509Certificate[] | null = null;
   #revocations: Revocations | null = null;
-  #name = '';
-  /** Bounded by the port's connections. */
-  readonly #guests = new Set<Guest>();
-  #toReview: Guest[] = [];
+  #requiredSan = '';
+  /** Bounded by the port's connection limit. */
+  readonly #clients = new Set<Client>();
+  #recheckQueue: Client[] = [];
 
-  /** The texts must be usable: assertTlsFits. */
+  /** `tls` must have passed `assertValidTls`. */
   constructor(tls: ServerTls) {
-    this.#use(tls);
+    this.#load(tls);
   }
 
-  /** What speaks against a caller; null: nothing does. */
-  faultOf(socket: TLSSocket): TlsRefusal | null {
-    if (this.#authorities === null) return null;
+  /** Returns why the client is rejected, or null if it is authorized. */
+  verify(socket: TLSSocket): TlsRejection | null {
+    if (this.#caCertificates === null) return null;
     const certificate = socket.getPeerX509Certificate();
     if (certificate === undefined) {
-      return tlsRefusalOf(socket, 'certificate', 'it shows no certificate');
+      return createTlsRejection(socket, 'certificate', 'the client presented no certificate');
     }
     if (!socket.authorized) {
-      return tlsRefusalOf(socket, 'certificate', String(socket.authorizationError));
+      return createTlsRejection(socket, 'certificate', String(socket.authorizationError));
     }
     if (this.#isRevoked(certificate)) {
-      return tlsRefusalOf(socket, 'certificate', 'its certificate was revoked');
+      return createTlsRejection(socket, 'certificate', 'the client certificate is revoked');
     }
-    if (this.#name === '') return null;
+    if (this.#requiredSan === '') return null;
     const names = { sslPeerCertificate: { subjectaltname: certificate.subjectAltName } };
-    return callerCarriesName(names, this.#name) ? null : tlsRefusalOf(socket, 'name', SAN_DENIAL);
+    return hasSubjectAltName(names, this.#requiredSan)
+      ? null
+      : createTlsRejection(socket, 'name', SAN_DENIAL);
   }
 
-  /** `leave` is called when the caller would no longer be let in. */
-  admit(socket: TLSSocket, leave: () => void): void {
-    if (this.#authorities === null) return;
-    const guest = { socket, leave };
-    this.#guests.add(guest);
-    socket.once('close', () => this.#guests.delete(guest));
+  /** Calls `disconnect` if a reload makes the client untrusted. */
+  track(socket: TLSSocket, disconnect: () => void): void {
+    if (this.#caCertificates === null) return;
+    const client = { socket, disconnect };
+    this.#clients.add(client);
+    socket.once('close', () => this.#clients.delete(client));
   }
 
-  /** New callers are judged by these at once, those that are in within the next turns. */
+  /** Applies to new clients immediately, and to open connections over the next few turns. */
   reload(tls: ServerTls): void {
-    this.#use(tls);
-    const isReviewing = this.#toReview.length > 0;
-    this.#toReview = [...this.#guests];
-    if (!isReviewing && this.#toReview.length > 0) setImmediate(this.#review);
+    this.#load(tls);
+    const isRechecking = this.#recheckQueue.length > 0;
+    this.#recheckQueue = [...this.#clients];
+    if (!isRechecking && this.#recheckQueue.length > 0) setImmediate(this.#recheckNextClients);
   }
 
-  #use({ clientCa, clientCrl = null, clientSan }: ServerTls): void {
-    this.#authorities = clientCa === null ? null : certificatesOf(clientCa);
+  #load({ clientCa, clientCrl = null, clientSan }: ServerTls): void {
+    this.#caCertificates = clientCa === null ? null : parseCertificates(clientCa);
     this.#revocations = clientCrl === null ? null : new Revocations(clientCrl);
-    this.#name = clientSan;
+    this.#requiredSan = clientSan;
   }
 
-  readonly #review = (): void => {
-    for (const { socket, leave } of this.#toReview.splice(-REVIEWS_PER_TURN)) {
+  readonly #recheckNextClients = (): void => {
+    for (const { socket, disconnect } of this.#recheckQueue.splice(-RECHECKS_PER_TURN)) {
       const certificate = socket.getPeerX509Certificate();
       if (certificate === undefined) continue;
-      if (!this.#isVouchedFor(certificate) || this.#isRevoked(certificate)) leave();
+      if (!this.#isTrusted(certificate) || this.#isRevoked(certificate)) disconnect();
     }
-    if (this.#toReview.length > 0) setImmediate(this.#review);
+    if (this.#recheckQueue.length > 0) setImmediate(this.#recheckNextClients);
   };
 
-  /** Its chain, which was right when it came, still ends at one of the authorities. */
-  #isVouchedFor(certificate: X509Certificate): boolean {
-    const authorities = this.#authorities ?? [];
-    return chainOf(certificate).some((link) =>
-      authorities.some(
-        (authority) => link.checkIssued(authority) && link.verify(authority.publicKey),
-      ),
+  /** Returns true if the chain, which the handshake validated, still leads to a trusted CA. */
+  #isTrusted(certificate: X509Certificate): boolean {
+    const caCertificates = this.#caCertificates ?? [];
+    return buildChain(certificate).some((link) =>
+      caCertificates.some((ca) => link.checkIssued(ca) && link.verify(ca.publicKey)),
     );
   }
 
   #isRevoked(certificate: X509Certificate): boolean {
     const revocations = this.#revocations;
-    return revocations !== null && chainOf(certificate).some((link) => revocations.has(link));
+    return revocations !== null && buildChain(certificate).some((link) => revocations.has(link));
   }
 }
 
-/** The certificate, and of those that came with it each that signed the one before. */
-function chainOf(certificate: X509Certificate): X509Certificate[] {
+/** Returns the certificate and its verified issuers, from the leaf upward. */
+function buildChain(certificate: X509Certificate): X509Certificate[] {
   const chain = [certificate];
   let link = certificate;
   while (chain.length < CHAIN_LENGTH_MAX) {

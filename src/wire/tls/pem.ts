@@ -1,72 +1,72 @@
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
 import { createSecureContext } from 'node:tls';
 
-/** Texts of the blocks of that kind, `CERTIFICATE` say. Throws when a block has no end. */
-export function blocksOf(pem: Buffer, kind: string): string[] {
+/** Returns the PEM blocks with the given label, such as `CERTIFICATE`. Throws if a block has no END line. */
+export function extractPemBlocks(pem: Buffer, label: string): string[] {
   const text = pem.toString('latin1');
   const blocks = text.match(/-----BEGIN ([A-Z0-9 ]+)-----[\s\S]*?-----END \1-----/g) ?? [];
   if (blocks.length !== text.split('-----BEGIN ').length - 1) {
-    throw new Error('has a block without its end');
+    throw new Error('has a PEM block without an END line');
   }
-  return blocks.filter((block) => block.startsWith(`-----BEGIN ${kind}-----`));
+  return blocks.filter((block) => block.startsWith(`-----BEGIN ${label}-----`));
 }
 
-/** All certificates of a file, one at least. Throws with what is wrong. */
-export function certificatesOf(pem: Buffer): X509Certificate[] {
-  const blocks = blocksOf(pem, 'CERTIFICATE');
-  if (blocks.length === 0) throw new Error('holds no certificate');
-  return blocks.map((block) => legible('certificate', () => new X509Certificate(block)));
+/** Throws if the file has no certificates or an invalid one. */
+export function parseCertificates(pem: Buffer): X509Certificate[] {
+  const blocks = extractPemBlocks(pem, 'CERTIFICATE');
+  if (blocks.length === 0) throw new Error('contains no certificate');
+  return blocks.map((block) => parseOrExplain('certificate', () => new X509Certificate(block)));
 }
 
 /**
- * Throws what is wrong with a certificate and its key, by the file. OpenSSL finds no fault with two of different kinds, such
- * as RSA and EC, though no caller would get through.
+ * Throws unless the certificate and key are valid and match. OpenSSL accepts a pair of different types, such as RSA and
+ * EC, although every handshake would then fail.
  */
-export function assertPair(cert: Buffer, key: Buffer): void {
+export function assertKeyPair(cert: Buffer, key: Buffer): void {
   try {
     createSecureContext({ cert, key });
   } catch (error) {
-    throw new Error(faultOf(cert, key) ?? (error as Error).message, { cause: error });
+    throw new Error(diagnoseKeyPair(cert, key) ?? (error as Error).message, { cause: error });
   }
-  if (!isPair(cert, key)) throw new Error(NO_PAIR);
+  if (!isKeyPair(cert, key)) throw new Error(KEY_MISMATCH);
 }
 
-function isPair(cert: Buffer, key: Buffer): boolean {
+function isKeyPair(cert: Buffer, key: Buffer): boolean {
   try {
     return new X509Certificate(cert).checkPrivateKey(createPrivateKey(key));
   } catch {
-    // OpenSSL takes forms that cannot be looked into here.
+    // OpenSSL accepts formats that Node's crypto module cannot parse, so such a pair is assumed to match.
     return true;
   }
 }
 
-const NO_PAIR = 'the key is not that of the certificate';
+const KEY_MISMATCH = 'the key does not match the certificate';
 
-/** In words that OpenSSL does not have; null when none fit. */
-function faultOf(cert: Buffer, key: Buffer): string | null {
+/** Returns a clearer message than OpenSSL's, or null if the cause is unknown. */
+function diagnoseKeyPair(cert: Buffer, key: Buffer): string | null {
   let file = 'certificate';
   try {
-    const [certificate] = certificatesOf(cert);
+    const [certificate] = parseCertificates(cert);
     file = 'key';
-    return certificate?.checkPrivateKey(privateKeyOf(key)) ? null : NO_PAIR;
+    return certificate?.checkPrivateKey(parsePrivateKey(key)) ? null : KEY_MISMATCH;
   } catch (error) {
-    return `the file of the ${file} ${(error as Error).message}`;
+    return `the ${file} file ${(error as Error).message}`;
   }
 }
 
-function privateKeyOf(pem: Buffer): KeyObject {
+function parsePrivateKey(pem: Buffer): KeyObject {
   if (!/-----BEGIN [A-Z ]*PRIVATE KEY-----/.test(pem.toString('latin1'))) {
-    throw new Error('holds no private key');
+    throw new Error('contains no private key');
   }
-  blocksOf(pem, 'PRIVATE KEY');
-  return legible('private key', () => createPrivateKey(pem));
+  extractPemBlocks(pem, 'PRIVATE KEY');
+  return parseOrExplain('private key', () => createPrivateKey(pem));
 }
 
-function legible<T>(what: string, read: () => T): T {
+function parseOrExplain<T>(subject: string, parse: () => T): T {
   try {
-    return read();
+    return parse();
   } catch (error) {
     const reason = (error as Error).message;
-    throw new Error(`holds a ${what} that cannot be read: ${reason}`, { cause: error });
+    throw new Error(`contains an invalid ${subject}: ${reason}`, { cause: error });
   }
 }

@@ -1,28 +1,41 @@
 /**
- * Certificates that their authority has taken back: certificate revocation lists (RFC 5280, section 5).
+ * Parses certificate revocation lists (CRLs; RFC 5280, section 5).
  *
- * OpenSSL could check them too, but refuses everybody once a list is past its date, or when an authority of
- * the chain has none. Here a list holds for what it names, until there is a newer one. It is a file of the
- * operator's, so its signature is not checked. Delta and indirect lists are not known.
+ * OpenSSL could check them, but it rejects every client once a list expires or if a CA in the chain has no list. In
+ * Weir, a list applies until it is replaced. The operator provides the file, so its signature is not verified. Delta
+ * and indirect CRLs are not supported.
  */
 import type { X509Certificate } from 'node:crypto';
-import { type Element, elementsOf, fieldsOf, INTEGER, nameText, SEQUENCE } from './der.ts';
-import { blocksOf } from './pem.ts';
+import { extractPemBlocks } from './pem.ts';
 
 const UTC_TIME = 0x17;
 const GENERALIZED_TIME = 0x18;
 
+export interface DerElement {
+  readonly tag: number;
+  readonly content: Buffer;
+}
+
+const INTEGER = 0x02;
+const SEQUENCE = 0x30;
+const CONSTRUCTED = 0x20;
+/** No real file needs a longer length field. */
+const LENGTH_BYTES_MAX = 4;
+
 export class Revocations {
-  /** Serial numbers by the name of their authority. */
+  /** Revoked serial numbers by issuer name. */
   readonly #serials = new Map<string, Set<string>>();
-  /** When the list that is due first was made and is due, in ms since 1970; Infinity: none is. */
+  /**
+   * `from` and `to` are the thisUpdate and nextUpdate times of the list that expires first, in Unix milliseconds. `to`
+   * is Infinity if none expires.
+   */
   from = 0;
   to: number = Number.POSITIVE_INFINITY;
 
-  /** One list at least, in PEM. Throws with what is wrong. */
+  /** Throws unless the PEM contains at least one valid list. */
   constructor(pem: Buffer) {
-    const blocks = blocksOf(pem, 'X509 CRL');
-    if (blocks.length === 0) throw new Error('holds no X509 CRL');
+    const blocks = extractPemBlocks(pem, 'X509 CRL');
+    if (blocks.length === 0) throw new Error('contains no X509 CRL');
     for (const block of blocks) {
       const base64 = block.replaceAll(/-----[^-]*-----/g, '');
       this.#add(Buffer.from(base64, 'base64'));
@@ -34,49 +47,79 @@ export class Revocations {
   }
 
   has(certificate: X509Certificate): boolean {
-    const fields = signedPart(certificate.raw);
-    const serial = fields.find(({ tag }) => tag === INTEGER) as Element;
-    return this.#serials.get(issuerOf(fields))?.has(serial.content.toString('hex')) === true;
+    const fields = parseSignedPart(certificate.raw);
+    const serial = fields.find(({ tag }) => tag === INTEGER) as DerElement;
+    return this.#serials.get(readIssuer(fields))?.has(serial.content.toString('hex')) === true;
   }
 
   #add(der: Buffer): void {
-    const fields = signedPart(der);
-    const issuer = issuerOf(fields);
+    const fields = parseSignedPart(der);
+    const issuer = readIssuer(fields);
     const serials = this.#serials.get(issuer) ?? new Set();
     this.#serials.set(issuer, serials);
-    // After the algorithm and the issuer; a list without entries leaves it out.
-    const revoked = sequencesOf(fields)[2];
-    for (const { content } of revoked === undefined ? [] : elementsOf(revoked.content)) {
-      const [serial] = elementsOf(content);
-      if (serial?.tag !== INTEGER) throw new Error('has an entry without a number');
+    // The revoked certificates follow the algorithm and the issuer. An empty list omits the field.
+    const revoked = filterSequences(fields)[2];
+    for (const { content } of revoked === undefined ? [] : parseElements(revoked.content)) {
+      const [serial] = parseElements(content);
+      if (serial?.tag !== INTEGER) throw new Error('has a CRL entry without a serial number');
       serials.add(serial.content.toString('hex'));
     }
     const times = fields.filter(({ tag }) => tag === UTC_TIME || tag === GENERALIZED_TIME);
-    const [from = 0, to = Number.POSITIVE_INFINITY] = times.map(timeOf);
+    const [from = 0, to = Number.POSITIVE_INFINITY] = times.map(parseTime);
     if (to < this.to) Object.assign(this, { from, to });
   }
 }
 
-/** Fields of what the authority has signed: certificates and lists are alike up to the issuer. */
-function signedPart(der: Buffer): Element[] {
-  const [signed] = fieldsOf(der);
-  if (signed?.tag !== SEQUENCE) throw new Error('no certificate or list');
-  return elementsOf(signed.content);
+/** Returns the fields of the signed part. Certificates and CRLs have the same layout up to the issuer. */
+function parseSignedPart(der: Buffer): DerElement[] {
+  const [signed] = parseSequence(der);
+  if (signed?.tag !== SEQUENCE) throw new Error('is not a certificate or CRL');
+  return parseElements(signed.content);
 }
 
-function sequencesOf(fields: readonly Element[]): Element[] {
+function filterSequences(fields: readonly DerElement[]): DerElement[] {
   return fields.filter(({ tag }) => tag === SEQUENCE);
 }
 
-function issuerOf(fields: readonly Element[]): string {
-  const issuer = sequencesOf(fields)[1];
-  if (issuer === undefined) throw new Error('names no authority');
-  return nameText(issuer);
+function readIssuer(fields: readonly DerElement[]): string {
+  const issuer = filterSequences(fields)[1];
+  if (issuer === undefined) throw new Error('has no issuer');
+  return toNameKey(issuer);
 }
 
-/** `YYMMDDhhmmssZ` until 2049, `YYYYMMDDhhmmssZ` after. */
-function timeOf({ tag, content }: Element): number {
+/** Parses `YYMMDDhhmmssZ` (until 2049) or `YYYYMMDDhhmmssZ`. */
+function parseTime({ tag, content }: DerElement): number {
   const text = content.toString('latin1');
   const full = tag === UTC_TIME ? `${Number(text.slice(0, 2)) < 50 ? '20' : '19'}${text}` : text;
   return Date.parse(full.replace(/^(\d{4})(\d\d)(\d\d)(\d\d)(\d\d)(\d\d)Z$/, '$1-$2-$3T$4:$5:$6Z'));
+}
+
+/** Parses consecutive DER elements, without descending into them. Throws if one is truncated. */
+function parseElements(der: Buffer): DerElement[] {
+  const elements: DerElement[] = [];
+  let offset = 0;
+  while (offset < der.length) {
+    const tag = der[offset] as number;
+    const first = der[offset + 1] ?? 0;
+    const lengthBytes = first < 0x80 ? 0 : first & 0x7f;
+    if (lengthBytes > LENGTH_BYTES_MAX) throw new Error('is not valid DER');
+    const start = offset + 2 + lengthBytes;
+    const length = lengthBytes === 0 ? first : der.readUIntBE(offset + 2, lengthBytes);
+    if (start + length > der.length) throw new Error('is truncated');
+    elements.push({ tag, content: der.subarray(start, start + length) });
+    offset = start + length;
+  }
+  return elements;
+}
+
+function parseSequence(der: Buffer): DerElement[] {
+  const [element] = parseElements(der);
+  if (element?.tag !== SEQUENCE) throw new Error('is not a DER sequence');
+  return parseElements(element.content);
+}
+
+/** Returns a key that is the same for equal names, whichever DER string type they use. */
+function toNameKey({ tag, content }: DerElement): string {
+  if ((tag & CONSTRUCTED) === 0) return `${content.toString('hex')}.`;
+  return parseElements(content).map(toNameKey).join('');
 }

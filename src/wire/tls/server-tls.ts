@@ -1,8 +1,8 @@
 /**
- * TLS of a port: a certificate and key of its own, optionally authorities that callers' certificates must
- * come from, optionally a name that they must carry.
+ * The TLS configuration of a port: its certificate and key, and optionally the CAs and the SAN that client certificates
+ * must have.
  */
-import { assertPair, certificatesOf } from './pem.ts';
+import { assertKeyPair, parseCertificates } from './pem.ts';
 import { Revocations } from './revocations.ts';
 
 export type TlsVersion = 'TLSv1.2' | 'TLSv1.3';
@@ -12,47 +12,47 @@ export interface ServerTls {
   readonly cert: Buffer;
   /** PEM, GRPC_SERVER_TLS_KEY. */
   readonly key: Buffer;
-  /** PEM, GRPC_CLIENT_TLS_CACERT; null lets callers come without a certificate. */
+  /** PEM, GRPC_CLIENT_TLS_CACERT. If null, clients need no certificate. */
   readonly clientCa: Buffer | null;
-  /** PEM, GRPC_CLIENT_TLS_CRL: certificates that the authorities have taken back; null: none. */
+  /** PEM, GRPC_CLIENT_TLS_CRL: the revoked client certificates. */
   readonly clientCrl?: Buffer | null;
-  /** GRPC_CLIENT_TLS_SAN: a subject alternative name; '' accepts any that the CA signed. */
+  /** GRPC_CLIENT_TLS_SAN: the required subject alternative name. '' accepts any certificate that the CA signed. */
   readonly clientSan: string;
-  /** The least that is spoken; 1.2 when absent. */
+  /** Defaults to TLS 1.2. */
   readonly minVersion?: TlsVersion;
 }
 
-/** What a caller without the name in its certificate is told, with UNAUTHENTICATED. */
+/** The UNAUTHENTICATED message for a client whose certificate lacks the required SAN. */
 export const SAN_DENIAL =
-  'the client certificate does not carry the name that GRPC_CLIENT_TLS_SAN asks for';
+  'the client certificate does not have the name that GRPC_CLIENT_TLS_SAN requires';
 
-/** Throws with a message that names the variables when the PEM texts cannot be used. */
-export function assertTlsFits({ cert, key, clientCa, clientCrl = null }: ServerTls): void {
-  const own = 'GRPC_SERVER_TLS_CERT or GRPC_SERVER_TLS_KEY';
-  assertUsable(own, () => assertPair(cert, key));
-  // OpenSSL takes an authority file that holds none, and would then refuse everybody.
-  if (clientCa !== null) assertUsable('GRPC_CLIENT_TLS_CACERT', () => certificatesOf(clientCa));
+/** Throws an error that names the setting if a PEM file is invalid. */
+export function assertValidTls({ cert, key, clientCa, clientCrl = null }: ServerTls): void {
+  const keyPairSettings = 'GRPC_SERVER_TLS_CERT or GRPC_SERVER_TLS_KEY';
+  assertUsable(keyPairSettings, () => assertKeyPair(cert, key));
+  // OpenSSL accepts a CA file without certificates, and then rejects every client.
+  if (clientCa !== null) assertUsable('GRPC_CLIENT_TLS_CACERT', () => parseCertificates(clientCa));
   if (clientCrl !== null) assertUsable('GRPC_CLIENT_TLS_CRL', () => new Revocations(clientCrl));
 }
 
-function assertUsable(variables: string, use: () => unknown): void {
+function assertUsable(settings: string, validate: () => unknown): void {
   try {
-    use();
+    validate();
   } catch (error) {
-    throw new Error(`gRPC: ${variables}: ${(error as Error).message}`, { cause: error });
+    throw new Error(`gRPC: ${settings}: ${(error as Error).message}`, { cause: error });
   }
 }
 
-/** What Node and grpc-js both tell of a caller. */
+/** The client information that both Node and grpc-js provide. */
 export interface PeerIdentity {
   readonly sslPeerCertificate?: { readonly subjectaltname?: string | undefined };
 }
 
 /**
- * True when the caller's certificate carries the name, as DNS, URI, IP or e-mail. Node lists the
- * names as `DNS:a, URI:b` and quotes what could be mistaken for a separator.
+ * Returns true if the client certificate has the name as a DNS, URI, IP or email SAN. Node lists SANs as `DNS:a, URI:b`
+ * and quotes values that contain a separator.
  */
-export function callerCarriesName(auth: PeerIdentity, name: string): boolean {
+export function hasSubjectAltName(auth: PeerIdentity, name: string): boolean {
   const names = auth.sslPeerCertificate?.subjectaltname;
   if (names === undefined) return false;
   for (const entry of names.split(', ')) {

@@ -1,12 +1,9 @@
 import { constants } from 'node:crypto';
 import type { SecureContextOptions } from 'node:tls';
-import { assertTlsFits, type ServerTls } from './server-tls.ts';
+import { assertValidTls, type ServerTls } from './server-tls.ts';
 
-/**
- * Of TLS 1.2: only suites whose keys are made anew for each connection, so that a stolen key opens no
- * recorded one, and that sign what they encrypt. RFC 9113, 9.2.2, lets HTTP/2 have no others.
- */
-const SUITES = [
+/** The TLS 1.2 cipher suites with forward secrecy and authenticated encryption, as RFC 9113, 9.2.2 requires. */
+const CIPHER_SUITES = [
   'ECDHE-ECDSA-AES128-GCM-SHA256',
   'ECDHE-RSA-AES128-GCM-SHA256',
   'ECDHE-ECDSA-AES256-GCM-SHA384',
@@ -17,20 +14,22 @@ const SUITES = [
 
 export interface ServerTlsOptions extends SecureContextOptions {
   readonly requestCert: boolean;
-  /** False: ClientTrust decides, which can say who was refused. */
+  /**
+   * Node accepts every client and ClientTrust rejects the unauthorized ones, so that Weir can report who was rejected.
+   */
   readonly rejectUnauthorized: false;
 }
 
-/** Throws with a message that names the variables when the PEM texts cannot be used. */
-export function tlsOptions(tls: ServerTls): ServerTlsOptions {
-  assertTlsFits(tls);
+/** Throws an error that names the setting if a PEM file is invalid. */
+export function buildTlsOptions(tls: ServerTls): ServerTlsOptions {
+  assertValidTls(tls);
   const { cert, key, clientCa, minVersion = 'TLSv1.2' } = tls;
   return {
     cert,
     key,
     ...(clientCa === null ? {} : { ca: clientCa }),
     minVersion,
-    ciphers: SUITES,
+    ciphers: CIPHER_SUITES,
     secureOptions: constants.SSL_OP_NO_RENEGOTIATION,
     requestCert: clientCa !== null,
     rejectUnauthorized: false,

@@ -1,73 +1,70 @@
 /**
- * Nothing in the breaker is there for nothing: of each small slip that its source could have, made
- * mechanically, some transcript tells. What no transcript can tell apart is listed, with the reason.
+ * Mutation test of the breaker: a transcript must detect every small change to its source, except for the equivalent
+ * mutants listed below.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { kindOf, type Mutant, mutantsOf, readSources } from './support/mutants.ts';
-import { type BreakerKind, play } from './support/transcript.ts';
+import { compileBreaker, createMutants, type Mutant, readSources } from './support/mutants.ts';
+import { type BreakerClass, play } from './support/transcript.ts';
 
 const FOLDER = join(import.meta.dirname, 'transcripts');
 const TEXTS = readdirSync(FOLDER).map((name) => readFileSync(join(FOLDER, name), 'utf8'));
 const sources = readSources();
-const mutants = mutantsOf(sources);
+const mutants = createMutants(sources);
 
-/** Mutants that do the same, as `file: line of code: mutation`, and why they do. */
+/** Maps each equivalent mutant (`file: line of code: mutation`) to the reason why it is equivalent. */
 const EQUIVALENT: Readonly<Record<string, string>> = {
-  'call-window.ts: #newest = 0;: 0 => -1':
-    'the first record moves to its own bucket, through empty ones',
+  'call-window.ts: #newest = 0;: 0 => -1': 'the first record advances through empty buckets anyway',
   'call-window.ts: if (bucket - this.#newest >= size) {: >= => >':
-    'to leave as many buckets as there are one by one is to clear them all',
-  'call-window.ts: while (this.#newest < bucket) {: < => <=':
-    'all buckets have a number that is one higher',
-  'breaker.ts: #epoch = 0;: 0 => 1': 'epochs are only compared for being the same',
-  'breaker.ts: #epoch = 0;: 0 => -1': 'epochs are only compared for being the same',
-  'breaker.ts: this.#epoch++;: ++ => --': 'epochs are only compared for being the same',
-  'breaker.ts: #lastWaitMs = 0;: 0 => -1': 'three times it is below the base, whatever that is',
+    'expiring every bucket in turn equals clearing the window',
+  'call-window.ts: while (this.#newest < bucket) {: < => <=': 'every bucket number shifts by one',
+  'breaker.ts: #epoch = 0;: 0 => 1': 'epochs are only compared for equality',
+  'breaker.ts: #epoch = 0;: 0 => -1': 'epochs are only compared for equality',
+  'breaker.ts: this.#epoch++;: ++ => --': 'epochs are only compared for equality',
+  'breaker.ts: #lastWaitMs = 0;: 0 => -1': '3 × the value is below the base either way',
   "breaker.ts: if (state.kind === 'closed' && now - state.since >= stableMs) this.#lastWaitMs = 0;: 0 => -1":
-    'three times it is below the base, whatever that is',
-  "breaker.ts: case 'open':: 'open' => 'closed'": 'no case of its own: nothing is admitted, either',
+    '3 × the value is below the base either way',
+  "breaker.ts: case 'open':: 'open' => 'closed'": 'an unmatched case also rejects the call',
   'breaker.ts: return false;: return false =>':
-    'the next case admits by a count that an open state does not have',
+    'the next case compares a field that the open state lacks, so it also rejects',
 };
 
-/** True when all transcripts are as they should be. */
-function isRight(kind: BreakerKind): boolean {
+function passesTranscripts(breakerClass: BreakerClass): boolean {
   try {
-    return TEXTS.every((text) => play(text, kind) === text);
+    return TEXTS.every((text) => play(text, breakerClass) === text);
   } catch {
-    // It threw, or had no end.
+    // The mutant threw or looped forever.
     return false;
   }
 }
 
-function nameOf({ file, code, mutation }: Mutant): string {
+function describeMutant({ file, code, mutation }: Mutant): string {
   return `${file}: ${code.replaceAll(/\s+/g, ' ')}: ${mutation.name}`;
 }
 
-test('the source as it is, made into a breaker in the same way, is right', () => {
-  expect(isRight(kindOf(sources))).toBe(true);
+test('the unmodified source passes all transcripts', () => {
+  expect(passesTranscripts(compileBreaker(sources))).toBe(true);
 });
 
-test('mutations are made of every kind, and of every change of state', () => {
+test('generates every kind of mutation, including those of transitions', () => {
   const names = mutants.map(({ mutation }) => mutation.name);
-  for (const some of [
+  for (const expected of [
     '>= => >',
     "'half-open' => 'open'",
     'this.#epoch++ =>',
     "this.#close(now) => this.#open('probe-failed', now, 0)",
     "this.#halfOpen('waited', now) => this.#close(now)",
-    "this.#open('probe-late', now, chance) => this.#halfOpen('waited', now)",
+    "this.#open('probe-late', now, random) => this.#halfOpen('waited', now)",
     'permit.epoch !== this.#epoch => false',
     ', deadline =>',
   ]) {
-    expect(names, some).toContain(some);
+    expect(names, expected).toContain(expected);
   }
   expect(mutants.length).toBeGreaterThan(450);
 });
 
-test('every mutant is a program, and some transcript tells of it', () => {
-  const unnoticed = mutants.filter((mutant) => isRight(kindOf(mutant.sources)));
-  expect(unnoticed.map(nameOf).sort()).toEqual(Object.keys(EQUIVALENT).sort());
+test('every mutant compiles and is detected by a transcript, unless it is equivalent', () => {
+  const survivors = mutants.filter((mutant) => passesTranscripts(compileBreaker(mutant.sources)));
+  expect(survivors.map(describeMutant).sort()).toEqual(Object.keys(EQUIVALENT).sort());
 });

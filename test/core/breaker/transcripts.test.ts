@@ -1,4 +1,4 @@
-/** The table of the breaker, as stories in `transcripts/`: each file's lines are what really happens. */
+/** The scenarios in `transcripts/` specify the breaker. Each file has commands and their expected output. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
@@ -12,13 +12,14 @@ test.each(readdirSync(FOLDER))('%s', (name) => {
   expect(play(text, Breaker)).toBe(text);
 });
 
-test('every way from one state to another is among them', () => {
-  const ways = new Set<string>();
+test('the transcripts cover every transition', () => {
+  const transitions = new Set<string>();
   for (const name of readdirSync(FOLDER)) {
     const text = readFileSync(join(FOLDER, name), 'utf8');
-    for (const [, way] of text.matchAll(/^-?\d+: (.* -> .*)$/gm)) ways.add(way as string);
+    for (const [, transition] of text.matchAll(/^-?\d+: (.* -> .*)$/gm))
+      transitions.add(transition as string);
   }
-  expect([...ways].sort()).toEqual([
+  expect([...transitions].sort()).toEqual([
     'closed -> open: failure-ratio',
     'closed -> open: failures-in-row',
     'closed -> open: slow-ratio',
@@ -33,9 +34,9 @@ test('every way from one state to another is among them', () => {
   ]);
 });
 
-test('what cannot be done says so, and lines that are wrong are replaced', () => {
-  expect(play('> dance', Breaker)).toBe('> dance\nthere is no command dance');
+test('the interpreter reports invalid commands and replaces wrong output', () => {
+  expect(play('> dance', Breaker)).toBe('> dance\nunknown command dance');
   expect(play('# a\n\n> calls 1 success\nnonsense\n', Breaker)).toBe('# a\n\n> calls 1 success\n');
-  expect(() => play('> breaker size=1', Breaker)).toThrow('there is no option size');
-  expect(() => play('> end a success', Breaker)).toThrow('there is no call a');
+  expect(() => play('> breaker size=1', Breaker)).toThrow('unknown option size');
+  expect(() => play('> end a success', Breaker)).toThrow('unknown call a');
 });

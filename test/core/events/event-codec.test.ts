@@ -1,15 +1,15 @@
 import { describe, expect, it } from 'vitest';
 import { compareEvents, EVENT_KINDS, type RecordedEvent } from '../../../src/core/events/event.ts';
 import {
-  cut,
   DETAILS_MAX,
   decodeEvent,
   encodeEvent,
   INSTANCE_LENGTH_MAX,
   TEXT_LENGTH_MAX,
+  truncateWellFormed,
 } from '../../../src/core/events/event-codec.ts';
 import { anyCharacter, fc } from '../../support/seeded.ts';
-import { at, recorded } from './recorded.ts';
+import { createTestEvent, createTime } from './test-event.ts';
 
 const anyDetail = fc.oneof(
   fc.string({ unit: anyCharacter, maxLength: TEXT_LENGTH_MAX }).map((text) => text.toWellFormed()),
@@ -31,19 +31,19 @@ const anyEvent: fc.Arbitrary<RecordedEvent> = fc.record({
   }),
 });
 
-/** The fields of an event, some of them others, or gone. */
+/** Encodes an event, then replaces the given fields or removes those set to null. */
 function fieldsWith(changes: Record<string, string | null>): string[] {
-  const fields = encodeEvent(recorded({ term: 4 }));
+  const fields = encodeEvent(createTestEvent({ term: 4 }));
   return Object.entries(changes).reduce((all, [name, value]) => {
-    const place = all.indexOf(name);
-    if (value === null) return all.toSpliced(place, 2);
-    return all.toSpliced(place + 1, 1, value);
+    const index = all.indexOf(name);
+    if (value === null) return all.toSpliced(index, 2);
+    return all.toSpliced(index + 1, 1, value);
   }, fields);
 }
 
-describe('an event as fields', () => {
+describe('an encoded event', () => {
   it('is flat and readable', () => {
-    expect(encodeEvent(recorded({ term: 4, at: at(0, 255) }))).toEqual(
+    expect(encodeEvent(createTestEvent({ term: 4, at: createTime(0, 255) }))).toEqual(
       [
         ['v', '1', 'kind', 'audit', 'name', 'rules-loaded', 'at', '01a1ee565e00.00ff'],
         ['from', 'weir-0', 'run', '7', 'seq', '1', 'term', '4', 'details', '{"version":3}'],
@@ -51,49 +51,61 @@ describe('an event as fields', () => {
     );
   });
 
-  it('reads back as the same event', () => {
+  it('decodes to the same event', () => {
     fc.assert(
       fc.property(anyEvent, (event) => {
         expect(decodeEvent(encodeEvent(event))).toEqual({ event });
       }),
-      { examples: [[recorded({ details: JSON.parse('{"__proto__":0}') })]] },
+      { examples: [[createTestEvent({ details: JSON.parse('{"__proto__":0}') })]] },
     );
   });
 
-  it('passes over fields that a later version adds', () => {
-    const { fields, event } = { fields: encodeEvent(recorded()), event: recorded() };
+  it('may have unknown fields from a later version', () => {
+    const { fields, event } = { fields: encodeEvent(createTestEvent()), event: createTestEvent() };
     expect(decodeEvent([...fields, 'more', 'x', 'odd'])).toEqual({ event });
   });
 
   it.each([
-    ['no fields at all', [], 'it has no field v: something else wrote it'],
-    ['fields of another program', ['temperature', '20'], /no field v/],
-    ['another version', fieldsWith({ v: '2' }), 'its version "2" is not known here'],
-    ['no kind', fieldsWith({ kind: null }), 'it has no field kind'],
-    ['an unknown kind', fieldsWith({ kind: 'gossip' }), 'its kind "gossip" is none'],
-    ['no time', fieldsWith({ at: 'now' }), 'its at "now" is none'],
-    ['no instance', fieldsWith({ from: '' }), 'its from "" is none'],
-    ['a long instance', fieldsWith({ from: 'a'.repeat(256) }), /its from "a{39}…" is none/],
-    ['a run that is no number', fieldsWith({ run: '-1' }), 'its run "-1" is none'],
-    ['a run beyond whole numbers', fieldsWith({ run: '9007199254740993' }), /its run/],
-    ['sequence 0', fieldsWith({ seq: '0' }), 'its seq "0" is none'],
-    ['a sequence in other digits', fieldsWith({ seq: '1e3' }), /its seq/],
-    ['a name with a line end', fieldsWith({ name: 'a\nb' }), 'its name "a\\nb" is none'],
-    ['a term that is none', fieldsWith({ term: '' }), 'its term "" is none'],
-    ['no details', fieldsWith({ details: null }), 'it has no field details'],
-    ['details that are no JSON', fieldsWith({ details: '{' }), /its details/],
-    ['details that are a list', fieldsWith({ details: '[1]' }), /its details/],
-    ['details that are null', fieldsWith({ details: 'null' }), /its details/],
-    ['details within details', fieldsWith({ details: '{"a":{"b":1}}' }), /its details/],
-    ['endless details', fieldsWith({ details: `{"a":"${'x'.repeat(100_000)}"}` }), /its details/],
-    ['too many details', fieldsWith({ details: manyDetails(DETAILS_MAX + 1) }), /its details/],
-  ])('%s are no event, and it is said why', (_name, fields, problem) => {
+    ['no fields at all', [], 'missing field v: the entry was not written by Weir'],
+    ['fields of another program', ['temperature', '20'], /missing field v/],
+    ['another version', fieldsWith({ v: '2' }), 'unsupported version "2"'],
+    ['no kind', fieldsWith({ kind: null }), 'missing field kind'],
+    ['an unknown kind', fieldsWith({ kind: 'gossip' }), 'invalid field kind: "gossip"'],
+    ['an invalid time', fieldsWith({ at: 'now' }), 'invalid field at: "now"'],
+    ['an empty instance', fieldsWith({ from: '' }), 'invalid field from: ""'],
+    ['a long instance', fieldsWith({ from: 'a'.repeat(256) }), /invalid field from: "a{39}…"/],
+    ['a negative run', fieldsWith({ run: '-1' }), 'invalid field run: "-1"'],
+    [
+      'a run above the largest safe integer',
+      fieldsWith({ run: '9007199254740993' }),
+      /invalid field run/,
+    ],
+    ['sequence 0', fieldsWith({ seq: '0' }), 'invalid field seq: "0"'],
+    ['a sequence in exponent notation', fieldsWith({ seq: '1e3' }), /invalid field seq/],
+    ['a name with a newline', fieldsWith({ name: 'a\nb' }), 'invalid field name: "a\\nb"'],
+    ['an empty term', fieldsWith({ term: '' }), 'invalid field term: ""'],
+    ['no details', fieldsWith({ details: null }), 'missing field details'],
+    ['details that are not JSON', fieldsWith({ details: '{' }), /invalid field details/],
+    ['details that are a list', fieldsWith({ details: '[1]' }), /invalid field details/],
+    ['details that are null', fieldsWith({ details: 'null' }), /invalid field details/],
+    ['nested details', fieldsWith({ details: '{"a":{"b":1}}' }), /invalid field details/],
+    [
+      'oversized details',
+      fieldsWith({ details: `{"a":"${'x'.repeat(100_000)}"}` }),
+      /invalid field details/,
+    ],
+    [
+      'too many details',
+      fieldsWith({ details: manyDetails(DETAILS_MAX + 1) }),
+      /invalid field details/,
+    ],
+  ])('is rejected with a reason if it has %s', (_name, fields, problem) => {
     expect(decodeEvent(fields)).toEqual({
       problem: typeof problem === 'string' ? problem : expect.stringMatching(problem),
     });
   });
 
-  it('is refused, never a crash, whatever the fields are', () => {
+  it('is rejected without throwing for arbitrary fields', () => {
     fc.assert(
       fc.property(fc.array(fc.string({ unit: anyCharacter })), (fields) => {
         expect(decodeEvent(['v', '1', ...fields])).toHaveProperty('problem');
@@ -102,37 +114,43 @@ describe('an event as fields', () => {
   });
 });
 
-describe('what an event keeps of a long text', () => {
+describe('truncation', () => {
   it.each([
-    ['all of it up to the bound', 'a'.repeat(512), 'a'.repeat(512)],
-    ['its beginning beyond it', 'a'.repeat(513), `${'a'.repeat(511)}…`],
-    ['no half character', `${'a'.repeat(510)}😀😀`, `${'a'.repeat(510)}…`],
-    ['a mark for half a character', 'a\ud800', 'a\ufffd'],
-  ])('%s', (_name, text, kept) => {
-    expect(cut(text)).toBe(kept);
+    ['keeps text up to the maximum length', 'a'.repeat(512), 'a'.repeat(512)],
+    ['truncates longer text', 'a'.repeat(513), `${'a'.repeat(511)}…`],
+    ['does not split a surrogate pair', `${'a'.repeat(510)}😀😀`, `${'a'.repeat(510)}…`],
+    ['replaces a lone surrogate', 'a\ud800', 'a\ufffd'],
+  ])('%s', (_name, text, expected) => {
+    expect(truncateWellFormed(text)).toBe(expected);
   });
 
-  it('bounds what is written, with as many details as there may be', () => {
+  it('limits the size of an event with the maximum number of details', () => {
     const text = '\u0001'.repeat(10_000);
     const details = Object.fromEntries(Array.from({ length: 100 }, (_, i) => [`d${i}`, text]));
-    const fields = encodeEvent(recorded({ details }));
+    const fields = encodeEvent(createTestEvent({ details }));
     expect(fields.join('').length).toBeLessThan(96 * 1024);
     expect(decodeEvent(fields)).toHaveProperty('event');
   });
 });
 
-it('events have one order, by time first and then by who recorded them', () => {
+it('events are ordered by time, then by source and sequence', () => {
   const inOrder = [
-    recorded({ at: at(0), sequence: 9 }),
-    recorded({ at: at(0, 1), sequence: 8 }),
-    recorded({ at: at(1), instance: 'a', sequence: 7 }),
-    recorded({ at: at(1), instance: 'b', incarnation: 1, sequence: 6 }),
-    recorded({ at: at(1), instance: 'b', incarnation: 2, kind: 'abuse', sequence: 5 }),
-    recorded({ at: at(1), instance: 'b', incarnation: 2, sequence: 3 }),
-    recorded({ at: at(1), instance: 'b', incarnation: 2, sequence: 4 }),
+    createTestEvent({ at: createTime(0), sequence: 9 }),
+    createTestEvent({ at: createTime(0, 1), sequence: 8 }),
+    createTestEvent({ at: createTime(1), instance: 'a', sequence: 7 }),
+    createTestEvent({ at: createTime(1), instance: 'b', incarnation: 1, sequence: 6 }),
+    createTestEvent({
+      at: createTime(1),
+      instance: 'b',
+      incarnation: 2,
+      kind: 'abuse',
+      sequence: 5,
+    }),
+    createTestEvent({ at: createTime(1), instance: 'b', incarnation: 2, sequence: 3 }),
+    createTestEvent({ at: createTime(1), instance: 'b', incarnation: 2, sequence: 4 }),
   ];
   expect([...inOrder].toReversed().toSorted(compareEvents)).toEqual(inOrder);
-  expect(compareEvents(recorded(), recorded())).toBe(0);
+  expect(compareEvents(createTestEvent(), createTestEvent())).toBe(0);
 });
 
 function manyDetails(count: number): string {

@@ -1,30 +1,38 @@
 import { describe, expect, it } from 'vitest';
 import { compareEvents } from '../../../src/core/events/event.ts';
-import { EVENTS_HELD_MAX, EventOrder, type Ordered } from '../../../src/core/events/event-order.ts';
-import { RepetitionCheck, SequenceCheck } from '../../../src/core/events/sequence-check.ts';
+import {
+  BUFFERED_EVENTS_MAX,
+  EventOrder,
+  type OrderedEvent,
+} from '../../../src/core/events/event-order.ts';
+import { DuplicateCheck, SequenceCheck } from '../../../src/core/events/sequence-check.ts';
 import { fc } from '../../support/seeded.ts';
-import { at, NOW, recorded } from './recorded.ts';
+import { createTestEvent, createTime, NOW } from './test-event.ts';
 
 const WINDOW_MS = 1000;
 
-/** What happened at, and when it reached the stream; both after NOW. */
+/** When an event happened and when it reached the stream, both relative to NOW. */
 type Arrival = readonly [happenedMs: number, arrivedMs: number];
 
-function orderOf(arrivals: readonly Arrival[]): EventOrder<number> {
+function createOrder(arrivals: readonly Arrival[]): EventOrder<number> {
   const order = new EventOrder<number>(WINDOW_MS);
   for (const [index, [happened, arrived]] of arrivals.entries()) {
-    order.add(recorded({ at: at(happened), sequence: index + 1 }), NOW + arrived, happened);
+    order.add(
+      createTestEvent({ at: createTime(happened), sequence: index + 1 }),
+      NOW + arrived,
+      happened,
+    );
   }
   return order;
 }
 
-const shown = (given: readonly Ordered<number>[]): string[] =>
-  given.map(({ note, isLate }) => `${note}${isLate ? ' late' : ''}`);
+const format = (released: readonly OrderedEvent<number>[]): string[] =>
+  released.map(({ context, isLate }) => `${context}${isLate ? ' late' : ''}`);
 
-describe('events that reach a stream out of order', () => {
+describe('EventOrder', () => {
   it.each<[string, Arrival[], string[], string[]]>([
     [
-      'nothing is given out before its time',
+      'releases nothing before it is due',
       [
         [0, 0],
         [5, 900],
@@ -33,7 +41,7 @@ describe('events that reach a stream out of order', () => {
       ['0', '5'],
     ],
     [
-      'what is due is given out, and the rest held',
+      'releases due events and holds the rest',
       [
         [0, 0],
         [5, 1000],
@@ -42,7 +50,7 @@ describe('events that reach a stream out of order', () => {
       ['5'],
     ],
     [
-      'what happened before it goes first',
+      'releases earlier events together with a due one',
       [
         [9, 0],
         [5, 1000],
@@ -51,7 +59,7 @@ describe('events that reach a stream out of order', () => {
       [],
     ],
     [
-      'several in their order',
+      'sorts several events',
       [
         [9, 0],
         [7, 1],
@@ -62,7 +70,7 @@ describe('events that reach a stream out of order', () => {
       ['20'],
     ],
     [
-      'one that is later is not waited for',
+      'sorts an event from a fast clock last',
       [
         [3_600_000, 0],
         [5, 500],
@@ -71,7 +79,7 @@ describe('events that reach a stream out of order', () => {
       ['5', '3600000'],
     ],
     [
-      'one of a clock that is behind holds up nothing',
+      'is not delayed by an event from a slow clock',
       [
         [0, 0],
         [-9999, 1500],
@@ -80,37 +88,38 @@ describe('events that reach a stream out of order', () => {
       [],
     ],
   ])('%s', (_name, arrivals, due, rest) => {
-    const order = orderOf(arrivals);
-    expect(shown(order.take())).toEqual(due);
-    expect(order.heldCount).toBe(rest.length);
-    expect(shown(order.takeAll())).toEqual(rest);
+    const order = createOrder(arrivals);
+    expect(format(order.take())).toEqual(due);
+    expect(order.bufferedCount).toBe(rest.length);
+    expect(format(order.takeAll())).toEqual(rest);
   });
 
-  it('what reached the stream too late is given out as late', () => {
-    const order = orderOf([
+  it('marks an event that arrives after the window as late', () => {
+    const order = createOrder([
       [50, 0],
       [60, 1100],
     ]);
     order.take();
-    order.add(recorded({ at: at(40) }), NOW + 1200, 40);
-    expect(shown(order.takeAll())).toEqual(['40 late', '60']);
+    order.add(createTestEvent({ at: createTime(40) }), NOW + 1200, 40);
+    expect(format(order.takeAll())).toEqual(['40 late', '60']);
   });
 
-  it('a clock that is far ahead makes nothing late', () => {
-    const order = orderOf([[3_600_000, 0]]);
-    expect(shown(order.takeAll())).toEqual(['3600000']);
-    order.add(recorded({ at: at(40) }), NOW + 1200, 40);
-    expect(shown(order.takeAll())).toEqual(['40']);
+  it('does not mark events as late because of a clock that is far ahead', () => {
+    const order = createOrder([[3_600_000, 0]]);
+    expect(format(order.takeAll())).toEqual(['3600000']);
+    order.add(createTestEvent({ at: createTime(40) }), NOW + 1200, 40);
+    expect(format(order.takeAll())).toEqual(['40']);
   });
 
-  it('holds so many at most, and lets the earliest go', () => {
+  it('releases the earliest events when the buffer is full', () => {
     const order = new EventOrder<number>(WINDOW_MS);
-    for (let i = EVENTS_HELD_MAX + 10; i > 0; i--) order.add(recorded({ at: at(i) }), NOW, i);
-    expect(shown(order.take())).toEqual(['1', '2', '3', '4', '5', '6', '7', '8', '9', '10']);
-    expect(order.heldCount).toBe(EVENTS_HELD_MAX);
+    for (let i = BUFFERED_EVENTS_MAX + 10; i > 0; i--)
+      order.add(createTestEvent({ at: createTime(i) }), NOW, i);
+    expect(format(order.take())).toEqual(['1', '2', '3', '4', '5', '6', '7', '8', '9', '10']);
+    expect(order.bufferedCount).toBe(BUFFERED_EVENTS_MAX);
   });
 
-  it('gives each out once, and in order whatever arrives within the window', () => {
+  it('releases each event once and in order if it arrives within the window', () => {
     const arrival = fc.tuple(fc.integer({ min: 0, max: 5000 }), fc.nat(WINDOW_MS - 1));
     fc.assert(
       fc.property(fc.array(arrival, { maxLength: 60 }), (events) => {
@@ -118,63 +127,69 @@ describe('events that reach a stream out of order', () => {
           .map(([happened, delay]): Arrival => [happened, happened + delay])
           .toSorted((a, b) => a[1] - b[1]);
         const order = new EventOrder<number>(WINDOW_MS);
-        const given: Ordered<number>[] = [];
+        const released: OrderedEvent<number>[] = [];
         for (const [index, [happened, arrived]] of arrivals.entries()) {
-          order.add(recorded({ at: at(happened), sequence: index + 1 }), NOW + arrived, index);
-          given.push(...order.take());
+          order.add(
+            createTestEvent({ at: createTime(happened), sequence: index + 1 }),
+            NOW + arrived,
+            index,
+          );
+          released.push(...order.take());
         }
-        given.push(...order.takeAll());
-        expect(given.map(({ note }) => note).toSorted((a, b) => a - b)).toEqual([
+        released.push(...order.takeAll());
+        expect(released.map(({ context }) => context).toSorted((a, b) => a - b)).toEqual([
           ...arrivals.keys(),
         ]);
-        const inOrder = given.map(({ event }) => event);
+        const inOrder = released.map(({ event }) => event);
         expect(inOrder).toEqual(inOrder.toSorted(compareEvents));
-        expect(given.some(({ isLate }) => isLate)).toBe(false);
+        expect(released.some(({ isLate }) => isLate)).toBe(false);
       }),
     );
   });
 });
 
-describe('numbers of a source', () => {
+describe('sequence numbers', () => {
   it.each<[string, number[], string[]]>([
-    ['one after the other', [1, 2, 3], ['next', 'next', 'next']],
+    ['consecutive', [1, 2, 3], ['next', 'next', 'next']],
     ['from the middle of a stream', [41, 42], ['next', 'next']],
     ['one missing', [1, 3], ['next', 'gap 2-2']],
     ['several missing', [1, 6, 7], ['next', 'gap 2-5', 'next']],
-    ['a batch again', [1, 2, 1, 2, 3], ['next', 'next', 'repeated', 'repeated', 'next']],
-    ['a batch again much later', [1, 2, 3, 1], ['next', 'next', 'next', 'repeated']],
-  ])('%s', (_name, sequences, found) => {
+    ['a retried batch', [1, 2, 1, 2, 3], ['next', 'next', 'repeated', 'repeated', 'next']],
+    ['a late retry', [1, 2, 3, 1], ['next', 'next', 'next', 'repeated']],
+  ])('%s', (_name, sequences, expected) => {
     const check = new SequenceCheck();
-    const notes = sequences.map((sequence) => check.note(recorded({ sequence })));
-    const texts = notes.map((note) =>
-      note.kind === 'gap' ? `gap ${note.from}-${note.to}` : note.kind,
+    const results = sequences.map((sequence) => check.observe(createTestEvent({ sequence })));
+    const texts = results.map((result) =>
+      result.kind === 'gap' ? `gap ${result.from}-${result.to}` : result.kind,
     );
-    expect(texts).toEqual(found);
+    expect(texts).toEqual(expected);
   });
 
   it.each([
     ['another kind', { kind: 'abuse' }],
-    ['another start', { incarnation: 8 }],
+    ['another incarnation', { incarnation: 8 }],
     ['another instance', { instance: 'weir-1' }],
-  ] as const)('are of their own for %s', (_name, other) => {
+  ] as const)('are tracked separately for %s', (_name, other) => {
     const check = new SequenceCheck();
-    check.note(recorded({ sequence: 5 }));
-    expect(check.note(recorded({ sequence: 9, ...other }))).toEqual({ kind: 'next' });
-    expect(check.note(recorded({ sequence: 6 }))).toEqual({ kind: 'next' });
+    check.observe(createTestEvent({ sequence: 5 }));
+    expect(check.observe(createTestEvent({ sequence: 9, ...other }))).toEqual({ kind: 'next' });
+    expect(check.observe(createTestEvent({ sequence: 6 }))).toEqual({ kind: 'next' });
   });
 
-  it('are forgotten of those not heard of for long', () => {
+  it('are forgotten for the least recently seen source', () => {
     const check = new SequenceCheck();
-    check.note(recorded({ sequence: 5 }));
-    for (let i = 0; i < 16_384; i++) check.note(recorded({ incarnation: 100 + i }));
-    expect(check.note(recorded({ sequence: 5 }))).toEqual({ kind: 'next' });
+    check.observe(createTestEvent({ sequence: 5 }));
+    for (let i = 0; i < 16_384; i++) check.observe(createTestEvent({ incarnation: 100 + i }));
+    expect(check.observe(createTestEvent({ sequence: 5 }))).toEqual({ kind: 'next' });
   });
 
-  it('of a stream that others read too say nothing of what is missing', () => {
-    const check = new RepetitionCheck();
-    const notes = [3, 9, 3, 1, 9].map((sequence) => check.note(recorded({ sequence })).kind);
-    expect(notes).toEqual(['next', 'next', 'repeated', 'next', 'repeated']);
-    for (let i = 0; i < 65_536; i++) check.note(recorded({ sequence: 100 + i }));
-    expect(check.note(recorded({ sequence: 3 }))).toEqual({ kind: 'next' });
+  it('reveal duplicates but not gaps in a shared stream', () => {
+    const check = new DuplicateCheck();
+    const results = [3, 9, 3, 1, 9].map(
+      (sequence) => check.observe(createTestEvent({ sequence })).kind,
+    );
+    expect(results).toEqual(['next', 'next', 'repeated', 'next', 'repeated']);
+    for (let i = 0; i < 65_536; i++) check.observe(createTestEvent({ sequence: 100 + i }));
+    expect(check.observe(createTestEvent({ sequence: 3 }))).toEqual({ kind: 'next' });
   });
 });

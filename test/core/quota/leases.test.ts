@@ -1,215 +1,219 @@
-/** Grantor and holders together, where nothing goes wrong but what a test says. */
+/** Tests a grantor with holders over a reliable network. */
 import { describe, expect, test } from 'vitest';
-import type { CountBook } from '../../../src/core/quota/count-book.ts';
+import type { CountAccount } from '../../../src/core/quota/count-account.ts';
 import type { HeldCount } from '../../../src/core/quota/held-count.ts';
 import type { HeldRate } from '../../../src/core/quota/held-rate.ts';
 import { QUOTA_DEFAULTS } from '../../../src/core/quota/options.ts';
 import type { Quota } from '../../../src/core/quota/quota.ts';
-import type { RateBook } from '../../../src/core/quota/rate-book.ts';
+import type { RateAccount } from '../../../src/core/quota/rate-account.ts';
 import { SpendResult } from '../../../src/core/quota/spend-result.ts';
 import { Unit } from '../../../src/core/rules/unit.ts';
 import { Fleet } from './support/fleet.ts';
 
-const { ADMITTED, OVER, SHORT, AT_LEADER, LAPSED, UNKNOWN } = SpendResult;
+const { SPENT, OVER, INSUFFICIENT, AT_LEADER, EXPIRED, UNKNOWN } = SpendResult;
 const COUNT: Quota = { kind: 'count', limit: 1000, unit: Unit.MINUTE };
 const RENEW_MS = QUOTA_DEFAULTS.renewMs;
 const RATE: Quota = { kind: 'rate', limit: 100, unit: Unit.SECOND, burst: 20 };
 
-function countFleet(limit = 1000): Fleet {
+function createCountFleet(limit = 1000): Fleet {
   const fleet = new Fleet('a', 'b');
   fleet.track('c', { ...COUNT, limit }, 'a', 'b');
   return fleet;
 }
-const bookOf = (fleet: Fleet) => fleet.ledger.books.get('c') as CountBook;
-const rateBookOf = (fleet: Fleet) => fleet.ledger.books.get('r') as RateBook;
-const sizeOf = (fleet: Fleet, name: string) => {
+const getCountAccount = (fleet: Fleet) => fleet.ledger.accounts.get('c') as CountAccount;
+const getRateAccount = (fleet: Fleet) => fleet.ledger.accounts.get('r') as RateAccount;
+const getShareSize = (fleet: Fleet, name: string) => {
   const { at, wall } = fleet.moment;
-  return (fleet.holder(name).shareOf('r', at, wall) as HeldRate | null)?.size ?? null;
+  return (fleet.holder(name).findSpendableShare('r', at, wall) as HeldRate | null)?.size ?? null;
 };
 
 describe('a count quota', () => {
-  test('is spent from shares, never beyond the limit, to the last hit, and told to the ledger', () => {
-    const fleet = countFleet();
+  test('allows exactly the limit and reports the usage to the ledger', () => {
+    const fleet = createCountFleet();
     let admitted = 0;
-    fleet.pass(40_000, () => {
+    fleet.advance(40_000, () => {
       admitted += fleet.spendEach('a', 'c', 5) + fleet.spendEach('b', 'c', 2);
     });
     expect(admitted).toBe(1000);
-    expect(bookOf(fleet).totals.used).toBe(1000);
+    expect(getCountAccount(fleet).totals.used).toBe(1000);
     expect(fleet.spend('a', 'c', 1)).toBe(OVER);
-    fleet.pass(20_000);
+    fleet.advance(20_000);
     fleet.spend('a', 'c', 1);
-    fleet.pass(100);
-    expect(fleet.spend('a', 'c', 1)).toBe(ADMITTED);
+    fleet.advance(100);
+    expect(fleet.spend('a', 'c', 1)).toBe(SPENT);
   });
 
-  test('gives a first share for what was asked for, and a larger one as demand grows', () => {
-    const fleet = countFleet(1_000_000);
-    expect(fleet.spend('a', 'c', 10)).toBe(SHORT);
-    expect(fleet.holder('a').nextRequestAt).toBe(50);
-    fleet.pass(100);
-    expect(fleet.spend('a', 'c', 10)).toBe(ADMITTED);
+  test('sizes the first share by the initial demand', () => {
+    const fleet = createCountFleet(1_000_000);
+    expect(fleet.spend('a', 'c', 10)).toBe(INSUFFICIENT);
+    expect(fleet.holder('a').nextRequestAt).toBe(5);
+    fleet.advance(100);
+    expect(fleet.spend('a', 'c', 10)).toBe(SPENT);
     const { at, wall } = fleet.moment;
-    const share = fleet.holder('a').shareOf('c', at, wall) as HeldCount;
+    const share = fleet.holder('a').findSpendableShare('c', at, wall) as HeldCount;
     expect(share.left).toBeGreaterThan(10);
     expect(share.left).toBeLessThan(200);
   });
 
-  test('near its end is decided at the leader, who has the rest', () => {
-    const fleet = countFleet(10);
+  test('is decided by the leader near the limit', () => {
+    const fleet = createCountFleet(10);
     fleet.spend('a', 'c', 1);
     fleet.spend('b', 'c', 1);
-    fleet.pass(60);
+    fleet.advance(60);
     const admitted = fleet.spendEach('b', 'c', 10);
     expect(admitted).toBeGreaterThan(0);
     let atLeader = 0;
-    fleet.pass(3000, () => {
+    fleet.advance(3000, () => {
       if (fleet.spend('b', 'c', 1) === AT_LEADER) atLeader += 1;
     });
     expect(atLeader).toBeGreaterThan(0);
   });
 
-  test('gets back what a replica does not need any more, for others', () => {
-    const fleet = countFleet(1000);
-    fleet.pass(3000, () => fleet.spendEach('a', 'c', 4));
+  test('takes back hits that a replica no longer needs', () => {
+    const fleet = createCountFleet(1000);
+    fleet.advance(3000, () => fleet.spendEach('a', 'c', 4));
     const { at, wall } = fleet.moment;
-    const share = fleet.holder('a').shareOf('c', at, wall) as HeldCount;
+    const share = fleet.holder('a').findSpendableShare('c', at, wall) as HeldCount;
     expect(share.left).toBeGreaterThan(5);
-    fleet.pass(10_000);
+    fleet.advance(10_000);
     expect(share.left).toBeLessThanOrEqual(3);
-    expect(bookOf(fleet).totals.returned).toBeGreaterThan(0);
-    expect(bookOf(fleet).taken).toBe(bookOf(fleet).totals.used + bookOf(fleet).outstanding);
+    expect(getCountAccount(fleet).totals.returned).toBeGreaterThan(0);
+    expect(getCountAccount(fleet).taken).toBe(
+      getCountAccount(fleet).totals.used + getCountAccount(fleet).outstanding,
+    );
   });
 
-  test('that is lowered below what is out comes back, and is shared out anew', () => {
-    const fleet = countFleet(1000);
-    fleet.pass(3000, () => fleet.spendEach('a', 'c', 4));
-    const { used } = bookOf(fleet).totals;
+  test('takes back outstanding hits when the limit is lowered', () => {
+    const fleet = createCountFleet(1000);
+    fleet.advance(3000, () => fleet.spendEach('a', 'c', 4));
+    const { used } = getCountAccount(fleet).totals;
     fleet.track('c', { ...COUNT, limit: used }, 'a', 'b');
     fleet.set('c', { ...COUNT, limit: used });
     let admitted = 0;
-    fleet.pass(5000, () => (admitted += fleet.spendEach('a', 'c', 4)));
-    expect(bookOf(fleet).outstanding).toBe(0);
-    // Only what was spent until the next refresh told of it.
+    fleet.advance(5000, () => (admitted += fleet.spendEach('a', 'c', 4)));
+    expect(getCountAccount(fleet).outstanding).toBe(0);
+    // Only the hits spent before the next renewal delivered the new limit.
     expect(admitted).toBeLessThan(300);
     expect(fleet.spend('a', 'c', 1)).toBe(OVER);
   });
 
-  test('of a session that is over is stranded, and the rest goes on', () => {
-    const fleet = countFleet(1000);
-    fleet.pass(3000, () => fleet.spendEach('b', 'c', 4));
-    const { outstanding } = bookOf(fleet);
+  test("strands an expired session's hits and keeps granting the rest", () => {
+    const fleet = createCountFleet(1000);
+    fleet.advance(3000, () => fleet.spendEach('b', 'c', 4));
+    const { outstanding } = getCountAccount(fleet);
     fleet.holders.delete('b');
-    fleet.pass(11_000);
-    expect(bookOf(fleet).totals.stranded).toBe(outstanding);
+    fleet.advance(11_000);
+    expect(getCountAccount(fleet).totals.stranded).toBe(outstanding);
     expect(fleet.ledger.sessions.size).toBe(1);
     let admitted = 0;
-    fleet.pass(20_000, () => (admitted += fleet.spendEach('a', 'c', 5)));
+    fleet.advance(20_000, () => (admitted += fleet.spendEach('a', 'c', 5)));
     expect(admitted).toBe(
-      1000 - bookOf(fleet).totals.stranded - (bookOf(fleet).totals.used - admitted),
+      1000 -
+        getCountAccount(fleet).totals.stranded -
+        (getCountAccount(fleet).totals.used - admitted),
     );
   });
 
-  test('is begun again by what the ledger says, when its holder had forgotten it', () => {
+  test('restores usage from the ledger after the holder dropped the resource', () => {
     const fleet = new Fleet('a');
     const quota: Quota = { ...COUNT, unit: Unit.DAY };
     fleet.track('c', quota, 'a');
     let admitted = 0;
-    fleet.pass(3000, () => (admitted += fleet.spendEach('a', 'c', 1)));
-    fleet.pass(70_000);
+    fleet.advance(3000, () => (admitted += fleet.spendEach('a', 'c', 1)));
+    fleet.advance(70_000);
     expect(fleet.spend('a', 'c', 1)).toBe(UNKNOWN);
-    expect(bookOf(fleet).outstanding).toBe(0);
+    expect(getCountAccount(fleet).outstanding).toBe(0);
     fleet.track('c', quota, 'a');
-    fleet.pass(30_000, () => (admitted += fleet.spendEach('a', 'c', 10)));
+    fleet.advance(30_000, () => (admitted += fleet.spendEach('a', 'c', 10)));
     expect(admitted).toBe(1000);
   });
 });
 
 describe('a rate quota', () => {
-  function rateFleet(quota: Quota = RATE): Fleet {
+  function createRateFleet(quota: Quota = RATE): Fleet {
     const fleet = new Fleet('a', 'b');
     fleet.track('r', quota, 'a', 'b');
     return fleet;
   }
 
-  test('is shared by what is wanted; who is idle keeps a floor', () => {
-    const fleet = rateFleet();
-    fleet.pass(10_000, () => fleet.spendEach('a', 'r', 10));
-    expect(sizeOf(fleet, 'a')!.rate).toBeGreaterThanOrEqual(90);
-    expect(sizeOf(fleet, 'b')).toMatchObject({ rate: 5 });
+  test('is divided by demand, with a floor for idle replicas', () => {
+    const fleet = createRateFleet();
+    fleet.advance(10_000, () => fleet.spendEach('a', 'r', 10));
+    expect(getShareSize(fleet, 'a')!.rate).toBe(99);
+    expect(getShareSize(fleet, 'b')).toMatchObject({ rate: 1 });
     let admitted = 0;
-    fleet.pass(10_000, () => {
+    fleet.advance(10_000, () => {
       fleet.spendEach('a', 'r', 10);
       admitted += fleet.spendEach('b', 'r', 10);
     });
-    expect(sizeOf(fleet, 'a')!.rate).toBeLessThanOrEqual(55);
-    expect(sizeOf(fleet, 'b')!.rate).toBeGreaterThanOrEqual(45);
+    expect(getShareSize(fleet, 'a')!.rate).toBeLessThanOrEqual(55);
+    expect(getShareSize(fleet, 'b')!.rate).toBeGreaterThanOrEqual(45);
     expect(admitted).toBeGreaterThan(240);
-    expect(rateBookOf(fleet).held.rate).toBeGreaterThanOrEqual(95);
+    expect(getRateAccount(fleet).held.rate).toBeGreaterThanOrEqual(95);
   });
 
-  test('is not shifted for a trifle', () => {
-    const fleet = rateFleet();
+  test('is not rebalanced for small changes', () => {
+    const fleet = createRateFleet();
     const pace = (a: number, b: number) => () => {
       fleet.spendEach('a', 'r', a);
       fleet.spendEach('b', 'r', b);
     };
-    fleet.pass(10_000, pace(9, 9));
-    const before = sizeOf(fleet, 'a');
+    fleet.advance(10_000, pace(9, 9));
+    const before = getShareSize(fleet, 'a');
     const count = fleet.outcomes.length;
-    fleet.pass(10_000, pace(9, 9));
-    expect(sizeOf(fleet, 'a')).toEqual(before);
+    fleet.advance(10_000, pace(9, 9));
+    expect(getShareSize(fleet, 'a')).toEqual(before);
     expect(fleet.outcomes.slice(count)).toEqual([]);
   });
 
-  test('gives a sick replica less', () => {
-    const fleet = rateFleet();
-    const ask = fleet.ask.bind(fleet);
-    fleet.ask = (name) => ({ ...ask(name), health: name === 'b' ? 0.25 : 1 });
-    fleet.pass(15_000, () => {
+  test('gives an unhealthy replica a smaller share', () => {
+    const fleet = createRateFleet();
+    const request = fleet.request.bind(fleet);
+    fleet.request = (name) => ({ ...request(name), health: name === 'b' ? 0.25 : 1 });
+    fleet.advance(15_000, () => {
       fleet.spendEach('a', 'r', 20);
       fleet.spendEach('b', 'r', 20);
     });
-    expect(sizeOf(fleet, 'a')!.rate).toBeGreaterThanOrEqual(75);
-    expect(sizeOf(fleet, 'b')!.rate).toBeLessThanOrEqual(25);
+    expect(getShareSize(fleet, 'a')!.rate).toBeGreaterThanOrEqual(75);
+    expect(getShareSize(fleet, 'b')!.rate).toBeLessThanOrEqual(25);
   });
 
-  test('that is lowered is kept by all within a lease, acknowledged or not', () => {
-    const fleet = rateFleet();
-    const both = () => {
+  test('enforces a lowered limit within one lease, even without an acknowledgment', () => {
+    const fleet = createRateFleet();
+    const spendOnBoth = () => {
       fleet.spendEach('a', 'r', 10);
       fleet.spendEach('b', 'r', 10);
     };
-    fleet.pass(10_000, both);
+    fleet.advance(10_000, spendOnBoth);
     fleet.set('r', { ...RATE, limit: 40, burst: 10 });
-    fleet.pass(200, both);
-    // b is cut off: it goes on with what it has, until its deadline.
+    fleet.advance(200, spendOnBoth);
+    // Replica b is partitioned and keeps its share until its lease expires.
     const b = fleet.holder('b');
     fleet.holders.delete('b');
-    fleet.pass(9000, () => fleet.spendEach('a', 'r', 10));
-    expect(sizeOf(fleet, 'a')!.rate).toBeLessThanOrEqual(25);
-    fleet.pass(1200, () => fleet.spendEach('a', 'r', 10));
-    expect(b.spend('r', 1, fleet.now, fleet.moment.wall)).toBe(LAPSED);
-    fleet.pass(RENEW_MS, () => fleet.spendEach('a', 'r', 10));
-    expect(rateBookOf(fleet).held).toEqual({ rate: 40, burst: 10 });
-    expect(sizeOf(fleet, 'a')).toEqual({ rate: 40, burst: 10 });
+    fleet.advance(9000, () => fleet.spendEach('a', 'r', 10));
+    expect(getShareSize(fleet, 'a')!.rate).toBeLessThanOrEqual(25);
+    fleet.advance(1200, () => fleet.spendEach('a', 'r', 10));
+    expect(b.spend('r', 1, fleet.now, fleet.moment.wall)).toBe(EXPIRED);
+    fleet.advance(RENEW_MS, () => fleet.spendEach('a', 'r', 10));
+    expect(getRateAccount(fleet).held).toEqual({ rate: 40, burst: 10 });
+    expect(getShareSize(fleet, 'a')).toEqual({ rate: 40, burst: 10 });
   });
 
-  test('that is less than one each is the leader’s alone', () => {
-    const fleet = rateFleet({ ...RATE, limit: 1, burst: 1 });
-    fleet.pass(8000, () => {
+  test('goes entirely to the leader if it is too small to divide', () => {
+    const fleet = createRateFleet({ ...RATE, limit: 1, burst: 1 });
+    fleet.advance(8000, () => {
       fleet.spend('a', 'r', 1);
       fleet.spend('b', 'r', 1);
     });
-    expect(sizeOf(fleet, 'a')).toEqual({ rate: 1, burst: 1 });
+    expect(getShareSize(fleet, 'a')).toEqual({ rate: 1, burst: 1 });
     expect(fleet.spend('b', 'r', 1)).toBe(AT_LEADER);
   });
 
-  test('of a replica that does not want it any more is given to others', () => {
-    const fleet = rateFleet();
-    fleet.pass(5000, () => fleet.spendEach('b', 'r', 10));
-    fleet.pass(70_000, () => fleet.spendEach('a', 'r', 10));
+  test('is reassigned when a replica no longer requests it', () => {
+    const fleet = createRateFleet();
+    fleet.advance(5000, () => fleet.spendEach('b', 'r', 10));
+    fleet.advance(70_000, () => fleet.spendEach('a', 'r', 10));
     expect(fleet.spend('b', 'r', 1)).toBe(UNKNOWN);
-    expect(sizeOf(fleet, 'a')).toEqual({ rate: 100, burst: 20 });
+    expect(getShareSize(fleet, 'a')).toEqual({ rate: 100, burst: 20 });
   });
 });

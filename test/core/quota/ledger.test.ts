@@ -6,62 +6,70 @@ import {
 } from '../../../src/core/quota/bounds.ts';
 import { decodeLedger, encodeLedger } from '../../../src/core/quota/ledger-codec.ts';
 import { Unit } from '../../../src/core/rules/unit.ts';
-import { COUNT, LedgerBench, RATE, type Timeless } from './support/ledger-bench.ts';
+import { COUNT, LedgerBench, RATE, type UntimedCommand } from './support/ledger-bench.ts';
 
 describe('sessions', () => {
-  test.each<[string, Timeless, string]>([
+  test.each<[string, UntimedCommand, string]>([
     [
-      'opening again gives the same',
+      'reopening returns the same session',
       { kind: 'open-session', instance: 'a', incarnation: 5 },
       'opened 1',
     ],
     [
-      'a restart has one of its own',
+      'a later incarnation gets a new session',
       { kind: 'open-session', instance: 'a', incarnation: 6 },
       'opened 3',
     ],
     [
-      'a former life has none',
+      'an earlier incarnation is rejected',
       { kind: 'open-session', instance: 'a', incarnation: 4 },
       'old-incarnation',
     ],
-    ['without a name', { kind: 'open-session', instance: '', incarnation: 4 }, 'bad-name'],
     [
-      'a name cut in half',
+      'an empty name is rejected',
+      { kind: 'open-session', instance: '', incarnation: 4 },
+      'bad-name',
+    ],
+    [
+      'a name with a lone surrogate is rejected',
       { kind: 'open-session', instance: '\ud800', incarnation: 4 },
       'bad-name',
     ],
     [
-      'a name too long',
+      'an oversized name is rejected',
       { kind: 'open-session', instance: 'é'.repeat(257), incarnation: 4 },
       'bad-name',
     ],
-    ['ending one that is not', { kind: 'expire-session', session: 9 }, 'no-session'],
-    ['time passing', { kind: 'set-time' }, 'done'],
+    [
+      'expiring an unknown session is rejected',
+      { kind: 'expire-session', session: 9 },
+      'no-session',
+    ],
+    ['set-time succeeds', { kind: 'set-time' }, 'done'],
   ])('%s', (_name, command, outcome) => {
-    expect(new LedgerBench().do(command)).toBe(outcome);
+    expect(new LedgerBench().apply(command)).toBe(outcome);
   });
 
-  test('are found by who has them', () => {
+  test('are found by instance and incarnation', () => {
     const { ledger } = new LedgerBench();
-    expect(ledger.sessionOf('a', 5)?.id).toBe(1);
-    expect(ledger.sessionOf('a', 4)).toBeNull();
+    expect(ledger.findSession('a', 5)?.id).toBe(1);
+    expect(ledger.findSession('a', 4)).toBeNull();
   });
 
-  test('are so many and no more', () => {
+  test('are limited to SESSIONS_MAX', () => {
     const bench = new LedgerBench();
-    for (let at = 3; at <= SESSIONS_MAX; at += 1) {
-      bench.do({ kind: 'open-session', instance: `x${at}`, incarnation: 1 });
+    for (let index = 3; index <= SESSIONS_MAX; index += 1) {
+      bench.apply({ kind: 'open-session', instance: `x${index}`, incarnation: 1 });
     }
     const more = { kind: 'open-session', instance: 'more', incarnation: 1 } as const;
-    expect(bench.do(more)).toBe('sessions-full');
-    expect(bench.do({ kind: 'close-session', session: 1 })).toBe('done');
-    expect(bench.do(more)).toMatch(/opened/);
+    expect(bench.apply(more)).toBe('sessions-full');
+    expect(bench.apply({ kind: 'close-session', session: 1 })).toBe('done');
+    expect(bench.apply(more)).toMatch(/opened/);
   });
 });
 
 describe('a count quota', () => {
-  test('is granted up to what is left, and no more', () => {
+  test('grants at most the remaining hits', () => {
     const bench = new LedgerBench();
     expect(bench.allocate('c', 1, 60)).toBe('shared 60');
     expect(bench.allocate('c', 2, 60)).toBe('shared 40');
@@ -69,7 +77,7 @@ describe('a count quota', () => {
     expect(bench.allocate('c', 1, 0)).toBe('nothing-left');
   });
 
-  test('has back what a report returns, and not what it used', () => {
+  test('regains returned hits but not used hits', () => {
     const bench = new LedgerBench();
     bench.allocate('c', 1, 100);
     expect(bench.report(1, 30, 20)).toBe('reported 0');
@@ -78,39 +86,39 @@ describe('a count quota', () => {
     expect(bench.count.outstanding).toBe(70);
   });
 
-  test('counts no more than was granted, and says how much was claimed beyond', () => {
+  test('caps reported usage at the grant and returns the excess', () => {
     const bench = new LedgerBench();
     bench.allocate('c', 1, 10);
     expect(bench.report(1, 8, 5)).toBe('reported 3');
     expect(bench.count.totals).toMatchObject({ used: 8, returned: 2 });
   });
 
-  test('strands what an ended session had: it may be spent', () => {
+  test("strands an expired session's hits, which may have been spent", () => {
     const bench = new LedgerBench();
     bench.allocate('c', 1, 80);
     bench.report(1, 30, 0);
-    expect(bench.do({ kind: 'expire-session', session: 1 })).toBe('done');
+    expect(bench.apply({ kind: 'expire-session', session: 1 })).toBe('done');
     expect(bench.count.totals.stranded).toBe(50);
     expect(bench.allocate('c', 2, 100)).toBe('shared 20');
   });
 
-  test('is whole again in the next window, whatever is out of the last', () => {
+  test('has its full limit in the next window, despite outstanding shares', () => {
     const bench = new LedgerBench();
     bench.allocate('c', 1, 100);
     bench.ts = 10_999;
     expect(bench.allocate('c', 2, 1)).toBe('nothing-left');
-    expect(bench.count.remainingAt(10_999)).toBe(0);
-    expect(bench.count.remainingAt(11_000)).toBe(100);
+    expect(bench.count.getRemaining(10_999)).toBe(0);
+    expect(bench.count.getRemaining(11_000)).toBe(100);
     bench.ts = 11_000;
     expect(bench.allocate('c', 2, 70)).toBe('shared 70');
-    // The page opens with what is out, a late report is counted, and gives the new window nothing.
+    // The new totals start with the outstanding hits. A late report is applied but frees nothing in the new window.
     expect(bench.count.totals).toMatchObject({ granted: 170, used: 0 });
     expect(bench.report(1, 40, 60, 10_000)).toBe('reported 0');
     expect(bench.count.totals).toEqual({ granted: 170, used: 40, returned: 60, stranded: 0 });
-    expect(bench.count.remainingAt(bench.ts)).toBe(30);
+    expect(bench.count.getRemaining(bench.ts)).toBe(30);
   });
 
-  test('ends a share with its window: the next strands what was left', () => {
+  test('strands an old share when the session gets one in the next window', () => {
     const bench = new LedgerBench();
     bench.allocate('c', 1, 100);
     bench.ts = 11_000;
@@ -120,39 +128,39 @@ describe('a count quota', () => {
     expect(bench.count.outstanding).toBe(10);
   });
 
-  test('rolls by the latest time that any entry brought', () => {
+  test('advances its window by the latest timestamp of any command', () => {
     const bench = new LedgerBench();
     bench.ts = 12_000;
-    bench.do({ kind: 'set-time' });
+    bench.apply({ kind: 'set-time' });
     bench.ts = 11_000;
     bench.allocate('c', 1, 5);
     expect(bench.count.window).toBe(12_000);
   });
 
-  test('that is lowered grants nothing until as much is back', () => {
+  test('grants nothing after the limit is lowered until enough hits are returned', () => {
     const bench = new LedgerBench();
     bench.allocate('c', 1, 80);
-    bench.do({ kind: 'set-quota', resource: 'c', quota: { ...COUNT, limit: 50 } });
-    expect(bench.count.isOvertaken(bench.ts)).toBe(true);
-    expect(bench.count.isOvertaken(11_000)).toBe(false);
+    bench.apply({ kind: 'set-quota', resource: 'c', quota: { ...COUNT, limit: 50 } });
+    expect(bench.count.isOvercommitted(bench.ts)).toBe(true);
+    expect(bench.count.isOvercommitted(11_000)).toBe(false);
     expect(bench.allocate('c', 2, 1)).toBe('nothing-left');
     bench.report(1, 20, 60);
-    expect(bench.count.isOvertaken(bench.ts)).toBe(false);
+    expect(bench.count.isOvercommitted(bench.ts)).toBe(false);
     expect(bench.allocate('c', 2, 50)).toBe('shared 30');
   });
 
-  test('is not lowered share by share', () => {
+  test('rejects revoke and ack commands', () => {
     const bench = new LedgerBench();
     bench.allocate('c', 1, 80);
-    expect(bench.do({ kind: 'revoke', ...bench.at('c', 1), amount: 0, burst: 0 })).toBe(
+    expect(bench.apply({ kind: 'revoke', ...bench.target('c', 1), amount: 0, burst: 0 })).toBe(
       'other-kind',
     );
-    expect(bench.do({ kind: 'ack', ...bench.at('c', 1) })).toBe('other-kind');
+    expect(bench.apply({ kind: 'ack', ...bench.target('c', 1) })).toBe('other-kind');
   });
 
-  test('adds up exactly, even when its sums outgrow a number', () => {
+  test('stays exact when its totals would exceed the safe integer range', () => {
     const bench = new LedgerBench();
-    bench.do({ kind: 'set-quota', resource: 'c', quota: { ...COUNT, limit: 2 ** 32 - 1 } });
+    bench.apply({ kind: 'set-quota', resource: 'c', quota: { ...COUNT, limit: 2 ** 32 - 1 } });
     bench.allocate('c', 2, 7);
     const share = { ...bench.count.shares.get(2)!, granted: 2 ** 53 - 10, returned: 2 ** 53 - 17 };
     bench.count.shares.set(2, share);
@@ -160,12 +168,12 @@ describe('a count quota', () => {
     expect(bench.allocate('c', 2, 100)).toBe('nothing-left');
     expect(bench.allocate('c', 1, 100)).toBe('shared 100');
     expect(bench.count.totals).toEqual({ granted: 107, used: 0, returned: 0, stranded: 0 });
-    expect(bench.ledger.problem()).toBeNull();
+    expect(bench.ledger.findViolation()).toBeNull();
   });
 });
 
 describe('a rate quota', () => {
-  test('is raised as far as rate and burst are free', () => {
+  test('raises a share up to the free rate and burst', () => {
     const bench = new LedgerBench();
     expect(bench.allocate('r', 1, 70, 8)).toBe('shared 70');
     expect(bench.allocate('r', 2, 70, 8)).toBe('shared 30');
@@ -174,7 +182,7 @@ describe('a rate quota', () => {
     expect(bench.rate.free).toEqual({ rate: 0, burst: 0 });
   });
 
-  test('counts a lowered share as it was until that is acknowledged', () => {
+  test('counts a revoked share at its old size until it is acknowledged', () => {
     const bench = new LedgerBench();
     bench.allocate('r', 1, 100, 10);
     expect(bench.revoke(1, 40, 4)).toBe('shared 40');
@@ -186,32 +194,32 @@ describe('a rate quota', () => {
     expect(bench.rate.shares.get(2)?.held).toEqual({ rate: 70, burst: 6 });
   });
 
-  test('takes a share that is lowered to nothing off the page when that is acknowledged', () => {
+  test('removes a share revoked to zero once it is acknowledged', () => {
     const bench = new LedgerBench();
     bench.allocate('r', 1, 100, 10);
     bench.revoke(1, 0, 0);
-    expect(bench.ledger.resourcesOf(1).has('r')).toBe(true);
+    expect(bench.ledger.getResources(1).has('r')).toBe(true);
     bench.ack(1);
-    expect(bench.ledger.resourcesOf(1).has('r')).toBe(false);
-    expect(bench.rate.isIdleAt()).toBe(true);
+    expect(bench.ledger.getResources(1).has('r')).toBe(false);
+    expect(bench.rate.isIdle()).toBe(true);
   });
 
   test.each<[string, (bench: LedgerBench) => string, string]>([
-    ['raising what is not lower', (b) => b.revoke(1, 60, 5), 'not-lower'],
-    ['lowering what another has', (b) => b.revoke(2, 1, 1), 'not-lower'],
-    ['an acknowledgement of nothing', (b) => b.ack(1), 'not-revoked'],
-    ['of nobody', (b) => b.ack(2), 'not-revoked'],
+    ['rejects a revocation that would raise the share', (b) => b.revoke(1, 60, 5), 'not-lower'],
+    ['rejects a revocation for a session without a share', (b) => b.revoke(2, 1, 1), 'not-lower'],
+    ['rejects an ack without a revocation', (b) => b.ack(1), 'not-revoked'],
+    ['rejects an ack for a session without a share', (b) => b.ack(2), 'not-revoked'],
     [
-      'a command that was overtaken',
-      (b) => b.do({ kind: 'revoke', ...b.at('r', 1), generation: 1, amount: 0, burst: 0 }),
+      'rejects a stale generation',
+      (b) => b.apply({ kind: 'revoke', ...b.target('r', 1), generation: 1, amount: 0, burst: 0 }),
       'stale-generation',
     ],
-    ['a session that is not', (b) => b.allocate('r', 9, 1, 1), 'no-session'],
-    ['a resource that is not', (b) => b.allocate('x', 1, 1, 1), 'no-resource'],
+    ['rejects an unknown session', (b) => b.allocate('r', 9, 1, 1), 'no-session'],
+    ['rejects an unknown resource', (b) => b.allocate('x', 1, 1, 1), 'no-resource'],
     [
-      'a report, which is nothing to it',
+      'ignores reported usage',
       (b) =>
-        b.do({
+        b.apply({
           kind: 'report',
           session: 1,
           sequence: 1,
@@ -225,41 +233,61 @@ describe('a rate quota', () => {
     expect(act(bench)).toBe(outcome);
   });
 
-  test('is free again when its session ends', () => {
+  test('frees a share when its session ends', () => {
     const bench = new LedgerBench();
     bench.allocate('r', 1, 100, 10);
-    bench.do({ kind: 'close-session', session: 1 });
+    bench.apply({ kind: 'close-session', session: 1 });
     expect(bench.allocate('r', 2, 100, 10)).toBe('shared 100');
   });
 });
 
 describe('quotas and reports', () => {
-  test.each<[string, Timeless, string]>([
+  test.each<[string, UntimedCommand, string]>([
     [
-      'a bad quota',
+      'rejects an invalid quota',
       { kind: 'set-quota', resource: 'c', quota: { ...COUNT, limit: -1 } },
       'bad-quota',
     ],
-    ['another kind', { kind: 'set-quota', resource: 'c', quota: RATE }, 'other-kind'],
+    ['rejects a change of kind', { kind: 'set-quota', resource: 'c', quota: RATE }, 'other-kind'],
     [
-      'another unit',
+      'rejects a change of unit',
       { kind: 'set-quota', resource: 'c', quota: { ...COUNT, unit: Unit.DAY } },
       'other-kind',
     ],
-    ['a resource without a name', { kind: 'set-quota', resource: '', quota: COUNT }, 'bad-name'],
-    ['forgetting what is not', { kind: 'set-quota', resource: 'x', quota: null }, 'no-resource'],
-    ['forgetting what is idle', { kind: 'set-quota', resource: 'c', quota: null }, 'done'],
     [
-      'forgetting a rate that nobody has',
-      { kind: 'set-quota', resource: 'r', quota: null },
-      'done',
+      'rejects an empty resource name',
+      { kind: 'set-quota', resource: '', quota: COUNT },
+      'bad-name',
     ],
-    ['a report of nobody', { kind: 'report', session: 9, sequence: 1, items: [] }, 'no-session'],
-    ['a first report', { kind: 'report', session: 1, sequence: 1, items: [] }, 'reported 0'],
-    ['the same again', { kind: 'report', session: 1, sequence: 0, items: [] }, 'duplicate'],
-    ['one too early', { kind: 'report', session: 1, sequence: 2, items: [] }, 'gap'],
     [
-      'about a resource that is not',
+      'rejects removing an unknown resource',
+      { kind: 'set-quota', resource: 'x', quota: null },
+      'no-resource',
+    ],
+    ['removes an idle count', { kind: 'set-quota', resource: 'c', quota: null }, 'done'],
+    ['removes a rate without shares', { kind: 'set-quota', resource: 'r', quota: null }, 'done'],
+    [
+      'rejects a report from an unknown session',
+      { kind: 'report', session: 9, sequence: 1, items: [] },
+      'no-session',
+    ],
+    [
+      'applies a first report',
+      { kind: 'report', session: 1, sequence: 1, items: [] },
+      'reported 0',
+    ],
+    [
+      'rejects a duplicate report',
+      { kind: 'report', session: 1, sequence: 0, items: [] },
+      'duplicate',
+    ],
+    [
+      'rejects a report after a sequence gap',
+      { kind: 'report', session: 1, sequence: 2, items: [] },
+      'gap',
+    ],
+    [
+      'ignores usage of an unknown resource',
       {
         kind: 'report',
         session: 1,
@@ -269,27 +297,30 @@ describe('quotas and reports', () => {
       'reported 0',
     ],
   ])('%s', (_name, command, outcome) => {
-    expect(new LedgerBench().do(command)).toBe(outcome);
+    expect(new LedgerBench().apply(command)).toBe(outcome);
   });
 
-  test('are not forgotten within a window that is begun', () => {
+  test('keeps a resource that has hits taken in the current window', () => {
     const bench = new LedgerBench();
     const forget = { kind: 'set-quota', resource: 'c', quota: null } as const;
     bench.allocate('c', 1, 10);
-    expect(bench.do(forget)).toBe('in-use');
-    bench.do({ kind: 'expire-session', session: 1 });
-    expect(bench.do(forget)).toBe('in-use');
+    expect(bench.apply(forget)).toBe('in-use');
+    bench.apply({ kind: 'expire-session', session: 1 });
+    expect(bench.apply(forget)).toBe('in-use');
     bench.ts = 11_000;
-    expect(bench.do(forget)).toBe('done');
+    expect(bench.apply(forget)).toBe('done');
   });
 
-  test('have bounds', () => {
+  test('limits the number of resources and of shares per session', () => {
     const bench = new LedgerBench();
-    for (let at = 2; at < RESOURCES_MAX; at += 1) {
-      bench.do({ kind: 'set-quota', resource: `x${at}`, quota: COUNT });
+    for (let index = 2; index < RESOURCES_MAX; index += 1) {
+      bench.apply({ kind: 'set-quota', resource: `x${index}`, quota: COUNT });
     }
-    expect(bench.do({ kind: 'set-quota', resource: 'more', quota: COUNT })).toBe('resources-full');
-    for (let at = 2; at < SHARES_PER_SESSION_MAX + 2; at += 1) bench.allocate(`x${at}`, 1, 1);
+    expect(bench.apply({ kind: 'set-quota', resource: 'more', quota: COUNT })).toBe(
+      'resources-full',
+    );
+    for (let index = 2; index < SHARES_PER_SESSION_MAX + 2; index += 1)
+      bench.allocate(`x${index}`, 1, 1);
     expect(bench.allocate('c', 1, 1)).toBe('shares-full');
     expect(bench.allocate('c', 2, 1)).toBe('shared 1');
     expect(encodeLedger(decodeLedger(encodeLedger(bench.ledger)))).toEqual(

@@ -1,17 +1,17 @@
 import { describe, expect, test } from 'vitest';
 import {
   assertQuotaOptions,
-  longestMsOf,
   QUOTA_DEFAULTS,
   type QuotaOptions,
-  usableMsOf,
-  waitMsFor,
+  toGrantorWaitMs,
+  toMaxRealMs,
+  toUsableMs,
 } from '../../../src/core/quota/options.ts';
-import { isSameQuota, type Quota, quotaProblem } from '../../../src/core/quota/quota.ts';
+import { findQuotaProblem, isSameQuota, type Quota } from '../../../src/core/quota/quota.ts';
 import { Unit } from '../../../src/core/rules/unit.ts';
 
-describe('options', () => {
-  test('of the defaults are sound', () => {
+describe('quota options', () => {
+  test('accept the defaults', () => {
     expect(() => assertQuotaOptions(QUOTA_DEFAULTS)).not.toThrow();
   });
 
@@ -21,20 +21,20 @@ describe('options', () => {
     [{ drift: 0.2 }, /drift/],
     [{ marginMs: 0 }, /marginMs/],
     [{ headroom: 0.5 }, /headroom/],
-    [{ electionMsMax: 3334 }, /three elections/],
-    [{ renewMs: 3334 }, /three times renewMs/],
+    [{ electionMsMax: 3334 }, /3 × electionMsMax/],
+    [{ renewMs: 3334 }, /3 × renewMs/],
     [{ retryMs: 2501 }, /retryMs/],
     [{ urgentMs: 501 }, /urgentMs/],
-  ])('%o are refused', (changed, problem) => {
-    expect(() => assertQuotaOptions({ ...QUOTA_DEFAULTS, ...changed })).toThrow(problem);
+  ])('reject %o', (changed, message) => {
+    expect(() => assertQuotaOptions({ ...QUOTA_DEFAULTS, ...changed })).toThrow(message);
   });
 
-  test('make a grantor wait longer than any holder may spend, whatever their clocks', () => {
+  test('make a grantor wait longer than a holder may spend, despite clock drift', () => {
     const { drift } = QUOTA_DEFAULTS;
-    const slowest = usableMsOf(10_000, QUOTA_DEFAULTS) / (1 - drift);
-    const fastest = waitMsFor(10_000, QUOTA_DEFAULTS) / (1 + drift);
+    const slowest = toUsableMs(10_000, QUOTA_DEFAULTS) / (1 - drift);
+    const fastest = toGrantorWaitMs(10_000, QUOTA_DEFAULTS) / (1 + drift);
     expect(fastest).toBeGreaterThan(slowest);
-    expect(longestMsOf(9900, QUOTA_DEFAULTS)).toBe(9900 / (1 - drift));
+    expect(toMaxRealMs(9900, QUOTA_DEFAULTS)).toBe(9900 / (1 - drift));
   });
 });
 
@@ -56,11 +56,11 @@ describe('a quota', () => {
     [{ ...rate, unit: Unit.WEEK }, false],
     [{ ...rate, burst: 0 }, false],
     [{ ...rate, burst: 1.5 }, false],
-  ])('%o is sound: %s', (quota, isSound) => {
-    expect(quotaProblem(quota) === null).toBe(isSound);
+  ])('%o is valid: %s', (quota, isValid) => {
+    expect(findQuotaProblem(quota) === null).toBe(isValid);
   });
 
-  test('is the same as another when all of it is', () => {
+  test('equals another only if every field matches', () => {
     expect(isSameQuota(count, { ...count })).toBe(true);
     expect(isSameQuota(rate, { ...rate })).toBe(true);
     expect(isSameQuota(count, rate)).toBe(false);

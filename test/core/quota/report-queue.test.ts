@@ -9,8 +9,8 @@ const item = (resource: string, used: number, window = 0) => ({
   returned: 0,
 });
 
-describe('reports of a holder', () => {
-  test('are sent as they are until they are counted, and gather what comes meanwhile', () => {
+describe('ReportQueue', () => {
+  test('resends a report unchanged until it is acknowledged, and merges newer usage', () => {
     const queue = new ReportQueue();
     expect(queue.next()).toBeNull();
     queue.add(item('r', 1));
@@ -20,35 +20,35 @@ describe('reports of a holder', () => {
     queue.add(item('r', 3));
     queue.add(item('r', 5, 60_000));
     expect(queue.next()).toBe(first);
-    queue.count(0);
+    queue.acknowledge(0);
     expect(queue.next()).toBe(first);
-    queue.count(1);
+    queue.acknowledge(1);
     expect(queue.next()).toEqual({ sequence: 2, items: [item('r', 5), item('r', 5, 60_000)] });
-    expect(queue.counted).toBe(1);
+    expect(queue.appliedSequence).toBe(1);
   });
 
-  test('know whether anything is open about a resource', () => {
+  test('tracks whether a resource has pending usage', () => {
     const queue = new ReportQueue();
     queue.add(item('r', 1));
-    expect(queue.isClear('r')).toBe(false);
-    expect(queue.isClear('s')).toBe(true);
+    expect(queue.isFullyReported('r')).toBe(false);
+    expect(queue.isFullyReported('s')).toBe(true);
     queue.next();
-    expect(queue.isClear('r')).toBe(false);
-    expect(queue.isClear('s')).toBe(true);
+    expect(queue.isFullyReported('r')).toBe(false);
+    expect(queue.isFullyReported('s')).toBe(true);
     expect(queue.isEmpty).toBe(false);
-    queue.count(1);
-    expect(queue.isClear('r')).toBe(true);
+    queue.acknowledge(1);
+    expect(queue.isFullyReported('r')).toBe(true);
     expect(queue.isEmpty).toBe(true);
   });
 
-  test('hold so many items each, and forget the oldest when too many wait', () => {
+  test('caps the items per report and drops the oldest when full', () => {
     const queue = new ReportQueue();
     const max = 2 * SHARES_PER_SESSION_MAX;
-    for (let at = 0; at <= max; at += 1) queue.add(item(`r${at}`, 1));
+    for (let index = 0; index <= max; index += 1) queue.add(item(`r${index}`, 1));
     const { items } = queue.next()!;
     expect(items).toHaveLength(REPORT_ITEMS_MAX);
     expect(items[0]?.resource).toBe('r1');
-    queue.restart();
+    queue.reset();
     expect(queue.isEmpty).toBe(true);
     queue.add(item('r', 1));
     expect(queue.next()?.sequence).toBe(1);

@@ -1,21 +1,21 @@
 import { describe, expect, test } from 'vitest';
-import { fillByWater } from '../../../src/core/quota/water-filling.ts';
+import { divideFairly } from '../../../src/core/quota/water-filling.ts';
 import { fc } from '../../support/seeded.ts';
 
 const LIMIT_MAX = 2 ** 32 - 1;
 const WEIGHT_MIN = 0.01;
 
-const whole = fc.oneof(fc.nat({ max: 20 }), fc.nat({ max: 5000 }), fc.nat({ max: LIMIT_MAX }));
+const amount = fc.oneof(fc.nat({ max: 20 }), fc.nat({ max: 5000 }), fc.nat({ max: LIMIT_MAX }));
 const weight = fc.oneof(fc.constantFrom(0, 0.5, 1), fc.double({ min: 0, max: 1, noNaN: true }));
-const claims = fc.array(fc.record({ wants: whole, weight }), { maxLength: 40 });
+const claims = fc.array(fc.record({ wants: amount, weight }), { maxLength: 40 });
 
-const sumOf = (numbers: readonly number[]): number => numbers.reduce((a, b) => a + b, 0);
+const sum = (numbers: readonly number[]): number => numbers.reduce((a, b) => a + b, 0);
 
 describe('water-filling', () => {
   test.each([
-    ['nobody', 10, [], 0, []],
+    ['no claims', 10, [], 0, []],
     [
-      'enough for all',
+      'enough capacity for all claims',
       10,
       [
         [3, 1],
@@ -25,7 +25,7 @@ describe('water-filling', () => {
       [3, 4],
     ],
     [
-      'too little, equal weights',
+      'too little capacity and equal weights',
       10,
       [
         [3, 1],
@@ -36,7 +36,7 @@ describe('water-filling', () => {
       [3, 4, 3],
     ],
     [
-      'a heavier one',
+      'unequal weights',
       12,
       [
         [99, 1],
@@ -46,7 +46,7 @@ describe('water-filling', () => {
       [8, 4],
     ],
     [
-      'one who cannot use its weight',
+      'a heavy claim with little demand',
       12,
       [
         [2, 1],
@@ -57,7 +57,7 @@ describe('water-filling', () => {
       [2, 5, 5],
     ],
     [
-      'a floor for an idle one',
+      'a floor for an idle claim',
       10,
       [
         [0, 1],
@@ -67,7 +67,7 @@ describe('water-filling', () => {
       [2, 8],
     ],
     [
-      'a floor where all is wanted',
+      'a floor when another claim wants the whole capacity',
       10,
       [
         [0, 1],
@@ -77,7 +77,7 @@ describe('water-filling', () => {
       [2, 8],
     ],
     [
-      'floors beyond the capacity',
+      'floors that exceed the capacity',
       3,
       [
         [0, 1],
@@ -87,7 +87,7 @@ describe('water-filling', () => {
       [1, 1],
     ],
     [
-      'nothing to give',
+      'zero capacity',
       0,
       [
         [5, 1],
@@ -97,7 +97,7 @@ describe('water-filling', () => {
       [0, 0],
     ],
     [
-      'less than one each',
+      'less capacity than claims',
       2,
       [
         [5, 1],
@@ -108,7 +108,7 @@ describe('water-filling', () => {
       [1, 1, 0],
     ],
     [
-      'a sick one beside a well one',
+      'an unhealthy claim next to a healthy one',
       101,
       [
         [999, 0],
@@ -117,56 +117,61 @@ describe('water-filling', () => {
       0,
       [1, 100],
     ],
-    ['a sick one alone', 10, [[99, 0]], 0, [10]],
-  ] as const)('%s', (_name, capacity, pairs, floor, shares) => {
-    const all = pairs.map(([wants, weighs]) => ({ wants, weight: weighs }));
-    expect(fillByWater(capacity, all, floor)).toEqual(shares);
+    ['a lone unhealthy claim', 10, [[99, 0]], 0, [10]],
+  ] as const)('handles %s', (_name, capacity, pairs, floor, shares) => {
+    const allClaims = pairs.map(([wants, claimWeight]) => ({ wants, weight: claimWeight }));
+    expect(divideFairly(capacity, allClaims, floor)).toEqual(shares);
   });
 
-  test('is complete: the sum is the smaller of capacity and claims', () => {
+  test('distributes the smaller of the capacity and the total demand', () => {
     fc.assert(
-      fc.property(whole, claims, whole, (capacity, all, floor) => {
-        const floorEach = Math.min(floor, Math.floor(capacity / Math.max(1, all.length)));
-        const shares = fillByWater(capacity, all, floor);
-        const wanted = sumOf(all.map(({ wants }) => Math.max(wants, floorEach)));
-        expect(sumOf(shares)).toBe(Math.min(capacity, wanted));
+      fc.property(amount, claims, amount, (capacity, allClaims, floor) => {
+        const floorEach = Math.min(floor, Math.floor(capacity / Math.max(1, allClaims.length)));
+        const shares = divideFairly(capacity, allClaims, floor);
+        const wanted = sum(allClaims.map(({ wants }) => Math.max(wants, floorEach)));
+        expect(sum(shares)).toBe(Math.min(capacity, wanted));
       }),
       { numRuns: 2000 },
     );
   });
 
-  test('gives nobody more than it wants, and nobody less than its floor', () => {
+  test('keeps each share between its floor and its demand', () => {
     fc.assert(
-      fc.property(whole, claims, whole, (capacity, all, floor) => {
-        const floorEach = Math.min(floor, Math.floor(capacity / Math.max(1, all.length)));
-        fillByWater(capacity, all, floor).forEach((share, at) => {
+      fc.property(amount, claims, amount, (capacity, allClaims, floor) => {
+        const floorEach = Math.min(floor, Math.floor(capacity / Math.max(1, allClaims.length)));
+        divideFairly(capacity, allClaims, floor).forEach((share, index) => {
           expect(Number.isSafeInteger(share)).toBe(true);
           expect(share).toBeGreaterThanOrEqual(floorEach);
-          expect(share).toBeLessThanOrEqual(Math.max(all[at]!.wants, floorEach));
+          expect(share).toBeLessThanOrEqual(Math.max(allClaims[index]!.wants, floorEach));
         });
       }),
       { numRuns: 2000 },
     );
   });
 
-  test('is fair: who has more for its weight has it only while the other is satisfied', () => {
+  test('gives a claim more per weight than another only if the other is satisfied', () => {
     fc.assert(
-      fc.property(fc.nat({ max: 100_000 }), claims, fc.nat({ max: 50 }), (capacity, all, floor) => {
-        const floorEach = Math.min(floor, Math.floor(capacity / Math.max(1, all.length)));
-        const shares = fillByWater(capacity, all, floor);
-        const perWeight = (at: number, share: number): number =>
-          share / Math.max(WEIGHT_MIN, all[at]!.weight);
-        for (let rich = 0; rich < all.length; rich += 1) {
-          if (shares[rich]! <= floorEach) continue;
-          for (let poor = 0; poor < all.length; poor += 1) {
-            const isSatisfied = shares[poor]! >= Math.max(floorEach, all[poor]!.wants);
-            if (isSatisfied) continue;
-            // Whole numbers: one more for the poor or one less for the rich turns the order round.
-            const richLess = perWeight(rich, shares[rich]! - 1);
-            expect(richLess).toBeLessThanOrEqual(perWeight(poor, shares[poor]! + 1) * (1 + 1e-6));
+      fc.property(
+        fc.nat({ max: 100_000 }),
+        claims,
+        fc.nat({ max: 50 }),
+        (capacity, allClaims, floor) => {
+          const floorEach = Math.min(floor, Math.floor(capacity / Math.max(1, allClaims.length)));
+          const shares = divideFairly(capacity, allClaims, floor);
+          const perWeight = (index: number, share: number): number =>
+            share / Math.max(WEIGHT_MIN, allClaims[index]!.weight);
+          for (let rich = 0; rich < allClaims.length; rich += 1) {
+            if (shares[rich]! <= floorEach) continue;
+            for (let poor = 0; poor < allClaims.length; poor += 1) {
+              const isSatisfied = shares[poor]! >= Math.max(floorEach, allClaims[poor]!.wants);
+              if (isSatisfied) continue;
+              // Allow for integer rounding of one unit on each side.
+              const richLess = perWeight(rich, shares[rich]! - 1);
+              expect(richLess).toBeLessThanOrEqual(perWeight(poor, shares[poor]! + 1) * (1 + 1e-6));
+            }
           }
-        }
-      }),
+        },
+      ),
       { numRuns: 2000 },
     );
   });

@@ -1,58 +1,58 @@
-/** Fsync before send (thesis, 3.8): what waits for the disk, what does not, and what is never told. */
+/** Fsync before send (Raft thesis, 3.8): which messages wait for a persist. */
 import { describe, expect, test } from 'vitest';
-import { bodies, entries, entry, Rig, type RigOptions } from './support/rig.ts';
+import { entries, entry, filterBodies, Rig, type RigOptions } from './support/rig.ts';
 
-function slow(options: RigOptions = {}): Rig {
+function createSlowDiskRig(options: RigOptions = {}): Rig {
   const rig = new Rig(options);
-  rig.cluster.seat('1').isDiskFast = false;
+  rig.cluster.host('1').isDiskFast = false;
   return rig;
 }
 
-const persist = (rig: Rig) => rig.take(() => rig.cluster.persist('1'));
+const persist = (rig: Rig) => rig.capture(() => rig.cluster.persist('1'));
 
-describe('what is told waits for the disk', () => {
+describe('waiting for a persist', () => {
   test.each([
     [
       'a vote',
       (rig: Rig) =>
-        rig.hear('2', 1, { kind: 'vote', last: { index: 0, term: 0 }, isTransfer: false }),
+        rig.receive('2', 1, { kind: 'vote', last: { index: 0, term: 0 }, isTransfer: false }),
     ],
-    ['an acknowledgement', (rig: Rig) => rig.append('2', 1, { entries: entries(1) })],
+    ['an acknowledgment', (rig: Rig) => rig.append('2', 1, { entries: entries(1) })],
     [
-      'even a refusal, for it tells the term',
+      'a rejection (which reveals the term)',
       (rig: Rig) => rig.append('2', 1, { prev: { index: 3, term: 1 } }),
     ],
-  ])('%s', (_name, hear) => {
-    const rig = slow();
-    expect(hear(rig)).toEqual([]);
+  ])('holds %s until the state is durable', (_name, receive) => {
+    const rig = createSlowDiskRig();
+    expect(receive(rig)).toEqual([]);
     expect(rig.node.durability.heldCount).toBe(1);
     expect(persist(rig)).toHaveLength(1);
     expect(rig.node.durability.heldCount).toBe(0);
   });
 
-  test('also when it changes nothing itself but comes while the disk is busy', () => {
-    const rig = slow();
+  test('holds a reply to a duplicate append while a persist is in flight', () => {
+    const rig = createSlowDiskRig();
     rig.append('2', 1, { entries: entries(1) });
     expect(rig.append('2', 1, { entries: entries(1) })).toEqual([]);
-    expect(bodies(persist(rig), 'append-reply')).toHaveLength(2);
+    expect(filterBodies(persist(rig), 'append-reply')).toHaveLength(2);
   });
 
-  test('not what a leader sends (10.2.1)', () => {
+  test("does not hold a leader's appends (10.2.1)", () => {
     const rig = new Rig();
-    rig.lead();
+    rig.elect();
     rig.match('2', 1);
-    rig.cluster.seat('1').isDiskFast = false;
+    rig.cluster.host('1').isDiskFast = false;
     expect(
-      bodies(
-        rig.take(() => rig.cluster.propose('1', 'a')),
+      filterBodies(
+        rig.capture(() => rig.cluster.propose('1', 'a')),
         'append',
         '2',
       ),
     ).toHaveLength(1);
   });
 
-  test('nothing is applied that is not on the disk', () => {
-    const rig = slow();
+  test('applies entries only once they are durable', () => {
+    const rig = createSlowDiskRig();
     rig.append('2', 1, { entries: entries(1, 1), commit: 2 });
     expect(rig.effects('apply')).toEqual([]);
     persist(rig);
@@ -61,25 +61,25 @@ describe('what is told waits for the disk', () => {
 });
 
 describe('group commit', () => {
-  test('one persist is out; what changes meanwhile goes with the next, with the latest term and vote', () => {
-    const rig = slow();
+  test('batches changes made during a persist into the next persist', () => {
+    const rig = createSlowDiskRig();
     rig.append('2', 1, { entries: entries(1) });
     expect(rig.effects('persist')).toMatchObject([{ sequence: 1, term: 1, vote: null }]);
     rig.append('2', 1, { prev: { index: 1, term: 1 }, entries: [entry(2, 1)] });
     expect(rig.effects('persist')).toEqual([]);
     rig.append('2', 1, { prev: { index: 2, term: 1 }, entries: [entry(3, 1)] });
-    const [first] = bodies(persist(rig), 'append-reply');
+    const [first] = filterBodies(persist(rig), 'append-reply');
     expect(first).toMatchObject({ match: 1 });
     expect(rig.effects('persist')).toMatchObject([
       { sequence: 2, entries: [{ index: 2 }, { index: 3 }] },
     ]);
-    expect(bodies(persist(rig), 'append-reply').map((one) => 'match' in one && one.match)).toEqual([
-      2, 3,
-    ]);
+    expect(
+      filterBodies(persist(rig), 'append-reply').map((reply) => 'match' in reply && reply.match),
+    ).toEqual([2, 3]);
   });
 
-  test('what is cut while it is being written is not durable when it is written', () => {
-    const rig = slow();
+  test('does not count entries as durable if they were truncated during their persist', () => {
+    const rig = createSlowDiskRig();
     rig.append('2', 1, { entries: entries(1, 1, 1) });
     rig.append('3', 2, { prev: { index: 1, term: 1 }, entries: [entry(2, 2)] });
     persist(rig);
@@ -89,25 +89,25 @@ describe('group commit', () => {
     ]);
     persist(rig);
     expect(rig.node.durability.durableIndex).toBe(2);
-    expect(rig.cluster.seat('1').disk.entries.map(({ term }) => term)).toEqual([1, 2]);
+    expect(rig.cluster.host('1').disk.entries.map(({ term }) => term)).toEqual([1, 2]);
   });
 
-  test('what was never given to the disk is cut without it, once', () => {
-    const rig = slow();
+  test('handles repeated truncation of entries that were never persisted', () => {
+    const rig = createSlowDiskRig();
     rig.append('2', 1);
     rig.append('2', 1, { entries: entries(1, 1, 1) });
     rig.append('3', 2, { prev: { index: 2, term: 1 }, entries: [entry(3, 2)] });
     rig.append('2', 3, { prev: { index: 1, term: 1 }, entries: [entry(2, 3)] });
     persist(rig);
     persist(rig);
-    expect(rig.cluster.seat('1').disk.entries.map(({ term }) => term)).toEqual([1, 3]);
+    expect(rig.cluster.host('1').disk.entries.map(({ term }) => term)).toEqual([1, 3]);
     expect(rig.node.durability.durableIndex).toBe(2);
   });
 });
 
 describe('a new term', () => {
-  test('drops what was about to be told of the old one: it may hold no more', () => {
-    const rig = slow();
+  test('drops held messages from the previous term', () => {
+    const rig = createSlowDiskRig();
     rig.append('2', 1, { entries: entries(1, 1) });
     rig.append('3', 2, { entries: entries(2) });
     expect(persist(rig)).toEqual([]);
@@ -115,9 +115,9 @@ describe('a new term', () => {
   });
 });
 
-describe('an acknowledgement of the disk', () => {
-  test('of another persist than the one that is out is nothing', () => {
-    const rig = slow();
+describe('a persisted input', () => {
+  test('is ignored unless its sequence matches the in-flight persist', () => {
+    const rig = createSlowDiskRig();
     rig.append('2', 1, { entries: entries(1) });
     for (const sequence of [0, 2, 99]) rig.cluster.input('1', { kind: 'persisted', sequence });
     expect(rig.node.durability.durableIndex).toBe(0);
@@ -127,9 +127,9 @@ describe('an acknowledgement of the disk', () => {
   });
 });
 
-describe('messages that wait', () => {
-  test('are bounded; those beyond are lost', () => {
-    const rig = slow({ limits: { heldMax: 2 } });
+describe('held messages', () => {
+  test('are dropped beyond heldMax', () => {
+    const rig = createSlowDiskRig({ limits: { heldMax: 2 } });
     for (let i = 0; i < 5; i++) rig.append('2', 1);
     expect(persist(rig)).toHaveLength(2);
   });

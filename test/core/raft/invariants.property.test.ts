@@ -1,19 +1,19 @@
-/** The invariants of Raft under any order of events. That they can fail is shown by the simulation. */
+/** Checks Raft's invariants under random event orders. The simulation's planted bugs show that they can fail. */
 import { describe, expect, test } from 'vitest';
 import { fc } from '../../support/seeded.ts';
-import { run, runAndHeal } from './support/random-run.ts';
+import { runAndHeal, runWithInvariants } from './support/random-run.ts';
 
 const EVENTS_MAX = 400;
 
 const event = fc.noBias(fc.integer({ min: 0, max: 0xffffffff }));
 const events = fc.array(event, { minLength: 1, maxLength: EVENTS_MAX, size: 'max' });
 
-describe('whatever is lost, late, repeated or crashed', () => {
+describe('with message loss, delay, duplication and crashes', () => {
   test.each([1, 3, 5] as const)('a cluster of %i keeps every invariant', (voters) => {
     let committed = 0;
     fc.assert(
-      fc.property(events, (one) => {
-        committed += run({ voters, events: one }).committedCount;
+      fc.property(events, (sequence) => {
+        committed += runWithInvariants({ voters, events: sequence }).committedCount;
       }),
       { numRuns: 400 },
     );
@@ -21,14 +21,16 @@ describe('whatever is lost, late, repeated or crashed', () => {
   });
 });
 
-describe('when faults end', () => {
-  test.each([1, 3, 5] as const)('%i voters have one leader, and the same log applied', (voters) => {
+describe('after the faults stop', () => {
+  test.each([1, 3, 5] as const)('%i voters elect one leader and apply the same log', (voters) => {
     fc.assert(
-      fc.property(events, (one) => {
-        const { seats } = runAndHeal({ voters, events: one });
-        const nodes = [...seats.values()].map(({ node }) => node);
+      fc.property(events, (sequence) => {
+        const { hosts } = runAndHeal({ voters, events: sequence });
+        const nodes = [...hosts.values()].map(({ node }) => node);
         expect(nodes.filter((node) => node?.role.kind === 'leader')).toHaveLength(1);
-        const machines = new Set([...seats.values()].map(({ machine }) => machine.join(' ')));
+        const machines = new Set(
+          [...hosts.values()].map(({ stateMachine }) => stateMachine.join(' ')),
+        );
         expect(machines.size).toBe(1);
         expect([...machines][0]).toMatch(/healed$/);
       }),

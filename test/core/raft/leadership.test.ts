@@ -1,24 +1,24 @@
-/** Heartbeats, CheckQuorum and what leases count on: thesis 3.4, 6.2, 6.4. */
+/** Heartbeats, CheckQuorum and leadership confirmation: Raft thesis, 3.4, 6.2 and 6.4. */
 import { describe, expect, test } from 'vitest';
 import { HeartbeatRounds } from '../../../src/core/raft/heartbeat-rounds.ts';
-import { statusOf } from '../../../src/core/raft/status.ts';
-import { bodies, Rig, T } from './support/rig.ts';
+import { getRaftStatus } from '../../../src/core/raft/status.ts';
+import { filterBodies, Rig, T } from './support/rig.ts';
 
-function leader(voters = 3): Rig {
+function createLeader(voters = 3): Rig {
   const rig = new Rig({ voters });
-  rig.lead();
+  rig.elect();
   return rig;
 }
 
 describe('heartbeats', () => {
-  test('go to all every T/10, and not more often', () => {
-    const rig = leader();
+  test('are sent to all followers every T/10', () => {
+    const rig = createLeader();
     expect(rig.wait(T / 10 - 1)).toEqual([]);
-    expect(bodies(rig.wait(1), 'append')).toHaveLength(2);
+    expect(filterBodies(rig.wait(1), 'append')).toHaveLength(2);
     expect(rig.effects('set-timer')).toEqual([{ kind: 'set-timer', at: rig.cluster.now + T / 10 }]);
   });
 
-  test('are the timer of a leader; a follower waits for its election', () => {
+  test("do not affect a follower's timer, which is set to its election deadline", () => {
     const rig = new Rig();
     rig.wait(0);
     expect(rig.effects('set-timer')).toEqual([{ kind: 'set-timer', at: T }]);
@@ -30,8 +30,8 @@ describe('heartbeats', () => {
 });
 
 describe('a leader without a quorum (6.2)', () => {
-  test('steps down T after the last round that a quorum answered was begun, not answered', () => {
-    const rig = leader();
+  test('steps down T after the start of the last confirmed round', () => {
+    const rig = createLeader();
     const electedAt = rig.cluster.now;
     rig.wait(T / 10);
     rig.cluster.now += T / 20;
@@ -43,32 +43,32 @@ describe('a leader without a quorum (6.2)', () => {
     expect(rig.node).toMatchObject({ role: { kind: 'follower', leader: null }, term: 1 });
   });
 
-  test('five voters: one answer is not enough', () => {
-    const rig = leader(5);
+  test('steps down if only one of four followers replies', () => {
+    const rig = createLeader(5);
     rig.wait(T / 10);
     rig.match('2', 1, 2);
     rig.wait((9 * T) / 10);
     expect(rig.node.role.kind).toBe('follower');
   });
 
-  test('waits as a follower then, as long as any', () => {
-    const rig = leader();
+  test('waits a full election timeout after stepping down', () => {
+    const rig = createLeader();
     rig.wait(T);
     expect(rig.wait(T - 1)).toEqual([]);
-    expect(bodies(rig.wait(1), 'pre-vote')).toHaveLength(2);
+    expect(filterBodies(rig.wait(1), 'pre-vote')).toHaveLength(2);
   });
 
-  test('a single voter leads on', () => {
-    const rig = leader(1);
+  test('keeps leading if it is the only voter', () => {
+    const rig = createLeader(1);
     rig.wait(100 * T);
     expect(rig.node.role.kind).toBe('leader');
   });
 });
 
-describe('a leader whose disk stands still', () => {
-  test('steps down after T, though a quorum answers', () => {
-    const rig = leader();
-    rig.cluster.seat('1').isDiskFast = false;
+describe('a leader whose disk stalls', () => {
+  test('steps down after T even though a quorum replies', () => {
+    const rig = createLeader();
+    rig.cluster.host('1').isDiskFast = false;
     rig.cluster.propose('1', 'a');
     for (let round = 2; round <= 10; round++) {
       rig.wait(T / 10);
@@ -80,11 +80,11 @@ describe('a leader whose disk stands still', () => {
   });
 });
 
-describe('what leases may count on', () => {
-  test('the begin of the latest round that a quorum answered in this term', () => {
-    const rig = leader();
+describe('confirmedAt', () => {
+  test('is the start of the latest round that a quorum acknowledged in this term', () => {
+    const rig = createLeader();
     const electedAt = rig.cluster.now;
-    expect(statusOf(rig.node).leading).toMatchObject({
+    expect(getRaftStatus(rig.node).leading).toMatchObject({
       electedAt,
       confirmedAt: null,
       isReady: false,
@@ -93,49 +93,49 @@ describe('what leases may count on', () => {
     rig.wait(10);
     rig.cluster.now += 5;
     rig.match('2', 1, 2);
-    expect(statusOf(rig.node).leading).toMatchObject({
+    expect(getRaftStatus(rig.node).leading).toMatchObject({
       electedAt,
       confirmedAt: electedAt + 10,
       isReady: true,
     });
     rig.match('3', 1, 1);
-    expect(statusOf(rig.node).leading?.confirmedAt).toBe(electedAt + 10);
+    expect(getRaftStatus(rig.node).leading?.confirmedAt).toBe(electedAt + 10);
     rig.match('3', 1, 3);
-    expect(statusOf(rig.node).leading?.confirmedAt).toBe(electedAt + 20);
+    expect(getRaftStatus(rig.node).leading?.confirmedAt).toBe(electedAt + 20);
   });
 
-  test('a refusal confirms the leader as well as a match', () => {
-    const rig = leader();
+  test('is also set by a rejected append', () => {
+    const rig = createLeader();
     const conflict = { index: 1, term: null };
-    rig.hear('2', 1, { kind: 'append-reply', isMatch: false, prevIndex: 0, conflict, round: 1 });
-    expect(statusOf(rig.node).leading?.confirmedAt).toBe(rig.cluster.now);
+    rig.receive('2', 1, { kind: 'append-reply', isMatch: false, prevIndex: 0, conflict, round: 1 });
+    expect(getRaftStatus(rig.node).leading?.confirmedAt).toBe(rig.cluster.now);
   });
 
-  test('an answer to a round that never was confirms nothing', () => {
+  test('is not set by an acknowledgment of a round that has not started', () => {
     const rounds = new HeartbeatRounds(2);
-    rounds.begin(10);
-    rounds.answer('2', 2);
+    rounds.start(10);
+    rounds.recordAck('2', 2);
     expect(rounds.confirmedAt).toBeNull();
-    rounds.answer('2', 1);
+    rounds.recordAck('2', 1);
     expect(rounds.confirmedAt).toBe(10);
   });
 
-  test('rounds that nobody answers are forgotten, and then count for nothing', () => {
+  test('is not set by an acknowledgment of a round that was evicted', () => {
     const rounds = new HeartbeatRounds(2);
-    for (let now = 1; now <= 300; now++) rounds.begin(now);
-    rounds.answer('2', 1);
+    for (let now = 1; now <= 300; now++) rounds.start(now);
+    rounds.recordAck('2', 1);
     expect(rounds.confirmedAt).toBeNull();
-    rounds.answer('2', 100);
+    rounds.recordAck('2', 100);
     expect(rounds.confirmedAt).toBe(100);
   });
 });
 
 describe('status', () => {
-  test('of a leader', () => {
-    const rig = leader();
+  test('describes a leader and its followers', () => {
+    const rig = createLeader();
     rig.match('2', 1);
     rig.cluster.propose('1', 'a');
-    expect(statusOf(rig.node)).toEqual({
+    expect(getRaftStatus(rig.node)).toEqual({
       id: '1',
       role: 'leader',
       term: 1,
@@ -159,15 +159,15 @@ describe('status', () => {
     });
   });
 
-  test('of a follower', () => {
+  test('describes a follower', () => {
     const rig = new Rig();
     rig.append('2', 1);
-    expect(statusOf(rig.node)).toMatchObject({ role: 'follower', leader: '2', leading: null });
+    expect(getRaftStatus(rig.node)).toMatchObject({ role: 'follower', leader: '2', leading: null });
   });
 });
 
-test('a clock that goes back is taken as standing', () => {
-  const rig = leader();
+test('ignores a clock that moves backward', () => {
+  const rig = createLeader();
   rig.cluster.now -= 50;
   rig.wait(0);
   expect(rig.node.now).toBe(T);

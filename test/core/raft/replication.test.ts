@@ -1,83 +1,85 @@
-/** A test per rule of a leader's replication and commit: thesis 3.5, 3.6.2, 5.1, 10.2. */
+/** Leader replication and commit rules: Raft thesis, 3.5, 3.6.2, 5.1 and 10.2. */
 import { describe, expect, test } from 'vitest';
-import { entryBytes } from '../../../src/core/raft/log-entry.ts';
-import { bodies, entries, entry, Rig, type RigOptions, T } from './support/rig.ts';
+import { computeEntryBytes } from '../../../src/core/raft/log-entry.ts';
+import { entries, entry, filterBodies, Rig, type RigOptions, T } from './support/rig.ts';
 
-/** Node 1 leads term 5, with these entries before its no-op. */
-function leader(terms: readonly number[] = [], options: RigOptions = {}): Rig {
+/** Makes node 1 the leader of term 5, with entries of these terms before its no-op. */
+function createLeader(terms: readonly number[] = [], options: RigOptions = {}): Rig {
   const rig = new Rig({ ...options, disk: { term: 4, entries: entries(...terms) } });
-  rig.lead();
+  rig.elect();
   return rig;
 }
 
-function refuse(
+function rejectAppend(
   rig: Rig,
   from: string,
   prevIndex: number,
   conflict: { index: number; term: number | null },
 ) {
   const body = { kind: 'append-reply', isMatch: false, prevIndex, conflict, round: 0 } as const;
-  return bodies(rig.hear(from, rig.node.term, body), 'append', from);
+  return filterBodies(rig.receive(from, rig.node.term, body), 'append', from);
 }
 
-const size = entryBytes(entry(1, 1));
+const size = computeEntryBytes(entry(1, 1));
 
-describe('finding where logs agree (3.5)', () => {
+describe('finding where the logs match (3.5)', () => {
   test.each([
-    ['a log that ends before: from its end', { index: 2, term: null }, 1],
-    ['a term that the leader has: from behind it', { index: 1, term: 1 }, 2],
-    ['a term that it does not have: from where that begins', { index: 2, term: 3 }, 1],
+    ['resumes at the end of a shorter log', { index: 2, term: null }, 1],
+    ['resumes after the conflicting term if the leader has that term', { index: 1, term: 1 }, 2],
+    ['resumes at the start of a conflicting term that the leader lacks', { index: 2, term: 3 }, 1],
   ])('%s', (_name, conflict, prevIndex) => {
-    const rig = leader([1, 1, 4, 4]);
-    const [append] = refuse(rig, '2', 4, conflict);
+    const rig = createLeader([1, 1, 4, 4]);
+    const [append] = rejectAppend(rig, '2', 4, conflict);
     expect(append?.prev.index).toBe(prevIndex);
     expect(append?.entries.at(-1)).toMatchObject({ index: 5, payload: null });
   });
 
-  test('each refusal goes back, whatever the hint', () => {
-    const rig = leader([1, 1, 4, 4]);
-    expect(refuse(rig, '2', 4, { index: 99, term: null })[0]?.prev.index).toBe(3);
+  test('backs up on every rejection, even if the hint points forward', () => {
+    const rig = createLeader([1, 1, 4, 4]);
+    expect(rejectAppend(rig, '2', 4, { index: 99, term: null })[0]?.prev.index).toBe(3);
   });
 
-  test('a refusal that is answered already is nothing', () => {
-    const rig = leader([1, 1, 4, 4]);
-    refuse(rig, '2', 4, { index: 2, term: null });
-    expect(refuse(rig, '2', 4, { index: 2, term: null })).toEqual([]);
+  test('ignores stale rejections', () => {
+    const rig = createLeader([1, 1, 4, 4]);
+    rejectAppend(rig, '2', 4, { index: 2, term: null });
+    expect(rejectAppend(rig, '2', 4, { index: 2, term: null })).toEqual([]);
     rig.match('2', 5);
-    expect(refuse(rig, '2', 5, { index: 2, term: null })).toEqual([]);
-    expect(refuse(rig, '2', 77, { index: 60, term: null })).toEqual([]);
+    expect(rejectAppend(rig, '2', 5, { index: 2, term: null })).toEqual([]);
+    expect(rejectAppend(rig, '2', 77, { index: 60, term: null })).toEqual([]);
   });
 
-  test('what was acknowledged is never sent again, though a peer forgot it', () => {
-    const rig = leader();
+  test('never resends acknowledged entries, even if the follower lost them', () => {
+    const rig = createLeader();
     rig.match('2', 1);
     rig.cluster.propose('1', 'a');
-    refuse(rig, '2', 0, { index: 0, term: null });
-    const appends = bodies(rig.wait(T / 10), 'append', '2');
+    rejectAppend(rig, '2', 0, { index: 0, term: null });
+    const appends = filterBodies(rig.wait(T / 10), 'append', '2');
     expect(appends.map(({ prev }) => prev.index)).toEqual([2]);
   });
 
-  test('one probe at a time; if it is lost, the answer to a heartbeat brings the next', () => {
-    const rig = leader();
+  test('sends one probe at a time, and the next after a heartbeat reply', () => {
+    const rig = createLeader();
     expect(
-      bodies(
-        rig.take(() => rig.cluster.propose('1', 'a')),
+      filterBodies(
+        rig.capture(() => rig.cluster.propose('1', 'a')),
         'append',
       ),
     ).toEqual([]);
-    expect(bodies(rig.wait(T / 10), 'append', '2')).toMatchObject([{ entries: [] }]);
-    expect(bodies(rig.match('2', 0), 'append', '2')).toMatchObject([{ entries: { length: 2 } }]);
+    expect(filterBodies(rig.wait(T / 10), 'append', '2')).toMatchObject([{ entries: [] }]);
+    expect(filterBodies(rig.match('2', 0), 'append', '2')).toMatchObject([
+      { entries: { length: 2 } },
+    ]);
   });
 });
 
-describe('sending ahead (10.2.2)', () => {
+describe('pipelining (10.2.2)', () => {
   const limits = { inFlightMax: 2, appendBytesMax: 2 * size };
 
-  test('as many appends as allowed, each as large as allowed', () => {
-    const rig = leader([], { limits });
+  test('sends appends up to the in-flight and size limits', () => {
+    const rig = createLeader([], { limits });
     rig.match('2', 1);
-    const sent = bodies(
-      rig.take(() => rig.cluster.propose('1', 'a', 'b', 'c', 'd', 'e')),
+    const sent = filterBodies(
+      rig.capture(() => rig.cluster.propose('1', 'a', 'b', 'c', 'd', 'e')),
       'append',
       '2',
     );
@@ -85,67 +87,69 @@ describe('sending ahead (10.2.2)', () => {
       [2, 3],
       [4, 5],
     ]);
-    const more = bodies(rig.match('2', 3), 'append', '2');
+    const more = filterBodies(rig.match('2', 3), 'append', '2');
     expect(more.map((append) => append.entries.map(({ index }) => index))).toEqual([[6]]);
   });
 
-  test('a heartbeat to a follower at its limit has no entries, but shows a gap', () => {
-    const rig = leader([], { limits });
+  test('sends an empty heartbeat at the in-flight limit, which exposes lost appends', () => {
+    const rig = createLeader([], { limits });
     rig.match('2', 1);
     rig.cluster.propose('1', 'a', 'b', 'c', 'd', 'e');
-    expect(bodies(rig.wait(T / 10), 'append', '2')).toMatchObject([
+    expect(filterBodies(rig.wait(T / 10), 'append', '2')).toMatchObject([
       { prev: { index: 5 }, entries: [] },
     ]);
-    const again = refuse(rig, '2', 5, { index: 2, term: null });
-    expect(again).toMatchObject([{ prev: { index: 1 }, entries: [{ index: 2 }, { index: 3 }] }]);
+    const resent = rejectAppend(rig, '2', 5, { index: 2, term: null });
+    expect(resent).toMatchObject([{ prev: { index: 1 }, entries: [{ index: 2 }, { index: 3 }] }]);
   });
 
-  test('an entry larger than an append goes alone', () => {
-    const rig = leader([], { limits: { appendBytesMax: 1 } });
+  test('sends an entry larger than appendBytesMax alone', () => {
+    const rig = createLeader([], { limits: { appendBytesMax: 1 } });
     rig.match('2', 1);
-    const sent = bodies(
-      rig.take(() => rig.cluster.propose('1', 'a', 'b')),
+    const sent = filterBodies(
+      rig.capture(() => rig.cluster.propose('1', 'a', 'b')),
       'append',
       '2',
     );
     expect(sent.map((append) => append.entries.length)).toEqual([1, 1]);
   });
 
-  test('a follower that is full is left alone until the next heartbeat', () => {
-    const rig = leader();
+  test('sends no entries to a full follower until it replies to a heartbeat', () => {
+    const rig = createLeader();
     rig.match('2', 1);
     rig.cluster.propose('1', 'a', 'b');
     const full = { kind: 'append-reply', isMatch: true, match: 2, isFull: true, round: 0 } as const;
-    expect(bodies(rig.hear('2', 5, full), 'append', '2')).toEqual([]);
-    expect(bodies(rig.wait(T / 10), 'append', '2')).toMatchObject([{ entries: [] }]);
-    expect(bodies(rig.match('2', 2), 'append', '2')).toMatchObject([{ entries: [{ index: 3 }] }]);
+    expect(filterBodies(rig.receive('2', 5, full), 'append', '2')).toEqual([]);
+    expect(filterBodies(rig.wait(T / 10), 'append', '2')).toMatchObject([{ entries: [] }]);
+    expect(filterBodies(rig.match('2', 2), 'append', '2')).toMatchObject([
+      { entries: [{ index: 3 }] },
+    ]);
   });
 
-  test('a follower that started again is asked where it stands', () => {
-    const rig = leader();
+  test('probes a follower that restarted', () => {
+    const rig = createLeader();
     rig.match('2', 1);
     rig.cluster.propose('1', 'a');
-    rig.cluster.seat('2').incarnation++;
+    rig.cluster.host('2').incarnation++;
     rig.match('2', 1);
-    rig.cluster.seat('2').incarnation++;
-    rig.hear('2', 5, { kind: 'vote-reply', isGranted: true });
-    expect(bodies(rig.wait(T / 10), 'append', '2')).toMatchObject([{ prev: { index: 1 } }]);
+    rig.cluster.host('2').incarnation++;
+    rig.receive('2', 5, { kind: 'vote-reply', isGranted: true });
+    expect(filterBodies(rig.wait(T / 10), 'append', '2')).toMatchObject([{ prev: { index: 1 } }]);
   });
 });
 
-describe('commit (3.5, 3.6.2)', () => {
+describe('the commit index (3.5, 3.6.2)', () => {
   test.each([
     [3, ['2'], 1],
     [5, ['2'], 0],
     [5, ['2', '3'], 1],
-  ])('of %i voters: %o and the leader itself make %i', (voters, peers, commit) => {
-    const rig = leader([], { voters });
+  ])('with %i voters and acknowledgments from %o, is at index %i', (voters, peers, commit) => {
+    const rig = createLeader([], { voters });
     for (const peer of peers) rig.match(peer, 1);
     expect(rig.node.commit).toBe(commit);
   });
 
-  test('an older entry is not committed by counting, but with one of its own term', () => {
-    const rig = leader([2, 2]);
+  test('includes an entry from an older term only together with one from the current term', () => {
+    const rig = createLeader([2, 2]);
     rig.match('2', 2);
     expect(rig.node.commit).toBe(0);
     rig.match('2', 3);
@@ -153,16 +157,16 @@ describe('commit (3.5, 3.6.2)', () => {
     expect(rig.node.applied).toBe(3);
   });
 
-  test('an answer for more than the log has counts for what it has', () => {
-    const rig = leader();
+  test('does not pass the end of the log if a follower acknowledges more', () => {
+    const rig = createLeader();
     rig.match('2', 99);
     expect(rig.node.commit).toBe(1);
   });
 
-  test('its own log counts when it is on the disk (10.2.1)', () => {
-    const rig = leader();
+  test("counts the leader's own entries only once they are durable (10.2.1)", () => {
+    const rig = createLeader();
     rig.match('2', 1);
-    rig.cluster.seat('1').isDiskFast = false;
+    rig.cluster.host('1').isDiskFast = false;
     rig.cluster.propose('1', 'a');
     rig.match('2', 2);
     expect(rig.node.commit).toBe(1);
@@ -172,9 +176,9 @@ describe('commit (3.5, 3.6.2)', () => {
     expect(rig.node.applied).toBe(2);
   });
 
-  test('followers learn it with the next message', () => {
-    const rig = leader();
+  test('reaches followers with the next append', () => {
+    const rig = createLeader();
     rig.match('2', 1);
-    expect(bodies(rig.wait(T / 10), 'append', '2')).toMatchObject([{ commit: 1 }]);
+    expect(filterBodies(rig.wait(T / 10), 'append', '2')).toMatchObject([{ commit: 1 }]);
   });
 });

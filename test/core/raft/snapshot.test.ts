@@ -1,218 +1,220 @@
-/** Snapshots: thesis 5.1. */
+/** Snapshots: Raft thesis, 5.1. */
 import { describe, expect, test } from 'vitest';
-import { entryBytes } from '../../../src/core/raft/log-entry.ts';
+import { computeEntryBytes } from '../../../src/core/raft/log-entry.ts';
 import type { SnapshotChunk } from '../../../src/core/raft/message.ts';
 import type { RaftLimits } from '../../../src/core/raft/options.ts';
-import { makeSnapshot, type Snapshot } from '../../../src/core/raft/snapshot.ts';
-import { bodies, entries, entry, Rig, type RigOptions, T } from './support/rig.ts';
-import { logText } from './support/test-cluster.ts';
+import { createSnapshot, type Snapshot } from '../../../src/core/raft/snapshot.ts';
+import { entries, entry, filterBodies, Rig, type RigOptions, T } from './support/rig.ts';
+import { formatLog } from './support/test-cluster.ts';
 
 const bytes = new TextEncoder().encode('["a","b","c"]');
-const snapshot = makeSnapshot({ index: 5, term: 2 }, bytes);
+const snapshot = createSnapshot({ index: 5, term: 2 }, bytes);
 
-function chunk(from: number, to: number, of: Snapshot = snapshot): SnapshotChunk {
-  const part = of.bytes.subarray(from, to);
-  return { kind: 'snapshot-chunk', snapshot: of.meta, offset: from, bytes: part, round: 3 };
+function chunk(from: number, to: number, source: Snapshot = snapshot): SnapshotChunk {
+  const part = source.bytes.subarray(from, to);
+  return { kind: 'snapshot-chunk', snapshot: source.meta, offset: from, bytes: part, round: 3 };
 }
 
-test('the checksum is that of zlib, as directories of earlier releases have it', () => {
-  const { meta } = makeSnapshot({ index: 1, term: 1 }, new TextEncoder().encode('123456789'));
+test("uses zlib's CRC-32, for compatibility with directories from earlier releases", () => {
+  const { meta } = createSnapshot({ index: 1, term: 1 }, new TextEncoder().encode('123456789'));
   expect(meta.checksum).toBe(0xcbf43926);
 });
 
-describe('a snapshot that is received', () => {
-  test('comes in chunks, each answered by how much is there', () => {
+describe('receiving a snapshot', () => {
+  test('acknowledges each chunk with the number of bytes received', () => {
     const rig = new Rig();
-    const [first] = rig.hear('2', 2, chunk(0, 8));
+    const [first] = rig.receive('2', 2, chunk(0, 8));
     expect(first?.body).toMatchObject({ kind: 'snapshot-reply', received: 8, round: 3 });
-    const [last] = rig.hear('2', 2, chunk(8, 13));
+    const [last] = rig.receive('2', 2, chunk(8, 13));
     expect(last?.body).toMatchObject({ kind: 'append-reply', isMatch: true, match: 5, round: 3 });
   });
 
-  test('counts as a heartbeat', () => {
+  test('treats a chunk as a heartbeat', () => {
     const rig = new Rig();
     rig.wait(T - 1);
-    rig.hear('2', 2, chunk(0, 8));
+    rig.receive('2', 2, chunk(0, 8));
     expect(rig.node.leader).toBe('2');
     expect(rig.wait(T - 1)).toEqual([]);
   });
 
-  test('takes the place of the log when it is on the disk, and not before', () => {
+  test('installs the snapshot only once it is durable', () => {
     const rig = new Rig({ disk: { term: 1, entries: entries(1, 1) } });
-    rig.cluster.seat('1').isDiskFast = false;
-    expect(rig.hear('2', 2, chunk(0, 13))).toEqual([]);
+    rig.cluster.host('1').isDiskFast = false;
+    expect(rig.receive('2', 2, chunk(0, 13))).toEqual([]);
     expect(rig.effects('persist')).toMatchObject([
       { snapshot: { meta: { index: 5 } }, truncateFrom: 1 },
     ]);
     expect(rig.effects('install-snapshot')).toEqual([]);
     expect(rig.node).toMatchObject({ commit: 5, applied: 0 });
-    rig.take(() => rig.cluster.persist('1'));
+    rig.capture(() => rig.cluster.persist('1'));
     expect(rig.effects('install-snapshot')).toMatchObject([{ snapshot: { meta: { index: 5 } } }]);
     expect(rig.effects('compact')).toEqual([{ kind: 'compact', through: 5 }]);
     expect(rig.node).toMatchObject({ applied: 5, snapshot: { meta: { index: 5 } } });
-    expect(logText(rig.node)).toBe('(5/2)');
-    expect(rig.cluster.seat('1').machine).toEqual(['a', 'b', 'c']);
+    expect(formatLog(rig.node)).toBe('(5/2)');
+    expect(rig.cluster.host('1').stateMachine).toEqual(['a', 'b', 'c']);
   });
 
-  test('entries that come while it is being written are applied after it', () => {
+  test('applies entries that arrive during the write after the snapshot', () => {
     const rig = new Rig();
-    rig.cluster.seat('1').isDiskFast = false;
-    rig.hear('2', 2, chunk(0, 13));
+    rig.cluster.host('1').isDiskFast = false;
+    rig.receive('2', 2, chunk(0, 13));
     rig.append('2', 2, { prev: { index: 5, term: 2 }, entries: [entry(6, 2, 'd')], commit: 6 });
-    rig.take(() => rig.cluster.persist('1'));
-    rig.take(() => rig.cluster.persist('1'));
-    expect(rig.cluster.seat('1').machine).toEqual(['a', 'b', 'c', 'd']);
+    rig.capture(() => rig.cluster.persist('1'));
+    rig.capture(() => rig.cluster.persist('1'));
+    expect(rig.cluster.host('1').stateMachine).toEqual(['a', 'b', 'c', 'd']);
   });
 
   test.each([
-    ['a chunk too early', [chunk(0, 4), chunk(8, 13)], 4],
-    ['a chunk again', [chunk(0, 4), chunk(0, 4)], 4],
+    ['ignores an out-of-order chunk', [chunk(0, 4), chunk(8, 13)], 4],
+    ['ignores a duplicate chunk', [chunk(0, 4), chunk(0, 4)], 4],
     [
-      'another snapshot: that starts over',
-      [chunk(0, 8), chunk(0, 4, makeSnapshot({ index: 6, term: 2 }, bytes))],
+      'starts over for a different snapshot',
+      [chunk(0, 8), chunk(0, 4, createSnapshot({ index: 6, term: 2 }, bytes))],
       4,
     ],
   ])('%s', (_name, chunks, received) => {
     const rig = new Rig();
-    const [answer] = chunks.map((one) => rig.hear('2', 2, one)).at(-1) ?? [];
-    expect(answer?.body).toMatchObject({ kind: 'snapshot-reply', received });
+    const [reply] = chunks.map((message) => rig.receive('2', 2, message)).at(-1) ?? [];
+    expect(reply?.body).toMatchObject({ kind: 'snapshot-reply', received });
   });
 
-  test('with bytes that are not those of its checksum starts over, with a reason', () => {
+  test('starts over and reports a reason if the checksum does not match', () => {
     const rig = new Rig();
-    const wrong = { ...chunk(0, 13), bytes: new Uint8Array(13) };
-    const [answer] = rig.hear('2', 2, wrong);
-    expect(answer?.body).toMatchObject({ kind: 'snapshot-reply', received: 0 });
+    const corrupt = { ...chunk(0, 13), bytes: new Uint8Array(13) };
+    const [reply] = rig.receive('2', 2, corrupt);
+    expect(reply?.body).toMatchObject({ kind: 'snapshot-reply', received: 0 });
     expect(rig.effects('dropped')).toMatchObject([{ reason: 'snapshot-corrupt' }]);
     expect(rig.node.log.base.index).toBe(0);
-    rig.hear('2', 2, chunk(0, 13));
+    rig.receive('2', 2, chunk(0, 13));
     expect(rig.node.log.base.index).toBe(5);
   });
 
-  test('larger than allowed is dropped with a reason', () => {
+  test('drops a snapshot larger than snapshotBytesMax', () => {
     const rig = new Rig({ limits: { snapshotBytesMax: 12 } });
-    expect(rig.hear('2', 2, chunk(0, 8))).toEqual([]);
+    expect(rig.receive('2', 2, chunk(0, 8))).toEqual([]);
     expect(rig.effects('dropped')).toMatchObject([{ reason: 'snapshot-too-large' }]);
   });
 
-  test('of what the log has is not needed, and says what is committed', () => {
+  test('only advances the commit index if the log already covers the snapshot', () => {
     const rig = new Rig({ disk: { term: 2, entries: entries(1, 1, 1, 1, 2, 2) } });
-    const [answer] = rig.hear('2', 2, chunk(0, 8));
-    expect(answer?.body).toMatchObject({ isMatch: true, match: 5 });
+    const [reply] = rig.receive('2', 2, chunk(0, 8));
+    expect(reply?.body).toMatchObject({ isMatch: true, match: 5 });
     expect(rig.node.commit).toBe(5);
-    expect(logText(rig.node)).toContain('6/2');
-    const older = makeSnapshot({ index: 2, term: 1 }, bytes);
-    expect(rig.hear('2', 2, chunk(0, 8, older))[0]?.body).toMatchObject({ match: 5 });
+    expect(formatLog(rig.node)).toContain('6/2');
+    const older = createSnapshot({ index: 2, term: 1 }, bytes);
+    expect(rig.receive('2', 2, chunk(0, 8, older))[0]?.body).toMatchObject({ match: 5 });
   });
 
-  test('may be empty', () => {
+  test('accepts an empty snapshot', () => {
     const rig = new Rig();
-    const empty = makeSnapshot({ index: 5, term: 2 }, new Uint8Array());
-    expect(rig.hear('2', 2, chunk(0, 0, empty))[0]?.body).toMatchObject({ match: 5 });
+    const empty = createSnapshot({ index: 5, term: 2 }, new Uint8Array());
+    expect(rig.receive('2', 2, chunk(0, 0, empty))[0]?.body).toMatchObject({ match: 5 });
   });
 });
 
-describe('a snapshot that is made', () => {
-  const made = (options: RigOptions = {}): Rig => {
+describe('creating a snapshot', () => {
+  const createFollower = (options: RigOptions = {}): Rig => {
     const rig = new Rig(options);
     rig.append('2', 1, { entries: entries(1, 1, 1, 1), commit: 3 });
     return rig;
   };
 
-  test('goes to the disk; then the log before it goes', () => {
-    const rig = made();
-    rig.cluster.seat('1').isDiskFast = false;
-    rig.take(() => rig.cluster.snapshot('1'));
+  test('compacts the log once the snapshot is durable', () => {
+    const rig = createFollower();
+    rig.cluster.host('1').isDiskFast = false;
+    rig.capture(() => rig.cluster.snapshot('1'));
     expect(rig.effects('persist')).toMatchObject([{ snapshot: { meta: { index: 3, term: 1 } } }]);
     expect(rig.node.log.base.index).toBe(0);
-    rig.take(() => rig.cluster.persist('1'));
+    rig.capture(() => rig.cluster.persist('1'));
     expect(rig.effects('compact')).toEqual([{ kind: 'compact', through: 3 }]);
-    expect(logText(rig.node)).toBe('(3/1) 4/14');
+    expect(formatLog(rig.node)).toBe('(3/1) 4/14');
     expect(rig.effects('install-snapshot')).toEqual([]);
   });
 
   test.each([
-    ['of what is not applied', 4, 1, 'out-of-range'],
-    ['of nothing', 0, 1, 'out-of-range'],
-    ['too large', 3, 9, 'too-large'],
-  ])('%s is refused', (_name, index, size, reason) => {
-    const rig = made({ limits: { snapshotBytesMax: 8 } });
-    const input = { kind: 'snapshot-made', index, bytes: new Uint8Array(size) } as const;
-    rig.take(() => rig.cluster.input('1', input));
-    expect(rig.effects('refused')).toMatchObject([{ request: 'snapshot-made', id: index, reason }]);
+    ['of unapplied entries', 4, 1, 'out-of-range'],
+    ['at index 0', 0, 1, 'out-of-range'],
+    ['that is too large', 3, 9, 'too-large'],
+  ])('rejects a snapshot %s', (_name, index, size, reason) => {
+    const rig = createFollower({ limits: { snapshotBytesMax: 8 } });
+    const input = { kind: 'snapshot-created', index, bytes: new Uint8Array(size) } as const;
+    rig.capture(() => rig.cluster.input('1', input));
+    expect(rig.effects('refused')).toMatchObject([
+      { request: 'snapshot-created', id: index, reason },
+    ]);
   });
 
-  test('older than one that is on its way is refused', () => {
-    const rig = made();
-    rig.cluster.seat('1').isDiskFast = false;
+  test('rejects a snapshot older than one being persisted', () => {
+    const rig = createFollower();
+    rig.cluster.host('1').isDiskFast = false;
     rig.cluster.snapshot('1');
-    const input = { kind: 'snapshot-made', index: 2, bytes: new Uint8Array(1) } as const;
-    rig.take(() => rig.cluster.input('1', input));
+    const input = { kind: 'snapshot-created', index: 2, bytes: new Uint8Array(1) } as const;
+    rig.capture(() => rig.cluster.input('1', input));
     expect(rig.effects('refused')).toMatchObject([{ reason: 'out-of-range' }]);
   });
 });
 
-describe('a snapshot that is made while another is received', () => {
-  test('lets the disk forget only what it stands for itself', () => {
+describe('creating a snapshot while receiving another', () => {
+  test('compacts storage only up to the durable snapshot', () => {
     const rig = new Rig();
     rig.append('2', 1, { entries: entries(1, 1, 1, 1), commit: 3 });
-    rig.cluster.seat('1').isDiskFast = false;
+    rig.cluster.host('1').isDiskFast = false;
     rig.cluster.snapshot('1');
-    rig.hear('2', 2, chunk(0, 13));
-    rig.take(() => rig.cluster.persist('1'));
+    rig.receive('2', 2, chunk(0, 13));
+    rig.capture(() => rig.cluster.persist('1'));
     expect(rig.effects('compact')).toEqual([{ kind: 'compact', through: 3 }]);
     rig.cluster.crash('1');
     rig.cluster.restart('1');
-    expect(logText(rig.node)).toBe('(3/1) 4/14');
+    expect(formatLog(rig.node)).toBe('(3/1) 4/14');
   });
 });
 
-describe('a snapshot that is sent', () => {
+describe('sending a snapshot', () => {
   const limits = { chunkBytesMax: 8 };
-  /** Leads, with all of its log in a snapshot of 13 bytes, and a follower that has nothing. */
-  const sending = (more: Partial<RaftLimits> = {}): Rig => {
-    const rig = new Rig({ limits: { ...limits, ...more }, disk: { term: 2, snapshot } });
-    rig.lead();
+  /** Creates a leader whose whole log is in a 13-byte snapshot, and a follower with an empty log. */
+  const createSendingLeader = (overrides: Partial<RaftLimits> = {}): Rig => {
+    const rig = new Rig({ limits: { ...limits, ...overrides }, disk: { term: 2, snapshot } });
+    rig.elect();
     const conflict = { index: 1, term: null };
-    rig.hear('2', 3, { kind: 'append-reply', isMatch: false, prevIndex: 5, conflict, round: 1 });
+    rig.receive('2', 3, { kind: 'append-reply', isMatch: false, prevIndex: 5, conflict, round: 1 });
     return rig;
   };
-  const reply = (rig: Rig, received: number, meta = snapshot.meta) =>
-    bodies(
-      rig.hear('2', 3, { kind: 'snapshot-reply', snapshot: meta, received, round: 1 }),
+  const ackChunk = (rig: Rig, received: number, meta = snapshot.meta) =>
+    filterBodies(
+      rig.receive('2', 3, { kind: 'snapshot-reply', snapshot: meta, received, round: 1 }),
       'snapshot-chunk',
     );
 
-  test('begins when the entries are gone that the follower needs', () => {
-    const rig = sending();
-    expect(bodies(rig.cluster.network, 'snapshot-chunk')).toMatchObject([{ offset: 0 }]);
+  test('starts when the follower needs compacted entries', () => {
+    const rig = createSendingLeader();
+    expect(filterBodies(rig.cluster.network, 'snapshot-chunk')).toMatchObject([{ offset: 0 }]);
   });
 
-  test('goes on where the follower is; an answer that comes twice brings nothing', () => {
-    const rig = sending();
-    expect(reply(rig, 8)).toMatchObject([{ offset: 8, bytes: { length: 5 } }]);
-    expect(reply(rig, 8)).toEqual([]);
-    expect(reply(rig, 4)).toEqual([]);
-    expect(reply(rig, 13, { ...snapshot.meta, index: 4 })).toEqual([]);
+  test("continues from the follower's offset and ignores stale replies", () => {
+    const rig = createSendingLeader();
+    expect(ackChunk(rig, 8)).toMatchObject([{ offset: 8, bytes: { length: 5 } }]);
+    expect(ackChunk(rig, 8)).toEqual([]);
+    expect(ackChunk(rig, 4)).toEqual([]);
+    expect(ackChunk(rig, 13, { ...snapshot.meta, index: 4 })).toEqual([]);
   });
 
-  test('goes again with each heartbeat, and starts over when it must', () => {
-    const rig = sending();
-    reply(rig, 8);
-    expect(bodies(rig.wait(T / 10), 'snapshot-chunk', '2')).toMatchObject([{ offset: 8 }]);
-    expect(reply(rig, 0)).toEqual([]);
-    expect(bodies(rig.wait(T / 10), 'snapshot-chunk', '2')).toMatchObject([{ offset: 0 }]);
+  test('resends the chunk on each heartbeat, and starts over if the follower does', () => {
+    const rig = createSendingLeader();
+    ackChunk(rig, 8);
+    expect(filterBodies(rig.wait(T / 10), 'snapshot-chunk', '2')).toMatchObject([{ offset: 8 }]);
+    expect(ackChunk(rig, 0)).toEqual([]);
+    expect(filterBodies(rig.wait(T / 10), 'snapshot-chunk', '2')).toMatchObject([{ offset: 0 }]);
   });
 
-  test('is over when the follower has it: then entries follow', () => {
-    const rig = sending();
-    expect(bodies(rig.match('2', 2), 'append', '2')).toEqual([]);
-    expect(bodies(rig.match('2', 5), 'append', '2')).toMatchObject([{ prev: { index: 5 } }]);
-    expect(reply(rig, 13)).toEqual([]);
+  test('resumes appends once the follower has the snapshot', () => {
+    const rig = createSendingLeader();
+    expect(filterBodies(rig.match('2', 2), 'append', '2')).toEqual([]);
+    expect(filterBodies(rig.match('2', 5), 'append', '2')).toMatchObject([{ prev: { index: 5 } }]);
+    expect(ackChunk(rig, 13)).toEqual([]);
   });
 
-  test('a refusal of an append that was sent before is nothing', () => {
-    const rig = sending();
+  test('ignores the rejection of an earlier append', () => {
+    const rig = createSendingLeader();
     const conflict = { index: 1, term: null };
     const body = {
       kind: 'append-reply',
@@ -221,50 +223,52 @@ describe('a snapshot that is sent', () => {
       conflict,
       round: 1,
     } as const;
-    expect(rig.hear('2', 3, body)).toEqual([]);
+    expect(rig.receive('2', 3, body)).toEqual([]);
   });
 
-  test('entries that are proposed meanwhile wait', () => {
-    const rig = sending();
+  test('does not send newly proposed entries meanwhile', () => {
+    const rig = createSendingLeader();
     expect(
-      bodies(
-        rig.take(() => rig.cluster.propose('1', 'a')),
+      filterBodies(
+        rig.capture(() => rig.cluster.propose('1', 'a')),
         'append',
         '2',
       ),
     ).toEqual([]);
   });
 
-  test('the one that was begun is sent to the end, though there is a later one', () => {
-    const rig = sending();
+  test('finishes the current snapshot even if a newer one exists', () => {
+    const rig = createSendingLeader();
     rig.match('3', 6);
     rig.cluster.snapshot('1');
     expect(rig.node.snapshot?.meta.index).toBe(6);
-    expect(reply(rig, 8)).toMatchObject([{ snapshot: { index: 5 }, offset: 8 }]);
+    expect(ackChunk(rig, 8)).toMatchObject([{ snapshot: { index: 5 }, offset: 8 }]);
   });
 
-  test('what comes behind it stays for the follower, so that one snapshot is enough', () => {
-    const rig = sending();
+  test('keeps the entries after the snapshot so that the follower can catch up', () => {
+    const rig = createSendingLeader();
     rig.match('3', 6);
     rig.cluster.snapshot('1');
-    expect(logText(rig.node)).toBe('(5/2) 6/3');
-    expect(bodies(rig.match('2', 5), 'append', '2')).toMatchObject([{ entries: [{ index: 6 }] }]);
+    expect(formatLog(rig.node)).toBe('(5/2) 6/3');
+    expect(filterBodies(rig.match('2', 5), 'append', '2')).toMatchObject([
+      { entries: [{ index: 6 }] },
+    ]);
   });
 
-  test('what comes behind it stays for no follower that fell silent', () => {
-    const rig = sending();
+  test('does not keep those entries for an unresponsive follower', () => {
+    const rig = createSendingLeader();
     for (let round = 2; round <= 12; round++) {
       rig.wait(T / 10);
       rig.match('3', 6, round);
     }
     rig.cluster.snapshot('1');
-    expect(logText(rig.node)).toBe('(6/3)');
+    expect(formatLog(rig.node)).toBe('(6/3)');
   });
 
-  test('what comes behind it goes when the log is half full', () => {
-    const rig = sending({ logBytesMax: entryBytes(entry(6, 3, null)) });
+  test('does not keep those entries once the log is half full', () => {
+    const rig = createSendingLeader({ logBytesMax: computeEntryBytes(entry(6, 3, null)) });
     rig.match('3', 6);
     rig.cluster.snapshot('1');
-    expect(logText(rig.node)).toBe('(6/3)');
+    expect(formatLog(rig.node)).toBe('(6/3)');
   });
 });

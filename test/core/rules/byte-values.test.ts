@@ -2,17 +2,20 @@
 import { describe, expect, it } from 'vitest';
 import type { RuleStats } from '../../../src/core/counting/rule-stats.ts';
 import { explainMatch } from '../../../src/core/rules/explain.ts';
-import { exactKeyFormat, referenceKeyFormat } from '../../../src/core/rules/key-format.ts';
+import {
+  createExactKeyFormat,
+  createReferenceKeyFormat,
+} from '../../../src/core/rules/key-format.ts';
 import type { Entry } from '../../../src/core/rules/request.ts';
 import { Unit } from '../../../src/core/rules/unit.ts';
 import { Check } from '../../../src/core/verdict/check.ts';
-import { dynamicMetadata } from '../../../src/core/verdict/dynamic-metadata.ts';
+import { buildDynamicMetadata } from '../../../src/core/verdict/dynamic-metadata.ts';
 import { compileDomain, type TestDescriptor, testDescriptor } from '../../support/rules.ts';
 import { fc } from '../../support/seeded.ts';
 
 const USER: TestDescriptor = { key: 'user', limit: '5/hour' };
 
-/** `value` as the codec reads it: lone surrogates for bytes beyond ASCII that are no character. */
+/** Builds an entry as the codec does. Lone surrogates in `value` stand for invalid bytes. */
 function entry(key: string, value: string): Entry {
   if (value.isWellFormed()) return { key, value };
   const parts = Array.from(value).map((character) =>
@@ -23,27 +26,37 @@ function entry(key: string, value: string): Entry {
   return { key, value, bytes: Buffer.concat(parts).toString('latin1') };
 }
 
-function keyOf(
+function computeKey(
   rules: TestDescriptor[],
   entries: readonly Entry[],
-  keyFormat = exactKeyFormat(''),
+  keyFormat = createExactKeyFormat(''),
 ): string {
   const check = new Check();
   compileDomain('shop', rules, { keyFormat }).match({ ...testDescriptor(''), entries }, check);
-  expect(check.scope + check.rest).toBe(check.key);
+  expect(check.scope + check.suffix).toBe(check.key);
   return check.key;
 }
 
-describe('the counter of a value of bytes', () => {
+describe('the counter of a non-UTF-8 value', () => {
   it.each([
-    ['exact', exactKeyFormat('w:'), 'w:h4:shop,4:user%=b\u00ffb', 'w:h4:shop,4:user=b\u00ffb'],
-    ['reference', referenceKeyFormat('w:'), 'w:%shop_user_b\u00ffb_', 'w:shop_user_b\u00ffb_'],
-  ])('has a key of its own, in %s keys', (_name, format, bytesKey, textKey) => {
-    expect(keyOf([USER], [entry('user', 'b\udcffb')], format)).toBe(bytesKey);
-    expect(keyOf([USER], [entry('user', 'b\u00ffb')], format)).toBe(textKey);
+    [
+      'exact',
+      createExactKeyFormat('w:'),
+      'w:h4:shop,4:user%=b\u00ffb',
+      'w:h4:shop,4:user=b\u00ffb',
+    ],
+    [
+      'reference',
+      createReferenceKeyFormat('w:'),
+      'w:%shop_user_b\u00ffb_',
+      'w:shop_user_b\u00ffb_',
+    ],
+  ])('has a distinct key in the %s format', (_name, format, bytesKey, textKey) => {
+    expect(computeKey([USER], [entry('user', 'b\udcffb')], format)).toBe(bytesKey);
+    expect(computeKey([USER], [entry('user', 'b\u00ffb')], format)).toBe(textKey);
   });
 
-  it('is another for other bytes, and never that of a text', () => {
+  it('never collides with that of other bytes or of valid text', () => {
     const text = fc
       .array(fc.constantFrom('%', '.', ',', '=', '\u00ff', '\u00c3', '\udcff', '\udcc3', '😀'), {
         maxLength: 5,
@@ -53,9 +66,9 @@ describe('the counter of a value of bytes', () => {
     const entries = fc.array(fc.tuple(key, text), { minLength: 1, maxLength: 2 });
     const override = { limit: { requestsPerUnit: 1, unit: Unit.HOUR } };
     const domain = compileDomain('shop', []);
-    const overriddenKey = (its: readonly [string, string][]): string => {
+    const overriddenKey = (pairs: readonly [string, string][]): string => {
       const check = new Check();
-      const all = its.map(([name, value]) => entry(name, value));
+      const all = pairs.map(([name, value]) => entry(name, value));
       domain.match({ ...testDescriptor('', override), entries: all }, check);
       return check.key;
     };
@@ -69,34 +82,38 @@ describe('the counter of a value of bytes', () => {
     );
   });
 
-  it('is that of all values where a rule has one for all', () => {
+  it('is the shared counter with share_threshold', () => {
     const shared = { key: 'user', value: 'b*', shareThreshold: true, limit: '5/hour' };
-    const ofBytes = keyOf([shared], [entry('user', 'b\udcff')]);
-    expect(ofBytes).toBe(keyOf([shared], [entry('user', 'bob')]));
+    const byteValueKey = computeKey([shared], [entry('user', 'b\udcff')]);
+    expect(byteValueKey).toBe(computeKey([shared], [entry('user', 'bob')]));
     const keys = { key: 'u*', value: 'b*', shareThreshold: true, limit: '5/hour' };
-    expect(keyOf([keys], [entry('user', 'b\udcff')])).toBe(keyOf([keys], [entry('user', 'bob')]));
+    expect(computeKey([keys], [entry('user', 'b\udcff')])).toBe(
+      computeKey([keys], [entry('user', 'bob')]),
+    );
   });
 
-  it('is found by wildcards of values and of keys, whatever characters are in them', () => {
+  it('is matched by value and key wildcards, including non-ASCII ones', () => {
     const rules = [{ key: 'user', value: 'é*b', limit: '5/hour' }];
-    expect(keyOf(rules, [entry('user', 'é\udcffb')])).toBe('h4:shop,4:user%=\u00c3\u00a9\u00ffb');
+    expect(computeKey(rules, [entry('user', 'é\udcffb')])).toBe(
+      'h4:shop,4:user%=\u00c3\u00a9\u00ffb',
+    );
     const anyKey = [{ key: 'u*', limit: '5/hour' }];
-    expect(keyOf(anyKey, [entry('user', '\udc80')])).toBe('h4:shop,4:user%=\u0080');
+    expect(computeKey(anyKey, [entry('user', '\udc80')])).toBe('h4:shop,4:user%=\u0080');
   });
 
-  it('says which of the values it is', () => {
+  it('marks which value is not UTF-8', () => {
     const rules = [{ key: 'user', children: [{ key: 'path', limit: '5/hour' }] }];
-    expect(keyOf(rules, [entry('user', '\udcff'), entry('path', '/')])).toBe(
+    expect(computeKey(rules, [entry('user', '\udcff'), entry('path', '/')])).toBe(
       'h4:shop,4:user,4:path%.=1:\u00ff,/',
     );
   });
 });
 
-describe('people read a value of bytes as if it were Latin-1', () => {
+describe('a non-UTF-8 value is shown as Latin-1', () => {
   const entries = [entry('user', 'b\udcff')];
   const descriptor = { ...testDescriptor(''), entries };
 
-  it('in names of statistics', () => {
+  it('in stats paths', () => {
     const stats = new Map<string, RuleStats>();
     const rules = compileDomain('shop', [{ ...USER, detailedMetric: true }], { stats });
     rules.match(descriptor, new Check());
@@ -111,9 +128,9 @@ describe('people read a value of bytes as if it were Latin-1', () => {
     expect(limits[0]?.counterKey).toBe('h4:shop,4:user%=b\u00ff');
   });
 
-  it("in the answer's metadata", () => {
+  it('in dynamic metadata', () => {
     const request = { domain: 'shop', descriptors: [descriptor], hitsAddend: 0 };
     const described = { domain: 'shop', descriptors: [{ entries: ['user=b\u00ff'] }] };
-    expect(dynamicMetadata(request, [], false)).toEqual(described);
+    expect(buildDynamicMetadata(request, [], false)).toEqual(described);
   });
 });

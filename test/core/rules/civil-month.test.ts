@@ -1,12 +1,13 @@
 import { expect, test } from 'vitest';
-import { instantText } from '../../../src/core/rules/civil-month.ts';
-import { diceOf } from '../../support/dice.ts';
+import { formatInstant } from '../../../src/core/rules/civil-month.ts';
+import { createDice } from '../../support/dice.ts';
+import { deriveSeed } from '../../support/seeded.ts';
 
-test('a time as text is that of the clock', () => {
-  const upTo = diceOf(7);
+test('formatInstant agrees with Date', () => {
+  const upTo = createDice(deriveSeed(7));
   const times = [0, Date.UTC(2024, 1, 29, 23, 59, 59), Date.UTC(2100, 1, 28)];
   for (let i = 0; i < 2000; i += 1) times.push(upTo(4_000_000) * 1_000_003);
-  for (const at of times) {
-    expect(instantText(at)).toBe(new Date(at).toISOString().replace(/\.\d+/, ''));
+  for (const instant of times) {
+    expect(formatInstant(instant)).toBe(new Date(instant).toISOString().replace(/\.\d+/, ''));
   }
 });

@@ -3,9 +3,9 @@ import { RuleStats } from '../../../src/core/counting/rule-stats.ts';
 import { DomainCompiler } from '../../../src/core/rules/domain-rules.ts';
 import { explainMatch } from '../../../src/core/rules/explain.ts';
 import {
-  exactKeyFormat,
+  createExactKeyFormat,
+  createReferenceKeyFormat,
   type KeyFormat,
-  referenceKeyFormat,
 } from '../../../src/core/rules/key-format.ts';
 import { Unit } from '../../../src/core/rules/unit.ts';
 import { EPOCH_CALENDAR } from '../../../src/core/rules/window.ts';
@@ -66,36 +66,36 @@ describe('match', () => {
     ['nothing without entries', shop, '', null],
     ['nothing for an empty key', shop, '=x', null],
     ['a wildcard in file order', wild, 'file=img/x.css', 2],
-    ['the later wildcard when the first does not fit', wild, 'file=x.css', 3],
+    ['a later wildcard if the first does not match', wild, 'file=x.css', 3],
     ['a literal before any wildcard', wild, 'file=img/logo', 7],
     ['an empty run for a star', wild, 'file=img/', 2],
     ['two stars', wild, 'file=aXbYc', 1],
     ['two stars around nothing', wild, 'file=abc', 1],
     ['no overlap of pieces', wild, 'file=acb', 9],
     ['repeated pieces', wild, 'file=aabbcc', 1],
-    ['a wildcard without a limit as no limit', wild, 'file=zip/9', null],
-    ['a value that is spelled like the pattern', wild, 'file=img/*', 2],
+    ['no limit for a wildcard that has none', wild, 'file=zip/9', null],
+    ['a value that equals the pattern', wild, 'file=img/*', 2],
     ['case-sensitively', wild, 'file=IMG/1', 9],
     ['a lone star on an empty value', wild, 'any=', 4],
     ['a star in the key over key and value', wild, 'user=bob', 6],
     ['the first in file order between key and value wildcards', wild, 'usage=xy', 6],
     ['no sibling once an exact value matched', deep, 'a=1,b=y', null],
     ['the default branch for other values', deep, 'a=2,b=y', 4],
-  ] as const)('finds %s', (_name, rules, text, want) => {
-    expect(match([...rules], text).rule?.requestsPerUnit ?? null).toBe(want);
+  ] as const)('finds %s', (_name, rules, text, expected) => {
+    expect(match([...rules], text).rule?.requestsPerUnit ?? null).toBe(expected);
   });
 
-  it('does not confuse a key that holds an underscore with a key and its value', () => {
+  it('does not confuse a key that contains an underscore with a key and its value', () => {
     expect(match([{ key: 'a_b', limit: '1/hour' }], 'a=b').rule).toBeNull();
     expect(match([{ key: 'a', value: 'b', limit: '1/hour' }], 'a_b=').rule).toBeNull();
   });
 
-  it('keeps an unlimited rule out of the counters', () => {
+  it('gives an unlimited rule no counter key', () => {
     const check = match([{ key: 'k', limit: 'unlimited' }], 'k=v');
     expect([check.rule?.unlimited, check.key]).toEqual([true, '']);
   });
 
-  it('takes an override instead of the tree', () => {
+  it('prefers a request-supplied limit to the rules', () => {
     const check = new Check();
     const limit = { requestsPerUnit: 9, unit: Unit.DAY };
     compileDomain('d', shop).match(testDescriptor('path=/checkout,x=', { limit }), check);
@@ -109,13 +109,13 @@ describe('match', () => {
 });
 
 describe('SANITIZE_DESCRIPTOR_METRIC_DOTS', () => {
-  it('hides the dots of keys and values from statistics, and from nothing else', () => {
+  it('replaces dots in stats paths but not in rule paths', () => {
     const stats = new Map<string, RuleStats>();
     const rules: TestDescriptor[] = [
       { key: 'host', value: 'a.b', limit: '1/hour', children: [{ key: 'x.y', limit: '1/hour' }] },
       { key: 'path', limit: '1/hour', detailedMetric: true },
     ];
-    const domain = compileDomain('d.io', rules, { stats, hidesMetricDots: true });
+    const domain = compileDomain('d.io', rules, { stats, replacesMetricDots: true });
     const limit = { requestsPerUnit: 1, unit: Unit.HOUR };
     const paths = [
       testDescriptor('host=a.b'),
@@ -154,13 +154,13 @@ describe('counter keys', () => {
     ['a shared pattern, and the value below it', shared, 'dir=d1,u=x', 'h1:d,3:dir,1:u=2:d*,x'],
     ['a wildcard key with its own key and value', shared, 'kind=a', 'h1:d,4:kind=a'],
     ['a shared wildcard key', shared, 'sx=x1', 'h1:d,2:sx=s*_x*'],
-  ] as const)('spell %s', (_name, rules, text, want) => {
+  ] as const)('are built for %s', (_name, rules, text, expected) => {
     const check = new Check();
     compileDomain('d', [...rules]).match(testDescriptor(text), check);
-    expect(check.key).toBe(want);
+    expect(check.key).toBe(expected);
   });
 
-  it('are the same for a rule and an override of the same descriptor and unit', () => {
+  it('are the same for a rule and a request-supplied limit with the same descriptor and unit', () => {
     const domain = compileDomain('d', shop);
     const [rule, override] = [new Check(), new Check()];
     domain.match(testDescriptor('path=/checkout'), rule);
@@ -169,10 +169,10 @@ describe('counter keys', () => {
       override,
     );
     expect(override.key).toBe(rule.key);
-    expect([override.scope, override.rest]).toEqual([rule.scope, rule.rest]);
+    expect([override.scope, override.suffix]).toEqual([rule.scope, rule.suffix]);
   });
 
-  it('differ where parts move between key, value and domain', () => {
+  it('differ when text moves between the key, the value and the domain', () => {
     const keys = ['a=b_c', 'a_b=c', 'a=b,c=', 'a=,b=c'].map((text) => {
       const check = new Check();
       const limit = { requestsPerUnit: 1, unit: Unit.HOUR };
@@ -180,12 +180,14 @@ describe('counter keys', () => {
       return check.key;
     });
     expect(new Set(keys).size).toBe(4);
-    const exact = exactKeyFormat('');
-    const hour = EPOCH_CALENDAR.of(Unit.HOUR);
-    expect(exact.scope('a_b', hour, [], '')).not.toBe(exact.scope('a', hour, ['b'], ''));
+    const exact = createExactKeyFormat('');
+    const hour = EPOCH_CALENDAR.getWindow(Unit.HOUR);
+    expect(exact.formatScope('a_b', hour, [], '')).not.toBe(
+      exact.formatScope('a', hour, ['b'], ''),
+    );
   });
 
-  it('of leased rules are exact, whatever the others are', () => {
+  it('of leased rules always use the exact format', () => {
     const leased: TestDescriptor[] = [
       { key: 'a', value: '1', limit: { requestsPerUnit: 1, isLeased: true } },
       { key: 'a', limit: { requestsPerUnit: 1, isLeased: true } },
@@ -193,25 +195,25 @@ describe('counter keys', () => {
       { key: 'w*', limit: { requestsPerUnit: 1, isLeased: true } },
       { key: 'b', limit: '1/hour' },
     ];
-    const keyOf = (keyFormat: KeyFormat, text: string): string => {
+    const computeKey = (keyFormat: KeyFormat, text: string): string => {
       const check = new Check();
       compileDomain('d', leased, { keyFormat }).match(testDescriptor(text), check);
       return check.key;
     };
     for (const text of ['a=1', 'a=2_', 'a=xy', 'wide=1']) {
-      const key = keyOf(referenceKeyFormat('pre:'), text);
+      const key = computeKey(createReferenceKeyFormat('pre:'), text);
       expect(key).toMatch(/^pre:h1:d,/);
-      expect(key).toBe(keyOf(exactKeyFormat('pre:'), text));
+      expect(key).toBe(computeKey(createExactKeyFormat('pre:'), text));
     }
-    expect(keyOf(referenceKeyFormat('pre:'), 'b=1')).toBe('pre:d_b_1_');
+    expect(computeKey(createReferenceKeyFormat('pre:'), 'b=1')).toBe('pre:d_b_1_');
   });
 
-  it('follow the reference when asked, and carry the prefix', () => {
+  it('use the envoyproxy/ratelimit format if configured, and include the prefix', () => {
     const check = new Check();
-    const keyFormat = referenceKeyFormat('pre:');
+    const keyFormat = createReferenceKeyFormat('pre:');
     compileDomain('d', shop, { keyFormat }).match(testDescriptor('user=a,plan=gold'), check);
     expect(check.key).toBe('pre:d_user_a_plan_gold_');
-    compileDomain('d', shop, { keyFormat: exactKeyFormat('p:') }).match(
+    compileDomain('d', shop, { keyFormat: createExactKeyFormat('p:') }).match(
       testDescriptor('path=/x'),
       check,
     );
@@ -247,7 +249,7 @@ describe('stats paths', () => {
     ['sd=s1,x=y', 'sd_s*.x_y'],
     ['sd=s1,x=', 'sd_s*.x'],
     ['lit=v', 'lit_v'],
-  ])('of %s is %s', (text, path) => {
+  ])('%s gives %s', (text, path) => {
     const stats = new Map<string, RuleStats>();
     const check = new Check();
     compileDomain('d', rules, { stats }).match(testDescriptor(text), check);
@@ -257,14 +259,14 @@ describe('stats paths', () => {
 });
 
 describe('DomainCompiler', () => {
-  it('refuses a descriptor without a parent', () => {
+  it('rejects a descriptor without a parent', () => {
     const compiler = new DomainCompiler('d', {
-      keyFormat: exactKeyFormat(''),
+      keyFormat: createExactKeyFormat(''),
       calendar: EPOCH_CALENDAR,
       nearLimitRatio: 0.8,
       bindStats: () => new RuleStats(),
       failureMode: 'error',
-      bindCallerStats: () => new RuleStats(),
+      bindCallerSuppliedStats: () => new RuleStats(),
     });
     const [orphan] = flatten([{ key: 'a' }], 2);
     expect(() => compiler.add(orphan as never)).toThrow(RangeError);
@@ -292,7 +294,7 @@ describe('DomainCompiler', () => {
 
 describe('explain', () => {
   const domain = compileDomain('d', [...shop, ...wild.slice(0, 7)]);
-  it('lists what was tried, in order, up to what matched', () => {
+  it('lists the candidates in order, up to the match', () => {
     const { levels, limits } = explainMatch(domain, testDescriptor('file=x.css'));
     expect(levels).toEqual([
       {
@@ -306,12 +308,15 @@ describe('explain', () => {
     ]);
   });
   it.each([
-    ['file=zip/1', 'the descriptor that matched has no rate_limit of its own'],
-    ['nope=1', 'no descriptor of the limits file fits nope=1 at this level'],
+    ['file=zip/1', 'the matching descriptor has no rate_limit'],
+    ['nope=1', 'no descriptor in the limits file matches nope=1 at this level'],
     ['', 'the descriptor has no entries'],
-    ['user=a,plan=gold,deeper=1', 'no descriptor of the limits file fits deeper=1 at this level'],
-    ['user=a,nope=1,deeper=1', 'no descriptor of the limits file fits nope=1 at this level'],
-  ])('says why %s has no limit', (text, reason) => {
+    [
+      'user=a,plan=gold,deeper=1',
+      'no descriptor in the limits file matches deeper=1 at this level',
+    ],
+    ['user=a,nope=1,deeper=1', 'no descriptor in the limits file matches nope=1 at this level'],
+  ])('explains why %s has no limit', (text, reason) => {
     expect(explainMatch(domain, testDescriptor(text)).reason).toBe(reason);
   });
 });

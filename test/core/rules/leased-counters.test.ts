@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { leasedCounters } from '../../../src/core/rules/leased-counters.ts';
+import { listLeasedCounters } from '../../../src/core/rules/leased-counters.ts';
 import { Unit } from '../../../src/core/rules/unit.ts';
 import { Check } from '../../../src/core/verdict/check.ts';
 import { compileDomain, testDescriptor } from '../../support/rules.ts';
@@ -20,8 +20,8 @@ const shop = compileDomain('shop', [
 ]);
 const other = compileDomain('other', [{ key: 'path', value: '/a', limit: leased(30) }]);
 
-test('the counters of leased limits are those that a limits file names in full', () => {
-  const found = leasedCounters([shop, other], 10);
+test('lists the leased counters whose descriptors are fully literal', () => {
+  const found = listLeasedCounters([shop, other], 10);
   expect(found.map(({ limit }) => [limit.capacity, limit.window.unit])).toEqual([
     [10, Unit.MINUTE],
     [20, Unit.MINUTE],
@@ -32,7 +32,7 @@ test('the counters of leased limits are those that a limits file names in full',
   expect(found[1]?.key).toBe(check.key);
 });
 
-test('are so many at most', () => {
-  expect(leasedCounters([shop, other], 2)).toHaveLength(2);
-  expect(leasedCounters([], 2)).toEqual([]);
+test('returns at most max counters', () => {
+  expect(listLeasedCounters([shop, other], 2)).toHaveLength(2);
+  expect(listLeasedCounters([], 2)).toEqual([]);
 });

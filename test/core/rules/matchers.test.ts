@@ -1,12 +1,12 @@
-/** Descriptors with `values` or `cidr` in place of one value: what they fit, what they count and how they are shown. */
+/** Matching, counting and display of descriptors with `values` or `cidr`. */
 import { describe, expect, test } from 'vitest';
 import type { RuleStats } from '../../../src/core/counting/rule-stats.ts';
 import { explainMatch } from '../../../src/core/rules/explain.ts';
 import { Check } from '../../../src/core/verdict/check.ts';
-import { ruleLines } from '../../../src/service/rule-lines.ts';
+import { formatRuleLines } from '../../../src/inspect/rule-lines.ts';
 import { compileDomain, type TestDescriptor, testDescriptor } from '../../support/rules.ts';
 
-function matched(rules: readonly TestDescriptor[], text: string, stats?: Map<string, RuleStats>) {
+function match(rules: readonly TestDescriptor[], text: string, stats?: Map<string, RuleStats>) {
   const check = new Check();
   compileDomain('d', rules, stats === undefined ? {} : { stats }).match(
     testDescriptor(text),
@@ -33,51 +33,51 @@ describe('values', () => {
     ['plan=', 5],
     ['plan=free,x=y', null],
   ])('%s has the limit %j', (text, limit) => {
-    expect(matched(plans, text).rule?.requestsPerUnit ?? null).toBe(limit);
+    expect(match(plans, text).rule?.requestsPerUnit ?? null).toBe(limit);
   });
 
-  test('count each value where a rule for it alone would', () => {
-    const alone = matched([{ key: 'plan', value: 'trial', limit: '2/day' }], 'plan=trial');
-    expect(matched(plans, 'plan=trial').key).toBe(alone.key);
-    expect(matched(plans, 'plan=free').key).not.toBe(alone.key);
+  test('use the same counter as a rule for the single value would', () => {
+    const single = match([{ key: 'plan', value: 'trial', limit: '2/day' }], 'plan=trial');
+    expect(match(plans, 'plan=trial').key).toBe(single.key);
+    expect(match(plans, 'plan=free').key).not.toBe(single.key);
   });
 
-  test('share a counter, which stays when the list grows', () => {
+  test('keep their shared counter when the list grows', () => {
     const shared = (values: string[]): TestDescriptor[] => [
       { key: 'plan', values, shareThreshold: true, limit: '2/day' },
     ];
-    const { key } = matched(shared(['free', 'trial']), 'plan=free');
+    const { key } = match(shared(['free', 'trial']), 'plan=free');
     expect(key).not.toBe('');
-    expect(matched(shared(['free', 'trial']), 'plan=trial').key).toBe(key);
-    expect(matched(shared(['free', 'trial', 'new']), 'plan=new').key).toBe(key);
+    expect(match(shared(['free', 'trial']), 'plan=trial').key).toBe(key);
+    expect(match(shared(['free', 'trial', 'new']), 'plan=new').key).toBe(key);
   });
 
-  test('lead to the rules below them', () => {
+  test('match nested rules', () => {
     const rules: TestDescriptor[] = [
       { key: 'plan', values: ['free', 'trial'], children: [{ key: 'user', limit: '1/day' }] },
     ];
-    const keys = ['free', 'trial'].map((plan) => matched(rules, `plan=${plan},user=ann`).key);
+    const keys = ['free', 'trial'].map((plan) => match(rules, `plan=${plan},user=ann`).key);
     expect(new Set(keys).size).toBe(2);
-    expect(matched(rules, 'plan=paid,user=ann').rule).toBeNull();
+    expect(match(rules, 'plan=paid,user=ann').rule).toBeNull();
   });
 
-  test('beside patterns of keys', () => {
+  test('work alongside key wildcards', () => {
     const rules: TestDescriptor[] = [
       { key: 'pl*', limit: '9/day' },
       { key: 'plan', values: ['free', 'x*'], limit: '2/day' },
     ];
-    const limits = ['plan=free', 'plan=xy'].map((text) => matched(rules, text).limit.capacity);
+    const limits = ['plan=free', 'plan=xy'].map((text) => match(rules, text).limit.capacity);
     expect(limits).toEqual([2, 9]);
   });
 
-  test('are one rule in statistics, with detailed_metric each value', () => {
+  test('share one stats path, or have one each with detailed_metric', () => {
     const stats = new Map<string, RuleStats>();
-    matched(plans, 'plan=free', stats);
+    match(plans, 'plan=free', stats);
     expect([...stats.keys()]).toContain('plan_free+more');
     const detailed = [{ ...plans[0], detailedMetric: true }];
-    const own = new Map<string, RuleStats>();
-    matched(detailed, 'plan=free', own);
-    expect([...own.keys()]).toContain('plan_free');
+    const detailedStats = new Map<string, RuleStats>();
+    match(detailed, 'plan=free', detailedStats);
+    expect([...detailedStats.keys()]).toContain('plan_free');
   });
 
   test('are shown once, with the whole list', () => {
@@ -85,7 +85,7 @@ describe('values', () => {
       { key: 'plan', values: ['free', 'trial'], children: [{ key: 'user', limit: '1/hour' }] },
     ];
     const domains = new Map([['d', compileDomain('d', rules)]]);
-    expect([...ruleLines({ version: 1, domains, brokenDomains: new Set() })]).toEqual([
+    expect([...formatRuleLines({ version: 1, domains, brokenDomains: new Set() })]).toEqual([
       'd.plan_free+more: values=free,trial',
       'd.plan_free+more.user: unit=HOUR requests_per_unit=1, shadow_mode: false, quota_mode: false',
     ]);
@@ -112,31 +112,31 @@ const addresses: TestDescriptor[] = [
 describe('cidr', () => {
   test.each([
     ['the exact value first', 'ip=10.1.2.3', 1],
-    ['then the smallest network', 'ip=10.1.2.4', 4],
-    ['then the one around it', 'ip=10.1.3.4', 3],
+    ['then the most specific network', 'ip=10.1.2.4', 4],
+    ['then the enclosing network', 'ip=10.1.3.4', 3],
     ['IPv6', 'ip=2001:db8::7', 3],
     ['IPv4 as IPv6', 'ip=::ffff:10.1.2.3', 4],
     ['a network that Envoy sends', 'ip=10.1.2.0/25', 4],
     ['wildcards after networks', 'ip=10.2.0.1', 2],
-    ['for what is no address the key alone', 'ip=ann', 5],
+    ['the default for a value that is not an address', 'ip=ann', 5],
   ])('finds %s', (_what, text, limit) => {
-    expect(matched(addresses, text).limit.capacity).toBe(limit);
+    expect(match(addresses, text).limit.capacity).toBe(limit);
   });
 
-  test('counts each address, or all of them together', () => {
+  test('counts each address separately, or all together with share_threshold', () => {
     const rule = (shareThreshold: boolean): TestDescriptor[] => [
       { key: 'ip', cidr: ['10.0.0.0/8', '::/0'], shareThreshold, limit: '1/hour' },
     ];
-    const keysOf = (isShared: boolean) =>
+    const collectKeys = (isShared: boolean) =>
       new Set(
-        ['ip=10.1.1.1', 'ip=10.1.1.2', 'ip=::1'].map((text) => matched(rule(isShared), text).key),
+        ['ip=10.1.1.1', 'ip=10.1.1.2', 'ip=::1'].map((text) => match(rule(isShared), text).key),
       );
-    expect([keysOf(false).size, keysOf(true).size]).toEqual([3, 1]);
+    expect([collectKeys(false).size, collectKeys(true).size]).toEqual([3, 1]);
   });
 
   test('is shown once, with all networks', () => {
     const domains = new Map([['d', compileDomain('d', addresses)]]);
-    const lines = [...ruleLines({ version: 1, domains, brokenDomains: new Set() })];
+    const lines = [...formatRuleLines({ version: 1, domains, brokenDomains: new Set() })];
     expect(lines).toHaveLength(7);
     expect(lines).toContain('d.ip_10.1.0.0/16+more: cidr=10.1.0.0/16,2001:db8::/32');
   });

@@ -1,14 +1,14 @@
-/** Addresses and networks, beside what Node makes of them. */
 import { BlockList, isIP, SocketAddress } from 'node:net';
 import { describe, expect, test } from 'vitest';
-import { NetworkTable, networkText, readNetwork } from '../../../src/core/rules/networks.ts';
+import { formatNetwork, NetworkTable, parseNetwork } from '../../../src/core/rules/networks.ts';
+import { deriveSeed } from '../../support/seeded.ts';
 
-const text = (network: string): string | null => {
-  const read = readNetwork(network);
-  return read === null ? null : networkText(read);
+const normalize = (network: string): string | null => {
+  const parsed = parseNetwork(network);
+  return parsed === null ? null : formatNetwork(parsed);
 };
 
-describe('a network', () => {
+describe('parseNetwork', () => {
   test.each([
     ['10.1.2.3', '10.1.2.3/32'],
     ['10.1.2.3/8', '10.0.0.0/8'],
@@ -23,8 +23,8 @@ describe('a network', () => {
     ['::ffff:a01:203/104', '10.0.0.0/8'],
     ['64:ff9b::10.1.2.3', '64:ff9b::a01:203/128'],
     ['fe80::1%eth0', 'fe80::1/128'],
-  ])('%s is %s', (written, is) => {
-    expect(text(written)).toBe(is);
+  ])('normalizes %s to %s', (input, expected) => {
+    expect(normalize(input)).toBe(expected);
   });
 
   test.each([
@@ -37,15 +37,15 @@ describe('a network', () => {
     ...'1:2:3:4:5:6:7::8:9 ::12345 ::g [::1] ::1%'.split(' '),
     '',
     `::1%${'x'.repeat(100)}`,
-  ])('is not %j', (written) => {
-    expect(text(written)).toBeNull();
+  ])('rejects %j', (input) => {
+    expect(normalize(input)).toBeNull();
   });
 });
 
-describe('a table of networks', () => {
+describe('NetworkTable', () => {
   const table = new NetworkTable<string>();
   for (const network of ['10.0.0.0/8', '10.1.0.0/16', '10.1.2.3', '2001:db8::/32', '::/0']) {
-    table.add(readNetwork(network) as never, network);
+    table.add(parseNetwork(network) as never, network);
   }
 
   test.each([
@@ -60,27 +60,28 @@ describe('a table of networks', () => {
     ['10.0.0.0/7', null],
     ['ann', null],
     ['', null],
-  ])('has %s in %s', (address, network) => {
+  ])('maps %s to %s', (address, network) => {
     expect(table.find(address)).toBe(network);
   });
 });
 
-test('an address is what Node takes for one', () => {
-  const next = numbers(3);
+test('accepts the same addresses as Node', () => {
+  const next = createRandom(deriveSeed(3));
   const parts = ['0', '1', 'db8', 'ffff', '12345', 'g', ':', ':', ':', '::', '.', '1.2.3.4'];
   let valid = 0;
-  for (let made = 0; made < 200_000; made++) {
+  for (let count = 0; count < 200_000; count++) {
     const length = 1 + next(16);
     const address = Array.from({ length }, () => parts[next(parts.length)]).join('');
     const isAddress = isIP(address) !== 0;
     if (isAddress) valid += 1;
-    if ((readNetwork(address) !== null) !== isAddress) expect(address).toBe('taken as Node does');
+    if ((parseNetwork(address) !== null) !== isAddress)
+      expect(address).toBe('an address on which Weir and Node agree');
   }
   expect(valid).toBeGreaterThan(500);
 });
 
-/** The same numbers in each run. */
-function numbers(seed: number): (below: number) => number {
+/** A seeded random number generator. */
+function createRandom(seed: number): (below: number) => number {
   let state = seed;
   return (below) => {
     state = (Math.imul(state, 1_103_515_245) + 12_345) >>> 0;
@@ -88,31 +89,31 @@ function numbers(seed: number): (below: number) => number {
   };
 }
 
-test('finds of 2,000 addresses what Node finds, the smallest network first', () => {
-  const next = numbers(7);
+test('finds the same most specific network as Node for 2,000 addresses', () => {
+  const next = createRandom(deriveSeed(7));
   const ipv4 = () => `10.${next(16)}.${next(16)}.${next(256)}`;
   const ipv6 = () => `2001:db8:${next(16)}:${next(16)}::${next(65_536).toString(16)}`;
   const table = new NetworkTable<string>();
   const networks = new Map<string, { bits: number; list: BlockList }>();
-  for (let made = 0; made < 100; made++) {
-    const family = made % 2 === 0 ? 'ipv4' : 'ipv6';
+  for (let count = 0; count < 100; count++) {
+    const family = count % 2 === 0 ? 'ipv4' : 'ipv6';
     const [address, length] = family === 'ipv4' ? [ipv4(), 16 + next(17)] : [ipv6(), 48 + next(81)];
-    const network = readNetwork(`${address}/${length}`);
+    const network = parseNetwork(`${address}/${length}`);
     if (network === null) throw new Error(`${address}/${length}`);
     const list = new BlockList();
     list.addSubnet(address, length, family);
-    networks.set(networkText(network), { bits: network.bits, list });
-    table.add(network, networkText(network));
+    networks.set(formatNetwork(network), { bits: network.bits, list });
+    table.add(network, formatNetwork(network));
   }
   let found = 0;
-  for (let asked = 0; asked < 2000; asked++) {
-    const address = asked % 2 === 0 ? ipv4() : ipv6();
+  for (let count = 0; count < 2000; count++) {
+    const address = count % 2 === 0 ? ipv4() : ipv6();
     const family = isIP(address) === 4 ? 'ipv4' : 'ipv6';
-    const around = [...networks].filter(([, { list }]) =>
+    const containing = [...networks].filter(([, { list }]) =>
       list.check(new SocketAddress({ address, family })),
     );
-    around.sort(([, a], [, b]) => b.bits - a.bits);
-    const expected = around[0]?.[0] ?? null;
+    containing.sort(([, a], [, b]) => b.bits - a.bits);
+    const expected = containing[0]?.[0] ?? null;
     expect(table.find(address), address).toBe(expected);
     if (expected !== null) found += 1;
   }

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { isUnit, Unit, unitFromName } from '../../../src/core/rules/unit.ts';
+import { isUnit, parseUnit, Unit } from '../../../src/core/rules/unit.ts';
 
-describe('unitFromName', () => {
+describe('parseUnit', () => {
   it.each([
     ['second', Unit.SECOND],
     ['MINUTE', Unit.MINUTE],
@@ -11,7 +11,7 @@ describe('unitFromName', () => {
     ['', Unit.UNKNOWN],
     ['fortnight', Unit.UNKNOWN],
   ])('%s', (name, unit) => {
-    expect(unitFromName(name)).toBe(unit);
+    expect(parseUnit(name)).toBe(unit);
   });
 });
 
@@ -22,7 +22,7 @@ describe('isUnit', () => {
     [7, true],
     [8, false],
     [-1, false],
-  ])('%i: %s', (value, want) => {
-    expect(isUnit(value)).toBe(want);
+  ])('%i: %s', (value, expected) => {
+    expect(isUnit(value)).toBe(expected);
   });
 });

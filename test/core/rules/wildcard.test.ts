@@ -13,8 +13,8 @@ describe('matchesWildcard', () => {
     ['a*b*b', 'ab', false],
     ['a*bc*c', 'abc', false],
     ['a*bc*c', 'abcc', true],
-  ])('%s against %s: %s', (pattern, text, want) => {
-    expect(matchesWildcard(compileWildcard(pattern), text)).toBe(want);
+  ])('%s against %s: %s', (pattern, text, expected) => {
+    expect(matchesWildcard(compileWildcard(pattern), text)).toBe(expected);
   });
 
   it('agrees with a regular expression of the same pattern', () => {

@@ -3,17 +3,17 @@ import { UNIT_SECONDS, Unit } from '../../../src/core/rules/unit.ts';
 import {
   Calendar,
   type CalendarOptions,
+  EPOCH_ALIGNED,
   EPOCH_CALENDAR,
-  FROM_EPOCH,
+  findMultiplierProblem,
   NO_WINDOW,
-  TIMES_MAX,
-  timesProblem,
+  UNIT_MULTIPLIER_MAX,
 } from '../../../src/core/rules/window.ts';
 import { fc } from '../../support/seeded.ts';
 
-const at = (text: string): number => Date.parse(`${text}Z`);
-const windowOf = (unit: Unit, options: Partial<CalendarOptions> = {}) =>
-  new Calendar({ ...FROM_EPOCH, ...options }).of(unit);
+const parseUtc = (text: string): number => Date.parse(`${text}Z`);
+const createWindow = (unit: Unit, options: Partial<CalendarOptions> = {}) =>
+  new Calendar({ ...EPOCH_ALIGNED, ...options }).getWindow(unit);
 
 describe('a window', () => {
   it.each([
@@ -42,51 +42,53 @@ describe('a window', () => {
       '2027-04-01T00:00',
       366 * 86_400_000,
     ],
-  ] as const)('%s ends when it should', (_name, unit, options, now, left) => {
-    expect(windowOf(unit, options).msLeft(at(now))).toBe(left);
+  ] as const)('%s ends at the expected time', (_name, unit, options, now, left) => {
+    expect(createWindow(unit, options).computeRemainingMs(parseUtc(now))).toBe(left);
   });
 
-  it('is kept for by its unit, or until it ends where months and years differ', () => {
-    const [now, day] = [at('2027-01-31T12:00'), 86_400];
-    expect(windowOf(Unit.MONTH).secondsKept(now)).toBe(30 * day);
-    expect(windowOf(Unit.MONTH, { months: true }).secondsKept(now)).toBe(day / 2);
-    expect(windowOf(Unit.WEEK, { weekStart: 'Sunday' }).secondsKept(now)).toBe(7 * day);
-    expect(windowOf(Unit.YEAR, { yearStart: 'February' }).secondsKept(now)).toBe(day / 2);
+  it('has a TTL of one unit, or until its end for calendar months and years', () => {
+    const [now, day] = [parseUtc('2027-01-31T12:00'), 86_400];
+    expect(createWindow(Unit.MONTH).computeTtlSeconds(now)).toBe(30 * day);
+    expect(createWindow(Unit.MONTH, { months: true }).computeTtlSeconds(now)).toBe(day / 2);
+    expect(createWindow(Unit.WEEK, { weekStart: 'Sunday' }).computeTtlSeconds(now)).toBe(7 * day);
+    expect(createWindow(Unit.YEAR, { yearStart: 'February' }).computeTtlSeconds(now)).toBe(day / 2);
   });
 
-  it('has a name of its own for each way to cut it', () => {
+  it('has a distinct ID for each alignment', () => {
     const all = new Calendar({ months: true, weekStart: 'Monday', yearStart: 'April' });
-    const ids = [Unit.DAY, Unit.WEEK, Unit.MONTH, Unit.YEAR].map((unit) => all.of(unit).id);
+    const ids = [Unit.DAY, Unit.WEEK, Unit.MONTH, Unit.YEAR].map((unit) => all.getWindow(unit).id);
     expect(ids).toEqual(['d', 'wmon', 'ocal', 'yapr']);
-    expect([EPOCH_CALENDAR.of(Unit.WEEK).id, EPOCH_CALENDAR.of(Unit.MINUTE, 10).id]).toEqual([
-      'w',
-      '10m',
-    ]);
-    expect(new Set(all.ownUnits)).toEqual(new Set([Unit.WEEK, Unit.MONTH, Unit.YEAR]));
-    expect(EPOCH_CALENDAR.ownUnits).toEqual([]);
+    expect([
+      EPOCH_CALENDAR.getWindow(Unit.WEEK).id,
+      EPOCH_CALENDAR.getWindow(Unit.MINUTE, 10).id,
+    ]).toEqual(['w', '10m']);
+    expect(new Set(all.calendarUnits)).toEqual(new Set([Unit.WEEK, Unit.MONTH, Unit.YEAR]));
+    expect(EPOCH_CALENDAR.calendarUnits).toEqual([]);
   });
 
-  it('of several units is cut from the epoch, whatever the calendar', () => {
+  it('of several units is epoch-aligned, regardless of the calendar', () => {
     const all = new Calendar({ months: true, weekStart: 'Monday', yearStart: 'April' });
-    expect(all.of(Unit.MINUTE, 10).msLeft(at('2026-12-23T10:19:59'))).toBe(1000);
-    expect(all.of(Unit.MONTH, 2).epochSeconds).toBe(60 * 86_400);
-    expect(all.of(Unit.MINUTE, 10)).toBe(all.of(Unit.MINUTE, 10));
+    expect(all.getWindow(Unit.MINUTE, 10).computeRemainingMs(parseUtc('2026-12-23T10:19:59'))).toBe(
+      1000,
+    );
+    expect(all.getWindow(Unit.MONTH, 2).epochSeconds).toBe(60 * 86_400);
+    expect(all.getWindow(Unit.MINUTE, 10)).toBe(all.getWindow(Unit.MINUTE, 10));
   });
 
-  it('is none for what is no unit', () => {
-    expect([EPOCH_CALENDAR.of(0), EPOCH_CALENDAR.of(8), EPOCH_CALENDAR.of(9, 5)]).toEqual([
-      NO_WINDOW,
-      NO_WINDOW,
-      NO_WINDOW,
-    ]);
-    expect(NO_WINDOW.msLeft(5)).toBe(0);
+  it('is NO_WINDOW for an unknown unit', () => {
+    expect([
+      EPOCH_CALENDAR.getWindow(0),
+      EPOCH_CALENDAR.getWindow(8),
+      EPOCH_CALENDAR.getWindow(9, 5),
+    ]).toEqual([NO_WINDOW, NO_WINDOW, NO_WINDOW]);
+    expect(NO_WINDOW.computeRemainingMs(5)).toBe(0);
   });
 
-  it('of a month is that of the clock, for centuries', () => {
-    const month = new Calendar({ ...FROM_EPOCH, months: true }).of(Unit.MONTH);
+  it('of a calendar month agrees with Date for 800 years', () => {
+    const month = new Calendar({ ...EPOCH_ALIGNED, months: true }).getWindow(Unit.MONTH);
     for (let number = 0; number < 12 * 800; number += 1) {
       const [start, end] = [Date.UTC(1970, number), Date.UTC(1970, number + 1)];
-      expect([month.startAt(end - 1), month.endAt(start)]).toEqual([start, end]);
+      expect([month.findStart(end - 1), month.findEnd(start)]).toEqual([start, end]);
     }
   });
 
@@ -94,31 +96,31 @@ describe('a window', () => {
     EPOCH_CALENDAR,
     new Calendar({ months: true, weekStart: 'Tuesday', yearStart: 'October' }),
   ];
-  it('follows on the one before, without a gap', () => {
-    const time = fc.integer({ min: 0, max: at('2100-01-01T00:00') });
+  it('starts where the previous one ends', () => {
+    const time = fc.integer({ min: 0, max: parseUtc('2100-01-01T00:00') });
     const unit = fc.integer({ min: 1, max: UNIT_SECONDS.length - 1 });
     fc.assert(
-      fc.property(fc.constantFrom(...calendars), unit, time, (calendar, its, now) => {
-        const window = calendar.of(its);
-        const [start, end] = [window.startAt(now), window.endAt(now)];
+      fc.property(fc.constantFrom(...calendars), unit, time, (calendar, windowUnit, now) => {
+        const window = calendar.getWindow(windowUnit);
+        const [start, end] = [window.findStart(now), window.findEnd(now)];
         expect(start).toBeLessThanOrEqual(now);
         expect(end).toBeGreaterThan(now);
         expect(end - start).toBeGreaterThanOrEqual(window.lengthMs);
-        expect([window.startAt(end), window.endAt(start - 1)]).toEqual([end, start]);
+        expect([window.findStart(end), window.findEnd(start - 1)]).toEqual([end, start]);
       }),
     );
   });
 });
 
-describe('timesProblem', () => {
+describe('findMultiplierProblem', () => {
   it.each([
     [Unit.MINUTE, 1, null],
-    [Unit.MINUTE, TIMES_MAX, null],
-    [Unit.MINUTE, 0, 'is not from 1 to 10000'],
-    [Unit.SECOND, TIMES_MAX + 1, 'is not from 1 to 10000'],
+    [Unit.MINUTE, UNIT_MULTIPLIER_MAX, null],
+    [Unit.MINUTE, 0, 'is outside the range 1 to 10000'],
+    [Unit.SECOND, UNIT_MULTIPLIER_MAX + 1, 'is outside the range 1 to 10000'],
     [Unit.YEAR, 10, null],
-    [Unit.YEAR, 11, 'makes a window of more than 10 years'],
-  ])('%i times %i: %s', (unit, times, want) => {
-    expect(timesProblem(unit, times)).toBe(want);
+    [Unit.YEAR, 11, 'makes the window longer than 10 years'],
+  ])('%i times %i: %s', (unit, multiplier, expected) => {
+    expect(findMultiplierProblem(unit, multiplier)).toBe(expected);
   });
 });

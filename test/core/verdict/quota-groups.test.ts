@@ -1,15 +1,17 @@
-/** Quotas of one request by where it could be sent, and what is told of those that have room. */
 import { describe, expect, it } from 'vitest';
 import type { JsonObject } from '../../../src/core/rules/limits-file.ts';
-import { Code } from '../../../src/core/verdict/answer.ts';
-import { isLetThrough } from '../../../src/core/verdict/beyond-limit.ts';
+import { isAllowedOverLimit } from '../../../src/core/verdict/beyond-limit.ts';
 import { Check } from '../../../src/core/verdict/check.ts';
-import { dynamicMetadata } from '../../../src/core/verdict/dynamic-metadata.ts';
-import { overallCode } from '../../../src/core/verdict/settle.ts';
+import { buildDynamicMetadata } from '../../../src/core/verdict/dynamic-metadata.ts';
+import { computeOverallCode } from '../../../src/core/verdict/evaluate.ts';
+import { Code } from '../../../src/core/verdict/response.ts';
 import { testDescriptor, testRule } from '../../support/rules.ts';
 
-/** `b=backend_name`, `m=model_name_override`; `!` at the end: over. Rules are quotas unless it begins with `hard`. */
-function requestOf(text: string) {
+/**
+ * `b=` is backend_name, `m=` is model_name_override, and a trailing `!` means over the limit. Each word is a quota rule
+ * unless it starts with `hard` or `none`.
+ */
+function parseRequest(text: string) {
   const words = text.split(' ');
   const checks = words.map((word) => {
     const check = new Check();
@@ -41,18 +43,18 @@ describe('a request with quotas', () => {
     ['t=a,u=b! u=b,t=a', Code.OK],
     ['b=x! none=1', Code.OVER_LIMIT],
     ['b=x hard=1!', Code.OVER_LIMIT],
-  ])('%s', (text, want) => {
-    const { checks, descriptors } = requestOf(text);
-    expect(overallCode(checks, descriptors, false)).toBe(want);
+  ])('%s', (text, expected) => {
+    const { checks, descriptors } = parseRequest(text);
+    expect(computeOverallCode(checks, descriptors, false)).toBe(expected);
   });
 
-  it('passes beyond a limit while another group has room', () => {
-    const modes = { isShadowForAll: false, isQuotaForAll: false };
-    const passes = (text: string): boolean => {
-      const { checks, descriptors } = requestOf(text);
-      return isLetThrough(checks[0] as Check, checks, descriptors, modes);
+  it('is allowed over one quota while another group has remaining quota', () => {
+    const modes = { isGlobalShadowMode: false, isGlobalQuotaMode: false };
+    const isAllowed = (text: string): boolean => {
+      const { checks, descriptors } = parseRequest(text);
+      return isAllowedOverLimit(checks[0] as Check, checks, descriptors, modes);
     };
-    expect([passes('b=x! b=x'), passes('b=x! b=y'), passes('hard=x! b=y')]).toEqual([
+    expect([isAllowed('b=x! b=x'), isAllowed('b=x! b=y'), isAllowed('hard=x! b=y')]).toEqual([
       false,
       true,
       false,
@@ -60,10 +62,14 @@ describe('a request with quotas', () => {
   });
 });
 
-describe('what has room', () => {
-  const told = (text: string, isQuotaForAll = false): JsonObject => {
-    const { checks, descriptors } = requestOf(text);
-    return dynamicMetadata({ domain: 'd', descriptors, hitsAddend: 0 }, checks, isQuotaForAll);
+describe('dynamic metadata with quotas', () => {
+  const buildMetadata = (text: string, isGlobalQuotaMode = false): JsonObject => {
+    const { checks, descriptors } = parseRequest(text);
+    return buildDynamicMetadata(
+      { domain: 'd', descriptors, hitsAddend: 0 },
+      checks,
+      isGlobalQuotaMode,
+    );
   };
   const pair = (backend: string, model: string) => ({
     backend_name: backend,
@@ -75,15 +81,18 @@ describe('what has room', () => {
     ['b=x,m=1 b=x,m=1,t=a!', []],
     ['t=a', []],
     ['b=x m=1', [pair('x', ''), pair('', '1')]],
-    // A descriptor that is no quota names the pair again.
+    // A descriptor that is not a quota adds the backend again.
     ['b=x! hard=1,b=x', [pair('x', '')]],
     ['b=x! none=1,b=z', [pair('z', '')]],
     ['hard=1,b=x', undefined],
-  ])('%s', (text, want) => {
-    expect(told(text)['passedBackends']).toEqual(want);
+  ])('%s', (text, expected) => {
+    expect(buildMetadata(text)['passedBackends']).toEqual(expected);
   });
 
-  it('gives the metadata of its rules, and of no exhausted group', () => {
-    expect(told('b=x b=x,t=a! b=y hard=1')['metadata']).toEqual({ 'b=y': true, 'hard=1': true });
+  it('omits the metadata of exhausted groups', () => {
+    expect(buildMetadata('b=x b=x,t=a! b=y hard=1')['metadata']).toEqual({
+      'b=y': true,
+      'hard=1': true,
+    });
   });
 });

@@ -1,4 +1,4 @@
-/** A store in memory that can be told to stop serving, as a Redis that goes away would. */
+/** A memory store that can simulate a Redis outage. */
 import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
 import type {
   ChargeGroup,
@@ -10,11 +10,10 @@ import type {
 export class FailingStore implements CounterStore {
   readonly name = 'failing';
   readonly memory: MemoryCounterStore;
-  /** What calls fail with; null: it serves. */
+  /** The failure of each call, or null while the store is healthy. */
   failure: StoreFailure | null = null;
-  /** What of it: a Redis that is full still answers what writes nothing. */
+  /** Selects the groups that fail. A full Redis still serves reads. */
   failsFor: (group: ChargeGroup) => boolean = () => true;
-  /** Calls that reached it. */
   calls = 0;
   readonly #listeners: ((isHealthy: boolean) => void)[] = [];
 
@@ -26,8 +25,8 @@ export class FailingStore implements CounterStore {
     return this.failure === null;
   }
 
-  /** Stops, or starts serving again and says so. */
-  become(failure: StoreFailure | null): void {
+  /** Sets the failure and notifies the health listeners. */
+  setFailure(failure: StoreFailure | null): void {
     this.failure = failure;
     for (const listener of this.#listeners) listener(failure === null);
   }
@@ -49,7 +48,7 @@ export class FailingStore implements CounterStore {
     const failed = this.failure === null ? [] : groups.filter(this.failsFor);
     for (const group of failed) group.failure = this.failure;
     const served = groups.filter((group) => !failed.includes(group));
-    if (served.length === 0) listener.settled(groups);
-    else this.memory.charge(served, { settled: () => listener.settled(groups) });
+    if (served.length === 0) listener.onComplete(groups);
+    else this.memory.charge(served, { onComplete: () => listener.onComplete(groups) });
   }
 }

@@ -1,22 +1,22 @@
-/** What a local share still admits, after what the store said last. */
+/** The local fallback continues from the store's last reading. */
 import { describe, expect, test } from 'vitest';
 import { Unit } from '../../../src/core/rules/unit.ts';
 import { GuardedCounterStore } from '../../../src/counters/guarded/guarded-counter-store.ts';
 import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
 import type { ChargeGroup } from '../../../src/limiter/counter-store.ts';
 import {
-  ask,
+  allOrNothingGroup,
+  buildGroup,
   charge,
   group,
-  groupOf,
+  sendGroups,
   type TestCharge,
-  wholeGroup,
 } from '../../contract/charges.ts';
 import { FailingStore } from './failing-store.ts';
 
 const HOUR_MS = 3_600_000;
 const MINUTE_MS = 60_000;
-const GONE = { code: 'unavailable', text: 'gone' } as const;
+const UNAVAILABLE = { code: 'unavailable', text: 'gone' } as const;
 
 class Rig {
   wall = 100 * HOUR_MS;
@@ -25,9 +25,12 @@ class Rig {
   readonly local: MemoryCounterStore;
   readonly guard: GuardedCounterStore;
 
-  constructor(replicas = 1, notedMax?: number) {
+  constructor(replicas = 1, adoptedMax?: number) {
     const now = () => this.wall;
-    this.local = new MemoryCounterStore({ now, ...(notedMax === undefined ? {} : { notedMax }) });
+    this.local = new MemoryCounterStore({
+      now,
+      ...(adoptedMax === undefined ? {} : { adoptedMax }),
+    });
     this.guard = new GuardedCounterStore({
       inner: this.inner,
       local: { store: this.local, replicas, now },
@@ -35,25 +38,25 @@ class Rig {
     });
   }
 
-  its(changed: Partial<TestCharge> = {}): TestCharge {
-    return { key: 'k', unit: Unit.HOUR, limit: this.limit, failureMode: 'local', ...changed };
+  fields(overrides: Partial<TestCharge> = {}): TestCharge {
+    return { key: 'k', unit: Unit.HOUR, limit: this.limit, failureMode: 'local', ...overrides };
   }
 
-  async ask(its: ChargeGroup): Promise<boolean> {
-    await ask(this.guard, [its]);
-    return its.charges.every(({ after, limit }) => after <= limit.capacity);
+  async send(request: ChargeGroup): Promise<boolean> {
+    await sendGroups(this.guard, [request]);
+    return request.charges.every(({ after, limit }) => after <= limit.capacity);
   }
 
-  hit(changed: Partial<TestCharge> = {}): Promise<boolean> {
-    return this.ask(group(this.its(changed)));
+  hit(overrides: Partial<TestCharge> = {}): Promise<boolean> {
+    return this.send(group(this.fields(overrides)));
   }
 
-  /** How many single hits pass while the store is away, up to 200. */
-  async admitsAlone(changed: Partial<TestCharge> = {}): Promise<number> {
-    this.inner.failure = GONE;
-    let admitted = 0;
-    while (admitted < 200 && (await this.hit(changed))) admitted += 1;
-    return admitted;
+  /** Returns how many single hits are allowed during an outage, up to 200. */
+  async countAllowedInOutage(overrides: Partial<TestCharge> = {}): Promise<number> {
+    this.inner.failure = UNAVAILABLE;
+    let allowed = 0;
+    while (allowed < 200 && (await this.hit(overrides))) allowed += 1;
+    return allowed;
   }
 }
 
@@ -64,109 +67,109 @@ test.each([
   [99, 3, 0],
   [100, 1, 0],
   [250, 1, 0],
-  // As if unused: less than a twentieth of the limit is not remembered.
+  // Counts below 5% of the limit are not remembered.
   [4, 1, 100],
   [0, 3, 33],
-])('of 100, with %i used, each of %i replicas admits %i more', async (used, replicas, more) => {
+])('with %i of 100 used, each of %i replicas allows %i more', async (used, replicas, more) => {
   const rig = new Rig(replicas);
   await rig.hit({ hits: used });
-  expect(await rig.admitsAlone()).toBe(more);
+  expect(await rig.countAllowedInOutage()).toBe(more);
 });
 
-describe('a share goes by', () => {
-  test('what was given back', async () => {
+describe('the local fallback', () => {
+  test('accounts for refunds', async () => {
     const rig = new Rig();
     await rig.hit({ hits: 100 });
     await rig.hit({ hits: 30, isRefund: true });
-    expect(await rig.admitsAlone()).toBe(30);
+    expect(await rig.countAllowedInOutage()).toBe(30);
   });
 
-  test('a counter that somebody has deleted', async () => {
+  test('notices that a counter was deleted', async () => {
     const rig = new Rig();
     await rig.hit({ hits: 100 });
-    await ask(rig.inner.memory, [group(rig.its({ hits: 100, isRefund: true }))]);
+    await sendGroups(rig.inner.memory, [group(rig.fields({ hits: 100, isRefund: true }))]);
     await rig.hit();
-    expect(await rig.admitsAlone()).toBe(99);
+    expect(await rig.countAllowedInOutage()).toBe(99);
   });
 
-  test('the limit in force', async () => {
+  test('uses the active limit', async () => {
     const rig = new Rig();
     await rig.hit({ hits: 100 });
     rig.limit = 130;
-    expect(await rig.admitsAlone()).toBe(30);
+    expect(await rig.countAllowedInOutage()).toBe(30);
   });
 
-  test('its own window', async () => {
+  test('resets when the window ends', async () => {
     const rig = new Rig();
     await rig.hit({ hits: 100 });
     rig.wall += HOUR_MS;
-    expect(await rig.admitsAlone()).toBe(100);
+    expect(await rig.countAllowedInOutage()).toBe(100);
   });
 
-  test('no reading of a window that ended on its way here', async () => {
+  test('ignores a reading whose window has just ended', async () => {
     const rig = new Rig();
     rig.wall += HOUR_MS - 1;
-    const full = charge(rig.its({ hits: 100 }));
-    await ask(rig.inner, [groupOf([full])]);
+    const full = charge(rig.fields({ hits: 100 }));
+    await sendGroups(rig.inner, [buildGroup([full])]);
     rig.wall += 1;
-    rig.local.note(full, 100, { isWanted: true, isLeast: false });
-    expect(await rig.admitsAlone()).toBe(100);
+    rig.local.adopt(full, 100, { shouldCreate: true, isLowerBound: false });
+    expect(await rig.countAllowedInOutage()).toBe(100);
   });
 
-  test('the failure mode, where that asks no share', async () => {
+  test('is not used with another failure mode', async () => {
     const rig = new Rig();
     await rig.hit({ hits: 100, failureMode: 'open' });
-    expect(await rig.admitsAlone({ failureMode: 'open' })).toBe(200);
+    expect(await rig.countAllowedInOutage({ failureMode: 'open' })).toBe(200);
     expect(rig.local.keyCount).toBe(0);
   });
 
-  test('the counter itself, where a request was refused whole', async () => {
+  test('does not count a rejected all-or-nothing request', async () => {
     const rig = new Rig();
-    await rig.ask(wholeGroup(rig.its({ hits: 90 })));
-    expect(await rig.ask(wholeGroup(rig.its({ hits: 20 })))).toBe(false);
-    expect(await rig.admitsAlone()).toBe(10);
+    await rig.send(allOrNothingGroup(rig.fields({ hits: 90 })));
+    expect(await rig.send(allOrNothingGroup(rig.fields({ hits: 20 })))).toBe(false);
+    expect(await rig.countAllowedInOutage()).toBe(10);
   });
 });
 
-test('a retry, which reads what its first try read, takes nothing back', async () => {
+test('the stale reading of a retry does not lower the count', async () => {
   const rig = new Rig();
   rig.wall += MINUTE_MS;
-  const first = () => groupOf([charge(rig.its({ hits: 50 }))], { requestId: 'one' });
-  await rig.ask(first());
+  const first = () => buildGroup([charge(rig.fields({ hits: 50 }))], { requestId: 'one' });
+  await rig.send(first());
   await rig.hit({ hits: 50 });
-  await rig.ask(first());
-  expect(await rig.admitsAlone()).toBe(0);
+  await rig.send(first());
+  expect(await rig.countAllowedInOutage()).toBe(0);
 });
 
-test('in the first minute of a window a retry may read the one before: it is not remembered', async () => {
+test('ignores a possible retry in the first minute of a window', async () => {
   const rig = new Rig();
   rig.wall += MINUTE_MS - 1;
-  await rig.ask(groupOf([charge(rig.its({ hits: 100 }))], { requestId: 'one' }));
+  await rig.send(buildGroup([charge(rig.fields({ hits: 100 }))], { requestId: 'one' }));
   expect(rig.local.keyCount).toBe(0);
 });
 
-test('what the store has still to be told counts when it is back', async () => {
+test('readings after recovery include the hits that await replay', async () => {
   const rig = new Rig();
   await rig.hit({ hits: 60 });
-  expect(await rig.admitsAlone()).toBe(40);
+  expect(await rig.countAllowedInOutage()).toBe(40);
   rig.inner.failure = null;
   expect(await rig.hit()).toBe(false);
 });
 
-test('a question of all or nothing counts what a store was not told of that is full', async () => {
+test('a zero-hit check includes payments that a full store has rejected', async () => {
   const rig = new Rig();
   rig.inner.failure = { code: 'refused', text: 'full' };
   rig.inner.failsFor = ({ charges }) => charges.some(({ hits }) => hits > 0);
-  const question = () => wholeGroup(rig.its({ hits: 0, asksForRoom: true }));
-  const answers: boolean[] = [];
+  const zeroHitCheck = () => allOrNothingGroup(rig.fields({ hits: 0, requiresQuota: true }));
+  const results: boolean[] = [];
   for (let paid = 0; paid < 3; paid += 1) {
-    answers.push(await rig.ask(question()));
-    await rig.ask(group(rig.its({ hits: 50, isPayment: true })));
+    results.push(await rig.send(zeroHitCheck()));
+    await rig.send(group(rig.fields({ hits: 50, isPayment: true })));
   }
-  expect(answers).toEqual([true, true, false]);
+  expect(results).toEqual([true, true, false]);
 });
 
-test('a store that is closed before it was told says of how many counters', async () => {
+test('reports the number of unreplayed counters on close', async () => {
   const left: number[] = [];
   const now = () => 0;
   const inner = new FailingStore(now);
@@ -175,23 +178,26 @@ test('a store that is closed before it was told says of how many counters', asyn
     inner,
     local,
     monotonic: now,
-    onUntold: (counters: number) => left.push(counters),
+    onUnreplayed: (counters: number) => left.push(counters),
   };
   const guard = new GuardedCounterStore(options);
-  inner.failure = GONE;
-  const [one, other] = [{ key: 'a' }, { key: 'b' }].map((its) => ({ ...its, unit: Unit.HOUR }));
-  for (const its of [one, other, one]) {
-    await ask(guard, [group({ key: '', failureMode: 'local', ...its })]);
+  inner.failure = UNAVAILABLE;
+  const [first, second] = [{ key: 'a' }, { key: 'b' }].map((fields) => ({
+    ...fields,
+    unit: Unit.HOUR,
+  }));
+  for (const fields of [first, second, first]) {
+    await sendGroups(guard, [group({ key: '', failureMode: 'local', ...fields })]);
   }
   await guard.close();
   expect(left).toEqual([2]);
 });
 
-test('beyond its bound only counters that have reached their limit are remembered anew', async () => {
+test('at its maximum, remembers only new counters that have reached their limit', async () => {
   const rig = new Rig(1, 2);
   for (const key of ['a', 'b', 'c']) await rig.hit({ key, hits: 50 });
-  expect([rig.local.keyCount, rig.local.notesDropped]).toEqual([2, 1]);
+  expect([rig.local.keyCount, rig.local.droppedReadings]).toEqual([2, 1]);
   await rig.hit({ key: 'd', hits: 100 });
   expect([rig.local.keyCount, rig.local.evictions]).toEqual([2, 1]);
-  expect(await rig.admitsAlone({ key: 'd' })).toBe(0);
+  expect(await rig.countAllowedInOutage({ key: 'd' })).toBe(0);
 });

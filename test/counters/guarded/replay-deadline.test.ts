@@ -1,18 +1,18 @@
-/** A replay must be made in the window that its hits were admitted in. */
+/** Hits must be replayed within the window in which they were allowed. */
 import { expect, test } from 'vitest';
 import { Unit } from '../../../src/core/rules/unit.ts';
 import { GuardedCounterStore } from '../../../src/counters/guarded/guarded-counter-store.ts';
 import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
-import { ask, group } from '../../contract/charges.ts';
+import { group, sendGroups } from '../../contract/charges.ts';
 import { until } from '../../support/waiting.ts';
 import { FailingStore } from './failing-store.ts';
 
 const HOUR_MS = 3_600_000;
 
 test.each([
-  ['is to be made before its window ends', 1000, undefined, [5000 + 980], 0],
-  ['is given up when that cannot be said any more', 20, undefined, [], 1],
-  ['has less time where calls may take more', 1000, 100, [5000 + 800], 0],
+  ['has a deadline before the end of its window', 1000, undefined, [5000 + 980], 0],
+  ['is dropped if its window is about to end', 20, undefined, [], 1],
+  ['has an earlier deadline if calls may take longer', 1000, 100, [5000 + 800], 0],
 ])('a replay %s', async (_name, leftMs, callMsMax, deadlines, lost) => {
   let wall = 100 * HOUR_MS;
   const now = () => wall;
@@ -23,16 +23,16 @@ test.each([
     monotonic: () => 5000,
     ...(callMsMax === undefined ? {} : { callMsMax }),
   });
-  inner.become({ code: 'unavailable', text: 'gone' });
-  await ask(guard, [group({ key: 'k', unit: Unit.HOUR, failureMode: 'local' })]);
+  inner.setFailure({ code: 'unavailable', text: 'gone' });
+  await sendGroups(guard, [group({ key: 'k', unit: Unit.HOUR, failureMode: 'local' })]);
   wall += HOUR_MS - leftMs;
-  inner.become(null);
+  inner.setFailure(null);
   const seen: number[] = [];
   inner.charge = (groups, listener) => {
     seen.push(...groups.map(({ deadlineMs }) => deadlineMs));
     inner.memory.charge(groups, listener);
   };
-  guard.replay.soon();
+  guard.replay.schedule();
   await until(
     () => guard.replay.replayedHits + guard.replay.lostHits,
     (hits) => hits === 1,
@@ -40,23 +40,23 @@ test.each([
   expect([seen, guard.replay.lostHits]).toEqual([deadlines, lost]);
 });
 
-test('a counter is said to wait until its replay has an answer', async () => {
+test('counts an entry as pending until its replay completes', async () => {
   const now = () => 100 * HOUR_MS;
   const inner = new FailingStore(now);
   const local = { store: new MemoryCounterStore({ now }), replicas: 1, now };
   const guard = new GuardedCounterStore({ inner, local, monotonic: () => 5000 });
-  inner.become({ code: 'unavailable', text: 'gone' });
-  await ask(guard, [group({ key: 'k', unit: Unit.HOUR, failureMode: 'local' })]);
-  inner.become(null);
-  const meanwhile: number[] = [];
+  inner.setFailure({ code: 'unavailable', text: 'gone' });
+  await sendGroups(guard, [group({ key: 'k', unit: Unit.HOUR, failureMode: 'local' })]);
+  inner.setFailure(null);
+  const pendingDuringReplay: number[] = [];
   inner.charge = (groups, listener) => {
-    meanwhile.push(guard.replay.entries);
+    pendingDuringReplay.push(guard.replay.entries);
     inner.memory.charge(groups, listener);
   };
-  guard.replay.soon();
+  guard.replay.schedule();
   await until(
     () => guard.replay.replayedHits,
     (hits) => hits === 1,
   );
-  expect([meanwhile, guard.replay.entries]).toEqual([[1], 0]);
+  expect([pendingDuringReplay, guard.replay.entries]).toEqual([[1], 0]);
 });

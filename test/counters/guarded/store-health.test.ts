@@ -1,15 +1,18 @@
-/** How a gate tells a store that is well from one that is not, and from a delay of our own. */
+/** How the circuit breakers distinguish a healthy store from a failing one, and from local delays. */
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { BreakerGate, type GateOptions } from '../../../src/counters/guarded/breaker-gate.ts';
+import {
+  CircuitBreakerStore,
+  type CircuitBreakerStoreOptions,
+} from '../../../src/counters/guarded/circuit-breaker-store.ts';
 import type { ChargeGroup, ChargeListener } from '../../../src/limiter/counter-store.ts';
-import { ask, group } from '../../contract/charges.ts';
+import { group, sendGroups } from '../../contract/charges.ts';
 import { FailingStore } from './failing-store.ts';
 
-const HEALTH_EVERY_MS = 250;
+const HEALTH_CHECK_INTERVAL_MS = 250;
 const SLOW_MS = 10;
 
-/** Serves reads and refuses writes, as a Redis that was made a replica does. */
-class ReadableStore extends FailingStore {
+/** Serves reads and fails writes, like a Redis that was demoted to a replica. */
+class ReadOnlyStore extends FailingStore {
   readonly keys: string[] = [];
 
   override charge(groups: readonly ChargeGroup[], listener: ChargeListener): void {
@@ -26,23 +29,26 @@ class ReadableStore extends FailingStore {
 
 let clock = 0;
 
-function gateOf(inner: FailingStore, changed: Partial<GateOptions> = {}): BreakerGate {
+function createBreakerStore(
+  inner: FailingStore,
+  options: Partial<CircuitBreakerStoreOptions> = {},
+): CircuitBreakerStore {
   const breaker = { slowMs: SLOW_MS };
-  return new BreakerGate({
+  return new CircuitBreakerStore({
     inner,
     monotonic: () => clock,
     random: () => 0,
     wasStalledSince: () => false,
     onTransition: () => {},
     breakers: { check: breaker, refund: breaker, peek: breaker },
-    ...changed,
+    ...options,
   });
 }
 
-async function fail(gate: BreakerGate, inner: FailingStore): Promise<void> {
+async function tripBreaker(store: CircuitBreakerStore, inner: FailingStore): Promise<void> {
   inner.failure = { code: 'unavailable', text: 'READONLY' };
   for (let failures = 0; failures < 5; failures += 1) {
-    await ask(gate, [group({ key: 'k' })]);
+    await sendGroups(store, [group({ key: 'k' })]);
     clock += 1;
   }
 }
@@ -55,69 +61,55 @@ afterEach(() => {
   vi.useRealTimers();
 });
 
-test('a store that only reads is not well, however well it does that', async () => {
-  const inner = new ReadableStore(() => 0);
-  const gate = gateOf(inner);
-  await fail(gate, inner);
-  vi.advanceTimersByTime(HEALTH_EVERY_MS);
-  expect(gate.breakerState('check')).toMatchObject({ kind: 'open', reason: 'failures-in-row' });
+test('treats a read-only store as unhealthy', async () => {
+  const inner = new ReadOnlyStore(() => 0);
+  const store = createBreakerStore(inner);
+  await tripBreaker(store, inner);
+  vi.advanceTimersByTime(HEALTH_CHECK_INTERVAL_MS);
+  expect(store.getBreakerState('check')).toMatchObject({ kind: 'open', reason: 'failures-in-row' });
   inner.failure = null;
-  vi.advanceTimersByTime(HEALTH_EVERY_MS);
-  expect(gate.breakerState('check').kind).toBe('ramping');
+  vi.advanceTimersByTime(HEALTH_CHECK_INTERVAL_MS);
+  expect(store.getBreakerState('check').kind).toBe('ramping');
 });
 
-test('health is asked of a key that rights for all other keys are for, too', async () => {
-  const inner = new ReadableStore(() => 0);
-  const gate = gateOf(inner, { keyPrefix: 'shop:' });
-  await fail(gate, inner);
+test('prefixes the health check key, so that ACLs allow it', async () => {
+  const inner = new ReadOnlyStore(() => 0);
+  const store = createBreakerStore(inner, { keyPrefix: 'shop:' });
+  await tripBreaker(store, inner);
   inner.keys.length = 0;
-  vi.advanceTimersByTime(HEALTH_EVERY_MS);
+  vi.advanceTimersByTime(HEALTH_CHECK_INTERVAL_MS);
   expect(inner.keys).toEqual(['shop:weir:health']);
 });
 
 test.each([
-  ['slow answers end the taking back into use', false, 'open'],
-  ['answers that were slow because we stalled do not', true, 'ramping'],
-] as const)('%s', async (_name, isOurs, want) => {
+  ['slow replies reopen a ramping breaker', false, 'open'],
+  ['replies delayed by a local stall do not reopen it', true, 'ramping'],
+] as const)('%s', async (_name, isLocalStall, expected) => {
   const inner = new FailingStore(() => 0);
   let wasStalled = false;
-  const gate = gateOf(inner, { wasStalledSince: () => wasStalled });
-  await fail(gate, inner);
-  inner.become(null);
-  for (let probes = 0; probes < 3; probes += 1) await ask(gate, [group({ key: 'k' })]);
-  expect(gate.breakerState('check').kind).toBe('ramping');
-  wasStalled = isOurs;
+  const store = createBreakerStore(inner, { wasStalledSince: () => wasStalled });
+  await tripBreaker(store, inner);
+  inner.setFailure(null);
+  for (let probes = 0; probes < 3; probes += 1) await sendGroups(store, [group({ key: 'k' })]);
+  expect(store.getBreakerState('check').kind).toBe('ramping');
+  wasStalled = isLocalStall;
   inner.charge = (groups, listener) => {
     clock += SLOW_MS + 1;
     inner.memory.charge(groups, listener);
   };
-  for (let calls = 0; calls < 20; calls += 1) await ask(gate, [group({ key: 'k' })]);
-  expect(gate.breakerState('check').kind).toBe(want);
+  for (let calls = 0; calls < 20; calls += 1) await sendGroups(store, [group({ key: 'k' })]);
+  expect(store.getBreakerState('check').kind).toBe(expected);
 });
 
-test('a store that is slow to answer has one check at a time', async () => {
+test('sends one health check at a time to a slow store', async () => {
   const inner = new FailingStore(() => 0);
-  const gate = gateOf(inner);
-  await fail(gate, inner);
-  inner.become(null);
+  const store = createBreakerStore(inner);
+  await tripBreaker(store, inner);
+  inner.setFailure(null);
   let calls = 0;
   inner.charge = () => {
     calls += 1;
   };
-  vi.advanceTimersByTime(10 * HEALTH_EVERY_MS);
+  vi.advanceTimersByTime(10 * HEALTH_CHECK_INTERVAL_MS);
   expect(calls).toBe(1);
-});
-
-test('a breaker that is held open is not asked for again and again', async () => {
-  const inner = new FailingStore(() => 0);
-  const gate = gateOf(inner);
-  await fail(gate, inner);
-  gate.setHand('forced-open');
-  inner.failure = null;
-  inner.calls = 0;
-  vi.advanceTimersByTime(3 * HEALTH_EVERY_MS);
-  expect(inner.calls).toBe(3);
-  gate.setHand('auto');
-  vi.advanceTimersByTime(HEALTH_EVERY_MS);
-  expect(gate.breakerState('check').kind).toBe('ramping');
 });

@@ -1,20 +1,20 @@
-/** A leased limit of 1,000 a minute, unless a test says otherwise, and what one charge of it reads. */
+/** A charge against a leased limit, by default 1,000 per minute. */
 import { expect } from 'vitest';
 import { Unit } from '../../../src/core/rules/unit.ts';
 import type { Charge } from '../../../src/limiter/counter-store.ts';
 import { group, type TestCharge } from '../../contract/charges.ts';
 import type { LeasedReplica } from './leased-fleet.ts';
 
-export const minute = (its: Partial<TestCharge> = {}): TestCharge => ({
+export const perMinute = (overrides: Partial<TestCharge> = {}): TestCharge => ({
   key: 'a',
   isLeased: true,
   unit: Unit.MINUTE,
   limit: 1000,
-  ...its,
+  ...overrides,
 });
 
-export async function askOne(replica: LeasedReplica, its: TestCharge): Promise<Charge> {
-  const [settled] = await replica.ask(group(its));
+export async function chargeOne(replica: LeasedReplica, spec: TestCharge): Promise<Charge> {
+  const [settled] = await replica.charge(group(spec));
   expect(settled?.failure).toBe(null);
   return settled?.charges[0] as Charge;
 }

@@ -1,4 +1,4 @@
-/** Replicas that share limits, whoever asks how much of whom and when: never too much, and nearly all that is wanted. */
+/** Checks that replicas sharing a limit never exceed it and can use all of it. */
 import { describe, expect, test } from 'vitest';
 import { Unit } from '../../../src/core/rules/unit.ts';
 import type { Charge } from '../../../src/limiter/counter-store.ts';
@@ -12,17 +12,22 @@ const RATE = { key: 'rate', unit: Unit.SECOND, limit: 40 } as const;
 const RATE_BURST = 4;
 
 type Step =
-  | { readonly kind: 'ask'; readonly at: number; readonly hits: number; readonly isRate: boolean }
-  | { readonly kind: 'refund'; readonly at: number; readonly hits: number }
-  | { readonly kind: 'cut'; readonly at: number }
-  | { readonly kind: 'pass'; readonly ms: number };
+  | {
+      readonly kind: 'charge';
+      readonly index: number;
+      readonly hits: number;
+      readonly isRate: boolean;
+    }
+  | { readonly kind: 'refund'; readonly index: number; readonly hits: number }
+  | { readonly kind: 'partition'; readonly index: number }
+  | { readonly kind: 'advance'; readonly ms: number };
 
-const someStep: fc.Arbitrary<Step> = fc.oneof(
+const arbitraryStep: fc.Arbitrary<Step> = fc.oneof(
   {
     weight: 12,
     arbitrary: fc.record({
-      kind: fc.constant('ask' as const),
-      at: fc.nat(3),
+      kind: fc.constant('charge' as const),
+      index: fc.nat(3),
       hits: fc.constantFrom(1, 1, 1, 2, 7),
       isRate: fc.boolean(),
     }),
@@ -31,26 +36,29 @@ const someStep: fc.Arbitrary<Step> = fc.oneof(
     weight: 1,
     arbitrary: fc.record({
       kind: fc.constant('refund' as const),
-      at: fc.nat(3),
+      index: fc.nat(3),
       hits: fc.constantFrom(1, 9),
     }),
   },
-  { weight: 1, arbitrary: fc.record({ kind: fc.constant('cut' as const), at: fc.nat(3) }) },
+  {
+    weight: 1,
+    arbitrary: fc.record({ kind: fc.constant('partition' as const), index: fc.nat(3) }),
+  },
   {
     weight: 6,
     arbitrary: fc.record({
-      kind: fc.constant('pass' as const),
+      kind: fc.constant('advance' as const),
       ms: fc.constantFrom(50, 100, 500, 3000, 20_000),
     }),
   },
 );
 
-/** What was admitted, by true time. */
-class Watch {
+/** Checks the allowed hits against the limits, in true time. */
+class LimitChecker {
   readonly #fleet: LeasedFleet;
   readonly #byWindow = new Map<number, number>();
   #level = 0;
-  #at = 0;
+  #updatedAt = 0;
   admitted = 0;
 
   constructor(fleet: LeasedFleet) {
@@ -63,94 +71,98 @@ class Watch {
     const sum = (this.#byWindow.get(window) ?? 0) + hits;
     this.#byWindow.set(window, sum);
     this.admitted += hits;
-    expect(sum, 'of a window').toBeLessThanOrEqual(COUNT.limit);
+    expect(sum, 'hits in the window').toBeLessThanOrEqual(COUNT.limit);
     expect(sum, 'net of refunds').toBeGreaterThanOrEqual(0);
   }
 
   rate(hits: number): void {
     const { now } = this.#fleet;
-    this.#level = Math.max(0, this.#level - ((now - this.#at) * RATE.limit) / 1000) + hits;
-    this.#at = now;
-    expect(this.#level, 'at once').toBeLessThanOrEqual(RATE_BURST + 1);
+    this.#level = Math.max(0, this.#level - ((now - this.#updatedAt) * RATE.limit) / 1000) + hits;
+    this.#updatedAt = now;
+    expect(this.#level, 'burst size').toBeLessThanOrEqual(RATE_BURST + 1);
   }
 }
 
 /**
- * Asks, and lets time pass until it is answered; `onAdmitted` is called at the time of the answer, with the hits
- * by which the counter has changed.
+ * Charges and advances time until the charge completes. If it is allowed, calls `onAdmitted` with the counter's change.
  */
-async function askFor(
+async function chargeAndWait(
   fleet: LeasedFleet,
   replica: LeasedReplica,
-  its: TestCharge,
+  spec: TestCharge,
   onAdmitted: (hits: number) => void,
 ): Promise<void> {
   const state = { isSettled: false };
-  const settled = (): void => {
+  const onComplete = (): void => {
     state.isSettled = true;
-    const { before, after, limit } = asked.charges[0] as Charge;
+    const { before, after, limit } = request.charges[0] as Charge;
     if (after <= limit.capacity) onAdmitted(after - before);
   };
-  const asked = group({ ...its, isLeased: true, failureMode: 'closed' });
-  replica.store.charge([asked], { settled });
+  const request = group({ ...spec, isLeased: true, failureMode: 'closed' });
+  replica.store.charge([request], { onComplete });
   for (let turn = 0; !state.isSettled; turn += 1) {
     await new Promise(setImmediate);
-    if (!state.isSettled && turn % 3 === 2) fleet.pass(50);
+    if (!state.isSettled && turn % 3 === 2) fleet.advance(50);
   }
 }
 
 describe('replicas that share limits', () => {
-  test('never admit more than there is, whoever asks, is cut off or gives back', async () => {
+  test('never exceed a limit under any mix of charges, refunds and partitions', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.array(someStep, { minLength: 20, maxLength: 120 }), async (steps) => {
-        const fleet = new LeasedFleet(...NAMES);
-        const watch = new Watch(fleet);
-        const replicas = NAMES.map((name) => fleet.replica(name));
-        for (const step of steps) await take(step, { fleet, watch, replicas });
-      }),
+      fc.asyncProperty(
+        fc.array(arbitraryStep, { minLength: 20, maxLength: 120 }),
+        async (steps) => {
+          const fleet = new LeasedFleet(...NAMES);
+          const checker = new LimitChecker(fleet);
+          const replicas = NAMES.map((name) => fleet.replica(name));
+          for (const step of steps) await runStep(step, { fleet, checker, replicas });
+        },
+      ),
       { numRuns: 150 },
     );
   });
 
-  test('admit nearly all of a limit that all of them want', async () => {
+  test('allow the whole limit when all of them have demand', async () => {
     const fleet = new LeasedFleet(...NAMES);
-    const watch = new Watch(fleet);
+    const checker = new LimitChecker(fleet);
     const replicas = NAMES.map((name) => fleet.replica(name));
     fleet.now = 60_000 - (fleet.moment.wall % 60_000);
-    for (let at = 0; at < 400; at += 1) {
-      fleet.pass(50);
-      const replica = replicas[at % NAMES.length] as LeasedReplica;
-      await askFor(fleet, replica, COUNT, (hits) => watch.count(hits));
+    for (let index = 0; index < 400; index += 1) {
+      fleet.advance(50);
+      const replica = replicas[index % NAMES.length] as LeasedReplica;
+      await chargeAndWait(fleet, replica, COUNT, (hits) => checker.count(hits));
     }
-    expect(watch.admitted).toBe(COUNT.limit);
+    expect(checker.admitted).toBe(COUNT.limit);
   });
 });
 
-async function take(
+async function runStep(
   step: Step,
-  around: { fleet: LeasedFleet; watch: Watch; replicas: readonly LeasedReplica[] },
+  context: { fleet: LeasedFleet; checker: LimitChecker; replicas: readonly LeasedReplica[] },
 ): Promise<void> {
-  const { fleet, watch, replicas } = around;
+  const { fleet, checker, replicas } = context;
   switch (step.kind) {
-    case 'pass':
-      fleet.pass(step.ms);
+    case 'advance':
+      fleet.advance(step.ms);
       return;
-    case 'cut': {
-      const name = NAMES[step.at] as string;
+    case 'partition': {
+      const name = NAMES[step.index] as string;
       if (!fleet.cutOff.delete(name) && name !== fleet.own) fleet.cutOff.add(name);
       return;
     }
     case 'refund': {
       const refund = { ...COUNT, hits: step.hits, isRefund: true };
-      const replica = replicas[step.at] as LeasedReplica;
-      await askFor(fleet, replica, refund, (hits) => watch.count(hits));
+      const replica = replicas[step.index] as LeasedReplica;
+      await chargeAndWait(fleet, replica, refund, (hits) => checker.count(hits));
       return;
     }
-    case 'ask': {
+    case 'charge': {
       const { hits, isRate } = step;
-      const its = { ...(isRate ? RATE : COUNT), hits };
-      const replica = replicas[step.at] as LeasedReplica;
-      await askFor(fleet, replica, its, (made) => (isRate ? watch.rate(made) : watch.count(made)));
+      const spec = { ...(isRate ? RATE : COUNT), hits };
+      const replica = replicas[step.index] as LeasedReplica;
+      await chargeAndWait(fleet, replica, spec, (applied) =>
+        isRate ? checker.rate(applied) : checker.count(applied),
+      );
     }
   }
 }

@@ -1,54 +1,55 @@
 /**
- * Replicas with a leased store each, one leader and one clock that a test moves: everything between them is
- * done at once, and nothing happens by itself.
+ * Replicas with leased stores, one leader and a manual clock. Messages have no delay, and nothing runs in the
+ * background.
  */
-import type { HeldResource, Holder, ReceivedAnswer } from '../../../src/core/quota/holder.ts';
+import type { HeldResource, Holder, ResponseOutcome } from '../../../src/core/quota/holder.ts';
 import type { Grant } from '../../../src/core/quota/message.ts';
 import { SpendResult } from '../../../src/core/quota/spend-result.ts';
-import type {
-  LeaderQuestion,
-  LeaderWord,
-  LeasedShares,
-} from '../../../src/counters/leased/lease-port.ts';
 import type { LeasedCounterStore } from '../../../src/counters/leased/leased-counter-store.ts';
+import type {
+  LeaderDecision,
+  LeaderQuery,
+  LeasedShares,
+} from '../../../src/counters/leased/leased-shares.ts';
 import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
 import type { ChargeGroup, CounterStore } from '../../../src/limiter/counter-store.ts';
-import { ask } from '../../contract/charges.ts';
+import { sendGroups } from '../../contract/charges.ts';
 import { Fleet } from '../../core/quota/support/fleet.ts';
-import { begunStore } from './begun-store.ts';
+import { createLeasedStore } from './create-leased-store.ts';
 
-/** Rounds of requests in which the leader's own share gets what it is asked for. */
+/** Maximum renewals for the leader's own share to cover a query. */
 const LEADER_ROUNDS = 3;
 export const DECIDE_MS = 20;
 
 export class LeasedFleet extends Fleet {
   readonly own: string;
-  /** Who cannot reach the leader. */
+  /** Replicas that cannot reach the leader. */
   readonly cutOff = new Set<string>();
-  /** Questions to the leader, as they came. */
-  readonly questions: LeaderQuestion[] = [];
-  /** What the leader says in place of what it would. */
-  word: (() => Promise<LeaderWord | null>) | null = null;
-  readonly listeners = new Map<string, Set<(received: ReceivedAnswer) => void>>();
+  /** Leader queries, in arrival order. */
+  readonly queries: LeaderQuery[] = [];
+  /** Replaces the leader's decisions if set. */
+  decideOverride: (() => Promise<LeaderDecision | null>) | null = null;
+  /** If set, first charges wait for `renew`, which nothing calls in the background. Otherwise, they query the leader. */
+  awaitsGrants = false;
+  readonly listeners = new Map<string, Set<(outcome: ResponseOutcome) => void>>();
 
   constructor(own: string, ...others: string[]) {
     super(own, ...others);
     this.own = own;
   }
 
-  override refresh(name: string): readonly Grant[] {
+  override renew(name: string): readonly Grant[] {
     if (this.cutOff?.has(name)) {
       const { at, wall } = this.moment;
       this.holder(name).request(at, wall, 1);
       return [];
     }
-    const grants = super.refresh(name);
-    for (const listener of this.listeners?.get(name) ?? []) listener('taken');
+    const grants = super.renew(name);
+    for (const listener of this.listeners?.get(name) ?? []) listener('accepted');
     return grants;
   }
 
-  /** Shares of that replica, and its way to the leader. */
-  sharesOf(name: string): LeasedShares {
+  getShares(name: string): LeasedShares {
     const holder = (): Holder => this.holder(name);
     return {
       get leasedUntil() {
@@ -56,47 +57,49 @@ export class LeasedFleet extends Fleet {
       },
       find: (resource) => this.holder(name).find(resource),
       track: (resource, quota, now) => this.holder(name).track(resource, quota, now),
-      shareOf: (resource, now, wall) => this.holder(name).shareOf(resource, now, wall),
-      spendOn: (held: HeldResource, hits, now, wall) =>
-        this.holder(name).spendOn(held, hits, now, wall),
-      retryOn: (held: HeldResource, hits, now, wall) =>
-        this.holder(name).retryOn(held, hits, now, wall),
-      decide: (asked) => this.#decide(name, asked),
-      onAnswer: (listener) => {
-        const its = this.listeners.get(name) ?? new Set();
-        this.listeners.set(name, its.add(listener));
-        return () => its.delete(listener);
+      isAwaitingGrant: (resource) => this.awaitsGrants && holder().isAwaitingGrant(resource),
+      findSpendableShare: (resource, now, wall) =>
+        this.holder(name).findSpendableShare(resource, now, wall),
+      spendHeld: (held: HeldResource, hits, now, wall) =>
+        this.holder(name).spendHeld(held, hits, now, wall),
+      retrySpendHeld: (held: HeldResource, hits, now, wall) =>
+        this.holder(name).retrySpendHeld(held, hits, now, wall),
+      decide: (query) => this.#decide(name, query),
+      onResponse: (listener) => {
+        const listeners = this.listeners.get(name) ?? new Set();
+        this.listeners.set(name, listeners.add(listener));
+        return () => listeners.delete(listener);
       },
     };
   }
 
-  replica(name: string, its: Partial<LeasedReplicaParts> = {}): LeasedReplica {
-    return new LeasedReplica(this, { shares: this.sharesOf(name), ...its });
+  replica(name: string, options: Partial<LeasedReplicaOptions> = {}): LeasedReplica {
+    return new LeasedReplica(this, { shares: this.getShares(name), ...options });
   }
 
-  async #decide(name: string, asked: LeaderQuestion): Promise<LeaderWord | null> {
-    this.questions.push(asked);
-    if (this.word !== null) return await this.word();
+  async #decide(name: string, query: LeaderQuery): Promise<LeaderDecision | null> {
+    this.queries.push(query);
+    if (this.decideOverride !== null) return await this.decideOverride();
     if (this.cutOff.has(name)) return null;
-    this.track(asked.resource, asked.quota, this.own);
+    this.track(query.resource, query.quota, this.own);
     for (let round = 0; round < LEADER_ROUNDS; round += 1) {
-      const word = this.#spendOwn(asked, asked.hits) ?? this.#spendOwn(asked, asked.least);
-      if (word !== null) return word;
-      this.refresh(this.own);
+      const decision = this.#spendOwn(query, query.hits) ?? this.#spendOwn(query, query.least);
+      if (decision !== null) return decision;
+      this.renew(this.own);
     }
     return { result: SpendResult.OVER, admitted: 0 };
   }
 
-  #spendOwn({ resource }: LeaderQuestion, hits: number): LeaderWord | null {
+  #spendOwn({ resource }: LeaderQuery, hits: number): LeaderDecision | null {
     const result = this.spend(this.own, resource, hits);
-    return result === SpendResult.ADMITTED ? { result, admitted: hits } : null;
+    return result === SpendResult.SPENT ? { result, admitted: hits } : null;
   }
 }
 
-export interface LeasedReplicaParts {
+export interface LeasedReplicaOptions {
   readonly shares: LeasedShares;
   readonly inner: CounterStore;
-  /** That share a limit without a leader's word. */
+  /** The number of replicas that split a limit in failure mode `local`. */
   readonly replicas: number;
 }
 
@@ -106,11 +109,11 @@ export class LeasedReplica {
 
   constructor(
     fleet: LeasedFleet,
-    { shares, inner, replicas = 1 }: Partial<LeasedReplicaParts> & { shares: LeasedShares },
+    { shares, inner, replicas = 1 }: Partial<LeasedReplicaOptions> & { shares: LeasedShares },
   ) {
     const now = (): number => fleet.moment.wall;
     this.memory = new MemoryCounterStore({ now });
-    this.store = begunStore({
+    this.store = createLeasedStore({
       inner: inner ?? this.memory,
       shares,
       moment: () => ({ at: fleet.moment.at, wall: fleet.moment.wall }),
@@ -120,7 +123,7 @@ export class LeasedReplica {
     });
   }
 
-  ask(...groups: ChargeGroup[]): Promise<readonly ChargeGroup[]> {
-    return ask(this.store, groups);
+  charge(...groups: ChargeGroup[]): Promise<readonly ChargeGroup[]> {
+    return sendGroups(this.store, groups);
   }
 }

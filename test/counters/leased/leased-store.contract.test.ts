@@ -1,16 +1,16 @@
-/** What is not leased is counted as by the store behind. */
+/** Unleased limits must behave as in the inner store. */
 import type { WallMs } from '../../../src/core/time.ts';
 import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
 import { counterStoreContract } from '../../contract/counter-store.ts';
-import { begunStore } from './begun-store.ts';
+import { createLeasedStore } from './create-leased-store.ts';
 import { LeasedFleet } from './leased-fleet.ts';
 
 counterStoreContract('leased', async () => {
   let wall: WallMs = Date.UTC(2026, 10, 5, 12, 30, 15, 250);
   const inner = new MemoryCounterStore({ now: () => wall });
-  const store = begunStore({
+  const store = createLeasedStore({
     inner,
-    shares: new LeasedFleet('lead').sharesOf('lead'),
+    shares: new LeasedFleet('lead').getShares('lead'),
     moment: () => ({ at: 0, wall }),
     monotonic: () => 0,
     decideMs: 20,
@@ -23,7 +23,7 @@ counterStoreContract('leased', async () => {
     reach: async (time) => {
       wall = Math.max(wall, time);
     },
-    vectorsLast: false,
+    atomicGroupsLast: false,
     close: () => store.close(),
   };
 });

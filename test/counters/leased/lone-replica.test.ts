@@ -10,47 +10,48 @@ beforeEach(async () => {
 });
 afterEach(() => replica.stop());
 
-const leased = (its: TestCharge): TestCharge => ({ isLeased: true, ...its });
+const leased = (spec: TestCharge): TestCharge => ({ isLeased: true, ...spec });
 
-async function askOne(its: TestCharge): Promise<Charge> {
-  const [settled] = await replica.ask(group(leased(its)));
+async function chargeOne(spec: TestCharge): Promise<Charge> {
+  const [settled] = await replica.charge(group(leased(spec)));
   expect(settled?.failure).toBe(null);
   return settled?.charges[0] as Charge;
 }
 
 const isOver = ({ after, limit }: Charge): boolean => after > limit.capacity;
 
-describe('a replica that is alone', () => {
-  test('answers the first request of a limit by asking itself, and the next ones from its share', async () => {
-    expect(isOver(await askOne({ key: 'a', limit: 1000 }))).toBe(false);
-    expect(isOver(await askOne({ key: 'a', limit: 1000 }))).toBe(false);
+describe('a standalone replica', () => {
+  test('decides the first charge as leader and later ones from its share', async () => {
+    expect(isOver(await chargeOne({ key: 'a', limit: 1000 }))).toBe(false);
+    expect(isOver(await chargeOne({ key: 'a', limit: 1000 }))).toBe(false);
     expect(replica.store.counts.results).toMatchObject({ share: 1, leader: 1, over: 0, lapsed: 0 });
     expect(replica.memory.keyCount).toBe(0);
   });
 
-  test('admits a count to the last hit, and no more', async () => {
-    const answers: boolean[] = [];
-    for (let at = 0; at < 30; at += 1) answers.push(isOver(await askOne({ key: 'a', limit: 20 })));
-    expect(answers.filter((over) => !over)).toHaveLength(20);
-    expect(answers.lastIndexOf(false)).toBe(19);
+  test("allows exactly a count's limit", async () => {
+    const results: boolean[] = [];
+    for (let index = 0; index < 30; index += 1)
+      results.push(isOver(await chargeOne({ key: 'a', limit: 20 })));
+    expect(results.filter((over) => !over)).toHaveLength(20);
+    expect(results.lastIndexOf(false)).toBe(19);
   });
 
-  test('admits a count in one piece, and in pieces of every size', async () => {
-    expect(isOver(await askOne({ key: 'a', limit: 500, hits: 500 }))).toBe(false);
-    expect(isOver(await askOne({ key: 'a', limit: 500 }))).toBe(true);
+  test('allows a count in one charge or in charges of any size', async () => {
+    expect(isOver(await chargeOne({ key: 'a', limit: 500, hits: 500 }))).toBe(false);
+    expect(isOver(await chargeOne({ key: 'a', limit: 500 }))).toBe(true);
     const admitted: number[] = [];
     for (const hits of [300, 150, 100, 40, 20, 7, 7, 3, 1]) {
-      if (!isOver(await askOne({ key: 'b', limit: 500, hits }))) admitted.push(hits);
+      if (!isOver(await chargeOne({ key: 'b', limit: 500, hits }))) admitted.push(hits);
     }
     expect(admitted).toEqual([300, 150, 40, 7, 3]);
   });
 
-  test('admits a rate at its pace', async () => {
+  test('limits a rate to its pace', async () => {
     const unit = Unit.SECOND;
     const start = performance.now();
     let admitted = 0;
     while (performance.now() - start < 600) {
-      if (!isOver(await askOne({ key: 'a', unit, limit: 100 }))) admitted += 1;
+      if (!isOver(await chargeOne({ key: 'a', unit, limit: 100 }))) admitted += 1;
       await new Promise(setImmediate);
     }
     const elapsed = performance.now() - start;

@@ -1,21 +1,21 @@
-/** A leased store of a replica that is alone: its own leader, in this process, by the real clocks. */
+/** A standalone replica's leased store, with an in-process leader and real clocks. */
 import type { LeasedCounterStore } from '../../../src/counters/leased/leased-counter-store.ts';
 import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
 import type { ChargeGroup } from '../../../src/limiter/counter-store.ts';
-import { ask } from '../../contract/charges.ts';
+import { sendGroups } from '../../contract/charges.ts';
 import { Member } from '../../peers/support/group-rig.ts';
-import { begunStore } from './begun-store.ts';
+import { createLeasedStore } from './create-leased-store.ts';
 
-/** Far above what a busy machine delays. */
-const PATIENCE_MS = 10_000;
+/** Far longer than any delay on a busy machine. */
+const DECIDE_MS = 10_000;
 
 export class LoneReplica {
   readonly member = new Member({ nodeId: 'alone' });
   readonly memory = new MemoryCounterStore({ now: Date.now });
   readonly store: LeasedCounterStore;
 
-  constructor(decideMs = PATIENCE_MS) {
-    this.store = begunStore({
+  constructor(decideMs = DECIDE_MS) {
+    this.store = createLeasedStore({
       inner: this.memory,
       shares: this.member.group.lessee,
       moment: () => ({ at: performance.now(), wall: Date.now() }),
@@ -32,8 +32,8 @@ export class LoneReplica {
     return replica;
   }
 
-  ask(...groups: ChargeGroup[]): Promise<readonly ChargeGroup[]> {
-    return ask(this.store, groups);
+  charge(...groups: ChargeGroup[]): Promise<readonly ChargeGroup[]> {
+    return sendGroups(this.store, groups);
   }
 
   async stop(): Promise<void> {

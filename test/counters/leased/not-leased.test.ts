@@ -1,58 +1,60 @@
-/** What the store of leased limits leaves to the store behind it. */
+/** Covers the charges that the leased store passes to its inner store. */
 import { describe, expect, test } from 'vitest';
 import { Unit } from '../../../src/core/rules/unit.ts';
-import { charge, group, groupOf, readings } from '../../contract/charges.ts';
-import { minute } from './leased-charges.ts';
+import { buildGroup, charge, group, readings } from '../../contract/charges.ts';
+import { perMinute } from './leased-charges.ts';
 import { LeasedFleet } from './leased-fleet.ts';
 
-describe('what is not leased', () => {
-  test('goes to the store as it is', async () => {
+describe('an unleased charge', () => {
+  test('goes to the inner store unchanged', async () => {
     const fleet = new LeasedFleet('lead');
     const lead = fleet.replica('lead');
     const groups = [group({ key: 'x' }), group({ key: 'x' }, { key: 'y' })];
-    expect(readings(await lead.ask(...groups))).toEqual([['0>1'], ['1>2', '0>1']]);
-    expect(readings(await lead.ask(group({ key: 'x' })))).toEqual([['2>3']]);
-    expect(await lead.ask()).toEqual([]);
+    expect(readings(await lead.charge(...groups))).toEqual([['0>1'], ['1>2', '0>1']]);
+    expect(readings(await lead.charge(group({ key: 'x' })))).toEqual([['2>3']]);
+    expect(await lead.charge()).toEqual([]);
   });
 
   test.each([
-    ['a key longer than any name', 'k'.repeat(600)],
-    ['a key that is no text', '\ud800'],
-  ])('is counted in the store for %s', async (_, key) => {
+    ['an oversized key', 'k'.repeat(600)],
+    ['a key with a lone surrogate', '\ud800'],
+  ])('is counted in the inner store if it has %s', async (_, key) => {
     const fleet = new LeasedFleet('lead');
     const lead = fleet.replica('lead');
-    expect(readings(await lead.ask(group(minute({ key }))))).toEqual([['0>1']]);
-    expect(readings(await lead.ask(group(minute({ key }), { key: 'x' })))).toEqual([
+    expect(readings(await lead.charge(group(perMinute({ key }))))).toEqual([['0>1']]);
+    expect(readings(await lead.charge(group(perMinute({ key }), { key: 'x' })))).toEqual([
       ['1>2', '0>1'],
     ]);
     expect(lead.store.counts.results.untracked).toBe(2);
   });
 
-  test('is what an operator wants counted by this process alone', async () => {
+  test('includes a leased limit in a local-only group', async () => {
     const fleet = new LeasedFleet('lead');
     const lead = fleet.replica('lead');
-    const its = groupOf([charge(minute())], { isLocal: true });
-    expect(readings(await lead.ask(its))).toEqual([['0>1']]);
-    expect(fleet.questions).toHaveLength(0);
+    const localGroup = buildGroup([charge(perMinute())], { isLocal: true });
+    expect(readings(await lead.charge(localGroup))).toEqual([['0>1']]);
+    expect(fleet.queries).toHaveLength(0);
   });
 
-  test('without a unit is refused as in the store', async () => {
+  test('is rejected by the inner store if it has no unit', async () => {
     const fleet = new LeasedFleet('lead');
     const lead = fleet.replica('lead');
-    expect(readings(await lead.ask(group(minute({ unit: Unit.UNKNOWN }))))).toEqual([['refused']]);
+    expect(readings(await lead.charge(group(perMinute({ unit: Unit.UNKNOWN }))))).toEqual([
+      ['refused'],
+    ]);
   });
 });
 
-test('more limits than one replica can lease are counted in the store', async () => {
+test('counts limits in the inner store once the replica tracks too many', async () => {
   const fleet = new LeasedFleet('lead');
   const lead = fleet.replica('lead');
-  for (let at = 0; at < 1024; at += 1)
-    fleet.track(`k${at}`, { kind: 'count', limit: 5, unit: 2 }, 'lead');
-  expect(readings(await lead.ask(group(minute())))).toEqual([['0>1']]);
+  for (let index = 0; index < 1024; index += 1)
+    fleet.track(`k${index}`, { kind: 'count', limit: 5, unit: 2 }, 'lead');
+  expect(readings(await lead.charge(group(perMinute())))).toEqual([['0>1']]);
   expect(lead.store.counts.results.untracked).toBe(1);
 });
 
-test('tells the health and the name of the store that it is around', async () => {
+test("reports the inner store's name and health", async () => {
   const { store } = new LeasedFleet('lead').replica('lead');
   store.onHealth(() => {});
   await store.start();

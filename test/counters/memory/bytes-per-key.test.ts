@@ -4,14 +4,16 @@ import { beforeAll, expect, test } from 'vitest';
 
 const PROGRAM = fileURLToPath(new URL('./bytes-per-key.ts', import.meta.url));
 
-/** For each counter that a store has room for. By docs each has some 200; measured 100 to 210. */
+/** Per unit of `keysMax`. The documentation says about 200, and measurements give 100 to 210. */
 const BYTES_MAX = 230;
 
-type Taken = Readonly<Record<string, { room: number; keys: number; bytes: number }>>;
-let taken: Taken;
+type Measurements = Readonly<Record<string, { room: number; keys: number; bytes: number }>>;
+let measurements: Measurements;
 beforeAll(() => {
   const program = ['--expose-gc', PROGRAM];
-  taken = JSON.parse(execFileSync(process.execPath, program, { encoding: 'utf8' })) as Taken;
+  measurements = JSON.parse(
+    execFileSync(process.execPath, program, { encoding: 'utf8' }),
+  ) as Measurements;
 });
 
 test.each([
@@ -19,9 +21,9 @@ test.each([
   ['token_bucket', 0.49],
   ['sliding_window', 0.49],
   ['concurrent', 0.32],
-])('a full store takes no more memory for counters of the kind %s', (kind, least) => {
-  const { room = 0, keys = 0, bytes = 0 } = taken[kind] ?? {};
-  expect(keys / room).toBeGreaterThanOrEqual(least);
+])('a store full of %s counters stays within its memory budget', (kind, minFill) => {
+  const { room = 0, keys = 0, bytes = 0 } = measurements[kind] ?? {};
+  expect(keys / room).toBeGreaterThanOrEqual(minFill);
   expect(bytes / keys).toBeGreaterThan(40);
   expect(bytes / room).toBeLessThanOrEqual(BYTES_MAX);
 });

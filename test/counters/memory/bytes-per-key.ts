@@ -1,33 +1,33 @@
 /**
- * Fills a memory store for each kind of counter, with as many as it has room for, and prints what they take of the heap, as
- * JSON. Their keys are pieces of longer texts, which must not stay for their sake. Needs --expose-gc.
+ * Fills a memory store with each kind of counter, and prints the heap usage as JSON. Keys are slices of longer strings,
+ * which the store must not retain. Needs --expose-gc.
  */
 import { NO_LIMIT } from '../../../src/core/rules/limit.ts';
 import { Unit } from '../../../src/core/rules/unit.ts';
 import {
   ALGORITHMS,
+  createConcurrencyWindow,
+  createMeteredWindow,
   EPOCH_CALENDAR,
-  inFlightWindow,
   type LimitWindow,
-  meteredWindow,
 } from '../../../src/core/rules/window.ts';
-import { ownGroup } from '../../../src/counters/groups.ts';
+import { createInternalGroup } from '../../../src/counters/groups.ts';
 import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
 
-const terms = { requests: 9, capacity: 9 };
+const meter = { requests: 9, capacity: 9 };
 const windows = {
-  fixed_window: EPOCH_CALENDAR.of(Unit.YEAR),
-  concurrent: inFlightWindow(3_600_000, 9),
+  fixed_window: EPOCH_CALENDAR.getWindow(Unit.YEAR),
+  concurrent: createConcurrencyWindow(3_600_000, 9),
   ...Object.fromEntries(
     ALGORITHMS.map((algorithm) => [
       algorithm,
-      meteredWindow(Unit.YEAR, 1, { algorithm, ...terms }),
+      createMeteredWindow(Unit.YEAR, 1, { algorithm, ...meter }),
     ]),
   ),
 };
-/** An eighth of what a store has room for by default: its maps are as full at a million, and at each half of it. */
+/** An eighth of the default maximum. Maps double in size, so their load factor is the same as with a million keys. */
 const KEYS = 125_000;
-const REST = '-'.repeat(200);
+const PADDING = '-'.repeat(200);
 const collect = globalThis.gc as () => void;
 
 function usedBytes(): number {
@@ -42,11 +42,11 @@ function measure(window: LimitWindow): { room: number; keys: number; bytes: numb
   const before = usedBytes();
   for (let id = 0; store.evictions === 0 && id < KEYS; id += 1) {
     const user = `acct-${String(id).padStart(14, '0')}`;
-    const request = `domain=checkout;h8:checkout,4:user=${user};${REST}`;
+    const request = `domain=checkout;h8:checkout,4:user=${user};${PADDING}`;
     const charge = {
       key: request.slice(16, 54),
       scope: request.slice(16, 35),
-      rest: request.slice(35, 54),
+      suffix: request.slice(35, 54),
       limit,
       hits: 1,
       isRefund: false,
@@ -56,8 +56,8 @@ function measure(window: LimitWindow): { room: number; keys: number; bytes: numb
       after: 0,
       resetMs: 0,
     };
-    store.charge([ownGroup([charge])], {
-      settled: () => {},
+    store.charge([createInternalGroup([charge])], {
+      onComplete: () => {},
     });
   }
   const bytes = usedBytes() - before;

@@ -12,7 +12,7 @@ counterStoreContract('memory', async () => {
     reach: async (time) => {
       now = Math.max(now, time);
     },
-    vectorsLast: false,
+    atomicGroupsLast: false,
     close: () => store.close(),
   };
 });

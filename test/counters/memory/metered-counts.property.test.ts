@@ -1,43 +1,49 @@
-/** What token buckets and sliding windows promise, against an oracle that knows only what arrived and was admitted. */
+/**
+ * Checks token buckets and sliding windows against an oracle that knows only which hits arrived and which were allowed.
+ */
 import { describe, expect, test } from 'vitest';
 import { Unit } from '../../../src/core/rules/unit.ts';
-import { type LimitWindow, type Meter, meteredWindow } from '../../../src/core/rules/window.ts';
+import {
+  createMeteredWindow,
+  type LimitWindow,
+  type Meter,
+} from '../../../src/core/rules/window.ts';
 import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
-import { charge, groupOf } from '../../contract/charges.ts';
-import { fc } from '../../support/seeded.ts';
+import { buildGroup, charge } from '../../contract/charges.ts';
+import { deriveSeed, fc } from '../../support/seeded.ts';
 
 interface Arrival {
-  /** Since the one before. */
+  /** The time since the previous arrival. */
   readonly afterMs: number;
   readonly hits: number;
 }
-interface Admitted {
-  readonly at: number;
+interface Allowed {
+  readonly time: number;
   readonly hits: number;
 }
 
 const START = 1_700_000_000_123;
 
-/** What a store lets pass of the arrivals. */
-function admittedOf(window: LimitWindow, arrivals: readonly Arrival[]): Admitted[] {
+/** Returns the arrivals that the store allows. */
+function listAllowed(window: LimitWindow, arrivals: readonly Arrival[]): Allowed[] {
   let now = START;
   const store = new MemoryCounterStore({ now: () => now });
   const { capacity } = window.meter as Meter;
-  const admitted: Admitted[] = [];
+  const allowed: Allowed[] = [];
   for (const { afterMs, hits } of arrivals) {
     now += afterMs;
-    const its = charge({ key: 'k', window, limit: capacity, hits });
-    store.charge([groupOf([its])], { settled: () => {} });
-    if (its.after <= capacity) admitted.push({ at: now, hits });
+    const request = charge({ key: 'k', window, limit: capacity, hits });
+    store.charge([buildGroup([request])], { onComplete: () => {} });
+    if (request.after <= capacity) allowed.push({ time: now, hits });
   }
-  return admitted;
+  return allowed;
 }
 
-/** The most hits that any `lengthMs` that begins with an admission has. */
-function mostWithin(admitted: readonly Admitted[], lengthMs: number): number {
-  const sums = admitted.map(({ at }) =>
-    admitted
-      .filter((other) => other.at >= at && other.at < at + lengthMs)
+/** Returns the most hits allowed in any interval of `lengthMs`. */
+function findPeakHits(allowed: readonly Allowed[], lengthMs: number): number {
+  const sums = allowed.map(({ time }) =>
+    allowed
+      .filter((other) => other.time >= time && other.time < time + lengthMs)
       .reduce((sum, { hits }) => sum + hits, 0),
   );
   return Math.max(0, ...sums);
@@ -50,45 +56,42 @@ const arrivals = fc.array(
   }),
   { maxLength: 150 },
 );
-const RUNS = { seed: 7, numRuns: 400 };
+const RUNS = { seed: deriveSeed(7), numRuns: 400 };
 
 describe('a sliding window', () => {
-  test('never admits more than the limit in any time of its length', () => {
+  test('never allows more than the limit in any interval of its length', () => {
     fc.assert(
-      fc.property(arrivals, fc.integer({ min: 0, max: 20 }), (its, limit) => {
+      fc.property(arrivals, fc.integer({ min: 0, max: 20 }), (generated, limit) => {
         const meter = { algorithm: 'sliding_window', requests: limit, capacity: limit } as const;
-        const admitted = admittedOf(meteredWindow(Unit.SECOND, 1, meter), its);
-        expect(mostWithin(admitted, 1000)).toBeLessThanOrEqual(limit);
+        const allowed = listAllowed(createMeteredWindow(Unit.SECOND, 1, meter), generated);
+        expect(findPeakHits(allowed, 1000)).toBeLessThanOrEqual(limit);
       }),
       RUNS,
     );
   });
 
-  test.each([1, 7, 10, 100])(
-    'lets 95 %% of %i pass while more is asked for all the time',
-    (limit) => {
-      const meter = { algorithm: 'sliding_window', requests: limit, capacity: limit } as const;
-      const seconds = 60;
-      const steady = Array.from({ length: seconds * 500 }, () => ({ afterMs: 2, hits: 1 }));
-      const { length } = admittedOf(meteredWindow(Unit.SECOND, 1, meter), steady);
-      expect(length).toBeGreaterThanOrEqual(Math.floor(0.95 * limit * seconds));
-    },
-  );
+  test.each([1, 7, 10, 100])('allows 95%% of a limit of %i under sustained demand', (limit) => {
+    const meter = { algorithm: 'sliding_window', requests: limit, capacity: limit } as const;
+    const seconds = 60;
+    const steady = Array.from({ length: seconds * 500 }, () => ({ afterMs: 2, hits: 1 }));
+    const { length } = listAllowed(createMeteredWindow(Unit.SECOND, 1, meter), steady);
+    expect(length).toBeGreaterThanOrEqual(Math.floor(0.95 * limit * seconds));
+  });
 });
 
 describe('a token bucket', () => {
-  test('never admits more than the burst and what flows off, in any time', () => {
+  test('never allows more than the burst plus the rate in any interval', () => {
     fc.assert(
       fc.property(
         arrivals,
         fc.integer({ min: 1, max: 20 }),
         fc.integer({ min: 1, max: 20 }),
-        (its, requests, capacity) => {
+        (generated, requests, capacity) => {
           const meter = { algorithm: 'token_bucket', requests, capacity } as const;
-          const admitted = admittedOf(meteredWindow(Unit.SECOND, 1, meter), its);
+          const allowed = listAllowed(createMeteredWindow(Unit.SECOND, 1, meter), generated);
           for (const lengthMs of [1, 100, 999, 2500, 10_000]) {
-            const most = capacity + (requests * (lengthMs - 1)) / 1000;
-            expect(mostWithin(admitted, lengthMs)).toBeLessThanOrEqual(most);
+            const max = capacity + (requests * (lengthMs - 1)) / 1000;
+            expect(findPeakHits(allowed, lengthMs)).toBeLessThanOrEqual(max);
           }
         },
       ),
@@ -96,57 +99,57 @@ describe('a token bucket', () => {
     );
   });
 
-  test.each([1, 7, 10, 100])('lets all of %i a second pass while more is asked for', (requests) => {
+  test.each([1, 7, 10, 100])('allows all of %i per second under sustained demand', (requests) => {
     const meter = { algorithm: 'token_bucket', requests, capacity: 3 } as const;
     const seconds = 60;
     const steady = Array.from({ length: seconds * 1000 }, () => ({ afterMs: 1, hits: 1 }));
-    const { length } = admittedOf(meteredWindow(Unit.SECOND, 1, meter), steady);
+    const { length } = listAllowed(createMeteredWindow(Unit.SECOND, 1, meter), steady);
     expect(length).toBeGreaterThanOrEqual(requests * seconds);
   });
 });
 
 test.each(['token_bucket', 'sliding_window'] as const)(
-  'a refused charge of a %s passes when its reading says so, and not before',
+  'a charge that a %s rejects is allowed exactly after its reset time',
   (algorithm) => {
-    const window = meteredWindow(Unit.MINUTE, 1, { algorithm, requests: 7, capacity: 7 });
+    const window = createMeteredWindow(Unit.MINUTE, 1, { algorithm, requests: 7, capacity: 7 });
     fc.assert(
-      fc.property(arrivals, fc.integer({ min: 1, max: 7 }), (its, hits) => {
+      fc.property(arrivals, fc.integer({ min: 1, max: 7 }), (generated, hits) => {
         let now = START;
         const store = new MemoryCounterStore({ now: () => now });
-        const ask = (some: number) => {
-          const one = charge({ key: 'k', window, limit: 7, hits: some });
-          store.charge([groupOf([one])], { settled: () => {} });
-          return one;
+        const send = (cost: number) => {
+          const request = charge({ key: 'k', window, limit: 7, hits: cost });
+          store.charge([buildGroup([request])], { onComplete: () => {} });
+          return request;
         };
-        for (const { afterMs, hits: some } of its) {
+        for (const { afterMs, hits: cost } of generated) {
           now += afterMs;
-          ask(some);
+          send(cost);
         }
-        const refused = ask(hits);
-        if (refused.after <= 7) return;
-        now += refused.resetMs - 1;
-        expect(ask(hits).after).toBeGreaterThan(7);
+        const rejected = send(hits);
+        if (rejected.after <= 7) return;
+        now += rejected.resetMs - 1;
+        expect(send(hits).after).toBeGreaterThan(7);
         now += 1;
-        expect(ask(hits).after).toBeLessThanOrEqual(7);
+        expect(send(hits).after).toBeLessThanOrEqual(7);
       }),
       RUNS,
     );
   },
 );
 
-test('a lowered burst holds at once, and counters that nobody charges are dropped', async () => {
+test('applies a lowered burst immediately, and drops idle counters', async () => {
   let now = START;
   const store = new MemoryCounterStore({ now: () => now });
   const bucket = (capacity: number): LimitWindow =>
-    meteredWindow(Unit.SECOND, 1, { algorithm: 'token_bucket', requests: 1, capacity });
-  const ask = (capacity: number, hits: number): string => {
-    const one = charge({ key: 'k', window: bucket(capacity), limit: capacity, hits });
-    store.charge([groupOf([one])], { settled: () => {} });
-    return `${one.before}>${one.after}`;
+    createMeteredWindow(Unit.SECOND, 1, { algorithm: 'token_bucket', requests: 1, capacity });
+  const send = (capacity: number, hits: number): string => {
+    const request = charge({ key: 'k', window: bucket(capacity), limit: capacity, hits });
+    store.charge([buildGroup([request])], { onComplete: () => {} });
+    return `${request.before}>${request.after}`;
   };
-  expect([ask(100, 90), ask(10, 1)]).toEqual(['0>90', '10>11']);
+  expect([send(100, 90), send(10, 1)]).toEqual(['0>90', '10>11']);
   now += 3000;
-  expect(ask(10, 3)).toBe('7>10');
+  expect(send(10, 3)).toBe('7>10');
   expect(store.keyCount).toBe(1);
   now += 1_000_000;
   store.sweep();

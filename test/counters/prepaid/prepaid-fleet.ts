@@ -1,6 +1,6 @@
 /**
- * Replicas that charge one store ahead, over a network that delays, loses and reorders their calls, by clocks
- * that run apart: one thread, one true time. A seed says all that happens.
+ * Simulates replicas that prepay from one store, with drifting clocks and a network that delays, loses and reorders
+ * calls. The seed determines the whole run.
  */
 import { Unit } from '../../../src/core/rules/unit.ts';
 import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
@@ -13,7 +13,7 @@ import type {
 import { group } from '../../contract/charges.ts';
 import { Random } from '../../core/quota/support/random.ts';
 
-/** A second's windows begin here. */
+/** Aligned to the start of a one-second window. */
 const EPOCH = 1_700_000_000_000;
 
 export interface PrepaidFleetOptions {
@@ -21,29 +21,29 @@ export interface PrepaidFleetOptions {
   readonly replicas: number;
   readonly limit: number;
   readonly hitsPerSecond: number;
-  /** Of a call and of its answer, in ms; 0: at once. */
+  /** Maximum one-way delay in milliseconds. With 0, calls are synchronous. */
   readonly delayMax: number;
-  /** Part of the calls that fail and were not made. */
-  readonly lossy: number;
+  /** The fraction of calls that fail without being applied. */
+  readonly lossRatio: number;
 }
 
-interface Post {
+interface ScheduledEvent {
   readonly at: number;
   readonly run: () => void;
 }
 
 export class Replica {
   readonly store: PrepaidCounterStore;
-  look: () => void = () => {};
+  review: () => void = () => {};
 
   constructor(fleet: PrepaidFleet, rate: number, offset: number) {
     this.store = new PrepaidCounterStore({
-      inner: new FarStore(fleet),
+      inner: new RemoteStore(fleet),
       monotonic: () => fleet.now * rate + offset,
       hitsPerSecond: fleet.options.hitsPerSecond,
       keysMax: 10,
       repeat: (task) => {
-        this.look = task;
+        this.review = task;
         return () => {};
       },
     });
@@ -55,13 +55,13 @@ export class PrepaidFleet {
   readonly random: Random;
   readonly redis = new MemoryCounterStore({ now: () => EPOCH + this.now });
   readonly replicas: Replica[];
-  /** Hits admitted in each window, by the store's own time. */
+  /** Allowed hits per window, in the store's time. */
   readonly admitted = new Map<number, number>();
   now = 0;
-  /** Calls that reached the store. */
+  /** Number of calls that reached the store. */
   calls = 0;
-  #posts: Post[] = [];
-  readonly #born: Replica[] = [];
+  #events: ScheduledEvent[] = [];
+  readonly #allReplicas: Replica[] = [];
 
   constructor(options: PrepaidFleetOptions) {
     this.options = options;
@@ -73,70 +73,70 @@ export class PrepaidFleet {
     const { random } = this;
     const rate = 1 + random.pick([-0.009, 0, 0.009]);
     const replica = new Replica(this, rate, random.between(0, 1e6));
-    this.#born.push(replica);
+    this.#allReplicas.push(replica);
     return replica;
   }
 
-  /** In memory, by all replicas there ever were. */
+  /** Hits spent in memory by all replicas, including replaced ones. */
   get spentHits(): number {
-    return this.#born.reduce((sum, { store }) => sum + store.counts.spentHits, 0);
+    return this.#allReplicas.reduce((sum, { store }) => sum + store.counts.spentHits, 0);
   }
 
   get window(): number {
     return Math.floor(this.now / 1000);
   }
 
-  post(delayMs: number, run: () => void): void {
-    this.#posts.push({ at: this.now + delayMs, run });
+  schedule(delayMs: number, run: () => void): void {
+    this.#events.push({ at: this.now + delayMs, run });
   }
 
   delay(): number {
     return this.random.between(0, this.options.delayMax);
   }
 
-  /** Time passes, calls arrive, and once a second each replica looks around. */
-  pass(ms: number): void {
+  /** Advances time, delivers due calls, and runs each replica's review once per second. */
+  advance(ms: number): void {
     for (const end = this.now + ms; this.now < end; ) {
       this.now += 1;
-      const due = this.#posts.filter(({ at }) => at <= this.now);
-      this.#posts = this.#posts.filter(({ at }) => at > this.now);
+      const due = this.#events.filter(({ at }) => at <= this.now);
+      this.#events = this.#events.filter(({ at }) => at > this.now);
       for (const { run } of due) run();
-      if (this.now % 1000 === 500) for (const replica of this.replicas) replica.look();
+      if (this.now % 1000 === 500) for (const replica of this.replicas) replica.review();
     }
   }
 
-  ask(replica: Replica, hits = 1, key = 'hot'): void {
+  request(replica: Replica, hits = 1, key = 'hot'): void {
     const { limit } = this.options;
-    const asked = group({ key, hits, limit, unit: Unit.SECOND });
-    const settled = (): void => {
-      const [charge] = asked.charges;
-      if (charge === undefined || asked.failure !== null || charge.after > limit) return;
-      // What the store charged counts where it was charged; what was decided here, now.
-      const window = this.#chargedIn.get(asked) ?? this.window;
+    const chargeGroup = group({ key, hits, limit, unit: Unit.SECOND });
+    const onComplete = (): void => {
+      const [charge] = chargeGroup.charges;
+      if (charge === undefined || chargeGroup.failure !== null || charge.after > limit) return;
+      // A charge counts in the window in which the store applied it, or in the current one if it was prepaid.
+      const window = this.#chargedIn.get(chargeGroup) ?? this.window;
       this.admitted.set(window, (this.admitted.get(window) ?? 0) + hits);
     };
-    replica.store.charge([asked], { settled });
+    replica.store.charge([chargeGroup], { onComplete });
   }
 
   readonly #chargedIn = new WeakMap<ChargeGroup, number>();
 
-  /** The call is made at the store now. */
+  /** Applies a call at the store. */
   charge(groups: readonly ChargeGroup[], listener: ChargeListener): void {
     this.calls += 1;
-    for (const its of groups) this.#chargedIn.set(its, this.window);
+    for (const chargeGroup of groups) this.#chargedIn.set(chargeGroup, this.window);
     this.redis.charge(groups, listener);
   }
 
-  /** What the store counts now. */
+  /** Returns the counter's value in the store. */
   count(key = 'hot'): number {
     const peek = group({ key, hits: 0, unit: Unit.SECOND });
-    this.redis.charge([peek], { settled: () => {} });
+    this.redis.charge([peek], { onComplete: () => {} });
     return peek.charges[0]?.after ?? Number.NaN;
   }
 }
 
-/** The store, some way off. A call whose deadline has passed when it arrives is not made. */
-class FarStore implements CounterStore {
+/** The store behind a simulated network. */
+class RemoteStore implements CounterStore {
   readonly name = 'far';
   readonly isHealthy = true;
   readonly #fleet: PrepaidFleet;
@@ -150,16 +150,17 @@ class FarStore implements CounterStore {
 
   charge(groups: readonly ChargeGroup[], listener: ChargeListener): void {
     const fleet = this.#fleet;
-    const { delayMax, lossy } = fleet.options;
+    const { delayMax, lossRatio } = fleet.options;
     if (delayMax === 0) {
       fleet.charge(groups, listener);
       return;
     }
-    const isLost = fleet.random.isTrue(lossy);
-    fleet.post(fleet.delay(), () => {
-      if (isLost) for (const its of groups) its.failure = { code: 'timeout', text: 'lost' };
-      else fleet.charge(groups, { settled: () => {} });
-      fleet.post(fleet.delay(), () => listener.settled(groups));
+    const isLost = fleet.random.isTrue(lossRatio);
+    fleet.schedule(fleet.delay(), () => {
+      if (isLost)
+        for (const chargeGroup of groups) chargeGroup.failure = { code: 'timeout', text: 'lost' };
+      else fleet.charge(groups, { onComplete: () => {} });
+      fleet.schedule(fleet.delay(), () => listener.onComplete(groups));
     });
   }
 }

@@ -1,28 +1,28 @@
-/** Two replicas that charge a counter in a real Redis ahead. */
+/** Two replicas prepay a counter in a real Redis. */
 import { expect, test } from 'vitest';
 import { Unit } from '../../../src/core/rules/unit.ts';
 import { PrepaidCounterStore } from '../../../src/counters/prepaid/prepaid-counter-store.ts';
 import { RedisCounterStore } from '../../../src/counters/redis/redis-counter-store.ts';
 import type { Charge, ChargeGroup, CounterStore } from '../../../src/limiter/counter-store.ts';
-import { ask, askOne, group } from '../../contract/charges.ts';
+import { group, sendCharge, sendGroups } from '../../contract/charges.ts';
 import { startRig } from '../redis/rig.ts';
 
 const LIMIT = 30_000;
 const HOT = { key: 'hot', unit: Unit.WEEK, limit: LIMIT } as const;
-/** Requests of one replica that are under way together. */
-const TOGETHER = 50;
+/** Concurrent requests per replica. */
+const CONCURRENCY = 50;
 
-function prepaid(inner: CounterStore): PrepaidCounterStore {
+function createPrepaidStore(inner: CounterStore): PrepaidCounterStore {
   const monotonic = (): number => performance.now();
   return new PrepaidCounterStore({ inner, monotonic, hitsPerSecond: 100, keysMax: 10 });
 }
 
-/** Asks gently until the counter is charged ahead; gives how many were admitted. */
-async function heat(store: PrepaidCounterStore): Promise<number> {
+/** Charges slowly until the counter is prepaid. Returns the number allowed. */
+async function promote(store: PrepaidCounterStore): Promise<number> {
   let admitted = 0;
   while (store.keyCount === 0) {
-    // The other replica may have used up the limit meanwhile.
-    if (isAdmitted(await ask(store, [group(HOT)]))) admitted += 1;
+    // The other replica may have exhausted the limit by now.
+    if (isAdmitted(await sendGroups(store, [group(HOT)]))) admitted += 1;
     await new Promise((resolve) => setTimeout(resolve, 1));
   }
   return admitted;
@@ -33,23 +33,23 @@ function isAdmitted([settled]: readonly ChargeGroup[]): boolean {
   return settled?.failure === null && after <= LIMIT;
 }
 
-/** Asks until it is refused for good; gives how many were admitted. */
+/** Charges until requests are consistently rejected. Returns the number allowed. */
 async function exhaust(store: PrepaidCounterStore): Promise<number> {
-  let admitted = await heat(store);
-  for (let refused = 0; refused < 5 * TOGETHER; ) {
-    const asked = await Promise.all(
-      Array.from({ length: TOGETHER }, () => ask(store, [group(HOT)])),
+  let admitted = await promote(store);
+  for (let rejected = 0; rejected < 5 * CONCURRENCY; ) {
+    const results = await Promise.all(
+      Array.from({ length: CONCURRENCY }, () => sendGroups(store, [group(HOT)])),
     );
-    for (const groups of asked) {
+    for (const groups of results) {
       if (isAdmitted(groups)) admitted += 1;
-      else refused += 1;
+      else rejected += 1;
     }
     await new Promise((resolve) => setTimeout(resolve, 2));
   }
   return admitted;
 }
 
-test('admit its whole limit between them and not one hit more, some of it in memory', async () => {
+test('two replicas allow nearly the whole limit and never more, partly from memory', async () => {
   await using rig = await startRig();
   const other = new RedisCounterStore({
     address: { host: '127.0.0.1', port: rig.server.port },
@@ -58,10 +58,10 @@ test('admit its whole limit between them and not one hit more, some of it in mem
     onEvent: () => {},
   });
   await other.start();
-  const stores = [prepaid(rig.store), prepaid(other)];
+  const stores = [createPrepaidStore(rig.store), createPrepaidStore(other)];
   for (const store of stores) await store.start();
   const admitted = await Promise.all(stores.map((store) => exhaust(store)));
-  const sum = admitted.reduce((all, its) => all + its, 0);
+  const sum = admitted.reduce((all, count) => all + count, 0);
   const spent = stores.reduce((all, { counts }) => all + counts.spentHits, 0);
   expect(sum).toBeLessThanOrEqual(LIMIT);
   expect(sum).toBeGreaterThanOrEqual(LIMIT * 0.99);
@@ -70,28 +70,28 @@ test('admit its whole limit between them and not one hit more, some of it in mem
   await stores[0]?.close();
 });
 
-test('leave behind what they spent, and give the rest back', async () => {
+test('closing refunds the unspent hits and leaves the exact count', async () => {
   await using rig = await startRig();
-  const store = prepaid(rig.store);
+  const store = createPrepaidStore(rig.store);
   await store.start();
-  let asked = 0;
+  let requested = 0;
   while (store.counts.spentHits < 100) {
     await Promise.all(
-      Array.from({ length: 20 }, () => ask(store, [group({ ...HOT, limit: 1e9 })])),
+      Array.from({ length: 20 }, () => sendGroups(store, [group({ ...HOT, limit: 1e9 })])),
     );
-    asked += 20;
+    requested += 20;
     await new Promise((resolve) => setTimeout(resolve, 10));
   }
   const key = { ...HOT, hits: 0 };
-  expect(await askOne(rig.store, key)).not.toBe(`${asked}>${asked}`);
-  const looking = new RedisCounterStore({
+  expect(await sendCharge(rig.store, key)).not.toBe(`${requested}>${requested}`);
+  const observer = new RedisCounterStore({
     address: { host: '127.0.0.1', port: rig.server.port },
     keyFormat: 'exact',
     timeoutMs: 5000,
     onEvent: () => {},
   });
-  await looking.start();
+  await observer.start();
   await store.close();
-  expect(await askOne(looking, key)).toBe(`${asked}>${asked}`);
-  await looking.close();
+  expect(await sendCharge(observer, key)).toBe(`${requested}>${requested}`);
+  await observer.close();
 });

@@ -1,4 +1,4 @@
-/** What is not hot is counted as by the store behind. */
+/** Counters that are not hot must behave as in the inner store. */
 import type { WallMs } from '../../../src/core/time.ts';
 import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
 import { PrepaidCounterStore } from '../../../src/counters/prepaid/prepaid-counter-store.ts';
@@ -19,7 +19,7 @@ counterStoreContract('prepaid', async () => {
     reach: async (time) => {
       now = Math.max(now, time);
     },
-    vectorsLast: false,
+    atomicGroupsLast: false,
     close: () => store.close(),
   };
 });

@@ -1,38 +1,38 @@
 /**
- * One of several processes that ask the same limits at once, each by several connections: its parent says what, and is told
- * how many passed.
+ * A child process that charges limits over several connections. It receives its task from the parent, and reports how
+ * many requests were allowed.
  */
 import { once } from 'node:events';
 import { RedisCounterStore } from '../../../src/counters/redis/redis-counter-store.ts';
-import { words, worldOf } from '../../limiter/world.ts';
+import { createWorld, summarize } from '../../limiter/world.ts';
 import type { TestDescriptor } from '../../support/rules.ts';
 
 export interface CallerTask {
-  /** Of Redis, on loopback. */
+  /** The Redis port on loopback. */
   readonly port: number;
   readonly descriptors: readonly TestDescriptor[];
-  /** Each is asked so many times by each connection. */
+  /** Each connection sends each request `times` times. */
   readonly requests: readonly string[];
   readonly times: number;
   readonly connections: number;
 }
 
-/** By request. */
-export type Passed = readonly number[];
+/** The number of times that each request was allowed. */
+export type AllowedCounts = readonly number[];
 
-/** A machine that starts so many processes at once may be slow. */
-const PATIENCE = {
+/** Starting several processes at once can be slow. */
+const LONG_TIMEOUTS = {
   timeoutMs: 60_000,
   silenceMaxMs: 60_000,
   connectTimeoutMs: 60_000,
   startMaxMs: 60_000,
 };
 
-const tell = (message: unknown): void => {
+const sendToParent = (message: unknown): void => {
   process.send?.(message);
 };
 
-// The end of the test's process is its own.
+// Exit together with the test process.
 process.once('disconnect', () => process.exit());
 const [{ port, descriptors, requests, times, connections }] = (await once(process, 'message')) as [
   CallerTask,
@@ -43,25 +43,26 @@ const stores = Array.from(
     new RedisCounterStore({
       address: { host: '127.0.0.1', port },
       keyFormat: 'exact',
-      ...PATIENCE,
+      ...LONG_TIMEOUTS,
     }),
 );
 await Promise.all(stores.map((store) => store.start()));
-tell('ready');
+sendToParent('ready');
 await once(process, 'message');
-const passed = requests.map(() => 0);
+const allowed = requests.map(() => 0);
 const failures = new Set<string>();
-const askAll = async (store: RedisCounterStore): Promise<void> => {
-  const world = worldOf(descriptors, { store });
+const sendRequests = async (store: RedisCounterStore): Promise<void> => {
+  const world = createWorld(descriptors, { store });
   for (let time = 0; time < times; time += 1) {
-    const answers = await Promise.all(requests.map((request) => world.askLater(request)));
-    for (const [index, answer] of answers.entries()) {
-      if ('kind' in answer) failures.add(answer.text);
-      else if (words(answer).startsWith('OK')) passed[index] = (passed[index] as number) + 1;
+    const responses = await Promise.all(requests.map((request) => world.askLater(request)));
+    for (const [index, response] of responses.entries()) {
+      if ('kind' in response) failures.add(response.text);
+      else if (summarize(response).startsWith('OK'))
+        allowed[index] = (allowed[index] as number) + 1;
     }
   }
 };
-await Promise.all(stores.map(askAll));
-tell(failures.size === 0 ? passed : [...failures]);
+await Promise.all(stores.map(sendRequests));
+sendToParent(failures.size === 0 ? allowed : [...failures]);
 await Promise.all(stores.map((store) => store.close()));
 process.disconnect();

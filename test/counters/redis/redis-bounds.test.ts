@@ -1,15 +1,15 @@
-/** Batches, and every bound of the store. */
+/** Tests batching and the size limits of the store. */
 import { describe, expect, test } from 'vitest';
 import { RedisCounterStore } from '../../../src/counters/redis/redis-counter-store.ts';
 import type { RedisStoreOptions } from '../../../src/counters/redis/redis-options.ts';
 import type { ChargeGroup } from '../../../src/limiter/counter-store.ts';
-import { ask, askOne, group, readings, stopGroup } from '../../contract/charges.ts';
+import { group, readings, sendCharge, sendGroups, stopGroup } from '../../contract/charges.ts';
 import { until } from '../../support/child.ts';
 import { startRig } from './rig.ts';
 
-test('what is charged in one turn of the loop goes as one call', async () => {
+test('sends the charges of one event loop turn in one call', async () => {
   await using rig = await startRig();
-  const first = Array.from({ length: 100 }, () => ask(rig.store, [group({ key: 'k' })]));
+  const first = Array.from({ length: 100 }, () => sendGroups(rig.store, [group({ key: 'k' })]));
   await until(
     () => rig.store.calls,
     (calls) => calls === 1,
@@ -21,11 +21,11 @@ test('what is charged in one turn of the loop goes as one call', async () => {
   expect(rig.store.groupsQueuedHighWater).toBe(100);
 });
 
-test('hits of one counter are sent once per batch', async () => {
+test('sends one INCRBY per counter and batch', async () => {
   await using rig = await startRig();
-  await askOne(rig.store, { key: 'k' });
+  await sendCharge(rig.store, { key: 'k' });
   const before = (await rig.redis.info('commandstats')).match(/cmdstat_incrby:calls=(\d+)/)?.[1];
-  await ask(
+  await sendGroups(
     rig.store,
     Array.from({ length: 50 }, () => group({ key: 'k' })),
   );
@@ -33,66 +33,71 @@ test('hits of one counter are sent once per batch', async () => {
   expect(Number(after) - Number(before)).toBe(1);
 });
 
-test('over many calls charges are dealt in order', async () => {
+test('keeps charges in order across many calls', async () => {
   await using rig = await startRig({ chargesPerCallMax: 3 });
-  const asked = Array.from({ length: 40 }, () => ask(rig.store, [group({ key: 'k' })]));
-  const got = (await Promise.all(asked)).map((groups) => readings(groups)[0]?.[0]);
-  expect(got).toEqual(Array.from({ length: 40 }, (_, id) => `${id}>${id + 1}`));
+  const pending = Array.from({ length: 40 }, () => sendGroups(rig.store, [group({ key: 'k' })]));
+  const results = (await Promise.all(pending)).map((groups) => readings(groups)[0]?.[0]);
+  expect(results).toEqual(Array.from({ length: 40 }, (_, id) => `${id}>${id + 1}`));
   expect(rig.store.calls).toBe(14);
 });
 
-test('what one charge brings is cut to the size of a call, and settles as one', async () => {
+test('splits a large charge into several calls and completes it once', async () => {
   await using rig = await startRig({ chargesPerCallMax: 4 });
   const groups = Array.from({ length: 10 }, (_, id) =>
     id % 2 === 0
       ? group({ key: 'a' }, { key: 'b' })
       : stopGroup({ key: 'c' }, { key: 'a', limit: 99 }),
   );
-  expect(await ask(rig.store, groups)).toBe(groups);
+  expect(await sendGroups(rig.store, groups)).toBe(groups);
   expect(groups.every(({ failure }) => failure === null)).toBe(true);
   expect(rig.store.calls).toBe(5);
   expect(await rig.redis.mget('a', 'b', 'c')).toEqual(['10', '5', '5']);
 });
 
-test('a group larger than a call goes alone; one that Redis cannot take is refused by name', async () => {
-  await using rig = await startRig({ chargesPerCallMax: 2, chargesAloneMax: 3 });
+test('sends an oversized group alone, and fails one that Redis cannot accept', async () => {
+  await using rig = await startRig({ chargesPerCallMax: 2, chargesPerGroupMax: 3 });
   const [three, four] = [3, 4].map((limits) =>
     group(...Array.from({ length: limits }, () => ({ key: 'k' }))),
   ) as [ChargeGroup, ChargeGroup];
-  const groups = await ask(rig.store, [group({ key: 'k' }), three, four, group({ key: 'k' })]);
+  const groups = await sendGroups(rig.store, [
+    group({ key: 'k' }),
+    three,
+    four,
+    group({ key: 'k' }),
+  ]);
   expect(readings(groups)).toEqual([['0>1'], ['1>2', '2>3', '3>4'], ['overloaded'], ['4>5']]);
   expect(rig.events.filter(({ kind }) => kind === 'error')).toMatchObject([
     {
       row: { name: 'too_many_limits' },
-      text: 'TOO_MANY_LIMITS in a request: 4, and Redis takes 3 in one call',
+      text: 'TOO_MANY_LIMITS the request has 4 limits, but the maximum per Redis call is 3',
     },
   ]);
 });
 
-test('beyond the queue a charge fails at once as overloaded', async () => {
+test('fails a charge immediately as overloaded if the queue is full', async () => {
   await using rig = await startRig({ groupsQueuedMax: 3 });
-  const waiting = ask(rig.store, [group({ key: 'k' }), group({ key: 'k' })]);
+  const waiting = sendGroups(rig.store, [group({ key: 'k' }), group({ key: 'k' })]);
   let isSettled = false;
-  const late = [group({ key: 'k' }), group({ key: 'k' })];
-  rig.store.charge(late, {
-    settled: () => {
+  const excess = [group({ key: 'k' }), group({ key: 'k' })];
+  rig.store.charge(excess, {
+    onComplete: () => {
       isSettled = true;
     },
   });
   expect(isSettled).toBe(true);
-  expect(readings(late)).toEqual([['overloaded'], ['overloaded']]);
-  expect(late[0]?.failure?.text).toBe('redis: 3 requests wait already');
+  expect(readings(excess)).toEqual([['overloaded'], ['overloaded']]);
+  expect(excess[0]?.failure?.text).toBe('redis: the queue is full (3 requests)');
   expect(rig.store.overloads).toBe(1);
-  const fits = ask(rig.store, [group({ key: 'k' })]);
+  const fits = sendGroups(rig.store, [group({ key: 'k' })]);
   expect(readings([...(await waiting), ...(await fits)])).toEqual([['0>1'], ['1>2'], ['2>3']]);
 });
 
-test('a queue with a long past forgets it', async () => {
+test('drains a long queue', async () => {
   await using rig = await startRig({ chargesPerCallMax: 100 });
-  const asked = Array.from({ length: 5000 }, (_, id) =>
-    ask(rig.store, [group({ key: `k${id % 9}` })]),
+  const pending = Array.from({ length: 5000 }, (_, id) =>
+    sendGroups(rig.store, [group({ key: `k${id % 9}` })]),
   );
-  await Promise.all(asked);
+  await Promise.all(pending);
   expect(rig.store.calls).toBe(50);
   expect(rig.store.groupsQueued).toBe(0);
 });
@@ -100,16 +105,13 @@ test('a queue with a long past forgets it', async () => {
 describe('options', () => {
   const base = { address: { host: '127.0.0.1', port: 1 }, keyFormat: 'exact' } as const;
   const cases: [Partial<RedisStoreOptions>, string][] = [
-    [{ timeoutMs: 0 }, 'timeoutMs must be a whole number of at least 1, not 0'],
-    [{ chargesPerCallMax: 0.5 }, 'chargesPerCallMax must be a whole number of at least 1, not 0.5'],
-    [
-      { charactersPerCallMax: 0 },
-      'charactersPerCallMax must be a whole number of at least 1, not 0',
-    ],
-    [{ groupsQueuedMax: -1 }, 'groupsQueuedMax must be a whole number of at least 1, not -1'],
-    [{ db: -1 }, 'db must be a whole number of at least 0, not -1'],
+    [{ timeoutMs: 0 }, 'timeoutMs must be an integer of at least 1, got 0'],
+    [{ chargesPerCallMax: 0.5 }, 'chargesPerCallMax must be an integer of at least 1, got 0.5'],
+    [{ charactersPerCallMax: 0 }, 'charactersPerCallMax must be an integer of at least 1, got 0'],
+    [{ groupsQueuedMax: -1 }, 'groupsQueuedMax must be an integer of at least 1, got -1'],
+    [{ db: -1 }, 'db must be an integer of at least 0, got -1'],
   ];
-  test.each(cases)('%o is refused', (its, text) => {
-    expect(() => new RedisCounterStore({ ...base, ...its })).toThrow(text);
+  test.each(cases)('rejects %o', (options, text) => {
+    expect(() => new RedisCounterStore({ ...base, ...options })).toThrow(text);
   });
 });

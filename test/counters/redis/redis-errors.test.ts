@@ -6,14 +6,14 @@ import {
 } from '../../../src/counters/redis/error-counts.ts';
 import { REDIS_ERROR_ROWS, UNEXPECTED_TEXT } from '../../../src/counters/redis/redis-error-rows.ts';
 import {
-  connectionErrorRow,
-  failureOf,
-  redisErrorRow,
+  classifyConnectionError,
+  classifyReplyError,
+  toStoreFailure,
 } from '../../../src/counters/redis/redis-errors.ts';
-import { askOne } from '../../contract/charges.ts';
+import { sendCharge } from '../../contract/charges.ts';
 import { startRig } from './rig.ts';
 
-const RUNNING = 'ERR Error running script (call to f_bd6f3018b2): @user_script:1: ';
+const SCRIPT_ERROR_PREFIX = 'ERR Error running script (call to f_bd6f3018b2): @user_script:1: ';
 
 const replies: [text: string, name: string, code: string, flags: string][] = [
   ['NOSCRIPT No matching script. Please use EVAL.', 'noscript', 'refused', 'retried'],
@@ -44,25 +44,30 @@ const replies: [text: string, name: string, code: string, flags: string][] = [
   ['ERR value is not an integer or out of range', 'err', 'refused', ''],
   ['SOMETHING new', 'other', 'refused', ''],
   ['LOADING', 'loading', 'unavailable', 'reconnected'],
-  // Redis 6.2 of what a script met, by pcall and by call.
+  // Errors inside a script in Redis 6.2, from `pcall` and from `call`.
   ["@user_script: 81: -READONLY You can't write", 'readonly', 'unavailable', 'reconnected'],
-  [`${RUNNING}@user_script: 1: -OOM command not allowed`, 'oom', 'refused', ''],
-  [`${RUNNING}WRONGTYPE Operation against a key`, 'wrongtype', 'refused', ''],
-  [`${RUNNING}@user_script: 1: The user executing the script can't`, 'noperm', 'refused', ''],
-  [`${RUNNING}user_script:1: attempt to perform arithmetic`, 'err', 'refused', ''],
+  [`${SCRIPT_ERROR_PREFIX}@user_script: 1: -OOM command not allowed`, 'oom', 'refused', ''],
+  [`${SCRIPT_ERROR_PREFIX}WRONGTYPE Operation against a key`, 'wrongtype', 'refused', ''],
+  [
+    `${SCRIPT_ERROR_PREFIX}@user_script: 1: The user executing the script can't`,
+    'noperm',
+    'refused',
+    '',
+  ],
+  [`${SCRIPT_ERROR_PREFIX}user_script:1: attempt to perform arithmetic`, 'err', 'refused', ''],
   ['@user_script: 1: Unknown Redis command called from Lua', 'unknown_command', 'refused', ''],
-  // Valkey, and Redis from 7.2 on.
+  // Valkey, and Redis 7.2 or later.
   ['ERR ACL failure in script: User u has no permissions', 'noperm', 'refused', ''],
   ['ERR Unknown command called from script', 'unknown_command', 'refused', ''],
   ['', 'other', 'refused', ''],
 ];
 
-test.each(replies)('%s is %s', (text, name, code, flags) => {
-  const row = redisErrorRow(text);
-  const set = [row.isRetried ? 'retried' : '', row.isReconnected ? 'reconnected' : ''];
+test.each(replies)('classifies %s as %s', (text, name, code, flags) => {
+  const row = classifyReplyError(text);
+  const set = [row.shouldRetry ? 'retried' : '', row.shouldReconnect ? 'reconnected' : ''];
   expect(row.name).toBe(name);
   expect(set.filter(Boolean).join(' ')).toBe(flags);
-  expect(failureOf(text)).toEqual({ code, text: `redis: ${text}` });
+  expect(toStoreFailure(text)).toEqual({ code, text: `redis: ${text}` });
 });
 
 const codes: [code: string, name: string][] = [
@@ -81,8 +86,8 @@ const codes: [code: string, name: string][] = [
   ['EWHATEVER', 'lost'],
 ];
 
-test.each(codes)('an error with the code %s is %s', (code, name) => {
-  expect(connectionErrorRow(Object.assign(new Error('x'), { code })).name).toBe(name);
+test.each(codes)('classifies the error code %s as %s', (code, name) => {
+  expect(classifyConnectionError(Object.assign(new Error('x'), { code })).name).toBe(name);
 });
 
 test.each([
@@ -90,30 +95,30 @@ test.each([
   [new Error('Unknown RESP type 72 "H". Please report this.'), 'protocol'],
   [new Error('Connection is closed.'), 'lost'],
   ['no error at all', 'lost'],
-])('%s is %s', (error, name) => {
-  expect(connectionErrorRow(error).name).toBe(name);
+])('classifies %s as %s', (error, name) => {
+  expect(classifyConnectionError(error).name).toBe(name);
 });
 
-test('every class has a name for a label, and one sentence of advice', () => {
+test('every class has a unique label value and a sentence of advice', () => {
   const names = REDIS_ERROR_ROWS.map(({ name }) => name);
   expect(new Set(names).size).toBe(names.length);
-  for (const { name, advice, isReconnected, code } of REDIS_ERROR_ROWS) {
+  for (const { name, advice, shouldReconnect, code } of REDIS_ERROR_ROWS) {
     expect(name).toMatch(/^[a-z_]{2,20}$/);
     expect(advice).toMatch(/^[A-Z].{20,}[.?]$/);
-    // Whoever may find another server has met one that cannot serve.
-    if (isReconnected) expect(code).toBe('unavailable');
+    // Reconnecting makes sense only if the server is unavailable.
+    if (shouldReconnect) expect(code).toBe('unavailable');
   }
 });
 
-describe('counts', () => {
+describe('ErrorCounts', () => {
   const error = { class: 'oom', node: 'r:1', command: 'charge' };
 
-  test('are kept by class, node and command', () => {
+  test('counts by class, node and command', () => {
     const counts = new ErrorCounts();
-    counts.note(error, '', 0);
-    counts.note(error, '', 1);
-    counts.note({ ...error, command: 'peek' }, '', 2);
-    counts.note({ ...error, command: 'no such' }, '', 3);
+    counts.record(error, '', 0);
+    counts.record(error, '', 1);
+    counts.record({ ...error, command: 'peek' }, '', 2);
+    counts.record({ ...error, command: 'no such' }, '', 3);
     expect([...counts.entries()]).toEqual([
       { labels: error, value: 2 },
       { labels: { ...error, command: 'peek' }, value: 1 },
@@ -121,35 +126,35 @@ describe('counts', () => {
     ]);
   });
 
-  test('are shared by the nodes beyond the bound', () => {
+  test('uses one label for all nodes beyond the maximum', () => {
     const counts = new ErrorCounts();
     for (let i = 0; i < ERROR_NODES_MAX + 3; i += 1) {
-      counts.note({ ...error, node: `r:${i}` }, '', 0);
+      counts.record({ ...error, node: `r:${i}` }, '', 0);
     }
     const entries = [...counts.entries()];
     expect(entries).toHaveLength(ERROR_NODES_MAX + 1);
     expect(entries.at(-1)).toEqual({ labels: { ...error, node: OTHER_NODE }, value: 3 });
   });
 
-  test('have lines by class and node, anew when the node was well', () => {
+  test('throttles log lines by class and node, and resets when a node recovers', () => {
     const counts = new ErrorCounts();
-    const begun = { leftOut: 0, lastsMs: 0 };
-    expect(counts.note(error, 'x', 0)).toEqual(begun);
-    expect(counts.note(error, 'x', 1)).toBeNull();
-    expect(counts.note({ ...error, node: 'r:2' }, 'x', 2)).toEqual(begun);
-    expect(counts.note({ ...error, class: 'busy' }, 'x', 3)).toEqual(begun);
-    counts.recovered('r:1');
-    expect(counts.note(error, 'x', 4)).toEqual(begun);
-    expect(counts.note({ ...error, node: 'r:2' }, 'x', 5)).toBeNull();
+    const firstLine = { leftOut: 0, elapsedMs: 0 };
+    expect(counts.record(error, 'x', 0)).toEqual(firstLine);
+    expect(counts.record(error, 'x', 1)).toBeNull();
+    expect(counts.record({ ...error, node: 'r:2' }, 'x', 2)).toEqual(firstLine);
+    expect(counts.record({ ...error, class: 'busy' }, 'x', 3)).toEqual(firstLine);
+    counts.resetThrottling('r:1');
+    expect(counts.record(error, 'x', 4)).toEqual(firstLine);
+    expect(counts.record({ ...error, node: 'r:2' }, 'x', 5)).toBeNull();
   });
 });
 
-test('an error of a single counter is counted for what was asked of it', async () => {
+test("labels a single counter's error with the command of its call", async () => {
   const errors = new ErrorCounts();
   await using rig = await startRig({ errors });
   await rig.redis.lpush('k', 'x');
-  await askOne(rig.store, { key: 'k' });
-  await askOne(rig.store, { key: 'k', hits: 0 });
+  await sendCharge(rig.store, { key: 'k' });
+  await sendCharge(rig.store, { key: 'k', hits: 0 });
   const commands = [...errors.entries()].map(({ labels }) => `${labels.class} ${labels.command}`);
   expect(commands).toEqual(['wrongtype charge', 'wrongtype peek']);
 });

@@ -1,17 +1,16 @@
-/**
- * Redis killed, hung and forgetful under load: every group is answered in time, and no group twice.
- */
+/** Kills, freezes and flushes Redis under load. Every group must complete exactly once and in time. */
 import { expect, test } from 'vitest';
 import type { ChargeGroup, CounterStore } from '../../../src/limiter/counter-store.ts';
-import { ask, askOne, group, readings } from '../../contract/charges.ts';
+import { group, readings, sendCharge, sendGroups } from '../../contract/charges.ts';
 import { until } from '../../support/child.ts';
-import { startRedis } from '../../support/redis-server.ts';
-import { health, startRig } from './rig.ts';
+import { startRedis } from '../../support/redis/redis-server.ts';
+import { expectFasterThan } from '../../support/timing.ts';
+import { startRig, waitForHealth } from './rig.ts';
 
 const TIMEOUT_MS = 100;
-/** Where nothing may take it: a busy machine holds up answers for longer than 100 ms. */
-const PATIENT_MS = 5000;
-/** What a busy machine may add to a timer. */
+/** For tests that expect no timeouts, because a busy machine can stall for over 100 ms. */
+const LONG_TIMEOUT_MS = 5000;
+/** How late a timer may fire on a busy machine. */
 const MARGIN_MS = 400;
 
 interface Outcome {
@@ -19,17 +18,17 @@ interface Outcome {
   readonly ms: number;
 }
 
-/** Asks `perTurn` single-charge groups in each turn of the loop until `isOver`; all must settle. */
-async function load(store: CounterStore, perTurn: number, isOver: () => boolean) {
+/** Charges `perTurn` groups per timer tick until `isStopped`, then waits for all of them. */
+async function runLoad(store: CounterStore, perTurn: number, isStopped: () => boolean) {
   const outcomes: Outcome[] = [];
-  let asked = 0;
-  while (!isOver()) {
+  let sent = 0;
+  while (!isStopped()) {
     for (let i = 0; i < perTurn; i += 1) {
       const start = performance.now();
-      asked += 1;
+      sent += 1;
       let settled = 0;
-      store.charge([group({ key: `load${asked % 50}` })], {
-        settled: (groups) => {
+      store.charge([group({ key: `load${sent % 50}` })], {
+        onComplete: (groups) => {
           settled += 1;
           const code = settled > 1 ? 'settled twice' : (groups[0]?.failure?.code ?? 'ok');
           outcomes.push({ code, ms: performance.now() - start });
@@ -40,73 +39,73 @@ async function load(store: CounterStore, perTurn: number, isOver: () => boolean)
   }
   await until(
     () => outcomes.length,
-    (count) => count === asked,
+    (count) => count === sent,
   );
   return outcomes;
 }
 
-function codesOf(outcomes: readonly Outcome[]): string[] {
+function listCodes(outcomes: readonly Outcome[]): string[] {
   return [...new Set(outcomes.map(({ code }) => code))].sort();
 }
 
-const slowest = (outcomes: readonly Outcome[]) => Math.max(...outcomes.map(({ ms }) => ms));
+const findSlowestMs = (outcomes: readonly Outcome[]) => Math.max(...outcomes.map(({ ms }) => ms));
 
-test('killed under load: every group fails at once, and counts again after a restart', async () => {
-  await using rig = await startRig({ timeoutMs: PATIENT_MS });
-  let isOver = false;
-  const loading = load(rig.store, 5, () => isOver);
+test('fails groups immediately when Redis is killed, and resumes after a restart', async () => {
+  await using rig = await startRig({ timeoutMs: LONG_TIMEOUT_MS });
+  let isStopped = false;
+  const loading = runLoad(rig.store, 5, () => isStopped);
   await until(
     () => rig.store.charges,
     (count) => count > 100,
   );
-  const lost = health(rig.store, false);
+  const lost = waitForHealth(rig.store, false);
   await rig.server.kill();
   await lost;
-  expect(await askOne(rig.store, { key: 'k' })).toBe('unavailable');
-  const back = health(rig.store, true);
-  await using again = await startRedis({ port: rig.server.port });
-  await back;
-  isOver = true;
+  expect(await sendCharge(rig.store, { key: 'k' })).toBe('unavailable');
+  const recovered = waitForHealth(rig.store, true);
+  await using restarted = await startRedis({ port: rig.server.port });
+  await recovered;
+  isStopped = true;
   const outcomes = await loading;
-  expect(codesOf(outcomes)).toEqual(['ok', 'unavailable']);
-  expect(slowest(outcomes)).toBeLessThan(TIMEOUT_MS + MARGIN_MS);
-  expect(await askOne(rig.store, { key: 'k' })).toBe('0>1');
+  expect(listCodes(outcomes)).toEqual(['ok', 'unavailable']);
+  expectFasterThan(findSlowestMs(outcomes), TIMEOUT_MS + MARGIN_MS);
+  expect(await sendCharge(rig.store, { key: 'k' })).toBe('0>1');
   expect(rig.store.reconnects).toBe(1);
-  expect(again.port).toBe(rig.server.port);
+  expect(restarted.port).toBe(rig.server.port);
   expect(rig.events.map(({ kind }) => kind)).toContain('lost');
 });
 
-test('hung under load: groups time out, it is left, and counting resumes after', async () => {
+test('times out and reconnects when Redis hangs, then resumes', async () => {
   await using rig = await startRig({ timeoutMs: TIMEOUT_MS, silenceMaxMs: 600 });
-  let isOver = false;
-  const loading = load(rig.store, 5, () => isOver);
+  let isStopped = false;
+  const loading = runLoad(rig.store, 5, () => isStopped);
   await until(
     () => rig.store.charges,
     (count) => count > 100,
   );
-  const lost = health(rig.store, false);
+  const lost = waitForHealth(rig.store, false);
   rig.server.freeze();
   await lost;
   expect(rig.store.timeouts).toBeGreaterThan(0);
-  const back = health(rig.store, true);
+  const recovered = waitForHealth(rig.store, true);
   rig.server.thaw();
-  await back;
-  isOver = true;
+  await recovered;
+  isStopped = true;
   const outcomes = await loading;
-  expect(codesOf(outcomes)).toEqual(['ok', 'timeout', 'unavailable']);
-  expect(slowest(outcomes)).toBeLessThan(TIMEOUT_MS + MARGIN_MS);
-  expect(await askOne(rig.store, { key: 'after' })).toBe('0>1');
+  expect(listCodes(outcomes)).toEqual(['ok', 'timeout', 'unavailable']);
+  expectFasterThan(findSlowestMs(outcomes), TIMEOUT_MS + MARGIN_MS);
+  expect(await sendCharge(rig.store, { key: 'after' })).toBe('0>1');
 });
 
-test('hung and awake again: one late call was charged, the others were never sent', async () => {
+test('applies only the call that was in flight when Redis hung', async () => {
   await using rig = await startRig({ timeoutMs: TIMEOUT_MS, silenceMaxMs: 60_000 });
   rig.server.freeze();
-  const first = ask(rig.store, [group({ key: 'k', hits: 1 }, { key: 'k', hits: 2 })]);
+  const first = sendGroups(rig.store, [group({ key: 'k', hits: 1 }, { key: 'k', hits: 2 })]);
   await until(
     () => rig.store.calls,
     (calls) => calls === 1,
   );
-  const queued = ask(rig.store, [group({ key: 'k', hits: 100 })]);
+  const queued = sendGroups(rig.store, [group({ key: 'k', hits: 100 })]);
   expect(readings(await first)).toEqual([['timeout']]);
   expect(readings(await queued)).toEqual([['timeout']]);
   expect(rig.store.groupsQueued).toBe(0);
@@ -115,11 +114,11 @@ test('hung and awake again: one late call was charged, the others were never sen
     () => rig.redis.get('k'),
     (value) => value === '3',
   );
-  expect(await askOne(rig.store, { key: 'k' })).toBe('3>4');
+  expect(await sendCharge(rig.store, { key: 'k' })).toBe('3>4');
   expect(rig.store.calls).toBe(2);
 });
 
-test('a late reply deals right to those who still wait, and leaves the others alone', async () => {
+test('distributes a late reply only to the callers that are still waiting', async () => {
   let now = 0;
   await using rig = await startRig({
     timeoutMs: 50,
@@ -131,22 +130,22 @@ test('a late reply deals right to those who still wait, and leaves the others al
     group({ key: 'k', hits: 5 }, { key: 'r', hits: 1, isRefund: true }),
     group({ key: 'k', hits: 7 }),
   ] as ChargeGroup[];
-  const earlyDone = ask(rig.store, early);
+  const earlyDone = sendGroups(rig.store, early);
   now = 40;
-  const lateDone = ask(rig.store, [group({ key: 'k', hits: 1 }, { key: 'r', hits: 0 })]);
+  const lateDone = sendGroups(rig.store, [group({ key: 'k', hits: 1 }, { key: 'r', hits: 0 })]);
   now = 60;
   expect(readings(await earlyDone)).toEqual([['timeout'], ['timeout']]);
   rig.server.thaw();
   expect(readings(await lateDone)).toEqual([['12>13', '0>0']]);
-  // The caller may use its groups again: nothing was written into them since.
+  // The caller may have reused its groups, so the late reply must not be written into them.
   expect(early[0]?.charges[0]?.after).toBeNaN();
   expect(rig.store.calls).toBe(1);
 });
 
-test('scripts flushed under load: nothing fails and nothing is lost', async () => {
+test('loses no hits when scripts are flushed under load', async () => {
   await using rig = await startRig();
-  let isOver = false;
-  const loading = load(rig.store, 5, () => isOver);
+  let isStopped = false;
+  const loading = runLoad(rig.store, 5, () => isStopped);
   for (let round = 0; round < 50; round += 1) {
     const calls = rig.store.calls;
     await rig.redis.script('FLUSH');
@@ -155,10 +154,10 @@ test('scripts flushed under load: nothing fails and nothing is lost', async () =
       (count) => count > calls,
     );
   }
-  isOver = true;
+  isStopped = true;
   const outcomes = await loading;
-  expect(codesOf(outcomes)).toEqual(['ok']);
+  expect(listCodes(outcomes)).toEqual(['ok']);
   const keys = await rig.redis.keys('load*');
   const counts = await rig.redis.mget(keys);
-  expect(counts.reduce((sum, its) => sum + Number(its), 0)).toBe(outcomes.length);
+  expect(counts.reduce((sum, count) => sum + Number(count), 0)).toBe(outcomes.length);
 });

@@ -1,95 +1,99 @@
-/** Replies that are not the script's: no count is made up from them, and none ends the process. */
+/** A malformed reply must neither produce counts nor crash the process. */
 import { describe, expect, test } from 'vitest';
 import { ErrorCounts } from '../../../src/counters/redis/error-counts.ts';
 import { RedisCounterStore } from '../../../src/counters/redis/redis-counter-store.ts';
 import type { RedisEvent } from '../../../src/counters/redis/redis-options.ts';
 import { ScriptReply } from '../../../src/counters/redis/script-reply.ts';
 import type { ChargeOutcome } from '../../../src/limiter/counter-store.ts';
-import { ask, group, readings, stopGroup } from '../../contract/charges.ts';
-import { packed, scriptReply, startFakeRedis } from './fake-redis.ts';
+import { group, readings, sendGroups, stopGroup } from '../../contract/charges.ts';
+import { encodeScriptReply, packIntegers, startFakeRedis } from './fake-redis.ts';
 
 const UNEXPECTED = { code: 'refused', text: 'redis: unexpected reply' };
 
-/** The clock, that the batch was made, no call before it, and the name of the server's run. */
-const HEAD = [Date.now(), 0, 0, 0, 0, 0, 0, 0, 0, 0, 77];
-/** One run and one vector of two charges are asked: a head and five numbers are expected. */
+/** The reply header: the time, "applied", no earlier calls and the run ID. */
+const HEADER = [Date.now(), 0, 0, 0, 0, 0, 0, 0, 0, 0, 77];
+/** The test sends one run and a vector of two charges, so five counts follow the header. */
 const COUNTS = [0, 0, 1, 0, 1];
 
-/** The reply with other counts. */
-function counts(...its: number[]): string {
-  return scriptReply(packed([...HEAD, ...its]));
+function replyWithCounts(...values: number[]): string {
+  return encodeScriptReply(packIntegers([...HEADER, ...values]));
 }
 
-/** The reply with another integer in its head. */
-function head(at: number, integer: number): string {
-  return scriptReply(packed([...HEAD.with(at, integer), ...COUNTS]));
+function replyWithHeader(index: number, integer: number): string {
+  return encodeScriptReply(packIntegers([...HEADER.with(index, integer), ...COUNTS]));
 }
 
-/** The reply with other bytes in place of its last count. */
-function ending(...bytes: number[]): string {
-  const good = packed([...HEAD, ...COUNTS]);
-  return scriptReply(Buffer.concat([good.subarray(0, -1), Uint8Array.from(bytes)]));
+/** Returns a valid reply with its last count replaced by `bytes`. */
+function replyEndingWith(...bytes: number[]): string {
+  const valid = packIntegers([...HEADER, ...COUNTS]);
+  return encodeScriptReply(Buffer.concat([valid.subarray(0, -1), Uint8Array.from(bytes)]));
 }
 
-const GOOD = packed([...HEAD, ...COUNTS]);
-const MARKED = packed([...HEAD, -1, ...COUNTS.slice(1)]);
-const BEYOND_EXACT = [0xcf, 0, 0x20, 0, 0, 0, 0, 0, 1];
+const VALID = packIntegers([...HEADER, ...COUNTS]);
+const WITH_ERROR_INDEX = packIntegers([...HEADER, -1, ...COUNTS.slice(1)]);
+const UNSAFE_INTEGER = [0xcf, 0, 0x20, 0, 0, 0, 0, 0, 1];
 const FRACTION = [0xcb, 0x3f, 0xf8, 0, 0, 0, 0, 0, 0];
 
 const replies: [string, string][] = [
   ['a null', '$-1\r\n'],
   ['a null array', '*-1\r\n'],
-  ['a null of RESP3', '_\r\n'],
+  ['a RESP3 null', '_\r\n'],
   ['a map', '%1\r\n:0\r\n:1\r\n'],
-  ['a truth', '#t\r\n'],
+  ['a boolean', '#t\r\n'],
   ['an integer', ':5\r\n'],
   ['a status', '+OK\r\n'],
   ['text', '$6\r\n123456\r\n'],
-  ['the list without a list around it', `$${GOOD.length}\r\n${GOOD.toString('latin1')}\r\n`],
+  ['the packed list without its array', `$${VALID.length}\r\n${VALID.toString('latin1')}\r\n`],
   ['an empty array', '*0\r\n'],
-  ['a list of nothing', '*1\r\n$0\r\n\r\n'],
+  ['an array with an empty string', '*1\r\n$0\r\n\r\n'],
   ['an integer in place of the list', '*1\r\n:5\r\n'],
   [
-    'integers of the protocol',
-    `*16\r\n${[...HEAD, ...COUNTS].map((its) => `:${its}\r\n`).join('')}`,
+    'an array of RESP integers',
+    `*16\r\n${[...HEADER, ...COUNTS].map((value) => `:${value}\r\n`).join('')}`,
   ],
-  ['the clock alone', scriptReply(packed(HEAD.slice(0, 1)))],
+  ['the clock alone', encodeScriptReply(packIntegers(HEADER.slice(0, 1)))],
   ['text and an array', '*2\r\n$3\r\nabc\r\n*0\r\n'],
-  ['one number too few', counts(0, 0, 1, 0)],
-  ['one number too many', counts(0, 0, 1, 0, 1, 1)],
+  ['one number too short', replyWithCounts(0, 0, 1, 0)],
+  ['one number too long', replyWithCounts(0, 0, 1, 0, 1, 1)],
   [
-    'a list that says it is longer',
-    scriptReply(Buffer.concat([Uint8Array.of(0xdc, 0, 17), GOOD.subarray(3)])),
+    'a list with an overstated length',
+    encodeScriptReply(Buffer.concat([Uint8Array.of(0xdc, 0, 17), VALID.subarray(3)])),
   ],
-  ['a list that is cut short', scriptReply(GOOD.subarray(0, -1))],
-  ['bytes behind the list', scriptReply(Buffer.concat([GOOD, Uint8Array.of(0)]))],
+  ['a truncated list', encodeScriptReply(VALID.subarray(0, -1))],
+  ['a list with trailing bytes', encodeScriptReply(Buffer.concat([VALID, Uint8Array.of(0)]))],
   [
-    'a map of MessagePack',
-    scriptReply(Buffer.concat([Uint8Array.of(0xde, 0, 16), GOOD.subarray(3)])),
+    'a MessagePack map',
+    encodeScriptReply(Buffer.concat([Uint8Array.of(0xde, 0, 16), VALID.subarray(3)])),
   ],
-  ['a text that no number marks', scriptReply(GOOD, 'ERR')],
-  ['a mark without its text', scriptReply(MARKED)],
-  ['a mark of a second text', scriptReply(packed([...HEAD, -2, ...COUNTS.slice(1)]), 'ERR')],
-  ['an error in place of a text', `${scriptReply(MARKED).replace('*1', '*2')}-ERR x\r\n`],
-  ['a null for a count', ending(0xc0)],
-  ['words for a count', ending(0xa3, 0x61, 0x62, 0x63)],
-  ['a fraction', ending(...FRACTION)],
-  ['a truth for a count', ending(0xc3)],
-  ['a count too large to be exact', ending(...BEYOND_EXACT)],
-  ['a count after below 0', counts(0, 0, -1, 0, 1)],
-  ['a count far below 0', counts(0, 0, -(2 ** 40), 0, 1)],
-  ['a batch of another kind', head(1, 4)],
-  ['a late batch with counts', head(1, 1)],
-  ['a clock below 0', head(0, -1)],
+  ['a list with an unreferenced error text', encodeScriptReply(VALID, 'ERR')],
+  ['a list with an error index but no text', encodeScriptReply(WITH_ERROR_INDEX)],
+  [
+    'a list with an error index out of range',
+    encodeScriptReply(packIntegers([...HEADER, -2, ...COUNTS.slice(1)]), 'ERR'),
+  ],
+  [
+    'an error in place of a text',
+    `${encodeScriptReply(WITH_ERROR_INDEX).replace('*1', '*2')}-ERR x\r\n`,
+  ],
+  ['a list with a null count', replyEndingWith(0xc0)],
+  ['a list with a string count', replyEndingWith(0xa3, 0x61, 0x62, 0x63)],
+  ['a list with a fractional count', replyEndingWith(...FRACTION)],
+  ['a list with a boolean count', replyEndingWith(0xc3)],
+  ['a list with an unsafe integer', replyEndingWith(...UNSAFE_INTEGER)],
+  ['a list with a negative count', replyWithCounts(0, 0, -1, 0, 1)],
+  ['a list with a large negative count', replyWithCounts(0, 0, -(2 ** 40), 0, 1)],
+  ['a list with an unknown status', replyWithHeader(1, 4)],
+  ['a late batch with counts', replyWithHeader(1, 1)],
+  ['a list with a negative time', replyWithHeader(0, -1)],
 ];
 
-async function askFake(reply: string, keyFormat: 'exact' | 'reference') {
+async function chargeFake(reply: string, keyFormat: 'exact' | 'reference') {
   await using fake = await startFakeRedis(reply);
   const address = { host: '127.0.0.1', port: fake.port };
   const store = new RedisCounterStore({ address, keyFormat, timeoutMs: 5000 });
   await store.start();
-  const first = ask(store, [group({ key: 'a' })]);
-  const second = ask(store, [stopGroup({ key: 'b' }, { key: 'c' })]);
+  const first = sendGroups(store, [group({ key: 'a' })]);
+  const second = sendGroups(store, [stopGroup({ key: 'b' }, { key: 'c' })]);
   const groups = [...(await first), ...(await second)];
   expect(store.isHealthy).toBe(true);
   await store.close();
@@ -97,11 +101,11 @@ async function askFake(reply: string, keyFormat: 'exact' | 'reference') {
 }
 
 describe.each(['exact', 'reference'] as const)('with %s keys', (keyFormat) => {
-  test.each(replies)('%s in place of a reply fails the whole call', async (_, reply) => {
-    const groups = await askFake(reply, keyFormat);
+  test.each(replies)('fails the whole call if the reply is %s', async (_, reply) => {
+    const groups = await chargeFake(reply, keyFormat);
     for (const { failure } of groups) {
       expect(failure).toMatchObject(UNEXPECTED);
-      // Whoever answered may have charged.
+      // The server may have applied the charges.
       let outcome: ChargeOutcome | null = null;
       failure?.outcome?.onKnown((known) => {
         outcome = known;
@@ -116,7 +120,7 @@ describe.each(['exact', 'reference'] as const)('with %s keys', (keyFormat) => {
   });
 });
 
-test('such a reply is an error in metrics and log, once a second there', async () => {
+test('counts every malformed reply, and throttles its log lines', async () => {
   await using fake = await startFakeRedis('+OK\r\n');
   const address = { host: '127.0.0.1', port: fake.port };
   const errors = new ErrorCounts();
@@ -132,11 +136,11 @@ test('such a reply is an error in metrics and log, once a second there', async (
     monotonic,
   });
   await store.start();
-  for (const hits of [1, 1, 0]) await ask(store, [group({ key: 'a', hits })]);
-  const told = events
+  for (const hits of [1, 1, 0]) await sendGroups(store, [group({ key: 'a', hits })]);
+  const errorEvents = events
     .filter(({ kind }) => kind === 'error')
     .map(({ row, command }) => [row?.name, command]);
-  expect(told).toEqual([['unexpected', 'charge']]);
+  expect(errorEvents).toEqual([['unexpected', 'charge']]);
   const counted = [...errors.entries()].map(({ labels, value }) => [
     labels.class,
     labels.command,
@@ -149,14 +153,14 @@ test('such a reply is an error in metrics and log, once a second there', async (
   await store.close();
 });
 
-test('the reply that is expected counts', async () => {
-  const groups = await askFake(counts(4, 0, 1, 7, 8), 'exact');
+test('accepts a valid reply', async () => {
+  const groups = await chargeFake(replyWithCounts(4, 0, 1, 7, 8), 'exact');
   expect(readings(groups)).toEqual([['4>5'], ['0>1', '7>8']]);
 });
 
-test('a large count counts, and a marked error fails its group with its text', async () => {
-  const list = packed([...HEAD, 2 ** 52 + 1, -1, -9, 7, 8]);
-  const groups = await askFake(scriptReply(list, 'ERR x'), 'exact');
+test('accepts a large count, and fails only the group that references an error', async () => {
+  const list = packIntegers([...HEADER, 2 ** 52 + 1, -1, -9, 7, 8]);
+  const groups = await chargeFake(encodeScriptReply(list, 'ERR x'), 'exact');
   expect(readings(groups)).toEqual([['4503599627370497>4503599627370498'], ['refused']]);
   expect(groups[1]?.failure?.text).toBe('redis: ERR x');
 });
@@ -168,34 +172,34 @@ describe('integers', () => {
     ['in two bytes', [0xcd, 0x01, 0x02], 258],
     ['in four bytes', [0xce, 0xff, 0xff, 0xff, 0xff], 2 ** 32 - 1],
     ['in eight bytes', [0xcf, 0, 0x1f, ...Array<number>(6).fill(0xff)], 2 ** 53 - 1],
-    ['with a sign', [0xd0, 0x7f], 127],
-    ['with a sign, in two bytes', [0xd1, 0x7f, 0xff], 2 ** 15 - 1],
-    ['with a sign, in four bytes', [0xd2, 0x7f, 0xff, 0xff, 0xff], 2 ** 31 - 1],
+    ['as int 8', [0xd0, 0x7f], 127],
+    ['as int 16', [0xd1, 0x7f, 0xff], 2 ** 15 - 1],
+    ['as int 32', [0xd2, 0x7f, 0xff, 0xff, 0xff], 2 ** 31 - 1],
   ];
-  test.each(forms)('%s', (_, bytes, value) => {
+  test.each(forms)('reads a count %s', (_, bytes, value) => {
     for (const start of [[0x91], [0xdc, 0, 1], [0xdd, 0, 0, 0, 1]]) {
       const reply = new ScriptReply([Uint8Array.from([...start, ...bytes])]);
-      expect([reply.count(), reply.isSound]).toEqual([value, true]);
+      expect([reply.readCount(), reply.isValid]).toEqual([value, true]);
     }
   });
 
-  const marks: [string, number[], number][] = [
+  const errorIndexes: [string, number[], number][] = [
     ['in the first byte', [0xff], -1],
-    ['of one byte', [0xd0, 0xdf], -33],
-    ['of two bytes', [0xd1, 0xff, 0x00], -256],
-    ['of four bytes', [0xd2, 0xff, 0xfe, 0xff, 0xff], -65_537],
+    ['in one byte', [0xd0, 0xdf], -33],
+    ['in two bytes', [0xd1, 0xff, 0x00], -256],
+    ['in four bytes', [0xd2, 0xff, 0xfe, 0xff, 0xff], -65_537],
   ];
-  test.each(marks)('below 0, %s', (_, bytes, value) => {
+  test.each(errorIndexes)('reads a negative error index %s', (_, bytes, value) => {
     const texts = Array.from({ length: -value }, () => Buffer.from('ERR'));
     const reply = new ScriptReply([Uint8Array.from([0x91, ...bytes]), ...texts]);
-    expect([reply.countOrError(), reply.isSound]).toEqual([value, true]);
+    expect([reply.readCountOrError(), reply.isValid]).toEqual([value, true]);
   });
 });
 
-test('a reply that was not read to its end is not sound', () => {
-  const reply = new ScriptReply([packed([1, 2])]);
-  reply.count();
-  expect(reply.isSound).toBe(false);
-  reply.count();
-  expect(reply.isSound).toBe(true);
+test('a reply with unread integers is invalid', () => {
+  const reply = new ScriptReply([packIntegers([1, 2])]);
+  reply.readCount();
+  expect(reply.isValid).toBe(false);
+  reply.readCount();
+  expect(reply.isValid).toBe(true);
 });

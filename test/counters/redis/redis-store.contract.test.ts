@@ -2,12 +2,12 @@ import { Redis } from 'ioredis';
 import { RedisCounterStore } from '../../../src/counters/redis/redis-counter-store.ts';
 import { type ContractRig, counterStoreContract } from '../../contract/counter-store.ts';
 import { pause } from '../../support/child.ts';
-import { describeWithRedis, redisProgram } from '../../support/parts.ts';
-import { startRedis } from '../../support/redis-server.ts';
+import { describeWithRedis, findRedisProgram } from '../../support/parts.ts';
+import { startRedis } from '../../support/redis/redis-server.ts';
 
-async function makeRig(
+async function createRig(
   keyFormat: 'exact' | 'reference',
-  program = redisProgram(),
+  program = findRedisProgram(),
 ): Promise<ContractRig> {
   const server = await startRedis({ program });
   const address = { host: '127.0.0.1', port: server.port };
@@ -23,10 +23,14 @@ async function makeRig(
     store,
     now,
     reach: async (time) => {
-      for (let left = time - (await now()); left > 0; left = time - (await now()))
-        await pause(left);
+      for (
+        let remainingMs = time - (await now());
+        remainingMs > 0;
+        remainingMs = time - (await now())
+      )
+        await pause(remainingMs);
     },
-    vectorsLast: true,
+    atomicGroupsLast: true,
     close: async () => {
       await store.close();
       redis.disconnect();
@@ -35,11 +39,11 @@ async function makeRig(
   };
 }
 
-counterStoreContract('redis with exact keys', () => makeRig('exact'));
-counterStoreContract('redis with the reference keys', () => makeRig('reference'));
+counterStoreContract('redis with exact keys', () => createRig('exact'));
+counterStoreContract('redis with the reference keys', () => createRig('reference'));
 
 for (const version of ['redis6', 'valkey'] as const) {
   describeWithRedis(version, 'exact keys', (program) => {
-    counterStoreContract('redis', () => makeRig('exact', program));
+    counterStoreContract('redis', () => createRig('exact', program));
   });
 }

@@ -1,76 +1,76 @@
 /**
- * What a server refuses has the same class with each version of Redis, though its text has not: within a
- * script Redis 6.2 wraps it, and rights are told of in words of their own.
+ * An error must have the same class in every Redis version, although its text differs. Redis 6.2 wraps errors inside
+ * scripts, and the ACL messages vary.
  */
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Redis } from 'ioredis';
 import { expect, test } from 'vitest';
-import { askOne } from '../../contract/charges.ts';
+import { sendCharge } from '../../contract/charges.ts';
 import { until } from '../../support/child.ts';
 import { describeWithRedis, REDIS_VERSIONS } from '../../support/parts.ts';
-import { health, startRig } from './rig.ts';
+import { startRig, waitForHealth } from './rig.ts';
 
-type Order = readonly [command: string, ...args: (string | number)[]];
+type Command = readonly [command: string, ...args: (string | number)[]];
 
-interface Refusal {
+interface ErrorCase {
   readonly class: string;
   readonly reading: 'refused' | 'unavailable';
-  readonly orders: readonly Order[];
-  readonly undo: readonly Order[];
+  readonly setup: readonly Command[];
+  readonly undo: readonly Command[];
 }
 
-const AWAY: Order = ['REPLICAOF', '127.0.0.1', 1];
-const BACK: Order = ['REPLICAOF', 'NO', 'ONE'];
+const BECOME_REPLICA: Command = ['REPLICAOF', '127.0.0.1', 1];
+const BECOME_PRIMARY: Command = ['REPLICAOF', 'NO', 'ONE'];
 
-const REFUSALS: readonly Refusal[] = [
+const ERROR_CASES: readonly ErrorCase[] = [
   {
     class: 'oom',
     reading: 'refused',
-    orders: [['CONFIG', 'SET', 'maxmemory', 1]],
+    setup: [['CONFIG', 'SET', 'maxmemory', 1]],
     undo: [['CONFIG', 'SET', 'maxmemory', 0]],
   },
-  { class: 'readonly', reading: 'unavailable', orders: [AWAY], undo: [BACK] },
+  { class: 'readonly', reading: 'unavailable', setup: [BECOME_REPLICA], undo: [BECOME_PRIMARY] },
   {
     class: 'masterdown',
     reading: 'unavailable',
-    orders: [['CONFIG', 'SET', 'replica-serve-stale-data', 'no'], AWAY],
-    undo: [BACK],
+    setup: [['CONFIG', 'SET', 'replica-serve-stale-data', 'no'], BECOME_REPLICA],
+    undo: [BECOME_PRIMARY],
   },
   {
     class: 'noperm',
     reading: 'refused',
-    orders: [['ACL', 'SETUSER', 'default', '-set']],
+    setup: [['ACL', 'SETUSER', 'default', '-set']],
     undo: [['ACL', 'SETUSER', 'default', '+set']],
   },
   {
     class: 'wrongtype',
     reading: 'refused',
-    orders: [['LPUSH', 'k', 'x']],
+    setup: [['LPUSH', 'k', 'x']],
     undo: [['DEL', 'k']],
   },
 ];
 
-const give = async (redis: Redis, orders: readonly Order[]): Promise<void> => {
-  // One after the other, as an operator gives them.
+const runCommands = async (redis: Redis, setup: readonly Command[]): Promise<void> => {
+  // The order of the commands matters.
   // oxlint-disable-next-line no-await-in-loop
-  for (const [command, ...args] of orders) await redis.call(command, ...args);
+  for (const [command, ...args] of setup) await redis.call(command, ...args);
 };
 
 for (const version of REDIS_VERSIONS) {
-  describeWithRedis(version, 'an error has its class', (program) => {
-    test.each(REFUSALS)('$class', async ({ class: name, reading, orders, undo }) => {
+  describeWithRedis(version, 'error classification', (program) => {
+    test.each(ERROR_CASES)('$class', async ({ class: name, reading, setup, undo }) => {
       await using rig = await startRig({}, { program });
-      await askOne(rig.store, { key: 'before' });
-      await give(rig.redis, orders);
-      expect(await askOne(rig.store, { key: 'k' })).toBe(reading);
+      await sendCharge(rig.store, { key: 'before' });
+      await runCommands(rig.redis, setup);
+      expect(await sendCharge(rig.store, { key: 'k' })).toBe(reading);
       expect(rig.events.find(({ kind }) => kind === 'error')?.row?.name).toBe(name);
-      await give(rig.redis, undo);
-      await health(rig.store, true);
+      await runCommands(rig.redis, undo);
+      await waitForHealth(rig.store, true);
       await until(
-        () => askOne(rig.store, { key: 'k' }),
-        (its) => its.includes('>'),
+        () => sendCharge(rig.store, { key: 'k' }),
+        (result) => result.includes('>'),
       );
     });
 
@@ -78,16 +78,16 @@ for (const version of REDIS_VERSIONS) {
       const dir = mkdtempSync(join(tmpdir(), 'weir-misconf-'));
       await using rig = await startRig({}, { program, args: ['--dir', dir] });
       await rig.redis.config('SET', 'save', '900 1');
-      // Where the data would be saved: a folder cannot be written over.
+      // A directory at the dump file's path makes saving fail.
       mkdirSync(join(dir, 'dump.rdb', 'x'), { recursive: true });
       await rig.redis.call('BGSAVE');
       await until(
         () => rig.redis.info('persistence'),
         (text) => text.includes('rdb_last_bgsave_status:err'),
       );
-      expect(await askOne(rig.store, { key: 'k' })).toBe('refused');
+      expect(await sendCharge(rig.store, { key: 'k' })).toBe('refused');
       expect(rig.events.find(({ kind }) => kind === 'error')?.row?.name).toBe('misconf');
-      // Else it would not end without having saved.
+      // Otherwise Redis would refuse to shut down without saving.
       await rig.redis.config('SET', 'save', '');
       rmSync(dir, { recursive: true });
     });

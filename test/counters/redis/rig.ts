@@ -1,7 +1,4 @@
-/**
- * A Redis of the test's own, a store on it, and a plain client to look at what the store left
- * there.
- */
+/** A dedicated Redis server, a store connected to it, and a plain client to inspect its keys. */
 import { Redis } from 'ioredis';
 import { ErrorCounts } from '../../../src/counters/redis/error-counts.ts';
 import { RedisCounterStore } from '../../../src/counters/redis/redis-counter-store.ts';
@@ -10,7 +7,7 @@ import {
   type RedisServer,
   type RedisServerOptions,
   startRedis,
-} from '../../support/redis-server.ts';
+} from '../../support/redis/redis-server.ts';
 
 export interface Rig extends AsyncDisposable {
   readonly server: RedisServer;
@@ -19,7 +16,7 @@ export interface Rig extends AsyncDisposable {
   readonly events: RedisEvent[];
 }
 
-/** `timeoutMs` is long unless told otherwise: the machine may be busy. */
+/** The default `timeoutMs` is long because the machine may be busy. */
 export async function startRig(
   options: Partial<RedisStoreOptions> = {},
   serverOptions: RedisServerOptions = {},
@@ -53,24 +50,24 @@ export async function startRig(
 }
 
 export interface OpenOptions extends Partial<RedisStoreOptions> {
-  /** On loopback. */
+  /** The Redis port on loopback. */
   readonly port?: number;
-  /** The text of its first error is the failure: such a start would go on trying. */
-  readonly isRefused?: boolean;
+  /** If true, the first error becomes `failure`, instead of waiting while the store retries. */
+  readonly expectsError?: boolean;
 }
 
-export interface Opened extends AsyncDisposable {
+export interface OpenedStore extends AsyncDisposable {
   readonly store: RedisCounterStore;
   readonly events: readonly RedisEvent[];
   readonly errors: ErrorCounts;
-  /** Null, or what the start was rejected with. */
+  /** The reason why the start failed, or null. */
   readonly failure: string | null;
 }
 
-/** A store on a server that is there already, or is not what it should be. */
-export async function openStore(options: OpenOptions): Promise<Opened> {
-  const { port = 0, isRefused = false, ...its } = options;
-  const refused = Promise.withResolvers<string>();
+/** Starts a store for an existing address, which may be misconfigured. */
+export async function openStore(options: OpenOptions): Promise<OpenedStore> {
+  const { port = 0, expectsError = false, ...storeOptions } = options;
+  const firstError = Promise.withResolvers<string>();
   const events: RedisEvent[] = [];
   const errors = new ErrorCounts();
   const store = new RedisCounterStore({
@@ -82,27 +79,27 @@ export async function openStore(options: OpenOptions): Promise<Opened> {
     errors,
     onEvent: (event) => {
       events.push(event);
-      if (isRefused && event.kind === 'error') refused.resolve(event.text);
+      if (expectsError && event.kind === 'error') firstError.resolve(event.text);
     },
-    ...its,
+    ...storeOptions,
   });
   const started = store.start().then(() => null, String);
-  const failure = await Promise.race([started, refused.promise]);
+  const failure = await Promise.race([started, firstError.promise]);
   return { store, events, errors, failure, [Symbol.asyncDispose]: () => store.close() };
 }
 
-/** Resolves at the store's next change to `isHealthy`, or at once when it is so. */
-export function health(store: RedisCounterStore, isHealthy: boolean): Promise<void> {
+/** Resolves as soon as the store's health equals `isHealthy`. */
+export function waitForHealth(store: RedisCounterStore, isHealthy: boolean): Promise<void> {
   if (store.isHealthy === isHealthy) return Promise.resolve();
   return new Promise((resolve) => {
-    store.onHealth((its) => {
-      if (its === isHealthy) resolve();
+    store.onHealth((current) => {
+      if (current === isHealthy) resolve();
     });
   });
 }
 
-/** Keys of counters: not what the store keeps of its own calls. */
-export async function counterKeys(redis: Redis, prefix = ''): Promise<string[]> {
-  const own = `${prefix}weir:sequence:`;
-  return (await redis.keys('*')).filter((key) => !key.startsWith(own)).sort();
+/** Returns all keys except sequence keys, sorted. */
+export async function listCounterKeys(redis: Redis, prefix = ''): Promise<string[]> {
+  const sequencePrefix = `${prefix}weir:sequence:`;
+  return (await redis.keys('*')).filter((key) => !key.startsWith(sequencePrefix)).sort();
 }

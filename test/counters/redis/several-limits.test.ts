@@ -1,30 +1,32 @@
-/** Four limits on a descriptor, in Redis: one round trip for all, and a refused request uses up nothing of any. */
+/** Four limits on one descriptor take one Redis round trip, and a rejected request consumes none of them. */
 import { type ChildProcess, fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { Redis } from 'ioredis';
 import { expect, test } from 'vitest';
-import { words, worldOf } from '../../limiter/world.ts';
-import { descriptorsOf } from '../../support/limits-text.ts';
-import { startMovedRedis } from '../../support/moved-redis.ts';
+import { createWorld, summarize } from '../../limiter/world.ts';
+import { parseTestDescriptors } from '../../support/limits-text.ts';
 import { describeWithMovedClock } from '../../support/parts.ts';
-import type { CallerTask, Passed } from './limits-caller.ts';
+import { startFakeClockRedis } from '../../support/redis/fake-clock-redis.ts';
+import type { AllowedCounts, CallerTask } from './limits-caller.ts';
 import { openStore, startRig } from './rig.ts';
 
 const CALLER = fileURLToPath(new URL('limits-caller.ts', import.meta.url));
-/** Compiled code of one process is used by the next: half of its start less. */
+/** A shared compile cache halves the startup time of the child processes. */
 const COMPILE_CACHE = fileURLToPath(new URL('../../../.cache/compiled', import.meta.url));
 const PROCESSES = 3;
-/** Of each process: Redis sees so many callers for each. */
+/** The number of Redis connections per process. */
 const CONNECTIONS = 5;
-const ASKED = 40;
+const REQUESTS_PER_CONNECTION = 40;
 const NOW = Date.parse('2028-02-29T23:59:59.990Z');
 
-/** One of each kind. Of each key another is the first to be used up. */
-const ROOMS = [200, 300, 400, 500];
-const DESCRIPTORS = descriptorsOf(`domain: d
+/** The four limits rotate over the algorithms, so a different one is exhausted first for each key. */
+const LIMITS = [200, 300, 400, 500];
+const DESCRIPTORS = parseTestDescriptors(`domain: d
 descriptors:
-${ROOMS.map((_, key) => {
-  const [bucket, sliding, month, several] = ROOMS.map((_one, limit) => ROOMS[(limit + key) % 4]);
+${LIMITS.map((_, key) => {
+  const [bucket, sliding, month, several] = LIMITS.map(
+    (_value, limit) => LIMITS[(limit + key) % 4],
+  );
   return `  - key: k${key}
     rate_limits:
       - { name: bucket, unit: second, requests_per_unit: 1, algorithm: token_bucket, burst: ${bucket} }
@@ -34,28 +36,28 @@ ${ROOMS.map((_, key) => {
 `;
 }).join('')}`);
 
-/** What each process lets pass of each key, when all ask at once. */
-async function askAtOnce(task: CallerTask): Promise<Passed[]> {
+/** Runs the task in all processes concurrently, and returns the allowed counts of each. */
+async function runCallers(task: CallerTask): Promise<AllowedCounts[]> {
   const env = { ...process.env, NODE_COMPILE_CACHE: COMPILE_CACHE };
   const callers = Array.from({ length: PROCESSES }, () => fork(CALLER, { execArgv: [], env }));
-  const heard = (caller: ChildProcess): Promise<unknown> =>
+  const nextMessage = (caller: ChildProcess): Promise<unknown> =>
     new Promise((resolve, reject) => {
       caller.once('message', resolve);
-      caller.once('exit', (code) => reject(new Error(`a caller ended with ${code}`)));
+      caller.once('exit', (code) => reject(new Error(`a caller process exited with code ${code}`)));
     });
   try {
     for (const caller of callers) caller.send(task);
-    await Promise.all(callers.map(heard));
-    const passed = Promise.all(callers.map(heard));
+    await Promise.all(callers.map(nextMessage));
+    const allowed = Promise.all(callers.map(nextMessage));
     for (const caller of callers) caller.send('go');
-    return (await passed) as Passed[];
+    return (await allowed) as AllowedCounts[];
   } finally {
     for (const caller of callers) caller.kill('SIGKILL');
   }
 }
 
-/** What is kept of all counters of a caller, by their names without it. */
-async function countersOf(redis: Redis, caller: string): Promise<Record<string, string>> {
+/** Returns the stored values of a caller's counters, keyed without the caller's name. */
+async function readCounters(redis: Redis, caller: string): Promise<Record<string, string>> {
   const keys = (await redis.keys(`*=${caller}`)).sort();
   const values = await Promise.all(keys.map((key) => redis.getBuffer(key)));
   return Object.fromEntries(
@@ -67,25 +69,27 @@ async function countersOf(redis: Redis, caller: string): Promise<Record<string, 
 }
 
 describeWithMovedClock('four limits in Redis', (faketime) => {
-  test(`pass what each has room for, and no refused request is counted, by ${PROCESSES * CONNECTIONS} callers of ${PROCESSES} processes at once`, async () => {
-    // Its clock stands still: nothing flows off, and no window ends.
-    await using moved = await startMovedRedis(faketime, NOW);
+  test(`allow exactly the smallest limit and count no rejected request, with ${PROCESSES * CONNECTIONS} callers in ${PROCESSES} processes`, async () => {
+    // The Redis clock is frozen, so no bucket refills and no window ends.
+    await using moved = await startFakeClockRedis(faketime, NOW);
     const { port } = moved.server;
-    const requests = ROOMS.map((_, key) => `k${key}=a`);
-    const task = { requests, times: ASKED, connections: CONNECTIONS };
-    const passed = await askAtOnce({ port, descriptors: DESCRIPTORS, ...task });
-    const least = Math.min(...ROOMS);
-    const sums = ROOMS.map((_, key) => passed.reduce((sum, its) => sum + (its[key] as number), 0));
-    expect(sums).toEqual(ROOMS.map(() => least));
+    const requests = LIMITS.map((_, key) => `k${key}=a`);
+    const task = { requests, times: REQUESTS_PER_CONNECTION, connections: CONNECTIONS };
+    const allowed = await runCallers({ port, descriptors: DESCRIPTORS, ...task });
+    const smallestLimit = Math.min(...LIMITS);
+    const sums = LIMITS.map((_, key) =>
+      allowed.reduce((sum, counts) => sum + (counts[key] as number), 0),
+    );
+    expect(sums).toEqual(LIMITS.map(() => smallestLimit));
 
-    // Another caller, who is never refused, has counters that are alike to the byte.
+    // A caller that is never rejected must end up with byte-identical counters.
     await using opened = await openStore({ port, timeoutMs: 30_000, now: () => NOW });
-    const world = worldOf(DESCRIPTORS, { store: opened.store });
-    for (let asked = 0; asked < least; asked += 1) {
-      await Promise.all(ROOMS.map((_, key) => world.askLater(`k${key}=b`)));
+    const world = createWorld(DESCRIPTORS, { store: opened.store });
+    for (let sent = 0; sent < smallestLimit; sent += 1) {
+      await Promise.all(LIMITS.map((_, key) => world.askLater(`k${key}=b`)));
     }
     const redis = new Redis(port);
-    const [counters, others] = [await countersOf(redis, 'a'), await countersOf(redis, 'b')];
+    const [counters, others] = [await readCounters(redis, 'a'), await readCounters(redis, 'b')];
     redis.disconnect();
     expect(Object.keys(counters)).toHaveLength(16);
     expect(counters).toEqual(others);
@@ -93,14 +97,14 @@ describeWithMovedClock('four limits in Redis', (faketime) => {
 
   test('take one round trip', async () => {
     await using rig = await startRig();
-    const world = worldOf(DESCRIPTORS, { store: rig.store });
+    const world = createWorld(DESCRIPTORS, { store: rig.store });
     await world.askLater('k0=a');
     await rig.redis.config('RESETSTAT');
-    const answers: string[] = [];
+    const codes: string[] = [];
     for (const hitsAddend of [100, 99, 1, 1]) {
-      answers.push(words(await world.askLater('k0=a', { hitsAddend })).slice(0, 4));
+      codes.push(summarize(await world.askLater('k0=a', { hitsAddend })).slice(0, 4));
     }
-    expect(answers).toEqual(['OK |', 'OK |', 'OVER', 'OVER']);
+    expect(codes).toEqual(['OK |', 'OK |', 'OVER', 'OVER']);
     const calls = (await rig.redis.info('commandstats')).match(/^cmdstat_eval\w*:calls=\d+/gm);
     expect(calls).toEqual(['cmdstat_evalsha:calls=4']);
   });

@@ -1,4 +1,4 @@
-/** TLS before a Redis that has none, as a balancer has it; it notes which names clients ask for. */
+/** A TLS-terminating proxy in front of a plain Redis, which records the SNI names of its clients. */
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { type AddressInfo, connect, type Socket } from 'node:net';
@@ -10,11 +10,11 @@ export const pem = (name: string) =>
 
 export interface TlsFront extends AsyncDisposable {
   readonly port: number;
-  /** For each connection the name that was asked for; '' for none. */
+  /** The SNI name of each connection, or '' if it sent none. */
   readonly names: readonly string[];
 }
 
-/** `certificate` names the files that it shows. */
+/** `certificate` is the base name of the proxy's PEM files. */
 export async function startTlsFront(redisPort: number, certificate = 'server'): Promise<TlsFront> {
   const sockets = new Set<Socket>();
   const names: string[] = [];
@@ -22,12 +22,12 @@ export async function startTlsFront(redisPort: number, certificate = 'server'): 
     cert: readFileSync(pem(certificate)),
     key: readFileSync(pem(`${certificate}.key`)),
   };
-  const server = createServer(files, (near) => {
-    names.push(near.servername || '');
-    const far = connect(redisPort, '127.0.0.1');
-    near.pipe(far).pipe(near);
-    for (const socket of [near, far]) {
-      sockets.add(socket.on('error', () => {}).on('close', () => near.destroy()));
+  const server = createServer(files, (client) => {
+    names.push(client.servername || '');
+    const upstream = connect(redisPort, '127.0.0.1');
+    client.pipe(upstream).pipe(client);
+    for (const socket of [client, upstream]) {
+      sockets.add(socket.on('error', () => {}).on('close', () => client.destroy()));
     }
   });
   server.on('tlsClientError', () => {});

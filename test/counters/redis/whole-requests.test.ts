@@ -1,70 +1,67 @@
-/**
- * Requests of several counters of all kinds, by every policy, with retries, and given back: Redis reads as a store in
- * memory does.
- */
+/** Redis must match the memory store for multi-counter requests with every policy, retries and refunds. */
 import { Redis } from 'ioredis';
 import { expect, test } from 'vitest';
 import { Unit } from '../../../src/core/rules/unit.ts';
 import {
+  createConcurrencyWindow,
+  createMeteredWindow,
   EPOCH_CALENDAR,
-  inFlightWindow,
   type LimitWindow,
-  meteredWindow,
 } from '../../../src/core/rules/window.ts';
-import { isOver } from '../../../src/core/verdict/is-over.ts';
+import { isOver } from '../../../src/core/verdict/reading.ts';
 import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
 import { type Charge, type ChargeGroup, ChargePolicy } from '../../../src/limiter/counter-store.ts';
-import { charge, groupOf } from '../../contract/charges.ts';
-import { startRedis } from '../../support/redis-server.ts';
-import { chargeAt, dice } from './timed-script.ts';
+import { buildGroup, charge } from '../../contract/charges.ts';
+import { startRedis } from '../../support/redis/redis-server.ts';
+import { chargeAt, seededRandom } from './timed-script.ts';
 
 const REQUESTS = 600;
 const POLICIES = [ChargePolicy.ALL, ChargePolicy.STOP_WHEN_OVER, ChargePolicy.ALL_OR_NOTHING];
-const roll = dice();
-const upTo = (max: number): number => roll.next().value % max;
+const random = seededRandom();
+const randomBelow = (max: number): number => random.next().value % max;
 
-/** Two of each kind. */
+/** Two limits for each algorithm. */
 const limits: readonly { readonly window: LimitWindow; readonly limit: number }[] = [20, 7].flatMap(
   (limit) => [
-    { window: EPOCH_CALENDAR.of(Unit.YEAR), limit: limit * 50 },
-    { window: inFlightWindow(600_000, limit), limit },
+    { window: EPOCH_CALENDAR.getWindow(Unit.YEAR), limit: limit * 50 },
+    { window: createConcurrencyWindow(600_000, limit), limit },
     ...(['token_bucket', 'sliding_window'] as const).map((algorithm) => ({
-      window: meteredWindow(Unit.HOUR, 1, { algorithm, requests: limit, capacity: limit }),
+      window: createMeteredWindow(Unit.HOUR, 1, { algorithm, requests: limit, capacity: limit }),
       limit,
     })),
   ],
 );
 
 function randomCharge(): Charge {
-  const index = upTo(limits.length);
+  const index = randomBelow(limits.length);
   return charge({
     key: `k${index}`,
     ...(limits[index] as (typeof limits)[number]),
-    hits: upTo(5),
-    isRefund: upTo(6) === 0,
-    isBinding: upTo(5) > 0,
-    place: 0,
+    hits: randomBelow(5),
+    isRefund: randomBelow(6) === 0,
+    isBinding: randomBelow(5) > 0,
+    slot: 0,
   });
 }
 
-/** What takes back all that the request has charged. */
-function givenBack({ charges, requestId }: ChargeGroup): ChargeGroup {
-  const refunds = charges.map((its) => {
-    const isMade = !its.isRefund && !isOver(its) && its.after > its.before;
-    return { ...its, hits: isMade ? its.hits : 0, isRefund: true };
+/** Returns a group that refunds everything the request charged. */
+function createRefund({ charges, requestId }: ChargeGroup): ChargeGroup {
+  const refunds = charges.map((original) => {
+    const wasApplied = !original.isRefund && !isOver(original) && original.after > original.before;
+    return { ...original, hits: wasApplied ? original.hits : 0, isRefund: true };
   });
-  return groupOf(refunds, { policy: ChargePolicy.GIVE_BACK, requestId });
+  return buildGroup(refunds, { policy: ChargePolicy.ROLLBACK, requestId });
 }
 
-/** A retry reads no new end of its window. */
-function readingsOf({ charges, requestId }: ChargeGroup): unknown[] {
-  return charges.map(({ key, before, after, place, resetMs }) => {
-    const reading = [key, before, after, place];
+/** Omits `resetMs` if there is a request ID, because a retry doesn't recompute it. */
+function toReadings({ charges, requestId }: ChargeGroup): unknown[] {
+  return charges.map(({ key, before, after, slot, resetMs }) => {
+    const reading = [key, before, after, slot];
     return requestId === '' ? [...reading, resetMs] : reading;
   });
 }
 
-test(`${REQUESTS} random requests`, async () => {
+test(`matches the memory store for ${REQUESTS} random requests`, async () => {
   await using server = await startRedis();
   const redis = new Redis(server.port);
   let now = Date.now();
@@ -72,27 +69,27 @@ test(`${REQUESTS} random requests`, async () => {
   let last: ChargeGroup | null = null;
   let retries = 0;
   for (let request = 0; request < REQUESTS; request += 1) {
-    let asked: ChargeGroup;
-    if (last !== null && upTo(2) === 0) {
-      asked =
-        upTo(2) === 0
-          ? givenBack(last)
-          : { ...last, charges: last.charges.map((its) => ({ ...its })) };
+    let sent: ChargeGroup;
+    if (last !== null && randomBelow(2) === 0) {
+      sent =
+        randomBelow(2) === 0
+          ? createRefund(last)
+          : { ...last, charges: last.charges.map((original) => ({ ...original })) };
       retries += 1;
     } else {
-      now += upTo(4) === 0 ? upTo(900_000) : upTo(3000);
-      asked = groupOf(Array.from({ length: 1 + upTo(4) }, randomCharge), {
-        policy: POLICIES[upTo(POLICIES.length)] as ChargePolicy,
-        requestId: upTo(3) === 0 ? `r${request}` : '',
+      now += randomBelow(4) === 0 ? randomBelow(900_000) : randomBelow(3000);
+      sent = buildGroup(Array.from({ length: 1 + randomBelow(4) }, randomCharge), {
+        policy: POLICIES[randomBelow(POLICIES.length)] as ChargePolicy,
+        requestId: randomBelow(3) === 0 ? `r${request}` : '',
       });
     }
-    const twin = { ...asked, charges: asked.charges.map((its) => ({ ...its })) };
+    const copy = { ...sent, charges: sent.charges.map((original) => ({ ...original })) };
     // oxlint-disable-next-line no-await-in-loop
-    await chargeAt(redis, [asked], now);
-    memory.charge([twin], { settled: () => {} });
-    expect(readingsOf(asked), `request ${request}`).toEqual(readingsOf(twin));
-    // What was given back may be so again, or asked anew.
-    if (asked.policy !== ChargePolicy.GIVE_BACK) last = asked.requestId === '' ? null : asked;
+    await chargeAt(redis, [sent], now);
+    memory.charge([copy], { onComplete: () => {} });
+    expect(toReadings(sent), `request ${request}`).toEqual(toReadings(copy));
+    // A refunded request may be refunded again or retried.
+    if (sent.policy !== ChargePolicy.ROLLBACK) last = sent.requestId === '' ? null : sent;
   }
   expect(retries).toBeGreaterThan(50);
   redis.disconnect();

@@ -5,38 +5,38 @@ import { SplitCounterStore } from '../../../src/counters/split/split-counter-sto
 import type { Charge, CounterStore } from '../../../src/limiter/counter-store.ts';
 import { type ContractRig, counterStoreContract } from '../../contract/counter-store.ts';
 import { pause } from '../../support/child.ts';
-import { startRedis } from '../../support/redis-server.ts';
+import { startRedis } from '../../support/redis/redis-server.ts';
 
-/** By the last character, so that most groups of the contract have counters in both. */
-function placeOf({ key }: Charge): number {
+/** Shards by the last character, so that most groups of the contract span both stores. */
+function selectShard({ key }: Charge): number {
   return (key.charCodeAt(key.length - 1) || 0) % 2;
 }
 
-function split(stores: readonly CounterStore[]): SplitCounterStore {
+function createSplitStore(stores: readonly CounterStore[]): SplitCounterStore {
   return new SplitCounterStore({
     name: 'split',
     stores,
-    placeOf,
+    selectShard,
     monotonic: () => performance.now(),
   });
 }
 
-function memoryRig(): ContractRig {
+function createMemoryRig(): ContractRig {
   let time = Date.now();
-  const store = split([1, 2].map(() => new MemoryCounterStore({ now: () => time })));
+  const store = createSplitStore([1, 2].map(() => new MemoryCounterStore({ now: () => time })));
   return {
     store,
     now: async () => time,
     reach: async (until) => {
       time = Math.max(time, until);
     },
-    vectorsLast: false,
+    atomicGroupsLast: false,
     isSplit: true,
     close: () => store.close(),
   };
 }
 
-async function redisRig(): Promise<ContractRig> {
+async function createRedisRig(): Promise<ContractRig> {
   const servers = [await startRedis(), await startRedis()] as const;
   const stores = servers.map(
     ({ port }) =>
@@ -46,7 +46,7 @@ async function redisRig(): Promise<ContractRig> {
         timeoutMs: 5000,
       }),
   );
-  const store = split(stores);
+  const store = createSplitStore(stores);
   const redis = new Redis(servers[0].port);
   await store.start();
   const now = async () => {
@@ -60,7 +60,7 @@ async function redisRig(): Promise<ContractRig> {
       for (let left = time - (await now()); left > 0; left = time - (await now()))
         await pause(left);
     },
-    vectorsLast: true,
+    atomicGroupsLast: true,
     isSplit: true,
     close: async () => {
       await store.close();
@@ -70,5 +70,5 @@ async function redisRig(): Promise<ContractRig> {
   };
 }
 
-counterStoreContract('two stores in memory as one', async () => memoryRig());
-counterStoreContract('two redis as one', redisRig);
+counterStoreContract('two memory stores', async () => createMemoryRig());
+counterStoreContract('two Redis stores', createRedisRig);

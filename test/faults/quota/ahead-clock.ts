@@ -1,4 +1,4 @@
-/** Loaded before the service by NODE_OPTIONS: at each SIGUSR2 the wall clock of its host goes an hour ahead, or back. */
+/** Preloaded through NODE_OPTIONS. Each SIGUSR2 toggles the wall clock between correct and an hour ahead. */
 const HOUR_MS = 3_600_000;
 const trueNow = Date.now;
 let aheadMs = 0;

@@ -1,8 +1,8 @@
-/** Services with a bug on purpose, so that scenes can be seen to find it. */
-import { brokenBy as brokenSource } from '../../support/broken-source.ts';
+/** Starts services with a planted bug, to prove that the fault tests detect it. */
+import { createBugEnv as brokenSource } from '../../support/planted-bug.ts';
 import { QUOTA_BUGS, type QuotaBugName } from './bugs.ts';
 
-/** Settings of a replica whose leases have this bug. */
+/** Returns the environment of a replica with this bug. */
 export function brokenBy(bug: QuotaBugName): Record<string, string> {
   return brokenSource(QUOTA_BUGS[bug]);
 }

@@ -1,29 +1,26 @@
-import type { SourceBug } from '../../support/broken-source.ts';
+import type { SourceBug } from '../../support/planted-bug.ts';
 
-/**
- * Bugs that a service can be started with, to see that the scenes find them: each is one line of the code that
- * shares out limits, written wrongly.
- */
+/** One-line bugs in the quota code that the fault tests must detect. */
 export const QUOTA_BUGS = {
-  /** A replica that has had a lease goes on for ever. */
+  /** A replica keeps spending after its lease expires. */
   'a lease never ends': {
     file: '/src/core/quota/lease-clock.ts',
-    right: 'return now + this.#gained + (offset - this.#offsetMin) < this.#until;',
+    right: 'return now + this.#gainedMs + (offset - this.#offsetMin) < this.#until;',
     wrong: 'return this.#until > 0;',
   },
-  /** The ledger writes down half of what it gives of a count. */
+  /** The ledger records half of each count grant. */
   'granted twice': {
-    file: '/src/core/quota/count-book.ts',
-    right: 'this.taken += given;',
-    wrong: 'this.taken += Math.ceil(given / 2);',
+    file: '/src/core/quota/count-account.ts',
+    right: 'this.taken += added;',
+    wrong: 'this.taken += Math.ceil(added / 2);',
   },
-  /** What the sessions of before may still spend is given to others at once. */
+  /** A new leader immediately regrants what earlier sessions may still spend. */
   'a new leader does not wait': {
-    file: '/src/core/quota/promises.ts',
-    right: 'const until = electedAt + waitMsFor(options.ttlMs, options);',
+    file: '/src/core/quota/lease-deadlines.ts',
+    right: 'const until = electedAt + toGrantorWaitMs(options.ttlMs, options);',
     wrong: 'const until = electedAt;',
   },
-  /** No bug, but what a disk may do at any time. */
+  /** Simulates a slow disk. This is not a bug. */
   'a disk takes long': {
     file: '/src/peers/storage/node-disk.ts',
     right: 'return this.#file.datasync();',

@@ -1,14 +1,13 @@
 /**
- * Callers of a whole fleet at a fixed rate, as proxies with endpoints and retries are: a call goes to the
- * replica whose turn it is, or to the next that takes it; one whose connection was lost is made again, at
- * another. Of each call it is known when its last attempt was sent, when it was answered, and by whom.
+ * Sends a fixed-rate load to a fleet as a retrying proxy would: round-robin, skipping unavailable replicas and retrying
+ * lost calls elsewhere. Records each call's last attempt, response time and replica.
  */
 import type { JsonObject } from '@bufbuild/protobuf';
 import { SHOULD_RATE_LIMIT } from '../../../src/rpc/should-rate-limit.ts';
-import { AnswerReader } from '../../support/answer-reader.ts';
-import { H2cConnection, STREAM_RESET } from '../../support/h2c-connection.ts';
-import { type Answer, LoadReport } from '../../support/load-report.ts';
-import { requestBytes } from '../../support/request-bytes.ts';
+import { H2cConnection, STREAM_RESET } from '../../support/clients/h2c-connection.ts';
+import { type CallResult, LoadReport } from '../../support/clients/load-report.ts';
+import { requestBytes } from '../../support/clients/request-bytes.ts';
+import { ResponseReader } from '../../support/clients/response-reader.ts';
 
 export interface Target {
   readonly host: string;
@@ -17,16 +16,15 @@ export interface Target {
 
 export interface FleetLoadOptions {
   readonly targets: readonly Target[];
-  /** Over all targets. */
+  /** The total over all targets. */
   readonly ratePerSecond: number;
-  /** The load ends by itself then. */
   readonly durationMs: number;
-  /** In proto3 JSON, taken in turns. */
+  /** In proto3 JSON, sent in rotation. */
   readonly requests: readonly JsonObject[];
 }
 
-export interface FleetAnswer extends Answer {
-  /** Place among the targets of who was asked last. */
+export interface FleetAnswer extends CallResult {
+  /** The index of the last attempt's target. */
   readonly target: number;
   /** 1 unless connections were lost. */
   readonly attempts: number;
@@ -34,19 +32,19 @@ export interface FleetAnswer extends Answer {
 
 const TICK_MS = 1;
 const CONNECTIONS_PER_TARGET = 2;
-/** Of one connection: 50 ms of the greatest rate here. A replica that hangs holds up no more calls than these. */
+/** Per connection: 50 ms at the highest test rate. Bounds the calls that a frozen replica delays. */
 const IN_FLIGHT_MAX = 128;
-/** A replica that restarts is there again within a second. */
+/** A restarted replica is back within a second. */
 const RECONNECT_MS = 50;
-/** More than there are replicas: then something is wrong with all of them. */
+/** More than the replica count, so reaching it means that every replica failed. */
 const ATTEMPTS_MAX = 8;
-/** After the last call; a replica that was frozen has answered by then. */
+/** The wait after the last call, by which a frozen replica has resumed. */
 const DRAIN_MS_MAX = 5_000;
-/** Frozen replicas say nothing for longer than a lease lasts, and are to be heard when they wake. */
+/** Frozen replicas stay silent for longer than a lease, and their responses are still needed. */
 const SILENCE_MS_MAX = 60_000;
 
-/** One connection after the other to one target, and which call each stream of the present one is. */
-class Line {
+/** A reconnecting channel to one target. Maps the current connection's streams to calls. */
+class Channel {
   readonly target: number;
   connection: H2cConnection | null = null;
   isUp = false;
@@ -56,25 +54,25 @@ class Line {
     this.target = target;
   }
 
-  get takesMore(): boolean {
-    return this.isUp && this.connection?.hasRoom === true && this.#calls.size < IN_FLIGHT_MAX;
+  get hasCapacity(): boolean {
+    return this.isUp && this.connection?.hasCapacity === true && this.#calls.size < IN_FLIGHT_MAX;
   }
 
-  send(call: number, messageAt: number): void {
-    if (this.connection !== null) this.#calls.set(this.connection.call(messageAt), call);
+  send(call: number, messageIndex: number): void {
+    if (this.connection !== null) this.#calls.set(this.connection.call(messageIndex), call);
   }
 
-  callOf(stream: number): number {
+  getCall(stream: number): number {
     return this.#calls.get(stream) as number;
   }
 
   take(stream: number): number {
-    const call = this.callOf(stream);
+    const call = this.getCall(stream);
     this.#calls.delete(stream);
     return call;
   }
 
-  /** Those under way, which will not be answered. */
+  /** Removes and returns the calls in flight. */
   takeAll(): number[] {
     const calls = [...this.#calls.values()];
     this.#calls.clear();
@@ -83,25 +81,25 @@ class Line {
 }
 
 export class FleetLoad {
-  /** Filled as answers come. */
+  /** Filled as responses arrive. */
   readonly report: LoadReport;
   /** Resolves when all calls have ended, or five seconds after the last was due. */
   readonly done: Promise<LoadReport>;
   readonly #options: FleetLoadOptions;
   readonly #messages: readonly Uint8Array[];
-  readonly #lines: readonly Line[];
-  readonly #reader = new AnswerReader();
+  readonly #channels: readonly Channel[];
+  readonly #reader = new ResponseReader();
   readonly #targets: Uint8Array;
   readonly #attempts: Uint8Array;
-  /** Lost with their connections, to be made again. */
-  readonly #again: number[] = [];
+  /** Calls to retry because their connection was lost. */
+  readonly #retries: number[] = [];
   readonly #timers = new Set<NodeJS.Timeout>();
   #finish: (report: LoadReport) => void = () => {};
   #ticks: NodeJS.Timeout | undefined;
   #next = 0;
   #ended = 0;
   #isOver = false;
-  /** Calls that went elsewhere: what is meant for one that is gone is dealt out evenly. */
+  /** Counts redirected calls, to spread them evenly. */
   #spilled = 0;
 
   private constructor(options: FleetLoadOptions) {
@@ -115,17 +113,17 @@ export class FleetLoad {
     this.done = new Promise((resolve) => {
       this.#finish = resolve;
     });
-    // Neighbours are of different targets: calls that find no room go on to the next.
-    this.#lines = Array.from(
+    // Adjacent channels have different targets, so overflow reaches another replica.
+    this.#channels = Array.from(
       { length: targets.length * CONNECTIONS_PER_TARGET },
-      (_, at) => new Line(at % targets.length),
+      (_, index) => new Channel(index % targets.length),
     );
   }
 
-  /** Resolves when connections stand, as far as they can; the first call is due at that moment. */
+  /** Resolves after every connection attempt. The first call is due immediately. */
   static async start(options: FleetLoadOptions): Promise<FleetLoad> {
     const load = new FleetLoad(options);
-    await Promise.all(load.#lines.map((line) => load.#open(line)));
+    await Promise.all(load.#channels.map((channel) => load.#open(channel)));
     load.report.begin(performance.now());
     load.#ticks = setInterval(() => load.#tick(), TICK_MS);
     return load;
@@ -134,24 +132,25 @@ export class FleetLoad {
   answer(call: number): FleetAnswer {
     const target = this.#targets[call] as number;
     const attempts = this.#attempts[call] as number;
-    return { ...this.report.answer(call), target, attempts };
+    return { ...this.report.getResult(call), target, attempts };
   }
 
   *answers(): Generator<FleetAnswer> {
     for (let call = 0; call < this.report.due; call += 1) yield this.answer(call);
   }
 
-  /** Those that were due in a span of time, whether they have ended or not. */
+  /** Yields the calls due in an interval, including unfinished ones. */
   *answersDue(fromMs: number, toMs: number): Generator<FleetAnswer> {
-    const placeAt = (ms: number): number =>
+    const toCallIndex = (ms: number): number =>
       Math.ceil(((ms - this.report.startMs) * this.#options.ratePerSecond) / 1000);
-    const end = Math.min(placeAt(toMs), this.report.due);
-    for (let call = Math.max(0, placeAt(fromMs)); call < end; call += 1) yield this.answer(call);
+    const end = Math.min(toCallIndex(toMs), this.report.due);
+    for (let call = Math.max(0, toCallIndex(fromMs)); call < end; call += 1)
+      yield this.answer(call);
   }
 
-  /** No further call becomes due. `done` resolves when those under way have ended. */
+  /** Stops sending. Resolves when the calls in flight have ended. */
   stop(): Promise<LoadReport> {
-    this.report.cutShort(Math.min(this.#next, this.report.due));
+    this.report.truncate(Math.min(this.#next, this.report.due));
     return this.done;
   }
 
@@ -159,95 +158,99 @@ export class FleetLoad {
     this.#isOver = true;
     clearInterval(this.#ticks);
     for (const timer of this.#timers) clearTimeout(timer);
-    for (const { connection } of this.#lines) connection?.close();
+    for (const { connection } of this.#channels) connection?.close();
     this.#finish(this.report);
   }
 
-  async #open(line: Line): Promise<void> {
-    const { host, port } = this.#options.targets[line.target] as Target;
+  async #open(channel: Channel): Promise<void> {
+    const { host, port } = this.#options.targets[channel.target] as Target;
     const messages = this.#messages;
     const connection = new H2cConnection(
-      { host, port, path: SHOULD_RATE_LIMIT, messages, silenceMs: SILENCE_MS_MAX },
+      { host, port, path: SHOULD_RATE_LIMIT, messages, idleTimeoutMs: SILENCE_MS_MAX },
       {
-        message: (stream, message) => {
+        onMessage: (stream, message) => {
           this.#reader.read(message);
-          this.report.said(line.callOf(stream), this.#reader.code, this.#reader.degraded);
+          this.report.recordResponse(
+            channel.getCall(stream),
+            this.#reader.code,
+            this.#reader.degraded,
+          );
         },
-        ended: (stream, status) => this.#onEnd(line.take(stream), status),
-        settled: () => {},
-        closed: () => this.#onClosed(line),
+        onEnd: (stream, status) => this.#onEnd(channel.take(stream), status),
+        onReadComplete: () => {},
+        onClose: () => this.#onClosed(channel),
       },
     );
-    line.connection = connection;
-    await connection.greeted;
-    line.isUp = !connection.isClosed;
+    channel.connection = connection;
+    await connection.ready;
+    channel.isUp = !connection.isClosed;
   }
 
   #onEnd(call: number, status: number): void {
-    if (status === STREAM_RESET) this.#repeat(call);
+    if (status === STREAM_RESET) this.#retry(call);
     else this.#end(call, status);
   }
 
-  #onClosed(line: Line): void {
-    line.connection = null;
-    line.isUp = false;
-    for (const call of line.takeAll()) this.#repeat(call);
+  #onClosed(channel: Channel): void {
+    channel.connection = null;
+    channel.isUp = false;
+    for (const call of channel.takeAll()) this.#retry(call);
     if (this.#isOver) return;
     const timer = setTimeout(() => {
       this.#timers.delete(timer);
-      void this.#open(line);
+      void this.#open(channel);
     }, RECONNECT_MS);
     this.#timers.add(timer);
   }
 
-  #repeat(call: number): void {
-    if ((this.#attempts[call] as number) < ATTEMPTS_MAX) this.#again.push(call);
+  #retry(call: number): void {
+    if ((this.#attempts[call] as number) < ATTEMPTS_MAX) this.#retries.push(call);
     else this.#end(call, 'lost');
   }
 
   #end(call: number, end: 'lost' | number): void {
     this.#ended += 1;
-    this.report.ended(call, performance.now(), end);
+    this.report.recordEnd(call, performance.now(), end);
   }
 
   #tick(): void {
     const nowMs = performance.now();
     const { report } = this;
-    while (this.#again.length > 0 && this.#send(this.#again[0] as number, nowMs)) {
-      this.#again.shift();
+    while (this.#retries.length > 0 && this.#send(this.#retries[0] as number, nowMs)) {
+      this.#retries.shift();
     }
     while (this.#next < report.due && report.dueMs(this.#next) <= nowMs) {
       if (!this.#send(this.#next, nowMs)) break;
       this.#next += 1;
     }
-    for (const { connection } of this.#lines) connection?.flush();
+    for (const { connection } of this.#channels) connection?.flush();
     const isDrained = this.#ended === report.due && this.#next === report.due;
     if (isDrained || nowMs > report.dueMs(report.due) + DRAIN_MS_MAX) this[Symbol.dispose]();
   }
 
-  /** False when nobody takes it now. */
+  /** Returns false if no channel has capacity. */
   #send(call: number, nowMs: number): boolean {
     const { length } = this.#messages;
     const attempt = this.#attempts[call] as number;
-    const place = call % length;
-    // Calls one after the other go to all in turns, each sort of request too, and what is made again to another.
-    const line = this.#lineFrom(place + Math.floor(call / length) + attempt);
-    if (line === null) return false;
-    line.send(call, place);
-    this.report.sent(call, nowMs);
-    this.#targets[call] = line.target;
+    const messageIndex = call % length;
+    // Each request type rotates over all targets, and a retry goes to a different one.
+    const channel = this.#pickChannel(messageIndex + Math.floor(call / length) + attempt);
+    if (channel === null) return false;
+    channel.send(call, messageIndex);
+    this.report.recordSent(call, nowMs);
+    this.#targets[call] = channel.target;
     this.#attempts[call] = attempt + 1;
     return true;
   }
 
-  /** Its turn's, or where that takes nothing, one after the other of those that do. */
-  #lineFrom(turn: number): Line | null {
-    const { length } = this.#lines;
-    const line = this.#lines[turn % length] as Line;
-    if (line.takesMore) return line;
+  /** Returns the channel for this turn or, if it is full, the next available one. */
+  #pickChannel(turn: number): Channel | null {
+    const { length } = this.#channels;
+    const channel = this.#channels[turn % length] as Channel;
+    if (channel.hasCapacity) return channel;
     for (let i = 0; i < length; i += 1) {
-      const other = this.#lines[this.#spilled++ % length] as Line;
-      if (other.takesMore) return other;
+      const other = this.#channels[this.#spilled++ % length] as Channel;
+      if (other.hasCapacity) return other;
     }
     return null;
   }

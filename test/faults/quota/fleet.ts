@@ -1,7 +1,6 @@
 /**
- * A group as it is deployed: real services, voters with a directory each and replicas that only hold shares, by
- * default on loopback with mutual TLS between them. A replica is killed, stopped, frozen and started again on
- * the ports and the disk that it had; its logs of all lives are kept.
+ * A quota group of real processes: voters with data directories, and lessees. By default they use loopback with mutual
+ * TLS. A restarted replica keeps its ports, disk and logs.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -15,10 +14,10 @@ import {
   type ServicePorts,
   spawnService,
 } from '../../support/service.ts';
-import { Numbers } from '../watch.ts';
+import { MetricsPage } from '../metrics-monitor.ts';
 import type { Target } from './fleet-load.ts';
 import type { Logs } from './group-log.ts';
-import type { Network, Place } from './network.ts';
+import type { Network, ReplicaLocation } from './network.ts';
 
 const pem = (name: string): string =>
   fileURLToPath(new URL(`../../wire/tls/${name}`, import.meta.url));
@@ -28,32 +27,32 @@ const MUTUAL_TLS = {
   QUOTA_TLS_CA: pem('ca.pem'),
 };
 
-/** Five processes that start at once on a busy machine. */
+/** Allows for five processes starting concurrently on a busy machine. */
 const READY_MS_MAX = 180_000;
 /** Elections take 1 to 2 s each, and one may be split. */
 const LEADER_MS_MAX = 120_000;
-/** Between two looks at /metrics, which cost as much as a hundred calls. */
-const LOOK_MS = 200;
-/** A replica that is frozen or gone answers no question. */
-const ANSWER_MS_MAX = 1000;
+/** A /metrics scrape costs as much as 100 calls. */
+const POLL_MS = 200;
+/** Frozen or dead replicas never respond. */
+const SCRAPE_MS_MAX = 1000;
 
 export interface FleetOptions {
   readonly voters: number;
   readonly lessees: number;
   readonly files: Readonly<Record<string, string>>;
-  /** Of the replica at that place. */
+  /** Returns the environment of the replica at this index. */
   readonly env?: (replica: number) => Readonly<Record<string, string>>;
-  /** All on loopback, with nothing to cut, when absent. Peers elsewhere speak without TLS. */
+  /** The default is loopback without partitions. Peers on other addresses do not use TLS. */
   readonly network?: Network;
-  /** As ServiceOptions.main, for all of them at first. */
+  /** The initial ServiceOptions.main of every replica. */
   readonly main?: string;
-  /** Instead of a new one for that voter. */
-  readonly directoryOf?: (id: string) => string | undefined;
+  /** Overrides a voter's data directory. */
+  readonly getDataDirectory?: (id: string) => string | undefined;
 }
 
-interface ReplicaParts {
+interface ReplicaOptions {
   readonly id: string;
-  readonly place: Place;
+  readonly location: ReplicaLocation;
   readonly ports: ServicePorts;
   readonly files: Readonly<Record<string, string>>;
   readonly env: Readonly<Record<string, string>>;
@@ -63,61 +62,60 @@ interface ReplicaParts {
 export class Replica {
   readonly id: string;
   readonly isVoter: boolean;
-  /** As ServiceOptions.main, from the next start on. */
+  /** The ServiceOptions.main of the next start. */
   main: string | undefined;
-  readonly #parts: ReplicaParts;
-  readonly #lives: Service[] = [];
+  readonly #options: ReplicaOptions;
+  readonly #processes: Service[] = [];
 
-  constructor(parts: ReplicaParts) {
-    this.id = parts.id;
-    this.isVoter = parts.env['QUOTA_DATA_DIR'] !== undefined;
-    this.main = parts.main;
-    this.#parts = parts;
+  constructor(options: ReplicaOptions) {
+    this.id = options.id;
+    this.isVoter = options.env['QUOTA_DATA_DIR'] !== undefined;
+    this.main = options.main;
+    this.#options = options;
   }
 
   get target(): Target {
-    return { host: this.#parts.place.host, port: this.#parts.ports.grpc };
+    return { host: this.#options.location.host, port: this.#options.ports.grpc };
   }
 
   /** `host:port` of its /metrics. */
   get metricsAddress(): string {
-    return `${this.#parts.place.host}:${this.#parts.ports.metrics}`;
+    return `${this.#options.location.host}:${this.#options.ports.metrics}`;
   }
 
   get #service(): Service {
-    return this.#lives.at(-1) as Service;
+    return this.#processes.at(-1) as Service;
   }
 
   get pid(): number {
     return this.#service.child.pid;
   }
 
-  /** What all its lives wrote. */
+  /** The output of all of this replica's processes. */
   get log(): string {
-    return this.#lives.map(({ child }) => child.output).join('');
+    return this.#processes.map(({ child }) => child.output).join('');
   }
 
-  /** Resolves when it answers; it may have no lease yet. */
+  /** Resolves when the replica responds. It may have no lease yet. */
   async start(): Promise<void> {
-    const { ports, files, env, place } = this.#parts;
-    const { host, before } = place;
+    const { ports, files, env, location } = this.#options;
+    const { host, commandPrefix } = location;
     const hosts = { HOST: host, GRPC_HOST: host, DEBUG_HOST: host };
     const metrics = { PROMETHEUS_ADDR: `${host}:${ports.metrics}` };
     const service = await spawnService({
       ports,
       files,
-      before,
+      commandPrefix,
       main: this.main,
       env: { ...hosts, ...metrics, ...env },
     });
-    this.#lives.push(service);
-    // It says so when all its ports are open. To ask them until then would cost as much as the start.
-    const hasSaid = async (): Promise<boolean> => service.child.output.includes('weir serves');
-    await service.child.ready(hasSaid, READY_MS_MAX);
-    await service.child.ready(async () => (await this.numbers()) !== null);
+    this.#processes.push(service);
+    // This line means that all ports are open. Polling them would cost as much CPU as the startup.
+    const hasStarted = async (): Promise<boolean> => service.child.output.includes('weir serves');
+    await service.child.ready(hasStarted, READY_MS_MAX);
+    await service.child.ready(async () => (await this.readMetrics()) !== null);
   }
 
-  /** SIGKILL: not a moment to say or write anything. */
   async kill(): Promise<void> {
     await this.#service.child.stop('SIGKILL');
   }
@@ -135,29 +133,29 @@ export class Replica {
     this.#service.child.signal('SIGCONT');
   }
 
-  /** Its /metrics; null when it does not answer. */
-  async numbers(): Promise<Numbers | null> {
+  /** Returns null if /metrics does not respond. */
+  async readMetrics(): Promise<MetricsPage | null> {
     try {
       const url = `http://${this.metricsAddress}/metrics`;
-      const page = await fetch(url, { signal: AbortSignal.timeout(ANSWER_MS_MAX) });
-      return new Numbers(await page.text());
+      const page = await fetch(url, { signal: AbortSignal.timeout(SCRAPE_MS_MAX) });
+      return new MetricsPage(await page.text());
     } catch {
       return null;
     }
   }
 
-  /** Its /leases: what the group has lent, as this replica knows it. */
+  /** Returns the /leases page. */
   async leases(): Promise<string> {
-    const { place, ports } = this.#parts;
-    return (await fetch(`http://${place.host}:${ports.debug}/leases`)).text();
+    const { location, ports } = this.#options;
+    return (await fetch(`http://${location.host}:${ports.debug}/leases`)).text();
   }
 
   async isLeader(): Promise<boolean> {
-    return (await this.numbers())?.sum('weir_quota_leader') === 1;
+    return (await this.readMetrics())?.sum('weir_quota_leader') === 1;
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await Promise.all(this.#lives.map((service) => service[Symbol.asyncDispose]()));
+    await Promise.all(this.#processes.map((service) => service[Symbol.asyncDispose]()));
   }
 }
 
@@ -170,10 +168,10 @@ export class Fleet {
     this.#root = root;
   }
 
-  /** Resolves when all of them answer and one leads. */
+  /** Resolves when every replica responds and a leader is elected. */
   static async start(options: FleetOptions): Promise<Fleet> {
     const root = mkdtempSync(join(tmpdir(), 'weir-fleet-'));
-    const fleet = new Fleet(await replicasOf(options, root), root);
+    const fleet = new Fleet(await createReplicas(options, root), root);
     try {
       await Promise.all(fleet.replicas.map((replica) => replica.start()));
       if (options.voters > 0) await fleet.leader();
@@ -196,18 +194,18 @@ export class Fleet {
     return new Map(this.replicas.map(({ id, log }) => [id, log]));
   }
 
-  /** Resolves to who leads among these, all voters when absent. */
+  /** Waits for a leader among these voters. */
   async leader(among: readonly Replica[] = this.voters): Promise<Replica> {
-    const look = async (): Promise<Replica | null> => {
+    const findLeader = async (): Promise<Replica | null> => {
       const found = await Promise.all(among.map((replica) => replica.isLeader()));
       return among[found.indexOf(true)] ?? null;
     };
-    return (await until(look, (leader) => leader !== null, LEADER_MS_MAX, LOOK_MS))!;
+    return (await until(findLeader, (leader) => leader !== null, LEADER_MS_MAX, POLL_MS))!;
   }
 
-  /** Sum over those that answer. */
+  /** Sums over the replicas that respond. */
   async sum(metric: string, ...labels: readonly string[]): Promise<number> {
-    const all = await Promise.all(this.replicas.map((replica) => replica.numbers()));
+    const all = await Promise.all(this.replicas.map((replica) => replica.readMetrics()));
     return all.reduce((sum, numbers) => sum + (numbers?.sum(metric, ...labels) ?? 0), 0);
   }
 
@@ -217,55 +215,55 @@ export class Fleet {
   }
 }
 
-/** As a load's answers name them: by place in `fleet.replicas`. */
-export function placeOf(fleet: Fleet, replica: Replica): number {
+/** Returns the index that `FleetAnswer.target` uses for the replica. */
+export function getReplicaIndex(fleet: Fleet, replica: Replica): number {
   return fleet.replicas.indexOf(replica);
 }
 
-const LOOPBACK: Place = { host: '127.0.0.1', peerHost: '127.0.0.1', before: [] };
+const LOOPBACK: ReplicaLocation = { host: '127.0.0.1', peerHost: '127.0.0.1', commandPrefix: [] };
 
-async function replicasOf(options: FleetOptions, root: string): Promise<Replica[]> {
-  const { voters, lessees, files, network, main, directoryOf } = options;
+async function createReplicas(options: FleetOptions, root: string): Promise<Replica[]> {
+  const { voters, lessees, files, network, main, getDataDirectory } = options;
   const names = [
-    ...Array.from({ length: voters }, (_, at) => `voter-${at + 1}`),
-    ...Array.from({ length: lessees }, (_, at) => `lessee-${at + 1}`),
+    ...Array.from({ length: voters }, (_, index) => `voter-${index + 1}`),
+    ...Array.from({ length: lessees }, (_, index) => `lessee-${index + 1}`),
   ];
   const voterPorts: number[] = [];
-  for (let at = 0; at < voters; at += 1) voterPorts.push(await freePort());
-  const secrecy = network?.isLoopback === false ? { QUOTA_INSECURE: 'true' } : MUTUAL_TLS;
+  for (let index = 0; index < voters; index += 1) voterPorts.push(await freePort());
+  const tlsSettings = network?.isLoopback === false ? { QUOTA_INSECURE: 'true' } : MUTUAL_TLS;
   const replicas: Replica[] = [];
-  for (const [at, id] of names.entries()) {
-    const peers = await peersOf(at, voterPorts, network);
+  for (const [index, id] of names.entries()) {
+    const peers = await formatPeers(index, voterPorts, network);
     const env = {
       LOG_LEVEL: 'info',
       LOG_FORMAT: 'json',
       LIMIT_RESPONSE_HEADERS_ENABLED: 'true',
-      ...(voters === 0 ? {} : { QUOTA_PEERS: peers, QUOTA_NODE_ID: id, ...secrecy }),
-      ...(at < voters ? { QUOTA_DATA_DIR: directoryOf?.(id) ?? join(root, id) } : {}),
-      ...options.env?.(at),
+      ...(voters === 0 ? {} : { QUOTA_PEERS: peers, QUOTA_NODE_ID: id, ...tlsSettings }),
+      ...(index < voters ? { QUOTA_DATA_DIR: getDataDirectory?.(id) ?? join(root, id) } : {}),
+      ...options.env?.(index),
     };
-    const place = network?.placeOf(at) ?? LOOPBACK;
-    replicas.push(new Replica({ id, place, ports: await freeServicePorts(), files, env, main }));
+    const location = network?.getLocation(index) ?? LOOPBACK;
+    replicas.push(new Replica({ id, location, ports: await freeServicePorts(), files, env, main }));
   }
   return replicas;
 }
 
-/** The list of voters as the replica at `from` reaches them. */
-async function peersOf(
+/** Returns QUOTA_PEERS for the replica at index `from`. */
+async function formatPeers(
   from: number,
   voterPorts: readonly number[],
   network: Network | undefined,
 ): Promise<string> {
   const peers: string[] = [];
   for (const [to, port] of voterPorts.entries()) {
-    const { peerHost } = network?.placeOf(to) ?? LOOPBACK;
+    const { peerHost } = network?.getLocation(to) ?? LOOPBACK;
     const reached = (await network?.route(from, to, port)) ?? port;
     peers.push(`voter-${to + 1}=${peerHost}:${reached}`);
   }
   return peers.join(',');
 }
 
-/** Settings of a replica that counts in the Redis there what is not leased. */
+/** Returns the settings that count non-leased limits in this Redis. */
 export function redisEnv(host: string, port: number): Record<string, string> {
   return {
     BACKEND_TYPE: 'redis',
@@ -275,13 +273,14 @@ export function redisEnv(host: string, port: number): Record<string, string> {
   };
 }
 
-/** Polls until a number of one replica is so. */
-export function untilNumber(
+/** Polls a replica's metric until the predicate holds. */
+export function waitForMetric(
   replica: Replica,
   metric: string,
-  isSo: (value: number) => boolean,
+  predicate: (value: number) => boolean,
   withinMs: number,
 ): Promise<number> {
-  const read = async (): Promise<number> => (await replica.numbers())?.sum(metric) ?? Number.NaN;
-  return until(read, isSo, withinMs, LOOK_MS);
+  const read = async (): Promise<number> =>
+    (await replica.readMetrics())?.sum(metric) ?? Number.NaN;
+  return until(read, predicate, withinMs, POLL_MS);
 }

@@ -1,4 +1,4 @@
-/** What the logs of a group's voters say together: who led when, what failed, who differed. */
+/** Extracts leaders and ledger divergences from the voters' logs. */
 
 /** A line of LOG_FORMAT=json. */
 export interface LogLine {
@@ -7,7 +7,7 @@ export interface LogLine {
   readonly fields: Readonly<Record<string, unknown>>;
 }
 
-export function linesOf(output: string): LogLine[] {
+export function parseLogLines(output: string): LogLine[] {
   return output.split('\n').flatMap((text) => {
     if (!text.startsWith('{')) return [];
     const { level, '@message': message, ...fields } = JSON.parse(text) as Record<string, unknown>;
@@ -15,14 +15,14 @@ export function linesOf(output: string): LogLine[] {
   });
 }
 
-/** Output of all its lives by the voter's id. */
+/** Log output by replica ID, across restarts. */
 export type Logs = ReadonlyMap<string, string>;
 
-/** Terms with who led them. More than one voter of a term is what must never be. */
-export function leadersByTerm(logs: Logs): Map<number, Set<string>> {
+/** Returns each term's leaders. A term must never have more than one. */
+export function findLeadersByTerm(logs: Logs): Map<number, Set<string>> {
   const leaders = new Map<number, Set<string>>();
   for (const [id, output] of logs) {
-    for (const { message, fields } of linesOf(output)) {
+    for (const { message, fields } of parseLogLines(output)) {
       if (message !== 'quota voter changed' || fields['role'] !== 'leader') continue;
       const term = Number(fields['term']);
       leaders.set(term, (leaders.get(term) ?? new Set()).add(id));
@@ -31,10 +31,10 @@ export function leadersByTerm(logs: Logs): Map<number, Set<string>> {
   return leaders;
 }
 
-/** Lines that no fault of these tests explains. */
-export function differing(logs: Logs): string[] {
+/** Returns the lines that report diverged ledgers. */
+export function findDivergences(logs: Logs): string[] {
   return [...logs.values()]
-    .flatMap(linesOf)
+    .flatMap(parseLogLines)
     .filter(({ message }) => message.includes('different ledgers'))
     .map(({ message, fields }) => `${message} ${JSON.stringify(fields)}`);
 }

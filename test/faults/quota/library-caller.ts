@@ -1,31 +1,28 @@
-/**
- * A caller of a whole fleet as a program with gRPC's library is: addresses in a list, calls in turns, and no
- * retries but the library's own, of calls that a server did not take. What fails, the program sees.
- */
+/** Calls a fleet through grpc-js with round-robin balancing and only the library's transparent retries. */
 import type { JsonObject } from '@bufbuild/protobuf';
 import { Client, credentials, type ServiceError } from '@grpc/grpc-js';
 import { SHOULD_RATE_LIMIT } from '../../../src/rpc/should-rate-limit.ts';
-import { AnswerReader } from '../../support/answer-reader.ts';
-import { requestBytes } from '../../support/request-bytes.ts';
+import { requestBytes } from '../../support/clients/request-bytes.ts';
+import { ResponseReader } from '../../support/clients/response-reader.ts';
 import type { Target } from './fleet-load.ts';
 
-/** By what was answered: the code, `degraded`, or the error. */
+/** Call counts by response code, degradation reason or error. */
 export type Outcomes = Readonly<Record<string, number>>;
 
 const RECONNECT_MS = 100;
-/** So late a call may be. */
+/** The maximum delay before a due call is sent. */
 const TICK_MS_MAX = 5;
 
 export class LibraryCaller {
   readonly #client: Client;
   readonly #messages: readonly Buffer[];
-  readonly #reader = new AnswerReader();
+  readonly #reader = new ResponseReader();
   readonly #outcomes: Record<string, number> = {};
   readonly #everyMs: number;
   #timer: NodeJS.Timeout | undefined;
   #startMs = 0;
   #next = 0;
-  #underWay = 0;
+  #inFlight = 0;
 
   constructor(targets: readonly Target[], requests: readonly JsonObject[], perSecond: number) {
     const addresses = targets.map(({ host, port }) => `${host}:${port}`);
@@ -39,7 +36,7 @@ export class LibraryCaller {
     this.#everyMs = 1000 / perSecond;
   }
 
-  /** Resolves when it is connected; the first call is due then. */
+  /** Resolves when connected. The first call is due immediately. */
   start(withinMs: number): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#client.waitForReady(Date.now() + withinMs, (error) => {
@@ -55,10 +52,10 @@ export class LibraryCaller {
     return this.#outcomes;
   }
 
-  /** Resolves when what is under way has ended. */
+  /** Resolves when the calls in flight have ended. */
   async stop(): Promise<Outcomes> {
     clearInterval(this.#timer);
-    while (this.#underWay > 0) await new Promise((resolve) => setTimeout(resolve, 10));
+    while (this.#inFlight > 0) await new Promise((resolve) => setTimeout(resolve, 10));
     return this.#outcomes;
   }
 
@@ -74,22 +71,28 @@ export class LibraryCaller {
 
   #call(call: number): void {
     const message = this.#messages[call % this.#messages.length] as Buffer;
-    this.#underWay += 1;
-    const same = (bytes: Buffer): Buffer => bytes;
-    this.#client.makeUnaryRequest(SHOULD_RATE_LIMIT, same, same, message, (error, answer) => {
-      this.#underWay -= 1;
-      const outcome = error ? errorText(error) : this.#outcomeOf(answer as Buffer);
-      this.#outcomes[outcome] = (this.#outcomes[outcome] ?? 0) + 1;
-    });
+    this.#inFlight += 1;
+    const identity = (bytes: Buffer): Buffer => bytes;
+    this.#client.makeUnaryRequest(
+      SHOULD_RATE_LIMIT,
+      identity,
+      identity,
+      message,
+      (error, answer) => {
+        this.#inFlight -= 1;
+        const outcome = error ? formatError(error) : this.#parseOutcome(answer as Buffer);
+        this.#outcomes[outcome] = (this.#outcomes[outcome] ?? 0) + 1;
+      },
+    );
   }
 
-  #outcomeOf(answer: Buffer): string {
+  #parseOutcome(answer: Buffer): string {
     this.#reader.read(answer);
     if (this.#reader.degraded !== null) return `degraded: ${this.#reader.degraded}`;
     return this.#reader.code === 1 ? 'OK' : 'OVER_LIMIT';
   }
 }
 
-function errorText({ code, details }: ServiceError): string {
+function formatError({ code, details }: ServiceError): string {
   return `error ${code}: ${details}`;
 }

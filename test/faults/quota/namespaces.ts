@@ -1,18 +1,17 @@
 /**
- * A network of its own for each replica, and a bridge between them that can be unplugged. Callers reach a replica
- * by a second way, so they see what one does that its peers do not hear. Needs root on Linux.
+ * Gives each replica a network namespace, joined by a bridge. Callers use a second interface, so they still reach a
+ * partitioned replica. Requires root on Linux.
  *
- * A namespace that is deleted lives on for minutes while a connection of it waits for an answer, so the ends on
- * the host are deleted by themselves, or they would stand in the way of the next.
+ * A deleted namespace lingers while it has open connections, so the host-side interfaces are deleted explicitly.
  */
 import { execFileSync } from 'node:child_process';
-import type { Network, Place } from './network.ts';
+import type { Network, ReplicaLocation } from './network.ts';
 
-/** For tests of networks (RFC 2544): nobody else has these addresses. */
+/** Reserved for network benchmarks (RFC 2544). */
 const NETWORK = '198.18';
 
-/** Why this process cannot make any; null when it can. */
-export function namespacesProblem(): string | null {
+/** Returns why this process cannot create namespaces, or null if it can. */
+export function findNamespaceProblem(): string | null {
   const name = `weir${process.pid}-try`;
   try {
     ip('netns', 'add', name);
@@ -29,9 +28,9 @@ export class Namespaces implements Network {
   readonly #names: readonly string[];
 
   constructor(replicas: number) {
-    const mark = `weir${process.pid}`;
-    this.#bridge = `${mark}-sw`;
-    this.#names = Array.from({ length: replicas }, (_, at) => `${mark}-${at + 1}`);
+    const prefix = `weir${process.pid}`;
+    this.#bridge = `${prefix}-sw`;
+    this.#names = Array.from({ length: replicas }, (_, index) => `${prefix}-${index + 1}`);
     try {
       this.#build();
     } catch (error) {
@@ -40,15 +39,15 @@ export class Namespaces implements Network {
     }
   }
 
-  placeOf(replica: number): Place {
+  getLocation(replica: number): ReplicaLocation {
     return {
       host: `${NETWORK}.${replica + 1}.2`,
       peerHost: `${NETWORK}.0.${replica + 1}`,
-      before: ['ip', 'netns', 'exec', this.#names[replica] as string],
+      commandPrefix: ['ip', 'netns', 'exec', this.#names[replica] as string],
     };
   }
 
-  hostFor(replica: number): string {
+  getTestHost(replica: number): string {
     return `${NETWORK}.${replica + 1}.1`;
   }
 
@@ -69,17 +68,17 @@ export class Namespaces implements Network {
     ip('netns', 'add', bridge);
     ip('-n', bridge, 'link', 'add', 'br0', 'type', 'bridge');
     ip('-n', bridge, 'link', 'set', 'br0', 'up');
-    for (const [at, name] of this.#names.entries()) {
+    for (const [index, name] of this.#names.entries()) {
       ip('netns', 'add', name);
       ip('-n', name, 'link', 'set', 'lo', 'up');
-      ip('link', 'add', 'e0', 'netns', name, 'type', 'veth', 'peer', `p${at}`, 'netns', bridge);
-      ip('-n', bridge, 'link', 'set', `p${at}`, 'master', 'br0', 'up');
-      ip('-n', name, 'addr', 'add', `${NETWORK}.0.${at + 1}/24`, 'dev', 'e0');
+      ip('link', 'add', 'e0', 'netns', name, 'type', 'veth', 'peer', `p${index}`, 'netns', bridge);
+      ip('-n', bridge, 'link', 'set', `p${index}`, 'master', 'br0', 'up');
+      ip('-n', name, 'addr', 'add', `${NETWORK}.0.${index + 1}/24`, 'dev', 'e0');
       ip('-n', name, 'link', 'set', 'e0', 'up');
       ip('link', 'add', 'e1', 'netns', name, 'type', 'veth', 'peer', name);
-      ip('addr', 'add', `${this.hostFor(at)}/24`, 'dev', name);
+      ip('addr', 'add', `${this.getTestHost(index)}/24`, 'dev', name);
       ip('link', 'set', name, 'up');
-      ip('-n', name, 'addr', 'add', `${NETWORK}.${at + 1}.2/24`, 'dev', 'e1');
+      ip('-n', name, 'addr', 'add', `${NETWORK}.${index + 1}.2/24`, 'dev', 'e1');
       ip('-n', name, 'link', 'set', 'e1', 'up');
     }
   }
@@ -90,15 +89,14 @@ export class Namespaces implements Network {
   }
 }
 
-/** Of what may not have been made. */
-function tryIp(...words: readonly string[]): void {
+function tryIp(...args: readonly string[]): void {
   try {
-    ip(...words);
+    ip(...args);
   } catch {
-    // Then there is nothing to delete.
+    // The resource may never have been created.
   }
 }
 
-function ip(...words: readonly string[]): void {
-  execFileSync('ip', words, { stdio: 'pipe' });
+function ip(...args: readonly string[]): void {
+  execFileSync('ip', args, { stdio: 'pipe' });
 }

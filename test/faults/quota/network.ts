@@ -1,32 +1,33 @@
-/** The network between the replicas of a fleet, which a test can cut. */
-import { Cables } from './cables.ts';
-import { Namespaces, namespacesProblem } from './namespaces.ts';
+/** A network between replicas that a test can partition. */
+
+import { findNamespaceProblem, Namespaces } from './namespaces.ts';
+import { ProxyNetwork } from './proxy-network.ts';
 
 /** Where a replica runs. */
-export interface Place {
+export interface ReplicaLocation {
   readonly host: string;
-  /** For its peers, which may be on another network. */
+  /** The address for peers, which may be on another network. */
   readonly peerHost: string;
-  /** Words to put before the command. */
-  readonly before: readonly string[];
+  /** Arguments to prepend to the command. */
+  readonly commandPrefix: readonly string[];
 }
 
-/** Replicas go by their place in the fleet. */
+/** Replicas are identified by their index in the fleet. */
 export interface Network {
-  placeOf(replica: number): Place;
-  /** Port at which `from` reaches what `to` has at this one. */
+  getLocation(replica: number): ReplicaLocation;
+  /** Returns the port through which `from` reaches `port` on `to`. */
   route(from: number, to: number, port: number): Promise<number>;
   /** Whether certificates can name the hosts of peers. */
   readonly isLoopback: boolean;
-  /** Address of the host that runs the test, as the replica reaches it. */
-  hostFor(replica: number): string;
-  /** What it and its peers send each other goes nowhere, and nobody is told. */
+  /** Returns the test host's address as the replica sees it. */
+  getTestHost(replica: number): string;
+  /** Silently drops traffic between the replica and its peers. */
   cut(replica: number): void;
   heal(replica: number): void;
   [Symbol.dispose](): void;
 }
 
-/** With namespaces where that is allowed, else with cables of our own. */
+/** Uses namespaces if permitted, and TCP proxies otherwise. */
 export function createNetwork(replicas: number): Network {
-  return namespacesProblem() === null ? new Namespaces(replicas) : new Cables();
+  return findNamespaceProblem() === null ? new Namespaces(replicas) : new ProxyNetwork();
 }

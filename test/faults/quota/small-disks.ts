@@ -1,14 +1,11 @@
-/**
- * Disks that can be full: small file systems in memory where this process may mount some, else a bound on what
- * the service's process may write. Either way a write fails, and not the process.
- */
+/** Disks that a test can fill: small tmpfs mounts if permitted, and a file size limit on the process otherwise. */
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync, statfsSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Replica } from './fleet.ts';
 
-/** Room for some minutes of a test's log. */
+/** Enough for a few minutes of Raft log. */
 const SIZE_MIB = 8;
 const BALLAST = 'ballast';
 
@@ -20,10 +17,10 @@ interface Disk {
 export class SmallDisks {
   readonly #disks = new Map<string, Disk>();
 
-  /** For the voter of that id; the voter makes it. */
-  directoryOf(id: string): string {
+  /** Returns a data directory path, which the voter creates. */
+  createDirectory(id: string): string {
     const root = mkdtempSync(join(tmpdir(), 'weir-disk-'));
-    const isMounted = tried('mount', '-t', 'tmpfs', '-o', `size=${SIZE_MIB}m`, 'tmpfs', root);
+    const isMounted = tryRun('mount', '-t', 'tmpfs', '-o', `size=${SIZE_MIB}m`, 'tmpfs', root);
     this.#disks.set(id, { root, isMounted });
     return join(root, 'raft');
   }
@@ -32,7 +29,7 @@ export class SmallDisks {
     return [...this.#disks.values()].every(({ isMounted }) => isMounted) ? 'tmpfs' : 'RLIMIT_FSIZE';
   }
 
-  /** From now on the voter can write nothing more. */
+  /** Makes the voter's further writes fail. */
   fill({ id, pid }: Replica): void {
     const { root, isMounted } = this.#disks.get(id) as Disk;
     if (isMounted) {
@@ -40,7 +37,7 @@ export class SmallDisks {
       try {
         writeFileSync(join(root, BALLAST), new Uint8Array(bavail * bsize));
       } catch (error) {
-        // The voter took some of it meanwhile, so it is as full.
+        // ENOSPC means that the voter used the remaining space first.
         if ((error as NodeJS.ErrnoException).code !== 'ENOSPC') throw error;
       }
     } else run('prlimit', `--pid=${pid}`, '--fsize=0:');
@@ -54,21 +51,21 @@ export class SmallDisks {
 
   [Symbol.dispose](): void {
     for (const { root, isMounted } of this.#disks.values()) {
-      if (isMounted) tried('umount', '-l', root);
+      if (isMounted) tryRun('umount', '-l', root);
       rmSync(root, { recursive: true, force: true });
     }
   }
 }
 
-function tried(program: string, ...words: readonly string[]): boolean {
+function tryRun(program: string, ...args: readonly string[]): boolean {
   try {
-    run(program, ...words);
+    run(program, ...args);
     return true;
   } catch {
     return false;
   }
 }
 
-function run(program: string, ...words: readonly string[]): void {
-  execFileSync(program, words, { stdio: 'pipe' });
+function run(program: string, ...args: readonly string[]): void {
+  execFileSync(program, args, { stdio: 'pipe' });
 }

@@ -1,64 +1,64 @@
-/** How much of a limit is used while a load runs, and when all of it is. */
+/** Measures how much of a limit a running load uses. */
 import { until } from '../../support/child.ts';
-import { isLong } from '../form.ts';
-import { perSecond } from './admitted.ts';
+import { isLong } from '../profile.ts';
+import { countPerSecond } from './admitted.ts';
 import type { FleetLoad } from './fleet-load.ts';
 import { isAdmitted, type LeasedRule, type Traffic } from './traffic.ts';
 
 /**
- * Of what is there, when more is wanted. Shares of a rate hold what comes in a tenth of a second: a machine that does
- * other things keeps a process waiting for longer now and then, and what does not fit is gone.
+ * The minimum utilization under excess demand. A rate share accumulates only 100 ms of hits, so longer stalls on a busy
+ * machine lose capacity.
  */
 export const USED_MIN = isLong ? 0.95 : 0.6;
-/** Looked at so long: a second more or less is chance. */
+/** A single second is too noisy to measure. */
 const SPAN_MS = 2_000;
-/** A session and the promises behind it last ten seconds, an election one or two. */
+/** Sessions last 10 s, and an election takes 1 to 2 s. */
 const FULL_MS_MAX = 60_000;
 
-/** Admitted in each second of a span, by the callers' clock. */
-export function admittedPerSecond(
-  { load, traffic, rule }: Watched,
+/** Counts allowed calls per second, by the callers' clock. */
+export function countAdmittedPerSecond(
+  { load, traffic, rule }: RuleLoad,
   fromMs: number,
   toMs: number,
 ): number[] {
-  const admitted = [...traffic.answersOf(load, rule)].filter(isAdmitted);
-  return perSecond(admitted, fromMs, toMs);
+  const admitted = [...traffic.filterAnswers(load, rule)].filter(isAdmitted);
+  return countPerSecond(admitted, fromMs, toMs);
 }
 
-export interface Watched {
+export interface RuleLoad {
   readonly load: FleetLoad;
   readonly traffic: Traffic;
   readonly rule: LeasedRule;
 }
 
-/** Resolves, with the time, when the limit of the rule is in use, seen over some seconds from now on. */
-export async function inFullUse(watched: Watched): Promise<number> {
+/** Resolves to the time at which the limit has been fully used for SPAN_MS. */
+export async function waitForFullUse(watched: RuleLoad): Promise<number> {
   const fromMs = performance.now() + SPAN_MS;
   await until(
-    () => (performance.now() < fromMs ? 0 : sharePerLimit(watched)),
+    () => (performance.now() < fromMs ? 0 : measureUtilization(watched)),
     (share) => share >= USED_MIN,
     FULL_MS_MAX,
   );
   return performance.now();
 }
 
-/** Of calls due lately, admitted ones by what the limit allows in that time. */
-function sharePerLimit({ load, traffic, rule }: Watched): number {
+/** Returns the recently allowed calls as a fraction of the limit. */
+function measureUtilization({ load, traffic, rule }: RuleLoad): number {
   const nowMs = performance.now();
   let admitted = 0;
   for (const answer of load.answersDue(nowMs - SPAN_MS, nowMs)) {
-    if (traffic.ruleOf(answer.call) === rule && isAdmitted(answer)) admitted += 1;
+    if (traffic.getRule(answer.call) === rule && isAdmitted(answer)) admitted += 1;
   }
   return admitted / ((rule.limit * SPAN_MS) / 1000);
 }
 
-/** What one replica admits per second, lately. */
-export function admittedBy(watched: Watched, target: number): number {
+/** Returns one replica's recently allowed calls per second. */
+export function measureReplicaRate(watched: RuleLoad, target: number): number {
   const { load, traffic, rule } = watched;
   const nowMs = performance.now();
   let admitted = 0;
   for (const answer of load.answersDue(nowMs - SPAN_MS, nowMs)) {
-    if (answer.target !== target || traffic.ruleOf(answer.call) !== rule) continue;
+    if (answer.target !== target || traffic.getRule(answer.call) !== rule) continue;
     if (isAdmitted(answer)) admitted += 1;
   }
   return admitted / (SPAN_MS / 1000);

@@ -1,38 +1,38 @@
-/** The rig itself: its faults lead to a new primary, and a slot can be held between two owners. */
+/** Tests the Redis Cluster rig: failovers and stepwise slot migration. */
 import { expect, test } from 'vitest';
 import { until } from '../../support/child.ts';
-import { type ClusterRig, startClusterRig } from '../../support/cluster-rig.ts';
-import type { MoveStep } from '../../support/cluster-slots.ts';
-import type { RedisNode } from '../../support/redis-node.ts';
+import { type ClusterRig, startClusterRig } from '../../support/redis/cluster-rig.ts';
+import type { MoveStep } from '../../support/redis/cluster-slots.ts';
+import type { RedisNode } from '../../support/redis/redis-node.ts';
 
-/** `k` is of this slot, and so is every key with `{k}` in it. */
+/** The slot of `k` and of every key that contains `{k}`. */
 const SLOT = 7629;
 
 type Fault = (rig: ClusterRig, primary: RedisNode) => Promise<void> | void;
 const faults: [string, Fault][] = [
   ['a killed primary', (rig, primary) => rig.killPrimary(primary)],
   ['a frozen primary', (rig, primary) => rig.freezePrimary(primary)],
-  ['a planned failover', (rig, primary) => rig.failover(rig.partnerOf(primary))],
+  ['a planned failover', (rig, primary) => rig.failover(rig.getPartner(primary))],
 ];
 
-test.each(faults)('%s is followed by its replica, which has its data', async (_name, cause) => {
+test.each(faults)('promotes a replica with the data after %s', async (_name, cause) => {
   let pids: number[] = [];
   {
     await using rig = await startClusterRig();
     pids = rig.nodes().map(({ pid }) => pid);
-    const before = await rig.ownerOf(SLOT);
+    const before = await rig.findOwner(SLOT);
     const primaries = (await rig.primaries()).map(({ name }) => name);
     expect(primaries).toEqual(['node-0', 'node-1', 'node-2']);
     await before.call('SET', 'k', 'v');
     await before.call('WAIT', 1, 1000);
     const sinceMs = performance.now();
     await cause(rig, before);
-    const { node, atMs } = await rig.promotedAt(before);
-    expect(node).toBe(rig.partnerOf(before));
+    const { node, atMs } = await rig.waitForPromotion(before);
+    expect(node).toBe(rig.getPartner(before));
     expect(atMs).toBeGreaterThan(sinceMs);
     expect(await node.text('GET', 'k')).toBe('v');
     await until(
-      () => rig.ownerOf(SLOT).catch(() => null),
+      () => rig.findOwner(SLOT).catch(() => null),
       (owner) => owner === node,
     );
     rig.thaw();
@@ -40,9 +40,9 @@ test.each(faults)('%s is followed by its replica, which has its data', async (_n
   for (const pid of pids) expect(() => process.kill(pid, 0)).toThrow('ESRCH');
 });
 
-test('a slot moves in steps with its keys, and between them both owners answer for their part', async () => {
+test('migrates a slot in steps and redirects with ASK and MOVED in between', async () => {
   await using rig = await startClusterRig();
-  const from = await rig.ownerOf(SLOT);
+  const from = await rig.findOwner(SLOT);
   const to = rig.nodes().find((node) => node !== from) as RedisNode;
   for (let i = 0; i < 25; i += 1) await from.call('SET', `{k}${i}`, i);
   const steps: MoveStep[] = [];
@@ -52,8 +52,8 @@ test('a slot moves in steps with its keys, and between them both owners answer f
     const replies = await Promise.all(
       Array.from({ length: 25 }, (_, i) => from.text('GET', `{k}${i}`).catch(String)),
     );
-    const asked = replies.filter((reply) => reply.includes(`ASK ${SLOT} ${to.address}`));
-    expect(asked).toHaveLength(10);
+    const redirected = replies.filter((reply) => reply.includes(`ASK ${SLOT} ${to.address}`));
+    expect(redirected).toHaveLength(10);
     expect(await to.text('GET', 'k').catch(String)).toContain(`MOVED ${SLOT} ${from.address}`);
   };
   await rig.reshard([SLOT], { from, to, onStep });
@@ -64,7 +64,7 @@ test('a slot moves in steps with its keys, and between them both owners answer f
     'moving 25',
     'emptied 25',
   ]);
-  expect(await rig.ownerOf(SLOT)).toBe(to);
+  expect(await rig.findOwner(SLOT)).toBe(to);
   expect(await to.text('GET', '{k}24')).toBe('24');
   expect(await from.text('GET', 'k').catch(String)).toContain(`MOVED ${SLOT} ${to.address}`);
 });

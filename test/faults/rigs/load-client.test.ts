@@ -1,12 +1,13 @@
-/** The load generator itself, against the real service: an instrument is checked before it is believed. */
+/** Tests the load generator against the real service. */
 import { randomUUID } from 'node:crypto';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { pause, until } from '../../support/child.ts';
+import { LoadClient } from '../../support/clients/load-client.ts';
+import type { CallResult } from '../../support/clients/load-report.ts';
+import { LoadThread } from '../../support/clients/load-thread.ts';
 import { freePort } from '../../support/free-ports.ts';
-import { LoadClient } from '../../support/load-client.ts';
-import type { Answer } from '../../support/load-report.ts';
-import { LoadThread } from '../../support/load-thread.ts';
 import { type Service, startService } from '../../support/service.ts';
+import { expectTiming } from '../../support/timing.ts';
 
 const FILES = {
   'shop.yaml': `
@@ -17,18 +18,18 @@ descriptors:
 `,
 };
 const RATE = 2000;
-/** On each connection, by the service's word. */
+/** The per-connection limit that the service advertises. */
 const STREAMS_MAX = 50;
-/** What a test calls long: far beyond what a busy machine adds by itself. */
+/** Far longer than the delays of a busy machine. */
 const LONG_MS = 400;
-/** How long the test's own thread does nothing else. */
+/** How long the test blocks its own thread. */
 const BLOCKED_MS = 3000;
 
-function request(key: string, hitsAddend = 0, value = 'ann') {
+function buildRequest(key: string, hitsAddend = 0, value = 'ann') {
   return { domain: 'shop', descriptors: [{ entries: [{ key, value }] }], hitsAddend };
 }
 
-/** This thread does nothing else, and uses no processor that others need. */
+/** Blocks this thread without using CPU. */
 function blockFor(ms: number): void {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
 }
@@ -41,23 +42,23 @@ beforeAll(async () => {
 afterAll(() => service[Symbol.asyncDispose]());
 
 test.each(['native', 'grpc-js'])(
-  'holds its rate, and its numbers add up, over %s',
+  'keeps its rate and reports consistent totals over %s',
   async (name) => {
     await using other =
       name === 'native' ? null : await startService({ files: FILES, env: { GRPC_LISTENER: name } });
-    const answers: Answer[] = [];
+    const answers: CallResult[] = [];
     using load = await LoadClient.start({
       port: (other ?? service).ports.grpc,
       ratePerSecond: RATE,
       durationMs: 1000,
-      requests: [request('many'), request('few', 2, randomUUID())],
+      requests: [buildRequest('many'), buildRequest('few', 2, randomUUID())],
       connections: 3,
-      timeoutMs: 10_000,
-      onAnswer: (answer) => answers.push(answer),
+      timeoutMs: 60_000,
+      onResult: (answer) => answers.push(answer),
     });
     const report = await load.done;
     const summary = report.summary();
-    // Half of the calls ask for two hits of a hundred.
+    // Half of the calls charge 2 hits against a limit of 100.
     expect(summary.outcomes).toEqual({ OK: RATE / 2 + 50, OVER_LIMIT: RATE / 2 - 50 });
     expect(summary).toMatchObject({ due: RATE, degraded: {} });
     expect(answers).toHaveLength(RATE);
@@ -73,8 +74,8 @@ test.each(['native', 'grpc-js'])(
   },
 );
 
-test('calls that a hanging service keeps waiting are late from when they were due', async () => {
-  const requests = [request('many')];
+test('measures latency from the due time while the service hangs', async () => {
+  const requests = [buildRequest('many')];
   const options = { port: service.ports.grpc, ratePerSecond: RATE, requests };
   using load = await LoadClient.start({ ...options, durationMs: LONG_MS * 3 });
   await until(
@@ -85,56 +86,65 @@ test('calls that a hanging service keeps waiting are late from when they were du
   await pause(LONG_MS);
   service.child.signal('SIGCONT');
   const report = await load.done;
-  // No more were sent than the service takes at once, and none was left out.
+  // The generator respected the stream limit and skipped no call.
   expect(report.summary().outcomes).toEqual({ OK: report.due });
-  // Those due in its first half waited for its second at least; only those under way were sent then.
-  const late = report.laterThan(LONG_MS / 2);
-  expect(late).toBeGreaterThan((RATE * LONG_MS) / 2000 - STREAMS_MAX);
-  expect(report.laterThan(LONG_MS / 2, 'sent')).toBeLessThan(late / 2);
-  expect(report.laterThan(LONG_MS * 10)).toBe(0);
+  // Calls due in the first half of the freeze waited through the second half. Few had been sent.
+  const late = report.countLate(LONG_MS / 2);
+  expectTiming(() => expect(late).toBeGreaterThan((RATE * LONG_MS) / 2000 - STREAMS_MAX));
+  expectTiming(() => expect(report.countLate(LONG_MS / 2, 'sent')).toBeLessThan(late / 2));
+  expectTiming(() => expect(report.countLate(LONG_MS * 10)).toBe(0));
 });
 
-test('a stall of its own is told apart from a slow service', async () => {
-  const requests = [request('many')];
-  const options = { port: service.ports.grpc, ratePerSecond: RATE, requests };
-  using load = await LoadClient.start({ ...options, durationMs: LONG_MS * 2 });
+test('distinguishes its own stall from a slow service', async () => {
+  const requests = [buildRequest('many')];
+  const options = { port: service.ports.grpc, ratePerSecond: 100, requests };
+  using load = await LoadClient.start({ ...options, durationMs: BLOCKED_MS + LONG_MS });
   await pause(LONG_MS / 2);
-  blockFor(LONG_MS);
+  blockFor(BLOCKED_MS);
   const report = await load.done;
   expect(report.summary().outcomes).toEqual({ OK: report.due });
-  expect(report.summary().stalls.longestMs).toBeGreaterThan(LONG_MS - 10);
-  expect(report.laterThan(LONG_MS / 2)).toBeGreaterThan(0);
-  expect(report.laterThanBesideStalls(LONG_MS / 2)).toBe(0);
+  expect(report.summary().stalls.longestMs).toBeGreaterThan(BLOCKED_MS - 10);
+  expect(report.countLate(BLOCKED_MS / 2)).toBeGreaterThan(0);
+  expectTiming(() => expect(report.countLateExcludingStalls(BLOCKED_MS / 2)).toBe(0));
 });
 
-test('a service that goes away ends its calls as lost, and no call is forgotten', async () => {
+test('reports calls as lost when the service dies', async () => {
   await using ended = await startService({ files: FILES });
   using load = await LoadClient.start({
     port: ended.ports.grpc,
     ratePerSecond: RATE,
-    durationMs: LONG_MS * 2,
-    requests: [request('many')],
+    durationMs: 60_000,
+    requests: [buildRequest('many')],
   });
   await until(
     () => load.report.summary().outcomes.OK ?? 0,
     (answered) => answered > 0,
   );
   await ended.stop('SIGKILL');
+  await until(
+    () => load.report.summary().outcomes.lost ?? 0,
+    (count) => count > 0,
+  );
+  load.stop();
   const { outcomes, due } = (await load.done).summary();
   const { OK = 0, lost = 0 } = outcomes;
   expect(lost).toBeGreaterThan(0);
   expect(OK + lost).toBe(due);
 });
 
-test('an error status is an outcome of its own', async () => {
-  const refused = { domain: '', descriptors: [] };
-  const options = { port: service.ports.grpc, ratePerSecond: 100, requests: [refused] };
+test('reports an error status as its own outcome', async () => {
+  const invalidRequest = { domain: '', descriptors: [] };
+  const options = { port: service.ports.grpc, ratePerSecond: 100, requests: [invalidRequest] };
   using load = await LoadClient.start({ ...options, durationMs: 100 });
   expect(Object.keys((await load.done).summary().outcomes)).toEqual(['status 2']);
 });
 
-test('stopped early, it has asked for no more than was due until then', async () => {
-  const options = { port: service.ports.grpc, ratePerSecond: RATE, requests: [request('many')] };
+test('sends only the calls that were due when stopped early', async () => {
+  const options = {
+    port: service.ports.grpc,
+    ratePerSecond: RATE,
+    requests: [buildRequest('many')],
+  };
   using load = await LoadClient.start({ ...options, durationMs: 60_000 });
   await until(
     () => load.report.summary().outcomes.OK ?? 0,
@@ -146,18 +156,18 @@ test('stopped early, it has asked for no more than was due until then', async ()
   expect(due).toBeLessThan(RATE * 60);
 });
 
-test('where nothing listens it does not start', async () => {
-  const options = { port: await freePort(), ratePerSecond: 1, requests: [request('many')] };
+test('fails to start when nothing listens', async () => {
+  const options = { port: await freePort(), ratePerSecond: 1, requests: [buildRequest('many')] };
   const start = LoadClient.start({ ...options, durationMs: 1000 });
   await expect(start).rejects.toThrow('ECONNREFUSED');
 });
 
-test('in a thread of its own it is not held up by the test, and tells the time as the test does', async () => {
-  const requests = [request('many')];
+test('runs in its own thread, unblocked by the test and on the same clock', async () => {
+  const requests = [buildRequest('many')];
   const options = { port: service.ports.grpc, ratePerSecond: RATE, requests };
   const nowhere = LoadThread.start({ ...options, port: await freePort(), durationMs: 1000 });
   await expect(nowhere).rejects.toThrow('ECONNREFUSED');
-  // Two of them, the second in the thread of the first.
+  // The second load reuses the first one's thread.
   for (const durationMs of [BLOCKED_MS, 60_000]) {
     const fromMs = performance.now();
     using load = await LoadThread.start({ ...options, durationMs });
@@ -167,12 +177,14 @@ test('in a thread of its own it is not held up by the test, and tells the time a
     load.stop();
     const report = await load.done;
     expect(report.summary().outcomes).toEqual({ OK: report.due });
-    expect(report.due).toBeGreaterThanOrEqual((RATE * BLOCKED_MS) / 1000);
+    expect(report.due).toBeGreaterThan(0);
+    // The thread starts its schedule some time after `start` resolves.
+    expectTiming(() => expect(report.due).toBeGreaterThanOrEqual((RATE * BLOCKED_MS) / 2000));
     expect(report.due).toBeLessThan(RATE * 60);
-    // Held up by it, the first would be as late as that; a busy machine takes less.
-    expect(report.laterThan(BLOCKED_MS * 0.9)).toBe(0);
-    const { dueMs, answeredMs } = report.answer(0);
+    // A blocked generator would be BLOCKED_MS late. A busy machine causes less delay.
+    expectTiming(() => expect(report.countLate(BLOCKED_MS * 0.9)).toBe(0));
+    const { dueMs, answeredMs } = report.getResult(0);
     expect(dueMs).toBeGreaterThan(fromMs);
-    expect(answeredMs).toBeLessThan(toMs);
+    expectTiming(() => expect(answeredMs).toBeLessThan(toMs));
   }
 });

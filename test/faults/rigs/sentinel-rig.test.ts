@@ -1,7 +1,7 @@
-/** The rig itself: each of its faults leads to a new primary, and nothing of it is left behind. */
+/** Tests the Sentinel rig: each fault promotes a new primary, and no process is left behind. */
 import { expect, test } from 'vitest';
-import type { RedisNode } from '../../support/redis-node.ts';
-import { type SentinelRig, startSentinelRig } from '../../support/sentinel-rig.ts';
+import type { RedisNode } from '../../support/redis/redis-node.ts';
+import { type SentinelRig, startSentinelRig } from '../../support/redis/sentinel-rig.ts';
 
 const faults: [string, (rig: SentinelRig) => Promise<void> | RedisNode][] = [
   ['a killed primary', (rig) => rig.killPrimary()],
@@ -9,7 +9,7 @@ const faults: [string, (rig: SentinelRig) => Promise<void> | RedisNode][] = [
   ['a planned failover', (rig) => rig.failover()],
 ];
 
-test.each(faults)('%s is followed by another, which has its data', async (_name, cause) => {
+test.each(faults)('promotes a replica with the data after %s', async (_name, cause) => {
   let pids: number[] = [];
   {
     await using rig = await startSentinelRig();
@@ -18,7 +18,7 @@ test.each(faults)('%s is followed by another, which has its data', async (_name,
     await before.call('SET', 'k', 'v');
     await before.call('WAIT', 2, 1000);
     const sinceMs = performance.now();
-    const promoted = rig.promotedAt();
+    const promoted = rig.waitForPromotion();
     await cause(rig);
     const { node, atMs } = await promoted;
     expect(node).not.toBe(before);

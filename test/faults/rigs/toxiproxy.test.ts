@@ -1,16 +1,21 @@
-/** The rig itself: each trouble does to a connection what its name says, and `clear` ends it. */
+/** Tests the Toxiproxy rig: each fault takes effect, and `clear` removes it. */
 import { once } from 'node:events';
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { describeWithToxiproxy } from '../../support/parts.ts';
-import { type DisturbedPort, startToxiproxy, type Toxiproxy } from '../../support/toxiproxy.ts';
+import {
+  startToxiproxy,
+  type ToxicProxy,
+  type Toxiproxy,
+} from '../../support/servers/toxiproxy.ts';
+import { expectFasterThan } from '../../support/timing.ts';
 
-/** What a test calls much: far more than a healthy loopback needs, even on a busy machine. */
-const MUCH_MS = 300;
+/** Far longer than a loopback round trip on a busy machine. */
+const DELAY_MS = 300;
 
 describeWithToxiproxy('toxiproxy', () => {
   let toxiproxy: Toxiproxy;
-  let line: DisturbedPort;
+  let link: ToxicProxy;
   let server: Server;
   const accepted = new Set<Socket>();
 
@@ -24,7 +29,7 @@ describeWithToxiproxy('toxiproxy', () => {
     toxiproxy = await startToxiproxy();
   });
   beforeEach(async () => {
-    line = await toxiproxy.proxy(upstream());
+    link = await toxiproxy.proxy(upstream());
   });
   afterAll(async () => {
     await toxiproxy[Symbol.asyncDispose]();
@@ -36,97 +41,97 @@ describeWithToxiproxy('toxiproxy', () => {
     return (server.address() as { port: number }).port;
   }
 
-  /** A connection over which one exchange has gone well. */
-  async function talking(to: DisturbedPort = line): Promise<Socket> {
+  /** Opens a connection and completes one exchange. */
+  async function openConnection(to: ToxicProxy = link): Promise<Socket> {
     const socket = connect(to.port, '127.0.0.1').on('error', () => {});
     await exchange(socket, 'hello');
     return socket;
   }
 
-  test('latency: an answer comes later, and in time again after clear', async () => {
-    const socket = await talking();
-    await line.addLatency(MUCH_MS, 10);
-    expect(await exchange(socket, 'slow')).toBeGreaterThan(MUCH_MS - 20);
-    await line.clear();
-    expect(await exchange(socket, 'fast')).toBeLessThan(MUCH_MS - 20);
+  test('delays replies until cleared', async () => {
+    const socket = await openConnection();
+    await link.addLatency(DELAY_MS, 10);
+    expect(await exchange(socket, 'slow')).toBeGreaterThan(DELAY_MS - 20);
+    await link.clear();
+    expectFasterThan(await exchange(socket, 'fast'), DELAY_MS - 20);
     socket.destroy();
   });
 
-  test('reset: an open connection ends with ECONNRESET', async () => {
+  test('resets an open connection with ECONNRESET', async () => {
     const abrupt = await toxiproxy.proxy(upstream(), { endsByReset: true });
-    const socket = await talking(abrupt);
+    const socket = await openConnection(abrupt);
     const failed = once(socket, 'error');
     await abrupt.resetPeer(0);
     socket.write('anything');
     expect((await failed)[0]).toMatchObject({ code: 'ECONNRESET' });
     await abrupt.clear();
-    (await talking(abrupt)).destroy();
+    (await openConnection(abrupt)).destroy();
   });
 
-  test('reset without endsByReset: an open connection is closed, a new one reset', async () => {
-    const open = await talking();
-    await line.resetPeer(0);
+  test('closes open connections and resets new ones without endsByReset', async () => {
+    const open = await openConnection();
+    await link.resetPeer(0);
     const failed = once(open, 'error').then(() => 'reset');
     open.resume().write('anything');
     expect(await Promise.race([failed, once(open, 'close').then(() => 'closed')])).toBe('closed');
-    const later = connect(line.port, '127.0.0.1');
+    const later = connect(link.port, '127.0.0.1');
     later.write('anything');
     expect((await once(later, 'error'))[0]).toMatchObject({ code: 'ECONNRESET' });
   });
 
-  test('a limit of bytes: an answer is cut in the middle', async () => {
-    const socket = await talking();
-    await line.limitBytesThenCut(3);
-    const text = received(socket);
+  test('cuts a reply at the byte limit', async () => {
+    const socket = await openConnection();
+    await link.limitBytesThenCut(3);
+    const text = collectText(socket);
     socket.write('abcdef');
     await once(socket, 'close');
     expect(text()).toBe('abc');
   });
 
-  test('timeout: nothing comes through and the connection stays open, until clear', async () => {
-    const socket = await talking();
-    await line.timeout();
-    const text = received(socket);
+  test('drops data and keeps the connection open until cleared', async () => {
+    const socket = await openConnection();
+    await link.timeout();
+    const text = collectText(socket);
     socket.write('lost');
-    await new Promise((resolve) => setTimeout(resolve, MUCH_MS));
+    await new Promise((resolve) => setTimeout(resolve, DELAY_MS));
     expect([text(), socket.readyState]).toEqual(['', 'open']);
     const closed = once(socket, 'close');
-    await line.clear();
+    await link.clear();
     await closed;
-    (await talking()).destroy();
+    (await openConnection()).destroy();
   });
 
-  test('bandwidth: many bytes take their time', async () => {
-    const socket = await talking();
-    await line.bandwidth(100);
-    expect(await exchange(socket, 'x'.repeat(60_000))).toBeGreaterThan(MUCH_MS);
+  test('limits bandwidth', async () => {
+    const socket = await openConnection();
+    await link.bandwidth(100);
+    expect(await exchange(socket, 'x'.repeat(60_000))).toBeGreaterThan(DELAY_MS);
     socket.destroy();
   });
 
-  test('slow close: the other side hears of the end later', async () => {
-    const socket = await talking();
-    await line.slowClose(MUCH_MS);
+  test('delays a close', async () => {
+    const socket = await openConnection();
+    await link.slowClose(DELAY_MS);
     const sinceMs = performance.now();
-    for (const each of accepted) each.end();
+    for (const serverSocket of accepted) serverSocket.end();
     await once(socket.resume(), 'close');
-    expect(performance.now() - sinceMs).toBeGreaterThan(MUCH_MS - 20);
+    expect(performance.now() - sinceMs).toBeGreaterThan(DELAY_MS - 20);
   });
 
-  test('an order it does not take is an error that says so', async () => {
-    await expect(line.addLatency(0.5)).rejects.toThrow('toxiproxy refused');
+  test('throws when Toxiproxy rejects a command', async () => {
+    await expect(link.addLatency(0.5)).rejects.toThrow('toxiproxy request failed');
   });
 });
 
-/** Milliseconds until all of `text` has come back. */
+/** Returns the round-trip time of `text` in milliseconds. */
 async function exchange(socket: Socket, text: string): Promise<number> {
   const sinceMs = performance.now();
-  const back = received(socket);
+  const back = collectText(socket);
   socket.write(text);
   while (back().length < text.length) await once(socket, 'data');
   return performance.now() - sinceMs;
 }
 
-function received(socket: Socket): () => string {
+function collectText(socket: Socket): () => string {
   let text = '';
   socket.on('data', (chunk: Buffer) => {
     text += chunk.toString('latin1');

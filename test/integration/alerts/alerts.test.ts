@@ -1,69 +1,72 @@
 /**
- * Trouble, and who hears of it: real services, Prometheus and Alertmanager with the shipped rules and routes, and the
- * receivers on loopback. All fleets have their trouble at the same time.
+ * Tests alert delivery with real services, Prometheus and Alertmanager, using the shipped rules and routes. All fleets
+ * have their incidents concurrently.
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { readRunbooks } from '../../monitoring/shipped.ts';
 import { until } from '../../support/child.ts';
 import { describeWithAlertmanager, describeWithPrometheus } from '../../support/parts.ts';
 import {
-  limitsBroken,
-  redisAway,
-  replicaStopped,
+  type AlertScenario,
   type StartFleet,
-  type Troubled,
-  unasked,
-  votersStopped,
-  withoutPolicies,
+  startIdleFleet,
+  startInvalidLimits,
+  startRedisOutage,
+  startStoppedReplica,
+  startStoppedVoters,
+  startWithoutPolicies,
 } from './fleets.ts';
+import { startAlertmanager, startPrometheus } from './servers.ts';
 import { type Receiver, Sinks } from './sinks.ts';
-import { startAlertmanager, startPrometheus } from './watchers.ts';
 
 interface Case {
   readonly start: StartFleet;
   readonly pages: readonly string[];
   readonly tickets: readonly string[];
-  /** What the second line is called for. */
+  /** Alerts that reach the second-line on-call. */
   readonly escalations: readonly string[];
-  /** What may come as well, for it depends on how long the machine takes to end the trouble. */
-  readonly perhaps?: RegExp;
+  /** Alerts that may also fire, depending on how quickly the incident ends. */
+  readonly optional?: RegExp;
 }
 
 const QUIET = { pages: [], tickets: [], escalations: [] };
-/** By the name of the scrape job. */
+/** Keyed by scrape job. */
 const CASES: Readonly<Record<string, Case>> = {
-  'redis-away': {
+  'redis-outage': {
     ...QUIET,
-    start: redisAway,
+    start: startRedisOutage,
     pages: ['WeirAnswersDegraded'],
     tickets: ['WeirRedisAvoided'],
-    perhaps: /WeirUnresolved/,
+    optional: /WeirUnresolved/,
   },
-  'limits-broken': { ...QUIET, start: limitsBroken, tickets: ['WeirLimitsRefused'] },
-  'replica-stopped': { ...QUIET, start: replicaStopped, tickets: ['WeirReplicaDown'] },
+  'limits-broken': { ...QUIET, start: startInvalidLimits, tickets: ['WeirLimitsRefused'] },
+  'replica-stopped': { ...QUIET, start: startStoppedReplica, tickets: ['WeirReplicaDown'] },
   'voters-stopped': {
     ...QUIET,
-    start: votersStopped,
+    start: startStoppedVoters,
     pages: ['WeirQuotaNoLeader'],
     escalations: ['WeirUnresolved (WeirQuotaNoLeader)'],
-    perhaps: /WeirReplicaDown|WeirQuotaVoterMissing/,
+    optional: /WeirReplicaDown|WeirQuotaVoterMissing/,
   },
-  unasked: { ...QUIET, start: unasked },
-  'without-policies': { ...QUIET, start: withoutPolicies },
+  idle: { ...QUIET, start: startIdleFleet },
+  'without-policies': { ...QUIET, start: startWithoutPolicies },
 };
 const JOBS = Object.keys(CASES);
 
-/** Who is called first and second, as each receiver is told. */
+/** How each receiver identifies the first and second on-call line. */
 const LINES = {
   pagerduty: { first: 'first-line', second: 'second-line' },
   opsgenie: { first: 'P2', second: 'P1' },
 } as const;
 
-/** What a receiver is to hear of a job, in any order: each alert once, and once that it is over. */
-function expected(job: string, to: Receiver, isNight: boolean): string[] {
+/** Returns the expected notifications: each alert fires once and resolves once. */
+function listExpected(job: string, to: Receiver, isNight: boolean): string[] {
   const { pages, tickets, escalations } = CASES[job] as Case;
-  const messages = (whom: string, alerts: readonly string[]): string[] =>
-    alerts.flatMap((alert) => [`${whom}${job}: ${alert}`, `${whom}Over: ${job}: ${alert}`]);
+  const messages = (recipient: string, alerts: readonly string[]): string[] =>
+    alerts.flatMap((alert) => [
+      `${recipient}${job}: ${alert}`,
+      `${recipient}Resolved: ${job}: ${alert}`,
+    ]);
   if (to === 'slack' || to === 'teams') {
     return messages('', isNight ? pages : [...pages, ...tickets]).toSorted();
   }
@@ -71,85 +74,88 @@ function expected(job: string, to: Receiver, isNight: boolean): string[] {
   return [...messages(`${first} `, pages), ...messages(`${second} `, escalations)].toSorted();
 }
 
-/** What it did hear. */
-function heard(sinks: Sinks, job: string, to: Receiver): string[] {
-  const { perhaps } = CASES[job] as Case;
+/** Returns the received notifications, without the optional ones. */
+function listReceived(sinks: Sinks, job: string, to: Receiver): string[] {
+  const { optional } = CASES[job] as Case;
   return sinks
-    .heard(job, to)
-    .filter((message) => perhaps?.test(message) !== true)
+    .listReceived(job, to)
+    .filter((message) => optional?.test(message) !== true)
     .toSorted();
 }
 
 const RECEIVERS: readonly Receiver[] = ['pagerduty', 'opsgenie', 'slack', 'teams'];
-/** Half a minute where nothing else runs. */
-const TOLD_MS_MAX = 150_000;
-/** Between two looks at all that was heard. */
-const LOOK_MS = 250;
-/** A minute and a half there. */
-const TROUBLE_MS_MAX = 400_000;
+/** Takes about 30 s on an idle machine. */
+const NOTIFY_MS_MAX = 150_000;
+const POLL_MS = 250;
+/** Takes about 90 s on an idle machine. */
+const INCIDENTS_MS_MAX = 400_000;
 
 describeWithPrometheus('with Prometheus', (prometheus) => {
   describeWithAlertmanager('and Alertmanager', (alertmanager) => {
-    const parts = new AsyncDisposableStack();
+    const resources = new AsyncDisposableStack();
     let byDay: Sinks;
     let byNight: Sinks;
 
-    /** What a job's receivers have still to hear. */
-    const missing = (sinks: Sinks, job: string, isNight: boolean): string[] =>
+    /** Lists the notifications still outstanding for a job. */
+    const listMissing = (sinks: Sinks, job: string, isNight: boolean): string[] =>
       RECEIVERS.flatMap((to) => {
-        const known = heard(sinks, job, to);
-        return expected(job, to, isNight)
+        const known = listReceived(sinks, job, to);
+        return listExpected(job, to, isNight)
           .filter((message) => !known.includes(message))
           .map((message) => `${to}: ${message}`);
       });
 
     beforeAll(async () => {
-      byDay = parts.use(await Sinks.start());
-      byNight = parts.use(await Sinks.start());
+      byDay = resources.use(await Sinks.start());
+      byNight = resources.use(await Sinks.start());
       const alertmanagers = [
-        parts.use(await startAlertmanager(alertmanager, byDay, false)),
-        parts.use(await startAlertmanager(alertmanager, byNight, true)),
+        resources.use(await startAlertmanager(alertmanager, byDay, false)),
+        resources.use(await startAlertmanager(alertmanager, byNight, true)),
       ];
-      // One after the other: ten processes that start at once take longer than any of them may.
-      const fleets: (Troubled & { readonly job: string })[] = [];
+      // Starting ten processes concurrently would exceed their startup timeouts.
+      const fleets: (AlertScenario & { readonly job: string })[] = [];
       for (const [job, { start }] of Object.entries(CASES)) {
-        fleets.push({ job, ...(await start(parts)) });
+        fleets.push({ job, ...(await start(resources)) });
       }
-      const targets = Object.fromEntries(fleets.map(({ job, targets: its }) => [job, its]));
-      parts.use(await startPrometheus(prometheus, targets, alertmanagers));
+      const targets = Object.fromEntries(
+        fleets.map(({ job, targets: addresses }) => [job, addresses]),
+      );
+      resources.use(await startPrometheus(prometheus, targets, alertmanagers));
       await Promise.all(
-        fleets.map(async ({ job, trouble }) => {
-          await trouble?.(async (alert) => {
+        fleets.map(async ({ job, runIncident }) => {
+          await runIncident?.(async (alert) => {
             await until(
               () => byDay.messages.map(({ title }) => title),
               (titles) => titles.some((title) => title.startsWith(`${job}: ${alert}`)),
-              TOLD_MS_MAX,
-              LOOK_MS,
+              NOTIFY_MS_MAX,
+              POLL_MS,
             );
           });
           await until(
-            () => [...missing(byDay, job, false), ...missing(byNight, job, true)],
+            () => [...listMissing(byDay, job, false), ...listMissing(byNight, job, true)],
             (messages) => messages.length === 0,
-            TOLD_MS_MAX,
-            LOOK_MS,
+            NOTIFY_MS_MAX,
+            POLL_MS,
           );
         }),
       );
-    }, TROUBLE_MS_MAX);
-    afterAll(() => parts.disposeAsync());
+    }, INCIDENTS_MS_MAX);
+    afterAll(() => resources.disposeAsync());
 
-    test.each(JOBS)('%s: everybody hears what they should, once, and that it is over', (job) => {
+    test.each(JOBS)('%s: notifies each receiver once and then resolves', (job) => {
       for (const to of RECEIVERS) {
-        expect(heard(byDay, job, to), to).toEqual(expected(job, to, false));
-        expect(heard(byNight, job, to), `${to} at night`).toEqual(expected(job, to, true));
+        expect(listReceived(byDay, job, to), to).toEqual(listExpected(job, to, false));
+        expect(listReceived(byNight, job, to), `${to} at night`).toEqual(
+          listExpected(job, to, true),
+        );
       }
     });
 
-    test('each message links to a runbook that is there', () => {
+    test('links each notification to an existing runbook', () => {
       const runbooks = readRunbooks();
-      const begun = byDay.messages.filter(({ title }) => !title.startsWith('Over: '));
-      expect(begun.length).toBeGreaterThan(10);
-      for (const { to, title, text } of begun) {
+      const firing = byDay.messages.filter(({ title }) => !title.startsWith('Resolved: '));
+      expect(firing.length).toBeGreaterThan(10);
+      for (const { to, title, text } of firing) {
         const [, anchor = ''] = /runbooks\.md#([\w-]+)/.exec(text) ?? [];
         expect(runbooks.has(anchor), `${to}: ${title}: ${anchor}`).toBe(true);
       }

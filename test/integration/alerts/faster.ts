@@ -1,4 +1,4 @@
-/** The shipped rules and routes, with a minute that takes three seconds. All else in them stays. */
+/** Speeds up the shipped rules and routes so that a minute takes 3 seconds. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parse } from 'yaml';
@@ -8,12 +8,12 @@ const SPEED = 20;
 export const MINUTE_MS = 60_000 / SPEED;
 
 const UNIT_MS = { s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000, w: 604_800_000 };
-/** `5m`, and not the end of a name such as `ratio_rate5m`. */
+/** Matches `5m`, but not the suffix of a name such as `ratio_rate5m`. */
 const DURATION = /(?<![\w.])(\d+)([smhdw])\b/g;
-/** Numbers of seconds that the rules reckon with. */
+/** Durations that the rules write as seconds. */
 const SECONDS = /\b(?:1800|3600|86400)\b/g;
 
-function faster(text: string): string {
+function speedUp(text: string): string {
   return text
     .replaceAll(SECONDS, (seconds) => String(Number(seconds) / SPEED))
     .replaceAll(DURATION, (_, count: string, unit: keyof typeof UNIT_MS) => {
@@ -21,31 +21,31 @@ function faster(text: string): string {
     });
 }
 
-/** For one more fleet, as the head of the file says. JSON is YAML. */
-export function rulesFor(job: string): string {
+/** Returns the rules for another job as JSON, which is valid YAML. */
+export function buildRules(job: string): string {
   const text = readFileSync(join(MONITORING, 'prometheus/weir.rules.yml'), 'utf8')
     .replaceAll('job="weir"', `job="${job}"`)
     .replaceAll('job: weir', `job: ${job}`)
-    // The second line hears of it three minutes after it began and not thirty.
+    // Escalates after 3 minutes instead of 30.
     .replaceAll('> 1800', `> ${180 / SPEED}`);
   const { groups } = parse(text) as Rules;
   return JSON.stringify({
     groups: groups.map(({ name, interval, rules }) => ({
       name,
-      ...(interval === undefined ? {} : { interval: faster(interval) }),
-      rules: rules.map(fasterRule),
+      ...(interval === undefined ? {} : { interval: speedUp(interval) }),
+      rules: rules.map(speedUpRule),
     })),
   });
 }
 
-/** Two of them would tell of a busy machine, which answers late and holds up everything for some seconds. */
-function fasterRule(rule: Rule): Rule {
+/** The latency objective and WeirGone are relaxed, because a busy machine would trigger them. */
+function speedUpRule(rule: Rule): Rule {
   if (rule.record === 'weir_slo:objective:ratio' && rule.labels?.['slo'] === 'latency') {
     return { ...rule, expr: 'vector(0)' };
   }
-  const its = { ...rule, expr: faster(rule.expr) };
-  if (rule.for === undefined || rule.alert === 'WeirGone') return its;
-  return { ...its, for: faster(rule.for) };
+  const scaled = { ...rule, expr: speedUp(rule.expr) };
+  if (rule.for === undefined || rule.alert === 'WeirGone') return scaled;
+  return { ...scaled, for: speedUp(rule.for) };
 }
 
 interface Route {
@@ -59,8 +59,8 @@ interface Routes {
   readonly time_intervals: readonly { readonly name: string }[];
 }
 
-/** With every receiver at `sinks`. `isNight`: now is in the quiet hours. */
-export function routesTo(sinks: string, isNight: boolean): string {
+/** Routes every receiver to `sinks`. `isNight` activates the quiet hours. */
+export function buildRoutes(sinks: string, isNight: boolean): string {
   const text = readFileSync(join(MONITORING, 'alertmanager/alertmanager.yml'), 'utf8');
   const config = parse(text) as Routes;
   const years = isNight ? ['2000:2999'] : ['2000'];
@@ -71,7 +71,7 @@ export function routesTo(sinks: string, isNight: boolean): string {
       opsgenie_api_url: `${sinks}/opsgenie/`,
       pagerduty_url: `${sinks}/pagerduty`,
     },
-    route: fasterRoute(config.route),
+    route: speedUpRoute(config.route),
     time_intervals: config.time_intervals.map(({ name }) => ({
       name,
       time_intervals: [{ years }],
@@ -79,10 +79,10 @@ export function routesTo(sinks: string, isNight: boolean): string {
   });
 }
 
-function fasterRoute(route: Route): Route {
+function speedUpRoute(route: Route): Route {
   const entries = Object.entries(route).map(([name, value]) => {
-    if (name === 'routes') return [name, (value as unknown as Route[]).map(fasterRoute)];
-    return [name, /_(?:wait|interval)$/.test(name) ? faster(value as string) : value];
+    if (name === 'routes') return [name, (value as unknown as Route[]).map(speedUpRoute)];
+    return [name, /_(?:wait|interval)$/.test(name) ? speedUp(value as string) : value];
   });
   return Object.fromEntries(entries) as Route;
 }

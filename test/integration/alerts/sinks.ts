@@ -1,4 +1,4 @@
-/** PagerDuty, Opsgenie, Slack and Teams on loopback: they answer as those do, and keep what came. */
+/** Loopback stand-ins for PagerDuty, Opsgenie, Slack and Teams that record notifications. */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -7,11 +7,10 @@ export type Receiver = 'pagerduty' | 'opsgenie' | 'slack' | 'teams';
 
 export interface Message {
   readonly to: Receiver;
-  /** PagerDuty's key of a service, Opsgenie's priority, '' for a chat. */
-  readonly whom: string;
-  /** What people read first. */
+  /** The PagerDuty routing key or Opsgenie priority. Empty for chat. */
+  readonly recipient: string;
   readonly title: string;
-  /** Everything else that came with it. */
+  /** The raw request body. */
   readonly text: string;
 }
 
@@ -55,7 +54,7 @@ export class Sinks {
       request.on('end', () => {
         const path = request.url ?? '';
         sinks.messages.push(sinks.#read(path, Buffer.concat(chunks).toString()));
-        // Alertmanager repeats a message to Slack unless the answer is this very word.
+        // Alertmanager resends to Slack unless the response body is `ok`.
         if (path === '/slack') response.writeHead(200, { 'content-type': 'text/plain' }).end('ok');
         else
           response
@@ -72,33 +71,33 @@ export class Sinks {
     return sinks;
   }
 
-  /** What came about a job, in order: whom it was for, and the title. */
-  heard(job: string, to: Receiver): string[] {
+  /** Returns the recipient and title of a job's notifications, in order. */
+  listReceived(job: string, to: Receiver): string[] {
     return this.messages
       .filter((message) => message.to === to)
-      .filter(({ title }) => title.replace('Over: ', '').startsWith(`${job}: `))
-      .map(({ whom, title }) => `${whom} ${title}`.trimStart());
+      .filter(({ title }) => title.replace('Resolved: ', '').startsWith(`${job}: `))
+      .map(({ recipient, title }) => `${recipient} ${title}`.trimStart());
   }
 
   #read(path: string, text: string): Message {
     const body: unknown = JSON.parse(text);
     if (path === '/slack') {
       const { title } = (body as SlackMessage).attachments[0];
-      return { to: 'slack', whom: '', title, text };
+      return { to: 'slack', recipient: '', title, text };
     }
     if (path === '/teams') {
       const title = (body as TeamsMessage).attachments[0].content.body[0].text;
-      return { to: 'teams', whom: '', title, text };
+      return { to: 'teams', recipient: '', title, text };
     }
     if (path === '/pagerduty') {
-      const { routing_key: whom, payload } = body as PagerDutyEvent;
-      return { to: 'pagerduty', whom, title: payload.summary, text };
+      const { routing_key: recipient, payload } = body as PagerDutyEvent;
+      return { to: 'pagerduty', recipient, title: payload.summary, text };
     }
     const [, alias] = /^\/opsgenie\/v2\/alerts\/(\w+)\/close/.exec(path) ?? [];
     if (alias === undefined) this.#open.set((body as OpsgenieAlert).alias, body as OpsgenieAlert);
     const alert = alias === undefined ? (body as OpsgenieAlert) : this.#open.get(alias);
-    const title = `${alias === undefined ? '' : 'Over: '}${alert?.message ?? path}`;
-    return { to: 'opsgenie', whom: alert?.priority ?? '', title, text };
+    const title = `${alias === undefined ? '' : 'Resolved: '}${alert?.message ?? path}`;
+    return { to: 'opsgenie', recipient: alert?.priority ?? '', title, text };
   }
 
   [Symbol.asyncDispose](): Promise<void> {

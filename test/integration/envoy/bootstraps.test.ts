@@ -1,6 +1,6 @@
 /**
- * Every file of `envoy/` is one that Envoy 1.40 accepts, and its limits file one that it belongs to. So is what
- * the files for gateways add to an Envoy that they make.
+ * Checks that Envoy 1.40 accepts every bootstrap in `envoy/` and every gateway patch, and that each bootstrap matches
+ * its limits file.
  */
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -9,18 +9,19 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
-import { PLACE_KEY } from '../../../src/core/verdict/places.ts';
+import { SLOT_KEY } from '../../../src/core/verdict/slots.ts';
+import { useTestCertificates } from '../../support/docs/certificates.ts';
+import { RECIPES_PAGE } from '../../support/docs/limits-page.ts';
+import { describeWithEnvoy } from '../../support/parts.ts';
 import {
   type Bootstrap,
   ENVOY_DIR,
-  httpFilters,
+  listHttpFilters,
   readBootstrap,
-} from '../../support/envoy-bootstrap.ts';
-import { RECIPES_PAGE } from '../../support/limits-page.ts';
-import { describeWithEnvoy } from '../../support/parts.ts';
+} from '../../support/servers/envoy-bootstrap.ts';
 
 const GATEWAYS_DIR = fileURLToPath(new URL('../../../k8s/gateways/', import.meta.url));
-/** Links lead to files of gateways. */
+/** Symbolic links point to gateway files and are skipped. */
 const BOOTSTRAPS = readdirSync(ENVOY_DIR, { withFileTypes: true })
   .filter((entry) => entry.isFile() && entry.name.endsWith('.yaml'))
   .map(({ name }) => name);
@@ -30,18 +31,19 @@ const FILES = [
 ];
 const VALIDATE_MS_MAX = 60_000;
 
-/** What a control plane adds to the configuration of an Envoy, as Envoy's own messages. */
+/** A fragment that a control plane adds to Envoy's configuration. */
 interface Patch {
   readonly target: 'cluster' | 'http filter' | 'virtual host' | 'route';
   readonly value: Record<string, unknown>;
 }
 
-/** A resource of any kind, by somebody else's schema. */
+/** A resource with a third-party schema. */
 type Resource = ReturnType<typeof parse>;
 
-function resources(file: string, kind: string): Resource[] {
+function readResources(file: string, kind: string): Resource[] {
   return parseAllDocuments(readFileSync(GATEWAYS_DIR + file, 'utf8'))
     .map((document): Resource => document.toJS())
+    .flatMap((resource): Resource[] => resource.items ?? [resource])
     .filter((resource) => resource.kind === kind);
 }
 
@@ -52,7 +54,7 @@ const ISTIO_TARGETS: Record<string, Patch['target']> = {
 };
 
 function istioPatches(): Patch[] {
-  return resources('istio.yaml', 'EnvoyFilter')
+  return readResources('istio.yaml', 'EnvoyFilter')
     .flatMap((resource): Resource[] => resource.spec.configPatches)
     .map(({ applyTo, patch }) => ({
       target: ISTIO_TARGETS[applyTo] as Patch['target'],
@@ -60,16 +62,18 @@ function istioPatches(): Patch[] {
     }));
 }
 
-function gatewayPatches(): Patch[] {
-  return resources('envoy-gateway-patch.yaml', 'EnvoyPatchPolicy')
+/** Returns the patches that Envoy Gateway applies when its listener has this name. It skips the others. */
+function gatewayPatches(listener: string): Patch[] {
+  return readResources('envoy-gateway-patch.yaml', 'EnvoyPatchPolicy')
     .flatMap((resource): Resource[] => resource.spec.jsonPatches)
+    .filter(({ type, name }) => !type.endsWith('.Listener') || name === listener)
     .map(({ type, operation }) => ({
       target: type.endsWith('.Cluster') ? 'cluster' : 'http filter',
       value: operation.value,
     }));
 }
 
-/** The one of docs/recipes.md, for a single route in Istio. */
+/** Returns the single-route Istio patch from docs/guides/recipes.md. */
 function routePatch(): Patch {
   const [, text = ''] = /^```yaml\n(- applyTo: HTTP_ROUTE\n[^]*?)^```$/m.exec(RECIPES_PAGE) ?? [];
   const [{ patch }] = parse(text);
@@ -77,7 +81,7 @@ function routePatch(): Patch {
 }
 
 /** The basic bootstrap, with its rate limits and filter taken from the patches instead. */
-function patched(patches: readonly Patch[]): Bootstrap {
+function applyPatches(patches: readonly Patch[]): Bootstrap {
   const bootstrap: Resource = readBootstrap('basic.yaml');
   const { listeners, clusters } = bootstrap.static_resources;
   const connection = listeners[0].filter_chains[0].filters[0].typed_config;
@@ -92,7 +96,7 @@ function patched(patches: readonly Patch[]): Bootstrap {
     if (target === 'virtual host') Object.assign(host, value);
     if (target === 'route') Object.assign(host.routes[0].route, value['route']);
   }
-  // A cluster that no patch brings is one that the mesh makes from its Service.
+  // If no patch defines the cluster, the mesh generates it from the Service.
   const service = connection.http_filters[0].typed_config.rate_limit_service.grpc_service;
   const weir = clusters.find(isWeir);
   weir.name = service.envoy_grpc.cluster_name;
@@ -118,13 +122,23 @@ describeWithEnvoy('bootstraps', (envoyPath) => {
   }
 
   test.each(BOOTSTRAPS)('Envoy accepts %s', (file) => {
-    const path = ENVOY_DIR + file;
+    const path = join(dir, file);
+    writeFileSync(path, useTestCertificates(readFileSync(ENVOY_DIR + file, 'utf8')));
     expect(validate(path)).toBe(`configuration '${path}' OK`);
   });
 
   test.each([
     ['istio.yaml', istioPatches, ['http filter', 'virtual host']],
-    ['envoy-gateway-patch.yaml', gatewayPatches, ['http filter', 'cluster']],
+    [
+      'envoy-gateway-patch.yaml with the original listener names',
+      () => gatewayPatches('default/eg/http'),
+      ['cluster', 'http filter'],
+    ],
+    [
+      'envoy-gateway-patch.yaml with XDSNameSchemeV2',
+      () => gatewayPatches('tcp-80'),
+      ['cluster', 'http filter'],
+    ],
     [
       'istio.yaml with a patch of the recipes',
       () => [...istioPatches(), routePatch()],
@@ -133,43 +147,58 @@ describeWithEnvoy('bootstraps', (envoyPath) => {
   ])('Envoy accepts what %s adds to its configuration', (file, patches, targets) => {
     expect(patches().map((patch) => patch.target)).toEqual(targets);
     const path = join(dir, `${file}.json`);
-    writeFileSync(path, JSON.stringify(patched(patches())));
+    writeFileSync(path, JSON.stringify(applyPatches(patches())));
     expect(validate(path)).toBe(`configuration '${path}' OK`);
   });
 });
 
-describe('bootstraps and limits files', () => {
-  test.each(BOOTSTRAPS)(
-    '%s asks for the domain of its limits file, by keys that it has',
-    (file) => {
-      const limits = parse(readFileSync(`${ENVOY_DIR}limits/${file}`, 'utf8'));
-      const bootstrap = readBootstrap(file);
-      const filters = bootstrap.static_resources.listeners.flatMap(httpFilters);
-      const filter = filters.find((each) => each.name === 'envoy.filters.http.ratelimit');
-      expect(filter?.typed_config['domain']).toBe(limits.domain);
-      const keys = JSON.stringify(bootstrap).matchAll(/"descriptor_key":"([^"]+)"/g);
-      const asked = new Set(Array.from(keys, ([, key]) => key));
-      // Weir's own: it names what is given back.
-      asked.delete(PLACE_KEY);
-      const known = new Set(limits.descriptors.map((descriptor: Resource) => descriptor.key));
-      expect(asked).toEqual(known);
-    },
-  );
+describe("copies of Weir's cluster", () => {
+  const findCluster = (file: string): Resource =>
+    readBootstrap(file).static_resources.clusters.find(isWeir);
+  const expected = { ...findCluster('basic.yaml'), load_assignment: expect.anything() };
 
-  test.each(FILES)('%s leaves `idempotency-key` to nobody outside', (file) => {
+  test.each(BOOTSTRAPS)('%s has the settings of basic.yaml', (file) => {
+    const mtls = file === 'multi-region.yaml' ? { transport_socket: expect.anything() } : {};
+    expect(findCluster(file)).toEqual({ ...expected, ...mtls });
+  });
+
+  test('envoy-gateway-patch.yaml has the settings of basic.yaml', () => {
+    const patch = gatewayPatches('tcp-80').find(({ target }) => target === 'cluster');
+    expect(patch?.value).toEqual(expected);
+  });
+});
+
+describe('bootstraps and limits files', () => {
+  test.each(BOOTSTRAPS)('%s uses the domain and keys of its limits file', (file) => {
+    const limits = parse(readFileSync(`${ENVOY_DIR}limits/${file}`, 'utf8'));
+    const bootstrap = readBootstrap(file);
+    const filters = bootstrap.static_resources.listeners.flatMap(listHttpFilters);
+    const filter = filters.find((candidate) => candidate.name === 'envoy.filters.http.ratelimit');
+    expect(filter?.typed_config['domain']).toBe(limits.domain);
+    const keys = JSON.stringify(bootstrap).matchAll(/"descriptor_key":"([^"]+)"/g);
+    const sentKeys = new Set(Array.from(keys, ([, key]) => key));
+    // Weir reserves this key to identify the slot to release.
+    sentKeys.delete(SLOT_KEY);
+    const known = new Set(limits.descriptors.map((descriptor: Resource) => descriptor.key));
+    expect(sentKeys).toEqual(known);
+  });
+
+  test.each(FILES)('%s does not forward `idempotency-key`', (file) => {
     const documents = parseAllDocuments(readFileSync(file, 'utf8'));
     expect(JSON.stringify(documents)).not.toContain('idempotency-key');
   });
 
-  // The other gateways make their routes themselves.
+  // The other gateways generate their own routes.
   const routed = FILES.filter(
     (file) => !file.startsWith(GATEWAYS_DIR) || /(istio|patch)\.yaml$/.test(file),
   );
-  test.each(routed)('%s tries another replica before the request is let through', (file) => {
+  test.each(routed)('%s retries on another replica before failing open', (file) => {
     const text = readFileSync(file, 'utf8');
-    const pauses = [...text.matchAll(/base_interval: ([\d.]+)s/g)].map(([, its]) => Number(its));
+    const pauses = [...text.matchAll(/base_interval: ([\d.]+)s/g)].map(([, interval]) =>
+      Number(interval),
+    );
     expect(pauses).toHaveLength(1);
-    // Of Envoy's default timeout.
+    // Half of Envoy's default timeout.
     expect(pauses.every((seconds) => seconds < 0.02 / 2)).toBe(true);
   });
 

@@ -1,12 +1,12 @@
-/** Many requests at once through a real Envoy: each that is over its limit is refused, however large its answer. */
+/** Checks that a burst of over-limit requests through Envoy is rejected, even with large responses. */
 import { once } from 'node:events';
 import { connect, type IncomingHttpHeaders } from 'node:http2';
 import { expect, test } from 'vitest';
-import type { Bootstrap } from '../../support/envoy-bootstrap.ts';
-import { httpFilters } from '../../support/envoy-bootstrap.ts';
 import { describeWithEnvoy } from '../../support/parts.ts';
-import { Upstream } from '../../support/upstream.ts';
-import { startScene } from './scene.ts';
+import type { Bootstrap } from '../../support/servers/envoy-bootstrap.ts';
+import { listHttpFilters } from '../../support/servers/envoy-bootstrap.ts';
+import { Upstream } from '../../support/servers/upstream.ts';
+import { startEnvoyFixture } from './fixture.ts';
 
 const LIMITS = `domain: basic
 descriptors:
@@ -15,16 +15,16 @@ descriptors:
     on_limit: { body: '${'x'.repeat(8000)}' }
 `;
 
-/** As Envoy's guide advises for edges. */
+/** Envoy's recommended values for edge proxies. */
 const SMALL_WINDOWS = {
   initial_stream_window_size: 65_536,
   initial_connection_window_size: 1_048_576,
 };
 
-/** Envoy waits for as long as a busy machine takes, also for a sign of life, and has the windows that are named. */
+/** Sets the HTTP/2 windows, removes the keepalive and extends the timeout for a busy machine. */
 function adapt(bootstrap: Bootstrap, windows: object): void {
   const { clusters, listeners } = bootstrap.static_resources;
-  for (const filter of listeners.flatMap(httpFilters)) {
+  for (const filter of listeners.flatMap(listHttpFilters)) {
     if (filter.name === 'envoy.filters.http.ratelimit') filter.typed_config['timeout'] = '60s';
   }
   for (const cluster of clusters) {
@@ -49,9 +49,9 @@ describeWithEnvoy('a burst through Envoy', (envoyPath) => {
       windows: SMALL_WINDOWS,
       env: { RESPONSE_DYNAMIC_METADATA: 'true' },
     },
-  ])('of $requests requests over their limit is refused', async (burst) => {
+  ])('rejects all $requests over-limit requests', async (burst) => {
     await using application = await Upstream.start();
-    await using scene = await startScene({
+    await using fixture = await startEnvoyFixture({
       envoyPath,
       bootstrap: 'basic.yaml',
       upstreams: { application },
@@ -59,17 +59,20 @@ describeWithEnvoy('a burst through Envoy', (envoyPath) => {
       files: { 'basic.yaml': LIMITS },
       adapt: (bootstrap) => adapt(bootstrap, burst.windows),
     });
-    const { envoy, service } = scene;
-    // All of them are there before the first is answered.
+    const { envoy, service } = fixture;
+    // All calls arrive before Weir responds to the first.
     service.child.signal('SIGSTOP');
-    // One connection is one worker of Envoy, which asks on one connection, too.
+    // One client connection uses one Envoy worker and so one upstream connection.
     const client = connect(envoy.url);
     const answers = Array.from({ length: burst.requests }, async () => {
       const request = client.request({ 'x-user-id': burst.user }).resume();
       const [headers] = (await once(request, 'response')) as [IncomingHttpHeaders];
       return Number(headers[':status']);
     });
-    await envoy.statIs('cluster.weir.upstream_rq_active', (active) => active === burst.requests);
+    await envoy.waitForStat(
+      'cluster.weir.upstream_rq_active',
+      (active) => active === burst.requests,
+    );
     service.child.signal('SIGCONT');
     const statuses = await Promise.all(answers);
     client.destroy();

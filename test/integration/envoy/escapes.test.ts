@@ -1,19 +1,19 @@
 /**
- * What clients can send through a real Envoy to get past their limits. Envoy lets a request pass when its
- * call is refused, reset or late, so all of it must be answered: `error` is Envoy's count of what was not.
+ * Tests client input that could bypass limits through a real Envoy. Envoy allows a request whose call fails, so its
+ * `error` count must stay 0.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { request } from 'node:http';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { parseAllDocuments } from 'yaml';
 import { pause } from '../../support/child.ts';
-import { type Bootstrap, ENVOY_DIR } from '../../support/envoy-bootstrap.ts';
 import { describeWithEnvoy } from '../../support/parts.ts';
-import { startRedis } from '../../support/redis-server.ts';
-import { Upstream } from '../../support/upstream.ts';
-import { type Scene, startScene } from './scene.ts';
+import { startRedis } from '../../support/redis/redis-server.ts';
+import { type Bootstrap, ENVOY_DIR } from '../../support/servers/envoy-bootstrap.ts';
+import { Upstream } from '../../support/servers/upstream.ts';
+import { type EnvoyFixture, startEnvoyFixture } from './fixture.ts';
 
-/** For `envoy/basic.yaml`, with a window that no test ends in. */
+/** Limits for `envoy/basic.yaml` with a window that outlasts the tests. */
 const LIMITS = `
 domain: basic
 descriptors:
@@ -25,11 +25,11 @@ const ERRORS = 'cluster.application.ratelimit.error';
 
 type HttpConnections = Record<string, unknown>;
 
-function connectionsOf({ static_resources: { listeners } }: Bootstrap): HttpConnections {
+function getConnectionManager({ static_resources: { listeners } }: Bootstrap): HttpConnections {
   return listeners[0]?.filter_chains[0]?.filters[0]?.typed_config as unknown as HttpConnections;
 }
 
-/** Envoy's tracer copies `tracestate` of its client into its call. */
+/** Envoy's tracer copies the client's `tracestate` into its rate limit call. */
 function traceTo(sink: Upstream, bootstrap: Bootstrap): void {
   const provider = {
     name: 'envoy.tracers.opentelemetry',
@@ -41,7 +41,7 @@ function traceTo(sink: Upstream, bootstrap: Bootstrap): void {
       },
     },
   };
-  connectionsOf(bootstrap)['tracing'] = { provider };
+  getConnectionManager(bootstrap)['tracing'] = { provider };
   const address = { socket_address: { address: '127.0.0.1', port_value: sink.port } };
   const load_assignment = {
     cluster_name: 'traces',
@@ -50,8 +50,8 @@ function traceTo(sink: Upstream, bootstrap: Bootstrap): void {
   bootstrap.static_resources.clusters.push({ name: 'traces', load_assignment });
 }
 
-/** The status of a request whose header values are sent as Latin-1, a byte for each character. */
-function statusOf({ envoy }: Scene, headers: Record<string, string>): Promise<number> {
+/** Sends header values as Latin-1, one byte per character, and returns the status. */
+function requestStatus({ envoy }: EnvoyFixture, headers: Record<string, string>): Promise<number> {
   return new Promise((resolve, reject) => {
     request(envoy.url, { headers }, (response) => {
       response.resume().once('end', () => resolve(response.statusCode ?? 0));
@@ -61,13 +61,18 @@ function statusOf({ envoy }: Scene, headers: Record<string, string>): Promise<nu
   });
 }
 
-async function statusesOf(scene: Scene, count: number, user: string): Promise<number[]> {
+async function collectStatuses(
+  fixture: EnvoyFixture,
+  count: number,
+  user: string,
+): Promise<number[]> {
   const statuses: number[] = [];
-  for (let i = 0; i < count; i++) statuses.push(await statusOf(scene, { 'x-user-id': user }));
+  for (let i = 0; i < count; i++)
+    statuses.push(await requestStatus(fixture, { 'x-user-id': user }));
   return statuses;
 }
 
-test('no Envoy configuration that users copy names requests by what a client sends', () => {
+test('no example Envoy configuration forwards an idempotency key', () => {
   const files = readdirSync(ENVOY_DIR, { recursive: true, encoding: 'utf8' }).filter((name) =>
     name.endsWith('.yaml'),
   );
@@ -83,14 +88,14 @@ describeWithEnvoy('a client of Envoy', (envoyPath) => {
     ['native', 'Redis'],
     ['grpc-js', 'memory'],
   ])('with the %s listener, counted in %s', (listener, store) => {
-    const parts = new AsyncDisposableStack();
-    let scene: Scene;
+    const resources = new AsyncDisposableStack();
+    let fixture: EnvoyFixture;
 
     beforeAll(async () => {
-      const application = parts.use(await Upstream.start());
-      const sink = parts.use(await Upstream.start());
-      const redis = store === 'Redis' ? parts.use(await startRedis()) : null;
-      const made = await startScene({
+      const application = resources.use(await Upstream.start());
+      const sink = resources.use(await Upstream.start());
+      const redis = store === 'Redis' ? resources.use(await startRedis()) : null;
+      const started = await startEnvoyFixture({
         envoyPath,
         bootstrap: 'basic.yaml',
         upstreams: { application },
@@ -98,53 +103,53 @@ describeWithEnvoy('a client of Envoy', (envoyPath) => {
         env: { GRPC_LISTENER: listener },
         redisPort: redis?.port,
         adapt(bootstrap) {
-          connectionsOf(bootstrap)['max_request_headers_kb'] = 8192;
+          getConnectionManager(bootstrap)['max_request_headers_kb'] = 8192;
           traceTo(sink, bootstrap);
-          // On a busy machine one may be late, and then Envoy asks nobody.
+          // A late health check on a busy machine would make Envoy stop calling Weir.
           for (const cluster of bootstrap.static_resources.clusters) {
             Object.assign(cluster, { health_checks: [], outlier_detection: null });
           }
         },
       });
-      scene = parts.use(made);
+      fixture = resources.use(started);
     }, START_MS_MAX);
-    afterAll(() => parts.disposeAsync());
-    afterEach(async () => expect(await scene.envoy.stat(ERRORS)).toBe(0));
+    afterAll(() => resources.disposeAsync());
+    afterEach(async () => expect(await fixture.envoy.stat(ERRORS)).toBe(0));
 
-    test('who sends 50 KB of tracestate frees nobody else on the connection', async () => {
-      expect(await statusesOf(scene, 4, 'eve')).toEqual([200, 200, 200, 429]);
+    test('does not disable limiting by sending 50 KB of tracestate', async () => {
+      expect(await collectStatuses(fixture, 4, 'eve')).toEqual([200, 200, 200, 429]);
       const traced = {
         traceparent: '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01',
         tracestate: `vendor=${'x'.repeat(50_000)}`,
       };
       const received = 'weir_grpc_bytes_total{direction="received"}';
-      const before = await scene.service.metric(received);
-      const eves: Promise<number>[] = [];
+      const before = await fixture.service.metric(received);
+      const responses: Promise<number>[] = [];
       for (let i = 0; i < 400; i++) {
-        eves.push(statusOf(scene, { 'x-user-id': 'eve' }));
-        if (i % 10 === 0) eves.push(statusOf(scene, { 'x-user-id': 'eve', ...traced }));
+        responses.push(requestStatus(fixture, { 'x-user-id': 'eve' }));
+        if (i % 10 === 0) responses.push(requestStatus(fixture, { 'x-user-id': 'eve', ...traced }));
         await pause(5);
       }
-      expect(new Set(await Promise.all(eves))).toEqual(new Set([429]));
+      expect(new Set(await Promise.all(responses))).toEqual(new Set([429]));
       if (listener === 'grpc-js') return;
-      // The fields did come, and no connection was lost for them.
-      expect((await scene.service.metric(received)) - before).toBeGreaterThan(40 * 30_000);
-      expect(await scene.service.metric('weir_grpc_connections_total{event="failed"}')).toBe(0);
-      expect(await scene.service.metric('weir_grpc_streams_total{event="failed"}')).toBe(0);
+      // The headers reached Weir, and no connection was lost.
+      expect((await fixture.service.metric(received)) - before).toBeGreaterThan(40 * 30_000);
+      expect(await fixture.service.metric('weir_grpc_connections_total{event="failed"}')).toBe(0);
+      expect(await fixture.service.metric('weir_grpc_streams_total{event="failed"}')).toBe(0);
     });
 
-    test('is counted by bytes that are no UTF-8', async () => {
+    test('is counted by values that are invalid UTF-8', async () => {
       const long = 'b'.repeat(2000);
-      expect(await statusesOf(scene, 4, 'b\xffb')).toEqual([200, 200, 200, 429]);
-      expect(await statusesOf(scene, 4, 'b\xfeb')).toEqual([200, 200, 200, 429]);
-      expect(await statusesOf(scene, 4, `${long}\xff`)).toEqual([200, 200, 200, 429]);
-      expect(await statusesOf(scene, 1, `${long}\xfe`)).toEqual([200]);
+      expect(await collectStatuses(fixture, 4, 'b\xffb')).toEqual([200, 200, 200, 429]);
+      expect(await collectStatuses(fixture, 4, 'b\xfeb')).toEqual([200, 200, 200, 429]);
+      expect(await collectStatuses(fixture, 4, `${long}\xff`)).toEqual([200, 200, 200, 429]);
+      expect(await collectStatuses(fixture, 1, `${long}\xfe`)).toEqual([200]);
     });
 
-    test('is counted by a value of any length, and turned away when it cannot be read', async () => {
-      expect(await statusesOf(scene, 4, 'x'.repeat(70_000))).toEqual([200, 200, 200, 429]);
-      expect(await statusesOf(scene, 2, 'x'.repeat(1_500_000))).toEqual([429, 429]);
-      expect(await scene.service.metric('weir_requests_too_large_total')).toBe(2);
+    test('is counted by a long value and rejected when the request is too large', async () => {
+      expect(await collectStatuses(fixture, 4, 'x'.repeat(70_000))).toEqual([200, 200, 200, 429]);
+      expect(await collectStatuses(fixture, 2, 'x'.repeat(1_500_000))).toEqual([429, 429]);
+      expect(await fixture.service.metric('weir_requests_too_large_total')).toBe(2);
     });
   });
 });

@@ -1,24 +1,29 @@
-/** What a client sees of limits through a real Envoy, with the bootstraps and limits that users copy. */
+/** Tests the example bootstraps and limits files through a real Envoy. */
 import { expect, test } from 'vitest';
 import { describeWithEnvoy } from '../../support/parts.ts';
-import { Upstream } from '../../support/upstream.ts';
-import { roomInWindow } from '../../support/window.ts';
-import { type Scene, startScene } from './scene.ts';
+import { Upstream } from '../../support/servers/upstream.ts';
+import { ensureTimeInWindow } from '../../support/window.ts';
+import { type EnvoyFixture, startEnvoyFixture } from './fixture.ts';
 
-/** Longer than any test here takes, in seconds: none is cut by the end of a minute. */
+/** Longer than any test, so that no test crosses a minute boundary. */
 const ROOM_SECONDS = 8;
 
 describeWithEnvoy('limits through Envoy', (envoyPath) => {
-  async function scene(file: string, application: Upstream, env = {}): Promise<Scene> {
-    const made = await startScene({ envoyPath, bootstrap: file, upstreams: { application }, env });
-    await roomInWindow(60, ROOM_SECONDS);
-    return made;
+  async function start(file: string, application: Upstream, env = {}): Promise<EnvoyFixture> {
+    const fixture = await startEnvoyFixture({
+      envoyPath,
+      bootstrap: file,
+      upstreams: { application },
+      env,
+    });
+    await ensureTimeInWindow(60, ROOM_SECONDS);
+    return fixture;
   }
 
-  test('requests inside the limit pass, the next is 429 and never reaches the application', async () => {
+  test('allows requests within the limit and rejects the next before it reaches the application', async () => {
     await using application = await Upstream.start();
-    await using made = await scene('basic.yaml', application);
-    const { envoy } = made;
+    await using fixture = await start('basic.yaml', application);
+    const { envoy } = fixture;
     const ann = { 'x-user-id': 'ann' };
     expect(await envoy.statuses(3, '/', ann)).toEqual([200, 200, 200]);
     const rejected = await envoy.get('/', ann);
@@ -26,30 +31,30 @@ describeWithEnvoy('limits through Envoy', (envoyPath) => {
     expect(rejected.headers.get('x-envoy-ratelimited')).toBe('true');
     expect(rejected.headers.get('ratelimit-limit')).toBeNull();
     expect(application.served).toBe(3);
-    // Every user on their own, and what no rule names passes.
+    // Each user has a separate counter, and requests without a user are allowed.
     expect(await envoy.statuses(1, '/', { 'x-user-id': 'bob' })).toEqual([200]);
     expect(await envoy.statuses(5, '/')).toEqual([200, 200, 200, 200, 200]);
     expect(await envoy.stat('cluster.application.ratelimit.over_limit')).toBe(1);
     expect(await envoy.stat('cluster.application.ratelimit.ok')).toBe(9);
     expect(await envoy.stat('cluster.application.ratelimit.error')).toBe(0);
-    await made.ruleCountIs('total_hits', 'basic', 'route_api', 10);
+    await fixture.waitForRuleCount('total_hits', 'basic', 'route_api', 10);
   });
 
-  test('a detailed metric names the value that was not in the limits file', async () => {
+  test('reports a value that is not in the limits file in a detailed metric', async () => {
     await using application = await Upstream.start();
-    await using made = await scene('basic.yaml', application);
+    await using fixture = await start('basic.yaml', application);
     const tenant = { 'x-tenant-id': 'unspecified_value' };
-    expect(await made.envoy.statuses(3, '/', tenant)).toEqual([200, 200, 429]);
-    await made.ruleCountIs('over_limit', 'basic', 'tenant_unspecified_value', 1);
-    await made.ruleCountIs('total_hits', 'basic', 'tenant_unspecified_value', 3);
+    expect(await fixture.envoy.statuses(3, '/', tenant)).toEqual([200, 200, 429]);
+    await fixture.waitForRuleCount('over_limit', 'basic', 'tenant_unspecified_value', 1);
+    await fixture.waitForRuleCount('total_hits', 'basic', 'tenant_unspecified_value', 3);
   });
 
-  test('clients see the limit, what remains and when it resets, from Envoy and from Weir', async () => {
+  test('returns limit, remaining and reset headers from Envoy and from Weir', async () => {
     await using application = await Upstream.start();
     const env = { LIMIT_RESPONSE_HEADERS_ENABLED: 'true' };
-    await using made = await scene('response-headers.yaml', application, env);
-    const who = { 'x-user-id': 'ann', 'x-plan': 'free' };
-    const first = await made.envoy.get('/', who);
+    await using fixture = await start('response-headers.yaml', application, env);
+    const headers = { 'x-user-id': 'ann', 'x-plan': 'free' };
+    const first = await fixture.envoy.get('/', headers);
     expect(first.status).toBe(200);
     expect(first.headers.get('x-ratelimit-limit')).toBe(
       '2, 2;w=60;name="per-user", 1000;w=3600;name="free-plan"',
@@ -58,8 +63,8 @@ describeWithEnvoy('limits through Envoy', (envoyPath) => {
     expect(first.headers.get('ratelimit-limit')).toBe('2');
     expect(first.headers.get('ratelimit-remaining')).toBe('1');
     expect(first.headers.get('retry-after')).toBeNull();
-    await made.envoy.get('/', who);
-    const over = await made.envoy.get('/', who);
+    await fixture.envoy.get('/', headers);
+    const over = await fixture.envoy.get('/', headers);
     expect(over.status).toBe(429);
     expect(over.headers.get('x-ratelimit-remaining')).toBe('0');
     expect(over.headers.get('ratelimit-remaining')).toBe('0');
@@ -70,31 +75,31 @@ describeWithEnvoy('limits through Envoy', (envoyPath) => {
     }
   });
 
-  test('a rule in shadow mode counts what it would reject and rejects nothing', async () => {
+  test('counts but does not reject in shadow mode', async () => {
     await using application = await Upstream.start();
-    await using made = await scene('replaces-and-shadow.yaml', application);
+    await using fixture = await start('replaces-and-shadow.yaml', application);
     const search = { 'x-search': 'weir' };
-    expect(await made.envoy.statuses(4, '/', search)).toEqual([200, 200, 200, 200]);
+    expect(await fixture.envoy.statuses(4, '/', search)).toEqual([200, 200, 200, 200]);
     for (const [count, hits] of [
       ['total_hits', 4],
       ['over_limit', 3],
       ['shadow_mode', 3],
     ] as const) {
-      await made.ruleCountIs(count, 'replaces-and-shadow', 'search', hits);
+      await fixture.waitForRuleCount(count, 'replaces-and-shadow', 'search', hits);
     }
-    expect(await made.envoy.stat('cluster.application.ratelimit.over_limit')).toBe(0);
+    expect(await fixture.envoy.stat('cluster.application.ratelimit.over_limit')).toBe(0);
   });
 
-  test('a rule that replaces another lifts it for its own requests and leaves it to the rest', async () => {
+  test('applies a replacing rule only to the requests that match it', async () => {
     await using application = await Upstream.start();
-    await using made = await scene('replaces-and-shadow.yaml', application);
-    const { envoy } = made;
+    await using fixture = await start('replaces-and-shadow.yaml', application);
+    const { envoy } = fixture;
     const crawler = { 'x-client': 'crawler' };
     const partner = { ...crawler, 'x-partner-key': 'acme' };
     expect(await envoy.statuses(1, '/', crawler)).toEqual([429]);
     expect(await envoy.statuses(3, '/', partner)).toEqual([200, 200, 429]);
     expect(await envoy.statuses(1, '/', crawler)).toEqual([429]);
-    await made.ruleCountIs('over_limit', 'replaces-and-shadow', 'client_crawler', 2);
-    await made.ruleCountIs('total_hits', 'replaces-and-shadow', 'client_crawler', 2);
+    await fixture.waitForRuleCount('over_limit', 'replaces-and-shadow', 'client_crawler', 2);
+    await fixture.waitForRuleCount('total_hits', 'replaces-and-shadow', 'client_crawler', 2);
   });
 });

@@ -1,26 +1,24 @@
-/** The service goes away behind Envoy, and comes back. */
+/** Stops and restarts the service behind Envoy. */
 import { expect, test } from 'vitest';
-import { Envoy } from '../../support/envoy.ts';
-import { testBootstrap } from '../../support/envoy-bootstrap.ts';
 import { describeWithEnvoy } from '../../support/parts.ts';
+import { Envoy } from '../../support/servers/envoy.ts';
+import { createTestBootstrap } from '../../support/servers/envoy-bootstrap.ts';
+import { Upstream } from '../../support/servers/upstream.ts';
 import { startService } from '../../support/service.ts';
-import { Upstream } from '../../support/upstream.ts';
-import { roomInWindow } from '../../support/window.ts';
-import { SHIPPED_LIMITS, startScene } from './scene.ts';
+import { startEnvoyFixture, YEARLY_LIMITS } from './fixture.ts';
 
 const HEALTHY = 'cluster.weir.membership_healthy';
 const ALLOWED = 'cluster.application.ratelimit.failure_mode_allowed';
-const ROOM_SECONDS = 8;
 
 describeWithEnvoy('an outage behind Envoy', (envoyPath) => {
-  test('without the service requests pass; when it is back it limits again', async () => {
+  test('fails open while the service is down and limits again after a restart', async () => {
     await using application = await Upstream.start();
-    await using scene = await startScene({
+    await using fixture = await startEnvoyFixture({
       envoyPath,
       bootstrap: 'basic.yaml',
       upstreams: { application },
     });
-    const { envoy, service } = scene;
+    const { envoy, service } = fixture;
     const ann = { 'x-user-id': 'ann' };
     expect((await envoy.get('/', ann)).status).toBe(200);
     expect(await envoy.stat(ALLOWED)).toBe(0);
@@ -29,18 +27,17 @@ describeWithEnvoy('an outage behind Envoy', (envoyPath) => {
     expect(await envoy.statuses(5, '/', ann)).toEqual([200, 200, 200, 200, 200]);
     expect(await envoy.stat(ALLOWED)).toBe(5);
 
-    await using back = await startService({ files: SHIPPED_LIMITS, ports: service.ports });
-    await envoy.statIs(HEALTHY, (hosts) => hosts === 1);
-    await roomInWindow(60, ROOM_SECONDS);
+    await using restarted = await startService({ files: YEARLY_LIMITS, ports: service.ports });
+    await envoy.waitForStat(HEALTHY, (hosts) => hosts === 1);
     expect(await envoy.statuses(4, '/', ann)).toEqual([200, 200, 200, 429]);
     expect(await envoy.stat(ALLOWED)).toBe(5);
-    expect(await back.stop()).toEqual({ code: 0, signal: null });
+    expect(await restarted.stop()).toEqual({ code: 0, signal: null });
   });
 
-  test('with failure_mode_deny requests are turned away while the service is down', async () => {
+  test('rejects requests with failure_mode_deny while the service is down', async () => {
     await using application = await Upstream.start();
     const ports = { weir: [1], application: [application.port] };
-    const bootstrap = testBootstrap('basic.yaml', ports);
+    const bootstrap = createTestBootstrap('basic.yaml', ports);
     const text = JSON.stringify(bootstrap).replace(
       '"failure_mode_deny":false',
       '"failure_mode_deny":true',

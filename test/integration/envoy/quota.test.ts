@@ -1,17 +1,17 @@
-/** Quotas through a real Envoy: tokens charged when a response is done, and rules that share a verdict. */
+/** Tests token quotas charged after the response, and rules that share a verdict, through a real Envoy. */
 import { expect, test } from 'vitest';
 import { until } from '../../support/child.ts';
-import { type Listener, listenerFor } from '../../support/envoy-listeners.ts';
 import { describeWithEnvoy } from '../../support/parts.ts';
-import { Upstream } from '../../support/upstream.ts';
-import { roomInWindow } from '../../support/window.ts';
-import { startScene } from './scene.ts';
+import { cloneListener, type Listener } from '../../support/servers/envoy-listeners.ts';
+import { Upstream } from '../../support/servers/upstream.ts';
+import { ensureTimeInWindow } from '../../support/window.ts';
+import { startEnvoyFixture } from './fixture.ts';
 
 const ROOM_SECONDS = 8;
 const DAY_SECONDS = 86_400;
-/** What one answer of these applications costs, as they report it. */
+/** The cost that the applications report for each response. */
 const COST = { 'x-tokens-used': '1000' };
-/** Limits files by domain, below the key `user`: 2,500 tokens a day. */
+/** Each domain allows a user 2,500 tokens per day. */
 const DAILY = 'unit: day, requests_per_unit: 2500';
 const MONTHLY = 'unit: month, requests_per_unit: 100000';
 const BUDGETS = {
@@ -24,10 +24,10 @@ const BUDGETS = {
 };
 
 describeWithEnvoy('quotas through Envoy', (envoyPath) => {
-  test('a request asks, and its response pays: the one that passes the limit is the last, for every kind of limit', async () => {
+  test('rejects the request after the one that exceeds the budget, for every kind of limit', async () => {
     await using application = await Upstream.start({ headers: COST });
-    await roomInWindow(DAY_SECONDS, ROOM_SECONDS);
-    await using scene = await startScene({
+    await ensureTimeInWindow(DAY_SECONDS, ROOM_SECONDS);
+    await using fixture = await startEnvoyFixture({
       envoyPath,
       bootstrap: 'token-quota.yaml',
       upstreams: { application },
@@ -39,21 +39,21 @@ describeWithEnvoy('quotas through Envoy', (envoyPath) => {
       ),
       adapt({ static_resources }) {
         const template = static_resources.listeners[0] as Listener;
-        const others = Object.keys(BUDGETS).map((domain) => listenerFor(domain, template));
-        static_resources.listeners = [...others, listenerFor('token-quota', template)];
+        const others = Object.keys(BUDGETS).map((domain) => cloneListener(domain, template));
+        static_resources.listeners = [...others, cloneListener('token-quota', template)];
       },
     });
-    const asked = (): Promise<number> => scene.envoy.stat('cluster.weir.upstream_rq_total');
+    const countCalls = (): Promise<number> => fixture.envoy.stat('cluster.weir.upstream_rq_total');
     const passed: Record<string, number> = {};
-    for (const [domain, url] of scene.envoy.urls) {
+    for (const [domain, url] of fixture.envoy.urls) {
       for (passed[domain] = 0; ; passed[domain] += 1) {
-        const before = await asked();
+        const before = await countCalls();
         const answer = await fetch(url, { headers: { 'x-user-id': 'ann' } });
         await answer.arrayBuffer();
         if (answer.status === 429) break;
-        // Nobody waits for the answer to the payment, so the next request must.
-        await until(asked, (now) => now === before + 2);
-        await scene.envoy.statIs('cluster.weir.upstream_rq_active', (now) => now === 0);
+        // Envoy does not wait for the payment, so the test must.
+        await until(countCalls, (now) => now === before + 2);
+        await fixture.envoy.waitForStat('cluster.weir.upstream_rq_active', (now) => now === 0);
       }
     }
     const expected = [...Object.keys(BUDGETS), 'token-quota'].map((domain) => [domain, 3]);
@@ -63,24 +63,24 @@ describeWithEnvoy('quotas through Envoy', (envoyPath) => {
 
   test('a response without a cost charges nothing', async () => {
     await using application = await Upstream.start();
-    await roomInWindow(DAY_SECONDS, ROOM_SECONDS);
-    await using scene = await startScene({
+    await ensureTimeInWindow(DAY_SECONDS, ROOM_SECONDS);
+    await using fixture = await startEnvoyFixture({
       envoyPath,
       bootstrap: 'token-quota.yaml',
       upstreams: { application },
     });
-    expect(await scene.envoy.statuses(4, '/', { 'x-user-id': 'ann' })).toEqual([
+    expect(await fixture.envoy.statuses(4, '/', { 'x-user-id': 'ann' })).toEqual([
       200, 200, 200, 200,
     ]);
-    expect(await scene.envoy.stat('cluster.weir.upstream_rq_total')).toBe(4);
-    expect(await scene.ruleCount('total_hits', 'token-quota', 'user')).toBe(0);
+    expect(await fixture.envoy.stat('cluster.weir.upstream_rq_total')).toBe(4);
+    expect(await fixture.ruleCount('total_hits', 'token-quota', 'user')).toBe(0);
   });
 
-  test('metadata sends requests to the first service with tokens left, then turns them away', async () => {
+  test('routes by metadata to the first service with tokens left, then rejects', async () => {
     await using first = await Upstream.start({ name: 'service_1', headers: COST });
     await using second = await Upstream.start({ name: 'service_2', headers: COST });
-    await roomInWindow(DAY_SECONDS, ROOM_SECONDS);
-    await using scene = await startScene({
+    await ensureTimeInWindow(DAY_SECONDS, ROOM_SECONDS);
+    await using fixture = await startEnvoyFixture({
       envoyPath,
       bootstrap: 'metadata-routing.yaml',
       upstreams: { service_1: first, service_2: second },
@@ -95,25 +95,25 @@ describeWithEnvoy('quotas through Envoy', (envoyPath) => {
     ] as const;
     for (const [service, path, tokens] of expected) {
       // A client cannot pick its service.
-      const answer = await scene.envoy.get('/', { 'x-service': 'service_2' });
+      const answer = await fixture.envoy.get('/', { 'x-service': 'service_2' });
       expect([answer.status, answer.body]).toEqual([200, service]);
-      await scene.ruleCountIs('total_hits', 'metadata-routing', path, tokens);
+      await fixture.waitForRuleCount('total_hits', 'metadata-routing', path, tokens);
     }
-    expect((await scene.envoy.get('/')).status).toBe(429);
+    expect((await fixture.envoy.get('/')).status).toBe(429);
     expect([first.served, second.served]).toEqual([2, 3]);
   });
 
   test('two quotas charged together reject when both are used up', async () => {
     await using service = await Upstream.start();
-    await using scene = await startScene({
+    await using fixture = await startEnvoyFixture({
       envoyPath,
       bootstrap: 'metadata-routing.yaml',
       upstreams: { service_1: service, service_2: service },
       env: { RESPONSE_DYNAMIC_METADATA: 'true' },
     });
-    await roomInWindow(60, ROOM_SECONDS);
-    expect(await scene.envoy.statuses(3, '/calls')).toEqual([200, 200, 429]);
-    await scene.ruleCountIs('over_limit', 'metadata-routing', 'calls_small', 2);
-    await scene.ruleCountIs('over_limit', 'metadata-routing', 'calls_large', 1);
+    await ensureTimeInWindow(60, ROOM_SECONDS);
+    expect(await fixture.envoy.statuses(3, '/calls')).toEqual([200, 200, 429]);
+    await fixture.waitForRuleCount('over_limit', 'metadata-routing', 'calls_small', 2);
+    await fixture.waitForRuleCount('over_limit', 'metadata-routing', 'calls_large', 1);
   });
 });

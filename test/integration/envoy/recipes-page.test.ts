@@ -1,51 +1,51 @@
-/** docs/recipes.md: each recipe, both halves as they stand there, behind a real Envoy. */
+/** Runs the Envoy configuration and the limits of each recipe in docs/guides/recipes.md. */
 import { once } from 'node:events';
 import { Agent, type IncomingMessage, request as send } from 'node:http';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { Child, until } from '../../support/child.ts';
-import type { Bootstrap } from '../../support/envoy-bootstrap.ts';
-import {
-  connectionsOf,
-  type Listener,
-  listenerFor,
-  putRecipe,
-} from '../../support/envoy-listeners.ts';
+import { type Example, listRecipes, runRecipe } from '../../support/docs/limits-page.ts';
 import { freePort } from '../../support/free-ports.ts';
-import { type Example, recipeResult, recipes } from '../../support/limits-page.ts';
 import { describeWithEnvoy } from '../../support/parts.ts';
-import { roomInWindow } from '../../support/window.ts';
-import { type Scene, startScene } from './scene.ts';
+import type { Bootstrap } from '../../support/servers/envoy-bootstrap.ts';
+import {
+  applyRecipe,
+  cloneListener,
+  getConnectionConfig,
+  type Listener,
+} from '../../support/servers/envoy-listeners.ts';
+import { ensureTimeInWindow } from '../../support/window.ts';
+import { type EnvoyFixture, startEnvoyFixture } from './fixture.ts';
 
 const APPLICATION = fileURLToPath(new URL('../../../envoy/application.mjs', import.meta.url));
-/** Longer than the requests of one recipe take, in seconds. */
+/** Longer than one recipe's requests take. */
 const ROOM_SECONDS = 20;
 /** Longer than a test runs. */
 const LONG_SECONDS = '600';
-const ASKED = 'cluster.weir.upstream_rq_total';
+const CALLS = 'cluster.weir.upstream_rq_total';
 const IN_FLIGHT = 'cluster.weir.upstream_rq_active';
 
 interface Recipe extends Example {
-  /** Each has one of its own, and so its own counters and its own listener. */
+  /** A separate domain gives each recipe its own counters and listener. */
   readonly domain: string;
 }
 
-const RECIPES: readonly Recipe[] = recipes().map((recipe, index) => ({
+const RECIPES: readonly Recipe[] = listRecipes().map((recipe, index) => ({
   ...recipe,
   domain: `recipe-${index}`,
 }));
 
-function listenerOf(template: Listener, { domain, envoy }: Recipe): Listener {
-  const listener = listenerFor(domain, template);
-  putRecipe(listener, envoy);
-  // The test stands for a proxy before this one, which says where clients are.
-  connectionsOf(listener).xff_num_trusted_hops = 1;
+function createListener(template: Listener, { domain, envoy }: Recipe): Listener {
+  const listener = cloneListener(domain, template);
+  applyRecipe(listener, envoy);
+  // The test acts as a front proxy that supplies the client address.
+  getConnectionConfig(listener).xff_num_trusted_hops = 1;
   return listener;
 }
 
 function adapt({ static_resources }: Bootstrap): void {
   const template = static_resources.listeners[0] as Listener;
-  static_resources.listeners = RECIPES.map((recipe) => listenerOf(template, recipe));
+  static_resources.listeners = RECIPES.map((recipe) => createListener(template, recipe));
 }
 
 async function startApplication(): Promise<{ port: number; child: Child }> {
@@ -56,7 +56,7 @@ async function startApplication(): Promise<{ port: number; child: Child }> {
   return { port, child };
 }
 
-/** As the page writes them: `/login from 192.0.2.7, x-answer: 401`. */
+/** Sends a request written as on the page: `/login from 192.0.2.7, x-answer: 401`. */
 class Client {
   readonly #url: string;
   readonly #path: string;
@@ -76,8 +76,8 @@ class Client {
     this.#headers = Object.fromEntries(fields);
   }
 
-  /** The answer, of which nothing has been read. */
-  async ask(more: Record<string, string> = {}): Promise<IncomingMessage> {
+  /** Returns the response with its body unread. */
+  async request(more: Record<string, string> = {}): Promise<IncomingMessage> {
     const headers = { ...this.#headers, ...more };
     const sent = send(this.#url, { agent: this.#agent, path: this.#path, headers }).end();
     const [answer] = (await once(sent, 'response')) as [IncomingMessage];
@@ -85,7 +85,7 @@ class Client {
   }
 
   async status(): Promise<number> {
-    const answer = await this.ask();
+    const answer = await this.request();
     await once(answer.resume(), 'end');
     return answer.statusCode as number;
   }
@@ -95,36 +95,41 @@ class Client {
   }
 }
 
-/** Requests that last: how many of them pass. */
-async function atOnce(client: Client): Promise<string> {
+/** Counts how many long-running requests are allowed concurrently. */
+async function measureConcurrency(client: Client): Promise<string> {
   for (let passed = 0; ; passed += 1) {
-    const { statusCode } = await client.ask({ 'x-seconds': LONG_SECONDS });
+    const { statusCode } = await client.request({ 'x-seconds': LONG_SECONDS });
     if (statusCode === 429) return `${passed} at once pass, then refused`;
   }
 }
 
-async function comesOf(recipe: Recipe, request: string, result: string, { envoy }: Scene) {
+async function runExample(
+  recipe: Recipe,
+  request: string,
+  result: string,
+  { envoy }: EnvoyFixture,
+) {
   using client = new Client(envoy.urls.get(recipe.domain) as string, request);
-  if (result.includes('at once')) return await atOnce(client);
+  if (result.includes('at once')) return await measureConcurrency(client);
   if (result === 'not found') return (await client.status()) === 404 ? result : 'found';
   const isPaid = recipe.envoy.includes('apply_on_stream_done') && result.endsWith('then refused');
-  return await recipeResult(recipe, result, async () => {
-    const asked = isPaid ? await envoy.stat(ASKED) : 0;
+  return await runRecipe(recipe, result, async () => {
+    const callsBefore = isPaid ? await envoy.stat(CALLS) : 0;
     const status = await client.status();
-    // Envoy tells the cost after the answer.
+    // Envoy reports the cost after the response.
     if (isPaid && status !== 429) {
-      await envoy.statIs(ASKED, (now) => now === asked + 2);
-      await envoy.statIs(IN_FLIGHT, (now) => now === 0);
+      await envoy.waitForStat(CALLS, (now) => now === callsBefore + 2);
+      await envoy.waitForStat(IN_FLIGHT, (now) => now === 0);
     }
     return status === 429;
   });
 }
 
 describeWithEnvoy('recipes of the page', (envoyPath) => {
-  test('what stands under each recipe comes of it', { timeout: 600_000 }, async () => {
+  test('each recipe produces its documented results', { timeout: 600_000 }, async () => {
     expect(RECIPES.length).toBeGreaterThan(12);
     const application = await startApplication();
-    await using scene = await startScene({
+    await using fixture = await startEnvoyFixture({
       envoyPath,
       bootstrap: 'basic.yaml',
       upstreams: { application },
@@ -138,16 +143,18 @@ describeWithEnvoy('recipes of the page', (envoyPath) => {
     });
     for (const recipe of RECIPES) {
       expect(recipe.outcomes.length, recipe.title).toBeGreaterThan(0);
-      await roomInWindow(60, ROOM_SECONDS);
+      await ensureTimeInWindow(60, ROOM_SECONDS);
       for (const { request, result } of recipe.outcomes) {
-        const came = await comesOf(recipe, request, result, scene);
-        expect(came, `${recipe.title}: ${request}`).toBe(result);
+        const actual = await runExample(recipe, request, result, fixture);
+        expect(actual, `${recipe.title}: ${request}`).toBe(result);
       }
     }
-    const trial = RECIPES.find(({ title }) => title.includes('trial'))?.domain as string;
-    const labels = `{domain="${trial}",key1="user",key2="trial"}`;
-    const refused = () => scene.service.metric(`ratelimit_service_rate_limit_shadow_mode${labels}`);
-    expect(await until(refused, (count) => count > 0)).toBe(80);
+    const shadowDomain = RECIPES.find(({ title }) => title.includes('shadow mode'))
+      ?.domain as string;
+    const labels = `{domain="${shadowDomain}",key1="user",key2="trial"}`;
+    const readShadowRejections = () =>
+      fixture.service.metric(`ratelimit_service_rate_limit_shadow_mode${labels}`);
+    expect(await until(readShadowRejections, (count) => count > 0)).toBe(80);
     await application.child.stop('SIGKILL');
   });
 });

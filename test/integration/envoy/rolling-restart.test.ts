@@ -1,12 +1,12 @@
-/** Replicas are replaced one after the other while requests flow: nobody outside may notice. */
+/** Replaces replicas in turn under load. Clients must not notice. */
 import { expect, test } from 'vitest';
 import { until } from '../../support/child.ts';
-import { Envoy } from '../../support/envoy.ts';
-import { testBootstrap } from '../../support/envoy-bootstrap.ts';
 import { describeWithEnvoy } from '../../support/parts.ts';
+import { Envoy } from '../../support/servers/envoy.ts';
+import { createTestBootstrap } from '../../support/servers/envoy-bootstrap.ts';
+import { Upstream } from '../../support/servers/upstream.ts';
 import { type Service, startService } from '../../support/service.ts';
-import { Upstream } from '../../support/upstream.ts';
-import { SHIPPED_LIMITS } from './scene.ts';
+import { SHIPPED_LIMITS } from './fixture.ts';
 
 /** 200 requests a second. */
 const REQUEST_EVERY_MS = 5;
@@ -15,12 +15,12 @@ const STEADY_REQUESTS = 100;
 const HEALTHY = 'cluster.weir.membership_healthy';
 const RATE_LIMIT = 'cluster.application.ratelimit';
 
-/** Requests at a steady rate, whatever the answers do. */
+/** Sends requests at a fixed rate without waiting for responses. */
 class Load {
   readonly #envoy: Envoy;
   readonly #timer: NodeJS.Timeout;
   readonly #open = new Set<Promise<void>>();
-  /** Answers by what they were: a status, or an error's text. */
+  /** Response counts by status or error text. */
   readonly answers = new Map<string, number>();
   #answered = 0;
 
@@ -47,11 +47,10 @@ class Load {
     await until(
       () => this.#answered,
       (answered) => answered >= goal,
-      10_000,
     );
   }
 
-  /** Stops sending and awaits the answers that are still open. */
+  /** Stops sending and waits for the pending responses. */
   async stop(): Promise<number> {
     clearInterval(this.#timer);
     await Promise.all(this.#open);
@@ -65,9 +64,9 @@ describeWithEnvoy('a rolling restart behind Envoy', (envoyPath) => {
     const start = (): Promise<Service> => startService({ files: SHIPPED_LIMITS });
     const replicas = [await start(), await start()];
     const weir = replicas.map((replica) => replica.ports.grpc);
-    const bootstrap = testBootstrap('basic.yaml', { weir, application: [application.port] });
+    const bootstrap = createTestBootstrap('basic.yaml', { weir, application: [application.port] });
     await using envoy = await Envoy.start(envoyPath, bootstrap);
-    await envoy.statIs(HEALTHY, (hosts) => hosts === 2);
+    await envoy.waitForStat(HEALTHY, (hosts) => hosts === 2);
 
     const load = new Load(envoy);
     await load.steady();
@@ -75,7 +74,7 @@ describeWithEnvoy('a rolling restart behind Envoy', (envoyPath) => {
       expect(await replica.stop('SIGTERM')).toEqual({ code: 0, signal: null });
       await load.steady();
       replicas[index] = await startService({ files: SHIPPED_LIMITS, ports: replica.ports });
-      await envoy.statIs(HEALTHY, (hosts) => hosts === 2);
+      await envoy.waitForStat(HEALTHY, (hosts) => hosts === 2);
       await load.steady();
     }
     const answered = await load.stop();

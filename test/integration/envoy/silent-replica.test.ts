@@ -1,14 +1,14 @@
-/** One replica takes calls and never answers: those of the others must not fail for it. */
+/** Checks that a replica that never responds does not make calls to other replicas fail. */
 import { once } from 'node:events';
 import { type ClientHttp2Session, connect, createServer, type Http2Session } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { expect, test } from 'vitest';
 import { until } from '../../support/child.ts';
-import { Envoy } from '../../support/envoy.ts';
-import { httpFilters, testBootstrap } from '../../support/envoy-bootstrap.ts';
 import { describeWithEnvoy } from '../../support/parts.ts';
+import { Envoy } from '../../support/servers/envoy.ts';
+import { createTestBootstrap, listHttpFilters } from '../../support/servers/envoy-bootstrap.ts';
+import { Upstream } from '../../support/servers/upstream.ts';
 import { startService } from '../../support/service.ts';
-import { Upstream } from '../../support/upstream.ts';
 
 const LIMITS = `
 domain: basic
@@ -17,14 +17,14 @@ descriptors:
 `;
 const PROTOCOL = 'typed_extension_protocol_options';
 const HTTP_OPTIONS = 'envoy.extensions.upstreams.http.v3.HttpProtocolOptions';
-/** Envoy's own bound on open calls, all replicas together. */
-const OPEN_CALLS_UNLESS_SET = 1024;
+/** Envoy's default limit on concurrent calls across all replicas. */
+const DEFAULT_MAX_REQUESTS = 1024;
 const ANSWERS = 'cluster.application.ratelimit';
 const ERRORS = `${ANSWERS}.error`;
 const CLIENTS = 12;
 const REQUESTS = 2400;
 
-/** Speaks HTTP/2, and lets every call wait. */
+/** Starts an HTTP/2 server that never responds. */
 async function startSilent() {
   const server = createServer();
   const sessions = new Set<Http2Session>();
@@ -43,24 +43,28 @@ async function startSilent() {
   return Object.assign(silent, { [Symbol.dispose]: stop });
 }
 
-describeWithEnvoy('a replica that never answers', (envoyPath) => {
-  test('takes no place from calls of the others', async () => {
+describeWithEnvoy('a replica that never responds', (envoyPath) => {
+  test('does not exhaust the concurrency available to other replicas', async () => {
     await using application = await Upstream.start();
     await using service = await startService({ files: { 'basic.yaml': LIMITS } });
     using silent = await startSilent();
     const weir = [service.ports.grpc, silent.port];
-    const bootstrap = testBootstrap('basic.yaml', { weir, application: [application.port] });
+    const bootstrap = createTestBootstrap('basic.yaml', { weir, application: [application.port] });
     const { clusters, listeners } = bootstrap.static_resources;
-    // It is not found out, as between two health checks; nor by a PING while this process is busy.
+    // Health checks and PINGs are disabled, so Envoy never detects the silent replica.
     const http2 = { explicit_http_config: { http2_protocol_options: {} } };
     const protocol = {
       [HTTP_OPTIONS]: { '@type': `type.googleapis.com/${HTTP_OPTIONS}`, ...http2 },
     };
     for (const cluster of clusters) {
-      Object.assign(cluster, { health_checks: [], outlier_detection: null });
+      Object.assign(cluster, {
+        health_checks: [],
+        outlier_detection: null,
+        connect_timeout: '60s',
+      });
       if (cluster.name === 'weir') Object.assign(cluster, { [PROTOCOL]: protocol });
     }
-    for (const filter of listeners.flatMap(httpFilters)) {
+    for (const filter of listeners.flatMap(listHttpFilters)) {
       if ('timeout' in filter.typed_config) filter.typed_config['timeout'] = '120s';
     }
     await using envoy = await Envoy.start(envoyPath, bootstrap);
@@ -74,9 +78,11 @@ describeWithEnvoy('a replica that never answers', (envoyPath) => {
           .on('error', () => {})
           .resume();
       }
-      const settled = async () => (await envoy.stat(`${ANSWERS}.ok`)) + (await envoy.stat(ERRORS));
-      await until(settled, (count) => count + silent.held === REQUESTS);
-      expect(silent.held).toBeGreaterThan(OPEN_CALLS_UNLESS_SET);
+      const countCompleted = async () =>
+        (await envoy.stat(`${ANSWERS}.ok`)) + (await envoy.stat(ERRORS));
+      await until(countCompleted, (count) => count + silent.held >= REQUESTS);
+      expect((await countCompleted()) + silent.held).toBe(REQUESTS);
+      expect(silent.held).toBeGreaterThan(DEFAULT_MAX_REQUESTS);
       expect(await envoy.stat('cluster.weir.upstream_rq_active_overflow')).toBe(0);
       expect(await envoy.stat(ERRORS)).toBe(0);
     } finally {

@@ -1,16 +1,16 @@
-/** Envoy's trace of a request goes on in Weir, and Envoy decides whether there is one. */
+/** Checks that Weir continues Envoy's trace and follows its sampling decision. */
 import { expect, test } from 'vitest';
-import type { Bootstrap } from '../../support/envoy-bootstrap.ts';
-import { startOtlpSink } from '../../support/otlp-sink.ts';
 import { describeWithEnvoy } from '../../support/parts.ts';
-import { Upstream } from '../../support/upstream.ts';
-import { startScene } from './scene.ts';
+import type { Bootstrap } from '../../support/servers/envoy-bootstrap.ts';
+import { startOtlpSink } from '../../support/servers/otlp-sink.ts';
+import { Upstream } from '../../support/servers/upstream.ts';
+import { startEnvoyFixture } from './fixture.ts';
 
 const CALL = 'envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit';
-/** What Envoy's span of its question to Weir is; that of the client's request is another. */
+/** The kind of Envoy's span for its call to Weir. */
 const KIND_CLIENT = 3;
 
-/** Traces of Envoy go to the collector, of so many requests in a hundred. */
+/** Exports Envoy's traces to the collector at this sampling percentage. */
 function withTracing(collector: string, percent: number) {
   return ({ static_resources: resources }: Bootstrap): void => {
     const { hostname, port } = new URL(collector);
@@ -36,18 +36,18 @@ describeWithEnvoy('traces behind Envoy', (envoyPath) => {
   test.each([
     [100, 1],
     [0, 0],
-  ])('of %s in 100 requests', async (percent, traced) => {
+  ])('follow a sampling rate of %s in 100', async (percent, traced) => {
     await using sink = await startOtlpSink();
     await using application = await Upstream.start();
-    await using scene = await startScene({
+    await using fixture = await startEnvoyFixture({
       envoyPath,
       bootstrap: 'basic.yaml',
       upstreams: { application },
       env: { TRACING_ENABLED: 'true', OTEL_EXPORTER_OTLP_ENDPOINT: sink.url },
       adapt: withTracing(sink.url, percent),
     });
-    expect((await scene.envoy.get('/')).status).toBe(200);
-    await scene.service.stop();
+    expect((await fixture.envoy.get('/')).status).toBe(200);
+    await fixture.service.stop();
     const calls = sink.spans.filter(({ name }) => name === CALL);
     expect(calls).toHaveLength(traced);
     if (traced === 0) return;

@@ -1,4 +1,4 @@
-/** Requests in flight through a real Envoy: each takes a place, and gives back its own however it ends. */
+/** Tests concurrency limits through a real Envoy. Each request releases its own slot, however it ends. */
 import { once } from 'node:events';
 import { createServer, type ServerResponse } from 'node:http';
 import { type AddressInfo, connect } from 'node:net';
@@ -6,21 +6,26 @@ import { setTimeout } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { parse } from 'yaml';
 import { until } from '../../support/child.ts';
-import { readBootstrap } from '../../support/envoy-bootstrap.ts';
-import { type Example, recipes } from '../../support/limits-page.ts';
+import { type Example, listRecipes } from '../../support/docs/limits-page.ts';
 import { describeWithEnvoy } from '../../support/parts.ts';
-import { startRedis } from '../../support/redis-server.ts';
-import { type Scene, type SceneOptions, SHIPPED_LIMITS, startScene } from './scene.ts';
+import { startRedis } from '../../support/redis/redis-server.ts';
+import { readBootstrap } from '../../support/servers/envoy-bootstrap.ts';
+import {
+  type EnvoyFixture,
+  type EnvoyFixtureOptions,
+  SHIPPED_LIMITS,
+  startEnvoyFixture,
+} from './fixture.ts';
 
-const PLACES = 20;
-const REFUSED = 30;
-const GIVEN_BACK = 'ratelimit_service_rate_limit_uploads_tenant_concurrent_total_negative_hits';
+const SLOTS = 20;
+const REJECTED = 30;
+const RELEASED = 'ratelimit_service_rate_limit_uploads_tenant_concurrent_total_negative_hits';
 
-const ASKED =
+const HITS =
   'ratelimit_service_rate_limit_total_hits{domain="uploads",key1="tenant",key2="concurrent"}';
 const EXPLAIN = '/explain?domain=uploads&descriptor=tenant%3Dacme';
 
-/** An application that answers a request when it is told to. */
+/** An application that responds only when the test says so. */
 class SlowApplication {
   readonly #server = createServer((request, response) => {
     request.resume();
@@ -39,7 +44,7 @@ class SlowApplication {
     return (this.#server.address() as AddressInfo).port;
   }
 
-  async has(requests: number): Promise<void> {
+  async waitForRequests(requests: number): Promise<void> {
     expect(
       await until(
         async () => this.open.size,
@@ -59,8 +64,8 @@ class SlowApplication {
   }
 }
 
-test('the recipe is what envoy/uploads.yaml does', () => {
-  const [recipe] = recipes().filter(({ title }) => title === `${PLACES} uploads at once`);
+test('the recipe matches envoy/uploads.yaml', () => {
+  const [recipe] = listRecipes().filter(({ title }) => title === 'Concurrency limit');
   const { envoy, limits } = recipe as Example;
   const bootstrap = JSON.stringify(readBootstrap('uploads.yaml'));
   expect(bootstrap).toContain(JSON.stringify(parse(envoy)).slice(1, -1));
@@ -76,11 +81,16 @@ interface Upload {
 describeWithEnvoy('requests in flight through Envoy', (envoyPath) => {
   const startUploads = (
     application: SlowApplication,
-    counted: Pick<SceneOptions, 'redisPort' | 'env'> = {},
-  ): Promise<Scene> =>
-    startScene({ envoyPath, bootstrap: 'uploads.yaml', upstreams: { application }, ...counted });
+    counted: Pick<EnvoyFixtureOptions, 'redisPort' | 'env'> = {},
+  ): Promise<EnvoyFixture> =>
+    startEnvoyFixture({
+      envoyPath,
+      bootstrap: 'uploads.yaml',
+      upstreams: { application },
+      ...counted,
+    });
 
-  function upload({ envoy }: Scene, tenant = 'acme'): Upload {
+  function upload({ envoy }: EnvoyFixture, tenant = 'acme'): Upload {
     const controller = new AbortController();
     const { signal } = controller;
     const headers = { 'x-tenant-id': tenant };
@@ -91,65 +101,65 @@ describeWithEnvoy('requests in flight through Envoy', (envoyPath) => {
     return { status, leave: () => controller.abort() };
   }
 
-  const uploads = (scene: Scene, count: number): Upload[] =>
-    Array.from({ length: count }, () => upload(scene));
+  const uploads = (fixture: EnvoyFixture, count: number): Upload[] =>
+    Array.from({ length: count }, () => upload(fixture));
 
-  /** Places that were given back. Nobody waits for the answer to that, so the next request must. */
-  const givenBack = ({ service }: Scene, count: number): Promise<number> =>
+  /** Waits for released slots, because Envoy does not. */
+  const waitForReleased = ({ service }: EnvoyFixture, count: number): Promise<number> =>
     until(
-      () => service.metric(GIVEN_BACK),
+      () => service.metric(RELEASED),
       (hits) => hits === count,
     );
 
-  test('20 at once pass, others are refused and free nothing, and one that ends lets one more pass', async () => {
+  test('allows 20 concurrent requests, and another only when one of them ends', async () => {
     await using application = await new SlowApplication().listen();
-    await using scene = await startUploads(application);
-    uploads(scene, PLACES);
-    await application.has(PLACES);
-    for (let turn = 0; turn < REFUSED; turn += 1) expect(await upload(scene).status).toBe(429);
-    // Of the ends of refused requests Envoy said nothing: there was nothing to give back.
-    const asked = (): Promise<number> => scene.envoy.stat('cluster.weir.upstream_rq_total');
-    expect(await asked()).toBe(PLACES + REFUSED);
-    expect(await upload(scene).status).toBe(429);
+    await using fixture = await startUploads(application);
+    uploads(fixture, SLOTS);
+    await application.waitForRequests(SLOTS);
+    for (let turn = 0; turn < REJECTED; turn += 1) expect(await upload(fixture).status).toBe(429);
+    // Envoy made no end-of-stream call for the rejected requests.
+    const countCalls = (): Promise<number> => fixture.envoy.stat('cluster.weir.upstream_rq_total');
+    expect(await countCalls()).toBe(SLOTS + REJECTED);
+    expect(await upload(fixture).status).toBe(429);
     application.answerOne();
-    await givenBack(scene, 1);
-    uploads(scene, 1);
-    await application.has(PLACES);
-    expect(await upload(scene).status).toBe(429);
-    upload(scene, 'bits');
-    await application.has(PLACES + 1);
+    await waitForReleased(fixture, 1);
+    uploads(fixture, 1);
+    await application.waitForRequests(SLOTS);
+    expect(await upload(fixture).status).toBe(429);
+    upload(fixture, 'bits');
+    await application.waitForRequests(SLOTS + 1);
   });
 
-  test('clients that go away free their places', async () => {
+  test('releases the slots of clients that disconnect', async () => {
     await using application = await new SlowApplication().listen();
-    await using scene = await startUploads(application);
+    await using fixture = await startUploads(application);
     for (const turn of [1, 2, 3]) {
-      const its = uploads(scene, PLACES);
-      await application.has(PLACES);
-      expect(await upload(scene).status).toBe(429);
-      for (const { leave } of its) leave();
-      await givenBack(scene, turn * PLACES);
-      await application.has(0);
+      const pending = uploads(fixture, SLOTS);
+      await application.waitForRequests(SLOTS);
+      expect(await upload(fixture).status).toBe(429);
+      for (const { leave } of pending) leave();
+      await waitForReleased(fixture, turn * SLOTS);
+      await application.waitForRequests(0);
     }
   });
 
   test.each(['in memory', 'in Redis by two workers'])(
-    'clients that leave before Weir has answered keep no place, counted %s',
+    'leaks no slot when clients disconnect before Weir responds, counted %s',
     async (where) => {
       await using redis = where === 'in memory' ? null : await startRedis();
       await using application = await new SlowApplication().listen();
       const counted = redis === null ? {} : { redisPort: redis.port, env: { WORKERS: '2' } };
-      await using scene = await startUploads(application, counted);
-      const port = Number(new URL(scene.envoy.url).port);
-      for (let client = 0; client < 5 * PLACES; client += 1) await leaveAfter(port, client % 4);
-      expect(await scene.service.metric(ASKED)).toBeGreaterThan(0);
-      const count = () => scene.service.get('debug', EXPLAIN);
+      await using fixture = await startUploads(application, counted);
+      const port = Number(new URL(fixture.envoy.url).port);
+      for (let client = 0; client < 5 * SLOTS; client += 1) await leaveAfter(port, client % 4);
+      expect(await fixture.service.metric(HITS)).toBeGreaterThan(0);
+      const count = () => fixture.service.get('debug', EXPLAIN);
       expect(await until(count, (text) => text.includes('count: 0 in flight'))).toBeDefined();
     },
   );
 });
 
-/** A client that sends a request and is gone after some milliseconds. */
+/** Sends a request and disconnects after `ms`. */
 async function leaveAfter(port: number, ms: number): Promise<void> {
   const socket = connect(port, '127.0.0.1');
   await once(socket, 'connect');

@@ -1,14 +1,13 @@
 /**
- * The variables with which others start /bin/ratelimit, as their manifests have them: gateways, charts and
- * operators. Only addresses, ports and folders are put in their place by the test.
+ * The environments that third-party gateways, charts and operators give /bin/ratelimit. The test replaces only
+ * addresses, ports and directories.
  */
 export interface Integrator {
   readonly env: Readonly<Record<string, string>>;
-  /** Arguments of the program. */
   readonly words?: readonly string[];
 }
 
-/** A Redis by TCP, and limits files from a ConfigMap. */
+/** Redis over TCP, and limits files from a ConfigMap. */
 const FILES = {
   REDIS_SOCKET_TYPE: 'tcp',
   REDIS_URL: 'redis:6379',

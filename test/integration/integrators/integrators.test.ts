@@ -1,6 +1,6 @@
 /**
- * Weir in the place of envoyproxy/ratelimit, started as gateways, charts and operators start it: it serves with
- * their variables, by limits files that a ConfigMap brings, or by what a management server hands out.
+ * Starts Weir as third-party gateways, charts and operators start envoyproxy/ratelimit, with limits from a ConfigMap or
+ * xDS.
  */
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -11,11 +11,11 @@ import { Redis } from 'ioredis';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { RateLimitUnit } from '../../../src/gen/ratelimit/config/ratelimit/v3/rls_conf_pb.ts';
 import { until } from '../../support/child.ts';
+import { RlsClient } from '../../support/clients/rls-client.ts';
 import { freePort } from '../../support/free-ports.ts';
-import { type RedisServer, startRedis } from '../../support/redis-server.ts';
-import { RlsClient } from '../../support/rls-client.ts';
-import { type StatsdServer, startStatsd } from '../../support/statsd-server.ts';
-import { ManagementServer, type Resource } from '../../xds/management-server.ts';
+import { type RedisServer, startRedis } from '../../support/redis/redis-server.ts';
+import { type StatsdServer, startStatsd } from '../../support/servers/statsd-server.ts';
+import { ControlPlane, type Resource } from '../../xds/control-plane.ts';
 import { ENVOY_AI_GATEWAY, ENVOY_GATEWAY, WITH_FILES } from './environments.ts';
 import { Pod } from './pod.ts';
 
@@ -48,14 +48,14 @@ beforeAll(async () => {
   admin.disconnect();
 });
 afterAll(async () => {
-  for (const part of [redis, cluster, statsd]) await part[Symbol.asyncDispose]();
+  for (const server of [redis, cluster, statsd]) await server[Symbol.asyncDispose]();
   rmSync(home, { recursive: true });
 });
 
 type Entry = { key: string; value: string };
 
-/** What Envoy hears, asked three times for a descriptor that may come twice. */
-async function answers(
+/** Returns the codes of three checks for one descriptor. */
+async function checkThreeTimes(
   client: RlsClient,
   domain: string,
   entries: readonly Entry[],
@@ -73,39 +73,44 @@ async function answers(
 }
 const TWO_PASS = ['OK', 'OK', 'OVER_LIMIT'];
 
-test.each(Object.entries(WITH_FILES))('%s: files of a ConfigMap', async (name, integrator) => {
-  const { REDIS_TYPE, RUNTIME_SUBDIRECTORY, STATSD_PORT } = integrator.env;
-  const { port } = REDIS_TYPE === 'cluster' ? cluster : redis;
-  const addresses = {
-    REDIS_URL: `127.0.0.1:${port}`,
-    // Otherwise two of them would share their counters.
-    CACHE_KEY_PREFIX: `${name}:`,
-    ...(STATSD_PORT !== undefined && {
-      STATSD_HOST: '127.0.0.1',
-      STATSD_PORT: String(statsd.port),
-    }),
-  };
-  const files = { [`data/${RUNTIME_SUBDIRECTORY}/config/shop.yaml`]: LIMITS };
-  await using pod = await Pod.start(integrator, addresses, files);
-  const client = new RlsClient(pod.ports.grpc, 60_000);
-  expect(await answers(client, 'shop', [{ key: 'user', value: 'ann' }])).toEqual(TWO_PASS);
-  expect((await pod.stop()).code).toBe(0);
-});
+test.each(Object.entries(WITH_FILES))(
+  '%s: enforces limits from a ConfigMap',
+  async (name, integrator) => {
+    const { REDIS_TYPE, RUNTIME_SUBDIRECTORY, STATSD_PORT } = integrator.env;
+    const { port } = REDIS_TYPE === 'cluster' ? cluster : redis;
+    const addresses = {
+      REDIS_URL: `127.0.0.1:${port}`,
+      // Keeps the integrators' counters separate.
+      CACHE_KEY_PREFIX: `${name}:`,
+      ...(STATSD_PORT !== undefined && {
+        STATSD_HOST: '127.0.0.1',
+        STATSD_PORT: String(statsd.port),
+      }),
+    };
+    const files = { [`data/${RUNTIME_SUBDIRECTORY}/config/shop.yaml`]: LIMITS };
+    await using pod = await Pod.start(integrator, addresses, files);
+    const client = new RlsClient(pod.ports.grpc, 60_000);
+    expect(await checkThreeTimes(client, 'shop', [{ key: 'user', value: 'ann' }])).toEqual(
+      TWO_PASS,
+    );
+    expect((await pod.stop()).code).toBe(0);
+  },
+);
 
-async function managementServer(
+async function startControlPlane(
   resources: readonly Resource[],
   tls?: ServerCredentials,
-): Promise<ManagementServer> {
-  const server = new ManagementServer();
+): Promise<ControlPlane> {
+  const server = new ControlPlane();
   await server.listen(0, tls);
   onTestFinished(() => server[Symbol.dispose]());
   server.set(resources);
   return server;
 }
 
-test('Envoy Gateway: limits and answers by TLS, metrics by its mapping', async () => {
+test('Envoy Gateway: uses TLS for xDS and gRPC, and applies its metrics mapping', async () => {
   const route = 'httproute/shop/checkout/rule/0/match/0/shop_example';
-  const server = await managementServer(
+  const server = await startControlPlane(
     [
       {
         name: 'edge/public/https',
@@ -144,15 +149,15 @@ test('Envoy Gateway: limits and answers by TLS, metrics by its mapping', async (
     { key: 'rule-0-match-0', value: 'ann' },
   ];
   const client = new RlsClient(pod.ports.grpc, 60_000, envoy);
-  expect(await answers(client, 'edge/public/https', entries)).toEqual(TWO_PASS);
+  expect(await checkThreeTimes(client, 'edge/public/https', entries)).toEqual(TWO_PASS);
   expect(await pod.metrics()).toMatch(/^hits\{domain="edge\/public\/https",.*\} 3$/m);
 });
 
-test('Envoy AI Gateway: quotas of its policies', async () => {
+test('Envoy AI Gateway: enforces the quotas of its policies', async () => {
   const backend = { key: 'backend_name', value: 'default/openai' };
   const model = { key: 'model_name_override', value: 'large' };
   const rule = { key: 'rule-0-x-tenant|red-match-0', value: 'rule-0-x-tenant|red-match-0' };
-  const server = await managementServer([
+  const server = await startControlPlane([
     {
       name: 'ai-gateway-quota',
       domain: 'ai-gateway-quota',
@@ -174,5 +179,7 @@ test('Envoy AI Gateway: quotas of its policies', async () => {
   await expect.poll(() => server.requests.at(-1)?.versionInfo).toBe('1');
   expect(server.requests[0]?.node?.id).toBe('envoy-ai-gateway-ratelimit');
   const client = new RlsClient(pod.ports.grpc, 60_000);
-  expect(await answers(client, 'ai-gateway-quota', [backend, model, rule])).toEqual(TWO_PASS);
+  expect(await checkThreeTimes(client, 'ai-gateway-quota', [backend, model, rule])).toEqual(
+    TWO_PASS,
+  );
 });

@@ -1,7 +1,4 @@
-/**
- * A container of somebody else's manifest without a container: Weir as a process with exactly the variables of
- * the manifest, but for addresses and ports, and a folder in the place of the container's disk.
- */
+/** Emulates a third-party pod: a Weir process with the manifest's environment and a directory as its file system. */
 import { existsSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -9,7 +6,7 @@ import { Child, type Exit } from '../../support/child.ts';
 import { freeServicePorts, SERVICE_MAIN, type ServicePorts } from '../../support/service.ts';
 import type { Integrator } from './environments.ts';
 
-/** What integrators leave to the default, which is every interface. */
+/** Integrators keep the default, which listens on every interface. */
 const LOOPBACK = { HOST: '127.0.0.1', GRPC_HOST: '127.0.0.1', DEBUG_HOST: '127.0.0.1' };
 
 export class Pod implements AsyncDisposable {
@@ -23,7 +20,7 @@ export class Pod implements AsyncDisposable {
     this.#disk = disk;
   }
 
-  /** `addresses` go in the place of the variables of their names; `files` are put on its disk. */
+  /** `addresses` override variables of the same name. `files` are mounted as ConfigMaps. */
   static async start(
     { env, words = [] }: Integrator,
     addresses: Readonly<Record<string, string>>,
@@ -32,7 +29,7 @@ export class Pod implements AsyncDisposable {
     const disk = mkdtempSync(join(tmpdir(), 'weir-pod-'));
     for (const [path, text] of Object.entries(files)) mount(join(disk, path), text);
     const ports = await freeServicePorts();
-    const placed = Object.entries(env).map(([name, value]) => [
+    const relocated = Object.entries(env).map(([name, value]) => [
       name,
       value.startsWith('/') ? join(disk, value) : value,
     ]);
@@ -40,16 +37,16 @@ export class Pod implements AsyncDisposable {
       command: [process.execPath, SERVICE_MAIN, ...words],
       env: {
         PATH: process.env['PATH'],
-        // Compiled code of one start is used by the next.
+        // Shares compiled code between starts.
         NODE_COMPILE_CACHE: process.env['NODE_COMPILE_CACHE'],
         ...LOOPBACK,
-        ...Object.fromEntries(placed),
+        ...Object.fromEntries(relocated),
         PORT: String(ports.http),
         GRPC_PORT: String(ports.grpc),
         DEBUG_PORT: String(ports.debug),
         ...(env['USE_PROMETHEUS'] === 'true' && { PROMETHEUS_ADDR: `127.0.0.1:${ports.metrics}` }),
         ...addresses,
-        // The default is for a machine that has nothing else to do.
+        // The default is too short for a busy machine.
         REDIS_TIMEOUT: '5s',
       },
     });
@@ -76,7 +73,7 @@ export class Pod implements AsyncDisposable {
   }
 }
 
-/** As the kubelet mounts a ConfigMap: the file is a link into `..data`, which is a link to a dated folder. */
+/** Mounts a file as the kubelet does: a link into `..data`, which links to a dated directory. */
 function mount(path: string, text: string): void {
   const [folder, name] = [dirname(path), path.slice(dirname(path).length + 1)];
   const dated = '..2026_01_01_00_00_00.1';

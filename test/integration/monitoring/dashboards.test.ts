@@ -1,28 +1,28 @@
-/** Every panel, mark and rule has something to tell of a service that is asked, also while its Redis hangs. */
+/** Checks that every panel, annotation and rule has data from services under load, including a Redis outage. */
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { until } from '../../support/child.ts';
 import { freePort } from '../../support/free-ports.ts';
 import { describeWithEnvoy, describeWithPrometheus } from '../../support/parts.ts';
-import { startRedis } from '../../support/redis-server.ts';
+import { startRedis } from '../../support/redis/redis-server.ts';
 import { spawnService } from '../../support/service.ts';
+import { type MonitoringFixture, startMonitoringFixture } from './fixture.ts';
 import {
-  frameQuestions,
-  panelQuestions,
-  type Question,
-  ruleQuestions,
-  selectorsOf,
+  listAnnotationAndVariableQueries,
+  listPanelQueries,
+  listRuleQueries,
+  listSelectors,
+  type Query,
 } from './queries.ts';
-import { type Stage, startStage } from './stage.ts';
 
-const START_MS_MAX = 120_000;
-/** Longer than the load, so that it has an answer afterwards too. */
+const START_MS_MAX = 240_000;
+/** Longer than the load, so that queries still return data afterward. */
 const RANGE = '2m';
 
-/** What the replicas of the stage have not: workers, TLS for Envoy, and a management server, which is away. */
+/** An extra replica covers workers, TLS and an unavailable xDS control plane. */
 const pem = (name: string): string =>
   fileURLToPath(new URL(`../../wire/tls/${name}`, import.meta.url));
-const OTHER_KIND = {
+const EXTRA_REPLICA_ENV = {
   WORKERS: '2',
   GRPC_SERVER_USE_TLS: 'true',
   GRPC_SERVER_TLS_CERT: pem('server.pem'),
@@ -32,62 +32,67 @@ const OTHER_KIND = {
 
 describeWithEnvoy('with a real Envoy', (envoy) => {
   describeWithPrometheus('and a real Prometheus', (prometheus) => {
-    const parts = new AsyncDisposableStack();
-    let stage: Stage;
+    const resources = new AsyncDisposableStack();
+    let fixture: MonitoringFixture;
     beforeAll(async () => {
-      const { port: redisPort } = parts.use(await startRedis());
-      const nobody = `127.0.0.1:${await freePort()}`;
-      const env = { ...OTHER_KIND, CONFIG_GRPC_XDS_SERVER_URL: nobody };
-      const other = parts.use(await spawnService({ env, redisPort }));
+      const { port: redisPort } = resources.use(await startRedis());
+      const unreachable = `127.0.0.1:${await freePort()}`;
+      const env = { ...EXTRA_REPLICA_ENV, CONFIG_GRPC_XDS_SERVER_URL: unreachable };
+      const other = resources.use(await spawnService({ env, redisPort }));
       const others = [`127.0.0.1:${other.ports.metrics}`];
-      stage = parts.use(await startStage({ envoy, prometheus, interval: '1s', others }));
-      await stage.ask(3000);
-      stage.redis.freeze();
-      await stage.ask(3000);
-      // A count that begins with all that it will ever be has no rate: so its failures come twice.
+      fixture = resources.use(
+        await startMonitoringFixture({ envoy, prometheus, interval: '1s', others }),
+      );
+      await fixture.sendTraffic(3000);
+      fixture.redis.freeze();
+      await fixture.sendTraffic(3000);
+      // A counter that appears with its final value has no rate, so Redis fails twice.
       await until(
-        () => stage.prometheus.query('weir_redis_errors_total'),
+        () => fixture.prometheus.query('weir_redis_errors_total'),
         (failures) => failures.length > 0,
       );
-      stage.redis.thaw();
-      await stage.ask(1000);
-      stage.redis.freeze();
-      await stage.ask(2000);
-      stage.redis.thaw();
-      await stage.hang();
-      await stage.ask(4000);
+      fixture.redis.thaw();
+      await fixture.sendTraffic(1000);
+      fixture.redis.freeze();
+      await fixture.sendTraffic(2000);
+      fixture.redis.thaw();
+      await fixture.hang();
+      await fixture.sendTraffic(4000);
     }, START_MS_MAX);
-    afterAll(() => parts.disposeAsync());
+    afterAll(() => resources.disposeAsync());
 
-    /** Those of them that Prometheus has no series for. */
-    async function unanswered(questions: readonly Question[]): Promise<string[]> {
-      const silent: string[] = [];
-      for (const { place, expression } of questions) {
-        if ((await stage.prometheus.query(expression)).length === 0) {
-          silent.push(`${place}: ${expression}`);
+    /** Returns the queries that have no series. */
+    async function findEmptyQueries(queries: readonly Query[]): Promise<string[]> {
+      const empty: string[] = [];
+      for (const { source, expression } of queries) {
+        if ((await fixture.prometheus.query(expression)).length === 0) {
+          empty.push(`${source}: ${expression}`);
         }
       }
-      return silent;
+      return empty;
     }
 
     test('each query of a panel returns data', async () => {
-      const questions = panelQuestions(RANGE).map(({ place, expression }) => ({
-        place,
-        // This stage was not there a week ago.
+      const queries = listPanelQueries(RANGE).map(({ source, expression }) => ({
+        source,
+        // The fixture has no data from a week ago.
         expression: expression.replaceAll(' offset 1w', ''),
       }));
-      expect(questions.length).toBeGreaterThan(50);
-      await expect.poll(() => unanswered(questions)).toEqual([]);
+      expect(queries.length).toBeGreaterThan(50);
+      await expect.poll(() => findEmptyQueries(queries)).toEqual([]);
     });
 
-    test('each series that rules, marks and choices ask for is there', async () => {
-      const selectors = selectorsOf([...ruleQuestions(), ...frameQuestions(RANGE)]);
+    test('each series used by rules, annotations and variables exists', async () => {
+      const selectors = listSelectors([
+        ...listRuleQueries(),
+        ...listAnnotationAndVariableQueries(RANGE),
+      ]);
       expect(selectors.length).toBeGreaterThan(30);
-      const asked = selectors.map((selector) => ({
-        place: 'rules',
+      const queries = selectors.map((selector) => ({
+        source: 'rules',
         expression: `last_over_time(${selector}[${RANGE}])`,
       }));
-      await expect.poll(() => unanswered(asked)).toEqual([]);
+      await expect.poll(() => findEmptyQueries(queries)).toEqual([]);
     });
   });
 });

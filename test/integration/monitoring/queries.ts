@@ -1,4 +1,4 @@
-/** What the shipped files ask Prometheus: the panels, variables and marks of the dashboards, and the rules. */
+/** Extracts the PromQL queries from the shipped dashboards and rules. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { parse } from 'yaml';
@@ -6,7 +6,7 @@ import { parse } from 'yaml';
 const MONITORING = fileURLToPath(new URL('../../../monitoring/', import.meta.url));
 const DASHBOARDS = `${MONITORING}grafana/dashboards/`;
 
-/** The parts of a dashboard that queries are in. */
+/** The dashboard fields that contain queries. */
 interface Panel {
   readonly title: string;
   readonly panels?: readonly Panel[];
@@ -36,9 +36,9 @@ interface Rules {
   }[];
 }
 
-export interface Question {
-  /** Where it is asked. */
-  readonly place: string;
+export interface Query {
+  /** The panel or rule that contains the query. */
+  readonly source: string;
   readonly expression: string;
 }
 
@@ -48,50 +48,50 @@ function readBoards(): Board[] {
   );
 }
 
-/** Of all panels, with every variable at All, and rates over `range`. The job is `weir`. */
-export function panelQuestions(range: string): Question[] {
+/** Returns the panel queries for the job `weir`, with variables set to All and rates over `range`. */
+export function listPanelQueries(range: string): Query[] {
   return readBoards().flatMap(({ title, panels }) =>
     panels
       .flatMap((panel) => [panel, ...(panel.panels ?? [])])
       .flatMap((panel) =>
         (panel.targets ?? []).map(({ expr }) => ({
-          place: `${title}, ${panel.title}`,
-          expression: filled(expr, range),
+          source: `${title}, ${panel.title}`,
+          expression: substituteVariables(expr, range),
         })),
       ),
   );
 }
 
-/** Of what lies around the panels: marks of changes, and choices at the top. */
-export function frameQuestions(range: string): Question[] {
+/** Returns the annotation and variable queries. */
+export function listAnnotationAndVariableQueries(range: string): Query[] {
   return readBoards().flatMap(({ title, annotations, templating }) => [
     ...annotations.list.map(({ name, expr }) => ({
-      place: `${title}, mark ${name}`,
-      expression: filled(expr, range),
+      source: `${title}, annotation ${name}`,
+      expression: substituteVariables(expr, range),
     })),
     ...templating.list
       .filter(({ type }) => type === 'query')
       .map(({ name, query }) => ({
-        place: `${title}, $${name}`,
-        expression: filled(query, range),
+        source: `${title}, $${name}`,
+        expression: substituteVariables(query, range),
       })),
   ]);
 }
 
-function filled(expression: string, range: string): string {
+function substituteVariables(expression: string, range: string): string {
   return expression
     .replaceAll('$__rate_interval', range)
     .replaceAll('$job', 'weir')
     .replaceAll(/\$(?:domain|instance)\b/g, '.*');
 }
 
-/** Of all rules, recorded ones and alerts. */
-export function ruleQuestions(): Question[] {
+/** Returns the recording and alerting rule queries. */
+export function listRuleQueries(): Query[] {
   const text = readFileSync(`${MONITORING}prometheus/weir.rules.yml`, 'utf8');
   const { groups } = parse(text) as Rules;
   return groups.flatMap(({ rules }) =>
     rules.map((rule) => ({
-      place: (rule.alert ?? rule.record) as string,
+      source: (rule.alert ?? rule.record) as string,
       expression: rule.expr,
     })),
   );
@@ -101,9 +101,9 @@ const LABEL_LISTS = /\b(?:by|without|on|ignoring|group_left|group_right)\s*\([^)
 const STRINGS_OR_SELECTORS =
   /"[^"]*"|\b(?:(?:weir|ratelimit|envoy|process|nodejs|scrape)[_:][\w:]+|up|ALERTS(?:_FOR_STATE)?)\b(?:\{[^}]*\})?/g;
 
-/** `metric{label="value"}`, each once. */
-export function selectorsOf(questions: readonly Question[]): string[] {
-  const found = questions.flatMap(({ expression }) =>
+/** Returns the distinct series selectors. */
+export function listSelectors(queries: readonly Query[]): string[] {
+  const found = queries.flatMap(({ expression }) =>
     (expression.replaceAll(LABEL_LISTS, '').match(STRINGS_OR_SELECTORS) ?? []).filter(
       (text) => !text.startsWith('"'),
     ),

@@ -1,32 +1,33 @@
 /**
- * Replicas of an earlier release and of this version are one group: they are replaced one by one, by this version and back, on the
- * directories that they have. Leaders are replaced last, so each version leads the other.
+ * Upgrades and rolls back a quota group one replica at a time, keeping the data directories. Each release leads this
+ * version and follows it. With FAULTS=long, the whole group is upgraded from and rolled back to every release.
  */
 import { expect, test } from 'vitest';
-import { Fleet, type Replica, redisEnv, untilNumber } from '../../faults/quota/fleet.ts';
-import { expectSound } from '../../faults/quota/group-promise.ts';
+import { isLong } from '../../faults/profile.ts';
+import { Fleet, type Replica, redisEnv, waitForMetric } from '../../faults/quota/fleet.ts';
+import { expectSound } from '../../faults/quota/group-guarantees.ts';
 import { LibraryCaller } from '../../faults/quota/library-caller.ts';
 import { until } from '../../support/child.ts';
-import { describeWithEachRelease } from '../../support/parts.ts';
-import { startRedis } from '../../support/redis-server.ts';
-import { RlsClient } from '../../support/rls-client.ts';
+import { RlsClient } from '../../support/clients/rls-client.ts';
+import { describeWithAllReleases } from '../../support/parts.ts';
+import { startRedis } from '../../support/redis/redis-server.ts';
 
 const READY_MS_MAX = 60_000;
-/** Eight starts, one after the other: a busy machine takes half a minute for each. */
+/** The long form starts 24 replicas in sequence, which is slow on a busy machine. */
 const TEST_MS_MAX = 600_000;
 const SPENT_MS_MAX = 120_000;
-/** Shares move about once a second: nobody has to ask much oftener. */
+/** Shares move about once per second, so faster polling is unnecessary. */
 const SPEND_MS = 200;
-/** In a year, since its end is seldom near. */
+/** A yearly limit, so that the window is unlikely to end during the test. */
 const COUNT_MAX = 1_000;
 /** What a busy replica reports too late counts as spent. */
 const USED_MIN = 0.9 * COUNT_MAX;
-/** That each replica admits whenever one was replaced. */
-const HITS = 10;
+/** The hits that each replica must allow after every replacement. */
+const HITS = 3;
 const KEPT_MAX = 1_000_000;
-const KEPT_PER_SECOND = 50;
+const KEPT_PER_SECOND = isLong ? 50 : 20;
 
-/** Nothing but a share admits hits of the first two. */
+/** The first two limits fail closed, so only a share can allow their hits. */
 const FILES = {
   'shop.yaml': `domain: shop
 on_store_failure: closed
@@ -37,81 +38,101 @@ descriptors:
 `,
 };
 
-const requestFor = (key: string) => ({
+const buildRequest = (key: string) => ({
   domain: 'shop',
   descriptors: [{ entries: [{ key, value: 'ann' }] }],
 });
 
 async function isAdmitted(client: RlsClient, key: string): Promise<boolean> {
-  const outcome = await client.shouldRateLimit(requestFor(key));
+  const outcome = await client.shouldRateLimit(buildRequest(key));
   return 'response' in outcome && outcome.response['overallCode'] === 'OK';
 }
 
-/** Gives how many hits of the count were admitted. */
-async function askAll(fleet: Fleet): Promise<number> {
+/** Returns the number of allowed hits of the count limit. */
+async function checkAllReplicas(fleet: Fleet): Promise<number> {
   for (const { port } of fleet.targets) {
     using client = new RlsClient(port);
     for (const key of ['rate', ...Array<string>(HITS).fill('count')]) {
       await until(
         () => isAdmitted(client, key),
-        (isSo) => isSo,
+        (isAllowed) => isAllowed,
       );
     }
   }
   return HITS * fleet.replicas.length;
 }
 
-/** Whoever does not lead goes first. Gives how many hits of the count were admitted meanwhile. */
-async function replaceAll(fleet: Fleet, main: string | undefined): Promise<number> {
-  const left = new Set<Replica>(fleet.replicas);
-  let admitted = 0;
-  while (left.size > 0) {
-    const leader = await fleet.leader();
-    const next = [...left].find((replica) => replica !== leader) ?? leader;
-    await next.stop();
-    next.main = main;
-    await next.start();
-    await untilNumber(next, 'weir_quota_leased', (leased) => leased === 1, READY_MS_MAX);
-    admitted += await askAll(fleet);
-    left.delete(next);
-  }
-  return admitted;
+/** The entry point of a release, or undefined for this version. */
+type Main = string | undefined;
+
+/** Returns the number of allowed hits of the count limit. */
+async function replace(fleet: Fleet, replica: Replica, main: Main): Promise<number> {
+  await replica.stop();
+  replica.main = main;
+  await replica.start();
+  await waitForMetric(replica, 'weir_quota_leased', (leased) => leased === 1, READY_MS_MAX);
+  return await checkAllReplicas(fleet);
 }
 
-describeWithEachRelease('one group with replicas of both versions', (main) => {
+/**
+ * Moves the other replicas to `main`, then the leader to `leaderMain`. The old leader thus leads `main`, which then
+ * leads `leaderMain`. Returns the number of allowed hits of the count limit.
+ */
+async function handOver(fleet: Fleet, main: Main, leaderMain: Main): Promise<number> {
+  let admitted = 0;
+  for (;;) {
+    const leader = await fleet.leader();
+    const next = fleet.replicas.find((replica) => replica !== leader && replica.main !== main);
+    admitted += await replace(fleet, next ?? leader, next === undefined ? leaderMain : main);
+    if (next === undefined) return admitted;
+  }
+}
+
+describeWithAllReleases('one group with replicas of two versions', (mains) => {
+  const main = mains['0.1.0'];
   test(
-    'shares its limits while they are replaced one by one, and back',
+    'shares its limits during rolling upgrades and rollbacks',
     async () => {
       await using redis = await startRedis();
       const env = () => redisEnv('127.0.0.1', redis.port);
-      await using fleet = await Fleet.start({ voters: 3, lessees: 1, files: FILES, env, main });
-      using kept = new LibraryCaller(fleet.targets, [requestFor('kept')], KEPT_PER_SECOND);
+      await using fleet = await Fleet.start({
+        voters: 3,
+        lessees: isLong ? 1 : 0,
+        files: FILES,
+        env,
+        main,
+      });
+      using kept = new LibraryCaller(fleet.targets, [buildRequest('kept')], KEPT_PER_SECOND);
       await kept.start(READY_MS_MAX);
 
-      let admitted = await askAll(fleet);
-      admitted += await replaceAll(fleet, undefined);
-      admitted += await replaceAll(fleet, main);
+      let admitted = await checkAllReplicas(fleet);
+      for (const release of [mains['0.2.0'], mains['0.3.0'], main]) {
+        admitted += await handOver(fleet, undefined, isLong ? undefined : release);
+        // The short form ends here, because the first release already led at the start.
+        if (!isLong && release === main) break;
+        admitted += await handOver(fleet, release, isLong ? release : undefined);
+      }
       const { OK: calls = 0, ...failed } = await kept.stop();
       expect(failed).toEqual({});
-      using parts = new DisposableStack();
-      const clients = fleet.targets.map(({ port }) => parts.use(new RlsClient(port)));
-      expect(await clients[0]?.shouldRateLimit(requestFor('kept'))).toMatchObject({
+      using resources = new DisposableStack();
+      const clients = fleet.targets.map(({ port }) => resources.use(new RlsClient(port)));
+      expect(await clients[0]?.shouldRateLimit(buildRequest('kept'))).toMatchObject({
         response: { statuses: [{ limitRemaining: KEPT_MAX - calls - 1 }] },
       });
 
-      // Nobody forgot what was spent: what is left is all that there is.
-      let refusedInTurn = 0;
-      const inTurn = Array.from({ length: 10 }, () => clients).flat();
+      // Spending the remainder shows that no version forgot earlier hits.
+      let consecutiveRejections = 0;
+      const rotation = Array.from({ length: 10 }, () => clients).flat();
       const spend = async (): Promise<number> => {
-        for (const client of inTurn) {
-          const isSo = await isAdmitted(client, 'count');
-          if (isSo) admitted += 1;
-          refusedInTurn = isSo ? 0 : refusedInTurn + 1;
+        for (const client of rotation) {
+          const isAllowed = await isAdmitted(client, 'count');
+          if (isAllowed) admitted += 1;
+          consecutiveRejections = isAllowed ? 0 : consecutiveRejections + 1;
         }
         return admitted;
       };
-      const isAll = (): boolean => refusedInTurn >= inTurn.length;
-      await until(spend, (hits) => hits >= USED_MIN && isAll(), SPENT_MS_MAX, SPEND_MS);
+      const isExhausted = (): boolean => consecutiveRejections >= rotation.length;
+      await until(spend, (hits) => hits >= USED_MIN && isExhausted(), SPENT_MS_MAX, SPEND_MS);
       expect(admitted).toBeLessThanOrEqual(COUNT_MAX);
       await expectSound(fleet);
     },

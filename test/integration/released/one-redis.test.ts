@@ -1,24 +1,24 @@
-/** Replicas of an earlier release and of this version count together on one Redis, whichever of them came first. */
+/** Checks that released versions and this version share counters in one Redis, in either order. */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import type { JsonObject } from '@bufbuild/protobuf';
 import { expect, test } from 'vitest';
 import { until } from '../../support/child.ts';
-import { startClusterRig } from '../../support/cluster-rig.ts';
-import { describeWithReleased, type Release } from '../../support/parts.ts';
-import { startRedis } from '../../support/redis-server.ts';
-import { RlsClient } from '../../support/rls-client.ts';
+import { RlsClient } from '../../support/clients/rls-client.ts';
+import { describeWithAllReleases, type Release } from '../../support/parts.ts';
+import { startClusterRig } from '../../support/redis/cluster-rig.ts';
+import { startRedis } from '../../support/redis/redis-server.ts';
 import { SERVICE_MAIN, startService } from '../../support/service.ts';
-import { roomInWindow } from '../../support/window.ts';
+import { ensureTimeInWindow } from '../../support/window.ts';
 
 const LIMIT = 4;
 const limit = (unit: string): string =>
   `rate_limit: { unit: ${unit}, requests_per_unit: ${LIMIT} }`;
 const UNITS = ['minute', 'hour', 'day', 'week', 'month', 'year'];
-/** Longer than all calls of a test take, in seconds. */
-const ROOM_SECONDS = 15;
+/** Longer than the 6 calls for one counter take. */
+const ROOM_SECONDS = 5;
 
-/** Every way in which a release makes a counter's key, or charges one. */
+/** Covers every way in which a release builds a key or charges a counter. */
 const FILES = {
   'shop.yaml': `domain: shop
 descriptors:
@@ -36,42 +36,49 @@ descriptors:
   - { key: path, ${limit('day')} }
 `,
 };
-type Asked = readonly (readonly [domain: string, descriptors: string])[];
-const ASKED: Asked = [
+type Requests = readonly (readonly [domain: string, descriptors: string])[];
+const REQUESTS: Requests = [
   ...UNITS.map((unit) => ['shop', `${unit}=VALUE`] as const),
   ['shop', 'plan=freeVALUE'],
   ['shop', 'tenant=VALUE,path=/ö{x}'],
   ['shop', `day=${'long'.repeat(400)}VALUE`],
   ['whole', 'path=/VALUE user=VALUE'],
 ];
-/** What came with 0.2.0. */
+/** The limit kinds added in 0.2.0. */
 const KINDS = {
   sliding: `rate_limit: { unit: day, requests_per_unit: ${LIMIT}, algorithm: sliding_window }`,
   bucket: `rate_limit: { unit: day, requests_per_unit: ${LIMIT}, algorithm: token_bucket }`,
   places: `concurrent: { requests: ${LIMIT}, expires: 1h }`,
   calendar: `timezone: Asia/Tokyo, rate_limit: { unit: day, requests_per_unit: ${LIMIT}, calendar: true }`,
 };
-const FILES_SINCE: Readonly<Record<Release, Readonly<Record<string, string>>>> = {
-  '0.1.0': FILES,
-  '0.2.0': {
-    ...FILES,
-    'kinds.yaml': `domain: kinds
+const FILES_WITH_KINDS = {
+  ...FILES,
+  'kinds.yaml': `domain: kinds
 descriptors:
 ${Object.entries(KINDS)
-  .map(([key, its]) => `  - { key: ${key}, ${its} }`)
+  .map(([key, definition]) => `  - { key: ${key}, ${definition} }`)
   .join('\n')}
 `,
-  },
 };
-const ASKED_SINCE: Readonly<Record<Release, Asked>> = {
-  '0.1.0': ASKED,
-  '0.2.0': [...ASKED, ...Object.keys(KINDS).map((key) => ['kinds', `${key}=VALUE`] as const)],
+const REQUESTS_WITH_KINDS: Requests = [
+  ...REQUESTS,
+  ...Object.keys(KINDS).map((key) => ['kinds', `${key}=VALUE`] as const),
+];
+const FILES_SINCE: Readonly<Record<Release, Readonly<Record<string, string>>>> = {
+  '0.1.0': FILES,
+  '0.2.0': FILES_WITH_KINDS,
+  '0.3.0': FILES_WITH_KINDS,
+};
+const REQUESTS_SINCE: Readonly<Record<Release, Requests>> = {
+  '0.1.0': REQUESTS,
+  '0.2.0': REQUESTS_WITH_KINDS,
+  '0.3.0': REQUESTS_WITH_KINDS,
 };
 
-/** Four times two replicas in turns, and then nothing is left. */
+/** Two replicas alternate until the limit of 4 is exhausted. */
 const EXPECTED = ['OK 3', 'OK 2', 'OK 1', 'OK 0', 'OVER_LIMIT 0', 'OVER_LIMIT 0'];
 
-function requestOf(domain: string, text: string, hits = 1): JsonObject {
+function buildRequest(domain: string, text: string, hits = 1): JsonObject {
   const descriptors = text.split(' ').map((descriptor) => ({
     entries: descriptor.split(',').map((entry) => {
       const [key = '', value = ''] = entry.split('=');
@@ -82,8 +89,8 @@ function requestOf(domain: string, text: string, hits = 1): JsonObject {
   return { domain, descriptors };
 }
 
-/** The answer as `OK 3`: what the first descriptor has left. */
-async function ask(client: RlsClient, request: JsonObject, id?: string): Promise<string> {
+/** Returns the code and the first descriptor's remaining quota, such as `OK 3`. */
+async function check(client: RlsClient, request: JsonObject, id?: string): Promise<string> {
   const outcome = await client.shouldRateLimit(request, id);
   if ('error' in outcome) return `${outcome.error.code} ${outcome.error.message}`;
   const { overallCode, statuses } = outcome.response as {
@@ -93,109 +100,109 @@ async function ask(client: RlsClient, request: JsonObject, id?: string): Promise
   return `${overallCode} ${statuses[0]?.limitRemaining ?? 0}`;
 }
 
+const { NODE_COMPILE_CACHE } = process.env;
 const STREAM = { EVENTS_STREAM: 'weir:events' };
 
-/** What `weir events` of that version prints. */
-async function audited(main: string, redis: Readonly<Record<string, string>>): Promise<string> {
-  const words = [main.replace(/main(\.[jt]s)$/, 'cli/weir$1'), 'events', '--kind', 'audit'];
-  const env = { ...redis, ...STREAM, REDIS_SOCKET_TYPE: 'tcp' };
-  return (await promisify(execFile)(process.execPath, words, { env })).stdout;
+/** Returns the output of that version's `weir events`. */
+async function readAuditEvents(
+  main: string,
+  redis: Readonly<Record<string, string>>,
+): Promise<string> {
+  const args = [main.replace(/main(\.[jt]s)$/, 'cli/weir$1'), 'events', '--kind', 'audit'];
+  const env = { ...redis, ...STREAM, REDIS_SOCKET_TYPE: 'tcp', NODE_COMPILE_CACHE };
+  return (await promisify(execFile)(process.execPath, args, { env })).stdout;
 }
 
-interface Place extends AsyncDisposable {
+interface RedisEndpoint extends AsyncDisposable {
   readonly port: number;
 }
 
-async function clusterPlace(): Promise<Place> {
+async function startCluster(): Promise<RedisEndpoint> {
   const rig = await startClusterRig();
   const port = rig.nodes()[0]?.port as number;
   return { port, [Symbol.asyncDispose]: () => rig[Symbol.asyncDispose]() };
 }
 
-/** Counts by the two replicas in turns, in both orders. `release`: that of the old one, for counters of its own. */
-async function expectOneCount(release: Release, old: RlsClient, present: RlsClient): Promise<void> {
+/** Alternates between the two replicas, in both orders. `release` makes the counters unique. */
+async function expectOneCount(release: Release, old: RlsClient, current: RlsClient): Promise<void> {
   const orders = [
-    [`${release}-first`, old, present],
-    [`present-before-${release}`, present, old],
+    [`${release}-first`, old, current],
+    [`present-before-${release}`, current, old],
   ] as const;
   for (const [value, first, second] of orders) {
-    for (const [domain, text] of ASKED_SINCE[release]) {
-      const request = requestOf(domain, text.replaceAll('VALUE', value));
+    for (const [domain, text] of REQUESTS_SINCE[release]) {
+      const request = buildRequest(domain, text.replaceAll('VALUE', value));
       const answers: string[] = [];
+      await ensureTimeInWindow(text.startsWith('minute=') ? 60 : 3600, ROOM_SECONDS);
       for (const _ of EXPECTED) {
-        answers.push(await ask(answers.length % 2 === 0 ? first : second, request));
+        answers.push(await check(answers.length % 2 === 0 ? first : second, request));
       }
       expect(answers, `${value}: ${domain} ${text.slice(0, 40)}`).toEqual(EXPECTED);
     }
   }
 
-  // One counter for all values; and what one gives back, the other may use.
-  const file = (name: string, hits?: number) => requestOf('shop', `file=${name}`, hits);
-  expect(await ask(old, file('a1'))).toBe('OK 3');
-  expect(await ask(present, file('a2'))).toBe('OK 2');
-  await ask(old, file('a3', -2));
-  expect(await ask(present, file('a4'))).toBe('OK 3');
-  await ask(present, file('a5', -1));
-  expect(await ask(old, file('a6'))).toBe('OK 3');
-  // The next release finds it as this one did.
-  await ask(old, file('a7', -1));
+  // All values share one counter, and either replica can use the other's refund.
+  const file = (name: string, hits?: number) => buildRequest('shop', `file=${name}`, hits);
+  expect(await check(old, file('a1'))).toBe('OK 3');
+  expect(await check(current, file('a2'))).toBe('OK 2');
+  await check(old, file('a3', -2));
+  expect(await check(current, file('a4'))).toBe('OK 3');
+  await check(current, file('a5', -1));
+  expect(await check(old, file('a6'))).toBe('OK 3');
+  // Resets the counter for the next release.
+  await check(old, file('a7', -1));
 
-  // A retry that comes to the other one is not counted again.
+  // A retry on the other replica is not counted again.
   for (const [id, first, second] of orders) {
-    const request = requestOf('shop', `day=retry-${id}`);
-    const answers = [await ask(first, request, id), await ask(second, request, id)];
-    expect([...answers, await ask(first, request)]).toEqual(['OK 3', 'OK 3', 'OK 2']);
-    // Nor is one that spells the usual cost out, nor is a refund made twice.
+    const request = buildRequest('shop', `day=retry-${id}`);
+    const answers = [await check(first, request, id), await check(second, request, id)];
+    expect([...answers, await check(first, request)]).toEqual(['OK 3', 'OK 3', 'OK 2']);
+    // The same applies to an explicit default cost and to refunds.
     for (const [name, retried, left] of [
       ['spelled', { ...request, hitsAddend: 1 }, 'OK 1'],
-      ['refund', requestOf('shop', `day=retry-${id}`, -2), 'OK 3'],
+      ['refund', buildRequest('shop', `day=retry-${id}`, -2), 'OK 3'],
     ] as const) {
-      await ask(first, retried, `${id} ${name}`);
-      expect(await ask(second, retried, `${id} ${name}`), name).toBe(left);
+      await check(first, retried, `${id} ${name}`);
+      expect(await check(second, retried, `${id} ${name}`), name).toBe(left);
     }
   }
 }
 
-/** One place, and one replica of this version, serve the comparison with every release. */
+/** All releases share one Redis and one replica of this version. */
 function expectOneRedis(mains: Readonly<Record<Release, string>>): void {
   const releases = Object.keys(mains) as Release[];
-  test.each<[string, () => Promise<Place>, Record<string, string>]>([
+  test.each<[string, () => Promise<RedisEndpoint>, Record<string, string>]>([
     ['a single server', startRedis, {}],
     ['keys of envoyproxy/ratelimit', startRedis, { KEY_FORMAT: 'reference' }],
-    ['a cluster', clusterPlace, { REDIS_TYPE: 'CLUSTER' }],
-  ])('%s: one limit over both', async (_name, start, settings) => {
-    await using parts = new AsyncDisposableStack();
-    const redis = parts.use(await start());
+    ['a cluster', startCluster, { REDIS_TYPE: 'CLUSTER' }],
+  ])('%s: enforces one limit across versions', async (_name, start, settings) => {
+    await using resources = new AsyncDisposableStack();
+    const redis = resources.use(await start());
     const address = `127.0.0.1:${redis.port}`;
-    // Of a cluster two nodes are asked for; one suffices to find the others.
+    // A cluster URL must list two nodes, although one suffices for discovery.
     const isCluster = settings['REDIS_TYPE'] === 'CLUSTER';
     const env = { ...settings, REDIS_URL: isCluster ? `${address},${address}` : address };
-    const clientOf = async (release: Release, main?: string): Promise<RlsClient> => {
+    const startClient = async (release: Release, main?: string): Promise<RlsClient> => {
       const files = FILES_SINCE[release];
       const options = { files, redisPort: redis.port, env: { ...env, ...STREAM }, main };
-      const service = parts.use(await startService(options));
-      return parts.use(new RlsClient(service.ports.grpc));
+      const service = resources.use(await startService(options));
+      return resources.use(new RlsClient(service.ports.grpc));
     };
-    const [present, ...old] = await Promise.all([
-      clientOf('0.2.0'),
-      ...releases.map((release) => clientOf(release, mains[release])),
+    const [current, ...old] = await Promise.all([
+      startClient('0.3.0'),
+      ...releases.map((release) => startClient(release, mains[release])),
     ]);
-    for (const [at, release] of releases.entries()) {
-      await roomInWindow(60, ROOM_SECONDS);
-      await expectOneCount(release, old[at] as RlsClient, present);
+    for (const [index, release] of releases.entries()) {
+      await expectOneCount(release, old[index] as RlsClient, current);
     }
 
-    // Each reads what all have recorded.
+    // Every version reads the events of all versions.
     const events = await until(
-      () => audited(SERVICE_MAIN, env),
+      () => readAuditEvents(SERVICE_MAIN, env),
       (text) => text.match(/ rules-loaded /g)?.length === 1 + releases.length,
     );
-    for (const release of releases) expect(await audited(mains[release], env)).toBe(events);
+    for (const release of releases) expect(await readAuditEvents(mains[release], env)).toBe(events);
   });
 }
 
-describeWithReleased('0.1.0', 'one Redis with replicas of all versions', (first) => {
-  describeWithReleased('0.2.0', 'and', (second) => {
-    expectOneRedis({ '0.1.0': first, '0.2.0': second });
-  });
-});
+describeWithAllReleases('one Redis with replicas of all versions', expectOneRedis);

@@ -1,8 +1,8 @@
-// Command control-plane hands out limits with go-control-plane: the library, and the cache and identity settings, that
-// Envoy Gateway and Envoy AI Gateway have. It knows one node, and asks for client certificates with TLS 1.3.
+// Command control-plane serves limits with go-control-plane, using the cache and identity settings of Envoy Gateway and
+// Envoy AI Gateway. It serves one node, and requires client certificates and TLS 1.3.
 //
-// Its first line says where it listens. Then "PUT /limits?version=V" on the control port replaces all limits by a JSON
-// list of RateLimitConfig, and "GET /heard" lists, a line each, what was said on the streams.
+// It first prints its addresses. On the control port, "PUT /limits?version=V" replaces all limits with a JSON
+// list of RateLimitConfig, and "GET /heard" lists the stream events, one per line.
 package main
 
 import (
@@ -30,10 +30,10 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 )
 
-// A client that answers each answer with a refusal makes thousands of lines a second.
+// A client that rejects every response produces thousands of events per second.
 const heardMax = 10_000
 
-// heard is what was said on the streams, oldest first.
+// heard records the stream events, oldest first.
 type heard struct {
 	mutex sync.Mutex
 	lines []string
@@ -107,7 +107,7 @@ func credentialsOf(cert, key, ca string) (credentials.TransportCredentials, erro
 	}
 	authorities := x509.NewCertPool()
 	if !authorities.AppendCertsFromPEM(pem) {
-		return nil, fmt.Errorf("%s holds no certificate", ca)
+		return nil, fmt.Errorf("%s contains no certificate", ca)
 	}
 	return credentials.NewTLS(&tls.Config{
 		Certificates: []tls.Certificate{pair},

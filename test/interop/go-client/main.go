@@ -1,8 +1,8 @@
-// Command go-client makes unary calls of ShouldRateLimit by grpc-go and checks every answer: that it
-// is OK, and that the places left, told by each answer, are all different. It prints one line of JSON.
+// Command go-client makes unary calls of ShouldRateLimit with grpc-go, and checks that every response
+// is OK and has a distinct limit_remaining. It prints one line of JSON.
 //
-// Its messages are bytes made and read here by the field numbers of rls.proto, so that nothing of the
-// server's own code judges the server.
+// It encodes and decodes messages by the field numbers of rls.proto, so the check does not depend on
+// the server's own code.
 package main
 
 import (
@@ -31,7 +31,7 @@ const (
 	callLimit = 10 * time.Second
 )
 
-// rawCodec passes bytes on.
+// rawCodec passes bytes through unchanged.
 type rawCodec struct{}
 
 func (rawCodec) Name() string                  { return "proto" }
@@ -87,7 +87,7 @@ func fields(b []byte, visit func(protowire.Number, uint64, []byte)) error {
 	return nil
 }
 
-// answer is what a RateLimitResponse says: the overall code, and the first status's places left.
+// answer holds the overall code and the first status's limit_remaining.
 type answer struct {
 	code, left uint64
 	statuses   int
@@ -114,15 +114,15 @@ func read(b []byte) (a answer, err error) {
 }
 
 type report struct {
-	// Answers that were OK.
+	// The number of OK responses.
 	OK int `json:"ok"`
-	// Places left that differ among them.
+	// The number of distinct limit_remaining values.
 	Distinct int `json:"distinct"`
-	// Everything else, by what it was.
+	// The other outcomes, by description.
 	Failed map[string]int `json:"failed"`
 }
 
-// tally counts answers of many goroutines.
+// tally counts responses from concurrent goroutines.
 type tally struct {
 	mu     sync.Mutex
 	seen   map[uint64]bool
@@ -156,7 +156,7 @@ func transport(caPath string) (credentials.TransportCredentials, error) {
 	}
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(pem) {
-		return nil, fmt.Errorf("%s holds no certificate", caPath)
+		return nil, fmt.Errorf("%s contains no certificate", caPath)
 	}
 	return credentials.NewTLS(&tls.Config{RootCAs: pool, ServerName: "localhost"}), nil
 }

@@ -1,6 +1,6 @@
 //go:build programs
 
-// Package kubernetes names the programs that the cluster is made of, so that go.mod holds what they need.
+// Package kubernetes imports the cluster's programs so that go.mod keeps their dependencies.
 package kubernetes
 
 import (

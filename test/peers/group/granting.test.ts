@@ -1,17 +1,17 @@
-/** What a leader tells of the sessions that it ends; what it grants is tried with whole groups. */
+/** Covers session expiration events. Grants are tested with complete groups. */
 import { expect, it, onTestFinished } from 'vitest';
 import { Ledger } from '../../../src/core/quota/ledger.ts';
 import { QUOTA_DEFAULTS } from '../../../src/core/quota/options.ts';
 import { Granting } from '../../../src/peers/group/granting.ts';
-import type { GroupEvent } from '../../../src/peers/group/group-event.ts';
+import type { GroupEvent } from '../../../src/peers/group/group-options.ts';
 import { PeerCounts } from '../../../src/peers/group/peer-counts.ts';
 import type { Voter } from '../../../src/peers/group/voter.ts';
 import { until } from '../../support/waiting.ts';
 
 const now = (): number => 1_000_000 + 10 * performance.now();
 
-/** A leader of term 4 whose log takes its time: proposals are settled by hand. */
-function leading() {
+/** Creates a leader of term 4 whose proposals the test resolves manually. */
+function createLeader() {
   const ledger = new Ledger();
   ledger.apply({ kind: 'open-session', ts: 1, instance: 'lessee', incarnation: 1 }, 4);
   const proposals: ((isApplied: boolean) => void)[] = [];
@@ -25,8 +25,8 @@ function leading() {
   const granting = new Granting({
     options: QUOTA_DEFAULTS,
     voter: voter as unknown as Voter,
-    own: 'leader',
-    // Long after every lease that an earlier leader may have given; and ten times as quick.
+    ownInstance: 'leader',
+    // These clocks start after every earlier lease has expired, and run at 10× speed.
     clocks: { monotonic: now, wall: now, random: () => 0 },
     counts: new PeerCounts(),
     time: now,
@@ -35,20 +35,20 @@ function leading() {
   });
   onTestFinished(() => granting.close());
   granting.update();
-  const proposed = (count: number): Promise<unknown> =>
+  const waitForProposals = (count: number): Promise<unknown> =>
     until(
       () => proposals.length,
       (length) => length >= count,
       15_000,
     );
-  return { granting, proposals, proposed, events };
+  return { granting, proposals, proposed: waitForProposals, events };
 }
 
-it('a session that is ended is told once, however often its end was proposed meanwhile', async () => {
-  const { proposals, proposed, events } = leading();
-  await proposed(3);
+it('emits one event per expired session, however often the expiration was proposed', async () => {
+  const { proposals, proposed: waitForProposals, events } = createLeader();
+  await waitForProposals(3);
   expect(events).toEqual([]);
-  for (const settle of proposals.splice(0)) settle(true);
+  for (const resolveProposal of proposals.splice(0)) resolveProposal(true);
   await until(
     () => events.length,
     (count) => count > 0,
@@ -56,11 +56,11 @@ it('a session that is ended is told once, however often its end was proposed mea
   expect(events).toEqual([{ kind: 'session-expired', instance: 'lessee', session: 1, term: 4 }]);
 });
 
-it('an end that another leader wrote over is not told, and is proposed again', async () => {
-  const { proposals, proposed, events } = leading();
-  await proposed(1);
+it('proposes a lost expiration again and emits no event until it is applied', async () => {
+  const { proposals, proposed: waitForProposals, events } = createLeader();
+  await waitForProposals(1);
   proposals.splice(0)[0]?.(false);
-  await proposed(1);
+  await waitForProposals(1);
   expect(events).toEqual([]);
   proposals.splice(0)[0]?.(true);
   await until(
@@ -69,10 +69,10 @@ it('an end that another leader wrote over is not told, and is proposed again', a
   );
 });
 
-it('what has left off does not begin again in its term, where it would know nothing of its promises', () => {
-  const { granting } = leading();
+it('does not restart in the same term after closing', () => {
+  const { granting } = createLeader();
   granting.close();
-  // The voter leads on until its port is closed.
+  // The voter remains leader until its port is closed.
   granting.update();
   expect(granting.isGranting).toBe(false);
 });

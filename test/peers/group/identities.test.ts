@@ -1,4 +1,4 @@
-/** Who may have leases of a group, and end them: by the certificate, whatever a caller says of itself. */
+/** The certificate, not the name that a caller claims, determines who may get or end a lease. */
 import { readFileSync } from 'node:fs';
 import { create } from '@bufbuild/protobuf';
 import { status } from '@grpc/grpc-js';
@@ -14,109 +14,109 @@ import {
 import { LEASE, SPEND } from '../../../src/peers/transport/peer-rpc.ts';
 import type { PeerTls } from '../../../src/peers/transport/peer-tls.ts';
 import { until } from '../../support/child.ts';
-import { Linked } from '../support/exchange-rig.ts';
-import { GroupRig, type Member, SOON_MS } from '../support/group-rig.ts';
+import { TestLink } from '../support/exchange-rig.ts';
+import { GroupRig, type Member, WAIT_TIMEOUT_MS } from '../support/group-rig.ts';
 
 const pem = (name: string): Buffer =>
   readFileSync(new URL(`../../wire/tls/${name}.pem`, import.meta.url));
-const tlsOf = (name: string): PeerTls => ({
+const loadTls = (name: string): PeerTls => ({
   cert: pem(name),
   key: pem(`${name}.key`),
   ca: pem('ca'),
 });
-/** Of the voters' host; of a replica; and one more of the same authority. */
-const [VOTER, REPLICA, STRANGER] = [tlsOf('server'), tlsOf('envoy'), tlsOf('stranger')];
+/** Certificates from one CA, for the voters' host, a replica and an unrelated client. */
+const [VOTER, REPLICA, STRANGER] = [loadTls('server'), loadTls('envoy'), loadTls('stranger')];
 const DENIED = { code: status.PERMISSION_DENIED };
 
 let rig: GroupRig;
-const links: Linked[] = [];
+const links: TestLink[] = [];
 afterEach(async () => {
   for (const link of links.splice(0)) link.close();
   await rig.stop();
 });
 
-/** Who leads is to lead until the end, however busy the machine is. */
+/** Long enough that the leader does not change on a busy machine. */
 const ELECTION_MS = 3000;
 
-async function group(peerNames: readonly string[]) {
+async function startGroup(peerNames: readonly string[]) {
   rig = await GroupRig.start(3, { tls: VOTER, peerNames, electionTimeoutMs: ELECTION_MS });
-  const leader = await rig.leader();
+  const leader = await rig.waitForLeader();
   const replica = await rig.add({ nodeId: 'replica', tls: REPLICA });
   replica.track('a');
-  await replica.admitted('a');
+  await replica.waitUntilAllowed('a');
   return { leader, replica };
 }
 
-/** Calls the leader with that certificate, as whoever it likes. */
-function callerOf(leader: Member, tls: PeerTls) {
+/** Calls the leader with the given certificate and any claimed node ID. */
+function createCaller(leader: Member, tls: PeerTls) {
   const { port } = rig.voters.find(({ id }) => id === leader.id)!;
-  const link = new Linked(port!, { tls, nodeId: 'nobody' });
+  const link = new TestLink(port!, { tls, nodeId: 'nobody' });
   links.push(link);
   const callerAs = (nodeId: string) => ({ clusterId: 'test', nodeId, incarnation: 1n });
   const quota = create(QuotaSchema, { limit: 1_000_000n, unit: 4 });
   return {
     link,
-    lease: (nodeId: string, its: { session?: bigint; isLeaving?: boolean } = {}) => {
+    lease: (nodeId: string, options: { session?: bigint; isLeaving?: boolean } = {}) => {
       const caller = callerAs(nodeId);
       const wants = [{ resource: 'a', quota, perSecond: 1e6, need: 1_000_000n }];
-      const { session = 0n, isLeaving = false } = its;
-      const asked = create(LeaseRequestSchema, { caller, version: 1, id: 1n, health: 1, wants });
-      const request = { ...asked, session, isLeaving, seen: create(LedgerVersionSchema) };
-      return link.channel.call(LEASE, request, SOON_MS);
+      const { session = 0n, isLeaving = false } = options;
+      const base = create(LeaseRequestSchema, { caller, version: 1, id: 1n, health: 1, wants });
+      const request = { ...base, session, isLeaving, seen: create(LedgerVersionSchema) };
+      return link.channel.call(LEASE, request, WAIT_TIMEOUT_MS);
     },
     spend: (nodeId: string) => {
       const caller = callerAs(nodeId);
-      const asked = create(SpendRequestSchema, { caller, version: 1, resource: 'a', hits: 1n });
-      return link.channel.call(SPEND, { ...asked, quota }, SOON_MS);
+      const base = create(SpendRequestSchema, { caller, version: 1, resource: 'a', hits: 1n });
+      return link.channel.call(SPEND, { ...base, quota }, WAIT_TIMEOUT_MS);
     },
   };
 }
 
-/** A commit may take longer than one call waits. */
-const isGranted = (ask: () => Promise<LeaseResponse>): Promise<unknown> =>
+/** Polls, because a commit may take longer than one call waits. */
+const waitForGrant = (call: () => Promise<LeaseResponse>): Promise<unknown> =>
   until(
-    async () => (await ask()).outcome.case,
+    async () => (await call()).outcome.case,
     (outcome) => outcome === 'granted',
-    SOON_MS,
+    WAIT_TIMEOUT_MS,
   );
 
-const refusalsOf = (member: Member): object[] =>
+const listRejections = (member: Member): object[] =>
   member.events.filter(({ kind }) => kind === 'caller-refused');
 
-describe('a certificate of the peers’ authority that is not a peer’s', () => {
-  it('is refused by every call, and told with address, reason and subject', async () => {
-    const { leader, replica } = await group(['envoy.test']);
-    const { link, lease, spend } = callerOf(leader, STRANGER);
+describe('a certificate from the peer CA without a peer name', () => {
+  it('is rejected on every call and reported with address, reason and subject', async () => {
+    const { leader, replica } = await startGroup(['envoy.test']);
+    const { link, lease, spend } = createCaller(leader, STRANGER);
     const calls: (() => Promise<LeaseResponse | SpendResponse>)[] = [
       'stranger',
       replica.id,
     ].flatMap((id) => [() => lease(id), () => spend(id)]);
     for (const call of calls) await expect(call()).rejects.toMatchObject(DENIED);
     await until(
-      () => link.lost,
+      () => link.disconnects,
       ({ length }) => length > 0,
-      SOON_MS,
+      WAIT_TIMEOUT_MS,
     );
     expect(link.link.isConnected).toBe(false);
-    expect(refusalsOf(leader)).toContainEqual({
+    expect(listRejections(leader)).toContainEqual({
       kind: 'caller-refused',
       cause: 'name',
       caller: 'stranger',
       address: expect.stringMatching(/^127\.0\.0\.1:\d+$/),
       subject: 'CN=stranger',
-      reason: "the certificate carries none of QUOTA_PEER_NAMES for the replica 'stranger'",
+      reason: "the certificate matches no name in QUOTA_PEER_NAMES for replica 'stranger'",
     });
-    expect(leader.group.counts.refusals.name).toBe(4);
-    expect(replica.left('a')).toBeGreaterThanOrEqual(0);
+    expect(leader.group.counts.rejections.name).toBe(4);
+    expect(replica.remaining('a')).toBeGreaterThanOrEqual(0);
     expect(
       [...leader.group.ledger!.sessions.values()].map(({ instance }) => instance),
     ).not.toContain('stranger');
   });
 
-  it('is a peer’s while no names are set, as fleets have certificates of any name', async () => {
-    const { leader } = await group([]);
-    const { lease } = callerOf(leader, STRANGER);
-    await isGranted(() => lease('stranger'));
+  it('is accepted if no peer names are configured', async () => {
+    const { leader } = await startGroup([]);
+    const { lease } = createCaller(leader, STRANGER);
+    await waitForGrant(() => lease('stranger'));
   });
 });
 
@@ -124,10 +124,10 @@ describe.each([
   ['with names', ['envoy.test', 'spiffe://weir.test/*']],
   ['without names', []],
 ])('one replica cannot end the session of another, %s', (_, names) => {
-  it('by its name, nor by its number, nor as a voter', async () => {
-    const { leader, replica } = await group(names);
+  it("by using its name, its session ID or a voter's name", async () => {
+    const { leader, replica } = await startGroup(names);
     const session = BigInt(replica.group.status.session);
-    const { lease, spend } = callerOf(leader, STRANGER);
+    const { lease, spend } = createCaller(leader, STRANGER);
     await expect(lease(replica.id, { session, isLeaving: true })).rejects.toMatchObject(DENIED);
     await expect(spend(replica.id)).rejects.toMatchObject(DENIED);
     for (const { id } of rig.voters) {
@@ -140,15 +140,15 @@ describe.each([
     await until(
       () => replica.group.counts.leases.granted,
       (count) => count > before,
-      SOON_MS,
+      WAIT_TIMEOUT_MS,
     );
     expect(replica.group.status.session).toBe(Number(session));
   });
 });
 
-it('a name with {id} is of one replica alone', async () => {
-  const { leader } = await group(['{id}.test', 'spiffe://weir.test/{id}', 'envoy.test']);
-  const { lease } = callerOf(leader, STRANGER);
-  await isGranted(() => lease('stranger'));
+it('a name with {id} authorizes only that replica', async () => {
+  const { leader } = await startGroup(['{id}.test', 'spiffe://weir.test/{id}', 'envoy.test']);
+  const { lease } = createCaller(leader, STRANGER);
+  await waitForGrant(() => lease('stranger'));
   await expect(lease('other')).rejects.toMatchObject(DENIED);
 });

@@ -1,4 +1,4 @@
-/** Voters that come back with less than they had, or with another list: what the group does not let them do. */
+/** Covers voters that restart with a lost disk, an unusable directory or a different voter list. */
 import { once } from 'node:events';
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -8,58 +8,58 @@ import { RaftStorage } from '../../../src/peers/storage/raft-storage.ts';
 import type { PeerTls } from '../../../src/peers/transport/peer-tls.ts';
 import { until } from '../../support/child.ts';
 import { freePort } from '../../support/free-ports.ts';
-import { GroupRig, type Member, SOON_MS } from '../support/group-rig.ts';
+import { GroupRig, type Member, WAIT_TIMEOUT_MS } from '../support/group-rig.ts';
 
 let rig: GroupRig;
 afterEach(() => rig.stop());
 
 const pem = (name: string): Buffer =>
   readFileSync(new URL(`../../wire/tls/${name}.pem`, import.meta.url));
-const tlsOf = (name: string): PeerTls => ({
+const loadTls = (name: string): PeerTls => ({
   cert: pem(name),
   key: pem(`${name}.key`),
   ca: pem('ca'),
 });
 
-/** Pre-votes of some elections, none of which came to anything. */
-const ASKED = 12;
+/** Enough pre-votes for several failed elections. */
+const PRE_VOTES_MIN = 12;
 
-async function others(member: Member): Promise<[Member, Member]> {
-  return rig.members.filter((one) => one !== member) as [Member, Member];
+async function listOthers(member: Member): Promise<[Member, Member]> {
+  return rig.members.filter((candidate) => candidate !== member) as [Member, Member];
 }
 
 describe('a voter that lost its disk', () => {
-  it('does not vote again, so that nobody leads without what it had acknowledged', async () => {
+  it('does not vote again, so that no leader lacks entries it acknowledged', async () => {
     rig = await GroupRig.start(3);
-    const a = await rig.leader();
-    const [b, c] = await others(a);
+    const a = await rig.waitForLeader();
+    const [b, c] = await listOthers(a);
     await b.group.stop();
     a.track('r');
-    await a.admitted('r');
+    await a.waitUntilAllowed('r');
     await c.group.stop();
     const lost = await rig.addVoter(c.id);
     await until(
       () => lost.events,
       (events) => events.some(({ kind }) => kind === 'disk-lost'),
-      SOON_MS,
+      WAIT_TIMEOUT_MS,
     );
     expect(lost.group.status.failure?.message).toMatch(
-      /directory of this voter is empty, but 'voter-\d' has voted in this group before.*QUOTA_CLUSTER_ID/,
+      /voter's data directory is empty, but 'voter-\d' has voted in this group before.*QUOTA_CLUSTER_ID/,
     );
     await a.group.stop();
-    const back = await rig.addVoter(b.id, { directory: rig.directoryOf(b.id) });
+    const restarted = await rig.addVoter(b.id, { directory: rig.getDirectory(b.id) });
     await until(
-      () => back.group.counts.messageCount('pre-vote', 'sent'),
-      (count) => count >= ASKED,
-      SOON_MS,
+      () => restarted.group.counts.getMessageCount('pre-vote', 'sent'),
+      (count) => count >= PRE_VOTES_MIN,
+      WAIT_TIMEOUT_MS,
     );
-    expect([lost, back].some(({ isLeader }) => isLeader)).toBe(false);
+    expect([lost, restarted].some(({ isLeader }) => isLeader)).toBe(false);
     expect(lost.group.status.raft?.term).toBe(1);
   });
 });
 
 describe('a new group', () => {
-  it('begins when all of its voters are there', async () => {
+  it('elects a leader only once all voters are present', async () => {
     rig = new GroupRig();
     for (const id of ['a', 'b', 'c'])
       rig.voters.push({ id, host: '127.0.0.1', port: await freePort() });
@@ -67,115 +67,115 @@ describe('a new group', () => {
     await until(
       () => a!.group.status.connectedPeers,
       (count) => count === 1,
-      SOON_MS,
+      WAIT_TIMEOUT_MS,
     );
     expect(a!.group.status.raft).toMatchObject({ role: 'follower', term: 1 });
     await rig.addVoter('c');
-    await rig.leader();
+    await rig.waitForLeader();
   });
 });
 
-describe('a changed list of voters', () => {
+describe('a changed voter list', () => {
   it.each([
-    ['one becomes three', 1, 3],
-    ['three become one', 3, 1],
-    ['three become five', 3, 5],
-  ])('is refused by a directory of the former one: %s', async (_name, before, after) => {
+    ['from 1 to 3 voters', 1, 3],
+    ['from 3 to 1 voter', 3, 1],
+    ['from 3 to 5 voters', 3, 5],
+  ])('is rejected by a directory created for the old list: %s', async (_name, before, after) => {
     rig = await GroupRig.start(before);
     const [first] = rig.members as [Member];
-    await rig.leader();
+    await rig.waitForLeader();
     await first.group.stop();
     const list = [];
-    for (let at = 1; at <= after; at++)
-      list.push({ id: `voter-${at}`, host: '127.0.0.1', port: await freePort() });
+    for (let index = 1; index <= after; index++)
+      list.push({ id: `voter-${index}`, host: '127.0.0.1', port: await freePort() });
     rig.voters = list;
-    await expect(rig.addVoter(first.id, { directory: rig.directoryOf(first.id) })).rejects.toThrow(
+    await expect(rig.addVoter(first.id, { directory: rig.getDirectory(first.id) })).rejects.toThrow(
       /has the voters 'voter-1'.*but QUOTA_PEERS names .*QUOTA_CLUSTER_ID/,
     );
   });
 
-  it('is noticed by voters whose directories are new', async () => {
+  it('is detected by voters with new directories', async () => {
     rig = await GroupRig.start(3);
-    await rig.leader();
+    await rig.waitForLeader();
     const added = { id: 'voter-4', host: '127.0.0.1', port: await freePort() };
     const last = { id: 'voter-5', host: '127.0.0.1', port: await freePort() };
     const voters = [...rig.voters, added, last];
     const listen = { host: added.host, port: added.port };
-    const directory = join(rig.folder(), 'raft');
+    const directory = join(rig.createTempDirectory(), 'raft');
     const four = await rig.add({ nodeId: added.id, voters, listen, directory });
     await until(
       () => four.events,
       (events) => events.some(({ kind }) => kind === 'peer-lost'),
-      SOON_MS,
+      WAIT_TIMEOUT_MS,
     );
     expect(four.group.status.raft?.role).toBe('follower');
   });
 });
 
-describe('a directory that cannot be used for a while', () => {
-  it('is tried again, and its voter takes part without a restart', async () => {
+describe('a temporarily unusable directory', () => {
+  it('is retried, and the voter rejoins without a restart', async () => {
     rig = await GroupRig.start(3);
-    const leader = await rig.leader();
-    const [b] = await others(leader);
+    const leader = await rig.waitForLeader();
+    const [b] = await listOthers(leader);
     await b.group.stop();
-    const directory = rig.directoryOf(b.id);
+    const directory = rig.getDirectory(b.id);
     const voters = rig.voters.map(({ id }) => id);
     const { storage } = await RaftStorage.open(directory, {
       clusterId: 'test',
       nodeId: b.id,
       voters,
     });
-    const back = await rig.addVoter(b.id, { directory });
-    expect(back.group.status.failure).toMatchObject({ code: 'locked' });
+    const restarted = await rig.addVoter(b.id, { directory });
+    expect(restarted.group.status.failure).toMatchObject({ code: 'locked' });
     await storage.close();
     await until(
-      () => back.group.status.raft?.leader ?? null,
+      () => restarted.group.status.raft?.leader ?? null,
       (id) => id === leader.id,
-      SOON_MS,
+      WAIT_TIMEOUT_MS,
     );
-    expect(back.group.status.failure).toBeNull();
-    expect(back.kinds().filter((kind) => kind === 'voter-failed')).toHaveLength(1);
+    expect(restarted.group.status.failure).toBeNull();
+    expect(restarted.eventKinds().filter((kind) => kind === 'voter-failed')).toHaveLength(1);
   });
 
-  it('has certificates of now when its voter takes part, not of when the process started', async () => {
+  it('uses the current certificates when the voter starts late', async () => {
     rig = new GroupRig();
     const port = await freePort();
     rig.voters.push({ id: 'a', host: '127.0.0.1', port });
-    const directory = join(rig.folder(), 'raft');
+    const directory = join(rig.createTempDirectory(), 'raft');
     const owner = { clusterId: 'test', nodeId: 'a', voters: ['a'] };
     const { storage } = await RaftStorage.open(directory, owner);
     let renew: (tls: PeerTls) => void = () => {};
     await rig.addVoter('a', {
       directory,
-      tls: tlsOf('server'),
+      tls: loadTls('server'),
       watchTls: (apply) => {
         renew = apply;
         return () => {};
       },
     });
-    renew(tlsOf('envoy'));
+    renew(loadTls('envoy'));
     await storage.close();
-    await rig.leader();
+    await rig.waitForLeader();
     const servername = 'envoy.test';
-    const socket = connect({ port, host: '127.0.0.1', ...tlsOf('server'), servername });
+    const socket = connect({ port, host: '127.0.0.1', ...loadTls('server'), servername });
     await once(socket, 'secureConnect');
     socket.destroy();
   });
 
-  it('ends a leader, which says no more that it leads', async () => {
+  it('stops a leader, which no longer reports itself as leader', async () => {
     rig = new GroupRig();
-    const directory = join(rig.folder(), 'raft');
+    const directory = join(rig.createTempDirectory(), 'raft');
     const alone = await rig.add({ nodeId: 'a', voters: [], directory });
     alone.wallShiftMs = 3_600_000;
     alone.track('r');
-    await alone.admitted('r');
+    await alone.waitUntilAllowed('r');
     rmSync(directory, { recursive: true });
-    // Then its time is set back, which is to be kept in a snapshot.
+    // Rewinding the clock triggers a snapshot, which writes to the removed directory.
     alone.wallShiftMs = 0;
     await until(
-      () => alone.kinds(),
+      () => alone.eventKinds(),
       (kinds) => kinds.includes('voter-failed'),
-      SOON_MS,
+      WAIT_TIMEOUT_MS,
     );
     expect(alone.group.status).toMatchObject({ raft: null, failure: { code: 'io' } });
   });

@@ -6,25 +6,38 @@ import { Unit } from '../../../src/core/rules/unit.ts';
 import { LeaseRequestSchema, SpendRequestSchema } from '../../../src/gen/weir/peer/v1/peer_pb.ts';
 import { LEASE, SPEND } from '../../../src/peers/transport/peer-rpc.ts';
 import { until } from '../../support/child.ts';
-import { Linked } from '../support/exchange-rig.ts';
-import { GroupRig, MANY, SOON_MS } from '../support/group-rig.ts';
+import { TestLink } from '../support/exchange-rig.ts';
+import {
+  type GroupRig,
+  LARGE_QUOTA,
+  type Member,
+  StallFreeRig,
+  WAIT_TIMEOUT_MS,
+} from '../support/group-rig.ts';
 
 let rig: GroupRig;
 afterEach(() => rig.stop());
 
-describe('a replica that is alone', () => {
-  it('leads at once, and leases to itself', async () => {
-    rig = new GroupRig();
+/** Resolves to the leader once `member` knows it. A slow disk can cause an election at any time. */
+async function waitForKnownLeader(member: Member, among = rig.members): Promise<Member> {
+  const find = () =>
+    among.find(({ id, isLeader }) => isLeader && id === member.group.status.leader);
+  return (await until(find, (leader) => leader !== undefined, WAIT_TIMEOUT_MS))!;
+}
+
+describe('a standalone replica', () => {
+  it('becomes leader immediately and leases to itself', async () => {
+    rig = new StallFreeRig();
     const alone = await rig.add({ nodeId: 'alone' });
     expect(alone.isLeader).toBe(true);
     alone.track('a');
-    await alone.admitted('a');
+    await alone.waitUntilAllowed('a');
     expect(alone.group.ledger?.sessions.size).toBe(1);
     expect(alone.group.status).toMatchObject({ leader: 'alone', clock: 'good', failure: null });
   });
 
-  it('says nothing before a resource is tracked, and admits what the quota says', async () => {
-    rig = new GroupRig();
+  it('opens no session until a resource is tracked, then allows exactly the quota', async () => {
+    rig = new StallFreeRig();
     const alone = await rig.add({ nodeId: 'alone' });
     expect(alone.group.status.session).toBe(0);
     expect(alone.spend('a')).toBe(SpendResult.UNKNOWN);
@@ -35,116 +48,107 @@ describe('a replica that is alone', () => {
       () => {
         const result = alone.spend('a');
         results.add(result);
-        if (result === SpendResult.ADMITTED) admitted += 1;
+        if (result === SpendResult.SPENT) admitted += 1;
         return result;
       },
       (result) => result === SpendResult.OVER,
-      SOON_MS,
+      WAIT_TIMEOUT_MS,
     );
     expect(admitted).toBe(5);
   });
 
-  it('with a directory goes on after a restart where it was', async () => {
-    rig = new GroupRig();
-    const directory = `${rig.folder()}/raft`;
+  it('keeps its usage across a restart if it has a directory', async () => {
+    rig = new StallFreeRig();
+    const directory = `${rig.createTempDirectory()}/raft`;
     const before = await rig.add({ nodeId: 'alone', directory });
     before.track('a', { kind: 'count', limit: 3, unit: Unit.DAY });
-    await before.admitted('a');
+    await before.waitUntilAllowed('a');
+    const readUsage = ({ group }: Member) => group.ledger?.accounts.get('a');
+    await expect.poll(() => readUsage(before)).toMatchObject({ totals: { used: 1 } });
     await before.group.stop();
     const after = await rig.add({ nodeId: 'alone', directory });
-    expect(after.kinds()).toContain('storage-opened');
-    const book = await until(
-      () => after.group.ledger?.books.get('a'),
-      (found) => found !== undefined,
-    );
-    expect(book).toMatchObject({ totals: { used: 1 } });
+    expect(after.eventKinds()).toContain('storage-opened');
+    await expect.poll(() => readUsage(after)).toMatchObject({ totals: { used: 1 } });
   });
 });
 
 describe('a group of three voters', () => {
-  it('has one leader, which leases to every replica, voter or not', async () => {
-    rig = await GroupRig.start(3);
+  it('has one leader, which leases to voters and non-voters', async () => {
+    rig = await StallFreeRig.start(3);
     const lessee = await rig.add({ nodeId: 'lessee' });
     for (const member of rig.members) member.track('a');
-    await Promise.all(rig.members.map((member) => member.admitted('a')));
-    // On a busy machine voters may miss their leader, and choose anew.
+    await Promise.all(rig.members.map((member) => member.waitUntilAllowed('a')));
+    // On a busy machine, voters may miss heartbeats and elect another leader.
     await until(
       () => ({
         leaders: rig.members
           .filter(({ isLeader }) => isLeader)
-          .map(({ id, group }) => [id, group.ledger?.sessions.size, group.promises().size]),
+          .map(({ id, group }) => [
+            id,
+            group.ledger?.sessions.size,
+            group.getLeaseDeadlines().size,
+          ]),
         known: lessee.group.status.leader,
       }),
       ({ leaders, known }) => leaders.join() === [known, 4, 4].join(),
-      SOON_MS,
+      WAIT_TIMEOUT_MS,
     );
     expect(lessee.group.status).toMatchObject({ isVoter: false, raft: null });
-    expect(lessee.group.promises().size).toBe(0);
+    expect(lessee.group.getLeaseDeadlines().size).toBe(0);
     expect(lessee.group.ledger).toBeNull();
   });
 
-  it('whose leader leaves has another, and what was held is spent meanwhile', async () => {
-    rig = await GroupRig.start(3);
+  it('elects a new leader when the leader stops, and shares stay spendable', async () => {
+    rig = await StallFreeRig.start(3);
     const lessee = await rig.add({ nodeId: 'lessee' });
-    const first = await rig.leader();
+    const first = await rig.waitForLeader();
     lessee.track('a');
-    // Demand makes the share large.
+    // Demand increases the share.
     await until(
       () => {
         lessee.spend('a', 20);
-        return lessee.left('a');
+        return lessee.remaining('a');
       },
       (left) => left >= 20,
-      SOON_MS,
+      WAIT_TIMEOUT_MS,
     );
     const session = lessee.group.status.session;
     await first.group.stop();
     const others = rig.members.filter((member) => member !== first);
-    const second = await rig.leader(others);
-    expect(second.id).not.toBe(first.id);
-    // The share did not end with its grantor, nor did the session.
-    expect(lessee.spend('a')).toBe(SpendResult.ADMITTED);
-    await until(
-      () => lessee.group.lessee.leader,
-      (id) => id === second.id,
-      SOON_MS,
-    );
-    await until(
-      () => second.group.status.raft?.leading?.confirmedAt ?? null,
-      (at) => at !== null,
-      SOON_MS,
-    );
-    await lessee.admitted('a');
+    // The share and the session outlive the old leader.
+    expect(lessee.spend('a')).toBe(SpendResult.SPENT);
+    const second = await waitForKnownLeader(lessee, others);
+    await lessee.waitUntilAllowed('a');
     expect(lessee.group.status.session).toBe(session);
     expect(second.group.ledger?.sessions.get(session)).toMatchObject({ instance: 'lessee' });
   });
 
-  it('takes a voter back that was away, without its having missed anything', async () => {
-    rig = await GroupRig.start(3);
-    const leader = await rig.leader();
-    const away = rig.members.find((member) => member !== leader)!;
-    await away.group.stop();
+  it('catches up a voter that was down', async () => {
+    rig = await StallFreeRig.start(3);
+    const leader = await rig.waitForLeader();
+    const stopped = rig.members.find((member) => member !== leader)!;
+    await stopped.group.stop();
     leader.track('a');
-    await leader.admitted('a');
-    const back = await rig.addVoter(away.id, { directory: rig.directoryOf(away.id) });
+    await leader.waitUntilAllowed('a');
+    const restarted = await rig.addVoter(stopped.id, { directory: rig.getDirectory(stopped.id) });
     await until(
-      () => back.group.ledger?.books.has('a'),
+      () => restarted.group.ledger?.accounts.has('a'),
       (has) => has === true,
-      SOON_MS,
+      WAIT_TIMEOUT_MS,
     );
   });
 
-  it('refuses replicas of another cluster, and these never hold anything', async () => {
-    rig = await GroupRig.start(3);
-    const leader = await rig.leader();
+  it('rejects replicas from another cluster', async () => {
+    rig = await StallFreeRig.start(3);
+    const leader = await rig.waitForLeader();
     const stranger = await rig.add({ nodeId: 'stranger', clusterId: 'other' });
     stranger.track('a');
     await until(
       () => stranger.group.counts.leases.no_leader,
       (count) => count > 1,
-      SOON_MS,
+      WAIT_TIMEOUT_MS,
     );
-    expect(stranger.spend('a')).toBe(SpendResult.LAPSED);
+    expect(stranger.spend('a')).toBe(SpendResult.EXPIRED);
     expect(leader.group.ledger?.sessions.size).toBe(0);
     const refused = rig.members.flatMap(({ events }) => events);
     expect(refused).toContainEqual({
@@ -153,62 +157,62 @@ describe('a group of three voters', () => {
       caller: 'stranger',
       address: expect.stringMatching(/^127\.0\.0\.1:\d+$/),
       subject: '',
-      reason: "this is the cluster 'test', not 'other'",
+      reason: "QUOTA_CLUSTER_ID mismatch: the server has 'test', the caller has 'other'",
     });
   });
 
-  it('lets the leader decide where too little is left to be shared out', async () => {
-    rig = await GroupRig.start(3);
+  it('lets the leader decide when a quota is too small to divide', async () => {
+    rig = await StallFreeRig.start(3);
     const few = { kind: 'rate', limit: 2, unit: Unit.HOUR, burst: 2 } as const;
-    const leader = await rig.leader();
+    const leader = await rig.waitForLeader();
     const lessees = await Promise.all(['a', 'b', 'c'].map((nodeId) => rig.add({ nodeId })));
-    const [asking] = lessees;
+    const [requester] = lessees;
     for (const member of [leader, ...lessees]) member.track('few', few);
     await until(
       () => lessees.map((member) => member.spend('few')),
       (results) => results.includes(SpendResult.AT_LEADER),
-      SOON_MS,
+      WAIT_TIMEOUT_MS,
     );
-    const decision = { resource: 'few', quota: few, hits: 1, least: 1 };
+    const query = { resource: 'few', quota: few, hits: 1, least: 1 };
     const decided = await until(
-      () => asking!.group.lessee.decide(decision, 1000),
-      (said) => said !== null && said.result !== SpendResult.SHORT,
-      SOON_MS,
+      () => requester!.group.lessee.decide(query, 10_000),
+      (reply) => reply !== null && reply.result !== SpendResult.INSUFFICIENT,
+      WAIT_TIMEOUT_MS,
     );
-    expect([SpendResult.ADMITTED, SpendResult.OVER]).toContain(decided?.result);
+    expect([SpendResult.SPENT, SpendResult.OVER]).toContain(decided?.result);
     const results = await Promise.all(
-      Array.from({ length: 6 }, () => asking!.group.lessee.decide(decision, 1000)),
+      Array.from({ length: 6 }, () => requester!.group.lessee.decide(query, 1000)),
     );
-    expect(results.filter((said) => said?.result === SpendResult.ADMITTED).length).toBeLessThan(3);
+    expect(results.filter((reply) => reply?.result === SpendResult.SPENT).length).toBeLessThan(3);
   });
 });
 
 describe('a group without a majority', () => {
-  it('grants nothing, and says so', async () => {
-    rig = await GroupRig.start(3);
-    const leader = await rig.leader();
+  it('grants nothing and reports the lost peers', async () => {
+    rig = await StallFreeRig.start(3);
+    const leader = await rig.waitForLeader();
     for (const member of rig.members) if (member !== leader) await member.group.stop();
     await until(
       () => leader.isLeader,
-      (is) => !is,
-      SOON_MS,
+      (isLeader) => !isLeader,
+      WAIT_TIMEOUT_MS,
     );
-    leader.track('a', MANY);
-    expect(leader.spend('a')).toBe(SpendResult.LAPSED);
-    const decision = { resource: 'a', quota: MANY, hits: 1, least: 1 };
-    expect(await leader.group.lessee.decide(decision, 200)).toBe(null);
-    expect(leader.kinds()).toContain('peer-lost');
+    leader.track('a', LARGE_QUOTA);
+    expect(leader.spend('a')).toBe(SpendResult.EXPIRED);
+    const query = { resource: 'a', quota: LARGE_QUOTA, hits: 1, least: 1 };
+    expect(await leader.group.lessee.decide(query, 200)).toBe(null);
+    await expect.poll(() => leader.eventKinds()).toContain('peer-lost');
   });
 });
 
-describe('a voter whose disk cannot be used', () => {
-  it('votes no more, says why, and is a lessee of the others all the same', async () => {
-    rig = await GroupRig.start(2 + 1);
-    const leader = await rig.leader();
+describe('a voter with an unusable disk', () => {
+  it('reports the failure and keeps working as a lessee', async () => {
+    rig = await StallFreeRig.start(2 + 1);
+    const leader = await rig.waitForLeader();
     const ended = rig.members.find((member) => member !== leader)!;
     await ended.group.stop();
     const other = rig.members.find((member) => member !== leader && member !== ended)!;
-    const directory = rig.directoryOf(other.id);
+    const directory = rig.getDirectory(other.id);
     const broken = await rig.addVoter(ended.id, { directory });
     const failed = broken.events.find(({ kind }) => kind === 'voter-failed');
     expect(failed).toMatchObject({ error: { code: 'locked' } });
@@ -218,81 +222,72 @@ describe('a voter whose disk cannot be used', () => {
       failure: { code: 'locked' },
     });
     broken.track('a');
-    await broken.admitted('a');
-    expect(broken.group.status.leader).toBe(leader.id);
+    await broken.waitUntilAllowed('a');
+    expect([leader, other]).toContain(await waitForKnownLeader(broken));
   });
 
-  it('among others needs a directory', async () => {
-    rig = new GroupRig();
+  it('fails without a directory if it has peers', async () => {
+    rig = new StallFreeRig();
     const voters = ['a', 'b', 'c'].map((id) => ({ id, host: '127.0.0.1', port: 1 }));
     const member = await rig.add({ nodeId: 'a', voters });
     expect(member.events).toMatchObject([{ kind: 'voter-failed' }]);
   });
 });
 
-describe('a clock that is an hour ahead', () => {
-  it('is told, and neither ends leadership or leases nor moves the windows', async () => {
-    rig = await GroupRig.start(3);
-    const leader = await rig.leader();
+describe("a leader's clock that is an hour ahead", () => {
+  it('is reported, without affecting leadership, leases or windows', async () => {
+    rig = await StallFreeRig.start(3);
+    const leader = await rig.waitForLeader();
     leader.track('a');
-    await leader.admitted('a');
-    const { smTime } = leader.group.ledger!;
+    await leader.waitUntilAllowed('a');
+    const { time: timeBefore } = leader.group.ledger!;
     leader.wallShiftMs = 3_600_000;
     await until(
       () => leader.group.status.clock,
       (state) => state === 'off',
-      SOON_MS,
+      WAIT_TIMEOUT_MS,
     );
     leader.track('b');
-    await leader.admitted('b');
-    await leader.admitted('a');
+    await leader.waitUntilAllowed('b');
+    await leader.waitUntilAllowed('a');
     expect(leader.isLeader).toBe(true);
-    expect(leader.group.ledger!.smTime).toBeGreaterThan(smTime);
-    expect(leader.group.ledger!.smTime).toBeLessThan(Date.now() + 60_000);
+    expect(leader.group.ledger!.time).toBeGreaterThan(timeBefore);
+    expect(leader.group.ledger!.time).toBeLessThan(Date.now() + 60_000);
     expect(leader.events).toContainEqual(
       expect.objectContaining({ kind: 'clock', id: null, state: 'off' }),
     );
   });
 });
 
-describe('a leader whose clock is far off, with too few voters there to say so', () => {
-  it('leads on by the clock that is behind, and no lessee takes its own for wrong', async () => {
-    rig = await GroupRig.start(3);
-    const first = await rig.leader();
-    const [away, ...others] = rig.members.filter((member) => member !== first);
-    await away!.group.stop();
-    const leader = await rig.leader([first, ...others]);
+describe('a leader with a skewed clock and only one other voter', () => {
+  it('keeps granting, and lessees do not consider their own clocks skewed', async () => {
+    rig = await StallFreeRig.start(3);
+    const first = await rig.waitForLeader();
+    const [stopped, ...others] = rig.members.filter((member) => member !== first);
+    await stopped!.group.stop();
+    const leader = await rig.waitForLeader([first, ...others]);
     leader.wallShiftMs = 60_000;
-    // Its first question is for the leader.
-    const place = rig.voters.findIndex(({ id }) => id === leader.id) / rig.voters.length;
-    const clocks = {
-      monotonic: () => performance.now(),
-      wall: Date.now,
-      random: () => place + 0.1,
-    };
+    // Makes the lessee send its first request to the leader.
+    const position = rig.voters.findIndex(({ id }) => id === leader.id) / rig.voters.length;
+    const clocks = { ...rig.time, random: () => position + 0.1 };
     const lessee = await rig.add({ nodeId: 'lessee', clocks });
     lessee.track('a');
     await until(
       () => lessee.events,
       (events) => events.some((event) => event.kind === 'clock' && event.id === leader.id),
-      SOON_MS,
+      WAIT_TIMEOUT_MS,
     );
     expect(lessee.group.status.clock).toBe('good');
-    await lessee.admitted('a');
+    await lessee.waitUntilAllowed('a');
   });
 });
 
-describe('a voter that does not lead', () => {
-  it('decides nothing, and names the leader', async () => {
-    rig = await GroupRig.start(3);
-    const leader = await rig.leader();
+describe('a follower', () => {
+  it('redirects spend queries to the leader', async () => {
+    rig = await StallFreeRig.start(3);
+    const leader = await rig.waitForLeader();
     const follower = rig.members.find((member) => member !== leader)!;
-    await until(
-      () => follower.group.status.leader,
-      (id) => id === leader.id,
-      SOON_MS,
-    );
-    const linked = new Linked(rig.voters.find(({ id }) => id === follower.id)!.port!);
+    const linked = new TestLink(rig.voters.find(({ id }) => id === follower.id)!.port!);
     const request = create(SpendRequestSchema, {
       caller: { clusterId: 'test', nodeId: 'x' },
       version: 1,
@@ -300,43 +295,43 @@ describe('a voter that does not lead', () => {
       quota: { limit: 1n, unit: 1 },
       hits: 1n,
     });
-    const response = await linked.channel.call(SPEND, request, SOON_MS);
-    expect(response.outcome).toMatchObject({
-      case: 'notLeader',
-      value: { leader: leader.id },
-    });
+    const callFollower = async () => {
+      const { outcome } = await linked.channel.call(SPEND, request, WAIT_TIMEOUT_MS);
+      return outcome.case === 'notLeader' ? outcome.value.leader : outcome.case;
+    };
+    await expect.poll(callFollower).toBe(leader.id);
     linked.close();
   });
 
-  it('sends a lessee to the leader, whose answers are told to who listens', async () => {
-    rig = await GroupRig.start(3);
-    const leader = await rig.leader();
+  it("redirects a lessee, whose listeners receive the leader's responses", async () => {
+    rig = await StallFreeRig.start(3);
     const lessee = await rig.add({ nodeId: 'lessee' });
-    const answers: string[] = [];
-    const end = lessee.group.lessee.onAnswer((received) => answers.push(received));
+    const outcomes: string[] = [];
+    const unsubscribe = lessee.group.lessee.onResponse((outcome) => outcomes.push(outcome));
     lessee.track('a');
-    await lessee.admitted('a');
-    expect(answers).toContain('taken');
-    expect(lessee.group.status.leader).toBe(leader.id);
-    expect(lessee.group.lessee.shareOf('a', performance.now(), Date.now())).not.toBeNull();
-    end();
-    const { length } = answers;
+    await lessee.waitUntilAllowed('a');
+    expect(outcomes).toContain('accepted');
+    await waitForKnownLeader(lessee);
+    const { monotonic, wall } = rig.time;
+    expect(lessee.group.lessee.findSpendableShare('a', monotonic(), wall())).not.toBeNull();
+    unsubscribe();
+    const { length } = outcomes;
     const before = lessee.group.counts.leases.granted;
     await until(
       () => lessee.group.counts.leases.granted,
       (count) => count > before + 1,
-      SOON_MS,
+      WAIT_TIMEOUT_MS,
     );
-    expect(answers).toHaveLength(length);
+    expect(outcomes).toHaveLength(length);
   });
 });
 
-describe('leases of another version', () => {
-  it('are refused, as their meaning is not known', async () => {
-    rig = await GroupRig.start(3);
-    const leader = await rig.leader();
+describe('lease requests with an unknown version', () => {
+  it('are rejected', async () => {
+    rig = await StallFreeRig.start(3);
+    const leader = await rig.waitForLeader();
     const { port } = rig.voters.find(({ id }) => id === leader.id)!;
-    const linked = new Linked(port!);
+    const linked = new TestLink(port!);
     const caller = { clusterId: 'test', nodeId: 'new', incarnation: 1n };
     for (const [method, schema] of [
       [LEASE, LeaseRequestSchema],
@@ -344,11 +339,11 @@ describe('leases of another version', () => {
     ] as const) {
       const request = create(schema as typeof LeaseRequestSchema, { caller, version: 2 });
       await expect(
-        linked.channel.call(method as typeof LEASE, request, SOON_MS),
+        linked.channel.call(method as typeof LEASE, request, WAIT_TIMEOUT_MS),
       ).rejects.toMatchObject({ code: status.FAILED_PRECONDITION });
     }
     const request = create(LeaseRequestSchema, { caller, version: 1 });
-    await expect(linked.channel.call(LEASE, request, SOON_MS)).rejects.toMatchObject({
+    await expect(linked.channel.call(LEASE, request, WAIT_TIMEOUT_MS)).rejects.toMatchObject({
       code: status.INVALID_ARGUMENT,
     });
     linked.close();

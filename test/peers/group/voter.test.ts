@@ -4,12 +4,18 @@ import { encodeCommand } from '../../../src/core/quota/command-codec.ts';
 import { encodeLedger, hashLedger } from '../../../src/core/quota/ledger-codec.ts';
 import type { Persist } from '../../../src/core/raft/effect.ts';
 import { RAFT_LIMITS } from '../../../src/core/raft/options.ts';
-import { EMPTY_DISK, type RestoredState } from '../../../src/core/raft/raft-node.ts';
-import { makeSnapshot } from '../../../src/core/raft/snapshot.ts';
+import type { RestoredState } from '../../../src/core/raft/restored-state.ts';
+import { EMPTY_DISK } from '../../../src/core/raft/restored-state.ts';
+import { createSnapshot } from '../../../src/core/raft/snapshot.ts';
 import { Unit } from '../../../src/core/rules/unit.ts';
 import { PeerCounts } from '../../../src/peers/group/peer-counts.ts';
-import { CHECKPOINT_ENTRIES, Voter, type VoterEvent } from '../../../src/peers/group/voter.ts';
-import { VOLATILE_DISK, type VoterDisk } from '../../../src/peers/group/voter-disk.ts';
+import type { VoterDisk } from '../../../src/peers/group/voter.ts';
+import {
+  CHECKPOINT_ENTRIES,
+  VOLATILE_DISK,
+  Voter,
+  type VoterEvent,
+} from '../../../src/peers/group/voter.ts';
 import { until } from '../../support/waiting.ts';
 import { CLOCKS } from '../support/exchange-rig.ts';
 
@@ -24,7 +30,7 @@ interface Setup {
   readonly mayCampaign?: () => boolean;
 }
 
-function voterOf({
+function createVoter({
   disk = VOLATILE_DISK,
   restored = EMPTY_DISK,
   ids = ['v'],
@@ -54,9 +60,9 @@ function voterOf({
   return { voter, events, sent };
 }
 
-/** Of a message to the voter. */
-const HEAD = { version: 1, clusterId: 'test', from: 'w', to: 'v', incarnation: 1, term: 1 };
-/** Started, and leading: after its vote is on the disk. */
+/** The header of a message to the voter. */
+const HEADER = { version: 1, clusterId: 'test', from: 'w', to: 'v', incarnation: 1, term: 1 };
+/** Starts the voter and waits until it is a ready leader. */
 async function lead(voter: Voter): Promise<void> {
   voter.start();
   await until(
@@ -68,7 +74,7 @@ async function lead(voter: Voter): Promise<void> {
 
 const quota = { kind: 'count', limit: 9, unit: Unit.DAY } as const;
 const setQuota = (resource: string): Command => ({ kind: 'set-quota', ts: 1, resource, quota });
-/** A command of some 50 KB that changes nothing. */
+/** A command of about 50 KB that changes nothing. */
 const LARGE: Command = {
   kind: 'report',
   ts: 1,
@@ -82,7 +88,7 @@ const LARGE: Command = {
   })),
 };
 
-/** Remembers what it was told, and fails when it is asked to. */
+/** Records its writes, and fails once `failure` is set. */
 class TestDisk implements VoterDisk {
   readonly persists: Persist[] = [];
   readonly compacted: number[] = [];
@@ -107,70 +113,70 @@ class TestDisk implements VoterDisk {
 }
 
 describe('a voter', () => {
-  it('that is alone leads with its first tick, and applies what is proposed, in order', async () => {
-    const { voter, events } = voterOf({});
+  it('leads immediately when alone, and applies proposals in order', async () => {
+    const { voter, events } = createVoter({});
     await lead(voter);
     expect(await voter.propose([setQuota('a'), setQuota('b')])).toBe(true);
-    expect([...voter.ledger.books.keys()]).toEqual(['a', 'b']);
+    expect([...voter.ledger.accounts.keys()]).toEqual(['a', 'b']);
     expect(events).toContainEqual({ kind: 'role-changed', role: 'leader', term: 1, leader: 'v' });
     expect(voter.status.leading).toMatchObject({ isReady: true });
     expect(await voter.transfer()).toBe(false);
   });
 
-  it('that does not lead refuses proposals at once, and has no leadership to give', async () => {
-    const { voter } = voterOf({ ids: ['v', 'w', 'x'] });
+  it('rejects proposals and transfers when it is not the leader', async () => {
+    const { voter } = createVoter({ ids: ['v', 'w', 'x'] });
     voter.start();
     expect(await voter.propose([setQuota('a')])).toBe(false);
     expect(await voter.transfer()).toBe(false);
   });
 
-  it('takes a proposal that is too large for one in several', async () => {
-    const { voter } = voterOf({});
+  it('splits an oversized proposal', async () => {
+    const { voter } = createVoter({});
     await lead(voter);
     expect(await voter.propose(Array.from({ length: 12 }, () => LARGE))).toBe(true);
     expect(voter.status.applied).toBe(13);
   });
 
-  it('campaigns only while its clock lets it, even when the leader asks it to', async () => {
-    let may = false;
-    const { voter, sent } = voterOf({ ids: ['v', 'w', 'x'], mayCampaign: () => may });
+  it('campaigns only while mayCampaign allows it, even after timeout-now', async () => {
+    let isAllowed = false;
+    const { voter, sent } = createVoter({ ids: ['v', 'w', 'x'], mayCampaign: () => isAllowed });
     voter.start();
-    voter.receive({ ...HEAD, body: { kind: 'timeout-now' } });
+    voter.receive({ ...HEADER, body: { kind: 'timeout-now' } });
     const giveUpAt = performance.now() + 200;
     await until(
       () => performance.now(),
       (now) => now > giveUpAt,
     );
     expect(sent).toEqual([]);
-    may = true;
+    isAllowed = true;
     await until(
       () => sent.length,
       (count) => count > 0,
       SOON_MS,
     );
     expect(sent[0]).toBe('pre-vote');
-    const asked = voterOf({ ids: ['v', 'w', 'x'] });
-    asked.voter.start();
-    asked.voter.receive({ ...HEAD, body: { kind: 'timeout-now' } });
+    const successor = createVoter({ ids: ['v', 'w', 'x'] });
+    successor.voter.start();
+    successor.voter.receive({ ...HEADER, body: { kind: 'timeout-now' } });
     await until(
-      () => asked.sent,
+      () => successor.sent,
       (kinds) => kinds.includes('vote'),
       SOON_MS,
     );
   });
 
-  it('tells of messages that are not taken', () => {
-    const { voter, events } = voterOf({ ids: ['v', 'w', 'x'] });
+  it('emits an event for dropped messages', () => {
+    const { voter, events } = createVoter({ ids: ['v', 'w', 'x'] });
     voter.start();
-    voter.receive({ ...HEAD, version: 7, body: { kind: 'vote-reply', isGranted: true } });
+    voter.receive({ ...HEADER, version: 7, body: { kind: 'vote-reply', isGranted: true } });
     expect(events).toContainEqual({ kind: 'dropped', from: 'w', reason: 'other-version' });
   });
 });
 
 describe('a snapshot', () => {
-  it(`is made every ${CHECKPOINT_ENTRIES} entries, with a fingerprint, and brings the ledger back`, async () => {
+  it(`is taken every ${CHECKPOINT_ENTRIES} entries with a fingerprint, and restores the ledger`, async () => {
     const disk = new TestDisk();
-    const { voter } = voterOf({ disk });
+    const { voter } = createVoter({ disk });
     await lead(voter);
     await voter.propose([setQuota('a')]);
     expect(voter.checkpoint).toBeNull();
@@ -181,7 +187,7 @@ describe('a snapshot', () => {
     expect(await voter.propose(noops)).toBe(true);
     const fingerprint = hashLedger(voter.ledger);
     expect(voter.checkpoint).toMatchObject({ index: CHECKPOINT_ENTRIES });
-    const made = await until(
+    const stored = await until(
       () => disk.persists.find(({ snapshot }) => snapshot !== null)?.snapshot ?? null,
       (snapshot) => snapshot !== null,
     );
@@ -189,35 +195,35 @@ describe('a snapshot', () => {
       () => disk.compacted.length,
       (count) => count > 0,
     );
-    const restored = { term: 1, vote: 'v', snapshot: made, entries: [] };
-    const again = voterOf({ restored }).voter;
-    expect(again.ledger.books.has('a')).toBe(true);
+    const restored = { term: 1, vote: 'v', snapshot: stored, entries: [] };
+    const restarted = createVoter({ restored }).voter;
+    expect(restarted.ledger.accounts.has('a')).toBe(true);
     expect(fingerprint).toHaveLength(16);
   });
 
-  it('is made sooner when entries are large', async () => {
+  it('is taken sooner when entries are large', async () => {
     const disk = new TestDisk();
-    const { voter } = voterOf({ disk });
+    const { voter } = createVoter({ disk });
     await lead(voter);
     for (let i = 0; i < 18; i++) await voter.propose(Array.from({ length: 10 }, () => LARGE));
     const snapshots = disk.persists.filter(({ snapshot }) => snapshot !== null);
     expect(snapshots).toHaveLength(1);
   });
 
-  it('of a leader takes the place of the ledger', async () => {
-    const source = voterOf({}).voter;
+  it('from the leader replaces the ledger', async () => {
+    const source = createVoter({}).voter;
     await lead(source);
     await source.propose([setQuota('from-afar')]);
     const bytes = encodeLedger(source.ledger);
-    const { voter, sent } = voterOf({ ids: ['v', 'w', 'x'] });
+    const { voter, sent } = createVoter({ ids: ['v', 'w', 'x'] });
     voter.start();
-    const snapshot = makeSnapshot({ index: CHECKPOINT_ENTRIES, term: 1 }, bytes);
+    const snapshot = createSnapshot({ index: CHECKPOINT_ENTRIES, term: 1 }, bytes);
     voter.receive({
-      ...HEAD,
+      ...HEADER,
       body: { kind: 'snapshot-chunk', snapshot: snapshot.meta, offset: 0, bytes, round: 1 },
     });
     await until(
-      () => voter.ledger.books.has('from-afar'),
+      () => voter.ledger.accounts.has('from-afar'),
       (has) => has,
     );
     expect(voter.checkpoint?.index).toBe(CHECKPOINT_ENTRIES);
@@ -225,22 +231,22 @@ describe('a snapshot', () => {
   });
 });
 
-describe('a voter that fails', () => {
+describe('voter failures', () => {
   it.each([['persist'], ['compact']] as const)(
-    'in %s says why, and nothing any more',
-    async (when) => {
+    'reports an error in %s and then stops',
+    async (operation) => {
       const disk = new TestDisk();
-      const { voter, events } = voterOf({ disk });
+      const { voter, events } = createVoter({ disk });
       voter.start();
       await voter.propose([setQuota('a')]);
-      if (when === 'compact') {
+      if (operation === 'compact') {
         const compact = disk.compact.bind(disk);
         disk.compact = (through) => {
           disk.failure = new Error('EIO');
           return compact(through);
         };
       } else disk.failure = new Error('EIO');
-      const count = when === 'compact' ? CHECKPOINT_ENTRIES : 1;
+      const count = operation === 'compact' ? CHECKPOINT_ENTRIES : 1;
       const noops = Array.from(
         { length: count },
         (_, ts): Command => ({ kind: 'close-session', ts, session: 0 }),
@@ -255,12 +261,12 @@ describe('a voter that fails', () => {
       const { length } = events;
       expect(await voter.propose([setQuota('b')])).toBe(false);
       expect(await voter.transfer()).toBe(false);
-      expect(voter.ledger.books.has('b')).toBe(false);
+      expect(voter.ledger.accounts.has('b')).toBe(false);
       expect(events).toHaveLength(length);
     },
   );
 
-  it('at a command of a newer version stops rather than pass over it', async () => {
+  it('stops at a command from a newer version instead of skipping it', async () => {
     const payload = encodeCommand({ kind: 'close-session', ts: 1, session: 0 });
     payload[0] = 2;
     const restored = {
@@ -269,7 +275,7 @@ describe('a voter that fails', () => {
       snapshot: null,
       entries: [{ index: 1, term: 1, payload }],
     };
-    const { voter, events } = voterOf({ restored });
+    const { voter, events } = createVoter({ restored });
     voter.start();
     await until(
       () => voter.failure?.message ?? '',
@@ -278,9 +284,9 @@ describe('a voter that fails', () => {
     expect(events.map(({ kind }) => kind)).toContain('voter-failed');
   });
 
-  it('cannot be made of a snapshot that is no ledger', () => {
-    const snapshot = makeSnapshot({ index: 1, term: 1 }, Uint8Array.of(9));
+  it('throws if the snapshot is not a valid ledger', () => {
+    const snapshot = createSnapshot({ index: 1, term: 1 }, Uint8Array.of(9));
     const restored = { term: 1, vote: null, snapshot, entries: [] };
-    expect(() => voterOf({ restored })).toThrow('ledger');
+    expect(() => createVoter({ restored })).toThrow('ledger');
   });
 });

@@ -10,7 +10,7 @@ import {
   encodeLeaseRequest,
   type LeaseReply,
 } from '../../../src/peers/messages/lease-messages.ts';
-import { MalformedPeerMessage } from '../../../src/peers/messages/whole.ts';
+import { MalformedPeerMessage } from '../../../src/peers/messages/wire-values.ts';
 
 const seen = { term: 3, generation: 17 };
 
@@ -23,7 +23,9 @@ const REQUESTS: readonly LeaseRequest[] = [
     seen: { term: 0, generation: 0 },
     health: 1,
     report: null,
+    base: 0,
     wants: [],
+    dropped: [],
     isLeaving: false,
   },
   {
@@ -50,6 +52,8 @@ const REQUESTS: readonly LeaseRequest[] = [
         need: 0,
       },
     ],
+    base: 7,
+    dropped: ['b'],
     isLeaving: true,
   },
 ];
@@ -67,6 +71,9 @@ const REPLIES: readonly LeaseReply[] = [
     version: seen,
     grantedMs: 9_870,
     sequence: 4,
+    serial: 8,
+    pollMs: 400,
+    isPartial: true,
     grants: [
       {
         kind: 'count',
@@ -81,13 +88,13 @@ const REPLIES: readonly LeaseReply[] = [
         beyond: 'over',
       },
       { kind: 'rate', resource: 'b', rate: 100, burst: 7, tokens: 7, beyond: 'leader' },
-      { kind: 'rate', resource: 'c', rate: 0, burst: 0, tokens: 0, beyond: 'ask' },
+      { kind: 'rate', resource: 'c', rate: 0, burst: 0, tokens: 0, beyond: 'request-more' },
     ],
   },
 ];
 
 describe('a lease request', () => {
-  it.each(REQUESTS)('$id arrives as it was sent', (request) => {
+  it.each(REQUESTS)('survives a round trip (request $id)', (request) => {
     const bytes = toBinary(LeaseRequestSchema, encodeLeaseRequest(request, 'shop'));
     expect(decodeLeaseRequest(fromBinary(LeaseRequestSchema, bytes))).toEqual(request);
   });
@@ -95,28 +102,28 @@ describe('a lease request', () => {
   it.each([
     ['no caller', {}],
     ['no version', { caller: {} }],
-    ['a health that is no number', { caller: {}, seen: {}, health: Number.NaN }],
-    ['a want of no quota', { caller: {}, seen: {}, wants: [{ resource: 'a' }] }],
+    ['a health score of NaN', { caller: {}, seen: {}, health: Number.NaN }],
+    ['a want that has no quota', { caller: {}, seen: {}, wants: [{ resource: 'a' }] }],
     [
-      'a want of less than nothing',
+      'a want that has a negative rate',
       { caller: {}, seen: {}, wants: [{ quota: {}, perSecond: -1 }] },
     ],
-  ])('with %s makes no sense', (_what, fields) => {
+  ])('is malformed with %s', (_name, fields) => {
     expect(() => decodeLeaseRequest(create(LeaseRequestSchema, fields))).toThrow(
       MalformedPeerMessage,
     );
   });
 });
 
-describe('an answer', () => {
-  it.each(REPLIES)('of kind $kind arrives as it was sent', (reply) => {
+describe('a lease reply', () => {
+  it.each(REPLIES)('survives a round trip ($kind)', (reply) => {
     const bytes = toBinary(LeaseResponseSchema, encodeLeaseReply(reply, 1_790_000_000_000.25));
     const response = fromBinary(LeaseResponseSchema, bytes);
     expect(response.wallMs).toBe(1_790_000_000_000.25);
     expect(decodeLeaseReply(response)).toEqual(reply);
   });
 
-  it('leaves out grants of kinds that are not known: there is no share then', () => {
+  it('omits grants of an unknown kind', () => {
     const value = { version: {}, grants: [{ resource: 'a' }] };
     const response = create(LeaseResponseSchema, { outcome: { case: 'granted', value } });
     expect(decodeLeaseReply(response)).toMatchObject({ kind: 'granted', grants: [] });
@@ -125,10 +132,10 @@ describe('an answer', () => {
   it.each([
     ['no outcome', {}],
     [
-      'a reason that is not known',
+      'an unknown rejection reason',
       { outcome: { case: 'refused' as const, value: { version: {} } } },
     ],
-  ])('with %s makes no sense', (_what, fields) => {
+  ])('is malformed with %s', (_name, fields) => {
     expect(() => decodeLeaseReply(create(LeaseResponseSchema, fields))).toThrow(
       MalformedPeerMessage,
     );

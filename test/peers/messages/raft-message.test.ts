@@ -3,15 +3,15 @@ import { describe, expect, it } from 'vitest';
 import type { Message, MessageBody } from '../../../src/core/raft/message.ts';
 import { type RaftMessage, RaftMessageSchema } from '../../../src/gen/weir/peer/v1/peer_pb.ts';
 import { decodeRaftMessage, encodeRaftMessage } from '../../../src/peers/messages/raft-message.ts';
-import { MalformedPeerMessage } from '../../../src/peers/messages/whole.ts';
+import { MalformedPeerMessage } from '../../../src/peers/messages/wire-values.ts';
 
-const BIG = Number.MAX_SAFE_INTEGER;
+const MAX_INTEGER = Number.MAX_SAFE_INTEGER;
 const snapshot = { index: 7, term: 3, size: 70_000, checksum: 0xffff_fff0 };
 
 const BODIES: readonly MessageBody[] = [
   { kind: 'pre-vote', campaignTerm: 4, last: { index: 9, term: 3 } },
   { kind: 'pre-vote-reply', campaignTerm: 4, isGranted: true },
-  { kind: 'vote', last: { index: BIG, term: BIG }, isTransfer: true },
+  { kind: 'vote', last: { index: MAX_INTEGER, term: MAX_INTEGER }, isTransfer: true },
   { kind: 'vote-reply', isGranted: false },
   { kind: 'append', prev: { index: 0, term: 0 }, entries: [], commit: 0, round: 1 },
   {
@@ -45,24 +45,31 @@ const BODIES: readonly MessageBody[] = [
   { kind: 'timeout-now' },
 ];
 
-function messageOf(body: MessageBody): Message {
-  const head = { version: 1, clusterId: 'shop', from: 'a', to: 'b', incarnation: 2, term: BIG };
-  return { ...head, body };
+function createMessage(body: MessageBody): Message {
+  const envelope = {
+    version: 1,
+    clusterId: 'shop',
+    from: 'a',
+    to: 'b',
+    incarnation: 2,
+    term: MAX_INTEGER,
+  };
+  return { ...envelope, body };
 }
 
-const travelled = (message: RaftMessage): RaftMessage =>
+const roundTrip = (message: RaftMessage): RaftMessage =>
   fromBinary(RaftMessageSchema, toBinary(RaftMessageSchema, message));
 
-describe('a raft message', () => {
-  it.each(BODIES)('of kind $kind arrives as it was sent', (body) => {
-    const message = messageOf(body);
-    expect(decodeRaftMessage(travelled(encodeRaftMessage(message)))).toEqual(message);
+describe('a Raft message', () => {
+  it.each(BODIES)('survives a round trip ($kind)', (body) => {
+    const message = createMessage(body);
+    expect(decodeRaftMessage(roundTrip(encodeRaftMessage(message)))).toEqual(message);
   });
 
-  it('of a newer version arrives with its version, fields that are not known left out', () => {
+  it('keeps a newer version number and ignores unknown fields', () => {
     const bytes = toBinary(
       RaftMessageSchema,
-      encodeRaftMessage({ ...messageOf({ kind: 'timeout-now' }), version: 2 }),
+      encodeRaftMessage({ ...createMessage({ kind: 'timeout-now' }), version: 2 }),
     );
     const unknownField = Uint8Array.of(0xf8, 0x07, 0x01);
     const newer = fromBinary(RaftMessageSchema, Uint8Array.from([...bytes, ...unknownField]));
@@ -71,8 +78,8 @@ describe('a raft message', () => {
 
   it.each([
     ['no kind', {}],
-    ['an answer without a result', { body: { case: 'appendReply' as const, value: {} } }],
-  ])('with %s is of a kind that is not known', (_what, fields) => {
+    ['an append reply that has no result', { body: { case: 'appendReply' as const, value: {} } }],
+  ])('decodes to null with %s', (_name, fields) => {
     expect(decodeRaftMessage(create(RaftMessageSchema, fields))).toBeNull();
   });
 
@@ -80,7 +87,7 @@ describe('a raft message', () => {
     ['a number beyond 2^53', { term: 2n ** 53n, body: { case: 'timeoutNow' as const, value: {} } }],
     ['no position', { body: { case: 'vote' as const, value: {} } }],
     ['no snapshot', { body: { case: 'snapshotChunk' as const, value: {} } }],
-  ])('with %s makes no sense', (_what, fields) => {
+  ])('is malformed with %s', (_name, fields) => {
     expect(() => decodeRaftMessage(create(RaftMessageSchema, fields))).toThrow(
       MalformedPeerMessage,
     );

@@ -1,83 +1,88 @@
 /**
- * The promise of the storage: whatever crashes when, what is restored is what was acknowledged
- * last, or what was being written then; never less, never a mixture. Each run is a voter's life on
- * a simulated disk, with crashes within any operation, those of a start too, failing syncs, short
- * writes and a full disk.
+ * After any crash, the storage must restore either the last acknowledged state or the one being written, never less or
+ * a mixture. Each run restarts a voter several times on a simulated disk, with crashes during any operation (including
+ * startup), failed syncs, short writes and a full disk.
  *
- * `STORAGE_RUNS=100000 STORAGE_SEED=7` for more, and from another seed.
+ * Use `STORAGE_RUNS=100000 TEST_SEED=7` for more runs or another seed.
  */
 import { expect, test } from 'vitest';
 import { type OpenedStorage, RaftStorage } from '../../../src/peers/storage/raft-storage.ts';
 import { StorageError } from '../../../src/peers/storage/storage-error.ts';
-import { CrashError, type Fate, randomFrom, SimulatedDisk } from '../../support/simulated-disk.ts';
-import { nextPersist, stateText, VoterModel } from './support/voter-model.ts';
+import { SEED } from '../../support/seeded.ts';
+import {
+  CrashError,
+  createSeededRandom,
+  type Fault,
+  SimulatedDisk,
+} from '../../support/simulated-disk.ts';
+import { formatState, nextPersist, VoterModel } from './support/voter-model.ts';
 
 const RUNS = Number(process.env['STORAGE_RUNS'] ?? 800);
-const SEED = Number(process.env['STORAGE_SEED'] ?? 1);
 const RUN_MS_MAX = 2;
 
-const LIVES = 6;
+const RESTARTS = 6;
 const PERSISTS_MAX = 14;
-/** So small that a run sees many segments, and a directory that must be compacted by a start. */
-const BOUNDS = { segmentBytesMax: 2_000, directoryBytesMax: 60_000 };
+/** Small enough that a run creates many segments and needs compaction at startup. */
+const LIMITS = { segmentBytesMax: 2_000, directoryBytesMax: 60_000 };
 
-interface Tally {
+interface FaultCounts {
   crashes: number;
   torn: number;
   later: number;
   failed: number;
 }
 
-class Life {
+class CrashRun {
   readonly #seed: number;
   readonly #random: (n: number) => number;
   readonly #disk: SimulatedDisk;
   readonly #source: { random: (n: number) => number; count: number };
-  /** What the disk may hold: the last that was acknowledged first. */
+  /** The states that the disk may hold. The first is the last acknowledged one. */
   #candidates = [new VoterModel()];
   #incarnation = 0;
-  #isKnown = false;
-  readonly tally: Tally = { crashes: 0, torn: 0, later: 0, failed: 0 };
+  #hasOpened = false;
+  readonly counts: FaultCounts = { crashes: 0, torn: 0, later: 0, failed: 0 };
 
   constructor(seed: number) {
     this.#seed = seed;
-    this.#random = randomFrom(seed ^ 0x5bd1e995);
+    this.#random = createSeededRandom(seed ^ 0x5bd1e995);
     this.#disk = new SimulatedDisk(seed);
     this.#source = { random: this.#random, count: 0 };
   }
 
   async run(): Promise<void> {
-    for (let life = 0; life < LIVES; life++) {
+    for (let restart = 0; restart < RESTARTS; restart++) {
       this.#planFaults();
       try {
-        await this.#live();
+        await this.#runProcess();
       } catch (error) {
         this.#assertExpected(error);
       }
-      // One that was killed left its writes in the system's cache; a power cut takes them.
-      if (this.#random(3) === 0) this.#disk.killed();
+      // A killed process leaves its writes in the page cache. A power cut loses them.
+      if (this.#random(3) === 0) this.#disk.restartProcess();
       else this.#disk.powerCut();
     }
     this.#disk.plan = () => null;
-    await this.#live().catch((error: unknown) => this.#assertExpected(error));
+    await this.#runProcess().catch((error: unknown) => this.#assertExpected(error));
   }
 
-  /** One operation of this life goes wrong, early ones often: those of the start. */
+  /** Makes one operation fail, with a bias toward those during startup. */
   #planFaults(): void {
-    const at = 1 + this.#random(this.#random(2) === 0 ? 20 : 120);
-    const fate = (['crash', 'crash', 'crash', 'EIO', 'ENOSPC'] as const)[this.#random(5)] ?? 'EIO';
+    const failingOperation = 1 + this.#random(this.#random(2) === 0 ? 20 : 120);
+    const fault = (['crash', 'crash', 'crash', 'EIO', 'ENOSPC'] as const)[this.#random(5)] ?? 'EIO';
     this.#disk.hasShortWrites = this.#random(3) === 0;
-    this.#disk.plan = (): Fate => (this.#disk.operations === at ? fate : null);
+    this.#disk.plan = (): Fault => (this.#disk.operations === failingOperation ? fault : null);
   }
 
-  async #live(): Promise<void> {
+  async #runProcess(): Promise<void> {
     const opened = await this.#open();
     this.#check(opened);
     const { storage } = opened;
     for (let i = this.#random(PERSISTS_MAX); i > 0; i--) {
       await this.#persist(storage);
-      const compaction = this.#random(3) === 0 ? storage.compact(this.#through()) : null;
-      // Beside the next persist.
+      const compaction =
+        this.#random(3) === 0 ? storage.compact(this.#pickCompactionIndex()) : null;
+      // Sometimes runs concurrently with the next persist.
       if (this.#random(2) === 0) await compaction;
       else compaction?.catch(() => undefined);
     }
@@ -86,65 +91,65 @@ class Life {
 
   #open(): Promise<OpenedStorage> {
     const owner = { clusterId: 'c', nodeId: 'a', voters: ['a'] };
-    const options = { ...owner, bounds: BOUNDS, disk: this.#disk.attach() };
+    const options = { ...owner, limits: LIMITS, disk: this.#disk.attach() };
     return RaftStorage.open('/voter', options);
   }
 
   #check({ restored, incarnation, isNew, notes }: OpenedStorage): void {
-    const found = stateText(restored);
-    const match = this.#candidates.find((candidate) => stateText(candidate) === found);
+    const actual = formatState(restored);
+    const match = this.#candidates.find((candidate) => formatState(candidate) === actual);
     if (match === undefined) {
-      const expected = this.#candidates.map(stateText).join('\n or: ');
-      throw new Error(`seed ${this.#seed}\nrestored: ${found}\nexpected: ${expected}`);
+      const expected = this.#candidates.map(formatState).join('\n or: ');
+      throw new Error(`seed ${this.#seed}\nrestored: ${actual}\nexpected: ${expected}`);
     }
-    expect(isNew && this.#isKnown, `seed ${this.#seed}: new`).toBe(false);
+    expect(isNew && this.#hasOpened, `seed ${this.#seed}: new`).toBe(false);
     expect(incarnation, `seed ${this.#seed}`).toBeGreaterThan(this.#incarnation);
-    if (notes.length > 0) this.tally.torn++;
-    if (match !== this.#candidates[0]) this.tally.later++;
+    if (notes.length > 0) this.counts.torn++;
+    if (match !== this.#candidates[0]) this.counts.later++;
     this.#candidates = [VoterModel.of(restored)];
     this.#incarnation = incarnation;
-    this.#isKnown = true;
+    this.#hasOpened = true;
   }
 
   async #persist(storage: RaftStorage): Promise<void> {
     const acknowledged = this.#candidates[0] as VoterModel;
     const persist = nextPersist(acknowledged, this.#source);
-    const whole = acknowledged.after(persist);
-    this.#candidates = [acknowledged, acknowledged.after(persist, 'snapshot'), whole];
+    const complete = acknowledged.after(persist);
+    this.#candidates = [acknowledged, acknowledged.after(persist, 'snapshot'), complete];
     await storage.persist(persist);
-    this.#candidates = [whole];
+    this.#candidates = [complete];
   }
 
-  #through(): number {
+  #pickCompactionIndex(): number {
     return this.#random((this.#candidates[0]?.base.index ?? 0) + 1);
   }
 
-  /** Only what was planned may end a life. */
+  /** Only an injected fault may end a process. */
   #assertExpected(error: unknown): void {
     const cause = error instanceof StorageError ? error.cause : error;
-    if (cause instanceof CrashError) this.tally.crashes++;
+    if (cause instanceof CrashError) this.counts.crashes++;
     else if (/^(?:EIO|ENOSPC): /.test((cause as Error | undefined)?.message ?? ''))
-      this.tally.failed++;
+      this.counts.failed++;
     else throw new Error(`seed ${this.#seed}: ${String(error)}`, { cause: error });
   }
 }
 
 test(
-  `what is restored is what was acknowledged, or what was being written: ${RUNS} lives`,
+  `restores the acknowledged or the in-flight state after any crash (${RUNS} runs)`,
   async () => {
-    const total: Tally = { crashes: 0, torn: 0, later: 0, failed: 0 };
+    const total: FaultCounts = { crashes: 0, torn: 0, later: 0, failed: 0 };
     for (let i = 0; i < RUNS; i++) {
-      const life = new Life(SEED * 1_000_003 + i);
-      await life.run();
+      const crashRun = new CrashRun(SEED * 1_000_003 + i);
+      await crashRun.run();
       for (const key of ['crashes', 'torn', 'later', 'failed'] as const) {
-        total[key] += life.tally[key];
+        total[key] += crashRun.counts[key];
       }
     }
-    // A run in which nothing happened proves nothing.
+    // Verifies that the runs exercised each kind of fault.
     expect(total.crashes).toBeGreaterThan(RUNS);
     expect(total.torn).toBeGreaterThan(RUNS / 10);
     expect(total.later).toBeGreaterThan(RUNS / 10);
     expect(total.failed).toBeGreaterThan(RUNS / 10);
   },
-  60_000 + RUNS * RUN_MS_MAX * LIVES,
+  60_000 + RUNS * RUN_MS_MAX * RESTARTS,
 );

@@ -1,222 +1,245 @@
-/** A storage that runs: what stops it, when segments and snapshots go, and its bounds. */
+/** Failures, compaction and size limits of an open storage. */
 import { describe, expect, test } from 'vitest';
 import type { Persist } from '../../../src/core/raft/effect.ts';
-import { IDENTITY_FILE, segmentName, snapshotName } from '../../../src/peers/storage/file-names.ts';
-import { type Fate, type Operation, SimulatedDisk } from '../../support/simulated-disk.ts';
 import {
+  formatSegmentName,
+  formatSnapshotName,
+  IDENTITY_FILE,
+} from '../../../src/peers/storage/file-names.ts';
+import { type Fault, type Operation, SimulatedDisk } from '../../support/simulated-disk.ts';
+import {
+  createPersist,
+  createTestSnapshot,
   entries,
   entry,
-  openOn,
-  persistOf,
-  refusal,
-  snapshotOf,
-  written,
+  expectStorageError,
+  openStorage,
+  writePersists,
 } from './support/persists.ts';
 
-const LOG = segmentName(1);
-/** A segment for each record. */
-const SMALL = { bounds: { segmentBytesMax: 1 } };
+const LOG = formatSegmentName(1);
+/** Puts each record in its own segment. */
+const TINY_SEGMENTS = { limits: { segmentBytesMax: 1 } };
 
-describe('a failure', () => {
-  const failing = (which: Operation, fate: Fate) => (operation: Operation) =>
-    operation === which ? fate : null;
+describe('failures', () => {
+  const failOn = (target: Operation, fault: Fault) => (operation: Operation) =>
+    operation === target ? fault : null;
 
-  test.each<[Operation, Fate, string, string]>([
-    ['sync', 'EIO', 'io', 'so the process must end'],
-    ['write', 'EIO', 'io', 'What reached the disk is unknown'],
-    ['write', 'ENOSPC', 'disk-full', 'Make room and start again'],
+  test.each<[Operation, Fault, string, string]>([
+    ['sync', 'EIO', 'io', 'so the voter stopped'],
+    ['write', 'EIO', 'io', 'The state of the disk is unknown'],
+    ['write', 'ENOSPC', 'disk-full', 'Free some disk space and restart'],
     ['write', 'EROFS', 'not-writable', 'must be writable'],
-  ])('of %s with %s stops everything after it', async (operation, fate, code, advice) => {
+  ])('rejects all later calls after a %s fails with %s', async (operation, fault, code, advice) => {
     const disk = new SimulatedDisk(1);
-    const { storage } = await openOn(disk);
-    await storage.persist(persistOf());
-    disk.plan = failing(operation, fate);
-    const error = await refusal(storage.persist(persistOf({ entries: entries(1, 1) })));
+    const { storage } = await openStorage(disk);
+    await storage.persist(createPersist());
+    disk.plan = failOn(operation, fault);
+    const error = await expectStorageError(
+      storage.persist(createPersist({ entries: entries(1, 1) })),
+    );
     expect(error.code).toBe(code);
-    expect(error.message).toContain(`writing the raft log: ${fate}`);
+    expect(error.message).toContain(`cannot write the Raft log: ${fault}`);
     expect(error.message).toContain(advice);
     disk.plan = () => null;
-    const before = disk.bytesOf(LOG);
-    expect(await refusal(storage.persist(persistOf()))).toBe(error);
-    expect(await refusal(storage.compact(0))).toBe(error);
-    expect(disk.bytesOf(LOG)).toEqual(before);
+    const before = disk.readBytes(LOG);
+    expect(await expectStorageError(storage.persist(createPersist()))).toBe(error);
+    expect(await expectStorageError(storage.compact(0))).toBe(error);
+    expect(disk.readBytes(LOG)).toEqual(before);
     await storage.close();
   });
 
-  test('of a compaction stops everything after it', async () => {
+  test('rejects all later calls after a compaction fails', async () => {
     const disk = new SimulatedDisk(1);
-    const { storage } = await openOn(disk, SMALL);
-    await storage.persist(persistOf({ entries: entries(1, 1) }));
-    await storage.persist(persistOf({ snapshot: snapshotOf(1) }));
-    disk.plan = failing('remove', 'EIO');
-    expect((await refusal(storage.compact(1))).message).toContain('compacting the raft log: EIO');
-    expect((await refusal(storage.persist(persistOf()))).code).toBe('io');
+    const { storage } = await openStorage(disk, TINY_SEGMENTS);
+    await storage.persist(createPersist({ entries: entries(1, 1) }));
+    await storage.persist(createPersist({ snapshot: createTestSnapshot(1) }));
+    disk.plan = failOn('remove', 'EIO');
+    expect((await expectStorageError(storage.compact(1))).message).toContain(
+      'cannot compact the Raft log: EIO',
+    );
+    expect((await expectStorageError(storage.persist(createPersist()))).code).toBe('io');
   });
 
-  test('of a start leaves the directory free', async () => {
+  test('releases the lock if opening fails', async () => {
     const disk = new SimulatedDisk(1);
     for (const operation of ['list', 'create', 'sync', 'rename', 'sync-directory'] as const) {
-      disk.plan = failing(operation, 'EIO');
-      const { message, code } = await refusal(openOn(disk));
-      expect(message).toMatch(/^opening the raft storage in \/voter: EIO/);
+      disk.plan = failOn(operation, 'EIO');
+      const { message, code } = await expectStorageError(openStorage(disk));
+      expect(message).toMatch(/^cannot open the Raft storage in \/voter: EIO/);
       expect(code).toBe('io');
     }
     disk.plan = () => null;
-    expect((await openOn(disk)).isNew).toBe(true);
+    expect((await openStorage(disk)).isNew).toBe(true);
   });
 
-  test('of a full disk loses nothing that was acknowledged', async () => {
+  test('loses no acknowledged data when the disk fills up', async () => {
     const disk = new SimulatedDisk(1);
-    const { storage } = await openOn(disk);
+    const { storage } = await openStorage(disk);
     disk.capacityBytes = 5_000;
     let acknowledged = 0;
-    const filling = async (): Promise<void> => {
+    const fillDisk = async (): Promise<void> => {
       for (let index = 1; ; index++) {
-        await storage.persist(persistOf({ entries: entries(index, index) }));
+        await storage.persist(createPersist({ entries: entries(index, index) }));
         acknowledged = index;
       }
     };
-    expect((await refusal(filling())).code).toBe('disk-full');
+    expect((await expectStorageError(fillDisk())).code).toBe('disk-full');
     expect(acknowledged).toBeGreaterThan(2);
     disk.powerCut();
-    // The start needs room for the last segment, and says so.
-    expect((await refusal(openOn(disk))).message).toContain('Make room');
+    // Startup needs space to rewrite the last segment.
+    expect((await expectStorageError(openStorage(disk))).message).toContain('Free some disk space');
     disk.capacityBytes = 50_000;
-    disk.killed();
-    expect((await openOn(disk)).restored.entries).toEqual(entries(1, acknowledged));
+    disk.restartProcess();
+    expect((await openStorage(disk)).restored.entries).toEqual(entries(1, acknowledged));
   });
 
-  test('a system that writes nothing and says no reason is no endless loop', async () => {
+  test('fails instead of looping if a write makes no progress', async () => {
     const disk = new SimulatedDisk(1).attach();
     const create = disk.create.bind(disk);
     disk.create = async (name) => Object.assign(await create(name), { write: async () => 0 });
-    const error = await refusal(openOn(new SimulatedDisk(1), { disk }));
-    expect(error.message).toContain('wrote nothing and said no reason');
+    const error = await expectStorageError(openStorage(new SimulatedDisk(1), { disk }));
+    expect(error.message).toContain('0 bytes were written and no error was reported');
   });
 
   test.each<[string, Partial<Persist>]>([
-    ['do not follow', { entries: entries(3, 3) }],
-    ['come again', { entries: entries(1, 2) }],
+    ['start past the end of the log', { entries: entries(3, 3) }],
+    ['overlap the log', { entries: entries(1, 2) }],
     ['have a gap', { entries: [entry(2), entry(4)] }],
-    ['come after a cut that left nothing', { truncateFrom: 1, entries: entries(2, 2) }],
-  ])('entries that %s would not be read back, and are not written', async (_name, wrong) => {
+    ['leave a gap after a truncation', { truncateFrom: 1, entries: entries(2, 2) }],
+  ])('does not write entries that %s', async (_name, invalid) => {
     const disk = new SimulatedDisk(1);
-    const { storage } = await openOn(disk);
-    await storage.persist(persistOf({ entries: entries(1, 1) }));
-    const before = disk.bytesOf(LOG);
-    expect((await refusal(storage.persist(persistOf(wrong)))).code).toBe('misuse');
-    expect(disk.bytesOf(LOG)).toEqual(before);
+    const { storage } = await openStorage(disk);
+    await storage.persist(createPersist({ entries: entries(1, 1) }));
+    const before = disk.readBytes(LOG);
+    expect((await expectStorageError(storage.persist(createPersist(invalid)))).code).toBe('misuse');
+    expect(disk.readBytes(LOG)).toEqual(before);
   });
 
-  test('two persists at once, a compaction too far, a call after the end are misuse', async () => {
+  test('rejects concurrent persists, calls after close, and compaction past the snapshot', async () => {
     const disk = new SimulatedDisk(1);
-    const { storage } = await openOn(disk);
-    const first = storage.persist(persistOf());
-    expect((await refusal(storage.persist(persistOf()))).message).toContain('out already');
+    const { storage } = await openStorage(disk);
+    const first = storage.persist(createPersist());
+    expect((await expectStorageError(storage.persist(createPersist()))).message).toContain(
+      'another persist is in progress',
+    );
     await first;
     await storage.close();
-    expect((await refusal(storage.persist(persistOf()))).code).toBe('closed');
-    const again = (await openOn(disk)).storage;
-    const { code, message } = await refusal(again.compact(1));
+    expect((await expectStorageError(storage.persist(createPersist()))).code).toBe('closed');
+    const reopened = (await openStorage(disk)).storage;
+    const { code, message } = await expectStorageError(reopened.compact(1));
     expect(code).toBe('misuse');
-    expect(message).toContain('no snapshot stands for the entries up to 1: the latest is of 0');
+    expect(message).toContain('cannot compact through index 1: the latest snapshot ends at 0');
   });
 
-  test('close waits for what is under way', async () => {
+  test('waits for an in-flight persist on close', async () => {
     const disk = new SimulatedDisk(1);
-    const { storage } = await openOn(disk);
-    const persist = storage.persist(persistOf({ entries: entries(1, 9) }));
+    const { storage } = await openStorage(disk);
+    const persist = storage.persist(createPersist({ entries: entries(1, 9) }));
     await storage.close();
     await persist;
-    expect((await openOn(disk)).restored.entries).toHaveLength(9);
+    expect((await openStorage(disk)).restored.entries).toHaveLength(9);
   });
 });
 
 describe('segments', () => {
-  test('are begun when one is full; a record that is larger has one alone', async () => {
+  test('roll over when full, and an oversized record gets its own', async () => {
     const disk = new SimulatedDisk(1);
-    const bounds = { segmentBytesMax: 1500 };
-    await written(
+    const limits = { segmentBytesMax: 1500 };
+    await writePersists(
       disk,
       [
-        persistOf({ entries: entries(1, 9) }),
-        persistOf({ entries: entries(10, 10) }),
-        persistOf({ entries: entries(11, 11) }),
-        persistOf({ entries: entries(12, 12) }),
+        createPersist({ entries: entries(1, 9) }),
+        createPersist({ entries: entries(10, 10) }),
+        createPersist({ entries: entries(11, 11) }),
+        createPersist({ entries: entries(12, 12) }),
       ],
-      { bounds },
+      { limits },
     );
-    expect(disk.names).toEqual([IDENTITY_FILE, LOG, segmentName(2), segmentName(4)]);
-    expect((await openOn(disk, { bounds })).restored.entries).toEqual(entries(1, 12));
+    expect(disk.names).toEqual([IDENTITY_FILE, LOG, formatSegmentName(2), formatSegmentName(4)]);
+    expect((await openStorage(disk, { limits })).restored.entries).toEqual(entries(1, 12));
   });
 
-  test('go once a snapshot stands for all that counts in them, the oldest first', async () => {
+  test('are deleted oldest first once a snapshot covers their live entries', async () => {
     const disk = new SimulatedDisk(1);
-    const { storage } = await openOn(disk, SMALL);
-    await storage.persist(persistOf({ entries: entries(1, 2) }));
-    await storage.persist(persistOf({ entries: entries(3, 9) }));
-    await storage.persist(persistOf({ truncateFrom: 4, entries: entries(4, 5) }));
-    await storage.persist(persistOf({ snapshot: snapshotOf(3), term: 2, vote: 'b' }));
+    const { storage } = await openStorage(disk, TINY_SEGMENTS);
+    await storage.persist(createPersist({ entries: entries(1, 2) }));
+    await storage.persist(createPersist({ entries: entries(3, 9) }));
+    await storage.persist(createPersist({ truncateFrom: 4, entries: entries(4, 5) }));
+    await storage.persist(createPersist({ snapshot: createTestSnapshot(3), term: 2, vote: 'b' }));
     await storage.compact(2);
     expect(disk.names).not.toContain(LOG);
-    expect(disk.names).toContain(segmentName(2));
-    // Entries 4 to 9 of the second were cut.
+    expect(disk.names).toContain(formatSegmentName(2));
+    // Entries 4 to 9 in the second segment were truncated.
     await storage.compact(3);
-    expect(disk.names).toEqual([IDENTITY_FILE, segmentName(3), segmentName(4), snapshotName(3)]);
+    expect(disk.names).toEqual([
+      IDENTITY_FILE,
+      formatSegmentName(3),
+      formatSegmentName(4),
+      formatSnapshotName(3),
+    ]);
     disk.powerCut();
-    const { restored } = await openOn(disk, SMALL);
+    const { restored } = await openStorage(disk, TINY_SEGMENTS);
     expect(restored).toMatchObject({ term: 2, vote: 'b', entries: entries(4, 5) });
   });
 
-  test('of which the last has no record keep the one before, which has term and vote', async () => {
+  test('keep the term and vote in the previous segment while the last one is empty', async () => {
     const disk = new SimulatedDisk(1);
-    await written(disk, [persistOf({ term: 4 }), persistOf({ term: 5 })], SMALL);
-    disk.put(segmentName(2), new Uint8Array(2000));
+    await writePersists(
+      disk,
+      [createPersist({ term: 4 }), createPersist({ term: 5 })],
+      TINY_SEGMENTS,
+    );
+    disk.put(formatSegmentName(2), new Uint8Array(2000));
     for (let i = 0; i < 2; i++) {
-      const { storage, restored } = await openOn(disk, SMALL);
+      const { storage, restored } = await openStorage(disk, TINY_SEGMENTS);
       expect(restored.term).toBe(4);
       await storage.close();
     }
   });
 
-  test('two snapshots are kept', async () => {
+  test('are compacted along with all but the last two snapshots', async () => {
     const disk = new SimulatedDisk(1);
-    const { storage } = await openOn(disk);
-    await storage.persist(persistOf({ entries: entries(1, 4) }));
+    const { storage } = await openStorage(disk);
+    await storage.persist(createPersist({ entries: entries(1, 4) }));
     for (const index of [1, 2, 3, 3]) {
-      await storage.persist(persistOf({ snapshot: snapshotOf(index) }));
+      await storage.persist(createPersist({ snapshot: createTestSnapshot(index) }));
       await storage.compact(index);
     }
-    expect(disk.names).toEqual([IDENTITY_FILE, LOG, snapshotName(2), snapshotName(3)]);
+    expect(disk.names).toEqual([IDENTITY_FILE, LOG, formatSnapshotName(2), formatSnapshotName(3)]);
   });
 });
 
-describe('bounds', () => {
-  test('a record that is too large stops the storage', async () => {
-    const { storage } = await openOn(new SimulatedDisk(1), { bounds: { recordBytesMax: 1000 } });
-    await storage.persist(persistOf({ entries: entries(1, 1) }));
-    const error = await refusal(storage.persist(persistOf({ entries: entries(2, 3) })));
+describe('size limits', () => {
+  test('rejects a record larger than recordBytesMax', async () => {
+    const { storage } = await openStorage(new SimulatedDisk(1), {
+      limits: { recordBytesMax: 1000 },
+    });
+    await storage.persist(createPersist({ entries: entries(1, 1) }));
+    const error = await expectStorageError(
+      storage.persist(createPersist({ entries: entries(2, 3) })),
+    );
     expect(error.code).toBe('too-large');
-    expect(error.message).toMatch(/a record of \d+ bytes, 1000 at most/);
+    expect(error.message).toMatch(/a log record of \d+ bytes: the limit is 1000/);
   });
 
-  test('a directory that is full of what does not count is compacted by the next start', async () => {
+  test('compacts a directory full of truncated entries at the next start', async () => {
     const disk = new SimulatedDisk(1);
-    const bounds = { segmentBytesMax: 2_000, directoryBytesMax: 20_000 };
-    const filling = async (): Promise<void> => {
-      const { storage } = await openOn(disk, { bounds });
-      await storage.persist(persistOf({ truncateFrom: 1, entries: entries(1, 1) }));
-      for (;;) await storage.persist(persistOf({ truncateFrom: 2, entries: entries(2, 3) }));
+    const limits = { segmentBytesMax: 2_000, directoryBytesMax: 20_000 };
+    const fillDisk = async (): Promise<void> => {
+      const { storage } = await openStorage(disk, { limits });
+      await storage.persist(createPersist({ truncateFrom: 1, entries: entries(1, 1) }));
+      for (;;) await storage.persist(createPersist({ truncateFrom: 2, entries: entries(2, 3) }));
     };
     for (let i = 0; i < 3; i++) {
-      const error = await refusal(filling());
+      const error = await expectStorageError(fillDisk());
       expect(error.code).toBe('too-large');
-      expect(error.message).toContain('would pass its bound of 20000 bytes');
-      disk.killed();
+      expect(error.message).toContain('would exceed its limit of 20000 bytes');
+      disk.restartProcess();
     }
-    const { restored } = await openOn(disk, { bounds });
+    const { restored } = await openStorage(disk, { limits });
     expect(restored.entries).toEqual(entries(1, 3));
-    const bytes = disk.names.reduce((sum, name) => sum + disk.bytesOf(name).length, 0);
+    const bytes = disk.names.reduce((sum, name) => sum + disk.readBytes(name).length, 0);
     expect(bytes).toBeLessThan(6_000);
   });
 });

@@ -1,7 +1,6 @@
 /**
- * Three voters of Raft's core, each over this storage on a disk that loses what was not synced, in
- * one loop: messages arrive or not, voters crash in the middle of a write and come back from what
- * the disk has. What was committed anywhere is never lost and never two things.
+ * Runs three Raft nodes over RaftStorage on disks that lose unsynced data. Messages are dropped, and voters crash
+ * during writes and restart. A committed entry must never be lost or changed.
  */
 import { describe, expect, test } from 'vitest';
 import type { Effect, Persist } from '../../../src/core/raft/effect.ts';
@@ -13,116 +12,116 @@ import { RaftNode } from '../../../src/core/raft/raft-node.ts';
 import { step } from '../../../src/core/raft/step.ts';
 import type { RaftStorage } from '../../../src/peers/storage/raft-storage.ts';
 import { StorageError } from '../../../src/peers/storage/storage-error.ts';
-import { randomFrom, SimulatedDisk } from '../../support/simulated-disk.ts';
-import { openOn } from './support/persists.ts';
+import { deriveSeed } from '../../support/seeded.ts';
+import { createSeededRandom, SimulatedDisk } from '../../support/simulated-disk.ts';
+import { openStorage } from './support/persists.ts';
 
 const SEEDS = 40;
 const ROUNDS = 700;
-/** In the second half nothing is asked of them any more. */
+/** The second half of these rounds has no proposals or snapshots. */
 const HEALING_ROUNDS = 300;
 const VOTERS: readonly NodeId[] = ['a', 'b', 'c'];
 const T = 100;
 const LIMITS = { ...RAFT_LIMITS, chunkBytesMax: 8192 };
-const BOUNDS = { segmentBytesMax: 1_500, directoryBytesMax: 200_000 };
+const STORAGE_LIMITS = { segmentBytesMax: 1_500, directoryBytesMax: 200_000 };
 
-interface Seat {
+interface Host {
   readonly id: NodeId;
   readonly disk: SimulatedDisk;
-  up: { readonly node: RaftNode; readonly storage: RaftStorage } | null;
-  /** Its write ends, if that is under way; never rejects. */
+  running: { readonly node: RaftNode; readonly storage: RaftStorage } | null;
+  /** Resolves when the in-flight persist ends. Never rejects. */
   writing: Promise<void> | null;
-  /** What its state machine has: the commands, by index. */
-  machine: Map<number, string>;
+  /** The applied commands by index. */
+  stateMachine: Map<number, string>;
 }
 
 class Group {
   readonly #random: (n: number) => number;
-  readonly #seats: readonly Seat[];
+  readonly #hosts: readonly Host[];
   #now = 0;
   #network: Message[] = [];
   #proposals = 0;
   #isQuiet = false;
-  /** By index, what any voter applied: it can never be another. */
+  /** The command that any voter applied at each index. */
   readonly committed = new Map<number, string>();
   crashes = 0;
   snapshots = 0;
   installed = 0;
 
   constructor(seed: number) {
-    this.#random = randomFrom(seed);
-    this.#seats = VOTERS.map((id, i) => ({
+    this.#random = createSeededRandom(seed);
+    this.#hosts = VOTERS.map((id, i) => ({
       id,
       disk: new SimulatedDisk(seed * 7 + i),
-      up: null,
+      running: null,
       writing: null,
-      machine: new Map(),
+      stateMachine: new Map(),
     }));
   }
 
   async run(): Promise<void> {
-    for (const seat of this.#seats) await this.#start(seat);
+    for (const host of this.#hosts) await this.#start(host);
     for (let round = 0; round < ROUNDS; round++) await this.#round(10);
     for (let round = 0; round < HEALING_ROUNDS; round++) {
-      for (const seat of this.#seats) await this.#heal(seat);
+      for (const host of this.#hosts) await this.#heal(host);
       this.#isQuiet = round > HEALING_ROUNDS / 2;
       await this.#round(0);
     }
   }
 
-  async #heal(seat: Seat): Promise<void> {
-    seat.disk.plan = () => null;
-    if (seat.up === null) await this.#start(seat);
+  async #heal(host: Host): Promise<void> {
+    host.disk.plan = () => null;
+    if (host.running === null) await this.#start(host);
   }
 
-  /** All of them, after it healed: everything that was committed, and nothing else below. */
-  machines(): string[] {
-    return this.#seats.map(({ machine }) => textOf(machine));
+  formatStateMachines(): string[] {
+    return this.#hosts.map(({ stateMachine }) => formatStateMachine(stateMachine));
   }
 
-  /** `trouble`: how often something goes wrong, in a hundred. */
-  async #round(trouble: number): Promise<void> {
+  /** `faultPercent` is the probability of each kind of fault. */
+  async #round(faultPercent: number): Promise<void> {
     this.#now += this.#random(T / 8);
-    const seat = this.#seats[this.#random(VOTERS.length)] as Seat;
-    if (this.#random(100) < trouble) await this.#harm(seat);
-    for (const one of this.#seats) if (one.up) this.#input(one, this.#tick());
+    const host = this.#hosts[this.#random(VOTERS.length)] as Host;
+    if (this.#random(100) < faultPercent) await this.#injectFault(host);
+    for (const voter of this.#hosts) if (voter.running) this.#input(voter, this.#tick());
     if (!this.#isQuiet && this.#random(2) === 0) this.#propose();
-    if (!this.#isQuiet && this.#random(12) === 0) this.#snapshot(seat);
+    if (!this.#isQuiet && this.#random(12) === 0) this.#snapshot(host);
     const messages = this.#network;
     this.#network = [];
-    for (const message of messages) if (this.#random(100) >= trouble) this.#deliver(message);
-    // Disks are slow sometimes: then the write goes on while others go ahead.
-    for (const one of this.#seats) if (this.#random(4) > 0) await one.writing;
+    for (const message of messages) if (this.#random(100) >= faultPercent) this.#deliver(message);
+    // Sometimes leaves a persist in flight, to simulate a slow disk.
+    for (const voter of this.#hosts) if (this.#random(4) > 0) await voter.writing;
   }
 
-  /** A crash now, or within its next operations. */
-  async #harm(seat: Seat): Promise<void> {
-    if (seat.up === null) {
-      await this.#start(seat);
+  /** Restarts a voter that is down, or crashes it now or within its next few disk operations. */
+  async #injectFault(host: Host): Promise<void> {
+    if (host.running === null) {
+      await this.#start(host);
       return;
     }
-    const at = seat.disk.operations + this.#random(6);
-    seat.disk.plan = () => (seat.disk.operations >= at ? 'crash' : null);
-    if (this.#random(2) === 0) await this.#crash(seat);
+    const crashOperation = host.disk.operations + this.#random(6);
+    host.disk.plan = () => (host.disk.operations >= crashOperation ? 'crash' : null);
+    if (this.#random(2) === 0) await this.#crash(host);
   }
 
-  async #crash(seat: Seat): Promise<void> {
-    if (this.#random(2) === 0) await seat.writing;
-    if (seat.up === null) return;
+  async #crash(host: Host): Promise<void> {
+    if (this.#random(2) === 0) await host.writing;
+    if (host.running === null) return;
     this.crashes++;
-    seat.up = null;
-    seat.writing = null;
-    if (this.#random(4) === 0) seat.disk.killed();
-    else seat.disk.powerCut();
+    host.running = null;
+    host.writing = null;
+    if (this.#random(4) === 0) host.disk.restartProcess();
+    else host.disk.powerCut();
   }
 
-  async #start(seat: Seat): Promise<void> {
-    seat.disk.plan = () => null;
-    const { storage, restored, incarnation } = await openOn(seat.disk, {
-      nodeId: seat.id,
-      bounds: BOUNDS,
+  async #start(host: Host): Promise<void> {
+    host.disk.plan = () => null;
+    const { storage, restored, incarnation } = await openStorage(host.disk, {
+      nodeId: host.id,
+      limits: STORAGE_LIMITS,
     });
     const options = {
-      id: seat.id,
+      id: host.id,
       clusterId: 'c',
       incarnation,
       voters: VOTERS,
@@ -131,109 +130,112 @@ class Group {
       faults: new Set<never>(),
     };
     const node = RaftNode.restore(options, restored, this.#now, this.#random(97) / 97);
-    seat.machine = machineOf(restored.snapshot?.bytes);
-    seat.up = { node, storage };
-    this.#input(seat, this.#tick());
+    host.stateMachine = decodeStateMachine(restored.snapshot?.bytes);
+    host.running = { node, storage };
+    this.#input(host, this.#tick());
   }
 
   #tick(): Input {
-    return { kind: 'tick', chance: this.#random(97) / 97 };
+    return { kind: 'tick', random: this.#random(97) / 97 };
   }
 
   #propose(): void {
-    for (const seat of this.#seats) {
-      if (seat.up?.node.role.kind !== 'leader') continue;
+    for (const host of this.#hosts) {
+      if (host.running?.node.role.kind !== 'leader') continue;
       const command = `c${++this.#proposals}${'.'.repeat(this.#random(400))}`;
       const payloads = [new TextEncoder().encode(command)];
-      this.#input(seat, { kind: 'propose', id: this.#proposals, payloads });
+      this.#input(host, { kind: 'propose', id: this.#proposals, payloads });
     }
   }
 
-  #snapshot(seat: Seat): void {
-    if (seat.up === null || seat.up.node.applied === 0) return;
-    const bytes = new TextEncoder().encode(JSON.stringify([...seat.machine]));
-    this.#input(seat, { kind: 'snapshot-made', index: seat.up.node.applied, bytes });
+  #snapshot(host: Host): void {
+    if (host.running === null || host.running.node.applied === 0) return;
+    const bytes = new TextEncoder().encode(JSON.stringify([...host.stateMachine]));
+    this.#input(host, { kind: 'snapshot-created', index: host.running.node.applied, bytes });
   }
 
   #deliver(message: Message): void {
-    const seat = this.#seats.find(({ id }) => id === message.to);
-    if (seat?.up) this.#input(seat, { kind: 'message', message });
+    const host = this.#hosts.find(({ id }) => id === message.to);
+    if (host?.running) this.#input(host, { kind: 'message', message });
   }
 
-  #input(seat: Seat, input: Input): void {
-    if (seat.up === null) return;
-    for (const effect of step(seat.up.node, input, this.#now)) this.#carryOut(seat, effect);
+  #input(host: Host, input: Input): void {
+    if (host.running === null) return;
+    for (const effect of step(host.running.node, input, this.#now)) this.#execute(host, effect);
   }
 
-  #carryOut(seat: Seat, effect: Effect): void {
-    if (effect.kind === 'persist') this.#persist(seat, effect);
+  #execute(host: Host, effect: Effect): void {
+    if (effect.kind === 'persist') this.#persist(host, effect);
     else if (effect.kind === 'send') this.#network.push(effect.message);
-    else if (effect.kind === 'apply') for (const entry of effect.entries) this.#apply(seat, entry);
+    else if (effect.kind === 'apply') for (const entry of effect.entries) this.#apply(host, entry);
     else if (effect.kind === 'install-snapshot') {
       this.installed++;
-      seat.machine = machineOf(effect.snapshot.bytes);
+      host.stateMachine = decodeStateMachine(effect.snapshot.bytes);
     } else if (effect.kind === 'compact') {
-      this.#compact(seat, effect.through);
+      this.#compact(host, effect.through);
     }
   }
 
-  #persist(seat: Seat, effect: Persist): void {
-    const { up } = seat;
-    if (up === null) return;
-    seat.writing = up.storage.persist(effect).then(
+  #persist(host: Host, effect: Persist): void {
+    const { running } = host;
+    if (running === null) return;
+    host.writing = running.storage.persist(effect).then(
       () => {
-        // The process may be another one by now.
-        if (seat.up === up) this.#input(seat, { kind: 'persisted', sequence: effect.sequence });
+        // The voter may have restarted meanwhile.
+        if (host.running === running)
+          this.#input(host, { kind: 'persisted', sequence: effect.sequence });
       },
       (error: unknown) => {
-        if (seat.up === up) this.#died(seat, error);
+        if (host.running === running) this.#handleFailure(host, error);
       },
     );
   }
 
-  #compact(seat: Seat, through: number): void {
+  #compact(host: Host, through: number): void {
     this.snapshots++;
-    const { up } = seat;
-    up?.storage.compact(through).catch((error: unknown) => {
-      if (seat.up === up) this.#died(seat, error);
+    const { running } = host;
+    running?.storage.compact(through).catch((error: unknown) => {
+      if (host.running === running) this.#handleFailure(host, error);
     });
   }
 
-  #died(seat: Seat, error: unknown): void {
+  #handleFailure(host: Host, error: unknown): void {
     expect(error).toBeInstanceOf(StorageError);
-    if (seat.up === null) return;
+    if (host.running === null) return;
     this.crashes++;
-    seat.up = null;
-    seat.disk.powerCut();
+    host.running = null;
+    host.disk.powerCut();
   }
 
-  #apply(seat: Seat, { index, payload }: RaftEntry): void {
+  #apply(host: Host, { index, payload }: RaftEntry): void {
     const command = payload === null ? '' : new TextDecoder().decode(payload);
     const known = this.committed.get(index) ?? command;
-    if (known !== command) throw new Error(`${index} is ${known} and, at ${seat.id}, ${command}`);
+    if (known !== command)
+      throw new Error(`voter ${host.id} applied ${command} at index ${index}, expected ${known}`);
     this.committed.set(index, command);
-    seat.machine.set(index, command);
+    host.stateMachine.set(index, command);
   }
 }
 
-function machineOf(bytes: Uint8Array | undefined): Map<number, string> {
+function decodeStateMachine(bytes: Uint8Array | undefined): Map<number, string> {
   if (bytes === undefined) return new Map();
   return new Map(JSON.parse(new TextDecoder().decode(bytes)) as [number, string][]);
 }
 
-function textOf(machine: ReadonlyMap<number, string>): string {
-  const ordered = [...machine].sort(([a], [b]) => a - b);
+function formatStateMachine(stateMachine: ReadonlyMap<number, string>): string {
+  const ordered = [...stateMachine].sort(([a], [b]) => a - b);
   return ordered.map(([index, command]) => `${index}${command.slice(0, 6)}`).join();
 }
 
-describe('three voters on disks that crash', () => {
-  test(`lose nothing that was committed, in ${SEEDS} runs`, async () => {
+describe('three voters with crashing disks', () => {
+  test(`lose no committed entries in ${SEEDS} runs`, async () => {
     let [committed, crashes, installed, compactions] = [0, 0, 0, 0];
-    for (let seed = 1; seed <= SEEDS; seed++) {
+    for (let run = 1; run <= SEEDS; run++) {
+      const seed = deriveSeed(run);
       const group = new Group(seed);
       await group.run();
-      const text = textOf(group.committed);
-      expect(group.machines(), `seed ${seed}`).toEqual([text, text, text]);
+      const text = formatStateMachine(group.committed);
+      expect(group.formatStateMachines(), `seed ${seed}`).toEqual([text, text, text]);
       committed += group.committed.size;
       crashes += group.crashes;
       installed += group.installed;

@@ -1,31 +1,34 @@
-/**
- * One voter's storage on a simulated disk: starts, refusals, damage, failures, compaction, bounds.
- */
+/** Startup and recovery on a simulated disk. */
 import { describe, expect, test } from 'vitest';
 import type { Persist } from '../../../src/core/raft/effect.ts';
-import { EMPTY_DISK } from '../../../src/core/raft/raft-node.ts';
-import { IDENTITY_FILE, segmentName, snapshotName } from '../../../src/peers/storage/file-names.ts';
+import { EMPTY_DISK } from '../../../src/core/raft/restored-state.ts';
+import {
+  formatSegmentName,
+  formatSnapshotName,
+  IDENTITY_FILE,
+} from '../../../src/peers/storage/file-names.ts';
 import type { StorageOptions } from '../../../src/peers/storage/raft-storage.ts';
+import { deriveSeed } from '../../support/seeded.ts';
 import { SimulatedDisk } from '../../support/simulated-disk.ts';
 import {
+  createPersist,
+  createTestSnapshot,
   entries,
   entry,
-  openOn,
-  persistOf,
-  refusal,
-  snapshotOf,
-  written,
+  expectStorageError,
+  openStorage,
+  writePersists,
 } from './support/persists.ts';
 
-const LOG = segmentName(1);
-/** A segment for each record. */
-const SMALL = { bounds: { segmentBytesMax: 1 } };
+const LOG = formatSegmentName(1);
+/** Puts each record in its own segment. */
+const TINY_SEGMENTS = { limits: { segmentBytesMax: 1 } };
 
-describe('a start', () => {
-  test('of a new voter gives an empty disk, and says that it is new', async () => {
+describe('opening', () => {
+  test('returns an empty state and isNew for a new voter', async () => {
     const disk = new SimulatedDisk(1);
     disk.put('lost+found', new Uint8Array());
-    expect(await openOn(disk)).toMatchObject({
+    expect(await openStorage(disk)).toMatchObject({
       restored: EMPTY_DISK,
       incarnation: 1,
       isNew: true,
@@ -33,16 +36,16 @@ describe('a start', () => {
     });
   });
 
-  test('gives what was persisted, and counts', async () => {
+  test('restores the persisted state and increments the incarnation', async () => {
     const disk = new SimulatedDisk(1);
-    const snapshot = snapshotOf(2, 1);
-    await written(disk, [
-      persistOf({ entries: entries(1, 4) }),
-      persistOf({ term: 2, vote: null, truncateFrom: 4, entries: [entry(4, 2, null)] }),
-      persistOf({ term: 3, vote: 'b', snapshot, entries: [entry(5, 3, '')] }),
+    const snapshot = createTestSnapshot(2, 1);
+    await writePersists(disk, [
+      createPersist({ entries: entries(1, 4) }),
+      createPersist({ term: 2, vote: null, truncateFrom: 4, entries: [entry(4, 2, null)] }),
+      createPersist({ term: 3, vote: 'b', snapshot, entries: [entry(5, 3, '')] }),
     ]);
     disk.powerCut();
-    const { restored, incarnation, isNew, notes } = await openOn(disk);
+    const { restored, incarnation, isNew, notes } = await openStorage(disk);
     expect(restored).toEqual({
       term: 3,
       vote: 'b',
@@ -52,264 +55,282 @@ describe('a start', () => {
     expect([incarnation, isNew, notes]).toEqual([2, false, []]);
   });
 
-  test('after one that was cut short begins anew', async () => {
+  test('starts from scratch if the first start was interrupted', async () => {
     const disk = new SimulatedDisk(1);
     disk.plan = (operation, name) =>
       operation === 'create' && name.startsWith(IDENTITY_FILE) ? 'crash' : null;
-    await refusal(openOn(disk));
+    await expectStorageError(openStorage(disk));
     disk.plan = () => null;
-    disk.killed();
+    disk.restartProcess();
     expect(disk.names).toContain(LOG);
-    expect(await openOn(disk)).toMatchObject({ isNew: true, incarnation: 1 });
+    expect(await openStorage(disk)).toMatchObject({ isNew: true, incarnation: 1 });
   });
 
-  test('removes what a crash left half-made', async () => {
+  test('removes temporary files left by a crash', async () => {
     const disk = new SimulatedDisk(1);
-    await written(disk, []);
-    disk.put(`${snapshotName(5)}.tmp`, new Uint8Array(9));
-    await openOn(disk);
+    await writePersists(disk, []);
+    disk.put(`${formatSnapshotName(5)}.tmp`, new Uint8Array(9));
+    await openStorage(disk);
     expect(disk.names).toEqual([IDENTITY_FILE, LOG]);
   });
 
   test('adopts the term of a snapshot whose record was lost, without a vote', async () => {
     const disk = new SimulatedDisk(1);
-    const { storage } = await openOn(disk);
-    await storage.persist(persistOf({ term: 3, vote: 'a' }));
+    const { storage } = await openStorage(disk);
+    await storage.persist(createPersist({ term: 3, vote: 'a' }));
     disk.plan = (operation, name) =>
       operation === 'write' && name.startsWith('log') ? 'EIO' : null;
-    const snapshot = snapshotOf(50, 5);
-    await refusal(storage.persist(persistOf({ term: 5, vote: 'b', snapshot, truncateFrom: 1 })));
+    const snapshot = createTestSnapshot(50, 5);
+    await expectStorageError(
+      storage.persist(createPersist({ term: 5, vote: 'b', snapshot, truncateFrom: 1 })),
+    );
     disk.plan = () => null;
     disk.powerCut();
-    const { restored } = await openOn(disk);
+    const { restored } = await openStorage(disk);
     expect(restored).toEqual({ term: 5, vote: null, snapshot, entries: [] });
   });
 
-  test('forgets another history than the snapshot, for good', async () => {
+  test('permanently deletes entries that conflict with the snapshot', async () => {
     const disk = new SimulatedDisk(1);
-    await written(disk, [persistOf({ entries: entries(1, 60) })]);
-    const { storage } = await openOn(disk);
+    await writePersists(disk, [createPersist({ entries: entries(1, 60) })]);
+    const { storage } = await openStorage(disk);
     disk.plan = (operation, name) =>
       operation === 'write' && name.startsWith('log') ? 'EIO' : null;
-    const snapshot = snapshotOf(50, 5);
-    await refusal(storage.persist(persistOf({ term: 5, snapshot, truncateFrom: 1 })));
+    const snapshot = createTestSnapshot(50, 5);
+    await expectStorageError(
+      storage.persist(createPersist({ term: 5, snapshot, truncateFrom: 1 })),
+    );
     disk.plan = () => null;
     disk.powerCut();
-    const again = await openOn(disk);
-    expect(again.restored.entries).toEqual([]);
-    await again.storage.persist(persistOf({ term: 5, entries: [entry(51, 5)] }));
+    const reopened = await openStorage(disk);
+    expect(reopened.restored.entries).toEqual([]);
+    await reopened.storage.persist(createPersist({ term: 5, entries: [entry(51, 5)] }));
     disk.powerCut();
-    expect((await openOn(disk)).restored.entries).toEqual([entry(51, 5)]);
+    expect((await openStorage(disk)).restored.entries).toEqual([entry(51, 5)]);
   });
 
-  test('drops a torn tail, and says so', async () => {
+  test('discards a torn tail and reports it', async () => {
     const disk = new SimulatedDisk(1);
-    await written(disk, [persistOf(), persistOf({ entries: entries(1, 2) })]);
-    disk.put(LOG, disk.bytesOf(LOG).slice(0, 900));
-    const { restored, notes } = await openOn(disk);
+    await writePersists(disk, [createPersist(), createPersist({ entries: entries(1, 2) })]);
+    disk.put(LOG, disk.readBytes(LOG).slice(0, 900));
+    const { restored, notes } = await openStorage(disk);
     expect(restored).toMatchObject({ term: 1, entries: [] });
     expect(notes).toEqual([
-      `a write that a crash cut short was dropped: ${LOG} at byte 52: the file ends within a record`,
+      `discarded a torn write left by a crash: ${LOG} at byte 52: the file ends within a record`,
     ]);
-    disk.killed();
-    expect((await openOn(disk)).notes).toEqual([]);
+    disk.restartProcess();
+    expect((await openStorage(disk)).notes).toEqual([]);
   });
 
-  test('makes durable what the cache alone had before it is acted upon', async () => {
+  test('syncs data that was only in the page cache before returning it', async () => {
     const disk = new SimulatedDisk(1);
-    const { storage } = await openOn(disk);
+    const { storage } = await openStorage(disk);
     let hasFailed = false;
     disk.plan = (operation) => {
       if (operation !== 'sync' || hasFailed) return null;
       hasFailed = true;
       return 'EIO';
     };
-    await refusal(storage.persist(persistOf({ term: 7, entries: entries(1, 20) })));
-    disk.killed();
-    const { restored } = await openOn(disk);
+    await expectStorageError(storage.persist(createPersist({ term: 7, entries: entries(1, 20) })));
+    disk.restartProcess();
+    const { restored } = await openStorage(disk);
     disk.powerCut();
-    // Whatever it was: nothing that a start gave may be gone at the next.
-    expect((await openOn(disk)).restored).toEqual(restored);
+    // Whatever one start restored must still be there at the next.
+    expect((await openStorage(disk)).restored).toEqual(restored);
     expect(restored.term).toBe(7);
   });
 });
 
-describe('a start that crashes', () => {
-  // The process died between a snapshot's rename and the directory's sync, and the machine at any
-  // operation of the start that followed.
+describe('a crash while opening', () => {
+  // The process dies between a snapshot's rename and the directory sync. The machine then loses power during the next
+  // startup.
   test.each(Array.from({ length: 14 }, (_, i) => i + 1))(
-    'at its operation %i loses no snapshot that it built on',
-    async (at) => {
+    'at operation %i does not lose a snapshot that the log depends on',
+    async (crashOperation) => {
       for (let seed = 1; seed <= 8; seed++) {
-        const disk = new SimulatedDisk(seed);
-        const { storage } = await openOn(disk);
-        await storage.persist(persistOf({ entries: entries(1, 2) }));
+        const disk = new SimulatedDisk(deriveSeed(seed));
+        const { storage } = await openStorage(disk);
+        await storage.persist(createPersist({ entries: entries(1, 2) }));
         let isRenamed = false;
         disk.plan = (operation, name) => {
           if (isRenamed) return 'crash';
           isRenamed = operation === 'rename' && name.startsWith('snapshot');
           return null;
         };
-        const snapshot = snapshotOf(4);
-        await refusal(storage.persist(persistOf({ snapshot, truncateFrom: 1 })));
-        disk.killed();
-        disk.plan = () => (disk.operations === at ? 'crash' : null);
-        const { storage: next } = await openOn(disk).catch(() => ({ storage: null }));
+        const snapshot = createTestSnapshot(4);
+        await expectStorageError(storage.persist(createPersist({ snapshot, truncateFrom: 1 })));
+        disk.restartProcess();
+        disk.plan = () => (disk.operations === crashOperation ? 'crash' : null);
+        const { storage: next } = await openStorage(disk).catch(() => ({ storage: null }));
         await next?.close();
         disk.powerCut();
         disk.plan = () => null;
-        const { restored } = await openOn(disk);
-        const isThere = restored.snapshot !== null;
-        expect(restored.snapshot).toEqual(isThere ? snapshot : null);
-        expect(restored.entries).toEqual(isThere ? [] : entries(1, 2));
+        const { restored } = await openStorage(disk);
+        const hasSnapshot = restored.snapshot !== null;
+        expect(restored.snapshot).toEqual(hasSnapshot ? snapshot : null);
+        expect(restored.entries).toEqual(hasSnapshot ? [] : entries(1, 2));
       }
     },
   );
 });
 
-describe('a start is refused', () => {
-  type Harm = (disk: SimulatedDisk) => void;
-  const lived: readonly Persist[] = [
-    persistOf({ entries: entries(1, 2) }),
-    persistOf({ entries: entries(3, 4) }),
-    persistOf({ snapshot: snapshotOf(4), entries: entries(5, 6) }),
+describe('opening fails', () => {
+  type Corruption = (disk: SimulatedDisk) => void;
+  const history: readonly Persist[] = [
+    createPersist({ entries: entries(1, 2) }),
+    createPersist({ entries: entries(3, 4) }),
+    createPersist({ snapshot: createTestSnapshot(4), entries: entries(5, 6) }),
   ];
 
-  const advice = 'must not come back under its id';
-  test.each<[string, Harm, string, string]>([
-    ['a sealed segment is damaged', (disk) => disk.rot(segmentName(2), 300), 'corrupt', advice],
+  const advice = 'must not rejoin under the same ID';
+  test.each<[string, Corruption, string, string]>([
     [
-      'a sealed segment is cut',
-      (disk) => disk.put(segmentName(2), disk.bytesOf(segmentName(2)).slice(0, 700)),
+      'a sealed segment is damaged',
+      (disk) => disk.flipBit(formatSegmentName(2), 300),
       'corrupt',
-      `${segmentName(2)} at byte 20: the file ends within a record`,
+      advice,
     ],
     [
-      'a bit of the last record has turned',
-      (disk) => disk.rot(segmentName(3), 500),
+      'a sealed segment is truncated',
+      (disk) => disk.put(formatSegmentName(2), disk.readBytes(formatSegmentName(2)).slice(0, 700)),
       'corrupt',
-      `${segmentName(3)} at byte 20: the record fails its checksum`,
+      `${formatSegmentName(2)} at byte 20: the file ends within a record`,
+    ],
+    [
+      'a bit in the last record is flipped',
+      (disk) => disk.flipBit(formatSegmentName(3), 500),
+      'corrupt',
+      `${formatSegmentName(3)} at byte 20: the record fails its checksum`,
     ],
     [
       'a segment is missing',
-      (disk) => disk.put(segmentName(2), null),
+      (disk) => disk.put(formatSegmentName(2), null),
       'corrupt',
-      'the records 2 to 2 are missing',
+      'records 2 to 2 are missing',
     ],
     [
       'all segments are missing',
-      (disk) => [1, 2, 3].forEach((number) => disk.put(segmentName(number), null)),
+      (disk) => [1, 2, 3].forEach((number) => disk.put(formatSegmentName(number), null)),
       'corrupt',
       'the log is missing',
     ],
     [
-      'the snapshot is missing, and what it stands for',
-      (disk) => [snapshotName(4), LOG, segmentName(2)].forEach((name) => disk.put(name, null)),
+      'the snapshot and the entries it covers are missing',
+      (disk) =>
+        [formatSnapshotName(4), LOG, formatSegmentName(2)].forEach((name) => disk.put(name, null)),
       'corrupt',
-      'everything up to entry 4 needs a snapshot that is missing',
+      'the snapshot that covers entries up to 4 is missing',
     ],
     [
-      'the snapshot is damaged, and the log does not reach back',
+      'the snapshot is damaged and the log no longer covers it',
       (disk) => {
         disk.put(LOG, null);
-        disk.rot(snapshotName(4), 41);
+        disk.flipBit(formatSnapshotName(4), 41);
       },
       'corrupt',
-      `${snapshotName(4)} at byte 0: everything up to entry 2 needs a snapshot that is damaged`,
+      `${formatSnapshotName(4)} at byte 0: the snapshot that covers entries up to 2 is damaged`,
     ],
     [
       'the identity is missing',
       (disk) => disk.put(IDENTITY_FILE, null),
       'other-identity',
-      `${IDENTITY_FILE} at byte 0: it is missing`,
+      `${IDENTITY_FILE} at byte 0: the file is missing`,
     ],
     [
       'the identity was changed',
-      (disk) => disk.rot(IDENTITY_FILE, 40),
+      (disk) => disk.flipBit(IDENTITY_FILE, 40),
       'other-identity',
       IDENTITY_FILE,
     ],
-  ])('%s', async (_name, harm, code, message) => {
+  ])('if %s', async (_name, corrupt, code, message) => {
     const disk = new SimulatedDisk(3);
-    await written(disk, lived, SMALL);
-    harm(disk);
-    const before = disk.names.map((name) => [name, disk.bytesOf(name)]);
-    const error = await refusal(openOn(disk));
+    await writePersists(disk, history, TINY_SEGMENTS);
+    corrupt(disk);
+    const before = disk.names.map((name) => [name, disk.readBytes(name)]);
+    const error = await expectStorageError(openStorage(disk));
     expect(error.code).toBe(code);
-    expect(error.message).toMatch(/^opening the raft storage in \/voter: /);
+    expect(error.message).toMatch(/^cannot open the Raft storage in \/voter: /);
     expect(error.message).toContain(message);
-    // Nothing was made worse, and the directory is free.
-    expect(disk.names.map((name) => [name, disk.bytesOf(name)])).toEqual(before);
-    expect((await refusal(openOn(disk))).code).toBe(code);
+    // The files are unchanged and the lock is released.
+    expect(disk.names.map((name) => [name, disk.readBytes(name)])).toEqual(before);
+    expect((await expectStorageError(openStorage(disk))).code).toBe(code);
   });
 
   test.each<[Partial<StorageOptions>]>([[{ clusterId: 'd' }], [{ nodeId: 'b' }]])(
-    'to another voter: %o',
+    'for a different voter: %o',
     async (other) => {
       const disk = new SimulatedDisk(1);
-      await written(disk, [persistOf()]);
-      const error = await refusal(openOn(disk, other));
+      await writePersists(disk, [createPersist()]);
+      const error = await expectStorageError(openStorage(disk, other));
       expect(error.code).toBe('other-identity');
-      expect(error.message).toContain("is that of voter 'a' of cluster 'c', not of");
+      expect(error.message).toContain("belongs to voter 'a' of cluster 'c', not to");
     },
   );
 
-  test('in a directory that holds something else', async () => {
+  test('if the directory contains unrelated files', async () => {
     const disk = new SimulatedDisk(1);
     disk.put('passwd', new Uint8Array());
-    const error = await refusal(openOn(disk));
+    const error = await expectStorageError(openStorage(disk));
     expect(error.code).toBe('other-identity');
-    expect(error.message).toContain("holds 'passwd' and is no voter's");
+    expect(error.message).toContain("contains 'passwd' but no Raft state");
   });
 
-  test('while another has the directory, and not after it closed', async () => {
+  test('while the directory is locked, but not after it is closed', async () => {
     const disk = new SimulatedDisk(1);
-    const { storage } = await openOn(disk);
-    expect((await refusal(openOn(disk))).code).toBe('locked');
+    const { storage } = await openStorage(disk);
+    expect((await expectStorageError(openStorage(disk))).code).toBe('locked');
     await storage.close();
     await storage.close();
-    expect((await openOn(disk)).incarnation).toBe(2);
+    expect((await openStorage(disk)).incarnation).toBe(2);
   });
 
-  test.each([0, -1, 1.5, NaN])('a segment of %d bytes', async (segmentBytesMax) => {
+  test.each([0, -1, 1.5, NaN])('with a segment limit of %d bytes', async (segmentBytesMax) => {
     const disk = new SimulatedDisk(1);
-    const error = await refusal(openOn(disk, { bounds: { segmentBytesMax } }));
+    const error = await expectStorageError(openStorage(disk, { limits: { segmentBytesMax } }));
     expect(error.code).toBe('misuse');
-    expect(error.message).toContain('the bound segmentBytesMax of the raft storage is');
+    expect(error.message).toContain('Raft storage limit segmentBytesMax is');
   });
 
-  test('records that do not fit each other', async () => {
+  test('if the records are inconsistent', async () => {
     const disk = new SimulatedDisk(1);
-    await written(disk, [persistOf({ term: 5, entries: entries(1, 2) })], SMALL);
-    await written(disk, [persistOf({ term: 5, entries: entries(3, 3) })], SMALL);
+    await writePersists(disk, [createPersist({ term: 5, entries: entries(1, 2) })], TINY_SEGMENTS);
+    await writePersists(disk, [createPersist({ term: 5, entries: entries(3, 3) })], TINY_SEGMENTS);
     const other = new SimulatedDisk(1);
-    await written(other, [persistOf({ entries: entries(1, 1) }), persistOf()], SMALL);
-    disk.put(segmentName(2), other.bytesOf(segmentName(2)));
-    expect((await refusal(openOn(disk))).message).toContain('the term goes back from 5 to 1');
+    await writePersists(
+      other,
+      [createPersist({ entries: entries(1, 1) }), createPersist()],
+      TINY_SEGMENTS,
+    );
+    disk.put(formatSegmentName(2), other.readBytes(formatSegmentName(2)));
+    expect((await expectStorageError(openStorage(disk))).message).toContain(
+      'the term decreases from 5 to 1',
+    );
     const gap = new SimulatedDisk(1);
-    await written(gap, [persistOf({ entries: entries(1, 6) })], SMALL);
-    await written(gap, [persistOf({ term: 5, entries: entries(7, 7) })], SMALL);
-    disk.put(segmentName(2), gap.bytesOf(segmentName(2)));
-    expect((await refusal(openOn(disk))).message).toContain('entry 7 does not follow 2');
+    await writePersists(gap, [createPersist({ entries: entries(1, 6) })], TINY_SEGMENTS);
+    await writePersists(gap, [createPersist({ term: 5, entries: entries(7, 7) })], TINY_SEGMENTS);
+    disk.put(formatSegmentName(2), gap.readBytes(formatSegmentName(2)));
+    expect((await expectStorageError(openStorage(disk))).message).toContain(
+      'entry 7 does not follow 2',
+    );
   });
 });
 
-describe('a damaged snapshot that the log can make good', () => {
-  test('is passed over, told, and goes with the next', async () => {
+describe('a corrupt snapshot that the log still covers', () => {
+  test('is skipped, reported, and deleted after the next snapshot', async () => {
     const disk = new SimulatedDisk(1);
-    await written(disk, [
-      persistOf({ entries: entries(1, 3) }),
-      persistOf({ snapshot: snapshotOf(1) }),
-      persistOf({ snapshot: snapshotOf(2) }),
+    await writePersists(disk, [
+      createPersist({ entries: entries(1, 3) }),
+      createPersist({ snapshot: createTestSnapshot(1) }),
+      createPersist({ snapshot: createTestSnapshot(2) }),
     ]);
-    disk.rot(snapshotName(2), 41);
-    const { storage, restored, notes } = await openOn(disk);
-    expect(restored).toMatchObject({ snapshot: snapshotOf(1), entries: entries(2, 3) });
+    disk.flipBit(formatSnapshotName(2), 41);
+    const { storage, restored, notes } = await openStorage(disk);
+    expect(restored).toMatchObject({ snapshot: createTestSnapshot(1), entries: entries(2, 3) });
     expect(notes).toEqual([
-      `damaged, and not needed: ${snapshotName(2)} at byte 0: the bytes fail their checksum`,
+      `ignored a damaged file that is not needed: ${formatSnapshotName(2)} at byte 0: the data fails its checksum`,
     ]);
-    await storage.persist(persistOf({ snapshot: snapshotOf(3) }));
+    await storage.persist(createPersist({ snapshot: createTestSnapshot(3) }));
     await storage.compact(1);
-    expect(disk.names).toEqual([IDENTITY_FILE, LOG, snapshotName(1), snapshotName(3)]);
+    expect(disk.names).toEqual([IDENTITY_FILE, LOG, formatSnapshotName(1), formatSnapshotName(3)]);
   });
 });

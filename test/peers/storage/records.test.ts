@@ -1,9 +1,13 @@
-/** Bytes: records, frames, snapshots, identities; what is torn and what is damaged. */
+/** On-disk encodings, and how torn writes are distinguished from corruption. */
 
 import { describe, expect, test } from 'vitest';
-import { MalformedBytes } from '../../../src/core/quota/byte-reader.ts';
-import { isTemporary, segmentName, segmentNumber } from '../../../src/peers/storage/file-names.ts';
-import { readFrame, SECTOR_BYTES, sealFrame } from '../../../src/peers/storage/frame.ts';
+import { MalformedBytes } from '../../../src/core/quota/bytes.ts';
+import {
+  formatSegmentName,
+  isTemporaryFile,
+  parseSegmentNumber,
+} from '../../../src/peers/storage/file-names.ts';
+import { readFrame, SECTOR_BYTES, writeFrameHeader } from '../../../src/peers/storage/frame.ts';
 import { decodeIdentity, encodeIdentity } from '../../../src/peers/storage/identity.ts';
 import {
   decodeRecord,
@@ -17,7 +21,7 @@ import {
 } from '../../../src/peers/storage/segment.ts';
 import { decodeSnapshot, encodeSnapshot } from '../../../src/peers/storage/snapshot-file.ts';
 import { anyCharacter, fc } from '../../support/seeded.ts';
-import { entries, entry, snapshotOf } from './support/persists.ts';
+import { createTestSnapshot, entries, entry } from './support/persists.ts';
 
 const MAX = Number.MAX_SAFE_INTEGER;
 const record: LogRecord = {
@@ -43,21 +47,21 @@ describe('a record', () => {
     })
     .map(({ first, logged, ...rest }) => ({
       ...rest,
-      entries: logged.map((one, i) => ({ index: first + i, ...one })),
+      entries: logged.map((fields, i) => ({ index: first + i, ...fields })),
     }));
 
-  test('comes back as it was written', () => {
+  test('survives a round trip', () => {
     fc.assert(
-      fc.property(anyRecord, fc.maxSafeNat(), (one, number) => {
-        const frame = readFrame(encodeRecord(one, number), 0);
+      fc.property(anyRecord, fc.maxSafeNat(), (original, number) => {
+        const frame = readFrame(encodeRecord(original, number), 0);
         if ('what' in frame) throw new Error(frame.what);
         expect(frame.number).toBe(number);
-        expect(decodeRecord(frame.payload)).toEqual(one);
+        expect(decodeRecord(frame.payload)).toEqual(original);
       }),
     );
   });
 
-  test('of other bytes is refused, never misread into a crash', () => {
+  test('throws only MalformedBytes when decoding arbitrary bytes', () => {
     fc.assert(
       fc.property(fc.uint8Array(), (bytes) => {
         try {
@@ -70,68 +74,72 @@ describe('a record', () => {
   });
 });
 
-/** A segment with these records, from number 1. */
-function segment(...records: readonly LogRecord[]): Uint8Array {
-  const frames = records.map((one, i) => encodeRecord(one, i + 1));
+/** Encodes a segment whose records are numbered from 1. */
+function encodeSegment(...records: readonly LogRecord[]): Uint8Array {
+  const frames = records.map((logRecord, i) => encodeRecord(logRecord, i + 1));
   return new Uint8Array(Buffer.concat([encodeSegmentHeader(1), ...frames]));
 }
 
-const one = segment(record);
-const two = segment(record, { ...record, truncateFrom: 2, entries: entries(2, 4) });
-/** Where the second begins. */
-const second = one.length;
+const oneRecord = encodeSegment(record);
+const twoRecords = encodeSegment(record, { ...record, truncateFrom: 2, entries: entries(2, 4) });
+const secondOffset = oneRecord.length;
 
-function flipped(bytes: Uint8Array, at: number): Uint8Array {
+function flipBit(bytes: Uint8Array, position: number): Uint8Array {
   const copy = bytes.slice();
-  copy[at] = (copy[at] ?? 0) ^ 1;
+  copy[position] = (copy[position] ?? 0) ^ 1;
   return copy;
 }
 
-function zeroed(bytes: Uint8Array, from: number, to: number): Uint8Array {
+function zeroRange(bytes: Uint8Array, from: number, to: number): Uint8Array {
   return bytes.slice().fill(0, from, to);
 }
 
 describe('a segment', () => {
-  test('gives its records with their places', () => {
-    const { records, damage } = scanSegment(two, 1);
+  test('returns its records with their offsets', () => {
+    const { records, damage } = scanSegment(twoRecords, 1);
     expect(damage).toBeNull();
     expect(records.map(({ offset, bytes }) => [offset, bytes])).toEqual([
-      [SEGMENT_HEADER_BYTES, second - SEGMENT_HEADER_BYTES],
-      [second, two.length - second],
+      [SEGMENT_HEADER_BYTES, secondOffset - SEGMENT_HEADER_BYTES],
+      [secondOffset, twoRecords.length - secondOffset],
     ]);
     expect(records[1]?.record.entries).toEqual(entries(2, 4));
   });
 
-  test('cut anywhere within its last record is torn there, and keeps what is before', () => {
-    for (let size = second + 1; size < two.length; size++) {
-      const { records, damage } = scanSegment(two.subarray(0, size), 1);
+  test('is torn if truncated within its last record, and keeps earlier records', () => {
+    for (let size = secondOffset + 1; size < twoRecords.length; size++) {
+      const { records, damage } = scanSegment(twoRecords.subarray(0, size), 1);
       expect(records).toHaveLength(1);
-      expect(damage).toMatchObject({ offset: second, isTorn: true });
+      expect(damage).toMatchObject({ offset: secondOffset, isTorn: true });
     }
   });
 
-  test('with a sector of its last record not written is torn there', () => {
-    for (let at = 0; at < two.length; at += SECTOR_BYTES) {
-      const [from, to] = [Math.max(at, second), at + SECTOR_BYTES];
-      if (to <= second) continue;
-      const { records, damage } = scanSegment(zeroed(two, from, to), 1);
+  test('is torn if a sector of its last record is zeroed', () => {
+    for (let position = 0; position < twoRecords.length; position += SECTOR_BYTES) {
+      const [from, to] = [Math.max(position, secondOffset), position + SECTOR_BYTES];
+      if (to <= secondOffset) continue;
+      const { records, damage } = scanSegment(zeroRange(twoRecords, from, to), 1);
       expect(records).toHaveLength(1);
-      expect(damage, `sector at ${at}`).toMatchObject({ offset: second, isTorn: true });
+      expect(damage, `sector at ${position}`).toMatchObject({ offset: secondOffset, isTorn: true });
     }
   });
 
-  test('with any bit turned is damaged, not torn: what was written was whole', () => {
-    for (let at = 0; at < two.length; at++) {
-      const { damage } = scanSegment(flipped(two, at), 1);
-      // A length that points past the end is the one that cannot be told; the header's CRC does.
-      expect(damage, `byte ${at}`).toMatchObject({ isTorn: false });
+  test('is corrupt, not torn, if any bit is flipped', () => {
+    for (let position = 0; position < twoRecords.length; position++) {
+      const { damage } = scanSegment(flipBit(twoRecords, position), 1);
+      // A corrupt length could look like a torn write, but the header CRC catches it.
+      expect(damage, `byte ${position}`).toMatchObject({ isTorn: false });
     }
   });
 
-  test('with a sector of an earlier record lost is damaged: a record follows', () => {
-    expect(scanSegment(zeroed(two, 512, 1024), 1).damage).toMatchObject({ isTorn: false });
-    expect(scanSegment(zeroed(two, 0, 512), 1).damage).toMatchObject({ offset: 0, isTorn: false });
-    expect(scanSegment(zeroed(two, SEGMENT_HEADER_BYTES, 512), 1).damage).toMatchObject({
+  test('is corrupt if a sector of an earlier record is zeroed', () => {
+    expect(scanSegment(zeroRange(twoRecords, 512, 1024), 1).damage).toMatchObject({
+      isTorn: false,
+    });
+    expect(scanSegment(zeroRange(twoRecords, 0, 512), 1).damage).toMatchObject({
+      offset: 0,
+      isTorn: false,
+    });
+    expect(scanSegment(zeroRange(twoRecords, SEGMENT_HEADER_BYTES, 512), 1).damage).toMatchObject({
       offset: SEGMENT_HEADER_BYTES,
       isTorn: false,
     });
@@ -139,50 +147,65 @@ describe('a segment', () => {
 
   test.each([
     ['nothing', new Uint8Array(), true],
-    ['part of the header', one.subarray(0, 7), true],
+    ['part of the header', oneRecord.subarray(0, 7), true],
     ['zeros', new Uint8Array(2000), true],
-    ['the rest but not the first sector', zeroed(one, 0, 512), true],
-    ['the header of another', encodeSegmentHeader(2), false],
-  ])('that holds %s has no header', (_name, bytes, isTorn) => {
+    ['a zeroed first sector', zeroRange(oneRecord, 0, 512), true],
+    ['the header of another segment', encodeSegmentHeader(2), false],
+  ])('has no valid header if it contains %s', (_name, bytes, isTorn) => {
     expect(scanSegment(bytes, 1)).toMatchObject({ records: [], damage: { offset: 0, isTorn } });
   });
 
-  test('with a record of another number is damaged', () => {
+  test('is corrupt if a record has the wrong number', () => {
     const other = Buffer.concat([encodeSegmentHeader(1), encodeRecord(record, 2)]);
     const { damage } = scanSegment(new Uint8Array(other), 1);
-    expect(damage).toEqual({ offset: 20, what: 'record 2 where 1 belongs', isTorn: false });
+    expect(damage).toEqual({
+      offset: 20,
+      what: 'expected record 1, found record 2',
+      isTorn: false,
+    });
   });
 
-  test('with a whole record of something else is damaged', () => {
-    const frame = sealFrame(new Uint8Array(30).fill(0xff), 1);
+  test('is corrupt if a valid frame contains an invalid record', () => {
+    const frame = writeFrameHeader(new Uint8Array(30).fill(0xff), 1);
     const { damage } = scanSegment(
       new Uint8Array(Buffer.concat([encodeSegmentHeader(1), frame])),
       1,
     );
     expect(damage?.isTorn).toBe(false);
-    expect(damage?.what).toContain('the record makes no sense: the bytes are cut off');
+    expect(damage?.what).toContain('the record is malformed: unexpected end of data');
   });
 
-  test('may hold in a payload what looks like the beginning of a record', () => {
-    const inner = new TextDecoder('latin1').decode(encodeRecord(record, 7).subarray(0, 4));
-    const odd = segment({ ...record, entries: [entry(1, 1, inner.repeat(300))] });
-    expect(scanSegment(odd, 1).records).toHaveLength(1);
-    expect(scanSegment(zeroed(odd, 20, 512), 1).damage).toMatchObject({ isTorn: true });
+  test('may contain the frame magic inside a payload', () => {
+    const magic = new TextDecoder('latin1').decode(encodeRecord(record, 7).subarray(0, 4));
+    const segmentWithMagic = encodeSegment({
+      ...record,
+      entries: [entry(1, 1, magic.repeat(300))],
+    });
+    expect(scanSegment(segmentWithMagic, 1).records).toHaveLength(1);
+    expect(scanSegment(zeroRange(segmentWithMagic, 20, 512), 1).damage).toMatchObject({
+      isTorn: true,
+    });
   });
 });
 
 describe('a snapshot file', () => {
-  const file = encodeSnapshot(snapshotOf(5, 2));
+  const file = encodeSnapshot(createTestSnapshot(5, 2));
 
-  test('comes back, an empty one too', () => {
-    expect(decodeSnapshot(file)).toEqual(snapshotOf(5, 2));
-    expect(decodeSnapshot(encodeSnapshot(snapshotOf(5, 2, '')))).toEqual(snapshotOf(5, 2, ''));
+  test('survives a round trip, even if empty', () => {
+    expect(decodeSnapshot(file)).toEqual(createTestSnapshot(5, 2));
+    expect(decodeSnapshot(encodeSnapshot(createTestSnapshot(5, 2, '')))).toEqual(
+      createTestSnapshot(5, 2, ''),
+    );
   });
 
-  test('with any bit turned or any byte missing is refused', () => {
-    for (let at = 0; at < file.length; at++) {
-      expect(decodeSnapshot(flipped(file, at)), `byte ${at}`).toMatch(/fails? (?:its|their) check/);
-      expect(decodeSnapshot(file.subarray(0, at)), `size ${at}`).toMatch(/fail|ends within/);
+  test('is rejected if a bit is flipped or the file is truncated', () => {
+    for (let position = 0; position < file.length; position++) {
+      expect(decodeSnapshot(flipBit(file, position)), `byte ${position}`).toEqual({
+        problem: expect.stringMatching(/fails its check/),
+      });
+      expect(decodeSnapshot(file.subarray(0, position)), `size ${position}`).toEqual({
+        problem: expect.stringMatching(/fail|ends within/),
+      });
     }
   });
 });
@@ -191,28 +214,30 @@ describe('an identity', () => {
   const identity = { format: 1, clusterId: 'c', nodeId: 'a', starts: 3, voters: ['a', 'b'] };
   const text = new TextDecoder().decode(encodeIdentity(identity));
 
-  test('comes back, and can be read by a person', () => {
+  test('survives a round trip and is human-readable', () => {
     expect(decodeIdentity(encodeIdentity(identity))).toEqual(identity);
     expect(text).toContain('"nodeId": "a"');
   });
 
   test.each([
     ['', 'JSON'],
-    ['5', 'it has no format'],
-    ['null', 'it has no format'],
-    ['{"format": 2}', 'its format is 2, this version of Weir knows 1'],
-    ['{"format": 1}', 'a field is missing'],
-    [text.replace('"a"', '"b"'), 'it was changed'],
-  ])('%j is refused', (wrong, problem) => {
-    expect(decodeIdentity(new TextEncoder().encode(wrong))).toContain(problem);
+    ['5', 'the format field is missing'],
+    ['null', 'the format field is missing'],
+    ['{"format": 2}', 'unsupported format 2: this version of Weir reads format 1'],
+    ['{"format": 1}', 'clusterId, nodeId or starts is missing'],
+    [text.replace('"a"', '"b"'), 'checksum mismatch'],
+  ])('is rejected if the file contains %j', (content, problem) => {
+    expect(decodeIdentity(new TextEncoder().encode(content))).toEqual({
+      problem: expect.stringContaining(problem),
+    });
   });
 });
 
-test('names sort as their numbers do, and other names are not ours', () => {
-  expect(segmentName(9) < segmentName(10)).toBe(true);
-  expect(segmentNumber(segmentName(MAX))).toBe(MAX);
-  expect(['log-1', 'log-', 'x.tmp'].map(segmentNumber)).toEqual([null, null, null]);
-  expect(['x.tmp', `${segmentName(1)}.tmp`, 'lock-9-1.tmp'].map(isTemporary)).toEqual([
+test('file names sort numerically, and unrelated names are not recognized', () => {
+  expect(formatSegmentName(9) < formatSegmentName(10)).toBe(true);
+  expect(parseSegmentNumber(formatSegmentName(MAX))).toBe(MAX);
+  expect(['log-1', 'log-', 'x.tmp'].map(parseSegmentNumber)).toEqual([null, null, null]);
+  expect(['x.tmp', `${formatSegmentName(1)}.tmp`, 'lock-9-1.tmp'].map(isTemporaryFile)).toEqual([
     false,
     true,
     true,

@@ -1,16 +1,16 @@
-/** One voter's port, and links to it, without any voter behind them. */
+/** A peer server and links to it, without Raft nodes behind them. */
 import { create } from '@bufbuild/protobuf';
 import { HybridClock } from '../../../src/core/hlc/hybrid-clock.ts';
 import type { Append, Message, MessageBody } from '../../../src/core/raft/message.ts';
 import { CallerSchema } from '../../../src/gen/weir/peer/v1/peer_pb.ts';
 import type { Clocks } from '../../../src/peers/clocks.ts';
 import { SystemResolver } from '../../../src/peers/discovery/resolver.ts';
-import { VoterPlace } from '../../../src/peers/discovery/voter-place.ts';
+import { VoterEndpoint } from '../../../src/peers/discovery/voter-endpoint.ts';
 import { PeerCounts } from '../../../src/peers/group/peer-counts.ts';
-import { PeerTime } from '../../../src/peers/messages/peer-time.ts';
-import { type LinkParts, PeerLink } from '../../../src/peers/transport/peer-link.ts';
+import { PeerTime } from '../../../src/peers/messages/wire-values.ts';
+import { PeerLink, type PeerLinkOptions } from '../../../src/peers/transport/peer-link.ts';
 import { PeerServer, type PeerServerOptions } from '../../../src/peers/transport/peer-server.ts';
-import { clientCredentialsOf, type PeerTls } from '../../../src/peers/transport/peer-tls.ts';
+import { createClientCredentials, type PeerTls } from '../../../src/peers/transport/peer-tls.ts';
 import { PeerCallError, VoterChannel } from '../../../src/peers/transport/voter-channel.ts';
 
 export const CLOCKS: Clocks = {
@@ -27,15 +27,15 @@ export const HEARTBEAT: Append = {
   round: 1,
 };
 
-export function messageOf(from: string, body: MessageBody = HEARTBEAT): Message {
+export function createMessage(from: string, body: MessageBody = HEARTBEAT): Message {
   return { version: 1, clusterId: 'test', from, to: 'own', incarnation: 1, term: 1, body };
 }
 
-/** What a port was told. */
-export class Port {
+/** A peer server that records what it receives. */
+export class TestServer {
   readonly messages: Message[] = [];
   readonly checkpoints: unknown[] = [];
-  readonly refused: string[] = [];
+  readonly rejections: string[] = [];
   readonly counts = new PeerCounts();
   readonly hybrid = new HybridClock();
   readonly server: PeerServer;
@@ -49,7 +49,7 @@ export class Port {
       ownId: 'own',
       standing: () => 'member',
       names: [],
-      places: new Map(['a', 'b'].map((id) => [id, { serverName: 'localhost' }])),
+      endpoints: new Map(['a', 'b'].map((id) => [id, { serverName: 'localhost' }])),
       monotonic: CLOCKS.monotonic,
       wall: CLOCKS.wall,
       counts: this.counts,
@@ -57,56 +57,56 @@ export class Port {
       handlers: {
         onMessage: (message) => this.messages.push(message),
         onCheckpoint: (...checkpoint) => this.checkpoints.push(checkpoint),
-        onRefused: ({ caller, reason }) => this.refused.push(`${caller}: ${reason}`),
+        onRejected: ({ caller, reason }) => this.rejections.push(`${caller}: ${reason}`),
         lease: () => Promise.reject(new PeerCallError(8, 'full')),
-        spend: () => Promise.reject(new Error('a defect')),
+        spend: () => Promise.reject(new Error('unexpected failure')),
       },
       ...options,
     });
   }
 
-  static async open(options: Partial<PeerServerOptions> = {}): Promise<Port> {
-    const port = new Port(options);
-    port.port = await port.server.listen();
-    return port;
+  static async open(options: Partial<PeerServerOptions> = {}): Promise<TestServer> {
+    const instance = new TestServer(options);
+    instance.port = await instance.server.listen();
+    return instance;
   }
 }
 
-export interface LinkOptions {
+export interface TestLinkOptions {
   readonly host?: string;
   readonly tls?: PeerTls | null;
   readonly nodeId?: string;
   readonly clusterId?: string;
-  readonly parts?: Partial<LinkParts>;
+  readonly overrides?: Partial<PeerLinkOptions>;
 }
 
-/** A link that is looked after as a group does. */
-export class Linked {
+/** A link that is ticked on a timer, as in a quota group. */
+export class TestLink {
   readonly counts = new PeerCounts();
   readonly hybrid = new HybridClock();
-  readonly lost: string[] = [];
-  readonly answers: number[] = [];
+  readonly disconnects: string[] = [];
+  readonly peerWallTimes: number[] = [];
   readonly channel: VoterChannel;
   readonly link: PeerLink;
   readonly #timer: NodeJS.Timeout;
 
-  constructor(port: number, options: LinkOptions = {}) {
+  constructor(port: number, options: TestLinkOptions = {}) {
     const { host = '127.0.0.1', tls = null, nodeId = 'a', clusterId = 'test' } = options;
     const voter = { id: 'own', host, port };
-    const place = new VoterPlace(voter, new SystemResolver(), CLOCKS.monotonic);
-    this.channel = new VoterChannel(place, clientCredentialsOf(tls));
+    const endpoint = new VoterEndpoint(voter, new SystemResolver(), CLOCKS.monotonic);
+    this.channel = new VoterChannel(endpoint, createClientCredentials(tls));
     this.link = new PeerLink('own', {
       channel: this.channel,
       caller: create(CallerSchema, { clusterId, nodeId, incarnation: 1n }),
       clocks: CLOCKS,
       counts: this.counts,
       time: new PeerTime(this.hybrid, CLOCKS.wall, this.counts),
-      silenceMs: 300,
+      probeTimeoutMs: 300,
       checkpoint: () => null,
-      onFound: () => undefined,
-      onAnswer: (_sentAt, { wallMs }) => this.answers.push(wallMs),
-      onLost: (code, details) => this.lost.push(`${code} ${details}`),
-      ...options.parts,
+      onConnected: () => undefined,
+      onProbeResponse: (_sentAt, { wallMs }) => this.peerWallTimes.push(wallMs),
+      onDisconnected: (code, details) => this.disconnects.push(`${code} ${details}`),
+      ...options.overrides,
     });
     this.#timer = setInterval(() => this.link.tick(), 20);
   }

@@ -1,4 +1,4 @@
-/** Whole groups in one process: real sockets on loopback, real directories, clocks that can be set. */
+/** Runs quota groups in one process, with loopback sockets, real directories and adjustable clocks. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -9,15 +9,14 @@ import { SpendResult } from '../../../src/core/quota/spend-result.ts';
 import { Unit } from '../../../src/core/rules/unit.ts';
 import type { Clocks } from '../../../src/peers/clocks.ts';
 import { SystemResolver } from '../../../src/peers/discovery/resolver.ts';
-import type { VoterAddress } from '../../../src/peers/discovery/voter-place.ts';
-import type { GroupEvent } from '../../../src/peers/group/group-event.ts';
-import type { GroupOptions } from '../../../src/peers/group/group-options.ts';
+import type { VoterAddress } from '../../../src/peers/discovery/voter-endpoint.ts';
+import type { GroupEvent, GroupOptions } from '../../../src/peers/group/group-options.ts';
 import { QuotaGroup } from '../../../src/peers/group/quota-group.ts';
 import { until } from '../../support/child.ts';
 import { freePort } from '../../support/free-ports.ts';
 
-/** Quick, and yet far above what a busy machine delays. */
-export const QUICK: QuotaOptions = {
+/** Short, but still far above the delays on a busy machine. */
+export const FAST_QUOTA_OPTIONS: QuotaOptions = {
   ...QUOTA_DEFAULTS,
   ttlMs: 4000,
   renewMs: 400,
@@ -27,22 +26,44 @@ export const QUICK: QuotaOptions = {
   clockJumpMs: 500,
 };
 const ELECTION_MS = 500;
-/** What anything here may take at most on a machine that does other things. */
-export const SOON_MS = 60_000;
+/** A timeout that is generous enough for a busy machine. */
+export const WAIT_TIMEOUT_MS = 60_000;
 
-export const MANY: Quota = { kind: 'count', limit: 1_000_000, unit: Unit.DAY };
+export const LARGE_QUOTA: Quota = { kind: 'count', limit: 1_000_000, unit: Unit.DAY };
+
+type TimeSource = Pick<Clocks, 'monotonic' | 'wall'>;
+
+const REAL_TIME: TimeSource = { monotonic: () => performance.now(), wall: () => Date.now() };
+/** A running group reads its clock at least every 100 ms, so a longer gap is a stall. */
+const CLOCK_STEP_MS_MAX = 110;
+
+/** Returns clocks that stand still while this process is stalled, so that a stall causes no election and ends no lease. */
+function createStallFreeTime(): TimeSource {
+  const epoch = Date.now();
+  let readAt = performance.now();
+  let elapsedMs = 0;
+  const monotonic = (): number => {
+    const now = performance.now();
+    elapsedMs += Math.min(now - readAt, CLOCK_STEP_MS_MAX);
+    readAt = now;
+    return elapsedMs;
+  };
+  return { monotonic, wall: () => epoch + Math.floor(monotonic()) };
+}
 
 export class Member {
+  readonly #time: TimeSource;
   readonly group: QuotaGroup;
   readonly events: GroupEvent[] = [];
   readonly hybrid = new HybridClock();
   /** Added to the wall clock. */
   wallShiftMs = 0;
 
-  constructor(options: Partial<GroupOptions> & { readonly nodeId: string }) {
+  constructor(options: Partial<GroupOptions> & { readonly nodeId: string }, time = REAL_TIME) {
+    this.#time = time;
     const clocks: Clocks = {
-      monotonic: () => performance.now(),
-      wall: () => Date.now() + this.wallShiftMs,
+      monotonic: time.monotonic,
+      wall: () => time.wall() + this.wallShiftMs,
       random: Math.random,
     };
     this.group = new QuotaGroup({
@@ -53,11 +74,11 @@ export class Member {
       peerNames: [],
       directory: null,
       electionTimeoutMs: ELECTION_MS,
-      quota: QUICK,
+      quota: FAST_QUOTA_OPTIONS,
       clocks,
-      hybrid: this.hybrid,
+      hybridClock: this.hybrid,
       resolver: new SystemResolver(),
-      readings: () => ({ errorRatio: 0, isStoreHealthy: true }),
+      readHealth: () => ({ errorRatio: 0, isStoreHealthy: true }),
       onEvent: (event) => this.events.push(event),
       ...options,
     });
@@ -71,31 +92,31 @@ export class Member {
     return this.group.status.raft?.leading?.isReady === true;
   }
 
-  kinds(): string[] {
+  eventKinds(): string[] {
     return this.events.map(({ kind }) => kind);
   }
 
-  track(resource: string, quota: Quota = MANY): void {
-    this.group.lessee.track(resource, quota, performance.now());
+  track(resource: string, quota: Quota = LARGE_QUOTA): void {
+    this.group.lessee.track(resource, quota, this.#time.monotonic());
   }
 
   spend(resource: string, hits = 1): SpendResult {
-    const wall = Date.now() + this.wallShiftMs;
-    return this.group.lessee.spend(resource, hits, performance.now(), wall);
+    const wall = this.#time.wall() + this.wallShiftMs;
+    return this.group.lessee.spend(resource, hits, this.#time.monotonic(), wall);
   }
 
-  /** What may be spent here now. */
-  left(resource: string): number {
-    const wall = Date.now() + this.wallShiftMs;
-    return this.group.lessee.shareOf(resource, performance.now(), wall)?.left ?? 0;
+  /** Returns this replica's remaining share. */
+  remaining(resource: string): number {
+    const wall = this.#time.wall() + this.wallShiftMs;
+    return this.group.lessee.findSpendableShare(resource, this.#time.monotonic(), wall)?.left ?? 0;
   }
 
-  /** Asks until it is admitted. */
-  async admitted(resource: string): Promise<void> {
+  /** Retries a spend until it is allowed. */
+  async waitUntilAllowed(resource: string): Promise<void> {
     await until(
       () => this.spend(resource),
-      (result) => result === SpendResult.ADMITTED,
-      SOON_MS,
+      (result) => result === SpendResult.SPENT,
+      WAIT_TIMEOUT_MS,
     );
   }
 }
@@ -105,18 +126,20 @@ export class GroupRig {
   readonly #folders: string[] = [];
   readonly #directories = new Map<string, string>();
   voters: VoterAddress[] = [];
+  readonly time: TimeSource = REAL_TIME;
+  protected readonly quota: QuotaOptions = FAST_QUOTA_OPTIONS;
 
-  /** `count` voters, started. */
+  /** Starts a group of `count` voters. */
   static async start(count: number, options: Partial<GroupOptions> = {}): Promise<GroupRig> {
-    const rig = new GroupRig();
-    for (let at = 1; at <= count; at++) {
-      rig.voters.push({ id: `voter-${at}`, host: '127.0.0.1', port: await freePort() });
+    const rig = new this();
+    for (let i = 1; i <= count; i++) {
+      rig.voters.push({ id: `voter-${i}`, host: '127.0.0.1', port: await freePort() });
     }
     await Promise.all(rig.voters.map(({ id }) => rig.addVoter(id, options)));
     return rig;
   }
 
-  folder(): string {
+  createTempDirectory(): string {
     const folder = mkdtempSync(join(tmpdir(), 'weir-group-'));
     this.#folders.push(folder);
     return folder;
@@ -125,28 +148,28 @@ export class GroupRig {
   async addVoter(id: string, options: Partial<GroupOptions> = {}): Promise<Member> {
     const port = this.voters.find((voter) => voter.id === id)?.port ?? 0;
     const listen = { host: '127.0.0.1', port };
-    const directory = options.directory ?? join(this.folder(), 'raft');
+    const directory = options.directory ?? join(this.createTempDirectory(), 'raft');
     this.#directories.set(id, directory);
     return this.add({ nodeId: id, voters: this.voters, listen, ...options, directory });
   }
 
-  directoryOf(id: string): string {
+  getDirectory(id: string): string {
     return this.#directories.get(id) as string;
   }
 
-  /** Any replica, started. */
+  /** Starts a replica, which need not be a voter. */
   async add(options: Partial<GroupOptions> & { readonly nodeId: string }): Promise<Member> {
-    const member = new Member({ voters: this.voters, ...options });
+    const member = new Member({ voters: this.voters, quota: this.quota, ...options }, this.time);
     this.members.push(member);
     await member.group.start();
     return member;
   }
 
-  async leader(among: readonly Member[] = this.members): Promise<Member> {
+  async waitForLeader(among: readonly Member[] = this.members): Promise<Member> {
     return (await until(
       () => among.find(({ isLeader }) => isLeader) ?? null,
       (member) => member !== null,
-      SOON_MS,
+      WAIT_TIMEOUT_MS,
     ))!;
   }
 
@@ -154,4 +177,16 @@ export class GroupRig {
     await Promise.all(this.members.map(({ group }) => group.stop()));
     for (const folder of this.#folders) rmSync(folder, { recursive: true, force: true });
   }
+}
+
+/** A rig for tests whose subject is not time: stalls are invisible, and leases outlast a slow election. */
+export class StallFreeRig extends GroupRig {
+  override readonly time = createStallFreeTime();
+  /** A lease request times out after twice `retryMs` of real time, including stalls. */
+  protected override readonly quota = {
+    ...FAST_QUOTA_OPTIONS,
+    ttlMs: WAIT_TIMEOUT_MS,
+    renewMs: 1000,
+    retryMs: 1000,
+  };
 }

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Made this certificate, good for 100 years: right names, and signed by nobody that a group trusts. The
-# others are those of test/wire/tls. The key guards nothing.
+# Generates a self-signed test certificate, valid for 100 years, with the right names but no trusted CA.
+# The key protects nothing. The other test certificates are in test/wire/tls.
 set -eu
 cd "$(dirname "$0")"
 openssl ecparam -name prime256v1 -genkey -noout -out foreign.key.pem

@@ -18,122 +18,132 @@ import {
 import { LINK_QUEUE_MAX } from '../../../src/peers/transport/peer-link.ts';
 import { EXCHANGE, LEASE, SPEND } from '../../../src/peers/transport/peer-rpc.ts';
 import { until } from '../../support/child.ts';
-import { HEARTBEAT, Linked, type LinkOptions, messageOf, Port } from '../support/exchange-rig.ts';
+import {
+  createMessage,
+  HEARTBEAT,
+  TestLink,
+  type TestLinkOptions,
+  TestServer,
+} from '../support/exchange-rig.ts';
 
-const SOON_MS = 60_000;
-const toClose: (() => unknown)[] = [];
+const WAIT_TIMEOUT_MS = 60_000;
+const cleanups: (() => unknown)[] = [];
 afterEach(async () => {
-  for (const close of toClose.splice(0).reverse()) await close();
+  for (const close of cleanups.splice(0).reverse()) await close();
 });
 
-async function openPort(...args: Parameters<typeof Port.open>): Promise<Port> {
-  const port = await Port.open(...args);
-  toClose.push(() => port.server.close(500));
-  return port;
+async function openServer(...args: Parameters<typeof TestServer.open>): Promise<TestServer> {
+  const peer = await TestServer.open(...args);
+  cleanups.push(() => peer.server.close(500));
+  return peer;
 }
 
-function link(port: number, options?: LinkOptions): Linked {
-  const linked = new Linked(port, options);
-  toClose.push(() => linked.close());
-  return linked;
+function openLink(port: number, options?: TestLinkOptions): TestLink {
+  const client = new TestLink(port, options);
+  cleanups.push(() => client.close());
+  return client;
 }
 
-const connected = (linked: Linked) =>
+const waitForConnection = (client: TestLink) =>
   until(
-    () => linked.link.isConnected,
-    (is) => is,
-    SOON_MS,
+    () => client.link.isConnected,
+    (isConnected) => isConnected,
+    WAIT_TIMEOUT_MS,
   );
-const lost = (linked: Linked) =>
+const waitForDisconnect = (client: TestLink) =>
   until(
-    () => linked.lost,
+    () => client.disconnects,
     ({ length }) => length > 0,
-    SOON_MS,
+    WAIT_TIMEOUT_MS,
   );
 
-describe('a link', () => {
-  it('brings messages in their order, and the other clock', async () => {
-    const port = await openPort();
-    const linked = link(port.port, {
-      parts: { checkpoint: () => ({ index: 4096, fingerprint: 'f' }) },
+describe('PeerLink', () => {
+  it("delivers messages in order and reports the peer's clock", async () => {
+    const peer = await openServer();
+    const client = openLink(peer.port, {
+      overrides: { checkpoint: () => ({ index: 4096, fingerprint: 'f' }) },
     });
-    await connected(linked);
+    await waitForConnection(client);
     for (let round = 1; round <= 3; round++)
-      linked.link.send(messageOf('a', { kind: 'vote-reply', isGranted: round === 2 }));
+      client.link.send(createMessage('a', { kind: 'vote-reply', isGranted: round === 2 }));
     await until(
-      () => port.messages.length,
+      () => peer.messages.length,
       (count) => count === 3,
-      SOON_MS,
+      WAIT_TIMEOUT_MS,
     );
-    expect(port.messages.map(({ body }) => 'isGranted' in body && body.isGranted)).toEqual([
+    expect(peer.messages.map(({ body }) => 'isGranted' in body && body.isGranted)).toEqual([
       false,
       true,
       false,
     ]);
-    expect(port.checkpoints[0]).toEqual(['a', { index: 4096, fingerprint: 'f' }]);
-    expect(Math.abs(linked.answers[0]! - Date.now())).toBeLessThan(SOON_MS);
-    expect(linked.counts.messageCount('vote-reply', 'sent')).toBe(3);
-    expect(port.counts.messageCount('vote-reply', 'received')).toBe(3);
+    expect(peer.checkpoints[0]).toEqual(['a', { index: 4096, fingerprint: 'f' }]);
+    expect(Math.abs(client.peerWallTimes[0]! - Date.now())).toBeLessThan(WAIT_TIMEOUT_MS);
+    expect(client.counts.getMessageCount('vote-reply', 'sent')).toBe(3);
+    expect(peer.counts.getMessageCount('vote-reply', 'received')).toBe(3);
   });
 
-  it('loses what is said while there is no connection, and finds a peer that comes later', async () => {
-    const first = await openPort();
-    const linked = link(first.port);
-    await connected(linked);
+  it('drops messages while disconnected and reconnects when the peer returns', async () => {
+    const first = await openServer();
+    const client = openLink(first.port);
+    await waitForConnection(client);
     await first.server.close(100);
-    await lost(linked);
-    linked.link.send(messageOf('a'));
+    await waitForDisconnect(client);
+    client.link.send(createMessage('a'));
     await until(
       () => {
-        linked.link.send(messageOf('a'));
-        return linked.counts.messageCount('append', 'not_sent');
+        client.link.send(createMessage('a'));
+        return client.counts.getMessageCount('append', 'not_sent');
       },
       (count) => count > 0,
-      SOON_MS,
+      WAIT_TIMEOUT_MS,
     );
-    await openPort({ listen: { host: '127.0.0.1', port: first.port } });
-    await connected(linked);
+    await openServer({ listen: { host: '127.0.0.1', port: first.port } });
+    await waitForConnection(client);
   });
 
   it.each([
-    ['of another cluster', { clusterId: 'other' }, "this is the cluster 'test', not 'other'"],
-    ['of nobody that votes', { nodeId: 'x' }, "'x' is no other voter of this cluster"],
-    ['of the voter itself', { nodeId: 'own' }, "'own' is no other voter of this cluster"],
-  ])('%s is refused, and says so once', async (_what, options, reason) => {
-    const port = await openPort();
-    const linked = link(port.port, options);
-    const [text] = await lost(linked);
+    [
+      'from another cluster',
+      { clusterId: 'other' },
+      "QUOTA_CLUSTER_ID mismatch: the server has 'test', the caller has 'other'",
+    ],
+    ['not a voter', { nodeId: 'x' }, "'x' is not one of the other voters in QUOTA_PEERS"],
+    ['the server itself', { nodeId: 'own' }, "'own' is not one of the other voters in QUOTA_PEERS"],
+  ])('is rejected, and reports it once, if the caller is %s', async (_name, options, reason) => {
+    const peer = await openServer();
+    const client = openLink(peer.port, options);
+    const [text] = await waitForDisconnect(client);
     expect(text).toContain(reason);
-    expect(port.refused).toEqual([`${'nodeId' in options ? options.nodeId : 'a'}: ${reason}`]);
-    expect(linked.link.isConnected).toBe(false);
-    expect(port.messages).toEqual([]);
+    expect(peer.rejections).toEqual([`${'nodeId' in options ? options.nodeId : 'a'}: ${reason}`]);
+    expect(client.link.isConnected).toBe(false);
+    expect(peer.messages).toEqual([]);
   });
 
-  it('of the same voter takes the place of the older', async () => {
-    const port = await openPort();
-    const older = link(port.port);
-    await connected(older);
-    const newer = link(port.port);
-    await connected(newer);
-    expect((await lost(older))[0]).toContain('there is a newer one');
+  it('replaces an older stream from the same voter', async () => {
+    const peer = await openServer();
+    const older = openLink(peer.port);
+    await waitForConnection(older);
+    const newer = openLink(peer.port);
+    await waitForConnection(newer);
+    expect((await waitForDisconnect(older))[0]).toContain('replaced by a newer stream');
   });
 });
 
 describe('a peer that never reads', () => {
-  /** Takes streams, answers the first probe if it is asked to, and leaves what comes then lying. */
-  async function openDeaf(doesAnswer: boolean): Promise<number> {
+  /** Starts a server that accepts streams and stops reading, optionally after answering the first probe. */
+  async function openStalledServer(answersFirstProbe: boolean): Promise<number> {
     const server = new Server();
     const { path, request, response } = EXCHANGE;
-    const deaf = (stream: ServerDuplexStream<ExchangeRequest, ExchangeResponse>): void => {
+    const handleStream = (stream: ServerDuplexStream<ExchangeRequest, ExchangeResponse>): void => {
       stream.on('error', () => undefined);
-      if (!doesAnswer) return;
+      if (!answersFirstProbe) return;
       stream.once('data', ({ probe }: ExchangeRequest) => {
         stream.write(create(ExchangeResponseSchema, { probe, wallMs: 1 }));
         stream.pause();
       });
     };
-    server.register(path, deaf, response.toBytes, request.fromBytes, 'bidi');
-    toClose.push(() => server.forceShutdown());
+    server.register(path, handleStream, response.toBytes, request.fromBytes, 'bidi');
+    cleanups.push(() => server.forceShutdown());
     return new Promise((resolve) => {
       server.bindAsync('127.0.0.1:0', ServerCredentials.createInsecure(), (_error, port) =>
         resolve(port),
@@ -141,57 +151,61 @@ describe('a peer that never reads', () => {
     });
   }
 
-  it('costs a bounded queue with one heartbeat in it, and is given up', async () => {
-    const linked = link(await openDeaf(false), { parts: { silenceMs: 1000 } });
+  it('has a bounded queue with one heartbeat, which is dropped on timeout', async () => {
+    const client = openLink(await openStalledServer(false), {
+      overrides: { probeTimeoutMs: 1000 },
+    });
     const payload = new Uint8Array(60_000);
     const entries = [{ index: 2, term: 1, payload }];
-    /** The queue, by a heartbeat that follows another. */
-    const grownBy = new Set<number>();
+    /** How much the queue grows when one heartbeat follows another. */
+    const queueGrowth = new Set<number>();
     await until(
       () => {
         for (let i = 0; i < 10; i++) {
-          linked.link.send(messageOf('a', { ...HEARTBEAT, entries }));
-          linked.link.send(messageOf('a'));
-          const { queued } = linked.link;
-          linked.link.send(messageOf('a'));
-          if (queued > 0) grownBy.add(linked.link.queued - queued);
+          client.link.send(createMessage('a', { ...HEARTBEAT, entries }));
+          client.link.send(createMessage('a'));
+          const { queued } = client.link;
+          client.link.send(createMessage('a'));
+          if (queued > 0) queueGrowth.add(client.link.queued - queued);
         }
-        return linked.link.queued;
+        return client.link.queued;
       },
       (queued) => queued >= LINK_QUEUE_MAX,
-      SOON_MS,
+      WAIT_TIMEOUT_MS,
     );
-    expect(linked.link.queued).toBe(LINK_QUEUE_MAX);
-    expect([...grownBy]).toEqual([0]);
-    expect(linked.counts.messageCount('append', 'not_sent')).toBeGreaterThan(0);
+    expect(client.link.queued).toBe(LINK_QUEUE_MAX);
+    expect([...queueGrowth]).toEqual([0]);
+    expect(client.counts.getMessageCount('append', 'not_sent')).toBeGreaterThan(0);
     await until(
-      () => linked.link.queued,
+      () => client.link.queued,
       (queued) => queued === 0,
-      SOON_MS,
+      WAIT_TIMEOUT_MS,
     );
-    expect(linked.link.isConnected).toBe(false);
+    expect(client.link.isConnected).toBe(false);
   });
 
-  it('that answered once is told of as lost', async () => {
-    const linked = link(await openDeaf(true));
-    await connected(linked);
-    expect((await lost(linked))[0]).toBe(`${status.DEADLINE_EXCEEDED} it is silent`);
+  it('is reported as disconnected if it responded before', async () => {
+    const client = openLink(await openStalledServer(true));
+    await waitForConnection(client);
+    expect((await waitForDisconnect(client))[0]).toBe(
+      `${status.DEADLINE_EXCEEDED} the peer did not respond to a probe in time`,
+    );
   });
 });
 
-describe('the port', () => {
-  /** Sends requests as they are, and gives how the stream ended and how many answers came. */
-  async function said(port: Port, requests: readonly object[]): Promise<string> {
-    const client = new Client(`127.0.0.1:${port.port}`, credentials.createInsecure());
-    toClose.push(() => client.close());
+describe('PeerServer', () => {
+  /** Sends raw requests. Returns the error status, or the number of responses if the stream ends normally. */
+  async function sendRaw(peer: TestServer, requests: readonly object[]): Promise<string> {
+    const client = new Client(`127.0.0.1:${peer.port}`, credentials.createInsecure());
+    cleanups.push(() => client.close());
     const toBytes = (request: object): Buffer =>
       Buffer.isBuffer(request) ? request : EXCHANGE.request.toBytes(request as never);
     const stream = client.makeBidiStreamRequest(EXCHANGE.path, toBytes, (bytes) => bytes);
-    let answers = 0;
-    stream.on('data', () => (answers += 1));
+    let responses = 0;
+    stream.on('data', () => (responses += 1));
     const ended = new Promise<string>((resolve) => {
       stream.on('error', ({ code }: { code?: number }) => resolve(`${status[code ?? 2]}`));
-      stream.on('end', () => resolve(`${answers} answers`));
+      stream.on('end', () => resolve(`${responses} responses`));
     });
     for (const request of requests) stream.write(request);
     stream.end();
@@ -208,109 +222,113 @@ describe('the port', () => {
       } as never),
     );
 
-  it('answers probes, and nothing else', async () => {
-    const port = await openPort();
-    expect(await said(port, [request({ probe: 1n }), request({}), request({ probe: 2n })])).toBe(
-      '2 answers',
+  it('responds only to probes', async () => {
+    const peer = await openServer();
+    expect(await sendRaw(peer, [request({ probe: 1n }), request({}), request({ probe: 2n })])).toBe(
+      '2 responses',
     );
   });
 
   it.each([
-    ['bytes that are no message', Buffer.from([0xff, 0xff, 0xff]), 'INTERNAL'],
-    [
-      'a caller that says nothing of itself',
-      { ...request({}), caller: undefined },
-      'FAILED_PRECONDITION',
-    ],
-  ])('refuses %s', async (_what, bad, code) => {
-    const port = await openPort();
-    expect(await said(port, [bad])).toBe(code);
-    expect(port.messages).toEqual([]);
+    ['undecodable bytes', Buffer.from([0xff, 0xff, 0xff]), 'INTERNAL'],
+    ['a request without a caller', { ...request({}), caller: undefined }, 'FAILED_PRECONDITION'],
+  ])('rejects %s', async (_name, invalid, code) => {
+    const peer = await openServer();
+    expect(await sendRaw(peer, [invalid])).toBe(code);
+    expect(peer.messages).toEqual([]);
   });
 
-  it('refuses a stream whose sender changes', async () => {
-    const port = await openPort();
+  it('rejects a stream whose sender changes', async () => {
+    const peer = await openServer();
     const other = {
       ...request({}),
       caller: { ...caller, nodeId: 'b', $typeName: 'weir.peer.v1.Caller' },
     };
-    expect(await said(port, [request({}), other])).toBe('PERMISSION_DENIED');
+    expect(await sendRaw(peer, [request({}), other])).toBe('PERMISSION_DENIED');
   });
 
-  it('passes over kinds that it does not know, nonsense, and what is said in another’s name', async () => {
-    const port = await openPort();
-    const head = {
+  it('drops unknown, malformed and spoofed messages without closing the stream', async () => {
+    const peer = await openServer();
+    const envelope = {
       $typeName: 'weir.peer.v1.RaftMessage',
       version: 9,
       clusterId: 'test',
       to: 'own',
     };
-    const message = { ...head, from: 'a', incarnation: 1n, term: 1n, body: { case: undefined } };
+    const message = {
+      ...envelope,
+      from: 'a',
+      incarnation: 1n,
+      term: 1n,
+      body: { case: undefined },
+    };
     const vote = { case: 'vote', value: { $typeName: 'weir.peer.v1.Vote', isTransfer: false } };
     const reply = {
       case: 'voteReply',
       value: { $typeName: 'weir.peer.v1.VoteReply', isGranted: true },
     };
-    const ended = await said(port, [
+    const ended = await sendRaw(peer, [
       request({ message }),
       request({ message: { ...message, body: vote } }),
       request({ message: { ...message, from: 'b', body: reply } }),
       request({ message: { ...message, body: reply } }),
     ]);
-    expect(ended).toBe('0 answers');
-    expect(port.messages.map(({ from, version }) => [from, version])).toEqual([['a', 9]]);
-    expect(port.counts.messageCount('unknown', 'dropped')).toBe(3);
-    expect(port.refused).toHaveLength(2);
+    expect(ended).toBe('0 responses');
+    expect(peer.messages.map(({ from, version }) => [from, version])).toEqual([['a', 9]]);
+    expect(peer.counts.getMessageCount('unknown', 'dropped')).toBe(3);
+    expect(peer.rejections).toHaveLength(2);
   });
 
   it.each([
-    ['bounds met', LEASE, LeaseRequestSchema, status.RESOURCE_EXHAUSTED],
-    ['a defect', SPEND, SpendRequestSchema, status.INTERNAL],
-  ])('answers a call with %s by a status', async (_what, method, schema, code) => {
-    const port = await openPort();
-    const { channel } = link(port.port);
-    const asked = create(schema as typeof LeaseRequestSchema, { caller });
-    await expect(channel.call(method as typeof LEASE, asked, SOON_MS)).rejects.toMatchObject({
+    ['a PeerCallError', LEASE, LeaseRequestSchema, status.RESOURCE_EXHAUSTED],
+    ['an unexpected error', SPEND, SpendRequestSchema, status.INTERNAL],
+  ])('maps %s to a gRPC status', async (_name, method, schema, code) => {
+    const peer = await openServer();
+    const { channel } = openLink(peer.port);
+    const unaryRequest = create(schema as typeof LeaseRequestSchema, { caller });
+    await expect(
+      channel.call(method as typeof LEASE, unaryRequest, WAIT_TIMEOUT_MS),
+    ).rejects.toMatchObject({
       code,
     });
   });
 
-  it('refuses calls of another cluster', async () => {
-    const port = await openPort();
-    const { channel } = link(port.port);
-    const asked = create(LeaseRequestSchema, { caller: { ...caller, clusterId: 'other' } });
-    await expect(channel.call(LEASE, asked, SOON_MS)).rejects.toMatchObject({
+  it('rejects calls from another cluster', async () => {
+    const peer = await openServer();
+    const { channel } = openLink(peer.port);
+    const unaryRequest = create(LeaseRequestSchema, { caller: { ...caller, clusterId: 'other' } });
+    await expect(channel.call(LEASE, unaryRequest, WAIT_TIMEOUT_MS)).rejects.toMatchObject({
       code: status.FAILED_PRECONDITION,
     });
-    expect(port.refused).toHaveLength(1);
+    expect(peer.rejections).toHaveLength(1);
   });
 
-  it('that is taken is told by its variable', async () => {
-    const port = await openPort();
-    const other = new Port({ listen: { host: '127.0.0.1', port: port.port } });
-    await expect(other.server.listen()).rejects.toThrow(`QUOTA_LISTEN=127.0.0.1:${port.port}`);
-    await expect(new Port({ listen: { host: '', port: 1 } }).server.close(100)).resolves.toBe(
+  it('names QUOTA_LISTEN if the port is in use', async () => {
+    const peer = await openServer();
+    const other = new TestServer({ listen: { host: '127.0.0.1', port: peer.port } });
+    await expect(other.server.listen()).rejects.toThrow(`QUOTA_LISTEN=127.0.0.1:${peer.port}`);
+    await expect(new TestServer({ listen: { host: '', port: 1 } }).server.close(100)).resolves.toBe(
       undefined,
     );
   });
 });
 
-describe('a channel', () => {
-  it('that is closed, or knows no address, fails at once', async () => {
-    const { channel } = link(1, { host: 'no-such-host.invalid' });
-    const asked = create(LeaseRequestSchema, {});
-    await expect(channel.call(LEASE, asked, 1000)).rejects.toMatchObject({
+describe('VoterChannel', () => {
+  it('fails immediately if it has no address or is closed', async () => {
+    const { channel } = openLink(1, { host: 'no-such-host.invalid' });
+    const unaryRequest = create(LeaseRequestSchema, {});
+    await expect(channel.call(LEASE, unaryRequest, 1000)).rejects.toMatchObject({
       code: status.UNAVAILABLE,
     });
     channel.close();
-    expect(channel.exchange()).toBeNull();
+    expect(channel.openExchangeStream()).toBeNull();
   });
 
-  it('rejects what cannot be said', async () => {
-    const port = await openPort();
-    const { channel } = link(port.port);
-    const asked = create(LeaseRequestSchema, { id: 'x' as never });
-    await expect(channel.call(LEASE, asked, 1000)).rejects.toMatchObject({
+  it('rejects a request that cannot be encoded', async () => {
+    const peer = await openServer();
+    const { channel } = openLink(peer.port);
+    const unaryRequest = create(LeaseRequestSchema, { id: 'x' as never });
+    await expect(channel.call(LEASE, unaryRequest, 1000)).rejects.toMatchObject({
       code: status.INTERNAL,
     });
   });

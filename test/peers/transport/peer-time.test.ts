@@ -1,4 +1,4 @@
-/** What replicas say carries their hybrid clocks along: what one does after it heard is later. */
+/** Peer messages propagate the hybrid logical clock. */
 import { create } from '@bufbuild/protobuf';
 import { afterEach, describe, expect, it } from 'vitest';
 import { HybridClock } from '../../../src/core/hlc/hybrid-clock.ts';
@@ -12,16 +12,16 @@ import {
   SpendResponseSchema,
 } from '../../../src/gen/weir/peer/v1/peer_pb.ts';
 import { PeerCounts } from '../../../src/peers/group/peer-counts.ts';
-import { PeerTime } from '../../../src/peers/messages/peer-time.ts';
+import { PeerTime } from '../../../src/peers/messages/wire-values.ts';
 import { LEASE, SPEND } from '../../../src/peers/transport/peer-rpc.ts';
 import type { PeerHandlers } from '../../../src/peers/transport/peer-server.ts';
 import { until } from '../../support/child.ts';
-import { Linked, messageOf, Port } from '../support/exchange-rig.ts';
-import { GroupRig, type Member, SOON_MS } from '../support/group-rig.ts';
+import { createMessage, TestLink, TestServer } from '../support/exchange-rig.ts';
+import { GroupRig, type Member, WAIT_TIMEOUT_MS } from '../support/group-rig.ts';
 
-const toClose: (() => unknown)[] = [];
+const cleanups: (() => unknown)[] = [];
 afterEach(async () => {
-  for (const close of toClose.splice(0).reverse()) await close();
+  for (const close of cleanups.splice(0).reverse()) await close();
 });
 
 const CALLER = { clusterId: 'test', nodeId: 'a', incarnation: 1n };
@@ -29,124 +29,131 @@ const CALLER = { clusterId: 'test', nodeId: 'a', incarnation: 1n };
 const HANDLERS: PeerHandlers = {
   onMessage: () => {},
   onCheckpoint: () => {},
-  onRefused: () => {},
+  onRejected: () => {},
   lease: () => Promise.resolve(create(LeaseResponseSchema)),
   spend: () => Promise.resolve(create(SpendResponseSchema)),
 };
 
-async function open(): Promise<{ port: Port; linked: Linked }> {
-  const port = await Port.open({ handlers: HANDLERS });
-  toClose.push(() => port.server.close(500));
-  const linked = new Linked(port.port);
-  toClose.push(() => linked.close());
-  return { port, linked };
+async function open(): Promise<{ peer: TestServer; client: TestLink }> {
+  const peer = await TestServer.open({ handlers: HANDLERS });
+  cleanups.push(() => peer.server.close(500));
+  const client = new TestLink(peer.port);
+  cleanups.push(() => client.close());
+  return { peer, client };
 }
 
-/** Puts a clock ahead of its wall clock, as if it had heard of one that is. */
+/** Moves the clock ahead of wall time, as if it had received a timestamp from a fast peer. */
 function advance(clock: HybridClock): HybridTime {
   const now = Date.now();
   const received = clock.receive({ wallMs: now + 490, counter: 0 }, now);
-  if (received.kind !== 'taken') throw new Error(received.kind);
+  if (received.kind !== 'accepted') throw new Error(received.kind);
   return received.time;
 }
 
-/** No clock is ahead of its wall clock by itself: this one has heard of one that is. */
-const hasHeard = (clock: HybridClock): boolean => clock.latest.wallMs > Date.now() + 50;
+/** A hybrid clock is ahead of wall time only after receiving such a timestamp. */
+const isAhead = (clock: HybridClock): boolean => clock.latest.wallMs > Date.now() + 50;
 
 describe('a link', () => {
-  it('carries the time of who speaks', async () => {
-    const { port, linked } = await open();
-    const say = (): boolean => {
-      advance(linked.hybrid);
-      linked.link.send(messageOf('a'));
-      return hasHeard(port.hybrid);
+  it("propagates the sender's time", async () => {
+    const { peer, client } = await open();
+    const sendAndCheck = (): boolean => {
+      advance(client.hybrid);
+      client.link.send(createMessage('a'));
+      return isAhead(peer.hybrid);
     };
-    await until(say, Boolean, SOON_MS);
+    await until(sendAndCheck, Boolean, WAIT_TIMEOUT_MS);
   });
 
-  it('brings back the time of who answers', async () => {
-    const { port, linked } = await open();
-    const answer = (): boolean => {
-      advance(port.hybrid);
-      return hasHeard(linked.hybrid);
+  it("propagates the responder's time back", async () => {
+    const { peer, client } = await open();
+    const advanceAndCheck = (): boolean => {
+      advance(peer.hybrid);
+      return isAhead(client.hybrid);
     };
-    await until(answer, Boolean, SOON_MS);
+    await until(advanceAndCheck, Boolean, WAIT_TIMEOUT_MS);
   });
 });
 
-const timed = (clock: HybridClock) => create(HybridTimeSchema, { ...clock.tick(Date.now()) });
+const createTimestamp = (clock: HybridClock) =>
+  create(HybridTimeSchema, { ...clock.tick(Date.now()) });
 
 describe.each([
   [
     'a lease',
-    (linked: Linked, clock: HybridClock | null) =>
-      linked.channel.call(
+    (client: TestLink, clock: HybridClock | null) =>
+      client.channel.call(
         LEASE,
-        create(LeaseRequestSchema, { caller: CALLER, ...(clock && { time: timed(clock) }) }),
-        SOON_MS,
+        create(LeaseRequestSchema, {
+          caller: CALLER,
+          ...(clock && { time: createTimestamp(clock) }),
+        }),
+        WAIT_TIMEOUT_MS,
       ),
   ],
   [
-    'a decision',
-    (linked: Linked, clock: HybridClock | null) =>
-      linked.channel.call(
+    'a spend',
+    (client: TestLink, clock: HybridClock | null) =>
+      client.channel.call(
         SPEND,
-        create(SpendRequestSchema, { caller: CALLER, ...(clock && { time: timed(clock) }) }),
-        SOON_MS,
+        create(SpendRequestSchema, {
+          caller: CALLER,
+          ...(clock && { time: createTimestamp(clock) }),
+        }),
+        WAIT_TIMEOUT_MS,
       ),
   ],
-] as const)('%s that is asked for', (_what, ask) => {
-  it('carries times both ways', async () => {
-    const { port, linked } = await open();
+] as const)('%s request', (_name, call) => {
+  it('propagates time in both directions', async () => {
+    const { peer, client } = await open();
     const clock = new HybridClock();
     const cause = advance(clock);
-    const { time } = await ask(linked, clock);
-    expect(compareTimes(port.hybrid.latest, cause)).toBeGreaterThan(0);
+    const { time } = await call(client, clock);
+    expect(compareTimes(peer.hybrid.latest, cause)).toBeGreaterThan(0);
     const { wallMs = 0, counter = 0 } = time ?? {};
     expect(compareTimes({ wallMs, counter }, cause)).toBeGreaterThan(0);
   });
 
-  it('is answered where an older program has no time to send', async () => {
-    const { port, linked } = await open();
-    const { time } = await ask(linked, null);
+  it('succeeds if an older version sends no time', async () => {
+    const { peer, client } = await open();
+    const { time } = await call(client, null);
     expect(time?.wallMs).toBeGreaterThan(0);
-    expect(port.counts.timesRefused).toBe(0);
+    expect(peer.counts.rejectedTimestamps).toBe(0);
   });
 });
 
-describe('the time of a message', () => {
+describe('PeerTime', () => {
   const counts = new PeerCounts();
   const clock = new HybridClock();
   const time = new PeerTime(clock, () => 1000, counts);
 
   it.each([
-    ['none', undefined, 0],
-    ['one that is near', { wallMs: 1400, counter: 3 }, 0],
-    ['one that is too far ahead', { wallMs: 1501, counter: 0 }, 1],
-    ['one that is no time', { wallMs: 0.5, counter: 0 }, 2],
-    ['one that is no number', { wallMs: Number.NaN, counter: 0 }, 3],
-  ])('%s', (_name, sent, refused) => {
-    time.take({ time: sent === undefined ? undefined : create(HybridTimeSchema, sent) });
-    expect(counts.timesRefused).toBe(refused);
+    ['a missing timestamp', undefined, 0],
+    ['a timestamp slightly ahead', { wallMs: 1400, counter: 3 }, 0],
+    ['a timestamp too far ahead', { wallMs: 1501, counter: 0 }, 1],
+    ['a fractional timestamp', { wallMs: 0.5, counter: 0 }, 2],
+    ['a timestamp of NaN', { wallMs: Number.NaN, counter: 0 }, 3],
+  ])('handles %s', (_name, sent, rejectedCount) => {
+    time.observe({ time: sent === undefined ? undefined : create(HybridTimeSchema, sent) });
+    expect(counts.rejectedTimestamps).toBe(rejectedCount);
     expect(clock.latest.wallMs).toBeLessThanOrEqual(1400);
   });
 
-  it('is taken on its way out', () => {
+  it('stamps outgoing messages after the latest accepted time', () => {
     expect(time.stamp()).toMatchObject({ wallMs: 1400, counter: 5 });
   });
 });
 
-it('a message whose time is refused is taken all the same', async () => {
-  const { port, linked } = await open();
-  const stream = linked.channel.exchange();
+it('processes a message even if its timestamp is rejected', async () => {
+  const { peer, client } = await open();
+  const stream = client.channel.openExchangeStream();
   const message = create(HybridTimeSchema, { wallMs: Date.now() + 60_000 });
   stream?.write(create(ExchangeRequestSchema, { caller: CALLER, probe: 1n, time: message }));
   stream?.on('error', () => {});
-  const answered = new Promise((resolve) => stream?.once('data', resolve));
-  await answered;
+  const responded = new Promise((resolve) => stream?.once('data', resolve));
+  await responded;
   stream?.cancel();
-  expect(port.counts.timesRefused).toBe(1);
-  expect(port.hybrid.latest.wallMs).toBeLessThan(Date.now() + 1000);
+  expect(peer.counts.rejectedTimestamps).toBe(1);
+  expect(peer.hybrid.latest.wallMs).toBeLessThan(Date.now() + 1000);
 });
 
 describe('a group of replicas', () => {
@@ -156,12 +163,12 @@ describe('a group of replicas', () => {
   it.each([
     ['voters', 3, 0],
     ['a lessee and its leader', 1, 1],
-  ])('%s carry their times to each other', async (_name, voters, lessees) => {
+  ])('propagates time between %s', async (_name, voters, lessees) => {
     rig = await GroupRig.start(voters);
     if (lessees > 0) await rig.add({ nodeId: 'lessee' });
-    await rig.leader();
-    const [one, other] = rig.members as [Member, Member];
-    const isHeard = (from: Member, to: Member): Promise<boolean> =>
+    await rig.waitForLeader();
+    const [first, second] = rig.members as [Member, Member];
+    const waitForPropagation = (from: Member, to: Member): Promise<boolean> =>
       until(
         () => {
           advance(from.hybrid);
@@ -169,33 +176,35 @@ describe('a group of replicas', () => {
             member.track('a');
             member.spend('a', 100);
           }
-          return hasHeard(to.hybrid);
+          return isAhead(to.hybrid);
         },
         Boolean,
-        SOON_MS,
+        WAIT_TIMEOUT_MS,
       );
-    await isHeard(one, other);
-    // What it was put ahead by is over first.
+    await waitForPropagation(first, second);
+    // Waits until wall time catches up with the clock.
     await until(
-      () => hasHeard(one.hybrid),
-      (its) => !its,
-      SOON_MS,
+      () => isAhead(first.hybrid),
+      (isStillAhead) => !isStillAhead,
+      WAIT_TIMEOUT_MS,
     );
-    await isHeard(other, one);
+    await waitForPropagation(second, first);
   });
 
-  it('tells once, as the leader, of a holder that is silent for too long', async () => {
+  it('reports an expired session once, on the leader', async () => {
     rig = await GroupRig.start(1);
     const lessee = await rig.add({ nodeId: 'lessee' });
-    const leader = await rig.leader();
+    const leader = await rig.waitForLeader();
     lessee.track('a');
-    await lessee.admitted('a');
+    await lessee.waitUntilAllowed('a');
     const { session } = lessee.group.status;
     lessee.group.lessee.stop();
-    const told = () => leader.events.filter(({ kind }) => kind === 'session-expired');
-    await until(told, ({ length }) => length > 0, SOON_MS);
+    const findExpiries = () => leader.events.filter(({ kind }) => kind === 'session-expired');
+    await until(findExpiries, ({ length }) => length > 0, WAIT_TIMEOUT_MS);
     const { term } = leader.group.status.raft ?? {};
-    expect(told()).toEqual([{ kind: 'session-expired', instance: 'lessee', session, term }]);
+    expect(findExpiries()).toEqual([
+      { kind: 'session-expired', instance: 'lessee', session, term },
+    ]);
     expect(leader.group.ledger?.sessions.has(session)).toBe(false);
   });
 });

@@ -4,107 +4,119 @@ import { connect } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
 import type { PeerServerOptions } from '../../../src/peers/transport/peer-server.ts';
 import type { PeerTls } from '../../../src/peers/transport/peer-tls.ts';
-import { assertPeerTls } from '../../../src/service/quota-tls.ts';
+import { assertPeerTls } from '../../../src/service/tls/quota-tls.ts';
 import { until } from '../../support/child.ts';
-import { Linked, type LinkOptions, Port } from '../support/exchange-rig.ts';
+import { TestLink, type TestLinkOptions, TestServer } from '../support/exchange-rig.ts';
 
-const pem = (name: string): Buffer =>
+const readPem = (name: string): Buffer =>
   readFileSync(new URL(`../../${name.replace(/^(\w+)\//, '$1/tls/')}.pem`, import.meta.url));
-/** `foreign` has the right names and no authority, `envoy` the authority and other names. */
-const tlsOf = (name: string): PeerTls => {
+/** `foreign` has the right names but an untrusted CA. `envoy` has the trusted CA but other names. */
+const loadTls = (name: string): PeerTls => {
   const folder = name === 'foreign' ? 'peers' : 'wire';
-  return { cert: pem(`${folder}/${name}`), key: pem(`${folder}/${name}.key`), ca: pem('wire/ca') };
+  return {
+    cert: readPem(`${folder}/${name}`),
+    key: readPem(`${folder}/${name}.key`),
+    ca: readPem('wire/ca'),
+  };
 };
-const OWN = tlsOf('server');
-const SOON_MS = 60_000;
+const VALID_TLS = loadTls('server');
+const WAIT_TIMEOUT_MS = 60_000;
 
-const toClose: (() => unknown)[] = [];
+const cleanups: (() => unknown)[] = [];
 afterEach(async () => {
-  for (const close of toClose.splice(0).reverse()) await close();
+  for (const close of cleanups.splice(0).reverse()) await close();
 });
 
-async function linked(
+async function openPair(
   server: PeerTls | null,
-  options: LinkOptions,
-  places?: PeerServerOptions['places'],
-): Promise<{ port: Port; link: Linked }> {
-  const port = await Port.open({ tls: server, ...(places && { places }) });
-  const link = new Linked(port.port, { host: 'localhost', ...options });
-  toClose.push(() => port.server.close(500));
-  toClose.push(() => link.close());
-  return { port, link };
+  options: TestLinkOptions,
+  endpoints?: PeerServerOptions['endpoints'],
+): Promise<{ peer: TestServer; client: TestLink }> {
+  const peer = await TestServer.open({ tls: server, ...(endpoints && { endpoints }) });
+  const client = new TestLink(peer.port, { host: 'localhost', ...options });
+  cleanups.push(() => peer.server.close(500));
+  cleanups.push(() => client.close());
+  return { peer, client };
 }
 
-/** Long enough for several attempts. */
-async function neverConnects({ link }: { link: Linked }): Promise<void> {
-  const giveUpAt = performance.now() + 700;
+/** Waits long enough for several connection attempts. */
+async function expectNoConnection({ client }: { client: TestLink }): Promise<void> {
+  const deadline = performance.now() + 700;
   await until(
     () => {
-      expect(link.link.isConnected).toBe(false);
+      expect(client.link.isConnected).toBe(false);
       return performance.now();
     },
-    (now) => now > giveUpAt,
+    (now) => now > deadline,
   );
 }
 
 describe('TLS between voters', () => {
-  it('lets those in who have a certificate of the authority for their host', async () => {
-    const { link } = await linked(OWN, { tls: OWN });
+  it('accepts a voter with a trusted certificate for its host', async () => {
+    const { client } = await openPair(VALID_TLS, { tls: VALID_TLS });
     await until(
-      () => link.link.isConnected,
-      (is) => is,
-      SOON_MS,
+      () => client.link.isConnected,
+      (isConnected) => isConnected,
+      WAIT_TIMEOUT_MS,
     );
   });
 
   it.each([
-    ['a client with a foreign certificate', OWN, tlsOf('foreign')],
-    ['a client without TLS', OWN, null],
-    ['a server with a foreign certificate', tlsOf('foreign'), OWN],
-    ['a server with the certificate of another host', tlsOf('envoy'), OWN],
-    ['a server without TLS', null, OWN],
-  ])('refuses %s', async (_what, server, client) => {
-    await neverConnects(await linked(server, { tls: client }));
+    ['a client with an untrusted certificate', VALID_TLS, loadTls('foreign')],
+    ['a client without TLS', VALID_TLS, null],
+    ['a server with an untrusted certificate', loadTls('foreign'), VALID_TLS],
+    ['a server with the certificate of another host', loadTls('envoy'), VALID_TLS],
+    ['a server without TLS', null, VALID_TLS],
+  ])('rejects %s', async (_name, server, client) => {
+    await expectNoConnection(await openPair(server, { tls: client }));
   });
 
-  it('refuses who calls itself a voter and has the certificate of another host', async () => {
-    const { port, link } = await linked(OWN, { tls: tlsOf('envoy') });
+  it("rejects a voter with another host's certificate", async () => {
+    const { peer, client } = await openPair(VALID_TLS, { tls: loadTls('envoy') });
     await until(
-      () => link.lost,
+      () => client.disconnects,
       ({ length }) => length > 0,
-      SOON_MS,
+      WAIT_TIMEOUT_MS,
     );
-    expect(port.refused).toEqual(["a: the certificate does not carry localhost, the host of 'a'"]);
+    expect(peer.rejections).toEqual([
+      "a: the certificate is not valid for localhost, the host of voter 'a'",
+    ]);
   });
 
-  it('lets nobody in as a voter whose host no SRV record has named yet, and then by that host', async () => {
-    const place = { serverName: '' };
-    const { port, link } = await linked(OWN, { tls: OWN }, new Map([['a', place]]));
+  it('rejects a voter until its SRV record is resolved, then accepts it', async () => {
+    const endpoint = { serverName: '' };
+    const { peer, client } = await openPair(
+      VALID_TLS,
+      { tls: VALID_TLS },
+      new Map([['a', endpoint]]),
+    );
     await until(
-      () => port.refused,
+      () => peer.rejections,
       ({ length }) => length > 0,
-      SOON_MS,
+      WAIT_TIMEOUT_MS,
     );
-    expect(port.refused[0]).toBe("a: no SRV record names 'a' yet");
-    place.serverName = 'localhost';
+    expect(peer.rejections[0]).toBe("a: the SRV record for 'a' is not resolved yet");
+    endpoint.serverName = 'localhost';
     await until(
-      () => link.link.isConnected,
-      (is) => is,
-      SOON_MS,
+      () => client.link.isConnected,
+      (isConnected) => isConnected,
+      WAIT_TIMEOUT_MS,
     );
   });
 
-  it('ends a connection on which nobody says anything, so that it takes no place for ever', async () => {
-    const port = await Port.open({ tls: OWN });
-    toClose.push(() => port.server.close(500));
-    const silent = connect(port.port, 'localhost');
-    toClose.push(() => silent.destroy());
+  it('closes a connection that never starts the handshake', async () => {
+    const peer = await TestServer.open({ tls: VALID_TLS });
+    cleanups.push(() => peer.server.close(500));
+    const silent = connect(peer.port, 'localhost');
+    cleanups.push(() => silent.destroy());
     await once(silent.resume(), 'close');
-    expect(port.refused).toEqual([': the handshake failed: ERR_TLS_HANDSHAKE_TIMEOUT']);
+    expect(peer.rejections).toEqual([': the TLS handshake failed: ERR_TLS_HANDSHAKE_TIMEOUT']);
   });
 
-  it('with files that do not fit together is told by their variables', () => {
-    expect(() => assertPeerTls({ ...OWN, key: tlsOf('envoy').key })).toThrow('QUOTA_TLS_KEY');
-    expect(() => assertPeerTls(OWN)).not.toThrow();
+  it('names the setting if the key does not match the certificate', () => {
+    expect(() => assertPeerTls({ ...VALID_TLS, key: loadTls('envoy').key })).toThrow(
+      'QUOTA_TLS_KEY',
+    );
+    expect(() => assertPeerTls(VALID_TLS)).not.toThrow();
   });
 });

@@ -5,47 +5,46 @@ import { create } from '@bufbuild/protobuf';
 import { status } from '@grpc/grpc-js';
 import { afterEach, describe, expect, it } from 'vitest';
 import { LeaseRequestSchema, LeaseResponseSchema } from '../../../src/gen/weir/peer/v1/peer_pb.ts';
-import { VoterPlace } from '../../../src/peers/discovery/voter-place.ts';
+import { VoterEndpoint } from '../../../src/peers/discovery/voter-endpoint.ts';
 import { LEASE } from '../../../src/peers/transport/peer-rpc.ts';
-import { clientCredentialsOf } from '../../../src/peers/transport/peer-tls.ts';
+import { createClientCredentials } from '../../../src/peers/transport/peer-tls.ts';
 import { type ExchangeStream, VoterChannel } from '../../../src/peers/transport/voter-channel.ts';
 import { pause, until } from '../../support/child.ts';
-import { Linked, Port } from '../support/exchange-rig.ts';
+import { TestLink, TestServer } from '../support/exchange-rig.ts';
 
-/** A lease is over after ten seconds: who can be reached is to be found well before. */
-const SOON_MS = 60_000;
-const toClose: (() => unknown)[] = [];
+const WAIT_TIMEOUT_MS = 60_000;
+const cleanups: (() => unknown)[] = [];
 afterEach(async () => {
-  for (const close of toClose.splice(0).reverse()) await close();
+  for (const close of cleanups.splice(0).reverse()) await close();
 });
 
-/** Passes on what comes. Connections that are frozen stay open, and nothing comes through any more. */
-class Relay {
+/** A TCP proxy. Frozen connections stay open but forward nothing. */
+class TcpProxy {
   readonly #pairs: (readonly [Socket, Socket])[] = [];
-  /** The next connection is frozen from its begin. */
-  isDeaf = false;
-  /** Connections are ended as they come, as where nobody listens; they are not counted. */
+  /** Freezes the next connection from the start. */
+  shouldFreezeNext = false;
+  /** Closes new connections immediately, without counting them. */
   isClosed = false;
 
-  static async open(target: number): Promise<readonly [relay: Relay, port: number]> {
-    const relay = new Relay();
-    const server = createServer((near) => {
-      if (relay.isClosed) {
-        near.on('error', () => undefined).destroy();
+  static async open(target: number): Promise<readonly [proxy: TcpProxy, port: number]> {
+    const proxy = new TcpProxy();
+    const server = createServer((downstream) => {
+      if (proxy.isClosed) {
+        downstream.on('error', () => undefined).destroy();
         return;
       }
-      const far = connect(target, '127.0.0.1');
-      relay.#pairs.push([near, far]);
-      for (const socket of [near, far]) socket.on('error', () => undefined);
-      if (!relay.isDeaf) near.pipe(far).pipe(near);
-      relay.isDeaf = false;
+      const upstream = connect(target, '127.0.0.1');
+      proxy.#pairs.push([downstream, upstream]);
+      for (const socket of [downstream, upstream]) socket.on('error', () => undefined);
+      if (!proxy.shouldFreezeNext) downstream.pipe(upstream).pipe(downstream);
+      proxy.shouldFreezeNext = false;
     });
-    toClose.push(() => {
+    cleanups.push(() => {
       server.close();
-      for (const socket of relay.#pairs.flat()) socket.destroy();
+      for (const socket of proxy.#pairs.flat()) socket.destroy();
     });
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
-    return [relay, (server.address() as AddressInfo).port];
+    return [proxy, (server.address() as AddressInfo).port];
   }
 
   get connections(): number {
@@ -53,157 +52,167 @@ class Relay {
   }
 
   freeze(): void {
-    for (const [near, far] of this.#pairs) {
-      near.unpipe(far).pause();
-      far.unpipe(near).pause();
+    for (const [downstream, upstream] of this.#pairs) {
+      downstream.unpipe(upstream).pause();
+      upstream.unpipe(downstream).pause();
     }
   }
 }
 
-const connected = ({ link }: Linked) =>
+const waitForConnection = ({ link }: TestLink) =>
   until(
     () => link.isConnected,
-    (is) => is,
-    SOON_MS,
+    (isConnected) => isConnected,
+    WAIT_TIMEOUT_MS,
   );
 
-describe('the way to a voter', () => {
-  it('is found anew when nothing comes through a connection any more', async () => {
-    const port = await Port.open();
-    toClose.push(() => port.server.close(100));
-    const [relay, at] = await Relay.open(port.port);
-    const linked = new Linked(at);
-    toClose.push(() => linked.close());
-    await connected(linked);
-    relay.freeze();
+describe('VoterChannel', () => {
+  it('reconnects when a connection stops forwarding data', async () => {
+    const peer = await TestServer.open();
+    cleanups.push(() => peer.server.close(100));
+    const [proxy, targetPort] = await TcpProxy.open(peer.port);
+    const client = new TestLink(targetPort);
+    cleanups.push(() => client.close());
+    await waitForConnection(client);
+    proxy.freeze();
     await until(
-      () => linked.lost,
+      () => client.disconnects,
       ({ length }) => length > 0,
-      SOON_MS,
+      WAIT_TIMEOUT_MS,
     );
-    await connected(linked);
-    expect(relay.connections).toBe(2);
+    await waitForConnection(client);
+    expect(proxy.connections).toBe(2);
   });
 
-  it('is found anew when a handshake does not end', async () => {
-    const pem = (name: string): Buffer =>
+  it('reconnects when a handshake stalls', async () => {
+    const readPem = (name: string): Buffer =>
       readFileSync(new URL(`../../wire/tls/${name}.pem`, import.meta.url));
-    const tls = { cert: pem('server'), key: pem('server.key'), ca: pem('ca') };
-    const port = await Port.open({ tls });
-    toClose.push(() => port.server.close(100));
-    const [relay, at] = await Relay.open(port.port);
-    relay.isDeaf = true;
-    const linked = new Linked(at, { tls, host: 'localhost' });
-    toClose.push(() => linked.close());
-    await connected(linked);
-    expect(relay.connections).toBeGreaterThan(1);
+    const tls = { cert: readPem('server'), key: readPem('server.key'), ca: readPem('ca') };
+    const peer = await TestServer.open({ tls });
+    cleanups.push(() => peer.server.close(100));
+    const [proxy, targetPort] = await TcpProxy.open(peer.port);
+    proxy.shouldFreezeNext = true;
+    const client = new TestLink(targetPort, { tls, host: 'localhost' });
+    cleanups.push(() => client.close());
+    await waitForConnection(client);
+    expect(proxy.connections).toBeGreaterThan(1);
   });
 
-  it('by two families of addresses is not left for an answer that is late', async () => {
-    const late = Promise.withResolvers<typeof ANSWER>();
-    const answers = [late.promise, Promise.resolve(ANSWER)];
-    const port = await answering(() => answers.shift() ?? late.promise);
-    const channel = channelTo(await placeAt(['127.0.0.1', '::1'], () => port.port));
+  it('does not switch address family after a call times out', async () => {
+    const late = Promise.withResolvers<typeof RESPONSE>();
+    const responses = [late.promise, Promise.resolve(RESPONSE)];
+    const peer = await openLeaseServer(() => responses.shift() ?? late.promise);
+    const channel = createChannel(await createEndpoint(['127.0.0.1', '::1'], () => peer.port));
     await expect(channel.call(LEASE, REQUEST, 200)).rejects.toMatchObject({
       code: status.DEADLINE_EXCEEDED,
     });
-    await expect(ask(channel)).resolves.toMatchObject({ wallMs: 1 });
-    late.resolve(ANSWER);
+    await expect(requestLease(channel)).resolves.toMatchObject({ wallMs: 1 });
+    late.resolve(RESPONSE);
   });
 
-  it('by two families of addresses is one connection when the voter is back', async () => {
-    const port = await answering();
-    const [relay, at] = await Relay.open(port.port);
-    relay.isClosed = true;
-    const channel = channelTo(await placeAt(['127.0.0.1', '::1'], () => at));
-    for (let tries = 0; tries < 4; tries += 1) await expect(ask(channel)).rejects.toThrow();
-    // A client that is closed between two attempts makes one more.
+  it('opens only one connection when a dual-stack voter returns', async () => {
+    const peer = await openLeaseServer();
+    const [proxy, targetPort] = await TcpProxy.open(peer.port);
+    proxy.isClosed = true;
+    const channel = createChannel(await createEndpoint(['127.0.0.1', '::1'], () => targetPort));
+    for (let tries = 0; tries < 4; tries += 1)
+      await expect(requestLease(channel)).rejects.toThrow();
+    // A client that is closed during its backoff makes one more attempt.
     await pause(RECONNECT_MS);
-    relay.isClosed = false;
-    await expect(ask(channel)).resolves.toMatchObject({ wallMs: 1 });
+    proxy.isClosed = false;
+    await expect(requestLease(channel)).resolves.toMatchObject({ wallMs: 1 });
     await pause(RECONNECT_MS);
-    expect(relay.connections).toBe(1);
+    expect(proxy.connections).toBe(1);
   });
 
-  it('by two families of addresses takes turns also when calls fail together', async () => {
-    const channel = await turned();
-    const both = () => Promise.allSettled([ask(channel), ask(channel)]);
-    expect(await both()).toMatchObject([{ status: 'rejected' }, { status: 'rejected' }]);
-    expect(await both()).toMatchObject([{ status: 'fulfilled' }, { status: 'fulfilled' }]);
+  it('switches address family once when concurrent calls fail', async () => {
+    const channel = await createChannelAfterFailure();
+    const callTwice = () => Promise.allSettled([requestLease(channel), requestLease(channel)]);
+    expect(await callTwice()).toMatchObject([{ status: 'rejected' }, { status: 'rejected' }]);
+    expect(await callTwice()).toMatchObject([{ status: 'fulfilled' }, { status: 'fulfilled' }]);
   });
 
-  it('by two families of addresses takes turns also when a stream fails', async () => {
-    const channel = await turned();
-    await once(channel.exchange() as ExchangeStream, 'error');
-    await expect(ask(channel)).resolves.toMatchObject({ wallMs: 1 });
+  it('switches address family when a stream fails', async () => {
+    const channel = await createChannelAfterFailure();
+    await once(channel.openExchangeStream() as ExchangeStream, 'error');
+    await expect(requestLease(channel)).resolves.toMatchObject({ wallMs: 1 });
   });
 
-  it('to where it moved is not left for a call that waited where it was', async () => {
-    const port = await answering();
-    const [relay, old] = await Relay.open(port.port);
-    relay.isDeaf = true;
-    let at = old;
-    const place = await placeAt(['127.0.0.1', '::1'], () => at);
-    const channel = channelTo(place);
-    const waiting = expect(ask(channel)).rejects.toMatchObject({ code: status.UNAVAILABLE });
-    at = port.port;
+  it("keeps a voter's new address when a call to the old address fails", async () => {
+    const peer = await openLeaseServer();
+    const [proxy, oldPort] = await TcpProxy.open(peer.port);
+    proxy.shouldFreezeNext = true;
+    let targetPort = oldPort;
+    const endpoint = await createEndpoint(['127.0.0.1', '::1'], () => targetPort);
+    const channel = createChannel(endpoint);
+    const waiting = expect(requestLease(channel)).rejects.toMatchObject({
+      code: status.UNAVAILABLE,
+    });
+    targetPort = peer.port;
     await until(
-      () => place.refresh(true).then(() => place.targets),
-      (targets) => targets.includes(`127.0.0.1:${at}`),
+      () => endpoint.refresh(true).then(() => endpoint.targets),
+      (targets) => targets.includes(`127.0.0.1:${targetPort}`),
     );
-    await expect(ask(channel)).resolves.toMatchObject({ wallMs: 1 });
+    await expect(requestLease(channel)).resolves.toMatchObject({ wallMs: 1 });
     await waiting;
-    await expect(ask(channel)).resolves.toMatchObject({ wallMs: 1 });
+    await expect(requestLease(channel)).resolves.toMatchObject({ wallMs: 1 });
   });
 });
 
-/** Longer than a client waits between two attempts to connect. */
+/** Longer than the maximum reconnect backoff. */
 const RECONNECT_MS = 1300;
 const REQUEST = create(LeaseRequestSchema, { caller: { clusterId: 'test' } });
-const ANSWER = create(LeaseResponseSchema, { wallMs: 1 });
+const RESPONSE = create(LeaseResponseSchema, { wallMs: 1 });
 
-const ask = (channel: VoterChannel) => channel.call(LEASE, REQUEST, SOON_MS);
+const requestLease = (channel: VoterChannel) => channel.call(LEASE, REQUEST, WAIT_TIMEOUT_MS);
 
-async function answering(lease = () => Promise.resolve(ANSWER)): Promise<Port> {
-  const port = await Port.open({
+async function openLeaseServer(lease = () => Promise.resolve(RESPONSE)): Promise<TestServer> {
+  const peer = await TestServer.open({
     handlers: {
       onMessage: () => undefined,
       onCheckpoint: () => undefined,
-      onRefused: () => undefined,
+      onRejected: () => undefined,
       lease,
-      spend: () => Promise.reject(new Error('nobody asks')),
+      spend: () => Promise.reject(new Error('unexpected spend request')),
     },
   });
-  toClose.push(() => port.server.close(100));
-  return port;
+  cleanups.push(() => peer.server.close(100));
+  return peer;
 }
 
-/** A voter whose port can change, as its SRV record says. Each look-up is long after the one before. */
-async function placeAt(addresses: readonly string[], portOf: () => number): Promise<VoterPlace> {
+/** Creates an endpoint whose SRV port can change. Its clock jumps, so every refresh does a lookup. */
+async function createEndpoint(
+  addresses: readonly string[],
+  getPort: () => number,
+): Promise<VoterEndpoint> {
   const resolver = {
-    addresses: async () => addresses,
-    services: async () => [{ host: 'own', port: portOf() }],
+    resolveHost: async () => addresses,
+    resolveService: async () => [{ host: 'own', port: getPort() }],
   };
   let now = 0;
-  const later = () => (now += 60_000);
-  const place = new VoterPlace({ id: 'own', host: 'own', port: null }, resolver, later);
-  await place.refresh(false);
-  return place;
+  const advanceClock = () => (now += 60_000);
+  const endpoint = new VoterEndpoint(
+    { id: 'own', host: 'own', port: null },
+    resolver,
+    advanceClock,
+  );
+  await endpoint.refresh(false);
+  return endpoint;
 }
 
-/** The voter is back where it was tried first; the other family has its turn, and nobody there. */
-async function turned(): Promise<VoterChannel> {
-  const port = await answering();
-  const [relay, at] = await Relay.open(port.port);
-  relay.isClosed = true;
-  const channel = channelTo(await placeAt(['127.0.0.1', '::1'], () => at));
-  await expect(ask(channel)).rejects.toThrow();
-  relay.isClosed = false;
+/** Returns a channel whose voter is back on IPv4, but whose next attempt uses IPv6, where nothing listens. */
+async function createChannelAfterFailure(): Promise<VoterChannel> {
+  const peer = await openLeaseServer();
+  const [proxy, targetPort] = await TcpProxy.open(peer.port);
+  proxy.isClosed = true;
+  const channel = createChannel(await createEndpoint(['127.0.0.1', '::1'], () => targetPort));
+  await expect(requestLease(channel)).rejects.toThrow();
+  proxy.isClosed = false;
   return channel;
 }
 
-function channelTo(place: VoterPlace): VoterChannel {
-  const channel = new VoterChannel(place, clientCredentialsOf(null));
-  toClose.push(() => channel.close());
+function createChannel(endpoint: VoterEndpoint): VoterChannel {
+  const channel = new VoterChannel(endpoint, createClientCredentials(null));
+  cleanups.push(() => channel.close());
   return channel;
 }

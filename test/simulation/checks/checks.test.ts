@@ -1,4 +1,4 @@
-/** Checks that no bug of the list is found by alone: each is shown to be able to fail. */
+/** Proves that checks can fail even though no planted bug depends on them alone. */
 import { describe, expect, test } from 'vitest';
 import type { Persist } from '../../../src/core/raft/effect.ts';
 import { Unit } from '../../../src/core/rules/unit.ts';
@@ -11,8 +11,8 @@ const RATE = { kind: 'rate', limit: 10, unit: Unit.SECOND, burst: 5 } as const;
 const COUNT = { kind: 'count', limit: 10, unit: Unit.MINUTE } as const;
 const HELD = { rate: 10, burst: 5 };
 
-describe('the level of a rate', () => {
-  function levelOf(admissions: readonly (readonly [at: number, hits: number])[]): () => void {
+describe('RateLevel', () => {
+  function createReplay(admissions: readonly (readonly [at: number, hits: number])[]): () => void {
     return () => {
       const level = new RateLevel('r');
       level.allow(0, RATE, HELD);
@@ -21,35 +21,35 @@ describe('the level of a rate', () => {
   }
 
   test.each([
-    ['the burst at once', [[0, 5]]],
+    ['an immediate burst', [[0, 5]]],
     [
-      'the burst, and then what the rate gives',
+      'the burst followed by the rate',
       [
         [0, 5],
         [500, 5],
         [1000, 5],
       ],
     ],
-    ['nothing for long, then no more than the burst', [[60_000, 5]]],
-  ] as [string, [number, number][]][])('%s is within it', (_name, admissions) => {
-    expect(levelOf(admissions)).not.toThrow();
+    ['one burst after a long idle period', [[60_000, 5]]],
+  ] as [string, [number, number][]][])('accepts %s', (_name, admissions) => {
+    expect(createReplay(admissions)).not.toThrow();
   });
 
   test.each([
-    ['more than the burst at once', [[0, 7]]],
+    ['more than the burst', [[0, 7]]],
     [
-      'more than the rate gives after the burst',
+      'more than the rate after the burst',
       [
         [0, 5],
         [1000, 13],
       ],
     ],
-    ['what was not used before', [[60_000, 20]]],
-  ] as [string, [number, number][]][])('%s is beyond it', (_name, admissions) => {
-    expect(levelOf(admissions)).toThrow('Q2');
+    ['capacity saved up while idle', [[60_000, 20]]],
+  ] as [string, [number, number][]][])('rejects %s', (_name, admissions) => {
+    expect(createReplay(admissions)).toThrow('Q2');
   });
 
-  function lowered(): RateLevel {
+  function createLoweredLevel(): RateLevel {
     const level = new RateLevel('r');
     level.allow(0, { ...RATE, burst: 20 }, HELD);
     level.add(0, 20);
@@ -57,15 +57,15 @@ describe('the level of a rate', () => {
     return level;
   }
 
-  test('a burst that was lowered holds for what begins then', () => {
-    const level = lowered();
+  test('applies a lowered burst to intervals that start afterward', () => {
+    const level = createLoweredLevel();
     level.add(2000, 5);
     expect(() => level.add(2000, 2)).toThrow('Q2');
   });
 
-  test('what was spent of a higher burst before stays spent, however long the rate is used', () => {
-    const level = lowered();
-    // As much as a fast clock earns.
+  test('remembers a spent higher burst while the rate stays fully used', () => {
+    const level = createLoweredLevel();
+    // The rate that a fast clock earns.
     const everyMs = 1000 / (RATE.limit * (1 + SLEW_MAX));
     for (let at = everyMs; at <= 60_000; at += everyMs) level.add(at, 1);
     level.allow(60_000, { ...RATE, burst: 20 }, HELD);
@@ -73,34 +73,34 @@ describe('the level of a rate', () => {
   });
 });
 
-describe('the oracle', () => {
-  function oracleOf(quota: typeof RATE | typeof COUNT): IntervalOracle {
+describe('IntervalOracle', () => {
+  function createOracle(quota: typeof RATE | typeof COUNT): IntervalOracle {
     const oracle = new IntervalOracle();
     oracle.applied(0, { kind: 'set-quota', ts: 0, resource: 'r', quota }, { kind: 'done' });
     return oracle;
   }
   function grant(oracle: IntervalOracle, at: number, session: number, amount: number): void {
-    const on = { ts: 0, resource: 'r', session, generation: 0, amount, burst: 0 };
-    oracle.applied(at, { kind: 'allocate', ...on }, { kind: 'shared', generation: 1, amount });
+    const fields = { ts: 0, resource: 'r', session, generation: 0, amount, burst: 0 };
+    oracle.applied(at, { kind: 'allocate', ...fields }, { kind: 'shared', generation: 1, amount });
   }
 
-  test('finds what is consumed before it is granted', () => {
-    const oracle = oracleOf(COUNT);
+  test('detects consumption before a grant', () => {
+    const oracle = createOracle(COUNT);
     oracle.consumed('r', { at: 5, session: 1, window: 0, hits: 1 });
     grant(oracle, 6, 1, 1);
-    expect(() => oracle.verify()).toThrow('session 1 consumed 1 of r, has 0');
+    expect(() => oracle.verify()).toThrow('session 1 consumed 1 of r but was granted 0');
   });
 
-  test('finds what is consumed after the end of a session', () => {
-    const oracle = oracleOf(COUNT);
+  test('detects consumption after a session ends', () => {
+    const oracle = createOracle(COUNT);
     grant(oracle, 1, 1, 5);
     oracle.applied(2, { kind: 'expire-session', ts: 0, session: 1 }, { kind: 'done' });
     oracle.consumed('r', { at: 3, session: 1, window: 0, hits: 1 });
-    expect(() => oracle.verify()).toThrow('after its end');
+    expect(() => oracle.verify()).toThrow('after it ended');
   });
 
-  test('finds a window of which too much was consumed, whoever was granted it', () => {
-    const oracle = oracleOf(COUNT);
+  test('detects a window that exceeds its limit across sessions', () => {
+    const oracle = createOracle(COUNT);
     for (const session of [1, 2]) {
       grant(oracle, session, session, 6);
       oracle.consumed('r', { at: 10 + session, session, window: 0, hits: 6 });
@@ -108,18 +108,18 @@ describe('the oracle', () => {
     expect(() => oracle.verify()).toThrow('12 of 10 of r in window 0');
   });
 
-  test('finds a stretch of time in which more was consumed than the rate gives', () => {
-    const oracle = oracleOf(RATE);
+  test('detects an interval that exceeds the rate', () => {
+    const oracle = createOracle(RATE);
     grant(oracle, 0, 1, 10);
-    // Each second is within the rate and the burst by itself, ten of them are not.
+    // Each second is within the rate plus the burst, but 10 seconds together are not.
     for (let at = 1000; at <= 10_000; at += 1000) {
       oracle.consumed('r', { at, session: 1, window: -1, hits: 12 });
     }
     expect(() => oracle.verify()).toThrow('beyond its rate');
   });
 
-  test('lets pass what is within', () => {
-    const oracle = oracleOf(RATE);
+  test('accepts consumption within the rate', () => {
+    const oracle = createOracle(RATE);
     grant(oracle, 0, 1, 10);
     for (let at = 1000; at <= 10_000; at += 500) {
       oracle.consumed('r', { at, session: 1, window: -1, hits: 5 });
@@ -128,7 +128,7 @@ describe('the oracle', () => {
   });
 });
 
-describe('the shadow of a disk', () => {
+describe('DurableShadow', () => {
   const entry = (index: number, term: number) => ({ index, term, payload: null });
   const persist: Persist = {
     kind: 'persist',
@@ -142,21 +142,21 @@ describe('the shadow of a disk', () => {
   const state = { term: 2, vote: 'a', snapshot: null, entries: persist.entries };
 
   test.each([
-    ['the same', state, null],
-    ['another vote', { ...state, vote: 'b' }, 'vote b for a'],
-    ['a lower term', { ...state, term: 1 }, 'term 1 for 2'],
-    ['a lost entry', { ...state, entries: [entry(1, 1)] }, 'log up to 1 for 2'],
+    ['no change', state, null],
+    ['another vote', { ...state, vote: 'b' }, 'vote b instead of a'],
+    ['a lower term', { ...state, term: 1 }, 'term 1 instead of 2'],
+    ['a lost entry', { ...state, entries: [entry(1, 1)] }, 'log up to 1 instead of 2'],
     ['another entry', { ...state, entries: [entry(1, 1), entry(2, 1)] }, 'entry 2 of term 1'],
-  ])('says of a restart with %s what it has otherwise', (_name, restored, difference) => {
+  ])('compares a restored state with %s', (_name, restored, difference) => {
     const shadow = new DurableShadow();
     shadow.write(persist);
-    expect(shadow.difference(restored)).toBe(difference);
+    expect(shadow.findDifference(restored)).toBe(difference);
   });
 
-  test('a write that was under way is there or not', () => {
+  test('accepts an interrupted write as either absent or complete', () => {
     const before = new DurableShadow();
-    const [none, , whole] = before.afterCrash(persist);
-    expect(none?.difference({ term: 0, vote: null, snapshot: null, entries: [] })).toBeNull();
-    expect(whole?.difference(state)).toBeNull();
+    const [none, , complete] = before.afterCrash(persist);
+    expect(none?.findDifference({ term: 0, vote: null, snapshot: null, entries: [] })).toBeNull();
+    expect(complete?.findDifference(state)).toBeNull();
   });
 });

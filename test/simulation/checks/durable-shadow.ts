@@ -1,7 +1,7 @@
-/** What a voter's disk was told to hold, by what was acknowledged: a restart must find it again. */
+/** A model of a voter's acknowledged writes, which must survive a restart. */
 import type { Persist } from '../../../src/core/raft/effect.ts';
 import type { LogIndex, NodeId, Position, Term } from '../../../src/core/raft/log-entry.ts';
-import type { RestoredState } from '../../../src/core/raft/raft-node.ts';
+import type { RestoredState } from '../../../src/core/raft/restored-state.ts';
 
 const START: Position = { index: 0, term: 0 };
 
@@ -9,7 +9,7 @@ export class DurableShadow {
   term: Term = 0;
   vote: NodeId | null = null;
   snapshot: Position = START;
-  /** Of the log's entries, by index. */
+  /** Entry terms by log index. */
   readonly #terms = new Map<LogIndex, Term>();
   #last: LogIndex = 0;
 
@@ -17,7 +17,7 @@ export class DurableShadow {
     return Math.max(this.#last, this.snapshot.index);
   }
 
-  /** The entry, or a snapshot that stands for it. */
+  /** True if the log has the entry or a snapshot covers it. */
   holds(index: LogIndex, term: Term): boolean {
     return index <= this.snapshot.index || this.#terms.get(index) === term;
   }
@@ -36,34 +36,34 @@ export class DurableShadow {
     }
   }
 
-  /** As it is when `persist` was done not at all, as to its snapshot, or whole. */
+  /** Returns the valid states after an interrupted `persist`: nothing written, only the snapshot, or everything. */
   afterCrash(persist: Persist | null): DurableShadow[] {
     if (persist === null) return [this];
-    const half = this.#copy();
-    if (persist.snapshot !== null) half.#takeSnapshot(persist.snapshot.meta);
-    const whole = this.#copy();
-    whole.write(persist);
-    return [this, half, whole];
+    const snapshotOnly = this.#copy();
+    if (persist.snapshot !== null) snapshotOnly.#takeSnapshot(persist.snapshot.meta);
+    const complete = this.#copy();
+    complete.write(persist);
+    return [this, snapshotOnly, complete];
   }
 
-  /** What `restored` has otherwise; null when it is the same. */
-  difference(restored: RestoredState): string | null {
-    if (restored.term !== this.term) return `term ${restored.term} for ${this.term}`;
-    if (restored.vote !== this.vote) return `vote ${restored.vote} for ${this.vote}`;
+  /** Describes how `restored` differs, or returns null. */
+  findDifference(restored: RestoredState): string | null {
+    if (restored.term !== this.term) return `term ${restored.term} instead of ${this.term}`;
+    if (restored.vote !== this.vote) return `vote ${restored.vote} instead of ${this.vote}`;
     const { index, term } = restored.snapshot?.meta ?? START;
     if (index !== this.snapshot.index || term !== this.snapshot.term) {
-      return `snapshot ${index} for ${this.snapshot.index}`;
+      return `snapshot ${index} instead of ${this.snapshot.index}`;
     }
     const atBase = this.#terms.get(index);
-    const isOther = atBase !== undefined && atBase !== term;
-    const last = isOther ? index : this.last;
+    const hasConflict = atBase !== undefined && atBase !== term;
+    const last = hasConflict ? index : this.last;
     const found = restored.entries.at(-1)?.index ?? index;
-    if (found !== last) return `log up to ${found} for ${last}`;
+    if (found !== last) return `log up to ${found} instead of ${last}`;
     const wrong = restored.entries.find((entry) => this.#terms.get(entry.index) !== entry.term);
     return wrong === undefined ? null : `entry ${wrong.index} of term ${wrong.term}`;
   }
 
-  static of({ term, vote, snapshot, entries }: RestoredState): DurableShadow {
+  static from({ term, vote, snapshot, entries }: RestoredState): DurableShadow {
     const shadow = new DurableShadow();
     shadow.term = term;
     shadow.vote = vote;
@@ -73,7 +73,7 @@ export class DurableShadow {
     return shadow;
   }
 
-  /** Entries before it are gone as well: the snapshot stands for them. */
+  /** Drops the entries that the snapshot covers. */
   #takeSnapshot({ index, term }: Position): void {
     for (let i = this.snapshot.index + 1; i < index; i += 1) this.#terms.delete(i);
     this.snapshot = { index, term };

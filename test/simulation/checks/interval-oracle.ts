@@ -1,18 +1,16 @@
 /**
- * The history of grants and of what was consumed, judged when all is over and by other means than the checks
- * of each step: for every stretch of time between two admissions, the sum that was admitted in it against
- * what the limit gives; for every session and window, what was consumed up to each moment against
- * what was granted up to then. It knows nothing of the ledger but its commands' outcomes.
+ * Verifies the history of grants and consumption after a run, independently of the per-step checks. No interval may
+ * exceed its limit, and no session may consume more than it was granted. It sees only the ledger's command outcomes.
  */
 import type { Command, CommandOutcome, SessionId } from '../../../src/core/quota/command.ts';
-import { type Quota, unitMsOf } from '../../../src/core/quota/quota.ts';
+import { getQuotaUnitMs, type Quota } from '../../../src/core/quota/quota.ts';
 import { SLEW_MAX } from '../scenario.ts';
 import { violated } from '../violation.ts';
 
 interface Consumption {
   readonly at: number;
   readonly session: SessionId;
-  /** Names the page of a window; -1 for a rate. */
+  /** The window ID, or -1 for a rate. */
   readonly window: number;
   readonly hits: number;
 }
@@ -23,48 +21,48 @@ interface Grant {
   readonly amount: number;
 }
 
-interface Limits {
+interface QuotaChange {
   readonly at: number;
   readonly quota: Quota;
 }
 
 interface History {
-  readonly quotas: Limits[];
+  readonly quotas: QuotaChange[];
   readonly grants: Grant[];
   readonly consumed: Consumption[];
 }
 
-/** A limit that is lowered holds when every lease of before is over; how long that takes is Q8's affair. */
+/** A lowered limit applies once earlier leases expire. Q8 checks how long that takes. */
 const LOWERED_MS = 60_000;
 const ROUNDING_HITS = 3;
 
 export class IntervalOracle {
   readonly #histories = new Map<string, History>();
   readonly #endedAt = new Map<SessionId, number>();
-  /** Session → the one whose rates it took over. */
-  readonly #before = new Map<SessionId, SessionId>();
+  /** Maps a session to the session whose rates it inherited. */
+  readonly #predecessors = new Map<SessionId, SessionId>();
 
   applied(at: number, command: Command, outcome: CommandOutcome): void {
     if (command.kind === 'set-quota' && command.quota !== null && outcome.kind === 'done') {
-      this.#historyOf(command.resource).quotas.push({ at, quota: command.quota });
+      this.#getHistory(command.resource).quotas.push({ at, quota: command.quota });
     } else if (command.kind === 'allocate' && outcome.kind === 'shared') {
       const { session } = command;
-      this.#historyOf(command.resource).grants.push({ at, session, amount: outcome.amount });
+      this.#getHistory(command.resource).grants.push({ at, session, amount: outcome.amount });
     } else if (command.kind === 'expire-session' || command.kind === 'close-session') {
       if (outcome.kind === 'done') this.#endedAt.set(command.session, at);
     }
   }
 
-  /** The session has another id from now on, and keeps its rates. */
+  /** Records that a session continues under a new ID with the same rates. */
   renamed(from: SessionId, to: SessionId): void {
-    this.#before.set(to, from);
+    this.#predecessors.set(to, from);
   }
 
   consumed(resource: string, consumption: Consumption): void {
-    this.#historyOf(resource).consumed.push(consumption);
+    this.#getHistory(resource).consumed.push(consumption);
   }
 
-  /** Throws a Violation at the first sum that is too large. */
+  /** Throws a Violation at the first excess. */
   verify(): void {
     for (const [resource, history] of this.#histories) {
       this.#verifySessions(resource, history);
@@ -74,7 +72,7 @@ export class IntervalOracle {
     }
   }
 
-  #historyOf(resource: string): History {
+  #getHistory(resource: string): History {
     let history = this.#histories.get(resource);
     if (history === undefined) {
       this.#histories.set(resource, (history = { quotas: [], grants: [], consumed: [] }));
@@ -82,7 +80,7 @@ export class IntervalOracle {
     return history;
   }
 
-  /** Nobody consumes before the first grant to it, after its end, or (of counts) more than was granted. */
+  /** A session may not consume before its first grant, after it ends, or beyond its granted count. */
   #verifySessions(resource: string, { quotas, grants, consumed }: History): void {
     const granted = new Map<SessionId, number>();
     const spent = new Map<SessionId, number>();
@@ -94,72 +92,74 @@ export class IntervalOracle {
         granted.set(grant.session, (granted.get(grant.session) ?? 0) + grant.amount);
       }
       if (at > (this.#endedAt.get(session) ?? Infinity)) {
-        violated('oracle', `session ${session} consumes ${resource} after its end`);
+        violated('oracle', `session ${session} consumed ${resource} after it ended`);
       }
       const sum = (spent.get(session) ?? 0) + hits;
       spent.set(session, sum);
       let given = granted.get(session) ?? 0;
-      let before = isCount ? undefined : this.#before.get(session);
+      let before = isCount ? undefined : this.#predecessors.get(session);
       while (before !== undefined) {
         given += granted.get(before) ?? 0;
-        before = this.#before.get(before);
+        before = this.#predecessors.get(before);
       }
       if (isCount ? sum > given : given === 0) {
-        violated('oracle', `session ${session} consumed ${sum} of ${resource}, has ${given}`);
+        violated(
+          'oracle',
+          `session ${session} consumed ${sum} of ${resource} but was granted ${given}`,
+        );
       }
     }
   }
 }
 
-/** Of each window no more than the highest limit since the one before it began. */
+/** Each window is bounded by the highest limit since the previous window began. */
 function verifyWindows(resource: string, { quotas, consumed }: History): void {
   const sums = new Map<number, { hits: number; first: number; last: number }>();
   for (const { at, window, hits } of consumed) {
     const sum = sums.get(window) ?? { hits: 0, first: at, last: at };
     sums.set(window, { hits: sum.hits + hits, first: sum.first, last: at });
   }
-  const unitMs = unitMsOf(quotas[0]!.quota);
+  const unitMs = getQuotaUnitMs(quotas[0]!.quota);
   for (const [window, { hits, first, last }] of sums) {
-    const limit = highestLimit(quotas, Math.min(first, last - unitMs), last);
+    const limit = findHighestLimit(quotas, Math.min(first, last - unitMs), last);
     if (hits > limit) violated('oracle', `${hits} of ${limit} of ${resource} in window ${window}`);
   }
 }
 
 /**
- * For all i ≤ j: hits of i..j ≤ burst + the integral of the rate over the time between. With S the sum up to
- * an admission and R the integral, it is S(j) - R(j) - min over i of (S(i-1) - R(i)) that may not
- * pass the burst: one pass looks at all pairs. The burst is the highest since i.
+ * For all i ≤ j, hits(i..j) ≤ burst + the integral of the rate between them. With cumulative hits S and integral R, one
+ * pass checks S(j) - R(j) - min over i of (S(i-1) - R(i)) against the highest burst since i.
  */
 function verifyIntervals(resource: string, { quotas, consumed }: History): void {
   let [sum, integral, before] = [0, 0, 0];
   let lowest = { value: Infinity, at: 0 };
-  const unitMs = unitMsOf(quotas[0]!.quota);
+  const unitMs = getQuotaUnitMs(quotas[0]!.quota);
   for (const { at, hits } of consumed) {
-    integral += ((at - before) * highestLimit(quotas, before, at) * (1 + SLEW_MAX)) / unitMs;
+    integral += ((at - before) * findHighestLimit(quotas, before, at) * (1 + SLEW_MAX)) / unitMs;
     before = at;
     if (sum - integral <= lowest.value) lowest = { value: sum - integral, at };
     sum += hits;
     const excess = sum - integral - lowest.value;
-    const burst = highestBurst(quotas, lowest.at, at);
+    const burst = findHighestBurst(quotas, lowest.at, at);
     if (excess > burst + ROUNDING_HITS) {
       violated('oracle', `${excess.toFixed(1)} of ${resource} beyond its rate, burst ${burst}`);
     }
   }
 }
 
-function highestBurst(quotas: readonly Limits[], from: number, to: number): number {
-  const bursts = inForce(quotas, from, to).map((quota) =>
+function findHighestBurst(quotas: readonly QuotaChange[], from: number, to: number): number {
+  const bursts = findActiveQuotas(quotas, from, to).map((quota) =>
     quota.kind === 'rate' ? quota.burst : 0,
   );
   return Math.max(0, ...bursts);
 }
 
-function highestLimit(quotas: readonly Limits[], from: number, to: number): number {
-  return Math.max(0, ...inForce(quotas, from, to).map(({ limit }) => limit));
+function findHighestLimit(quotas: readonly QuotaChange[], from: number, to: number): number {
+  return Math.max(0, ...findActiveQuotas(quotas, from, to).map(({ limit }) => limit));
 }
 
-/** Those that held at some time of the stretch, and those that may not have been given up yet. */
-function inForce(quotas: readonly Limits[], from: number, to: number): Quota[] {
+/** Returns the quotas active during the interval, plus those whose leases may not have expired. */
+function findActiveQuotas(quotas: readonly QuotaChange[], from: number, to: number): Quota[] {
   return quotas
     .filter(({ at }, i) => at <= to && (quotas[i + 1]?.at ?? Infinity) + LOWERED_MS >= from)
     .map(({ quota }) => quota);

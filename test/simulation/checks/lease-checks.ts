@@ -1,6 +1,6 @@
 /**
- * The invariants of leases by true time, looked at from outside: at every use, whenever a holder hears something,
- * and whenever the truth changes. In between a valid share can only end.
+ * Checks the lease invariants in true time on every spend, lease response and committed command. Between these events a
+ * share can only expire.
  */
 import type { Command, SessionId } from '../../../src/core/quota/command.ts';
 import type { Holder } from '../../../src/core/quota/holder.ts';
@@ -16,8 +16,8 @@ import type { IntervalOracle } from './interval-oracle.ts';
 import { RateLevel } from './rate-level.ts';
 
 /**
- * Q8 counts from when the leader knows of a decrease. It may be committed before: by the disks of others, while
- * its own is slow. After an election timeout of that it leads no more.
+ * Q8 starts when the leader applies a decrease. Followers may commit it up to an election timeout earlier if the
+ * leader's disk is slow.
  */
 const APPLIED_MS_MAX = ELECTION_MS;
 
@@ -29,21 +29,20 @@ export interface WatchedReplica {
 }
 
 interface WindowSums {
-  /** For the oracle: one page has one, whatever its window is called. */
+  /** Identifies the window to the oracle, even after the ledger time is set back. */
   readonly id: number;
   hits: number;
-  /** The highest limit that held while the window was the present one. */
+  /** The highest limit while the window was current. */
   limit: number;
   readonly bySession: Map<SessionId, number>;
 }
 
-export interface LeaseCheckParts {
+export interface LeaseCheckDependencies {
   readonly options: QuotaOptions;
   readonly queue: EventQueue;
-  /** The ledger of all that is committed. */
+  /** The ledger of all committed commands. */
   readonly truth: Ledger;
   readonly replicas: readonly WatchedReplica[];
-  /** Is told of all that is admitted. */
   readonly oracle: IntervalOracle;
 }
 
@@ -53,26 +52,26 @@ export class LeaseChecks {
   readonly #truth: Ledger;
   readonly #replicas: readonly WatchedReplica[];
   readonly #oracle: IntervalOracle;
-  /** Of each count resource, by era and window. */
+  /** Sums by count resource, then by era and window. */
   readonly #windows = new Map<string, Map<string, WindowSums>>();
-  /** Of each count resource, what its page has now. */
-  readonly #pages = new Map<string, WindowSums>();
-  /** The ledger's time was set back so often; sessions of an era have higher ids than those before. */
+  /** The current window of each count resource. */
+  readonly #currentWindows = new Map<string, WindowSums>();
+  /** The first session ID after each time the ledger was set back. */
   readonly #eras: SessionId[] = [];
   #sessions: ReadonlyMap<SessionId, Session> = new Map();
-  /** What became of a session when the ledger was set back. */
+  /** Maps a session ID to its replacement after the ledger was set back. */
   readonly #successors = new Map<SessionId, SessionId>();
-  #pageCount = 0;
-  /** Hits of machines that were paused and had not been told. */
+  #windowCount = 0;
+  /** Hits allowed by machines that had not yet noticed a pause. */
   unawareCount = 0;
   readonly #levels = new Map<string, RateLevel>();
-  /** What each holder took last, of the session that it has. */
+  /** Each holder's latest session and accepted ledger version. */
   readonly #seen = new WeakMap<Holder, { session: SessionId; version: LedgerVersion }>();
-  /** Generation of a revocation → true time when it was committed. */
+  /** The true commit time of each revocation, by generation. */
   readonly #revokedAt = new Map<number, number>();
   admittedCount = 0;
 
-  constructor({ options, queue, truth, replicas, oracle }: LeaseCheckParts) {
+  constructor({ options, queue, truth, replicas, oracle }: LeaseCheckDependencies) {
     this.#options = options;
     this.#queue = queue;
     this.#truth = truth;
@@ -80,12 +79,12 @@ export class LeaseChecks {
     this.#oracle = oracle;
   }
 
-  /** Hits of one window that were admitted since the ledger was last set back. */
+  /** Returns a window's allowed hits since the ledger was last set back. */
   hitsOf(resource: string, window: number): number {
     return this.#windows.get(resource)?.get(`${this.#eras.length}:${window}`)?.hits ?? 0;
   }
 
-  /** Called at once: the holder's share is as it was. */
+  /** Must be called right after the spend, before the share changes. */
   admitted(replica: WatchedReplica, holder: Holder, resource: string, hits: number): void {
     this.admittedCount += hits;
     const { now } = this.#queue;
@@ -93,18 +92,18 @@ export class LeaseChecks {
       this.#noteUnaware(replica, holder, resource, hits);
       return;
     }
-    // Q7: by true time no lease is longer than TTL.
+    // Q7: no lease outlasts the TTL in true time.
     if (now - replica.answeredSentAt > this.#options.ttlMs + 1) {
-      violated('Q7', `${replica.machine.name} was cut off for longer than a lease, and admits`);
+      violated('Q7', `${replica.machine.name} allowed hits after its lease expired`);
     }
     const { at, wall } = replica.machine.moment;
-    const share = holder.shareOf(resource, at, wall);
-    if (share === null) violated('Q7', `${replica.machine.name} admits without a share`);
+    const share = holder.findSpendableShare(resource, at, wall);
+    if (share === null) violated('Q7', `${replica.machine.name} allowed hits without a share`);
     const sums =
-      share.kind === 'count' ? this.#sumsOf(resource, share.window, holder.session) : null;
+      share.kind === 'count' ? this.#getSums(resource, share.window, holder.session) : null;
     const window = sums?.id ?? -1;
     this.#oracle.consumed(resource, { at: now, session: holder.session, window, hits });
-    if (sums === null) this.#levelOf(resource).add(now, hits);
+    if (sums === null) this.#getLevel(resource).add(now, hits);
     else {
       sums.hits += hits;
       const spent = (sums.bySession.get(holder.session) ?? 0) + hits;
@@ -115,28 +114,28 @@ export class LeaseChecks {
     }
   }
 
-  /** It will report them, if its session is still there. */
+  /** The holder reports these hits if its session still exists. */
   #noteUnaware({ machine }: WatchedReplica, holder: Holder, resource: string, hits: number): void {
     this.unawareCount += hits;
     const { at, wall } = machine.moment;
-    const share = holder.shareOf(resource, at, wall);
+    const share = holder.findSpendableShare(resource, at, wall);
     if (share?.kind !== 'count') return;
-    const { bySession } = this.#sumsOf(resource, share.window, holder.session);
+    const { bySession } = this.#getSums(resource, share.window, holder.session);
     bySession.set(holder.session, (bySession.get(holder.session) ?? 0) + hits);
   }
 
-  /** A holder took an answer. */
-  heard({ machine }: WatchedReplica, holder: Holder): void {
+  /** Called after a holder receives a response. */
+  checkResponse({ machine }: WatchedReplica, holder: Holder): void {
     const seen = this.#seen.get(holder);
     const { session, seen: version } = holder;
     if (seen?.session === session && isLowerVersion(version, seen.version)) {
-      violated('Q4', `${machine.name} took a grant of before`);
+      violated('Q4', `${machine.name} accepted a stale grant`);
     }
     this.#seen.set(holder, { session, version });
-    for (const resource of this.#truth.books.keys()) this.check(resource);
+    for (const resource of this.#truth.accounts.keys()) this.check(resource);
   }
 
-  /** The truth has applied a command. */
+  /** Called after the reference ledger applies a command. */
   applied(command: Command): void {
     const { now } = this.#queue;
     switch (command.kind) {
@@ -148,13 +147,13 @@ export class LeaseChecks {
         return;
       case 'close-session':
       case 'expire-session':
-        for (const resource of this.#truth.books.keys()) this.#changed(resource);
+        for (const resource of this.#truth.accounts.keys()) this.#changed(resource);
         return;
       case 'report':
         for (const { resource } of command.items) this.#checkReported(resource, command.session);
         return;
       case 'revoke': {
-        const share = this.#truth.books.get(command.resource)?.shares.get(command.session);
+        const share = this.#truth.accounts.get(command.resource)?.shares.get(command.session);
         if (share !== undefined && !this.#revokedAt.has(share.generation)) {
           this.#revokedAt.set(share.generation, now);
         }
@@ -169,15 +168,15 @@ export class LeaseChecks {
   }
 
   /**
-   * A paused machine knows nothing of it by any clock of its own, until somebody answers what it asked since: by then
-   * it may spend what was lent again. Nothing else is excused, and that no longer than for a lease.
+   * A paused machine cannot detect the pause until its next lease response, so it may spend a regranted share. This is
+   * the only exemption, and it lasts one TTL at most.
    */
   #isUnaware({ machine, answeredSentAt }: WatchedReplica): boolean {
     const { pausedUntil } = machine;
     return answeredSentAt < pausedUntil && this.#queue.now <= pausedUntil + this.#options.ttlMs;
   }
 
-  /** Each page goes on under the window that is the present one now; each session has another id. */
+  /** Moves each account's sums to the new current window and maps sessions to their new IDs. */
   #setBack(): void {
     const before = this.#sessions;
     this.#sessions = new Map(this.#truth.sessions);
@@ -185,26 +184,26 @@ export class LeaseChecks {
     if (before.has(first) || this.#sessions.size === 0) return;
     this.#eras.push(first);
     for (const [id, { instance, incarnation }] of before) {
-      const successor = this.#truth.sessionOf(instance, incarnation);
+      const successor = this.#truth.findSession(instance, incarnation);
       if (successor === null) continue;
       this.#successors.set(id, successor.id);
       this.#oracle.renamed(id, successor.id);
     }
-    for (const [resource, book] of this.#truth.books) {
-      const page = this.#pages.get(resource);
-      if (book.kind !== 'count' || page === undefined || book.taken === 0) continue;
-      this.#windows.get(resource)!.set(`${this.#eras.length}:${book.window}`, page);
+    for (const [resource, account] of this.#truth.accounts) {
+      const currentSums = this.#currentWindows.get(resource);
+      if (account.kind !== 'count' || currentSums === undefined || account.taken === 0) continue;
+      this.#windows.get(resource)!.set(`${this.#eras.length}:${account.window}`, currentSums);
     }
   }
 
-  #sessionNow(session: SessionId): SessionId {
+  #resolveSession(session: SessionId): SessionId {
     let now = session;
     for (let next = this.#successors.get(now); next !== undefined; next = this.#successors.get(now))
       now = next;
     return now;
   }
 
-  /** Q1: the sum of valid shares, and Q6: of each, that it is still its holder's. */
+  /** Checks Q1 (the sum of valid shares) and Q6 (each share still belongs to its holder). */
   check(resource: string): void {
     let [rate, burst] = [0, 0];
     const left = new Map<WindowSums, number>();
@@ -212,12 +211,12 @@ export class LeaseChecks {
       const { holder, machine } = replica;
       if (holder === null || machine.isAsleep || this.#isUnaware(replica)) continue;
       const { at, wall } = machine.moment;
-      const share = holder.shareOf(resource, at, wall);
+      const share = holder.findSpendableShare(resource, at, wall);
       if (share === null) continue;
       if (share.kind === 'count') {
         if (share.left <= 0) continue;
         this.#checkSession(holder, machine);
-        const sums = this.#sumsOf(resource, share.window, holder.session);
+        const sums = this.#getSums(resource, share.window, holder.session);
         left.set(sums, (left.get(sums) ?? 0) + share.left);
       } else if (share.size.rate > 0) {
         this.#checkRateShare(resource, holder, machine, share.size);
@@ -229,7 +228,7 @@ export class LeaseChecks {
     if (rate > 0 && allowed !== undefined && (rate > allowed.rate || burst > allowed.burst)) {
       violated(
         'Q1',
-        `shares of ${resource}: ${rate} at ${burst} of ${allowed.rate} at ${allowed.burst}`,
+        `shares of ${resource} total ${rate} with burst ${burst}, above ${allowed.rate} with burst ${allowed.burst}`,
       );
     }
     for (const [sums, sum] of left) this.#checkWindow(resource, sums, sum);
@@ -237,13 +236,13 @@ export class LeaseChecks {
 
   #checkWindow(resource: string, { hits, limit }: WindowSums, left: number): void {
     if (left + hits > limit) {
-      violated('Q1', `${left} to spend and ${hits} spent of ${limit} of ${resource}`);
+      violated('Q1', `${resource}: ${left} spendable plus ${hits} spent exceeds ${limit}`);
     }
   }
 
   #checkSession(holder: Holder, machine: Machine): void {
-    if (this.#truth.sessions.has(this.#sessionNow(holder.session))) return;
-    violated('Q1', `${machine.name} may spend for a session that is over`);
+    if (this.#truth.sessions.has(this.#resolveSession(holder.session))) return;
+    violated('Q1', `${machine.name} may spend for an ended session`);
   }
 
   #checkRateShare(
@@ -253,59 +252,61 @@ export class LeaseChecks {
     size: { readonly rate: number; readonly burst: number },
   ): void {
     this.#checkSession(holder, machine);
-    const book = this.#truth.books.get(resource);
+    const account = this.#truth.accounts.get(resource);
     const own =
-      book?.kind === 'rate' ? book.shares.get(this.#sessionNow(holder.session)) : undefined;
+      account?.kind === 'rate'
+        ? account.shares.get(this.#resolveSession(holder.session))
+        : undefined;
     const held = own?.held ?? { rate: 0, burst: 0 };
     if (size.rate > held.rate || size.burst > held.burst) {
-      violated('Q6', `${machine.name} may spend ${size.rate} where ${held.rate} is its own`);
+      violated('Q6', `${machine.name} may spend ${size.rate} but holds only ${held.rate}`);
     }
     if (own === undefined || !isRevoking(own)) return;
     const since = this.#queue.now - (this.#revokedAt.get(own.generation) ?? this.#queue.now);
     const isLate = since > this.#options.ttlMs + this.#options.marginMs + APPLIED_MS_MAX;
     if (isLate && (size.rate > own.target.rate || size.burst > own.target.burst)) {
-      violated('Q8', `${machine.name} has not taken a decrease for ${Math.round(since)} ms`);
+      violated('Q8', `${machine.name} has not applied a decrease for ${Math.round(since)} ms`);
     }
   }
 
-  /** Q5: no more is counted than was spent, and no more let back than was left. */
+  /** Q5: a report neither counts more than was spent nor returns more than was left. */
   #checkReported(resource: string, session: SessionId): void {
-    const book = this.#truth.books.get(resource);
-    const share = book?.kind === 'count' ? book.shares.get(session) : undefined;
+    const account = this.#truth.accounts.get(resource);
+    const share = account?.kind === 'count' ? account.shares.get(session) : undefined;
     if (share === undefined) return;
     const { window, granted, used, returned } = share;
-    const spent = this.#sumsOf(resource, window, session).bySession.get(session) ?? 0;
+    const spent = this.#getSums(resource, window, session).bySession.get(session) ?? 0;
     if (used > spent) violated('Q5', `${used} counted of ${resource}, ${spent} spent`);
-    if (granted - returned < spent) violated('Q5', `${returned} of ${resource} let back twice`);
+    if (granted - returned < spent) violated('Q5', `${returned} of ${resource} returned twice`);
   }
 
   #changed(resource: string): void {
-    const book = this.#truth.books.get(resource);
-    if (book?.kind === 'count') {
-      const sums = this.#sumsOf(resource, book.window, Infinity);
-      this.#pages.set(resource, sums);
-      sums.limit = Math.max(sums.limit, book.quota.limit);
-    } else if (book?.kind === 'rate') {
-      this.#levelOf(resource).allow(this.#queue.now, book.quota, book.held);
+    const account = this.#truth.accounts.get(resource);
+    if (account?.kind === 'count') {
+      const sums = this.#getSums(resource, account.window, Infinity);
+      this.#currentWindows.set(resource, sums);
+      sums.limit = Math.max(sums.limit, account.quota.limit);
+    } else if (account?.kind === 'rate') {
+      this.#getLevel(resource).allow(this.#queue.now, account.quota, account.held);
     }
     this.check(resource);
   }
 
-  /** `session`: whose share it is; Infinity for the ledger itself. */
-  #sumsOf(resource: string, window: number, session: SessionId): WindowSums {
+  /** `session` is the share's owner, or Infinity for the ledger itself. */
+  #getSums(resource: string, window: number, session: SessionId): WindowSums {
     const era = this.#eras.filter((first) => session >= first).length;
     const key = `${era}:${window}`;
     let windows = this.#windows.get(resource);
     if (windows === undefined) this.#windows.set(resource, (windows = new Map()));
     let sums = windows.get(key);
     if (sums === undefined) {
-      const id = ++this.#pageCount;
+      const id = ++this.#windowCount;
       windows.set(key, (sums = { id, hits: 0, limit: 0, bySession: new Map() }));
     }
     return sums;
   }
 
-  #levelOf(resource: string): RateLevel {
+  #getLevel(resource: string): RateLevel {
     let level = this.#levels.get(resource);
     if (level === undefined) this.#levels.set(resource, (level = new RateLevel(resource)));
     return level;

@@ -1,6 +1,6 @@
 /**
- * Every voter's ledger against all others': equal outcomes at each index, equal hashes at some and at every
- * snapshot. And the ledger of all that is committed, which is the truth that holders are judged by.
+ * Checks that all voters' ledgers have equal outcomes at every index and equal hashes periodically. Also maintains the
+ * reference ledger of committed commands.
  */
 import type { Command, CommandOutcome } from '../../../src/core/quota/command.ts';
 import { decodeCommand } from '../../../src/core/quota/command-codec.ts';
@@ -9,7 +9,7 @@ import { encodeLedger, hashLedger } from '../../../src/core/quota/ledger-codec.t
 import type { LogIndex, NodeId, RaftEntry } from '../../../src/core/raft/log-entry.ts';
 import { violated } from '../violation.ts';
 
-/** A hash of the whole ledger costs more than a command: at every so many indices. */
+/** Hashing the ledger costs more than applying a command. */
 const HASH_EVERY = 64;
 
 export class LedgerChecks {
@@ -33,7 +33,7 @@ export class LedgerChecks {
   }
 
   applied(id: NodeId, index: LogIndex, ledger: Ledger, outcome: CommandOutcome): void {
-    const text = `${outcomeText(outcome)} ${ledger.generation} ${ledger.smTime}`;
+    const text = `${formatOutcome(outcome)} ${ledger.generation} ${ledger.time}`;
     const known = this.#outcomes.get(index) ?? text;
     if (known !== text) violated('equal state', `${id} at ${index}: ${text}, not ${known}`);
     this.#outcomes.set(index, text);
@@ -44,13 +44,14 @@ export class LedgerChecks {
     this.#compare(id, index, ledger);
   }
 
-  /** Q9: what was read from a snapshot is what was written. */
+  /** Q9: a snapshot round-trips exactly. */
   read(id: NodeId, bytes: Uint8Array, ledger: Ledger): void {
-    const again = encodeLedger(ledger);
-    const isSame = again.length === bytes.length && again.every((byte, i) => byte === bytes[i]);
-    if (!isSame) violated('Q9', `${id} reads another ledger than was written`);
-    const problem = ledger.problem();
-    if (problem !== null) violated('Q9', `${id} reads a ledger in which ${problem}`);
+    const reencoded = encodeLedger(ledger);
+    const isSame =
+      reencoded.length === bytes.length && reencoded.every((byte, i) => byte === bytes[i]);
+    if (!isSame) violated('Q9', `${id} decoded a ledger that differs from its snapshot`);
+    const problem = ledger.findViolation();
+    if (problem !== null) violated('Q9', `${id} decoded an invalid ledger: ${problem}`);
   }
 
   #compare(id: NodeId, index: LogIndex, ledger: Ledger): void {
@@ -60,18 +61,18 @@ export class LedgerChecks {
     this.#hashes.set(index, hash);
   }
 
-  /** Q3: granted = used + returned + stranded + outstanding, on the pages that may have changed. */
+  /** Q3: granted = used + returned + stranded + outstanding, for each account that may have changed. */
   #checkSums(command: Command): void {
     if (command.kind === 'open-session') return;
     const problem =
       'resource' in command
-        ? (this.truth.books.get(command.resource)?.problem() ?? null)
-        : this.truth.problem();
+        ? (this.truth.accounts.get(command.resource)?.findViolation() ?? null)
+        : this.truth.findViolation();
     if (problem !== null) violated('Q3', problem);
   }
 }
 
-function outcomeText(outcome: CommandOutcome): string {
+function formatOutcome(outcome: CommandOutcome): string {
   switch (outcome.kind) {
     case 'done':
       return 'done';

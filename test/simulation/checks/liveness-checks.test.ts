@@ -1,60 +1,61 @@
-/** That the calm end of an epoch is looked at: what does not heal there is found. */
+/** Checks that failures to recover during an epoch's calm phase are detected. */
 import { expect, test } from 'vitest';
-import { CALM_MS, EPOCH_MS } from '../fault-schedule.ts';
+import { CALM_MS } from '../fault-schedule.ts';
 import { HOUR_MS } from '../scenario.ts';
 import { Simulation } from '../simulation.ts';
 
-const CALM_AT = EPOCH_MS - CALM_MS;
-/** On a machine that does much else. */
+/** Long enough to elect a leader and open sessions. */
+const CALM_AT = 12_000;
+/** Allows for a busy machine. */
 const TEST_MS_MAX = 60_000;
-/** Of three voters, and no faults at all: what is found is what the test did. */
+/** This seed has three voters. The tests disable its scheduled faults. */
 const SEED = 7;
 
-function calmRun(upset: (simulation: Simulation) => void | Promise<void>): Promise<void> {
-  const hours = EPOCH_MS / HOUR_MS;
+function runCalm(injectFault: (simulation: Simulation) => void | Promise<void>): Promise<void> {
+  const hours = (CALM_AT + CALM_MS) / HOUR_MS;
   const simulation = new Simulation({ seed: SEED, hours, bugs: [], keep: [] });
   expect(simulation.scenario.voters).toBe(3);
-  simulation.queue.at(CALM_AT + 1, () => upset(simulation));
+  simulation.queue.at(CALM_AT + 1, () => injectFault(simulation));
   return simulation.run();
 }
 
-function cutOff({ network, machines }: Simulation, one: number): void {
+function cutOff({ network, machines }: Simulation, target: number): void {
   for (const { index } of machines) {
-    network.cut(one, index, CALM_MS);
-    network.cut(index, one, CALM_MS);
+    network.cut(target, index, CALM_MS);
+    network.cut(index, target, CALM_MS);
   }
 }
 
-test('all is well when nothing goes wrong', { timeout: TEST_MS_MAX }, async () => {
-  await calmRun(() => undefined);
+test('passes without faults', { timeout: TEST_MS_MAX }, async () => {
+  await runCalm(() => undefined);
 });
 
 test.each<[string, string, (simulation: Simulation) => void | Promise<void>]>([
   [
-    'no leader',
+    'a missing leader',
     'liveness: there is no leader 10 election timeouts after healing',
     (simulation) => {
-      for (const one of [0, 1]) cutOff(simulation, one);
+      for (const target of [0, 1]) cutOff(simulation, target);
     },
   ],
   ['a replica that is cut off', 'liveness: m3 has no lease', (simulation) => cutOff(simulation, 3)],
   [
-    'a rate of which little is used',
+    'an underused rate',
     'of the rate is used',
     (simulation) => void Object.defineProperty(simulation, 'presentReplicas', { value: 100 }),
   ],
   [
-    'a window of which little is used',
+    'an underused window',
     '1000 of 3000 of a window is used',
     ({ leaseChecks }) => void Object.assign(leaseChecks, { hitsOf: () => 1000 }),
   ],
   [
-    'a replica that gets nothing',
-    'liveness: m3 gets nothing of the rate',
+    'a starved replica',
+    'liveness: m3 received no share of the rate',
     ({ replicas }) => {
       Object.defineProperty(replicas[3], 'measured', { get: () => 0, set() {} });
     },
   ],
-])('%s is found', { timeout: TEST_MS_MAX }, async (_name, problem, upset) => {
-  await expect(calmRun(upset)).rejects.toThrow(problem);
+])('detects %s', { timeout: TEST_MS_MAX }, async (_name, problem, injectFault) => {
+  await expect(runCalm(injectFault)).rejects.toThrow(problem);
 });

@@ -1,13 +1,13 @@
 /**
- * The invariants of Raft after every step, judged from outside by what was sent, written and applied. Each
- * looks only at what a step changed, so an hour of steps can be looked at: log matching, for one, follows
- * from "an entry has one payload and one predecessor, wherever it is".
+ * Checks the Raft invariants after every step, from what was sent, written and applied. The checks are incremental: log
+ * matching, for example, follows from each entry having one payload and one predecessor everywhere.
  */
 import type { Effect, Persist } from '../../../src/core/raft/effect.ts';
 import type { Input } from '../../../src/core/raft/input.ts';
 import type { LogIndex, NodeId, RaftEntry, Term } from '../../../src/core/raft/log-entry.ts';
 import type { Message } from '../../../src/core/raft/message.ts';
-import type { RaftNode, RestoredState } from '../../../src/core/raft/raft-node.ts';
+import type { RaftNode } from '../../../src/core/raft/raft-node.ts';
+import type { RestoredState } from '../../../src/core/raft/restored-state.ts';
 import { violated } from '../violation.ts';
 import { DurableShadow } from './durable-shadow.ts';
 
@@ -23,14 +23,14 @@ interface Committed {
   readonly by: Term;
 }
 
-/** What was seen of a process at its last step. */
+/** A process's state at its last step. */
 interface Seen {
   term: Term;
   commit: LogIndex;
   applied: LogIndex;
   ledTerm: Term;
   last: RaftEntry | null;
-  /** By index; where the log was compacted, too. */
+  /** Entries by index, including compacted ones. */
   readonly log: Map<LogIndex, RaftEntry>;
 }
 
@@ -39,7 +39,7 @@ interface KnownEntry {
   readonly previousTerm: Term;
 }
 
-/** Terms that an entry of one index may have: far more than a run has. */
+/** Exceeds any term in a run, so index and term pack into one key. */
 const TERMS_MAX = 2 ** 20;
 
 export class RaftChecks {
@@ -49,17 +49,17 @@ export class RaftChecks {
   readonly #leaders = new Map<Term, NodeId>();
   readonly #votes = new Map<string, NodeId>();
   readonly #committed: Committed[] = [];
-  /** By index and term. */
+  /** Keyed by index and term. */
   readonly #entries = new Map<number, KnownEntry>();
   readonly #seen = new Map<NodeId, Seen>();
   readonly #shadows = new Map<NodeId, DurableShadow>();
   /** What a disk held when it was lost. */
   readonly #lostShadows = new Map<NodeId, DurableShadow>();
   readonly #candidates = new Map<NodeId, readonly DurableShadow[]>();
-  /** When each voter last heard a leader of its term, by its own clock. */
-  readonly #heard = new Map<NodeId, { readonly term: Term; readonly at: number }>();
-  /** When each leader took an answer of each follower of its term, by the leader's clock. */
-  readonly #answers = new Map<NodeId, { readonly term: Term; readonly at: Map<NodeId, number> }>();
+  /** When each voter last received an append from its leader, by its own clock. */
+  readonly #leaderContacts = new Map<NodeId, { readonly term: Term; readonly at: number }>();
+  /** When each leader last received a reply from each follower, by the leader's clock. */
+  readonly #replies = new Map<NodeId, { readonly term: Term; readonly at: Map<NodeId, number> }>();
 
   constructor(voters: number, electionMs: number, onCommitted: (entry: RaftEntry) => void) {
     this.#voters = voters;
@@ -75,36 +75,36 @@ export class RaftChecks {
     return this.#leaders.size;
   }
 
-  /** The process ends; `underWay` was not acknowledged. */
-  crashed({ id }: WatchedVoter, underWay: Persist | null): void {
+  /** `pendingWrite` was not acknowledged before the crash. */
+  crashed({ id }: WatchedVoter, pendingWrite: Persist | null): void {
     const known = this.#candidates.get(id);
-    if (known === undefined) this.#candidates.set(id, this.#shadowOf(id).afterCrash(underWay));
+    if (known === undefined) this.#candidates.set(id, this.#getShadow(id).afterCrash(pendingWrite));
     this.#seen.delete(id);
-    this.#answers.delete(id);
-    this.#heard.delete(id);
+    this.#replies.delete(id);
+    this.#leaderContacts.delete(id);
   }
 
-  /** Committed is durable after any crash: a disk has what it acknowledged, and no half of a write. */
+  /** Checks that the disk kept every acknowledged write and no partial one. */
   restored({ id }: WatchedVoter, restored: RestoredState): void {
-    const candidates = this.#candidates.get(id) ?? [this.#shadowOf(id)];
+    const candidates = this.#candidates.get(id) ?? [this.#getShadow(id)];
     this.#candidates.delete(id);
-    const differences = candidates.map((candidate) => candidate.difference(restored));
+    const differences = candidates.map((candidate) => candidate.findDifference(restored));
     if (!differences.includes(null)) {
-      violated('acknowledged is durable', `${id} came back with ${differences[0]}`);
+      violated('acknowledged is durable', `${id} restarted with ${differences[0]}`);
     }
-    this.#shadows.set(id, DurableShadow.of(restored));
+    this.#shadows.set(id, DurableShadow.from(restored));
   }
 
-  /** Its disk holds nothing any more, though the leader may have heard before that it does. */
+  /** Records a wiped disk. The leader may still count its earlier acknowledgments. */
   lost({ id }: WatchedVoter): void {
     this.#candidates.delete(id);
-    this.#lostShadows.set(id, this.#shadowOf(id));
+    this.#lostShadows.set(id, this.#getShadow(id));
     this.#shadows.set(id, new DurableShadow());
   }
 
-  isDurable({ id }: WatchedVoter, persist: Persist): void {
-    const shadow = this.#shadowOf(id);
-    if (persist.term < shadow.term) violated('monotone', `the disk of ${id} goes back`);
+  recordDurable({ id }: WatchedVoter, persist: Persist): void {
+    const shadow = this.#getShadow(id);
+    if (persist.term < shadow.term) violated('monotone', `the durable term of ${id} decreased`);
     shadow.write(persist);
   }
 
@@ -112,17 +112,17 @@ export class RaftChecks {
     if (input.kind !== 'message') return;
     const { from, term, body } = input.message;
     if (body.kind !== 'append-reply' && body.kind !== 'snapshot-reply') return;
-    let known = this.#answers.get(id);
+    let known = this.#replies.get(id);
     if (known?.term !== term) {
       if ((known?.term ?? 0) > term) return;
       known = { term, at: new Map() };
-      this.#answers.set(id, known);
+      this.#replies.set(id, known);
     }
     known.at.set(from, machine.moment.at);
   }
 
   after(voter: WatchedVoter, node: RaftNode, input: Input, effects: readonly Effect[]): void {
-    const seen = this.#seenOf(node);
+    const seen = this.#getSeen(node);
     this.#checkMonotone(seen, node);
     if (node.role.kind === 'leader') this.#checkLeader(seen, node);
     this.#checkLog(seen, node);
@@ -134,11 +134,11 @@ export class RaftChecks {
     }
     if (input.kind === 'tick') this.#checkQuorum(voter, node);
     if (input.kind === 'message') {
-      this.#checkLoyalty(voter, input.message, effects);
+      this.#checkLeaderStickiness(voter, input.message, effects);
       const isOfTerm = input.message.term === node.term;
       const isTaken = isOfTerm && !effects.some(({ kind }) => kind === 'dropped');
       if (isTaken && node.leader === input.message.from && input.message.body.kind === 'append') {
-        this.#heard.set(voter.id, { term: node.term, at: voter.machine.moment.at });
+        this.#leaderContacts.set(voter.id, { term: node.term, at: voter.machine.moment.at });
       }
     }
     seen.term = node.term;
@@ -147,7 +147,7 @@ export class RaftChecks {
     seen.ledTerm = node.role.kind === 'leader' ? node.term : 0;
   }
 
-  #shadowOf(id: NodeId): DurableShadow {
+  #getShadow(id: NodeId): DurableShadow {
     const known = this.#shadows.get(id);
     if (known !== undefined) return known;
     const shadow = new DurableShadow();
@@ -155,7 +155,7 @@ export class RaftChecks {
     return shadow;
   }
 
-  #seenOf(node: RaftNode): Seen {
+  #getSeen(node: RaftNode): Seen {
     const known = this.#seen.get(node.id);
     if (known !== undefined) return known;
     const seen = { term: 0, commit: 0, applied: 0, ledTerm: 0, last: null, log: new Map() };
@@ -165,11 +165,11 @@ export class RaftChecks {
 
   #checkMonotone(seen: Seen, { id, term, commit, applied }: RaftNode): void {
     if (term < seen.term || commit < seen.commit || applied < seen.applied) {
-      violated('monotone', `${id} went back`);
+      violated('monotone', `the term, commit or applied index of ${id} decreased`);
     }
   }
 
-  /** One leader in a term; it has all that leaders before it committed; it only appends. */
+  /** Checks election safety, leader completeness and leader append-only. */
   #checkLeader(seen: Seen, { id, term, log }: RaftNode): void {
     if (seen.ledTerm === term) {
       const { last } = seen;
@@ -184,12 +184,12 @@ export class RaftChecks {
     for (let index = log.base.index + 1; index <= this.#committed.length; index += 1) {
       const { entry, by } = this.#committed[index - 1]!;
       if (by < term && log.at(index)?.term !== entry.term) {
-        violated('leader completeness', `${id} of term ${term} has not the committed ${index}`);
+        violated('leader completeness', `${id} of term ${term} lacks committed entry ${index}`);
       }
     }
   }
 
-  /** Log matching, over what is new in this log: from its end back to what was there before. */
+  /** Checks log matching for the new entries, from the end backward. */
   #checkLog(seen: Seen, { id, log }: RaftNode): void {
     const end = log.last.index;
     const last = log.at(end);
@@ -203,13 +203,13 @@ export class RaftChecks {
       const known = this.#entries.get(key);
       if (known === undefined) this.#entries.set(key, { entry, previousTerm });
       else if (known.previousTerm !== previousTerm || !isSamePayload(known.entry, entry)) {
-        violated('log matching', `${id} has another ${index} of term ${entry.term}`);
+        violated('log matching', `${id} has a conflicting entry ${index} of term ${entry.term}`);
       }
     }
     seen.last = last;
   }
 
-  /** What is committed stays so, and is on a quorum of disks. */
+  /** Checks that committed entries never change and are on a quorum of disks. */
   #checkCommit({ id, commit, log, role, term }: RaftNode, before: LogIndex): void {
     for (let index = Math.max(before, log.base.index) + 1; index <= commit; index += 1) {
       const entry = log.at(index);
@@ -217,9 +217,10 @@ export class RaftChecks {
       if (entry === null) continue;
       if (known !== undefined) {
         if (known.entry.term !== entry.term || !isSamePayload(known.entry, entry)) {
-          violated('state machine safety', `${id} commits another ${index}`);
+          violated('state machine safety', `${id} committed a conflicting entry ${index}`);
         }
-      } else if (role.kind !== 'leader') violated('commit', `${id} commits ${index} by itself`);
+      } else if (role.kind !== 'leader')
+        violated('commit', `${id} committed ${index} without being leader`);
       else this.#commit(entry, term);
     }
   }
@@ -229,7 +230,7 @@ export class RaftChecks {
     if (index !== this.#committed.length + 1) violated('commit', `${index} leaves a gap`);
     let holders = 0;
     for (const [id, shadow] of this.#shadows) {
-      // Whoever lost it votes for nobody until it is there again: leader completeness sees to that.
+      // A voter that lost the entry does not vote until it has it again. Leader completeness checks that.
       const didHold = this.#lostShadows.get(id)?.holds(index, term) === true;
       if (didHold || shadow.holds(index, term)) holders += 1;
     }
@@ -245,14 +246,15 @@ export class RaftChecks {
     const known = this.#committed[entry.index - 1];
     if (known === undefined) violated('applied is committed', `${entry.index} is not committed`);
     else if (known.entry.term !== entry.term || !isSamePayload(known.entry, entry)) {
-      violated('state machine safety', `another ${entry.index} is applied`);
+      violated('state machine safety', `a conflicting entry ${entry.index} was applied`);
     }
   }
 
-  /** One vote per node and term, for ever; nothing is told that is not on the disk. */
+  /** Checks that a node votes once per term and sends only durable state. */
   #checkSent({ from, to, term, body }: Message): void {
-    const shadow = this.#shadowOf(from);
-    if (term > shadow.term) violated('durable before sent', `${from} tells term ${term}`);
+    const shadow = this.#getShadow(from);
+    if (term > shadow.term)
+      violated('durable before sent', `${from} sent term ${term} before persisting it`);
     if (body.kind === 'vote' || (body.kind === 'vote-reply' && body.isGranted)) {
       const vote = body.kind === 'vote' ? from : to;
       const key = `${from} ${term}`;
@@ -260,44 +262,46 @@ export class RaftChecks {
       if (known !== vote) violated('one vote', `${from} votes for ${known} and ${vote} in ${term}`);
       this.#votes.set(key, vote);
       const isOnDisk = shadow.term > term || (shadow.term === term && shadow.vote === vote);
-      if (!isOnDisk) violated('durable before sent', `${from} tells a vote not on its disk`);
+      if (!isOnDisk) violated('durable before sent', `${from} sent a vote before persisting it`);
     }
     if (body.kind === 'append-reply' && body.isMatch && shadow.last < body.match) {
       violated('durable before sent', `${from} acknowledges ${body.match}, has ${shadow.last}`);
     }
   }
 
-  /** Who has just heard its leader helps nobody else to lead, unless that leader wants it. */
-  #checkLoyalty(
+  /** A follower in recent contact with its leader must not grant a pre-vote. */
+  #checkLeaderStickiness(
     { id, machine }: WatchedVoter,
     { body }: Message,
     effects: readonly Effect[],
   ): void {
     if (body.kind !== 'pre-vote') return;
-    const heard = this.#heard.get(id);
-    const isInTouch = heard !== undefined && machine.moment.at - heard.at < this.#electionMs;
-    if (!isInTouch || heard.term !== this.#seen.get(id)?.term) return;
+    const contact = this.#leaderContacts.get(id);
+    const isInTouch = contact !== undefined && machine.moment.at - contact.at < this.#electionMs;
+    if (!isInTouch || contact.term !== this.#seen.get(id)?.term) return;
     const isGranted = effects.some(
       (effect) =>
         effect.kind === 'send' &&
         effect.message.body.kind === 'pre-vote-reply' &&
         effect.message.body.isGranted,
     );
-    if (isGranted) violated('loyalty', `${id} would vote, and has just heard its leader`);
+    if (isGranted)
+      violated('leader stickiness', `${id} granted a pre-vote while in contact with its leader`);
   }
 
-  /** Who leads was answered by a quorum, or elected, within an election timeout. */
+  /** A leader must have been elected or acknowledged by a quorum within an election timeout. */
   #checkQuorum({ id, machine }: WatchedVoter, { role, term, peers, quorum }: RaftNode): void {
     if (role.kind !== 'leader' || peers.length === 0) return;
     const since = machine.moment.at - this.#electionMs;
     if (role.electedAt >= since) return;
-    const answers = this.#answers.get(id);
+    const replies = this.#replies.get(id);
     let count = 1;
     for (const peer of peers) {
-      const at = answers?.term === term ? answers.at.get(peer) : undefined;
+      const at = replies?.term === term ? replies.at.get(peer) : undefined;
       if (at !== undefined && at >= since) count += 1;
     }
-    if (count < quorum) violated('leader has a quorum', `${id} leads term ${term} without one`);
+    if (count < quorum)
+      violated('leader has a quorum', `${id} leads term ${term} without a quorum`);
   }
 }
 

@@ -1,13 +1,12 @@
 /*
- * Calls of ShouldRateLimit at fixed times, whatever became of those before them: that is how people's requests come, and
- * what a generator that waits for answers cannot show. A call without an answer after 20 ms is given up with RST_STREAM, as
- * Envoy does. One core offers some two million calls a second.
+ * An open-loop load generator that calls ShouldRateLimit on a fixed schedule. Like Envoy, it cancels a call with
+ * RST_STREAM after 20 ms. One core generates about 2 million calls/s.
  *
  *   flood PORT SECONDS CLASS...
- *   CLASS: name,calls a second,first connection,connections,descriptor key,different values (0: a new one each)[,from,to]
+ *   CLASS: name,calls/s,first connection,connections,descriptor key,distinct values (0: unique per call)[,from,to]
  *
- * Prints JSON: of each class the calls due, and how many had OK, OVER_LIMIT or an error within 20 ms; then the same by
- * tenths of a second. Peers are obeyed: no more calls are open than their SETTINGS allow, and what finds no room fails.
+ * Prints JSON with each class's scheduled calls and its OK, OVER_LIMIT and error responses within 20 ms, in total and
+ * per 100 ms. It respects the server's stream limit, and a call that gets no stream in time fails.
  */
 #define _GNU_SOURCE
 #include <arpa/inet.h>
@@ -28,7 +27,7 @@
 #define CONNECTIONS_MAX 512
 #define CLASSES_MAX 8
 #define TENTHS_MAX 300
-/* Calls of one connection between the oldest that waits and the newest: a power of two. */
+/* The size of each connection's ring of pending calls. It must be a power of two. */
 #define CALLS 65536
 #define BUFFER (1 << 20)
 
@@ -99,7 +98,7 @@ static void putFrame(Connection *to, int type, int flags, uint32_t stream, const
   if (length > 0) put(to, payload, length);
 }
 
-/* The first request of a connection puts its fields into the peer's table; later ones name their places there. */
+/* The first request of a connection adds its headers to the HPACK dynamic table. Later ones use indexes. */
 static const char *const FIELDS[][2] = {
   {":path", "/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit"},
   {":authority", "weir"},
@@ -210,7 +209,7 @@ static void applySettings(Connection *connection, const uint8_t *payload, int le
   connection->isReady = 1;
 }
 
-/* False when the peer ends the connection. */
+/* Returns false if the server closes the connection. */
 static int take(Connection *connection, const uint8_t *frame, int length) {
   const uint8_t *payload = frame + 9;
   int flags = frame[4];
@@ -219,7 +218,7 @@ static int take(Connection *connection, const uint8_t *frame, int length) {
   int isOpen = stream > 0 && call >= connection->oldest && call < connection->next && known->isOpen;
   switch (frame[3]) {
     case DATA:
-      /* Behind the prefix: field 1, the overall code. */
+      /* Field 1, the overall code, follows the gRPC prefix. */
       if (isOpen && length >= 7 && payload[5] == 8) known->code = payload[6];
       break;
     case HEADERS:
@@ -296,7 +295,7 @@ static void makeCall(Connection *connection, Class *class, double due) {
   putFrame(connection, DATA, 1, stream, class->body, class->bodyLength);
 }
 
-/* Makes the calls that are due. One that finds no room waits for it as long as a caller would. */
+/* Sends the calls that are due. A call waits for a free stream until its deadline. */
 static void makeCalls(Class *class, double time) {
   for (;; class->made++) {
     double due = startedAt + class->from + class->made / class->rate;

@@ -1,11 +1,11 @@
-/** PROMETHEUS_MAPPER_YAML: the page has the names and labels that a mapping file of statsd_exporter says. */
+/** PROMETHEUS_MAPPER_YAML: the page uses the names and labels from a statsd_exporter mapping file. */
 import { describe, expect, test } from 'vitest';
 import { parseMapping } from '../../../src/telemetry/mapping/metric-mapping.ts';
 import type { Telemetry } from '../../../src/telemetry/telemetry.ts';
-import { observed } from '../observed.ts';
+import { createTestTelemetry } from '../test-telemetry.ts';
 
 const COUNTS = ['near_limit', 'over_limit', 'total_hits', 'within_limit', 'shadow_mode'];
-/** As Envoy Gateway writes its file: the default mapping, but durations stay in milliseconds. */
+/** Envoy Gateway's file: the default mapping, but with durations in milliseconds. */
 const GATEWAY = `
 mappings:
 ${COUNTS.map(
@@ -36,10 +36,10 @@ ${COUNTS.map(
     match_metric_type: counter
 `;
 
-function countSome(telemetry: Telemetry): void {
+function recordSampleStats(telemetry: Telemetry): void {
   for (const path of ['user', 'path_/pay.remote_address', 'a.b.c.d', 'a.b.x']) {
-    telemetry.ruleStats('shop', path).totalHits += 3;
-    telemetry.ruleStats('shop', path).overLimitWithLocalCache += 1;
+    telemetry.getRuleStats('shop', path).totalHits += 3;
+    telemetry.getRuleStats('shop', path).overLimitWithLocalCache += 1;
   }
   telemetry.domainNotFound('no.where');
   telemetry.storeError();
@@ -47,21 +47,21 @@ function countSome(telemetry: Telemetry): void {
   telemetry.requestFinished('ShouldRateLimit', 1.5);
 }
 
-describe('the page', () => {
-  test('of the file that Envoy Gateway mounts is the usual one in milliseconds', async () => {
+describe('the metrics page', () => {
+  test("with Envoy Gateway's mapping equals the default page in milliseconds", async () => {
     const { mapping, notes } = await parseMapping(GATEWAY);
     expect(notes).toEqual([]);
-    const mapped = observed({ mapping, tags: { env: 'prod' } });
-    const usual = observed({ responseTimeAsMs: true, tags: { env: 'prod' } });
-    countSome(mapped.telemetry);
-    countSome(usual.telemetry);
+    const mapped = createTestTelemetry({ mapping, tags: { env: 'prod' } });
+    const unmapped = createTestTelemetry({ responseTimeAsMs: true, tags: { env: 'prod' } });
+    recordSampleStats(mapped.telemetry);
+    recordSampleStats(unmapped.telemetry);
     const lines = await mapped.lines('ratelimit_');
-    expect(lines).toEqual(await usual.lines('ratelimit_'));
+    expect(lines).toEqual(await unmapped.lines('ratelimit_'));
     expect(lines).toContain(
       'ratelimit_service_response_time_seconds_sum{grpc_method="ShouldRateLimit",env="prod"} 1.5',
     );
-    // What was looked up once is the same the next time.
-    countSome(mapped.telemetry);
+    // Cached lookups give the same result.
+    recordSampleStats(mapped.telemetry);
     expect(
       await mapped.lines('ratelimit_service_rate_limit_total_hits{domain="shop",key1="a"'),
     ).toEqual([
@@ -69,15 +69,15 @@ describe('the page', () => {
     ]);
   });
 
-  test('leaves out what is dropped, and flattens what no rule speaks of', async () => {
+  test('omits dropped stats and flattens unmapped ones', async () => {
     const { mapping } = await parseMapping(`
 mappings:
   - { match: ratelimit.service.rate_limit.*.*.total_hits, action: drop }
   - { match: '^ratelimit_server', match_type: regex, name: calls, match_metric_type: timer, scale: 0.001 }
 `);
-    const { telemetry, lines } = observed({ mapping });
-    telemetry.ruleStats('shop', 'user').totalHits += 1;
-    telemetry.ruleStats('shop', 'user').nearLimit += 1;
+    const { telemetry, lines } = createTestTelemetry({ mapping });
+    telemetry.getRuleStats('shop', 'user').totalHits += 1;
+    telemetry.getRuleStats('shop', 'user').nearLimit += 1;
     telemetry.requestFinished('Check', 250);
     expect(await lines('calls_sum', 'ratelimit')).toEqual([
       'calls_sum 0.25',
@@ -87,7 +87,7 @@ mappings:
   });
 });
 
-test('what a file says in vain is told, and what is no mapping is refused', async () => {
+test('warns about unsupported keys and rejects an invalid file', async () => {
   const { notes } = await parseMapping('mappings:\n- { match: a, name: b, quantiles: [] }');
   expect(notes).toEqual(['mappings[0]: quantiles has no effect']);
   await expect(parseMapping('mappings: 3')).rejects.toThrow('mappings must be a list');

@@ -1,79 +1,79 @@
-/** Lines reach a server that is there, wait for one that is not, and have a bound. */
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { LineSender, WAITING_BYTES_MAX } from '../../../src/telemetry/statsd/line-sender.ts';
-import { openWay, packetsOf } from '../../../src/telemetry/statsd/way.ts';
+import { BUFFERED_BYTES_MAX, LineSender } from '../../../src/telemetry/statsd/line-sender.ts';
+import { openTransport, packLines } from '../../../src/telemetry/statsd/transport.ts';
 import { freePort } from '../../support/free-ports.ts';
-import { startStatsd } from '../../support/statsd-server.ts';
+import { startStatsd } from '../../support/servers/statsd-server.ts';
+import { ENDLESS_GRACE_MS } from '../../support/waiting.ts';
 
-const PATIENCE = { timeout: 20_000 };
+const POLL_OPTIONS = { timeout: 20_000 };
 
-test('lines wait until the server is there, and again when it comes back', async () => {
+test('buffers lines until the server is available, including after a disconnect', async () => {
   const port = await freePort();
-  const told: string[] = [];
+  const events: string[] = [];
   const sender = new LineSender(
     { protocol: 'tcp', host: '127.0.0.1', port },
-    { lost: () => told.push('lost'), found: () => told.push('found') },
+    { onLost: () => events.push('lost'), onRestored: () => events.push('found') },
   );
   sender.send(['a:1|c', 'b:2|c']);
   {
     await using server = await startStatsd(port);
-    await expect.poll(() => server.lines, PATIENCE).toEqual(['a:1|c', 'b:2|c']);
+    await expect.poll(() => server.lines, POLL_OPTIONS).toEqual(['a:1|c', 'b:2|c']);
   }
-  await expect.poll(() => told.length, PATIENCE).toBe(3);
+  await expect.poll(() => events.length, POLL_OPTIONS).toBe(3);
   sender.send(['c:3|c']);
   await using server = await startStatsd(port);
-  await expect.poll(() => server.lines, PATIENCE).toEqual(['c:3|c']);
-  expect(told).toEqual(['lost', 'found', 'lost', 'found']);
+  await expect.poll(() => server.lines, POLL_OPTIONS).toEqual(['c:3|c']);
+  expect(events).toEqual(['lost', 'found', 'lost', 'found']);
   expect(sender.droppedLines).toBe(0);
-  await sender.close(1000);
+  await sender.close(ENDLESS_GRACE_MS);
 });
 
-test('what has no room is counted', async () => {
+test('counts lines that overflow the buffer', async () => {
   const port = await freePort();
   const sender = new LineSender(
     { protocol: 'tcp', host: '127.0.0.1', port },
-    { lost: () => {}, found: () => {} },
+    { onLost: () => {}, onRestored: () => {} },
   );
-  const line = 'x'.repeat(WAITING_BYTES_MAX / 2);
+  const line = 'x'.repeat(BUFFERED_BYTES_MAX / 2);
   for (let count = 0; count < 4; count += 1) sender.send([line]);
   expect(sender.droppedLines).toBe(3);
   await sender.close(1);
 });
 
-test('the last lines leave before it is closed', async () => {
+test('flushes the last lines on close', async () => {
   await using server = await startStatsd();
   const sender = new LineSender(
     { protocol: 'tcp', host: 'localhost', port: server.port },
-    { lost: () => {}, found: () => {} },
+    { onLost: () => {}, onRestored: () => {} },
   );
   sender.send(['last:1|c']);
-  await sender.close(10_000);
-  await expect.poll(() => server.lines, PATIENCE).toEqual(['last:1|c']);
+  await sender.close(ENDLESS_GRACE_MS);
+  await expect.poll(() => server.lines, POLL_OPTIONS).toEqual(['last:1|c']);
 });
 
-test('packets hold whole lines', async () => {
+test('UDP packets contain whole lines', async () => {
   const socket = createSocket('udp4');
   await once(socket.bind(0, '127.0.0.1'), 'listening');
   const sender = new LineSender(
     { protocol: 'udp', host: '127.0.0.1', port: socket.address().port },
-    { lost: () => {}, found: () => {} },
+    { onLost: () => {}, onRestored: () => {} },
   );
   const packet = once(socket, 'message');
   sender.send(['a:1|c|#env:prod', 'b:2|c']);
   expect(String((await packet)[0])).toBe('a:1|c|#env:prod\nb:2|c');
-  await sender.close(10_000);
+  await sender.close(ENDLESS_GRACE_MS);
   socket.close();
 });
 
-test('packets are filled up to what a network carries whole', () => {
+test('fills packets up to the maximum size', () => {
   const line = (length: number): string => 'x'.repeat(length);
-  const packets = [...packetsOf([line(700), line(700), line(2000), line(5), line(1426)])];
+  const packets = [...packLines([line(700), line(700), line(2000), line(5), line(1426)])];
   expect(packets.map((packet) => packet.length)).toEqual([1401, 2000, 1432]);
 });
 
-test('packets follow a name that leads elsewhere, and stay where it cannot be looked up', async () => {
+test('follows a DNS change over UDP, and keeps the address if the lookup fails', async () => {
   vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
   onTestFinished(() => void vi.useRealTimers());
   const servers = [createSocket('udp4'), createSocket('udp4')] as const;
@@ -82,7 +82,7 @@ test('packets follow a name that leads elsewhere, and stay where it cannot be lo
   const { port } = servers[0].address();
   await once(servers[1].bind(port, '127.0.0.2'), 'listening');
   const addresses = ['127.0.0.1', '127.0.0.2'];
-  const way = await openWay(
+  const transport = await openTransport(
     { protocol: 'udp', host: 'statsd.test', port },
     () => {},
     async () => {
@@ -92,10 +92,10 @@ test('packets follow a name that leads elsewhere, and stay where it cannot be lo
     },
   );
   for (const server of [servers[0], servers[1], servers[1]]) {
-    const came = once(server, 'message');
-    way.write(['a:1|c']);
-    expect(String((await came)[0])).toBe('a:1|c');
+    const received = once(server, 'message');
+    transport.write(['a:1|c']);
+    expect(String((await received)[0])).toBe('a:1|c');
     await vi.advanceTimersByTimeAsync(30_000);
   }
-  await way.end();
+  await transport.end();
 });

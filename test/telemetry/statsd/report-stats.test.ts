@@ -1,58 +1,59 @@
-/** Counts become the lines that the reference sends for the same requests. */
+/** The statsd lines match those that envoyproxy/ratelimit sends for the same requests. */
 import { describe, expect, test } from 'vitest';
+import { CountsReporter } from '../../../src/telemetry/counts-exchange.ts';
 import {
-  dogStatsdFormat,
+  createDogStatsdFormat,
+  createStatsdFormat,
   type LineFormat,
-  statsdFormat,
 } from '../../../src/telemetry/statsd/line-format.ts';
-import { mogrifierOf } from '../../../src/telemetry/statsd/mogrifier.ts';
-import { DURATION_LINES_MAX, ReportStats } from '../../../src/telemetry/statsd/report-stats.ts';
+import { compileMogrifiers } from '../../../src/telemetry/statsd/mogrifier.ts';
+import { DURATION_LINES_MAX, ReportConverter } from '../../../src/telemetry/statsd/report-stats.ts';
 import type { Telemetry } from '../../../src/telemetry/telemetry.ts';
 import { loadRules } from '../loaded-rules.ts';
-import { observed } from '../observed.ts';
+import { createTestTelemetry } from '../test-telemetry.ts';
 
 const TAGS = [
   ['env', 'prod'],
   ['team', 'edge'],
 ] as const;
-const NO_TAGS = mogrifierOf([]);
+const NO_TAGS = compileMogrifiers([]);
 
-/** A function that gives the lines for what was counted since its last call. */
-function linesOf(telemetry: Telemetry, format: LineFormat): () => string[] {
-  const reporter = telemetry.countsReporter();
-  const stats = new ReportStats();
-  return () => [...reporter.take()].flatMap((report) => [...stats.of(report)].map(format));
+/** Returns a function that formats the deltas since its last call. */
+function createLineReader(telemetry: Telemetry, format: LineFormat): () => string[] {
+  const reporter = new CountsReporter(telemetry.counts);
+  const converter = new ReportConverter();
+  return () => [...reporter.take()].flatMap((report) => [...converter.convert(report)].map(format));
 }
 
-function counted(telemetry: Telemetry): void {
-  const rule = telemetry.ruleStats('shop', 'path_/pay.remote_address');
+function recordSampleStats(telemetry: Telemetry): void {
+  const rule = telemetry.getRuleStats('shop', 'path_/pay.remote_address');
   rule.totalHits += 5;
   rule.nearLimit += 1;
-  telemetry.callerStats('shop', 'tenant_a.b:c|d').totalHits += 1;
-  telemetry.callerStats('shop', 'ip_10.1.2.3').overLimit += 2;
+  telemetry.getCallerSuppliedStats('shop', 'tenant_a.b:c|d').totalHits += 1;
+  telemetry.getCallerSuppliedStats('shop', 'ip_10.1.2.3').overLimit += 2;
   telemetry.domainNotFound('nowhere');
   telemetry.limitsLoaded();
   telemetry.requestFinished('ShouldRateLimit', 2.9);
 }
 
 describe('statsd', () => {
-  test('keeps names and counts together when rules are gone', async () => {
-    const { telemetry } = observed({ withWholeMs: true });
-    const lines = linesOf(telemetry, statsdFormat([]));
+  test('keeps names and counts aligned after rules are removed', async () => {
+    const { telemetry } = createTestTelemetry({ withPerMsCounts: true });
+    const lines = createLineReader(telemetry, createStatsdFormat([]));
     for (const keys of [['a', 'b', 'c'], ['c'], ['c']]) {
       await loadRules(telemetry, ['shop'], Object.fromEntries(keys.map((key) => [key, '1/hour'])));
-      telemetry.ruleStats('shop', 'c').totalHits += 1;
+      telemetry.getRuleStats('shop', 'c').totalHits += 1;
       expect(lines()).toEqual(['ratelimit.service.rate_limit.shop.c.total_hits:1|c']);
     }
-    expect([...telemetry.statLines()]).toEqual([
+    expect([...telemetry.listStatLines()]).toEqual([
       'ratelimit.service.rate_limit.shop.c.total_hits: 3',
     ]);
   });
 
-  test('has tags at the end of the names, and only what was added', () => {
-    const { telemetry } = observed({ withWholeMs: true });
-    const lines = linesOf(telemetry, statsdFormat(TAGS));
-    counted(telemetry);
+  test('appends tags to names and sends only deltas', () => {
+    const { telemetry } = createTestTelemetry({ withPerMsCounts: true });
+    const lines = createLineReader(telemetry, createStatsdFormat(TAGS));
+    recordSampleStats(telemetry);
     const end = '.__env=prod.__team=edge';
     expect(lines().sort()).toEqual(
       [
@@ -67,19 +68,19 @@ describe('statsd', () => {
       ].sort(),
     );
     expect(lines()).toEqual([]);
-    telemetry.ruleStats('shop', 'path_/pay.remote_address').totalHits += 2;
+    telemetry.getRuleStats('shop', 'path_/pay.remote_address').totalHits += 2;
     expect(lines()).toEqual([
       `ratelimit.service.rate_limit.shop.path_/pay.remote_address.total_hits${end}:2|c`,
     ]);
   });
 
-  test('numbers of parts: what was added of counters, what gauges measure each time', () => {
-    const { telemetry } = observed({ withWholeMs: true });
-    const lines = linesOf(telemetry, statsdFormat([]));
+  test('sends deltas of component counters, and gauges in every report', () => {
+    const { telemetry } = createTestTelemetry({ withPerMsCounts: true });
+    const lines = createLineReader(telemetry, createStatsdFormat([]));
     let [total, active] = [3, 0];
-    telemetry.registerPart('ratelimit.redis_pool.cx_total', 'counter', () => total);
-    telemetry.registerPart('ratelimit.redis_pool.cx_active', 'gauge', () => active);
-    telemetry.commandTimer('redis_pool')(2.5);
+    telemetry.registerComponentStat('ratelimit.redis_pool.cx_total', 'counter', () => total);
+    telemetry.registerComponentStat('ratelimit.redis_pool.cx_active', 'gauge', () => active);
+    telemetry.createCommandTimer('redis_pool')(2.5);
     expect(lines()).toEqual([
       'ratelimit.redis_pool.cx_total:3|c',
       'ratelimit.redis_pool.cx_active:0|g',
@@ -94,16 +95,16 @@ describe('statsd', () => {
     ]);
   });
 
-  test('a line end in a value stays within its line', () => {
-    const { telemetry } = observed({ withWholeMs: true });
-    const lines = linesOf(telemetry, statsdFormat([]));
-    telemetry.callerStats('shop', 'user_a\nforged:9|c').totalHits += 1;
+  test('keeps a value that contains a newline on one line', () => {
+    const { telemetry } = createTestTelemetry({ withPerMsCounts: true });
+    const lines = createLineReader(telemetry, createStatsdFormat([]));
+    telemetry.getCallerSuppliedStats('shop', 'user_a\nforged:9|c').totalHits += 1;
     expect(lines()).toEqual(['ratelimit.service.rate_limit.shop.user_a_forged_9_c.total_hits:1|c']);
   });
 
-  test('many calls share lines that say for how many they stand', () => {
-    const { telemetry } = observed({ withWholeMs: true });
-    const lines = linesOf(telemetry, statsdFormat([]));
+  test('samples durations above the line cap and includes the sample rate', () => {
+    const { telemetry } = createTestTelemetry({ withPerMsCounts: true });
+    const lines = createLineReader(telemetry, createStatsdFormat([]));
     for (let call = 0; call < 4 * DURATION_LINES_MAX; call += 1) {
       telemetry.requestFinished('ShouldRateLimit', call % 4 === 0 ? 7.5 : 0.2);
     }
@@ -119,9 +120,9 @@ describe('statsd', () => {
 });
 
 describe('Datadog', () => {
-  test('has tags of its own', () => {
-    const { telemetry } = observed({ withWholeMs: true });
-    const lines = linesOf(telemetry, dogStatsdFormat(TAGS, NO_TAGS));
+  test('uses native tags', () => {
+    const { telemetry } = createTestTelemetry({ withPerMsCounts: true });
+    const lines = createLineReader(telemetry, createDogStatsdFormat(TAGS, NO_TAGS));
     telemetry.domainNotFound('nowhere');
     telemetry.requestFinished('ShouldRateLimit', 1);
     expect(lines().sort()).toEqual([
@@ -131,9 +132,9 @@ describe('Datadog', () => {
     ]);
   });
 
-  test('takes parts of names as tags', () => {
-    const { telemetry } = observed();
-    const mogrify = mogrifierOf([
+  test('extracts tags from names with mogrifiers', () => {
+    const { telemetry } = createTestTelemetry();
+    const mogrify = compileMogrifiers([
       {
         name: 'PATHS',
         pattern: String.raw`^ratelimit\.service\.rate_limit\.([^.]+)\.path_(.+)\.remote_address\.(.*)$`,
@@ -142,8 +143,8 @@ describe('Datadog', () => {
       },
       { name: 'REST', pattern: '(?i)^RATELIMIT', to: 'rest$7', tags: ['was:$0'] },
     ]);
-    const lines = linesOf(telemetry, dogStatsdFormat(TAGS, mogrify));
-    telemetry.ruleStats('shop', 'path_/pay.remote_address').overLimit += 1;
+    const lines = createLineReader(telemetry, createDogStatsdFormat(TAGS, mogrify));
+    telemetry.getRuleStats('shop', 'path_/pay.remote_address').overLimit += 1;
     telemetry.storeError();
     expect(lines().sort()).toEqual([
       'ratelimit.paths.over_limit:1|c|#env:prod,team:edge,domain:shop,path:/pay',
@@ -151,8 +152,10 @@ describe('Datadog', () => {
     ]);
   });
 
-  test('a pattern that is none is named', () => {
-    const texts = [{ name: 'A', pattern: '(', to: 'x', tags: [] }];
-    expect(() => mogrifierOf(texts)).toThrow(/^DOG_STATSD_MOGRIFIER_A_PATTERN .*Go's syntax: /);
+  test('names the variable of an invalid pattern', () => {
+    const configs = [{ name: 'A', pattern: '(', to: 'x', tags: [] }];
+    expect(() => compileMogrifiers(configs)).toThrow(
+      /^DOG_STATSD_MOGRIFIER_A_PATTERN .*Go's syntax: /,
+    );
   });
 });

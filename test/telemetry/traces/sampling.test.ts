@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { TraceOrigin } from '../../../src/rpc/request-trace.ts';
-import { callerSamples, TRACE_HEADERS } from '../../../src/telemetry/traces/sampling.ts';
+import { readSamplingDecision, TRACE_HEADERS } from '../../../src/telemetry/traces/sampling.ts';
 
 const LONG = '0af7651916cd43dd8448eb211c80319c';
 const SHORT = '8448eb211c80319c';
@@ -27,8 +27,8 @@ test.each<[Record<string, string>, boolean | null]>([
   [{ ...MULTIPLE, 'x-b3-sampled': '0' }, false],
   [MULTIPLE, false],
   [{ 'x-b3-sampled': '0' }, false],
-])('%o: %s', (headers, sampled) => {
+])('reads the headers %o as %s', (headers, sampled) => {
   expect(Object.keys(headers).every((name) => TRACE_HEADERS.has(name))).toBe(true);
   const call = { header: (name: string) => headers[name] ?? '' } as TraceOrigin['caller'];
-  expect(callerSamples(call as NonNullable<typeof call>)).toBe(sampled);
+  expect(readSamplingDecision(call as NonNullable<typeof call>)).toBe(sampled);
 });

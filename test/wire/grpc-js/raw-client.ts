@@ -1,4 +1,4 @@
-/** A gRPC client of message bytes, and a server of them on a free port, for tests. */
+/** A gRPC test client and server that exchange raw message bytes. */
 import {
   type ChannelCredentials,
   Client,
@@ -9,9 +9,8 @@ import {
   status,
 } from '@grpc/grpc-js';
 import { GrpcJsServer } from '../../../src/wire/grpc-js/grpc-js-server.ts';
-import type { RpcMethods } from '../../../src/wire/rpc-server.ts';
-import type { RpcServerOptions } from '../../../src/wire/rpc-server-options.ts';
-import { listenerOptions } from '../listener-options.ts';
+import type { RpcMethods, RpcServerOptions } from '../../../src/wire/rpc-server.ts';
+import { createListenerOptions } from '../listener-options.ts';
 
 export interface Outcome {
   readonly code: number;
@@ -19,10 +18,9 @@ export interface Outcome {
   readonly message: Uint8Array | null;
 }
 
-/** A test that waits for an answer gives up after this. */
-const CALL_MS_MAX = 60_000;
+const CALL_TIMEOUT_MS = 60_000;
 
-const same = (bytes: Buffer): Buffer => bytes;
+const identity = (bytes: Buffer): Buffer => bytes;
 
 export class RawClient {
   readonly #client: Client;
@@ -30,17 +28,17 @@ export class RawClient {
   constructor(target: number | string, creds: ChannelCredentials = credentials.createInsecure()) {
     const address = typeof target === 'number' ? `127.0.0.1:${target}` : target;
     this.#client = new Client(address, creds, {
-      // Each test's connection is its own, and is not mended behind its back.
+      // Gives each client its own connection, and keeps retries from hiding failures.
       'grpc.use_local_subchannel_pool': 1,
       'grpc.enable_retries': 0,
     });
   }
 
-  /** Resolves with whatever became of the call. `deadlineMs` null sends no deadline. */
+  /** Resolves with the status, even if the call fails. A null `deadlineMs` sends no deadline. */
   call(
     path: string,
     message: Uint8Array,
-    deadlineMs: number | null = CALL_MS_MAX,
+    deadlineMs: number | null = CALL_TIMEOUT_MS,
     fields: Readonly<Record<string, string>> = {},
   ): Promise<Outcome> {
     const options = deadlineMs === null ? {} : { deadline: Date.now() + deadlineMs };
@@ -48,16 +46,18 @@ export class RawClient {
     for (const [name, value] of Object.entries(fields)) metadata.set(name, value);
     const request = Buffer.from(message);
     return new Promise((resolve) => {
-      const settle = (error: ServiceError | null, value?: Buffer): void => {
+      const onDone = (error: ServiceError | null, value?: Buffer): void => {
         if (error === null) resolve({ code: status.OK, text: '', message: value ?? null });
         else resolve({ code: error.code, text: error.details, message: null });
       };
-      this.#client.makeUnaryRequest(path, same, same, request, metadata, options, settle);
+      this.#client.makeUnaryRequest(path, identity, identity, request, metadata, options, onDone);
     });
   }
 
-  stream(path: string, message: Uint8Array): Feed {
-    return new Feed(this.#client.makeServerStreamRequest(path, same, same, Buffer.from(message)));
+  stream(path: string, message: Uint8Array): ResponseStream {
+    return new ResponseStream(
+      this.#client.makeServerStreamRequest(path, identity, identity, Buffer.from(message)),
+    );
   }
 
   close(): void {
@@ -66,7 +66,7 @@ export class RawClient {
 }
 
 /** A server stream whose messages can be awaited one by one. */
-export class Feed {
+export class ResponseStream {
   readonly #call: ClientReadableStream<Buffer>;
   readonly #messages: Buffer[] = [];
   readonly ended: Promise<{ readonly code: number; readonly text: string }>;
@@ -110,13 +110,13 @@ export interface StartedServer {
   readonly logged: LoggedError[];
 }
 
-/** Starts a server on a free port of loopback; `options` change single settings. */
+/** Starts a server on a free loopback port. */
 export async function startServer(
   methods: Partial<RpcMethods>,
   options: Partial<RpcServerOptions> = {},
 ): Promise<StartedServer> {
   const logged: LoggedError[] = [];
   const log: RpcServerOptions['log'] = (message, error) => logged.push({ message, error });
-  const server = new GrpcJsServer(listenerOptions(methods, { log, ...options }));
+  const server = new GrpcJsServer(createListenerOptions(methods, { log, ...options }));
   return { server, port: await server.listen(), logged };
 }

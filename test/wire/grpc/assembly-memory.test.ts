@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { AssemblyMemory, ConnectionAssembly } from '../../../src/wire/grpc/assembly-memory.ts';
 import { GrpcService } from '../../../src/wire/grpc/grpc-service.ts';
 
-function memoryOf(assemblyBytesMax: number, assemblyTotalBytesMax: number): AssemblyMemory {
+function createMemory(assemblyBytesMax: number, assemblyTotalBytesMax: number): AssemblyMemory {
   const { counters } = new GrpcService({
     methods: { unary: new Map(), serverStreaming: new Map() },
     receiveBytesMax: 0,
@@ -15,63 +15,71 @@ function memoryOf(assemblyBytesMax: number, assemblyTotalBytesMax: number): Asse
   return new AssemblyMemory({ assemblyBytesMax, assemblyTotalBytesMax }, counters);
 }
 
-/** Connections that give all they hold when they are ended, as real ones do. */
-function connections(memory: AssemblyMemory, count: number): ConnectionAssembly[] {
+/** Creates connections that release all their memory when evicted, as real ones do. */
+function createConnections(memory: AssemblyMemory, count: number): ConnectionAssembly[] {
   return Array.from({ length: count }, () => {
     const assembly: ConnectionAssembly = new ConnectionAssembly(memory, () => {
-      assembly.give(assembly.bytes);
+      assembly.release(assembly.bytes);
     });
     return assembly;
   });
 }
 
-describe('memory of incomplete messages', () => {
+describe('memory for incomplete messages', () => {
   it.each([
     [99, true],
     [100, true],
     [101, false],
-  ])('of one connection: %d of 100 bytes is %s', (bytes, isGiven) => {
-    const memory = memoryOf(100, 1000);
-    const [connection] = connections(memory, 1);
-    expect(connection?.take(bytes)).toBe(isGiven);
-    expect(memory.counters.assembliesRefused).toBe(isGiven ? 0 : 1);
-    expect(memory.bytes).toBe(isGiven ? bytes : 0);
+  ])('reserving %d bytes with a connection limit of 100 returns %s', (bytes, isGranted) => {
+    const memory = createMemory(100, 1000);
+    const [connection] = createConnections(memory, 1);
+    expect(connection?.tryReserve(bytes)).toBe(isGranted);
+    expect(memory.counters.assembliesRejected).toBe(isGranted ? 0 : 1);
+    expect(memory.bytes).toBe(isGranted ? bytes : 0);
   });
 
-  it('is refused to who holds most, when there is no room', () => {
-    const memory = memoryOf(1000, 100);
-    const [greedy, small] = connections(memory, 2);
-    expect(greedy?.take(80)).toBe(true);
-    expect(small?.take(20)).toBe(true);
-    expect(greedy?.take(1)).toBe(false);
+  it('is denied to the largest holder when it runs out', () => {
+    const memory = createMemory(1000, 100);
+    const [greedy, small] = createConnections(memory, 2);
+    expect(greedy?.tryReserve(80)).toBe(true);
+    expect(small?.tryReserve(20)).toBe(true);
+    expect(greedy?.tryReserve(1)).toBe(false);
     expect([greedy?.bytes, small?.bytes]).toEqual([80, 20]);
-    expect(memory.counters).toMatchObject({ assembliesRefused: 1, assembliesEvicted: 0 });
+    expect(memory.counters).toMatchObject({ assembliesRejected: 1, assembliesEvicted: 0 });
   });
 
-  it('is taken from who holds most, for one that holds less', () => {
-    const memory = memoryOf(1000, 100);
-    const [large, larger, small] = connections(memory, 3);
-    expect([large?.take(45), larger?.take(55), small?.take(20)]).toEqual([true, true, true]);
+  it('is taken from the largest holder for a smaller one', () => {
+    const memory = createMemory(1000, 100);
+    const [large, larger, small] = createConnections(memory, 3);
+    expect([large?.tryReserve(45), larger?.tryReserve(55), small?.tryReserve(20)]).toEqual([
+      true,
+      true,
+      true,
+    ]);
     expect([large?.bytes, larger?.bytes, small?.bytes]).toEqual([45, 0, 20]);
-    expect(memory.counters).toMatchObject({ assembliesRefused: 0, assembliesEvicted: 1 });
+    expect(memory.counters).toMatchObject({ assembliesRejected: 0, assembliesEvicted: 1 });
   });
 
-  it('is taken from as many as it needs, and never from equals', () => {
-    const memory = memoryOf(1000, 100);
-    const [one, two, three] = connections(memory, 3);
-    expect([one?.take(50), two?.take(50), three?.take(50)]).toEqual([true, true, false]);
-    expect(three?.take(40)).toBe(true);
+  it('is never taken from a connection that holds the same amount', () => {
+    const memory = createMemory(1000, 100);
+    const [first, second, third] = createConnections(memory, 3);
+    expect([first?.tryReserve(50), second?.tryReserve(50), third?.tryReserve(50)]).toEqual([
+      true,
+      true,
+      false,
+    ]);
+    expect(third?.tryReserve(40)).toBe(true);
     expect(memory.bytes).toBe(90);
     expect(memory.holders.size).toBe(2);
   });
 
-  it('that nobody holds is nobody’s', () => {
-    const memory = memoryOf(1000, 100);
-    const [one] = connections(memory, 1);
-    one?.take(10);
-    one?.give(4);
-    one?.give(6);
-    one?.give(0);
+  it('stops tracking a connection that has released everything', () => {
+    const memory = createMemory(1000, 100);
+    const [first] = createConnections(memory, 1);
+    first?.tryReserve(10);
+    first?.release(4);
+    first?.release(6);
+    first?.release(0);
     expect([memory.bytes, memory.holders.size]).toEqual([0, 0]);
   });
 });

@@ -12,8 +12,8 @@ import {
   settings,
   uint32,
   windowUpdate,
-} from '../../support/http2-frames.ts';
-import { Http2Peer } from '../../support/http2-peer.ts';
+} from '../../support/clients/http2-frames.ts';
+import { Http2Peer } from '../../support/clients/http2-peer.ts';
 
 const OK_HEAD = ':status=200 content-type=application/grpc';
 const ECHO = '/test.Service/Echo';
@@ -21,8 +21,8 @@ const SIZED = '/test.Service/Sized';
 const HOLD = '/test.Service/Hold';
 const WATCH = '/test.Service/Watch';
 
-/** The status of a call that was answered without a message. */
-function failed(status: number, text: string): string {
+/** Formats the expected Trailers-Only response. */
+function formatFailure(status: number, text: string): string {
   return `HEADERS 1 ${OK_HEAD} grpc-status=${status} grpc-message=${text} END`;
 }
 
@@ -30,7 +30,7 @@ function fieldsWithout(name: string): Fields {
   return callFields().filter(([field]) => field !== name);
 }
 
-function bodyOf(lines: string[]): string {
+function extractBody(lines: string[]): string {
   const line = lines.find((text) => text.startsWith('DATA')) ?? '""';
   return (JSON.parse(line.slice(line.indexOf('"')).replace(/ END$/, '')) as string).slice(5);
 }
@@ -39,21 +39,21 @@ describe('a unary call', () => {
   it.each([
     ['in one piece', [message('hello')]],
     ['in pieces', [message('hello').subarray(0, 7), message('hello').subarray(7)]],
-    ['cut inside its prefix', [message('hello').subarray(0, 2), message('hello').subarray(2)]],
-    ['ended by an empty frame', [message('hello'), Buffer.alloc(0)]],
-  ])('gets the message that came %s', (_name, parts) => {
-    const peer = Http2Peer.greeted();
+    ['split inside its prefix', [message('hello').subarray(0, 2), message('hello').subarray(2)]],
+    ['with an empty final frame', [message('hello'), Buffer.alloc(0)]],
+  ])('receives a message that arrives %s', (_name, parts) => {
+    const peer = Http2Peer.connected();
     peer.send(headers(1, callFields()));
     for (const [i, part] of parts.entries()) {
       peer.send(bodyFrame(1, part, i === parts.length - 1 ? END_STREAM : 0));
     }
-    expect(bodyOf(peer.said())).toBe('hello');
+    expect(extractBody(peer.readFrames())).toBe('hello');
   });
 
-  it('may be empty, and may be answered by nothing', () => {
-    const peer = Http2Peer.greeted();
+  it('accepts an empty request and an empty response', () => {
+    const peer = Http2Peer.connected();
     peer.send(call(1, ''));
-    expect(peer.said()).toEqual([
+    expect(peer.readFrames()).toEqual([
       `HEADERS 1 ${OK_HEAD}`,
       'DATA 1 "\\u0000\\u0000\\u0000\\u0000\\u0000"',
       'HEADERS 1 grpc-status=0 END',
@@ -69,73 +69,73 @@ describe('a unary call', () => {
     ['1H', 3_601_000],
     ['99999999H', 1000 + 99_999_999 * 3_600_000],
     ['0n', 1000.000001],
-  ])('with grpc-timeout %s has its deadline on the clock', (timeout, deadlineMs) => {
-    const peer = Http2Peer.greeted();
+  ])('derives its deadline from grpc-timeout %s', (timeout, deadlineMs) => {
+    const peer = Http2Peer.connected();
     peer.send(call(1, '', callFields(HOLD, [['grpc-timeout', timeout]])));
     expect(peer.held[0]?.deadlineMs).toBeCloseTo(deadlineMs, 6);
   });
 
-  it('without grpc-timeout has none', () => {
-    const peer = Http2Peer.greeted();
+  it('has no deadline without grpc-timeout', () => {
+    const peer = Http2Peer.connected();
     peer.send(call(1, '', callFields(HOLD)));
     expect(peer.held[0]?.deadlineMs).toBe(0);
   });
 
-  it('has no answer once its deadline is over, and frees its place', () => {
-    const peer = Http2Peer.greeted();
+  it('is reset after its deadline and frees its slot', () => {
+    const peer = Http2Peer.connected();
     const fields = callFields(HOLD, [['grpc-timeout', '20m']]);
     peer.send(call(1, '', fields), call(3, '', fields), call(5, '', fields));
     const unread: number[] = [];
-    for (const [at, held] of peer.held.entries()) held.onUnread?.(() => unread.push(at));
+    for (const [index, held] of peer.held.entries()) held.onUnread?.(() => unread.push(index));
     peer.nowMs += 19;
     peer.held[0]?.reply(Buffer.from('in time'));
-    expect(bodyOf(peer.said())).toBe('in time');
+    expect(extractBody(peer.readFrames())).toBe('in time');
     peer.nowMs += 1;
     peer.held[1]?.reply(Buffer.from('late'));
     peer.held[2]?.fail(13, 'late');
-    expect(peer.said()).toEqual(['RST_STREAM 3 CANCEL', 'RST_STREAM 5 CANCEL']);
+    expect(peer.readFrames()).toEqual(['RST_STREAM 3 CANCEL', 'RST_STREAM 5 CANCEL']);
     expect(peer.service.counters.callsLate).toBe(2);
     expect(peer.connection.callCount).toBe(0);
     expect(unread).toEqual([1, 2]);
   });
 
-  it('counts only its first answer', () => {
-    const peer = Http2Peer.greeted();
+  it('sends only the first response', () => {
+    const peer = Http2Peer.connected();
     peer.send(call(1, '', callFields(HOLD)));
     peer.held[0]?.fail(14, 'first');
     peer.held[0]?.reply(Buffer.from('second'));
     peer.held[0]?.fail(13, 'third');
-    expect(peer.said()).toEqual([failed(14, 'first')]);
+    expect(peer.readFrames()).toEqual([formatFailure(14, 'first')]);
   });
 
-  it('counts only its first answer also while that waits for the caller', () => {
-    const peer = Http2Peer.greeted();
+  it('sends only the first response while flow control blocks it', () => {
+    const peer = Http2Peer.connected();
     peer.send(settings([4, 0]), call(1, '', callFields(HOLD)));
     peer.held[0]?.reply(Buffer.from('first'));
     peer.held[0]?.reply(Buffer.from('second'));
     peer.held[0]?.fail(13, 'third');
-    peer.said();
+    peer.readFrames();
     peer.send(windowUpdate(1, 1000));
-    expect(peer.said()).toEqual([
+    expect(peer.readFrames()).toEqual([
       'DATA 1 "\\u0000\\u0000\\u0000\\u0000\\u0005first"',
       'HEADERS 1 grpc-status=0 END',
     ]);
   });
 
-  it('whose handler throws fails alone, and the exception is logged', () => {
-    const peer = Http2Peer.greeted();
+  it('fails alone and logs the exception if its handler throws', () => {
+    const peer = Http2Peer.connected();
     peer.send(call(1, '', callFields('/test.Service/Throw')), call(3, 'x'));
-    const lines = peer.said();
-    expect(lines[0]).toBe(failed(13, 'internal error'));
+    const lines = peer.readFrames();
+    expect(lines[0]).toBe(formatFailure(13, 'internal error'));
     expect(lines).toHaveLength(4);
     expect(peer.logged).toEqual(['gRPC: the handler of /test.Service/Throw threw']);
   });
 
-  it('whose reply is longer than the bound fails', () => {
-    const peer = Http2Peer.greeted({ sendBytesMax: 3 });
+  it('fails if its response is too large', () => {
+    const peer = Http2Peer.connected({ sendBytesMax: 3 });
     peer.send(call(1, 'abcd'));
-    const text = 'a reply of 4 bytes is larger than the 3 that are sent';
-    expect(peer.said()).toEqual([failed(8, text)]);
+    const text = 'the response is too large: 4 bytes, the maximum is 3';
+    expect(peer.readFrames()).toEqual([formatFailure(8, text)]);
   });
 });
 
@@ -149,25 +149,25 @@ describe('a status message', () => {
     ['lone \ud800', 'lone %EF%BF%BD'],
     ['x'.repeat(5000), 'x'.repeat(2048)],
   ])('%j is percent-encoded', (text, encoded) => {
-    const peer = Http2Peer.greeted();
+    const peer = Http2Peer.connected();
     peer.send(call(1, '', callFields(HOLD)));
     peer.held[0]?.fail(3, text);
-    expect(peer.said()).toEqual([failed(3, encoded)]);
+    expect(peer.readFrames()).toEqual([formatFailure(3, encoded)]);
   });
 
-  it('is left out when empty', () => {
-    const peer = Http2Peer.greeted();
+  it('is omitted if empty', () => {
+    const peer = Http2Peer.connected();
     peer.send(call(1, '', callFields(HOLD)));
     peer.held[0]?.fail(3, '');
-    expect(peer.said()).toEqual([`HEADERS 1 ${OK_HEAD} grpc-status=3 END`]);
+    expect(peer.readFrames()).toEqual([`HEADERS 1 ${OK_HEAD} grpc-status=3 END`]);
   });
 });
 
-describe('a request that gRPC cannot serve', () => {
+describe('request validation', () => {
   it.each([
     ['an unknown method', callFields('/no/where'), 12, 'unknown method /no/where'],
     [
-      'a broken timeout',
+      'an invalid timeout',
       callFields(ECHO, [['grpc-timeout', '5']]),
       13,
       'malformed grpc-timeout: 5',
@@ -178,17 +178,17 @@ describe('a request that gRPC cannot serve', () => {
       13,
       'malformed grpc-timeout: 123456789n',
     ],
-  ])('%s is answered at once', (_name, fields, status, text) => {
-    const peer = Http2Peer.greeted();
+  ])('fails a call with %s immediately', (_name, fields, status, text) => {
+    const peer = Http2Peer.connected();
     peer.send(headers(1, fields));
-    expect(peer.said()).toEqual([failed(status, text), 'RST_STREAM 1 NO_ERROR']);
-    expect(peer.service.counters).toMatchObject({ callsStarted: 0, callsRefused: 1 });
+    expect(peer.readFrames()).toEqual([formatFailure(status, text), 'RST_STREAM 1 NO_ERROR']);
+    expect(peer.service.counters).toMatchObject({ callsStarted: 0, callsInvalid: 1 });
   });
 
-  it('names the encodings it knows', () => {
-    const peer = Http2Peer.greeted();
+  it('lists the supported encodings for an unknown one', () => {
+    const peer = Http2Peer.connected();
     peer.send(call(1, '', callFields(ECHO, [['grpc-encoding', 'snappy']])));
-    expect(peer.said()[0]).toBe(
+    expect(peer.readFrames()[0]).toBe(
       `HEADERS 1 ${OK_HEAD} grpc-accept-encoding=identity,gzip grpc-status=12 ` +
         'grpc-message=grpc-encoding snappy is not supported END',
     );
@@ -202,19 +202,19 @@ describe('a request that gRPC cannot serve', () => {
       415,
     ],
     [
-      'a content-type that only begins like it',
+      'a content-type with a similar prefix',
       [...fieldsWithout('content-type'), ['content-type', 'application/grpcweb']],
       415,
     ],
     ['another method', [[':method', 'PUT'], ...fieldsWithout(':method')], 405],
   ] as [string, Fields, number][])(
-    'with %s is answered in plain HTTP, when complete',
+    'responds in plain HTTP to a complete request with %s',
     (_name, fields, status) => {
-      const peer = Http2Peer.greeted();
+      const peer = Http2Peer.connected();
       peer.send(headers(1, fields), bodyFrame(1, Buffer.from('x'), 0));
-      expect(peer.said()).toEqual([]);
+      expect(peer.readFrames()).toEqual([]);
       peer.send(bodyFrame(1, Buffer.from('y')));
-      const [head, body, end] = peer.said();
+      const [head, body, end] = peer.readFrames();
       expect(head).toBe(`HEADERS 1 :status=${status} content-type=text/plain; charset=utf-8`);
       expect(body).toMatch(/^DATA 1 "the method must be POST|^DATA 1 "content-type must be/);
       expect(end).toBe('DATA 1 "" END');
@@ -222,33 +222,33 @@ describe('a request that gRPC cannot serve', () => {
   );
 
   it.each(['application/grpc', 'application/grpc+proto', 'application/grpc; charset=utf-8'])(
-    'is not one with content-type %s',
+    'accepts content-type %s',
     (type) => {
-      const peer = Http2Peer.greeted();
+      const peer = Http2Peer.connected();
       peer.send(call(1, 'x', [...fieldsWithout('content-type'), ['content-type', type]]));
-      expect(bodyOf(peer.said())).toBe('x');
+      expect(extractBody(peer.readFrames())).toBe('x');
     },
   );
 
-  it('is not one without te, which the reference accepts too', () => {
-    const peer = Http2Peer.greeted();
+  it('accepts a request without te, like envoyproxy/ratelimit', () => {
+    const peer = Http2Peer.connected();
     peer.send(call(1, 'x', fieldsWithout('te')));
-    expect(bodyOf(peer.said())).toBe('x');
+    expect(extractBody(peer.readFrames())).toBe('x');
   });
 
-  it('is any of a caller that is not let in', () => {
-    const peer = Http2Peer.greeted({ denial: 'not you' });
+  it('fails every call of an unauthenticated client', () => {
+    const peer = Http2Peer.connected({ denial: 'not you' });
     peer.send(call(1, 'x'), call(3, 'x', callFields(WATCH)), call(5, 'x', callFields('/no/where')));
-    const ends = peer.said().filter((line) => line.startsWith('HEADERS'));
+    const ends = peer.readFrames().filter((line) => line.startsWith('HEADERS'));
     expect(ends.map((line) => line.slice(line.indexOf('grpc-status')))).toEqual(
       new Array(3).fill('grpc-status=16 grpc-message=not you END'),
     );
   });
 
-  it('may go away before its answer', () => {
-    const peer = Http2Peer.greeted();
+  it('lets the client reset an invalid request before its response', () => {
+    const peer = Http2Peer.connected();
     peer.send(headers(1, fieldsWithout('content-type')), frame('RST_STREAM', 1, 0, uint32(8)));
-    expect(peer.said()).toEqual([]);
+    expect(peer.readFrames()).toEqual([]);
     expect(peer.connection.callCount).toBe(0);
   });
 });
@@ -256,111 +256,119 @@ describe('a request that gRPC cannot serve', () => {
 const gzip = (text: string): Buffer => gzipSync(Buffer.from(text));
 const GZIP: Fields = [['grpc-encoding', 'gzip']];
 
-describe('a message', () => {
+describe('a request message', () => {
   it.each([
     ['compressed', message(gzip('hello'), 1)],
-    ['not compressed', message('hello')],
-  ])('%s is read under grpc-encoding gzip', (_name, body) => {
-    const peer = Http2Peer.greeted();
+    ['uncompressed', message('hello')],
+  ])('is accepted %s with grpc-encoding gzip', (_name, body) => {
+    const peer = Http2Peer.connected();
     peer.send(headers(1, callFields(ECHO, GZIP)), bodyFrame(1, body));
-    expect(bodyOf(peer.said())).toBe('hello');
+    expect(extractBody(peer.readFrames())).toBe('hello');
   });
 
   it.each([
-    ['none', [], Buffer.alloc(0), 13, 'the request holds no message'],
-    ['half a prefix', [], Buffer.alloc(4), 13, 'the request holds no message'],
+    ['an empty body', [], Buffer.alloc(0), 13, 'the request contains no message'],
+    ['half a prefix', [], Buffer.alloc(4), 13, 'the request contains no message'],
     [
-      'a message cut short',
+      'a truncated message',
       [],
       message('hello').subarray(0, 8),
       13,
-      'the message ends before its length',
+      'the message is shorter than its declared length',
     ],
-    ['two messages', [], Buffer.concat([message('a'), message('b')]), 13, 'more than one message'],
     [
-      'too long a message',
+      'two messages',
+      [],
+      Buffer.concat([message('a'), message('b')]),
+      13,
+      'the request contains more than one message',
+    ],
+    [
+      'an oversized message',
       [],
       message('x'.repeat(101)),
       8,
-      'a message of 101 bytes is larger than the 100 that are taken',
+      'the message is too large: 101 bytes, the maximum is 100',
     ],
     [
-      'a length of four bytes',
+      'the largest 32-bit length',
       [],
       Buffer.from([0, 255, 255, 255, 255]),
       8,
-      'a message of 4294967295 bytes is larger than the 100 that are taken',
+      'the message is too large: 4294967295 bytes, the maximum is 100',
     ],
     [
-      'a flag without an encoding',
+      'a compressed flag without an encoding',
       [],
       message('x', 1),
       13,
-      'a compressed message without grpc-encoding',
+      'the message is compressed, but grpc-encoding is not gzip',
     ],
     [
-      'a flag under identity',
+      'a compressed flag with the identity encoding',
       [['grpc-encoding', 'identity']],
       message('x', 1),
       13,
-      'a compressed message without grpc-encoding',
+      'the message is compressed, but grpc-encoding is not gzip',
     ],
-    ['an unknown flag', GZIP, message('x', 2), 13, '2 is no compressed flag of a message'],
-    ['what is no gzip', GZIP, message('x', 1), 13, 'a compressed message that is no gzip'],
+    ['an unknown flag', GZIP, message('x', 2), 13, 'invalid compressed flag 2'],
+    ['invalid gzip', GZIP, message('x', 1), 13, 'the compressed message is not valid gzip'],
     [
       'a gzip bomb',
       GZIP,
       message(gzip('x'.repeat(10_000)), 1),
       8,
-      'a compressed message is larger than the 100 bytes that are taken',
+      'the decompressed message is too large: the maximum is 100 bytes',
     ],
   ] as [string, Fields, Buffer, number, string][])(
-    '%s is refused',
+    'is rejected for %s',
     (_name, fields, body, status, text) => {
-      const peer = Http2Peer.greeted({ receiveBytesMax: 100 });
+      const peer = Http2Peer.connected({ receiveBytesMax: 100 });
       peer.send(headers(1, callFields(ECHO, fields)), bodyFrame(1, body));
-      expect(peer.said()).toEqual([failed(status, text)]);
+      expect(peer.readFrames()).toEqual([formatFailure(status, text)]);
     },
   );
 
   it.each([
     ['too long', message('x'.repeat(101)).subarray(0, 20), 8],
     ['followed by another', Buffer.concat([message('a'), message('b')]), 13],
-  ])('%s is refused before its end has come', (_name, body, status) => {
-    const peer = Http2Peer.greeted({ receiveBytesMax: 100 });
+  ])('that is %s is rejected before it is complete', (_name, body, status) => {
+    const peer = Http2Peer.connected({ receiveBytesMax: 100 });
     peer.send(headers(1, callFields()), bodyFrame(1, body, 0));
-    const [answer, reset] = peer.said();
-    expect(answer).toMatch(new RegExp(`grpc-status=${status} `));
+    const [response, reset] = peer.readFrames();
+    expect(response).toMatch(new RegExp(`grpc-status=${status} `));
     expect(reset).toBe('RST_STREAM 1 NO_ERROR');
   });
 
-  it('that is too long is answered once, also while the answer waits and the rest of it comes', () => {
-    const peer = Http2Peer.greeted({ receiveBytesMax: 100 });
+  it('that is too large gets one response, even if the rest arrives while the response is blocked', () => {
+    const peer = Http2Peer.connected({ receiveBytesMax: 100 });
     const start = message('x'.repeat(200)).subarray(0, 20);
     peer.send(settings([4, 0]), headers(1, callFields(SIZED)), bodyFrame(1, start, 0));
-    peer.said();
-    // What follows could be taken for a message of its own.
+    peer.readFrames();
+    // The remaining bytes look like a separate message.
     peer.send(bodyFrame(1, message('again'), 0), bodyFrame(1, message('again')));
-    expect(peer.said()).toEqual([]);
+    expect(peer.readFrames()).toEqual([]);
     peer.send(windowUpdate(1, 1000));
-    expect(peer.said()).toEqual([
+    expect(peer.readFrames()).toEqual([
       'DATA 1 "\\u0000\\u0000\\u0000\\u0000\\ttoo large"',
       'HEADERS 1 grpc-status=0 END',
     ]);
   });
 
-  it('in pieces takes memory as it comes, bounded for the connection, and gives it back', () => {
-    const peer = Http2Peer.greeted({ assemblyBytesMax: 4096 });
+  it('that is fragmented reserves memory up to the connection limit and releases it', () => {
+    const peer = Http2Peer.connected({ assemblyBytesMax: 4096 });
     const part = message('x'.repeat(4000)).subarray(0, 1500);
     peer.send(headers(1, callFields()), bodyFrame(1, part, 0));
     peer.send(headers(3, callFields()), bodyFrame(3, part, 0));
-    expect(peer.said()).toEqual([]);
+    expect(peer.readFrames()).toEqual([]);
     peer.send(headers(5, callFields()), bodyFrame(5, part, 0));
-    expect(peer.said()[0]).toMatch(/^HEADERS 5 .*grpc-status=8 .*too many incomplete requests/);
+    expect(peer.readFrames()[0]).toMatch(
+      /^HEADERS 5 .*grpc-status=8 .*too many incomplete requests/,
+    );
     peer.send(frame('RST_STREAM', 1, 0, uint32(8)), frame('RST_STREAM', 3, 0, uint32(8)));
-    const whole = message('y'.repeat(3000));
-    peer.send(headers(7, callFields()), bodyFrame(7, whole.subarray(0, 10), 0));
-    peer.send(bodyFrame(7, whole.subarray(10)));
-    expect(bodyOf(peer.said())).toBe('y'.repeat(3000));
+    const complete = message('y'.repeat(3000));
+    peer.send(headers(7, callFields()), bodyFrame(7, complete.subarray(0, 10), 0));
+    peer.send(bodyFrame(7, complete.subarray(10)));
+    expect(extractBody(peer.readFrames())).toBe('y'.repeat(3000));
   });
 });

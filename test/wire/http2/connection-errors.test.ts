@@ -17,13 +17,13 @@ import {
   settings,
   uint32,
   windowUpdate,
-} from '../../support/http2-frames.ts';
-import { Http2Peer } from '../../support/http2-peer.ts';
+} from '../../support/clients/http2-frames.ts';
+import { Http2Peer } from '../../support/clients/http2-peer.ts';
 
 const OK_HEAD = ':status=200 content-type=application/grpc';
 
-/** The frames of an answer that fits into the windows. */
-function answer(id: number, text: string): string[] {
+/** Formats the frames of a response that fits the windows. */
+function formatResponse(id: number, text: string): string[] {
   const prefix = `"\\u0000\\u0000\\u0000\\u0000\\u00${text.length.toString(16).padStart(2, '0')}`;
   return [
     `HEADERS ${id} ${OK_HEAD}`,
@@ -39,10 +39,9 @@ const GET: Fields = [
 ];
 const BROKEN_BLOCK = frame('HEADERS', 1, END_HEADERS | END_STREAM, [0x80]);
 const OPEN = headers(1, callFields());
-/** A call whose handler has not answered. */
+/** A call whose handler has not responded. */
 const HELD = call(1, '', callFields('/test.Service/Hold'));
 
-/** Errors of the connection, by section of RFC 9113. */
 const CONNECTION_ERRORS: [string, Buffer[], string][] = [
   ['4.2 a frame too large', [frame('DATA', 1, 0, Buffer.alloc(16_385))], 'FRAME_SIZE_ERROR'],
   ['4.3 a block that cannot be decoded', [BROKEN_BLOCK], 'COMPRESSION_ERROR'],
@@ -79,44 +78,48 @@ const CONNECTION_ERRORS: [string, Buffer[], string][] = [
     'PROTOCOL_ERROR',
   ],
   [
-    '6.10 a block gone on with on another stream',
+    '6.10 a block continued on another stream',
     [frame('HEADERS', 1, 0), frame('CONTINUATION', 3)],
     'PROTOCOL_ERROR',
   ],
   ['6.10 CONTINUATION without a block', [frame('CONTINUATION', 1)], 'PROTOCOL_ERROR'],
   ['6.3 PRIORITY on stream 0', [frame('PRIORITY', 0, 0, Buffer.alloc(5))], 'PROTOCOL_ERROR'],
   [
-    '6.3 PRIORITY of a wrong size on an idle stream',
+    '6.3 PRIORITY with an invalid length on an idle stream',
     [frame('PRIORITY', 1, 0, [0])],
     'FRAME_SIZE_ERROR',
   ],
   ['6.4 RST_STREAM on stream 0', [frame('RST_STREAM', 0, 0, uint32(0))], 'PROTOCOL_ERROR'],
-  ['6.4 RST_STREAM of a wrong size', [OPEN, frame('RST_STREAM', 1, 0, [0])], 'FRAME_SIZE_ERROR'],
+  [
+    '6.4 RST_STREAM with an invalid length',
+    [OPEN, frame('RST_STREAM', 1, 0, [0])],
+    'FRAME_SIZE_ERROR',
+  ],
   ['6.5 SETTINGS on a stream', [frame('SETTINGS', 1)], 'PROTOCOL_ERROR'],
-  ['6.5 SETTINGS of a wrong size', [frame('SETTINGS', 0, 0, [1])], 'FRAME_SIZE_ERROR'],
+  ['6.5 SETTINGS with an invalid length', [frame('SETTINGS', 0, 0, [1])], 'FRAME_SIZE_ERROR'],
   [
     '6.5 an acknowledgement with settings',
     [frame('SETTINGS', 0, ACK, Buffer.alloc(6))],
     'FRAME_SIZE_ERROR',
   ],
-  ['6.5.2 ENABLE_PUSH beyond 1', [settings([2, 2], [4, 5])], 'PROTOCOL_ERROR'],
+  ['6.5.2 ENABLE_PUSH above 1', [settings([2, 2], [4, 5])], 'PROTOCOL_ERROR'],
   ['6.5.2 INITIAL_WINDOW_SIZE too large', [settings([4, 0x8000_0000])], 'FLOW_CONTROL_ERROR'],
   ['6.5.2 MAX_FRAME_SIZE too small', [settings([5, 16_383])], 'PROTOCOL_ERROR'],
   ['6.5.2 MAX_FRAME_SIZE too large', [settings([5, 16_777_216])], 'PROTOCOL_ERROR'],
   ['8.4 PUSH_PROMISE', [frame('PUSH_PROMISE', 1)], 'PROTOCOL_ERROR'],
   ['6.7 PING on a stream', [frame('PING', 1, 0, Buffer.alloc(8))], 'PROTOCOL_ERROR'],
-  ['6.7 PING of a wrong size', [frame('PING', 0, 0, [0])], 'FRAME_SIZE_ERROR'],
+  ['6.7 PING with an invalid length', [frame('PING', 0, 0, [0])], 'FRAME_SIZE_ERROR'],
   ['6.8 GOAWAY on a stream', [frame('GOAWAY', 1, 0, Buffer.alloc(8))], 'PROTOCOL_ERROR'],
-  ['6.8 GOAWAY of a wrong size', [frame('GOAWAY', 0)], 'FRAME_SIZE_ERROR'],
-  ['6.9 WINDOW_UPDATE of a wrong size', [frame('WINDOW_UPDATE', 0)], 'FRAME_SIZE_ERROR'],
-  ['6.9 WINDOW_UPDATE of 0', [windowUpdate(0, 0)], 'PROTOCOL_ERROR'],
+  ['6.8 GOAWAY with an invalid length', [frame('GOAWAY', 0)], 'FRAME_SIZE_ERROR'],
+  ['6.9 WINDOW_UPDATE with an invalid length', [frame('WINDOW_UPDATE', 0)], 'FRAME_SIZE_ERROR'],
+  ['6.9 WINDOW_UPDATE with an increment of 0', [windowUpdate(0, 0)], 'PROTOCOL_ERROR'],
   [
-    '6.9.1 a connection window beyond 2^31 - 1',
+    '6.9.1 a connection window above 2^31 - 1',
     [windowUpdate(0, 0x7fff_ffff)],
     'FLOW_CONTROL_ERROR',
   ],
   [
-    '6.9.1 a setting that lifts a stream window beyond 2^31 - 1',
+    '6.9.1 a setting that lifts a stream window above 2^31 - 1',
     [OPEN, windowUpdate(1, 1000), settings([4, 0x7fff_ffff])],
     'FLOW_CONTROL_ERROR',
   ],
@@ -124,9 +127,9 @@ const CONNECTION_ERRORS: [string, Buffer[], string][] = [
 
 describe('a connection error', () => {
   it.each(CONNECTION_ERRORS)('%s', (name, frames, code) => {
-    const peer = Http2Peer.greeted();
+    const peer = Http2Peer.connected();
     peer.send(...frames);
-    const last = peer.said().at(-1);
+    const last = peer.readFrames().at(-1);
     expect(last).toMatch(new RegExp(`^GOAWAY 0 last=[0-9]+ ${code} .`));
     expect(last).toContain(`, ${name.split(' ', 1)[0]})`);
     expect(peer.connection.isFinished).toBe(true);
@@ -136,11 +139,11 @@ describe('a connection error', () => {
 
   it.each([
     ['a preface of another protocol', [Buffer.from('GET / HTTP/1.1\r\n\r\n')]],
-    ['a first frame that is no SETTINGS', [PREFACE, frame('PING', 0, 0, Buffer.alloc(8))]],
+    ['a first frame that is not SETTINGS', [PREFACE, frame('PING', 0, 0, Buffer.alloc(8))]],
   ])('3.4 %s', (_name, bytes) => {
     const peer = new Http2Peer();
     peer.send(...bytes);
-    expect(peer.said().at(-1)).toMatch(/^GOAWAY 0 last=0 PROTOCOL_ERROR/);
+    expect(peer.readFrames().at(-1)).toMatch(/^GOAWAY 0 last=0 PROTOCOL_ERROR/);
   });
 });
 
@@ -148,17 +151,17 @@ const STREAM_ERRORS: [string, Buffer[], string][] = [
   ['5.1 DATA after the end of the request', [HELD, bodyFrame(1, Buffer.alloc(1))], 'STREAM_CLOSED'],
   ['5.1 HEADERS after the end of the request', [HELD, OPEN], 'STREAM_CLOSED'],
   ['5.1 DATA on a complete stream', [call(1, ''), bodyFrame(1, Buffer.alloc(1))], 'STREAM_CLOSED'],
-  ['6.3 PRIORITY of a wrong size', [OPEN, frame('PRIORITY', 1, 0, [0])], 'FRAME_SIZE_ERROR'],
+  ['6.3 PRIORITY with an invalid length', [OPEN, frame('PRIORITY', 1, 0, [0])], 'FRAME_SIZE_ERROR'],
   ['6.3 PRIORITY on itself', [OPEN, frame('PRIORITY', 1, 0, [0, 0, 0, 1, 0])], 'PROTOCOL_ERROR'],
-  ['6.9 WINDOW_UPDATE of 0', [OPEN, windowUpdate(1, 0)], 'PROTOCOL_ERROR'],
+  ['6.9 WINDOW_UPDATE with an increment of 0', [OPEN, windowUpdate(1, 0)], 'PROTOCOL_ERROR'],
   [
-    '6.9.1 a stream window beyond 2^31 - 1',
+    '6.9.1 a stream window above 2^31 - 1',
     [OPEN, windowUpdate(1, 0x7fff_ffff)],
     'FLOW_CONTROL_ERROR',
   ],
   ['8.1 trailers that do not end the request', [OPEN, headers(1, [['a', 'b']])], 'PROTOCOL_ERROR'],
   [
-    '8.1 trailers with a pseudo-field',
+    '8.1 trailers with a pseudo-header',
     [OPEN, headers(1, GET, END_HEADERS | END_STREAM)],
     'PROTOCOL_ERROR',
   ],
@@ -186,35 +189,35 @@ const STREAM_ERRORS: [string, Buffer[], string][] = [
     'PROTOCOL_ERROR',
   ],
   [
-    '8.1.1 a broken content-length',
+    '8.1.1 an invalid content-length',
     [headers(1, [...callFields(), ['content-length', '+1']])],
     'PROTOCOL_ERROR',
   ],
   [
-    '8.1.1 two sizes',
+    '8.1.1 conflicting content-length values',
     [headers(1, [...callFields(), ['content-length', '1'], ['content-length', '2']])],
     'PROTOCOL_ERROR',
   ],
   ['8.1.1 a malformed field', [headers(1, [...callFields(), ['Upper', 'x']])], 'PROTOCOL_ERROR'],
-  ['8.1.1 a pseudo-field twice', [headers(1, [[':path', '/'], ...GET])], 'PROTOCOL_ERROR'],
-  ['8.1.1 a pseudo-field after a field', [headers(1, [['a', 'b'], ...GET])], 'PROTOCOL_ERROR'],
-  ['8.1.1 a pseudo-field missing', [headers(1, GET.slice(1))], 'PROTOCOL_ERROR'],
+  ['8.1.1 a pseudo-header twice', [headers(1, [[':path', '/'], ...GET])], 'PROTOCOL_ERROR'],
+  ['8.1.1 a pseudo-header after a field', [headers(1, [['a', 'b'], ...GET])], 'PROTOCOL_ERROR'],
+  ['8.1.1 a pseudo-header missing', [headers(1, GET.slice(1))], 'PROTOCOL_ERROR'],
 ];
 
 describe('a stream error', () => {
   it.each(STREAM_ERRORS)('%s', (name, frames, code) => {
-    const peer = Http2Peer.greeted();
+    const peer = Http2Peer.connected();
     peer.send(...frames);
-    expect(peer.said()).toContain(`RST_STREAM 1 ${code}`);
-    expect(peer.refused[0]).toContain(`, ${name.split(' ', 1)[0]})`);
-    // The connection and other streams go on.
+    expect(peer.readFrames()).toContain(`RST_STREAM 1 ${code}`);
+    expect(peer.rejections[0]).toContain(`, ${name.split(' ', 1)[0]})`);
+    // The connection and its other streams are unaffected.
     peer.send(call(9, 'still'));
-    expect(peer.said()).toEqual(answer(9, 'still'));
+    expect(peer.readFrames()).toEqual(formatResponse(9, 'still'));
   });
 
   it("6.9 more DATA than the stream's window", () => {
-    const peer = Http2Peer.greeted({ limits: { streamWindowBytes: 10 } });
+    const peer = Http2Peer.connected({ limits: { streamWindowBytes: 10 } });
     peer.send(headers(1, callFields()), bodyFrame(1, Buffer.alloc(11), 0));
-    expect(peer.said()).toEqual(['RST_STREAM 1 FLOW_CONTROL_ERROR']);
+    expect(peer.readFrames()).toEqual(['RST_STREAM 1 FLOW_CONTROL_ERROR']);
   });
 });

@@ -1,7 +1,6 @@
 /**
- * Mutated conversations, from a seed: whatever comes, the connection neither throws nor hangs nor
- * grows, says whole frames, says nothing after its end, and says the same however the bytes are cut
- * into chunks.
+ * Sends seeded, mutated frame sequences. The connection must not throw, hang or leak. It must send only complete
+ * frames, send nothing after it finishes, and behave the same however the input is split into chunks.
  */
 import { gzipSync } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
@@ -19,27 +18,27 @@ import {
   settings,
   uint32,
   windowUpdate,
-} from '../../support/http2-frames.ts';
-import { Http2Peer } from '../../support/http2-peer.ts';
+} from '../../support/clients/http2-frames.ts';
+import { Http2Peer } from '../../support/clients/http2-peer.ts';
+import { SEED } from '../../support/seeded.ts';
 import {
-  FUZZ_SEED,
+  computeFuzzTimeoutMs,
+  createRandomInt,
   fuzz,
-  fuzzMsMax,
-  fuzzRuns,
+  getFuzzRuns,
   mutateBytes,
-  type Pick,
-  pickFrom,
+  type RandomInt,
 } from '../fuzzing.ts';
 
-const RUNS = fuzzRuns(3000);
+const RUNS = getFuzzRuns(3000);
 const TURNS = 12;
-const FRAMES_A_TURN = 4;
+const FRAMES_PER_TURN = 4;
 
 const HOLD = callFields('/test.Service/Hold');
 const WATCH = callFields('/test.Service/Watch');
 const GZIP = callFields('/test.Service/Echo', [['grpc-encoding', 'gzip']]);
 const ZIPPED = gzipSync('hello hello hello hello');
-/** Literals that enter the dynamic table, references to it, size updates, Huffman's padding. */
+/** Indexed literals, dynamic table references, size updates and Huffman padding. */
 const BLOCK_PARTS = [
   Buffer.from([0x40, 1, 0x61, 1, 0x62]),
   Buffer.from([0xbe]),
@@ -49,9 +48,9 @@ const BLOCK_PARTS = [
   Buffer.from([0x00, 0x81, 0x1f, 0x01, 0x61]),
 ];
 
-function anyBlock(pick: Pick): Buffer {
+function randomBlock(pick: RandomInt): Buffer {
   const parts = [encodeHeaders(callFields())];
-  for (let left = pick(4); left > 0; left--) {
+  for (let remaining = pick(4); remaining > 0; remaining--) {
     const part = BLOCK_PARTS[pick(BLOCK_PARTS.length)] as Buffer;
     if (pick(2) === 0) parts.push(part);
     else parts.unshift(part);
@@ -59,19 +58,19 @@ function anyBlock(pick: Pick): Buffer {
   return Buffer.concat(parts);
 }
 
-/** A header block in HEADERS and CONTINUATION frames, now and then with something in between. */
-function splitBlock(id: number, pick: Pick): Buffer {
-  const block = anyBlock(pick);
-  const at = pick(block.length);
+/** Splits a header block into HEADERS and CONTINUATION, sometimes with a PING in between. */
+function splitBlock(id: number, pick: RandomInt): Buffer {
+  const block = randomBlock(pick);
+  const offset = pick(block.length);
   const between = pick(8) === 0 ? frame('PING', 0, 0, Buffer.alloc(8)) : Buffer.alloc(0);
   return Buffer.concat([
-    frame('HEADERS', id, pick(2), block.subarray(0, at)),
+    frame('HEADERS', id, pick(2), block.subarray(0, offset)),
     between,
-    frame('CONTINUATION', id, END_HEADERS, block.subarray(at)),
+    frame('CONTINUATION', id, END_HEADERS, block.subarray(offset)),
   ]);
 }
 
-function anyFrame(pick: Pick): Buffer {
+function randomFrame(pick: RandomInt): Buffer {
   const id = 2 * pick(8) + 1;
   const choices: (() => Buffer)[] = [
     () => call(id, 'hello'),
@@ -79,7 +78,7 @@ function anyFrame(pick: Pick): Buffer {
     () => call(id, 'watch', WATCH),
     () => Buffer.concat([headers(id, GZIP), bodyFrame(id, message(mutateBytes(ZIPPED, pick), 1))]),
     () => headers(id, pick(2) === 0 ? callFields() : WATCH),
-    () => frame('HEADERS', id, END_HEADERS, anyBlock(pick)),
+    () => frame('HEADERS', id, END_HEADERS, randomBlock(pick)),
     () => splitBlock(id, pick),
     () => bodyFrame(id, message('x'.repeat(pick(300))), pick(2)),
     () => bodyFrame(id, Buffer.alloc(pick(20)), pick(2)),
@@ -98,66 +97,66 @@ function anyFrame(pick: Pick): Buffer {
 
 interface Turn {
   readonly bytes: Buffer;
-  /** Where the bytes are cut. */
+  /** The offsets at which the input is split into chunks. */
   readonly cuts: readonly number[];
-  readonly answersCall: boolean;
-  /** A message of so many bytes to the newest stream; -1: none. */
+  readonly respondsToCall: boolean;
+  /** The size of a message to send on the newest stream, or -1 for none. */
   readonly streamBytes: number;
-  readonly leaves: boolean;
-  readonly passMs: number;
+  readonly startsShutdown: boolean;
+  readonly elapsedMs: number;
 }
 
-function anyTurn(pick: Pick, mayLeave: boolean): Turn {
-  const frames = Buffer.concat(Array.from({ length: FRAMES_A_TURN }, () => anyFrame(pick)));
+function randomTurn(pick: RandomInt, mayShutDown: boolean): Turn {
+  const frames = Buffer.concat(Array.from({ length: FRAMES_PER_TURN }, () => randomFrame(pick)));
   const bytes = pick(3) === 0 ? mutateBytes(frames, pick) : frames;
   const cuts: number[] = [];
-  for (let at = 0; at < bytes.length; ) cuts.push((at += 1 + pick(bytes.length)));
+  for (let offset = 0; offset < bytes.length; ) cuts.push((offset += 1 + pick(bytes.length)));
   return {
     bytes,
     cuts,
-    answersCall: pick(3) === 0,
+    respondsToCall: pick(3) === 0,
     streamBytes: pick(3) === 0 ? pick(500) : -1,
-    leaves: mayLeave && pick(10) === 0,
-    passMs: pick(3000),
+    startsShutdown: mayShutDown && pick(10) === 0,
+    elapsedMs: pick(3000),
   };
 }
 
-/** All that streams may have waiting, at once: 64 messages each, of those that are open before settings are read. */
+/** The most that all streams can have queued: 64 messages each, at the stream limit before SETTINGS is acknowledged. */
 const OUTPUT_BYTES_MAX = 4 * 5 * 64 * 600;
 
-/** What the connection said in each turn. */
-function converse(turns: readonly Turn[], windowBytes: number, isCut: boolean): string[] {
+/** Returns the output of each turn. */
+function runSession(turns: readonly Turn[], windowBytes: number, isChunked: boolean): string[] {
   const peer = new Http2Peer({
     limits: { concurrentStreamsMax: 5 },
     assemblyBytesMax: 4000,
   });
   peer.send(PREFACE, settings([4, windowBytes]));
-  const heard: string[] = [];
+  const outputs: string[] = [];
   for (const turn of turns) {
     const { bytes } = turn;
     let from = 0;
-    for (const to of isCut ? turn.cuts : [bytes.length]) {
+    for (const to of isChunked ? turn.cuts : [bytes.length]) {
       peer.send(bytes.subarray(from, to));
       from = to;
     }
-    if (turn.answersCall) peer.held.pop()?.reply(Buffer.from('late'));
+    if (turn.respondsToCall) peer.held.pop()?.reply(Buffer.from('late'));
     if (turn.streamBytes >= 0) peer.watched.at(-1)?.send(Buffer.alloc(turn.streamBytes));
-    if (turn.leaves) peer.connection.leave(peer.nowMs);
-    peer.tick(turn.passMs);
+    if (turn.startsShutdown) peer.connection.startShutdown(peer.nowMs);
+    peer.tick(turn.elapsedMs);
     expect(peer.output.length).toBeLessThanOrEqual(OUTPUT_BYTES_MAX);
     const wasFinished = peer.connection.isFinished;
-    const said = peer.said().join('\n');
-    expect(said).not.toContain('undefined');
-    heard.push(said);
+    const output = peer.readFrames().join('\n');
+    expect(output).not.toContain('undefined');
+    outputs.push(output);
     if (wasFinished) break;
   }
   checkEnd(peer);
-  return heard;
+  return outputs;
 }
 
-/** After the connection has gone, nothing is left of it. */
+/** Checks that a closed connection holds no resources. */
 function checkEnd(peer: Http2Peer): void {
-  peer.connection.lose();
+  peer.connection.onTransportLost();
   peer.output.take();
   for (const held of peer.held) held.fail(14, 'late');
   for (const watched of peer.watched) watched.end(0, '');
@@ -169,20 +168,20 @@ function checkEnd(peer: Http2Peer): void {
   expect(peer.counters.streamsClosed).toBe(peer.counters.streamsOpened);
 }
 
-function conversation(seed: number): void {
-  const pick = pickFrom(seed);
+function fuzzSession(seed: number): void {
+  const pick = createRandomInt(seed);
   const windowBytes = pick(2) === 0 ? pick(40) : 65_535;
-  // One that leaves may go as soon as a chunk leaves it without calls, so there chunks matter.
-  const mayLeave = pick(4) === 0;
-  const turns = Array.from({ length: TURNS }, () => anyTurn(pick, mayLeave));
-  const inPieces = converse(turns, windowBytes, true);
-  if (!mayLeave) expect(converse(turns, windowBytes, false)).toEqual(inPieces);
+  // During shutdown, the connection finishes after any chunk that leaves no calls, so chunking affects the result.
+  const mayShutDown = pick(4) === 0;
+  const turns = Array.from({ length: TURNS }, () => randomTurn(pick, mayShutDown));
+  const chunked = runSession(turns, windowBytes, true);
+  if (!mayShutDown) expect(runSession(turns, windowBytes, false)).toEqual(chunked);
 }
 
-describe('a connection under mutated conversations', () => {
+describe('a connection that receives mutated frames', () => {
   it(
-    `stays whole through ${RUNS} of them, from seed ${FUZZ_SEED}`,
-    () => fuzz('conversation', RUNS, conversation),
-    fuzzMsMax(RUNS),
+    `keeps its invariants in ${RUNS} sessions from seed ${SEED}`,
+    () => fuzz('conversation', RUNS, fuzzSession),
+    computeFuzzTimeoutMs(RUNS),
   );
 });

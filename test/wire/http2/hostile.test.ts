@@ -1,7 +1,4 @@
-/**
- * Peers that mean harm, and each bound that stops them. Other connections share nothing with them but
- * the counters.
- */
+/** Tests each limit that stops a hostile peer. */
 import { describe, expect, it } from 'vitest';
 import { encodeHeaders } from '../../../src/wire/http2/hpack/encoder.ts';
 import {
@@ -17,8 +14,9 @@ import {
   settings,
   uint32,
   windowUpdate,
-} from '../../support/http2-frames.ts';
-import { Http2Peer } from '../../support/http2-peer.ts';
+} from '../../support/clients/http2-frames.ts';
+import { Http2Peer } from '../../support/clients/http2-peer.ts';
+import { expectTiming } from '../../support/timing.ts';
 
 const CANCEL = uint32(8);
 const PING = frame('PING', 0, 0, Buffer.alloc(8));
@@ -28,7 +26,7 @@ function times(count: number, make: (i: number) => Uint8Array): Uint8Array[] {
   return Array.from({ length: count }, (_, i) => make(i));
 }
 
-/** Frames beyond a bound of 10 a second, and the counter that tells. */
+/** Each kind of flood, with its limit and its counter. */
 const FLOODS = [
   {
     name: 'rapid reset: calls opened and reset',
@@ -39,7 +37,7 @@ const FLOODS = [
       Buffer.concat([headers(2 * i + 1, HOLD), frame('RST_STREAM', 2 * i + 1, 0, CANCEL)]),
   },
   {
-    name: 'resets provoked from this side',
+    name: 'provoked server resets',
     limit: 'resetsPerSecondMax',
     counter: 'resetFloods',
     opening: [],
@@ -67,21 +65,21 @@ const FLOODS = [
     flood: () => settings([4, 70_000]),
   },
   {
-    name: 'DATA without data',
+    name: 'empty DATA',
     limit: 'emptyDataPerSecondMax',
     counter: 'emptyDataFloods',
     opening: [headers(1, HOLD)],
     flood: () => bodyFrame(1, Buffer.alloc(0), 0),
   },
   {
-    name: 'DATA without data, on a stream that this side has ended',
+    name: 'empty DATA, on a stream that the server has reset',
     limit: 'emptyDataPerSecondMax',
     counter: 'emptyDataFloods',
     opening: [headers(1, callFields('/no/where'))],
     flood: () => bodyFrame(1, Buffer.alloc(0), 0),
   },
   {
-    name: 'DATA of nothing but padding',
+    name: 'DATA with only padding',
     limit: 'emptyDataPerSecondMax',
     counter: 'emptyDataFloods',
     opening: [headers(1, HOLD)],
@@ -96,36 +94,36 @@ const FLOODS = [
   },
   {
     name: 'PRIORITY',
-    limit: 'idleFramesPerSecondMax',
-    counter: 'idleFrameFloods',
+    limit: 'noOpFramesPerSecondMax',
+    counter: 'noOpFrameFloods',
     opening: [],
     flood: () => frame('PRIORITY', 1, 0, [0, 0, 0, 3, 0]),
   },
   {
     name: 'frames of an unknown type',
-    limit: 'idleFramesPerSecondMax',
-    counter: 'idleFrameFloods',
+    limit: 'noOpFramesPerSecondMax',
+    counter: 'noOpFrameFloods',
     opening: [],
     flood: () => frame(0x77, 0),
   },
 ] as const;
 
-describe('a flood of frames that bring no work', () => {
-  it.each(FLOODS)('$name: is stopped beyond its bound a second', (row) => {
+describe('a flood of frames without requests', () => {
+  it.each(FLOODS)('$name: closes the connection above the limit per second', (row) => {
     const { limit, counter, opening, flood } = row;
-    // The free allowance for each call of the second does not matter with so few of them.
-    const peer = Http2Peer.greeted({ limits: { [limit]: 10 } });
+    // With so few calls, the allowance per call does not affect the result.
+    const peer = Http2Peer.connected({ limits: { [limit]: 10 } });
     peer.nowMs += 1000;
     peer.send(...opening, ...times(10, (i) => flood(i)));
     expect(peer.connection.isFinished).toBe(false);
     peer.send(...times(8, (i) => flood(10 + i)));
-    expect(peer.said().at(-1)).toMatch(/^GOAWAY 0 last=[0-9]+ ENHANCE_YOUR_CALM/);
+    expect(peer.readFrames().at(-1)).toMatch(/^GOAWAY 0 last=[0-9]+ ENHANCE_YOUR_CALM/);
     expect(peer.connection.isFinished).toBe(true);
     expect(peer.counters[counter]).toBe(1);
   });
 
-  it.each(FLOODS)('$name: as many each second are borne', ({ limit, opening, flood }) => {
-    const peer = Http2Peer.greeted({ limits: { [limit]: 10 } });
+  it.each(FLOODS)('$name: is tolerated at the limit per second', ({ limit, opening, flood }) => {
+    const peer = Http2Peer.connected({ limits: { [limit]: 10 } });
     peer.send(...opening);
     for (let second = 0; second < 5; second++) {
       peer.nowMs += 1000;
@@ -134,8 +132,8 @@ describe('a flood of frames that bring no work', () => {
     expect(peer.connection.isFinished).toBe(false);
   });
 
-  it('leaves PING and WINDOW_UPDATE in proportion to calls alone', () => {
-    const peer = Http2Peer.greeted({
+  it('allows PING and WINDOW_UPDATE frames in proportion to calls', () => {
+    const peer = Http2Peer.connected({
       limits: { pingsPerSecondMax: 0, windowUpdatesPerSecondMax: 0 },
     });
     peer.send(...times(100, (i) => Buffer.concat([call(2 * i + 1, ''), PING, windowUpdate(0, 1)])));
@@ -144,29 +142,32 @@ describe('a flood of frames that bring no work', () => {
 });
 
 describe('rapid reset', () => {
-  it('gains no more work at a time than the bound: four times as many calls as may be open', () => {
-    const peer = Http2Peer.greeted({ limits: { concurrentStreamsMax: 3 } });
+  it('cannot run more handlers than 4× the stream limit', () => {
+    const peer = Http2Peer.connected({ limits: { concurrentStreamsMax: 3 } });
     for (let id = 1; id <= 27; id += 2) {
       peer.send(call(id, '', HOLD), frame('RST_STREAM', id, 0, CANCEL));
     }
     expect(peer.held).toHaveLength(12);
-    expect(peer.said()).toEqual(['RST_STREAM 25 REFUSED_STREAM', 'RST_STREAM 27 REFUSED_STREAM']);
+    expect(peer.readFrames()).toEqual([
+      'RST_STREAM 25 REFUSED_STREAM',
+      'RST_STREAM 27 REFUSED_STREAM',
+    ]);
     expect(peer.counters.streamsRefused).toBe(2);
     expect(peer.connection.callCount).toBe(12);
-    // A late answer is dropped and frees the place.
+    // A late response is dropped and frees the slot.
     peer.held[0]?.reply(Buffer.from('late'));
     peer.held[0]?.fail(13, 'later');
     peer.held[1]?.fail(13, 'late');
     expect(peer.connection.callCount).toBe(10);
     peer.send(call(29, 'x'));
-    expect(peer.said()).toHaveLength(3);
+    expect(peer.readFrames()).toHaveLength(3);
   });
 
-  it('of calls that came whole is no flood: a proxy gives up each that is late', () => {
-    const peer = Http2Peer.greeted({ limits: { resetsPerSecondMax: 0 } });
-    const late = [HOLD, callFields()].flatMap((fields, at) =>
+  it('of complete requests is not a flood, because proxies cancel every late call', () => {
+    const peer = Http2Peer.connected({ limits: { resetsPerSecondMax: 0 } });
+    const late = [HOLD, callFields()].flatMap((fields, offset) =>
       times(200, (i) => {
-        const id = 2 * (200 * at + i) + 1;
+        const id = 2 * (200 * offset + i) + 1;
         return Buffer.concat([call(id, '', fields), frame('RST_STREAM', id, 0, CANCEL)]);
       }),
     );
@@ -176,49 +177,49 @@ describe('rapid reset', () => {
   });
 });
 
-describe('header fields without end', () => {
-  it('in many CONTINUATION frames end the connection', () => {
-    const peer = Http2Peer.greeted();
+describe('excessive header fields', () => {
+  it('in many CONTINUATION frames close the connection', () => {
+    const peer = Http2Peer.connected();
     peer.send(frame('HEADERS', 1), ...times(8, () => frame('CONTINUATION', 1)));
     expect(peer.connection.isFinished).toBe(false);
     peer.send(frame('CONTINUATION', 1));
-    expect(peer.said()).toEqual(['GOAWAY 0 last=0 ENHANCE_YOUR_CALM header block too large']);
+    expect(peer.readFrames()).toEqual(['GOAWAY 0 last=0 ENHANCE_YOUR_CALM header block too large']);
     expect(peer.counters.headersTooLarge).toBe(1);
   });
 
-  it('in large CONTINUATION frames end the connection', () => {
-    const peer = Http2Peer.greeted({ limits: { headerBlockBytesMax: 32_768 } });
+  it('in large CONTINUATION frames close the connection', () => {
+    const peer = Http2Peer.connected({ limits: { headerBlockBytesMax: 32_768 } });
     const part = Buffer.alloc(16_384);
     peer.send(frame('HEADERS', 1, 0, part), frame('CONTINUATION', 1, 0, part));
     expect(peer.connection.isFinished).toBe(false);
     peer.send(frame('CONTINUATION', 1, 0, [0]));
-    expect(peer.said().at(-1)).toMatch(/ENHANCE_YOUR_CALM/);
+    expect(peer.readFrames().at(-1)).toMatch(/ENHANCE_YOUR_CALM/);
   });
 
-  it('by reference (HPACK bomb) cost nothing, and the tables stay in step', () => {
-    const peer = Http2Peer.greeted();
+  it('by reference (HPACK bomb) are harmless and keep the tables in sync', () => {
+    const peer = Http2Peer.connected();
     const large = Buffer.concat([
       Buffer.from([0x40, 1, 0x61, 0x7f, 0xa1, 0x1e]),
       Buffer.alloc(4000, 0x62),
     ]);
     const bomb = Buffer.concat([encodeHeaders(callFields()), large, Buffer.alloc(12_000, 0xbe)]);
     peer.send(frame('HEADERS', 1, END_HEADERS, bomb), bodyFrame(1, message('x')));
-    expect(peer.said()).toHaveLength(3);
+    expect(peer.readFrames()).toHaveLength(3);
     peer.send(call(3, 'x'));
-    expect(peer.said()).toHaveLength(3);
+    expect(peer.readFrames()).toHaveLength(3);
   });
 
-  it('that say how to serve the call are malformed beyond a few', () => {
-    const peer = Http2Peer.greeted();
+  it('that control the gRPC call make the request malformed', () => {
+    const peer = Http2Peer.connected();
     const fields = times(17, () => encodeHeaders([['grpc-timeout', '1S']]));
     const block = Buffer.concat([encodeHeaders(callFields()), ...fields]);
     peer.send(frame('HEADERS', 1, END_HEADERS, block));
-    expect(peer.said()).toEqual(['RST_STREAM 1 PROTOCOL_ERROR']);
-    expect(peer.refused).toEqual(['malformed header fields (RFC 9113, 8.1.1)']);
+    expect(peer.readFrames()).toEqual(['RST_STREAM 1 PROTOCOL_ERROR']);
+    expect(peer.rejections).toEqual(['malformed header fields (RFC 9113, 8.1.1)']);
   });
 
-  it('that turn the table over with every call are decoded each time, and cost no more', () => {
-    const peer = Http2Peer.greeted();
+  it('that replace the table on every call only disable the cache', () => {
+    const peer = Http2Peer.connected();
     const base = encodeHeaders(callFields());
     for (let i = 0; i < 200; i++) {
       const block = Buffer.concat([
@@ -229,7 +230,7 @@ describe('header fields without end', () => {
       peer.send(frame('HEADERS', 2 * i + 1, END_HEADERS, block), bodyFrame(2 * i + 1, message('')));
     }
     expect(peer.counters.headerBlocksDecoded).toBe(200);
-    expect(peer.said()).toHaveLength(600);
+    expect(peer.readFrames()).toHaveLength(600);
   });
 });
 
@@ -238,14 +239,16 @@ describe('slow peers', () => {
     ['sends no preface', []],
     ['sends half a preface', [PREFACE.subarray(0, 10)]],
     ['sends no settings', [PREFACE]],
-  ])('a peer that %s is cut off', (_name, bytes) => {
+  ])('a peer that %s is disconnected', (_name, bytes) => {
     const peer = new Http2Peer();
-    peer.said();
+    peer.readFrames();
     peer.send(...bytes);
     peer.tick(9999);
     expect(peer.connection.isFinished).toBe(false);
     peer.tick(1);
-    expect(peer.said()).toEqual(['GOAWAY 0 last=0 ENHANCE_YOUR_CALM too slow to send a frame']);
+    expect(peer.readFrames()).toEqual([
+      'GOAWAY 0 last=0 ENHANCE_YOUR_CALM timed out waiting for a complete frame',
+    ]);
     expect(peer.counters.stalls).toBe(1);
   });
 
@@ -253,55 +256,55 @@ describe('slow peers', () => {
     ['a frame header', frame('PING', 0, 0, Buffer.alloc(8)).subarray(0, 4)],
     ['a frame', frame('PING', 0, 0, Buffer.alloc(8)).subarray(0, 12)],
     ['a header block', frame('HEADERS', 1, 0, [0x82])],
-  ])('half %s that is not completed ends the connection', (_name, bytes) => {
-    const peer = Http2Peer.greeted();
+  ])('half %s times out and closes the connection', (_name, bytes) => {
+    const peer = Http2Peer.connected();
     peer.send(bytes);
     peer.tick(5000);
     expect(peer.connection.isFinished).toBe(false);
     peer.tick(5000);
-    expect(peer.said().at(-1)).toMatch(/ENHANCE_YOUR_CALM/);
+    expect(peer.readFrames().at(-1)).toMatch(/ENHANCE_YOUR_CALM/);
   });
 
-  it('many frames cut by chunks are no slow frame', () => {
-    const peer = Http2Peer.greeted();
+  it('many frames that span chunks do not count as one slow frame', () => {
+    const peer = Http2Peer.connected();
     const bytes = Buffer.concat(times(10, () => PING));
-    for (let at = 0; at < bytes.length; at += 17) {
-      peer.send(bytes.subarray(Math.max(at - 3, 0), at + 14));
+    for (let offset = 0; offset < bytes.length; offset += 17) {
+      peer.send(bytes.subarray(Math.max(offset - 3, 0), offset + 14));
       peer.tick(5000);
     }
     expect(peer.connection.isFinished).toBe(false);
   });
 
-  it('a request that is not completed is reset, others go on', () => {
-    const peer = Http2Peer.greeted();
+  it('an incomplete request is reset without affecting others', () => {
+    const peer = Http2Peer.connected();
     peer.send(headers(1, HOLD), bodyFrame(1, message('abc').subarray(0, 6), 0));
     peer.tick(5000);
     peer.send(headers(3, HOLD));
     peer.tick(5000);
-    expect(peer.said()).toEqual(['RST_STREAM 1 ENHANCE_YOUR_CALM']);
+    expect(peer.readFrames()).toEqual(['RST_STREAM 1 ENHANCE_YOUR_CALM']);
     expect(peer.connection.callCount).toBe(1);
   });
 
-  it('a reader that opens no window loses the answer that waits', () => {
-    const peer = Http2Peer.greeted();
+  it('a blocked response is reset if the peer never opens the window', () => {
+    const peer = Http2Peer.connected();
     peer.send(settings([4, 6]), call(1, 'abc'));
-    peer.said();
+    peer.readFrames();
     peer.tick(19_000);
     peer.send(windowUpdate(1, 1));
     peer.tick(19_000);
-    expect(peer.said()).toEqual(['DATA 1 "b"']);
+    expect(peer.readFrames()).toEqual(['DATA 1 "b"']);
     peer.tick(1000);
-    expect(peer.said()).toEqual(['RST_STREAM 1 ENHANCE_YOUR_CALM']);
+    expect(peer.readFrames()).toEqual(['RST_STREAM 1 ENHANCE_YOUR_CALM']);
     expect(peer.counters.stalls).toBe(1);
   });
 
-  it('windows opened a byte at a time cost the same however many answers wait for their own', () => {
+  it('1-byte window updates cost the same however many streams are blocked by their own window', () => {
     const updates = times(3000, () => windowUpdate(0, 1));
     const limits = { windowUpdatesPerSecondMax: updates.length };
-    /** The shortest of some tries: what else the machine does only makes it longer. */
-    const costMs = (waiting: number): number => {
-      const tries = times(5, () => Uint8Array.of()).map(() => {
-        const peer = Http2Peer.greeted({ limits });
+    /** Takes the fastest of several runs, because other load can only add time. */
+    const measureCostMs = (waiting: number): number => {
+      const durationsMs = times(5, () => Uint8Array.of()).map(() => {
+        const peer = Http2Peer.connected({ limits });
         peer.send(settings([4, 0]), ...times(waiting, (i) => call(2 * i + 1, 'x')));
         const startMs = performance.now();
         peer.send(...updates);
@@ -309,55 +312,57 @@ describe('slow peers', () => {
         expect(peer.connection.callCount).toBe(waiting);
         return tookMs;
       });
-      return Math.min(...tries);
+      return Math.min(...durationsMs);
     };
-    // It was 170 times as much when all answers that waited were looked at.
-    expect(costMs(900)).toBeLessThan(30 * costMs(1));
+    // Scanning all blocked responses would cost 170× as much.
+    expectTiming(() => expect(measureCostMs(900)).toBeLessThan(30 * measureCostMs(1)));
   });
 });
 
 describe('half-open connections', () => {
   const limits = { keepaliveMs: 1000, keepaliveTimeoutMs: 500 };
 
-  it('are found by a PING that is not answered', () => {
-    const peer = Http2Peer.greeted({ limits });
+  it('are detected by an unacknowledged PING', () => {
+    const peer = Http2Peer.connected({ limits });
     peer.tick(999);
-    expect(peer.said()).toEqual([]);
+    expect(peer.readFrames()).toEqual([]);
     peer.tick(1);
-    expect(peer.said()).toEqual(['PING 0 weir-hi?']);
+    expect(peer.readFrames()).toEqual(['PING 0 weir-hi?']);
     peer.tick(499);
     expect(peer.connection.isFinished).toBe(false);
     peer.tick(1);
-    expect(peer.said()).toEqual(['GOAWAY 0 last=0 ENHANCE_YOUR_CALM no answer to a PING']);
+    expect(peer.readFrames()).toEqual([
+      'GOAWAY 0 last=0 ENHANCE_YOUR_CALM keepalive PING timed out',
+    ]);
   });
 
-  it('are alive when anything comes', () => {
-    const peer = Http2Peer.greeted({ limits });
+  it('count as alive if any frame arrives', () => {
+    const peer = Http2Peer.connected({ limits });
     peer.tick(1000);
     peer.send(windowUpdate(0, 1));
     peer.tick(500);
     expect(peer.connection.isFinished).toBe(false);
-    peer.said();
+    peer.readFrames();
     peer.tick(500);
-    expect(peer.said()).toEqual(['PING 0 weir-hi?']);
+    expect(peer.readFrames()).toEqual(['PING 0 weir-hi?']);
   });
 
-  it('are not looked for when keepalive is off', () => {
-    const peer = Http2Peer.greeted({ limits: { keepaliveMs: 0 } });
+  it('are not probed if keepalive is disabled', () => {
+    const peer = Http2Peer.connected({ limits: { keepaliveMs: 0 } });
     peer.tick(1e9);
-    expect(peer.said()).toEqual([]);
+    expect(peer.readFrames()).toEqual([]);
   });
 
-  it('give up their calls', () => {
-    const peer = Http2Peer.greeted();
+  it('abort their calls when the transport is lost', () => {
+    const peer = Http2Peer.connected();
     peer.send(call(1, '', HOLD), call(3, '', callFields('/test.Service/Watch')));
     let closed = 0;
     peer.watched[0]?.onClose(() => closed++);
-    peer.connection.lose();
+    peer.connection.onTransportLost();
     expect(closed).toBe(1);
     peer.held[0]?.reply(Buffer.from('x'));
     peer.watched[0]?.send(Buffer.from('x'));
-    expect(peer.said()).toEqual([]);
+    expect(peer.readFrames()).toEqual([]);
     expect(peer.connection.callCount).toBe(0);
   });
 });

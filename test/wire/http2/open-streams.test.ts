@@ -6,15 +6,14 @@ interface Stream {
   readonly id: number;
 }
 
-/** What a Map would say, whatever opens and ends in whatever order. */
 function expectSame(streams: OpenStreams<Stream>, map: ReadonlyMap<number, Stream>): void {
   const byId = (a: Stream, b: Stream): number => a.id - b.id;
   expect(streams.size).toBe(map.size);
   expect([...streams.values()].toSorted(byId)).toEqual([...map.values()].toSorted(byId));
 }
 
-it('knows the streams that are open, as a Map would', () => {
-  // Each step opens a stream, its id so much further on, or ends the one that is open at that place.
+it('behaves like a Map', () => {
+  // Each step opens a stream with a higher ID, or closes one of the open streams.
   const step = fc.oneof(
     fc.record({ opens: fc.integer({ min: 1, max: 300 }) }),
     fc.record({ ends: fc.nat() }),
@@ -24,15 +23,15 @@ it('knows the streams that are open, as a Map would', () => {
       const streams = new OpenStreams<Stream>();
       const map = new Map<number, Stream>();
       let lastId = -1;
-      for (const each of steps) {
-        if ('opens' in each) {
-          lastId += 2 * each.opens;
+      for (const action of steps) {
+        if ('opens' in action) {
+          lastId += 2 * action.opens;
           const stream = { id: lastId };
           streams.add(stream);
           map.set(lastId, stream);
         } else {
           const open = [...map.values()];
-          const stream = open[each.ends % open.length];
+          const stream = open[action.ends % open.length];
           if (stream === undefined) continue;
           streams.delete(stream);
           map.delete(stream.id);
@@ -45,7 +44,7 @@ it('knows the streams that are open, as a Map would', () => {
   );
 });
 
-it('keeps a stream that outlives thousands, beside those that come and go', () => {
+it('keeps a long-lived stream while thousands of others open and close', () => {
   const streams = new OpenStreams<Stream>();
   const watch = { id: 1 };
   streams.add(watch);
@@ -60,7 +59,7 @@ it('keeps a stream that outlives thousands, beside those that come and go', () =
   expect([streams.size, streams.get(1)]).toEqual([0, undefined]);
 });
 
-it('holds more at once than it has places', () => {
+it('holds more streams than it has slots', () => {
   const streams = new OpenStreams<Stream>();
   const map = new Map(Array.from({ length: 3000 }, (_, i) => [2 * i + 1, { id: 2 * i + 1 }]));
   for (const stream of map.values()) streams.add(stream);
@@ -68,7 +67,7 @@ it('holds more at once than it has places', () => {
   for (const [id, stream] of map) expect(streams.get(id)).toBe(stream);
 });
 
-it('takes no notice of the end of a stream that is not there', () => {
+it('ignores the deletion of an unknown stream', () => {
   const streams = new OpenStreams<Stream>();
   streams.delete({ id: 1 });
   streams.add({ id: 1 });

@@ -1,8 +1,8 @@
-/** Peers that send the greater part of large messages and never the rest, many at once. */
+/** Tests many peers that send the start of large messages and never finish them. */
 import type { Socket } from 'node:net';
 import { afterEach, expect, it } from 'vitest';
 import type { UnaryHandler } from '../../../src/wire/rpc-server.ts';
-import { bodyFrame, callFields, headers, message } from '../../support/http2-frames.ts';
+import { bodyFrame, callFields, headers, message } from '../../support/clients/http2-frames.ts';
 import { RawClient } from '../grpc-js/raw-client.ts';
 import { openRaw, type StartedNative, startNative } from './native-fixture.ts';
 
@@ -12,9 +12,9 @@ const echo: UnaryHandler = (request, call) => call.reply(Uint8Array.from(request
 const CONNECTIONS = 60;
 const STREAMS = 3;
 const PART_BYTES = 16_000;
-/** Room for some twenty of the connections. */
+/** Enough for about 20 of the connections. */
 const TOTAL_BYTES_MAX = 1_000_000;
-/** In two frames, so that it needs memory too. */
+/** Takes two frames, so it also needs reassembly memory. */
 const ORDINARY = new Uint8Array(20_000).fill(7);
 
 let running: StartedNative | null = null;
@@ -25,8 +25,8 @@ afterEach(async () => {
   running = null;
 });
 
-/** The first part of each of the connection's messages. */
-function parts(): Buffer {
+/** Encodes the first fragment of each message of a connection. */
+function encodeFragments(): Buffer {
   const part = message(new Uint8Array(60_000)).subarray(0, PART_BYTES);
   const frames = Array.from({ length: STREAMS }, (_, i) => [
     headers(2 * i + 1, callFields(PATH)),
@@ -35,7 +35,7 @@ function parts(): Buffer {
   return Buffer.concat(frames.flat());
 }
 
-it('many connections together keep no more than the bound, and others are served', async () => {
+it('limits the memory of all connections together and keeps serving other clients', async () => {
   running = await startNative(
     { unary: new Map([[PATH, echo]]) },
     { receiveBytesMax: 65_536, tuning: { assemblyTotalBytesMax: TOTAL_BYTES_MAX, tickMs: 20 } },
@@ -49,7 +49,7 @@ it('many connections together keep no more than the bound, and others are served
     socket.resume();
     socket.once('close', () => closed++);
     sockets.push(socket);
-    socket.write(parts());
+    socket.write(encodeFragments());
     const outcome = await client.call(PATH, ORDINARY);
     expect(outcome).toMatchObject({ code: 0 });
     bytesMax = Math.max(bytesMax, server.assemblyBytes);
@@ -57,8 +57,8 @@ it('many connections together keep no more than the bound, and others are served
   const { http2, grpc } = server.counters;
   expect(bytesMax).toBeLessThanOrEqual(TOTAL_BYTES_MAX);
   expect(bytesMax).toBeGreaterThan(TOTAL_BYTES_MAX / 2);
-  expect(grpc.assembliesEvicted + grpc.assembliesRefused).toBeGreaterThan(0);
-  // Their other calls go on.
+  expect(grpc.assembliesEvicted + grpc.assembliesRejected).toBeGreaterThan(0);
+  // Eviction fails calls but keeps the connections open.
   expect([http2.connectionsFailed, closed]).toEqual([0, 0]);
   for (const socket of sockets) socket.destroy();
   while (server.connectionCount > 1) await new Promise(setImmediate);
@@ -66,7 +66,7 @@ it('many connections together keep no more than the bound, and others are served
   client.close();
 });
 
-it('a call whose message cannot be taken is answered by its method, and the others go on', async () => {
+it('passes an oversized message to the tooLarge handler without affecting other calls', async () => {
   const tooLarge: UnaryHandler = (request, call) => call.reply(Uint8Array.of(request.length, 42));
   running = await startNative(
     { unary: new Map([[PATH, echo]]), tooLarge: new Map([[PATH, tooLarge]]) },
@@ -81,12 +81,12 @@ it('a call whose message cannot be taken is answered by its method, and the othe
     [0, 2],
   ]);
   const { http2, grpc } = running.server.counters;
-  expect([http2.connectionsFailed, http2.connectionsOpened, grpc.callsRefused]).toEqual([0, 1, 0]);
+  expect([http2.connectionsFailed, http2.connectionsOpened, grpc.callsInvalid]).toEqual([0, 1, 0]);
   expect(running.server.assemblyBytes).toBe(0);
   client.close();
 });
 
-it('what is not completed in time is given back', async () => {
+it('releases the memory of a message that times out', async () => {
   running = await startNative(
     { unary: new Map([[PATH, echo]]) },
     { receiveBytesMax: 65_536, tuning: { requestMsMax: 50, tickMs: 10 } },
@@ -95,7 +95,7 @@ it('what is not completed in time is given back', async () => {
   const socket = await openRaw(port);
   sockets.push(socket);
   socket.resume();
-  socket.write(parts());
+  socket.write(encodeFragments());
   while (server.assemblyBytes === 0) await new Promise(setImmediate);
   while (server.assemblyBytes > 0) await new Promise(setImmediate);
   expect(server.counters.http2.stalls).toBe(STREAMS);

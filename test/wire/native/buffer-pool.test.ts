@@ -2,9 +2,9 @@ import { expect, test } from 'vitest';
 import { BufferPool } from '../../../src/wire/native/buffer-pool.ts';
 
 test.each([
-  ['an answer', 1000, 100],
-  ['some hundred', 60, 10_000],
-])('connections that send %s at once use the same memory again', (_, count, bytes) => {
+  ['one response', 1000, 100],
+  ['hundreds of responses', 60, 10_000],
+])('reuses the buffers of connections that send %s at a time', (_, count, bytes) => {
   const pool = new BufferPool();
   const take = (): Uint8Array[] => Array.from({ length: count }, () => pool.acquire(bytes));
   const first = take();
@@ -13,7 +13,7 @@ test.each([
   expect(new Set([...first, ...take()]).size).toBe(count);
 });
 
-test('memory of another size is not kept', () => {
+test('does not keep buffers of other sizes', () => {
   const pool = new BufferPool();
   const large = pool.acquire(100_000);
   expect(large.length).toBeGreaterThanOrEqual(100_000);

@@ -1,28 +1,27 @@
 /**
- * What connections and calls cost the process that serves them, in objects and buffers: 5.7 KiB and 0.4
- * KiB when this was written. docs/process-internals.md counts what the system adds, too. The other ends of
- * the connections are another process's.
+ * Measures the server's objects and buffers per connection (about 5.7 KiB) and per call (about 0.4 KiB). The clients
+ * run in another process. docs/internals/process.md also covers kernel memory.
  */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { Child, until } from '../../support/child.ts';
-import { call, callFields, PREFACE, settings } from '../../support/http2-frames.ts';
+import { call, callFields, PREFACE, settings } from '../../support/clients/http2-frames.ts';
 import { PATH, unary } from '../listener-fixture.ts';
-import { memoryBytes } from '../memory.ts';
+import { measureMemoryBytes } from '../memory.ts';
 import { startNative } from './native-fixture.ts';
 
 const CONNECTIONS = 1000;
 const CONNECTION_BYTES_MAX = 12 * 1024;
 const CALLING_CONNECTIONS = 10;
-const CALLS_OF_EACH = 1000;
+const CALLS_PER_CONNECTION = 1000;
 const CALL_BYTES_MAX = 1024;
-/** Caches, compiled code and the like, of a process that goes back to where it was. */
-const REST_BYTES_MAX = 2 * 1024 * 1024;
-const ALL_MS_MAX = 120_000;
+/** Allows for caches and compiled code that remain after the connections close. */
+const RETAINED_BYTES_MAX = 2 * 1024 * 1024;
+const WAIT_MS_MAX = 120_000;
 
-/** Opens connections, each of which says the same and then reads on. */
+/** A script that opens connections, sends the same bytes on each and keeps reading. */
 const PEERS = `
 const { connect } = require('node:net');
 const [port, count, path] = process.argv.slice(1);
@@ -32,10 +31,10 @@ for (let i = 0; i < Number(count); i++) {
   socket.resume();
 }`;
 
-function openPeers(port: number, count: number, says: Uint8Array): Child {
+function openPeers(port: number, count: number, payload: Uint8Array): Child {
   const dir = mkdtempSync(join(tmpdir(), 'weir-peers-'));
   const path = join(dir, 'says');
-  writeFileSync(path, says);
+  writeFileSync(path, payload);
   const args = [String(port), String(count), path];
   const child = new Child({ command: [process.execPath, '-e', PEERS, ...args], env: process.env });
   onTestFinished(async () => {
@@ -45,40 +44,40 @@ function openPeers(port: number, count: number, says: Uint8Array): Child {
   return child;
 }
 
-it('an idle connection costs some KiB, an open call less than one, and all of it comes back', async () => {
+it('uses a few KiB per idle connection and under 1 KiB per open call, and frees it all', async () => {
   const { server, port } = await startNative(unary(() => {}));
   onTestFinished(() => server.drain(0));
   const { http2, grpc } = server.counters;
-  const atFirst = await memoryBytes();
+  const baselineBytes = await measureMemoryBytes();
 
-  const greeting = Buffer.concat([PREFACE, settings()]);
-  const idle = openPeers(port, CONNECTIONS, greeting);
-  const heard = () => http2.bytesReceived;
-  await until(heard, (bytes) => bytes >= CONNECTIONS * greeting.length, ALL_MS_MAX);
-  const connectionBytes = ((await memoryBytes()) - atFirst) / CONNECTIONS;
+  const preface = Buffer.concat([PREFACE, settings()]);
+  const idle = openPeers(port, CONNECTIONS, preface);
+  const getBytesReceived = () => http2.bytesReceived;
+  await until(getBytesReceived, (bytes) => bytes >= CONNECTIONS * preface.length, WAIT_MS_MAX);
+  const connectionBytes = ((await measureMemoryBytes()) - baselineBytes) / CONNECTIONS;
 
-  const calls = Array.from({ length: CALLS_OF_EACH }, (_, i) =>
+  const calls = Array.from({ length: CALLS_PER_CONNECTION }, (_, i) =>
     call(2 * i + 1, 'x'.repeat(50), callFields(PATH)),
   );
-  const callers = openPeers(port, CALLING_CONNECTIONS, Buffer.concat([greeting, ...calls]));
-  const all = CALLING_CONNECTIONS * CALLS_OF_EACH;
+  const callers = openPeers(port, CALLING_CONNECTIONS, Buffer.concat([preface, ...calls]));
+  const totalCalls = CALLING_CONNECTIONS * CALLS_PER_CONNECTION;
   await until(
     () => grpc.callsStarted,
-    (started) => started === all,
-    ALL_MS_MAX,
+    (started) => started === totalCalls,
+    WAIT_MS_MAX,
   );
-  const withCalls = (await memoryBytes()) - atFirst - CONNECTIONS * connectionBytes;
-  const callBytes = withCalls / all;
+  const withCalls = (await measureMemoryBytes()) - baselineBytes - CONNECTIONS * connectionBytes;
+  const callBytes = withCalls / totalCalls;
 
   await Promise.all([idle.stop('SIGKILL'), callers.stop('SIGKILL')]);
   await until(
     () => server.connectionCount,
     (count) => count === 0,
-    ALL_MS_MAX,
+    WAIT_MS_MAX,
   );
-  const rest = (await memoryBytes()) - atFirst;
-  const measured = `${connectionBytes} a connection, ${callBytes} a call, ${rest} left`;
+  const retainedBytes = (await measureMemoryBytes()) - baselineBytes;
+  const measured = `${connectionBytes} bytes per connection, ${callBytes} per call, ${retainedBytes} left`;
   expect(connectionBytes, measured).toBeLessThan(CONNECTION_BYTES_MAX);
   expect(callBytes, measured).toBeLessThan(CALL_BYTES_MAX);
-  expect(rest, measured).toBeLessThan(REST_BYTES_MAX);
+  expect(retainedBytes, measured).toBeLessThan(RETAINED_BYTES_MAX);
 });

@@ -1,12 +1,17 @@
-/** A native server on a free port of loopback; `options` change single settings. */
+/** Starts native servers on a free loopback port. */
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import type { NativeServerOptions } from '../../../src/wire/native/native-options.ts';
 import { NativeServer } from '../../../src/wire/native/native-server.ts';
-import type { RpcMethods } from '../../../src/wire/rpc-server.ts';
-import { PREFACE, settings } from '../../support/http2-frames.ts';
-import { listenerOptions } from '../listener-options.ts';
+import type { RpcMethods, RpcServerOptions } from '../../../src/wire/rpc-server.ts';
+import { TlsContext } from '../../../src/wire/tls/tls-context.ts';
+import { PREFACE, settings } from '../../support/clients/http2-frames.ts';
+import { createListenerOptions } from '../listener-options.ts';
+
+export type NativeOverrides = Partial<
+  Omit<NativeServerOptions, 'tls'> & Pick<RpcServerOptions, 'tls'>
+>;
 
 export interface StartedNative {
   readonly server: NativeServer;
@@ -14,20 +19,21 @@ export interface StartedNative {
   readonly logged: { readonly message: string; readonly error: unknown }[];
 }
 
-export function nativeOptions(
+export function createNativeOptions(
   methods: Partial<RpcMethods>,
-  options: Partial<NativeServerOptions> = {},
+  options: NativeOverrides = {},
 ): NativeServerOptions {
-  return { ...listenerOptions(methods), ...options };
+  const { tls, ...rest } = { ...createListenerOptions(methods), ...options };
+  return { ...rest, tls: tls && new TlsContext(tls) };
 }
 
 export async function startNative(
   methods: Partial<RpcMethods>,
-  options: Partial<NativeServerOptions> = {},
+  options: NativeOverrides = {},
 ): Promise<StartedNative> {
   const logged: StartedNative['logged'] = [];
   const server = new NativeServer(
-    nativeOptions(methods, {
+    createNativeOptions(methods, {
       log: (message, error) => logged.push({ message, error }),
       ...options,
     }),
@@ -35,7 +41,7 @@ export async function startNative(
   return { server, port: await server.listen(), logged };
 }
 
-/** A socket that has said what HTTP/2 begins with. */
+/** Opens a socket and sends the HTTP/2 preface. */
 export async function openRaw(port: number): Promise<Socket> {
   const socket = connect(port, '127.0.0.1');
   socket.on('error', () => {});
@@ -44,7 +50,7 @@ export async function openRaw(port: number): Promise<Socket> {
   return socket;
 }
 
-/** Test certificates: see ../tls/make.sh. */
+/** Reads a test certificate or key (see ../tls/make.sh). */
 export function pem(name: string): Buffer {
   return readFileSync(new URL(`../tls/${name}.pem`, import.meta.url));
 }

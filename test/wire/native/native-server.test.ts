@@ -4,16 +4,20 @@ import { connect } from 'node:net';
 import { Client, credentials } from '@grpc/grpc-js';
 import { describe, expect, it } from 'vitest';
 import { NativeServer } from '../../../src/wire/native/native-server.ts';
-import { call, callFields, describeFrames, headers, settings } from '../../support/http2-frames.ts';
-import { bytes, echo, listenerRig, PATH, unary } from '../listener-fixture.ts';
-import { nativeOptions, openRaw, startNative } from './native-fixture.ts';
+import {
+  call,
+  callFields,
+  describeFrames,
+  headers,
+  settings,
+} from '../../support/clients/http2-frames.ts';
+import { ENDLESS_GRACE_MS, pause } from '../../support/waiting.ts';
+import { bytes, echo, PATH, unary, useListeners } from '../listener-fixture.ts';
+import { createNativeOptions, openRaw, startNative } from './native-fixture.ts';
 
-/** Long enough that only a bug lets a test wait for it. */
-const LONG_MS = 20_000;
+const { serve, clientOf } = useListeners(startNative);
 
-const { serve, clientOf } = listenerRig(startNative);
-
-it('calls and connections are counted', async () => {
+it('counts calls and connections', async () => {
   const { port, server } = await serve(unary(echo));
   const client = clientOf(port);
   await Promise.all(Array.from({ length: 50 }, (_, i) => client.call(PATH, bytes(i))));
@@ -22,8 +26,8 @@ it('calls and connections are counted', async () => {
   expect(server.counters.grpc.callsStarted).toBe(50);
 });
 
-describe('a client of node:http2', () => {
-  it('that is no gRPC gets plain HTTP', async () => {
+describe('a node:http2 client', () => {
+  it('gets a plain HTTP response to a request that is not gRPC', async () => {
     const { port } = await serve(unary(echo));
     const session = connectHttp2(`http://127.0.0.1:${port}`);
     const request = session.request({ ':path': '/' });
@@ -37,12 +41,12 @@ describe('a client of node:http2', () => {
   });
 });
 
-it('a drain resolves at once on a server that never listened', async () => {
-  await new NativeServer(nativeOptions({})).drain(LONG_MS);
+it('a drain resolves immediately if the server never listened', async () => {
+  await new NativeServer(createNativeOptions({})).drain(ENDLESS_GRACE_MS);
 });
 
-describe('beyond connectionsMax', () => {
-  it('a new connection is closed while all others have calls at work', async () => {
+describe('at connectionsMax', () => {
+  it('closes a new connection if all others have active calls', async () => {
     const { server, port } = await serve(
       unary(() => {}),
       { tuning: { connectionsMax: 1 } },
@@ -53,31 +57,31 @@ describe('beyond connectionsMax', () => {
     const second = connect(port, '127.0.0.1');
     second.on('error', () => {});
     await once(second, 'close');
-    expect([server.counters.connectionsRefused, server.connectionsDisplaced]).toEqual([1, 0]);
+    expect([server.counters.connectionsRejected, server.connectionsEvicted]).toEqual([1, 0]);
     first.destroy();
   });
 
-  it('whoever holds connections without calls keeps nobody out', async () => {
+  it('does not let idle connections lock out new clients', async () => {
     const { server, port } = await serve(unary(echo), { tuning: { connectionsMax: 20 } });
     const client = clientOf(port);
     await client.call(PATH, bytes(1));
     const idle = await Promise.all(Array.from({ length: 60 }, () => openRaw(port)));
-    const ends = idle.map((socket) => once(socket.resume(), 'close'));
-    // The client that has made a call goes last, and on the same connection.
+    const closes = idle.map((socket) => once(socket.resume(), 'close'));
+    // The client that has made a call is evicted last, so it keeps its connection.
     expect((await client.call(PATH, bytes(2))).code).toBe(0);
     expect((await clientOf(port).call(PATH, bytes(3))).code).toBe(0);
-    await Promise.all(ends.slice(0, 40));
-    expect(server.counters.connectionsRefused).toBe(0);
-    expect(server.connectionsDisplaced).toBeGreaterThanOrEqual(42);
+    await Promise.all(closes.slice(0, 40));
+    expect(server.counters.connectionsRejected).toBe(0);
+    expect(server.connectionsEvicted).toBeGreaterThanOrEqual(42);
     for (const socket of idle) socket.destroy();
   });
 });
 
-describe('beyond connectionsMax a new connection takes the place of one', () => {
+describe('at connectionsMax, a new connection evicts one', () => {
   it.each([
-    ['whose call came in part', headers(1, callFields(PATH))],
+    ['whose request is incomplete', headers(1, callFields(PATH))],
     [
-      'that does not take its answer',
+      'that does not read its response',
       Buffer.concat([settings([4, 0]), call(1, 'x', callFields(PATH))]),
     ],
   ])('%s', async (_name, text) => {
@@ -86,12 +90,12 @@ describe('beyond connectionsMax a new connection takes the place of one', () => 
     first.resume().write(text);
     await expect.poll(() => server.callCount).toBe(1);
     expect((await clientOf(port).call(PATH, bytes(1))).code).toBe(0);
-    expect([server.counters.connectionsRefused, server.connectionsDisplaced]).toEqual([0, 1]);
+    expect([server.counters.connectionsRejected, server.connectionsEvicted]).toEqual([0, 1]);
   });
 });
 
-describe('the age of a connection', () => {
-  it('ends it gracefully, and its calls after the grace', async () => {
+describe('the maximum connection age', () => {
+  it('starts a graceful shutdown, and aborts calls after the grace period', async () => {
     const { server, port } = await serve(
       unary(() => {}),
       {
@@ -102,10 +106,10 @@ describe('the age of a connection', () => {
     );
     const socket = await openRaw(port);
     socket.write(call(1, 'x', callFields(PATH)));
-    const said: Buffer[] = [];
-    socket.on('data', (chunk) => said.push(chunk));
+    const received: Buffer[] = [];
+    socket.on('data', (chunk) => received.push(chunk));
     await once(socket, 'close');
-    const lines = describeFrames(Buffer.concat(said));
+    const lines = describeFrames(Buffer.concat(received));
     expect(lines.filter((line) => line.startsWith('GOAWAY'))).toEqual([
       'GOAWAY 0 last=2147483647 NO_ERROR',
       'GOAWAY 0 last=1 NO_ERROR',
@@ -115,27 +119,28 @@ describe('the age of a connection', () => {
 
   it('lets grpc-js move to a new connection without a failed call', async () => {
     const { server, port } = await serve(unary(echo), {
-      connectionAgeMsMax: 40,
-      connectionAgeGraceMs: LONG_MS,
+      connectionAgeMsMax: 1000,
+      connectionAgeGraceMs: ENDLESS_GRACE_MS,
       tuning: { tickMs: 5 },
     });
     const client = new Client(`127.0.0.1:${port}`, credentials.createInsecure());
-    const same = (message: Buffer): Buffer => message;
-    // What grpc-js sends amid a GOAWAY it refuses itself, and sends again: its retries are on here.
+    const identity = (message: Buffer): Buffer => message;
+    // grpc-js retries a call that races with a GOAWAY only once, so a connection must outlive a stall of this process.
     while (server.counters.http2.connectionsOpened < 3) {
       await new Promise<void>((resolve, reject) => {
-        client.makeUnaryRequest(PATH, same, same, Buffer.of(1), (error) => {
+        client.makeUnaryRequest(PATH, identity, identity, Buffer.of(1), (error) => {
           if (error === null) resolve();
           else reject(error);
         });
       });
+      await pause(5);
     }
     client.close();
   });
 });
 
-describe('memory of connections', () => {
-  it('is free for others once they are gone', async () => {
+describe('closed connections', () => {
+  it('are all removed and counted', async () => {
     const { server, port } = await serve(unary(echo));
     const sockets = await Promise.all(Array.from({ length: 20 }, () => openRaw(port)));
     while (server.connectionCount < 20) await new Promise(setImmediate);

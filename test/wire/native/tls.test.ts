@@ -7,14 +7,17 @@ import { credentials } from '@grpc/grpc-js';
 import { afterEach, describe, expect, it, onTestFinished } from 'vitest';
 import { NativeServer } from '../../../src/wire/native/native-server.ts';
 import type { ServerTls } from '../../../src/wire/tls/server-tls.ts';
-import { call, callFields, PREFACE, settings } from '../../support/http2-frames.ts';
+import { call, callFields, PREFACE, settings } from '../../support/clients/http2-frames.ts';
 import { RawClient } from '../grpc-js/raw-client.ts';
-import { nativeOptions, pem, type StartedNative, startNative } from './native-fixture.ts';
+import { createNativeOptions, pem, type StartedNative, startNative } from './native-fixture.ts';
 
 const PATH = '/weir.test.v1.Echo/Say';
 const METHODS = {
   unary: new Map([
-    [PATH, (request: Uint8Array, its: { reply(m: Uint8Array): void }) => its.reply(request)],
+    [
+      PATH,
+      (request: Uint8Array, unaryCall: { reply(m: Uint8Array): void }) => unaryCall.reply(request),
+    ],
   ]),
 };
 const TLS: ServerTls = {
@@ -39,79 +42,79 @@ async function serve(tls: ServerTls): Promise<StartedNative> {
   return running;
 }
 
-function clientOf(port: number, name: string | null): RawClient {
-  const own = name === null ? [] : [pem(`${name}.key`), pem(name)];
-  const client = new RawClient(`localhost:${port}`, credentials.createSsl(pem('ca'), ...own));
+function createClient(port: number, name: string | null): RawClient {
+  const identity = name === null ? [] : [pem(`${name}.key`), pem(name)];
+  const client = new RawClient(`localhost:${port}`, credentials.createSsl(pem('ca'), ...identity));
   clients.push(client);
   return client;
 }
 
-function closeOf(socket: Socket): Promise<void> {
+function waitForClose(socket: Socket): Promise<void> {
   socket.on('error', () => {});
   return new Promise((resolve) => {
     socket.once('close', () => resolve());
   });
 }
 
-async function outcomeOf(port: number, name: string | null): Promise<number> {
-  const { code } = await clientOf(port, name).call(PATH, Uint8Array.of(7));
+async function callForCode(port: number, name: string | null): Promise<number> {
+  const { code } = await createClient(port, name).call(PATH, Uint8Array.of(7));
   return code;
 }
 
 describe('TLS', () => {
-  it('is refused to peers that do not speak HTTP/2, or no TLS at all', async () => {
+  it('rejects peers that do not use HTTP/2 or TLS', async () => {
     const { server, port } = await serve(TLS);
-    const mute = connectTls({ port, host: '127.0.0.1', rejectUnauthorized: false });
-    await closeOf(mute);
+    const withoutAlpn = connectTls({ port, host: '127.0.0.1', rejectUnauthorized: false });
+    await waitForClose(withoutAlpn);
     const other = connectTls({
       port,
       host: '127.0.0.1',
       rejectUnauthorized: false,
       ALPNProtocols: ['http/1.1'],
     });
-    await closeOf(other);
+    await waitForClose(other);
     const plain = connectTcp(port, '127.0.0.1');
     plain.write('GET / HTTP/1.1\r\n\r\n');
     plain.resume();
-    await closeOf(plain);
+    await waitForClose(plain);
     expect(server.counters.handshakesFailed).toBe(3);
-    expect(await outcomeOf(port, null)).toBe(0);
+    expect(await callForCode(port, null)).toBe(0);
   });
 });
 
 describe('reloading certificates', () => {
   it('applies to new connections', async () => {
     const { server, port } = await serve(MTLS);
-    // An authority that signed nobody, and a name that nobody carries.
+    // Uses a CA that signed no client, and a SAN that no client has.
     server.reloadTls({ ...MTLS, clientCa: pem('stranger'), clientSan: 'nobody' });
-    expect(await outcomeOf(port, 'envoy')).toBe(14);
+    expect(await callForCode(port, 'envoy')).toBe(14);
     server.reloadTls({ ...MTLS, clientSan: 'nobody' });
-    expect(await outcomeOf(port, 'envoy')).toBe(16);
+    expect(await callForCode(port, 'envoy')).toBe(16);
     server.reloadTls(MTLS);
-    expect(await outcomeOf(port, 'envoy')).toBe(0);
+    expect(await callForCode(port, 'envoy')).toBe(0);
   });
 
-  it('cannot change whether callers need a certificate', async () => {
+  it('cannot change whether clients need a certificate', async () => {
     const { server, port } = await serve(MTLS);
     expect(() => server.reloadTls(TLS)).toThrow('cannot set or unset GRPC_CLIENT_TLS_CACERT');
-    expect(await outcomeOf(port, null)).toBe(14);
+    expect(await callForCode(port, null)).toBe(14);
   });
 
-  it('keeps what it has when the new texts do not fit', async () => {
+  it('keeps the previous files if the new ones are invalid', async () => {
     const { server, port } = await serve(TLS);
     expect(() => server.reloadTls({ ...TLS, cert: Buffer.from('x') })).toThrow(
       /^gRPC: GRPC_SERVER/,
     );
-    expect(await outcomeOf(port, null)).toBe(0);
+    expect(await callForCode(port, null)).toBe(0);
   });
 
-  it('is refused on a listener without TLS', async () => {
-    const server = new NativeServer(nativeOptions(METHODS));
+  it('throws on a listener without TLS', async () => {
+    const server = new NativeServer(createNativeOptions(METHODS));
     expect(() => server.reloadTls(TLS)).toThrow('without GRPC_SERVER_USE_TLS');
   });
 });
 
-it('on a Unix socket keeps the connection of a call at work when another one comes', async () => {
+it('does not evict a TLS connection with an active call on a Unix socket', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'weir-'));
   const path = join(directory, 'grpc.sock');
   const { server } = await startNative(
@@ -128,8 +131,8 @@ it('on a Unix socket keeps the connection of a call at work when another one com
   await expect.poll(() => server.callCount).toBe(1);
   const second = open();
   second.on('error', () => {});
-  await expect.poll(() => server.counters.connectionsRefused).toBe(1);
-  expect([server.callCount, server.connectionsDisplaced]).toEqual([1, 0]);
+  await expect.poll(() => server.counters.connectionsRejected).toBe(1);
+  expect([server.callCount, server.connectionsEvicted]).toEqual([1, 0]);
   first.destroy();
   second.destroy();
 });

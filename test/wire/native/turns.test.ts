@@ -1,12 +1,11 @@
 /**
- * A peer that sends much at once, or little that becomes much, has its turn like others: what it asks
- * for is spread over turns of the event loop.
+ * A peer that sends a lot, or sends data that expands a lot, has its calls spread over several turns of the event loop.
  */
 import { once } from 'node:events';
 import { connect as connectTls } from 'node:tls';
 import { gzipSync } from 'node:zlib';
 import { expect, it, onTestFinished } from 'vitest';
-import { Turns } from '../../../src/wire/native/turns.ts';
+import { TurnScheduler } from '../../../src/wire/native/turns.ts';
 import {
   bodyFrame,
   call,
@@ -15,17 +14,17 @@ import {
   message,
   PREFACE,
   settings,
-} from '../../support/http2-frames.ts';
-import { bytes, listenerRig, PATH, unary } from '../listener-fixture.ts';
+} from '../../support/clients/http2-frames.ts';
+import { bytes, PATH, unary, useListeners } from '../listener-fixture.ts';
 import { openRaw, pem, startNative } from './native-fixture.ts';
 
 const CALLS = 40;
 const INFLATED_BYTES = 100_000;
 
-const { serve } = listenerRig(startNative);
+const { serve } = useListeners(startNative);
 
-/** A method that notes in which turn of the event loop each of its calls came. */
-function noting(): { turns: number[]; methods: ReturnType<typeof unary> } {
+/** Creates a method that records the event loop turn of each call. */
+function createTurnRecorder(): { turns: number[]; methods: ReturnType<typeof unary> } {
   const turns: number[] = [];
   let turn = 0;
   const next = (): void => {
@@ -41,8 +40,8 @@ function noting(): { turns: number[]; methods: ReturnType<typeof unary> } {
   return { turns, methods };
 }
 
-it('with messages that inflate to much more than they are', async () => {
-  const { turns, methods } = noting();
+it('spreads highly compressed messages over several turns', async () => {
+  const { turns, methods } = createTurnRecorder();
   const { port } = await serve(methods);
   const socket = await openRaw(port);
   const fields = callFields(PATH, [['grpc-encoding', 'gzip']]);
@@ -57,8 +56,8 @@ it('with messages that inflate to much more than they are', async () => {
   socket.destroy();
 });
 
-it('with TLS records that are small', async () => {
-  const { turns, methods } = noting();
+it('spreads small TLS records over several turns', async () => {
+  const { turns, methods } = createTurnRecorder();
   const tls = { cert: pem('server'), key: pem('server.key'), clientCa: null, clientSan: '' };
   const { port } = await serve(methods, { tls, tuning: { turnBytesMax: 1 } });
   const socket = connectTls({
@@ -78,17 +77,17 @@ it('with TLS records that are small', async () => {
   socket.destroy();
 });
 
-it('in the order in which peers came, a few at a time, so that a turn stays short', async () => {
-  const turns = new Turns();
+it('resumes waiting readers in order, at most 8 per turn', async () => {
+  const turns = new TurnScheduler();
   const resumed: number[][] = [];
-  let now: number[] = [];
-  for (let peer = 0; peer < 20; peer++) turns.wait({ resume: () => now.push(peer) });
+  let currentBatch: number[] = [];
+  for (let peer = 0; peer < 20; peer++) turns.wait({ resume: () => currentBatch.push(peer) });
   turns.current();
   while (resumed.flat().length < 20) {
     await new Promise(setImmediate);
-    resumed.push(now);
-    now = [];
+    resumed.push(currentBatch);
+    currentBatch = [];
   }
   expect(resumed.flat()).toEqual(Array.from({ length: 20 }, (_, peer) => peer));
-  expect(Math.max(...resumed.map((each) => each.length))).toBe(8);
+  expect(Math.max(...resumed.map((batch) => batch.length))).toBe(8);
 });

@@ -1,4 +1,4 @@
-/** The decoder against protobuf-es's generated code, which is the judge of what bytes mean. */
+/** Compares the decoder with the code that protobuf-es generates. */
 import { create, fromBinary, toBinary } from '@bufbuild/protobuf';
 import { describe, expect, it } from 'vitest';
 import {
@@ -10,29 +10,29 @@ import type { RateLimitDescriptor_RateLimitOverride } from '../../../src/gen/env
 import { RateLimitRequestSchema } from '../../../src/gen/envoy/service/ratelimit/v3/rls_pb.ts';
 import type { RateLimitUnit } from '../../../src/gen/envoy/type/v3/ratelimit_unit_pb.ts';
 import { decodeRateLimitRequest } from '../../../src/wire/rls/decode-request.ts';
-import { MalformedMessage } from '../../../src/wire/rls/malformed-message.ts';
+import { MalformedMessageError } from '../../../src/wire/rls/wire-reader.ts';
 import { fc } from '../../support/seeded.ts';
 import { bytesField, concat, numberField, tag, textField } from './wire-bytes.ts';
 
 const RUNS = { numRuns: 1000 };
 
-function overrideOf({
+function toLimitOverride({
   requestsPerUnit,
-  unit: its,
+  unit: limitUnit,
   unitMultiplier,
 }: RateLimitDescriptor_RateLimitOverride): LimitOverride {
   const multiplier = unitMultiplier === undefined ? {} : { unitMultiplier };
-  return { requestsPerUnit, unit: its, ...multiplier };
+  return { requestsPerUnit, unit: limitUnit, ...multiplier };
 }
 
-function judge(bytes: Uint8Array): RateLimitRequest {
+function decodeWithGeneratedCode(bytes: Uint8Array): RateLimitRequest {
   const message = fromBinary(RateLimitRequestSchema, bytes);
   return {
     domain: message.domain,
     hitsAddend: message.hitsAddend,
     descriptors: message.descriptors.map(({ entries, limit, hitsAddend, isNegativeHits }) => ({
       entries: entries.map(({ key, value }) => ({ key, value })),
-      limit: limit === undefined ? null : overrideOf(limit),
+      limit: limit === undefined ? null : toLimitOverride(limit),
       hitsAddend: hitsAddend === undefined ? HITS_UNSET : Number(hitsAddend),
       isNegativeHits,
     })),
@@ -43,7 +43,7 @@ const text = fc.string({ unit: 'grapheme', maxLength: 30 });
 const uint32 = fc.oneof(fc.nat({ max: 300 }), fc.nat({ max: 2 ** 32 - 1 }));
 const hits53 = fc.oneof(fc.nat({ max: 300 }), fc.maxSafeNat()).map(BigInt);
 
-/** Enums are open: any number of 32 bits may come. */
+/** Enums are open, so any 32-bit number is valid. */
 const unit = fc.integer().map((number) => number as RateLimitUnit);
 
 const unitMultiplier = fc.option(uint32, { nil: undefined });
@@ -66,7 +66,7 @@ const message = fc
   })
   .map((init) => toBinary(RateLimitRequestSchema, create(RateLimitRequestSchema, init)));
 
-/** Fields as no encoder would write them: repeated, out of order, padded, unknown in between. */
+/** Generates fields that no encoder would write: repeated, out of order, padded or unknown. */
 const padding = fc.nat({ max: 9 });
 const paddedNumber = (
   field: number,
@@ -127,13 +127,13 @@ const requestField = fc.oneof(
   paddedNumber(3, anyNumber),
   unknown,
 );
-const wild = fc.array(requestField, { maxLength: 8 }).map((fields) => concat(...fields));
+const unusualMessage = fc.array(requestField, { maxLength: 8 }).map((fields) => concat(...fields));
 
-describe('decoding, judged by the generated code', () => {
+describe('decoding, compared with the generated code', () => {
   it('reads what an encoder writes', () => {
     fc.assert(
       fc.property(message, (bytes) => {
-        expect(decodeRateLimitRequest(bytes)).toEqual(judge(bytes));
+        expect(decodeRateLimitRequest(bytes)).toEqual(decodeWithGeneratedCode(bytes));
       }),
       RUNS,
     );
@@ -141,68 +141,68 @@ describe('decoding, judged by the generated code', () => {
 
   it('reads fields that are repeated, split, padded, unknown or out of order', () => {
     fc.assert(
-      fc.property(wild, (bytes) => {
-        expect(decodeRateLimitRequest(bytes)).toEqual(judge(bytes));
+      fc.property(unusualMessage, (bytes) => {
+        expect(decodeRateLimitRequest(bytes)).toEqual(decodeWithGeneratedCode(bytes));
       }),
       RUNS,
     );
   });
 
-  it('reads two messages in a row as one merged message', () => {
+  it('merges two concatenated messages', () => {
     fc.assert(
-      fc.property(wild, wild, (first, second) => {
+      fc.property(unusualMessage, unusualMessage, (first, second) => {
         const bytes = concat(first, second);
-        expect(decodeRateLimitRequest(bytes)).toEqual(judge(bytes));
+        expect(decodeRateLimitRequest(bytes)).toEqual(decodeWithGeneratedCode(bytes));
       }),
       { numRuns: 300 },
     );
   });
 });
 
-/** True when the bytes were read, false when they were refused as they should be. */
-function isRead(bytes: Uint8Array): boolean {
+/** Returns false if the bytes are malformed. Other errors are thrown. */
+function canDecode(bytes: Uint8Array): boolean {
   try {
     decodeRateLimitRequest(bytes);
     return true;
   } catch (error) {
-    if (error instanceof MalformedMessage) return false;
+    if (error instanceof MalformedMessageError) return false;
     throw error;
   }
 }
 
-describe('bytes that are no message', () => {
-  it('are refused at every cut that is not between two fields of the request', () => {
+describe('malformed bytes', () => {
+  it('are rejected if truncated anywhere but between top-level fields', () => {
     const fields = fc.array(requestField, { minLength: 1, maxLength: 5 });
     fc.assert(
       fc.property(fields, (parts) => {
         const bytes = concat(...parts);
-        const whole = new Set([0]);
-        let at = 0;
-        for (const part of parts) whole.add((at += part.length));
+        const boundaries = new Set([0]);
+        let offset = 0;
+        for (const part of parts) boundaries.add((offset += part.length));
         for (let cut = 0; cut <= bytes.length; cut++) {
-          expect(isRead(bytes.subarray(0, cut)), `cut at ${cut}`).toBe(whole.has(cut));
+          expect(canDecode(bytes.subarray(0, cut)), `cut at ${cut}`).toBe(boundaries.has(cut));
         }
       }),
       { numRuns: 300 },
     );
   });
 
-  it('are refused as malformed, never by another error, whatever they are', () => {
+  it('cause only MalformedMessageError for random input', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 64 }), (bytes) => {
-        isRead(bytes);
+        canDecode(bytes);
       }),
       { numRuns: 20_000 },
     );
   });
 
-  it('are refused as malformed when a byte of a message is changed', () => {
+  it('cause only MalformedMessageError if one byte of a message is changed', () => {
     fc.assert(
-      fc.property(wild, fc.nat(), fc.nat({ max: 255 }), (bytes, where, byte) => {
+      fc.property(unusualMessage, fc.nat(), fc.nat({ max: 255 }), (bytes, position, byte) => {
         fc.pre(bytes.length > 0);
         const changed = bytes.slice();
-        changed[where % bytes.length] = byte;
-        isRead(changed);
+        changed[position % bytes.length] = byte;
+        canDecode(changed);
       }),
       { numRuns: 5000 },
     );

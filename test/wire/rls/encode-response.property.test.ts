@@ -1,19 +1,19 @@
-/** The encoder against protobuf-es's generated code: not only the same message, the same bytes. */
+/** Compares the encoder with the code that protobuf-es generates, byte for byte. */
 import { create, toBinary } from '@bufbuild/protobuf';
 import { describe, expect, it } from 'vitest';
 import type { JsonObject } from '../../../src/core/rules/limits-file.ts';
 import { isUnit } from '../../../src/core/rules/unit.ts';
 import { EPOCH_CALENDAR } from '../../../src/core/rules/window.ts';
-import type { Answer, Code, Status } from '../../../src/core/verdict/answer.ts';
+import type { Code, RateLimitResponse, Status } from '../../../src/core/verdict/response.ts';
 import { RateLimitResponseSchema } from '../../../src/gen/envoy/service/ratelimit/v3/rls_pb.ts';
 import { encodeRateLimitResponse } from '../../../src/wire/rls/encode-response.ts';
 import { fc } from '../../support/seeded.ts';
-import { rule } from './answers.ts';
+import { rule } from './responses.ts';
 import { toHex } from './wire-bytes.ts';
 
 const code = fc.constantFrom<Code>(0, 1, 2);
 const unit = fc.integer({ min: 1, max: 7 }).map((value) => {
-  if (!isUnit(value)) throw new RangeError(`${value} is no unit`);
+  if (!isUnit(value)) throw new RangeError(`${value} is not a unit`);
   return value;
 });
 const times = fc.constantFrom(1, 1, 2, 300);
@@ -28,8 +28,8 @@ const status: fc.Arbitrary<Status> = fc.record({
   rule: fc.option(
     fc
       .record({ requestsPerUnit: uint32, unit, times, name: text, unlimited: fc.boolean() })
-      .map(({ unit: its, times: of, ...rest }) =>
-        rule({ ...rest, window: EPOCH_CALENDAR.of(its, of) }),
+      .map(({ unit: windowUnit, times: windowTimes, ...rest }) =>
+        rule({ ...rest, window: EPOCH_CALENDAR.getWindow(windowUnit, windowTimes) }),
       ),
   ),
   remaining: uint32,
@@ -40,7 +40,7 @@ const metadata = fc
   .dictionary(text, fc.jsonValue({ maxDepth: 4, stringUnit: 'grapheme' }), { maxKeys: 5 })
   .map((value) => value as JsonObject);
 const headers = fc.option(fc.array(fc.record({ key: text, value: text }), { maxLength: 5 }));
-const anyAnswer: fc.Arbitrary<Answer> = fc.record({
+const anyResponse: fc.Arbitrary<RateLimitResponse> = fc.record({
   overallCode: code,
   statuses: fc.oneof(
     { weight: 50, arbitrary: fc.array(status, { maxLength: 6 }) },
@@ -51,36 +51,41 @@ const anyAnswer: fc.Arbitrary<Answer> = fc.record({
   dynamicMetadata: fc.option(metadata),
 });
 
-function byGeneratedCode(answer: Answer): Uint8Array {
+function encodeWithGeneratedCode(response: RateLimitResponse): Uint8Array {
   const message = create(RateLimitResponseSchema, {
-    overallCode: answer.overallCode,
-    statuses: answer.statuses.map((given) => ({
-      code: given.code,
-      limitRemaining: given.remaining,
-      shadowOverLimit: given.isShadowOver,
-      ...(given.rule === null || given.rule.unlimited ? {} : limitOf(given, given.rule)),
+    overallCode: response.overallCode,
+    statuses: response.statuses.map((source) => ({
+      code: source.code,
+      limitRemaining: source.remaining,
+      shadowOverLimit: source.isShadowOver,
+      ...(source.rule === null || source.rule.unlimited ? {} : toLimitFields(source, source.rule)),
     })),
-    responseHeadersToAdd: answer.responseHeaders?.map((header) => ({ ...header })) ?? [],
-    requestHeadersToAdd: answer.requestHeaders?.map((header) => ({ ...header })) ?? [],
-    ...(answer.dynamicMetadata === null ? {} : { dynamicMetadata: answer.dynamicMetadata }),
+    responseHeadersToAdd: response.responseHeaders?.map((header) => ({ ...header })) ?? [],
+    requestHeadersToAdd: response.requestHeaders?.map((header) => ({ ...header })) ?? [],
+    ...(response.dynamicMetadata === null ? {} : { dynamicMetadata: response.dynamicMetadata }),
   });
   return toBinary(RateLimitResponseSchema, message);
 }
 
-function limitOf(given: Status, { requestsPerUnit, limit, name }: NonNullable<Status['rule']>) {
+function toLimitFields(
+  source: Status,
+  { requestsPerUnit, limit, name }: NonNullable<Status['rule']>,
+) {
   const { window } = limit;
-  const multiplier = window.times === 1 ? {} : { unitMultiplier: window.times };
+  const multiplier = window.multiplier === 1 ? {} : { unitMultiplier: window.multiplier };
   return {
     currentLimit: { requestsPerUnit, unit: window.unit, name, ...multiplier },
-    durationUntilReset: { seconds: BigInt(given.resetSeconds) },
+    durationUntilReset: { seconds: BigInt(source.resetSeconds) },
   };
 }
 
-describe('encoding, judged by the generated code', () => {
+describe('encoding, compared with the generated code', () => {
   it('writes the same bytes', () => {
     fc.assert(
-      fc.property(anyAnswer, (answer) => {
-        expect(toHex(encodeRateLimitResponse(answer))).toBe(toHex(byGeneratedCode(answer)));
+      fc.property(anyResponse, (response) => {
+        expect(toHex(encodeRateLimitResponse(response))).toBe(
+          toHex(encodeWithGeneratedCode(response)),
+        );
       }),
       { numRuns: 1000 },
     );

@@ -3,64 +3,68 @@ import { describe, expect, it } from 'vitest';
 import type { JsonObject, JsonValue } from '../../../src/core/rules/limits-file.ts';
 import { Unit } from '../../../src/core/rules/unit.ts';
 import { EPOCH_CALENDAR } from '../../../src/core/rules/window.ts';
-import { type Answer, Code, REMAINING_UNLIMITED } from '../../../src/core/verdict/answer.ts';
+import {
+  Code,
+  type RateLimitResponse,
+  REMAINING_UNLIMITED,
+} from '../../../src/core/verdict/response.ts';
 import { RateLimitResponseSchema } from '../../../src/gen/envoy/service/ratelimit/v3/rls_pb.ts';
 import { encodeRateLimitResponse } from '../../../src/wire/rls/encode-response.ts';
 import { STRUCT_DEPTH_MAX } from '../../../src/wire/rls/encode-struct.ts';
-import { answer, rule, status } from './answers.ts';
+import { response, rule, status } from './responses.ts';
 import { toHex } from './wire-bytes.ts';
 
-const encodeHex = (given: Answer): string => toHex(encodeRateLimitResponse(given));
-const decode = (given: Answer) =>
-  fromBinary(RateLimitResponseSchema, encodeRateLimitResponse(given));
+const encodeHex = (input: RateLimitResponse): string => toHex(encodeRateLimitResponse(input));
+const decode = (input: RateLimitResponse) =>
+  fromBinary(RateLimitResponseSchema, encodeRateLimitResponse(input));
 
-describe('an answer in bytes', () => {
-  const cases: [name: string, given: Answer, bytes: string][] = [
-    ['a code of 0 is left out', answer({ overallCode: Code.UNKNOWN }), ''],
-    ['OK', answer(), '0801'],
-    ['over limit', answer({ overallCode: Code.OVER_LIMIT }), '0802'],
+describe('the encoded response', () => {
+  const cases: [name: string, input: RateLimitResponse, bytes: string][] = [
+    ['a code of 0 is left out', response({ overallCode: Code.UNKNOWN }), ''],
+    ['OK', response(), '0801'],
+    ['over limit', response({ overallCode: Code.OVER_LIMIT }), '0802'],
     [
       'a descriptor without a rule: its code alone',
-      answer({ statuses: [status()] }),
+      response({ statuses: [status()] }),
       '0801 1202 0801',
     ],
     [
       'a descriptor without a rule never has a duration',
-      answer({ statuses: [status({ resetSeconds: 60 })] }),
+      response({ statuses: [status({ resetSeconds: 60 })] }),
       '0801 1202 0801',
     ],
     [
-      'a status that says nothing is still there',
-      answer({ statuses: [status({ code: Code.UNKNOWN })] }),
+      'an empty status is still written',
+      response({ statuses: [status({ code: Code.UNKNOWN })] }),
       '0801 1200',
     ],
     [
       'a limit',
-      answer({ statuses: [status({ rule: rule(), remaining: 9, resetSeconds: 42 })] }),
+      response({ statuses: [status({ rule: rule(), remaining: 9, resetSeconds: 42 })] }),
       '0801 120e 0801 1204 080a 1002 1809 2202 082a',
     ],
     [
       'a limit of several units',
-      answer({
-        statuses: [status({ rule: rule({ window: EPOCH_CALENDAR.of(Unit.MINUTE, 5) }) })],
+      response({
+        statuses: [status({ rule: rule({ window: EPOCH_CALENDAR.getWindow(Unit.MINUTE, 5) }) })],
       }),
       '0801 120e 0801 1208 080a 1002 2202 0805 2200',
     ],
     [
       'a limit that is over in shadow mode',
-      answer({ statuses: [status({ isShadowOver: true })] }),
+      response({ statuses: [status({ isShadowOver: true })] }),
       '0801 1204 0801 3001',
     ],
     [
       'a limit with a name',
-      answer({
+      response({
         statuses: [status({ rule: rule({ name: 'per user' }), remaining: 9, resetSeconds: 42 })],
       }),
       '0801 1218 0801 120e 080a 1002 1a08 7065722075736572 1809 2202 082a',
     ],
     [
       'nothing remaining and nothing to wait for: an empty duration',
-      answer({
+      response({
         overallCode: Code.OVER_LIMIT,
         statuses: [status({ code: Code.OVER_LIMIT, rule: rule() })],
       }),
@@ -68,7 +72,7 @@ describe('an answer in bytes', () => {
     ],
     [
       'a limit of 0',
-      answer({
+      response({
         statuses: [
           status({ rule: rule({ requestsPerUnit: 0, unit: Unit.WEEK }), resetSeconds: 1 }),
         ],
@@ -77,7 +81,7 @@ describe('an answer in bytes', () => {
     ],
     [
       'an unlimited rule: no limit, no duration, the most remaining',
-      answer({
+      response({
         statuses: [
           status({
             rule: rule({ unlimited: true, unit: Unit.UNKNOWN, name: 'free' }),
@@ -90,21 +94,21 @@ describe('an answer in bytes', () => {
     ],
     [
       'the largest limit',
-      answer({
+      response({
         statuses: [status({ rule: rule({ requestsPerUnit: 2 ** 32 - 1 }), remaining: 2 ** 31 })],
       }),
       '0801 1214 0801 1208 08ffffffff0f 1002 188080808008 2200',
     ],
     [
       'statuses in their order',
-      answer({
+      response({
         statuses: [status({ remaining: 1 }), status({ remaining: 2 }), status({ remaining: 3 })],
       }),
       '0801 1204 0801 1801 1204 0801 1802 1204 0801 1803',
     ],
     [
       'headers in their order',
-      answer({
+      response({
         responseHeaders: [
           { key: 'a', value: '1' },
           { key: 'b', value: '' },
@@ -113,36 +117,48 @@ describe('an answer in bytes', () => {
       }),
       '0801 1a06 0a0161 120131 1a03 0a0162 1a00',
     ],
-    ['no headers', answer({ responseHeaders: [] }), '0801'],
-    ['empty metadata', answer({ dynamicMetadata: {} }), '0801 3200'],
-    ['null', answer({ dynamicMetadata: { k: null } }), '0801 3209 0a07 0a016b 1202 0800'],
-    ['false', answer({ dynamicMetadata: { k: false } }), '0801 3209 0a07 0a016b 1202 2000'],
-    ['true', answer({ dynamicMetadata: { k: true } }), '0801 3209 0a07 0a016b 1202 2001'],
+    ['no headers', response({ responseHeaders: [] }), '0801'],
+    ['empty metadata', response({ dynamicMetadata: {} }), '0801 3200'],
+    ['null', response({ dynamicMetadata: { k: null } }), '0801 3209 0a07 0a016b 1202 0800'],
+    ['false', response({ dynamicMetadata: { k: false } }), '0801 3209 0a07 0a016b 1202 2000'],
+    ['true', response({ dynamicMetadata: { k: true } }), '0801 3209 0a07 0a016b 1202 2001'],
     [
       'a number',
-      answer({ dynamicMetadata: { k: 1.5 } }),
+      response({ dynamicMetadata: { k: 1.5 } }),
       '0801 3210 0a0e 0a016b 1209 11000000000000f83f',
     ],
-    ['0', answer({ dynamicMetadata: { k: 0 } }), '0801 3210 0a0e 0a016b 1209 110000000000000000'],
-    ['−0', answer({ dynamicMetadata: { k: -0 } }), '0801 3210 0a0e 0a016b 1209 110000000000000080'],
-    ['a string', answer({ dynamicMetadata: { k: 'v' } }), '0801 320a 0a08 0a016b 1203 1a0176'],
-    ['an empty string', answer({ dynamicMetadata: { k: '' } }), '0801 3209 0a07 0a016b 1202 1a00'],
-    ['an empty key', answer({ dynamicMetadata: { '': '' } }), '0801 3208 0a06 0a00 1202 1a00'],
-    ['an empty list', answer({ dynamicMetadata: { k: [] } }), '0801 3209 0a07 0a016b 1202 3200'],
-    ['an empty object', answer({ dynamicMetadata: { k: {} } }), '0801 3209 0a07 0a016b 1202 2a00'],
+    ['0', response({ dynamicMetadata: { k: 0 } }), '0801 3210 0a0e 0a016b 1209 110000000000000000'],
+    [
+      '−0',
+      response({ dynamicMetadata: { k: -0 } }),
+      '0801 3210 0a0e 0a016b 1209 110000000000000080',
+    ],
+    ['a string', response({ dynamicMetadata: { k: 'v' } }), '0801 320a 0a08 0a016b 1203 1a0176'],
+    [
+      'an empty string',
+      response({ dynamicMetadata: { k: '' } }),
+      '0801 3209 0a07 0a016b 1202 1a00',
+    ],
+    ['an empty key', response({ dynamicMetadata: { '': '' } }), '0801 3208 0a06 0a00 1202 1a00'],
+    ['an empty list', response({ dynamicMetadata: { k: [] } }), '0801 3209 0a07 0a016b 1202 3200'],
+    [
+      'an empty object',
+      response({ dynamicMetadata: { k: {} } }),
+      '0801 3209 0a07 0a016b 1202 2a00',
+    ],
     [
       'a list in its order',
-      answer({ dynamicMetadata: { k: ['a', null] } }),
+      response({ dynamicMetadata: { k: ['a', null] } }),
       '0801 3212 0a10 0a016b 120b 3209 0a03 1a0161 0a02 0800',
     ],
     [
       'keys in their order',
-      answer({ dynamicMetadata: { b: '', a: '' } }),
+      response({ dynamicMetadata: { b: '', a: '' } }),
       '0801 3212 0a07 0a0162 1202 1a00 0a07 0a0161 1202 1a00',
     ],
     [
       'everything, by field number',
-      answer({
+      response({
         statuses: [status()],
         responseHeaders: [{ key: 'a', value: '' }],
         dynamicMetadata: {},
@@ -150,8 +166,8 @@ describe('an answer in bytes', () => {
       '0801 1202 0801 1a03 0a0161 3200',
     ],
   ];
-  it.each(cases)('%s', (_name, given, bytes) => {
-    expect(encodeHex(given)).toBe(bytes.replaceAll(' ', ''));
+  it.each(cases)('%s', (_name, input, bytes) => {
+    expect(encodeHex(input)).toBe(bytes.replaceAll(' ', ''));
   });
 });
 
@@ -168,36 +184,39 @@ describe('numbers', () => {
     268_435_456,
     2 ** 32 - 1,
   ];
-  it.each(edges)('%d is read back as it was', (value) => {
-    const given = answer({
+  it.each(edges)('%d round-trips', (value) => {
+    const input = response({
       statuses: [status({ rule: rule({ requestsPerUnit: value }), remaining: value })],
     });
-    const [read] = decode(given).statuses;
-    expect([read?.currentLimit?.requestsPerUnit, read?.limitRemaining]).toEqual([value, value]);
+    const [decoded] = decode(input).statuses;
+    expect([decoded?.currentLimit?.requestsPerUnit, decoded?.limitRemaining]).toEqual([
+      value,
+      value,
+    ]);
   });
 });
 
-describe('text in an answer', () => {
+describe('strings in a response', () => {
   const texts = [
     ['ASCII of 127 bytes', 'a'.repeat(127)],
     ['ASCII of 128 bytes', 'a'.repeat(128)],
     ['two, three and four bytes', 'é日😀'],
     ['wide text whose length takes two bytes', '日'.repeat(60)],
     ['ASCII, then wide', `${'a'.repeat(200)}é`],
-    ['longer than the room', 'x'.repeat(100_000)],
-    ['wide and longer than the room', '日'.repeat(100_000)],
+    ['longer than the buffer', 'x'.repeat(100_000)],
+    ['wide and longer than the buffer', '日'.repeat(100_000)],
   ] as const;
   it.each(texts)('%s', (_name, text) => {
-    const read = decode(
-      answer({
+    const decoded = decode(
+      response({
         statuses: [status({ rule: rule({ name: text }) })],
         responseHeaders: [{ key: text, value: text }],
         dynamicMetadata: { [text]: text },
       }),
     );
-    expect(read.statuses[0]?.currentLimit?.name).toBe(text);
-    expect(read.responseHeadersToAdd[0]).toMatchObject({ key: text, value: text });
-    expect(read.dynamicMetadata).toEqual({ [text]: text });
+    expect(decoded.statuses[0]?.currentLimit?.name).toBe(text);
+    expect(decoded.responseHeadersToAdd[0]).toMatchObject({ key: text, value: text });
+    expect(decoded.dynamicMetadata).toEqual({ [text]: text });
   });
 
   it.each([
@@ -206,25 +225,25 @@ describe('text in an answer', () => {
     ['\ud83d', '\ufffd'],
     ['\ude00\ud83d', '\ufffd\ufffd'],
   ])('a lone surrogate becomes U+FFFD (%#)', (text, expected) => {
-    expect(decode(answer({ dynamicMetadata: { [text]: text } })).dynamicMetadata).toEqual({
+    expect(decode(response({ dynamicMetadata: { [text]: text } })).dynamicMetadata).toEqual({
       [expected]: expected,
     });
   });
 });
 
 describe('metadata', () => {
-  it('keeps keys that name parts of every object', () => {
+  it('keeps keys that are also Object.prototype properties', () => {
     const text = '{"__proto__":{"a":1},"constructor":"c","toString":[]}';
-    const read = decode(answer({ dynamicMetadata: JSON.parse(text) as JsonObject }));
-    expect(JSON.stringify(read.dynamicMetadata)).toBe(text);
+    const decoded = decode(response({ dynamicMetadata: JSON.parse(text) as JsonObject }));
+    expect(JSON.stringify(decoded.dynamicMetadata)).toBe(text);
   });
 
-  it('carries numbers that JSON has no word for', () => {
-    const bytes = encodeHex(answer({ dynamicMetadata: { k: Number.POSITIVE_INFINITY } }));
+  it('encodes numbers that JSON cannot represent', () => {
+    const bytes = encodeHex(response({ dynamicMetadata: { k: Number.POSITIVE_INFINITY } }));
     expect(bytes).toContain('11000000000000f07f');
   });
 
-  /** A value inside `depth` objects or lists. */
+  /** Nests a value in `depth` objects or arrays. */
   function nested(depth: number, wrap: (value: JsonValue) => JsonValue): JsonValue {
     let value: JsonValue = 'core';
     for (let i = 0; i < depth; i++) value = wrap(value);
@@ -233,35 +252,35 @@ describe('metadata', () => {
   it.each([
     ['objects', (k: JsonValue): JsonValue => ({ k })],
     ['lists', (k: JsonValue): JsonValue => [k]],
-  ])('is read back at the deepest nesting: %s', (_name, wrap) => {
+  ])('round-trips at the maximum depth: %s', (_name, wrap) => {
     const dynamicMetadata = { k: nested(STRUCT_DEPTH_MAX - 1, wrap) };
-    expect(decode(answer({ dynamicMetadata })).dynamicMetadata).toEqual(dynamicMetadata);
+    expect(decode(response({ dynamicMetadata })).dynamicMetadata).toEqual(dynamicMetadata);
   });
 
-  it('is null where it is nested deeper, so that the rest can be read', () => {
+  it('replaces deeper values with null, so that the rest stays readable', () => {
     const deep = { other: 1, k: nested(5000, (k) => ({ k })) };
-    const read = decode(answer({ dynamicMetadata: deep })).dynamicMetadata;
-    const levels = JSON.stringify(read).match(/\{/g)?.length;
-    expect([read?.['other'], levels]).toEqual([1, STRUCT_DEPTH_MAX]);
-    expect(JSON.stringify(read)).toContain('{"k":null}');
+    const decoded = decode(response({ dynamicMetadata: deep })).dynamicMetadata;
+    const levels = JSON.stringify(decoded).match(/\{/g)?.length;
+    expect([decoded?.['other'], levels]).toEqual([1, STRUCT_DEPTH_MAX]);
+    expect(JSON.stringify(decoded)).toContain('{"k":null}');
   });
 });
 
-describe('the bytes returned', () => {
-  it('are made anew after an answer of the same length, a larger one, and their reuse', () => {
-    const given = [0, 1, 4, 256, 1, 0].map((count) =>
-      answer({
+describe('the returned bytes', () => {
+  it('are rewritten for each response, even if the caller changed the previous ones', () => {
+    const input = [0, 1, 4, 256, 1, 0].map((count) =>
+      response({
         statuses: Array.from({ length: count }, () => status({ rule: rule(), remaining: count })),
       }),
     );
     for (const overallCode of [Code.OK, Code.OVER_LIMIT, Code.OK]) {
-      for (const each of given) {
-        const read = decode({ ...each, overallCode });
-        expect(read.overallCode).toBe(overallCode);
-        expect(read.statuses.map(({ limitRemaining }) => limitRemaining)).toEqual(
-          each.statuses.map(({ remaining }) => remaining),
+      for (const item of input) {
+        const decoded = decode({ ...item, overallCode });
+        expect(decoded.overallCode).toBe(overallCode);
+        expect(decoded.statuses.map(({ limitRemaining }) => limitRemaining)).toEqual(
+          item.statuses.map(({ remaining }) => remaining),
         );
-        encodeRateLimitResponse(each).fill(0xff);
+        encodeRateLimitResponse(item).fill(0xff);
       }
     }
   });
@@ -270,15 +289,20 @@ describe('the bytes returned', () => {
     const statuses = Array.from({ length: 10_000 }, (_, i) =>
       status({ rule: rule(), remaining: i, resetSeconds: 1 }),
     );
-    const read = decode(answer({ statuses }));
-    expect(read.statuses.map(({ limitRemaining }) => limitRemaining)).toEqual(
+    const decoded = decode(response({ statuses }));
+    expect(decoded.statuses.map(({ limitRemaining }) => limitRemaining)).toEqual(
       statuses.map(({ remaining }) => remaining),
     );
   });
 
-  it('are right after an answer far larger than most', () => {
-    encodeRateLimitResponse(answer({ dynamicMetadata: { k: 'x'.repeat(1_000_000) } }));
-    expect(encodeHex(answer())).toBe('0801');
-    expect(encodeHex(answer({ statuses: [status()] }))).toBe('080112020801');
+  it('are correct after a very large response', () => {
+    encodeRateLimitResponse(response({ dynamicMetadata: { k: 'x'.repeat(1_000_000) } }));
+    expect(encodeHex(response())).toBe('0801');
+    expect(encodeHex(response({ statuses: [status()] }))).toBe('080112020801');
   });
+});
+
+it('caps a reset time beyond 32 bits instead of wrapping it', () => {
+  const input = response({ statuses: [status({ rule: rule(), resetSeconds: 2 ** 32 + 5 })] });
+  expect(decode(input).statuses[0]?.durationUntilReset?.seconds).toBe(4_294_967_295n);
 });

@@ -4,9 +4,9 @@ import { TextCache } from '../../../src/wire/rls/text-cache.ts';
 const ascii = (bytes: Uint8Array, start: number, end: number): string =>
   Buffer.from(bytes.subarray(start, end)).toString('latin1');
 
-test('texts that share slots and drive each other out are each read as themselves', () => {
+test('returns the right string when strings evict each other', () => {
   const cache = new TextCache(ascii);
-  // Four for each slot; every length modulo four, and texts that differ in one byte alone.
+  // Four strings per slot, with every length modulo 4, and some that differ in only one byte.
   const texts = Array.from(
     { length: 4096 },
     (_, i) => `${'k'.repeat(i % 7)}${i}${'x'.repeat(i % 5)}`,
@@ -17,7 +17,7 @@ test('texts that share slots and drive each other out are each read as themselve
   }
 });
 
-test('names that differ in a number at their end nearly all have slots of their own', () => {
+test('rarely collides for names that differ only in a numeric suffix', () => {
   let decoded = 0;
   const cache = new TextCache((bytes, start, end) => {
     decoded += 1;

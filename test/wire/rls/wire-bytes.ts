@@ -1,4 +1,4 @@
-/** Protobuf's wire format piece by piece, so that tests can also write what no encoder would. */
+/** Builds the protobuf wire format by hand, so that tests can also write what no encoder would. */
 
 export const hex = (text: string): Uint8Array =>
   new Uint8Array(Buffer.from(text.replaceAll(' ', ''), 'hex'));
@@ -9,7 +9,7 @@ export function concat(...parts: readonly Uint8Array[]): Uint8Array {
   return new Uint8Array(Buffer.concat(parts));
 }
 
-/** A varint of 64 bits, made longer than it need be by `padding` empty groups of seven bits. */
+/** Encodes a 64-bit varint with `padding` redundant bytes. */
 export function varint(value: bigint | number, padding = 0): Uint8Array {
   const bytes: number[] = [];
   let rest = BigInt.asUintN(64, BigInt(value));

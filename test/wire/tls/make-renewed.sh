@@ -1,6 +1,6 @@
 #!/bin/sh
-# Made the certificates in renewed/, good for 100 years but for `ended`: a new authority, an old one with a
-# server that has ended, two callers of the old one, and a list that takes one of them back.
+# Generates the certificates in renewed/: an old and a new CA, a client of the new CA, three clients of the
+# old CA (valid, revoked and expired), and three revocation lists. Certificates last 100 years, except `ended`.
 set -eu
 cd "$(dirname "$0")/renewed"
 key() { openssl ecparam -name prime256v1 -genkey -noout -out "$1.key.pem"; }

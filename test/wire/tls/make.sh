@@ -1,6 +1,6 @@
 #!/bin/sh
-# Made these certificates, good for 100 years: a CA, a server for localhost, and two callers that
-# carry a name each. The keys guard nothing.
+# Generates the test certificates, valid for 100 years: a CA, a server for localhost, and two clients with
+# different SANs. The keys are not secret.
 set -eu
 cd "$(dirname "$0")"
 key() { openssl ecparam -name prime256v1 -genkey -noout -out "$1.key.pem"; }

@@ -14,7 +14,7 @@ spec:
     - name: ask
       image: {{ include "weir.image" . }}
       imagePullPolicy: {{ .Values.image.pullPolicy }}
-      # Its certificate may be of any authority.
+      # This readiness check skips certificate verification, because any CA may have issued the certificate.
       env: [{ name: NODE_TLS_REJECT_UNAUTHORIZED, value: "0" }]
       command: [node, -e]
       args:

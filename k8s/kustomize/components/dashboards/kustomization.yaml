@@ -1,4 +1,4 @@
-# Dashboards for a Grafana whose sidecar looks for the label grafana_dashboard.
+# Grafana's sidecar discovers these dashboards by the grafana_dashboard label.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 components: [../../../../monitoring/grafana]

@@ -1,4 +1,4 @@
-# Metrics and alerts for the Prometheus operator, which must be there.
+# Adds a PodMonitor and alert rules. Requires the Prometheus Operator.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources: [pod-monitor.yaml, ../../../../monitoring/kubernetes]

@@ -3,7 +3,7 @@ kind: PodMonitor
 metadata:
   name: weir
 spec:
-  # The scrape job is called weir, as the alerts in monitoring/ have it.
+  # Names the scrape job weir, which the alert rules in monitoring/ expect.
   jobLabel: app.kubernetes.io/name
   selector:
     matchLabels: { app.kubernetes.io/name: weir }

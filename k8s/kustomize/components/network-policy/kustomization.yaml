@@ -1,4 +1,4 @@
-# Who may ask Weir: add `from` to the port of gRPC to name your gateways.
+# Restricts ingress to Weir. To allow only your gateways, add `from` to the rule for the gRPC port.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources: [network-policy.yaml]

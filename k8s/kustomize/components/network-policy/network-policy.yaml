@@ -8,10 +8,10 @@ spec:
   policyTypes: [Ingress]
   ingress:
     - ports: [{ port: grpc }]
-    # Health probes of the nodes.
+    # The kubelet's health probes use this port.
     - ports: [{ port: http }]
     - ports: [{ port: metrics }]
-    # Weir's own Redis and voters, where there are any.
+    # Only Weir's pods can reach the bundled Redis and the voters.
     - ports: [{ port: redis }, { port: peer }]
       from:
         - podSelector:

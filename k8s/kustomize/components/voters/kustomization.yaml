@@ -1,5 +1,6 @@
-# Three voters that lend shares of limits with `quota: leased`, each with a disk. They speak TLS by a Secret
-# weir-quota-tls with tls.crt, tls.key and ca.crt; its certificate names weir-voter-0.weir-voter and so on.
+# Adds three voters, each with a persistent volume, for limits with `quota: leased`. Requires a Secret named
+# weir-quota-tls with tls.crt, tls.key and ca.crt. The certificate must be valid for every voter's name, such as
+# weir-voter-0.weir-voter.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources: [voters.yaml]

@@ -1,4 +1,4 @@
-# The Prometheus that the dashboards ask. Leave it out where Grafana knows one already.
+# The Prometheus data source for the dashboards. Omit this file if Grafana already has one.
 apiVersion: 1
 datasources:
   - name: Weir
@@ -9,5 +9,5 @@ datasources:
     isDefault: true
     jsonData:
       httpMethod: POST
-      # The scrape_interval of Prometheus: rates are taken over four of them.
+      # Must match the Prometheus scrape_interval. Grafana computes rates over at least four intervals.
       timeInterval: 15s

@@ -1,56 +1,71 @@
 /**
- * Bins: a counter's key is hashed into one of a fixed number, and all keys of a bin carry its hash
- * tag. So counters spread over the slots, and yet those of a bin can go in one call. The number of
- * bins is part of where counters are: replicas with different numbers would count apart.
+ * Hashes each counter key into one of a fixed number of bins. All keys of a bin carry its hash tag, so counters spread
+ * over the slots while those of one bin can share a call. All Weir replicas must use the same number of bins, or they
+ * would count separately.
  */
-import type { Charge } from '../../../limiter/counter-store.ts';
-import { type CallRoute, ONLY_ROUTE } from '../call-route.ts';
+import type { CounterName } from '../../../limiter/counter-store.ts';
+import { type CallRoute, DEFAULT_ROUTE } from '../call-route.ts';
 import { KEY_CHARACTERS_MAX } from '../counter-key.ts';
-import { hashTag, slotOf } from './slots.ts';
+import { computeSlot, findHashTag } from './slots.ts';
 
-/** Many for each node, so that none has a much larger share, few for each call. */
+/** Enough bins to balance the nodes, and few enough to keep batches large. */
 export const BINS_DEFAULT = 256;
 export const BINS_MAX = 16_384;
 
 const FNV_BASIS = 0x811c9dc5;
 const FNV_PRIME = 0x01000193;
 
+function extendHash(start: number, text: string): number {
+  const length = Math.min(text.length, KEY_CHARACTERS_MAX);
+  let hash = start | 0;
+  for (let index = 0; index < length; index += 1) {
+    // command-writer.ts explains why the method is not called directly.
+    hash = Math.imul(hash ^ String.prototype.charCodeAt.call(text, index), FNV_PRIME);
+  }
+  return hash;
+}
+
 export class Bins {
   readonly count: number;
-  /** By bin: as usual, and to a node that the bin's slot is being moved to. */
+  /** The routes are indexed by bin. `askingRoutes` are for a node that is importing the bin's slot. */
   readonly routes: readonly CallRoute[];
   readonly askingRoutes: readonly CallRoute[];
-  /** By bin. */
+  /** The routes of node calls, indexed by the anchor bin (node-calls.ts). */
+  readonly nodeRoutes: readonly CallRoute[];
+  /** The hash slot of each bin. */
   readonly slots: readonly number[];
 
-  /** Throws a RangeError when the tags would not be what the slot goes by. */
+  /** Throws a RangeError if `count` is out of range or the prefix would override the hash tags. */
   constructor(count: number, keyPrefix: string) {
     if (!Number.isSafeInteger(count) || count < 1 || count > BINS_MAX) {
-      throw new RangeError(`bins must be a whole number from 1 to ${BINS_MAX}, not ${count}`);
+      throw new RangeError(`bins must be an integer from 1 to ${BINS_MAX}, got ${count}`);
     }
     const tags = Array.from({ length: count }, (_, bin) => `{b${bin}}`);
-    if (tags.some((tag) => hashTag(keyPrefix + tag) !== hashTag(tag))) {
-      throw new RangeError('the prefix of keys in a cluster must not hold a {');
+    if (tags.some((tag) => findHashTag(keyPrefix + tag) !== findHashTag(tag))) {
+      throw new RangeError('the key prefix must not contain "{" in a cluster');
     }
     this.count = count;
-    this.routes = tags.map((tag, bin) => ({ ...ONLY_ROUTE, bin, tag }));
-    this.askingRoutes = this.routes.map((its) => ({ ...its, isAsking: true }));
-    this.slots = tags.map((tag) => slotOf(keyPrefix + tag));
+    this.routes = tags.map((tag, bin) => ({ ...DEFAULT_ROUTE, bin, tag }));
+    this.askingRoutes = this.routes.map((route) => ({ ...route, isAsking: true }));
+    this.nodeRoutes = this.routes.map((route) => ({ ...route, isNodeCall: true }));
+    this.slots = tags.map((tag) => computeSlot(keyPrefix + tag));
   }
 
-  /** FNV-1a of the key's UTF-16 units; long keys are told apart well enough by their beginning. */
-  readonly binOf = ({ key }: Charge): number => {
-    const length = Math.min(key.length, KEY_CHARACTERS_MAX);
-    let hash = FNV_BASIS;
-    for (let at = 0; at < length; at += 1) {
-      hash = Math.imul(hash ^ key.charCodeAt(at), FNV_PRIME);
-    }
-    // The low bits of a product know nothing of the high ones.
-    return ((hash ^ (hash >>> 15)) >>> 0) % this.count;
-  };
+  readonly getBin = (name: CounterName): number => this.hashKey(name) % this.count;
 
-  /** For the keys of one counter, on their own. */
-  routeAlone(bin: number, isAsking: boolean): CallRoute {
+  /** Uses FNV-1a over the first KEY_CHARACTERS_MAX UTF-16 units of the key. */
+  hashKey({ key, scope = '', suffix = '' }: CounterName): number {
+    // Reading `key` would copy its two parts into a new string.
+    const hash =
+      scope === '' || key.length > KEY_CHARACTERS_MAX
+        ? extendHash(FNV_BASIS, key)
+        : extendHash(extendHash(FNV_BASIS, scope), suffix);
+    // Fold in the high bits, because the low bits of a product don't depend on them.
+    return (hash ^ (hash >>> 15)) >>> 0;
+  }
+
+  /** Returns a route for a call that may carry only one counter's keys, and so no sequence key. */
+  createSingleCounterRoute(bin: number, isAsking: boolean): CallRoute {
     return { ...(this.routes[bin] as CallRoute), isAsking, isSequenced: false };
   }
 }

@@ -1,14 +1,16 @@
 /**
- * A batch on its way through a cluster: its groups in parts by bin, the parts by node, and what came
- * back. A part that a node sends elsewhere follows, as long as its caller waits: it was not made. A
- * part that failed in any other way has failed, since it may have been made.
+ * Sends a batch through a cluster: splits its groups into parts by bin (a set of counters with the same hash tag), and
+ * sends each part to its node. A redirected part was not applied, so it follows the redirection until its deadline. Any
+ * other failure is final, because the part may have been applied. A part that a node call skipped (node-calls.ts) is
+ * resent in a call for its bin, which the node can redirect.
  *
- * A slot that is being moved has some keys here and some there, and a call of several keys is then
- * refused by both (TRYAGAIN). So the part's counters go on their own: of a single key one of the two
- * nodes always takes the call. They have no number in the client's sequence then, and what depends on
- * one another is reserved and given back as it is between bins. A request with an id has a second key:
- * it waits for the slot to be in one place, and when half of its time is gone it does without the id.
+ * While a hash slot migrates, both nodes reject multi-key calls with TRYAGAIN. The part is then split by counter,
+ * because one of the two nodes always accepts a single key. Those calls omit the sequence key that records applied
+ * calls. For a group such as an all-or-nothing one, merge-parts.ts combines their results. A request ID needs a second
+ * key, so a part with an ID waits for the migration to end. Halfway to its deadline, the part drops the ID and is split
+ * too.
  */
+import { NO_WINDOW } from '../../../core/rules/window.ts';
 import type { MonotonicMs } from '../../../core/time.ts';
 import {
   type Charge,
@@ -17,217 +19,289 @@ import {
   ChargePolicy,
   type StoreFailure,
 } from '../../../limiter/counter-store.ts';
-import type { GiveBack } from '../../split/give-back.ts';
-import { chargesByPlace, type PartOf } from '../../split/part-group.ts';
-import { joinParts } from '../../split/settle-parts.ts';
-import { ANSWER_MS } from '../charge-queue.ts';
+import { isDependent } from '../../groups.ts';
+import { mergeBatch } from '../../split/merge-parts.ts';
+import { type ParentGroup, partitionByShard } from '../../split/part-group.ts';
+import type { Rollback } from '../../split/rollback.ts';
+import type { CallRoute } from '../call-route.ts';
+import { ANCHOR_MOVED_FAILURE } from '../charge-call.ts';
+import { RESPONSE_MARGIN_MS } from '../charge-queue.ts';
+import { isSlotRefusal } from '../redis-errors.ts';
 import type { HostPort } from '../redis-options.ts';
 import type { Bins } from './bins.ts';
 import type { ClusterNode } from './cluster-node.ts';
-import { ClusterPart, chargesByCounter } from './cluster-part.ts';
-import { type Redirection, redirectionOf } from './redirection.ts';
+import { ClusterPart, groupByCounter } from './cluster-part.ts';
+import { parseRedirection, type Redirection } from './cluster-view.ts';
+import type { BinQuery } from './sequence-audit.ts';
 
-/** More, and the cluster does not agree with itself. */
+/** More redirections than this mean that the nodes disagree about the slot's owner. */
 export const REDIRECTIONS_MAX = 3;
+/** A larger group is split by bin, because each part counts against the queue limit of its node. */
+const SPLIT_CHARGES_MAX = 64;
 
 const NO_OWNER: StoreFailure = {
   code: 'unavailable',
-  text: 'redis cluster: no node is known to own the slot',
+  text: 'redis cluster: the slot has no known owner',
 };
-const UNSTEADY: StoreFailure = {
+const TOO_MANY_REDIRECTIONS: StoreFailure = {
   code: 'unavailable',
-  text: `redis cluster: sent on more than ${REDIRECTIONS_MAX} times`,
+  text: `redis cluster: redirected more than ${REDIRECTIONS_MAX} times`,
 };
-const TOO_LATE: StoreFailure = { code: 'timeout', text: 'redis cluster: not begun in time' };
-const TOO_MANY: StoreFailure = {
+const DEADLINE_EXCEEDED: StoreFailure = {
+  code: 'timeout',
+  text: 'redis cluster: timed out waiting for a node',
+};
+const QUEUE_FULL: StoreFailure = {
   code: 'overloaded',
-  text: 'redis cluster: too many requests wait for a node',
+  text: 'redis cluster: too many requests are waiting for a node',
 };
 
-/** What a call needs of the cluster. */
-export interface ClusterRoutes {
+export interface ClusterRouter {
   readonly bins: Bins;
   now(): MonotonicMs;
-  ownerOf(bin: number): ClusterNode | null;
-  /** The node at the address, known before or not; null when there are too many. */
-  nodeAt(address: HostPort): ClusterNode | null;
-  /** The bin's slot is that node's now. */
-  moved(bin: number, address: HostPort): void;
-  redirected(kind: Redirection['kind']): void;
-  /** Something speaks against the view that is held of the cluster. */
-  doubt(): void;
-  /** Calls again in a moment; false when too many parts wait already. */
-  pause(parts: number, resume: () => void): boolean;
-  giveBack(backs: readonly GiveBack<ClusterPart>[], startedAt: MonotonicMs): void;
-  /** The call has come to its end. */
-  ended(): void;
+  getOwner(bin: number): ClusterNode | null;
+  /** Returns null if the node is new and the node limit has been reached. */
+  getOrCreateNode(address: HostPort): ClusterNode | null;
+  /** Records the node as the new owner of the bin's slot. */
+  setOwner(bin: number, address: HostPort): void;
+  recordRedirection(bin: number, kind: Redirection['kind']): void;
+  /** Returns true if a recent redirection showed that the bin's slot is migrating. */
+  isMigrating(bin: number, now: MonotonicMs): boolean;
+  /** Reports that the current view of the cluster may be stale. */
+  requestRefresh(): void;
+  /** Calls `resume` after a short delay. Returns false if too many parts are already waiting. */
+  delay(parts: number, resume: () => void): boolean;
+  refund(refunds: readonly Rollback<ClusterPart>[], startedAt: MonotonicMs): void;
+  onCallEnded(): void;
 }
 
 export class ClusterCall {
-  readonly #cluster: ClusterRoutes;
+  readonly #cluster: ClusterRouter;
   readonly #groups: readonly ChargeGroup[];
   readonly #listener: ChargeListener;
   readonly #startedAt: MonotonicMs;
-  /** Of each group. */
-  readonly #parts: ClusterPart[][];
-  /** Parts that have not come to an end. */
-  #open = 0;
+  /** The parts of all groups, in order. */
+  readonly #parts: ClusterPart[] = [];
+  #pendingCount = 0;
+  /** True if the result of a group may need more than the readings of its parts. */
+  #needsMerge = false;
 
-  /** `latest`: nobody's deadline is after it. */
   constructor(
-    cluster: ClusterRoutes,
+    cluster: ClusterRouter,
     groups: readonly ChargeGroup[],
     listener: ChargeListener,
-    latest: MonotonicMs,
+    startedAt: MonotonicMs,
   ) {
     this.#cluster = cluster;
     this.#groups = groups;
     this.#listener = listener;
-    this.#startedAt = cluster.now();
-    this.#parts = groups.map((group, index) => this.#split(group, index, latest));
+    this.#startedAt = startedAt;
   }
 
-  #split(group: ChargeGroup, index: number, latest: MonotonicMs): ClusterPart[] {
+  begin(latestDeadline: MonotonicMs): void {
+    const groups = this.#groups;
+    for (let index = 0; index < groups.length; index += 1) {
+      this.#split(groups[index] as ChargeGroup, index, latestDeadline);
+    }
+    this.#pendingCount = this.#parts.length;
+    if (this.#pendingCount === 0) this.#finish();
+    else this.#send(this.#parts);
+  }
+
+  #split(group: ChargeGroup | BinQuery, index: number, latestDeadline: MonotonicMs): void {
     const { bins } = this.#cluster;
-    const { policy, requestId, deadlineMs } = group;
-    const until = deadlineMs > 0 && deadlineMs < latest ? deadlineMs : latest;
-    const of: PartOf = { policy, requestId, deadlineMs: until };
-    const places = chargesByPlace(group, bins.binOf);
-    this.#open += places.length;
-    return places.map(([bin, charges]) => {
-      const route = bins.routes[bin] as ClusterPart['route'];
-      return new ClusterPart(index, charges, { route, of });
-    });
+    const { policy, requestId, deadlineMs, charges } = group;
+    const partDeadline =
+      deadlineMs > 0 && deadlineMs < latestDeadline ? deadlineMs : latestDeadline;
+    const parent: ParentGroup = { policy, requestId, deadlineMs: partDeadline };
+    if ('bin' in group) {
+      this.#addPart(index, charges, group.bin, parent).canJoinNodeCall = false;
+    } else if (isSplitByCharge(group)) {
+      group.failure = null;
+      for (const charge of charges) this.#addPart(index, [charge], bins.getBin(charge), parent);
+    } else {
+      this.#needsMerge = true;
+      for (const [bin, binCharges] of partitionByShard(group, bins.getBin))
+        this.#addPart(index, binCharges, bin, parent);
+    }
   }
 
-  begin(): void {
-    if (this.#open === 0) this.#finish();
-    else this.#send(this.#parts.flat());
+  #addPart(
+    index: number,
+    charges: readonly Charge[],
+    bin: number,
+    parent: ParentGroup,
+  ): ClusterPart {
+    const cluster = this.#cluster;
+    const part = new ClusterPart(index, charges, cluster.bins.routes[bin] as CallRoute, parent);
+    // A part with several keys could be applied in part if the node refused only some of them.
+    const hasOneKey = charges.length === 1 && parent.requestId === '';
+    part.canJoinNodeCall = hasOneKey && !cluster.isMigrating(bin, this.#startedAt);
+    this.#parts.push(part);
+    return part;
   }
 
   #send(parts: readonly ClusterPart[]): void {
     const now = this.#cluster.now();
     const byNode = new Map<ClusterNode, ClusterPart[]>();
-    const early: ClusterPart[] = [];
+    const connecting: ClusterPart[] = [];
     const ended: ClusterPart[] = [];
     for (const part of parts) {
-      const node = part.target ?? this.#cluster.ownerOf(part.place);
+      const node = part.target ?? this.#cluster.getOwner(part.shard);
       if (node === null) ended.push(fail(part, NO_OWNER));
-      else if (node.isConnecting(now)) early.push(part);
+      else if (node.isConnecting(now)) connecting.push(part);
       else {
-        const ofNode = byNode.get(node);
-        if (ofNode === undefined) byNode.set(node, [part]);
-        else ofNode.push(part);
+        const nodeParts = byNode.get(node);
+        if (nodeParts === undefined) byNode.set(node, [part]);
+        else nodeParts.push(part);
       }
     }
-    if (ended.length > 0) this.#cluster.doubt();
-    this.#hold(early, ended);
-    for (const [node, ofNode] of byNode) {
-      node.gate.charge(ofNode, { settled: () => this.#settled(node, ofNode) });
+    if (ended.length > 0) this.#cluster.requestRefresh();
+    this.#retryLater(connecting, ended);
+    for (const [node, nodeParts] of byNode) {
+      node.breakerStore.charge(nodeParts, { onComplete: () => this.#onNodeReply(node, nodeParts) });
     }
-    this.#end(ended.length);
+    this.#endParts(ended.length);
   }
 
-  /** Keeps the parts for a moment; those without time for it are added to `ended`. */
-  #hold(parts: readonly ClusterPart[], ended: ClusterPart[]): void {
+  /** Retries the parts after a short delay. Those that cannot wait are failed and added to `ended`. */
+  #retryLater(parts: readonly ClusterPart[], ended: ClusterPart[]): void {
     if (parts.length === 0) return;
     const now = this.#cluster.now();
-    const inTime = parts.filter(({ deadlineMs }) => now < deadlineMs - ANSWER_MS);
-    for (const part of parts) if (!inTime.includes(part)) ended.push(fail(part, TOO_LATE));
-    if (inTime.length === 0) return;
-    if (this.#cluster.pause(inTime.length, () => this.#send(inTime))) return;
-    for (const part of inTime) ended.push(fail(part, TOO_MANY));
+    const retryable = parts.filter(({ deadlineMs }) => now < deadlineMs - RESPONSE_MARGIN_MS);
+    for (const part of parts)
+      if (!retryable.includes(part)) ended.push(fail(part, DEADLINE_EXCEEDED));
+    if (retryable.length === 0) return;
+    if (this.#cluster.delay(retryable.length, () => this.#send(retryable))) return;
+    for (const part of retryable) ended.push(fail(part, QUEUE_FULL));
   }
 
-  #settled(node: ClusterNode, parts: readonly ClusterPart[]): void {
-    const again: ClusterPart[] = [];
-    const later: ClusterPart[] = [];
+  #onNodeReply(node: ClusterNode, parts: readonly ClusterPart[]): void {
+    if (parts.every(isServed)) {
+      this.#endParts(parts.length);
+      return;
+    }
+    const retryNow: ClusterPart[] = [];
+    const retryLater: ClusterPart[] = [];
     const ended: ClusterPart[] = [];
     for (const part of parts) {
       const { failure } = part;
-      const redirection = failure === null ? null : redirectionOf(failure, node.host);
-      if (redirection !== null) this.#redirect(part, redirection, { again, later, ended });
+      const wasSkipped = part.canJoinNodeCall && failure !== null && isSkip(failure);
+      const redirection = failure === null ? null : parseRedirection(failure, node.host);
+      part.canJoinNodeCall = false;
+      if (wasSkipped) retryNow.push(part);
+      else if (redirection !== null)
+        this.#redirect(part, redirection, { retryNow, retryLater, ended });
       else {
-        if (failure !== null && failure.code !== 'refused') this.#cluster.doubt();
+        if (failure !== null && failure.code !== 'refused') this.#cluster.requestRefresh();
         ended.push(part);
       }
     }
-    this.#hold(later, ended);
-    if (again.length > 0) this.#send(again);
-    this.#end(ended.length);
+    this.#retryLater(retryLater, ended);
+    if (retryNow.length > 0) this.#send(retryNow);
+    this.#endParts(ended.length);
   }
 
-  #redirect(part: ClusterPart, to: Redirection, { again, later, ended }: Ways): void {
-    this.#cluster.redirected(to.kind);
+  #redirect(
+    part: ClusterPart,
+    redirection: Redirection,
+    { retryNow, retryLater, ended }: PartsByAction,
+  ): void {
+    this.#cluster.recordRedirection(part.shard, redirection.kind);
     part.target = null;
-    if (to.kind === 'try-again') {
+    if (redirection.kind === 'try-again') {
       part.redirections = 0;
-      part.route = this.#routeOf(part, false);
-      if (this.#mayWait(part)) later.push(part);
-      else again.push(...this.#apart(part));
+      part.route = this.#selectRoute(part, false);
+      if (this.#mayWait(part)) retryLater.push(part);
+      else retryNow.push(...this.#splitByCounter(part));
       return;
     }
     part.redirections += 1;
     if (part.redirections > REDIRECTIONS_MAX) {
-      this.#cluster.doubt();
-      ended.push(fail(part, UNSTEADY));
+      this.#cluster.requestRefresh();
+      ended.push(fail(part, TOO_MANY_REDIRECTIONS));
       return;
     }
-    if (to.kind === 'moved') this.#cluster.moved(part.place, to.address);
+    if (redirection.kind === 'moved') this.#cluster.setOwner(part.shard, redirection.address);
     else {
-      part.target = this.#cluster.nodeAt(to.address);
-      part.target?.noteAsked(this.#cluster.now());
+      part.target = this.#cluster.getOrCreateNode(redirection.address);
+      part.target?.recordAsk(this.#cluster.now());
     }
-    part.route = this.#routeOf(part, to.kind === 'ask');
-    again.push(part);
+    part.route = this.#selectRoute(part, redirection.kind === 'ask');
+    retryNow.push(part);
   }
 
-  /** An id is given up when half of the caller's time is gone, but for what must not do without. */
+  /** A part with a request ID waits until halfway to its deadline. A rollback waits until its deadline. */
   #mayWait({ requestId, policy, deadlineMs }: ClusterPart): boolean {
     if (requestId === '') return false;
-    if (policy === ChargePolicy.GIVE_BACK) return true;
+    if (policy === ChargePolicy.ROLLBACK) return true;
     return this.#cluster.now() < (this.#startedAt + deadlineMs) / 2;
   }
 
-  #routeOf(part: ClusterPart, isAsking: boolean): ClusterPart['route'] {
+  #selectRoute(part: ClusterPart, isAsking: boolean): ClusterPart['route'] {
     const { bins } = this.#cluster;
-    if (part.isAlone) return bins.routeAlone(part.place, isAsking);
+    if (part.isSingleCounter) return bins.createSingleCounterRoute(part.shard, isAsking);
     const routes = isAsking ? bins.askingRoutes : bins.routes;
-    return routes[part.place] as ClusterPart['route'];
+    return routes[part.shard] as ClusterPart['route'];
   }
 
-  /** In place of the part one for each of its counters. */
-  #apart(part: ClusterPart): ClusterPart[] {
-    const alone = chargesByCounter(part.charges).map((charges: readonly Charge[]) => {
-      const route = this.#cluster.bins.routeAlone(part.place, false);
-      const of = { policy: part.policy, deadlineMs: part.deadlineMs, requestId: '' };
-      return new ClusterPart(part.group, charges, { route, of });
+  /** Replaces the part with one part per counter. */
+  #splitByCounter(part: ClusterPart): ClusterPart[] {
+    const counterParts = groupByCounter(part.charges).map((charges: readonly Charge[]) => {
+      const route = this.#cluster.bins.createSingleCounterRoute(part.shard, false);
+      const parent = { policy: part.policy, deadlineMs: part.deadlineMs, requestId: '' };
+      return new ClusterPart(part.groupIndex, charges, route, parent);
     });
-    const siblings = this.#parts[part.group] as ClusterPart[];
-    siblings.splice(siblings.indexOf(part), 1, ...alone);
-    this.#open += alone.length - 1;
-    return alone;
+    this.#parts.splice(this.#parts.indexOf(part), 1, ...counterParts);
+    this.#pendingCount += counterParts.length - 1;
+    return counterParts;
   }
 
-  #end(parts: number): void {
+  #endParts(parts: number): void {
     if (parts === 0) return;
-    this.#open -= parts;
-    if (this.#open === 0) this.#finish();
+    this.#pendingCount -= parts;
+    if (this.#pendingCount === 0) this.#finish();
   }
 
   #finish(): void {
-    const backs = joinParts(this.#groups, this.#parts);
-    if (backs.length > 0) this.#cluster.giveBack(backs, this.#startedAt);
-    this.#cluster.ended();
-    this.#listener.settled(this.#groups);
+    if (this.#needsMerge || !this.#parts.every(isServed)) this.#merge();
+    this.#cluster.onCallEnded();
+    this.#listener.onComplete(this.#groups);
+  }
+
+  #merge(): void {
+    const partsByGroup = this.#groups.map((): ClusterPart[] => []);
+    for (const part of this.#parts) partsByGroup[part.groupIndex]?.push(part);
+    const refunds = mergeBatch(this.#groups, partsByGroup);
+    if (refunds.length > 0) this.#cluster.refund(refunds, this.#startedAt);
   }
 }
 
-/** What becomes of parts that a node answered. */
-interface Ways {
-  readonly again: ClusterPart[];
-  readonly later: ClusterPart[];
+interface PartsByAction {
+  readonly retryNow: ClusterPart[];
+  readonly retryLater: ClusterPart[];
   readonly ended: ClusterPart[];
+}
+
+/** Returns true if each charge of the group can be sent, and resent, by itself. */
+function isSplitByCharge(group: ChargeGroup): boolean {
+  const { requestId, charges } = group;
+  if (requestId !== '' || isDependent(group) || charges.length > SPLIT_CHARGES_MAX) return false;
+  return charges.every(hasWindow);
+}
+
+function hasWindow({ limit }: Charge): boolean {
+  return limit.window !== NO_WINDOW;
+}
+
+function isServed({ failure }: ClusterPart): boolean {
+  return failure === null;
+}
+
+/** Returns true if a node call left the counter unchanged because a slot has moved. */
+function isSkip(failure: StoreFailure): boolean {
+  if (failure === ANCHOR_MOVED_FAILURE) return true;
+  return failure.outcome === undefined && isSlotRefusal(failure.text);
 }
 
 function fail(part: ClusterPart, failure: StoreFailure): ClusterPart {

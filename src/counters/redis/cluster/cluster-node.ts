@@ -1,18 +1,23 @@
-/** One primary of a cluster: its store, with a connection, a queue and a call in flight of its own. */
+/** One primary of a cluster, with its own store and circuit breakers. */
 import type { MonotonicMs } from '../../../core/time.ts';
-import type { BreakerGate } from '../../guarded/breaker-gate.ts';
+import type { CircuitBreakerStore } from '../../guarded/circuit-breaker-store.ts';
 import type { RedisCounterStore } from '../redis-counter-store.ts';
-import { type HostPort, redisAddressText } from '../redis-options.ts';
+import { formatRedisAddress, type HostPort } from '../redis-options.ts';
+import type { NodeCalls } from './node-calls.ts';
 
-/** A node that came to be known is waited for, by charges that still have time. */
-const YOUNG_MS = 1000;
-/** A node that only takes over slots owns none yet, and is in no view. */
-const ASKED_KEPT_MS = 10_000;
+/** For this long after a node is discovered, charges wait for it to connect. */
+const CONNECT_GRACE_MS = 1000;
+/**
+ * How long to keep a node after an ASK redirection to it. An importing node may own no slots, so CLUSTER SLOTS does not
+ * list it.
+ */
+const ASK_RETENTION_MS = 10_000;
 
-export interface ClusterNodeParts {
+export interface ClusterNodeOptions {
   readonly address: HostPort;
   readonly store: RedisCounterStore;
-  readonly gate: BreakerGate;
+  readonly breakerStore: CircuitBreakerStore;
+  readonly nodeCalls: NodeCalls;
   readonly now: MonotonicMs;
 }
 
@@ -20,38 +25,39 @@ export class ClusterNode {
   readonly host: HostPort;
   readonly address: string;
   readonly store: RedisCounterStore;
-  readonly gate: BreakerGate;
-  readonly #youngUntil: MonotonicMs;
+  readonly breakerStore: CircuitBreakerStore;
+  readonly nodeCalls: NodeCalls;
+  readonly #graceEndsAt: MonotonicMs;
   #wasReady = false;
-  #askedAt: MonotonicMs = -Infinity;
+  #lastAskAt: MonotonicMs = -Infinity;
 
-  constructor({ address, store, gate, now }: ClusterNodeParts) {
+  constructor({ address, store, breakerStore, nodeCalls, now }: ClusterNodeOptions) {
     this.host = address;
-    this.address = redisAddressText(address);
+    this.address = formatRedisAddress(address);
     this.store = store;
-    this.gate = gate;
-    this.#youngUntil = now + YOUNG_MS;
+    this.breakerStore = breakerStore;
+    this.nodeCalls = nodeCalls;
+    this.#graceEndsAt = now + CONNECT_GRACE_MS;
     store.onHealth(() => {
       this.#wasReady = true;
     });
   }
 
-  /** Connects, and goes on trying: what the first attempts fail with is an event of the store. */
+  /** Starts connecting. The store retries by itself and reports failures as events. */
   start(): void {
-    this.gate.start().catch(() => {});
+    this.breakerStore.start().catch(() => {});
   }
 
-  /** Not connected yet, as it was only just heard of. */
+  /** Returns true if the node was just discovered and has not connected yet. */
   isConnecting(now: MonotonicMs): boolean {
-    return !this.#wasReady && !this.store.isHealthy && now < this.#youngUntil;
+    return !this.#wasReady && !this.store.isHealthy && now < this.#graceEndsAt;
   }
 
-  /** Something was sent there by an ASK. */
-  noteAsked(now: MonotonicMs): void {
-    this.#askedAt = now;
+  recordAsk(now: MonotonicMs): void {
+    this.#lastAskAt = now;
   }
 
-  isNeeded(now: MonotonicMs): boolean {
-    return now - this.#askedAt < ASKED_KEPT_MS;
+  isRecentAskTarget(now: MonotonicMs): boolean {
+    return now - this.#lastAskAt < ASK_RETENTION_MS;
   }
 }

@@ -1,29 +1,33 @@
-/** What the store of a cluster is told besides what each node's store is. */
-import type { BreakerGate } from '../../guarded/breaker-gate.ts';
+import type { CircuitBreakerStore } from '../../guarded/circuit-breaker-store.ts';
 import type { RedisCounterStore } from '../redis-counter-store.ts';
 import type { HostPort, RedisStoreOptions } from '../redis-options.ts';
 import { BINS_DEFAULT } from './bins.ts';
 
-/** Nodes to find the others by; further ones would never be asked. */
+/** The maximum number of seed nodes, from which the other nodes are discovered. */
 export const SEEDS_MAX = 32;
 
 type NodeOptions = Omit<
   RedisStoreOptions,
-  'address' | 'db' | 'routeOf' | 'isClusterNode' | 'outcomes'
+  'address' | 'db' | 'getRoute' | 'isClusterNode' | 'outcomes' | 'nodeCalls' | 'pacer'
 >;
 
 export interface ClusterOptions extends NodeOptions {
-  /** 1..SEEDS_MAX. */
+  /** Between 1 and SEEDS_MAX nodes. */
   readonly seeds: readonly HostPort[];
-  /** The same for all replicas, for ever: BINS_DEFAULT when absent. */
+  /**
+   * The number of hash tags over which counters are spread. Must be equal on all Weir replicas and never change.
+   * Defaults to BINS_DEFAULT.
+   */
   readonly bins?: number;
-  /** Puts the breakers before a node that came to be known. */
-  readonly gateOf: (store: RedisCounterStore, address: string) => BreakerGate;
+  /** If false, every node gets one call per bin. Defaults to true. */
+  readonly allowsNodeCalls?: boolean;
+  /** Wraps the store of a newly discovered node in circuit breakers. */
+  readonly createBreakerStore: (store: RedisCounterStore, address: string) => CircuitBreakerStore;
 }
 
-/** What all nodes' stores have in common, and this one itself. */
-export type CompleteClusterOptions = ClusterOptions & {
+export type ResolvedClusterOptions = ClusterOptions & {
   readonly bins: number;
+  readonly allowsNodeCalls: boolean;
   readonly timeoutMs: number;
   readonly keyPrefix: string;
   readonly startMaxMs: number;
@@ -33,6 +37,7 @@ export type CompleteClusterOptions = ClusterOptions & {
 
 const DEFAULTS = {
   bins: BINS_DEFAULT,
+  allowsNodeCalls: true,
   timeoutMs: 10,
   keyPrefix: '',
   startMaxMs: 10_000,
@@ -40,15 +45,18 @@ const DEFAULTS = {
   monotonic: () => performance.now(),
 };
 
-/** Throws a RangeError that names the option; those of nodes are checked when there is one. */
-export function completeClusterOptions(options: ClusterOptions): CompleteClusterOptions {
+/**
+ * Applies the defaults. Throws a RangeError for an invalid cluster option. Node options are validated when a node is
+ * created.
+ */
+export function resolveClusterOptions(options: ClusterOptions): ResolvedClusterOptions {
   const { seeds, keyFormat } = options;
   if (seeds.length < 1 || seeds.length > SEEDS_MAX) {
-    throw new RangeError(`a cluster is found by 1 to ${SEEDS_MAX} nodes, not ${seeds.length}`);
+    throw new RangeError(`a cluster needs 1 to ${SEEDS_MAX} seed nodes, got ${seeds.length}`);
   }
-  // Its keys have no hash tag and change their slot with each window.
+  // Keys in the envoyproxy/ratelimit format have no hash tag, so their slot changes with every window.
   if (keyFormat === 'reference') {
-    throw new RangeError('keys of the reference cannot be used in a Redis Cluster');
+    throw new RangeError('the reference key format cannot be used with Redis Cluster');
   }
   return { ...DEFAULTS, ...options };
 }

@@ -1,42 +1,43 @@
-/** Charges of one group that are in one bin, on their way to the node that has it. */
+/** Charges of one group that fall into one bin: a set of counters with the same hash tag, and so on the same node. */
 import type { Charge } from '../../../limiter/counter-store.ts';
-import { PartGroup, type PartOf } from '../../split/part-group.ts';
+import { type ParentGroup, PartGroup } from '../../split/part-group.ts';
 import type { CallRoute } from '../call-route.ts';
 import type { ClusterNode } from './cluster-node.ts';
 
 export class ClusterPart extends PartGroup {
-  /** Which of the batch's groups it is of. */
-  readonly group: number;
+  /** The index of the part's group in the batch. */
+  readonly groupIndex: number;
   route: CallRoute;
-  /** Where an ASK sent it; null: to the bin's owner. */
+  /** The node named by an ASK redirection, or null to use the bin's owner. */
   target: ClusterNode | null = null;
   redirections = 0;
+  /** True if the part may be sent in a node call. A part that is resent never is. */
+  canJoinNodeCall = false;
 
-  constructor(group: number, charges: readonly Charge[], on: PartOn) {
-    super(on.route.bin, charges, on.of);
-    this.group = group;
-    this.route = on.route;
+  /** `parent.deadlineMs` is always set, even if the group has no deadline. */
+  constructor(
+    groupIndex: number,
+    charges: readonly Charge[],
+    route: CallRoute,
+    parent: ParentGroup,
+  ) {
+    super(route.bin, charges, parent);
+    this.groupIndex = groupIndex;
+    this.route = route;
   }
 
-  /** True when it has no other keys than its counter's. */
-  get isAlone(): boolean {
+  get isSingleCounter(): boolean {
     return !this.route.isSequenced;
   }
 }
 
-export interface PartOn {
-  readonly route: CallRoute;
-  /** With a deadline, whether or not its group has one. */
-  readonly of: PartOf;
-}
-
-/** The charges by counter, in the order in which these are first named. */
-export function chargesByCounter(charges: readonly Charge[]): readonly (readonly Charge[])[] {
+/** Groups the charges by counter, in order of first appearance. */
+export function groupByCounter(charges: readonly Charge[]): readonly (readonly Charge[])[] {
   const byKey = new Map<string, Charge[]>();
   for (const charge of charges) {
-    const same = byKey.get(charge.key);
-    if (same === undefined) byKey.set(charge.key, [charge]);
-    else same.push(charge);
+    const counterCharges = byKey.get(charge.key);
+    if (counterCharges === undefined) byKey.set(charge.key, [charge]);
+    else counterCharges.push(charge);
   }
   return [...byKey.values()];
 }

@@ -1,47 +1,59 @@
 /**
- * The breakers of a cluster as a whole: for when no node serves, and to be taken in hand. Single nodes
- * are none of their business, so only the share of calls counts of which nothing was served.
+ * Builds the cluster store with its cluster-wide circuit breakers, which open when no node is serving or when an
+ * operator opens them. Each node has its own breakers, so the cluster-wide ones count only calls that failed entirely.
  */
-import { type BreakerOptions, probeTimeoutOf } from '../../../core/breaker/options.ts';
-import { BreakerGate, type GateOptions } from '../../guarded/breaker-gate.ts';
+import { type BreakerOptions, computeProbeTimeout } from '../../../core/breaker/options.ts';
+import {
+  CircuitBreakerStore,
+  type CircuitBreakerStoreOptions,
+} from '../../guarded/circuit-breaker-store.ts';
 import { COMMAND_CLASSES } from '../../guarded/command-class.ts';
 import type { ClusterOptions } from './cluster-options.ts';
 import { RedisClusterStore } from './redis-cluster-store.ts';
 
-const NEARLY_ALL = 0.9;
-const NEVER = Infinity;
+const FAILURE_RATIO = 0.9;
+const DISABLED = Infinity;
 
-/** The breakers of the nodes let calls back in bit by bit: one probe and no ramp of its own. */
-const WHEN_NOTHING_IS_SERVED: Partial<BreakerOptions> = {
-  failureRatio: NEARLY_ALL,
-  failuresInRow: NEVER,
-  slowRatio: NEVER,
-  slowMs: NEVER,
+/** The nodes' breakers ramp traffic back up, so the cluster-wide breakers need only one probe and no ramp. */
+const CLUSTER_BREAKER_OPTIONS: Partial<BreakerOptions> = {
+  failureRatio: FAILURE_RATIO,
+  failuresInRow: DISABLED,
+  slowRatio: DISABLED,
+  slowMs: DISABLED,
   probeCount: 1,
   rampMs: 0,
 };
 
 export interface ClusterStore {
   readonly cluster: RedisClusterStore;
-  /** The cluster with the breakers before it: what is charged. */
-  readonly store: BreakerGate;
+  /** The cluster behind its breakers. Send charges to this store. */
+  readonly store: CircuitBreakerStore;
 }
 
-/** Throws a RangeError for an option out of its bounds. */
-export function clusterStore(
+/** Throws a RangeError if an option is out of range. */
+export function createClusterStore(
   options: ClusterOptions,
-  around: Omit<GateOptions, 'inner' | 'breakers' | 'isOverMany' | 'isAnyServing'>,
+  breakerOptions: Omit<
+    CircuitBreakerStoreOptions,
+    'inner' | 'breakers' | 'isMultiServer' | 'isAnyServing'
+  >,
 ): ClusterStore {
   const inner = new RedisClusterStore(options);
   const thresholds = {
-    ...WHEN_NOTHING_IS_SERVED,
-    probeTimeoutMs: probeTimeoutOf(options.timeoutMs ?? 0),
+    ...CLUSTER_BREAKER_OPTIONS,
+    probeTimeoutMs: computeProbeTimeout(options.timeoutMs ?? 0),
   };
   const breakers = Object.fromEntries(COMMAND_CLASSES.map((name) => [name, thresholds]));
-  // All calls may be for a counter whose node is away.
+  // Keeps the cluster-wide breakers closed if every call fails only because all traffic goes to one unavailable node.
   const isAnyServing = (): boolean => inner.isAnyServing;
   return {
     cluster: inner,
-    store: new BreakerGate({ ...around, inner, breakers, isOverMany: true, isAnyServing }),
+    store: new CircuitBreakerStore({
+      ...breakerOptions,
+      inner,
+      breakers,
+      isMultiServer: true,
+      isAnyServing,
+    }),
   };
 }

@@ -1,10 +1,10 @@
-/** What one node of a cluster says of all of it: CLUSTER INFO and CLUSTER SLOTS, checked. */
+/** Parses and validates one node's view of the cluster, from CLUSTER INFO and CLUSTER SLOTS. */
 import type { DurationMs, MonotonicMs } from '../../../core/time.ts';
+import type { StoreFailure } from '../../../limiter/counter-store.ts';
 import type { HostPort } from '../redis-options.ts';
-import { hostPort } from './redirection.ts';
 import { SLOTS } from './slots.ts';
 
-/** As many as a cluster is meant to have at most, by Redis's own documentation. */
+/** The maximum cluster size that the Redis documentation recommends. */
 export const NODES_MAX = 1000;
 
 export interface SlotRange {
@@ -14,65 +14,93 @@ export interface SlotRange {
 }
 
 export interface ClusterView {
-  /** Grows with each change of owners: a view of a lower one is of the past. 0 where the server tells none. */
+  /** Increases whenever slot ownership changes. It is 0 if the server reports no epoch. */
   readonly epoch: number;
   readonly ranges: readonly SlotRange[];
-  /** Primaries and replicas. */
   readonly nodes: readonly HostPort[];
 }
 
-/** A view is taken whatever its epoch when no other has been for so long: the cluster is a new one. */
-const EPOCH_KEPT_MS: DurationMs = 30_000;
+/** After this long without an accepted view, a lower epoch is assumed to mean a recreated cluster. */
+const EPOCH_TTL_MS: DurationMs = 30_000;
 
-/** Tells views that are news from those of the past. */
-export class ViewOrder {
+export type Redirection =
+  /** Another node owns the slot. */
+  | { readonly kind: 'moved'; readonly address: HostPort }
+  /** The slot is migrating to `address`, and the keys have moved or don't exist yet. */
+  | { readonly kind: 'ask'; readonly address: HostPort }
+  /** The keys are split between the two nodes of a migration. */
+  | { readonly kind: 'try-again' };
+
+const REDIRECTION_PATTERN = /^redis: (MOVED|ASK) \d{1,5} (.*):(\d{1,5})$/;
+
+/** Filters out stale views by their epoch. */
+export class ViewFilter {
   #epoch = 0;
-  #viewedAt: MonotonicMs = -Infinity;
+  #acceptedAt: MonotonicMs = -Infinity;
 
-  /** False for a view that is older than the one in force; any other is in force from now on. */
-  take({ epoch }: ClusterView, now: MonotonicMs): boolean {
-    if (epoch < this.#epoch && now - this.#viewedAt < EPOCH_KEPT_MS) return false;
+  /** Returns false if the view is older than the current one. Otherwise it becomes the current view. */
+  accept({ epoch }: ClusterView, now: MonotonicMs): boolean {
+    if (epoch < this.#epoch && now - this.#acceptedAt < EPOCH_TTL_MS) return false;
     this.#epoch = epoch;
-    this.#viewedAt = now;
+    this.#acceptedAt = now;
     return true;
   }
 }
 
 /**
- * Throws an Error that says what is wrong with the replies. `asked`: who gave them. Only SLOTS must tell something:
- * some managed services refuse INFO, or leave things out of it.
+ * Throws if the replies from `reporter` are malformed. Only CLUSTER SLOTS is required, because some managed services
+ * reject CLUSTER INFO or omit fields.
  */
-export function parseClusterView(state: unknown, slots: unknown, asked: HostPort): ClusterView {
+export function parseClusterView(state: unknown, slots: unknown, reporter: HostPort): ClusterView {
   const epoch = Number(/^cluster_current_epoch:(\d{1,15})\r?$/m.exec(String(state))?.[1] ?? 0);
-  if (!Array.isArray(slots)) throw new Error('CLUSTER SLOTS is no list');
-  if (slots.length === 0) throw new Error('the node owns no slots and knows nobody who does');
+  if (!Array.isArray(slots)) throw new Error('invalid CLUSTER SLOTS reply: not a list');
+  if (slots.length === 0)
+    throw new Error('the node reports no assigned slots: check that the cluster has been created');
   const nodes = new Map<string, HostPort>();
-  const ranges = slots.map((its: unknown) => parseRange(its, nodes, asked));
-  if (nodes.size > NODES_MAX) throw new Error(`more than ${NODES_MAX} nodes`);
+  const ranges = slots.map((range: unknown) => parseRange(range, nodes, reporter));
+  if (nodes.size > NODES_MAX) throw new Error(`the cluster has more than ${NODES_MAX} nodes`);
   return { epoch, ranges, nodes: [...nodes.values()] };
 }
 
-function parseRange(its: unknown, nodes: Map<string, HostPort>, asked: HostPort): SlotRange {
-  const [first, last, ...servers]: unknown[] = Array.isArray(its) ? its : [];
+function parseRange(range: unknown, nodes: Map<string, HostPort>, reporter: HostPort): SlotRange {
+  const [first, last, ...servers]: unknown[] = Array.isArray(range) ? range : [];
   const [primary] = servers.map((server) => {
-    const address = parseNode(server, asked);
+    const address = parseNode(server, reporter);
     nodes.set(`${address.host} ${address.port}`, address);
     return address;
   });
   if (!isSlot(first) || !isSlot(last) || last < first || primary === undefined) {
-    throw new Error('CLUSTER SLOTS: a range is none');
+    throw new Error('invalid CLUSTER SLOTS reply: malformed slot range');
   }
   return { first, last, primary };
 }
 
-function parseNode(server: unknown, asked: HostPort): HostPort {
+function parseNode(server: unknown, reporter: HostPort): HostPort {
   const [host, port]: unknown[] = Array.isArray(server) ? server : [];
   if (typeof port !== 'number' || !Number.isInteger(port) || port < 1 || port > 65_535) {
-    throw new Error('CLUSTER SLOTS: a node has no port');
+    throw new Error('invalid CLUSTER SLOTS reply: a node has no port');
   }
-  return hostPort(typeof host === 'string' ? host : '', port, asked);
+  return resolveAddress(typeof host === 'string' ? host : '', port, reporter);
 }
 
 function isSlot(value: unknown): value is number {
   return typeof value === 'number' && Number.isInteger(value) && value >= 0 && value < SLOTS;
+}
+
+/** Returns the redirection in a failure from the node `reporter`, or null for any other failure. */
+export function parseRedirection(
+  { code, text }: StoreFailure,
+  reporter: HostPort,
+): Redirection | null {
+  if (code !== 'refused') return null;
+  if (text.startsWith('redis: TRYAGAIN ')) return { kind: 'try-again' };
+  const [, kind, host = '', port] = REDIRECTION_PATTERN.exec(text) ?? [];
+  if (kind === undefined) return null;
+  const address = resolveAddress(host, Number(port), reporter);
+  return { kind: kind === 'ASK' ? 'ask' : 'moved', address };
+}
+
+/** A node that doesn't know its own host name reports '' or '?'. */
+function resolveAddress(host: string, port: number, reporter: HostPort): HostPort {
+  return { host: host === '' || host === '?' ? reporter.host : host, port };
 }

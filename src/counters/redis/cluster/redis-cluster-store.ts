@@ -1,12 +1,12 @@
 /**
- * Counters in a Redis Cluster, shared by every replica. A counter's key is hashed into a bin, whose
- * tag puts it into a slot (bins.ts); each primary has a store of its own, with breakers before it, so
- * that one that fails costs its own counters alone. Who owns which slot is asked of the nodes
- * (cluster-watch.ts), and corrected at once by what a node answers that was asked in vain.
+ * Stores counters in a Redis Cluster. Each counter key hashes to one of a fixed number of bins, whose hash tag selects
+ * a hash slot (bins.ts). Each primary has its own store and circuit breakers, so a failed node affects only its own
+ * counters. Slot ownership is polled (cluster-monitor.ts), and corrected immediately by MOVED replies.
  *
- * Bounds: NODES_MAX nodes, REDIRECTIONS_MAX redirections of a part, and as many parts that wait for a
- * node as may wait in a node's queue.
+ * The store tracks at most NODES_MAX nodes. At most `groupsQueuedMax` parts (a group's charges in one bin) can wait for
+ * a node.
  */
+import { type ClusterCalls, mergeClusterCalls } from '../../../core/cluster-calls.ts';
 import type { MonotonicMs } from '../../../core/time.ts';
 import type {
   ChargeGroup,
@@ -14,114 +14,137 @@ import type {
   CounterStore,
   StoreFailure,
 } from '../../../limiter/counter-store.ts';
-import { type GiveBack, GiveBackCounts } from '../../split/give-back.ts';
-import type { CallsLost } from '../acknowledged-calls.ts';
-import { CallOutcomes } from '../call-outcomes.ts';
+import { type Rollback, RollbackSender } from '../../split/rollback.ts';
+import type { LossCounts } from '../acknowledged-calls.ts';
+import type { CallOutcomes } from '../call-outcomes.ts';
+import { CallPacer } from '../call-pacer.ts';
 import type { CallRoute } from '../call-route.ts';
-import { ANSWER_MS } from '../charge-queue.ts';
-import { ConnectionNews } from '../connection-news.ts';
+import { RESPONSE_MARGIN_MS } from '../charge-queue.ts';
+import { ConnectionReporter } from '../connection/connection-reporter.ts';
 import { ErrorCounts } from '../error-counts.ts';
 import { RedisCounterStore } from '../redis-counter-store.ts';
-import { type HostPort, redisAddressText } from '../redis-options.ts';
+import { formatRedisAddress, type HostPort } from '../redis-options.ts';
 import { Bins } from './bins.ts';
-import { ClusterCall, type ClusterRoutes } from './cluster-call.ts';
+import { ClusterCall, type ClusterRouter } from './cluster-call.ts';
+import { ClusterMonitor } from './cluster-monitor.ts';
 import { ClusterNode } from './cluster-node.ts';
 import {
   type ClusterOptions,
-  type CompleteClusterOptions,
-  completeClusterOptions,
+  type ResolvedClusterOptions,
+  resolveClusterOptions,
 } from './cluster-options.ts';
 import { ClusterPart } from './cluster-part.ts';
-import { type ClusterView, NODES_MAX, ViewOrder } from './cluster-view.ts';
-import { ClusterWatch } from './cluster-watch.ts';
-import type { Redirection } from './redirection.ts';
+import { type ClusterView, NODES_MAX, type Redirection, ViewFilter } from './cluster-view.ts';
+import { NodeCalls } from './node-calls.ts';
+import { SequenceAudit } from './sequence-audit.ts';
 import { SLOTS } from './slots.ts';
 
-/** Between two looks at whether a part can be sent: well below the time that callers have. */
-const PAUSE_MS = 2;
+/** The delay before a waiting part is retried. It must be well below callers' deadlines. */
+const RETRY_DELAY_MS = 2;
+/** After an ASK or TRYAGAIN redirection, a bin stays out of node calls for this long, which saves a round trip. */
+const MIGRATION_MS = 1000;
 
-export class RedisClusterStore implements CounterStore, ClusterRoutes {
+export class RedisClusterStore implements CounterStore, ClusterRouter {
   readonly name = 'redis';
   readonly bins: Bins;
-  readonly giveBacks = new GiveBackCounts();
-  /** Answers of nodes that sent a call elsewhere. */
+  readonly rollbacks = new RollbackSender();
   readonly redirections: Record<Redirection['kind'], number> = {
     moved: 0,
     ask: 0,
     'try-again': 0,
   };
-  readonly #options: CompleteClusterOptions;
+  readonly #options: ResolvedClusterOptions;
   readonly #errors: ErrorCounts;
-  readonly #news: ConnectionNews;
-  readonly #outcomes = new CallOutcomes();
-  readonly #watch: ClusterWatch;
+  readonly #reporter: ConnectionReporter;
+  readonly #audit: SequenceAudit;
+  readonly #outcomes: CallOutcomes;
+  readonly #pacer: CallPacer;
+  readonly #monitor: ClusterMonitor;
   readonly #name: string;
   readonly #unavailable: StoreFailure;
   readonly #nodes = new Map<string, ClusterNode>();
-  /** By bin. */
+  /** The owner of each bin. */
   readonly #owners: (ClusterNode | null)[];
+  /** For each bin, the time until which its slot counts as migrating. */
+  readonly #migratingUntil: Float64Array;
   readonly #healthListeners: ((isHealthy: boolean) => void)[] = [];
   #wasHealthy = false;
-  readonly #order = new ViewOrder();
-  #views = 0;
-  #lastError = 'no answer yet';
-  #endStart: (failure: string | null) => void = () => {};
-  /** Parts that wait for a node. */
-  #pausing = 0;
-  #calls = 0;
+  readonly #viewFilter = new ViewFilter();
+  #viewCount = 0;
+  #lastError = 'no reply yet';
+  #finishStart: (failure: string | null) => void = () => {};
+  #delayedPartCount = 0;
+  #activeCallCount = 0;
   #onIdle: (() => void) | null = null;
   #closing: Promise<void> | null = null;
-  readonly #leaving = new Set<Promise<void>>();
+  readonly #closingNodes = new Set<Promise<void>>();
 
-  /** Throws a RangeError for an option out of its bounds. */
+  /** Throws a RangeError if an option is out of range. */
   constructor(options: ClusterOptions) {
-    this.#options = completeClusterOptions(options);
+    this.#options = resolveClusterOptions(options);
     const { seeds, bins, keyPrefix, monotonic, onEvent = () => {} } = this.#options;
     const { username, password, authFile, iam, tls = null } = this.#options;
     this.bins = new Bins(bins, keyPrefix);
     this.#owners = Array.from({ length: bins }, () => null);
+    this.#migratingUntil = new Float64Array(bins).fill(-Infinity);
+    this.#pacer = new CallPacer(this.#options.timeoutMs);
+    const isReachable = (bin: number): boolean => this.#owners[bin]?.store.isHealthy === true;
+    this.#audit = new SequenceAudit({ store: this, keyPrefix, isReachable });
+    this.#outcomes = this.#audit.outcomes;
     this.#errors = options.errors ?? new ErrorCounts();
-    this.#news = new ConnectionNews({ errors: this.#errors, monotonic, onEvent });
-    this.#name = `redis cluster ${seeds.map(redisAddressText).join(',')}`;
-    this.#unavailable = { code: 'unavailable', text: `${this.#name}: not found yet` };
-    this.#watch = new ClusterWatch({
+    this.#reporter = new ConnectionReporter({ errors: this.#errors, monotonic, onEvent });
+    this.#name = `redis cluster ${seeds.map(formatRedisAddress).join(',')}`;
+    this.#unavailable = {
+      code: 'unavailable',
+      text: `${this.#name}: the slot owners have not been discovered yet`,
+    };
+    this.#monitor = new ClusterMonitor({
       seeds,
       peer: { username, password, authFile, iam, tls },
       monotonic,
-      viewed: (view) => this.#viewed(view),
-      failed: (error, node) => this.#note(error, node),
+      onView: (view) => this.#applyView(view),
+      onError: (error, node) => this.#reportDiscoveryError(error, node),
     });
   }
 
-  /** True while any primary can be asked: the others' counters have failure modes of their own. */
+  /** True while any primary is connected. Counters on the others use their failure modes. */
   get isHealthy(): boolean {
     if (this.#closing !== null) return false;
     return this.#owners.some((node) => node?.store.isHealthy === true);
   }
 
-  /** Whether an owner is well, and is asked. A node that has left serves nobody. */
+  /** True if any current slot owner is connected and has a closed breaker. */
   get isAnyServing(): boolean {
     return this.#owners.some(
-      (node) => node?.store.isHealthy === true && node.gate.breakerState('check').kind === 'closed',
+      (node) =>
+        node?.store.isHealthy === true &&
+        node.breakerStore.getBreakerState('check').kind === 'closed',
     );
   }
 
-  /** What its nodes had acknowledged and lost. */
-  get lost(): CallsLost {
+  /** Counts the hits that nodes acknowledged and then lost, as in a failover. */
+  get lost(): LossCounts {
     return this.#outcomes.acknowledged;
   }
 
-  /** Views of the cluster that were taken. */
-  get views(): number {
-    return this.#views;
+  /** How the connected slot owners are called, or undefined if none is connected. */
+  get calls(): ClusterCalls | undefined {
+    const owners = this.nodes().filter(
+      (node) => node.store.isHealthy && this.#owners.includes(node),
+    );
+    return mergeClusterCalls(owners.map(({ nodeCalls }) => nodeCalls.calls));
   }
 
-  /** How often nodes were asked for theirs. */
-  get looks(): number {
-    return this.#watch.looks;
+  /** The number of topology reports accepted from nodes. */
+  get viewCount(): number {
+    return this.#viewCount;
   }
 
-  /** Those that own slots, and those that left and still have calls under way. */
+  get pollCount(): number {
+    return this.#monitor.pollCount;
+  }
+
+  /** Returns the slot owners and the recent targets of ASK redirections. */
   nodes(): readonly ClusterNode[] {
     return [...this.#nodes.values()];
   }
@@ -130,50 +153,57 @@ export class RedisClusterStore implements CounterStore, ClusterRoutes {
     this.#healthListeners.push(listener);
   }
 
-  /** Resolves when every bin has an owner that is connected. */
+  /** Resolves when every bin has a connected owner. */
   start(): Promise<void> {
     const { startMaxMs } = this.#options;
     const started = new Promise<void>((resolve, reject) => {
-      const late = setTimeout(() => {
-        this.#endStart(`${this.#name} was not ready in ${startMaxMs} ms: ${this.#lastError}`);
+      const timer = setTimeout(() => {
+        this.#finishStart(`${this.#name} was not ready in ${startMaxMs} ms: ${this.#lastError}`);
       }, startMaxMs);
-      this.#endStart = (failure) => {
-        clearTimeout(late);
+      this.#finishStart = (failure) => {
+        clearTimeout(timer);
         if (failure === null) resolve();
         else reject(new Error(failure));
       };
     });
-    this.#watch.start();
+    this.#monitor.start();
     return started;
   }
 
   charge(groups: readonly ChargeGroup[], listener: ChargeListener): void {
-    if (this.#closing !== null || this.#views === 0) {
+    if (this.#closing !== null || this.#viewCount === 0) {
       for (const group of groups) {
         group.failure = group.charges.length === 0 ? null : this.#unavailable;
       }
-      listener.settled(groups);
+      listener.onComplete(groups);
       return;
     }
-    this.#calls += 1;
-    const latest = this.now() + this.#options.timeoutMs + ANSWER_MS;
-    new ClusterCall(this, groups, listener, latest).begin();
+    this.#activeCallCount += 1;
+    const now = this.now();
+    this.#pacer.recordRequest(now);
+    new ClusterCall(this, groups, listener, now).begin(
+      now + this.#options.timeoutMs + RESPONSE_MARGIN_MS,
+    );
   }
 
   close(): Promise<void> {
-    this.#closing ??= this.#finish();
+    this.#closing ??= this.#shutDown();
     return this.#closing;
   }
 
-  async #finish(): Promise<void> {
-    this.#endStart(`${this.#name}: closed before it was ready`);
-    this.#watch.close();
-    if (this.#calls > 0) {
+  async #shutDown(): Promise<void> {
+    this.#finishStart(`${this.#name}: closed before it was ready`);
+    this.#monitor.close();
+    this.#audit.stop();
+    if (this.#activeCallCount > 0) {
       await new Promise<void>((resolve) => {
         this.#onIdle = resolve;
       });
     }
-    await Promise.all([...this.nodes().map(({ gate }) => gate.close()), ...this.#leaving]);
+    await Promise.all([
+      ...this.nodes().map(({ breakerStore }) => breakerStore.close()),
+      ...this.#closingNodes,
+    ]);
     this.#outcomes.close();
   }
 
@@ -181,123 +211,176 @@ export class RedisClusterStore implements CounterStore, ClusterRoutes {
     return this.#options.monotonic();
   }
 
-  ownerOf(bin: number): ClusterNode | null {
+  getOwner(bin: number): ClusterNode | null {
     return this.#owners[bin] ?? null;
   }
 
-  nodeAt(address: HostPort): ClusterNode | null {
-    const text = redisAddressText(address);
-    const known = this.#nodes.get(text);
+  getOrCreateNode(address: HostPort): ClusterNode | null {
+    const formattedAddress = formatRedisAddress(address);
+    const known = this.#nodes.get(formattedAddress);
     if (known !== undefined) return known;
     if (this.#nodes.size >= NODES_MAX || this.#closing !== null) return null;
-    const node = this.#newNode(address, text);
-    this.#nodes.set(text, node);
+    const node = this.#createNode(address, formattedAddress);
+    this.#nodes.set(formattedAddress, node);
     node.start();
     return node;
   }
 
-  #newNode(address: HostPort, text: string): ClusterNode {
-    const { seeds: _, bins: __, gateOf, ...options } = this.#options;
-    const store = new RedisCounterStore({
+  #createNode(address: HostPort, formattedAddress: string): ClusterNode {
+    const { seeds: _, bins: __, createBreakerStore, allowsNodeCalls, ...options } = this.#options;
+    const nodeCalls = new NodeCalls({
+      bins: this.bins,
+      keyPrefix: options.keyPrefix,
+      isEnabled: allowsNodeCalls,
+      evaluate: (script, key, args) => store.evaluate(script, key, args),
+    });
+    const store: RedisCounterStore = new RedisCounterStore({
       ...options,
       address,
       errors: this.#errors,
       outcomes: this.#outcomes,
+      pacer: this.#pacer,
+      nodeCalls,
       isClusterNode: true,
-      routeOf: (part) => (part instanceof ClusterPart ? part.route : this.#anyRouteTo(text)),
+      getRoute: (part) =>
+        part instanceof ClusterPart ? part.route : this.#findProbeRoute(formattedAddress),
     });
-    const gate = gateOf(store, text);
-    const node = new ClusterNode({ address, store, gate, now: this.now() });
+    const breakerStore = createBreakerStore(store, formattedAddress);
+    const node = new ClusterNode({ address, store, breakerStore, nodeCalls, now: this.now() });
     store.onHealth((isHealthy) => {
-      if (!isHealthy) this.doubt();
-      this.#changed();
+      if (isHealthy) this.#onConnected(node);
+      else {
+        nodeCalls.reset();
+        this.requestRefresh();
+      }
+      this.#updateHealth();
     });
     return node;
   }
 
-  /** For what breakers ask of a node: a bin that is there. A node without one is asked in vain. */
-  #anyRouteTo(address: string): CallRoute {
+  #onConnected(node: ClusterNode): void {
+    const now = this.now();
+    for (const [bin, owner] of this.#owners.entries()) {
+      if (owner === node) this.#outcomes.suspectLoss(bin, now);
+    }
+    this.#probe(node);
+  }
+
+  #probe(node: ClusterNode): void {
+    node.nodeCalls.probe(this.#owners.findIndex((owner) => owner !== null && owner !== node));
+  }
+
+  /** Returns true if the owner has changed. Call `#updateNodeCalls` afterward. */
+  #changeOwner(bin: number, node: ClusterNode | null): boolean {
+    if (this.#owners[bin] === node) return false;
+    this.#owners[bin] = node;
+    this.#outcomes.suspectLoss(bin, this.now());
+    return true;
+  }
+
+  #updateNodeCalls(): void {
+    const binsByNode = new Map(this.nodes().map((node) => [node, [] as number[]]));
+    for (const [bin, node] of this.#owners.entries())
+      if (node !== null) binsByNode.get(node)?.push(bin);
+    this.#pacer.setServers(binsByNode.size);
+    for (const [node, bins] of binsByNode) {
+      node.nodeCalls.assign(bins);
+      if (node.store.isHealthy) this.#probe(node);
+    }
+  }
+
+  /** Returns a route for breaker probes: a bin that the node owns, or bin 0 if it owns none. */
+  #findProbeRoute(address: string): CallRoute {
     const bin = this.#owners.findIndex((node) => node?.address === address);
     return this.bins.routes[Math.max(0, bin)] as CallRoute;
   }
 
-  moved(bin: number, address: HostPort): void {
+  setOwner(bin: number, address: HostPort): void {
     const slot = this.bins.slots[bin];
-    const node = this.nodeAt(address);
+    const node = this.getOrCreateNode(address);
+    let hasChanged = false;
     for (const [other, otherSlot] of this.bins.slots.entries()) {
-      if (otherSlot === slot) this.#owners[other] = node;
+      if (otherSlot === slot && this.#changeOwner(other, node)) hasChanged = true;
     }
-    this.doubt();
+    if (hasChanged) this.#updateNodeCalls();
+    this.requestRefresh();
   }
 
-  redirected(kind: Redirection['kind']): void {
+  recordRedirection(bin: number, kind: Redirection['kind']): void {
     this.redirections[kind] += 1;
+    this.#migratingUntil[bin] = kind === 'moved' ? -Infinity : this.now() + MIGRATION_MS;
   }
 
-  doubt(): void {
-    this.#watch.hurry();
+  isMigrating(bin: number, now: MonotonicMs): boolean {
+    return now < (this.#migratingUntil[bin] as number);
   }
 
-  pause(parts: number, resume: () => void): boolean {
-    if (this.#pausing + parts > this.#options.groupsQueuedMax) return false;
-    this.#pausing += parts;
+  requestRefresh(): void {
+    this.#monitor.requestRefresh();
+  }
+
+  delay(parts: number, resume: () => void): boolean {
+    if (this.#delayedPartCount + parts > this.#options.groupsQueuedMax) return false;
+    this.#delayedPartCount += parts;
     setTimeout(() => {
-      this.#pausing -= parts;
+      this.#delayedPartCount -= parts;
       resume();
-    }, PAUSE_MS);
+    }, RETRY_DELAY_MS);
     return true;
   }
 
-  giveBack(backs: readonly GiveBack<ClusterPart>[], startedAt: MonotonicMs): void {
-    this.giveBacks.make(backs, { startedAt, now: this.now() }, () => this);
+  refund(refunds: readonly Rollback<ClusterPart>[], startedAt: MonotonicMs): void {
+    this.rollbacks.send(refunds, { startedAt, now: this.now() }, () => this);
   }
 
-  ended(): void {
-    this.#calls -= 1;
-    if (this.#calls === 0) this.#onIdle?.();
+  onCallEnded(): void {
+    this.#activeCallCount -= 1;
+    if (this.#activeCallCount === 0) this.#onIdle?.();
   }
 
-  /** A view that is older than the one in force is no news. */
-  #viewed(view: ClusterView): boolean {
+  /** Applies the view. Returns false if it is older than the current one. */
+  #applyView(view: ClusterView): boolean {
     const now = this.now();
-    if (!this.#order.take(view, now)) return false;
-    this.#views += 1;
-    const owners = ownersBySlot(view);
+    if (!this.#viewFilter.accept(view, now)) return false;
+    this.#viewCount += 1;
+    const owners = mapSlotOwners(view);
     for (const [bin, slot] of this.bins.slots.entries()) {
       const owner = owners[slot];
-      this.#owners[bin] = owner === undefined ? null : this.nodeAt(owner);
+      this.#changeOwner(bin, owner === undefined ? null : this.getOrCreateNode(owner));
     }
-    this.#leaveOthers(now);
-    if (this.#owners.some((node) => node?.store.isHealthy !== true)) this.doubt();
-    this.#changed();
+    this.#closeUnusedNodes(now);
+    this.#updateNodeCalls();
+    if (this.#owners.some((node) => node?.store.isHealthy !== true)) this.requestRefresh();
+    this.#updateHealth();
     return true;
   }
 
-  #leaveOthers(now: MonotonicMs): void {
+  #closeUnusedNodes(now: MonotonicMs): void {
     const owners = new Set(this.#owners);
     for (const [address, node] of this.#nodes) {
-      if (owners.has(node) || node.isNeeded(now)) continue;
+      if (owners.has(node) || node.isRecentAskTarget(now)) continue;
       this.#nodes.delete(address);
-      const left: Promise<void> = node.gate.close().finally(() => this.#leaving.delete(left));
-      this.#leaving.add(left);
+      const closed: Promise<void> = node.breakerStore
+        .close()
+        .finally(() => this.#closingNodes.delete(closed));
+      this.#closingNodes.add(closed);
     }
   }
 
-  #changed(): void {
-    if (this.#owners.every((node) => node?.store.isHealthy === true)) this.#endStart(null);
+  #updateHealth(): void {
+    if (this.#owners.every((node) => node?.store.isHealthy === true)) this.#finishStart(null);
     const { isHealthy } = this;
     if (isHealthy === this.#wasHealthy) return;
     this.#wasHealthy = isHealthy;
     for (const listener of this.#healthListeners) listener(isHealthy);
   }
 
-  /** An error of the search for the cluster. */
-  #note(error: Error, node: string): void {
-    this.#lastError = `${node}: ${this.#news.error(error, { node, command: 'connect' })}`;
+  #reportDiscoveryError(error: Error, node: string): void {
+    this.#lastError = `${node}: ${this.#reporter.reportError(error, { node, command: 'connect' })}`;
   }
 }
 
-function ownersBySlot({ ranges }: ClusterView): (HostPort | undefined)[] {
+function mapSlotOwners({ ranges }: ClusterView): (HostPort | undefined)[] {
   const owners = Array.from<HostPort | undefined>({ length: SLOTS });
   for (const { first, last, primary } of ranges) owners.fill(primary, first, last + 1);
   return owners;

@@ -1,97 +1,96 @@
 /**
- * The node of a cluster that owns one slot, for who has a single key there. The owner is what the newest
- * view says; an attempt that is made because the last one failed makes the nodes be asked anew, several
- * times a second, and whoever owns the slot by then is said to be the one.
+ * Locates the cluster node that owns one hash slot, for clients that use a single key. Every connection attempt
+ * triggers fast topology polling, and the listener is notified when the owner changes.
  */
 import type { MonotonicMs } from '../../../core/time.ts';
-import type { PeerOptions } from '../peer-options.ts';
-import type { PrimaryListener, PrimarySource } from '../primary-source.ts';
-import type { RedisLogin } from '../redis-login.ts';
-import { type HostPort, redisAddressText, type SlotAddress } from '../redis-options.ts';
-import { type ClusterView, ViewOrder } from './cluster-view.ts';
-import { ClusterWatch } from './cluster-watch.ts';
+import type { PeerOptions } from '../connection/peer-options.ts';
+import type { PrimaryListener, PrimarySource } from '../connection/primary-source.ts';
+import type { RedisLogin } from '../connection/redis-login.ts';
+import { formatRedisAddress, type HostPort, type SlotAddress } from '../redis-options.ts';
+import { ClusterMonitor } from './cluster-monitor.ts';
+import { type ClusterView, ViewFilter } from './cluster-view.ts';
 
-export interface SlotOwnerParts {
+export interface SlotOwnerOptions {
   readonly address: SlotAddress;
   readonly server: RedisLogin & Pick<PeerOptions, 'tls'>;
   readonly monotonic: () => MonotonicMs;
 }
 
 export class SlotOwnerSource implements PrimarySource {
-  /** A node that does not own it says so to each call. */
+  /** No ROLE check is needed, because a node that doesn't own the slot redirects every call. */
   readonly isRoleChecked = false;
   readonly #slot: number;
   readonly #monotonic: () => MonotonicMs;
-  readonly #watch: ClusterWatch;
-  #listener: PrimaryListener = { moved: () => {}, failed: () => {} };
+  readonly #monitor: ClusterMonitor;
+  #listener: PrimaryListener = { onMoved: () => {}, onError: () => {} };
   #owner: HostPort | null = null;
-  readonly #order = new ViewOrder();
-  #trouble = '';
+  readonly #viewFilter = new ViewFilter();
+  #lastError: string | null = null;
   #isClosed = false;
-  #found: ((address: HostPort | null) => void) | null = null;
+  #resolveFind: ((address: HostPort | null) => void) | null = null;
 
-  constructor({ address, server, monotonic }: SlotOwnerParts) {
+  constructor({ address, server, monotonic }: SlotOwnerOptions) {
     this.#slot = address.slot;
     this.#monotonic = monotonic;
-    this.#watch = new ClusterWatch({
+    this.#monitor = new ClusterMonitor({
       seeds: address.seeds,
       peer: server,
       monotonic,
-      viewed: (view) => this.#viewed(view),
-      failed: (error, node) => this.#failed(error, node),
+      onView: (view) => this.#applyView(view),
+      onError: (error, node) => this.#reportError(error, node),
     });
   }
 
   start(listener: PrimaryListener): void {
     this.#listener = listener;
-    this.#watch.start();
+    this.#monitor.start();
   }
 
   find(): Promise<HostPort | null> {
     if (this.#isClosed) return Promise.resolve(null);
-    this.#watch.hurry();
+    this.#monitor.requestRefresh();
     if (this.#owner !== null) return Promise.resolve(this.#owner);
     return new Promise((resolve) => {
-      this.#found = resolve;
+      this.#resolveFind = resolve;
     });
   }
 
   describe(): string {
-    if (this.#trouble !== '') return this.#trouble;
-    return this.#owner === null ? `nobody owns slot ${this.#slot}` : '';
+    if (this.#lastError !== null) return this.#lastError;
+    return this.#owner === null ? `slot ${this.#slot} has no known owner` : '';
   }
 
   close(): void {
     this.#isClosed = true;
-    this.#watch.close();
-    this.#end(null);
+    this.#monitor.close();
+    this.#finishFind(null);
   }
 
-  #viewed(view: ClusterView): boolean {
+  #applyView(view: ClusterView): boolean {
     const now = this.#monotonic();
-    if (!this.#order.take(view, now)) return false;
-    this.#trouble = '';
+    if (!this.#viewFilter.accept(view, now)) return false;
+    this.#lastError = null;
     const range = view.ranges.find(({ first, last }) => first <= this.#slot && this.#slot <= last);
     if (range === undefined) return true;
-    const before = this.#owner;
+    const previous = this.#owner;
     this.#owner = range.primary;
-    if (before !== null && redisAddressText(before) !== redisAddressText(range.primary)) {
-      this.#listener.moved(redisAddressText(range.primary));
+    if (previous !== null && formatRedisAddress(previous) !== formatRedisAddress(range.primary)) {
+      this.#listener.onMoved(formatRedisAddress(range.primary));
     }
-    this.#end(range.primary);
+    this.#finishFind(range.primary);
     return true;
   }
 
-  #failed(error: Error, node: string): void {
-    const trouble = `${node}: ${error.message}`;
-    if (trouble === this.#trouble) return;
-    this.#trouble = trouble;
-    this.#listener.failed(error, node, 'connect');
+  #reportError(error: Error, node: string): void {
+    const message = `${node}: ${error.message}`;
+    if (message === this.#lastError) return;
+    this.#lastError = message;
+    this.#listener.onError(error, node, 'connect');
   }
 
-  #end(owner: HostPort | null): void {
-    const found = this.#found;
-    this.#found = null;
-    found?.(owner);
+  #finishFind(owner: HostPort | null): void {
+    const resolve = this.#resolveFind;
+    this.#resolveFind = null;
+    resolve?.(owner);
   }
 }

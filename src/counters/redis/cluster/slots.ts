@@ -1,7 +1,4 @@
-/**
- * Which of a cluster's 16,384 slots a key is in: CRC16 (XMODEM) of its hash tag, the text between the
- * first `{` and the next `}`, or of the whole key where that is empty or not there.
- */
+/** Computes a key's cluster slot: the CRC16 (XMODEM) of its hash tag, or of the whole key if it has none. */
 export const SLOTS = 16_384;
 
 const POLYNOMIAL = 0x1021;
@@ -18,12 +15,12 @@ export function crc16(bytes: Uint8Array): number {
   return crc;
 }
 
-export function slotOf(key: string): number {
-  return crc16(Buffer.from(hashTag(key) ?? key)) % SLOTS;
+export function computeSlot(key: string): number {
+  return crc16(Buffer.from(findHashTag(key) ?? key)) % SLOTS;
 }
 
-/** Null where the key has none. */
-export function hashTag(key: string): string | null {
+/** Returns the text between the first `{` and the next `}`, or null if that is missing or empty. */
+export function findHashTag(key: string): string | null {
   const open = key.indexOf('{');
   const close = open < 0 ? -1 : key.indexOf('}', open + 1);
   return close > open + 1 ? key.slice(open + 1, close) : null;

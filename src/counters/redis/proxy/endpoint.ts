@@ -1,165 +1,173 @@
 /**
- * What is behind the one address that a store has: a Redis, or something that shares out keys over several. Each
- * connection asks, unless settings said so, for two things that only several servers cannot do:
+ * Detects whether an address is a single Redis or a proxy in front of several servers. Unless the settings specify a
+ * proxy, each connection sends two probes.
  *
- * - a script without keys: a proxy does not know where to send it. Envoy refuses it in words of its own,
- *   twemproxy closes the connection, as it does for every command that has no key;
- * - a script with keys of two hash slots: refused by what shares out slots, of which a node of a cluster serves some
- *   and one address in front of all nodes serves every one.
+ * The first is a script without keys, which a proxy cannot route. Envoy returns its own error, and twemproxy closes the
+ * connection. The second is a script with keys in two hash slots, which Redis Cluster rejects. If the address
+ * nevertheless serves every slot, it is a proxy for a cluster rather than one node.
  *
- * Counters keep the names that they have in a single Redis, unless slots forbid it: so a proxy in front of one server
- * is no other place than that server.
+ * Counters keep their single-Redis key names unless hash slots require tags, so adding a proxy in front of one server
+ * preserves them.
  */
 import type { Redis } from 'ioredis';
 import { BINS_DEFAULT, Bins } from '../cluster/bins.ts';
-import { BinRoutes, binKey, CounterRoutes, type PartRoutes } from './part-routes.ts';
+import { BinRoutes, buildRoutingKey, CounterRoutes, type PartRoutes } from './part-routes.ts';
 
 export interface EndpointOptions {
   readonly keyPrefix: string;
   readonly keyFormat: 'exact' | 'reference';
-  /** Settings say that several servers are behind it: nothing is asked. */
+  /** True if the settings specify a proxy, which skips detection. */
   readonly isProxy: boolean;
-  /** Calls are not those of charge.lua: nothing else can stand in for them. */
+  /** True for scripts other than charge.lua, which have no plain-command fallback. */
   readonly needsScripts?: boolean;
-  /** `scriptless`: no script can be run there. Else several servers were found behind it; `how` is for the log. */
-  readonly onFound?: (what: 'proxy' | 'scriptless', how: string) => void;
+  /** Called when a proxy or a server without scripting is detected. `detail` is for the log. */
+  readonly onDetected?: (kind: 'proxy' | 'scriptless', detail: string) => void;
 }
 
 /**
- * How a connection begins. `usual`: as to a Redis. `trial`: that was answered by closing it. Does it answer PING, which
- * every proxy knows? `asked`: it does, and has a script without keys to answer now. `plain`: no command without
- * a key but PING.
+ * The state of proxy detection.
+ *
+ * - `direct`: treat the peer as Redis.
+ * - `pinging`: the peer closed the last connection, so send PING, which every proxy supports.
+ * - `probing`: PING succeeded, and a script without keys is in flight.
+ * - `keys-only`: send no keyless command except PING.
  */
-type Manner = 'usual' | 'trial' | 'asked' | 'plain';
+type DetectionState = 'direct' | 'pinging' | 'probing' | 'keys-only';
 
-const ONE = 'return 1';
-const WITHOUT_SCRIPTS =
-  'counters are charged by INCRBY and EXPIRE, in windows by the clock of this host, and an idempotency-key has no effect';
+const PROBE_SCRIPT = 'return 1';
+const SCRIPTLESS_DETAIL =
+  'falling back to INCRBY and EXPIRE: windows use the local clock, and idempotency-key has no effect';
 
 export class Endpoint {
-  /** Null: groups go as they are. */
+  /** Splits groups by the server behind the proxy. Null if groups don't need to be split. */
   routes: PartRoutes | null = null;
-  /** False: calls are made by other commands (plain-call.ts). */
+  /** If false, calls use plain commands (plain-call.ts). */
   hasScripts = true;
   readonly #options: EndpointOptions;
-  #manner: Manner = 'usual';
-  /** Of `routes`. */
+  #state: DetectionState = 'direct';
+  /** Whether `routes` adds hash tags to keys. */
   #isTagged = false;
 
   constructor(options: EndpointOptions) {
     this.#options = options;
     if (!options.isProxy) return;
-    this.#manner = 'plain';
-    this.#set(true);
+    this.#state = 'keys-only';
+    this.#setRoutes(true);
   }
 
-  /** Only commands with a key may be sent, and PING. */
-  get isPlain(): boolean {
-    return this.#manner !== 'usual';
+  /** True if PING is the only keyless command that may be sent. */
+  get needsKeys(): boolean {
+    return this.#state !== 'direct';
   }
 
-  /** A connection ended before it was ready, and nobody said why. True when that is an answer, and no fault. */
-  closedEarly(): boolean {
-    const before = this.#manner;
-    if (before === 'usual') this.#manner = 'trial';
-    else if (before === 'trial') this.#manner = 'usual';
-    else if (before === 'asked') {
-      this.#manner = 'plain';
-      this.#found(false, 'it knows no command without a key');
+  /**
+   * Handles a connection that closed silently during the handshake. Returns true if that is a detection result rather
+   * than an error.
+   */
+  handleEarlyClose(): boolean {
+    const previous = this.#state;
+    if (previous === 'direct') this.#state = 'pinging';
+    else if (previous === 'pinging') this.#state = 'direct';
+    else if (previous === 'probing') {
+      this.#state = 'keys-only';
+      this.#onProxyDetected(false, 'it closes the connection on commands without a key');
     }
-    return before === 'usual' || before === 'asked';
+    return previous === 'direct' || previous === 'probing';
   }
 
-  /** True when `error`, which a script without keys met, only says that there are no scripts. */
-  doesWithout(error: Error | null): boolean {
-    if (this.#options.needsScripts === true || !hasNoEval(error)) return false;
+  /** Switches to plain commands and returns true if `error` means that scripting is unsupported. */
+  tryScriptlessFallback(error: Error | null): boolean {
+    if (this.#options.needsScripts === true || !isUnknownCommand(error)) return false;
     if (this.hasScripts) {
       this.hasScripts = false;
-      this.routes = new CounterRoutes({ hasIds: false, hasScripts: false });
-      this.#options.onFound?.('scriptless', WITHOUT_SCRIPTS);
+      this.routes = new CounterRoutes({ supportsRequestIds: false, hasScripts: false });
+      this.#options.onDetected?.('scriptless', SCRIPTLESS_DETAIL);
     }
     return true;
   }
 
-  /** Of a connection that shook hands: null when it can be used, or why not. Never rejects. */
-  async ask(redis: Redis): Promise<Error | null> {
-    if (this.#manner === 'usual') {
-      await this.#askUsual(redis);
+  /** Probes a new connection. Returns the reason why it is unusable, or null. Never rejects. */
+  async probe(redis: Redis): Promise<Error | null> {
+    if (this.#state === 'direct') {
+      await this.#probeDirect(redis);
       return null;
     }
-    const unanswered = await errorOf(redis.ping());
-    if (unanswered !== null && !isRefusal(unanswered, 'NOPERM')) return unanswered;
-    if (this.#manner !== 'plain') await this.#askTrial(redis);
-    else await this.#askPlain(redis);
+    const pingError = await captureError(redis.ping());
+    if (pingError !== null && !hasErrorCode(pingError, 'NOPERM')) return pingError;
+    if (this.#state !== 'keys-only') await this.#probeKeyless(redis);
+    else await this.#probeWithKeys(redis);
     return null;
   }
 
-  async #askPlain(redis: Redis): Promise<void> {
-    const error = await this.#askTwoSlots(redis);
-    if (this.doesWithout(error)) return;
-    // Where slots count, there is no room for the key that a request's id has.
+  async #probeWithKeys(redis: Redis): Promise<void> {
+    const error = await this.#probeTwoSlots(redis);
+    if (this.tryScriptlessFallback(error)) return;
+    // If the proxy enforces hash slots, one call cannot carry both a request ID key and a key in the
+    // envoyproxy/ratelimit format.
     const isTagged =
-      this.#options.keyFormat === 'exact' ? this.#isTagged : isRefusal(error, 'CROSSSLOT');
-    if (!this.hasScripts || isTagged !== this.#isTagged) this.#set(isTagged);
+      this.#options.keyFormat === 'exact' ? this.#isTagged : hasErrorCode(error, 'CROSSSLOT');
+    if (!this.hasScripts || isTagged !== this.#isTagged) this.#setRoutes(isTagged);
   }
 
-  async #askUsual(redis: Redis): Promise<void> {
-    const [keyless, twoSlots] = await Promise.all([
-      errorOf(redis.eval(ONE, 0)),
-      this.#askTwoSlots(redis),
+  async #probeDirect(redis: Redis): Promise<void> {
+    const [keylessError, twoSlotsError] = await Promise.all([
+      captureError(redis.eval(PROBE_SCRIPT, 0)),
+      this.#probeTwoSlots(redis),
     ]);
-    if (isProxysOwn(keyless)) {
-      this.#found(false, 'it sends each call where its first key belongs');
-    } else if (isRefusal(twoSlots, 'CROSSSLOT') && (await this.#servesAllSlots(redis))) {
-      this.#found(true, 'it shares out hash slots and serves them all');
-    } else if (keyless === null) {
+    if (isProxyError(keylessError)) {
+      this.#onProxyDetected(false, 'it routes each call by its first key');
+    } else if (hasErrorCode(twoSlotsError, 'CROSSSLOT') && (await this.#servesAllSlots(redis))) {
+      this.#onProxyDetected(true, 'it enforces hash slots and serves all of them');
+    } else if (keylessError === null) {
       this.routes = null;
       this.hasScripts = true;
     }
   }
 
-  #askTwoSlots(redis: Redis): Promise<Error | null> {
+  #probeTwoSlots(redis: Redis): Promise<Error | null> {
     const { keyPrefix } = this.#options;
-    return errorOf(redis.eval(ONE, 2, `${keyPrefix}weir:a`, `${keyPrefix}weir:b`));
+    return captureError(redis.eval(PROBE_SCRIPT, 2, `${keyPrefix}weir:a`, `${keyPrefix}weir:b`));
   }
 
-  async #askTrial(redis: Redis): Promise<void> {
-    this.#manner = 'asked';
-    const error = await errorOf(redis.eval(ONE, 0));
-    if (error !== null && !isReply(error)) return;
-    this.#manner = 'usual';
-    await this.#askUsual(redis);
+  async #probeKeyless(redis: Redis): Promise<void> {
+    this.#state = 'probing';
+    const error = await captureError(redis.eval(PROBE_SCRIPT, 0));
+    if (error !== null && !isErrorReply(error)) return;
+    this.#state = 'direct';
+    await this.#probeDirect(redis);
   }
 
-  /** False for a node of a cluster, which would send calls elsewhere. */
+  /** Returns false for a cluster node, which redirects some slots. */
   async #servesAllSlots(redis: Redis): Promise<boolean> {
     const { keyPrefix } = this.#options;
     if (keyPrefix.includes('{')) return false;
     const { routes } = new Bins(BINS_DEFAULT, keyPrefix);
-    const keys = routes.map(({ tag }) => binKey(keyPrefix, tag));
-    const errors = await Promise.all(keys.map((key) => errorOf(redis.eval(ONE, 1, key))));
-    return !errors.some((error) => isRefusal(error, 'MOVED'));
+    const keys = routes.map(({ tag }) => buildRoutingKey(keyPrefix, tag));
+    const errors = await Promise.all(
+      keys.map((key) => captureError(redis.eval(PROBE_SCRIPT, 1, key))),
+    );
+    return !errors.some((error) => hasErrorCode(error, 'MOVED'));
   }
 
-  #found(isTagged: boolean, how: string): void {
+  #onProxyDetected(isTagged: boolean, detail: string): void {
     if (this.routes !== null && this.#isTagged === isTagged) return;
-    this.#set(isTagged);
-    this.#options.onFound?.('proxy', how);
+    this.#setRoutes(isTagged);
+    this.#options.onDetected?.('proxy', detail);
   }
 
-  #set(isTagged: boolean): void {
+  #setRoutes(isTagged: boolean): void {
     const { keyFormat, keyPrefix } = this.#options;
     this.#isTagged = isTagged;
     this.hasScripts = true;
     this.routes =
       keyFormat === 'reference'
-        ? new CounterRoutes({ hasIds: !isTagged, hasScripts: true })
+        ? new CounterRoutes({ supportsRequestIds: !isTagged, hasScripts: true })
         : new BinRoutes(keyPrefix, isTagged);
   }
 }
 
-/** Null for an answer that is none. */
-async function errorOf(reply: Promise<unknown>): Promise<Error | null> {
+/** Resolves with the command's error, or with null if it succeeded. */
+async function captureError(reply: Promise<unknown>): Promise<Error | null> {
   try {
     await reply;
     return null;
@@ -168,19 +176,19 @@ async function errorOf(reply: Promise<unknown>): Promise<Error | null> {
   }
 }
 
-function isReply(error: Error | null): error is Error {
+function isErrorReply(error: Error | null): error is Error {
   return error?.name === 'ReplyError';
 }
 
-function isRefusal(error: Error | null, word: string): boolean {
-  return isReply(error) && error.message.startsWith(`${word} `);
+function hasErrorCode(error: Error | null, code: string): boolean {
+  return isErrorReply(error) && error.message.startsWith(`${code} `);
 }
 
-function hasNoEval(error: Error | null): boolean {
-  return isReply(error) && /^ERR unknown command\b/i.test(error.message);
+function isUnknownCommand(error: Error | null): boolean {
+  return isErrorReply(error) && /^ERR unknown command\b/i.test(error.message);
 }
 
-/** Every error of a Redis begins with a word in capitals. */
-function isProxysOwn(error: Error | null): boolean {
-  return isReply(error) && !/^[A-Z]+ /.test(error.message);
+/** Whether the error reply came from a proxy. Errors from Redis itself always start with an uppercase code. */
+function isProxyError(error: Error | null): boolean {
+  return isErrorReply(error) && !/^[A-Z]+ /.test(error.message);
 }

@@ -1,13 +1,13 @@
 /**
- * How groups are taken apart where one address stands for several servers, so that every call has keys of one
- * server alone, and all replicas' calls for a counter go to the same one.
+ * Splits groups behind a proxy, so that each call has keys on one server and all Weir replicas reach the same server
+ * for a counter.
  *
- * Proxies go by the first key of a call, whole or by its hash tag; servers that share out hash slots want all keys
- * of a call in one slot. Both are served by bins: all calls of a bin have the same first key, by which nothing is
- * kept, and where slots count each key carries the bin's tag.
+ * Proxies route by a call's first key, and cluster endpoints require all keys in one slot. Hashing counters into bins
+ * satisfies both: all calls of a bin start with the same routing key, and every key carries the bin's hash tag if the
+ * proxy enforces hash slots.
  *
- * Keys of the reference have no room for either. Whatever uses them sends each counter to where its own key
- * belongs, so each goes by itself.
+ * Keys in the envoyproxy/ratelimit format cannot use bins, because that service routes each counter by its own key. So
+ * each counter gets its own call.
  */
 import { NO_WINDOW } from '../../../core/rules/window.ts';
 import {
@@ -16,116 +16,125 @@ import {
   ChargePolicy,
   type StoreFailure,
 } from '../../../limiter/counter-store.ts';
-import { NO_UNIT } from '../../count.ts';
-import { chargesByPlace, PartGroup, type PartOf } from '../../split/part-group.ts';
-import { type CallRoute, ONLY_ROUTE } from '../call-route.ts';
+import { NO_UNIT_FAILURE } from '../../count.ts';
+import { type ParentGroup, PartGroup, partitionByShard } from '../../split/part-group.ts';
+import { type CallRoute, DEFAULT_ROUTE } from '../call-route.ts';
 import { BINS_DEFAULT, Bins } from '../cluster/bins.ts';
 
-/** Charges of one group that share a call. */
+/** The charges of one group that share a call. */
 export class RoutedPart extends PartGroup {
   readonly route: CallRoute;
 
-  constructor(route: CallRoute, charges: readonly Charge[], of: PartOf) {
-    super(route.bin, charges, of);
+  constructor(route: CallRoute, charges: readonly Charge[], parent: ParentGroup) {
+    super(route.bin, charges, parent);
     this.route = route;
   }
 }
 
 export interface PartRoutes {
-  /** Calls make all charges, whatever the group's policy: it is looked at afterwards (late-verdict.ts). */
-  readonly isJudgedLate: boolean;
-  /** None when there is nothing to charge: the group is settled then. */
-  partsOf(group: ChargeGroup): RoutedPart[];
+  /**
+   * True if calls apply every charge, and the group's policy (such as all-or-nothing) is enforced afterward
+   * (proxied-store.ts).
+   */
+  readonly isPolicyDeferred: boolean;
+  /** Returns no parts if the group is empty or cannot be sent. In the second case, it sets `group.failure`. */
+  split(group: ChargeGroup): RoutedPart[];
 }
 
 export class BinRoutes implements PartRoutes {
-  readonly isJudgedLate = false;
+  readonly isPolicyDeferred = false;
   readonly #bins: Bins;
-  /** By bin. */
+  /** Indexed by bin. */
   readonly #routes: readonly CallRoute[];
 
   /**
-   * `isTagged`: counters have the names that they have in a cluster, else those that they have in a single Redis.
-   * Throws a RangeError for a prefix that stands in the way of tags.
+   * If `isTagged`, counters use their cluster key names, otherwise their single-Redis names. Throws a RangeError if the
+   * prefix would override the hash tags.
    */
   constructor(keyPrefix: string, isTagged: boolean) {
     this.#bins = new Bins(BINS_DEFAULT, isTagged ? keyPrefix : '');
     this.#routes = this.#bins.routes.map(({ bin, tag }) => ({
-      ...ONLY_ROUTE,
+      ...DEFAULT_ROUTE,
       bin,
-      place: bin,
+      shard: bin,
       tag: isTagged ? tag : '',
-      firstKey: binKey(keyPrefix, tag),
+      routingKey: buildRoutingKey(keyPrefix, tag),
     }));
   }
 
-  partsOf(group: ChargeGroup): RoutedPart[] {
-    return chargesByPlace(group, this.#bins.binOf).map(
+  split(group: ChargeGroup): RoutedPart[] {
+    return partitionByShard(group, this.#bins.getBin).map(
       ([bin, charges]) => new RoutedPart(this.#routes[bin] as CallRoute, charges, group),
     );
   }
 }
 
-/** What the calls of a bin go by. No such key is ever made. */
-export function binKey(keyPrefix: string, tag: string): string {
+/** Returns a bin's routing key, which is never written. */
+export function buildRoutingKey(keyPrefix: string, tag: string): string {
   return `${keyPrefix}${tag}weir:bin`;
 }
 
-/** A route holds its calls together; beyond so many counters their routes are made anew. */
-const COUNTERS_MAX = 1024;
-/** Longer names are not remembered. */
+/**
+ * Charges share a call only if they get the same route object, so routes are cached. The cache is cleared at this size.
+ */
+const CACHED_ROUTES_MAX = 1024;
+/** The route of a counter with a longer name (window ID and key) is not cached. */
 const NAME_CHARACTERS_MAX = 1024;
-const ALONE: CallRoute = { ...ONLY_ROUTE, place: null, isSequenced: false };
+const SINGLE_COUNTER_ROUTE: CallRoute = { ...DEFAULT_ROUTE, shard: null, isSequenced: false };
 
 const NEEDS_SCRIPTS: StoreFailure = {
   code: 'refused',
-  text: 'redis: token_bucket, sliding_window and concurrent need a server that runs scripts, and the proxy in front of it does not',
+  text: 'redis: token_bucket, sliding_window and concurrent need Lua scripts, which this server or proxy does not support',
 };
 
 export class CounterRoutes implements PartRoutes {
-  readonly isJudgedLate: boolean;
-  readonly #hasIds: boolean;
+  readonly isPolicyDeferred: boolean;
+  readonly #supportsRequestIds: boolean;
   #routes = new Map<string, CallRoute>();
 
   /**
-   * `hasIds`: the key that a request's id has may go along with a counter's, whatever its slot. `hasScripts`: else
-   * calls are commands that know no policy.
+   * `supportsRequestIds` means that a request ID key may share a call with any counter key. Without `hasScripts`, calls
+   * are plain commands that cannot enforce a policy.
    */
-  constructor({ hasIds, hasScripts }: Record<'hasIds' | 'hasScripts', boolean>) {
-    this.#hasIds = hasIds && hasScripts;
-    this.isJudgedLate = !hasScripts;
+  constructor({
+    supportsRequestIds,
+    hasScripts,
+  }: Record<'supportsRequestIds' | 'hasScripts', boolean>) {
+    this.#supportsRequestIds = supportsRequestIds && hasScripts;
+    this.isPolicyDeferred = !hasScripts;
   }
 
-  partsOf(group: ChargeGroup): RoutedPart[] {
-    // Its call would have no key, and twemproxy closes the connection for that.
+  split(group: ChargeGroup): RoutedPart[] {
+    // The call would have no key, which makes twemproxy close the connection.
     if (group.charges.some(({ limit }) => limit.window === NO_WINDOW)) {
-      group.failure = NO_UNIT;
+      group.failure = NO_UNIT_FAILURE;
       return [];
     }
-    if (this.isJudgedLate && group.charges.some(({ limit }) => limit.window.isMetered)) {
+    if (this.isPolicyDeferred && group.charges.some(({ limit }) => limit.window.isMetered)) {
       group.failure = NEEDS_SCRIPTS;
       return [];
     }
     const names: string[] = [];
-    const places = chargesByPlace(group, ({ limit, key }) => {
+    const chargesByCounter = partitionByShard(group, ({ limit, key }) => {
       const name = `${limit.window.id} ${key}`;
-      const known = names.indexOf(name);
-      return known < 0 ? names.push(name) - 1 : known;
+      const index = names.indexOf(name);
+      return index < 0 ? names.push(name) - 1 : index;
     });
-    const policy = this.isJudgedLate ? ChargePolicy.ALL : group.policy;
-    const requestId = this.#hasIds ? group.requestId : '';
-    const of = { policy, deadlineMs: group.deadlineMs, requestId };
-    return places.map(
-      ([place, charges]) => new RoutedPart(this.#routeOf(names[place] as string), charges, of),
+    const policy = this.isPolicyDeferred ? ChargePolicy.ALL : group.policy;
+    const requestId = this.#supportsRequestIds ? group.requestId : '';
+    const parent = { policy, deadlineMs: group.deadlineMs, requestId };
+    return chargesByCounter.map(
+      ([nameIndex, charges]) =>
+        new RoutedPart(this.#getRoute(names[nameIndex] as string), charges, parent),
     );
   }
 
-  #routeOf(name: string): CallRoute {
-    const known = this.#routes.get(name);
-    if (known !== undefined) return known;
-    const route = { ...ALONE };
+  #getRoute(name: string): CallRoute {
+    const cached = this.#routes.get(name);
+    if (cached !== undefined) return cached;
+    const route = { ...SINGLE_COUNTER_ROUTE };
     if (name.length > NAME_CHARACTERS_MAX) return route;
-    if (this.#routes.size >= COUNTERS_MAX) this.#routes = new Map();
+    if (this.#routes.size >= CACHED_ROUTES_MAX) this.#routes = new Map();
     this.#routes.set(name, route);
     return route;
   }

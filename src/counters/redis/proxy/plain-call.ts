@@ -1,19 +1,19 @@
 /**
- * A call of charge.lua where no script can be run, by the commands that envoyproxy/ratelimit uses. It is for charges of
- * one counter whose key holds its window (CounterRoutes), and the reply is as the script's.
+ * Emulates a call of charge.lua on a server without scripting, using the same commands as envoyproxy/ratelimit. It
+ * handles one counter whose key identifies its window (CounterRoutes), and returns a reply in the script's format.
  */
 import type { Redis } from 'ioredis';
 import { COUNT_MAX } from '../../../limiter/counter-store.ts';
-import { CALLS_TOLD } from '../charge-batch.ts';
-import type { ArgumentWriter } from '../command-writer.ts';
-import { NotConnected, type RedisCall } from '../script-call.ts';
+import { CALLS_REPORTED } from '../charge-batch.ts';
+import type { ArgumentWriter } from '../connection/command-writer.ts';
+import { NotConnectedError, type RedisCall } from '../connection/script-call.ts';
 
-/** Keys and arguments, as the head of charge.lua tells them. */
-class Words implements ArgumentWriter {
+/** Collects the keys and arguments described at the top of charge.lua. */
+class ArgumentList implements ArgumentWriter {
   readonly list: string[] = [];
 
-  text(first: string, second = ''): void {
-    this.list.push(first + second);
+  text(first: string, second = '', third = ''): void {
+    this.list.push(first + second + third);
   }
 
   integer(value: number): void {
@@ -28,43 +28,46 @@ export class PlainCall {
     this.#call = call;
   }
 
-  /** Rejects with NotConnected, or what the client says. */
+  /** Rejects with NotConnectedError or an ioredis error. */
   async send(redis: Redis | null): Promise<unknown> {
-    if (redis?.status !== 'ready') throw new NotConnected();
-    const words = new Words();
-    this.#call.encode(words);
-    const [keys, key = ''] = words.list;
-    const [, , jitter, , window = '', runs, ...hits] = words.list.slice(1 + Number(keys));
-    const its = hits.slice(0, Number(runs)).map(Number);
-    const counts = its.map((each) => chargeOne(redis, key, each));
-    if (its.some((each) => each !== 0)) {
+    if (redis?.status !== 'ready') throw new NotConnectedError();
+    const args = new ArgumentList();
+    this.#call.encode(args);
+    const [keys, key = ''] = args.list;
+    const [, , jitter, , window = '', runs, ...hits] = args.list.slice(1 + Number(keys));
+    const runHits = hits.slice(0, Number(runs)).map(Number);
+    const counts = runHits.map((amount) => chargeOne(redis, key, amount));
+    if (runHits.some((amount) => amount !== 0)) {
       counts.push(redis.expire(key, Number.parseInt(window, 10) + Number(jitter)));
     }
-    const before = (await Promise.all(counts)).slice(0, its.length);
-    const told = Array.from({ length: CALLS_TOLD + 1 }, () => 0);
-    return [packed([Date.now(), 0, ...told, ...before])];
+    const before = (await Promise.all(counts)).slice(0, runHits.length);
+    const emptyHeader = Array.from({ length: CALLS_REPORTED + 1 }, () => 0);
+    return [packIntegers([Date.now(), 0, ...emptyHeader, ...before])];
   }
 
-  /** There is nothing else to send. */
-  sendWhole(redis: Redis | null): Promise<unknown> {
+  /** There is no script source to send, so this repeats `send`. */
+  sendWithSource(redis: Redis | null): Promise<unknown> {
     return this.send(redis);
   }
 }
 
-/** The count before. A refund of more than there is may be seen below 0 by others, for the time of a round trip. */
+/**
+ * Returns the count before the charge. After a refund larger than the count, other clients can see a negative count for
+ * one round trip.
+ */
 async function chargeOne(redis: Redis, key: string, hits: number): Promise<number> {
-  if (hits === 0) return counted(Number(await redis.get(key)));
+  if (hits === 0) return clampCount(Number(await redis.get(key)));
   const after = await redis.incrby(key, hits);
   if (after < 0) await redis.incrby(key, -after);
-  return counted(after - hits);
+  return clampCount(after - hits);
 }
 
-function counted(count: number): number {
+function clampCount(count: number): number {
   return Math.max(0, Math.min(count, COUNT_MAX)) || 0;
 }
 
-/** As a list by MessagePack, each in eight bytes. */
-function packed(integers: readonly number[]): Uint8Array {
+/** Encodes the integers as a MessagePack array of uint64 values. */
+function packIntegers(integers: readonly number[]): Uint8Array {
   const view = new DataView(new ArrayBuffer(5 + 9 * integers.length));
   view.setUint8(0, 0xdd);
   view.setUint32(1, integers.length);

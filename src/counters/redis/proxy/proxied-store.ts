@@ -1,34 +1,38 @@
 /**
- * The store of one address, whatever is behind it. Where that is several servers (endpoint.ts), groups go as parts
- * that have a server each, and are put together again as they are in a cluster; else they go as they are.
+ * The store for a single Redis address. If that is a proxy for several servers (endpoint.ts), groups are split by
+ * server and merged again, as in a cluster. Otherwise they pass through unchanged.
  *
- * All parts share the store's connection: a proxy answers in order, so a server that hangs holds up the others
- * until the proxy gives it up.
+ * All parts share one connection. A proxy replies in order, so one hung server delays the others until the proxy times
+ * it out.
  */
 import type { MonotonicMs } from '../../../core/time.ts';
-import type { ChargeGroup, ChargeListener } from '../../../limiter/counter-store.ts';
-import { GiveBackCounts } from '../../split/give-back.ts';
-import { joinParts, settleParts } from '../../split/settle-parts.ts';
-import { StoreAround } from '../../store-around.ts';
-import { type CallRoute, ONLY_ROUTE } from '../call-route.ts';
+import {
+  type ChargeGroup,
+  type ChargeListener,
+  ChargePolicy,
+} from '../../../limiter/counter-store.ts';
+import { CounterStoreDecorator } from '../../counter-store-decorator.ts';
+import { simulateCharges } from '../../groups.ts';
+import { mergeBatch, mergeParts } from '../../split/merge-parts.ts';
+import { collectInitialCounts, Rollback, RollbackSender } from '../../split/rollback.ts';
+import { type CallRoute, DEFAULT_ROUTE } from '../call-route.ts';
 import { RedisCounterStore } from '../redis-counter-store.ts';
-import { type RedisStoreOptions, redisAddressText } from '../redis-options.ts';
+import { formatRedisAddress, type RedisStoreOptions } from '../redis-options.ts';
 import { Endpoint } from './endpoint.ts';
-import { settleLate } from './late-verdict.ts';
 import { RoutedPart } from './part-routes.ts';
 
 interface ProxiedStoreOptions {
-  /** Made with `routeOfPart` and the same endpoint. */
+  /** Must be created with `getPartRoute` and the same endpoint. */
   readonly inner: RedisCounterStore;
   readonly endpoint: Endpoint;
   readonly monotonic: () => MonotonicMs;
 }
 
 /**
- * `isProxy`: settings say that there are several servers; else it is found out, but for a primary that Sentinels
- * name. Throws a RangeError for an option out of its bounds.
+ * Unless `isProxy` is set or Sentinels are used, a proxy is detected automatically. Throws a RangeError if an option is
+ * out of range.
  */
-export function proxiedStore(
+export function createProxiedStore(
   options: RedisStoreOptions,
   isProxy: boolean,
 ): { readonly store: ProxiedStore; readonly inner: RedisCounterStore } {
@@ -39,25 +43,24 @@ export function proxiedStore(
     onEvent,
     monotonic = () => performance.now(),
   } = options;
-  const onFound = (kind: 'proxy' | 'scriptless', text: string): void => {
-    onEvent?.({ kind, address: redisAddressText(address), text });
+  const onDetected = (kind: 'proxy' | 'scriptless', text: string): void => {
+    onEvent?.({ kind, address: formatRedisAddress(address), text });
   };
-  const endpoint = new Endpoint({ keyFormat, keyPrefix, isProxy, onFound });
+  const endpoint = new Endpoint({ keyFormat, keyPrefix, isProxy, onDetected });
   const inner = new RedisCounterStore({
     ...options,
-    routeOf: routeOfPart,
+    getRoute: getPartRoute,
     endpoint: 'sentinels' in address ? null : endpoint,
   });
   return { store: new ProxiedStore({ inner, endpoint, monotonic }), inner };
 }
 
-/** Which call a group, or a part of one, goes into. */
-function routeOfPart(group: ChargeGroup): CallRoute {
-  return group instanceof RoutedPart ? group.route : ONLY_ROUTE;
+function getPartRoute(group: ChargeGroup): CallRoute {
+  return group instanceof RoutedPart ? group.route : DEFAULT_ROUTE;
 }
 
-export class ProxiedStore extends StoreAround {
-  readonly giveBacks = new GiveBackCounts();
+export class ProxiedStore extends CounterStoreDecorator {
+  readonly rollbacks = new RollbackSender();
   readonly #options: ProxiedStoreOptions;
 
   constructor(options: ProxiedStoreOptions) {
@@ -73,14 +76,49 @@ export class ProxiedStore extends StoreAround {
       return;
     }
     const startedAt = monotonic();
-    const parts = groups.map((group) => routes.partsOf(group));
-    const settled = (): void => {
-      const backs = joinParts(groups, parts, routes.isJudgedLate ? settleLate : settleParts);
-      if (backs.length > 0) {
-        this.giveBacks.make(backs, { startedAt, now: monotonic() }, () => this);
+    const parts = groups.map((group) => routes.split(group));
+    const onComplete = (): void => {
+      const refunds = mergeBatch(
+        groups,
+        parts,
+        routes.isPolicyDeferred ? mergeWithDeferredPolicy : mergeParts,
+      );
+      if (refunds.length > 0) {
+        this.rollbacks.send(refunds, { startedAt, now: monotonic() }, () => this);
       }
-      listener.settled(groups);
+      listener.onComplete(groups);
     };
-    this.inner.charge(parts.flat(), { settled });
+    this.inner.charge(parts.flat(), { onComplete });
   }
+}
+
+/**
+ * Completes a group whose charges depend on each other, on a server without scripting. All charges were applied
+ * unconditionally, so they are refunded if a limit was exceeded. No limit is overrun, but other requests may be
+ * rejected until the refund lands.
+ */
+function mergeWithDeferredPolicy(
+  group: ChargeGroup,
+  parts: readonly RoutedPart[],
+): Rollback<RoutedPart>[] {
+  const refunds = parts.flatMap((part) => applyDeferredPolicy(part, group.policy));
+  return [...refunds, ...mergeParts(group, parts)];
+}
+
+/** Corrects the readings of an unconditionally applied part, and returns the refunds it needs. */
+function applyDeferredPolicy(part: RoutedPart, policy: ChargePolicy): Rollback<RoutedPart>[] {
+  const { charges, failure } = part;
+  if (failure !== null || policy !== ChargePolicy.ALL_OR_NOTHING) return [];
+  const counts = collectInitialCounts(charges);
+  const results = simulateCharges(
+    charges,
+    charges.map(({ key }) => counts.get(key) as number),
+  );
+  if (!results.some(({ isOver }) => isOver)) return [];
+  const refund = new Rollback(part);
+  for (const [index, charge] of charges.entries()) {
+    const { isOver, after } = results[index] as (typeof results)[number];
+    if (isOver) charge.after = after;
+  }
+  return refund.hits > 0 ? [refund] : [];
 }

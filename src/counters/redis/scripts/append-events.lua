@@ -1,39 +1,38 @@
--- Events appended to a stream, in order, as one step.
+-- Atomically appends events to a stream, in order.
 --
--- KEYS  the stream; the fence: the highest term in which a leader wrote.
--- ARGV  1        about how many entries the stream keeps
---       2        entries N
---       then     for each: the term of the leader that says it, or '' for none; its values V (fields
---                and values in turn); V values
--- Reply integer: how many were not written, because a leader of a later term has written.
--- Cost  one XADD per entry; a GET, and a SET in a new term, where a leader speaks.
+-- KEYS  the stream; the fence, which holds the highest term in which a leader has written.
+-- ARGV  1        the approximate maximum length of the stream
+--       2        the number of entries
+--       then     per entry: the leader's term or '', a count V, and V alternating names and values
+-- Reply the number of entries dropped because a leader of a later term has written.
+-- Cost  one XADD per entry. Entries with a term add one GET, and one SET per new term.
 --
--- The fence outlives the stream's entries: a leader that was cut off for a day must not write either.
--- Terms are whole numbers far below 2^53. A fence that is no number is mended by the next leader.
+-- The fence never expires, because a leader that was partitioned for a day must still be fenced.
+-- Terms are integers far below 2^53. The next leader overwrites a non-numeric fence.
 
 local maxLength, count = ARGV[1], tonumber(ARGV[2])
 local fence
-local refused = 0
-local at = 2
+local skipped = 0
+local argIndex = 2
 
 for _ = 1, count do
-  local term, values = ARGV[at + 1], tonumber(ARGV[at + 2])
-  local isRefused = false
+  local term, values = ARGV[argIndex + 1], tonumber(ARGV[argIndex + 2])
+  local isFenced = false
   if term ~= '' then
     fence = fence or tonumber(redis.call('GET', KEYS[2]) or 0) or 0
     local number = tonumber(term)
     if number < fence then
-      isRefused = true
-      refused = refused + 1
+      isFenced = true
+      skipped = skipped + 1
     elseif number > fence then
       fence = number
       redis.call('SET', KEYS[2], term)
     end
   end
-  if not isRefused then
-    redis.call('XADD', KEYS[1], 'MAXLEN', '~', maxLength, '*', unpack(ARGV, at + 3, at + 2 + values))
+  if not isFenced then
+    redis.call('XADD', KEYS[1], 'MAXLEN', '~', maxLength, '*', unpack(ARGV, argIndex + 3, argIndex + 2 + values))
   end
-  at = at + 2 + values
+  argIndex = argIndex + 2 + values
 end
 
-return refused
+return skipped

@@ -1,64 +1,61 @@
--- One batch of charges, as one atomic step.
+-- Applies one batch of charges atomically: first the runs, then the vectors (see charge-batch.ts).
 --
--- First the runs: each is the sum of several charges of one counter. Then the vectors: groups whose charges depend on
--- one another, or that carry a request's id. charge-batch.ts makes both.
+-- KEYS   The client's sequence key, unless ARGV[2] is ''.
+--        The counter of each run, grouped by window.
+--        For each vector: the counter of each charge, then the request ID key if there is one.
+--        A node call (node-calls.ts) declares only the sequence key. Its other keys follow the last vector in ARGV,
+--        and are followed by their number. Any command on such a key can fail because its slot has moved.
+-- ARGV   1     The deadline in ms of Redis time, or '' until the client knows this server's clock and run ID.
+--        2     The call's number, which is greater than all earlier ones, or '' for an unsequenced call. It has
+--              15 digits, of which the last is 1 in a node call, and otherwise 0.
+--        3     '' for exact windows, or the seconds of jitter to add to each reference-format TTL.
+--        4     The number of sections, then for each section: its window and its number of runs.
+--        next  The hits of each run: positive to add, negative to refund, 0 to read. A metered run can also have
+--              '5 3' (3 charges of 5 hits), '5+' (an unconditional payment of 5), '5!' (a payment that needs
+--              quota for one hit) or '0?' (a check for remaining quota).
+--        next  The number of vectors, then for each vector: its number of charges, its policy (0 all, 1 stop when
+--              over, 2 all or nothing, 3 rollback by ID), 1 if it has an ID or else 0, and the window, hits and
+--              limit of each charge.
+--        A window has one of three forms:
+--              '<seconds>' if it is aligned to the epoch,
+--              '<reference-format TTL in seconds> <boundary in ms> ...' for other fixed windows,
+--              '<algorithm> <length in ms> <requests> <capacity>' for a metered counter.
+-- Reply  A MessagePack array of integers, which the client parses 10x faster than RESP, then the error texts.
+--        The header has: the Redis time in ms; the status (0 applied, 1 past the deadline, 2 overtaken by a later
+--        call, 3 nothing added because the call's number could not be stored); the last CALLS_REPORTED applied
+--        call numbers, newest first and padded with 0; and the run ID if ARGV[1] is '', or else 0.
+--        Status 0 and 3 are followed by the readings. A run has its count before, plus a detail value if it is
+--        metered (meters.lua). A vector has the count before and after each charge, then the detail value of each
+--        metered charge. A count of -n refers to the nth error text.
+-- Cost   Per call: TIME, a GET and a SET of the sequence, and one PTTL. Per run: INCRBY, plus PEXPIREAT for a new
+--        counter or EXPIRE in the reference format. Per metered run: GET, plus SETRANGE or SET if it changed.
 --
--- KEYS  the sequence of this client, if ARGV 2 is not ''; the counter of each run, runs of one kind
---       of window together; then for each vector the counter of each charge, and the request's id if it has
---       one.
--- ARGV  1        '' or the time in ms, by this server's clock, after which nothing is made; '' as long
---                as the client knows neither this clock nor this run of the server
---       2        '' or the number of this call: greater than that of any call before
---       3        '' for exact windows, else the seconds added to each TTL (reference's keys)
---       4        sections S; then S pairs: a window, runs in such windows
---       then     for each run its hits: above 0 added, below 0 given back, 0 read. Without fixed windows those
---                of one charge, and then how many there are if they are several; or '5+' for a payment of 5, which
---                needs no room, '5!' for one that needs room for one, and '0?' for a question whether there is that
---       then     vectors V; for each: charges M, policy (0 all, 1 only those over when one is over,
---                2 all or nothing, 3 give back what the id made), 1 when it has an id; then M triples:
---                window, hits as above, limit
---       A window is its length in seconds where windows are cut from the epoch; else a text: the
---                seconds to keep a counter for with ARGV 3, and bounds of windows in ms, in order. Of
---                a limit without fixed windows: its algorithm, length in ms, requests in it and capacity
--- Reply one string, a list of integers as MessagePack, which the client reads ten times as fast as
---       integers of the protocol; then error texts. The integers: this server's clock in ms; 0 when
---       the batch was made, 1 when it came too late, 2 when a later call was here first, 3 when its
---       number could not be written down, so that nothing was added; the numbers of the last MADE
---       calls made, newest first, 0 for none; after an ARGV 1 of '' what names this run of the server,
---       else 0. Only after a 0 or a 3: for each run of charges the count before it, and without fixed
---       windows a number besides, which meters.lua tells of; for each charge of each vector the count before it
---       and after it, and then that number for each of its charges without fixed windows. A negative one,
---       -e, stands for the e-th of the error texts: the counter is no counter (WRONGTYPE), or not
---       writable.
--- Cost  one TIME, a GET and a SET of the sequence, one INCRBY per run, a PEXPIREAT for each new
---       counter (EXPIRE for every charge with the reference's keys), and one PTTL. Without fixed windows a GET
---       per run, and a SETRANGE if there was room or the clock went back, now and then a SET. Bounded by the
---       caller's charges per call.
+-- Sequence. A client that lost its connection learns from the next reply which of its calls were applied. That next
+-- call has a higher number, which fences out any call still lingering in the old connection. If the sequence key is
+-- missing, the run ID distinguishes an eviction from a restart.
 --
--- Sequence. A client whose connection is lost does not know whether its last calls were made. It
--- asks by its next call, whose reply tells; and since that call has a greater number, one that
--- still lingers in an old connection is refused from then on. A sequence that is gone was evicted, or went
--- with all counters when the server was started anew: the name of the server's run tells.
+-- A stored number that ends in 1 marks a node call that may have skipped counters. The script clears the mark after
+-- every counter has succeeded. Setting the mark after a failure would be cheaper, but that write can be refused too.
 --
--- Exact windows. A counter expires with its window, so a counter that is there belongs to the
--- current window. Redis still shows a key at the very ms it expires at, and deletes one at once
--- whose expiry is not ahead: the window's end, which is the next one's first ms, is the only time
--- to give that loses nothing. What is left over there is known by its TTL of 0, and deleted by hand
--- (for a few ms, since Redis 7.0 looks at its clock before the script does).
--- A counter without a TTL, or with one beyond its window, is not ours (an operator's SET, a
--- restored dump): one counter per call, chosen by the clock's microseconds, is checked and mended.
+-- Exact windows. A counter expires with its window, so an existing counter belongs to the current window. Redis still
+-- returns a key in the millisecond in which it expires, but immediately deletes a key whose new expiry is not in the
+-- future. So the only expiry that loses no hits is the first millisecond of the next window. A leftover counter then
+-- has a TTL of 0 and is deleted explicitly. That check lasts a few milliseconds, because Redis 7.0 reads its clock
+-- before the script does.
+--
+-- A counter with no TTL or too long a TTL was written by something else, such as a manual SET or a restored dump. Each
+-- call checks and repairs at most one counter, chosen by the clock's microseconds.
 
 local COUNT_MAX = 9007199254740991
 local LEFTOVER_MS = 3
--- A counter is picked out of at least this many, so that small calls seldom pay for the check.
-local MEND_AMONG_MIN = 16
--- Calls of this client that are remembered as made, and for how long after the last.
-local MADE = 8
+-- The counter to repair is drawn from at least this many positions, so that small calls rarely pay for the check.
+local REPAIR_SAMPLE_MIN = 16
+-- How many applied calls are stored per client, and for how long after the last one.
+local CALLS_REPORTED = 8
 local SEQUENCE_SECONDS = 600
--- A request's id and what it read.
-local REQUEST_MS = 60000
+-- How long a request ID's readings are stored.
+local REQUEST_TTL_MS = 60000
 
-local protected = pcall
 local pcall, call, type, tonumber = redis.pcall, redis.call, type, tonumber
 local pack = cmsgpack.pack
 local time = call('TIME')
@@ -68,25 +65,25 @@ local sequence = ARGV[2]
 local isExact = ARGV[3] == ''
 local reply, errors = { now, 0 }, {}
 
--- Why this call's number could not be written down. Then nothing is made: should the reply be lost,
--- the client would take the call for one that was not here, and make it again.
-local unkept
-local made = {}
+-- Set if the call's number could not be stored. Nothing may be applied then, because a client that lost the reply
+-- would repeat the call.
+local sequenceError
+local appliedCalls = {}
 local offset = sequence == '' and 0 or 1
 if offset == 1 then
   for number in string.gmatch(call('GET', KEYS[1]) or '', '%d+') do
-    if #made < MADE then made[#made + 1] = number end
+    if #appliedCalls < CALLS_REPORTED then appliedCalls[#appliedCalls + 1] = number end
   end
 end
-for number = 1, MADE do reply[2 + number] = tonumber(made[number] or 0) end
+for number = 1, CALLS_REPORTED do reply[2 + number] = tonumber(appliedCalls[number] or 0) end
 
--- The first digits of its run_id; 0 where INFO is not allowed.
-local function runOfServer()
+-- Returns the first 32 bits of the server's run_id, or 0 if INFO is not permitted.
+local function getRunId()
   local info = pcall('INFO', 'server')
   local digits = type(info) == 'string' and string.match(info, 'run_id:(%x%x%x%x%x%x%x%x)')
   return digits and tonumber(digits, 16) or 0
 end
-reply[3 + MADE] = ARGV[1] == '' and runOfServer() or 0
+reply[3 + CALLS_REPORTED] = ARGV[1] == '' and getRunId() or 0
 if ARGV[1] ~= '' and now > tonumber(ARGV[1]) then
   reply[2] = 1
   return { pack(reply) }
@@ -96,17 +93,24 @@ if offset == 1 then
     reply[2] = 2
     return { pack(reply) }
   end
-  table.insert(made, 1, sequence)
-  local text = table.concat(made, ' ', 1, math.min(#made, MADE))
-  local kept = pcall('SET', KEYS[1], text, 'EX', SEQUENCE_SECONDS)
-  if kept.err then
-    unkept = kept
+  table.insert(appliedCalls, 1, sequence)
+  local text = table.concat(appliedCalls, ' ', 1, math.min(#appliedCalls, CALLS_REPORTED))
+  local stored = pcall('SET', KEYS[1], text, 'EX', SEQUENCE_SECONDS)
+  if stored.err then
+    sequenceError = stored
     reply[2] = 3
   end
 end
-local first = 3 + MADE
+local headerLength = 3 + CALLS_REPORTED
 
-local function fail(failure)
+local keys, keyCount = KEYS, #KEYS
+local isNodeCall = offset == 1 and keyCount == 1
+if isNodeCall then
+  keyCount = tonumber(ARGV[#ARGV])
+  keys, offset = ARGV, #ARGV - 1 - keyCount
+end
+
+local function recordError(failure)
   local text = failure.err or 'ERR unknown'
   for number = 1, #errors do
     if errors[number] == text then return -number end
@@ -115,8 +119,8 @@ local function fail(failure)
   return -#errors
 end
 
--- The seconds that a text gives, and the two bounds around now. Clocks that are further apart than
--- the bounds reach make a window that lasts until the first bound, or for those seconds.
+-- Returns the TTL in seconds and the two boundaries around now. If clock skew puts now outside the boundaries, the
+-- window lasts until the first boundary, or for the TTL.
 local function readBounds(text)
   local seconds, start, finish = tonumber(string.match(text, '^%d+')), 0
   for bound in string.gmatch(text, ' (%d+)') do
@@ -126,9 +130,9 @@ local function readBounds(text)
   return seconds, start, finish or now + seconds * 1000
 end
 
--- What to give to Redis for a counter of such a window.
+-- Parsed window arguments, cached by their text.
 local windows, meters = {}
-local function windowOf(text)
+local function getWindow(text)
   local window = windows[text]
   if window == nil then
     local algorithm, length, requests, capacity = string.match(text, '^([%a_]+) (%d+) (%d+) (%d+)$')
@@ -148,268 +152,279 @@ local function windowOf(text)
     end
     window = { start = start, length = finish - start }
     if isExact then
-      window.command, window.at = 'PEXPIREAT', string.format('%.0f', finish)
+      window.command, window.expiry = 'PEXPIREAT', string.format('%.0f', finish)
       window.hasLeftovers = now - start < LEFTOVER_MS
     else
-      window.command, window.at = 'EXPIRE', string.format('%.0f', seconds + ARGV[3])
+      window.command, window.expiry = 'EXPIRE', string.format('%.0f', seconds + ARGV[3])
     end
     windows[text] = window
   end
   return window
 end
 
--- Nil, or why the counter has no end.
-local function stamp(key, window)
-  local failure = pcall(window.command, key, window.at)
+-- Returns nil, or the error if the expiry could not be set.
+local function setExpiry(key, window)
+  local failure = pcall(window.command, key, window.expiry)
   if type(failure) == 'table' then return failure end
 end
 
+-- Returns nil, or a negative error index.
 local function dropLeftover(key)
-  if call('PTTL', key) == 0 then call('DEL', key) end
+  local ttl = pcall('PTTL', key)
+  if type(ttl) == 'table' then return recordError(ttl) end
+  if ttl == 0 then call('DEL', key) end
 end
 
--- The count, 0 when absent, or a failure's negative number.
+-- Returns the count, 0 for a missing key, or a negative error index.
 local function read(key)
   local value = pcall('GET', key)
   if not value then return 0 end
-  if type(value) == 'table' then return fail(value) end
+  if type(value) == 'table' then return recordError(value) end
   if not string.find(value, '^%-?%d+$') then
-    return fail({ err = 'ERR value is not an integer or out of range' })
+    return recordError({ err = 'ERR value is not an integer or out of range' })
   end
   return math.max(0, math.min(tonumber(value), COUNT_MAX))
 end
 
--- An INCRBY that passed COUNT_MAX, or that met a negative value: puts right what it left behind.
-local function mend(key, hits, window)
+-- Repairs a counter after an INCRBY that exceeded COUNT_MAX or started from a negative value.
+local function repairCount(key, hits, window)
   local before = pcall('DECRBY', key, string.format('%.0f', hits))
-  if type(before) == 'table' then return fail(before) end
+  if type(before) == 'table' then return recordError(before) end
   before = math.max(0, math.min(before, COUNT_MAX))
   call('SET', key, string.format('%.0f', math.min(before + hits, COUNT_MAX)))
-  local failure = stamp(key, window)
-  return failure and fail(failure) or before
+  local failure = setExpiry(key, window)
+  return failure and recordError(failure) or before
 end
 
--- A counter without an end would stay over its limit for ever: what was added is taken back.
-local function unmake(key, hits, after)
+-- Undoes an INCRBY whose expiry could not be set, because that counter would stay over its limit forever.
+local function undoAdd(key, hits, after)
   if after > hits or type(pcall('DEL', key)) == 'table' then
     pcall('DECRBY', key, string.format('%.0f', hits))
   end
 end
 
--- Adds, and returns the count before.
+-- Returns the count before the addition.
 local function add(key, hits, text, window)
-  if unkept then return fail(unkept) end
+  if sequenceError then return recordError(sequenceError) end
   local after = pcall('INCRBY', key, text)
-  if type(after) == 'table' then return fail(after) end
-  if after > COUNT_MAX or after < hits then return mend(key, hits, window) end
+  if type(after) == 'table' then return recordError(after) end
+  if after > COUNT_MAX or after < hits then return repairCount(key, hits, window) end
   if after == hits or not isExact then
-    local failure = stamp(key, window)
+    local failure = setExpiry(key, window)
     if failure then
-      unmake(key, hits, after)
-      return fail(failure)
+      undoAdd(key, hits, after)
+      return recordError(failure)
     end
   end
   return after - hits
 end
 
--- Gives back, never below 0, and returns the count before. An absent counter stays absent.
-local function take(key, hits, window)
+-- Subtracts down to 0 at most, and returns the count before. A missing counter is not created.
+local function refund(key, hits, window)
   local before = read(key)
   if before <= 0 then return before end
-  if unkept then return fail(unkept) end
+  if sequenceError then return recordError(sequenceError) end
   local left = pcall('DECRBY', key, string.format('%.0f', math.min(before, hits)))
-  if type(left) == 'table' then return fail(left) end
-  if not isExact then stamp(key, window) end
+  if type(left) == 'table' then return recordError(left) end
+  if not isExact then setExpiry(key, window) end
   return before
 end
 
-local function mendTtl(key, window)
-  local ttl = call('PTTL', key)
-  if ttl == -1 or ttl > window.length then stamp(key, window) end
+local function repairTtl(key, window)
+  local ttl = pcall('PTTL', key)
+  if ttl == -1 or type(ttl) == 'number' and ttl > window.length then setExpiry(key, window) end
 end
 
--- Writes bytes into a counter's value, or all of it; nil, or why it is not kept.
+-- Overwrites part or all of a counter's value, or deletes it if `bytes` is empty. Returns nil or the error.
 local mayPatch = true
-local function keep(key, value, bytes, place, ms)
+local function writeValue(key, value, bytes, position, ms)
   if bytes == '' then
     pcall('DEL', key)
     return nil
-  elseif not place then
-    local done = pcall('SET', key, bytes, 'PX', ms)
-    return done.err and done
+  elseif not position then
+    local status = pcall('SET', key, bytes, 'PX', ms)
+    return status.err and status
   end
-  if mayPatch and type(pcall('SETRANGE', key, place, bytes)) == 'number' then return nil end
-  -- Not every user of Redis has that right.
+  if mayPatch and type(pcall('SETRANGE', key, position, bytes)) == 'number' then return nil end
+  -- The Redis user may lack the SETRANGE permission.
   mayPatch = false
-  local from = tonumber(place)
-  bytes = string.sub(value, 1, from) .. bytes .. string.sub(value, from + #bytes + 1)
-  local done = pcall('SET', key, bytes, 'KEEPTTL')
-  return done.err and done
+  local base = tonumber(position)
+  bytes = string.sub(value, 1, base) .. bytes .. string.sub(value, base + #bytes + 1)
+  local status = pcall('SET', key, bytes, 'KEEPTTL')
+  return status.err and status
 end
 
--- The hits that an argument names, how many such charges there are, and their kind (meters.lua) if it is a special one.
-local function hitsOf(text)
+-- Returns the hits per charge, the number of charges, and the kind (meters.lua) if there is one.
+local function parseHits(text)
   local hits = tonumber(text)
   if hits then return hits, 1 end
   local digits, times, kind = string.match(text, '^(%d+) ?(%d*)([+?!]?)$')
   return tonumber(digits), tonumber(times) or 1, kind
 end
 
--- Charges a counter without fixed windows, so many times one after the other, or only reads it: the count before and
--- after, and the number besides that meters.lua tells of.
+-- Charges a metered counter `times` times, or reads it if `times` is 0. Returns the count before, the count after and
+-- the detail value (meters.lua).
 local function chargeMeter(key, hits, times, window, kind)
   local value = pcall('GET', key)
-  if type(value) == 'table' then return fail(value), 0, 0 end
-  local before, after, detail, bytes, place, ms = window.charge(value, window.meter, hits, times, now, kind)
-  if not before then return fail({ err = 'ERR value is no counter of this kind' }), 0, 0 end
+  if type(value) == 'table' then return recordError(value), 0, 0 end
+  local before, after, detail, bytes, position, ms = window.charge(value, window.meter, hits, times, now, kind)
+  if not before then return recordError({ err = 'ERR value is not a counter of this algorithm' }), 0, 0 end
   if bytes then
-    local failure = unkept or keep(key, value, bytes, place, ms)
-    -- A read writes only the time, after a clock was set back: it can do without.
-    if failure and hits ~= 0 and times > 0 then return fail(failure), 0, 0 end
+    local failure = sequenceError or writeValue(key, value, bytes, position, ms)
+    -- A read writes only to correct the time after the clock was set back, so its failure is ignored.
+    if failure and hits ~= 0 and times > 0 then return recordError(failure), 0, 0 end
   end
   return before, after, detail
 end
 
 local sections = tonumber(ARGV[4])
-local at = 4 + 2 * sections
-local run, out = 0, first
-local mended = isExact and offset + 1 + micros % math.max(#KEYS, MEND_AMONG_MIN) or 0
+local argIndex = 4 + 2 * sections
+local run, replyIndex = 0, headerLength
+local repairIndex = isExact and offset + 1 + micros % math.max(keyCount, REPAIR_SAMPLE_MIN) or 0
 for section = 1, sections do
-  local window = windowOf(ARGV[3 + 2 * section])
+  local window = getWindow(ARGV[3 + 2 * section])
   local hasLeftovers, isMetered = window.hasLeftovers, window.meter ~= nil
   for _ = 1, tonumber(ARGV[4 + 2 * section]) do
-    run, at, out = run + 1, at + 1, out + 1
-    local key, text = KEYS[offset + run], ARGV[at]
+    run, argIndex, replyIndex = run + 1, argIndex + 1, replyIndex + 1
+    local key, text = keys[offset + run], ARGV[argIndex]
     local hits = tonumber(text)
-    if hasLeftovers then dropLeftover(key) end
-    if isMetered then
+    local failure = hasLeftovers and dropLeftover(key)
+    if failure then
+      reply[replyIndex] = failure
+    elseif isMetered then
       local times, kind = 1
-      if not hits then hits, times, kind = hitsOf(text) end
+      if not hits then hits, times, kind = parseHits(text) end
       local before, _, detail = chargeMeter(key, hits, times, window, kind)
-      reply[out] = before
-      out = out + 1
-      reply[out] = detail
+      reply[replyIndex] = before
+      replyIndex = replyIndex + 1
+      reply[replyIndex] = detail
     elseif hits > 0 then
-      reply[out] = add(key, hits, text, window)
+      reply[replyIndex] = add(key, hits, text, window)
     elseif hits < 0 then
-      reply[out] = take(key, -hits, window)
+      reply[replyIndex] = refund(key, -hits, window)
     else
-      reply[out] = read(key)
+      reply[replyIndex] = read(key)
     end
-    if offset + run == mended and not isMetered then mendTtl(key, window) end
+    if offset + run == repairIndex and not isMetered then repairTtl(key, window) end
   end
 end
 
--- The count of a vector's counter.
-local function countOf(key, window)
+local function readCount(key, window)
   if not window.meter then return read(key) end
   local before = chargeMeter(key, 0, 0, window)
   return before
 end
 
--- A vector's charges, read: the count that each would make, which of them pass their limit, whether
--- any does, and whether one could not be read. `adds` counts charges of one counter together.
-local function readVector(from, charges, adds)
-  local counts, would, over, isAnyOver, isBroken = {}, {}, {}, false, false
+-- Evaluates a vector without applying it. Returns each charge's projected count, which charges exceed their limit,
+-- whether any does, and the error index of each failed read (nil if none failed). If `isCumulative`, charges of one
+-- counter add up.
+local function readVector(base, charges, isCumulative)
+  local counts, projected, over, isAnyOver, failures = {}, {}, {}, false, nil
   for charge = 1, charges do
-    local key, values = KEYS[from + charge], at + 3 * (charge - 1)
-    local window = windowOf(ARGV[values + 1])
-    if window.hasLeftovers then dropLeftover(key) end
-    if from + charge == mended and not window.meter then mendTtl(key, window) end
-    local hits, count = hitsOf(ARGV[values + 2]), adds and counts[key] or countOf(key, window)
+    local key, values = keys[base + charge], argIndex + 3 * (charge - 1)
+    local window = getWindow(ARGV[values + 1])
+    local failure = window.hasLeftovers and dropLeftover(key)
+    if base + charge == repairIndex and not window.meter then repairTtl(key, window) end
+    local hits, count = parseHits(ARGV[values + 2]), failure or isCumulative and counts[key] or readCount(key, window)
     local after = math.max(0, math.min(count + hits, COUNT_MAX))
     counts[key] = after
-    would[charge] = after
+    projected[charge] = after
     over[charge] = hits >= 0 and after > tonumber(ARGV[values + 3])
     isAnyOver = isAnyOver or over[charge]
-    isBroken = isBroken or count < 0
+    if count < 0 then
+      failures = failures or {}
+      failures[charge] = count
+    end
   end
-  return would, over, isAnyOver, isBroken
+  return projected, over, isAnyOver, failures
 end
 
 local function chargeOne(key, hits, text, window)
   local before = read(key)
   if hits < 0 then
-    return take(key, -hits, window), math.max(0, before + hits)
+    return refund(key, -hits, window), math.max(0, before + hits)
   elseif hits > 0 then
     return add(key, hits, text, window), math.min(before + hits, COUNT_MAX)
   end
   return before, before
 end
 
-local ALL, STOP_WHEN_OVER, GIVE_BACK = 0, 1, 3
+local ALL, STOP_WHEN_OVER, ROLLBACK = 0, 1, 3
 
--- Makes a vector's charges and gives what each read, before and after in turn.
-local function chargeVector(from, charges, policy)
-  local sole = charges == 1 and policy == ALL and windowOf(ARGV[at + 1])
-  if sole and sole.meter then
-    local hits, _, kind = hitsOf(ARGV[at + 2])
-    local before, after, detail = chargeMeter(KEYS[from + 1], hits, 1, sole, kind)
+-- Applies a vector, and returns its readings in the order of the reply.
+local function chargeVector(base, charges, policy)
+  local onlyWindow = charges == 1 and policy == ALL and getWindow(ARGV[argIndex + 1])
+  if onlyWindow and onlyWindow.meter then
+    local hits, _, kind = parseHits(ARGV[argIndex + 2])
+    local before, after, detail = chargeMeter(keys[base + 1], hits, 1, onlyWindow, kind)
     return { before, after, detail }, before < 0
   end
-  local would, over, isAnyOver, isBroken = readVector(from, charges, policy > STOP_WHEN_OVER)
+  local projected, over, isAnyOver, failures = readVector(base, charges, policy > STOP_WHEN_OVER)
+  local hasError = failures ~= nil
   local readings, details = {}, {}
   for charge = 1, charges do
-    local key, text = KEYS[from + charge], ARGV[at + 3 * (charge - 1) + 2]
-    local window = windowOf(ARGV[at + 3 * (charge - 1) + 1])
-    local hits, _, kind = hitsOf(text)
+    local key, text = keys[base + charge], ARGV[argIndex + 3 * (charge - 1) + 2]
+    local window = getWindow(ARGV[argIndex + 3 * (charge - 1) + 1])
+    local hits, _, kind = parseHits(text)
     local before, after
-    local isMade = hits < 0 or policy == ALL or not isAnyOver
-    if policy == STOP_WHEN_OVER and over[charge] then isMade = true end
-    -- What is given back depends on no other counter.
-    if isBroken and hits >= 0 then isMade = false end
-    if window.meter then
-      local times = isMade and 1 or 0
+    local isApplied = hits < 0 or policy == ALL or not isAnyOver
+    if policy == STOP_WHEN_OVER and over[charge] then isApplied = true end
+    -- A refund doesn't depend on the other counters.
+    if hasError and hits >= 0 then isApplied = false end
+    if hasError and failures[charge] then
+      -- A second read of a migrating key could succeed, and would hide that the charge was skipped.
+      before, after = failures[charge], 0
+      if window.meter then details[#details + 1] = 0 end
+    elseif window.meter then
+      local times = isApplied and 1 or 0
       before, after, details[#details + 1] = chargeMeter(key, hits, times, window, kind)
-      if over[charge] and before >= 0 and not isMade then after = would[charge] end
-    elseif isMade then
+      if over[charge] and before >= 0 and not isApplied then after = projected[charge] end
+    elseif isApplied then
       before, after = chargeOne(key, hits, text, window)
     else
       before = read(key)
       after = before
-      if over[charge] and before >= 0 then after = would[charge] end
+      if over[charge] and before >= 0 then after = projected[charge] end
     end
     readings[2 * charge - 1], readings[2 * charge] = before, after
   end
   for index = 1, #details do readings[2 * charges + index] = details[index] end
-  return readings, isBroken
+  return readings, hasError
 end
 
--- Numbers that are read of a vector.
-local function readingsOf(charges)
+local function countReadings(charges)
   local numbers = 2 * charges
   for charge = 1, charges do
-    if windowOf(ARGV[at + 3 * (charge - 1) + 1]).meter then numbers = numbers + 1 end
+    if getWindow(ARGV[argIndex + 3 * (charge - 1) + 1]).meter then numbers = numbers + 1 end
   end
   return numbers
 end
 
--- What the request read before, and when; or nil.
-local function recall(key, charges)
-  local kept, readings = pcall('GET', key), {}
-  if type(kept) ~= 'string' then return nil end
-  for number in string.gmatch(kept, '%d+') do
+-- Returns the stored readings of a request ID and when they were taken, or nil.
+local function loadRequest(key, charges)
+  local stored, readings = pcall('GET', key), {}
+  if type(stored) ~= 'string' then return nil end
+  for number in string.gmatch(stored, '%d+') do
     readings[#readings + 1] = tonumber(number)
   end
-  if #readings ~= readingsOf(charges) + 1 then return nil end
-  local madeAt = table.remove(readings, 1)
-  return readings, madeAt
+  if #readings ~= countReadings(charges) + 1 then return nil end
+  local appliedAt = table.remove(readings, 1)
+  return readings, appliedAt
 end
 
--- Gives back what was made at that time in windows that still last; without a time only reads.
-local function giveBack(from, charges, madeAt)
+-- Refunds the hits applied at `appliedAt` to windows that are still open. Only reads if `appliedAt` is nil.
+local function refundRequest(base, charges, appliedAt)
   local readings, details = {}, {}
   for charge = 1, charges do
-    local key, values = KEYS[from + charge], at + 3 * (charge - 1)
-    local window, hits = windowOf(ARGV[values + 1]), tonumber(ARGV[values + 2])
-    if window.hasLeftovers then dropLeftover(key) end
-    local before = countOf(key, window)
+    local key, values = keys[base + charge], argIndex + 3 * (charge - 1)
+    local window, hits = getWindow(ARGV[values + 1]), tonumber(ARGV[values + 2])
+    local before = window.hasLeftovers and dropLeftover(key) or readCount(key, window)
     local after = before
     if window.meter then
-      local times = madeAt and hits < 0 and 1 or 0
+      local times = appliedAt and hits < 0 and 1 or 0
       before, after, details[#details + 1] = chargeMeter(key, hits, times, window)
-    elseif madeAt and madeAt >= window.start and before > 0 and hits < 0 then
-      before = take(key, -hits, window)
+    elseif appliedAt and appliedAt >= window.start and before > 0 and hits < 0 then
+      before = refund(key, -hits, window)
       after = math.max(0, before + hits)
     end
     readings[2 * charge - 1], readings[2 * charge] = before, after
@@ -418,39 +433,44 @@ local function giveBack(from, charges, madeAt)
   return readings
 end
 
--- Unless one of them failed: a retry would be told a count that never was.
-local function remember(key, readings)
+-- Stores nothing if a charge failed, because a retry would get a count that never existed.
+local function storeRequest(key, readings)
   local texts = { string.format('%.0f', now) }
   for index = 1, #readings do
     if readings[index] < 0 then return end
     texts[index + 1] = string.format('%.0f', readings[index])
   end
-  pcall('SET', key, table.concat(texts, ' '), 'PX', REQUEST_MS)
+  pcall('SET', key, table.concat(texts, ' '), 'PX', REQUEST_TTL_MS)
 end
 
-at = at + 1
-local from = offset + run
-for _ = 1, tonumber(ARGV[at]) do
-  local charges, policy, hasId = tonumber(ARGV[at + 1]), tonumber(ARGV[at + 2]), ARGV[at + 3] == '1'
-  at = at + 3
-  local request = KEYS[from + charges + 1]
-  local readings, madeAt
-  if hasId then readings, madeAt = recall(request, charges) end
-  if policy == GIVE_BACK then
-    if madeAt then pcall('DEL', request) end
-    readings = giveBack(from, charges, madeAt)
+argIndex = argIndex + 1
+local base = offset + run
+for _ = 1, tonumber(ARGV[argIndex]) do
+  local charges, policy, hasId = tonumber(ARGV[argIndex + 1]), tonumber(ARGV[argIndex + 2]), ARGV[argIndex + 3] == '1'
+  argIndex = argIndex + 3
+  local request = keys[base + charges + 1]
+  local readings, appliedAt
+  if hasId then readings, appliedAt = loadRequest(request, charges) end
+  if policy == ROLLBACK then
+    if appliedAt then pcall('DEL', request) end
+    readings = refundRequest(base, charges, appliedAt)
   elseif not readings then
-    local isBroken
-    readings, isBroken = chargeVector(from, charges, policy)
-    if hasId and not isBroken then remember(request, readings) end
+    local hasError
+    readings, hasError = chargeVector(base, charges, policy)
+    if hasId and not hasError then storeRequest(request, readings) end
   end
-  for index = 1, #readings do reply[out + index] = readings[index] end
-  out = out + #readings
-  at = at + 3 * charges
-  from = from + charges + (hasId and 1 or 0)
+  for index = 1, #readings do reply[replyIndex + index] = readings[index] end
+  replyIndex = replyIndex + #readings
+  argIndex = argIndex + 3 * charges
+  base = base + charges + (hasId and 1 or 0)
 end
 
--- Not by unpack, which has a bound of its own.
-local answer = { pack(reply) }
-for number = 1, #errors do answer[1 + number] = errors[number] end
-return answer
+if isNodeCall and #errors == 0 and not sequenceError then
+  appliedCalls[1] = string.sub(sequence, 1, -2) .. '0'
+  pcall('SET', KEYS[1], table.concat(appliedCalls, ' ', 1, math.min(#appliedCalls, CALLS_REPORTED)), 'KEEPTTL')
+end
+
+-- `unpack` limits the number of values, so copy them in a loop.
+local result = { pack(reply) }
+for number = 1, #errors do result[1 + number] = errors[number] end
+return result

@@ -1,66 +1,66 @@
--- Requests in flight: the twin of requests-in-flight.ts, which says how it works. Given and returned is what meters.lua
--- tells, but for two numbers: `requests` is the part that hits which are given back were counted in, 0 for the oldest;
--- and the number besides is the part that the hits were counted in, 0 where they were not. `times` is 0 or 1.
+-- The concurrency limit, which mirrors requests-in-flight.ts. The interface is that of meters.lua, with three
+-- differences. `requests` is the slot that a refund releases, or 0 for the oldest. The detail value is the slot that
+-- the hits were counted in, or 0 if they were not counted. `times` is 0 or 1.
 
-local PARTS = 20
--- Redis reckons from when it read its clock, before the script did.
-local LATE_MS = 1000
+local SLICES = 20
+-- Redis measures a TTL from its own clock reading, which is earlier than the script's.
+local TTL_MARGIN_MS = 1000
 local floor, max, min = math.floor, math.max, math.min
 
--- Kept as a list in MessagePack: the number of the last part, then the hits of each part, the latest first, down to the
--- oldest that has some. Nil for anything else.
-local function listOf(value)
+-- The value is a MessagePack array: the number of the latest slice, then the hits of each slice from the newest to the
+-- oldest nonempty one. Returns nil for any other value.
+local function unpackList(value)
   if not value then return {} end
-  local isRead, list = pcall(cmsgpack.unpack, value)
-  if not isRead or type(list) ~= 'table' or #list == 0 then return nil end
+  local isValid, list = pcall(cmsgpack.unpack, value)
+  if not isValid or type(list) ~= 'table' or #list == 0 then return nil end
   for index = 1, #list do
     if type(list[index]) ~= 'number' then return nil end
   end
   return list
 end
 
--- The list as of now, and the hits of all.
-local function moved(former, part)
-  local passed = part - (former[1] or part)
-  if passed < 0 and passed >= -PARTS then part, passed = former[1], 0 end
-  passed = max(0, passed)
-  local kept, count = { part }, 0
-  for age = 0, PARTS do
-    local inPart = age >= passed and former[2 + age - passed] or 0
-    kept[2 + age], count = inPart, count + inPart
+-- Returns the list shifted to `slice`, and its total hits.
+local function advance(stored, slice)
+  local elapsed = slice - (stored[1] or slice)
+  if elapsed < 0 and elapsed >= -SLICES then slice, elapsed = stored[1], 0 end
+  elapsed = max(0, elapsed)
+  local current, count = { slice }, 0
+  for age = 0, SLICES do
+    local sliceHits = age >= elapsed and stored[2 + age - elapsed] or 0
+    current[2 + age], count = sliceHits, count + sliceHits
   end
-  return kept, count
+  return current, count
 end
 
-local function take(kept, age, hits)
-  local inPart = age >= 0 and kept[2 + age] or 0
-  local taken = min(hits, inPart)
-  if taken > 0 then kept[2 + age] = inPart - taken end
+local function releaseSlice(current, age, hits)
+  local sliceHits = age >= 0 and current[2 + age] or 0
+  local taken = min(hits, sliceHits)
+  if taken > 0 then current[2 + age] = sliceHits - taken end
   return taken
 end
 
-local function giveBack(kept, place, hits)
-  if place > 0 then return take(kept, kept[1] - place, hits) end
+local function release(current, slot, hits)
+  if slot > 0 then return releaseSlice(current, current[1] - slot, hits) end
   local taken = 0
-  for age = PARTS, 0, -1 do taken = taken + take(kept, age, hits - taken) end
+  for age = SLICES, 0, -1 do taken = taken + releaseSlice(current, age, hits - taken) end
   return taken
 end
 
 return function(value, meter, hits, times, now)
-  local former = listOf(value)
-  if not former then return nil end
-  local partMs = meter.length / PARTS
-  local kept, before = moved(former, floor(now / partMs))
-  local after, place, isOver = before, 0, false
+  local stored = unpackList(value)
+  if not stored then return nil end
+  local sliceMs = meter.length / SLICES
+  local current, before = advance(stored, floor(now / sliceMs))
+  local after, slot, isOver = before, 0, false
   if times > 0 and hits > 0 then
     after = before + hits
     isOver = after > meter.capacity
-    if not isOver then kept[2], place = kept[2] + hits, kept[1] end
+    if not isOver then current[2], slot = current[2] + hits, current[1] end
   elseif times > 0 and hits < 0 then
-    after = before - giveBack(kept, meter.requests, -hits)
+    after = before - release(current, meter.requests, -hits)
   end
-  -- After a clock was set back far, places lapse from now on: they would stay taken for as long.
-  if (isOver or after == before) and (former[1] or 0) <= kept[1] then return before, after, 0 end
-  while kept[#kept] == 0 do kept[#kept] = nil end
-  return before, after, place, #kept > 1 and cmsgpack.pack(kept) or '', nil, meter.length + partMs + LATE_MS
+  -- If the clock was set far back, write the shifted list anyway, or the slots would stay taken until it catches up.
+  if (isOver or after == before) and (stored[1] or 0) <= current[1] then return before, after, 0 end
+  while current[#current] == 0 do current[#current] = nil end
+  return before, after, slot, #current > 1 and cmsgpack.pack(current) or '', nil, meter.length + sliceMs + TTL_MARGIN_MS
 end

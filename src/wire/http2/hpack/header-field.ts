@@ -1,27 +1,26 @@
 /**
- * One header field, judged once when it is made: a field in a table is sent again and again, and
- * what RFC 9113 (8.2, 8.3) says about its name and value does not change between times.
+ * A header field, classified once on creation (RFC 9113, 8.2 and 8.3). A field in an HPACK table is reused for many
+ * requests, which then skip the validation.
  */
 import { REQUEST_ID_HEADER } from '../../rpc-server.ts';
 
-/** What a field is to a request. */
 export const HeaderFieldKind = {
-  /** Nothing that a gRPC server looks at. */
+  /** A field that does not affect the call. */
   REGULAR: 0,
   METHOD: 1,
   SCHEME: 2,
   AUTHORITY: 3,
   PATH: 4,
-  /** A name or value that HTTP/2 does not allow in a request: the request is malformed. */
+  /** A name or value that HTTP/2 forbids in a request. */
   MALFORMED: 5,
   CONTENT_LENGTH: 6,
-  /** A field that says how a gRPC call is to be served. */
-  OF_CALL: 7,
+  /** A field that controls how the gRPC call is served. */
+  GRPC: 7,
 } as const;
 export type HeaderFieldKind = (typeof HeaderFieldKind)[keyof typeof HeaderFieldKind];
 
-/** RFC 7541, 4.1: what an entry costs beside its texts. */
-const ENTRY_BYTES = 32;
+/** The overhead of a table entry (RFC 7541, 4.1). */
+const ENTRY_OVERHEAD_BYTES = 32;
 
 const SPECIAL_NAMES: ReadonlyMap<string, HeaderFieldKind> = new Map([
   [':method', HeaderFieldKind.METHOD],
@@ -29,11 +28,11 @@ const SPECIAL_NAMES: ReadonlyMap<string, HeaderFieldKind> = new Map([
   [':authority', HeaderFieldKind.AUTHORITY],
   [':path', HeaderFieldKind.PATH],
   ['content-length', HeaderFieldKind.CONTENT_LENGTH],
-  ['content-type', HeaderFieldKind.OF_CALL],
-  ['grpc-encoding', HeaderFieldKind.OF_CALL],
-  ['grpc-timeout', HeaderFieldKind.OF_CALL],
-  [REQUEST_ID_HEADER, HeaderFieldKind.OF_CALL],
-  // RFC 9113, 8.2.2: fields about one connection of HTTP/1 have no place here.
+  ['content-type', HeaderFieldKind.GRPC],
+  ['grpc-encoding', HeaderFieldKind.GRPC],
+  ['grpc-timeout', HeaderFieldKind.GRPC],
+  [REQUEST_ID_HEADER, HeaderFieldKind.GRPC],
+  // RFC 9113, 8.2.2 forbids connection-specific fields.
   ['connection', HeaderFieldKind.MALFORMED],
   ['proxy-connection', HeaderFieldKind.MALFORMED],
   ['keep-alive', HeaderFieldKind.MALFORMED],
@@ -43,29 +42,33 @@ const SPECIAL_NAMES: ReadonlyMap<string, HeaderFieldKind> = new Map([
 
 const REGULAR_NAME = /^[!#$%&'*+\-.^_`|~0-9a-z]+$/;
 /**
- * No NUL, CR or LF. Blanks at the ends are not allowed either, but Envoy lets them in from its clients and
- * passes them on, and a call that is refused is a request that nobody counts.
+ * Forbids NUL, CR and LF. HTTP/2 also forbids leading and trailing whitespace, but Envoy forwards it from its clients,
+ * and failing the call would leave the request uncounted.
  */
-const VALUE = /^[^\0\r\n]*$/;
+const VALID_VALUE = /^[^\0\r\n]*$/;
 
 export class HeaderField {
-  /** One character a byte, as `value` is. */
+  /** Latin-1, like `value`. */
   readonly name: string;
   readonly value: string;
   readonly kind: HeaderFieldKind;
-  /** Bytes by the measure of RFC 7541, 4.1, the same as of RFC 9113's header list. */
+  /** The size as defined by RFC 7541, 4.1. */
   readonly size: number;
 
-  constructor(name: string, value: string, size = name.length + value.length + ENTRY_BYTES) {
+  constructor(
+    name: string,
+    value: string,
+    size = name.length + value.length + ENTRY_OVERHEAD_BYTES,
+  ) {
     this.name = name;
     this.value = value;
     this.size = size;
-    this.kind = kindOf(name, value);
+    this.kind = classifyField(name, value);
   }
 }
 
-function kindOf(name: string, value: string): HeaderFieldKind {
-  if (!VALUE.test(value)) return HeaderFieldKind.MALFORMED;
+function classifyField(name: string, value: string): HeaderFieldKind {
+  if (!VALID_VALUE.test(value)) return HeaderFieldKind.MALFORMED;
   const special = SPECIAL_NAMES.get(name);
   if (special === HeaderFieldKind.PATH && value === '') return HeaderFieldKind.MALFORMED;
   if (special !== undefined) return special;

@@ -1,13 +1,12 @@
 /**
  * The Huffman code of RFC 7541, appendix B.
  *
- * The code is canonical: among symbols of one length, codes count upwards in symbol order, and each
- * longer length goes on where the shorter ended. So the lengths alone give every code, and they are
- * all that is written down here. Decoding walks the code's tree four bits at a time, through a table
- * made once from those lengths: no code is shorter than five bits, so a step yields at most one byte.
+ * The code is canonical: codes of equal length increase in symbol order, and each length continues where the shorter
+ * one ended. The lengths alone therefore define all codes. The decoder walks the tree 4 bits at a time through a
+ * precomputed table. Every code has at least 5 bits, so a step yields at most one byte.
  */
 
-/** Bits of the code of each byte, then of the end-of-string symbol. */
+/** The code length of each byte value, followed by that of the end-of-string symbol. */
 const CODE_BITS: readonly number[] = [
   13, 23, 28, 28, 28, 28, 28, 28, 28, 24, 30, 28, 28, 30, 28, 28, 28, 28, 28, 28, 28, 28, 30, 28,
   28, 28, 28, 28, 28, 28, 28, 28, 6, 10, 10, 12, 13, 6, 8, 11, 10, 10, 8, 11, 8, 6, 6, 6, 5, 5, 5,
@@ -25,24 +24,27 @@ const EOS = 256;
 const BITS_MAX = 30;
 const STEP_BITS = 4;
 const STEPS = 1 << STEP_BITS;
-/** A code of 257 leaves has 256 inner nodes: the decoder's states. */
+/** A tree with 257 leaves has 256 inner nodes, which are the decoder's states. */
 const STATES = 256;
 /** Padding is a prefix of the end-of-string code, shorter than a byte. */
 const PADDING_BITS_MAX = 7;
 
-/** In a table entry: the next state, then this flag and the byte above it, or FAILS alone. */
-const YIELDS = 0x100;
+/**
+ * A table entry is INVALID or packs three values: the next state (bits 0 to 7), the EMIT flag (bit 8, set if a byte was
+ * decoded) and that byte.
+ */
+const EMIT = 0x100;
 const BYTE_SHIFT = 9;
-const FAILS = 0x80_00_00;
+const INVALID = 0x80_00_00;
 
 /** The code of each symbol, right-aligned. */
 const CODES = assignCodes();
 const TREE = buildTree();
 const TABLE = buildTable();
-/** 1 for the states in which a text may end. */
-const MAY_END = endStates();
+/** 1 for the states in which a string may end. */
+const ACCEPTING_STATES = findEndStates();
 
-/** Where texts are put together: the longest there was, and at most twice the longest code that is read. */
+/** Scratch space for decoding. It grows to twice the longest input. */
 let decoded = Buffer.allocUnsafeSlow(1024);
 
 function assignCodes(): Uint32Array {
@@ -57,7 +59,7 @@ function assignCodes(): Uint32Array {
   return codes;
 }
 
-/** Node n's children are at 2n and 2n + 1: an inner node's number, or ~symbol for a leaf. */
+/** The children of node n are at indexes 2n and 2n + 1. Each holds an inner node's number, or ~symbol for a leaf. */
 function buildTree(): Int16Array {
   const tree = new Int16Array(STATES * 2);
   let nodes = 1;
@@ -65,9 +67,9 @@ function buildTree(): Int16Array {
     const code = CODES[symbol] as number;
     let node = 0;
     for (let bit = (CODE_BITS[symbol] as number) - 1; bit > 0; bit--) {
-      const at = node * 2 + ((code >>> bit) & 1);
-      if (tree[at] === 0) tree[at] = nodes++;
-      node = tree[at] as number;
+      const child = node * 2 + ((code >>> bit) & 1);
+      if (tree[child] === 0) tree[child] = nodes++;
+      node = tree[child] as number;
     }
     tree[node * 2 + (code & 1)] = ~symbol;
   }
@@ -77,25 +79,26 @@ function buildTree(): Int16Array {
 function buildTable(): Int32Array {
   const table = new Int32Array(STATES * STEPS);
   for (let state = 0; state < STATES; state++) {
-    for (let bits = 0; bits < STEPS; bits++) table[state * STEPS + bits] = step(state, bits);
+    for (let bits = 0; bits < STEPS; bits++)
+      table[state * STEPS + bits] = computeTransition(state, bits);
   }
   return table;
 }
 
-function step(state: number, bits: number): number {
+function computeTransition(state: number, bits: number): number {
   let node = state;
   let byte = 0;
   for (let bit = STEP_BITS - 1; bit >= 0; bit--) {
     node = TREE[node * 2 + ((bits >>> bit) & 1)] as number;
     if (node >= 0) continue;
-    if (~node === EOS) return FAILS;
-    byte = YIELDS | (~node << BYTE_SHIFT);
+    if (~node === EOS) return INVALID;
+    byte = EMIT | (~node << BYTE_SHIFT);
     node = 0;
   }
   return node | byte;
 }
 
-function endStates(): Uint8Array {
+function findEndStates(): Uint8Array {
   const states = new Uint8Array(STATES);
   for (let node = 0, bits = 0; bits <= PADDING_BITS_MAX; bits++) {
     states[node] = 1;
@@ -104,52 +107,52 @@ function endStates(): Uint8Array {
   return states;
 }
 
-/** The text, one character a byte, or null when the bits are no whole Huffman text. */
+/** Returns the Latin-1 string, or null if the input is invalid. */
 export function decodeHuffman(bytes: Uint8Array, start: number, end: number): string | null {
   // A step yields at most one byte, and a byte is two steps.
   if ((end - start) * 2 > decoded.length) decoded = Buffer.allocUnsafeSlow((end - start) * 2);
   const out = decoded;
   let length = 0;
   let state = 0;
-  for (let at = start; at < end; at++) {
-    const byte = bytes[at] as number;
+  for (let offset = start; offset < end; offset++) {
+    const byte = bytes[offset] as number;
     let entry = TABLE[state * STEPS + (byte >>> STEP_BITS)] as number;
-    if (entry === FAILS) return null;
-    if (entry >= YIELDS) out[length++] = entry >>> BYTE_SHIFT;
+    if (entry === INVALID) return null;
+    if (entry >= EMIT) out[length++] = entry >>> BYTE_SHIFT;
     entry = TABLE[(entry & 0xff) * STEPS + (byte & (STEPS - 1))] as number;
-    if (entry === FAILS) return null;
-    if (entry >= YIELDS) out[length++] = entry >>> BYTE_SHIFT;
+    if (entry === INVALID) return null;
+    if (entry >= EMIT) out[length++] = entry >>> BYTE_SHIFT;
     state = entry & 0xff;
   }
-  return MAY_END[state] === 1 ? out.toString('latin1', 0, length) : null;
+  return ACCEPTING_STATES[state] === 1 ? out.toString('latin1', 0, length) : null;
 }
-/** Bytes that the text takes when Huffman-coded. Characters above 255 count as their low byte. */
-export function huffmanLength(text: string): number {
+/** Returns the encoded size in bytes. Characters above 255 count as their low byte. */
+export function computeHuffmanLength(text: string): number {
   let bits = 0;
   for (let i = 0; i < text.length; i++) bits += CODE_BITS[text.charCodeAt(i) & 0xff] as number;
   return (bits + 7) >>> 3;
 }
 
-/** Writes the text's code at `at`, padded to a whole byte; returns the place after it. */
-export function encodeHuffman(text: string, out: Uint8Array, at: number): number {
-  let held = 0;
-  let heldBits = 0;
+/** Writes the encoded text at `offset`, padded to a whole byte, and returns the offset after it. */
+export function encodeHuffman(text: string, out: Uint8Array, offset: number): number {
+  let pending = 0;
+  let pendingBits = 0;
   for (let i = 0; i < text.length; i++) {
     const symbol = text.charCodeAt(i) & 0xff;
     const code = CODES[symbol] as number;
-    // Byte by byte from the top: 7 held bits and 30 new ones would not fit in 32.
-    for (let left = CODE_BITS[symbol] as number; left > 0; ) {
-      const taken = Math.min(left, 8);
-      left -= taken;
-      held = (held << taken) | ((code >>> left) & ((1 << taken) - 1));
-      heldBits += taken;
-      if (heldBits >= 8) {
-        heldBits -= 8;
-        out[at++] = held >>> heldBits;
-        held &= (1 << heldBits) - 1;
+    // Takes 8 bits at a time, because 7 pending bits and a 30-bit code would not fit in 32 bits.
+    for (let remainingBits = CODE_BITS[symbol] as number; remainingBits > 0; ) {
+      const bitCount = Math.min(remainingBits, 8);
+      remainingBits -= bitCount;
+      pending = (pending << bitCount) | ((code >>> remainingBits) & ((1 << bitCount) - 1));
+      pendingBits += bitCount;
+      if (pendingBits >= 8) {
+        pendingBits -= 8;
+        out[offset++] = pending >>> pendingBits;
+        pending &= (1 << pendingBits) - 1;
       }
     }
   }
-  if (heldBits > 0) out[at++] = (held << (8 - heldBits)) | (0xff >>> heldBits);
-  return at;
+  if (pendingBits > 0) out[offset++] = (pending << (8 - pendingBits)) | (0xff >>> pendingBits);
+  return offset;
 }

@@ -1,11 +1,8 @@
-/**
- * The two tables that HPACK indexes point into (RFC 7541, 2.3): the static one, and the dynamic one,
- * a ring of the newest fields whose sizes add up to a bound.
- */
+/** The static and dynamic HPACK tables (RFC 7541, 2.3). The dynamic table is a ring buffer of the newest fields. */
 import { HeaderField } from './header-field.ts';
 
 /** Appendix A: `name` or `name=value`, index 1 first. */
-const STATIC_TEXTS =
+const STATIC_ENTRIES =
   ':authority|:method=GET|:method=POST|:path=/|:path=/index.html|:scheme=http|:scheme=https|' +
   ':status=200|:status=204|:status=206|:status=304|:status=400|:status=404|:status=500|' +
   'accept-charset|accept-encoding=gzip, deflate|accept-language|accept-ranges|accept|' +
@@ -16,18 +13,18 @@ const STATIC_TEXTS =
   'proxy-authorization|range|referer|refresh|retry-after|server|set-cookie|' +
   'strict-transport-security|transfer-encoding|user-agent|vary|via|www-authenticate';
 
-export const STATIC_FIELDS: readonly HeaderField[] = STATIC_TEXTS.split('|').map((text) => {
-  const at = text.indexOf('=');
-  return at < 0
+export const STATIC_FIELDS: readonly HeaderField[] = STATIC_ENTRIES.split('|').map((text) => {
+  const separator = text.indexOf('=');
+  return separator < 0
     ? new HeaderField(text, '')
-    : new HeaderField(text.slice(0, at), text.slice(at + 1));
+    : new HeaderField(text.slice(0, separator), text.slice(separator + 1));
 });
 
-/** Slots of a table's first field; it doubles from there, so that idle connections stay small. */
-const SLOTS_AT_FIRST = 16;
+/** The ring starts small and doubles, so that idle connections use little memory. */
+const INITIAL_SLOTS = 16;
 
 export class DynamicTable {
-  /** What SETTINGS_HEADER_TABLE_SIZE allows the peer. */
+  /** The maximum size that the peer may choose: SETTINGS_HEADER_TABLE_SIZE. */
   readonly bytesAllowed: number;
   #bytesMax: number;
   #bytes = 0;
@@ -50,18 +47,18 @@ export class DynamicTable {
     return this.#bytes;
   }
 
-  /** Rises with every change: the same index means the same field while it stays. */
+  /** Increases with every change. Within one generation, an index always means the same field. */
   get generation(): number {
     return this.#generation;
   }
 
-  /** `age` 0 is the newest; undefined beyond the oldest. */
+  /** Age 0 is the newest field. Returns undefined past the oldest. */
   get(age: number): HeaderField | undefined {
     if (age >= this.#count) return undefined;
     return this.#ring[(this.#newest - age) & (this.#ring.length - 1)];
   }
 
-  /** Evicts the oldest until the field fits; one larger than the table empties it (4.4). */
+  /** Evicts the oldest fields until the new one fits. A field larger than the table empties it (RFC 7541, 4.4). */
   add(field: HeaderField): void {
     this.#generation++;
     this.#evict(this.#bytesMax - field.size);
@@ -73,7 +70,7 @@ export class DynamicTable {
     this.#bytes += field.size;
   }
 
-  /** A size update (6.3): false when it asks for more than is allowed. */
+  /** Applies a size update (RFC 7541, 6.3). Returns false if it exceeds `bytesAllowed`. */
   resize(bytesMax: number): boolean {
     if (bytesMax > this.bytesAllowed) return false;
     this.#generation++;
@@ -82,8 +79,8 @@ export class DynamicTable {
     return true;
   }
 
-  #evict(bytesLeft: number): void {
-    while (this.#count > 0 && this.#bytes > bytesLeft) {
+  #evict(targetBytes: number): void {
+    while (this.#count > 0 && this.#bytes > targetBytes) {
       const oldest = (this.#newest - this.#count + 1) & (this.#ring.length - 1);
       this.#bytes -= (this.#ring[oldest] as HeaderField).size;
       this.#ring[oldest] = undefined;
@@ -91,10 +88,10 @@ export class DynamicTable {
     }
   }
 
-  /** Bounded: no entry takes less than 32 bytes of the table's bound (RFC 7541, 4.1). */
+  /** Growth is bounded, because every entry counts at least 32 bytes against the table size. */
   #grow(): void {
     const ring = new Array<HeaderField | undefined>(
-      Math.max(SLOTS_AT_FIRST, this.#ring.length * 2),
+      Math.max(INITIAL_SLOTS, this.#ring.length * 2),
     ).fill(undefined);
     for (let i = 0; i < this.#count; i++) ring[i] = this.get(this.#count - 1 - i);
     this.#ring = ring;

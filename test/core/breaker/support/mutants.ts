@@ -1,14 +1,14 @@
 /**
- * The breaker made out of its own source text, so that a text with a mutation can take its place. Types
- * are stripped as Node does it; the two files become one script.
+ * Compiles the breaker from its source text, so that a mutant can replace it. Types are stripped, and the two files are
+ * joined into one script.
  */
 import { readFileSync } from 'node:fs';
 import { stripTypeScriptTypes } from 'node:module';
 import { runInThisContext } from 'node:vm';
-import { type Mutation, mutationsOf, type WordSets } from './mutations.ts';
-import type { BreakerKind } from './transcript.ts';
+import { generateMutations, type Mutation, type WordSets } from './mutations.ts';
+import type { BreakerClass } from './transcript.ts';
 
-/** In the order in which they need each other. */
+/** In dependency order. */
 const FILES = ['call-window.ts', 'breaker.ts'] as const;
 type File = (typeof FILES)[number];
 export type Sources = Readonly<Record<File, string>>;
@@ -16,7 +16,7 @@ export type Sources = Readonly<Record<File, string>>;
 export interface Mutant {
   readonly file: File;
   readonly mutation: Mutation;
-  /** The line of the source that it is in, without what is around it. */
+  /** The trimmed source line of the mutation. */
   readonly code: string;
   readonly sources: Sources;
 }
@@ -35,12 +35,11 @@ const WORD_SETS: WordSets = [
     'probes-succeeded',
     'ramped-up',
   ],
-  ['auto', 'forced-open', 'forced-closed', 'shadow'],
   ['success', 'failure', 'ignored'],
 ];
 
-/** A mutated loop may have no end: far more turns than any transcript takes. */
-const TURNS_MAX = 100_000;
+/** Stops mutants that loop forever. No transcript needs nearly this many iterations. */
+const ITERATIONS_MAX = 100_000;
 
 export function readSources(): Sources {
   const read = (file: File): [File, string] => {
@@ -50,11 +49,11 @@ export function readSources(): Sources {
   return Object.fromEntries(FILES.map(read)) as Record<File, string>;
 }
 
-export function mutantsOf(sources: Sources): Mutant[] {
+export function createMutants(sources: Sources): Mutant[] {
   return FILES.flatMap((file) => {
     const source = sources[file];
     const start = source.indexOf('export class');
-    return mutationsOf(source, WORD_SETS, start).map((mutation) => ({
+    return generateMutations(source, WORD_SETS, start).map((mutation) => ({
       file,
       mutation,
       code: source.split('\n')[mutation.line - 1]?.trim() ?? '',
@@ -63,14 +62,14 @@ export function mutantsOf(sources: Sources): Mutant[] {
   });
 }
 
-/** Throws where the text is no program. */
-export function kindOf(sources: Sources): BreakerKind {
+/** Throws if the source does not compile. */
+export function compileBreaker(sources: Sources): BreakerClass {
   const body = FILES.map((file) => sources[file])
     .join('\n')
     .replaceAll(/^import .*;$/gm, '')
     .replaceAll(/^export /gm, '')
     .replaceAll('while (', 'while (turn(), ');
   const turn = `let turns = 0;
-    const turn = () => { if ((turns += 1) > ${TURNS_MAX}) throw new Error('no end'); };`;
-  return runInThisContext(`(() => { ${turn}\n${body}\nreturn Breaker; })()`) as BreakerKind;
+    const turn = () => { if ((turns += 1) > ${ITERATIONS_MAX}) throw new Error('infinite loop'); };`;
+  return runInThisContext(`(() => { ${turn}\n${body}\nreturn Breaker; })()`) as BreakerClass;
 }

@@ -1,34 +1,32 @@
 /**
- * Mutants of a source text: everything that one small slip could have made of it, made mechanically. An
- * operator becomes its neighbour, a number the next, a word of a closed set (states, reasons) each
- * other one, a condition always true or never, a statement or a field of a literal is left out, a
- * change of state becomes another.
+ * Generates mutations of source text. It replaces operators, numbers, enum strings, conditions and state transitions,
+ * and removes statements and object fields.
  *
- * It reads plain JavaScript as `stripTypeScriptTypes` leaves it, in which every token keeps its place.
+ * The input is the output of `stripTypeScriptTypes`, which preserves token positions.
  */
 
 export interface Mutation {
-  /** From 1, in the file. */
+  /** One-based. */
   readonly line: number;
-  /** `>= => >`. */
+  /** For example, `>= => >`. */
   readonly name: string;
-  /** Of the source with it. */
+  /** The mutated source. */
   readonly text: string;
 }
 
 interface Token {
   readonly kind: 'word' | 'number' | 'string' | 'operator';
   readonly text: string;
-  readonly at: number;
+  readonly offset: number;
 }
 
 interface Change {
   readonly from: number;
   readonly to: number;
-  readonly by: string;
+  readonly replacement: string;
 }
 
-/** Words that stand in for one another. */
+/** Sets of strings that are substituted for each other. */
 export type WordSets = readonly (readonly string[])[];
 
 const OPERATORS = new Map<string, readonly string[]>([
@@ -64,52 +62,52 @@ const TOKEN =
   /\/\*[\s\S]*?\*\/|\/\/[^\n]*|\s+|(?<string>'[^'\n]*')|(?<number>\d[\d_.]*)|(?<word>#?[A-Za-z_$][\w$]*)|(?<operator>\.\.\.|===|!==|\*\*|=>|\?\?=|\?\?|\?\.|<=|>=|&&|\|\||\+\+|--|\+=|-=|[-+*/%<>=!?:;,.(){}[\]])/y;
 const OPENING = '([{';
 const CLOSING = ')]}';
-/** What a statement that does something begins with. */
-const DOING = new Set(['this', 'return']);
+/** The first tokens of the statements that can be removed. */
+const STATEMENT_STARTS = new Set(['this', 'return']);
 
-/** `start`: what lies before it stays as it is. */
-export function mutationsOf(source: string, sets: WordSets, start: number): Mutation[] {
-  const tokens = tokensOf(source).filter(({ at }) => at >= start);
+/** The text before offset `start` is not mutated. */
+export function generateMutations(source: string, sets: WordSets, start: number): Mutation[] {
+  const tokens = tokenize(source).filter(({ offset }) => offset >= start);
   const changes = tokens.flatMap((token, index) => [
-    ...ofToken(token, sets),
-    ...ofCondition(tokens, index),
-    ...ofChoice(tokens, index),
-    ...ofStatement(tokens, index),
-    ...ofLiteral(tokens, index),
-    ...ofTransition(tokens, index),
+    ...mutateToken(token, sets),
+    ...mutateCondition(tokens, index),
+    ...mutateTernary(tokens, index),
+    ...removeStatement(tokens, index),
+    ...removeField(tokens, index),
+    ...mutateTransition(tokens, index),
   ]);
-  return changes.map((change) => mutationOf(source, change));
+  return changes.map((change) => applyChange(source, change));
 }
 
-function mutationOf(source: string, { from, to, by }: Change): Mutation {
-  const was = source.slice(from, to).replaceAll(/\s+/g, ' ').trim();
+function applyChange(source: string, { from, to, replacement }: Change): Mutation {
+  const original = source.slice(from, to).replaceAll(/\s+/g, ' ').trim();
   return {
     line: source.slice(0, from).split('\n').length,
-    name: `${was} => ${by.trim()}`.trim(),
-    text: source.slice(0, from) + by + source.slice(to),
+    name: `${original} => ${replacement.trim()}`.trim(),
+    text: source.slice(0, from) + replacement + source.slice(to),
   };
 }
 
-function tokensOf(source: string): Token[] {
+function tokenize(source: string): Token[] {
   const tokens: Token[] = [];
   TOKEN.lastIndex = 0;
   while (TOKEN.lastIndex < source.length) {
-    const at = TOKEN.lastIndex;
+    const offset = TOKEN.lastIndex;
     const match = TOKEN.exec(source);
-    if (match === null) throw new Error(`no token: ${source.slice(at, at + 20)}`);
+    if (match === null) throw new Error(`cannot tokenize: ${source.slice(offset, offset + 20)}`);
     const found = Object.entries(match.groups ?? {}).find(([, text]) => text !== undefined);
-    if (found) tokens.push({ kind: found[0] as Token['kind'], text: found[1], at });
+    if (found) tokens.push({ kind: found[0] as Token['kind'], text: found[1], offset });
   }
   return tokens;
 }
 
-function endOf({ at, text }: Token): number {
-  return at + text.length;
+function getEnd({ offset, text }: Token): number {
+  return offset + text.length;
 }
 
-function ofToken(token: Token, sets: WordSets): Change[] {
-  const [from, to] = [token.at, endOf(token)];
-  return replacements(token, sets).map((by) => ({ from, to, by }));
+function mutateToken(token: Token, sets: WordSets): Change[] {
+  const [from, to] = [token.offset, getEnd(token)];
+  return replacements(token, sets).map((replacement) => ({ from, to, replacement }));
 }
 
 function replacements({ kind, text }: Token, sets: WordSets): readonly string[] {
@@ -124,23 +122,26 @@ function replacements({ kind, text }: Token, sets: WordSets): readonly string[] 
     }
     case 'string': {
       const word = text.slice(1, -1);
-      const others = sets.find((set) => set.includes(word))?.filter((each) => each !== word);
-      return (others ?? []).map((each) => `'${each}'`);
+      const others = sets.find((set) => set.includes(word))?.filter((other) => other !== word);
+      return (others ?? []).map((other) => `'${other}'`);
     }
   }
 }
 
-/** `if (…)` and `while (…)`: always, or never. */
-function ofCondition(tokens: readonly Token[], index: number): Change[] {
+/** Makes the condition of an `if` or `while` constant. */
+function mutateCondition(tokens: readonly Token[], index: number): Change[] {
   const word = tokens[index]?.text;
   if (word !== 'if' && word !== 'while') return [];
   const open = index + 1;
-  const [from, to] = [endOf(tokens[open] as Token), (tokens[closing(tokens, open)] as Token).at];
-  return ['true', 'false'].map((by) => ({ from, to, by }));
+  const [from, to] = [
+    getEnd(tokens[open] as Token),
+    (tokens[findClosingBracket(tokens, open)] as Token).offset,
+  ];
+  return ['true', 'false'].map((replacement) => ({ from, to, replacement }));
 }
 
-/** `c ? a : b`: always a, or always b. */
-function ofChoice(tokens: readonly Token[], index: number): Change[] {
+/** Makes the condition of a ternary constant. */
+function mutateTernary(tokens: readonly Token[], index: number): Change[] {
   const token = tokens[index] as Token;
   if (token.text !== '?') return [];
   let first = index;
@@ -151,46 +152,46 @@ function ofChoice(tokens: readonly Token[], index: number): Change[] {
     const isBefore = depth === 0 && ['=', ',', 'return', '=>', ';', ':', '?'].includes(text);
     if (depth < 0 || isBefore) break;
   }
-  const [from, to] = [(tokens[first] as Token).at, token.at];
-  return [' true ', ' false '].map((by) => ({ from, to, by }));
+  const [from, to] = [(tokens[first] as Token).offset, token.offset];
+  return [' true ', ' false '].map((replacement) => ({ from, to, replacement }));
 }
 
-/** A statement that does something is left out. */
-function ofStatement(tokens: readonly Token[], index: number): Change[] {
+/** Removes a statement. */
+function removeStatement(tokens: readonly Token[], index: number): Change[] {
   const token = tokens[index] as Token;
   const before = tokens[index - 1]?.text ?? '';
   const isFirst = [';', '{', '}', ')', 'else'].includes(before);
-  // Behind a colon it is a value, but for what a case returns.
-  const isOfCase = before === ':' && token.text === 'return';
-  if (!DOING.has(token.text) || !(isFirst || isOfCase)) return [];
+  // After a colon, only the `return` of a case starts a statement.
+  const isCaseReturn = before === ':' && token.text === 'return';
+  if (!STATEMENT_STARTS.has(token.text) || !(isFirst || isCaseReturn)) return [];
   let last = index;
   for (let depth = 0; (tokens[last] as Token).text !== ';' || depth > 0; last += 1) {
     const { text } = tokens[last] as Token;
     if (OPENING.includes(text)) depth += 1;
     else if (CLOSING.includes(text)) depth -= 1;
   }
-  return [{ from: token.at, to: (tokens[last] as Token).at, by: '' }];
+  return [{ from: token.offset, to: (tokens[last] as Token).offset, replacement: '' }];
 }
 
-/** `{ ...before, a, b: 1 }`: one field is left as it was. */
-function ofLiteral(tokens: readonly Token[], index: number): Change[] {
+/** Removes one field from `{ ...before, a, b: 1 }`. */
+function removeField(tokens: readonly Token[], index: number): Change[] {
   if (tokens[index]?.text !== '{' || tokens[index + 1]?.text !== '...') return [];
-  const last = closing(tokens, index);
+  const last = findClosingBracket(tokens, index);
   const commas: number[] = [];
-  for (let at = index + 1, depth = 0; at < last; at += 1) {
-    const { text } = tokens[at] as Token;
+  for (let offset = index + 1, depth = 0; offset < last; offset += 1) {
+    const { text } = tokens[offset] as Token;
     if (OPENING.includes(text)) depth += 1;
     else if (CLOSING.includes(text)) depth -= 1;
-    else if (text === ',' && depth === 0) commas.push(at);
+    else if (text === ',' && depth === 0) commas.push(offset);
   }
-  return commas.map((comma, place) => ({
-    from: (tokens[comma] as Token).at,
-    to: (tokens[commas[place + 1] ?? last] as Token).at,
-    by: '',
+  return commas.map((comma, commaIndex) => ({
+    from: (tokens[comma] as Token).offset,
+    to: (tokens[commas[commaIndex + 1] ?? last] as Token).offset,
+    replacement: '',
   }));
 }
 
-/** The calls by which a breaker changes its state, each as another. */
+/** Each state transition is replaced with each of the others. */
 const TRANSITIONS = new Map([
   ['#open', "this.#open('probe-failed', now, 0)"],
   ['#halfOpen', "this.#halfOpen('waited', now)"],
@@ -198,24 +199,23 @@ const TRANSITIONS = new Map([
   ['#close', 'this.#close(now)'],
 ]);
 
-function ofTransition(tokens: readonly Token[], index: number): Change[] {
+function mutateTransition(tokens: readonly Token[], index: number): Change[] {
   const name = tokens[index]?.text ?? '';
   const isCall = tokens[index - 1]?.text === '.' && tokens[index + 1]?.text === '(';
   if (!isCall || !TRANSITIONS.has(name)) return [];
-  const from = (tokens[index - 2] as Token).at;
-  const to = endOf(tokens[closing(tokens, index + 1)] as Token);
+  const from = (tokens[index - 2] as Token).offset;
+  const to = getEnd(tokens[findClosingBracket(tokens, index + 1)] as Token);
   const others = [...TRANSITIONS].filter(([other]) => other !== name);
-  return others.map(([, by]) => ({ from, to, by }));
+  return others.map(([, replacement]) => ({ from, to, replacement }));
 }
 
-/** Index of the bracket that closes the one at `open`. */
-function closing(tokens: readonly Token[], open: number): number {
+function findClosingBracket(tokens: readonly Token[], open: number): number {
   let depth = 0;
-  for (let at = open; at < tokens.length; at += 1) {
-    const { text } = tokens[at] as Token;
+  for (let offset = open; offset < tokens.length; offset += 1) {
+    const { text } = tokens[offset] as Token;
     if (OPENING.includes(text)) depth += 1;
     else if (CLOSING.includes(text)) depth -= 1;
-    if (depth === 0) return at;
+    if (depth === 0) return offset;
   }
-  throw new Error('a bracket without its end');
+  throw new Error('unclosed bracket');
 }

@@ -1,14 +1,9 @@
-/** Transcripts of a breaker, such as `> calls 5 failure`, played on one of any kind. */
-import type {
-  Breaker,
-  BreakerHand,
-  CallOutcome,
-  Permit,
-} from '../../../../src/core/breaker/breaker.ts';
+/** Runs transcript commands such as `> calls 5 failure` against a breaker. */
+import type { Breaker, CallOutcome, Permit } from '../../../../src/core/breaker/breaker.ts';
 import { BREAKER_DEFAULTS, type BreakerOptions } from '../../../../src/core/breaker/options.ts';
-import { carryOut } from '../../../support/transcript.ts';
+import { replayTranscript } from '../../../support/transcript.ts';
 
-/** Small numbers that a reader can follow. */
+/** Small numbers keep the transcripts readable. */
 export const TRANSCRIPT_OPTIONS: BreakerOptions = {
   ...BREAKER_DEFAULTS,
   windowMs: 1000,
@@ -26,105 +21,103 @@ export const TRANSCRIPT_OPTIONS: BreakerOptions = {
   rampMs: 1000,
 };
 
-/** The breaker itself, or another that is meant to do the same. */
-export type BreakerKind = new (...args: ConstructorParameters<typeof Breaker>) => Breaker;
+/** The real breaker class or a mutant. */
+export type BreakerClass = new (...args: ConstructorParameters<typeof Breaker>) => Breaker;
 
-export function play(text: string, kind: BreakerKind): string {
-  const stage = new Stage(kind);
-  return carryOut(text, (command) => stage.run(command));
+export function play(text: string, breakerClass: BreakerClass): string {
+  const interpreter = new Interpreter(breakerClass);
+  return replayTranscript(text, (command) => interpreter.run(command));
 }
 
-/** A command's words after its name. */
-type Command = (words: readonly string[]) => void;
+type Command = (args: readonly string[]) => void;
 
-class Stage {
-  readonly #kind: BreakerKind;
+class Interpreter {
+  readonly #breakerClass: BreakerClass;
   #breaker: Breaker;
   #now = 0;
-  #chance = 0;
-  #said: string[] = [];
+  #random = 0;
+  #output: string[] = [];
   readonly #permits = new Map<string, Permit>();
   readonly #commands: Readonly<Record<string, Command>> = {
-    breaker: (words) => this.#start(words),
+    breaker: (args) => this.#start(args),
     calls: ([times, outcome, , ms = '0']) => this.#call(Number(times), outcome, Number(ms)),
     wait: ([ms]) => this.#wait(Number(ms)),
-    begin: ([name = '', vital]) => this.#begin(name, vital === 'vital'),
+    begin: ([name = '', flag]) => this.#begin(name, flag === 'critical'),
     end: ([name = '', outcome]) => this.#end(name, outcome),
     healthy: () => this.#breaker.reportHealthy(this.#now),
-    chance: ([chance]) => (this.#chance = Number(chance)),
-    hand: ([hand]) => this.#breaker.setHand(hand as BreakerHand),
-    state: () => this.#said.push(`${textOf(this.#breaker.state)}, hand ${this.#breaker.hand}`),
+    random: ([random]) => (this.#random = Number(random)),
+    state: () => this.#output.push(formatState(this.#breaker.state)),
   };
 
-  constructor(kind: BreakerKind) {
-    this.#kind = kind;
-    this.#breaker = this.#make({});
+  constructor(kind: BreakerClass) {
+    this.#breakerClass = kind;
+    this.#breaker = this.#createBreaker({});
   }
 
   run(command: string): string[] {
-    const [name = '', ...words] = command.split(/\s+/);
-    this.#said = [];
+    const [name = '', ...args] = command.split(/\s+/);
+    this.#output = [];
     const action = this.#commands[name];
-    if (action === undefined) return [`there is no command ${name}`];
-    action(words);
-    return this.#said;
+    if (action === undefined) return [`unknown command ${name}`];
+    action(args);
+    return this.#output;
   }
 
-  #make(changed: Partial<BreakerOptions>): Breaker {
+  #createBreaker(changed: Partial<BreakerOptions>): Breaker {
     const options = { ...TRANSCRIPT_OPTIONS, ...changed };
-    return new this.#kind(options, this.#now, ({ from, to, reason, at }) => {
-      this.#said.push(`${at}: ${from} -> ${to}: ${reason}`);
+    return new this.#breakerClass(options, this.#now, ({ from, to, reason, at }) => {
+      this.#output.push(`${at}: ${from} -> ${to}: ${reason}`);
     });
   }
 
-  /** `breaker rampMs=0`: options that are other than usual. Its clock begins at 0. */
-  #start(words: readonly string[]): void {
+  /** `breaker rampMs=0` creates a breaker with those options and resets the clock to 0. */
+  #start(args: readonly string[]): void {
     this.#now = 0;
-    this.#chance = 0;
+    this.#random = 0;
     this.#permits.clear();
-    const changed = words.map((word) => word.split('='));
+    const changed = args.map((word) => word.split('='));
     const unknown = changed.find(([name = '']) => !(name in TRANSCRIPT_OPTIONS));
-    if (unknown) throw new Error(`there is no option ${unknown[0]}`);
+    if (unknown) throw new Error(`unknown option ${unknown[0]}`);
     const numbers = changed.map(([name, value]) => [name, Number(value)]);
-    this.#breaker = this.#make(Object.fromEntries(numbers) as Partial<BreakerOptions>);
+    this.#breaker = this.#createBreaker(Object.fromEntries(numbers) as Partial<BreakerOptions>);
   }
 
-  /** `calls 3 failure of 5`: one after the other, each of 5 ms. */
+  /** `calls 3 failure of 5` makes three sequential calls that each fail after 5 ms. */
   #call(times: number, outcome: string | undefined, ms: number): void {
-    let refused = 0;
+    let rejected = 0;
     for (let i = 0; i < times; i += 1) {
-      const permit = this.#breaker.admit(this.#now, this.#chance);
+      const permit = this.#breaker.tryAcquire(this.#now, this.#random);
       this.#now += ms;
-      if (permit === null) refused += 1;
+      if (permit === null) rejected += 1;
       else this.#report(permit, outcome);
     }
-    if (refused > 0) this.#said.push(`${refused} refused`);
+    if (rejected > 0) this.#output.push(`${rejected} rejected`);
   }
 
   #wait(ms: number): void {
     this.#now += ms;
-    this.#breaker.advance(this.#now, this.#chance);
+    this.#breaker.advance(this.#now, this.#random);
   }
 
-  #begin(name: string, isVital: boolean): void {
-    const permit = this.#breaker.admit(this.#now, this.#chance, isVital);
+  #begin(name: string, isCritical: boolean): void {
+    const permit = this.#breaker.tryAcquire(this.#now, this.#random, isCritical);
     if (permit !== null) this.#permits.set(name, permit);
-    const how = permit === null ? 'refused' : permit.isProbe ? 'a probe' : 'admitted';
-    this.#said.push(`${name} is ${how}`);
+    const result = permit === null ? 'rejected' : permit.isProbe ? 'a probe' : 'allowed';
+    this.#output.push(`${name} is ${result}`);
   }
 
   #end(name: string, outcome: string | undefined): void {
     const permit = this.#permits.get(name);
-    if (permit === undefined) throw new Error(`there is no call ${name}`);
+    if (permit === undefined) throw new Error(`unknown call ${name}`);
     this.#report(permit, outcome);
   }
 
   #report(permit: Permit, outcome: string | undefined): void {
-    this.#breaker.report(permit, outcome as CallOutcome, this.#now, this.#chance);
+    this.#breaker.report(permit, outcome as CallOutcome, this.#now, this.#random);
   }
 }
 
-/** `open, until 500, reason failure-ratio`. */
-function textOf({ kind, ...rest }: Breaker['state']): string {
+/** Formats as `open, until 500, reason failure-ratio`. */
+function formatState({ kind, ...rest }: Breaker['state']): string {
   return [kind, ...Object.entries(rest).map(([name, value]) => `${name} ${value}`)].join(', ');
 }

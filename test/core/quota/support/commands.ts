@@ -1,4 +1,4 @@
-/** Commands as fast-check makes them: mostly sensible, often late, repeated or wrong. */
+/** Generates ledger commands with fast-check. Most are valid, but many are late, repeated or wrong. */
 import type { Command } from '../../../../src/core/quota/command.ts';
 import type { Ledger } from '../../../../src/core/quota/ledger.ts';
 import type { Quota } from '../../../../src/core/quota/quota.ts';
@@ -7,14 +7,14 @@ import { fc } from '../../../support/seeded.ts';
 
 export const RESOURCES = ['count/s', 'count/m', 'rate/s', 'raté/m'] as const;
 
-const SORTS: readonly [kind: Quota['kind'], unit: Unit][] = [
+const KINDS_AND_UNITS: readonly [kind: Quota['kind'], unit: Unit][] = [
   ['count', Unit.SECOND],
   ['count', Unit.MINUTE],
   ['rate', Unit.SECOND],
   ['rate', Unit.MINUTE],
 ];
 
-/** A command but for what only the ledger knows, which `resolve` looks up when the command comes. */
+/** A command without the fields that depend on the ledger's state, which `resolveCommand` fills in. */
 export interface RawCommand {
   readonly pick: number;
   readonly resource: number;
@@ -22,7 +22,7 @@ export interface RawCommand {
   readonly a: number;
   readonly b: number;
   readonly pause: number;
-  /** Above 0: a wrong generation, session or sequence. */
+  /** Nonzero values select a wrong session, generation or sequence. */
   readonly wrong: number;
 }
 
@@ -39,28 +39,28 @@ export const rawCommand: fc.Arbitrary<RawCommand> = fc.record({
   ),
 });
 
-export function quotaOf(resource: number, limit: number, burst: number): Quota {
-  const [kind, unit] = SORTS[resource]!;
+export function createQuota(resource: number, limit: number, burst: number): Quota {
+  const [kind, unit] = KINDS_AND_UNITS[resource]!;
   return kind === 'count' ? { kind, limit, unit } : { kind, limit, unit, burst: burst + 1 };
 }
 
-/** What the raw command is on this ledger at `ts`. */
-export function resolve(raw: RawCommand, ledger: Ledger, ts: number): Command {
-  const { pick, session: at, a, b, wrong } = raw;
+export function resolveCommand(raw: RawCommand, ledger: Ledger, ts: number): Command {
+  const { pick, session: sessionIndex, a, b, wrong } = raw;
   const resource = RESOURCES[raw.resource]!;
   const ids = [...ledger.sessions.keys()];
-  const session = (ids[at % Math.max(1, ids.length)] ?? 0) + (wrong === 1 ? 1 : 0);
-  const share = ledger.books.get(resource)?.shares.get(session);
+  const session = (ids[sessionIndex % Math.max(1, ids.length)] ?? 0) + (wrong === 1 ? 1 : 0);
+  const share = ledger.accounts.get(resource)?.shares.get(session);
   const generation = (share?.generation ?? 0) + (wrong === 2 ? 1 : 0);
-  const on = { ts, resource, session, generation };
-  if (pick < 2) return { kind: 'open-session', ts, instance: `i${at}`, incarnation: a % 3 };
-  if (pick < 4) return { kind: 'set-quota', ts, resource, quota: quotaOf(raw.resource, a, b) };
+  const target = { ts, resource, session, generation };
+  if (pick < 2)
+    return { kind: 'open-session', ts, instance: `i${sessionIndex}`, incarnation: a % 3 };
+  if (pick < 4) return { kind: 'set-quota', ts, resource, quota: createQuota(raw.resource, a, b) };
   if (pick === 4) return { kind: 'set-quota', ts, resource, quota: null };
   if (pick === 5) return { kind: b % 2 ? 'close-session' : 'expire-session', ts, session };
   if (pick === 6) return { kind: 'set-time', ts };
-  if (pick < 12) return { kind: 'allocate', ...on, amount: a, burst: b };
-  if (pick < 14) return { kind: 'revoke', ...on, amount: a, burst: b };
-  if (pick < 16) return { kind: 'ack', ...on };
+  if (pick < 12) return { kind: 'allocate', ...target, amount: a, burst: b };
+  if (pick < 14) return { kind: 'revoke', ...target, amount: a, burst: b };
+  if (pick < 16) return { kind: 'ack', ...target };
   const sequence = (ledger.sessions.get(session)?.sequence ?? 0) + 1 - Math.min(wrong, 2);
   const window = share && 'window' in share ? share.window : 0;
   const item = { resource, window, used: a % 7, returned: b % 5 };

@@ -1,12 +1,12 @@
-/** A grantor and holders that talk without delay: what is said and done, step by step. */
+/** A grantor and its holders, connected without delay and driven step by step. */
 import type { Command, CommandOutcome } from '../../../../src/core/quota/command.ts';
 import { Grantor, type LeaderMoment } from '../../../../src/core/quota/grantor.ts';
 import { Holder } from '../../../../src/core/quota/holder.ts';
 import { Ledger } from '../../../../src/core/quota/ledger.ts';
 import type {
   Grant,
-  LeaseAnswer,
-  LeaseRefusal,
+  GrantedLease,
+  LeaseRejection,
   LeaseRequest,
 } from '../../../../src/core/quota/message.ts';
 import { QUOTA_DEFAULTS } from '../../../../src/core/quota/options.ts';
@@ -17,33 +17,38 @@ const EPOCH = 1_700_000_040_000;
 
 export class Fleet {
   readonly ledger = new Ledger();
-  /** Added to the wall clocks. */
+  /** Offset of all wall clocks. */
   aheadMs = 0;
   now = 0;
   term = 1;
   grantor: Grantor;
   readonly holders = new Map<string, Holder>();
-  /** What was proposed and applied, latest last. */
+  /** Every applied command with its outcome, oldest first. */
   readonly outcomes: { readonly command: Command; readonly outcome: CommandOutcome }[] = [];
 
-  /** `own`: which of them is at the leader. */
-  constructor(own: string, ...others: string[]) {
-    this.grantor = this.lead(own);
-    for (const name of [own, ...others]) this.join(name);
+  /** `ownInstance` names the leader's holder. */
+  constructor(ownInstance: string, ...others: string[]) {
+    this.grantor = this.lead(ownInstance);
+    for (const name of [ownInstance, ...others]) this.join(name);
   }
   get moment(): LeaderMoment {
     const wall = EPOCH + this.now + this.aheadMs;
     return { at: this.now, wall, time: wall };
   }
-  lead(own: string): Grantor {
+  lead(ownInstance: string): Grantor {
     const { now: electedAt, term, moment: since } = this;
-    this.grantor = new Grantor(QUOTA_DEFAULTS, this.ledger, { term, electedAt, since, own });
+    this.grantor = new Grantor(QUOTA_DEFAULTS, this.ledger, {
+      term,
+      electedAt,
+      since,
+      ownInstance,
+    });
     return this.grantor;
   }
   join(name: string, incarnation = 1): Holder {
     const holder = new Holder(QUOTA_DEFAULTS, name, incarnation);
     this.holders.set(name, holder);
-    this.refresh(name);
+    this.renew(name);
     return holder;
   }
   holder(name: string): Holder {
@@ -57,27 +62,30 @@ export class Fleet {
       this.outcomes.push({ command, outcome: this.ledger.apply(command, this.term) });
     }
   }
-  /** At once, and by the rules of all who hold it. */
+  /** Sets the quota in the ledger and on every holder that tracks it. */
   set(resource: string, quota: Quota): void {
     for (const holder of this.holders.values()) {
       if (holder.find(resource) !== undefined) holder.track(resource, quota, this.now);
     }
     this.apply([{ kind: 'set-quota', ts: this.moment.wall, resource, quota }]);
   }
-  ask(name: string): LeaseRequest {
+  request(name: string): LeaseRequest {
     const { at, wall } = this.moment;
     return this.holder(name).request(at, wall, 1);
   }
-  answer(request: LeaseRequest, confirmedAt: number | null = Infinity): LeaseAnswer | LeaseRefusal {
+  respond(
+    request: LeaseRequest,
+    confirmedAt: number | null = Infinity,
+  ): GrantedLease | LeaseRejection {
     this.apply(this.grantor.receive(request, this.moment));
-    return this.grantor.answer(request, this.moment, confirmedAt);
+    return this.grantor.respond(request, this.moment, confirmedAt);
   }
-  /** A request and its answer; gives what was granted. */
-  refresh(name: string): readonly Grant[] {
-    const answer = this.answer(this.ask(name));
+  /** Runs one lease request and response. Returns the grants. */
+  renew(name: string): readonly Grant[] {
+    const response = this.respond(this.request(name));
     const { at, wall } = this.moment;
-    this.holder(name).receive(answer, at, wall);
-    return answer.kind === 'granted' ? answer.grants : [];
+    this.holder(name).receive(response, at, wall);
+    return response.kind === 'granted' ? response.grants : [];
   }
   tick(): Command[] {
     const commands = this.grantor.tick(this.moment);
@@ -88,20 +96,21 @@ export class Fleet {
     const { at, wall } = this.moment;
     return this.holder(name).spend(resource, hits, at, wall);
   }
-  /** How many of `hits` single hits are admitted. */
+  /** Spends `hits` single hits and returns how many were allowed. */
   spendEach(name: string, resource: string, hits: number): number {
     let admitted = 0;
-    for (let at = 0; at < hits; at += 1) if (this.spend(name, resource, 1) === 0) admitted += 1;
+    for (let index = 0; index < hits; index += 1)
+      if (this.spend(name, resource, 1) === 0) admitted += 1;
     return admitted;
   }
-  /** Time passes, each holder asks when it is due, the grantor ticks. */
-  pass(ms: number, each?: () => void): void {
+  /** Advances time in 50 ms steps, ticking the grantor and renewing the leases that are due. */
+  advance(ms: number, onStep?: () => void): void {
     for (const end = this.now + ms; this.now < end; ) {
       this.now += 50;
       this.tick();
-      each?.();
+      onStep?.();
       for (const [name, holder] of this.holders) {
-        if (this.now >= holder.nextRequestAt) this.refresh(name);
+        if (this.now >= holder.nextRequestAt) this.renew(name);
       }
     }
   }

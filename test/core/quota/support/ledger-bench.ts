@@ -1,8 +1,8 @@
 import type { Command } from '../../../../src/core/quota/command.ts';
-import type { CountBook } from '../../../../src/core/quota/count-book.ts';
+import type { CountAccount } from '../../../../src/core/quota/count-account.ts';
 import { Ledger } from '../../../../src/core/quota/ledger.ts';
 import type { Quota } from '../../../../src/core/quota/quota.ts';
-import type { RateBook } from '../../../../src/core/quota/rate-book.ts';
+import type { RateAccount } from '../../../../src/core/quota/rate-account.ts';
 import { Unit } from '../../../../src/core/rules/unit.ts';
 
 export const COUNT: Quota = { kind: 'count', limit: 100, unit: Unit.SECOND };
@@ -14,12 +14,12 @@ export class LedgerBench {
   readonly ledger = new Ledger();
   ts = 10_000;
   constructor() {
-    this.do({ kind: 'open-session', instance: 'a', incarnation: 5 });
-    this.do({ kind: 'open-session', instance: 'b', incarnation: 1 });
-    this.do({ kind: 'set-quota', resource: 'c', quota: COUNT });
-    this.do({ kind: 'set-quota', resource: 'r', quota: RATE });
+    this.apply({ kind: 'open-session', instance: 'a', incarnation: 5 });
+    this.apply({ kind: 'open-session', instance: 'b', incarnation: 1 });
+    this.apply({ kind: 'set-quota', resource: 'c', quota: COUNT });
+    this.apply({ kind: 'set-quota', resource: 'r', quota: RATE });
   }
-  do(command: Timeless): string {
+  apply(command: UntimedCommand): string {
     const outcome = this.ledger.apply({ ts: this.ts, ...command }, TERM);
     if (outcome.kind === 'refused') return outcome.reason;
     if (outcome.kind === 'shared') return `shared ${outcome.amount}`;
@@ -27,32 +27,32 @@ export class LedgerBench {
     return outcome.kind === 'reported' ? `reported ${outcome.excess}` : 'done';
   }
   allocate(resource: string, session: number, amount: number, burst = 0): string {
-    return this.do({ kind: 'allocate', ...this.at(resource, session), amount, burst });
+    return this.apply({ kind: 'allocate', ...this.target(resource, session), amount, burst });
   }
   revoke(session: number, amount: number, burst: number): string {
-    return this.do({ kind: 'revoke', ...this.at('r', session), amount, burst });
+    return this.apply({ kind: 'revoke', ...this.target('r', session), amount, burst });
   }
   ack(session: number): string {
-    return this.do({ kind: 'ack', ...this.at('r', session) });
+    return this.apply({ kind: 'ack', ...this.target('r', session) });
   }
   report(session: number, used: number, returned: number, window = this.count.window): string {
     const sequence = (this.ledger.sessions.get(session)?.sequence ?? 0) + 1;
     const items = [{ resource: 'c', window, used, returned }];
-    return this.do({ kind: 'report', session, sequence, items });
+    return this.apply({ kind: 'report', session, sequence, items });
   }
-  at(resource: string, session: number) {
-    const generation = this.ledger.books.get(resource)?.shares.get(session)?.generation ?? 0;
+  target(resource: string, session: number) {
+    const generation = this.ledger.accounts.get(resource)?.shares.get(session)?.generation ?? 0;
     return { resource, session, generation };
   }
-  get count(): CountBook {
-    return this.ledger.books.get('c') as CountBook;
+  get count(): CountAccount {
+    return this.ledger.accounts.get('c') as CountAccount;
   }
-  get rate(): RateBook {
-    return this.ledger.books.get('r') as RateBook;
+  get rate(): RateAccount {
+    return this.ledger.accounts.get('r') as RateAccount;
   }
 }
-/** A command but for its time, which is the bench's. */
-export type Timeless = Command extends infer One
+/** A command without `ts`, which the bench supplies. */
+export type UntimedCommand = Command extends infer One
   ? One extends Command
     ? Omit<One, 'ts'>
     : never

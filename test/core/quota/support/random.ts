@@ -1,10 +1,10 @@
-/** Chance from a seed: the same seed gives the same run. (A 32-bit mixing generator.) */
+/** A seeded 32-bit pseudorandom generator. */
 export class Random {
   #state: number;
   constructor(seed: number) {
     this.#state = seed >>> 0;
   }
-  /** In [0, 1). */
+  /** Returns a number in [0, 1). */
   next(): number {
     this.#state = (this.#state + 0x9e3779b9) >>> 0;
     let mixed = this.#state;
@@ -12,10 +12,10 @@ export class Random {
     mixed = Math.imul(mixed ^ (mixed >>> 15), 0x735a2d97);
     return ((mixed ^ (mixed >>> 15)) >>> 0) / 2 ** 32;
   }
-  isTrue(chance: number): boolean {
-    return this.next() < chance;
+  isTrue(probability: number): boolean {
+    return this.next() < probability;
   }
-  /** Whole, min..max. */
+  /** Returns an integer from `min` to `max`, inclusive. */
   between(min: number, max: number): number {
     return min + Math.floor(this.next() * (max - min + 1));
   }

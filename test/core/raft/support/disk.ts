@@ -1,7 +1,7 @@
-/** What a voter's disk holds, and nothing else survives a crash. */
+/** A voter's persistent state, which is all that survives a crash. */
 import type { Persist } from '../../../../src/core/raft/effect.ts';
 import type { LogIndex, NodeId, RaftEntry, Term } from '../../../../src/core/raft/log-entry.ts';
-import type { RestoredState } from '../../../../src/core/raft/raft-node.ts';
+import type { RestoredState } from '../../../../src/core/raft/restored-state.ts';
 import type { Snapshot } from '../../../../src/core/raft/snapshot.ts';
 
 export class TestDisk implements RestoredState {
@@ -14,11 +14,12 @@ export class TestDisk implements RestoredState {
     this.term = term;
     this.vote = vote;
     if (snapshot !== null) this.snapshot = snapshot;
-    if (truncateFrom !== null) this.entries = this.entries.filter((e) => e.index < truncateFrom);
+    if (truncateFrom !== null)
+      this.entries = this.entries.filter((entry) => entry.index < truncateFrom);
     this.entries.push(...entries);
   }
 
-  /** The write was cut short: the snapshot comes first. */
+  /** Simulates a persist that is interrupted after writing its snapshot. */
   writeSnapshotOnly({ snapshot }: Persist): void {
     if (snapshot !== null) this.snapshot = snapshot;
   }
@@ -31,8 +32,8 @@ export class TestDisk implements RestoredState {
     return Math.max(this.entries.at(-1)?.index ?? 0, this.snapshot?.meta.index ?? 0);
   }
 
-  /** Whether it holds the entry, or a snapshot that stands for it. */
-  holds({ index, term }: { index: LogIndex; term: Term }): boolean {
+  /** Also true if the snapshot covers the entry. */
+  hasEntry({ index, term }: { index: LogIndex; term: Term }): boolean {
     if (index <= (this.snapshot?.meta.index ?? 0)) return true;
     return this.entries.some((entry) => entry.index === index && entry.term === term);
   }

@@ -1,76 +1,76 @@
 /**
- * What must hold after every step, whatever happened (thesis, figure 3.2, and section 5 of the design of
- * quotas). Judged from outside: by what was sent, written and applied, and by logs, not by a node's opinion
- * of itself.
+ * Checks Raft's safety properties after every step (Raft thesis, figure 3.2). The checks rely on logs and on what nodes
+ * send, persist and apply.
  */
 import type { Effect } from '../../../../src/core/raft/effect.ts';
 import type { Input } from '../../../../src/core/raft/input.ts';
 import type { LogIndex, NodeId, RaftEntry, Term } from '../../../../src/core/raft/log-entry.ts';
 import type { Message } from '../../../../src/core/raft/message.ts';
 import type { RaftNode } from '../../../../src/core/raft/raft-node.ts';
-import { ELECTION_MS, type Observer, type Seat } from './test-cluster.ts';
+import { ELECTION_MS, type Host, type Observer } from './test-cluster.ts';
 
 export class InvariantError extends Error {}
 
-interface Committed {
+interface CommittedEntry {
   readonly entry: RaftEntry;
   /** The term of the leader that committed it. */
-  readonly by: Term;
+  readonly leaderTerm: Term;
 }
 
-/** What was seen of a process at its last step. */
-interface Seen {
+/** A node's state after its previous step. */
+interface ObservedState {
   readonly incarnation: number;
   readonly term: Term;
   readonly commit: LogIndex;
   readonly applied: LogIndex;
-  /** Its log, if it was the leader. */
-  readonly led: readonly RaftEntry[] | null;
+  /** Null unless the node was the leader. */
+  readonly leaderLog: readonly RaftEntry[] | null;
 }
 
 export class Invariants implements Observer {
-  seats: ReadonlyMap<NodeId, Seat> = new Map();
+  hosts: ReadonlyMap<NodeId, Host> = new Map();
   now: () => number = () => 0;
   readonly #leaders = new Map<Term, NodeId>();
   readonly #votes = new Map<string, NodeId>();
-  readonly #committed = new Map<LogIndex, Committed>();
+  readonly #committed = new Map<LogIndex, CommittedEntry>();
   readonly #applied = new Map<LogIndex, RaftEntry>();
-  readonly #seen = new Map<NodeId, Seen>();
+  readonly #observed = new Map<NodeId, ObservedState>();
   readonly #diskTerms = new Map<NodeId, Term>();
-  /** When each leader took an answer of each follower of its term. */
-  readonly #answers = new Map<string, number>();
-  #highest: Committed | null = null;
+  /** When each leader last received a reply from each follower in its term. */
+  readonly #repliedAt = new Map<string, number>();
+  #highest: CommittedEntry | null = null;
 
-  /** How many entries were seen committed: a run in which nothing happened proves nothing. */
+  /** Lets tests verify that a run made progress. */
   get committedCount(): number {
     return this.#committed.size;
   }
 
-  beforeInput(seat: Seat, input: Input): void {
+  beforeInput(host: Host, input: Input): void {
     if (input.kind !== 'message') return;
     const { from, term, body } = input.message;
     if (body.kind === 'append-reply' || body.kind === 'snapshot-reply') {
-      this.#answers.set(`${seat.id} ${term} ${from}`, this.now());
+      this.#repliedAt.set(`${host.id} ${term} ${from}`, this.now());
     }
   }
 
-  afterStep(seat: Seat, input: Input, effects: readonly Effect[]): void {
-    const { node } = seat;
+  afterStep(host: Host, input: Input, effects: readonly Effect[]): void {
+    const { node } = host;
     if (node === null) return;
     this.#checkElectionSafety(node);
-    this.#noteCommitted(node);
+    this.#recordCommitted(node);
     for (const effect of effects) {
-      if (effect.kind === 'send') this.#checkSent(seat, effect.message);
-      else if (effect.kind === 'apply') for (const one of effect.entries) this.#checkApplied(one);
+      if (effect.kind === 'send') this.#checkSent(host, effect.message);
+      else if (effect.kind === 'apply')
+        for (const entry of effect.entries) this.#checkApplied(entry);
     }
-    this.#checkMonotone(seat, node);
+    this.#checkMonotonic(host, node);
     this.#checkLogMatching(node);
     this.#checkCompleteness(node);
     this.#checkDurable();
     if (input.kind === 'tick') this.#checkQuorum(node);
   }
 
-  /** One leader in a term. */
+  /** A term has at most one leader. */
   #checkElectionSafety({ role, term, id }: RaftNode): void {
     if (role.kind !== 'leader') return;
     const known = this.#leaders.get(term) ?? id;
@@ -78,18 +78,18 @@ export class Invariants implements Observer {
     this.#leaders.set(term, id);
   }
 
-  #noteCommitted({ role, term, commit, log }: RaftNode): void {
+  #recordCommitted({ role, term, commit, log }: RaftNode): void {
     if (role.kind !== 'leader') return;
     for (let index = (this.#highest?.entry.index ?? 0) + 1; index <= commit; index++) {
       const entry = log.at(index);
       if (entry === null) continue;
-      this.#highest = { entry, by: term };
+      this.#highest = { entry, leaderTerm: term };
       this.#committed.set(index, this.#highest);
     }
   }
 
-  /** One vote per node and term, for ever; nothing is told that is not on the disk. */
-  #checkSent({ disk }: Seat, { from, to, term, body }: Message): void {
+  /** A node votes once per term, and sends votes and acknowledgments only once they are durable. */
+  #checkSent({ disk }: Host, { from, to, term, body }: Message): void {
     const vote = body.kind === 'vote' ? from : to;
     if (body.kind === 'vote' || (body.kind === 'vote-reply' && body.isGranted)) {
       const key = `${from} ${term}`;
@@ -97,91 +97,96 @@ export class Invariants implements Observer {
       if (known !== vote) fail('one vote', `${from} votes for ${known} and ${vote} in ${term}`);
       this.#votes.set(key, vote);
       const isOnDisk = disk.term > term || (disk.term === term && disk.vote === vote);
-      if (!isOnDisk) fail('durable before sent', `${from} tells a vote that is not on its disk`);
+      if (!isOnDisk) fail('durable before sent', `${from} sent a vote that is not durable`);
     }
     if (body.kind === 'append-reply' && body.isMatch && disk.lastIndex < body.match) {
-      fail('durable before sent', `${from} acknowledges ${body.match}, has ${disk.lastIndex}`);
+      fail(
+        'durable before sent',
+        `${from} acknowledged index ${body.match}, but its disk ends at ${disk.lastIndex}`,
+      );
     }
   }
 
-  /** State machine safety: an index has one entry, and it was committed first. */
+  /** State Machine Safety: every node applies the same committed entry at an index. */
   #checkApplied(entry: RaftEntry): void {
     const known = this.#applied.get(entry.index) ?? entry;
     if (!isEqual(known, entry))
       fail('state machine safety', `index ${entry.index} has two entries`);
     this.#applied.set(entry.index, entry);
     if (entry.index > (this.#highest?.entry.index ?? 0)) {
-      fail('applied is committed', `${entry.index} was applied by nobody's leave`);
+      fail('applied is committed', `entry ${entry.index} was applied before it was committed`);
     }
   }
 
-  /** Terms and indices never go back; a leader only appends. */
-  #checkMonotone({ id, disk, incarnation }: Seat, node: RaftNode): void {
+  /** Terms and indexes never decrease, and a leader only appends to its log. */
+  #checkMonotonic({ id, disk, incarnation }: Host, node: RaftNode): void {
     const { term, commit, applied, log, role } = node;
-    const before = this.#seen.get(id);
+    const before = this.#observed.get(id);
     if (before?.incarnation === incarnation) {
       if (term < before.term || commit < before.commit || applied < before.applied) {
-        fail('monotone', `${id} went back`);
+        fail('monotonicity', `the term, commit index or applied index of node ${id} decreased`);
       }
       const isLeading = role.kind === 'leader' && term === before.term;
-      for (const entry of (isLeading ? before.led : null) ?? []) {
-        const isGone = entry.index > log.base.index && log.at(entry.index) !== entry;
-        if (isGone) fail('leader append-only', `${id} changed ${entry.index} of its own log`);
+      for (const entry of (isLeading ? before.leaderLog : null) ?? []) {
+        const isChanged = entry.index > log.base.index && log.at(entry.index) !== entry;
+        if (isChanged)
+          fail('leader append-only', `${id} changed entry ${entry.index} of its own log`);
       }
     }
-    if (disk.term < (this.#diskTerms.get(id) ?? 0)) fail('monotone', `the disk of ${id} went back`);
+    if (disk.term < (this.#diskTerms.get(id) ?? 0))
+      fail('monotonicity', `the persisted term of node ${id} decreased`);
     this.#diskTerms.set(id, disk.term);
-    const led = role.kind === 'leader' ? log.slice(log.base.index + 1, log.last.index) : null;
-    this.#seen.set(id, { incarnation, term, commit, applied, led });
+    const leaderLog = role.kind === 'leader' ? log.slice(log.base.index + 1, log.last.index) : null;
+    this.#observed.set(id, { incarnation, term, commit, applied, leaderLog });
   }
 
-  /** Logs that agree at an index agree before it. */
+  /** Logs that match at an index match at all earlier ones. */
   #checkLogMatching(node: RaftNode): void {
-    for (const { node: other } of this.seats.values()) {
+    for (const { node: other } of this.hosts.values()) {
       if (other === null || other === node) continue;
       const from = Math.max(node.log.base.index, other.log.base.index) + 1;
-      let isAgreed = false;
+      let hasMatched = false;
       for (let i = Math.min(node.log.last.index, other.log.last.index); i >= from; i--) {
         const [a, b] = [node.log.at(i), other.log.at(i)];
         if (a === null || b === null) continue;
-        if (isAgreed ? !isEqual(a, b) : a.term === b.term && !isEqual(a, b)) {
+        if (hasMatched ? !isEqual(a, b) : a.term === b.term && !isEqual(a, b)) {
           fail('log matching', `${node.id} and ${other.id} differ at ${i}`);
         }
-        isAgreed ||= a.term === b.term;
+        hasMatched ||= a.term === b.term;
       }
     }
   }
 
-  /** A leader has all that leaders before it committed. */
+  /** A leader has every entry committed in earlier terms. */
   #checkCompleteness({ id, role, term, log }: RaftNode): void {
     if (role.kind !== 'leader') return;
-    for (const { entry, by } of this.#committed.values()) {
-      if (by >= term || entry.index <= log.base.index) continue;
-      const own = log.at(entry.index);
-      if (own === null || !isEqual(own, entry)) {
-        fail('leader completeness', `${id} of term ${term} has not the committed ${entry.index}`);
+    for (const { entry, leaderTerm } of this.#committed.values()) {
+      if (leaderTerm >= term || entry.index <= log.base.index) continue;
+      const local = log.at(entry.index);
+      if (local === null || !isEqual(local, entry)) {
+        fail('leader completeness', `${id} of term ${term} lacks committed entry ${entry.index}`);
       }
     }
   }
 
-  /** What is committed is on a quorum of disks, whoever is up. */
+  /** Committed entries are on a quorum of disks, counting nodes that are down. */
   #checkDurable(): void {
     if (this.#highest === null) return;
     const { entry } = this.#highest;
-    const holders = [...this.seats.values()].filter(({ disk }) => disk.holds(entry)).length;
-    if (holders <= this.seats.size / 2) {
-      fail('committed is durable', `${entry.index} is on ${holders} disks of ${this.seats.size}`);
+    const holders = [...this.hosts.values()].filter(({ disk }) => disk.hasEntry(entry)).length;
+    if (holders <= this.hosts.size / 2) {
+      fail('committed is durable', `${entry.index} is on ${holders} disks of ${this.hosts.size}`);
     }
   }
 
-  /** Who leads was answered by a quorum, or elected, within an election timeout. */
+  /** A leader was elected, or received replies from a quorum, within the last election timeout. */
   #checkQuorum({ id, role, term, peers, quorum }: RaftNode): void {
     if (role.kind !== 'leader') return;
     const since = this.now() - ELECTION_MS;
-    const answered = peers.filter(
-      (peer) => (this.#answers.get(`${id} ${term} ${peer}`) ?? role.electedAt) >= since,
+    const responsive = peers.filter(
+      (peer) => (this.#repliedAt.get(`${id} ${term} ${peer}`) ?? role.electedAt) >= since,
     );
-    if (answered.length + 1 < quorum) fail('leader has a quorum', `${id} leads without one`);
+    if (responsive.length + 1 < quorum) fail('leader has a quorum', `${id} leads without a quorum`);
   }
 }
 
@@ -193,6 +198,6 @@ function isEqual(a: RaftEntry, b: RaftEntry): boolean {
   return a.payload.every((byte, i) => byte === b.payload?.[i]);
 }
 
-function fail(invariant: string, what: string): never {
-  throw new InvariantError(`${invariant}: ${what}`);
+function fail(invariant: string, details: string): never {
+  throw new InvariantError(`${invariant}: ${details}`);
 }

@@ -1,15 +1,16 @@
-/** One node of a cluster, spoken to as its peers would. */
+/** A harness that drives one node with forged messages from its peers. */
 import type { Effect } from '../../../../src/core/raft/effect.ts';
 import type { NodeId, RaftEntry, Term } from '../../../../src/core/raft/log-entry.ts';
 import type { Append, Message, MessageBody } from '../../../../src/core/raft/message.ts';
-import type { RaftNode, RestoredState } from '../../../../src/core/raft/raft-node.ts';
+import type { RaftNode } from '../../../../src/core/raft/raft-node.ts';
+import type { RestoredState } from '../../../../src/core/raft/restored-state.ts';
 import { type ClusterOptions, ELECTION_MS, TestCluster } from './test-cluster.ts';
 
 type Kind = MessageBody['kind'];
 type BodyOf<K extends Kind> = Extract<MessageBody, { kind: K }>;
 type EffectOf<K extends Effect['kind']> = Extract<Effect, { kind: K }>;
 
-/** An entry whose command is its index, or a no-op. */
+/** The command defaults to the index. Null creates a no-op. */
 export function entry(
   index: number,
   term: Term,
@@ -18,7 +19,7 @@ export function entry(
   return { index, term, payload: command === null ? null : new TextEncoder().encode(command) };
 }
 
-/** Entries from index 1 on, of these terms. */
+/** Creates one entry per term, starting at index 1. */
 export function entries(...terms: readonly Term[]): RaftEntry[] {
   return terms.map((term, i) => entry(i + 1, term));
 }
@@ -28,15 +29,15 @@ export interface RigOptions extends ClusterOptions {
   readonly disk?: Partial<RestoredState>;
 }
 
-/** Node 1, with peers 2, 3… that exist only in what they say. */
+/** The node under test has ID 1. Its peers are 2, 3 and so on. */
 export class Rig {
   readonly cluster: TestCluster;
-  #last: readonly Effect[] = [];
+  #lastEffects: readonly Effect[] = [];
 
   constructor({ voters = 3, disk, ...options }: RigOptions = {}) {
     this.cluster = new TestCluster(voters, options);
     if (disk === undefined) return;
-    Object.assign(this.cluster.seat('1').disk, disk);
+    Object.assign(this.cluster.host('1').disk, disk);
     this.cluster.crash('1');
     this.cluster.restart('1');
   }
@@ -45,18 +46,18 @@ export class Rig {
     return this.cluster.node('1');
   }
 
-  /** A peer's message; gives what node 1 answers to it with a fast disk. */
-  hear(from: NodeId, term: Term, body: MessageBody): Message[] {
-    return this.take(() => this.cluster.deliver(this.cluster.forge(from, '1', term, body)));
+  /** Delivers a message to node 1 and returns the messages it sends in response. */
+  receive(from: NodeId, term: Term, body: MessageBody): Message[] {
+    return this.capture(() => this.cluster.deliver(this.cluster.forge(from, '1', term, body)));
   }
 
   append(from: NodeId, term: Term, append: Partial<Append> = {}): Message[] {
     const defaults = { prev: { index: 0, term: 0 }, entries: [], commit: 0, round: 1 };
-    return this.hear(from, term, { kind: 'append', ...defaults, ...append });
+    return this.receive(from, term, { kind: 'append', ...defaults, ...append });
   }
 
   match(from: NodeId, match: number, round = 0): Message[] {
-    return this.hear(from, this.node.term, {
+    return this.receive(from, this.node.term, {
       kind: 'append-reply',
       isMatch: true,
       match,
@@ -66,51 +67,51 @@ export class Rig {
   }
 
   vote(from: NodeId, term: Term, last = { index: 0, term: 0 }, isTransfer = false): boolean | null {
-    const [answer] = this.hear(from, term, { kind: 'vote', last, isTransfer });
-    return answer?.body.kind === 'vote-reply' ? answer.body.isGranted : null;
+    const [reply] = this.receive(from, term, { kind: 'vote', last, isTransfer });
+    return reply?.body.kind === 'vote-reply' ? reply.body.isGranted : null;
   }
 
   preVote(from: NodeId, campaignTerm: Term, last = { index: 0, term: 0 }): boolean | null {
-    const [answer] = this.hear(from, campaignTerm - 1, { kind: 'pre-vote', campaignTerm, last });
-    return answer?.body.kind === 'pre-vote-reply' ? answer.body.isGranted : null;
+    const [reply] = this.receive(from, campaignTerm - 1, { kind: 'pre-vote', campaignTerm, last });
+    return reply?.body.kind === 'pre-vote-reply' ? reply.body.isGranted : null;
   }
 
-  /** Time passes, with a tick at its end. */
+  /** Advances the clock and ticks node 1. */
   wait(ms: number): Message[] {
     this.cluster.now += ms;
-    return this.take(() => this.cluster.tick('1'));
+    return this.capture(() => this.cluster.tick('1'));
   }
 
-  /** Elects node 1, by as many votes as it takes. */
-  lead(): Message[] {
+  /** Elects node 1 with the minimum quorum. */
+  elect(): Message[] {
     this.wait(this.node.electionDeadline - this.cluster.now);
     const voters = this.node.peers.slice(0, this.node.quorum - 1);
     const campaignTerm = this.node.term + 1;
     for (const peer of voters) {
-      this.hear(peer, this.node.term, { kind: 'pre-vote-reply', campaignTerm, isGranted: true });
+      this.receive(peer, this.node.term, { kind: 'pre-vote-reply', campaignTerm, isGranted: true });
     }
     return voters.flatMap((peer) =>
-      this.hear(peer, campaignTerm, { kind: 'vote-reply', isGranted: true }),
+      this.receive(peer, campaignTerm, { kind: 'vote-reply', isGranted: true }),
     );
   }
 
-  /** Does something; gives what was sent by it. */
-  take(action: () => void): Message[] {
+  /** Runs `action` and returns the messages it caused. */
+  capture(action: () => void): Message[] {
     this.cluster.network = [];
     this.cluster.effects = [];
     action();
-    this.#last = this.cluster.effects.map(({ effect }) => effect);
+    this.#lastEffects = this.cluster.effects.map(({ effect }) => effect);
     return this.cluster.network;
   }
 
-  /** Of the last action. */
+  /** Returns the last action's effects of this kind. */
   effects<K extends Effect['kind']>(kind: K): EffectOf<K>[] {
-    return this.#last.filter((effect): effect is EffectOf<K> => effect.kind === kind);
+    return this.#lastEffects.filter((effect): effect is EffectOf<K> => effect.kind === kind);
   }
 }
 
-/** Bodies of one kind, to one receiver if named. */
-export function bodies<K extends Kind>(
+/** Returns the bodies of this kind, optionally only those sent to `to`. */
+export function filterBodies<K extends Kind>(
   messages: readonly Message[],
   kind: K,
   to?: NodeId,

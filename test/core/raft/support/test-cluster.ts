@@ -1,6 +1,6 @@
 /**
- * A cluster in one object: nodes, disks, a network that keeps every message until it is told what to do
- * with it, and one clock. It does nothing by itself, so a test decides every order of events.
+ * An in-memory cluster with disks, a network and one clock. Nothing happens on its own, so the test controls the order
+ * of events.
  */
 import type { Effect, Persist } from '../../../../src/core/raft/effect.ts';
 import type { Input } from '../../../../src/core/raft/input.ts';
@@ -16,29 +16,29 @@ import { RaftNode } from '../../../../src/core/raft/raft-node.ts';
 import { step } from '../../../../src/core/raft/step.ts';
 import { TestDisk } from './disk.ts';
 
-/** T of all tests: heartbeats every 10 ms. */
+/** The election timeout T, which gives a heartbeat every 10 ms. */
 export const ELECTION_MS = 100;
 
-export interface Seat {
+export interface Host {
   readonly id: NodeId;
   readonly disk: TestDisk;
-  /** null while it is down. */
+  /** Null while the node is down. */
   node: RaftNode | null;
   incarnation: number;
-  /** Given to the disk and not acknowledged. */
+  /** The in-flight persist. */
   pending: Persist | null;
-  /** Acknowledges at once. */
+  /** If true, persists complete immediately. */
   isDiskFast: boolean;
-  /** The state machine: the commands that it applied. */
-  machine: string[];
-  /** What its next draws are; used by ticks. */
-  chance: number;
+  /** The state machine, which is the list of applied commands. */
+  stateMachine: string[];
+  /** The random value passed to ticks. */
+  random: number;
 }
 
-/** Sees everything, and may throw. */
+/** Observes every step, and may throw to fail the test. */
 export interface Observer {
-  beforeInput?(seat: Seat, input: Input): void;
-  afterStep?(seat: Seat, input: Input, effects: readonly Effect[]): void;
+  beforeInput?(host: Host, input: Input): void;
+  afterStep?(host: Host, input: Input, effects: readonly Effect[]): void;
 }
 
 export interface ClusterOptions {
@@ -48,10 +48,10 @@ export interface ClusterOptions {
 
 export class TestCluster {
   now = 0;
-  readonly seats = new Map<NodeId, Seat>();
-  /** Sent, and neither delivered nor lost. */
+  readonly hosts = new Map<NodeId, Host>();
+  /** Messages in flight. */
   network: Message[] = [];
-  /** Everything that was done since it was last emptied. */
+  /** All effects since this list was last cleared. */
   effects: { id: NodeId; effect: Effect }[] = [];
   readonly #options: ClusterOptions;
   readonly #voters: readonly NodeId[];
@@ -61,15 +61,15 @@ export class TestCluster {
     this.#options = options;
     this.#voters = Array.from({ length: count }, (_, i) => String(i + 1));
     for (const id of this.#voters) {
-      this.seats.set(id, {
+      this.hosts.set(id, {
         id,
         disk: new TestDisk(),
         node: null,
         incarnation: 0,
         pending: null,
         isDiskFast: true,
-        machine: [],
-        chance: 0,
+        stateMachine: [],
+        random: 0,
       });
       this.restart(id);
     }
@@ -79,114 +79,115 @@ export class TestCluster {
     return this.#voters;
   }
 
-  seat(id: NodeId): Seat {
-    const seat = this.seats.get(id);
-    if (seat === undefined) throw new RangeError(`there is no node ${id}`);
-    return seat;
+  host(id: NodeId): Host {
+    const host = this.hosts.get(id);
+    if (host === undefined) throw new RangeError(`unknown node ${id}`);
+    return host;
   }
 
-  /** A node that is up. */
+  /** Throws if the node is down. */
   node(id: NodeId): RaftNode {
-    const { node } = this.seat(id);
+    const { node } = this.host(id);
     if (node === null) throw new RangeError(`node ${id} is down`);
     return node;
   }
 
-  optionsOf(id: NodeId): RaftOptions {
+  buildOptions(id: NodeId): RaftOptions {
     return {
       id,
       clusterId: 'test',
-      incarnation: this.seat(id).incarnation,
+      incarnation: this.host(id).incarnation,
       voters: this.#voters,
       electionTimeoutMs: ELECTION_MS,
       limits: { ...RAFT_LIMITS, ...this.#options.limits },
     };
   }
 
-  /** Gives a node an input and carries out its effects. */
+  /** Steps the node and executes its effects. */
   input(id: NodeId, input: Input): readonly Effect[] {
-    const seat = this.seat(id);
+    const host = this.host(id);
     const observers = this.#options.observers ?? [];
-    for (const observer of observers) observer.beforeInput?.(seat, input);
+    for (const observer of observers) observer.beforeInput?.(host, input);
     const effects = step(this.node(id), input, this.now);
     for (const effect of effects) {
       this.effects.push({ id, effect });
-      this.#carryOut(seat, effect);
+      this.#execute(host, effect);
     }
-    for (const observer of observers) observer.afterStep?.(seat, input, effects);
-    if (seat.isDiskFast) this.persist(id);
+    for (const observer of observers) observer.afterStep?.(host, input, effects);
+    if (host.isDiskFast) this.persist(id);
     return effects;
   }
 
   tick(id: NodeId): void {
-    this.input(id, { kind: 'tick', chance: this.seat(id).chance });
+    this.input(id, { kind: 'tick', random: this.host(id).random });
   }
 
-  /** The clock goes on to where this node wants an election, or a heartbeat if it leads. */
+  /** Advances the clock to the node's timer and ticks it. */
   tickToTimer(id: NodeId): void {
-    this.now = Math.max(this.now, this.node(id).toldTimer ?? this.node(id).electionDeadline);
+    this.now = Math.max(this.now, this.node(id).emittedTimer ?? this.node(id).electionDeadline);
     this.tick(id);
   }
 
-  /** Its disk finishes what it was given. */
+  /** Completes the node's in-flight persist. */
   persist(id: NodeId): void {
-    const seat = this.seat(id);
-    const { pending } = seat;
-    if (pending === null || seat.node === null) return;
-    seat.pending = null;
-    seat.disk.write(pending);
+    const host = this.host(id);
+    const { pending } = host;
+    if (pending === null || host.node === null) return;
+    host.pending = null;
+    host.disk.write(pending);
     this.input(id, { kind: 'persisted', sequence: pending.sequence });
   }
 
-  /** `written`: how far the disk came with what it was working at, though nobody was told. */
+  /** `written` is how much of the in-flight persist reaches the disk. */
   crash(id: NodeId, written: 'nothing' | 'snapshot' | 'all' = 'nothing'): void {
-    const seat = this.seat(id);
-    if (seat.pending !== null && written === 'all') seat.disk.write(seat.pending);
-    if (seat.pending !== null && written === 'snapshot') seat.disk.writeSnapshotOnly(seat.pending);
-    seat.pending = null;
-    seat.node = null;
+    const host = this.host(id);
+    if (host.pending !== null && written === 'all') host.disk.write(host.pending);
+    if (host.pending !== null && written === 'snapshot') host.disk.writeSnapshotOnly(host.pending);
+    host.pending = null;
+    host.node = null;
   }
 
   restart(id: NodeId): void {
-    const seat = this.seat(id);
-    if (seat.node !== null) return;
-    seat.incarnation++;
-    seat.machine = seat.disk.snapshot === null ? [] : readMachine(seat.disk.snapshot.bytes);
-    seat.node = RaftNode.restore(this.optionsOf(id), seat.disk, this.now, seat.chance);
+    const host = this.host(id);
+    if (host.node !== null) return;
+    host.incarnation++;
+    host.stateMachine =
+      host.disk.snapshot === null ? [] : decodeStateMachine(host.disk.snapshot.bytes);
+    host.node = RaftNode.restore(this.buildOptions(id), host.disk, this.now, host.random);
   }
 
-  /** Takes the message out of the network and gives it to its receiver, if that is up. */
+  /** Removes the message from the network and delivers it if the recipient is up. */
   deliver(message: Message): void {
     this.lose(message);
     this.deliverCopy(message);
   }
 
   deliverCopy(message: Message): void {
-    if (this.seat(message.to).node !== null) this.input(message.to, { kind: 'message', message });
+    if (this.host(message.to).node !== null) this.input(message.to, { kind: 'message', message });
   }
 
   lose(message: Message): void {
-    this.network = this.network.filter((one) => one !== message);
+    this.network = this.network.filter((queued) => queued !== message);
   }
 
-  /** Delivers what was sent and what that brings, up to `most` messages. */
-  deliverAll(isThrough: (message: Message) => boolean = () => true, most = 10_000): void {
-    for (let count = 0; count < most; count++) {
+  /** Delivers messages until none are left. Throws after `limit` messages. */
+  deliverAll(shouldDeliver: (message: Message) => boolean = () => true, limit = 10_000): void {
+    for (let count = 0; count < limit; count++) {
       const message = this.network[0];
       if (message === undefined) return;
-      if (isThrough(message)) this.deliver(message);
+      if (shouldDeliver(message)) this.deliver(message);
       else this.lose(message);
     }
-    throw new Error('the network does not come to rest');
+    throw new Error(`messages are still in flight after ${limit} deliveries`);
   }
 
-  /** A message as a peer would have sent it. */
+  /** Builds a message as if `from` had sent it. */
   forge(from: NodeId, to: NodeId, term: number, body: MessageBody): Message {
-    const { clusterId, incarnation } = this.optionsOf(from);
+    const { clusterId, incarnation } = this.buildOptions(from);
     return { version: MESSAGE_VERSION, clusterId, from, to, incarnation, term, body };
   }
 
-  /** Elects `id`, which must be able to win, and lets the network come to rest. */
+  /** Elects `id`, which must be able to win, and delivers all messages. */
   elect(id: NodeId): void {
     this.tickToTimer(id);
     this.deliverAll();
@@ -198,50 +199,51 @@ export class TestCluster {
     return this.input(id, { kind: 'propose', id: ++this.#requests, payloads });
   }
 
-  /** Heartbeats of `id`, answered by all, `times` over. */
-  beat(id: NodeId, times = 1): void {
+  /** Runs `times` complete heartbeat rounds. */
+  heartbeat(id: NodeId, times = 1): void {
     for (let i = 0; i < times; i++) {
       this.tickToTimer(id);
       this.deliverAll();
     }
   }
 
-  /** The state machine of `id` makes a snapshot of all that it applied. */
+  /** Snapshots everything that the node has applied. */
   snapshot(id: NodeId): readonly Effect[] {
     const { applied } = this.node(id);
-    const bytes = new TextEncoder().encode(JSON.stringify(this.seat(id).machine));
-    return this.input(id, { kind: 'snapshot-made', index: applied, bytes });
+    const bytes = new TextEncoder().encode(JSON.stringify(this.host(id).stateMachine));
+    return this.input(id, { kind: 'snapshot-created', index: applied, bytes });
   }
 
-  #carryOut(seat: Seat, effect: Effect): void {
-    if (effect.kind === 'persist') seat.pending = effect;
+  #execute(host: Host, effect: Effect): void {
+    if (effect.kind === 'persist') host.pending = effect;
     else if (effect.kind === 'send') this.network.push(effect.message);
-    else if (effect.kind === 'compact') seat.disk.compact(effect.through);
-    else if (effect.kind === 'apply') seat.machine.push(...commandsOf(effect.entries));
-    else if (effect.kind === 'install-snapshot') seat.machine = readMachine(effect.snapshot.bytes);
+    else if (effect.kind === 'compact') host.disk.compact(effect.through);
+    else if (effect.kind === 'apply') host.stateMachine.push(...decodeCommands(effect.entries));
+    else if (effect.kind === 'install-snapshot')
+      host.stateMachine = decodeStateMachine(effect.snapshot.bytes);
   }
 }
 
-/** As text: what was proposed; a no-op is nothing. */
-export function commandsOf(entries: readonly RaftEntry[]): string[] {
-  return entries.flatMap(({ payload }) => (payload === null ? [] : [commandOf(payload)]));
+/** Decodes the commands, skipping no-ops. */
+export function decodeCommands(entries: readonly RaftEntry[]): string[] {
+  return entries.flatMap(({ payload }) => (payload === null ? [] : [decodeCommand(payload)]));
 }
 
-function commandOf(payload: Uint8Array): string {
+function decodeCommand(payload: Uint8Array): string {
   return new TextDecoder().decode(payload);
 }
 
-function readMachine(bytes: Uint8Array): string[] {
+function decodeStateMachine(bytes: Uint8Array): string[] {
   if (bytes.length === 0) return [];
   return (JSON.parse(new TextDecoder().decode(bytes)) as unknown[]).map(String);
 }
 
-/** `1/1 2/1x`: index/term and command of each entry in the log. */
-export function logText(node: RaftNode): string {
+/** Formats each entry as index/term and command, for example `1/1 2/1x`. */
+export function formatLog(node: RaftNode): string {
   const { base, last } = node.log;
   const entries = node.log.slice(base.index + 1, last.index);
   const texts = entries.map(({ index, term, payload }) =>
-    payload === null ? `${index}/${term}` : `${index}/${term}${commandOf(payload)}`,
+    payload === null ? `${index}/${term}` : `${index}/${term}${decodeCommand(payload)}`,
   );
   return [...(base.index > 0 ? [`(${base.index}/${base.term})`] : []), ...texts].join(' ');
 }

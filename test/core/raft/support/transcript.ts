@@ -1,37 +1,38 @@
-/** Transcripts of a cluster, such as `> tick 1 to election`: `play` gives the text with what really happened. */
+/** Runs transcript commands such as `> tick 1 to election`, and returns the transcript with their actual output. */
 import type { Message } from '../../../../src/core/raft/message.ts';
 import { RAFT_LIMITS } from '../../../../src/core/raft/options.ts';
-import { carryOut } from '../../../support/transcript.ts';
-import { effectLines, messageText, nodeLine } from './describe.ts';
-import { ELECTION_MS, logText, TestCluster } from './test-cluster.ts';
+import { replayTranscript } from '../../../support/transcript.ts';
+import { formatEffectLines, formatMessage, formatNode } from './format.ts';
+import { ELECTION_MS, formatLog, TestCluster } from './test-cluster.ts';
 
-/** A node learns at most two higher terms before it can win. */
+/** A node may have to learn up to two higher terms before it can win. */
 const ELECTIONS_MAX = 3;
 
-export function play(text: string): string {
-  const stage = new Stage();
-  return carryOut(text, (command) => stage.run(command));
+export function runRaftTranscript(text: string): string {
+  const runner = new TranscriptRunner();
+  return replayTranscript(text, (command) => runner.run(command));
 }
 
-/** A command's words after its name. */
-type Command = (words: readonly string[]) => void;
+type Command = (args: readonly string[]) => void;
 
-class Stage {
+class TranscriptRunner {
   #cluster = new TestCluster(1);
-  #cut = new Set<string>();
-  #said: string[] = [];
+  #isolated = new Set<string>();
+  #output: string[] = [];
   readonly #commands: Readonly<Record<string, Command>> = {
-    cluster: (words) => this.#start(words),
-    tick: ([id = '', , what]) => this.#tick(id, what),
-    elect: ([id = '', , ally]) => this.#elect(id, ally),
+    cluster: (args) => this.#start(args),
+    tick: ([id = '', , until]) => this.#tick(id, until),
+    elect: ([id = '', , supporter]) => this.#elect(id, supporter),
     run: ([ms]) => this.#run(Number(ms)),
     wait: ([ms]) => (this.#cluster.now += Number(ms)),
-    deliver: (words) => this.#deliver(words),
+    deliver: (args) => this.#deliver(args),
     lose: ([link = '']) => this.#lose(link),
-    repeat: ([link = '']) => this.#each(link, (message) => this.#cluster.deliverCopy(message)),
-    network: () => this.#said.push(...this.#cluster.network.map((one) => messageText(one))),
-    cut: ([id = '']) => this.#cut.add(id),
-    heal: () => this.#cut.clear(),
+    repeat: ([link = '']) =>
+      this.#forEachMessage(link, (message) => this.#cluster.deliverCopy(message)),
+    network: () =>
+      this.#output.push(...this.#cluster.network.map((message) => formatMessage(message))),
+    cut: ([id = '']) => this.#isolated.add(id),
+    heal: () => this.#isolated.clear(),
     propose: ([id = '', ...commands]) => this.#cluster.propose(id, ...commands),
     transfer: ([id = '', , to]) => this.#transfer(id, to),
     snapshot: ([id = '']) => this.#cluster.snapshot(id),
@@ -41,37 +42,37 @@ class Stage {
     restart: ([id = '']) => this.#restart(id),
     show: ([id]) => this.#show(id),
     machine: ([id = '']) =>
-      this.#said.push(`${id} has ${this.#cluster.seat(id).machine.join(' ')}`),
-    log: ([id = '']) => this.#said.push(`${id} ${logText(this.#cluster.node(id))}`),
+      this.#output.push(`${id} has ${this.#cluster.host(id).stateMachine.join(' ')}`),
+    log: ([id = '']) => this.#output.push(`${id} ${formatLog(this.#cluster.node(id))}`),
   };
 
-  /** `quietly`: messages and disks are not told. */
+  /** The prefix `quietly` omits messages and disk writes from the output. */
   run(command: string): string[] {
     const isQuiet = command.startsWith('quietly ');
-    const [name = '', ...words] = command.replace('quietly ', '').split(/\s+/);
-    this.#said = [];
+    const [name = '', ...args] = command.replace('quietly ', '').split(/\s+/);
+    this.#output = [];
     this.#cluster.effects = [];
     const action = this.#commands[name];
-    if (action === undefined) return [`there is no command ${name}`];
+    if (action === undefined) return [`unknown command ${name}`];
     try {
-      action(words);
+      action(args);
     } catch (error) {
-      this.#said.push(String(error));
+      this.#output.push(String(error));
     }
-    const told = this.#cluster.effects.flatMap(({ id, effect }) =>
-      effectLines(id, effect, isQuiet),
+    const effectOutput = this.#cluster.effects.flatMap(({ id, effect }) =>
+      formatEffectLines(id, effect, isQuiet),
     );
-    return [...told, ...this.#said];
+    return [...effectOutput, ...this.#output];
   }
 
-  /** `cluster 3 chunkBytesMax=4`: voters and limits. */
+  /** `cluster 3 chunkBytesMax=4` sets the number of voters and their limits. */
   #start([count, ...limits]: readonly string[]): void {
     const pairs = limits.map((limit) => limit.split('='));
     const unknown = pairs.find(([name = '']) => !(name in RAFT_LIMITS));
-    if (unknown) throw new Error(`there is no limit ${unknown[0]}`);
+    if (unknown) throw new Error(`unknown limit ${unknown[0]}`);
     const numbers = Object.fromEntries(pairs.map(([name, value]) => [name, Number(value)]));
     this.#cluster = new TestCluster(Number(count), { limits: numbers });
-    this.#cut.clear();
+    this.#isolated.clear();
     for (const id of this.#cluster.voters) this.#cluster.tick(id);
   }
 
@@ -81,67 +82,74 @@ class Stage {
   }
 
   /**
-   * `elect 1`: it waits longest, and all arrives. `elect 1 by 2`: only votes between these two arrive. Only
-   * the outcome is told.
+   * `elect 1` times out node 1 and delivers all messages. `elect 1 by 2` delivers only vote messages between those two
+   * nodes. Prints only the result.
    */
-  #elect(id: string, ally: string | undefined): void {
+  #elect(id: string, supporter: string | undefined): void {
     const isVote = ({ body: { kind } }: Message): boolean => kind.includes('vote');
-    const isAlly = ({ from, to }: Message): boolean =>
-      [from, to].every((one) => one === id || one === ally);
+    const isBetweenPair = ({ from, to }: Message): boolean =>
+      [from, to].every((nodeId) => nodeId === id || nodeId === supporter);
     this.#cluster.now += 2 * ELECTION_MS;
     for (let i = 0; i < ELECTIONS_MAX && this.#cluster.node(id).role.kind !== 'leader'; i++) {
       this.#cluster.tickToTimer(id);
-      this.#cluster.deliverAll((one) => {
-        return ally === undefined ? this.#isThrough(one) : isVote(one) && isAlly(one);
+      this.#cluster.deliverAll((message) => {
+        return supporter === undefined
+          ? this.#isConnected(message)
+          : isVote(message) && isBetweenPair(message);
       });
     }
     this.#cluster.effects = [];
     this.#show(id);
   }
 
-  /** Time passes in steps of a heartbeat; timers run, and everything arrives, at once. */
+  /** Advances time in heartbeat intervals, firing timers and delivering all messages. */
   #run(ms: number): void {
     const until = this.#cluster.now + ms;
     while (this.#cluster.now < until) {
       this.#cluster.now += ELECTION_MS / 10;
-      for (const { id, node } of this.#cluster.seats.values()) if (node) this.#cluster.tick(id);
-      this.#cluster.deliverAll((message) => this.#isThrough(message));
+      for (const { id, node } of this.#cluster.hosts.values()) if (node) this.#cluster.tick(id);
+      this.#cluster.deliverAll((message) => this.#isConnected(message));
     }
   }
 
-  #isThrough({ from, to }: Message): boolean {
-    return !this.#cut.has(from) && !this.#cut.has(to);
+  #isConnected({ from, to }: Message): boolean {
+    return !this.#isolated.has(from) && !this.#isolated.has(to);
   }
 
-  /** `tick 1`, `tick 1 to election`, `tick 1 to heartbeat`: the latter wait until it is due. */
+  /** `tick 1` ticks now. `tick 1 to election` and `tick 1 to heartbeat` first advance to the node's timer. */
   #tick(id: string, until: string | undefined): void {
     if (until === undefined) this.#cluster.tick(id);
     else this.#cluster.tickToTimer(id);
   }
 
-  /** `deliver all`: until nothing is left. `deliver 1->2`, `deliver 1->2 last`: what is there now. */
-  #deliver([link = '', which]: readonly string[]): void {
+  /**
+   * `deliver all` runs until no messages are left. `deliver 1->2` delivers those in flight on that link, and `deliver
+   * 1->2 last` only the newest.
+   */
+  #deliver([link = '', selector]: readonly string[]): void {
     if (link === 'all') {
-      this.#cluster.deliverAll((message) => this.#isThrough(message));
+      this.#cluster.deliverAll((message) => this.#isConnected(message));
       return;
     }
-    const messages = this.#on(link);
-    const chosen = which === 'last' ? messages.slice(-1) : messages;
+    const messages = this.#findMessages(link);
+    const chosen = selector === 'last' ? messages.slice(-1) : messages;
     for (const message of chosen) this.#cluster.deliver(message);
   }
 
   #lose(link: string): void {
-    this.#each(link, (message) => this.#cluster.lose(message));
+    this.#forEachMessage(link, (message) => this.#cluster.lose(message));
   }
 
-  #each(link: string, act: (message: Message) => void): void {
-    for (const message of this.#on(link)) act(message);
+  #forEachMessage(link: string, action: (message: Message) => void): void {
+    for (const message of this.#findMessages(link)) action(message);
   }
 
-  #on(link: string): Message[] {
+  #findMessages(link: string): Message[] {
     const [from, to] = link.split('->');
     const isAll = link === 'all';
-    return this.#cluster.network.filter((one) => isAll || (one.from === from && one.to === to));
+    return this.#cluster.network.filter(
+      (message) => isAll || (message.from === from && message.to === to),
+    );
   }
 
   #transfer(id: string, to: string | undefined): void {
@@ -149,13 +157,13 @@ class Stage {
   }
 
   #setDisk(id: string, speed: string | undefined): void {
-    this.#cluster.seat(id).isDiskFast = speed === 'fast';
+    this.#cluster.host(id).isDiskFast = speed === 'fast';
     if (speed === 'fast') this.#cluster.persist(id);
   }
 
-  #show(only: string | undefined): void {
-    for (const { id, node } of this.#cluster.seats.values()) {
-      if (only === undefined || only === id) this.#said.push(nodeLine(id, node));
+  #show(nodeId: string | undefined): void {
+    for (const { id, node } of this.#cluster.hosts.values()) {
+      if (nodeId === undefined || nodeId === id) this.#output.push(formatNode(id, node));
     }
   }
 }

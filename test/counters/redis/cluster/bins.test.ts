@@ -2,14 +2,19 @@ import { describe, expect, test } from 'vitest';
 import { Unit } from '../../../../src/core/rules/unit.ts';
 import { EPOCH_CALENDAR } from '../../../../src/core/rules/window.ts';
 import { Bins } from '../../../../src/counters/redis/cluster/bins.ts';
-import { crc16, hashTag, SLOTS, slotOf } from '../../../../src/counters/redis/cluster/slots.ts';
-import { CommandWriter } from '../../../../src/counters/redis/command-writer.ts';
+import {
+  computeSlot,
+  crc16,
+  findHashTag,
+  SLOTS,
+} from '../../../../src/counters/redis/cluster/slots.ts';
+import { CommandWriter } from '../../../../src/counters/redis/connection/command-writer.ts';
 import { writeKey } from '../../../../src/counters/redis/counter-key.ts';
 import { charge } from '../../../contract/charges.ts';
-import { startClusterRig } from '../../../support/cluster-rig.ts';
+import { startClusterRig } from '../../../support/redis/cluster-rig.ts';
 
 describe('slots', () => {
-  test('the checksum is the one of the specification', () => {
+  test('computes the checksum given in the Redis Cluster specification', () => {
     expect(crc16(Buffer.from('123456789'))).toBe(0x31c3);
     expect(crc16(Buffer.alloc(0))).toBe(0);
   });
@@ -24,61 +29,70 @@ describe('slots', () => {
     ['{{a}}', '{a'],
   ];
   test.each(tags)('the hash tag of %s is %s', (key, tag) => {
-    expect(hashTag(key)).toBe(tag);
-    expect(slotOf(key)).toBe(crc16(Buffer.from(tag ?? key)) % SLOTS);
+    expect(findHashTag(key)).toBe(tag);
+    expect(computeSlot(key)).toBe(crc16(Buffer.from(tag ?? key)) % SLOTS);
   });
 });
 
-/** The key of one counter, as it is sent. */
-function keyIn(tag: string): string {
-  const to = new CommandWriter();
-  const parts = { scope: 'weir:é:', rest: 'shop' };
-  to.start();
+/** Returns one counter's key as it is sent to Redis. */
+function encodeKey(tag: string): string {
+  const writer = new CommandWriter();
+  const parts = { scope: 'weir:é:', suffix: 'shop' };
+  writer.start();
   const plan = { format: 'exact', prefix: 'weir:é:', tag, clock: Date.now } as const;
-  writeKey(to, parts, EPOCH_CALENDAR.of(Unit.SECOND), plan);
-  return to.finish().toString().split('\r\n')[2] as string;
+  writeKey(writer, parts, EPOCH_CALENDAR.getWindow(Unit.SECOND), plan);
+  return writer.finish().toString().split('\r\n')[2] as string;
 }
 
 describe('bins', () => {
-  test('are named in the keys after the prefix of all, and put them into one slot each', async () => {
+  test('inserts a hash tag after the key prefix that maps each bin to one slot', async () => {
     const bins = new Bins(64, 'weir:é:');
     await using servers = await startClusterRig();
     const [node] = servers.nodes();
     for (const { bin, tag } of bins.routes) {
-      const sent = keyIn(tag);
+      const sent = encodeKey(tag);
       expect(sent).toBe(`weir:é:{b${bin}}shop`);
       // oxlint-disable-next-line no-await-in-loop
       expect(await node?.call('CLUSTER', 'KEYSLOT', sent)).toBe(bins.slots[bin]);
     }
   });
 
-  test('have their share of ordinary keys', () => {
+  test('spreads typical keys evenly', () => {
     const bins = new Bins(256, '');
     const counts = new Float64Array(256);
     const keys = 256 * 200;
     for (let number = 0; number < keys; number += 1) {
       const key = `h4:shop,4:path=9:/item/${number}`;
-      const bin = bins.binOf(charge({ key }));
+      const bin = bins.getBin(charge({ key }));
       counts[bin] = (counts[bin] as number) + 1;
     }
-    // Five standard deviations of chance.
+    // Allow five standard deviations.
     for (const count of counts) expect(Math.abs(count - 200)).toBeLessThan(5 * Math.sqrt(200));
   });
 
-  test('of keys that differ far behind may be the same; of one key they always are', () => {
-    const bins = new Bins(256, '');
-    const long = 'x'.repeat(70_000);
-    const bin = bins.binOf(charge({ key: long }));
-    expect(bins.binOf(charge({ key: `${long}y` }))).toBe(bin);
-    expect(bins.binOf(charge({ key: `y${long}` }))).not.toBe(bin);
-    expect(bins.binOf(charge({ key: '' }))).toBeLessThan(256);
+  test('gives a key the same bin with and without a scope', () => {
+    const { getBin } = new Bins(256, '');
+    const [scope, suffix] = ['h4:shop,4:path=', '9:/chéckout'];
+    expect(getBin({ key: scope + suffix, scope, suffix })).toBe(getBin({ key: scope + suffix }));
   });
 
-  test.each([0, 1.5, 16_385, Number.NaN])('there cannot be %s of them', (count) => {
+  test('hashes only the beginning of a long key', () => {
+    const bins = new Bins(256, '');
+    const long = 'x'.repeat(70_000);
+    const bin = bins.getBin(charge({ key: long }));
+    expect(bins.getBin(charge({ key: `${long}y` }))).toBe(bin);
+    expect(bins.getBin(charge({ key: `y${long}` }))).not.toBe(bin);
+    expect(bins.getBin(charge({ key: '' }))).toBeLessThan(256);
+  });
+
+  test.each([0, 1.5, 16_385, Number.NaN])('rejects a bin count of %s', (count) => {
     expect(() => new Bins(count, '')).toThrow(RangeError);
   });
 
-  test.each(['a{', '{x}', '{}'])('a prefix of %s would decide the slot itself', (prefix) => {
-    expect(() => new Bins(256, prefix)).toThrow('must not hold a {');
-  });
+  test.each(['a{', '{x}', '{}'])(
+    'rejects the prefix %s, which would override the hash tag',
+    (prefix) => {
+      expect(() => new Bins(256, prefix)).toThrow('must not contain "{"');
+    },
+  );
 });

@@ -1,289 +1,312 @@
-/** The store of a cluster where not all is well, at its start, at its bounds and at its end. */
+/** Tests the cluster store's startup, node failures and redirection limits. */
 import { describe, expect, test } from 'vitest';
-import { inFlightWindow } from '../../../../src/core/rules/window.ts';
+import { createConcurrencyWindow } from '../../../../src/core/rules/window.ts';
 import type { ClusterOptions } from '../../../../src/counters/redis/cluster/cluster-options.ts';
 import { RedisClusterStore } from '../../../../src/counters/redis/cluster/redis-cluster-store.ts';
-import { ask, askOne, charge, group, readings } from '../../../contract/charges.ts';
+import { charge, group, readings, sendCharge, sendGroups } from '../../../contract/charges.ts';
 import { until } from '../../../support/child.ts';
-import { type ClusterRig, startClusterRig } from '../../../support/cluster-rig.ts';
 import { freePort } from '../../../support/free-ports.ts';
-import type { RedisNode } from '../../../support/redis-node.ts';
-import { startRedis } from '../../../support/redis-server.ts';
-import { type FakeRedis, packed, scriptReply, startFakeRedis } from '../fake-redis.ts';
+import { type ClusterRig, startClusterRig } from '../../../support/redis/cluster-rig.ts';
+import type { RedisNode } from '../../../support/redis/redis-node.ts';
+import { startRedis } from '../../../support/redis/redis-server.ts';
+import { encodeScriptReply, type FakeRedis, packIntegers, startFakeRedis } from '../fake-redis.ts';
 import { type StoreRig, startStore } from './rig.ts';
 
 const HOST = '127.0.0.1';
 
-/** Keys in bins of that node, or of all others. */
-function keysOn({ cluster }: StoreRig, node: RedisNode, isOn = true): string[] {
+/** Returns keys that the node owns or, if `isOwned` is false, keys that it doesn't own. */
+function findKeys({ cluster }: StoreRig, node: RedisNode, isOwned = true): string[] {
   return Array.from({ length: 200 }, (_, number) => `k${number}`).filter(
     (key) =>
-      (cluster.ownerOf(cluster.bins.binOf(charge({ key })))?.address === node.address) === isOn,
+      (cluster.getOwner(cluster.bins.getBin(charge({ key })))?.address === node.address) ===
+      isOwned,
   );
 }
 
-async function primariesOf(servers: ClusterRig): Promise<[RedisNode, RedisNode, RedisNode]> {
+async function getPrimaries(servers: ClusterRig): Promise<[RedisNode, RedisNode, RedisNode]> {
   return (await servers.primaries()) as [RedisNode, RedisNode, RedisNode];
 }
 
-describe('a start', () => {
-  test('needs one of the named nodes, however many are dead or are none', async () => {
+describe('startup', () => {
+  test('succeeds if one seed is a working cluster node', async () => {
     await using servers = await startClusterRig();
     await using single = await startRedis();
     const { port } = servers.nodes()[4] as RedisNode;
-    const seeds = [await freePort(), single.port, port].map((its) => ({ host: HOST, port: its }));
+    const seeds = [await freePort(), single.port, port].map((seedPort) => ({
+      host: HOST,
+      port: seedPort,
+    }));
     await using rig = await startStore(seeds);
     expect(rig.cluster.nodes()).toHaveLength(3);
-    expect(readings(await ask(rig.gate, [group({ key: 'a' }, { key: 'b' })]))).toEqual([
-      ['0>1', '0>1'],
-    ]);
+    expect(
+      readings(await sendGroups(rig.breakerStore, [group({ key: 'a' }, { key: 'b' })])),
+    ).toEqual([['0>1', '0>1']]);
     const texts = rig.events.filter(({ kind }) => kind === 'error').map(({ text }) => text);
     expect(texts.join()).toMatch(/ECONNREFUSED.*cluster support disabled/);
   });
 
-  test('without a cluster is told of, and charges fail meanwhile', async () => {
-    const store = clusterAt([{ host: HOST, port: await freePort() }], { startMaxMs: 200 });
+  test('fails if no seed is reachable, and charges fail as unavailable', async () => {
+    const store = createCluster([{ host: HOST, port: await freePort() }], { startMaxMs: 200 });
     await expect(store.start()).rejects.toThrow(/redis cluster .* not ready in 200 ms: .*REFUSED/);
     expect(store.isHealthy).toBe(false);
     const groups = [group({ key: 'a' }), group()];
-    expect(readings(await ask(store, groups))).toEqual([['unavailable'], []]);
+    expect(readings(await sendGroups(store, groups))).toEqual([['unavailable'], []]);
     await store.close();
   });
 
-  test('is ended by a close', async () => {
-    const store = clusterAt([{ host: HOST, port: await freePort() }]);
+  test('is aborted by close', async () => {
+    const store = createCluster([{ host: HOST, port: await freePort() }]);
     const started = store.start();
     await store.close();
     await expect(started).rejects.toThrow('closed before it was ready');
-    expect(readings(await ask(store, [group({ key: 'a' })]))).toEqual([['unavailable']]);
+    expect(readings(await sendGroups(store, [group({ key: 'a' })]))).toEqual([['unavailable']]);
   });
 
-  const wrong: [string, Partial<ClusterOptions>, string][] = [
-    ['no nodes to find it by', { seeds: [] }, '1 to 32 nodes'],
-    ['too many', { seeds: Array.from({ length: 33 }, () => ({ host: 'h', port: 1 })) }, '33'],
-    ['keys of the reference', { keyFormat: 'reference' }, 'cannot be used'],
-    ['no bins', { bins: 0 }, 'bins'],
+  const invalidOptions: [string, Partial<ClusterOptions>, string][] = [
+    ['an empty seed list', { seeds: [] }, '1 to 32 seed nodes'],
+    ['too many seeds', { seeds: Array.from({ length: 33 }, () => ({ host: 'h', port: 1 })) }, '33'],
+    ['the reference key format', { keyFormat: 'reference' }, 'cannot be used'],
+    ['zero bins', { bins: 0 }, 'bins'],
   ];
-  test.each(wrong)('with %s is refused', (_, options, text) => {
-    expect(() => clusterAt([{ host: 'h', port: 1 }], options)).toThrow(text);
+  test.each(invalidOptions)('rejects %s', (_, options, text) => {
+    expect(() => createCluster([{ host: 'h', port: 1 }], options)).toThrow(text);
   });
 });
 
-function clusterAt(
+function createCluster(
   seeds: ClusterOptions['seeds'],
   options: Partial<ClusterOptions> = {},
 ): RedisClusterStore {
-  const gateOf = () => {
+  const createBreakerStore = () => {
     throw new Error('no node is known');
   };
-  return new RedisClusterStore({ seeds, keyFormat: 'exact', gateOf, ...options });
+  return new RedisClusterStore({
+    seeds,
+    keyFormat: 'exact',
+    createBreakerStore,
+    ...options,
+  });
 }
 
-describe('a node that does not answer', () => {
-  test('costs its own charges alone, and those of no other node', async () => {
+describe('with an unresponsive node', () => {
+  test('degrades only the charges for that node', async () => {
     await using servers = await startClusterRig();
     await using rig = await startStore(servers, { timeoutMs: 200, silenceMaxMs: 60_000 });
-    const [node] = await primariesOf(servers);
+    const [node] = await getPrimaries(servers);
     const local = { failureMode: 'local' } as const;
-    const struck = keysOn(rig, node).slice(0, 3);
-    const others = keysOn(rig, node, false).slice(0, 3);
+    const affected = findKeys(rig, node).slice(0, 3);
+    const others = findKeys(rig, node, false).slice(0, 3);
     node.freeze();
-    const its = group(...[...struck, ...others].map((key) => ({ key, ...local })));
-    await ask(rig.guard, [its]);
-    expect(its.failure).toBeNull();
-    expect(its.charges.map(({ degraded }) => degraded)).toEqual([
-      ...struck.map(() => 'timeout'),
+    const request = group(...[...affected, ...others].map((key) => ({ key, ...local })));
+    await sendGroups(rig.guard, [request]);
+    expect(request.failure).toBeNull();
+    expect(request.charges.map(({ degraded }) => degraded)).toEqual([
+      ...affected.map(() => 'timeout'),
       ...others.map(() => null),
     ]);
-    expect(rig.gate.isHealthy).toBe(true);
+    expect(rig.breakerStore.isHealthy).toBe(true);
     servers.thaw();
     await until(
       () => rig.guard.replay.confirmedHits + rig.guard.replay.replayedHits,
       (hits) => hits === 3,
     );
-    const counts = await ask(rig.guard, [group(...struck.map((key) => ({ key, hits: 0 })))]);
-    expect(readings(counts)).toEqual([struck.map(() => '1>1')]);
+    const counts = await sendGroups(rig.guard, [
+      group(...affected.map((key) => ({ key, hits: 0 }))),
+    ]);
+    expect(readings(counts)).toEqual([affected.map(() => '1>1')]);
   });
 
-  test('gets a place in flight back that it gave too late', async () => {
+  test('releases a concurrency slot that was granted after the deadline', async () => {
     await using servers = await startClusterRig();
     await using rig = await startStore(servers, { timeoutMs: 20_000, silenceMaxMs: 60_000 });
-    const [node] = await primariesOf(servers);
-    const key = keysOn(rig, node)[1] as string;
-    const its = { key, window: inFlightWindow(600_000, 9), limit: 9 };
-    expect(await askOne(rig.guard, its)).toBe('0>1');
+    const [node] = await getPrimaries(servers);
+    const key = findKeys(rig, node)[1] as string;
+    const counter = { key, window: createConcurrencyWindow(600_000, 9), limit: 9 };
+    expect(await sendCharge(rig.guard, counter)).toBe('0>1');
     node.freeze();
     const deadlineMs = performance.now() + 100;
-    const hasty = ask(rig.guard, [{ ...group(its), deadlineMs }]);
-    const patient = ask(rig.guard, [group(its)]);
-    expect(readings(await hasty)).toEqual([['timeout']]);
+    const shortDeadline = sendGroups(rig.guard, [{ ...group(counter), deadlineMs }]);
+    const longDeadline = sendGroups(rig.guard, [group(counter)]);
+    expect(readings(await shortDeadline)).toEqual([['timeout']]);
     node.thaw();
-    expect(readings(await patient)).toEqual([['2>3']]);
-    expect(await askOne(rig.guard, { ...its, hits: 0 })).toBe('2>2');
+    expect(readings(await longDeadline)).toEqual([['2>3']]);
+    expect(await sendCharge(rig.guard, { ...counter, hits: 0 })).toBe('2>2');
   });
 
-  test('is asked again as soon as it is well', async () => {
+  test("closes the node's breaker when the node recovers", async () => {
     await using servers = await startClusterRig();
     await using rig = await startStore(servers, { timeoutMs: 20, silenceMaxMs: 60_000 });
-    const [node] = await primariesOf(servers);
-    const [key] = keysOn(rig, node) as [string];
-    const its = rig.cluster.nodes().find(({ address }) => address === node.address);
+    const [node] = await getPrimaries(servers);
+    const [key] = findKeys(rig, node) as [string];
+    const clusterNode = rig.cluster.nodes().find(({ address }) => address === node.address);
     node.freeze();
     await until(
-      () => ask(rig.gate, [group({ key })]),
-      () => its?.gate.breakerState('check').kind === 'open',
+      () => sendGroups(rig.breakerStore, [group({ key })]),
+      () => clusterNode?.breakerStore.getBreakerState('check').kind === 'open',
     );
-    // All calls fail, for they all are for this node. Of the others that says nothing.
-    for (let asked = 0; asked < 40; asked += 1) await ask(rig.gate, [group({ key })]);
-    expect(rig.gate.breakerState('check').kind).toBe('closed');
+    // Every call fails because all are for this node, but the other nodes are healthy.
+    for (let sent = 0; sent < 40; sent += 1) await sendGroups(rig.breakerStore, [group({ key })]);
+    expect(rig.breakerStore.getBreakerState('check').kind).toBe('closed');
     node.thaw();
-    // Nobody charges: the breaker asks by a counter of its own, in a bin that is there.
+    // Without traffic, the breaker probes with clusterNode own counter in a bin that the node owns.
     await until(
-      () => its?.gate.breakerState('check').kind,
+      () => clusterNode?.breakerStore.getBreakerState('check').kind,
       (kind) => kind === 'closed',
     );
-    expect(rig.cluster.nodes()).toContain(its);
+    expect(rig.cluster.nodes()).toContain(clusterNode);
   });
 
-  test('is left for its successor also when nobody asks for anything', async () => {
+  test('switches to the promoted replica without any traffic', async () => {
     await using servers = await startClusterRig();
     await using rig = await startStore(servers);
-    const [node] = await primariesOf(servers);
-    const promoted = servers.promotedAt(node);
+    const [node] = await getPrimaries(servers);
+    const promoted = servers.waitForPromotion(node);
     await servers.killPrimary(node);
     const successor = await promoted;
     await until(
       () => rig.cluster.nodes().map(({ address, store }) => store.isHealthy && address),
-      (its) => its.includes(successor.node.address) && !its.includes(node.address),
+      (addresses) =>
+        addresses.includes(successor.node.address) && !addresses.includes(node.address),
     );
   });
 
-  test('all of them: the whole is not asked, until one is back', async () => {
+  test('opens the cluster breaker only while every node is unresponsive', async () => {
     await using servers = await startClusterRig();
     await using rig = await startStore(servers, { timeoutMs: 20, silenceMaxMs: 60_000 });
-    // One of each node: who is never asked may be well.
-    const keys = (await primariesOf(servers)).map((node) => keysOn(rig, node)[0] as string);
-    const onAll = () => keys.map((key) => group({ key }));
+    // Use one key per node, because a node that gets no calls is assumed healthy.
+    const keys = (await getPrimaries(servers)).map((node) => findKeys(rig, node)[0] as string);
+    const groupsForAllNodes = () => keys.map((key) => group({ key }));
     for (const node of servers.nodes()) node.freeze();
     await until(
-      () => ask(rig.gate, onAll()),
-      () => rig.gate.breakerState('check').kind === 'open',
+      () => sendGroups(rig.breakerStore, groupsForAllNodes()),
+      () => rig.breakerStore.getBreakerState('check').kind === 'open',
       20_000,
     );
     expect(rig.transitions).toContain('cluster: check closed > open (failure-ratio)');
     servers.thaw();
     await until(
-      () => ask(rig.gate, onAll()),
-      (its) => its.every(({ failure }) => failure === null),
+      () => sendGroups(rig.breakerStore, groupsForAllNodes()),
+      (groups) => groups.every(({ failure }) => failure === null),
       20_000,
     );
   });
 
-  test('a slot without an owner fails, and no other', async () => {
+  test('fails only the charges for a slot without an owner', async () => {
     await using servers = await startClusterRig();
     await using rig = await startStore(servers);
-    const [node] = await primariesOf(servers);
-    const [key] = keysOn(rig, node) as [string];
-    // Chosen before the slot goes: afterwards its key, too, is on no node.
-    const [other] = keysOn(rig, node, false) as [string];
-    const slot = rig.cluster.bins.slots[rig.cluster.bins.binOf(charge({ key }))] as number;
-    await Promise.all(servers.nodes().map((its) => its.call('CLUSTER', 'DELSLOTS', slot)));
-    const asked = () => ask(rig.cluster, [group({ key }), group({ key: other, hits: 0 })]);
-    expect(readings(await asked())).toEqual([['unavailable'], ['0>0']]);
+    const [node] = await getPrimaries(servers);
+    const [key] = findKeys(rig, node) as [string];
+    // Choose this first: once the slot is deleted, its key would also qualify.
+    const [other] = findKeys(rig, node, false) as [string];
+    const slot = rig.cluster.bins.slots[rig.cluster.bins.getBin(charge({ key }))] as number;
+    await Promise.all(servers.nodes().map((server) => server.call('CLUSTER', 'DELSLOTS', slot)));
+    const chargeBoth = () =>
+      sendGroups(rig.cluster, [group({ key }), group({ key: other, hits: 0 })]);
+    expect(readings(await chargeBoth())).toEqual([['unavailable'], ['0>0']]);
     await until(
-      () => rig.cluster.ownerOf(rig.cluster.bins.binOf(charge({ key }))),
+      () => rig.cluster.getOwner(rig.cluster.bins.getBin(charge({ key }))),
       (owner) => owner === null,
     );
-    expect(readings(await asked())).toEqual([['unavailable'], ['0>0']]);
+    expect(readings(await chargeBoth())).toEqual([['unavailable'], ['0>0']]);
   });
 });
 
-/** RESP of CLUSTER SLOTS: all slots are the port's. */
-function slotsAt(port: number): string {
+/** Returns a CLUSTER SLOTS reply that assigns all slots to `port`. */
+function buildSlotsReply(port: number): string {
   return `*1\r\n*3\r\n:0\r\n:16383\r\n*2\r\n$9\r\n${HOST}\r\n:${port}\r\n`;
 }
 
 interface FakeCluster {
   readonly epoch?: () => number;
-  /** Who owns all slots; itself when absent. */
+  /** The port that owns all slots. Defaults to the node's own. */
   readonly owner?: () => number;
   readonly reply: () => string;
 }
 
-/** A node that says of the cluster what it is told to, and answers every call with the same bytes. */
+/** Starts a fake node that reports the given topology and responds to every script call with `reply`. */
 async function startFakeNode({ epoch = () => 1, owner, reply }: FakeCluster): Promise<FakeRedis> {
-  const fake = await startFakeRedis('', ([name, order]) => {
+  const fake = await startFakeRedis('', ([name, subcommand]) => {
     if (name === 'evalsha') return reply();
+    // The node can run scripts, but fails the probe for node calls.
+    if (name === 'eval') return ':1\r\n';
     if (name !== 'cluster') return undefined;
-    if (order === 'slots') return slotsAt(owner?.() ?? fake.port);
+    if (subcommand === 'slots') return buildSlotsReply(owner?.() ?? fake.port);
     const state = `cluster_current_epoch:${epoch()}\r\n`;
     return `$${state.length}\r\n${state}\r\n`;
   });
   return fake;
 }
 
-/** Of one charge of a fresh counter: clock, made, no calls before, its count. */
-const FIRST = scriptReply(packed([Date.now(), ...Array<number>(10).fill(0)]));
+/** The reply to one charge of a new counter. */
+const FIRST_CHARGE_REPLY = encodeScriptReply(
+  packIntegers([Date.now(), ...Array<number>(10).fill(0)]),
+);
 
-describe('nodes that do not agree', () => {
-  test('a charge is sent on three times and no more', async () => {
-    const places: number[] = [];
-    const reply = (at: number) => () => `-MOVED 1 ${HOST}:${places[at]}\r\n`;
+describe('with nodes that disagree', () => {
+  test('follows at most three redirections', async () => {
+    const ports: number[] = [];
+    const reply = (index: number) => () => `-MOVED 1 ${HOST}:${ports[index]}\r\n`;
     await using a = await startFakeNode({ reply: reply(1) });
     await using b = await startFakeNode({ reply: reply(0) });
-    places.push(a.port, b.port);
+    ports.push(a.port, b.port);
     await using rig = await startStore([{ host: HOST, port: a.port }]);
-    const [its] = await ask(rig.cluster, [group({ key: 'k' })]);
-    expect(its?.failure).toEqual({
+    const [result] = await sendGroups(rig.cluster, [group({ key: 'k' })]);
+    expect(result?.failure).toEqual({
       code: 'unavailable',
-      text: 'redis cluster: sent on more than 3 times',
+      text: 'redis cluster: redirected more than 3 times',
     });
     expect(rig.cluster.redirections.moved).toBe(4);
   });
 
-  test('a node that is named and cannot be reached is waited for only so long', async () => {
+  test('bounds the wait for an unreachable redirection target', async () => {
     const port = await freePort();
     await using node = await startFakeNode({ reply: () => `-ASK 1 ${HOST}:${port}\r\n` });
-    const options = { timeoutMs: 300, groupsQueuedMax: 10 };
+    // The clock stands still, so the first calls are still waiting when the others arrive.
+    let now = 0;
+    const options = { timeoutMs: 300, groupsQueuedMax: 10, monotonic: () => now };
     await using rig = await startStore([{ host: HOST, port: node.port }], options);
-    const wave = () => Array.from({ length: 9 }, () => ask(rig.cluster, [group({ key: 'k' })]));
-    const first = wave();
+    const chargeNine = () =>
+      Array.from({ length: 9 }, () => sendGroups(rig.cluster, [group({ key: 'k' })]));
+    const first = chargeNine();
     await until(
       () => rig.cluster.redirections.ask,
       (count) => count === 9,
     );
-    const asked = [...(await Promise.all(wave())), ...(await Promise.all(first))];
-    const texts = asked.map(([its]) => its?.failure?.text);
+    const second = chargeNine();
+    await Promise.race(second);
+    now = 400;
+    const results = await Promise.all([...first, ...second]);
+    const texts = results.map(([result]) => result?.failure?.text);
     expect(new Set(texts)).toEqual(
       new Set([
-        'redis cluster: too many requests wait for a node',
-        'redis cluster: not begun in time',
+        'redis cluster: too many requests are waiting for a node',
+        'redis cluster: timed out waiting for a node',
       ]),
     );
     expect(rig.cluster.nodes()).toHaveLength(2);
   });
 
-  test('a view of an older epoch changes nothing', async () => {
+  test('ignores a view with an older epoch', async () => {
     let epoch = 5;
-    await using other = await startFakeNode({ reply: () => FIRST });
+    await using other = await startFakeNode({ reply: () => FIRST_CHARGE_REPLY });
     let owner = 0;
     await using node = await startFakeNode({
       epoch: () => epoch,
       owner: () => owner || node.port,
-      reply: () => FIRST,
+      reply: () => FIRST_CHARGE_REPLY,
     });
     await using rig = await startStore([{ host: HOST, port: node.port }]);
-    const views = rig.cluster.views;
+    const views = rig.cluster.viewCount;
     epoch = 4;
     owner = other.port;
-    rig.cluster.doubt();
+    rig.cluster.requestRefresh();
     await until(
-      () => rig.cluster.looks,
+      () => rig.cluster.pollCount,
       (looks) => looks > views + 2,
     );
     expect(rig.cluster.nodes().map(({ address }) => address)).toEqual([`${HOST}:${node.port}`]);
     epoch = 6;
-    rig.cluster.doubt();
+    rig.cluster.requestRefresh();
     await until(
       () => rig.cluster.nodes().map(({ address }) => address),
       ([address]) => address === `${HOST}:${other.port}`,

@@ -1,19 +1,21 @@
 import { describe, expect, test } from 'vitest';
-import { parseClusterView } from '../../../../src/counters/redis/cluster/cluster-view.ts';
-import { redirectionOf } from '../../../../src/counters/redis/cluster/redirection.ts';
-import { failureOf } from '../../../../src/counters/redis/redis-errors.ts';
+import {
+  parseClusterView,
+  parseRedirection,
+} from '../../../../src/counters/redis/cluster/cluster-view.ts';
+import { toStoreFailure } from '../../../../src/counters/redis/redis-errors.ts';
 
-const ASKED = { host: '10.0.0.9', port: 7000 };
+const SOURCE = { host: '10.0.0.9', port: 7000 };
 const STATE = 'cluster_state:ok\r\ncluster_current_epoch:12\r\ncluster_my_epoch:3\r\n';
 
-describe('what a node says of the cluster', () => {
-  test('names owners of slots and all nodes; one without a host is where it was asked', () => {
+describe('parseClusterView', () => {
+  test('lists slot owners and nodes, and uses the queried host where a host is missing', () => {
     const slots = [
       [0, 9, ['10.0.0.1', 7001, 'id', []], ['10.0.0.2', 7002, 'id']],
       [10, 10, [null, 7003, 'id']],
       [11, 16_383, ['', 7004, 'id'], ['::1', 7005, 'id'], ['?', 7006]],
     ];
-    const { epoch, ranges, nodes } = parseClusterView(STATE, slots, ASKED);
+    const { epoch, ranges, nodes } = parseClusterView(STATE, slots, SOURCE);
     expect(epoch).toBe(12);
     expect(ranges).toEqual([
       { first: 0, last: 9, primary: { host: '10.0.0.1', port: 7001 } },
@@ -31,36 +33,39 @@ describe('what a node says of the cluster', () => {
   });
 
   const node = ['h', 1, 'id'];
-  test.each([null, 'cluster_state:ok', 'cluster_current_epoch:x\r\n'])('may lack %j', (state) => {
-    expect(parseClusterView(state, [[0, 1, node]], ASKED).epoch).toBe(0);
-  });
+  test.each([null, 'cluster_state:ok', 'cluster_current_epoch:x\r\n'])(
+    'uses epoch 0 for the CLUSTER INFO reply %j',
+    (state) => {
+      expect(parseClusterView(state, [[0, 1, node]], SOURCE).epoch).toBe(0);
+    },
+  );
 
-  const wrong: [string, unknown, unknown, string][] = [
-    ['no list', STATE, 'OK', 'no list'],
-    ['no slots', STATE, [], 'owns no slots'],
-    ['a range that is none', STATE, ['x'], 'a range is none'],
-    ['a range without a node', STATE, [[0, 1]], 'a range is none'],
-    ['a range that ends before it begins', STATE, [[5, 4, node]], 'a range is none'],
-    ['a slot beyond the last', STATE, [[0, 16_384, node]], 'a range is none'],
-    ['a slot below the first', STATE, [[-1, 4, node]], 'a range is none'],
-    ['a slot that is none', STATE, [['0', 4, node]], 'a range is none'],
-    ['a node that is none', STATE, [[0, 4, 'h:1']], 'no port'],
+  const invalidReplies: [string, unknown, unknown, string][] = [
+    ['a reply that is not a list', STATE, 'OK', 'not a list'],
+    ['an empty slot list', STATE, [], 'no assigned slots'],
+    ['a range that is not a list', STATE, ['x'], 'malformed slot range'],
+    ['a range without a node', STATE, [[0, 1]], 'malformed slot range'],
+    ['a reversed range', STATE, [[5, 4, node]], 'malformed slot range'],
+    ['a slot above 16383', STATE, [[0, 16_384, node]], 'malformed slot range'],
+    ['a negative slot', STATE, [[-1, 4, node]], 'malformed slot range'],
+    ['a slot that is not a number', STATE, [['0', 4, node]], 'malformed slot range'],
+    ['a node that is not a list', STATE, [[0, 4, 'h:1']], 'no port'],
     ['a node without a port', STATE, [[0, 4, ['h', 0]]], 'no port'],
-    ['a node with a port beyond the last', STATE, [[0, 4, ['h', 65_536]]], 'no port'],
+    ['a port above 65535', STATE, [[0, 4, ['h', 65_536]]], 'no port'],
     [
-      'more nodes than a cluster has',
+      'too many nodes',
       STATE,
       Array.from({ length: 1001 }, (_, number) => [number, number, ['h', number + 1]]),
       'more than 1000 nodes',
     ],
   ];
-  test.each(wrong)('with %s is not believed', (_, state, slots, text) => {
-    expect(() => parseClusterView(state, slots, ASKED)).toThrow(text);
+  test.each(invalidReplies)('rejects %s', (_, state, slots, text) => {
+    expect(() => parseClusterView(state, slots, SOURCE)).toThrow(text);
   });
 });
 
-describe('an answer that sends a call elsewhere', () => {
-  const refused = (text: string) => ({ ...failureOf(text), code: 'refused' }) as const;
+describe('parseRedirection', () => {
+  const toFailure = (text: string) => ({ ...toStoreFailure(text), code: 'refused' }) as const;
   const cases: [string, unknown][] = [
     ['MOVED 12 10.0.0.1:7001', { kind: 'moved', address: { host: '10.0.0.1', port: 7001 } }],
     ['MOVED 12 ::1:7001', { kind: 'moved', address: { host: '::1', port: 7001 } }],
@@ -72,11 +77,13 @@ describe('an answer that sends a call elsewhere', () => {
     ['MOVED x y', null],
     ['WRONGTYPE Operation against a key', null],
   ];
-  test.each(cases)('%s', (text, expected) => {
-    expect(redirectionOf(refused(text), ASKED)).toEqual(expected);
+  test.each(cases)('parses %s', (text, expected) => {
+    expect(parseRedirection(toFailure(text), SOURCE)).toEqual(expected);
   });
 
-  test('of a node that did not answer so is none', () => {
-    expect(redirectionOf({ code: 'unavailable', text: 'redis: MOVED 1 h:1' }, ASKED)).toBeNull();
+  test('returns null for a failure that is not an error reply', () => {
+    expect(
+      parseRedirection({ code: 'unavailable', text: 'redis: MOVED 1 h:1' }, SOURCE),
+    ).toBeNull();
   });
 });

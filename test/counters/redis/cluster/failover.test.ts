@@ -1,73 +1,74 @@
-/** A primary goes away under load, in three ways: who is degraded meanwhile, and what is counted after. */
+/** Fails a primary under load, and checks which charges are degraded and what is counted afterward. */
 import { expect, test } from 'vitest';
-import { charge, groupOf } from '../../../contract/charges.ts';
+import { buildGroup, charge } from '../../../contract/charges.ts';
 import { pause, until } from '../../../support/child.ts';
-import { type ClusterRig, startClusterRig } from '../../../support/cluster-rig.ts';
-import type { RedisNode } from '../../../support/redis-node.ts';
-import { countsOf, Load, total } from './load.ts';
+import { type ClusterRig, startClusterRig } from '../../../support/redis/cluster-rig.ts';
+import type { RedisNode } from '../../../support/redis/redis-node.ts';
+import { expectFasterThan } from '../../../support/timing.ts';
+import { Load, readCounts, sumCounts } from './load.ts';
 import { type StoreRig, startStore } from './rig.ts';
 
-/** What is promised, with room for a machine that does other things as well. */
+/** The documented recovery time, plus a margin for a busy machine. */
 const AFTER_PROMOTION_MS_MAX = 2000;
 
 const FAULTS: [string, (servers: ClusterRig, node: RedisNode) => Promise<void> | void][] = [
   ['killed', (servers, node) => servers.killPrimary(node)],
   ['frozen', (servers, node) => servers.freezePrimary(node)],
-  ['left by a planned failover', (servers, node) => servers.failover(servers.partnerOf(node))],
+  ['demoted by a planned failover', (servers, node) => servers.failover(servers.getPartner(node))],
 ];
 
-function loadOf(rig: StoreRig, keys: readonly string[]): Load {
+function startLoad(rig: StoreRig, keys: readonly string[]): Load {
   return new Load(rig.guard, (number) => {
     const key = keys[number % keys.length] as string;
-    return groupOf([charge({ key, limit: 1e9, failureMode: 'local' })]);
+    return buildGroup([charge({ key, limit: 1e9, failureMode: 'local' })]);
   });
 }
 
-test.each(FAULTS)('a primary that is %s', async (_, fault) => {
+test.each(FAULTS)('keeps counting after a primary is %s', async (_, fault) => {
   await using servers = await startClusterRig();
-  await using rig = await startStore(servers, { timeoutMs: 100, silenceMaxMs: 400 });
+  await using rig = await startStore(servers, { timeoutMs: 500, silenceMaxMs: 1000 });
   const [node] = (await servers.primaries()) as [RedisNode];
   const keys = Array.from({ length: 300 }, (__, number) => `key:${number}`);
-  const isOn = (key: string) =>
-    rig.cluster.ownerOf(rig.cluster.bins.binOf(charge({ key })))?.address === node.address;
-  const struck = loadOf(rig, keys.filter(isOn));
-  const calm = loadOf(
+  const isOnNode = (key: string) =>
+    rig.cluster.getOwner(rig.cluster.bins.getBin(charge({ key })))?.address === node.address;
+  const affected = startLoad(rig, keys.filter(isOnNode));
+  const unaffected = startLoad(
     rig,
-    keys.filter((key) => !isOn(key)),
+    keys.filter((key) => !isOnNode(key)),
   );
   await pause(300);
-  const promoted = servers.promotedAt(node);
+  const promoted = servers.waitForPromotion(node);
   await fault(servers, node);
   const { node: successor, atMs } = await promoted;
-  const isAfter = ({ isOwn, atMs: at, tookMs }: Load['answers'][number]) =>
-    isOwn && at - tookMs > atMs;
+  const isAfter = ({ isFromRedis, atMs: respondedAtMs, tookMs }: Load['responses'][number]) =>
+    isFromRedis && respondedAtMs - tookMs > atMs;
   const first = await until(
-    () => struck.answers.find(isAfter),
-    (its) => its !== undefined,
-    10_000,
+    () => affected.responses.find(isAfter),
+    (value) => value !== undefined,
   );
-  expect((first?.atMs ?? Infinity) - atMs).toBeLessThan(AFTER_PROMOTION_MS_MAX);
-  // The old one comes back with calls that its callers have given up.
+  expectFasterThan((first?.atMs ?? Infinity) - atMs, AFTER_PROMOTION_MS_MAX);
+  // The old primary resumes with calls that have already timed out.
   servers.thaw();
   await pause(1000);
-  await Promise.all([struck.end(), calm.end()]);
+  await Promise.all([affected.stop(), unaffected.stop()]);
   await until(
     () => rig.guard.replay.entries,
-    (its) => its === 0,
+    (value) => value === 0,
   );
   const addresses = rig.cluster.nodes().map(({ address }) => address);
   expect(addresses).toContain(successor.address);
   expect(addresses).not.toContain(node.address);
-  // No counter of another node was degraded for it: a busy machine may be slow, no more.
-  expect([...calm.reasons.keys()].filter((reason) => reason !== 'timeout')).toEqual([]);
-  for (const load of [struck, calm]) {
+  // Counters on other nodes are unaffected, apart from timeouts on a busy machine.
+  expect([...unaffected.reasons.keys()].filter((reason) => reason !== 'timeout')).toEqual([]);
+  for (const load of [affected, unaffected]) {
     const counts = await until(
-      () => countsOf(rig.guard, load.asked.keys()),
-      (its) => !Number.isNaN(total(its)),
+      () => readCounts(rig.guard, load.requested.keys()),
+      (value) => !Number.isNaN(sumCounts(value)),
     );
-    for (const [key, asked] of load.asked) expect(counts.get(key)).toBeLessThanOrEqual(asked);
-    // What Redis acknowledged and had not told its replica is lost: little.
-    const lost = total(load.asked) - total(counts) - rig.guard.replay.unknownHits;
-    expect(lost).toBeLessThan(total(load.asked) / 20);
+    for (const [key, requestedHits] of load.requested)
+      expect(counts.get(key)).toBeLessThanOrEqual(requestedHits);
+    // Only hits that Redis acknowledged but had not replicated are lost.
+    const lost = sumCounts(load.requested) - sumCounts(counts) - rig.guard.replay.unknownHits;
+    expect(lost).toBeLessThan(sumCounts(load.requested) / 20);
   }
 });

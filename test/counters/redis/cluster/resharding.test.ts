@@ -1,100 +1,105 @@
-/** Slots that move from node to node under load: no decision is lost, and none is made twice. */
+/** Migrates slots under load, and checks that no hit is lost or counted twice. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type ChargeGroup, ChargePolicy } from '../../../../src/limiter/counter-store.ts';
-import { ask, charge, groupOf } from '../../../contract/charges.ts';
+import { buildGroup, charge, sendGroups } from '../../../contract/charges.ts';
 import { pause, until } from '../../../support/child.ts';
-import { type ClusterRig, startClusterRig } from '../../../support/cluster-rig.ts';
-import type { RedisNode } from '../../../support/redis-node.ts';
-import { countsOf, Load, mixedGroups, total } from './load.ts';
+import { type ClusterRig, startClusterRig } from '../../../support/redis/cluster-rig.ts';
+import type { RedisNode } from '../../../support/redis/redis-node.ts';
+import { createMixedGroups, Load, readCounts, sumCounts } from './load.ts';
 import { type StoreRig, startStore } from './rig.ts';
 
 let servers: ClusterRig;
 beforeAll(async () => {
   servers = await startClusterRig();
-  await servers.bearDelays();
+  await servers.tolerateDelays();
 });
 afterAll(() => servers[Symbol.asyncDispose]());
 
-/** Slots of bins that the node owns. */
-function slotsOn(node: RedisNode, { cluster }: StoreRig, count: number): number[] {
-  const its = cluster.bins.slots.filter((_, bin) => cluster.ownerOf(bin)?.address === node.address);
-  return [...new Set(its)].slice(0, count);
+/** Returns `count` slots of bins that the node owns. */
+function findSlots(node: RedisNode, { cluster }: StoreRig, count: number): number[] {
+  const ownedSlots = cluster.bins.slots.filter(
+    (_, bin) => cluster.getOwner(bin)?.address === node.address,
+  );
+  return [...new Set(ownedSlots)].slice(0, count);
 }
 
-/** Keys of the bins of these slots, and as many of others. */
-function keysIn(
+/** Returns `count` keys in these slots and `count` keys in other slots. */
+function findKeys(
   { cluster }: StoreRig,
   slots: readonly number[],
   count: number,
   name = 'key',
 ): string[] {
   const all = Array.from({ length: 20_000 }, (_, number) => `${name}:${number}`);
-  const isIn = (key: string) =>
-    slots.includes(cluster.bins.slots[cluster.bins.binOf(charge({ key }))] as number);
-  return [...all.filter(isIn).slice(0, count), ...all.filter((key) => !isIn(key)).slice(0, count)];
+  const isInSlots = (key: string) =>
+    slots.includes(cluster.bins.slots[cluster.bins.getBin(charge({ key }))] as number);
+  return [
+    ...all.filter(isInSlots).slice(0, count),
+    ...all.filter((key) => !isInSlots(key)).slice(0, count),
+  ];
 }
 
-test('slots that move under load', async () => {
+test('counts every hit exactly once while slots migrate', async () => {
   await using rig = await startStore(servers);
   const [from, to] = (await servers.primaries()) as [RedisNode, RedisNode];
-  const slots = slotsOn(from, rig, 4);
-  const keys = keysIn(rig, slots, 60);
-  const load = new Load(rig.guard, mixedGroups(keys));
+  const slots = findSlots(from, rig, 4);
+  const keys = findKeys(rig, slots, 60);
+  const load = new Load(rig.guard, createMixedGroups(keys));
   await pause(200);
   const onStep = () => pause(20);
   await servers.reshard(slots, { from, to, onStep });
   await servers.reshard(slots, { from: to, to: from, onStep });
   await pause(100);
-  await load.end();
+  await load.stop();
   expect([...load.reasons]).toEqual([]);
-  expect(await countsOf(rig.guard, load.asked.keys())).toEqual(load.asked);
+  expect(await readCounts(rig.guard, load.requested.keys())).toEqual(load.requested);
   const { moved, ask: asking, 'try-again': tryAgain } = rig.cluster.redirections;
   expect(Math.min(moved, asking, tryAgain)).toBeGreaterThan(0);
   expect(rig.transitions).toEqual([]);
 });
 
-test('a limit is kept while its slot moves, and what was refused uses nothing up', {
+test('enforces a limit during a migration, and rejected requests consume no quota', {
   timeout: 60_000,
 }, async () => {
   await using rig = await startStore(servers);
   const [from, to] = (await servers.primaries()) as [RedisNode, RedisNode];
-  const slots = slotsOn(from, rig, 1);
-  const wide = keysIn(rig, slots, 20, 'whole');
+  const slots = findSlots(from, rig, 1);
+  const spreadKeys = findKeys(rig, slots, 20, 'whole');
   const limit = 40;
-  let admitted = 0;
-  // Some are at their limit, on the old node; the others come while the slot moves, on the new one.
-  const full = wide.filter((_, at) => at % 5 === 0);
-  await ask(rig.guard, [groupOf(full.map((key) => charge({ key, limit, hits: limit })))]);
+  let allowed = 0;
+  // Some counters start at their limit on the old node. The others are created on the new node.
+  const full = spreadKeys.filter((_, index) => index % 5 === 0);
+  await sendGroups(rig.guard, [buildGroup(full.map((key) => charge({ key, limit, hits: limit })))]);
   const makeGroup = (number: number) => {
-    const charges = [0, 1, 2].map((at) =>
-      charge({ key: wide[(number + at * 7) % wide.length] as string, limit }),
+    const charges = [0, 1, 2].map((index) =>
+      charge({ key: spreadKeys[(number + index * 7) % spreadKeys.length] as string, limit }),
     );
     const requestId = number % 3 === 0 ? `whole${number}` : '';
-    return groupOf(charges, { policy: ChargePolicy.ALL_OR_NOTHING, requestId });
+    return buildGroup(charges, { policy: ChargePolicy.ALL_OR_NOTHING, requestId });
   };
-  const note = ({ charges }: ChargeGroup) => {
-    if (charges.every(({ after }) => after <= limit)) admitted += 1;
+  const countAllowed = ({ charges }: ChargeGroup) => {
+    if (charges.every(({ after }) => after <= limit)) allowed += 1;
   };
-  // Not before the slot moves: a fast machine would have reached every limit by then.
+  // Start the load during the migration, or a fast machine would reach every limit before it.
   let load: Load | null = null;
   const onStep = async () => {
-    load ??= new Load(rig.guard, makeGroup, note);
+    load ??= new Load(rig.guard, makeGroup, countAllowed);
     await until(
-      () => rig.cluster.giveBacks.givenBackHits,
+      () => rig.cluster.rollbacks.refundedHits,
       (hits) => hits > 0,
     );
     await pause(50);
   };
   await servers.reshard(slots, { from, to, onStep });
   await pause(300);
-  const ended = load as unknown as Load;
-  await ended.end();
-  expect([...ended.reasons]).toEqual([]);
-  // What is given back travels behind the answer, and may be in one call with a look, after it.
+  const startedLoad = load as unknown as Load;
+  await startedLoad.stop();
+  expect([...startedLoad.reasons]).toEqual([]);
+  // Refunds are sent after the response, so a read can overtake them.
   const counts = await until(
-    () => countsOf(rig.guard, wide),
-    (its) => total(its) === 3 * admitted + full.length * limit,
+    () => readCounts(rig.guard, spreadKeys),
+    (current) => sumCounts(current) === 3 * allowed + full.length * limit,
   );
   expect(Math.max(...counts.values())).toBeLessThanOrEqual(limit);
-  expect(rig.cluster.giveBacks.lostHits).toBe(0);
+  expect(rig.cluster.rollbacks.lostHits).toBe(0);
 });

@@ -1,16 +1,17 @@
-/** A store over a cluster of six real servers, as it is put together in the service. */
+/** Assembles a store for a six-server cluster in the same way as the service. */
 import type { Transition } from '../../../../src/core/breaker/breaker.ts';
-import { BreakerGate } from '../../../../src/counters/guarded/breaker-gate.ts';
+import { CircuitBreakerStore } from '../../../../src/counters/guarded/circuit-breaker-store.ts';
 import { GuardedCounterStore } from '../../../../src/counters/guarded/guarded-counter-store.ts';
 import { MemoryCounterStore } from '../../../../src/counters/memory/memory-counter-store.ts';
 import type { ClusterOptions } from '../../../../src/counters/redis/cluster/cluster-options.ts';
-import { clusterStore } from '../../../../src/counters/redis/cluster/cluster-store.ts';
+import { createClusterStore } from '../../../../src/counters/redis/cluster/cluster-store.ts';
 import type { RedisClusterStore } from '../../../../src/counters/redis/cluster/redis-cluster-store.ts';
 import type { HostPort, RedisEvent } from '../../../../src/counters/redis/redis-options.ts';
 import type { CounterStore } from '../../../../src/limiter/counter-store.ts';
-import type { ClusterRig } from '../../../support/cluster-rig.ts';
+import { until } from '../../../support/child.ts';
+import type { ClusterRig } from '../../../support/redis/cluster-rig.ts';
 
-const AROUND = {
+const BREAKER_DEPS = {
   monotonic: () => performance.now(),
   random: () => 0.5,
   wasStalledSince: () => false,
@@ -18,15 +19,15 @@ const AROUND = {
 
 export interface StoreRig extends AsyncDisposable {
   readonly cluster: RedisClusterStore;
-  /** With breakers over all of it. */
-  readonly gate: BreakerGate;
+  /** The cluster behind its cluster-wide breakers. */
+  readonly breakerStore: CircuitBreakerStore;
   readonly guard: GuardedCounterStore;
   readonly events: RedisEvent[];
-  /** Changes of breakers: `node or cluster: class from > to`. */
+  /** Breaker transitions, formatted as `node or cluster: class from > to (reason)`. */
   readonly transitions: string[];
 }
 
-/** Long, unless told otherwise: the machine may be busy. */
+/** The default is long because the machine may be busy. */
 const TIMEOUT_MS = 5000;
 
 export async function startStore(
@@ -35,32 +36,40 @@ export async function startStore(
 ): Promise<StoreRig> {
   const events: RedisEvent[] = [];
   const transitions: string[] = [];
-  const note =
-    (of: string) =>
+  const recordTransition =
+    (scope: string) =>
     (name: string, { from, to, reason }: Transition) => {
-      transitions.push(`${of}: ${name} ${from} > ${to} (${reason})`);
-      guard.replay.soon();
+      transitions.push(`${scope}: ${name} ${from} > ${to} (${reason})`);
+      guard.replay.schedule();
     };
-  // Slow is what takes most of the time that callers have.
   const slow = { slowMs: (options.timeoutMs ?? TIMEOUT_MS) * 0.8 };
   const breakers = { check: slow, refund: slow, peek: slow };
-  const gateOf = (inner: CounterStore, address: string) =>
-    new BreakerGate({ ...AROUND, inner, breakers, onTransition: note(address) });
-  const { cluster, store: gate } = clusterStore(
+  const createBreakerStore = (inner: CounterStore, address: string) =>
+    new CircuitBreakerStore({
+      ...BREAKER_DEPS,
+      inner,
+      breakers,
+      onTransition: recordTransition(address),
+    });
+  const { cluster, store: breakerStore } = createClusterStore(
     {
-      seeds: seedsOf(servers),
+      seeds: toSeeds(servers),
       keyFormat: 'exact',
       timeoutMs: TIMEOUT_MS,
       onEvent: (event) => events.push(event),
-      gateOf,
+      createBreakerStore,
       ...options,
     },
-    { ...AROUND, onTransition: note('cluster') },
+    { ...BREAKER_DEPS, onTransition: recordTransition('cluster') },
   );
   const now = Date.now;
   const local = { store: new MemoryCounterStore({ now }), replicas: 1, now };
-  const guard = new GuardedCounterStore({ inner: gate, local, monotonic: () => performance.now() });
-  const rig = { cluster, gate, guard, events, transitions };
+  const guard = new GuardedCounterStore({
+    inner: breakerStore,
+    local,
+    monotonic: () => performance.now(),
+  });
+  const rig = { cluster, breakerStore, guard, events, transitions };
   try {
     await guard.start();
   } catch (error) {
@@ -70,7 +79,24 @@ export async function startStore(
   return { ...rig, [Symbol.asyncDispose]: () => guard.close() };
 }
 
-function seedsOf(servers: ClusterRig | readonly HostPort[]): readonly HostPort[] {
+export const CLUSTER_MODES = ['node', 'bin'] as const;
+export type ClusterMode = (typeof CLUSTER_MODES)[number];
+
+/** Resolves when every node gets one call per node or per bin, as specified. */
+export async function startStoreInMode(
+  servers: ClusterRig,
+  mode: ClusterMode,
+  options: Partial<ClusterOptions> = {},
+): Promise<StoreRig> {
+  const rig = await startStore(servers, { ...options, allowsNodeCalls: mode === 'node' });
+  await until(
+    () => rig.cluster.calls,
+    (calls) => calls?.mode === mode,
+  );
+  return rig;
+}
+
+function toSeeds(servers: ClusterRig | readonly HostPort[]): readonly HostPort[] {
   if (!('nodes' in servers)) return servers;
   return servers.nodes().map(({ port }) => ({ host: '127.0.0.1', port }));
 }

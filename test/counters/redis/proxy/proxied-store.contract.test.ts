@@ -1,10 +1,10 @@
 import { type ContractRig, counterStoreContract } from '../../../contract/counter-store.ts';
 import { pause } from '../../../support/child.ts';
 import { describeWithEnvoy, describeWithTwemproxy } from '../../../support/parts.ts';
-import { startEnvoyProxy, Twemproxy } from '../../../support/redis-proxies.ts';
+import { startEnvoyProxy, Twemproxy } from '../../../support/redis/redis-proxies.ts';
 import { type StartProxy, startProxyRig } from './rig.ts';
 
-async function makeRig(
+async function createRig(
   start: StartProxy,
   keyFormat: 'exact' | 'reference',
   isProxy = true,
@@ -13,10 +13,10 @@ async function makeRig(
   const { store } = await rig.store({ keyFormat, isProxy });
   return {
     store,
-    // All servers are on one host.
+    // All servers share this host's clock.
     now: async () => Date.now(),
     reach: (time) => pause(Math.max(0, time + 2 - Date.now())),
-    vectorsLast: true,
+    atomicGroupsLast: true,
     isSplit: true,
     close: async () => {
       await rig[Symbol.asyncDispose]();
@@ -24,16 +24,16 @@ async function makeRig(
   };
 }
 
-describeWithEnvoy('Envoy in front of several Redis', (program) => {
+describeWithEnvoy('Envoy in front of several Redis servers', (program) => {
   const start: StartProxy = (ports) => startEnvoyProxy(program, ports);
-  counterStoreContract('exact keys', () => makeRig(start, 'exact'));
-  counterStoreContract('what is found out to be a proxy', () => makeRig(start, 'exact', false));
-  counterStoreContract('the keys of the reference', () => makeRig(start, 'reference'));
+  counterStoreContract('exact keys', () => createRig(start, 'exact'));
+  counterStoreContract('a detected proxy', () => createRig(start, 'exact', false));
+  counterStoreContract('reference keys', () => createRig(start, 'reference'));
 });
 
-describeWithTwemproxy('twemproxy in front of several Redis', (program) => {
+describeWithTwemproxy('twemproxy in front of several Redis servers', (program) => {
   const start: StartProxy = (ports) => Twemproxy.start(program, ports);
-  counterStoreContract('exact keys', () => makeRig(start, 'exact'));
-  counterStoreContract('what is found out to be a proxy', () => makeRig(start, 'exact', false));
-  counterStoreContract('the keys of the reference', () => makeRig(start, 'reference'));
+  counterStoreContract('exact keys', () => createRig(start, 'exact'));
+  counterStoreContract('a detected proxy', () => createRig(start, 'exact', false));
+  counterStoreContract('reference keys', () => createRig(start, 'reference'));
 });

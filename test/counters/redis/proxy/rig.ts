@@ -1,11 +1,11 @@
-/** A store on one address, behind which a real proxy has several real servers. */
+/** Starts stores behind a real proxy with several real Redis servers. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Redis } from 'ioredis';
 import {
+  createProxiedStore,
   type ProxiedStore,
-  proxiedStore,
 } from '../../../../src/counters/redis/proxy/proxied-store.ts';
 import type { RedisCounterStore } from '../../../../src/counters/redis/redis-counter-store.ts';
 import type {
@@ -14,24 +14,25 @@ import type {
 } from '../../../../src/counters/redis/redis-options.ts';
 import { until } from '../../../support/child.ts';
 import { freePort } from '../../../support/free-ports.ts';
-import type { RedisProxy } from '../../../support/redis-proxies.ts';
-import { type RedisServer, startRedis } from '../../../support/redis-server.ts';
+import type { RedisProxy } from '../../../support/redis/redis-proxies.ts';
+import { type RedisServer, startRedis } from '../../../support/redis/redis-server.ts';
 
 const SERVERS = 3;
 
-/** How a test's proxy is started in front of its servers. */
 export type StartProxy = (serverPorts: readonly number[]) => Promise<RedisProxy>;
 
 export interface ProxyRig extends AsyncDisposable {
   readonly proxy: RedisProxy;
   readonly servers: readonly RedisServer[];
-  /** `isProxy` unless told otherwise: the store is told what is there. */
-  store(options?: Partial<RedisStoreOptions> & { readonly isProxy?: boolean }): Promise<StoreThere>;
-  /** By server, without those in which stores keep their calls. */
+  /** `isProxy` defaults to true, which skips detection. */
+  store(
+    options?: Partial<RedisStoreOptions> & { readonly isProxy?: boolean },
+  ): Promise<StartedStore>;
+  /** Returns the keys on each server, without sequence keys. */
   keys(): Promise<readonly (readonly string[])[]>;
 }
 
-export interface StoreThere {
+export interface StartedStore {
   readonly store: ProxiedStore;
   readonly inner: RedisCounterStore;
   readonly events: RedisEvent[];
@@ -39,12 +40,12 @@ export interface StoreThere {
 
 export async function startProxyRig(start: StartProxy): Promise<ProxyRig> {
   const servers = await Promise.all(Array.from({ length: SERVERS }, () => startRedis()));
-  return rigOf(servers, await start(servers.map(({ port }) => port)));
+  return createRig(servers, await start(servers.map(({ port }) => port)));
 }
 
 /**
- * What clusters with one address look like: keys of a call must be of one hash slot, every slot is served, and
- * CLUSTER is refused.
+ * Emulates a cluster behind a single endpoint: the keys of a call must share a hash slot, every slot is served, and
+ * CLUSTER commands are denied.
  */
 export async function startSlotsRig(): Promise<ProxyRig> {
   const directory = mkdtempSync(join(tmpdir(), 'weir-slots-'));
@@ -63,32 +64,33 @@ export async function startSlotsRig(): Promise<ProxyRig> {
   );
   await redis.call('ACL', 'SETUSER', 'default', '-cluster');
   redis.disconnect();
-  const removed = async () => rmSync(directory, { recursive: true, force: true });
-  return rigOf([server], { port: server.port, [Symbol.asyncDispose]: removed });
+  const removeDirectory = async () => rmSync(directory, { recursive: true, force: true });
+  return createRig([server], { port: server.port, [Symbol.asyncDispose]: removeDirectory });
 }
 
-function rigOf(servers: readonly RedisServer[], proxy: RedisProxy): ProxyRig {
+function createRig(servers: readonly RedisServer[], proxy: RedisProxy): ProxyRig {
   const stores: ProxiedStore[] = [];
   return {
     proxy,
     servers,
     store: async ({ isProxy = true, ...options } = {}) => {
       const events: RedisEvent[] = [];
-      const made = proxiedStore(
+      const created = createProxiedStore(
         {
           address: { host: '127.0.0.1', port: proxy.port },
           keyFormat: 'exact',
-          timeoutMs: 5000,
+          timeoutMs: 20_000,
+          silenceMaxMs: 60_000,
           onEvent: (event) => events.push(event),
           ...options,
         },
         isProxy,
       );
-      stores.push(made.store);
-      await made.store.start();
-      return { ...made, events };
+      stores.push(created.store);
+      await created.store.start();
+      return { ...created, events };
     },
-    keys: () => Promise.all(servers.map(keysOf)),
+    keys: () => Promise.all(servers.map(listKeys)),
     [Symbol.asyncDispose]: async () => {
       await Promise.all(stores.map((store) => store.close()));
       await proxy[Symbol.asyncDispose]();
@@ -97,7 +99,7 @@ function rigOf(servers: readonly RedisServer[], proxy: RedisProxy): ProxyRig {
   };
 }
 
-async function keysOf({ port }: RedisServer): Promise<string[]> {
+async function listKeys({ port }: RedisServer): Promise<string[]> {
   const redis = new Redis(port);
   const keys = await redis.keys('*');
   redis.disconnect();

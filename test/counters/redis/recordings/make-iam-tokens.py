@@ -1,4 +1,4 @@
-"""Writes iam-tokens.json: tokens for ElastiCache as botocore signs them, at a time that stands still.
+"""Writes iam-tokens.json: ElastiCache tokens signed by botocore at a fixed time.
 
     python3 -m venv /tmp/botocore && /tmp/botocore/bin/pip install botocore
     /tmp/botocore/bin/python test/counters/redis/recordings/make-iam-tokens.py
@@ -25,8 +25,8 @@ LOGINS = [
 SESSION_TOKENS = ["", "IQoJb3JpZ2luX2VjEXAMPLE//////////wEaDGV1+/="]
 
 
-class Still(datetime.datetime):
-    """The clock that botocore looks at."""
+class FrozenClock(datetime.datetime):
+    """A frozen clock for botocore."""
 
     @classmethod
     def now(cls, tz=None):
@@ -38,7 +38,7 @@ class Still(datetime.datetime):
 
 
 def token(login, session_token):
-    """As AWS's own examples make it."""
+    """Creates a token as the AWS examples do."""
     session = botocore.session.Session()
     session.set_credentials(KEYS["accessKeyId"], KEYS["secretAccessKey"], session_token or None)
     signer = RequestSigner(
@@ -58,9 +58,9 @@ def token(login, session_token):
     return url.removeprefix("https://")
 
 
-botocore.auth.datetime.datetime = Still
+botocore.auth.datetime.datetime = FrozenClock
 if hasattr(botocore.auth, "get_current_datetime"):
-    botocore.auth.get_current_datetime = lambda remove_tzinfo=True: Still.now(None if remove_tzinfo else datetime.timezone.utc)
+    botocore.auth.get_current_datetime = lambda remove_tzinfo=True: FrozenClock.now(None if remove_tzinfo else datetime.timezone.utc)
 cases = [
     {**login, "sessionToken": session_token, "token": token(login, session_token)}
     for login in LOGINS

@@ -1,33 +1,34 @@
-/**
- * One Envoy with a listener for each situation that docs/escapes.md tells of, all made from `envoy/basic.yaml`:
- * which cluster of Weir it asks, for which domain, and by which key.
- */
+/** Builds one Envoy from `envoy/basic.yaml`, with a listener for each situation in docs/guides/security.md. */
 import { fileURLToPath } from 'node:url';
-import { type Bootstrap, httpFilters, testBootstrap } from '../../../support/envoy-bootstrap.ts';
+import {
+  type Bootstrap,
+  createTestBootstrap,
+  listHttpFilters,
+} from '../../../support/servers/envoy-bootstrap.ts';
 
 const PEMS = fileURLToPath(new URL('../../../wire/tls/', import.meta.url));
 const FILTER = 'envoy.filters.http.ratelimit';
 const TYPES = 'type.googleapis.com/envoy.extensions';
-/** Beyond REQUEST_KEY_BYTES_MAX. */
+/** Longer than REQUEST_KEY_BYTES_MAX. */
 const LONG_KEY = 'k'.repeat(5000);
-/** Far beyond what Weir needs on a busy machine: only the edge `late` may give up. */
+/** Generous, so that only the `late` edge times out. */
 const TIMEOUT = '15s';
 
-/** Sent with each request: 0. Only the edge `cheap` heeds it. */
+/** Every request sends 0 in this header. Only the `cheap` edge uses it. */
 export const COST_HEADER = 'x-cost';
 
 type Fields = Record<string, unknown>;
 
 export interface Edge {
   readonly domain: string;
-  /** A key of CLUSTERS; `weir` when absent. */
+  /** Defaults to `weir`. */
   readonly cluster?: keyof typeof CLUSTERS;
-  /** Of the descriptor that holds the user; `user` when absent. */
+  /** The descriptor key. Defaults to `user`. */
   readonly key?: string;
-  /** That names the user; `x-user-id` when absent. */
+  /** The header that identifies the user. Defaults to `x-user-id`. */
   readonly header?: string;
   readonly timeout?: string;
-  /** The header that says how many hits a request counts. */
+  /** The header that sets the request's hits. */
   readonly costHeader?: string;
 }
 
@@ -60,7 +61,6 @@ export const EDGES = {
 } as const satisfies Record<string, Edge>;
 export type EdgeName = keyof typeof EDGES;
 
-/** Ports of the services on loopback. */
 export interface WeirPorts {
   readonly weir: number;
   readonly lonely: number;
@@ -75,7 +75,7 @@ interface Cluster {
   readonly more?: Fields;
 }
 
-/** How Envoy reaches a service. Only `unreachable` has health checks: the others must go on being asked. */
+/** Only `unreachable` has health checks, so Envoy never ejects the other clusters' hosts. */
 const CLUSTERS = {
   weir: { to: 'weir' },
   lonely: { to: 'lonely' },
@@ -83,19 +83,19 @@ const CLUSTERS = {
   crowded: { to: 'weir', more: { circuit_breakers: { thresholds: [{ max_requests: 0 }] } } },
   latecomer: { to: 'lonely' },
   steered: { to: 'steered' },
-  trusted: { to: 'secured', more: tls('envoy') },
-  ended: { to: 'secured', more: tls('envoy', 'renewed/old-ca') },
-  untrusted: { to: 'secured', more: tls('renewed/kept') },
-  stranger: { to: 'secured', more: tls('stranger') },
+  trusted: { to: 'secured', more: buildTlsSocket('envoy') },
+  ended: { to: 'secured', more: buildTlsSocket('envoy', 'renewed/old-ca') },
+  untrusted: { to: 'secured', more: buildTlsSocket('renewed/kept') },
+  stranger: { to: 'secured', more: buildTlsSocket('stranger') },
 } satisfies Record<string, Cluster>;
 
-/** `authority`: what the certificate of Weir must come from; absent: anything is taken. */
-function tls(name: string, authority?: string): Fields {
+/** Without `ca`, Envoy accepts any server certificate. */
+function buildTlsSocket(name: string, ca?: string): Fields {
   const file = (path: string): Fields => ({ filename: `${PEMS}${path}.pem` });
   const context = {
     alpn_protocols: ['h2'],
     tls_certificates: [{ certificate_chain: file(name), private_key: file(`${name}.key`) }],
-    ...(authority === undefined ? {} : { validation_context: { trusted_ca: file(authority) } }),
+    ...(ca === undefined ? {} : { validation_context: { trusted_ca: file(ca) } }),
   };
   const typed_config = {
     '@type': `${TYPES}.transport_sockets.tls.v3.UpstreamTlsContext`,
@@ -104,33 +104,33 @@ function tls(name: string, authority?: string): Fields {
   return { transport_socket: { name: 'envoy.transport_sockets.tls', typed_config } };
 }
 
-export function clusterOf(edge: EdgeName): string {
+export function getCluster(edge: EdgeName): string {
   return (EDGES[edge] as Edge).cluster ?? 'weir';
 }
 
-export function serviceOf(edge: EdgeName): keyof WeirPorts {
+export function getService(edge: EdgeName): keyof WeirPorts {
   return (CLUSTERS[(EDGES[edge] as Edge).cluster ?? 'weir'] as Cluster).to;
 }
 
-export function edgesBootstrap(ports: WeirPorts, application: number): Bootstrap {
-  const bootstrap = testBootstrap('basic.yaml', { weir: [0], application: [application] });
+export function buildEdgesBootstrap(ports: WeirPorts, application: number): Bootstrap {
+  const bootstrap = createTestBootstrap('basic.yaml', { weir: [0], application: [application] });
   const resources = bootstrap.static_resources;
   const [listener] = resources.listeners;
   const [toApplication, toWeir] = resources.clusters;
   if (listener === undefined || toApplication === undefined || toWeir === undefined) {
-    throw new Error('basic.yaml has no listener, or no two clusters');
+    throw new Error('basic.yaml must have a listener and two clusters');
   }
   resources.listeners = Object.entries(EDGES).map(([name, edge]) =>
-    listenerOf(listener, name, edge),
+    createListener(listener, name, edge),
   );
   const toServices = Object.entries(CLUSTERS).map(([name, cluster]: [string, Cluster]) => {
-    const made = structuredClone(toWeir);
-    const [endpoints] = made.load_assignment.endpoints;
+    const copy = structuredClone(toWeir);
+    const [endpoints] = copy.load_assignment.endpoints;
     for (const { endpoint } of endpoints?.lb_endpoints ?? []) {
       endpoint.address.socket_address.port_value = ports[cluster.to];
     }
     const unchecked = { health_checks: [], outlier_detection: undefined };
-    return { ...made, ...(cluster.isChecked === true ? {} : unchecked), ...cluster.more, name };
+    return { ...copy, ...(cluster.isChecked === true ? {} : unchecked), ...cluster.more, name };
   });
   resources.clusters = [toApplication, ...toServices];
   return bootstrap;
@@ -138,17 +138,18 @@ export function edgesBootstrap(ports: WeirPorts, application: number): Bootstrap
 
 type Listener = Bootstrap['static_resources']['listeners'][number];
 
-function listenerOf(template: Listener, name: string, edge: Edge): Listener {
+function createListener(template: Listener, name: string, edge: Edge): Listener {
   const listener = { ...structuredClone(template), name };
   const filters = listener.filter_chains.flatMap((chain) => chain.filters);
-  const routes = filters.flatMap(({ typed_config }) => routesOf(typed_config));
+  const routes = filters.flatMap(({ typed_config }) => listRoutes(typed_config));
   const user = { header_name: edge.header ?? 'x-user-id', descriptor_key: edge.key ?? 'user' };
   const actions = [{ request_headers: user }];
-  for (const each of routes) {
-    if (edge.costHeader === undefined) each.route['rate_limits'] = [{ actions }];
-    else each.typed_per_filter_config = { [FILTER]: costing(edge.costHeader, actions) };
+  for (const routeEntry of routes) {
+    if (edge.costHeader === undefined) routeEntry.route['rate_limits'] = [{ actions }];
+    else
+      routeEntry.typed_per_filter_config = { [FILTER]: buildCostConfig(edge.costHeader, actions) };
   }
-  for (const { name: filter, typed_config } of httpFilters(listener)) {
+  for (const { name: filter, typed_config } of listHttpFilters(listener)) {
     if (filter !== FILTER) continue;
     typed_config['domain'] = edge.domain;
     typed_config['timeout'] = edge.timeout ?? TIMEOUT;
@@ -158,8 +159,8 @@ function listenerOf(template: Listener, name: string, edge: Edge): Listener {
   return listener;
 }
 
-/** Envoy takes `hits_addend` here, not in the route's own `rate_limits`. */
-function costing(header: string, actions: readonly Fields[]): Fields {
+/** Envoy supports `hits_addend` here but not in the route's own `rate_limits`. */
+function buildCostConfig(header: string, actions: readonly Fields[]): Fields {
   const rate_limits = [{ actions, hits_addend: { format: `%REQ(${header})%` } }];
   return { '@type': `${TYPES}.filters.http.ratelimit.v3.RateLimitPerRoute`, rate_limits };
 }
@@ -169,7 +170,7 @@ interface Route {
   typed_per_filter_config?: Fields;
 }
 
-function routesOf(manager: unknown): Route[] {
+function listRoutes(manager: unknown): Route[] {
   const { route_config } = manager as { route_config: { virtual_hosts: { routes: Route[] }[] } };
   return route_config.virtual_hosts.flatMap(({ routes }) => routes);
 }

@@ -1,32 +1,35 @@
-/** What docs/escapes.md claims, read from its tables: a metric that grows, one that stays, or a comparison. */
+/** Parses the claims about metrics from the tables in docs/guides/security.md. */
 import { readFileSync } from 'node:fs';
 
-/** A metric as the page names it, with its labels written `name="value"`. */
+/** Labels are written as `name="value"`. */
 export interface NamedMetric {
   readonly name: string;
   readonly labels: readonly string[];
 }
 
 export interface Claim extends NamedMetric {
-  /** As written: for messages. */
+  /** The original text, for failure messages. */
   readonly text: string;
-  /** Over all replicas, not only the one that was asked. */
+  /** True if the claim sums over all replicas. */
   readonly isSum: boolean;
-  readonly wants: 'more' | 'same' | { readonly operator: string; readonly value: number };
+  readonly expectation: 'more' | 'same' | { readonly operator: string; readonly value: number };
 }
 
 export interface Row {
-  /** The text of its first cell. */
+  /** The text of the first cell. */
   readonly way: string;
-  /** Whether the request of somebody who is over the limit passes. */
+  /** Whether an over-limit request is allowed. */
   readonly passes: boolean;
   readonly claims: readonly Claim[];
-  /** Whether the one expression of the page tells of it. */
+  /** Whether the page's alert expression covers this row. */
   readonly isInAlert: boolean;
 }
 
-export const PAGE = readFileSync(new URL('../../../../docs/escapes.md', import.meta.url), 'utf8');
-const HEADING = '| way | what bounds it | which metric tells |';
+export const PAGE = readFileSync(
+  new URL('../../../../docs/guides/security.md', import.meta.url),
+  'utf8',
+);
+const HEADING = '| Cause | Bound or mitigation | Signal |';
 
 export function readRows(): Row[] {
   const tables = PAGE.split(`${HEADING}\n|---|---|---|\n`).slice(1);
@@ -40,7 +43,7 @@ function readRow(line: string): Row {
   const [way = '', bounds = '', metrics = ''] = line.slice(2, -2).split(' | ');
   return {
     way,
-    passes: !bounds.startsWith('Nobody passes'),
+    passes: !bounds.startsWith('No bypass'),
     claims: [...metrics.matchAll(/`([^`]+)`( stays)?/g)].map(([, text = '', stays]) =>
       readClaim(text, stays !== undefined),
     ),
@@ -53,7 +56,7 @@ function readClaim(text: string, stays: boolean): Claim {
   const isSum = left.startsWith('sum(');
   const metric = readMetric(isSum ? left.slice('sum('.length, -1) : left);
   const compared = operator === undefined ? null : { operator, value: Number(value) };
-  return { ...metric, text, isSum, wants: compared ?? (stays ? 'same' : 'more') };
+  return { ...metric, text, isSum, expectation: compared ?? (stays ? 'same' : 'more') };
 }
 
 function readMetric(text: string): NamedMetric {
@@ -61,7 +64,7 @@ function readMetric(text: string): NamedMetric {
   return { name, labels: labels === '' ? [] : labels.split(',') };
 }
 
-/** The metrics of the one expression that tells of all rows without a mark. */
+/** Returns the metrics in the page's alert expression. */
 export function readAlert(): NamedMetric[] {
   const [, expression = ''] = PAGE.match(/```promql\n(.*?)```/s) ?? [];
   return [...expression.matchAll(/rate\((.+?)\[5m\]\)/g)].map(([, text = '']) => readMetric(text));

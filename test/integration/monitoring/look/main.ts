@@ -1,13 +1,13 @@
 /**
- * `npm run dashboards:look`: asks the service for some minutes and draws the dashboards; then its Redis hangs, and the overview
- * is drawn again, as `trouble.png`. The pictures go to .cache/dashboards, or to a folder that is named.
+ * `npm run dashboards:look` renders the dashboards under load, then the overview during a Redis outage as
+ * `trouble.png`. Images go to the given directory or .cache/dashboards.
  */
 import { mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { pause } from '../../../support/child.ts';
 import { type Part, readParts } from '../../../support/parts.ts';
-import { startStage } from '../stage.ts';
+import { startMonitoringFixture } from '../fixture.ts';
 import type { GrafanaDashboard } from './perses.ts';
 import { buildViewer, draw } from './viewer.ts';
 
@@ -15,7 +15,7 @@ const ROOT = fileURLToPath(new URL('../../../..', import.meta.url));
 const BOARDS = join(ROOT, 'monitoring/grafana/dashboards');
 const MINUTE_MS = 60_000;
 
-function pathOf(part: Part): string {
+function requirePath(part: Part): string {
   if (part.kind === 'absent') throw new Error(part.reason);
   return part.path;
 }
@@ -29,25 +29,25 @@ const files = new Map(boards.map((board) => [board, join(folder, `${board.uid}.p
 
 buildViewer();
 const { envoy, prometheus } = readParts();
-await using stage = await startStage({
-  envoy: pathOf(envoy),
-  prometheus: pathOf(prometheus),
+await using fixture = await startMonitoringFixture({
+  envoy: requirePath(envoy),
+  prometheus: requirePath(prometheus),
   interval: '2s',
 });
-console.error('weir: asking the service for six minutes');
-const prometheusUrl = stage.prometheus.url;
-// Without a pause: it would look like an outage.
-const asking = stage.ask(6 * MINUTE_MS);
+console.error('weir: sending traffic for 6 minutes');
+const prometheusUrl = fixture.prometheus.url;
+// The load is continuous, because a gap would look like an outage.
+const load = fixture.sendTraffic(6 * MINUTE_MS);
 await pause(3 * MINUTE_MS);
 await draw({ files, prometheusUrl, duration: '2m' });
-stage.redis.freeze();
+fixture.redis.freeze();
 await pause(0.7 * MINUTE_MS);
-const trouble = new Map(
+const outageFiles = new Map(
   [...files.keys()]
     .filter(({ uid }) => uid === 'weir-overview')
     .map((board) => [board, join(folder, 'trouble.png')]),
 );
-await draw({ files: trouble, prometheusUrl, duration: '2m' });
-stage.redis.thaw();
-await asking;
-for (const file of [...files.values(), ...trouble.values()]) console.log(file);
+await draw({ files: outageFiles, prometheusUrl, duration: '2m' });
+fixture.redis.thaw();
+await load;
+for (const file of [...files.values(), ...outageFiles.values()]) console.log(file);

@@ -1,7 +1,4 @@
-/**
- * A dashboard of ours in the words of Perses, whose components draw it. Only what our files use is known here: panel
- * type, size, unit, thresholds, queries, merged tables and variables.
- */
+/** Converts Weir's Grafana dashboards to Perses for rendering. Supports only the features that they use. */
 
 interface Threshold {
   readonly color: string;
@@ -72,15 +69,15 @@ const UNITS: Readonly<Record<string, string>> = {
   ms: 'milliseconds',
   bytes: 'bytes',
 };
-const COLOURS: Readonly<Record<string, string>> = {
+const COLORS: Readonly<Record<string, string>> = {
   green: '#3d9950',
   orange: '#e08a1e',
   red: '#cf3434',
   blue: '#3572b8',
 };
 
-/** Undefined for a value that is shown digit by digit. */
-function formatOf({ unit = 'none', decimals }: FieldOptions): object | undefined {
+/** Returns undefined for a value that is shown unformatted. */
+function toFormat({ unit = 'none', decimals }: FieldOptions): object | undefined {
   if (unit === 'hex') return undefined;
   return {
     unit: UNITS[unit] ?? 'decimal',
@@ -88,25 +85,25 @@ function formatOf({ unit = 'none', decimals }: FieldOptions): object | undefined
   };
 }
 
-function thresholdsOf({ thresholds }: FieldOptions): object {
+function toThresholds({ thresholds }: FieldOptions): object {
   const [first, ...steps] = thresholds?.steps ?? [];
   return {
     mode: 'absolute',
-    defaultColor: COLOURS[first?.color ?? 'blue'],
-    steps: steps.map(({ value, color }) => ({ value, color: COLOURS[color] })),
+    defaultColor: COLORS[first?.color ?? 'blue'],
+    steps: steps.map(({ value, color }) => ({ value, color: COLORS[color] })),
   };
 }
 
-/** The kind of chart and what it needs to know. Perses has no bars for values, and no timeline of states. */
-function chartOf(panel: GrafanaPanel): readonly [string, object] {
+/** Returns the chart kind and spec. Perses has no bar gauge or state timeline. */
+function toChart(panel: GrafanaPanel): readonly [string, object] {
   const options = panel.fieldConfig?.defaults ?? {};
-  const format = formatOf(options);
-  const thresholds = thresholdsOf(options);
+  const format = toFormat(options);
+  const thresholds = toThresholds(options);
   if (panel.type === 'stat' || panel.type === 'bargauge') {
     return ['StatChart', { calculation: 'last-number', format, thresholds }];
   }
-  if (panel.type === 'table') return ['Table', tableOf(panel)];
-  const isJudged = panel.type === 'timeseries' && (options.thresholds?.steps.length ?? 0) > 1;
+  if (panel.type === 'table') return ['Table', toTable(panel)];
+  const hasThresholds = panel.type === 'timeseries' && (options.thresholds?.steps.length ?? 0) > 1;
   return [
     'TimeSeriesChart',
     {
@@ -122,23 +119,23 @@ function chartOf(panel: GrafanaPanel): readonly [string, object] {
         lineWidth: 1.5,
         ...(options.custom?.stacking ? { stack: 'all' } : {}),
       },
-      ...(isJudged ? { thresholds } : {}),
+      ...(hasThresholds ? { thresholds } : {}),
     },
   ];
 }
 
-function tableOf({ transformations = [], targets = [], fieldConfig }: GrafanaPanel): object {
+function toTable({ transformations = [], targets = [], fieldConfig }: GrafanaPanel): object {
   const organized = transformations.find(({ id }) => id === 'organize')?.options ?? {};
   const { renameByName = {}, indexByName = {}, excludeByName = {} } = organized;
   const labels = Object.keys(indexByName).filter((name) => !name.startsWith('Value'));
-  const columns = targets.map(({ refId }, at) => {
+  const columns = targets.map(({ refId }, index) => {
     const header = renameByName[`Value #${refId}`] as string;
     const own = fieldConfig?.overrides.find(({ matcher }) => matcher.options === header);
     const options = Object.fromEntries((own?.properties ?? []).map(({ id, value }) => [id, value]));
     const hide = excludeByName[`Value #${refId}`] === true;
-    return { name: `value #${at + 1}`, header, hide, width: 120, format: formatOf(options) };
+    return { name: `value #${index + 1}`, header, hide, width: 120, format: toFormat(options) };
   });
-  // Grafana joins rows by what all queries have; here it has to be said.
+  // Grafana joins rows on shared labels implicitly. Perses needs them listed.
   const isInAll = (label: string): boolean =>
     targets.every(({ expr }) => new RegExp(`by \\([^)]*\\b${label}\\b`).test(expr));
   return {
@@ -155,8 +152,8 @@ function tableOf({ transformations = [], targets = [], fieldConfig }: GrafanaPan
   };
 }
 
-function panelOf(panel: GrafanaPanel): object {
-  const [kind, spec] = chartOf(panel);
+function toPanel(panel: GrafanaPanel): object {
+  const [kind, spec] = toChart(panel);
   return {
     kind: 'Panel',
     spec: {
@@ -175,8 +172,10 @@ function panelOf(panel: GrafanaPanel): object {
   };
 }
 
-/** Each row with its panels, which lie beside it when it is open and in it when it is closed. */
-function rowsOf(panels: readonly GrafanaPanel[]): { row: GrafanaPanel; panels: GrafanaPanel[] }[] {
+/** Groups panels by row. An open row's panels follow it, and a collapsed row contains them. */
+function groupByRow(
+  panels: readonly GrafanaPanel[],
+): { row: GrafanaPanel; panels: GrafanaPanel[] }[] {
   const rows: { row: GrafanaPanel; panels: GrafanaPanel[] }[] = [];
   for (const panel of panels) {
     if (panel.type === 'row') rows.push({ row: panel, panels: [...(panel.panels ?? [])] });
@@ -185,11 +184,22 @@ function rowsOf(panels: readonly GrafanaPanel[]): { row: GrafanaPanel; panels: G
   return rows;
 }
 
-const refOf = ({ id }: GrafanaPanel): string => `panel${id}`;
+const toPanelRef = ({ id }: GrafanaPanel): string => `panel${id}`;
 
-/** All rows are open. `duration` is how far back it looks, such as `15m`. */
+/**
+ * Perses clips a legend after one line unless the chart is at least 300 px high, which takes 10 grid rows. This factor
+ * stretches the dashboards' 8-row charts to that height.
+ */
+const ROW_SCALE = 1.25;
+
+function scaleRows(top: number, height: number): { y: number; height: number } {
+  const y = Math.round(top * ROW_SCALE);
+  return { y, height: Math.round((top + height) * ROW_SCALE) - y };
+}
+
+/** Expands all rows. `duration` is the time range, such as `15m`. */
 export function toPerses(board: GrafanaDashboard, duration: string): object {
-  const rows = rowsOf(board.panels);
+  const rows = groupByRow(board.panels);
   const panels = rows.flatMap((row) => row.panels);
   return {
     kind: 'Dashboard',
@@ -198,28 +208,28 @@ export function toPerses(board: GrafanaDashboard, duration: string): object {
       display: { name: board.title },
       duration,
       refreshInterval: '0s',
-      panels: Object.fromEntries(panels.map((panel) => [refOf(panel), panelOf(panel)])),
+      panels: Object.fromEntries(panels.map((panel) => [toPanelRef(panel), toPanel(panel)])),
       layouts: rows.map(({ row, panels: own }) => ({
         kind: 'Grid',
         spec: {
           display: { title: row.title, collapse: { open: true } },
           items: own.map((panel) => ({
             x: panel.gridPos.x,
-            y: panel.gridPos.y - row.gridPos.y - 1,
             width: panel.gridPos.w,
-            height: panel.gridPos.h,
-            content: { $ref: `#/spec/panels/${refOf(panel)}` },
+            ...scaleRows(panel.gridPos.y - row.gridPos.y - 1, panel.gridPos.h),
+            content: { $ref: `#/spec/panels/${toPanelRef(panel)}` },
           })),
         },
       })),
-      variables: board.templating.list.filter(({ type }) => type === 'query').map(variableOf),
+      variables: board.templating.list.filter(({ type }) => type === 'query').map(toVariable),
     },
   };
 }
 
-function variableOf({ name, label, query, allValue }: GrafanaVariable): object {
+function toVariable({ name, label, query, allValue }: GrafanaVariable): object {
   const [, selector, labelName] = /^label_values\((.*), (\w+)\)$/.exec(query) ?? [];
-  if (selector === undefined) throw new Error(`not a query of label values: ${query}`);
+  if (selector === undefined)
+    throw new Error(`unsupported variable query, expected label_values(): ${query}`);
   return {
     kind: 'ListVariable',
     spec: {

@@ -1,4 +1,4 @@
-/** Draws dashboards in Chromium: the page of tools/dashboards, served beside a Prometheus. */
+/** Renders dashboards in Chromium, using the page in tools/dashboards and a proxy to Prometheus. */
 import { execFile, spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer, type IncomingMessage, request, type ServerResponse } from 'node:http';
@@ -6,7 +6,7 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { npmCommand } from '../../../../scripts/npm-command.mjs';
+import { buildNpmCommand } from '../../../../scripts/npm-command.mjs';
 import { fromApt, fromPath } from '../../../../scripts/part-sources.mjs';
 import { type GrafanaDashboard, toPerses } from './perses.ts';
 
@@ -14,7 +14,7 @@ const ROOT = fileURLToPath(new URL('../../../..', import.meta.url));
 const TOOLS = join(ROOT, 'tools/dashboards');
 const BUILT = join(ROOT, '.cache/dashboards');
 const MODULES = join(TOOLS, 'node_modules');
-/** Its libraries expect a `global`. */
+/** The page's libraries expect a `global`. */
 const PAGE = `<!doctype html><meta charset="utf-8"><link rel="stylesheet" href="/page.css"><div id="root"></div>
 <script>window.global = window;</script><script type="module" src="/page.js"></script>`;
 const BUNDLE: Readonly<Record<string, string>> = {
@@ -24,22 +24,21 @@ const BUNDLE: Readonly<Record<string, string>> = {
 const BOARD = /^\/boards\/([\w-]+)\.json$/;
 const PROMETHEUS = '/prometheus';
 
-function run(command: string, words: readonly string[], cwd: string): void {
-  const { status, error } = spawnSync(command, words, { cwd, stdio: ['ignore', 2, 2] });
-  if (status !== 0)
-    throw new Error(`${command} ${words[0]}: ${error?.message ?? `exit ${status}`}`);
+function run(command: string, args: readonly string[], cwd: string): void {
+  const { status, error } = spawnSync(command, args, { cwd, stdio: ['ignore', 2, 2] });
+  if (status !== 0) throw new Error(`${command} ${args[0]}: ${error?.message ?? `exit ${status}`}`);
 }
 
-/** Some minutes the first time. */
+/** The first build takes several minutes. */
 export function buildViewer(): void {
   const wanted = readFileSync(join(TOOLS, 'package-lock.json'), 'utf8');
   const installed = join(MODULES, '.installed');
   if (!existsSync(installed) || readFileSync(installed, 'utf8') !== wanted) {
-    console.error('weir: installing what draws the dashboards, once for this clone');
-    // The published plugins ask for peers of other versions than fit together.
+    console.error('weir: installing the dashboard renderer (once per clone)');
+    // The published plugins have conflicting peer dependencies.
     const flags = ['ci', '--legacy-peer-deps', '--no-audit', '--no-fund'];
-    const [command, words] = npmCommand(flags);
-    run(command, words, TOOLS);
+    const [command, args] = buildNpmCommand(flags);
+    run(command, args, TOOLS);
     writeFileSync(installed, wanted);
   }
   mkdirSync(BUILT, { recursive: true });
@@ -54,7 +53,7 @@ export function buildViewer(): void {
       '--loader:.woff=dataurl',
       '--loader:.woff2=dataurl',
       '--define:process.env.NODE_ENV="production"',
-      // Else the page gets it twice, and one does not know what the other was given.
+      // Otherwise the bundle has two copies that do not share their context.
       `--alias:@tanstack/react-query=${join(MODULES, '@tanstack/react-query/build/lib/index.mjs')}`,
       '--log-level=error',
       `--outfile=${join(BUILT, 'page.js')}`,
@@ -63,27 +62,27 @@ export function buildViewer(): void {
   );
 }
 
-export interface Pictures {
-  /** Dashboards with the files of their pictures. */
+export interface RenderOptions {
+  /** The image path of each dashboard. */
   readonly files: ReadonlyMap<GrafanaDashboard, string>;
   readonly prometheusUrl: string;
-  /** How far back they look, such as `15m`. */
+  /** The time range, such as `15m`. */
   readonly duration: string;
 }
 
-/** Writes each picture; throws when Chromium cannot be had. */
-export async function draw({ files, prometheusUrl, duration }: Pictures): Promise<void> {
+/** Writes each image. Throws if Chromium is unavailable. */
+export async function draw({ files, prometheusUrl, duration }: RenderOptions): Promise<void> {
   const boards = new Map(
     [...files.keys()].map((board) => [board.uid, JSON.stringify(toPerses(board, duration))]),
   );
-  const server = createServer((asked, answer) => {
-    const path = asked.url ?? '/';
-    if (path.startsWith(PROMETHEUS)) return passOn(asked, answer, prometheusUrl);
+  const server = createServer((incoming, outgoing) => {
+    const path = incoming.url ?? '/';
+    if (path.startsWith(PROMETHEUS)) return proxyRequest(incoming, outgoing, prometheusUrl);
     const type = BUNDLE[path];
     if (type !== undefined) {
-      answer.setHeader('content-type', type).end(readFileSync(join(BUILT, path)));
-    } else if (BOARD.test(path)) answer.end(boards.get(BOARD.exec(path)?.[1] as string));
-    else answer.setHeader('content-type', 'text/html').end(PAGE);
+      outgoing.setHeader('content-type', type).end(readFileSync(join(BUILT, path)));
+    } else if (BOARD.test(path)) outgoing.end(boards.get(BOARD.exec(path)?.[1] as string));
+    else outgoing.setHeader('content-type', 'text/html').end(PAGE);
   });
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   const { port } = server.address() as AddressInfo;
@@ -92,9 +91,9 @@ export async function draw({ files, prometheusUrl, duration }: Pictures): Promis
     file,
   ]);
   try {
-    // Not in this process: it has to answer the page.
-    const words = [join(TOOLS, 'draw.mjs'), findChromium(), ...pairs];
-    const { stderr } = await promisify(execFile)(process.execPath, words);
+    // Runs asynchronously, because this process serves the page.
+    const args = [join(TOOLS, 'draw.mjs'), findChromium(), ...pairs];
+    const { stderr } = await promisify(execFile)(process.execPath, args);
     process.stderr.write(stderr);
   } finally {
     server.closeAllConnections();
@@ -110,13 +109,17 @@ function findChromium(): string {
   }
 }
 
-function passOn(asked: IncomingMessage, answer: ServerResponse, prometheusUrl: string): void {
-  const { method, headers } = asked;
-  const url = prometheusUrl + (asked.url as string).slice(PROMETHEUS.length);
-  const passed = request(url, { method, headers }, (response) => {
-    answer.writeHead(response.statusCode as number, response.headers);
-    response.pipe(answer);
+function proxyRequest(
+  incoming: IncomingMessage,
+  outgoing: ServerResponse,
+  prometheusUrl: string,
+): void {
+  const { method, headers } = incoming;
+  const url = prometheusUrl + (incoming.url as string).slice(PROMETHEUS.length);
+  const upstream = request(url, { method, headers }, (response) => {
+    outgoing.writeHead(response.statusCode as number, response.headers);
+    response.pipe(outgoing);
   });
-  passed.on('error', () => answer.writeHead(502).end());
-  asked.pipe(passed);
+  upstream.on('error', () => outgoing.writeHead(502).end());
+  incoming.pipe(upstream);
 }

@@ -1,5 +1,5 @@
-// A node of the test's cluster: the kubelet, without the part that makes control groups for pods and changes
-// settings of the machine's kernel. Limits of containers hold without it.
+// Command node is a kubelet that neither creates pod cgroups nor changes the host's kernel settings.
+// Container limits still apply.
 package main
 
 import (

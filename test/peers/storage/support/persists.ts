@@ -1,8 +1,8 @@
-/** Short ways to write what a voter persists, and to open a storage on a simulated disk. */
+/** Helpers that build persists and open a storage on a simulated disk. */
 import { expect } from 'vitest';
 import type { Persist } from '../../../../src/core/raft/effect.ts';
 import type { RaftEntry } from '../../../../src/core/raft/log-entry.ts';
-import { makeSnapshot, type Snapshot } from '../../../../src/core/raft/snapshot.ts';
+import { createSnapshot, type Snapshot } from '../../../../src/core/raft/snapshot.ts';
 import {
   type OpenedStorage,
   RaftStorage,
@@ -11,48 +11,48 @@ import {
 import { StorageError } from '../../../../src/peers/storage/storage-error.ts';
 import type { SimulatedDisk } from '../../../support/simulated-disk.ts';
 
-/** Neither zero anywhere nor short: what a lost sector takes of it shows. */
-const LONG = 'x'.repeat(600);
+/** Longer than a sector and never zero, so that a lost sector is detectable. */
+const LONG_PAYLOAD = 'x'.repeat(600);
 
-export function persistOf(changed: Partial<Persist> = {}): Persist {
-  const nothing = { snapshot: null, truncateFrom: null, entries: [] };
-  return { kind: 'persist', sequence: 1, term: 1, vote: 'a', ...nothing, ...changed };
+export function createPersist(overrides: Partial<Persist> = {}): Persist {
+  const defaults = { snapshot: null, truncateFrom: null, entries: [] };
+  return { kind: 'persist', sequence: 1, term: 1, vote: 'a', ...defaults, ...overrides };
 }
 
-export function entry(index: number, term = 1, text: string | null = LONG): RaftEntry {
+export function entry(index: number, term = 1, text: string | null = LONG_PAYLOAD): RaftEntry {
   return { index, term, payload: text === null ? null : new TextEncoder().encode(text) };
 }
 
-/** Entries `from` to `to`, of term 1. */
+/** Creates entries `from` to `to` in term 1. */
 export function entries(from: number, to: number): RaftEntry[] {
   return Array.from({ length: to - from + 1 }, (_, i) => entry(from + i));
 }
 
-export function snapshotOf(index: number, term = 1, text = 'state'): Snapshot {
-  return makeSnapshot({ index, term }, new TextEncoder().encode(text));
+export function createTestSnapshot(index: number, term = 1, text = 'state'): Snapshot {
+  return createSnapshot({ index, term }, new TextEncoder().encode(text));
 }
 
-export function openOn(
+export function openStorage(
   disk: SimulatedDisk,
-  changed: Partial<StorageOptions> = {},
+  overrides: Partial<StorageOptions> = {},
 ): Promise<OpenedStorage> {
-  const options = { clusterId: 'c', nodeId: 'a', voters: ['a'], disk: disk.attach(), ...changed };
+  const options = { clusterId: 'c', nodeId: 'a', voters: ['a'], disk: disk.attach(), ...overrides };
   return RaftStorage.open('/voter', options);
 }
 
-/** Persists each and closes; the disk stays as it is then. */
-export async function written(
+/** Opens the storage, runs the persists and closes it. */
+export async function writePersists(
   disk: SimulatedDisk,
   persists: readonly Persist[],
-  changed: Partial<StorageOptions> = {},
+  overrides: Partial<StorageOptions> = {},
 ): Promise<void> {
-  const { storage } = await openOn(disk, changed);
+  const { storage } = await openStorage(disk, overrides);
   for (const persist of persists) await storage.persist(persist);
   await storage.close();
 }
 
-/** The StorageError that it rejects with. */
-export async function refusal(promise: Promise<unknown>): Promise<StorageError> {
+/** Asserts that the promise rejects with a StorageError, and returns the error. */
+export async function expectStorageError(promise: Promise<unknown>): Promise<StorageError> {
   const error = await promise.then(
     () => null,
     (reason: unknown) => reason,

@@ -1,6 +1,6 @@
 /**
- * What a voter's disk must hold, kept in memory, and a source of persists like those that Raft's
- * core makes: terms, votes, appends, cuts, snapshots that were made or that a leader sent.
+ * An in-memory model of a voter's disk, and a generator of realistic persists: terms, votes, appends, truncations and
+ * snapshots.
  */
 import type { Persist } from '../../../../src/core/raft/effect.ts';
 import {
@@ -11,9 +11,9 @@ import {
   type RaftEntry,
   type Term,
 } from '../../../../src/core/raft/log-entry.ts';
-import type { RestoredState } from '../../../../src/core/raft/raft-node.ts';
-import { entriesBehind } from '../../../../src/core/raft/restored-state.ts';
-import { makeSnapshot, type Snapshot } from '../../../../src/core/raft/snapshot.ts';
+import type { RestoredState } from '../../../../src/core/raft/restored-state.ts';
+import { selectEntriesAfter } from '../../../../src/core/raft/restored-state.ts';
+import { createSnapshot, type Snapshot } from '../../../../src/core/raft/snapshot.ts';
 
 export class VoterModel implements RestoredState {
   term: Term = 0;
@@ -25,19 +25,20 @@ export class VoterModel implements RestoredState {
     return Object.assign(new VoterModel(), { term, vote, snapshot, entries: [...entries] });
   }
 
-  /** The disk after this persist, or after its snapshot alone. */
+  /** Returns the state after the whole persist, or after only its snapshot. */
   after(persist: Persist, part: 'snapshot' | 'all' = 'all'): VoterModel {
     const next = VoterModel.of(this);
     const { term, vote, snapshot, truncateFrom, entries } = persist;
     if (snapshot !== null) next.snapshot = snapshot;
     if (part === 'snapshot') return next;
-    if (truncateFrom !== null) next.entries = next.entries.filter((e) => e.index < truncateFrom);
+    if (truncateFrom !== null)
+      next.entries = next.entries.filter((entry) => entry.index < truncateFrom);
     next.entries.push(...entries);
     return Object.assign(next, { term, vote });
   }
 
   get last(): Position {
-    return entriesBehind(this.base, this.entries).at(-1) ?? this.base;
+    return selectEntriesAfter(this.base, this.entries).at(-1) ?? this.base;
   }
 
   get base(): Position {
@@ -45,101 +46,115 @@ export class VoterModel implements RestoredState {
   }
 }
 
-/** What matters to Raft, as text, so that two states are equal or not. */
-export function stateText({ term, vote, snapshot, entries }: RestoredState): string {
+/** Formats the state that matters to Raft, for comparison. */
+export function formatState({ term, vote, snapshot, entries }: RestoredState): string {
   const base = snapshot?.meta ?? LOG_START;
-  // A snapshot of a later term than the log's tells that term, and no vote in it.
+  // A snapshot with a higher term than the log implies that term, with no vote.
   const hardState = base.term > term ? `${base.term} null` : `${term} ${vote}`;
-  const log = entriesBehind(base, entries).map(
-    ({ index, term: of, payload }) =>
-      `${index}/${of}:${payload && Buffer.from(payload).toString('base64')}`,
+  const log = selectEntriesAfter(base, entries).map(
+    ({ index, term: entryTerm, payload }) =>
+      `${index}/${entryTerm}:${payload && Buffer.from(payload).toString('base64')}`,
   );
   return `term ${hardState} snapshot ${base.index}/${base.term} log ${log.join(' ')}`;
 }
 
 export interface PersistSource {
   readonly random: (n: number) => number;
-  /** Grows, so that no two entries are equal by chance. */
+  /** Increments so that entries are distinct. */
   count: number;
 }
 
 const PAYLOAD_SIZES: readonly number[] = [0, 1, 7, 40, 511, 700, 1600];
 
-/** A persist that may follow what the disk holds. */
+/** Generates a persist that is valid after `state`. */
 export function nextPersist(state: VoterModel, source: PersistSource): Persist {
   const { random } = source;
   const base: Persist = {
     kind: 'persist',
     sequence: ++source.count,
-    ...termAndVote(state, source),
+    ...pickTermAndVote(state, source),
     snapshot: null,
     truncateFrom: null,
     entries: [],
   };
   const kind = random(10);
   if (kind < 1) return base;
-  if (kind < 2) return installing(state, base, source);
-  if (kind < 4) return { ...making(state, base, source) };
-  const cut = kind < 6 ? cutOf(state, source) : null;
-  const last = cut === null ? state.last : positionBefore(state, cut);
-  return { ...base, truncateFrom: cut, entries: entriesAfter(last, base.term, source) };
+  if (kind < 2) return generateLeaderSnapshot(state, base, source);
+  if (kind < 4) return { ...generateLocalSnapshot(state, base, source) };
+  const truncateFrom = kind < 6 ? pickTruncationIndex(state, source) : null;
+  const last = truncateFrom === null ? state.last : findPositionBefore(state, truncateFrom);
+  return { ...base, truncateFrom, entries: generateEntries(last, base.term, source) };
 }
 
-function termAndVote(
+function pickTermAndVote(
   { term, vote, base }: VoterModel,
   { random }: PersistSource,
 ): Pick<Persist, 'term' | 'vote'> {
-  const known = Math.max(term, base.term);
-  if (known > 0 && random(4) > 0) return { term: known, vote: known === term ? vote : null };
-  return { term: known + 1 + random(2), vote: [null, 'a', 'b'][random(3)] ?? null };
+  const currentTerm = Math.max(term, base.term);
+  if (currentTerm > 0 && random(4) > 0)
+    return { term: currentTerm, vote: currentTerm === term ? vote : null };
+  return { term: currentTerm + 1 + random(2), vote: [null, 'a', 'b'][random(3)] ?? null };
 }
 
-function entriesAfter({ index }: Position, term: Term, source: PersistSource): RaftEntry[] {
+function generateEntries({ index }: Position, term: Term, source: PersistSource): RaftEntry[] {
   return Array.from({ length: source.random(5) }, (_, i) => ({
     index: index + 1 + i,
     term,
-    payload: payloadOf(source),
+    payload: generatePayload(source),
   }));
 }
 
-function payloadOf(source: PersistSource): Uint8Array | null {
-  const which = source.random(PAYLOAD_SIZES.length + 1);
-  const size = PAYLOAD_SIZES[which];
+function generatePayload(source: PersistSource): Uint8Array | null {
+  const sizeIndex = source.random(PAYLOAD_SIZES.length + 1);
+  const size = PAYLOAD_SIZES[sizeIndex];
   if (size === undefined) return null;
   const payload = new Uint8Array(size);
-  // Some are zeros, which is also what a lost sector reads as.
+  // Some payloads are zeros, like a lost sector.
   if (source.random(3) > 0) payload.fill(++source.count % 256);
   return payload;
 }
 
-/** An index behind the snapshot, whose entries nobody needs to keep. */
-function cutOf(state: VoterModel, { random }: PersistSource): LogIndex | null {
-  const behind = state.last.index - state.base.index;
-  return behind === 0 ? null : state.base.index + 1 + random(behind);
+/** Picks an index after the snapshot to truncate from. */
+function pickTruncationIndex(state: VoterModel, { random }: PersistSource): LogIndex | null {
+  const entryCount = state.last.index - state.base.index;
+  return entryCount === 0 ? null : state.base.index + 1 + random(entryCount);
 }
 
-function positionBefore(state: VoterModel, index: LogIndex): Position {
+function findPositionBefore(state: VoterModel, index: LogIndex): Position {
   return state.entries.find((entry) => entry.index === index - 1) ?? state.base;
 }
 
-/** The state machine's own snapshot, and maybe entries that came meanwhile. */
-function making(state: VoterModel, persist: Persist, source: PersistSource): Persist {
-  const kept = entriesBehind(state.base, state.entries);
-  const at = kept[source.random(kept.length)];
-  const snapshot = at === undefined ? null : makeSnapshot(at, bytesOf(source));
-  const entries = source.random(2) === 0 ? [] : entriesAfter(state.last, persist.term, source);
+/** Generates a locally created snapshot, sometimes with new entries. */
+function generateLocalSnapshot(
+  state: VoterModel,
+  persist: Persist,
+  source: PersistSource,
+): Persist {
+  const liveEntries = selectEntriesAfter(state.base, state.entries);
+  const position = liveEntries[source.random(liveEntries.length)];
+  const snapshot = position === undefined ? null : createSnapshot(position, generateBytes(source));
+  const entries = source.random(2) === 0 ? [] : generateEntries(state.last, persist.term, source);
   return { ...persist, snapshot, entries };
 }
 
-/** A leader's snapshot takes the log's place: it may end behind the log or contradict it. */
-function installing(state: VoterModel, persist: Persist, source: PersistSource): Persist {
+/** Generates a leader's snapshot, which may extend past the log or conflict with it. */
+function generateLeaderSnapshot(
+  state: VoterModel,
+  persist: Persist,
+  source: PersistSource,
+): Persist {
   const index = state.base.index + 1 + source.random(6);
-  const at = { index, term: persist.term };
-  const entries = source.random(2) === 0 ? [] : entriesAfter(at, persist.term, source);
+  const position = { index, term: persist.term };
+  const entries = source.random(2) === 0 ? [] : generateEntries(position, persist.term, source);
   const truncateFrom = state.base.index + 1;
-  return { ...persist, snapshot: makeSnapshot(at, bytesOf(source)), truncateFrom, entries };
+  return {
+    ...persist,
+    snapshot: createSnapshot(position, generateBytes(source)),
+    truncateFrom,
+    entries,
+  };
 }
 
-function bytesOf({ random }: PersistSource): Uint8Array {
+function generateBytes({ random }: PersistSource): Uint8Array {
   return new Uint8Array(random(1200)).fill(random(3));
 }

@@ -51,7 +51,7 @@ const RESPONSES = [
   ],
 ];
 
-/** RFC 7541, appendix C: several blocks on one connection, with the table's size after each. */
+/** RFC 7541, appendix C: consecutive blocks on one connection, with the table size after each. */
 const SEQUENCES = [
   {
     name: 'C.3 requests without Huffman',
@@ -139,38 +139,38 @@ describe('HPACK decoder, examples of RFC 7541', () => {
   });
 });
 
-describe('HPACK decoder, broken blocks', () => {
+describe('HPACK decoder, invalid blocks', () => {
   it.each([
     ['index 0', '80'],
     ['an index beyond both tables', 'be'],
     ['a name index beyond both tables', '7f 00 01 61'],
-    ['an integer without its end', 'ff 80'],
-    ['an integer beyond any bound', 'ff ff ff ff ff ff 7f'],
+    ['a truncated integer', 'ff 80'],
+    ['an oversized integer', 'ff ff ff ff ff ff 7f'],
     ['an integer of empty continuation bytes', 'ff 80 80 80 80 80 80 80 80 00'],
     ['a literal without a name', '00'],
     ['a literal without a value', '00 01 61'],
-    ['a text longer than the block', '00 01 61 05 61'],
-    ['a text of a broken length', '00 01 61 7f ff'],
-    ['Huffman text with the end symbol', '00 01 61 84 ff ff ff ff'],
+    ['a string longer than the block', '00 01 61 05 61'],
+    ['a string with an invalid length', '00 01 61 7f ff'],
+    ['a Huffman string with the EOS symbol', '00 01 61 84 ff ff ff ff'],
     ['Huffman padding of eight bits', '00 01 61 82 1f ff'],
     ['Huffman padding of zeros', '00 01 61 81 18'],
     ['a size update above the allowed size', '3f e2 1f'],
     ['a size update after a field', '82 20'],
     ['three size updates', '20 20 20 82'],
-  ])('%s is refused', (_name, block) => {
+  ])('rejects %s', (_name, block) => {
     expect(decode(new HpackDecoder(4096), hex(block))).toBeNull();
   });
 });
 
 describe('HPACK decoder, the dynamic table', () => {
-  it('is emptied by a size update to 0, and refilled after one back', () => {
+  it('is emptied by a size update to 0, and refills after a second update', () => {
     const decoder = new HpackDecoder(4096);
     decode(decoder, hex('40 01 61 01 62'));
     expect(decode(decoder, hex('20 3f e1 1f 40 01 63 01 64 be'))).toEqual(['c: d', 'c: d']);
     expect(decoder.tableBytes).toBe(34);
   });
 
-  it('is emptied by a field larger than it, which is decoded all the same', () => {
+  it('is emptied by an oversized field, which is still decoded', () => {
     const decoder = new HpackDecoder(40);
     decode(decoder, hex('40 01 61 01 62'));
     expect(decode(decoder, hex('40 05 61 61 61 61 61 05 62 62 62 62 62'))).toEqual([
@@ -189,7 +189,7 @@ describe('HPACK decoder, the dynamic table', () => {
     expect(decoder.generation).toBe(2);
   });
 
-  it('keeps what a plain list of newest fields would keep', () => {
+  it('matches a simple list of the newest fields', () => {
     const names = fc.array(fc.stringMatching(/^[a-z]{1,20}$/), { maxLength: 80 });
     fc.assert(
       fc.property(names, fc.integer({ min: 0, max: 600 }), (texts, bytesMax) => {
@@ -198,7 +198,7 @@ describe('HPACK decoder, the dynamic table', () => {
         for (const text of texts) {
           const literal = Uint8Array.from([0x40, text.length, ...Buffer.from(text), 0]);
           decode(decoder, literal);
-          kept = fitting([text, ...kept], bytesMax);
+          kept = takeFitting([text, ...kept], bytesMax);
         }
         const all = Uint8Array.from(kept.map((_text, age) => 0x80 | (62 + age)).slice(0, 60));
         expect(decode(decoder, all)).toEqual(kept.map((text) => `${text}: `).slice(0, 60));
@@ -207,17 +207,17 @@ describe('HPACK decoder, the dynamic table', () => {
   });
 });
 
-function fitting(texts: string[], bytesMax: number): string[] {
+function takeFitting(texts: string[], bytesMax: number): string[] {
   let bytes = 0;
-  const rest = texts.findIndex((text) => {
+  const firstEvicted = texts.findIndex((text) => {
     bytes += text.length + 32;
     return bytes > bytesMax;
   });
-  return rest < 0 ? texts : texts.slice(0, rest);
+  return firstEvicted < 0 ? texts : texts.slice(0, firstEvicted);
 }
 
 describe('HPACK decoder and encoder', () => {
-  it('give back any fields', () => {
+  it('round-trip any fields', () => {
     const latin1 = fc
       .array(fc.integer({ min: 0, max: 255 }), { maxLength: 300 })
       .map((codes) => String.fromCharCode(...codes));
@@ -230,7 +230,7 @@ describe('HPACK decoder and encoder', () => {
     );
   });
 
-  it('answer any bytes without an exception', () => {
+  it('handle arbitrary bytes without throwing', () => {
     fc.assert(
       fc.property(fc.array(fc.uint8Array({ maxLength: 64 }), { maxLength: 8 }), (blocks) => {
         const decoder = new HpackDecoder(128);
@@ -247,7 +247,7 @@ describe('HPACK decoder and encoder', () => {
 });
 
 describe('a field list', () => {
-  it('measures what is beyond its bound without keeping it', () => {
+  it('measures fields beyond its limit without storing them', () => {
     const decoder = new HpackDecoder(4096);
     const list = new FieldList(100);
     const bomb = Uint8Array.from([0x40, 1, 0x61, 1, 0x62, ...new Array<number>(500).fill(0xbe)]);

@@ -3,7 +3,7 @@ import { HeaderField, HeaderFieldKind } from '../../../../src/wire/http2/hpack/h
 
 describe('a header field', () => {
   it.each([
-    ['grpc-timeout', '20m', HeaderFieldKind.OF_CALL],
+    ['grpc-timeout', '20m', HeaderFieldKind.GRPC],
     [':method', 'POST', HeaderFieldKind.METHOD],
     [':scheme', 'http', HeaderFieldKind.SCHEME],
     [':authority', '', HeaderFieldKind.AUTHORITY],
@@ -28,7 +28,7 @@ describe('a header field', () => {
     expect(new HeaderField(name, value).kind).toBe(kind);
   });
 
-  it('costs its texts and 32 bytes', () => {
+  it('has the size of its name and value plus 32 bytes', () => {
     expect(new HeaderField('abc', 'de').size).toBe(37);
   });
 });

@@ -15,13 +15,13 @@ export const file_envoy_type_v3_ratelimit_unit: GenFile = /*@__PURE__*/
   fileDesc("CiJlbnZveS90eXBlL3YzL3JhdGVsaW1pdF91bml0LnByb3RvEg1lbnZveS50eXBlLnYzKmYKDVJhdGVMaW1pdFVuaXQSCwoHVU5LTk9XThAAEgoKBlNFQ09ORBABEgoKBk1JTlVURRACEggKBEhPVVIQAxIHCgNEQVkQBBIJCgVNT05USBAFEggKBFlFQVIQBhIICgRXRUVLEAdiBnByb3RvMw");
 
 /**
- * The length of a limit's window, as a caller may ask for it in an override.
+ * The window length of a limit that the caller supplies in a request.
  *
  * @generated from enum envoy.type.v3.RateLimitUnit
  */
 export const RateLimitUnit = {
   /**
-   * Not said. An override with it is refused.
+   * Unspecified. A request that supplies a limit with this unit is invalid.
    *
    * @generated from enum value: UNKNOWN = 0;
    */
@@ -70,7 +70,7 @@ export const RateLimitUnit = {
 } as const;
 
 /**
- * The length of a limit's window, as a caller may ask for it in an override.
+ * The window length of a limit that the caller supplies in a request.
  *
  * @generated from enum envoy.type.v3.RateLimitUnit
  */

@@ -19,7 +19,7 @@ export const file_grpc_health_v1_health: GenFile = /*@__PURE__*/
  */
 export type HealthCheckRequest = Message<"grpc.health.v1.HealthCheckRequest"> & {
   /**
-   * Empty asks for the server as a whole.
+   * Empty selects the server as a whole.
    *
    * @generated from field: string service = 1;
    */
@@ -70,7 +70,7 @@ export const HealthCheckResponse_ServingStatus = {
   NOT_SERVING: 2,
 
   /**
-   * Only Watch answers it.
+   * Returned only by Watch.
    *
    * @generated from enum value: SERVICE_UNKNOWN = 3;
    */
@@ -106,7 +106,7 @@ export const HealthListRequestSchema: GenMessage<HealthListRequest> = /*@__PURE_
  */
 export type HealthListResponse = Message<"grpc.health.v1.HealthListResponse"> & {
   /**
-   * By service.
+   * Keyed by service name.
    *
    * @generated from field: map<string, grpc.health.v1.HealthCheckResponse> statuses = 1;
    */
@@ -125,7 +125,7 @@ export const HealthListResponseSchema: GenMessage<HealthListResponse> = /*@__PUR
  */
 export const Health: GenService<{
   /**
-   * The state now. An unknown service is NOT_FOUND.
+   * Returns the current status. Fails with NOT_FOUND for an unknown service.
    *
    * @generated from rpc grpc.health.v1.Health.Check
    */
@@ -135,8 +135,8 @@ export const Health: GenService<{
     output: typeof HealthCheckResponseSchema;
   },
   /**
-   * The state now and at each change of it. An unknown service is told SERVICE_UNKNOWN and stays
-   * subscribed.
+   * Streams the current status and every change. For an unknown service, it sends SERVICE_UNKNOWN
+   * and keeps the stream open.
    *
    * @generated from rpc grpc.health.v1.Health.Watch
    */
@@ -146,7 +146,7 @@ export const Health: GenService<{
     output: typeof HealthCheckResponseSchema;
   },
   /**
-   * The states of all services.
+   * Returns the status of every service.
    *
    * @generated from rpc grpc.health.v1.Health.List
    */

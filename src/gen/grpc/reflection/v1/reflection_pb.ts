@@ -144,7 +144,7 @@ export const ServerReflectionResponseSchema: GenMessage<ServerReflectionResponse
  */
 export type FileDescriptorResponse = Message<"grpc.reflection.v1.FileDescriptorResponse"> & {
   /**
-   * Serialised google.protobuf.FileDescriptorProto: the file and all that it imports.
+   * Serialized google.protobuf.FileDescriptorProto messages for the file and all of its imports.
    *
    * @generated from field: repeated bytes file_descriptor_proto = 1;
    */
@@ -241,7 +241,7 @@ export const ErrorResponseSchema: GenMessage<ErrorResponse> = /*@__PURE__*/
  */
 export const ServerReflection: GenService<{
   /**
-   * One answer for each question, in order.
+   * Sends one response per request, in order.
    *
    * @generated from rpc grpc.reflection.v1.ServerReflection.ServerReflectionInfo
    */

@@ -1,5 +1,5 @@
-// Written from the field numbers of the reference's xDS resource as of 2026-07-05: one limits file,
-// as a management server delivers it. Type URL
+// Written from the field numbers of envoyproxy/ratelimit's xDS resource as of 2026-07-05. It is the
+// equivalent of one limits file, delivered by an xDS control plane with the type URL
 // type.googleapis.com/ratelimit.config.ratelimit.v3.RateLimitConfig.
 // The resource has no value_to_metric and no share_threshold.
 
@@ -78,28 +78,28 @@ export type RateLimitDescriptor = Message<"ratelimit.config.ratelimit.v3.RateLim
   descriptors: RateLimitDescriptor[];
 
   /**
-   * Counted as usual, answered OK.
+   * Requests are counted as usual but always allowed.
    *
    * @generated from field: bool shadow_mode = 5;
    */
   shadowMode: boolean;
 
   /**
-   * Counts are kept per value asked for.
+   * Metrics are reported separately for each requested value.
    *
    * @generated from field: bool detailed_metric = 6;
    */
   detailedMetric: boolean;
 
   /**
-   * The request is over only when all its quota limits are.
+   * The request is over the limit only if all of its quota limits are exceeded.
    *
    * @generated from field: bool quota_mode = 7;
    */
   quotaMode: boolean;
 
   /**
-   * Handed to Envoy as dynamic metadata when the descriptor passes.
+   * Returned to Envoy as dynamic metadata when the descriptor is allowed.
    *
    * @generated from field: google.protobuf.Struct metadata = 8;
    */
@@ -133,7 +133,7 @@ export type RateLimitPolicy = Message<"ratelimit.config.ratelimit.v3.RateLimitPo
   unlimited: boolean;
 
   /**
-   * By which another policy may replace this one.
+   * Another policy can use this name to replace this policy.
    *
    * @generated from field: string name = 4;
    */
@@ -153,7 +153,7 @@ export const RateLimitPolicySchema: GenMessage<RateLimitPolicy> = /*@__PURE__*/
   messageDesc(file_ratelimit_config_ratelimit_v3_rls_conf, 2);
 
 /**
- * A policy that is dropped from the request when this one was met.
+ * Names a policy to ignore for a request that matches the replacing policy.
  *
  * @generated from message ratelimit.config.ratelimit.v3.RateLimitReplace
  */
@@ -172,7 +172,7 @@ export const RateLimitReplaceSchema: GenMessage<RateLimitReplace> = /*@__PURE__*
   messageDesc(file_ratelimit_config_ratelimit_v3_rls_conf, 3);
 
 /**
- * The numbers of envoy.type.v3.RateLimitUnit.
+ * Has the same values as envoy.type.v3.RateLimitUnit.
  *
  * @generated from enum ratelimit.config.ratelimit.v3.RateLimitUnit
  */
@@ -219,7 +219,7 @@ export const RateLimitUnit = {
 } as const;
 
 /**
- * The numbers of envoy.type.v3.RateLimitUnit.
+ * Has the same values as envoy.type.v3.RateLimitUnit.
  *
  * @generated from enum ratelimit.config.ratelimit.v3.RateLimitUnit
  */

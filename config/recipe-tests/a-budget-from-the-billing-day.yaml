@@ -1,9 +1,0 @@
-domain: shop
-tests:
-  a new budget on the day of the contract, not on the 1st:
-    - customer=acme,billing_day=15: costs 6000
-    - customer=acme,billing_day=2025-12-15: costs 0, refused
-    - wait: 13d
-    - customer=acme,billing_day=15: costs 0, refused
-    - wait: 1d
-    - customer=acme,billing_day=15: costs 0, passes

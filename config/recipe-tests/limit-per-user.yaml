@@ -1,0 +1,5 @@
+domain: shop
+tests:
+  each user has a separate counter:
+    - user=ann: 100 pass, then refused
+    - user=bob: 100 pass, then refused

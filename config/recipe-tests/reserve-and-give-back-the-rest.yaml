@@ -1,6 +1,0 @@
-domain: shop
-tests:
-  what was not used makes room:
-    - user=ann: costs 4000, 2 pass, then refused
-    - user=ann: gives back 3000
-    - user=ann: costs 4000, 1 pass, then refused

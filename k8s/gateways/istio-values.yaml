@@ -1,0 +1,22 @@
+# Makes an Istio gateway export Envoy's rate limit statistics. Istio drops them by default, and then the WeirBypassed
+# alert cannot fire. These are values for Istio's gateway chart, to use together with istio.yaml:
+#
+#   helm upgrade istio-ingressgateway istio/gateway --namespace istio-system --reuse-values --values istio-values.yaml
+#
+# With istioctl, put `podAnnotations` under `spec.components.ingressGateways[].k8s` in the IstioOperator. Envoy reads the
+# matcher only at startup, so an EnvoyFilter cannot set it and the gateway pods must restart.
+#
+# If the pods already have this annotation, or the mesh has a proxyStatsMatcher, copy the existing entries here.
+# A sidecar.istio.io/statsInclusionSuffixes or statsInclusionPrefixes annotation overrides the corresponding list.
+podAnnotations:
+  proxy.istio.io/config: |
+    proxyStatsMatcher:
+      # The filter counts its results under the cluster of each route, not under Weir's cluster.
+      inclusionSuffixes:
+        - .ratelimit.ok
+        - .ratelimit.over_limit
+        - .ratelimit.error
+        - .ratelimit.failure_mode_allowed
+      # These are the latency, timeouts and circuit breaker overflows of the calls to Weir.
+      inclusionPrefixes:
+        - cluster.outbound|8081||weir.weir.svc.cluster.local

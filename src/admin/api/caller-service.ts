@@ -1,0 +1,25 @@
+/** The admin API method that tells a client what its token permits. */
+import { create } from '@bufbuild/protobuf';
+import { GetCallerResponseSchema } from '../../gen/weir/admin/v1/admin_pb.ts';
+import type { AdminContext, Methods } from './context.ts';
+import { CALLER } from './domain-access.ts';
+
+export function createCallerService({
+  ruleSource,
+  fleet,
+  customerLimits,
+}: Pick<AdminContext, 'ruleSource' | 'fleet' | 'customerLimits'>): Methods<'getCaller'> {
+  return {
+    getCaller: (_, { values }) => {
+      const { name = '', role = 'change', domains } = values.get(CALLER) ?? {};
+      return create(GetCallerResponseSchema, {
+        name,
+        role,
+        isRestricted: domains !== undefined,
+        domains: [...(domains ?? ruleSource.current?.domains.keys() ?? [])].sort(),
+        fleet,
+        hasCustomerStore: customerLimits !== null,
+      });
+    },
+  };
+}

@@ -1,0 +1,53 @@
+/** The dependencies of the admin API methods. */
+import type { HandlerContext, ServiceImpl } from '@connectrpc/connect';
+import type { Audit } from '../../core/events/event.ts';
+import type { WallMs } from '../../core/time.ts';
+import type { AdminService } from '../../gen/weir/admin/v1/admin_pb.ts';
+import type { CustomerService } from '../../gen/weir/admin/v1/customer_pb.ts';
+import type { Replica } from '../../http/replica.ts';
+import type { RuleSource } from '../../limiter/rule-source.ts';
+import type { CustomerStore } from '../../overrides/customer-limits/customer-store.ts';
+import type { OverrideController, OverrideWriter } from '../../overrides/override-controller.ts';
+import type { Logger } from '../../telemetry/logger.ts';
+import type { UsageLister } from '../../usage/usage-lister.ts';
+import type { LiveMonitor } from '../live/live-monitor.ts';
+import type { ReplicaRegistry } from '../live/replica-registry.ts';
+import { CALLER } from './domain-access.ts';
+import type { History } from './history.ts';
+
+export interface AdminContext {
+  readonly ruleSource: Pick<RuleSource, 'current' | 'texts'>;
+  readonly replica: Pick<Replica, 'counters' | 'explain'>;
+  /** For reading. Changes go through `overrideWriter`, so that they reach the other replicas. */
+  readonly overrides: Pick<OverrideController, 'set' | 'active' | 'preview'>;
+  readonly overrideWriter: OverrideWriter;
+  /** Null without Redis, and behind a Redis proxy. */
+  readonly customerLimits: CustomerStore | null;
+  readonly history: History;
+  /** Null without Redis. */
+  readonly registry: Pick<ReplicaRegistry, 'list'> | null;
+  readonly live: Pick<LiveMonitor, 'collectReports' | 'tail'>;
+  readonly listUsage: UsageLister['list'];
+  /** The display name of this group of replicas. It may be empty. */
+  readonly fleet: string;
+  readonly hasOverLimitCache: boolean;
+  readonly wallNow: () => WallMs;
+  /** `announce` logs changes regardless of LOG_LEVEL. */
+  readonly logger: Pick<Logger, 'announce'>;
+  readonly audit: Audit;
+}
+
+export type Methods<M extends keyof ServiceImpl<typeof AdminService>> = Pick<
+  ServiceImpl<typeof AdminService>,
+  M
+>;
+
+export type CustomerMethods<M extends keyof ServiceImpl<typeof CustomerService>> = Pick<
+  ServiceImpl<typeof CustomerService>,
+  M
+>;
+
+/** Returns the author of a change. The name of a token takes precedence over the name in the request. */
+export function resolveAuthor({ values }: HandlerContext, requested: string): string {
+  return values.get(CALLER)?.name ?? requested;
+}

@@ -1,0 +1,230 @@
+/** The admin API methods that read and credit a descriptor's counters. A credit subtracts hits from a counter. */
+import { create } from '@bufbuild/protobuf';
+import { timestampFromMs } from '@bufbuild/protobuf/wkt';
+import { getErrorMessage } from '../../core/error-text.ts';
+import {
+  createInvalidError,
+  createNotFoundError,
+  ignoreNotFound,
+  OperationError,
+  rethrowAsUnavailable,
+} from '../../core/operation-error.ts';
+import { formatRoughDuration } from '../../core/rough-duration.ts';
+import {
+  describeInvalidDescriptor,
+  formatDescriptor,
+  parseDescriptor,
+} from '../../core/rules/parse-descriptor.ts';
+import { createDescriptor } from '../../core/rules/request.ts';
+import type { WallMs } from '../../core/time.ts';
+import { escapeInvisible } from '../../core/visible-text.ts';
+import {
+  type Counter,
+  CounterSchema,
+  type CreditCountersRequest,
+  CreditCountersResponseSchema,
+  GetCountersResponseSchema,
+  type Target,
+  TargetSchema,
+} from '../../gen/weir/admin/v1/admin_pb.ts';
+import type { CounterReading } from '../../http/replica.ts';
+import { findDomain } from '../../limiter/rule-source.ts';
+import { checkAuthor } from '../../overrides/override-set.ts';
+import { type AdminContext, type Methods, resolveAuthor } from './context.ts';
+import { requireDomain } from './customers/customer-target.ts';
+import { getCallerDomains } from './domain-access.ts';
+import { type Change, recordChanges } from './history.ts';
+
+export function createCounterService(
+  context: AdminContext,
+): Methods<'getCounters' | 'creditCounters'> {
+  const { replica, wallNow } = context;
+
+  const read = async (target: Target, credit: number): Promise<readonly CounterReading[]> => {
+    const { domain, entries, rule: limit } = target;
+    const descriptor = entries.map(({ key, value }) => ({ key, value }));
+    return await replica
+      .counters({ domain, entries: descriptor, limit, credit })
+      .catch(rethrowAsUnavailable);
+  };
+
+  return {
+    getCounters: async ({ target = create(TargetSchema) }, call) => {
+      const { domain, entries, rule } = target;
+      const text = formatDescriptor(entries);
+      if (parseDescriptor(text) === null)
+        throw createInvalidError(describeInvalidDescriptor(escapeInvisible(text)));
+      // The explanation of an unknown domain lists the other domains.
+      if (getCallerDomains(call) !== null) requireDomain(context.ruleSource, domain);
+      const { status, lines } = await replica.explain(domain, text, 'text');
+      if (status >= 500) throw new OperationError('unavailable', lines.join('\n'));
+      if (status !== 200) throw createNotFoundError(lines.join('\n'));
+      // If the descriptor has no limit, the explanation says why.
+      const readings = await (rule === ''
+        ? read(target, 0).catch(ignoreNotFound)
+        : read(target, 0));
+      const counters = readings.map((reading) => toCounterMessage(target, reading, wallNow()));
+      return create(GetCountersResponseSchema, { counters, explanation: [...lines] });
+    },
+
+    creditCounters: async ({ target = create(TargetSchema), validateOnly, ...request }, call) => {
+      const hits = parseHits(request);
+      const author = { by: resolveAuthor(call, request.by), reason: request.reason };
+      checkAuthor(author);
+      const change = {
+        ...author,
+        action: hits === Infinity ? 'counter-reset' : 'counter-refunded',
+      } as const;
+      if (target.entries.length === 0)
+        throw createInvalidError('target.entries: is required to identify the descriptor');
+      const readings = await read(target, validateOnly ? 0 : hits);
+      if (readings.every((reading) => reading.error !== null)) {
+        if (readings.some(({ isOutcomeUnknown }) => isOutcomeUnknown))
+          await recordCredit(context, target, change, readings);
+        throw new OperationError('unavailable', readings.map(describeEffect).join('\n'));
+      }
+      const changed = readings.map((reading) =>
+        validateOnly
+          ? {
+              ...reading,
+              after: Math.max(0, reading.before - hits),
+              isBlockLifted: hits === Infinity,
+            }
+          : reading,
+      );
+      const effects = changed.map(describeEffect);
+      if (validateOnly) effects.push('nothing was changed');
+      else effects.push(...(await recordCredit(context, target, change, changed)));
+      const counters = changed.map((reading) => toCounterMessage(target, reading, wallNow()));
+      return create(CreditCountersResponseSchema, { counters, effects });
+    },
+  };
+}
+
+/** Returns a sentence for the caller if the history could not be written. */
+async function recordCredit(
+  context: AdminContext,
+  target: Target,
+  change: Pick<Change, 'action' | 'by' | 'reason'>,
+  readings: readonly CounterReading[],
+): Promise<string[]> {
+  const { logger, audit, overrideWriter, hasOverLimitCache } = context;
+  const [{ domain, entries }, { by, reason }] = [target, change];
+  const hits = readings.reduce((sum, { before, after }) => sum + before - after, 0);
+  const uncertainLimits = readings
+    .filter(({ isOutcomeUnknown }) => isOutcomeUnknown)
+    .map(formatLimitName);
+  const credit = { domain, descriptor: formatDescriptor(entries), hits, by, reason };
+  const unblocked = readings.filter(({ isBlockLifted }) => isBlockLifted).map(formatLimitName);
+  const details = {
+    ...credit,
+    ...(unblocked.length > 0 && { unblocked: unblocked.join(', ') }),
+    ...(uncertainLimits.length > 0 && { unsure: uncertainLimits.join(', ') }),
+  };
+  logger.announce('counters were credited', details);
+  audit({ name: 'counter-credited', details });
+  const historyTexts = await recordChanges(context, [
+    { ...change, ...describeCredit(context, target, readings) },
+  ]);
+  // Each replica caches which counters are over their limit, and would keep rejecting requests. The credited keys are
+  // therefore sent to all replicas, along with the overrides.
+  const counters = readings.flatMap((reading) => reading.creditedCounter ?? []);
+  if (counters.length === 0 || !hasOverLimitCache) return historyTexts;
+  try {
+    await overrideWriter.change({ kind: 'credit', counters });
+    return historyTexts;
+  } catch (cause) {
+    const text = `the counters were credited, but the over-limit caches could not be cleared, so replicas may reject requests until the window ends: ${getErrorMessage(cause)}`;
+    throw new OperationError('unavailable', text, { cause });
+  }
+}
+
+function describeCredit(
+  { ruleSource }: AdminContext,
+  { domain, entries, rule }: Target,
+  readings: readonly CounterReading[],
+): Omit<Change, 'action' | 'by' | 'reason'> {
+  const requested = createDescriptor(entries);
+  // A customer's history is listed under the descriptor without the billing day.
+  const counted = findDomain(ruleSource, domain)?.extractStartDays(requested, null) ?? requested;
+  const credited = readings.filter(
+    ({ error, isOutcomeUnknown }) => error === null || isOutcomeUnknown,
+  );
+  const list = (describe: (reading: CounterReading) => string): string =>
+    credited.map((reading) => `${formatLimitName(reading)}: ${describe(reading)}`).join('; ');
+  return {
+    domain,
+    descriptor: formatDescriptor(counted.entries),
+    rule,
+    before: list(({ before, blockedMs }) => `${before} used${blockedMs ? ', blocked' : ''}`),
+    after: list(({ after, isOutcomeUnknown }) => (isOutcomeUnknown ? 'unknown' : `${after} used`)),
+  };
+}
+
+function parseHits({ amount }: Pick<CreditCountersRequest, 'amount'>): number {
+  if (amount.case === undefined) throw createInvalidError('amount is missing: set hits or all');
+  if (amount.case === 'all') {
+    if (amount.value) return Infinity;
+    throw createInvalidError('all: must be true; for a partial credit, set hits instead');
+  }
+  const { value } = amount;
+  if (Number.isSafeInteger(value) && value > 0) return value;
+  throw createInvalidError(`hits: must be a positive integer, not ${value}`);
+}
+
+export function toCounterMessage(
+  { domain, entries }: Target,
+  {
+    rule,
+    name,
+    allows,
+    capacity,
+    after,
+    resetMs,
+    isShadowMode,
+    isFromRequest,
+    blockedMs,
+    isBlockLifted,
+    isCustomerBlocked = false,
+    billingDay = '',
+    error,
+  }: CounterReading,
+  now: WallMs,
+): Counter {
+  const isBlocked = blockedMs !== undefined && isBlockLifted !== true;
+  return create(CounterSchema, {
+    target: { domain, rule, entries },
+    name,
+    allows,
+    capacity,
+    ...(error === null && { used: after }),
+    ...(after > 0 && { resetsAt: timestampFromMs(now + Math.ceil(resetMs)) }),
+    isTrial: isShadowMode && !isCustomerBlocked,
+    isBlocked: isCustomerBlocked,
+    billingDay,
+    fromRequest: isFromRequest,
+    ...(isBlocked && { blockedUntil: timestampFromMs(now + Math.ceil(blockedMs)) }),
+    isOver: isBlocked || isCustomerBlocked || (error === null && after >= capacity),
+    unknown: error ?? '',
+  });
+}
+
+function describeEffect(reading: CounterReading): string {
+  const { before, after, capacity, error, isOutcomeUnknown = false } = reading;
+  if (isOutcomeUnknown) {
+    return `${formatLimitName(reading)}: the credit may or may not have been applied (check with weir counter get): ${error}`;
+  }
+  if (error !== null) return `${formatLimitName(reading)}: not credited: ${error}`;
+  return `${formatLimitName(reading)}: ${after} of ${capacity} used (was ${before})${describeBlock(reading)}`;
+}
+
+function describeBlock({ blockedMs, isBlockLifted }: CounterReading): string {
+  if (blockedMs === undefined) return '';
+  if (isBlockLifted === true) return ', block lifted';
+  const duration = formatRoughDuration(Math.ceil(blockedMs / 1000));
+  return `, still blocked for ${duration} (weir counter reset lifts the block)`;
+}
+
+function formatLimitName({ name, rule, allows, isFromRequest }: CounterReading): string {
+  return isFromRequest && allows !== '' ? `${rule} (${allows} from the request)` : name || rule;
+}

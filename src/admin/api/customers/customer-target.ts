@@ -1,0 +1,124 @@
+/** Resolves the customer that a request names, and computes the record that a change leaves. */
+import {
+  applyCustomerChange,
+  type CustomerChange,
+  findCustomerRules,
+} from '../../../core/customers/customer-change.ts';
+import {
+  type CustomerRecord,
+  EMPTY_RECORD,
+  formatCustomerRecord,
+  parseCustomerRecord,
+} from '../../../core/customers/customer-record.ts';
+import {
+  createInvalidError,
+  createNotFoundError,
+  OperationError,
+} from '../../../core/operation-error.ts';
+import type { DomainRules } from '../../../core/rules/domain-rules.ts';
+import {
+  describeInvalidDescriptor,
+  formatDescriptor,
+  parseDescriptor,
+} from '../../../core/rules/parse-descriptor.ts';
+import type { Rule } from '../../../core/rules/rule.ts';
+import { findDomain } from '../../../limiter/rule-source.ts';
+import type { Entries } from '../../../overrides/customer-limits/customer-limits.ts';
+import type { CustomerStore } from '../../../overrides/customer-limits/customer-store.ts';
+import type { AdminContext } from '../context.ts';
+
+const DESCRIPTOR_LENGTH_MAX = 1000;
+export const RECORD_LENGTH_MAX = 1000;
+/** The maximum name length for a domain that has no limits file. Redis stores the name with every record. */
+const DOMAIN_LENGTH_MAX = 1024;
+
+export interface CustomerTarget {
+  /** Canonical, and without a billing day entry. */
+  readonly descriptor: string;
+  readonly entries: Entries;
+  /** The descriptor as the request gave it, which may include a billing day entry. */
+  readonly requestedEntries: Entries;
+  /** The limits that the files give the descriptor. */
+  readonly rules: readonly Rule[];
+}
+
+export function requireStore({
+  customerLimits,
+}: Pick<AdminContext, 'customerLimits'>): CustomerStore {
+  if (customerLimits !== null) return customerLimits;
+  const text =
+    'customer limits require a direct connection to Redis (no proxy): set the limits in a limits file instead';
+  throw new OperationError('unsupported', text);
+}
+
+export function requireDomain(ruleSource: AdminContext['ruleSource'], domain: string): DomainRules {
+  const rules = findDomain(ruleSource, domain);
+  if (rules !== undefined) return rules;
+  if (domain === '') throw createInvalidError('domain: is required');
+  throw createNotFoundError(`domain: no active limits file defines '${domain}'`);
+}
+
+export function checkDomainName(domain: string): void {
+  if (domain.length > DOMAIN_LENGTH_MAX)
+    throw createInvalidError(`domain: is longer than ${DOMAIN_LENGTH_MAX} characters`);
+}
+
+export function resolveCustomer(domain: DomainRules | undefined, text: string): CustomerTarget {
+  if (text.length > DESCRIPTOR_LENGTH_MAX)
+    throw createInvalidError(`descriptor is longer than ${DESCRIPTOR_LENGTH_MAX} characters`);
+  const parsed = parseDescriptor(text);
+  if (parsed === null) throw createInvalidError(describeInvalidDescriptor(text));
+  const counted = domain?.extractStartDays(parsed, null).entries ?? [];
+  const entries = counted.length === 0 ? parsed.entries : counted;
+  return {
+    descriptor: formatDescriptor(entries),
+    entries,
+    requestedEntries: parsed.entries,
+    rules: findCustomerRules(domain, entries),
+  };
+}
+
+/**
+ * Resolves the target of a change. A change that only removes fields takes the descriptor literally, so that it reaches
+ * records that an edit of the limits files has left without a rule.
+ */
+export function resolveChangedCustomer(
+  domain: { readonly name: string; readonly rules: DomainRules | undefined },
+  text: string,
+  change: CustomerChange,
+): CustomerTarget {
+  const target = resolveCustomer(domain.rules, text);
+  const { descriptor, entries, requestedEntries, rules } = target;
+  const hasBillingDayEntry = entries.length < requestedEntries.length;
+  if (!setsAnyValue(change)) return hasBillingDayEntry ? resolveCustomer(undefined, text) : target;
+  if (hasBillingDayEntry) {
+    throw createInvalidError(
+      `'${text}' is counted as '${descriptor}': use that descriptor, and set the day with --billing-day 15 or starts_on 15`,
+    );
+  }
+  if (rules.length === 0)
+    throw createInvalidError(`'${text}' has no limit in the domain '${domain.name}'`);
+  return target;
+}
+
+export function setsAnyValue({ plan, limits = [], billingDay, blocked }: CustomerChange): boolean {
+  return Boolean(plan || billingDay || blocked) || limits.some(({ amount }) => amount !== '');
+}
+
+/** Returns the stored text after the change. Throws an OperationError if the change is invalid. */
+export function changeRecordText(
+  text: string,
+  change: CustomerChange,
+  rules: readonly Rule[],
+): string {
+  const changed = formatCustomerRecord(applyCustomerChange(readRecord(text), change, rules));
+  if (changed.length > RECORD_LENGTH_MAX)
+    throw createInvalidError(`the record is longer than ${RECORD_LENGTH_MAX} characters`);
+  // Version 0.3.0 stored texts as they were typed, and another spelling of a record is not a change.
+  return changed !== '' && changed === formatCustomerRecord(readRecord(text)) ? text : changed;
+}
+
+/** The request path ignores a text that it cannot parse, so the API treats it as an empty record too. */
+export function readRecord(text: string): CustomerRecord {
+  return parseCustomerRecord(text) ?? EMPTY_RECORD;
+}

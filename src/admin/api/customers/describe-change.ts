@@ -1,0 +1,209 @@
+/** Describes records and their changes to callers, the log, the event stream and the history. */
+import { create } from '@bufbuild/protobuf';
+import {
+  findIneffectiveParts,
+  resolveBillingDay,
+} from '../../../core/customers/customer-change.ts';
+import {
+  type CustomerRecord,
+  describeCustomerRecord,
+  findPlanRequests,
+  resolveRecordRequests,
+} from '../../../core/customers/customer-record.ts';
+import { formatRuleLimit } from '../../../core/rules/format-rule-limit.ts';
+import type { Rule } from '../../../core/rules/rule.ts';
+import { formatStartDay } from '../../../core/rules/start-day.ts';
+import { type Customer, CustomerSchema } from '../../../gen/weir/admin/v1/customer_pb.ts';
+import type { Entries } from '../../../overrides/customer-limits/customer-limits.ts';
+import type {
+  ChangeCounts,
+  HistoryNote,
+  RecordChange,
+} from '../../../overrides/customer-limits/customer-store.ts';
+import type { OverrideAuthor } from '../../../overrides/override-set.ts';
+import type { AdminContext } from '../context.ts';
+import { ENTRIES_PER_REQUEST_MAX, toHistoryNote } from '../history.ts';
+import { type CustomerTarget, readRecord } from './customer-target.ts';
+
+/** Keeps an import's history entry no larger than other entries can be. It has room for about 100 changes. */
+const LISTED_CHANGES_LENGTH_MAX = 4000;
+
+/** Who changes which domain, and why. */
+export interface ChangeOrigin extends OverrideAuthor {
+  readonly domain: string;
+}
+
+export function toCustomerMessage(
+  domain: string,
+  descriptor: string,
+  record: CustomerRecord,
+): Customer {
+  const { plan, numbers, billingDay, isBlocked } = record;
+  return create(CustomerSchema, {
+    domain,
+    descriptor,
+    plan,
+    limits: numbers.map(({ name, requests, per }) => ({ name, amount: `${requests}${per}` })),
+    billingDay,
+    blocked: isBlocked,
+    summary: describeCustomerRecord(record),
+  });
+}
+
+/** A side without a record is absent. */
+export function toBeforeAndAfter(
+  domain: string,
+  { descriptor, before, after }: RecordChange,
+): { before?: Customer; after?: Customer } {
+  return {
+    ...(before !== '' && { before: toCustomerMessage(domain, descriptor, readRecord(before)) }),
+    ...(after !== '' && { after: toCustomerMessage(domain, descriptor, readRecord(after)) }),
+  };
+}
+
+/** Returns one sentence per effect, or none if the record is unchanged. */
+export function describeEffects(
+  { rules, entries }: CustomerTarget,
+  change: RecordChange,
+): string[] {
+  if (change.before === change.after) return [];
+  const [before, after] = [readRecord(change.before), readRecord(change.after)];
+  const effects = rules.flatMap((rule) => [
+    ...describeLimitEffect(rule, before, after),
+    ...(movesCounter(rule, before, after) ? [describeNewCounter(rule, before, after)] : []),
+  ]);
+  if (after.isBlocked)
+    effects.push(
+      'the customer is blocked: requests with this descriptor are rejected and use no quota',
+    );
+  else if (before.isBlocked) effects.push('the customer is no longer blocked');
+  if (change.after !== '') effects.push(...warnOfPattern(entries));
+  return [...effects, ...findIneffectiveParts(after, rules)];
+}
+
+/** Version 0.3.0 had no blocks, so operators used a number of 0, which unblocking does not remove. */
+export function warnOfZeroLimits({ rules }: CustomerTarget, { after }: RecordChange): string[] {
+  const record = readRecord(after);
+  return rules
+    .filter((rule) => resolveRecordRequests(record, rule) === 0)
+    .map(
+      ({ name, path }) =>
+        `${name || path}: the customer's limit is still 0: change it with weir customer set`,
+    );
+}
+
+function describeLimitEffect(rule: Rule, before: CustomerRecord, after: CustomerRecord): string[] {
+  const [from, to] = [before, after].map((record) =>
+    formatRuleLimit(rule, resolveRecordRequests(record, rule) ?? rule.requestsPerUnit),
+  );
+  const name = rule.name || rule.path;
+  if (from !== to) return [`${name}: ${to} instead of ${from}`];
+  const planRequests = findPlanRequests(after.plan, rule);
+  if (before.plan === after.plan || planRequests === null) return [];
+  const ofPlan = formatRuleLimit(rule, planRequests);
+  return ofPlan === to
+    ? []
+    : [`${name}: the customer's own ${to} applies, not the plan's ${ofPlan}`];
+}
+
+export function startsNewCounter(rules: readonly Rule[], change: RecordChange): boolean {
+  if (change.before === change.after || rules.every(({ startsOn }) => startsOn === null))
+    return false;
+  const [before, after] = [readRecord(change.before), readRecord(change.after)];
+  return rules.some((rule) => movesCounter(rule, before, after));
+}
+
+/** If requests supply the day that applies without a record, the day is unknown, and the counter is assumed to move. */
+function movesCounter(rule: Rule, before: CustomerRecord, after: CustomerRecord): boolean {
+  const { startsOn, limit } = rule;
+  const days = [resolveBillingDay(before, rule), resolveBillingDay(after, rule)];
+  if (startsOn === null || days[0] === days[1]) return false;
+  const [from, to] = days.map((day) => (day === 0 ? limit.window : startsOn.getWindow(day)).id);
+  return startsOn.key !== '' || from !== to;
+}
+
+function describeNewCounter(rule: Rule, before: CustomerRecord, after: CustomerRecord): string {
+  const [from, to] = [resolveBillingDay(before, rule), resolveBillingDay(after, rule)];
+  const text = `${rule.name || rule.path}: a new counter starts, and usage so far no longer counts`;
+  const key = rule.startsOn?.key ?? '';
+  if (key === '' || (from > 0 && to > 0)) return text;
+  return `${text}, unless requests send ${formatStartDay(from || to)} as their ${key}`;
+}
+
+/** A `*` is a wildcard in limits files. It is not an error here, because real values can contain one. */
+export function warnOfPattern(entries: Entries): string[] {
+  return entries
+    .filter(({ value }) => value.includes('*'))
+    .map(
+      ({ value }) =>
+        `'${value}' is not a pattern: it matches only this exact value; for a pattern, add a rule to the limits file`,
+    );
+}
+
+export function countChanges(changes: readonly RecordChange[]): ChangeCounts {
+  const counts = { added: 0, changed: 0, unchanged: 0, removed: 0 };
+  for (const { before, after } of changes) {
+    if (before === after) counts.unchanged += 1;
+    else if (before === '') counts.added += 1;
+    else counts[after === '' ? 'removed' : 'changed'] += 1;
+  }
+  return counts;
+}
+
+export function buildHistoryNotes(
+  origin: ChangeOrigin,
+  changes: readonly RecordChange[],
+): HistoryNote[] {
+  const changed = changes.filter(({ before, after }) => before !== after);
+  if (changed.length > ENTRIES_PER_REQUEST_MAX)
+    return [buildImportNote(origin, countChanges(changes), changed)];
+  return changed.map((change) =>
+    toHistoryNote({
+      ...origin,
+      ...summarizeChange(change),
+      action: change.after === '' ? 'customer-deleted' : 'customer-set',
+    }),
+  );
+}
+
+/** `sample` holds some or all of the changes. The entry lists them only if they are complete and fit. */
+export function buildImportNote(
+  origin: ChangeOrigin,
+  counts: ChangeCounts,
+  sample: readonly RecordChange[],
+): HistoryNote {
+  const { added, changed, unchanged, removed } = counts;
+  const after = `${added} added, ${changed} changed, ${unchanged} unchanged, ${removed} removed`;
+  const changes = sample.map((change) => [change.descriptor, change.before, change.after] as const);
+  const isListed =
+    sample.length === added + changed + removed &&
+    JSON.stringify(changes).length <= LISTED_CHANGES_LENGTH_MAX;
+  return toHistoryNote({
+    ...origin,
+    action: 'customers-imported',
+    after,
+    counts,
+    ...(isListed && { changes }),
+  });
+}
+
+/** `change` is given if the request concerned one customer. */
+export function announceChange(
+  { logger, audit }: Pick<AdminContext, 'logger' | 'audit'>,
+  { domain, by, reason }: ChangeOrigin,
+  counts: ChangeCounts,
+  change?: RecordChange,
+): void {
+  const customer = change && { ...summarizeChange(change), plan: readRecord(change.after).plan };
+  const details = { domain, ...customer, ...counts, by, reason };
+  logger.announce('customer limits were set', details);
+  audit({ name: 'standing-limits-set', details });
+}
+
+export function summarizeChange({ descriptor, before, after }: RecordChange): RecordChange {
+  return {
+    descriptor,
+    before: describeCustomerRecord(readRecord(before)),
+    after: describeCustomerRecord(readRecord(after)),
+  };
+}

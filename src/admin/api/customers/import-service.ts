@@ -1,0 +1,210 @@
+/**
+ * The admin API methods for imports. Each row is merged with the customer's current record and staged in the store. The
+ * import's ID carries its settings, so any replica can continue it.
+ */
+import { create } from '@bufbuild/protobuf';
+import type { HandlerContext } from '@connectrpc/connect';
+import { createInvalidError } from '../../../core/operation-error.ts';
+import type { DomainRules } from '../../../core/rules/domain-rules.ts';
+import {
+  AbortImportResponseSchema,
+  AddImportRowsResponseSchema,
+  BeginImportResponseSchema,
+  CommitImportResponseSchema,
+} from '../../../gen/weir/admin/v1/customer_pb.ts';
+import type {
+  ChangeCounts,
+  RecordChange,
+} from '../../../overrides/customer-limits/customer-store.ts';
+import { checkAuthor } from '../../../overrides/override-set.ts';
+import { type AdminContext, type CustomerMethods, resolveAuthor } from '../context.ts';
+import { checkDomainAccess, getCallerDomains } from '../domain-access.ts';
+import { type CustomerTarget, requireDomain, requireStore } from './customer-target.ts';
+import {
+  announceChange,
+  buildImportNote,
+  type ChangeOrigin,
+  startsNewCounter,
+  toBeforeAndAfter,
+  warnOfPattern,
+} from './describe-change.ts';
+import { mergeRows, stageRows } from './import-rows.ts';
+
+const ROWS_PER_REQUEST_MAX = 1000;
+const SAMPLE_MAX = 20;
+/** Beyond this many imports, the progress of the oldest is forgotten. The store allows fewer to be open. */
+const TRACKED_IMPORTS_MAX = 16;
+const COLUMN_NAMES_MAX = 1000;
+
+interface OpenImport extends ChangeOrigin {
+  /** The store's ID. */
+  readonly id: string;
+  readonly isReplace: boolean;
+}
+
+/** Describes the rows that this replica has received. */
+class ImportProgress {
+  rows = 0;
+  invalidRows = 0;
+  /** Rows that neither find nor leave a record. The store counts them as unchanged. */
+  emptyRows = 0;
+  newCounters = 0;
+
+  add(target: CustomerTarget, change: RecordChange): void {
+    if (change.before === change.after) this.emptyRows += Number(change.after === '');
+    if (startsNewCounter(target.rules, change)) this.newCounters += 1;
+  }
+
+  /** Returns how many of the domain's current records the import does not list. */
+  countKept(records: number, counts: ChangeCounts, isDryRun: boolean): number {
+    const { added, changed, unchanged, removed } = counts;
+    const listed = changed + unchanged - this.emptyRows + (isDryRun ? removed : added);
+    return Math.max(0, records - listed);
+  }
+}
+
+/** The key includes the domain, so that a caller cannot reach another domain's import by relabeling its ID. */
+function formatProgressKey({ id, domain }: OpenImport): string {
+  return JSON.stringify([domain, id]);
+}
+
+function ensureProgress(byId: Map<string, ImportProgress>, open: OpenImport): ImportProgress {
+  const id = formatProgressKey(open);
+  const progress = byId.get(id) ?? new ImportProgress();
+  byId.set(id, progress);
+  const [oldest = ''] = byId.keys();
+  if (byId.size > TRACKED_IMPORTS_MAX) byId.delete(oldest);
+  return progress;
+}
+
+export function createImportService(
+  context: Pick<AdminContext, 'customerLimits' | 'ruleSource' | 'overrides' | 'logger' | 'audit'>,
+): CustomerMethods<'beginImport' | 'addImportRows' | 'commitImport' | 'abortImport'> {
+  const { ruleSource, overrides } = context;
+  const progressById = new Map<string, ImportProgress>();
+  const countRecords = (domain: string): number =>
+    overrides.active.customerLimits.get(domain)?.size ?? 0;
+
+  return {
+    beginImport: async ({ domain, by, reason, replace }, call) => {
+      const store = requireStore(context);
+      const rules = requireDomain(ruleSource, domain);
+      const origin = { domain, by: resolveAuthor(call, by), reason };
+      checkAuthor(origin);
+      const open: OpenImport = {
+        ...origin,
+        isReplace: replace,
+        id: await store.beginImport(domain),
+      };
+      const importId = Buffer.from(JSON.stringify(open)).toString('base64url');
+      return create(BeginImportResponseSchema, { importId, ...listColumnNames(rules) });
+    },
+
+    addImportRows: async ({ importId, rows }, call) => {
+      const [store, open] = [requireStore(context), parseImportId(importId, call)];
+      if (rows.length > ROWS_PER_REQUEST_MAX)
+        throw createInvalidError(
+          `rows: too many; send at most ${ROWS_PER_REQUEST_MAX} per request`,
+        );
+      const rules = requireDomain(ruleSource, open.domain);
+      const { merged, errors } = await mergeRows(store, rules, rows);
+      const staged = await stageRows(store, open, merged, errors);
+      const progress = ensureProgress(progressById, open);
+      progress.rows += rows.length;
+      progress.invalidRows += errors.length;
+      for (const { target, change } of staged) progress.add(target, change);
+      const warnings = staged.flatMap(({ row, target, change }) =>
+        change.after === '' ? [] : warnOfPattern(target.entries).map((text) => ({ row, text })),
+      );
+      return create(AddImportRowsResponseSchema, {
+        errors: errors.sort((a, b) => a.row - b.row),
+        warnings,
+      });
+    },
+
+    commitImport: async ({ importId, validateOnly, rowCount }, call) => {
+      const [store, open] = [requireStore(context), parseImportId(importId, call)];
+      const { domain, by, reason, isReplace } = open;
+      const progress = ensureProgress(progressById, open);
+      if (progress.invalidRows > 0)
+        throw createInvalidError(
+          'the import has invalid rows, so nothing was changed: correct them and start again',
+        );
+      let sample: readonly RecordChange[] = [];
+      const counts = await store.commitImport(open, {
+        rowCount: rowCount || progress.rows,
+        isReplace,
+        isRestricted: getCallerDomains(call) !== null,
+        isDryRun: validateOnly,
+        onSample: (changes) => {
+          sample = changes;
+        },
+        describe: (total) => buildImportNote({ domain, by, reason }, total, sample),
+      });
+      if (!validateOnly) {
+        progressById.delete(formatProgressKey(open));
+        announceChange(context, open, counts);
+      }
+      return create(CommitImportResponseSchema, {
+        counts,
+        sample: selectSample(sample).map((change) => toBeforeAndAfter(domain, change)),
+        newCounters: progress.newCounters,
+        kept: isReplace ? 0 : progress.countKept(countRecords(domain), counts, validateOnly),
+      });
+    },
+
+    abortImport: async ({ importId }, call) => {
+      const [store, open] = [requireStore(context), parseImportId(importId, call)];
+      await store.abortImport(open);
+      progressById.delete(formatProgressKey(open));
+      return create(AbortImportResponseSchema);
+    },
+  };
+}
+
+/** Removals come first, because the imported file does not show them. */
+function selectSample(changes: readonly RecordChange[]): RecordChange[] {
+  return changes
+    .toSorted(
+      (a, b) =>
+        Number(b.after === '') - Number(a.after === '') || (a.descriptor < b.descriptor ? -1 : 1),
+    )
+    .slice(0, SAMPLE_MAX);
+}
+
+/** A caller can write any ID, so its fields are checked like those of BeginImport. */
+function parseImportId(importId: string, call: HandlerContext): OpenImport {
+  let fields: Partial<Record<keyof OpenImport, unknown>> | null = null;
+  try {
+    fields = JSON.parse(Buffer.from(importId, 'base64url').toString()) as object | null;
+  } catch {
+    // The missing fields are reported below.
+  }
+  const { id, domain, by, reason, isReplace } = fields ?? {};
+  if (typeof id !== 'string' || typeof domain !== 'string')
+    throw createInvalidError('importId: invalid ID; use importId of BeginImport');
+  checkDomainAccess(call, domain);
+  const author = { by: resolveAuthor(call, by as string), reason: reason as string };
+  checkAuthor(author);
+  return { id, domain, ...author, isReplace: isReplace === true };
+}
+
+/** Returns the names that a table's column titles can have. */
+function listColumnNames({ root, rules }: DomainRules): { keys: string[]; limitNames: string[] } {
+  const keys = new Set<string>();
+  const nodes = [root];
+  // The loop also visits the nodes that it appends, level by level.
+  for (const node of nodes) {
+    for (const child of node.children()) {
+      keys.add(child.spec.key);
+      nodes.push(child);
+    }
+  }
+  const limitNames = new Set(
+    rules.flatMap(({ name, unlimited }) => (name === '' || unlimited ? [] : [name])),
+  );
+  return {
+    keys: [...keys].slice(0, COLUMN_NAMES_MAX),
+    limitNames: [...limitNames].slice(0, COLUMN_NAMES_MAX),
+  };
+}

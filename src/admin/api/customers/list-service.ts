@@ -1,0 +1,164 @@
+/** The admin API methods that list, search and count customer records. */
+
+import { create } from '@bufbuild/protobuf';
+import {
+  findCustomerRules,
+  findIneffectiveParts,
+} from '../../../core/customers/customer-change.ts';
+import type { CustomerRecord } from '../../../core/customers/customer-record.ts';
+import { createPageTokenError } from '../../../core/operation-error.ts';
+import { formatDescriptor, parseDescriptor } from '../../../core/rules/parse-descriptor.ts';
+import {
+  type Customer,
+  GetCustomerSummaryResponseSchema,
+  type ListCustomersRequest,
+  ListCustomersResponseSchema,
+} from '../../../gen/weir/admin/v1/customer_pb.ts';
+import { nextTurn } from '../../../http/text-stream.ts';
+import { findDomain } from '../../../limiter/rule-source.ts';
+import {
+  CustomerLimits,
+  type Entries,
+} from '../../../overrides/customer-limits/customer-limits.ts';
+import type { CustomerStore } from '../../../overrides/customer-limits/customer-store.ts';
+import { summarizeCustomers } from '../../live/customer-summary.ts';
+import type { AdminContext, CustomerMethods } from '../context.ts';
+import { selectDomains } from '../domain-access.ts';
+import { readRecord, requireDomain, requireStore } from './customer-target.ts';
+import { toCustomerMessage } from './describe-change.ts';
+import { type CustomerFilter, searchCustomers } from './search-customers.ts';
+
+const PAGE_SIZE_DEFAULT = 100;
+/** From this page size, the store's pages are returned whole. */
+const PAGE_SIZE_MAX = 1000;
+/** Bounds the duration of a call whose filter selects few records. */
+const STORE_PAGES_PER_CALL_MAX = 50;
+const RECORDS_PER_TURN = 200;
+const GROUPS_PER_PAGE = 200;
+const PLANS_MAX = 1000;
+
+type ListContext = Pick<AdminContext, 'customerLimits' | 'ruleSource' | 'overrides'>;
+
+interface Page {
+  readonly customers: Customer[];
+  readonly nextPageToken: string;
+}
+
+export function createListService(
+  context: ListContext,
+): CustomerMethods<'listCustomers' | 'getCustomerSummary'> {
+  const { ruleSource, overrides, customerLimits: store } = context;
+
+  /** A misspelled domain must not look like a domain without customers. */
+  const checkDomain = (domain: string): void => {
+    if (!overrides.active.customerLimits.has(domain)) requireDomain(ruleSource, domain);
+  };
+
+  return {
+    listCustomers: async (request, call) => {
+      const { domain, search, pageToken } = request;
+      const requiredStore = requireStore(context);
+      // This brings the replica's copy up to date, and fails if the replica cannot have all records.
+      await requiredStore.read(domain, []);
+      if (domain !== '') checkDomain(domain);
+      const filter = buildFilter(request, selectDomains(call, domain), context);
+      const pageSize = Math.min(request.pageSize || PAGE_SIZE_DEFAULT, PAGE_SIZE_MAX);
+      if (search.trim() === '')
+        return create(
+          ListCustomersResponseSchema,
+          await readPage(requiredStore, request, filter, pageSize),
+        );
+      const offset = parseOffset(pageToken);
+      const end = offset + pageSize;
+      const found = await searchCustomers(overrides.active.customerLimits, search, filter, {
+        offset,
+        countMax: pageSize + 1,
+        signal: call.signal,
+      });
+      return create(ListCustomersResponseSchema, {
+        customers: found
+          .slice(0, pageSize)
+          .map((match) =>
+            toCustomerMessage(match.domain, formatDescriptor(match.entries), match.record),
+          ),
+        nextPageToken: found.length > pageSize ? String(end) : '',
+      });
+    },
+
+    getCustomerSummary: async ({ domain, pageToken }) => {
+      const offset = parseOffset(pageToken);
+      await store?.read(domain, []);
+      checkDomain(domain);
+      const customers =
+        overrides.active.customerLimits.get(domain) ?? new CustomerLimits(domain, 0);
+      const { groups, plans, ...counts } = await summarizeCustomers(
+        customers,
+        findDomain(ruleSource, domain),
+      );
+      const end = offset + GROUPS_PER_PAGE;
+      return create(GetCustomerSummaryResponseSchema, {
+        ...counts,
+        plans: plans.slice(0, PLANS_MAX),
+        groups: groups.slice(offset, end).map(({ entries, record, ...group }) => ({
+          ...group,
+          example: toCustomerMessage(domain, formatDescriptor(entries), record),
+        })),
+        nextPageToken: end < groups.length ? String(end) : '',
+      });
+    },
+  };
+}
+
+function parseOffset(token: string): number {
+  if (!/^\d{0,9}$/.test(token)) throw createPageTokenError();
+  return Number(token);
+}
+
+function buildFilter(
+  { plan, blocked, orphaned }: ListCustomersRequest,
+  hasDomain: (domain: string) => boolean,
+  { ruleSource }: ListContext,
+): CustomerFilter {
+  const isOrphaned = (domain: string, entries: Entries, record: CustomerRecord): boolean =>
+    findIneffectiveParts(record, findCustomerRules(findDomain(ruleSource, domain), entries))
+      .length > 0;
+  return {
+    hasDomain,
+    hasRecord: (domain, record, getEntries) =>
+      (plan ?? record.plan) === record.plan &&
+      (blocked ?? record.isBlocked) === record.isBlocked &&
+      (!orphaned || isOrphaned(domain, getEntries(), record)),
+  };
+}
+
+/** The page token is `SKIPPED.STORE_TOKEN`: a page of the store, and the number of its records that were already seen. */
+async function readPage(
+  store: CustomerStore,
+  { domain, pageToken }: ListCustomersRequest,
+  filter: CustomerFilter,
+  pageSize: number,
+): Promise<Page> {
+  const [, skipped, firstToken] = /^(\d{1,9})\.(.*)$/.exec(pageToken || '0.') ?? [];
+  if (firstToken === undefined) throw createPageTokenError();
+  const customers: Customer[] = [];
+  let [token, start] = [firstToken, Number(skipped)];
+  for (let pages = 1; ; pages += 1) {
+    const { records, next } = await store.readPage(domain, token);
+    for (const [index, stored] of records.entries()) {
+      if (index < start || !filter.hasDomain(stored.domain)) continue;
+      if (index % RECORDS_PER_TURN === 0) await nextTurn();
+      const record = readRecord(stored.text);
+      const getEntries = (): Entries => parseDescriptor(stored.descriptor)?.entries ?? [];
+      if (!filter.hasRecord(stored.domain, record, getEntries)) continue;
+      if (customers.length >= pageSize && pageSize < PAGE_SIZE_MAX)
+        return { customers, nextPageToken: `${index}.${token}` };
+      customers.push(toCustomerMessage(stored.domain, stored.descriptor, record));
+    }
+    if (next === '') return { customers, nextPageToken: '' };
+    // Another whole page of the store could double the size of the response.
+    const isFull = customers.length >= Math.min(pageSize, PAGE_SIZE_MAX / 2);
+    if (isFull || pages === STORE_PAGES_PER_CALL_MAX)
+      return { customers, nextPageToken: `0.${next}` };
+    [token, start] = [next, 0];
+  }
+}

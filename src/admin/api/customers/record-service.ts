@@ -1,0 +1,152 @@
+/** The admin API methods that read, update and delete one customer's record. */
+import { create } from '@bufbuild/protobuf';
+import type { HandlerContext } from '@connectrpc/connect';
+import {
+  type CustomerChange,
+  findIneffectiveParts,
+  listPlans,
+  REMOVE_ALL_FIELDS,
+} from '../../../core/customers/customer-change.ts';
+import {
+  createInvalidError,
+  ignoreNotFound,
+  rethrowAsUnavailable,
+} from '../../../core/operation-error.ts';
+import type { DomainRules } from '../../../core/rules/domain-rules.ts';
+import { formatDescriptor } from '../../../core/rules/parse-descriptor.ts';
+import { TargetSchema } from '../../../gen/weir/admin/v1/admin_pb.ts';
+import {
+  type DeleteCustomerRequest,
+  DeleteCustomerResponseSchema,
+  GetCustomerResponseSchema,
+  UpdateCustomerResponseSchema,
+} from '../../../gen/weir/admin/v1/customer_pb.ts';
+import { findDomain } from '../../../limiter/rule-source.ts';
+import type { RecordChange } from '../../../overrides/customer-limits/customer-store.ts';
+import { listLimitNames } from '../../../overrides/overridden-limits.ts';
+import { checkAuthor, type Override } from '../../../overrides/override-set.ts';
+import { type AdminContext, type CustomerMethods, resolveAuthor } from '../context.ts';
+import { toCounterMessage } from '../counter-service.ts';
+import { toOverrideMessage } from '../override-messages.ts';
+import { applyChanges } from './apply-changes.ts';
+import {
+  type CustomerTarget,
+  readRecord,
+  requireDomain,
+  requireStore,
+  resolveChangedCustomer,
+  resolveCustomer,
+  setsAnyValue,
+} from './customer-target.ts';
+import {
+  describeEffects,
+  startsNewCounter,
+  toBeforeAndAfter,
+  toCustomerMessage,
+  warnOfPattern,
+  warnOfZeroLimits,
+} from './describe-change.ts';
+import { readCustomerHistory } from './history-service.ts';
+
+const LATEST_CHANGES_MAX = 10;
+
+export function createRecordService(
+  context: AdminContext,
+): CustomerMethods<'getCustomer' | 'updateCustomer' | 'deleteCustomer'> {
+  const { ruleSource, overrides, replica, history, customerLimits, wallNow } = context;
+
+  /** A domain whose limits file is gone can still have records, which must stay visible and removable. */
+  const findRules = (domain: string): DomainRules | undefined =>
+    overrides.active.customerLimits.has(domain)
+      ? findDomain(ruleSource, domain)
+      : requireDomain(ruleSource, domain);
+
+  const apply = async (
+    { domain, descriptor, by, reason, validateOnly }: Omit<DeleteCustomerRequest, '$typeName'>,
+    change: CustomerChange,
+    call: HandlerContext,
+  ) => {
+    requireStore(context);
+    const rules = setsAnyValue(change) ? requireDomain(ruleSource, domain) : findRules(domain);
+    const origin = { domain, by: resolveAuthor(call, by), reason };
+    checkAuthor(origin);
+    const target = resolveChangedCustomer({ name: domain, rules }, descriptor, change);
+    const [result] = (await applyChanges(context, origin, [{ target, change }], validateOnly)) as [
+      RecordChange,
+    ];
+    return {
+      ...toBeforeAndAfter(domain, result),
+      effects: [
+        ...describeEffects(target, result),
+        ...(change.blocked === false ? warnOfZeroLimits(target, result) : []),
+      ],
+      startsNewCounter: startsNewCounter(target.rules, result),
+    };
+  };
+
+  return {
+    getCustomer: async ({ domain, descriptor: requested }) => {
+      const rules = findRules(domain);
+      const target = resolveCustomer(rules, requested);
+      const { descriptor } = target;
+      // Reading the record first brings this replica's copy up to date, which the counters' limits come from.
+      const [text = ''] = (await customerLimits?.read(domain, [descriptor])) ?? [];
+      const entries = target.requestedEntries.map(({ key, value }) => ({ key, value }));
+      const [readings, changes] = await Promise.all([
+        replica
+          .counters({ domain, entries, limit: '', credit: 0 })
+          .catch(ignoreNotFound)
+          .catch(rethrowAsUnavailable),
+        readCustomerHistory(
+          history,
+          { domain, descriptor },
+          {
+            countMax: LATEST_CHANGES_MAX,
+            pageToken: '',
+          },
+        ),
+      ]);
+      const record = readRecord(text);
+      const counterTarget = create(TargetSchema, { domain, entries });
+      return create(GetCustomerResponseSchema, {
+        customer: toCustomerMessage(domain, descriptor, record),
+        hasRecord: text !== '',
+        counters: readings.map((reading) => toCounterMessage(counterTarget, reading, wallNow())),
+        overrides: overrides.set.overrides
+          .filter((override) => override.domain === domain && affects(override, target))
+          .map((override) => toOverrideMessage(override, rules)),
+        history: changes.entries,
+        plans: listPlans(target.rules),
+        warnings: [
+          ...findIneffectiveParts(record, target.rules),
+          ...(text === '' ? [] : warnOfPattern(target.entries)),
+        ],
+      });
+    },
+
+    updateCustomer: async ({ change, ...request }, call) => {
+      if (change === undefined || !namesAnyField(change))
+        throw createInvalidError('change: names no field; set plan, limits, billingDay or blocked');
+      return create(UpdateCustomerResponseSchema, await apply(request, change, call));
+    },
+
+    deleteCustomer: async (request, call) =>
+      create(DeleteCustomerResponseSchema, await apply(request, REMOVE_ALL_FIELDS, call)),
+  };
+}
+
+function namesAnyField({
+  plan,
+  limits = [],
+  clearLimits,
+  billingDay,
+  blocked,
+}: CustomerChange): boolean {
+  return (plan ?? billingDay ?? blocked) !== undefined || limits.length > 0 || clearLimits === true;
+}
+
+function affects({ what: effect }: Override, { descriptor, rules }: CustomerTarget): boolean {
+  if (effect.kind === 'force') return true;
+  if (effect.descriptor !== undefined) return formatDescriptor(effect.descriptor) === descriptor;
+  return rules.some((rule) => listLimitNames(rule).includes(effect.rule));
+}

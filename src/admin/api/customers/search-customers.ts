@@ -1,0 +1,116 @@
+/** Searches the records that this replica holds in memory. It needs no index, because a million take about a second. */
+import { Code, ConnectError } from '@connectrpc/connect';
+import type { CustomerRecord } from '../../../core/customers/customer-record.ts';
+import { formatDescriptor, parseDescriptor } from '../../../core/rules/parse-descriptor.ts';
+import { nextTurn } from '../../../http/text-stream.ts';
+import type {
+  CustomerLimits,
+  Entries,
+} from '../../../overrides/customer-limits/customer-limits.ts';
+
+/** A turn takes about 1 ms. A match costs more than a mismatch, because it goes through the filter. */
+const COST_PER_TURN = 2000;
+const MATCH_COST = 8;
+
+export interface CustomerFilter {
+  readonly hasDomain: (domain: string) => boolean;
+  /** `getEntries` is called only if the filter needs the descriptor. */
+  readonly hasRecord: (
+    domain: string,
+    record: CustomerRecord,
+    getEntries: () => Entries,
+  ) => boolean;
+}
+
+export interface CustomerMatch {
+  readonly domain: string;
+  readonly entries: Entries;
+  readonly record: CustomerRecord;
+}
+
+interface SearchOptions {
+  readonly offset: number;
+  readonly countMax: number;
+  /** The console abandons a search whenever the operator continues typing. */
+  readonly signal: AbortSignal;
+}
+
+/** Returns a slice of all matches, in which the exact ones come first. */
+export async function searchCustomers(
+  domains: ReadonlyMap<string, CustomerLimits>,
+  search: string,
+  filter: CustomerFilter,
+  { offset, countMax, signal }: SearchOptions,
+): Promise<CustomerMatch[]> {
+  const text = search.trim();
+  const selected = [...domains].filter(([domain]) => filter.hasDomain(domain));
+  const found: CustomerMatch[] = [];
+  let skipped = 0;
+  /** Returns true when the slice is complete. */
+  const add = (match: CustomerMatch): boolean => {
+    if (!filter.hasRecord(match.domain, match.record, () => match.entries)) return false;
+    if (skipped < offset) skipped += 1;
+    else found.push(match);
+    return found.length === countMax;
+  };
+  const exact = selected.flatMap(([domain, customers]) => findExact(domain, customers, text));
+  if (exact.some(add)) return found;
+  const exactNames = new Set(exact.map(formatMatch));
+  const matches = compileSearch(text);
+  let cost = 0;
+  for (const [domain, customers] of selected) {
+    for (const [entries, record] of customers.all()) {
+      cost += 1;
+      if (matches(entries)) {
+        const match = { domain, entries, record };
+        if (!exactNames.has(formatMatch(match)) && add(match)) return found;
+        cost += MATCH_COST;
+      }
+      if (cost < COST_PER_TURN) continue;
+      cost = 0;
+      await nextTurn();
+      if (signal.aborted) throw ConnectError.from(signal.reason, Code.Canceled);
+    }
+  }
+  return found;
+}
+
+function formatMatch({ domain, entries }: CustomerMatch): string {
+  return `${domain} ${formatDescriptor(entries)}`;
+}
+
+/** Tries the text as a descriptor and as the value of each key, as typed and in lowercase. */
+function findExact(domain: string, customers: CustomerLimits, text: string): CustomerMatch[] {
+  return [...new Set([text, text.toLowerCase()])]
+    .flatMap((value) => [
+      parseDescriptor(value)?.entries ?? [],
+      ...customers.listKeys().map((key) => [{ key, value }]),
+    ])
+    .flatMap((entries) => {
+      const record = customers.find(entries)?.record;
+      return record === undefined ? [] : [{ domain, entries, record }];
+    });
+}
+
+/** A descriptor matches if a value contains the text, or if the text is `key=part,…` and an entry contains each part. */
+function compileSearch(text: string): (entries: Entries) => boolean {
+  const whole = compileSubstring(text);
+  const parts = (text.includes('=') ? (parseDescriptor(text)?.entries ?? []) : []).map(
+    ({ key, value }) => ({
+      key: key.trim().toLowerCase(),
+      pattern: compileSubstring(value.trim()),
+    }),
+  );
+  return (entries) =>
+    entries.some(({ value }) => whole.test(value)) ||
+    (parts.length > 0 &&
+      parts.every((part) =>
+        entries.some(
+          ({ key, value }) => part.pattern.test(value) && key.toLowerCase() === part.key,
+        ),
+      ));
+}
+
+function compileSubstring(text: string): RegExp {
+  return new RegExp(text.replaceAll(/[\\^$.*+?()[\]{}|]/g, '\\$&'), 'i');
+}

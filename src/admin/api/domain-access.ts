@@ -1,0 +1,58 @@
+/** Confines tokens with `domains=` to their domains. A method that names no domain is denied unless its policy says otherwise. */
+import {
+  Code,
+  ConnectError,
+  createContextKey,
+  type HandlerContext,
+  type Interceptor,
+} from '@connectrpc/connect';
+import type { AdminCaller } from './admin-tokens.ts';
+import { METHOD_POLICIES, type MethodName } from './method-policies.ts';
+
+/** Null on a port without tokens. */
+export const CALLER = createContextKey<AdminCaller | null>(null);
+
+type Call = Pick<HandlerContext, 'values'>;
+
+/** The places in which a request can name its domain. */
+interface DomainRequest {
+  readonly domain?: string;
+  readonly target?: DomainRequest;
+  readonly override?: DomainRequest;
+}
+
+export const restrictDomains: Interceptor = (next) => (request) => {
+  const call = { values: request.contextValues };
+  const domain = findRequestedDomain(request.message as DomainRequest);
+  const { checksDomains = false } = METHOD_POLICIES[request.method.localName as MethodName];
+  if (domain !== '' || !checksDomains) checkDomainAccess(call, domain);
+  return next(request);
+};
+
+function findRequestedDomain({ domain, target, override }: DomainRequest): string {
+  return domain ?? (override?.target ?? target)?.domain ?? '';
+}
+
+/** Returns null if the caller may use all domains. */
+export function getCallerDomains({ values }: Call): readonly string[] | null {
+  return values.get(CALLER)?.domains ?? null;
+}
+
+export function mayUseDomain(call: Call, domain: string): boolean {
+  return getCallerDomains(call)?.includes(domain) ?? true;
+}
+
+/** Returns the filter of a listing whose `domain` field is `requested`, where '' selects all of the caller's domains. */
+export function selectDomains(call: Call, requested: string): (domain: string) => boolean {
+  return (domain) => (requested === '' ? mayUseDomain(call, domain) : domain === requested);
+}
+
+export function checkDomainAccess(call: Call, domain: string): void {
+  if (mayUseDomain(call, domain)) return;
+  const { name, domains } = call.values.get(CALLER) as AdminCaller;
+  const advice = domain === '' ? 'name one of them' : `it cannot use the domain '${domain}'`;
+  throw new ConnectError(
+    `permission denied: the token of ${name} is restricted to ${domains?.join(', ')}; ${advice}`,
+    Code.PermissionDenied,
+  );
+}

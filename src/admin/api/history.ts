@@ -1,0 +1,109 @@
+/** The history of operators' changes. Redis keeps it for all replicas. Without Redis, each replica keeps its own. */
+import { getErrorMessage } from '../../core/error-text.ts';
+import { createPageTokenError } from '../../core/operation-error.ts';
+import type { WallMs } from '../../core/time.ts';
+import type {
+  ChangeCounts,
+  CustomerStore,
+  HistoryEntry,
+  HistoryNote,
+  HistoryPage,
+  HistoryQuery,
+} from '../../overrides/customer-limits/customer-store.ts';
+import type { OverrideAuthor } from '../../overrides/override-set.ts';
+import type { Logger } from '../../telemetry/logger.ts';
+
+export type History = Pick<CustomerStore, 'appendHistory' | 'readHistory'>;
+
+/** A request that changes more customers or overrides than this is recorded as one entry. */
+export const ENTRIES_PER_REQUEST_MAX = 10;
+const MEMORY_ENTRIES_MAX = 1000;
+/** Longer texts are cut, so that an entry always fits the store's maximum size. */
+const TEXT_LENGTH_MAX = 1000;
+
+/** The stored JSON. Fields are only ever added. */
+export interface ChangeDetails extends OverrideAuthor {
+  readonly action:
+    | 'customer-set'
+    | 'customer-deleted'
+    | 'customers-imported'
+    | 'override-set'
+    | 'override-cleared'
+    | 'counter-reset'
+    | 'counter-refunded';
+  readonly rule?: string;
+  readonly before?: string;
+  readonly after?: string;
+  readonly counts?: ChangeCounts;
+  /** Every change of an import, with the stored texts of the records. Absent if the import changed too much. */
+  readonly changes?: readonly (readonly [descriptor: string, before: string, after: string])[];
+}
+
+export interface Change extends ChangeDetails {
+  readonly domain: string;
+  readonly descriptor?: string;
+}
+
+export function toHistoryNote({ domain, descriptor = '', ...details }: Change): HistoryNote {
+  const text = JSON.stringify(details, (_, value: unknown) =>
+    typeof value === 'string' ? shorten(value) : value,
+  );
+  return { domain, descriptor: shorten(descriptor), text };
+}
+
+/** Returns null for text that Weir did not write. */
+export function parseHistoryText(text: string): ChangeDetails | null {
+  try {
+    const details = JSON.parse(text) as ChangeDetails;
+    return typeof details.action === 'string' ? details : null;
+  } catch {
+    return null;
+  }
+}
+
+function shorten(text: string): string {
+  return text.length > TEXT_LENGTH_MAX ? `${text.slice(0, TEXT_LENGTH_MAX)}…` : text;
+}
+
+/** Records changes that have already been applied, so it never rejects. Returns a sentence for the caller if it fails. */
+export async function recordChanges(
+  { history, logger }: { readonly history: History; readonly logger: Pick<Logger, 'announce'> },
+  changes: readonly Change[],
+): Promise<string[]> {
+  try {
+    for (const change of changes) await history.appendHistory(toHistoryNote(change));
+    return [];
+  } catch (cause) {
+    const [text, error] = [
+      'the change was applied, but not recorded in the history',
+      getErrorMessage(cause),
+    ];
+    logger.announce(text, { error });
+    return [`${text}: ${error}`];
+  }
+}
+
+export class MemoryHistory implements History {
+  readonly #wallNow: () => WallMs;
+  /** Newest first. An ID is the entry's number, from 1. */
+  readonly #entries: HistoryEntry[] = [];
+  #count = 0;
+
+  constructor(wallNow: () => WallMs) {
+    this.#wallNow = wallNow;
+  }
+
+  appendHistory(note: HistoryNote): Promise<void> {
+    this.#count += 1;
+    this.#entries.unshift({ ...note, id: String(this.#count), atMs: this.#wallNow() });
+    if (this.#entries.length > MEMORY_ENTRIES_MAX) this.#entries.pop();
+    return Promise.resolve();
+  }
+
+  readHistory({ matches, countMax, pageToken }: HistoryQuery): Promise<HistoryPage> {
+    if (!/^\d{0,15}$/.test(pageToken)) return Promise.reject(createPageTokenError());
+    const newest = pageToken === '' ? this.#count : Number(pageToken);
+    const found = this.#entries.filter((entry) => Number(entry.id) <= newest && matches(entry));
+    return Promise.resolve({ entries: found.slice(0, countMax), next: found[countMax]?.id ?? '' });
+  }
+}

@@ -1,0 +1,188 @@
+/**
+ * The admin API methods behind `weir status`, `top` and `tail`. A listener is the name under which one `weir tail`
+ * client polls for decisions.
+ */
+import { create } from '@bufbuild/protobuf';
+import { timestampFromMs } from '@bufbuild/protobuf/wkt';
+import {
+  createInvalidError,
+  createNotFoundError,
+  OperationError,
+} from '../../core/operation-error.ts';
+import type { DurationMs } from '../../core/time.ts';
+import {
+  type Counter,
+  CounterSchema,
+  DecisionSchema,
+  GetStatusResponseSchema,
+  GetTopResponseSchema,
+  ReplicaSchema,
+  type TailRequest,
+  TailResponseSchema,
+} from '../../gen/weir/admin/v1/admin_pb.ts';
+import {
+  type LimitReport,
+  type ReplicaReport,
+  type SampledCounter,
+  TAIL_SELECTORS,
+  type TailFilter,
+} from '../../http/live.ts';
+import { findDomain } from '../../limiter/rule-source.ts';
+import { buildNotices } from '../live/notices.ts';
+import type { TailPage } from '../live/tail-buffer.ts';
+import { computeTop } from '../live/top.ts';
+import type { AdminContext, Methods } from './context.ts';
+import { CALLER, checkDomainAccess, getCallerDomains, selectDomains } from './domain-access.ts';
+
+const TAIL_RATE_DEFAULT = 20;
+const LISTENER_LENGTH_MAX = 100;
+
+export function createLiveService(context: AdminContext): Methods<'getStatus' | 'getTop' | 'tail'> {
+  const { live, fleet } = context;
+  return {
+    getStatus: async (_, call) => {
+      const fleetReports = await live.collectReports();
+      return create(GetStatusResponseSchema, {
+        fleet,
+        notices: [...(await buildNotices(fleetReports, context, getCallerDomains(call)))],
+        replicas: fleetReports.reports
+          .map(toReplicaMessage)
+          .toSorted((a, b) => (a.name < b.name ? -1 : 1)),
+      });
+    },
+
+    getTop: async ({ domain }, call) => {
+      if (domain !== '' && findDomain(context.ruleSource, domain) === undefined) {
+        throw createNotFoundError(`no active limits file defines the domain '${domain}'`);
+      }
+      const { reports, channelError } = await live.collectReports();
+      const { limits, limitsTotal, rejectedKeys } = computeTop(
+        reports,
+        selectDomains(call, domain),
+      );
+      const ownRuleCounts = getCallerDomains(call)?.map(
+        (own) => findDomain(context.ruleSource, own)?.ruleCount ?? 0,
+      );
+      return create(GetTopResponseSchema, {
+        limits: limits.map(toBusyLimitMessage),
+        limitsTotal: ownRuleCounts?.reduce((sum, count) => sum + count, 0) ?? limitsTotal,
+        notHeard: channelError ?? '',
+        refused: rejectedKeys.map(({ perSecond, ...key }) => ({
+          target: { ...key, entries: [...key.entries] },
+          refusedPerSecond: perSecond,
+        })),
+      });
+    },
+
+    tail: (request, call) => {
+      const { listener } = request;
+      if (listener === '' || listener.length > LISTENER_LENGTH_MAX) {
+        throw createInvalidError(
+          `listener: must be a unique name of 1 to ${LISTENER_LENGTH_MAX} characters`,
+        );
+      }
+      const filter = parseFilter(request);
+      // A filter has room for one domain, so a token with several must choose.
+      const ownDomains = getCallerDomains(call);
+      const domain = filter.domain || (ownDomains?.length === 1 ? (ownDomains[0] as string) : '');
+      checkDomainAccess(call, domain);
+      // The prefix keeps callers from reading each other's listeners.
+      const page = live.tail(`${call.values.get(CALLER)?.name ?? ''} ${listener}`, {
+        ...filter,
+        domain,
+      });
+      if (page === null) {
+        throw new OperationError(
+          'full',
+          'too many tails are open at this replica: close one or retry later',
+        );
+      }
+      return create(TailResponseSchema, {
+        // Decisions arrive in batches, one per replica.
+        decisions: page.decisions.toSorted((a, b) => a.atMs - b.atMs).map(toDecisionMessage),
+        leftOut: page.leftOut,
+        gaps: [...page.gaps],
+        isNewListener: page.isNewListener,
+      });
+    },
+  };
+}
+
+function parseFilter({ target, only, perSecond }: TailRequest): TailFilter {
+  if (!(TAIL_SELECTORS as readonly string[]).includes(only)) {
+    throw createInvalidError(
+      `only: must be ${TAIL_SELECTORS.filter(Boolean).join(', ')} or empty, not '${only}'`,
+    );
+  }
+  const { domain = '', entries = [], rule = '' } = target ?? {};
+  if (rule !== '') {
+    throw createInvalidError(
+      'target.rule: Tail cannot filter by rule; filter by target.entries instead',
+    );
+  }
+  return {
+    domain,
+    entries: entries.map(({ key, value }) => ({ key, value })),
+    only: only as TailFilter['only'],
+    perSecond: perSecond || TAIL_RATE_DEFAULT,
+  };
+}
+
+function toReplicaMessage({ startedMs, whyNotReady, redisMs, ...report }: ReplicaReport) {
+  return create(ReplicaSchema, {
+    name: report.name,
+    version: report.version,
+    startedAt: timestampFromMs(startedMs),
+    ruleSet: report.ruleSet,
+    role: report.role,
+    notReady: whyNotReady,
+    requestsPerSecond: report.requestsPerSecond,
+    refusedPerSecond: report.refusedPerSecond,
+    degraded: report.degraded,
+    clusterCalls: report.clusterCalls?.mode ?? '',
+    clusterCallsReason: report.clusterCalls?.reason ?? '',
+    ...(redisMs !== null && { redisTime: toDuration(redisMs) }),
+  });
+}
+
+function toBusyLimitMessage({ domain, rule, ...limit }: LimitReport) {
+  return { target: { domain, rule }, ...limit };
+}
+
+function toDecisionMessage({
+  atMs,
+  replica,
+  answer,
+  domain,
+  counters,
+}: TailPage['decisions'][number]) {
+  return create(DecisionSchema, {
+    at: timestampFromMs(atMs),
+    replica,
+    answer,
+    counters: counters.map((counter) => toCounterMessage(domain, counter)),
+  });
+}
+
+function toCounterMessage(
+  domain: string,
+  { entries, rule, degraded, ...state }: SampledCounter,
+): Counter {
+  const { name, allows, capacity, used, isOver, isTrial } = state;
+  return create(CounterSchema, {
+    target: { domain, rule, entries: [...entries] },
+    name,
+    allows,
+    capacity,
+    ...(degraded === '' && { used }),
+    isOver,
+    isTrial,
+    fromRequest: state.isFromRequest === true,
+    unknown: degraded,
+  });
+}
+
+/** Keeps fractions of a millisecond. */
+function toDuration(ms: DurationMs) {
+  return { seconds: BigInt(Math.floor(ms / 1000)), nanos: Math.round((ms % 1000) * 1_000_000) };
+}

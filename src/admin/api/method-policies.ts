@@ -1,0 +1,62 @@
+/** The permission and the request size limit of each admin API method. */
+import { AdminService } from '../../gen/weir/admin/v1/admin_pb.ts';
+import { CustomerService } from '../../gen/weir/admin/v1/customer_pb.ts';
+import { RuleService } from '../../gen/weir/admin/v1/rule_pb.ts';
+import { UsageService } from '../../gen/weir/admin/v1/usage_pb.ts';
+import type { AdminCaller } from './admin-tokens.ts';
+
+export interface MethodPolicy {
+  /** The role that a caller needs. `change` includes `read`. */
+  readonly role: AdminCaller['role'];
+  readonly bodyBytesMax: number;
+  /**
+   * The method itself confines a restricted token to its domains if the request names no domain. Otherwise such a
+   * request is denied (see domain-access.ts).
+   */
+  readonly checksDomains?: boolean;
+}
+
+/** Large enough for a descriptor that repeats all of Envoy's 60 KiB of request headers. */
+const BODY_BYTES_MAX = 131_072;
+/** Large enough for 1,000 customer limits with the longest descriptors. */
+export const BULK_BODY_BYTES_MAX = 4_194_304;
+
+const READ: MethodPolicy = { role: 'read', bodyBytesMax: BODY_BYTES_MAX };
+const CHANGE: MethodPolicy = { role: 'change', bodyBytesMax: BODY_BYTES_MAX };
+const READ_OWN_DOMAINS: MethodPolicy = { ...READ, checksDomains: true };
+/** The import's ID names the domain. */
+const CONTINUE_IMPORT: MethodPolicy = { ...CHANGE, checksDomains: true };
+
+/** Method names are unique across the services. */
+export const ADMIN_SERVICES = [AdminService, CustomerService, UsageService, RuleService] as const;
+
+type MethodNames<Service> = Service extends { method: infer Methods } ? keyof Methods : never;
+export type MethodName = MethodNames<(typeof ADMIN_SERVICES)[number]>;
+
+/** A method that is added to a service does not compile until it has a row here. */
+export const METHOD_POLICIES: Readonly<Record<MethodName, MethodPolicy>> = {
+  listOverrides: READ_OWN_DOMAINS,
+  setOverride: CHANGE,
+  clearOverrides: CHANGE,
+  setStandingLimits: { role: 'change', bodyBytesMax: BULK_BODY_BYTES_MAX },
+  listStandingLimits: READ_OWN_DOMAINS,
+  listLimits: READ_OWN_DOMAINS,
+  getCounters: READ,
+  creditCounters: CHANGE,
+  getStatus: READ_OWN_DOMAINS,
+  getTop: READ_OWN_DOMAINS,
+  tail: READ_OWN_DOMAINS,
+  getCaller: READ_OWN_DOMAINS,
+  getCustomer: READ,
+  updateCustomer: CHANGE,
+  deleteCustomer: CHANGE,
+  listCustomers: READ_OWN_DOMAINS,
+  getCustomerSummary: READ,
+  beginImport: CHANGE,
+  addImportRows: { ...CONTINUE_IMPORT, bodyBytesMax: BULK_BODY_BYTES_MAX },
+  commitImport: CONTINUE_IMPORT,
+  abortImport: CONTINUE_IMPORT,
+  listHistory: READ_OWN_DOMAINS,
+  listUsage: READ,
+  listRules: READ,
+};

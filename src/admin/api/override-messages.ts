@@ -1,0 +1,103 @@
+/** Converts overrides to the API's messages and to history entries. */
+import { create, type MessageInitShape } from '@bufbuild/protobuf';
+import { timestampFromMs } from '@bufbuild/protobuf/wkt';
+import type { DomainRules } from '../../core/rules/domain-rules.ts';
+import { formatRuleLimit } from '../../core/rules/format-rule-limit.ts';
+import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
+import {
+  type Override as OverrideMessage,
+  OverrideSchema,
+} from '../../gen/weir/admin/v1/admin_pb.ts';
+import {
+  findTargetedLimits,
+  type LimitTarget,
+  type TargetedLimit,
+} from '../../overrides/overridden-limits.ts';
+import type { Override, OverrideAuthor } from '../../overrides/override-set.ts';
+import { type Change, ENTRIES_PER_REQUEST_MAX } from './history.ts';
+
+export function toOverrideMessage(
+  { domain, what: action, untilMs, by, reason }: Override,
+  rules: DomainRules | undefined,
+): OverrideMessage {
+  const limitTarget = action.kind === 'force' ? {} : action;
+  const { rule = '', descriptor = [] } = limitTarget as Partial<LimitTarget>;
+  const target = { domain, rule, entries: [...descriptor] };
+  return create(OverrideSchema, {
+    target,
+    effect: toEffectMessage(action, rules),
+    until: timestampFromMs(untilMs),
+    by,
+    reason,
+  });
+}
+
+function toEffectMessage(
+  action: Override['what'],
+  rules: DomainRules | undefined,
+): NonNullable<MessageInitShape<typeof OverrideSchema>['effect']> {
+  if (action.kind === 'force') return { case: 'mode', value: action.mode };
+  if (action.kind === 'scale') return { case: 'scale', value: action.factor };
+  const first = rules === undefined ? undefined : findFiniteLimits(rules, action)[0];
+  const { requests } = action;
+  return { case: 'limit', value: first ? formatRuleLimit(first.rule, requests) : String(requests) };
+}
+
+export function findFiniteLimits(
+  rules: DomainRules,
+  limitTarget: LimitTarget,
+): readonly TargetedLimit[] {
+  return findTargetedLimits(rules, limitTarget).filter(({ rule }) => !rule.unlimited);
+}
+
+export function describeSetOverride(
+  override: Override,
+  replaced: Override | undefined,
+  rules: DomainRules | undefined,
+): Change {
+  const { by, reason } = override;
+  const before = replaced === undefined ? '' : formatOverride(replaced, rules);
+  return {
+    ...locate(override),
+    by,
+    reason,
+    action: 'override-set',
+    before,
+    after: formatOverride(override, rules),
+  };
+}
+
+/** `cleared` has the overrides of one domain. */
+export function describeClearedOverrides(
+  cleared: readonly Override[],
+  author: OverrideAuthor,
+  rules: DomainRules | undefined,
+): Change[] {
+  const common = { ...author, action: 'override-cleared' } as const;
+  if (cleared.length > ENTRIES_PER_REQUEST_MAX)
+    return [
+      { ...common, domain: (cleared[0] as Override).domain, before: `${cleared.length} overrides` },
+    ];
+  return cleared.map((override) => ({
+    ...common,
+    ...locate(override),
+    before: formatOverride(override, rules),
+  }));
+}
+
+function locate({
+  domain,
+  what: effect,
+}: Override): Pick<Change, 'domain' | 'descriptor' | 'rule'> {
+  if (effect.kind === 'force') return { domain };
+  return { domain, descriptor: formatDescriptor(effect.descriptor ?? []), rule: effect.rule };
+}
+
+/** Such as `limit 5000/hour until 2026-03-15T10:00:00Z`. */
+function formatOverride(
+  { what: action, untilMs }: Override,
+  rules: DomainRules | undefined,
+): string {
+  const effect = toEffectMessage(action, rules);
+  return `${effect.case} ${effect.value} until ${new Date(untilMs).toISOString().replace(/\.\d+Z$/, 'Z')}`;
+}

@@ -1,0 +1,68 @@
+/** Splits long lists of overrides into pages, because encoding thousands would block the event loop. */
+
+import { createInvalidError } from '../../core/operation-error.ts';
+import { formatOverrideTarget, type Override } from '../../overrides/override-set.ts';
+
+/** Encoding this many overrides takes a few milliseconds. */
+const PAGE_SIZE_MAX = 200;
+
+/**
+ * An override's sort key, which is also the page token. It stays valid when overrides are added or expire. `rank` is 0
+ * for an override of a domain's mode, 1 for a rule override and 2 for a descriptor override.
+ */
+type Position = readonly [rank: number, untilMs: number, targetKey: string];
+
+export interface OverridePage {
+  readonly overrides: readonly Override[];
+  /** Empty on the last page. */
+  readonly nextPageToken: string;
+}
+
+/** Clients of release 0.3.0 send no page size and cannot detect a partial list, so 0 means the whole list. */
+export function resolvePageSize(requested: number): number {
+  return requested === 0 ? Infinity : Math.min(requested, PAGE_SIZE_MAX);
+}
+
+/**
+ * A list that fits on one page keeps its order. A longer list is sorted by `Position`, so that a client that reads only
+ * the first page sees the overrides with the widest effect.
+ */
+export function pageOverrides(
+  all: readonly Override[],
+  pageToken: string,
+  pageSize: number,
+): OverridePage {
+  if (pageToken === '' && all.length <= pageSize) {
+    return { overrides: all, nextPageToken: '' };
+  }
+  const start = pageToken === '' ? null : parseToken(pageToken);
+  const remaining = all
+    .map((override) => ({ override, position: computePosition(override) }))
+    .filter(({ position }) => start === null || compare(position, start) >= 0)
+    .sort((a, b) => compare(a.position, b.position));
+  const next = remaining[pageSize]?.position;
+  return {
+    overrides: remaining.slice(0, pageSize).map(({ override }) => override),
+    nextPageToken: next === undefined ? '' : next.join(':'),
+  };
+}
+
+function computePosition(override: Override): Position {
+  const { what: effect, untilMs } = override;
+  if (effect.kind === 'force') return [0, untilMs, formatOverrideTarget(override)];
+  return [effect.descriptor === undefined ? 1 : 2, untilMs, formatOverrideTarget(override)];
+}
+
+function compare(a: Position, b: Position): number {
+  return a[0] - b[0] || a[1] - b[1] || Number(a[2] > b[2]) - Number(a[2] < b[2]);
+}
+
+function parseToken(token: string): Position {
+  const [, rank, untilMs, targetKey] = /^([012]):(\d{1,16}):(.+)$/s.exec(token) ?? [];
+  if (targetKey === undefined) {
+    throw createInvalidError(
+      'page_token: invalid token; use next_page_token of the previous response',
+    );
+  }
+  return [Number(rank), Number(untilMs), targetKey];
+}

@@ -1,0 +1,312 @@
+/** The admin API methods for overrides. */
+import { create } from '@bufbuild/protobuf';
+import { durationMs, timestampFromMs } from '@bufbuild/protobuf/wkt';
+import { getErrorMessage } from '../../core/error-text.ts';
+import { createInvalidError } from '../../core/operation-error.ts';
+import type { DomainRules } from '../../core/rules/domain-rules.ts';
+import { formatRuleLimit } from '../../core/rules/format-rule-limit.ts';
+import { getCapacityMax } from '../../core/rules/limit.ts';
+import { createDescriptor } from '../../core/rules/request.ts';
+import type { Rule } from '../../core/rules/rule.ts';
+import { formatUnit } from '../../core/rules/unit.ts';
+import { isConcurrencyWindow } from '../../core/rules/window.ts';
+import {
+  ClearOverridesResponseSchema,
+  ListOverridesResponseSchema,
+  type Override as OverrideMessage,
+  SetOverrideResponseSchema,
+  type Target,
+  TargetSchema,
+} from '../../gen/weir/admin/v1/admin_pb.ts';
+import { nextTurn } from '../../http/text-stream.ts';
+import { findDomain } from '../../limiter/rule-source.ts';
+import type { CustomerLimits } from '../../overrides/customer-limits/customer-limits.ts';
+import {
+  computeChangedLimit,
+  formatLimitPath,
+  type LimitChange,
+  type LimitTarget,
+  type TargetedLimit,
+} from '../../overrides/overridden-limits.ts';
+import {
+  type ForcedMode,
+  formatOverrideTarget,
+  type Override,
+  type OverrideChange,
+} from '../../overrides/override-set.ts';
+import { awaitWithin } from '../../runtime/waits.ts';
+import { describeReplicaCoverage } from '../live/replica-notices.ts';
+import { type AdminContext, type Methods, resolveAuthor } from './context.ts';
+import { getCallerDomains, selectDomains } from './domain-access.ts';
+import { recordChanges } from './history.ts';
+import {
+  describeClearedOverrides,
+  describeSetOverride,
+  findFiniteLimits,
+  toOverrideMessage,
+} from './override-messages.ts';
+import { pageOverrides, resolvePageSize } from './override-pages.ts';
+
+const MESSAGES_PER_TURN = 200;
+const MODE_DESCRIPTIONS: Readonly<Record<ForcedMode, string>> = {
+  open: 'all requests are allowed and none are counted',
+  closed: 'all requests that match a limit are rejected',
+  local: 'each replica enforces its share of the limits locally',
+};
+/** The most changed limits that a response describes. One limit name can match many rules. */
+const EFFECTS_MAX = 10;
+/** The lookup of request-supplied limits only adds text to the response, so it must not hold up the override. */
+const REQUEST_LIMIT_LOOKUP_MS_MAX = 500;
+
+type OverrideContext = Pick<
+  AdminContext,
+  | 'overrides'
+  | 'overrideWriter'
+  | 'customerLimits'
+  | 'registry'
+  | 'ruleSource'
+  | 'wallNow'
+  | 'history'
+  | 'logger'
+> & { readonly replica: Pick<AdminContext['replica'], 'counters'> };
+
+export function createOverrideService(
+  context: OverrideContext,
+): Methods<'listOverrides' | 'setOverride' | 'clearOverrides'> {
+  const { overrides, overrideWriter, ruleSource, wallNow } = context;
+
+  /** Returns the overrides that the change clears. A dry run changes nothing. */
+  const apply = async (change: OverrideChange, isDryRun: boolean): Promise<readonly Override[]> => {
+    if (!isDryRun) return await overrideWriter.change(change);
+    const remaining = new Set(overrides.preview(change).overrides);
+    return overrides.set.overrides.filter((override) => !remaining.has(override));
+  };
+
+  return {
+    listOverrides: async ({ domain, pageToken, pageSize }, call) => {
+      const isSelected = selectDomains(call, domain);
+      const domainOverrides = overrides.set.overrides.filter((override) =>
+        isSelected(override.domain),
+      );
+      const page = pageOverrides(domainOverrides, pageToken, resolvePageSize(pageSize));
+      return create(ListOverridesResponseSchema, {
+        overrides: await buildMessages(page.overrides, context),
+        nextPageToken: page.nextPageToken,
+        overridesTotal: domainOverrides.length,
+        ...(await countCustomerLimits(context, getCallerDomains(call))),
+      });
+    },
+
+    setOverride: async ({ override, lasts, validateOnly }, call) => {
+      if (override?.target === undefined) throw createInvalidError('override.target: is required');
+      if (override.until !== undefined) {
+        throw createInvalidError(
+          'override.until: cannot be set; remove it and give the duration in lasts',
+        );
+      }
+      if (lasts === undefined)
+        throw createInvalidError('lasts: is required; give a duration of at most 24 hours');
+      const { domain } = override.target;
+      const rules = findDomain(ruleSource, domain);
+      const action = parseEffect(override, rules);
+      const { reason } = override;
+      const by = resolveAuthor(call, override.by);
+      // Request-supplied limits are read first, because they are no longer reported once a `--limit` override replaces
+      // them.
+      const requestLimitTexts = await describeRequestLimits(domain, action, context);
+      const untilMs = wallNow() + Math.round(durationMs(lasts));
+      const added: Override = { domain, what: action, untilMs, by, reason };
+      const target = formatOverrideTarget(added);
+      const replaced = overrides.set.overrides.find(
+        (other) => formatOverrideTarget(other) === target,
+      );
+      await apply({ kind: 'set', override: added }, validateOnly);
+      const historyTexts = await recordChanges(
+        context,
+        validateOnly ? [] : [describeSetOverride(added, replaced, rules)],
+      );
+      const texts =
+        rules === undefined
+          ? []
+          : describeEffects(action, rules, overrides.active.customerLimits.get(domain));
+      const effects = [
+        ...texts,
+        ...requestLimitTexts,
+        ...historyTexts,
+        validateOnly ? 'nothing was changed' : await describePropagation(context),
+      ];
+      return create(SetOverrideResponseSchema, { effects, until: timestampFromMs(untilMs) });
+    },
+
+    clearOverrides: async (
+      { target = create(TargetSchema), reason, validateOnly, all, maxListed, ...request },
+      call,
+    ) => {
+      const { domain } = target;
+      const by = resolveAuthor(call, request.by);
+      const rules = findDomain(ruleSource, domain);
+      const limitTarget = resolveTarget(target, rules);
+      const change = { kind: 'clear', domain, target: limitTarget, all, by, reason } as const;
+      const cleared = await apply(change, validateOnly);
+      if (!validateOnly)
+        await recordChanges(context, describeClearedOverrides(cleared, { by, reason }, rules));
+      return create(ClearOverridesResponseSchema, {
+        cleared: await buildMessages(cleared.slice(0, resolvePageSize(maxListed)), context),
+        clearedTotal: cleared.length,
+      });
+    },
+  };
+}
+
+async function buildMessages(
+  overrides: readonly Override[],
+  { ruleSource }: OverrideContext,
+): Promise<OverrideMessage[]> {
+  const messages: OverrideMessage[] = [];
+  for (const override of overrides) {
+    messages.push(toOverrideMessage(override, findDomain(ruleSource, override.domain)));
+    if (messages.length % MESSAGES_PER_TURN === 0) await nextTurn();
+  }
+  return messages;
+}
+
+async function describePropagation({ registry }: OverrideContext): Promise<string> {
+  if (registry === null)
+    return 'the override applies only to this replica, because Redis is not configured';
+  return describeReplicaCoverage(await registry.list());
+}
+
+/** Never rejects: overrides can be listed during a Redis outage. */
+async function countCustomerLimits(
+  { customerLimits: store, overrides }: OverrideContext,
+  domains: readonly string[] | null,
+): Promise<{ standing: number } | { standingUnknown: string }> {
+  try {
+    const standing = (await store?.count()) ?? 0;
+    if (domains === null) return { standing };
+  } catch (error) {
+    return { standingUnknown: getErrorMessage(error) };
+  }
+  const { customerLimits } = overrides.active;
+  return {
+    standing: domains.reduce((sum, domain) => sum + (customerLimits.get(domain)?.size ?? 0), 0),
+  };
+}
+
+/**
+ * Drops the descriptor entry that carries the customer's billing day (`starts_on`), so that the target is the same with
+ * or without that entry.
+ */
+function resolveTarget(
+  { rule, entries }: Target,
+  rules: DomainRules | undefined,
+): LimitTarget | null {
+  if (entries.length === 0) return rule === '' ? null : { rule };
+  const countedEntries = rules?.extractStartDays(createDescriptor(entries), null).entries ?? [];
+  const effectiveEntries = countedEntries.length === 0 ? entries : countedEntries;
+  return { rule, descriptor: effectiveEntries.map(({ key, value }) => ({ key, value })) };
+}
+
+function parseEffect(
+  { target, effect }: OverrideMessage,
+  rules: DomainRules | undefined,
+): Override['what'] {
+  const limitTarget = target === undefined ? null : resolveTarget(target, rules);
+  if (effect.case === 'mode') {
+    if (limitTarget !== null)
+      throw createInvalidError(
+        'mode: applies only to a whole domain; for a rule or descriptor, set a limit',
+      );
+    return { kind: 'force', mode: effect.value as ForcedMode };
+  }
+  if (effect.case === undefined)
+    throw createInvalidError('effect is missing: set limit, scale or mode');
+  if (limitTarget === null)
+    throw createInvalidError(`${effect.case}: requires a rule or descriptor as its target`);
+  if (effect.case === 'scale') return { kind: 'scale', factor: effect.value, ...limitTarget };
+  return parseLimit(effect.value, limitTarget, rules);
+}
+
+/** Parses `2000` or `2000/hour`. The unit must match the one in the limits file. */
+function parseLimit(
+  text: string,
+  limitTarget: LimitTarget,
+  rules: DomainRules | undefined,
+): LimitChange {
+  const [, digits, unit] = /^(\d{1,16})(?:\/(.*))?$/s.exec(text) ?? [];
+  if (digits === undefined)
+    throw createInvalidError(`limit: invalid value '${text}'; expected 5000 or 5000/hour`);
+  const finiteLimits = rules === undefined ? [] : findFiniteLimits(rules, limitTarget);
+  const matching = finiteLimits.filter(
+    ({ rule }) => unit === undefined || formatRuleUnit(rule) === unit,
+  );
+  const [firstMatch, ...otherMatches] = matching;
+  const requests = Number(digits);
+  if (firstMatch === undefined && finiteLimits.length > 0) {
+    const choices = finiteLimits.map(({ rule }) => formatRuleLimit(rule)).join(', ');
+    const advice = 'to change the unit, edit the limits file';
+    throw createInvalidError(
+      finiteLimits.length === 1
+        ? `limit: the unit does not match the rule, use ${digits}/${formatRuleUnit((finiteLimits[0] as TargetedLimit).rule)}; ${advice}`
+        : `limit: the unit matches none of ${choices}; ${advice}`,
+    );
+  }
+  // If the target has several limits, the unit selects one.
+  const isSelectedByUnit =
+    firstMatch !== undefined && otherMatches.length === 0 && finiteLimits.length > 1;
+  return {
+    kind: 'limit',
+    requests,
+    ...limitTarget,
+    ...(isSelectedByUnit && { rule: formatLimitPath(firstMatch.rule) }),
+  };
+}
+
+/** Returns one sentence per limit that the override changes. */
+function describeEffects(
+  action: Override['what'],
+  rules: DomainRules,
+  customerLimits: CustomerLimits | undefined,
+): string[] {
+  if (action.kind === 'force') return [MODE_DESCRIPTIONS[action.mode]];
+  const finiteLimits = findFiniteLimits(rules, action);
+  const { descriptor } = action;
+  const texts = finiteLimits.slice(0, EFFECTS_MAX).map((check) => {
+    const rule = (descriptor && customerLimits?.apply(descriptor, check.rule)) ?? check.rule;
+    const { path, name, requestsPerUnit } = rule;
+    const newLimit = formatRuleLimit(
+      rule,
+      computeChangedLimit(action, requestsPerUnit, getCapacityMax(rule.limit)),
+    );
+    return `${name || path}: ${newLimit} instead of ${formatRuleLimit(rule)}`;
+  });
+  const others = finiteLimits.length - texts.length;
+  if (others > 0) texts.push(`and ${others} more`);
+  if (descriptor === undefined && action.kind === 'limit' && customerLimits !== undefined) {
+    texts.push('customer limits are not affected: use --scale to change them too');
+  }
+  return texts;
+}
+
+/** Returns one sentence per limit that recent rate limit requests supplied for the descriptor. Never throws. */
+async function describeRequestLimits(
+  domain: string,
+  action: Override['what'],
+  { replica }: OverrideContext,
+): Promise<string[]> {
+  if (action.kind === 'force' || action.descriptor === undefined) return [];
+  const query = { domain, entries: action.descriptor, limit: '', credit: 0 };
+  const lookup = replica.counters(query).catch(() => []);
+  const readings = (await awaitWithin(lookup, REQUEST_LIMIT_LOOKUP_MS_MAX)) ?? [];
+  const effect =
+    action.kind === 'limit'
+      ? 'the override replaces it'
+      : "that limit replaces the file's limits, and is scaled like the matching limit in the file";
+  return readings
+    .filter(({ isFromRequest, allows }) => isFromRequest && allows !== '')
+    .map(({ allows }) => `requests supply their own limit of ${allows}: ${effect}`);
+}
+
+function formatRuleUnit({ limit: { window } }: Rule): string {
+  return isConcurrencyWindow(window) ? 'at once' : formatUnit(window.unit, window.multiplier);
+}

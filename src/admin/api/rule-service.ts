@@ -1,0 +1,92 @@
+/** The admin API method that lists a domain's compiled rules. It keeps no index, so it costs no memory between calls. */
+import { create } from '@bufbuild/protobuf';
+import type { ServiceImpl } from '@connectrpc/connect';
+import { createInvalidError, createNotFoundError } from '../../core/operation-error.ts';
+import { formatRuleLimit } from '../../core/rules/format-rule-limit.ts';
+import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
+import type { Rule } from '../../core/rules/rule.ts';
+import { NodeKind, type RuleNode } from '../../core/rules/rule-node.ts';
+import {
+  ListRulesResponseSchema,
+  RuleSchema,
+  type RuleService,
+} from '../../gen/weir/admin/v1/rule_pb.ts';
+import { nextTurn } from '../../http/text-stream.ts';
+import { findDomain } from '../../limiter/rule-source.ts';
+import type { AdminContext } from './context.ts';
+
+const PAGE_SIZE_DEFAULT = 50;
+const PAGE_SIZE_MAX = 200;
+const CLIENT_KEYS_MAX = 20;
+/** Searching this many rules blocks the event loop for about 1 ms. */
+const RULES_PER_TURN = 1000;
+
+export function createRuleService({
+  ruleSource,
+}: Pick<AdminContext, 'ruleSource'>): ServiceImpl<typeof RuleService> {
+  return {
+    listRules: async ({ domain, search, pageSize, pageToken }) => {
+      const rules = findDomain(ruleSource, domain);
+      if (rules === undefined)
+        throw createNotFoundError(`no active limits file defines the domain '${domain}'`);
+      if (!/^\d{0,9}$/.test(pageToken))
+        throw createInvalidError(
+          'pageToken: invalid token; use nextPageToken of the previous response',
+        );
+      const start = Number(pageToken);
+      const end = start + Math.min(pageSize || PAGE_SIZE_DEFAULT, PAGE_SIZE_MAX);
+      const needle = search.toLowerCase();
+      const texts = (ruleSource.texts ?? []).filter((text) => text.domain === domain);
+      const response = create(ListRulesResponseSchema, { files: texts.map(({ file }) => file) });
+      const clientKeys = new Set<string>();
+      let visited = 0;
+      for (const [node, rule] of walkRules(rules.root)) {
+        if (++visited % RULES_PER_TURN === 0) await nextTurn();
+        const isClientKey = node.parent === rules.root && node.spec.kind === NodeKind.DEFAULT;
+        if (isClientKey && clientKeys.size < CLIENT_KEYS_MAX) clientKeys.add(node.spec.key);
+        if (needle !== '' && !matchesSearch(node, rule, needle)) continue;
+        const index = response.rulesTotal++;
+        if (index >= start && index < end) response.rules.push(toRuleMessage(node, rule));
+      }
+      response.clientKeys = [...clientKeys];
+      if (response.rulesTotal > end) response.nextPageToken = String(end);
+      return response;
+    },
+  };
+}
+
+function* walkRules(parent: RuleNode): Generator<readonly [RuleNode, Rule]> {
+  for (const node of parent.children()) {
+    for (const { rule } of [node, ...node.additionalNodes]) if (rule !== null) yield [node, rule];
+    yield* walkRules(node);
+  }
+}
+
+function matchesSearch(node: RuleNode, { path, name }: Rule, needle: string): boolean {
+  return `${formatPattern(node)}\n${path}\n${name}`.toLowerCase().includes(needle);
+}
+
+function formatPattern(node: RuleNode): string {
+  const specs = [];
+  for (let level = node; level.parent !== null; level = level.parent) specs.unshift(level.spec);
+  return formatDescriptor(specs);
+}
+
+function toRuleMessage(node: RuleNode, rule: Rule) {
+  const { path, name, unlimited, shadowMode, tally, plans, displayLines } = rule;
+  return create(RuleSchema, {
+    descriptor: formatPattern(node),
+    path,
+    name,
+    allows: unlimited ? '' : formatRuleLimit(rule),
+    isTrial: shadowMode,
+    full: tally === null ? 0 : Math.max(tally.peakUtilization, tally.previousPeakUtilization),
+    plans: Object.fromEntries(
+      Object.entries(plans ?? {}).map(([plan, requests]) => [
+        plan,
+        formatRuleLimit(rule, requests),
+      ]),
+    ),
+    options: [...displayLines],
+  });
+}

@@ -1,0 +1,21 @@
+/** The admin API method that lists the usage of all customers of a limit. */
+import { timestampFromMs } from '@bufbuild/protobuf/wkt';
+import type { ServiceImpl } from '@connectrpc/connect';
+import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
+import type { UsageService } from '../../gen/weir/admin/v1/usage_pb.ts';
+import type { AdminContext } from './context.ts';
+
+export function createUsageService(context: AdminContext): ServiceImpl<typeof UsageService> {
+  return {
+    listUsage: async (request) => {
+      const { rows, nextPageToken, skipped } = await context.listUsage(request);
+      const usages = rows.map(({ entries, periodStart, periodEnd, ...fields }) => ({
+        descriptor: formatDescriptor(entries),
+        periodStart: timestampFromMs(periodStart),
+        periodEnd: timestampFromMs(periodEnd),
+        ...fields,
+      }));
+      return { usages, nextPageToken, skipped };
+    },
+  };
+}

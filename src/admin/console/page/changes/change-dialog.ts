@@ -1,0 +1,174 @@
+/** The dialog for changes. It previews the effect with a dry run, and sends only values that it has previewed. */
+import { h, type JSX } from 'preact';
+import { useRef, useState } from 'preact/hooks';
+import { describeChangeError, describeError } from '../api.ts';
+import { renderNote } from '../components/layout.ts';
+import { type Content, el } from '../element.ts';
+import { groupDigits } from '../format.ts';
+import { type Polled, useDebounced, usePoll } from '../polling.ts';
+import { useSession } from '../session.ts';
+import { type Change, type Field, formatCommand, type Values } from './change.ts';
+import { Modal, renderField, useAuthorship } from './modal.ts';
+
+/** The preview runs before the author and the reason are entered. */
+const PREVIEW = { by: '?', reason: '?', validateOnly: true };
+/** Every dry run ends with this sentence. */
+const DRY_RUN_EFFECT = 'nothing was changed';
+
+interface ButtonProps {
+  readonly label: string;
+  readonly kind?: string;
+  readonly build: () => Change;
+}
+
+/** Read-only tokens see no button. */
+export function renderChangeButton(label: string, build: () => Change, kind = ''): JSX.Element {
+  return h(ChangeButton, { label, build, kind });
+}
+
+function ChangeButton({ label, kind, build }: ButtonProps): JSX.Element | null {
+  const { canChange, showDialog } = useSession();
+  if (!canChange) return null;
+  return el(
+    'button',
+    {
+      type: 'button',
+      class: kind,
+      onClick: () => showDialog(h(ChangeDialog, { change: build() })),
+    },
+    label,
+  );
+}
+
+function ChangeDialog({ change }: { change: Change }): JSX.Element {
+  const { showDialog, confirmChange } = useSession();
+  const [values, setValues] = useState<Values>(
+    Object.fromEntries(change.fields.map(({ name, initial }) => [name, initial])),
+  );
+  const [isApplying, setApplying] = useState(false);
+  const [failure, setFailure] = useState<{ text: string; count: number } | null>(null);
+  // State changes only at the next render, which is too late to stop a double click.
+  const isSent = useRef(false);
+  const { by, reason, fields: authorFields } = useAuthorship(isApplying);
+  const entered = trimTypedValues(change.fields, values);
+  const isComplete = change.fields.every(
+    ({ name, choices, isOptional }) =>
+      isOptional === true || choices !== undefined || entered[name] !== '',
+  );
+  const previewed = useDebounced(JSON.stringify(entered));
+  const isCurrent = previewed === JSON.stringify(entered);
+  const isReady = isComplete && isCurrent;
+  // A failed change may have been applied in part, so a retry needs a new preview.
+  const preview = usePoll(
+    async () => (isReady ? change.send(entered, PREVIEW) : undefined),
+    [previewed, isReady, failure?.count],
+    null,
+  );
+  const apply = async (): Promise<void> => {
+    if (isSent.current) return;
+    isSent.current = true;
+    setApplying(true);
+    try {
+      const effects = await change.send(entered, { by, reason, validateOnly: false });
+      showDialog(null);
+      // The confirmation stays while the operator opens another customer, so it names its subject.
+      const title = `${change.confirmation}: ${entered['domain'] ?? change.subject}`;
+      if (effects.length > 0) confirmChange(title, effects);
+      else confirmChange('Nothing changed', ['The preview was out of date. Check the history.']);
+    } catch (error) {
+      isSent.current = false;
+      setApplying(false);
+      setFailure({ text: describeChangeError(error), count: (failure?.count ?? 0) + 1 });
+    }
+  };
+  const renderInput = (field: Field): Content =>
+    renderChangeField(field, values[field.name] ?? '', (value) =>
+      setValues((current) => ({ ...current, ...field.derive?.(value), [field.name]: value })),
+    );
+  return h(Modal, {
+    title: change.title,
+    subject: change.subject,
+    content: [
+      change.fields.map(renderInput),
+      authorFields,
+      el(
+        'div.field',
+        { 'aria-live': 'polite' },
+        el('h3', 'Preview'),
+        renderPreview(preview, isComplete),
+        failure !== null && renderNote('bad', failure.text),
+      ),
+    ],
+    command: formatCommand(change.toCommand(entered), reason),
+    submitLabel: change.title,
+    isDangerous: change.isDangerous === true,
+    canSubmit: preview.data !== undefined && preview.data.length > 0,
+    isApplying,
+    submit: () => void apply(),
+  });
+}
+
+/** A choice is not trimmed, because `a ` and `a` are different rules. */
+function trimTypedValues(fields: readonly Field[], values: Values): Values {
+  return Object.fromEntries(
+    fields.map(({ name, choices }) => {
+      const value = values[name] ?? '';
+      return [name, choices === undefined ? value.trim() : value];
+    }),
+  );
+}
+
+function renderPreview(
+  { data, error }: Polled<readonly string[] | undefined>,
+  isComplete: boolean,
+): Content {
+  if (error !== undefined) return renderNote('bad', describeError(error));
+  if (data === undefined)
+    return renderNote(
+      'neutral',
+      isComplete ? 'Checking…' : 'Fill in the fields to see the effect.',
+    );
+  const effects = data.filter((text) => text !== DRY_RUN_EFFECT);
+  if (effects.length === 0) return renderNote('neutral', 'Nothing would change.');
+  return renderNote(
+    'accent',
+    effects.map((text) => el('p', groupDigits(text))),
+  );
+}
+
+function renderChangeField(
+  { name, label, choices, presets = [], hint, isOptional }: Field,
+  value: string,
+  enter: (value: string) => void,
+): Content {
+  const id = `field-${name}`;
+  const shared = { id, value, 'aria-describedby': hint === undefined ? undefined : `${id}-hint` };
+  const control =
+    choices === undefined
+      ? el('input', {
+          ...shared,
+          type: 'text',
+          required: isOptional !== true,
+          autocomplete: 'off',
+          spellcheck: false,
+          onInput: (event) => enter(event.currentTarget.value),
+        })
+      : el(
+          'select',
+          { ...shared, onChange: (event) => enter(event.currentTarget.value) },
+          choices.map(([choice, title]) => el('option', { value: choice }, title)),
+        );
+  const buttons = presets.map((preset) =>
+    el(
+      'button.small',
+      { type: 'button', 'aria-pressed': preset === value, onClick: () => enter(preset) },
+      preset,
+    ),
+  );
+  return renderField(
+    id,
+    label,
+    el('div.control', control, buttons),
+    hint !== undefined && el('small', { id: `${id}-hint` }, hint),
+  );
+}

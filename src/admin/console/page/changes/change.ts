@@ -1,0 +1,53 @@
+/** The description of a change, from which the dialog builds its form, preview and equivalent command. */
+import { escapeInvisible } from '../../../../core/visible-text.ts';
+import type { Choices } from '../components/layout.ts';
+
+/** The form's values by field name. */
+export type Values = Readonly<Record<string, string>>;
+
+export interface Field {
+  readonly name: string;
+  readonly label: string;
+  readonly initial: string;
+  /** Makes the field a drop-down list. */
+  readonly choices?: Choices;
+  /** Values that buttons next to the field enter. */
+  readonly presets?: readonly string[];
+  readonly hint?: string;
+  readonly isOptional?: boolean;
+  /** Returns new values for other fields when this one changes. */
+  readonly derive?: (value: string) => Values;
+}
+
+export interface ChangeMetadata {
+  readonly by: string;
+  readonly reason: string;
+  readonly validateOnly: boolean;
+}
+
+export interface Change {
+  /** Also the label of the submit button. */
+  readonly title: string;
+  readonly subject: string;
+  readonly confirmation: string;
+  readonly isDangerous?: boolean;
+  readonly fields: readonly Field[];
+  /** Returns the arguments of `weir`, without `--reason`. */
+  readonly toCommand: (values: Values) => readonly string[];
+  /** Resolves with one sentence for each effect. */
+  readonly send: (values: Values, metadata: ChangeMetadata) => Promise<readonly string[]>;
+}
+
+export function formatCommand(args: readonly string[], reason: string): string {
+  const reasonArguments = reason.startsWith('-')
+    ? [`--reason=${reason}`]
+    : ['--reason', reason || '…'];
+  return ['weir', ...args, ...reasonArguments].map(quoteForShell).join(' ');
+}
+
+function quoteForShell(argument: string): string {
+  if (/^[\w=.,/:+@-]+$/.test(argument)) return argument;
+  if (escapeInvisible(argument) === argument) return `'${argument.replaceAll("'", "'\\''")}'`;
+  // The shell turns the visible escapes back into the characters.
+  return `$'${escapeInvisible(argument.replace(/[\\']/g, '\\$&'))}'`;
+}

@@ -1,0 +1,228 @@
+/** The changes behind `weir customer` and `weir counter`. */
+import { createInvalidError, OperationError } from '../../../../core/operation-error.ts';
+import type { Counter } from '../../../../gen/weir/admin/v1/admin_pb.ts';
+import type { Customer, GetCustomerResponse } from '../../../../gen/weir/admin/v1/customer_pb.ts';
+import { adminApi, customerApi } from '../api.ts';
+import { formatRecord, getLimitName, groupDigits } from '../format.ts';
+import type { Change, ChangeMetadata, Field, Values } from './change.ts';
+import { removeSeparators } from './override-changes.ts';
+
+export interface Client {
+  readonly domain: string;
+  readonly descriptor: string;
+  readonly entries: { key: string; value: string }[];
+}
+
+interface RecordChange {
+  plan?: string;
+  billingDay?: string;
+  blocked?: boolean;
+  clearLimits?: boolean;
+  limits?: { name: string; amount: string }[];
+}
+
+/** `counters` must not be empty, and the first one is preselected. */
+export function buildCredit(
+  client: Client,
+  counters: readonly Counter[],
+  kind: 'reset' | 'credit',
+): Change {
+  const { domain, descriptor, entries } = client;
+  const choices = counters.map(
+    (counter) =>
+      [
+        counter.target?.rule ?? '',
+        `${getLimitName(counter)} (${groupDigits(counter.allows)})`,
+      ] as const,
+  );
+  const ruleField: Field = {
+    name: 'rule',
+    label: 'Limit',
+    initial: choices[0]?.[0] ?? '',
+    choices: choices.length > 1 ? [...choices, ['', 'All limits']] : choices,
+  };
+  const isReset = kind === 'reset';
+  return {
+    title: isReset ? 'Reset usage' : 'Refund hits',
+    subject: `${domain} ${descriptor}`,
+    confirmation: isReset ? 'Usage reset' : 'Hits refunded',
+    isDangerous: isReset,
+    fields: isReset ? [ruleField] : [ruleField, { name: 'hits', label: 'Hits', initial: '1' }],
+    toCommand: ({ rule = '', hits = '' }) => [
+      'counter',
+      kind,
+      domain,
+      descriptor,
+      ...(rule === '' ? [] : ['--limit', rule]),
+      ...(isReset ? [] : ['--hits', removeSeparators(hits)]),
+    ],
+    send: async ({ rule = '', hits = '' }, metadata) => {
+      const amount = isReset
+        ? ({ case: 'all', value: true } as const)
+        : ({ case: 'hits', value: parseHits(hits) } as const);
+      const response = await adminApi.creditCounters({
+        target: { domain, entries, rule },
+        amount,
+        ...metadata,
+      });
+      const isPartial =
+        !metadata.validateOnly && response.counters.some(({ unknown }) => unknown !== '');
+      if (isPartial)
+        throw new OperationError(
+          'unavailable',
+          `Only some limits changed. ${response.effects.join('; ')}`,
+        );
+      return response.effects;
+    },
+  };
+}
+
+function parseHits(text: string): number {
+  const digits = removeSeparators(text);
+  if (/^\d+$/.test(digits)) return Number(digits);
+  throw createInvalidError(`Invalid number of hits '${text}': expected a whole number.`);
+}
+
+export function buildBlock(client: Client, blocked: boolean): Change {
+  return {
+    title: blocked ? 'Block' : 'Unblock',
+    subject: `${client.domain} ${client.descriptor}`,
+    confirmation: blocked ? 'Customer blocked' : 'Customer unblocked',
+    isDangerous: blocked,
+    fields: [],
+    toCommand: () => ['customer', blocked ? 'block' : 'unblock', client.domain, client.descriptor],
+    send: (_values, metadata) => updateCustomer(client, { blocked }, metadata),
+  };
+}
+
+export function buildDelete({ domain, descriptor }: Client): Change {
+  return {
+    title: 'Delete record',
+    subject: `${domain} ${descriptor}`,
+    confirmation: 'Record deleted',
+    isDangerous: true,
+    fields: [],
+    toCommand: () => ['customer', 'delete', domain, descriptor],
+    send: async (_values, metadata) => {
+      const { before, effects } = await customerApi.deleteCustomer({
+        domain,
+        descriptor,
+        ...metadata,
+      });
+      return describeUpdate(before, undefined, effects);
+    },
+  };
+}
+
+/** Sends only the fields that the operator edits, so concurrent changes to the others are kept. */
+export function buildRecordChange(
+  client: Client,
+  { customer, counters, plans }: GetCustomerResponse,
+): Change {
+  const { plan = '', billingDay = '', limits = [] } = customer ?? {};
+  const names = [
+    ...new Set([
+      ...counters.filter(({ fromRequest }) => !fromRequest).map(getLimitName),
+      ...limits.map(({ name }) => name),
+    ]),
+  ];
+  // A record can hold several unnamed numbers, one for each unit.
+  const numbers = names.flatMap((name) => {
+    const own = limits.filter((limit) => limit.name === name);
+    return own.length > 0 ? own : [{ name, amount: '' }];
+  });
+  const diff = (values: Values): RecordChange => {
+    const entered = numbers.map(({ name }, index) => ({
+      name,
+      amount: removeSeparators(values[`limit${index}`] ?? ''),
+    }));
+    const edited = entered.filter(({ amount }, index) => amount !== numbers[index]?.amount);
+    // An unnamed number cannot be selected for removal, so editing one rewrites all numbers.
+    const clearLimits = edited.some(({ name }) => name === '');
+    return {
+      ...(values['plan'] !== plan && { plan: values['plan'] ?? '' }),
+      ...(values['billingDay'] !== billingDay && { billingDay: values['billingDay'] ?? '' }),
+      clearLimits,
+      limits: clearLimits ? entered.filter(({ amount }) => amount !== '') : edited,
+    };
+  };
+  const planChoices = [...new Set(['', ...plans, plan])].map(
+    (name) => [name, name || 'No plan'] as const,
+  );
+  return {
+    title: 'Change plan',
+    subject: `${client.domain} ${client.descriptor}`,
+    confirmation: 'Customer updated',
+    fields: [
+      { name: 'plan', label: 'Plan', initial: plan, choices: planChoices },
+      ...numbers.map(({ name, amount }, index) => ({
+        name: `limit${index}`,
+        label: name === '' ? 'Own limit' : `Own limit for ${name}`,
+        initial: amount,
+        isOptional: true,
+        ...(index === numbers.length - 1 && {
+          hint: 'An own limit takes precedence over the plan. Leave it empty to use the plan.',
+        }),
+      })),
+      {
+        name: 'billingDay',
+        label: 'Billing day',
+        initial: billingDay,
+        isOptional: true,
+        hint: 'A day of the month, or a date for yearly limits.',
+      },
+    ],
+    toCommand: (values) => [
+      'customer',
+      'set',
+      client.domain,
+      client.descriptor,
+      ...toOptions(diff(values)),
+    ],
+    send: async (values, metadata) =>
+      toOptions(diff(values)).length === 0 ? [] : updateCustomer(client, diff(values), metadata),
+  };
+}
+
+function toOptions({ plan, billingDay, clearLimits, limits = [] }: RecordChange): string[] {
+  return [
+    ...toOption('plan', plan),
+    ...toOption('billing-day', billingDay),
+    ...(clearLimits === true ? ['--unset', 'limits'] : []),
+    ...limits.flatMap(({ name, amount }) =>
+      amount === '' ? ['--unset', name] : ['--limit', name === '' ? amount : `${name}=${amount}`],
+    ),
+  ];
+}
+
+async function updateCustomer(
+  { domain, descriptor }: Client,
+  change: RecordChange,
+  metadata: ChangeMetadata,
+): Promise<string[]> {
+  const { before, after, effects } = await customerApi.updateCustomer({
+    domain,
+    descriptor,
+    change,
+    ...metadata,
+  });
+  return describeUpdate(before, after, effects);
+}
+
+export function describeRecord(customer: Customer | undefined): string {
+  return formatRecord(customer?.summary || 'no record');
+}
+
+function describeUpdate(
+  before: Customer | undefined,
+  after: Customer | undefined,
+  effects: string[],
+): string[] {
+  const [from, to] = [describeRecord(before), describeRecord(after)];
+  return from === to ? effects : [`${from} → ${to}`, ...effects];
+}
+
+function toOption(flag: string, value: string | undefined): string[] {
+  if (value === undefined) return [];
+  return value === '' ? ['--unset', flag] : [`--${flag}`, value];
+}

@@ -1,0 +1,122 @@
+/** Polls the state of all replicas, whichever view is open, and derives their health. */
+import { useEffect, useRef, useState } from 'preact/hooks';
+import type {
+  GetStatusResponse,
+  GetTopResponse,
+  Notice,
+  Replica,
+} from '../../../gen/weir/admin/v1/admin_pb.ts';
+import { adminApi, describeError } from './api.ts';
+import { formatClock, formatCount } from './format.ts';
+import { REFRESH_MS, usePoll } from './polling.ts';
+import { useSession } from './session.ts';
+
+/** Data is stale after this long without a response, even if no call has failed yet. */
+const STALE_AFTER_MS = 8000;
+const CHART_SPAN_MS = 15 * 60_000;
+/** Notices with these runbooks mean that limits are not enforced exactly. */
+const CRITICAL_RUNBOOKS = new Set(['redis', 'gone', 'answers-degraded']);
+
+/** Requests per second. Null marks a gap in the data. */
+export interface Sample {
+  readonly atMs: number;
+  readonly allowed: number | null;
+  readonly rejected: number | null;
+}
+
+export interface Snapshot {
+  readonly atMs: number;
+  readonly status: GetStatusResponse;
+  readonly top: GetTopResponse;
+  readonly samples: readonly Sample[];
+}
+
+export interface Health {
+  readonly level: 'connecting' | 'healthy' | 'paused' | 'warning' | 'critical' | 'stale';
+  readonly title: string;
+  readonly notices: readonly Pick<Notice, 'text' | 'runbook'>[];
+}
+
+export interface Fleet {
+  readonly snapshot: Snapshot | undefined;
+  readonly health: Health;
+}
+
+export function useFleet(): Fleet {
+  const { isPaused } = useSession();
+  const samples = useRef<readonly Sample[]>([]);
+  const [isLate, setLate] = useState(false);
+  const { data: snapshot, error } = usePoll(async (signal): Promise<Snapshot> => {
+    const [status, top] = await Promise.all([
+      adminApi.getStatus({}, { signal }),
+      adminApi.getTop({}, { signal }),
+    ]);
+    const atMs = Date.now();
+    samples.current = addSample(samples.current, atMs, status.replicas);
+    return { atMs, status, top, samples: samples.current };
+  }, []);
+  useEffect(() => {
+    let timer = 0;
+    // A hidden or paused tab does not poll, so the wait starts when polling resumes.
+    const restart = (): void => {
+      clearTimeout(timer);
+      setLate(false);
+      if (!isPaused && !document.hidden)
+        timer = window.setTimeout(() => setLate(true), STALE_AFTER_MS);
+    };
+    restart();
+    document.addEventListener('visibilitychange', restart);
+    return () => {
+      clearTimeout(timer);
+      document.removeEventListener('visibilitychange', restart);
+    };
+  }, [snapshot, isPaused]);
+  const age = snapshot === undefined ? '' : `The figures are from ${formatClock(snapshot.atMs)}.`;
+  if (error !== undefined || isLate) {
+    const text = `${error === undefined ? 'Weir did not respond.' : describeError(error)} ${age} Retrying every ${REFRESH_MS / 1000} seconds.`;
+    return {
+      snapshot,
+      health: { level: 'stale', title: 'Connection lost', notices: [{ text, runbook: 'gone' }] },
+    };
+  }
+  if (snapshot === undefined)
+    return { snapshot, health: { level: 'connecting', title: 'Measuring…', notices: [] } };
+  const health = assessHealth(snapshot);
+  if (!isPaused) return { snapshot, health };
+  return {
+    snapshot,
+    health: {
+      level: 'paused',
+      title: 'Paused',
+      notices: [{ text: age, runbook: '' }, ...health.notices],
+    },
+  };
+}
+
+function assessHealth({ status: { notices }, top }: Snapshot): Health {
+  if (top.notHeard !== '') return { level: 'critical', title: 'Redis is unavailable', notices };
+  if (notices.length === 0) return { level: 'healthy', title: 'Healthy', notices };
+  return notices.some(({ runbook }) => CRITICAL_RUNBOOKS.has(runbook))
+    ? { level: 'critical', title: 'Degraded', notices }
+    : { level: 'warning', title: formatCount(notices.length, 'warning'), notices };
+}
+
+export function sumRates(replicas: readonly Replica[]): { requests: number; rejected: number } {
+  return {
+    requests: replicas.reduce((sum, replica) => sum + replica.requestsPerSecond, 0),
+    rejected: replicas.reduce((sum, replica) => sum + replica.refusedPerSecond, 0),
+  };
+}
+
+function addSample(
+  samples: readonly Sample[],
+  atMs: number,
+  replicas: readonly Replica[],
+): Sample[] {
+  const { requests, rejected } = sumRates(replicas);
+  const recent = samples.filter((sample) => sample.atMs > atMs - CHART_SPAN_MS);
+  const lastMs = recent.at(-1)?.atMs ?? atMs;
+  if (atMs - lastMs > STALE_AFTER_MS)
+    recent.push({ atMs: lastMs + 1, allowed: null, rejected: null });
+  return [...recent, { atMs, allowed: Math.max(0, requests - rejected), rejected }];
+}

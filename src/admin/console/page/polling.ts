@@ -1,0 +1,122 @@
+/** Hooks that load data from the admin API and keep it current. */
+import { Code, ConnectError } from '@connectrpc/connect';
+import { useEffect, useRef, useState } from 'preact/hooks';
+import { isUnanswered } from './api.ts';
+import { useSession } from './session.ts';
+
+export const REFRESH_MS = 2000;
+/** For data that changes seldom, or that costs the replica more to compute. */
+export const SLOW_REFRESH_MS = 10_000;
+const TYPING_PAUSE_MS = 200;
+/** A search can return short pages. One step of the pager makes up to this many calls to fill the screen. */
+const CALLS_PER_PAGE_MAX = 50;
+const PAGE_ITEMS_MIN = 25;
+
+export interface Polled<T> {
+  /** The latest result for the current inputs. It remains after an error. */
+  readonly data?: T | undefined;
+  readonly error?: ConnectError | undefined;
+}
+
+/**
+ * Calls `load` when `inputs` change, after each change by the operator, and then every `intervalMs`. A hidden or paused
+ * tab does not repeat calls, so the replicas can stop sampling. With a null interval, only transient failures repeat.
+ */
+export function usePoll<T>(
+  load: (signal: AbortSignal) => Promise<T>,
+  inputs: readonly unknown[],
+  intervalMs: number | null = REFRESH_MS,
+): Polled<T> {
+  const { isPaused, revision } = useSession();
+  const key = JSON.stringify(inputs);
+  const [state, setState] = useState<Polled<T> & { readonly key?: string }>({});
+  const isPausedRef = useRef(isPaused);
+  isPausedRef.current = isPaused;
+  useEffect(() => {
+    const controller = new AbortController();
+    const { signal } = controller;
+    let timer = 0;
+    const schedule = (delayMs: number): void => {
+      timer = window.setTimeout(
+        () => (document.hidden || isPausedRef.current ? schedule(delayMs) : void run()),
+        delayMs,
+      );
+    };
+    const run = async (): Promise<void> => {
+      const result: Polled<T> = await load(signal).then(
+        (data) => ({ data }),
+        (error: unknown) => ({ error: ConnectError.from(error) }),
+      );
+      if (signal.aborted) return;
+      setState((previous) => ({
+        key,
+        data: previous.key === key ? previous.data : undefined,
+        ...result,
+      }));
+      if (result.error !== undefined && isTransient(result.error))
+        schedule(Math.min(intervalMs ?? REFRESH_MS, REFRESH_MS));
+      else if (intervalMs !== null) schedule(intervalMs);
+    };
+    void run();
+    return () => {
+      controller.abort();
+      clearTimeout(timer);
+    };
+  }, [key, revision, intervalMs]);
+  return state.key === key ? state : {};
+}
+
+function isTransient(error: ConnectError): boolean {
+  return error.code === Code.Unavailable || isUnanswered(error);
+}
+
+export interface Page<T> {
+  readonly items: readonly T[];
+  readonly nextPageToken: string;
+}
+
+export interface Paged<P> extends Polled<P> {
+  readonly pageNumber: number;
+  /** Null on the first and on the last page. */
+  readonly showPrevious: (() => void) | null;
+  readonly showNext: (() => void) | null;
+}
+
+/** Polls one page of a listing at a time, so the size of the listing does not matter. */
+export function usePages<P extends Page<unknown>>(
+  load: (pageToken: string, signal: AbortSignal) => Promise<P>,
+  inputs: readonly unknown[],
+  intervalMs: number | null,
+): Paged<P> {
+  const key = JSON.stringify(inputs);
+  const [trail, setTrail] = useState({ key, tokens: [] as readonly string[] });
+  const tokens = trail.key === key ? trail.tokens : [];
+  const token = tokens.at(-1) ?? '';
+  const fillPage = async (signal: AbortSignal): Promise<P> => {
+    let page = await load(token, signal);
+    for (let calls = 1; calls < CALLS_PER_PAGE_MAX; calls++) {
+      if (page.nextPageToken === '' || page.items.length >= PAGE_ITEMS_MIN) break;
+      const next = await load(page.nextPageToken, signal);
+      page = { ...next, items: [...page.items, ...next.items] };
+    }
+    return page;
+  };
+  const polled = usePoll(fillPage, [key, token], intervalMs);
+  const next = polled.data?.nextPageToken ?? '';
+  return {
+    ...polled,
+    pageNumber: tokens.length + 1,
+    showPrevious: tokens.length === 0 ? null : () => setTrail({ key, tokens: tokens.slice(0, -1) }),
+    showNext: next === '' ? null : () => setTrail({ key, tokens: [...tokens, next] }),
+  };
+}
+
+/** Returns `text` once the user has stopped typing. */
+export function useDebounced(text: string, pauseMs = TYPING_PAUSE_MS): string {
+  const [debounced, setDebounced] = useState(text);
+  useEffect(() => {
+    const timer = window.setTimeout(() => setDebounced(text), pauseMs);
+    return () => clearTimeout(timer);
+  }, [text]);
+  return debounced;
+}

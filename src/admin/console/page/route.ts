@@ -1,0 +1,59 @@
+/** The URL fragment selects the view, as in `#/customer?domain=shop&descriptor=user%3Dann`. */
+import { useEffect, useState } from 'preact/hooks';
+
+export type ViewName =
+  | 'overview'
+  | 'limits'
+  | 'customers'
+  | 'customer'
+  | 'live'
+  | 'overrides'
+  | 'history'
+  | 'runbooks';
+export type Params = Readonly<
+  Partial<Record<'domain' | 'descriptor' | 'search' | 'only' | 'section', string>>
+>;
+
+export interface Route {
+  /** Any text, because it comes from the address bar. */
+  readonly view: string;
+  readonly params: Params;
+}
+
+export function formatLink(view: ViewName, params: Params = {}): string {
+  const query = new URLSearchParams(Object.entries(params).filter(([, value]) => value)).toString();
+  return `#/${view}${query && `?${query}`}`;
+}
+
+/** Changes a view's filters without adding an entry to the browser's history. */
+export function replaceRoute(view: ViewName, params: Params): void {
+  history.replaceState(null, '', formatLink(view, params));
+  // The browser's own event would come after the next keystroke.
+  window.dispatchEvent(new Event('hashchange'));
+}
+
+export function useRoute(): Route {
+  const [hash, setHash] = useState(location.hash);
+  useEffect(() => {
+    const update = (): void => setHash(location.hash);
+    window.addEventListener('hashchange', update);
+    update();
+    return () => window.removeEventListener('hashchange', update);
+  }, []);
+  const [, view, query] = /^#\/([^?]*)\??(.*)$/s.exec(hash) ?? [];
+  if (view === undefined) return parseReleasedFragment(hash.slice(1));
+  return { view: view || 'overview', params: Object.fromEntries(new URLSearchParams(query)) };
+}
+
+/** Bookmarks of release 0.3.0: `now`, `overrides`, `live shop user=ann`, `shop` and `shop user=ann`. */
+function parseReleasedFragment(fragment: string): Route {
+  // Unlike decodeURIComponent, this does not throw on a stray percent sign.
+  const text =
+    new URLSearchParams(`text=${fragment.replace(/[+&]/g, encodeURIComponent)}`).get('text') ?? '';
+  const [, name, domain = '', descriptor = ''] =
+    /^(?:(now|live|overrides)(?: |$))?(\S*)\s*(.*)$/s.exec(text) ?? [];
+  const params = { domain, descriptor };
+  if (name === 'live' || name === 'overrides') return { view: name, params };
+  if (descriptor !== '') return { view: 'customer', params };
+  return { view: domain === '' ? 'overview' : 'limits', params };
+}

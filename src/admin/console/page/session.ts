@@ -1,0 +1,21 @@
+/** The state that all views share. */
+import { createContext, type JSX } from 'preact';
+import { useContext } from 'preact/hooks';
+import type { GetCallerResponse } from '../../../gen/weir/admin/v1/admin_pb.ts';
+
+export interface Session {
+  readonly caller: GetCallerResponse;
+  readonly canChange: boolean;
+  readonly isPaused: boolean;
+  /** Increases after each change, which makes every view reload. */
+  readonly revision: number;
+  /** Null closes the dialog. */
+  readonly showDialog: (dialog: JSX.Element | null) => void;
+  readonly confirmChange: (title: string, effects: readonly string[]) => void;
+}
+
+export const SessionContext = createContext<Session | null>(null);
+
+export function useSession(): Session {
+  return useContext(SessionContext) as Session;
+}

@@ -1,0 +1,239 @@
+/** The page of one descriptor, with or without a customer record. */
+import type { JSX } from 'preact';
+import {
+  describeInvalidDescriptor,
+  parseDescriptor,
+} from '../../../../core/rules/parse-descriptor.ts';
+import type { Counter, GetCountersResponse } from '../../../../gen/weir/admin/v1/admin_pb.ts';
+import type { GetCustomerResponse } from '../../../../gen/weir/admin/v1/customer_pb.ts';
+import { adminApi, customerApi } from '../api.ts';
+import { renderChangeButton } from '../changes/change-dialog.ts';
+import {
+  buildBlock,
+  buildCredit,
+  buildDelete,
+  buildRecordChange,
+  type Client,
+} from '../changes/customer-changes.ts';
+import {
+  buildClear,
+  buildLimitOverride,
+  buildTemporaryBlock,
+} from '../changes/override-changes.ts';
+import {
+  renderBadge,
+  renderCard,
+  renderCode,
+  renderEmpty,
+  renderHeading,
+  renderMeter,
+  renderNote,
+  renderPolled,
+  renderTime,
+  type ViewProps,
+} from '../components/layout.ts';
+import { renderTable } from '../components/table.ts';
+import { type Content, el } from '../element.ts';
+import {
+  formatDateTime,
+  formatNumber,
+  getLimitName,
+  groupDigits,
+  isBlockingOverride,
+} from '../format.ts';
+import { SLOW_REFRESH_MS, usePoll } from '../polling.ts';
+import { formatLink } from '../route.ts';
+import { useSession } from '../session.ts';
+import { formatOwnLimits } from './customers.ts';
+import { renderHistory } from './history.ts';
+import { renderOverrides } from './overrides.ts';
+import { describeVerdict } from './verdict.ts';
+
+export function CustomerView({ params: { domain = '', descriptor = '' } }: ViewProps): JSX.Element {
+  const { caller, canChange } = useSession();
+  const entries = (parseDescriptor(descriptor)?.entries ?? []).map(({ key, value }) => ({
+    key,
+    value,
+  }));
+  const client = { domain, descriptor, entries };
+  const usage = usePoll(
+    (signal) => adminApi.getCounters({ target: { domain, entries } }, { signal }),
+    [domain, descriptor],
+  );
+  const polled = usePoll(
+    (signal) => customerApi.getCustomer({ domain, descriptor }, { signal }),
+    [domain, descriptor],
+    SLOW_REFRESH_MS,
+  );
+  const record = polled.data;
+  const hasRecords = caller.hasCustomerStore;
+  const heading = renderHeading(
+    el('span.name', descriptor || 'Customer'),
+    [
+      'In ',
+      el('a', { href: formatLink('limits', { domain }) }, domain),
+      ' · ',
+      el('a', { href: formatLink('live', { domain, descriptor }) }, 'Watch live'),
+    ],
+    renderActions(client, usage.data?.counters ?? [], record, hasRecords),
+  );
+  if (entries.length === 0)
+    return el('div.stack', heading, renderNote('bad', describeInvalidDescriptor(descriptor)));
+  return el(
+    'div.stack',
+    heading,
+    usage.data !== undefined && renderVerdict(usage.data, record),
+    el(
+      `div.${hasRecords ? 'columns.wide-first' : 'stack'}`,
+      renderCard(
+        'Usage',
+        null,
+        renderPolled(usage, ({ counters }) => renderCounters(client, counters, canChange)),
+      ),
+      hasRecords &&
+        renderCard(
+          'Record',
+          record?.hasRecord === true &&
+            renderChangeButton('Delete record', () => buildDelete(client), 'small'),
+          renderPolled(polled, renderRecord),
+        ),
+    ),
+    record !== undefined &&
+      record.overrides.length > 0 &&
+      renderCard('Overrides', null, renderOverrides(record.overrides, canChange)),
+    record !== undefined &&
+      renderCard(
+        'History',
+        el('a', { href: formatLink('history', { domain, descriptor }) }, 'All changes'),
+        renderHistory(record.history, false),
+      ),
+    usage.data !== undefined &&
+      el('details.card', el('summary', 'How the rule matched'), renderCode(usage.data.explanation)),
+  );
+}
+
+function renderVerdict(
+  usage: GetCountersResponse,
+  record: GetCustomerResponse | undefined,
+): JSX.Element {
+  const { tone, title, text } = describeVerdict(usage, record);
+  return el(`div.note.verdict.${tone}`, el('strong', title), el('p', text));
+}
+
+/** Dialogs preselect the first counter, which should be the one that rejects requests. */
+function sortExhaustedFirst(counters: readonly Counter[]): Counter[] {
+  return counters.toSorted((a, b) => Number(b.isOver) - Number(a.isOver));
+}
+
+function renderActions(
+  client: Client,
+  counters: readonly Counter[],
+  record: GetCustomerResponse | undefined,
+  hasRecords: boolean,
+): Content {
+  const limits = sortExhaustedFirst(counters).map((counter) => ({
+    rule: counter.target?.rule ?? '',
+    name: getLimitName(counter),
+    allows: counter.allows,
+  }));
+  const blockingOverride = record?.overrides.find(
+    (override) => isBlockingOverride(override) && override.target?.entries.length !== 0,
+  );
+  const isBlocked = record?.customer?.blocked === true;
+  const renderBlockButton = (): Content => {
+    if (isBlocked) return renderChangeButton('Unblock', () => buildBlock(client, false), 'primary');
+    if (blockingOverride !== undefined)
+      return renderChangeButton('Unblock', () => buildClear(blockingOverride));
+    if (limits.length === 0) return null;
+    return renderChangeButton(
+      'Block',
+      () => (hasRecords ? buildBlock(client, true) : buildTemporaryBlock(client)),
+      'caution',
+    );
+  };
+  return [
+    limits.length > 0 &&
+      renderChangeButton(
+        'Override limit',
+        () => buildLimitOverride(client, limits),
+        isBlocked ? '' : 'primary',
+      ),
+    limits.length > 0 &&
+      record !== undefined &&
+      hasRecords &&
+      renderChangeButton('Change plan', () => buildRecordChange(client, record)),
+    renderBlockButton(),
+  ];
+}
+
+function renderCounters(
+  client: Client,
+  counters: readonly Counter[],
+  canChange: boolean,
+): JSX.Element {
+  const renderButtons = (counter: Counter): Content => {
+    const ordered = [counter, ...counters.filter((other) => other !== counter)];
+    return el(
+      'div.actions.end',
+      renderChangeButton('Refund', () => buildCredit(client, ordered, 'credit'), 'small'),
+      renderChangeButton('Reset', () => buildCredit(client, ordered, 'reset'), 'small'),
+    );
+  };
+  return renderTable({
+    rows: counters,
+    empty: renderEmpty('No counters', 'This descriptor matches no limit.'),
+    columns: [
+      { title: 'Limit', render: renderName },
+      { title: 'Used', render: renderUsage },
+      { title: 'Resets', render: renderReset },
+      canChange && { title: 'Actions', kind: 'buttons', render: renderButtons },
+    ],
+  });
+}
+
+function renderRecord({ customer, hasRecord, warnings }: GetCustomerResponse): Content {
+  if (!hasRecord || customer === undefined)
+    return renderEmpty('No record', 'The limits file applies to this client.');
+  const facts: readonly (readonly [string, Content])[] = [
+    ['Plan', customer.plan === '' ? 'None' : renderBadge(customer.plan, 'accent')],
+    ['Own limits', formatOwnLimits(customer) || 'None'],
+    ['Billing day', customer.billingDay || 'Default'],
+    ['Status', customer.blocked ? renderBadge('Blocked', 'bad') : 'Active'],
+  ];
+  return [
+    el(
+      'dl',
+      facts.map(([name, value]) => [el('dt', name), el('dd', value)]),
+    ),
+    warnings.map((warning) => renderNote('warning', warning)),
+  ];
+}
+
+function renderName(counter: Counter): Content {
+  return [
+    el(
+      'div.actions',
+      el('strong', getLimitName(counter)),
+      counter.isTrial && renderBadge('Shadow mode'),
+      counter.fromRequest && renderBadge('From the request'),
+    ),
+    el('small.short', groupDigits(counter.allows)),
+  ];
+}
+
+function renderUsage({ used, capacity, unknown }: Counter): Content {
+  if (used === undefined)
+    return [renderBadge('Unknown', 'warning'), el('small.secondary', unknown)];
+  return [
+    renderMeter(capacity === 0 ? 1 : used / capacity),
+    el('small', `${formatNumber(used)} of ${formatNumber(capacity)}`),
+  ];
+}
+
+function renderReset({ resetsAt, blockedUntil }: Counter): Content {
+  const time = blockedUntil ?? resetsAt;
+  return [
+    renderTime(time, blockedUntil === undefined ? 'in %' : 'blocked for %'),
+    time !== undefined && el('small.secondary', formatDateTime(time)),
+  ];
+}

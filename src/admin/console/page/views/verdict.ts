@@ -1,0 +1,106 @@
+/** Explains in a sentence what a client's next request would get, and why. */
+import type {
+  Counter,
+  GetCountersResponse,
+  Override,
+} from '../../../../gen/weir/admin/v1/admin_pb.ts';
+import type {
+  GetCustomerResponse,
+  HistoryEntry,
+} from '../../../../gen/weir/admin/v1/customer_pb.ts';
+import type { Tone } from '../components/layout.ts';
+import {
+  formatDateTime,
+  formatDistance,
+  getLimitName,
+  groupDigits,
+  isBlockedRecord,
+  isBlockingOverride,
+  toSentence,
+} from '../format.ts';
+
+export interface Verdict {
+  readonly tone: Tone;
+  readonly title: string;
+  readonly text: string;
+}
+
+export function describeVerdict(
+  { counters, explanation }: GetCountersResponse,
+  record: GetCustomerResponse | undefined,
+): Verdict {
+  if (counters.length === 0)
+    return {
+      tone: 'neutral',
+      title: 'No limit applies',
+      text: 'Requests with exactly this descriptor are not counted. If you expected a limit, check the key and the value against live traffic.',
+    };
+  // SHADOW_MODE and a domain's mode take precedence over the counters. If both apply, the later line wins.
+  const forced = explanation.findLast((line) =>
+    /^(?:SHADOW_MODE is on|override: the domain is (?:open|closed))/.test(line),
+  );
+  if (forced?.startsWith('SHADOW_MODE') === true)
+    return { tone: 'warning', title: 'Allowed', text: `${forced}.` };
+  if (forced?.includes('is open') === true)
+    return {
+      tone: 'warning',
+      title: 'Allowed',
+      text: 'The domain is open, so no limit is enforced.',
+    };
+  const enforced = counters.filter(({ isTrial }) => !isTrial);
+  if (forced !== undefined && enforced.length > 0)
+    return { tone: 'bad', title: 'Rejected', text: 'The domain is closed.' };
+  if (enforced.some(({ isBlocked }) => isBlocked))
+    return { tone: 'bad', title: 'Blocked', text: describeBlock(record?.history ?? []) };
+  const over = enforced.find(({ isOver }) => isOver);
+  if (over !== undefined) return describeRejection(over, record?.overrides ?? []);
+  const unread = counters.find(({ unknown }) => unknown !== '');
+  if (unread !== undefined)
+    return { tone: 'warning', title: 'Usage unknown', text: toSentence(unread.unknown) };
+  const shadowed = counters.find(({ isOver }) => isOver);
+  if (shadowed !== undefined)
+    return {
+      tone: 'warning',
+      title: 'Allowed',
+      text: `${getLimitName(shadowed)} would reject requests, but it is in shadow mode.`,
+    };
+  return {
+    tone: 'good',
+    title: 'Allowed',
+    text: 'Every limit has quota left. If a request still gets a 429, another of its descriptors is the cause.',
+  };
+}
+
+function describeBlock(history: readonly HistoryEntry[]): string {
+  const entry = history.find(
+    ({ before, after }) => isBlockedRecord(after) && !isBlockedRecord(before),
+  );
+  if (entry?.at === undefined) return 'Every request is rejected until the customer is unblocked.';
+  return `${entry.by} blocked this customer on ${formatDateTime(entry.at)}: ${entry.reason}`;
+}
+
+function describeRejection(counter: Counter, overrides: readonly Override[]): Verdict {
+  const { allows, capacity, resetsAt, blockedUntil } = counter;
+  const name = getLimitName(counter);
+  const block = capacity === 0 ? overrides.find(isBlockingOverride) : undefined;
+  if (block?.until !== undefined)
+    return {
+      tone: 'bad',
+      title: 'Blocked',
+      text: `${block.by} blocked this client until ${formatDateTime(block.until)}: ${block.reason}`,
+    };
+  if (blockedUntil !== undefined)
+    return {
+      tone: 'bad',
+      title: 'Blocked',
+      text: `The client exceeded ${name}, and is blocked until ${formatDateTime(blockedUntil)}. Resetting the usage lifts the block.`,
+    };
+  if (capacity === 0)
+    return { tone: 'bad', title: 'Rejected', text: `${name} allows no requests.` };
+  const wait = resetsAt === undefined ? '' : ` More is available in ${formatDistance(resetsAt)}.`;
+  return {
+    tone: 'bad',
+    title: 'Rejected',
+    text: `${name} allows ${groupDigits(allows)}, and the quota is exhausted.${wait}`,
+  };
+}

@@ -1,0 +1,52 @@
+/**
+ * Serves the console's code from a source checkout, which may have no bundler. Node strips the types, and every import
+ * is rewritten to `page.js?module=ID`. Only modules that the entry imports can be read.
+ */
+import { readFile } from 'node:fs/promises';
+import nodeModule from 'node:module';
+
+const ROOT = new URL('../../../', import.meta.url).href;
+const ENTRY = new URL('./page/main.ts', import.meta.url).href;
+/** A static import or re-export at the start of a line. The console has no dynamic imports. */
+const IMPORT =
+  /^((?:import|export)\s*(?:\{[^}]*\}|\*(?:\s*as\s+\w+)?|\w+)\s*from\s*|import\s*)['"]([^'"]+)['"]/gm;
+/** Packages that Node resolves to CommonJS. */
+const ES_MODULE_BUILDS = new Map([['uplot', 'uplot/dist/uPlot.esm.js']]);
+
+/** Every Node that runs TypeScript has this function. */
+const stripper = nodeModule as unknown as { stripTypeScriptTypes(code: string): string };
+
+let modules: Promise<ReadonlyMap<string, Buffer>> | null = null;
+
+/** A null `id` selects the entry. Returns undefined for a module that is not part of the console. */
+export async function readSourceModule(id: string | null): Promise<Buffer | undefined> {
+  modules ??= loadModules().catch((error: unknown) => {
+    modules = null;
+    throw error;
+  });
+  return (await modules).get(id ?? toModuleId(ENTRY));
+}
+
+async function loadModules(): Promise<ReadonlyMap<string, Buffer>> {
+  const loaded = new Map<string, Buffer>();
+  // Iteration also visits the URLs that the loop adds.
+  const urls = new Set([ENTRY]);
+  for (const url of urls) {
+    const text = await readFile(new URL(url), 'utf8');
+    const code = url.endsWith('.ts') ? stripper.stripTypeScriptTypes(text) : text;
+    const rewritten = code.replace(IMPORT, (_match, head: string, specifier: string) => {
+      const imported = specifier.startsWith('.')
+        ? new URL(specifier, url).href
+        : import.meta.resolve(ES_MODULE_BUILDS.get(specifier) ?? specifier);
+      urls.add(imported);
+      return `${head}"./page.js?module=${encodeURIComponent(toModuleId(imported))}"`;
+    });
+    loaded.set(toModuleId(url), Buffer.from(rewritten));
+  }
+  return loaded;
+}
+
+/** An ID does not reveal where the checkout is. */
+function toModuleId(url: string): string {
+  return url.replace(ROOT, '').replace(/^file:.*?\/node_modules\//, 'node_modules/');
+}

@@ -1,0 +1,169 @@
+/** Groups a domain's customers by rule and record, and finds the records that an edit of the limits files left without effect. */
+import { findCustomerRules, findIneffectiveParts } from '../../core/customers/customer-change.ts';
+import { type CustomerRecord, formatCustomerRecord } from '../../core/customers/customer-record.ts';
+import type { DomainRules } from '../../core/rules/domain-rules.ts';
+import type { Rule } from '../../core/rules/rule.ts';
+import type { RuleNode } from '../../core/rules/rule-node.ts';
+import type { MonotonicMs } from '../../core/time.ts';
+import { nextTurn } from '../../http/text-stream.ts';
+import {
+  type CustomerLimits,
+  type Entries,
+  PARSED_RECORDS_MAX,
+} from '../../overrides/customer-limits/customer-limits.ts';
+import { monotonicNow } from '../../runtime/clocks.ts';
+
+export const GROUPS_MAX = 10_000;
+/** A turn takes about 1 ms. A record that is not cached costs more, because it is compared with the rules. */
+const COST_PER_TURN = 2000;
+const UNCACHED_COST = 10;
+
+/** How far a summary may lag behind changes to the records. A change to the rules always causes a new scan. */
+interface LagPolicy {
+  readonly alwaysCurrentSizeMax: number;
+  readonly customersPerMs: number;
+}
+
+/** A million customers are scanned at most every 10 seconds. */
+const REQUESTED_LAG: LagPolicy = { alwaysCurrentSizeMax: 50_000, customersPerMs: 100 };
+/** For the status, which every open console polls. A million customers are scanned at most every 200 seconds. */
+export const POLLED_LAG: LagPolicy = { alwaysCurrentSizeMax: 5000, customersPerMs: 5 };
+
+export interface CustomerGroup {
+  /** `entries` and `record` are those of one customer in the group. */
+  readonly entries: Entries;
+  readonly record: CustomerRecord;
+  /** One sentence for each part of the record that has no effect. */
+  readonly warnings: string[];
+  customers: number;
+}
+
+export interface CustomerSummary {
+  customers: number;
+  blocked: number;
+  orphaned: number;
+  ungrouped: number;
+  /** Largest first, like `groups`. */
+  plans: { plan: string; customers: number }[];
+  groups: CustomerGroup[];
+}
+
+interface CachedSummary {
+  readonly rules: DomainRules | undefined;
+  readonly revision: number;
+  readonly size: number;
+  readonly startedAt: MonotonicMs;
+  readonly summary: Promise<CustomerSummary>;
+}
+
+const CACHE = new WeakMap<CustomerLimits, CachedSummary>();
+
+export function summarizeCustomers(
+  customers: CustomerLimits,
+  rules: DomainRules | undefined,
+  { alwaysCurrentSizeMax, customersPerMs } = REQUESTED_LAG,
+  now: MonotonicMs = monotonicNow(),
+): Promise<CustomerSummary> {
+  const { revision, size } = customers;
+  const cached = CACHE.get(customers);
+  if (cached !== undefined && cached.rules === rules) {
+    // With the smaller size, an import into a small domain shows immediately.
+    const smaller = Math.min(size, cached.size);
+    const mayLag =
+      smaller > alwaysCurrentSizeMax && now - cached.startedAt < smaller / customersPerMs;
+    if (cached.revision === revision || mayLag) return cached.summary;
+  }
+  const summary = scan(customers, rules);
+  CACHE.set(customers, { rules, revision, size, startedAt: now, summary });
+  return summary;
+}
+
+interface NodeGroups {
+  readonly rules: readonly Rule[];
+  readonly byRecord: Map<CustomerRecord, CustomerGroup>;
+  readonly byGroupKey: Map<string, CustomerGroup>;
+}
+
+async function scan(
+  customers: CustomerLimits,
+  rules: DomainRules | undefined,
+): Promise<CustomerSummary> {
+  const summary: CustomerSummary = {
+    customers: 0,
+    blocked: 0,
+    orphaned: 0,
+    ungrouped: 0,
+    plans: [],
+    groups: [],
+  };
+  const plans = new Map<string, number>();
+  const nodes = new Map<RuleNode | null, NodeGroups>();
+  let [cost, cachedRecords] = [0, 0];
+  for (const [entries, record] of customers.all()) {
+    const node = findNode(rules, entries);
+    let groups = nodes.get(node);
+    if (groups === undefined) {
+      const nodeRules = node === null ? [] : findCustomerRules(rules, entries);
+      groups = { rules: nodeRules, byRecord: new Map(), byGroupKey: new Map() };
+      nodes.set(node, groups);
+    }
+    let group = groups.byRecord.get(record);
+    if (group === undefined) {
+      group = ensureGroup(summary.groups, groups, entries, record);
+      if (++cachedRecords <= PARSED_RECORDS_MAX) groups.byRecord.set(record, group);
+      cost += UNCACHED_COST;
+    }
+    group.customers += 1;
+    summary.customers += 1;
+    if (record.isBlocked) summary.blocked += 1;
+    if (group.warnings.length > 0) summary.orphaned += 1;
+    if (record.plan !== '') plans.set(record.plan, (plans.get(record.plan) ?? 0) + 1);
+    if (++cost < COST_PER_TURN) continue;
+    cost = 0;
+    await nextTurn();
+  }
+  summary.ungrouped = summary.groups.reduce(
+    (rest, group) => rest - group.customers,
+    summary.customers,
+  );
+  summary.plans = [...plans]
+    .map(([plan, count]) => ({ plan, customers: count }))
+    .sort(compareSizes);
+  summary.groups.sort(compareSizes);
+  return summary;
+}
+
+/** Beyond GROUPS_MAX, the returned group is not added to `all`. */
+function ensureGroup(
+  all: CustomerGroup[],
+  { rules, byGroupKey }: NodeGroups,
+  entries: Entries,
+  record: CustomerRecord,
+): CustomerGroup {
+  // A day of the month and a date stay apart, because only a date affects a yearly limit.
+  const dayKind = record.billingDay.includes('-') ? 'date' : 'day';
+  const key = formatCustomerRecord({ ...record, billingDay: record.billingDay && dayKind });
+  const existing = byGroupKey.get(key);
+  if (existing !== undefined) return existing;
+  const group = { entries, record, warnings: findIneffectiveParts(record, rules), customers: 0 };
+  if (all.length < GROUPS_MAX) {
+    // The entries are substrings that would keep the store's replaced buckets in memory.
+    group.entries = structuredClone(entries);
+    all.push(group);
+    byGroupKey.set(key, group);
+  }
+  return group;
+}
+
+function findNode(rules: DomainRules | undefined, entries: Entries): RuleNode | null {
+  let node = rules?.root ?? null;
+  for (const entry of entries) node = node?.step(entry) ?? null;
+  return node;
+}
+
+function compareSizes(
+  a: { readonly customers: number },
+  b: { readonly customers: number },
+): number {
+  return b.customers - a.customers;
+}

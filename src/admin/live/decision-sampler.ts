@@ -1,0 +1,273 @@
+/**
+ * Samples this process's decisions for `weir tail`, `weir top` and the decision log. A tail is one subscriber with its
+ * filter. Nothing is collected or formatted unless a client is polling or the log is enabled.
+ */
+
+import { formatRuleLimit } from '../../core/rules/format-rule-limit.ts';
+import type { ValueHasher } from '../../core/rules/key-format.ts';
+import { type Descriptor, getPrintableValue } from '../../core/rules/request.ts';
+import { getListedPath } from '../../core/rules/rule.ts';
+import type { DurationMs } from '../../core/time.ts';
+import type { Check } from '../../core/verdict/check.ts';
+import { Code } from '../../core/verdict/response.ts';
+import { truncate } from '../../core/visible-text.ts';
+import type {
+  LiveQuery,
+  LiveSample,
+  RejectedKey,
+  SampledCounter,
+  SampledDecision,
+  TailFilter,
+} from '../../http/live.ts';
+import type { DecisionFailure } from '../../limiter/decide.ts';
+import type { Decision } from '../../limiter/decision.ts';
+import type { DecisionObserver } from '../../limiter/limiter.ts';
+import type { RejectionListener } from '../../limiter/rejections.ts';
+import { wallNow } from '../../runtime/clocks.ts';
+
+/** Sampling stops after this long without a poll. */
+const IDLE_TIMEOUT_MS: DurationMs = 3000;
+const TAILS_MAX = 16;
+/** Per second, across all tails. This costs about 2% of a core. */
+const DECISIONS_PER_SECOND_MAX = 1000;
+/** The most distinct rejected counter keys that are tracked between two polls. */
+const REJECTED_KEYS_MAX = 1024;
+const REJECTED_KEYS_REPORTED_MAX = 20;
+/**
+ * Longer keys and values are truncated. An override's descriptor has the same maximum, so operators can copy values
+ * from `weir tail`.
+ */
+const VALUE_LENGTH_MAX = 1000;
+const SECOND_MS = 1000;
+const POLLS_PER_SECOND = 2;
+
+/** `dropped` is the number of decisions that were not logged since the previous call. */
+export type DecisionLog = (decision: SampledDecision, dropped: number) => void;
+
+export class DecisionSampler implements DecisionObserver {
+  onDecision: DecisionObserver['onDecision'] = null;
+  onRejected: DecisionObserver['onRejected'] = null;
+  readonly #logTail: Tail | null;
+  readonly #log: DecisionLog | null;
+  readonly #hashValue: ValueHasher | null;
+  #tails: ReadonlyMap<string, Tail> = new Map();
+  /** The values of `#tails` as an array, for the request path. */
+  #tailList: readonly Tail[] = [];
+  #rejectedKeys = new Map<string, RejectedKey>();
+  #idleTimer: NodeJS.Timeout | undefined;
+
+  /**
+   * `log` receives up to `perSecond` decisions per second, even if no client polls. `hashValue` is null if descriptor
+   * values are not hashed.
+   */
+  constructor(log: DecisionLog | null, perSecond: number, hashValue: ValueHasher | null = null) {
+    this.#log = log;
+    this.#hashValue = hashValue;
+    this.#logTail = log && new Tail({ domain: '', entries: [], only: '', perSecond }, perSecond);
+    if (this.#logTail === null) return;
+    this.onDecision = this.#sample;
+    setInterval(() => this.#logTail?.refill(perSecond), SECOND_MS).unref();
+  }
+
+  /** Returns what was sampled since the previous poll, and keeps sampling for IDLE_TIMEOUT_MS. */
+  readonly poll = ({ tails }: LiveQuery): LiveSample => {
+    clearTimeout(this.#idleTimer);
+    this.#idleTimer = setTimeout(() => this.#stopSampling(), IDLE_TIMEOUT_MS).unref();
+    const previousTails = this.#tails;
+    const requestedTails = Object.entries(tails).slice(0, TAILS_MAX);
+    const requestedRate = requestedTails.reduce((sum, [, { perSecond }]) => sum + perSecond, 0);
+    // If the tails together request more than DECISIONS_PER_SECOND_MAX, each is scaled down by this factor.
+    const rateFactor = Math.min(1, DECISIONS_PER_SECOND_MAX / requestedRate);
+    const results = requestedTails.map(([id, filter]) => {
+      const sampleBudget = Math.ceil((rateFactor * filter.perSecond) / POLLS_PER_SECOND);
+      const tail = previousTails.get(id) ?? new Tail(filter, sampleBudget);
+      const taken = tail.take();
+      tail.refill(sampleBudget);
+      return { id, tail, ...taken };
+    });
+    this.#tails = new Map(results.map(({ id, tail }) => [id, tail]));
+    this.#tailList = [...this.#tails.values()];
+    const rejectedKeys = [...this.#rejectedKeys.values()].toSorted(
+      (a, b) => b.requests - a.requests,
+    );
+    this.#rejectedKeys = new Map();
+    this.onRejected = this.#countRejected;
+    this.onDecision = this.#sample;
+    return {
+      decisions: Object.fromEntries(results.map(({ id, decisions }) => [id, decisions])),
+      leftOut: Object.fromEntries(results.map(({ id, leftOut: dropped }) => [id, dropped])),
+      refused: rejectedKeys.slice(0, REJECTED_KEYS_REPORTED_MAX),
+    };
+  };
+
+  #stopSampling(): void {
+    this.#tails = new Map();
+    this.#tailList = [];
+    this.#rejectedKeys = new Map();
+    this.onRejected = null;
+    if (this.#logTail === null) this.onDecision = null;
+  }
+
+  /**
+   * Runs on the request path after each response, and must not throw. Reading the clock costs more than filtering, so
+   * only sampled decisions get a timestamp.
+   */
+  readonly #sample = (decision: Decision, failure: DecisionFailure | null): void => {
+    for (const tail of this.#tailList) {
+      if (tail.tryAccept(decision))
+        tail.decisions.push(toSampledDecision(decision, failure, this.#hashValue));
+    }
+    if (this.#logTail?.tryAccept(decision) !== true) return;
+    this.#log?.(
+      toSampledDecision(decision, failure, this.#hashValue),
+      this.#logTail.take().leftOut,
+    );
+  };
+
+  readonly #countRejected: RejectionListener = (domain, { key, rule }, descriptor, requests) => {
+    const existing = this.#rejectedKeys.get(key);
+    if (existing !== undefined) existing.requests += requests;
+    else if (this.#rejectedKeys.size < REJECTED_KEYS_MAX) {
+      const entries = toSampledEntries(descriptor, this.#hashValue);
+      this.#rejectedKeys.set(key, {
+        domain,
+        rule: rule === null ? '' : getListedPath(rule),
+        entries,
+        requests,
+      });
+    }
+  };
+}
+
+/** One subscriber's filter and its undelivered decisions. */
+class Tail {
+  readonly #filter: TailFilter;
+  /** The number of decisions that can be sampled before the next refill. */
+  #sampleBudget: number;
+  #dropped = 0;
+  decisions: SampledDecision[] = [];
+
+  constructor(filter: TailFilter, sampleBudget: number) {
+    this.#filter = filter;
+    this.#sampleBudget = sampleBudget;
+  }
+
+  refill(sampleBudget: number): void {
+    this.#sampleBudget = sampleBudget;
+  }
+
+  take(): { readonly decisions: readonly SampledDecision[]; readonly leftOut: number } {
+    const { decisions } = this;
+    const dropped = this.#dropped;
+    this.decisions = [];
+    this.#dropped = 0;
+    return { decisions, leftOut: dropped };
+  }
+
+  /**
+   * Returns true, and uses up one sample, if the decision matches the filter and the sample budget is not exhausted.
+   */
+  tryAccept(decision: Decision): boolean {
+    if (!matchesFilter(decision, this.#filter)) return false;
+    if (this.#sampleBudget <= 0) {
+      this.#dropped += 1;
+      return false;
+    }
+    this.#sampleBudget -= 1;
+    return true;
+  }
+}
+
+function matchesFilter(decision: Decision, { domain, entries, only }: TailFilter): boolean {
+  const { request, statuses, overallCode, isDegraded, failure } = decision;
+  if (domain !== '' && request.domain !== domain) return false;
+  if (only === 'over' && overallCode !== Code.OVER_LIMIT) return false;
+  if (only === 'degraded' && !isDegraded && failure === null) return false;
+  if (only === 'unmatched' && !statuses.some(({ rule }) => rule === null)) return false;
+  if (entries.length === 0) return true;
+  return request.descriptors.some((descriptor) =>
+    entries.every(({ key, value }) =>
+      descriptor.entries.some(
+        (entry) => entry.key === key && (value === '' || getPrintableValue(entry) === value),
+      ),
+    ),
+  );
+}
+
+function toSampledDecision(
+  decision: Decision,
+  failure: DecisionFailure | null,
+  hashValue: ValueHasher | null,
+): SampledDecision {
+  const { request, overallCode, isShadowed } = decision;
+  const isOver = overallCode === Code.OVER_LIMIT;
+  const answer = isOver ? 'over_limit' : isShadowed ? 'shadowed' : 'ok';
+  return {
+    atMs: wallNow(),
+    answer: failure === null ? answer : 'store_error',
+    domain: request.domain,
+    counters: request.descriptors.map((descriptor, index) =>
+      toSampledCounter(descriptor, selectReportedCheck(decision, descriptor, index), hashValue),
+    ),
+  };
+}
+
+const isShadowLimitExceeded = ({ rule, isShadowOver }: Check): boolean =>
+  isShadowOver && rule?.shadowMode === true;
+
+/**
+ * Returns the check (one limit applied to this request) behind the descriptor's status. If only a shadow-mode limit is
+ * exceeded, returns that limit's check, which would have rejected the request.
+ */
+function selectReportedCheck(decision: Decision, descriptor: Descriptor, index: number): Check {
+  const decidingCheck = decision.statuses[index] as Check;
+  if (decidingCheck.code === Code.OVER_LIMIT || !decidingCheck.isShadowOver) return decidingCheck;
+  const { checks, descriptors } = decision;
+  return (
+    checks.find(
+      (check, checkIndex) => descriptors[checkIndex] === descriptor && isShadowLimitExceeded(check),
+    ) ?? decidingCheck
+  );
+}
+
+function toSampledCounter(
+  descriptor: Descriptor,
+  check: Check,
+  hashValue: ValueHasher | null,
+): SampledCounter {
+  const { rule, code, isShadowOver, hasNoReading, degraded } = check;
+  const isCounted = rule !== null && !rule.unlimited;
+  return {
+    entries: toSampledEntries(descriptor, hashValue),
+    rule: rule === null ? '' : getListedPath(rule),
+    name: rule?.name ?? '',
+    allows: isCounted ? formatRuleLimit(rule) : rule === null ? '' : 'unlimited',
+    capacity: isCounted ? rule.limit.capacity : 0,
+    used: isCounted ? computeUsage(check) : 0,
+    isOver: code === Code.OVER_LIMIT || isShadowOver,
+    isTrial: rule?.shadowMode === true,
+    ...(rule?.isFromRequest === true && { isFromRequest: true }),
+    degraded: degraded ?? (hasNoReading ? 'store' : ''),
+  };
+}
+
+/** Returns the counter's current value. */
+function computeUsage({ isKnownOver, limit, hits, before, after }: Check): number {
+  // The over-limit cache made the decision, so the counter is full.
+  if (isKnownOver) return limit.capacity;
+  // A rejected zero-hit check reads as if one hit had been counted, although it added nothing.
+  return hits === 0 && after === before + 1 ? before : after;
+}
+
+function toSampledEntries(
+  { entries }: Descriptor,
+  hashValue: ValueHasher | null,
+): SampledCounter['entries'] {
+  return entries.map((entry) => ({
+    key: truncate(entry.key, VALUE_LENGTH_MAX),
+    value: truncate(
+      hashValue?.(getPrintableValue(entry)) ?? getPrintableValue(entry),
+      VALUE_LENGTH_MAX,
+    ),
+  }));
+}

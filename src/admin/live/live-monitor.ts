@@ -1,0 +1,252 @@
+/**
+ * Collects reports and sampled decisions from all replicas. Its clients are `weir status`, `top`, `tail` and the web
+ * console. A listener is one `weir tail` client, and a tail is its filter.
+ *
+ * A replica with a client subscribes through Redis. The other replicas notice within half a second and publish until
+ * the subscription expires. Without Redis, a replica reports only its own data. The idle cost is one GET every half
+ * second.
+ */
+
+import { createInvalidError } from '../../core/operation-error.ts';
+import type { DurationMs, MonotonicMs } from '../../core/time.ts';
+import type { LiveSample, RejectedKey, ReplicaReport, TailFilter } from '../../http/live.ts';
+import type { Replica } from '../../http/replica.ts';
+import { awaitWithin } from '../../runtime/waits.ts';
+import type { LiveChannel, LiveMessage } from './live-channel.ts';
+import { TailBuffer, type TailPage } from './tail-buffer.ts';
+
+export const POLL_INTERVAL_MS: DurationMs = 500;
+/** A client is dropped after this long without a request. */
+const IDLE_TIMEOUT_MS: DurationMs = 5000;
+/** The minimum interval over which a rate is measured. */
+const REPORT_INTERVAL_MS: DurationMs = 950;
+/** The time that other replicas need to see a subscription, measure and publish. */
+const FIRST_REPORT_MS: DurationMs = 2200;
+/** A replica's report is discarded after this long. */
+const REPORT_TTL_MS: DurationMs = 4000;
+const TAILS_MAX = 16;
+
+export interface LiveMonitorDependencies {
+  readonly replica: Pick<Replica, 'live'>;
+  readonly reporter: {
+    readonly id: string;
+    readonly name: string;
+    resetBaseline(): void;
+    report(rejectedKeys: readonly RejectedKey[]): Promise<ReplicaReport | null>;
+  };
+  /** Null without Redis. */
+  readonly channel: LiveChannel | null;
+  readonly monotonicNow: () => MonotonicMs;
+}
+
+export interface FleetReports {
+  readonly reports: readonly ReplicaReport[];
+  /** Why the other replicas are unreachable, or null. */
+  readonly channelError: string | null;
+}
+
+interface Listener {
+  readonly filter: TailFilter;
+  polledAt: MonotonicMs;
+  readonly buffer: TailBuffer;
+}
+
+export class LiveMonitor {
+  readonly #deps: LiveMonitorDependencies;
+  readonly #listeners = new Map<string, Listener>();
+  /** The latest report per replica ID, and when it arrived. */
+  readonly #reports = new Map<
+    string,
+    { readonly report: ReplicaReport; readonly receivedAt: MonotonicMs }
+  >();
+  #reportsRequestedAt: MonotonicMs = -Infinity;
+  #hasClientSince: MonotonicMs = Infinity;
+  #reportedAt: MonotonicMs = -Infinity;
+  #rejectedKeys: RejectedKey[] = [];
+  #timer: NodeJS.Timeout | undefined;
+  #isShutDown = false;
+  #pendingSync: ReturnType<LiveChannel['syncSubscriptions']> | null = null;
+  #channelError: string | null = null;
+  /** The tails of other replicas as last read from Redis, and when. */
+  #remoteTails: {
+    readonly tails: Readonly<Record<string, TailFilter>> | null;
+    readonly receivedAt: MonotonicMs;
+  } = { tails: null, receivedAt: -Infinity };
+  /** For each tail, the running total of matching decisions at this replica. */
+  #matched: NonNullable<LiveMessage['matched']> = {};
+
+  constructor(deps: LiveMonitorDependencies) {
+    this.#deps = deps;
+    if (deps.channel !== null) void this.#pollAndReschedule();
+  }
+
+  close(): void {
+    this.#isShutDown = true;
+    clearTimeout(this.#timer);
+  }
+
+  /** Returns the reports of all replicas. The first call takes about 2 s, to measure rates. */
+  async collectReports(): Promise<FleetReports> {
+    const { monotonicNow, reporter } = this.#deps;
+    this.#reportsRequestedAt = monotonicNow();
+    this.#startWatching();
+    const waitMs = this.#hasClientSince + FIRST_REPORT_MS - monotonicNow();
+    if (waitMs > 0) {
+      await sleep(waitMs);
+      // An unresponsive Redis can delay this replica's own report, so wait for two more polls.
+      if (!this.#reports.has(reporter.id)) await sleep(2 * POLL_INTERVAL_MS);
+    }
+    const now = monotonicNow();
+    for (const [id, { receivedAt }] of this.#reports)
+      if (now - receivedAt > REPORT_TTL_MS) this.#reports.delete(id);
+    const reports = [...this.#reports.values()].map(({ report }) => report);
+    return { reports, channelError: this.#channelError };
+  }
+
+  /** Returns the decisions since the listener's previous call, or null if there are too many listeners. */
+  tail(name: string, filter: TailFilter): TailPage | null {
+    const now = this.#deps.monotonicNow();
+    const existing = this.#listeners.get(name);
+    if (existing === undefined) {
+      if (this.#listeners.size >= TAILS_MAX) return null;
+      this.#listeners.set(name, { filter, polledAt: now, buffer: new TailBuffer() });
+      this.#startWatching();
+      return { decisions: [], leftOut: 0, gaps: [], isNewListener: true };
+    }
+    if (JSON.stringify(existing.filter) !== JSON.stringify(filter)) {
+      throw createInvalidError(
+        'listener: is in use with a different filter; use a new name for a new filter',
+      );
+    }
+    existing.polledAt = now;
+    if (this.#channelError !== null)
+      existing.buffer.addGap(`other replicas are unreachable: ${this.#channelError}`);
+    return existing.buffer.take();
+  }
+
+  #startWatching(): void {
+    if (this.#hasClientSince !== Infinity) return;
+    this.#hasClientSince = this.#deps.monotonicNow();
+    clearTimeout(this.#timer);
+    void this.#pollAndReschedule();
+  }
+
+  async #pollAndReschedule(): Promise<void> {
+    clearTimeout(this.#timer);
+    const hasClient = await this.#poll().catch((error: Error) => {
+      this.#channelError = error.message;
+      return true;
+    });
+    if (this.#isShutDown || (!hasClient && this.#deps.channel === null)) return;
+    clearTimeout(this.#timer);
+    this.#timer = setTimeout(() => void this.#pollAndReschedule(), POLL_INTERVAL_MS).unref();
+  }
+
+  /** Returns true while any replica has a client. */
+  async #poll(): Promise<boolean> {
+    const { channel, replica, reporter, monotonicNow } = this.#deps;
+    const ownTails = this.#collectOwnTails(monotonicNow());
+    if (ownTails === null) {
+      this.#hasClientSince = Infinity;
+      this.#reports.clear();
+    }
+    const remoteTails = await this.#fetchRemoteTails(ownTails);
+    if (ownTails === null && remoteTails === null) return false;
+    // Local tails come first, because only TAILS_MAX are served.
+    const tails = { ...ownTails, ...remoteTails };
+    const sample = await replica.live({ tails });
+    const matched = this.#countMatched(Object.keys(tails), sample);
+    const report = await this.#buildReport(sample);
+    const { name } = reporter;
+    if (ownTails !== null) this.#receive({ name, report, answer: sample });
+    if (channel === null || this.#channelError !== null) return true;
+    if (remoteTails !== null) await channel.publish({ name, report, answer: sample, matched });
+    if (ownTails !== null) for (const message of await channel.receive()) this.#receive(message);
+    return true;
+  }
+
+  #countMatched(
+    ids: readonly string[],
+    { decisions, leftOut }: LiveSample,
+  ): NonNullable<LiveMessage['matched']> {
+    const count = (id: string): number =>
+      (this.#matched[id] ?? 0) + (decisions[id]?.length ?? 0) + (leftOut[id] ?? 0);
+    this.#matched = Object.fromEntries(
+      ids.map((id, index) => [id, index < TAILS_MAX ? count(id) : null]),
+    );
+    return this.#matched;
+  }
+
+  /** Returns null if this replica has no client. */
+  #collectOwnTails(now: MonotonicMs): Record<string, TailFilter> | null {
+    for (const [name, { polledAt }] of this.#listeners) {
+      if (now - polledAt > IDLE_TIMEOUT_MS) this.#listeners.delete(name);
+    }
+    if (this.#listeners.size === 0 && now - this.#reportsRequestedAt > IDLE_TIMEOUT_MS) return null;
+    return Object.fromEntries(
+      [...this.#listeners].map(([name, { filter }]) => [this.#formatTailId(name), filter]),
+    );
+  }
+
+  /** Tail IDs are unique across replicas. */
+  #formatTailId(listener: string): string {
+    return `${this.#deps.reporter.id}/${listener}`;
+  }
+
+  async #fetchRemoteTails(
+    ownTails: Readonly<Record<string, TailFilter>> | null,
+  ): Promise<Readonly<Record<string, TailFilter>> | null> {
+    const { channel, monotonicNow } = this.#deps;
+    if (channel === null) return null;
+    // An unresponsive Redis must not block this replica's own report.
+    this.#pendingSync ??= channel.syncSubscriptions(ownTails).finally(() => {
+      this.#pendingSync = null;
+    });
+    try {
+      const remoteTails = await awaitWithin(this.#pendingSync, POLL_INTERVAL_MS);
+      this.#channelError = remoteTails === undefined ? 'Redis timed out' : null;
+      if (remoteTails !== undefined)
+        this.#remoteTails = { tails: remoteTails, receivedAt: monotonicNow() };
+    } catch (error) {
+      this.#channelError = (error as Error).message;
+    }
+    // During a short Redis outage, the last known remote tails stay active. Their matches are still counted, so their
+    // listeners learn how many decisions they missed.
+    return monotonicNow() - this.#remoteTails.receivedAt < IDLE_TIMEOUT_MS
+      ? this.#remoteTails.tails
+      : null;
+  }
+
+  async #buildReport({
+    refused: rejectedKeys,
+    clusterCalls,
+  }: LiveSample): Promise<ReplicaReport | null> {
+    const { reporter, monotonicNow } = this.#deps;
+    const now = monotonicNow();
+    // Rates are measured against the previous report's totals (the baseline), which are stale after an idle period.
+    if (now - this.#reportedAt > IDLE_TIMEOUT_MS) {
+      reporter.resetBaseline();
+      this.#rejectedKeys = [];
+    } else if (now - this.#reportedAt < REPORT_INTERVAL_MS) {
+      this.#rejectedKeys.push(...rejectedKeys);
+      return null;
+    }
+    this.#reportedAt = now;
+    const all = [...this.#rejectedKeys, ...rejectedKeys];
+    this.#rejectedKeys = [];
+    const report = await reporter.report(all);
+    return report && { ...report, clusterCalls };
+  }
+
+  #receive(message: LiveMessage): void {
+    const receivedAt = this.#deps.monotonicNow();
+    const { report } = message;
+    if (report !== null) this.#reports.set(report.id, { report, receivedAt });
+    for (const [name, { buffer }] of this.#listeners)
+      buffer.receive(message, this.#formatTailId(name), receivedAt);
+  }
+}
+
+function sleep(ms: DurationMs): Promise<void> {
+  return new Promise((resolve) => setTimeout(resolve, ms).unref());
+}

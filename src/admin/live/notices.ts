@@ -1,0 +1,206 @@
+/** Builds the notices of `weir status`, the most severe first. */
+
+import { formatRoughDuration } from '../../core/rough-duration.ts';
+import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
+import { createDescriptor } from '../../core/rules/request.ts';
+import type { DurationMs, WallMs } from '../../core/time.ts';
+import type { ReplicaReport } from '../../http/live.ts';
+import type { Replica } from '../../http/replica.ts';
+import { findDomain, type RuleSource } from '../../limiter/rule-source.ts';
+import type { LimitTarget } from '../../overrides/overridden-limits.ts';
+import type { OverrideController } from '../../overrides/override-controller.ts';
+import type { Override } from '../../overrides/override-set.ts';
+import { type CustomerSummary, POLLED_LAG, summarizeCustomers } from './customer-summary.ts';
+import type { FleetReports } from './live-monitor.ts';
+import { buildReplicaNotices, buildReplicationNotices, type Notice } from './replica-notices.ts';
+import type { ReplicaRegistry } from './replica-registry.ts';
+
+export interface NoticeDependencies {
+  readonly overrides: Pick<OverrideController, 'set' | 'active'>;
+  readonly replica: Pick<Replica, 'counters'>;
+  readonly ruleSource: Pick<RuleSource, 'current'>;
+  readonly wallNow: () => WallMs;
+  /** Null without Redis. */
+  readonly registry: Pick<ReplicaRegistry, 'list'> | null;
+}
+
+/** A smaller fraction of degraded decisions indicates only occasional Redis timeouts, and is not reported. */
+const DEGRADED_RATIO_MIN = 0.01;
+/** `reportExpiringOverrides` checks the overrides that expire within this time. */
+const EXPIRY_WARNING_MS: DurationMs = 600_000;
+/** Each checked override costs a Redis read. */
+const EXPIRING_OVERRIDES_CHECKED_MAX = 10;
+const ORPHAN_GROUPS_SHOWN_MAX = 5;
+
+type DomainFilter = (domain: string) => boolean;
+
+/** Unless `domains` is null, the notices reveal nothing about other domains. */
+export async function buildNotices(
+  { reports, channelError }: FleetReports,
+  deps: NoticeDependencies,
+  domains: readonly string[] | null,
+): Promise<readonly Notice[]> {
+  const hasDomain: DomainFilter = (domain) => domains?.includes(domain) ?? true;
+  // The errors quote limits files, which may be those of any domain.
+  const hideProblem = (report: ReplicaReport): ReplicaReport =>
+    domains === null || report.limitsProblem === ''
+      ? report
+      : { ...report, limitsProblem: 'use an unrestricted token to see why' };
+  const unreachable = { text: `other replicas are unreachable: ${channelError}`, runbook: 'redis' };
+  const isAnyModeForced = deps.overrides.set.overrides.some(({ what }) => what.kind === 'force');
+  const listing = channelError === null ? await deps.registry?.list() : undefined;
+  return [
+    ...(channelError === null ? [] : [unreachable]),
+    ...(listing ? buildReplicaNotices(listing, reports, deps.overrides.set.overrides.length) : []),
+    ...buildReplicationNotices(reports),
+    ...reportForcedModes(deps, hasDomain),
+    ...reports.flatMap((report) => reportReplicaHealth(hideProblem(report), isAnyModeForced)),
+    ...reportRuleSetDrift(reports),
+    ...(await reportOrphanedCustomers(deps, hasDomain)),
+    ...(await reportExpiringOverrides(deps, hasDomain)),
+  ];
+}
+
+function reportForcedModes(
+  { overrides, wallNow }: NoticeDependencies,
+  hasDomain: DomainFilter,
+): Notice[] {
+  return overrides.set.overrides.flatMap(({ domain, what: effect, untilMs, by, reason }) => {
+    if (effect.kind !== 'force' || !hasDomain(domain)) return [];
+    const remaining = formatRoughDuration(Math.ceil((untilMs - wallNow()) / 1000));
+    return [
+      { text: `${domain} is ${effect.mode} for ${remaining}: ${reason} (${by})`, runbook: '' },
+    ];
+  });
+}
+
+/**
+ * Degraded decisions (made without the shared counters) are not reported while an override forces a domain's mode,
+ * because the override causes them.
+ */
+function reportReplicaHealth(
+  { name, whyNotReady, degraded, limitsProblem }: ReplicaReport,
+  isAnyModeForced: boolean,
+): Notice[] {
+  const percent = Math.round(100 * degraded);
+  const text = `${name}: ${percent}% of its decisions were made without the shared counters`;
+  return [
+    ...(whyNotReady === ''
+      ? []
+      : [{ text: `${name} is not ready: ${whyNotReady}`, runbook: 'gone' }]),
+    ...(limitsProblem === ''
+      ? []
+      : [
+          {
+            text: `${name}: the latest limits were rejected: ${limitsProblem}`,
+            runbook: 'limits-refused',
+          },
+        ]),
+    ...(degraded < DEGRADED_RATIO_MIN || isAnyModeForced
+      ? []
+      : [{ text, runbook: 'answers-degraded' }]),
+  ];
+}
+
+function reportRuleSetDrift(reports: readonly ReplicaReport[]): Notice[] {
+  const sets = new Map<string, ReplicaReport[]>();
+  for (const report of reports) {
+    sets.set(report.ruleSet, [...(sets.get(report.ruleSet) ?? []), report]);
+  }
+  const groups = [...sets.values()].map((group) => group.map(({ name }) => name).join(', '));
+  if (groups.length < 2) return [];
+  return [
+    { text: `replicas have different limits: ${groups.join(' | ')}`, runbook: 'rules-differ' },
+  ];
+}
+
+/** Reports customer records that a change to the limits files made ineffective. */
+async function reportOrphanedCustomers(
+  { overrides, ruleSource }: NoticeDependencies,
+  hasDomain: DomainFilter,
+): Promise<Notice[]> {
+  const texts: string[] = [];
+  for (const [domain, customers] of overrides.active.customerLimits) {
+    if (!hasDomain(domain)) continue;
+    const rules = findDomain(ruleSource, domain);
+    if (rules === undefined)
+      texts.push(`${domain}: the domain has ${customers.size} customer limits but no limits file`);
+    else
+      texts.push(
+        ...describeOrphans(domain, await summarizeCustomers(customers, rules, POLLED_LAG)),
+      );
+  }
+  return texts.map((text) => ({ text, runbook: '' }));
+}
+
+function describeOrphans(domain: string, { groups, orphaned }: CustomerSummary): string[] {
+  const shown = groups
+    .filter(({ warnings }) => warnings.length > 0)
+    .slice(0, ORPHAN_GROUPS_SHOWN_MAX);
+  const texts = shown.map(({ entries, customers, warnings }) => {
+    const example = formatDescriptor(entries);
+    const subject =
+      customers === 1
+        ? `the record of ${example} no longer matches`
+        : `the records of ${customers} customers, such as ${example}, no longer match`;
+    return `${domain}: ${subject} the limits: ${warnings.join('; ')}`;
+  });
+  const others = shown.reduce((rest, { customers }) => rest - customers, orphaned);
+  if (others > 0)
+    texts.push(`${domain}: more customer records no longer match the limits: ${others}`);
+  return texts;
+}
+
+/** Reports overrides whose expiry will cause rejections. */
+async function reportExpiringOverrides(
+  { overrides, replica, ruleSource, wallNow }: NoticeDependencies,
+  hasDomain: DomainFilter,
+): Promise<Notice[]> {
+  const now = wallNow();
+  const expiring = overrides.set.overrides
+    .flatMap((override) => toDescriptorOverride(override) ?? [])
+    .filter(({ domain, untilMs }) => hasDomain(domain) && untilMs - now < EXPIRY_WARNING_MS)
+    .slice(0, EXPIRING_OVERRIDES_CHECKED_MAX);
+  const notices = expiring.map(async ({ domain, target, untilMs }) => {
+    const { descriptor: entries = [], rule } = target;
+    const readings = await replica
+      .counters({ domain, entries, limit: rule, credit: 0 })
+      .catch(() => []);
+    const fileChecks = findDomain(ruleSource, domain)?.matchEach(createDescriptor(entries)) ?? [];
+    return readings.flatMap(({ rule: path, name, before, isShadowMode, error }) => {
+      const fileCheck = fileChecks.find(
+        (check) => check.rule?.path === path && check.rule.name === name,
+      );
+      const fileRule = fileCheck?.rule ?? null;
+      const ruleAfterExpiry =
+        fileRule &&
+        (overrides.active.customerLimits.get(domain)?.apply(entries, fileRule) ?? fileRule);
+      const capacity = ruleAfterExpiry?.limit.capacity ?? Infinity;
+      if (isShadowMode || error !== null || before < capacity) return [];
+      const subject = `${domain} ${formatDescriptor(entries)}`;
+      const when = `in ${formatRoughDuration(Math.ceil((untilMs - now) / 1000))}, when its override expires`;
+      return [
+        {
+          text: `${subject} will be rejected ${when}: ${before} used, ${capacity} allowed`,
+          runbook: '',
+        },
+      ];
+    });
+  });
+  return (await Promise.all(notices)).flat();
+}
+
+function toDescriptorOverride({
+  domain,
+  what: effect,
+  untilMs,
+}: Override): DescriptorOverride | null {
+  if (effect.kind === 'force' || effect.descriptor === undefined) return null;
+  return { domain, target: effect, untilMs };
+}
+
+interface DescriptorOverride {
+  readonly domain: string;
+  readonly target: LimitTarget;
+  readonly untilMs: WallMs;
+}

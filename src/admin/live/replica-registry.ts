@@ -1,0 +1,164 @@
+/**
+ * Tracks the replicas that share a Redis server, in a hash with one heartbeat per process. A replica removes its entry
+ * when it shuts down, so a stale entry means a crash or a lost connection. Replicas of release 0.3.0 have no entry.
+ */
+
+import { getErrorMessage } from '../../core/error-text.ts';
+import { formatHashTag } from '../../core/hash-tag.ts';
+import type { DurationMs, WallMs } from '../../core/time.ts';
+import type { RedisCaller } from '../../overrides/customer-limits/redis-layout.ts';
+import { awaitWithin } from '../../runtime/waits.ts';
+
+const HEARTBEAT_INTERVAL_MS: DurationMs = 1000;
+/** A stale entry is reported for this long, unless a replica of the same name starts. */
+export const STALE_ENTRY_RETENTION_MS: DurationMs = 600_000;
+/** How long startup, shutdown and a listing wait for Redis. */
+const REDIS_WAIT_MS: DurationMs = 1000;
+const SCAN_COUNT = 500;
+const SCAN_PAGES_MAX = 20;
+
+/** Sets `now` from the Redis clock, in ms. If Redis forbids TIME, it uses the replica's clock (ARGV[1]). */
+const SET_NOW_LUA = `local time = redis.pcall('TIME')
+local now = time.err and ARGV[1] or string.format('%.0f', time[1] * 1000 + time[2] / 1000)`;
+/** ARGV: the time, the replica's ID, its state as JSON. */
+const HEARTBEAT_SCRIPT = `${SET_NOW_LUA}
+redis.call('HSET', KEYS[1], ARGV[2], now .. ' ' .. ARGV[3])
+return redis.call('EXPIRE', KEYS[1], ${STALE_ENTRY_RETENTION_MS / 1000})`;
+/** ARGV: the time, the cursor. */
+const SCAN_SCRIPT = `${SET_NOW_LUA}
+return { now, redis.call('HSCAN', KEYS[1], ARGV[2], 'COUNT', ${SCAN_COUNT}) }`;
+
+type ScanReply = [now: string, [cursor: string, fields: string[]]];
+
+interface ReplicaState {
+  readonly name: string;
+  /** Why the replica cannot read the shared overrides, or null. */
+  readonly overridesError: string | null;
+}
+
+export interface RegisteredReplica extends ReplicaState {
+  readonly id: string;
+  /** Time since its last heartbeat. */
+  readonly silentMs: DurationMs;
+}
+
+export type RegistryListing =
+  | { readonly kind: 'listed'; readonly replicas: readonly RegisteredReplica[] }
+  | { readonly kind: 'unavailable'; readonly error: string };
+
+export interface ReplicaRegistryOptions {
+  /** The Redis key that stores the overrides. The registry's key is derived from it. */
+  readonly key: string;
+  readonly redis: RedisCaller;
+  readonly id: string;
+  readonly state: () => ReplicaState;
+  readonly wallNow: () => WallMs;
+  /** Called for the first failed heartbeat after a successful one. */
+  readonly onError: (error: string) => void;
+}
+
+export class ReplicaRegistry {
+  readonly #options: ReplicaRegistryOptions;
+  readonly #key: string;
+  #timer: NodeJS.Timeout | undefined;
+  /** The latest heartbeat write. The promise never rejects. */
+  #heartbeat: Promise<void> = Promise.resolve();
+  #hasPruned = false;
+  #isFailing = false;
+  #isStopped = false;
+
+  constructor(options: ReplicaRegistryOptions) {
+    this.#options = options;
+    const { key } = options;
+    this.#key = `${key}:replicas${formatHashTag(key)}`;
+  }
+
+  /** Registers this replica. Never rejects. */
+  async start(): Promise<void> {
+    this.#heartbeat = this.#sendHeartbeat();
+    await awaitWithin(this.#heartbeat, REDIS_WAIT_MS);
+  }
+
+  /** Removes this replica's entry. Never rejects: if Redis is unavailable, the entry goes stale. */
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    clearTimeout(this.#timer);
+    const { redis, id } = this.#options;
+    const removed = this.#heartbeat.then(() => redis.call('HDEL', [this.#key, id]));
+    await awaitWithin(
+      removed.catch(() => {}),
+      REDIS_WAIT_MS,
+    );
+  }
+
+  /** Lists the other replicas. Never rejects. */
+  async list(): Promise<RegistryListing> {
+    try {
+      const all = await awaitWithin(this.#scan(), REDIS_WAIT_MS);
+      if (all === undefined) return { kind: 'unavailable', error: 'Redis timed out' };
+      return {
+        kind: 'listed',
+        replicas: all.filter(({ silentMs }) => silentMs < STALE_ENTRY_RETENTION_MS),
+      };
+    } catch (error) {
+      return { kind: 'unavailable', error: getErrorMessage(error) };
+    }
+  }
+
+  async #sendHeartbeat(): Promise<void> {
+    const { redis, id, state, wallNow, onError } = this.#options;
+    try {
+      await redis.call('EVAL', [
+        HEARTBEAT_SCRIPT,
+        1,
+        this.#key,
+        wallNow(),
+        id,
+        JSON.stringify(state()),
+      ]);
+      if (!this.#hasPruned) await this.#prune();
+      this.#isFailing = false;
+    } catch (error) {
+      if (!this.#isFailing && !this.#isStopped) onError(getErrorMessage(error));
+      this.#isFailing = true;
+    }
+    if (this.#isStopped) return;
+    this.#timer = setTimeout(() => {
+      this.#heartbeat = this.#sendHeartbeat();
+    }, HEARTBEAT_INTERVAL_MS).unref();
+  }
+
+  /**
+   * Removes entries older than STALE_ENTRY_RETENTION_MS, and those of earlier processes with this replica's name. Only a
+   * starting replica adds an entry, so pruning at each start bounds the hash. If a running replica has the same name,
+   * its next heartbeat restores its entry.
+   */
+  async #prune(): Promise<void> {
+    const { redis, state } = this.#options;
+    const ownName = state().name;
+    const obsolete = (await this.#scan())
+      .filter(({ name, silentMs }) => name === ownName || silentMs >= STALE_ENTRY_RETENTION_MS)
+      .map(({ id }) => id);
+    if (obsolete.length > 0) await redis.call('HDEL', [this.#key, ...obsolete]);
+    this.#hasPruned = true;
+  }
+
+  async #scan(): Promise<RegisteredReplica[]> {
+    const { redis, wallNow, id: ownId } = this.#options;
+    const found = new Map<string, RegisteredReplica>();
+    let cursor = '0';
+    for (let page = 0; page < SCAN_PAGES_MAX; page += 1) {
+      const reply = await redis.call('EVAL', [SCAN_SCRIPT, 1, this.#key, wallNow(), cursor]);
+      const [now, [next, fields]] = reply as ScanReply;
+      for (let index = 0; index < fields.length; index += 2) {
+        const [id = '', value = ''] = fields.slice(index, index + 2);
+        const state = JSON.parse(value.slice(value.indexOf(' '))) as ReplicaState;
+        found.set(id, { ...state, id, silentMs: Number(now) - Number.parseInt(value, 10) });
+      }
+      cursor = next;
+      if (cursor === '0') break;
+    }
+    found.delete(ownId);
+    return [...found.values()];
+  }
+}

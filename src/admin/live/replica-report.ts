@@ -1,0 +1,156 @@
+/**
+ * Builds this replica's report for `weir status` and `top`: request rates and the busiest limits since the previous
+ * report.
+ */
+import { randomUUID } from 'node:crypto';
+import { hostname } from 'node:os';
+import type { RuleTally } from '../../core/counting/rule-stats.ts';
+import { formatRuleLimit } from '../../core/rules/format-rule-limit.ts';
+import type { RuleSet } from '../../core/rules/rule-set.ts';
+import type { MonotonicMs } from '../../core/time.ts';
+import {
+  type LimitReport,
+  type RejectedKey,
+  type ReplicaReport,
+  selectBusiest,
+} from '../../http/live.ts';
+import type { Replica } from '../../http/replica.ts';
+import { RuleSetHash } from '../../inspect/rule-set-hash.ts';
+import type { RuleSource } from '../../limiter/rule-source.ts';
+import type { ReplicationHealth } from '../../overrides/replication-health.ts';
+import { monotonicNow, wallNow } from '../../runtime/clocks.ts';
+import { version } from '../../runtime/version.ts';
+import type { Settings } from '../../settings/settings.ts';
+import { yieldToEventLoop } from '../../telemetry/page-text.ts';
+import type { Telemetry, Totals } from '../../telemetry/telemetry.ts';
+
+export interface ReporterDependencies {
+  readonly rules: Pick<RuleSource, 'current' | 'problem'>;
+  readonly telemetry: Pick<Telemetry, 'totals'>;
+  readonly replica: Pick<Replica, 'role' | 'whyNotReady'>;
+  readonly replication?: { readonly health: Pick<ReplicationHealth, 'messages'> };
+}
+
+const DEFAULT_GRPC_PORT = 8081;
+const LIMITS_PER_TURN = 2000;
+
+/** A limit's cumulative hits and rejected requests, including those in shadow mode. */
+interface LimitTotals {
+  readonly hits: number;
+  readonly rejections: number;
+}
+
+const ZERO_TOTALS: LimitTotals = { hits: 0, rejections: 0 };
+
+interface Baseline extends Totals {
+  readonly takenAt: MonotonicMs;
+  readonly tallies: WeakMap<RuleTally, LimitTotals>;
+}
+
+export class ReplicaReporter {
+  readonly id: string = randomUUID();
+  readonly name: string;
+  readonly #deps: ReporterDependencies;
+  readonly #isGlobalShadowMode: boolean;
+  readonly #startedMs = wallNow() - Math.round(process.uptime() * 1000);
+  readonly #hash = new RuleSetHash();
+  #hashedRuleSet: RuleSet | null = null;
+  #baseline: Baseline | null = null;
+
+  constructor({ quota, modes, server: { grpc } }: Settings, deps: ReporterDependencies) {
+    // The port distinguishes replicas on the same host.
+    const port = grpc.kind === 'tcp' && grpc.port !== DEFAULT_GRPC_PORT ? `:${grpc.port}` : '';
+    this.name = quota.peers.length > 0 ? quota.nodeId : `${hostname()}${port}`;
+    this.#deps = deps;
+    this.#isGlobalShadowMode = modes.shadow;
+  }
+
+  resetBaseline(): void {
+    this.#baseline = null;
+  }
+
+  /** Returns the rates since the previous call. The first call only sets the baseline and returns null. */
+  async report(rejectedKeys: readonly RejectedKey[]): Promise<ReplicaReport | null> {
+    const { rules, telemetry, replica, replication } = this.#deps;
+    const { current } = rules;
+    if (current !== null && current !== this.#hashedRuleSet) {
+      await this.#hash.update(current);
+      this.#hashedRuleSet = current;
+    }
+    const previousTotals = this.#baseline;
+    const currentTotals = { ...telemetry.totals, takenAt: monotonicNow(), tallies: new WeakMap() };
+    const seconds =
+      previousTotals === null ? 1 : (currentTotals.takenAt - previousTotals.takenAt) / 1000;
+    const limits = await this.#findBusiestLimits(current, {
+      previousTotals,
+      currentTotals,
+      seconds,
+    });
+    this.#baseline = currentTotals;
+    if (previousTotals === null) return null;
+    const requests = currentTotals.requests - previousTotals.requests;
+    const calls = currentTotals.storeCalls - previousTotals.storeCalls;
+    return {
+      id: this.id,
+      name: this.name,
+      version,
+      startedMs: this.#startedMs,
+      ruleSet: this.#hash.value.toString(16).padStart(12, '0'),
+      limitsProblem: rules.problem ?? '',
+      replicationProblems: replication?.health.messages ?? [],
+      role: replica.role() ?? '',
+      whyNotReady: replica.whyNotReady() ?? '',
+      requestsPerSecond: requests / seconds,
+      refusedPerSecond: (currentTotals.rejected - previousTotals.rejected) / seconds,
+      degraded: requests > 0 ? (currentTotals.degraded - previousTotals.degraded) / requests : 0,
+      redisMs: calls > 0 ? (currentTotals.storeMs - previousTotals.storeMs) / calls : null,
+      ...limits,
+      refused: rejectedKeys.map(({ requests: count, ...key }) => ({
+        ...key,
+        perSecond: count / seconds,
+      })),
+    };
+  }
+
+  async #findBusiestLimits(
+    set: RuleSet | null,
+    {
+      previousTotals,
+      currentTotals,
+      seconds,
+    }: { previousTotals: Baseline | null; currentTotals: Baseline; seconds: number },
+  ): Promise<Pick<ReplicaReport, 'limits' | 'limitsTotal'>> {
+    const busy: LimitReport[] = [];
+    let total = 0;
+    for (const { domain, rules } of set?.domains.values() ?? []) {
+      for (const rule of rules) {
+        const { tally, path, name, shadowMode } = rule;
+        if (tally === null) continue;
+        total += 1;
+        if (total % LIMITS_PER_TURN === 0) await yieldToEventLoop();
+        const utilization = Math.max(tally.peakUtilization, tally.previousPeakUtilization);
+        const hits = tally.within + tally.over + tally.shadowed;
+        const rejections = tally.rejections + tally.shadowRejections;
+        // A tally holds a rule's usage statistics. Rules with the same path and limit share one, which is reported
+        // once.
+        if (utilization + hits + rejections === 0 || currentTotals.tallies.has(tally)) continue;
+        currentTotals.tallies.set(tally, { hits, rejections });
+        const previous = previousTotals?.tallies.get(tally) ?? ZERO_TOTALS;
+        const hitsPerSecond = (hits - previous.hits) / seconds;
+        const rejectedPerSecond = (rejections - previous.rejections) / seconds;
+        if (utilization + hitsPerSecond + rejectedPerSecond === 0) continue;
+        const isShadowMode = shadowMode || this.#isGlobalShadowMode;
+        const rates = { full: utilization, hitsPerSecond, refusedPerSecond: rejectedPerSecond };
+        busy.push({
+          domain,
+          rule: path,
+          name,
+          allows: formatRuleLimit(rule),
+          isTrial: isShadowMode,
+          ...rates,
+        });
+      }
+    }
+    return { limits: selectBusiest(busy), limitsTotal: total };
+  }
+}

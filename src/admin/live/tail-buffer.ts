@@ -1,0 +1,77 @@
+/** Buffers decisions for one `weir tail` and tracks the ones that were lost. */
+
+import type { DurationMs, MonotonicMs } from '../../core/time.ts';
+import type { SampledDecision } from '../../http/live.ts';
+import type { LiveMessage } from './live-channel.ts';
+
+const DECISIONS_MAX = 5000;
+const GAPS_MAX = 10;
+/** The most sending replicas that are tracked. The one that has been silent the longest is evicted first. */
+const SENDERS_MAX = 2000;
+/**
+ * A replica that was silent for this long may have stopped counting matches, so the number of lost decisions is
+ * unknown.
+ */
+const SILENCE_MAX_MS: DurationMs = 3000;
+
+export interface TailPage {
+  readonly decisions: readonly (SampledDecision & { readonly replica: string })[];
+  /** The number of matching decisions that were dropped. */
+  readonly leftOut: number;
+  /** Reasons why an unknown number of further decisions may be missing. */
+  readonly gaps: readonly string[];
+  readonly isNewListener: boolean;
+}
+
+export class TailBuffer {
+  #decisions: TailPage['decisions'][number][] = [];
+  #dropped = 0;
+  readonly #gaps = new Set<string>();
+  /** Per sending replica: the running total of matched decisions in its last message, and when that message arrived. */
+  readonly #senders = new Map<
+    string,
+    { readonly matched: number; readonly receivedAt: MonotonicMs }
+  >();
+
+  receive(
+    { name, id = name, answer: sample, matched }: LiveMessage,
+    tailId: string,
+    now: MonotonicMs,
+  ): void {
+    const sampled = sample.decisions[tailId] ?? [];
+    const buffered = sampled.slice(0, DECISIONS_MAX - this.#decisions.length);
+    for (const decision of buffered) this.#decisions.push({ ...decision, replica: name });
+    const inMessage = sampled.length + (sample.leftOut[tailId] ?? 0);
+    const total = matched?.[tailId];
+    if (total === null) this.addGap(`${name} serves too many tails`);
+    const previous = this.#senders.get(id);
+    // If earlier messages were lost, the sender's total has grown by more than this message accounts for.
+    const sincePrevious = (total ?? 0) - (previous?.matched ?? 0);
+    this.#dropped += Math.max(inMessage, sincePrevious) - buffered.length;
+    if (previous !== undefined && now - previous.receivedAt > SILENCE_MAX_MS) {
+      this.addGap(`${name} did not report for ${Math.round((now - previous.receivedAt) / 1000)} s`);
+    }
+    this.#senders.delete(id);
+    this.#senders.set(id, { matched: total ?? 0, receivedAt: now });
+    if (this.#senders.size > SENDERS_MAX)
+      this.#senders.delete(this.#senders.keys().next().value ?? id);
+  }
+
+  addGap(cause: string): void {
+    if (this.#gaps.size < GAPS_MAX) this.#gaps.add(cause);
+  }
+
+  /** Returns everything since the previous call. */
+  take(): TailPage {
+    const page = {
+      decisions: this.#decisions,
+      leftOut: this.#dropped,
+      gaps: [...this.#gaps],
+      isNewListener: false,
+    };
+    this.#decisions = [];
+    this.#dropped = 0;
+    this.#gaps.clear();
+    return page;
+  }
+}

@@ -1,0 +1,201 @@
+/**
+ * Finds the clients of a running Weir that would change from allowed to rejected, or the reverse, under new limits. A
+ * client is one descriptor in one domain. The module samples clients for 2 s, including the most rejected ones, and
+ * compares their counts with the old and the new limits.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import { type CustomerRecord, EMPTY_RECORD } from '../core/customers/customer-record.ts';
+import { formatDescriptor } from '../core/rules/parse-descriptor.ts';
+import { createDescriptor, type Entry } from '../core/rules/request.ts';
+import type { Rule } from '../core/rules/rule.ts';
+import type { Counter, Target } from '../gen/weir/admin/v1/admin_pb.ts';
+import type { Domains } from '../limit-tests/compile-checked.ts';
+import { applyRecord } from '../limit-tests/customer-impact.ts';
+import type { AdminClient } from './admin-client.ts';
+import { hasUnreadCounter } from './unread-counts.ts';
+
+export interface RuleSets {
+  readonly old: Domains;
+  readonly next: Domains;
+}
+
+/** Part of the JSON output of `weir diff`. Each client is written as `shop path=/checkout`. */
+export interface AffectedClients {
+  readonly wouldPass: string[];
+  readonly wouldBeRefused: string[];
+  /** Clients that were not compared, because the store did not return their counts. */
+  readonly countUnknown: string[];
+}
+
+const SAMPLE_MS = 2000;
+/** The most decisions to sample from each replica. */
+const DECISIONS_PER_SECOND = 200;
+/** Each client costs one API request and one Redis call. */
+const CLIENTS_MAX = 100;
+/** A window up to this length resets too soon for its current count to be meaningful. */
+const SHORT_WINDOW_MS = 10_000;
+
+/** What the sample showed for one limit of one client. */
+interface Observation {
+  used: number;
+  isRejected: boolean;
+  /** 0 if only zero-hit checks were rejected. */
+  rejectedPerSecond: number;
+}
+
+const NOT_OBSERVED: Observation = { used: 0, isRejected: false, rejectedPerSecond: 0 };
+
+interface Client {
+  readonly domain: string;
+  readonly entries: Entry[];
+  /** Absent until it has been fetched. */
+  readonly record?: CustomerRecord;
+  /** Keyed by rule path. */
+  readonly observations: Map<string, Observation>;
+}
+
+/** `ruleSets.old` must be the server's active rules. `isRestricted` is true if the token is restricted to domains. */
+export async function findAffectedClients(
+  ruleSets: RuleSets,
+  admin: AdminClient,
+  fetchRecord: (domain: string, descriptor: string) => Promise<CustomerRecord>,
+  isRestricted: boolean,
+): Promise<AffectedClients> {
+  const affected: AffectedClients = { wouldPass: [], wouldBeRefused: [], countUnknown: [] };
+  const { old, next } = ruleSets;
+  // A restricted token cannot tail all domains in one request.
+  const domains = isRestricted
+    ? [...old.keys()].filter(
+        (domain) => !isDeepStrictEqual(old.get(domain)?.descriptors, next.get(domain)?.descriptors),
+      )
+    : [''];
+  const clients = (await sampleClients(admin, domains)).filter((client) =>
+    hasChangedLimits(client, ruleSets),
+  );
+  for (const client of clients.slice(0, CLIENTS_MAX)) {
+    const { domain, entries } = client;
+    const response = await admin.getCounters({ target: { domain, entries } });
+    const group = hasUnreadCounter(response)
+      ? 'countUnknown'
+      : classify(
+          { ...client, record: await fetchRecord(domain, formatDescriptor(entries)) },
+          response.counters,
+          ruleSets,
+        );
+    if (group !== null) affected[group].push(`${domain} ${formatDescriptor(entries)}`);
+  }
+  return affected;
+}
+
+/** Returns the most rejected clients first, then those with the highest usage. The domain '' samples all domains. */
+async function sampleClients(admin: AdminClient, domains: readonly string[]): Promise<Client[]> {
+  const tails = domains.map((domain) => ({
+    listener: crypto.randomUUID(),
+    perSecond: DECISIONS_PER_SECOND,
+    target: { domain },
+  }));
+  const poll = () => Promise.all(tails.map((tail) => admin.tail(tail)));
+  await poll();
+  const [top] = await Promise.all([
+    admin.getTop({}),
+    new Promise((resolve) => setTimeout(resolve, SAMPLE_MS)),
+  ]);
+  const decisions = (await poll()).flatMap((page) => page.decisions);
+  const clients = new Map<string, Client>();
+  const observe = ({ domain = '', rule = '', entries = [] }: Partial<Target> = {}): Observation => {
+    const key = JSON.stringify([domain, entries]);
+    const client = clients.get(key) ?? {
+      domain,
+      entries,
+      observations: new Map<string, Observation>(),
+    };
+    clients.set(key, client);
+    const observation = client.observations.get(rule) ?? { ...NOT_OBSERVED };
+    client.observations.set(rule, observation);
+    return observation;
+  };
+  for (const { target, refusedPerSecond } of top.refused) {
+    const observation = observe(target);
+    observation.isRejected = true;
+    observation.rejectedPerSecond += refusedPerSecond;
+  }
+  const counters = decisions.flatMap((decision) => decision.counters);
+  for (const { target, used = 0 } of counters.toSorted((a, b) => (b.used ?? 0) - (a.used ?? 0))) {
+    const observation = observe(target);
+    observation.used = Math.max(observation.used, used);
+  }
+  return [...clients.values()];
+}
+
+/** Returns the rules that can reject the client, with their counter keys. */
+function matchLimits(domains: Domains, { domain, entries, record = EMPTY_RECORD }: Client) {
+  const checks = domains.get(domain)?.rules.matchEach(createDescriptor(entries)) ?? [];
+  return checks.flatMap(({ rule, key }) =>
+    rule === null || rule.unlimited ? [] : [{ rule: applyRecord(record, rule), key }],
+  );
+}
+
+function hasChangedLimits(client: Client, { old, next }: RuleSets): boolean {
+  const [before, after] = [old, next].map((domains) =>
+    JSON.stringify(
+      matchLimits(domains, client).map(({ rule, key }) => [
+        key,
+        rule.limit.capacity,
+        rule.shadowMode,
+        rule.name,
+        rule.plans,
+      ]),
+    ),
+  );
+  return before !== after;
+}
+
+/** Returns null if the client's verdict stays the same. */
+function classify(
+  client: Client,
+  counters: readonly Counter[],
+  { old, next }: RuleSets,
+): keyof AffectedClients | null {
+  const states = new Map(
+    matchLimits(old, client).map(({ rule, key }) => {
+      const counter = counters.find(({ target }) => target?.rule === rule.path) ?? {};
+      return [key, assessLimit(rule, counter, client.observations.get(rule.path))];
+    }),
+  );
+  const isRejected = [...states.values()].some((state) => state.isRejected);
+  const wouldBeRejected = matchLimits(next, client).some(({ rule, key }) => {
+    const { capacity } = rule.limit;
+    // A new counter key starts from 0.
+    const isExhausted = states.get(key)?.isExhaustedAt(capacity) ?? capacity === 0;
+    return isExhausted && !rule.shadowMode;
+  });
+  if (isRejected === wouldBeRejected) return null;
+  return wouldBeRejected ? 'wouldBeRefused' : 'wouldPass';
+}
+
+interface LimitState {
+  readonly isRejected: boolean;
+  /** Whether the client would be over the limit if the file specified this capacity. */
+  isExhaustedAt(capacity: number): boolean;
+}
+
+function assessLimit(
+  { limit: { capacity, window }, shadowMode }: Rule,
+  { capacity: activeCapacity = capacity, used = 0, isOver = false }: Partial<Counter>,
+  observation: Observation = NOT_OBSERVED,
+): LimitState {
+  const isShortWindow = window.lengthMs <= SHORT_WINDOW_MS;
+  // The demand (hits per window) is estimated from the rejection rate, because a counter may omit rejected hits and a
+  // short window resets quickly.
+  const rejectedPerWindow = (observation.rejectedPerSecond * window.lengthMs) / 1000;
+  const demand = rejectedPerWindow > 0 ? capacity + rejectedPerWindow : observation.used;
+  return {
+    // A long window may have ended since the sample, in which case the client is no longer rejected.
+    isRejected: !shadowMode && observation.isRejected && (isShortWindow || isOver),
+    isExhaustedAt: (newCapacity) => {
+      // An override takes precedence over both versions of the file.
+      if (activeCapacity !== capacity) return isOver;
+      return isShortWindow ? demand > newCapacity : Math.max(used, observation.used) >= newCapacity;
+    },
+  };
+}

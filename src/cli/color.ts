@@ -1,0 +1,60 @@
+/**
+ * Colors output for a terminal. It runs after the output is escaped and aligned, and only adds color, so commands and
+ * their plain output do not depend on it.
+ */
+import type { Environment } from '../settings/read-settings.ts';
+import type { Output } from './output.ts';
+
+const SGR = { bold: 1, dim: 2, red: 31, green: 32, yellow: 33 } as const;
+
+/** The first pattern that matches a line colors the text that it matches. */
+const HIGHLIGHTS: readonly (readonly [RegExp, keyof typeof SGR])[] = [
+  [/^weir:/, 'red'],
+  [/^! .*/, 'yellow'],
+  [/^\+ .*|(?<=^ +)✓.*/, 'green'],
+  [/^- .*/, 'red'],
+  [/(?<=^ +)✗.*|^Try 'weir .*/, 'dim'],
+  // Decisions of `weir tail`.
+  [/(?<=^[\d:.]{12} {2})ok\b/, 'green'],
+  [/(?<=^[\d:.]{12} {2})over_limit\b/, 'red'],
+  [/(?<=^[\d:.]{12} {2})\w+/, 'yellow'],
+  // Problems and totals of `weir check`.
+  [/^\S+:(?:\d+:\d+)? (?:\S+ )?warning:/, 'yellow'],
+  [/^[^\s:]+:\d+:\d+(?= )/, 'red'],
+  [/(?<=: )0 errors(?=, \d+ warning)/, 'green'],
+  [/(?<=: )\d+ errors?(?=, \d+ warning)/, 'red'],
+  [/^nothing was changed$/, 'yellow'],
+  // Table headers, help headings and the lead of `weir explain`.
+  [
+    /^[A-Z/% ]+ {2}[A-Z/%]+$|^(?:Usage|Arguments|Options|Commands|Exit codes):|^effective limit.*/,
+    'bold',
+  ],
+];
+
+interface Stream {
+  readonly isTTY?: boolean;
+  write(text: string): unknown;
+}
+
+/** Returns a printer for each stream that is a terminal, unless NO_COLOR is set or the output is meant for programs. */
+export function createColorOutput(
+  { stdout, stderr, env }: { stdout: Stream; stderr: Stream; env: Environment },
+  args: readonly string[],
+): Partial<Output> {
+  if (env['NO_COLOR'] || env['TERM'] === 'dumb') return {};
+  const isForPrograms = args.some((arg) =>
+    /^(?:--json|(?:--format=)?(?:json|csv)|export)$/.test(arg),
+  );
+  const createPrinter = (stream: Stream) => (line: string) =>
+    void stream.write(`${highlight(line)}\n`);
+  return {
+    ...(stdout.isTTY === true && !isForPrograms && { print: createPrinter(stdout) }),
+    ...(stderr.isTTY === true && { printError: createPrinter(stderr) }),
+  };
+}
+
+function highlight(line: string): string {
+  const [pattern, style] = HIGHLIGHTS.find(([candidate]) => candidate.test(line)) ?? [];
+  if (pattern === undefined || style === undefined) return line;
+  return line.replace(pattern, (text) => `\x1b[${SGR[style]}m${text}\x1b[0m`);
+}

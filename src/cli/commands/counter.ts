@@ -1,0 +1,145 @@
+import { type Timestamp, timestampMs } from '@bufbuild/protobuf/wkt';
+import { formatRoughDuration } from '../../core/rough-duration.ts';
+import type { Counter, GetCountersResponse } from '../../gen/weir/admin/v1/admin_pb.ts';
+import { connectAdmin, getReceivedJson } from '../admin-client.ts';
+import { type Context, defineCommand, type OptionValues } from '../command.ts';
+import { ExitCode } from '../errors.ts';
+import {
+  ADMIN_OPTIONS,
+  CHANGE_EXIT_CODES,
+  CHANGE_OPTIONS,
+  DESCRIPTOR,
+  DOMAIN,
+  parseInteger,
+  requireDescriptor,
+} from '../options.ts';
+import { printJson, printLines } from '../output.ts';
+import { formatTable } from '../table.ts';
+
+const ARGUMENTS = { domain: DOMAIN, descriptor: DESCRIPTOR };
+const LIMIT = { value: 'name', help: "select one of the descriptor's limits" } as const;
+const HITS_MAX = 10 ** 15 - 1;
+
+interface Selection {
+  readonly domain: string;
+  readonly descriptor: string;
+  readonly limit: string | undefined;
+}
+
+export const counterCommands = [
+  defineCommand({
+    name: 'counter get',
+    summary: 'Show how much of each limit a descriptor has used',
+    arguments: ARGUMENTS,
+    options: { limit: LIMIT, ...ADMIN_OPTIONS },
+    exitCodes: { 0: 'success', 1: 'the request failed, or a count is unknown' },
+    async run(values, context) {
+      const target = buildTarget(values);
+      const response = await (await connectAdmin(values, context)).getCounters({ target });
+      if (values.json) printJson(getReceivedJson(response), context.output);
+      else printLines(formatCounters(response), context.output);
+      return toExitCode(response.counters);
+    },
+  }),
+  defineCommand({
+    name: 'counter reset',
+    summary: 'Reset the counters of a descriptor to 0, and lift their blocks',
+    details:
+      'Without --limit, the command resets every limit of the descriptor, including monthly and yearly quotas. ' +
+      'A reset cannot be undone, so preview it with --dry-run.',
+    arguments: ARGUMENTS,
+    options: { limit: LIMIT, ...CHANGE_OPTIONS },
+    exitCodes: CHANGE_EXIT_CODES,
+    run: (values, context) => credit({ case: 'all', value: true }, values, context),
+  }),
+  defineCommand({
+    name: 'counter credit',
+    summary: 'Refund hits to a descriptor',
+    arguments: ARGUMENTS,
+    options: {
+      hits: { value: 'n', required: true, help: 'number of hits to refund' },
+      limit: LIMIT,
+      ...CHANGE_OPTIONS,
+    },
+    exitCodes: CHANGE_EXIT_CODES,
+    run: (values, context) =>
+      credit(
+        { case: 'hits', value: parseInteger('--hits', values.hits, 1, HITS_MAX) },
+        values,
+        context,
+      ),
+  }),
+];
+
+async function credit(
+  amount: { case: 'all'; value: true } | { case: 'hits'; value: number },
+  values: Selection & OptionValues<typeof CHANGE_OPTIONS>,
+  context: Context,
+): Promise<ExitCode> {
+  const { by = context.user, reason, dryRun: validateOnly } = values;
+  const request = { target: buildTarget(values), amount, by, reason, validateOnly };
+  const response = await (await connectAdmin(values, context)).creditCounters(request);
+  if (values.json) printJson(getReceivedJson(response), context.output);
+  else printLines(response.effects, context.output);
+  if (amount.case === 'all' && values.limit === undefined && response.counters.length > 1) {
+    for (const { name, target, allows } of response.counters.filter(isResetQuota)) {
+      context.output.printError(
+        `warning: the reset includes the quota ${name || target?.rule} (${allows}). To reset only one limit, use --limit NAME`,
+      );
+    }
+  }
+  return toExitCode(response.counters);
+}
+
+/** Monthly and yearly counts are often billed, and an operator who lifts a burst limit may not expect to lose them. */
+function isResetQuota({ allows, unknown }: Counter): boolean {
+  return unknown === '' && /[/ ](?:month|year)s?\b/.test(allows);
+}
+
+function buildTarget({ domain, descriptor, limit: rule = '' }: Selection) {
+  return { domain, rule, entries: [...requireDescriptor(descriptor).entries] };
+}
+
+/** A counter's `unknown` field is the reason why its count is unknown, or empty if the count is known. */
+function toExitCode(counters: readonly Counter[]): ExitCode {
+  return counters.some(({ unknown }) => unknown !== '') ? ExitCode.FAILED : ExitCode.OK;
+}
+
+function formatCounters({ counters, explanation }: GetCountersResponse): string[] {
+  // The last line of the explanation says why no limit applies.
+  if (counters.length === 0) return explanation.slice(-1);
+  return formatCounterTable(counters);
+}
+
+export function formatCounterTable(counters: readonly Counter[]): string[] {
+  const headings = ['LIMIT', 'ALLOWS', '>USED', '>RESETS IN'];
+  if (!counters.some(({ blockedUntil }) => blockedUntil))
+    return formatTable(headings, counters.map(formatCounter));
+  const rows = counters.map((counter) => [
+    ...formatCounter(counter),
+    formatTimeLeft(counter.blockedUntil),
+  ]);
+  return formatTable([...headings, '>BLOCKED FOR'], rows);
+}
+
+function formatCounter({
+  target,
+  allows,
+  used = 0,
+  resetsAt,
+  unknown,
+  ...flags
+}: Counter): string[] {
+  const source = flags.fromRequest && allows !== '' ? ', from the request' : '';
+  return [
+    target?.rule ?? '',
+    `${allows}${flags.isTrial ? ', shadow mode' : ''}${source}${flags.isBlocked ? ', blocked' : ''}`,
+    unknown === '' ? String(used) : `unknown: ${unknown}`,
+    formatTimeLeft(resetsAt),
+  ];
+}
+
+function formatTimeLeft(end: Timestamp | undefined): string {
+  if (end === undefined) return '';
+  return formatRoughDuration(Math.max(1, Math.ceil((timestampMs(end) - Date.now()) / 1000)));
+}

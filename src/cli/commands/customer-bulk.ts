@@ -1,0 +1,193 @@
+/** The `weir customer` commands that read or change many records. */
+import type { JsonValue } from '@bufbuild/protobuf';
+import { EXPORT_TITLES, toExportRow } from '../../customer-table/export-row.ts';
+import type { Customer, ListCustomersResponse } from '../../gen/weir/admin/v1/customer_pb.ts';
+import { getReceivedJson } from '../admin-client.ts';
+import { defineCommand } from '../command.ts';
+import { printCsv } from '../csv-writer.ts';
+import { CUSTOMER_PAGE_SIZE, connectCustomers, fetchPages } from '../customers/connect.ts';
+import { describeNewCounters, formatCounts, formatRecord } from '../customers/format.ts';
+import type { ImportOptions, ImportResult } from '../customers/import-table.ts';
+import { CommandError, ExitCode, UsageError } from '../errors.ts';
+import {
+  ADMIN_OPTIONS,
+  CHANGE_OPTIONS,
+  DOMAIN,
+  IMPORT_EXIT_CODES,
+  parseInteger,
+} from '../options.ts';
+import { formatCount, NOTHING_CHANGED, printJson, printLines, printPage } from '../output.ts';
+import { withProgress } from '../progress.ts';
+import { formatTable } from '../table.ts';
+
+/** A table is held in memory to align its columns. */
+const LISTED_MAX = 10_000;
+
+const listCommand = defineCommand({
+  name: 'customer list',
+  summary: 'List or search the customers of a domain',
+  arguments: { domain: DOMAIN },
+  options: {
+    search: { value: 'text', help: 'list only descriptors that contain this text' },
+    plan: { value: 'name', help: 'list only the customers of this plan' },
+    blocked: { help: 'list only blocked customers' },
+    orphaned: { help: 'list only records of which some part has no effect' },
+    max: { value: 'n', default: '100', help: 'maximum number of customers' },
+    ...ADMIN_OPTIONS,
+  },
+  exitCodes: { 0: 'success', 1: 'the request failed' },
+  async run({ domain, search = '', plan, blocked, orphaned, ...options }, context) {
+    const { output, terminal } = context;
+    const max = parseInteger('--max', options.max, 1, LISTED_MAX);
+    const client = await connectCustomers(options, context);
+    const filter = {
+      domain,
+      search,
+      orphaned,
+      ...(plan !== undefined && { plan }),
+      ...(blocked && { blocked }),
+    };
+    const pageSize = Math.min(max + 1, CUSTOMER_PAGE_SIZE);
+    const customers: Customer[] = [];
+    const json: JsonValue[] = [];
+    for await (const page of fetchPages((pageToken) =>
+      client.listCustomers({ ...filter, pageSize, pageToken }),
+    )) {
+      json.push(...getCustomersJson(page));
+      if (customers.push(...page.customers) > max) break;
+    }
+    const isTruncated = customers.length > max;
+    if (options.json) printJson({ customers: json.slice(0, max), isTruncated }, output);
+    else if (customers.length === 0) output.printError('no matching customers');
+    else printLines(formatCustomers(customers.slice(0, max), terminal.width), output);
+    if (isTruncated && !options.json)
+      output.printError(
+        `more than ${formatCount(max, 'customer')}: use a filter, --max or weir customer export`,
+      );
+    return ExitCode.OK;
+  },
+});
+
+const importCommand = defineCommand({
+  name: 'customer import',
+  summary: 'Import customers from a CSV file',
+  details:
+    'The import applies all rows or none. Columns are read by title, in any order and letter case: a descriptor key ' +
+    'such as customer (or descriptor, for key=value cells), plan, limit, unit, the name of a limit, limits (a list ' +
+    'that replaces all own numbers), billing_day and blocked. An empty cell removes its field. Fields without a ' +
+    'column keep their values.',
+  arguments: { domain: DOMAIN, file: { help: 'CSV file, or - for standard input' } },
+  options: {
+    replace: { help: 'remove the customers that are not in the file' },
+    column: {
+      value: 'title=new',
+      repeatable: true,
+      help: "read a column under another title, as in 'Tier=plan', or ignore it, as in 'Plan='; repeatable",
+    },
+    ...CHANGE_OPTIONS,
+  },
+  exitCodes: IMPORT_EXIT_CODES,
+  async run({ column = [], ...values }, context) {
+    const options = { ...values, renames: column.map(parseRename) };
+    // Other commands do not load the CSV parser.
+    const { importTable } = await import('../customers/import-table.ts');
+    const result = await importTable(options, context);
+    const { response, notices } = result;
+    if (options.json) printJson({ ...getReceivedJson(response), notices }, context.output);
+    else printLines(formatImport(result, options), context.output);
+    return ExitCode.OK;
+  },
+});
+
+const exportCommand = defineCommand({
+  name: 'customer export',
+  summary: 'Print all customers of a domain as CSV',
+  details: 'weir customer import reads the output back to the same records.',
+  arguments: { domain: DOMAIN },
+  options: ADMIN_OPTIONS,
+  exitCodes: { 0: 'success', 1: 'the request failed, and the output is incomplete' },
+  async run({ domain, ...options }, context) {
+    const { output, terminal } = context;
+    const client = await connectCustomers(options, context);
+    const pages = fetchPages((pageToken) =>
+      client.listCustomers({ domain, pageSize: CUSTOMER_PAGE_SIZE, pageToken }),
+    );
+    let count = 0;
+    let isStarted = false;
+    await withProgress(terminal, async (report) => {
+      for await (const page of pages) {
+        if (options.json) await printPage(formatJsonPage(page, isStarted, count), output);
+        else
+          await printCsv(
+            [...(isStarted ? [] : [EXPORT_TITLES]), ...page.customers.map(toExportRow)],
+            output,
+          );
+        isStarted = true;
+        count += page.customers.length;
+        // On a terminal, the progress line would run into the rows.
+        if (terminal.clear === null) report(`exported ${formatCount(count, 'customer')}`);
+      }
+    }).catch((error: unknown) => {
+      if (!isStarted || !(error instanceof CommandError)) throw error;
+      throw new CommandError(
+        ...error.lines,
+        `the export stopped after ${formatCount(count, 'customer')}: do not use it`,
+      );
+    });
+    if (count === 0) output.printError(`domain ${domain} has no customers`);
+    return ExitCode.OK;
+  },
+});
+
+export const customerBulkCommands = [listCommand, importCommand, exportCommand];
+
+function getCustomersJson(page: ListCustomersResponse): JsonValue[] {
+  return (getReceivedJson(page)['customers'] ?? []) as JsonValue[];
+}
+
+/** The pages form one JSON document, with one customer per line. */
+function formatJsonPage(
+  page: ListCustomersResponse,
+  isStarted: boolean,
+  printed: number,
+): string[] {
+  const lines = getCustomersJson(page).map(
+    (customer, index) => `${printed + index === 0 ? ' ' : ','} ${JSON.stringify(customer)}`,
+  );
+  return [
+    ...(isStarted ? [] : ['{"customers": [']),
+    ...lines,
+    ...(page.nextPageToken === '' ? [']}'] : []),
+  ];
+}
+
+function formatCustomers(customers: readonly Customer[], width: number): string[] {
+  const rows = customers
+    .toSorted((a, b) => a.descriptor.localeCompare(b.descriptor, 'en', { numeric: true }))
+    .map((customer) => {
+      const [, plan = '', limits = '', billingDay = ''] = toExportRow(customer);
+      return [customer.descriptor, plan, limits, billingDay, customer.blocked ? 'yes' : ''];
+    });
+  return formatTable(['CUSTOMER', 'PLAN', 'OWN LIMITS', 'BILLING DAY', 'BLOCKED'], rows, width);
+}
+
+function parseRename(text: string): [title: string, newTitle: string] {
+  const separator = text.lastIndexOf('=');
+  if (separator > 0) return [text.slice(0, separator), text.slice(separator + 1)];
+  throw new UsageError(`invalid --column '${text}': expected TITLE=NEW, such as 'Tier=plan'`);
+}
+
+function formatImport({ rows, response }: ImportResult, { dryRun }: ImportOptions): string[] {
+  const { counts, sample, newCounters, kept } = response;
+  const lines = [`${formatCount(rows, 'row')}: ${formatCounts(counts)}`];
+  for (const { before, after } of dryRun ? sample : [])
+    lines.push(
+      `  ${(after ?? before)?.descriptor}: ${formatRecord(before)} → ${formatRecord(after)}`,
+    );
+  if (newCounters > 0) lines.push(describeNewCounters(newCounters));
+  if (kept > 0)
+    lines.push(
+      `kept ${formatCount(kept, 'customer')} not in the file: use --replace to remove them`,
+    );
+  return dryRun ? [...lines, NOTHING_CHANGED] : lines;
+}

@@ -1,0 +1,207 @@
+/** The `weir customer` commands that read or change one customer's record. */
+
+import type { RowChange } from '../../customer-table/row-change.ts';
+import type { GetCustomerResponse } from '../../gen/weir/admin/v1/customer_pb.ts';
+import { getReceivedJson } from '../admin-client.ts';
+import { type Context, defineCommand, formatFlag, type OptionValues } from '../command.ts';
+import { connectCustomers } from '../customers/connect.ts';
+import { formatHistory, formatRecord } from '../customers/format.ts';
+import { CommandError, ExitCode, UsageError } from '../errors.ts';
+import {
+  ADMIN_OPTIONS,
+  CHANGE_EXIT_CODES,
+  CHANGE_OPTIONS,
+  DESCRIPTOR,
+  DOMAIN,
+  requireDescriptor,
+} from '../options.ts';
+import { NOTHING_CHANGED, printJson, printLines } from '../output.ts';
+import { hasUnreadCounter } from '../unread-counts.ts';
+import { formatCounterTable } from './counter.ts';
+import { formatOverride } from './override.ts';
+
+const ARGUMENTS = { domain: DOMAIN, descriptor: DESCRIPTOR };
+
+type ChangeValues = OptionValues<typeof CHANGE_OPTIONS> & {
+  readonly domain: string;
+  readonly descriptor: string;
+};
+
+const FIELD_OPTIONS = {
+  plan: { value: 'name', help: 'plan from the limits file' },
+  limit: {
+    value: 'limit',
+    repeatable: true,
+    help: "the customer's own number, such as 5000/hour or monthly=25000; repeat it for several limits",
+  },
+  billingDay: {
+    value: 'day',
+    help: 'day on which monthly windows start, such as 15, or a date for yearly ones',
+  },
+  unset: {
+    value: 'field',
+    repeatable: true,
+    help: "remove plan, billing-day, limits (all own numbers), or one limit's number by name; repeatable",
+  },
+} as const;
+
+const getCommand = defineCommand({
+  name: 'customer get',
+  summary: "Show a customer's record, usage, overrides and latest changes",
+  arguments: ARGUMENTS,
+  options: ADMIN_OPTIONS,
+  exitCodes: { 0: 'success', 1: 'the request failed, or a count is unknown' },
+  async run({ domain, descriptor, ...options }, context) {
+    requireDescriptor(descriptor);
+    const client = await connectCustomers(options, context);
+    const response = await client.getCustomer({ domain, descriptor });
+    if (options.json) printJson(getReceivedJson(response), context.output);
+    else printLines(formatCustomer(response, descriptor), context.output);
+    return hasUnreadCounter(response) ? ExitCode.FAILED : ExitCode.OK;
+  },
+});
+
+const setCommand = defineCommand({
+  name: 'customer set',
+  summary: "Change a customer's plan, own numbers or billing day",
+  details:
+    "Fields that you do not name keep their values. A customer's own number takes precedence over the plan.",
+  arguments: ARGUMENTS,
+  options: { ...FIELD_OPTIONS, ...CHANGE_OPTIONS },
+  exitCodes: CHANGE_EXIT_CODES,
+  run: (values, context) => updateCustomer(parseChange(values), values, context),
+});
+
+const blockCommand = defineCommand({
+  name: 'customer block',
+  summary: "Reject all of a customer's requests, without using their quota",
+  arguments: ARGUMENTS,
+  options: CHANGE_OPTIONS,
+  exitCodes: CHANGE_EXIT_CODES,
+  run: (values, context) => updateCustomer({ limits: [], blocked: true }, values, context),
+});
+
+const unblockCommand = defineCommand({
+  name: 'customer unblock',
+  summary: "Remove a customer's block",
+  arguments: ARGUMENTS,
+  options: CHANGE_OPTIONS,
+  exitCodes: CHANGE_EXIT_CODES,
+  run: (values, context) => updateCustomer({ limits: [], blocked: false }, values, context),
+});
+
+const deleteCommand = defineCommand({
+  name: 'customer delete',
+  summary: "Remove a customer's record, so that the limits file applies again",
+  arguments: ARGUMENTS,
+  options: CHANGE_OPTIONS,
+  exitCodes: { ...CHANGE_EXIT_CODES, 1: 'the customer has no record, or the request failed' },
+  async run(values, context) {
+    const request = buildRequest(values, context);
+    const response = await (await connectCustomers(values, context)).deleteCustomer(request);
+    if (response.before === undefined)
+      throw new CommandError(`nothing to delete: '${values.descriptor}' has no record`);
+    if (values.json) printJson(getReceivedJson(response), context.output);
+    else
+      printLines(
+        formatChange(formatRecord(response.before), 'no record', response.effects, values),
+        context.output,
+      );
+    return ExitCode.OK;
+  },
+});
+
+export const customerCommands = [
+  getCommand,
+  setCommand,
+  blockCommand,
+  unblockCommand,
+  deleteCommand,
+];
+
+async function updateCustomer(
+  change: RowChange,
+  values: ChangeValues,
+  context: Context,
+): Promise<ExitCode> {
+  const request = { ...buildRequest(values, context), change };
+  const response = await (await connectCustomers(values, context)).updateCustomer(request);
+  const { before, after, effects } = response;
+  if (values.json) printJson(getReceivedJson(response), context.output);
+  else
+    printLines(
+      formatChange(formatRecord(before), formatRecord(after), effects, values),
+      context.output,
+    );
+  return ExitCode.OK;
+}
+
+function buildRequest(values: ChangeValues, { user }: Context) {
+  const { domain, descriptor, by = user, reason, dryRun: validateOnly } = values;
+  requireDescriptor(descriptor);
+  return { domain, descriptor, by, reason, validateOnly };
+}
+
+function parseChange(values: OptionValues<typeof FIELD_OPTIONS>): RowChange {
+  const { plan, billingDay, limit = [], unset = [] } = values;
+  const given = Object.entries({ plan, billingDay, limit, unset }).flatMap(([name, texts]) =>
+    [texts ?? []].flat().map((text) => ({ name, text })),
+  );
+  if (given.length === 0)
+    throw new UsageError('specify at least one of --plan, --limit, --billing-day and --unset');
+  // An empty value removes a field in the API, and an unset shell variable must not do that.
+  const empty = given.find(({ text }) => text === '' || text.endsWith('='));
+  if (empty !== undefined)
+    throw new UsageError(
+      `${formatFlag(empty.name)} has an empty value: to remove a field, name it in --unset`,
+    );
+  const change: RowChange = {
+    ...(plan !== undefined && { plan }),
+    ...(billingDay !== undefined && { billingDay }),
+    limits: limit.map((text) => {
+      const separator = text.lastIndexOf('=');
+      return { name: text.slice(0, Math.max(0, separator)), amount: text.slice(separator + 1) };
+    }),
+  };
+  for (const name of new Set(unset)) {
+    const field = name === 'plan' ? name : /^billing[-_]day$/.test(name) ? 'billingDay' : null;
+    const isAlsoSet =
+      field === null ? limit.some((text) => text.startsWith(`${name}=`)) : change[field];
+    if (isAlsoSet) throw new UsageError(`${name} cannot be both set and unset`);
+    if (field !== null) change[field] = '';
+    else if (name === 'limits') change.clearLimits = true;
+    else change.limits.push({ name, amount: '' });
+  }
+  return change;
+}
+
+function formatChange(
+  before: string,
+  after: string,
+  effects: readonly string[],
+  { descriptor, dryRun }: ChangeValues,
+): string[] {
+  if (before === after) return [`${descriptor}: ${after}`, ...effects, NOTHING_CHANGED];
+  return [`${descriptor}: ${before} → ${after}`, ...effects, ...(dryRun ? [NOTHING_CHANGED] : [])];
+}
+
+function describeNoLimit(descriptor: string): string {
+  const hint = descriptor.includes('=') ? '' : `: add the key, as in KEY=${descriptor}`;
+  return `no limit applies to this descriptor${hint}`;
+}
+
+function formatCustomer(response: GetCustomerResponse, descriptor: string): string[] {
+  const { customer, warnings, counters, overrides, history } = response;
+  const sections = [
+    [
+      `${customer?.descriptor ?? descriptor}: ${formatRecord(customer)}`,
+      ...warnings.map((warning) => `! ${warning}`),
+    ],
+    counters.length === 0 ? [describeNoLimit(descriptor)] : formatCounterTable(counters),
+    overrides.map((override) => `override: ${formatOverride(override)}`),
+    history.length === 0 ? [] : formatHistory(history),
+  ];
+  return sections.flatMap((lines, index) =>
+    index > 0 && lines.length > 0 ? ['', ...lines] : lines,
+  );
+}

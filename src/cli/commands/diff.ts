@@ -1,0 +1,209 @@
+import type { LimitsFile } from '../../config/files/read-limits-file.ts';
+import { parseLimits } from '../../config/parse-limits.ts';
+import { formatProblem, isError, type Problem, sortByPosition } from '../../config/problem.ts';
+import {
+  type Comparison,
+  compareLimits,
+  type LimitsChange,
+} from '../../limit-tests/compare-limits.ts';
+import { formatPlanChange } from '../../limit-tests/compare-plans.ts';
+import { compileDomains, type Domains } from '../../limit-tests/compile-checked.ts';
+import { type AdminClient, connectAdmin } from '../admin-client.ts';
+import { type AffectedClients, findAffectedClients, type RuleSets } from '../affected-clients.ts';
+import { type Context, defineCommand, type OptionValues } from '../command.ts';
+import { type CustomerComparison, compareCustomers } from '../customers/compare-customers.ts';
+import { CommandError, ExitCode, InterruptedError, UsageError } from '../errors.ts';
+import { withLimitsInput } from '../limits-input.ts';
+import { ADMIN_OPTIONS, FILE_OPTIONS } from '../options.ts';
+import { formatCount, type Output, pluralize, printJson, printLines } from '../output.ts';
+import { readLimits } from './check.ts';
+
+const CHANGE_SYMBOLS: Readonly<Record<LimitsChange['change'], string>> = {
+  new: '+',
+  changed: '!',
+  gone: '-',
+};
+/** Adding or removing a domain can change very many rules. */
+const CHANGES_SHOWN_MAX = 1000;
+
+const OPTIONS = {
+  exitCode: { help: 'exit with 1 if anything changes' },
+  ...FILE_OPTIONS,
+  ...ADMIN_OPTIONS,
+} as const;
+/** `input` is the file that the path `-` stands for. */
+type Options = OptionValues<typeof OPTIONS> & { readonly input: LimitsFile | undefined };
+
+export const diffCommand = defineCommand({
+  name: 'diff',
+  summary: 'Show the effect of a change to limits files',
+  details:
+    'With one path, the command compares the files with the active limits of a running replica. With one path or with ' +
+    '--server, it also lists the current clients that would become rejected or allowed, the number of customers on ' +
+    'each changed plan, and the customer limits that would lose their effect.',
+  usage: '[options] [old] <new>',
+  arguments: {
+    paths: {
+      help: 'the old and the new limits, each a directory, a file, or - for standard input',
+      variadic: true,
+    },
+  },
+  options: OPTIONS,
+  exitCodes: {
+    0: 'the limits were compared',
+    1: 'with --exit-code, something changes',
+    2: 'the comparison failed or is incomplete',
+  },
+  failureExitCode: ExitCode.USAGE,
+  run({ paths, ...flags }, context) {
+    const { env, output } = context;
+    const [first = '', second] = paths;
+    const hasServer = (flags.server ?? env['WEIR_SERVER'] ?? env['ADMIN_PORT']) !== undefined;
+    if (paths.length > 2 || (second === undefined && !hasServer)) {
+      throw new UsageError('diff requires two paths, or one path and --server HOST:PORT');
+    }
+    return withLimitsInput(paths, context, (input) => {
+      const options = { ...flags, input };
+      if (second === undefined) return diffWithServer(null, first, options, context);
+      if (options.server !== undefined) return diffWithServer(first, second, options, context);
+      const [old, next] = readAll([first, second], options, output) as [Domains, Domains];
+      return printDiff({ old, next }, null, options, output);
+    });
+  },
+});
+
+async function diffWithServer(
+  oldPath: string | null,
+  newPath: string,
+  options: Options,
+  context: Context,
+): Promise<ExitCode> {
+  const { output } = context;
+  const client = await connectAdmin(options, context);
+  const [next, old] = readAll(
+    oldPath === null ? [newPath] : [newPath, oldPath],
+    options,
+    output,
+  ) as [Domains, Domains?];
+  const active = await fetchActiveLimits(client, output);
+  const isRestricted = await checkTokenDomains(client, next);
+  const customers = await compareCustomers({ old: active, next }, options, context);
+  const affected = await findAffectedClients(
+    { old: active, next },
+    client,
+    customers.fetchRecord,
+    isRestricted,
+  );
+  return printDiff({ old: old ?? active, next }, { affected, customers }, options, output);
+}
+
+/** Returns whether the token is restricted. Throws if it hides one of the domains, which would then appear to be new. */
+async function checkTokenDomains(client: AdminClient, domains: Domains): Promise<boolean> {
+  const caller = await client.getCaller({}).catch((error: unknown) => {
+    if (!(error instanceof CommandError) || error instanceof InterruptedError) throw error;
+    // Version 0.3.0 has neither this method nor restricted tokens. Any other failure recurs in the next request.
+    return null;
+  });
+  if (caller?.isRestricted !== true) return false;
+  const hidden = [...domains.keys()].find((domain) => !caller.domains.includes(domain));
+  if (hidden === undefined) return true;
+  throw new CommandError(
+    `cannot compare the domain '${hidden}': the token is restricted to ${caller.domains.join(', ')}. Use another token, or leave out that domain's file`,
+  );
+}
+
+function printDiff(
+  { old, next }: RuleSets,
+  live: { readonly affected: AffectedClients; readonly customers: CustomerComparison } | null,
+  options: Options,
+  output: Output,
+): ExitCode {
+  const { affected, customers } = live ?? {};
+  const { changes, unchanged } = compareLimits(old, next);
+  const comparison = { changes: customers?.addCounts(changes) ?? changes, unchanged };
+  const { voidedCustomerLimits = [], customersUnknown = '' } = customers?.report ?? {};
+  const { wouldPass = [], wouldBeRefused = [], countUnknown = [] } = affected ?? {};
+  const lines = [
+    ...formatComparison(comparison),
+    ...voidedCustomerLimits.map(
+      ({ domain, customers: count, example, text }) =>
+        `! ${domain}: ${text}; affects ${formatCount(count, 'customer')}, such as ${example}`,
+    ),
+    ...(customersUnknown === '' ? [] : [`customers were not compared: ${customersUnknown}`]),
+    ...wouldPass.map((client) => `${client} is rejected now and would be allowed`),
+    ...wouldBeRefused.map((client) => `${client} is allowed now and would be rejected`),
+    ...countUnknown.map((client) => `${client} was not compared: its count is unknown`),
+  ];
+  if (options.json) printJson({ ...comparison, ...affected, ...customers?.report }, output);
+  else printLines(lines, output);
+  if (countUnknown.length > 0 || customersUnknown !== '') return ExitCode.USAGE;
+  const hasChanges = changes.length + voidedCustomerLimits.length > 0;
+  return options.exitCode && hasChanges ? ExitCode.FAILED : ExitCode.OK;
+}
+
+function formatComparison({ changes, unchanged }: Comparison): string[] {
+  if (changes.length === 0) return [`No changes: ${unchanged} unchanged`];
+  const lines = changes
+    .slice(0, CHANGES_SHOWN_MAX)
+    .flatMap(({ change, domain, rule, text, plans = [] }) => [
+      `${CHANGE_SYMBOLS[change]} ${domain} ${rule}: ${text}`,
+      ...plans.map((plan) => {
+        const { customers } = plan;
+        const suffix =
+          customers === undefined ? '' : `; affects ${formatCount(customers, 'customer')}`;
+        return `    ${formatPlanChange(plan)}${suffix}`;
+      }),
+    ]);
+  if (changes.length > CHANGES_SHOWN_MAX)
+    lines.push(`and ${changes.length - CHANGES_SHOWN_MAX} more`);
+  const count = (kind: LimitsChange['change']): number =>
+    changes.filter(({ change }) => change === kind).length;
+  const resets = changes.filter(({ countersGoOn }) => countersGoOn === false).length;
+  const totals = `${count('new')} new, ${count('changed')} changed, ${count('gone')} removed, ${unchanged} unchanged`;
+  return [
+    ...lines,
+    resets === 0 ? totals : `${totals}. Counters reset for ${pluralize(resets, 'rule')}`,
+  ];
+}
+
+/** Prints the errors of all paths before it throws. */
+function readAll(paths: readonly string[], options: Options, output: Output): Domains[] {
+  const failures: string[] = [];
+  const all = paths.flatMap((path) => {
+    const { contents, checked } = readLimits([path], options, options.input);
+    const errors = checked?.outcomes.flatMap(({ problems }) => problems).filter(isError) ?? [
+      contents.problem as Problem,
+    ];
+    if (checked !== null && errors.length === 0) {
+      const files = checked.outcomes.filter(({ domains }) => domains.length > 0);
+      return [compileDomains(files.map(({ file }) => checked.parse(file)))];
+    }
+    for (const problem of sortByPosition(errors)) output.printError(formatProblem(problem));
+    failures.push(`cannot compare: ${path} has ${pluralize(errors.length, 'error')}`);
+    return [];
+  });
+  if (failures.length > 0) throw new CommandError(...failures);
+  return all;
+}
+
+async function fetchActiveLimits(client: AdminClient, output: Output): Promise<Domains> {
+  const files: { domain: string; name: string; text: string }[] = [];
+  let pageToken = '';
+  do {
+    const page = await client.listLimits({ pageToken });
+    for (const file of page.files) {
+      // A large file spans several pages.
+      const last = files.at(-1);
+      if (last?.domain === file.domain && last.name === file.name) last.text += file.text;
+      else files.push(file);
+    }
+    pageToken = page.nextPageToken;
+  } while (pageToken !== '');
+  const parsed = files.map(({ name, text }) => parseLimits(name, text));
+  const errors = parsed.flatMap(({ problems }) => problems).filter(isError);
+  if (errors.length === 0) return compileDomains(parsed);
+  for (const problem of errors) output.printError(formatProblem(problem));
+  throw new CommandError(
+    "cannot compare: this CLI cannot read the server's limits. Use the server's version of weir",
+  );
+}

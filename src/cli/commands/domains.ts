@@ -1,0 +1,18 @@
+import { connectAdmin } from '../admin-client.ts';
+import { defineCommand } from '../command.ts';
+import { ExitCode } from '../errors.ts';
+import { ADMIN_OPTIONS } from '../options.ts';
+import { printJson, printLines } from '../output.ts';
+
+export const domainsCommand = defineCommand({
+  name: 'domains',
+  summary: 'List the domains that you can use',
+  options: ADMIN_OPTIONS,
+  exitCodes: { 0: 'success', 1: 'the request failed' },
+  async run(options, context) {
+    const { domains } = await (await connectAdmin(options, context)).getCaller({});
+    if (options.json) printJson({ domains }, context.output);
+    else printLines(domains, context.output);
+    return ExitCode.OK;
+  },
+});

@@ -1,0 +1,192 @@
+import { CheckedLimits } from '../../config/check-limits.ts';
+import { readLimitsDirectory } from '../../config/files/limits-directory.ts';
+import { formatProblem, isError } from '../../config/problem.ts';
+import { explainMatch } from '../../core/rules/explain.ts';
+import {
+  explanationToJson,
+  formatExplanation,
+  formatKnownDomains,
+} from '../../core/rules/explanation-lines.ts';
+import { createExactKeyFormat, createReferenceKeyFormat } from '../../core/rules/key-format.ts';
+import type { Rule } from '../../core/rules/rule.ts';
+import { compileChecked } from '../../limit-tests/compile-checked.ts';
+import {
+  connectAdmin,
+  describeFetchError,
+  getReceivedJson,
+  validateAddress,
+} from '../admin-client.ts';
+import { type Context, defineCommand, type OptionValues } from '../command.ts';
+import { CommandError, ExitCode, NoResponseError } from '../errors.ts';
+import {
+  ADMIN_OPTIONS,
+  DESCRIPTOR,
+  DOMAIN,
+  FILE_OPTIONS,
+  rejectOptions,
+  requireDescriptor,
+} from '../options.ts';
+import { type Output, printJson, printLines } from '../output.ts';
+import { RuleOrigins } from '../rule-origins.ts';
+import {
+  hasUnreadCounter,
+  hasUnreadLimit,
+  type JsonExplanation,
+  mentionsUnreadCount,
+} from '../unread-counts.ts';
+
+const DEBUG_TIMEOUT_MS = 5000;
+/** Far larger than any explanation. If the address is wrong, another program could send an endless response. */
+const RESPONSE_LENGTH_MAX = 1_048_576;
+const PORT_HINT =
+  'Check that this is the ADMIN_PORT or DEBUG_PORT (default 6070) of a running replica';
+
+const OPTIONS = {
+  config: {
+    value: 'dir',
+    help: 'read the limits files in this directory instead of calling a replica',
+  },
+  ...FILE_OPTIONS,
+  referenceKeys: { help: 'show counter keys as with KEY_FORMAT=reference' },
+  ...ADMIN_OPTIONS,
+  server: { ...ADMIN_OPTIONS.server, help: `debug port or ${ADMIN_OPTIONS.server.help}` },
+  from: { value: 'host:port', help: 'former name of --server' },
+} as const;
+
+type Query = OptionValues<typeof OPTIONS> & {
+  readonly domain: string;
+  readonly descriptor: string;
+};
+
+export const explainCommand = defineCommand({
+  name: 'explain',
+  summary: 'Show which rule, limit and counter a descriptor matches',
+  details:
+    'With --config, the command reads limits files. Otherwise it uses the active rules of a running replica, and also ' +
+    'shows the current count. Nothing is charged.',
+  arguments: { domain: DOMAIN, descriptor: DESCRIPTOR },
+  options: OPTIONS,
+  exitCodes: {
+    0: 'success',
+    1: 'the domain has no valid limits, the request failed, or a count is unknown',
+  },
+  run(query, context) {
+    const { config, from, tokenFile, mergeDomains, ignoreDotFiles, referenceKeys } = query;
+    if (config !== undefined) {
+      rejectOptions({ server: query.server, from, tokenFile }, 'with --config');
+      return explainFiles(config, query, context.output);
+    }
+    rejectOptions({ mergeDomains, ignoreDotFiles, referenceKeys }, 'without --config');
+    const server = query.server ?? from;
+    // Only the admin port supports TLS.
+    return server === undefined || server.startsWith('https://')
+      ? explainViaAdminPort({ ...query, server }, context)
+      : explainViaEitherPort(server, query, context);
+  },
+});
+
+/** Compiles the files and matches the descriptor with the same code as the service. */
+function explainFiles(directory: string, query: Query, output: Output): ExitCode {
+  const { domain, ignoreDotFiles } = query;
+  const descriptor = requireDescriptor(query.descriptor);
+  const contents = readLimitsDirectory({ path: directory, ignoreDotFiles });
+  const checked = new CheckedLimits(contents.files, query.mergeDomains);
+  const problems = checked.outcomes.flatMap((outcome) => outcome.problems).filter(isError);
+  if (contents.problem !== null) problems.push(contents.problem);
+  for (const problem of problems) output.printError(formatProblem(problem));
+  const parsed = checked.outcomes
+    .filter(
+      ({ isValid, isFirstDuplicate, domains }) =>
+        (isValid || isFirstDuplicate) && domains[0] === domain,
+    )
+    .map(({ file }) => checked.parse(file));
+  if (parsed.length === 0) {
+    const known = new Set(
+      checked.outcomes.flatMap(({ isValid, domains }) => (isValid ? domains : [])),
+    );
+    throw new CommandError(
+      `no valid file in ${directory} defines the domain '${domain}'${formatKnownDomains(known)}`,
+    );
+  }
+  const keyFormat = query.referenceKeys ? createReferenceKeyFormat('') : createExactKeyFormat('');
+  const { rules } = compileChecked(domain, parsed, keyFormat);
+  const origins = new RuleOrigins(parsed, rules.rules);
+  const describeFailureMode = (rule: Rule): string => origins.describeFailureMode(rule);
+  const explanation = explainMatch(rules, descriptor);
+  if (query.json) printJson(explanationToJson(explanation, describeFailureMode), output);
+  else printLines(formatExplanation(explanation, rules, describeFailureMode), output);
+  return ExitCode.OK;
+}
+
+async function explainViaAdminPort(query: Query, context: Context): Promise<ExitCode> {
+  const target = {
+    domain: query.domain,
+    entries: [...requireDescriptor(query.descriptor).entries],
+  };
+  const response = await (await connectAdmin(query, context)).getCounters({ target });
+  if (query.json) printJson(getReceivedJson(response), context.output);
+  else printLines(response.explanation, context.output);
+  return hasUnreadCounter(response) || mentionsUnreadCount(response.explanation)
+    ? ExitCode.FAILED
+    : ExitCode.OK;
+}
+
+/**
+ * `server` may be a debug port or an admin port. This tries the debug port's /explain route, then the admin API if that
+ * route returns 404.
+ */
+async function explainViaEitherPort(
+  server: string,
+  query: Query,
+  context: Context,
+): Promise<ExitCode> {
+  validateAddress(server);
+  const { status, lines } = await fetchExplanation(server, query);
+  const wrongPort = new CommandError(
+    `unexpected response from ${server} (status ${status}). ${PORT_HINT}`,
+  );
+  if (status === 404) {
+    return explainViaAdminPort({ ...query, server }, context).catch((error: unknown) => {
+      throw error instanceof NoResponseError ? wrongPort : error;
+    });
+  }
+  if (status === 400 || status === 503) throw new CommandError(...lines);
+  if (status !== 200) throw wrongPort;
+  printLines(lines, context.output);
+  const json = query.json
+    ? lines
+    : (await fetchExplanation(server, { ...query, json: true })).lines;
+  return hasUnreadLimit(parseExplanation(json)) || mentionsUnreadCount(lines)
+    ? ExitCode.FAILED
+    : ExitCode.OK;
+}
+
+async function fetchExplanation(server: string, { domain, descriptor, json }: Query) {
+  const parameters = new URLSearchParams({ domain, descriptor, ...(json && { format: 'json' }) });
+  try {
+    const { status, body } = await fetch(`http://${server}/explain?${parameters.toString()}`, {
+      redirect: 'manual',
+      signal: AbortSignal.timeout(DEBUG_TIMEOUT_MS),
+    });
+    let text = '';
+    const decoder = new TextDecoder();
+    for await (const chunk of body ?? []) {
+      text += decoder.decode(chunk, { stream: true });
+      if (text.length > RESPONSE_LENGTH_MAX) throw new Error('the response is too large');
+    }
+    return { status, lines: text.trimEnd().split('\n') };
+  } catch (error) {
+    throw new NoResponseError(
+      `no response from ${server} (${describeFetchError(error)}). ${PORT_HINT}`,
+    );
+  }
+}
+
+function parseExplanation(lines: readonly string[]): JsonExplanation {
+  try {
+    return JSON.parse(lines.join('\n')) ?? {};
+  } catch {
+    // An older server ignores `format=json` and returns text.
+    return {};
+  }
+}

@@ -1,0 +1,267 @@
+/** The `weir override` commands. The flag `--standing` selects customer limits, which do not expire. */
+import { type JsonValue, toJson } from '@bufbuild/protobuf';
+import { durationFromMs, type Timestamp, TimestampSchema } from '@bufbuild/protobuf/wkt';
+import type { Override } from '../../gen/weir/admin/v1/admin_pb.ts';
+import { parseGoDuration } from '../../settings/go-duration.ts';
+import { type AdminClient, connectAdmin, formatTarget, getReceivedJson } from '../admin-client.ts';
+import { defineCommand } from '../command.ts';
+import { importCustomerLimits, listCustomerLimits, setCustomerLimit } from '../customer-limits.ts';
+import { ExitCode, UsageError } from '../errors.ts';
+import {
+  ADMIN_OPTIONS,
+  CHANGE_EXIT_CODES,
+  CHANGE_OPTIONS,
+  DOMAIN,
+  IMPORT_EXIT_CODES,
+  rejectOptions,
+  requireDescriptor,
+} from '../options.ts';
+import { type Output, pluralize, printJson, printLines } from '../output.ts';
+
+/** Overrides per response. Servers of release 0.3.0 ignore it and return all. */
+const PAGE_SIZE = 200;
+
+const ARGUMENTS = {
+  domain: DOMAIN,
+  target: {
+    help: "rule path, or descriptor as 'key=value,key=value'; omit it for the whole domain",
+    optional: true,
+  },
+} as const;
+
+const listCommand = defineCommand({
+  name: 'override list',
+  summary: 'List overrides or customer limits',
+  arguments: {
+    domain: { help: 'list only this domain; required with --standing', optional: true },
+    descriptor: { help: 'with --standing, list only this descriptor', optional: true },
+  },
+  options: { standing: { help: 'list customer limits as CSV' }, ...ADMIN_OPTIONS },
+  exitCodes: { 0: 'success', 1: 'the request failed, or the number of customer limits is unknown' },
+  async run({ domain, descriptor, standing, ...options }, context) {
+    if (standing) {
+      if (domain === undefined) throw new UsageError('--standing requires a domain');
+      return listCustomerLimits({ domain, descriptor: descriptor ?? '' }, options, context);
+    }
+    if (descriptor !== undefined) throw new UsageError('a descriptor requires --standing');
+    const client = await connectAdmin(options, context);
+    return listOverrides(client, domain ?? '', options.json, context.output);
+  },
+});
+
+const setCommand = defineCommand({
+  name: 'override set',
+  summary: 'Set a temporary override or a customer limit',
+  details:
+    'An override takes precedence over the limits files for up to 24 hours. Specify exactly one of --limit, --scale ' +
+    'and --mode. If the target has several limits, select one by name: --limit steady=5000/hour.',
+  arguments: ARGUMENTS,
+  options: {
+    limit: {
+      value: 'limit',
+      help: 'new limit, such as 5000/hour; with --standing, also a plan name',
+    },
+    scale: { value: 'factor', help: 'multiply the limit by this factor' },
+    mode: {
+      value: 'mode',
+      help: 'for a whole domain: open (allow all requests), closed (reject all) or local (count per replica)',
+    },
+    for: { value: 'duration', help: 'time until the override expires (default: 1h)' },
+    standing: { help: 'set a customer limit, which applies to one descriptor and does not expire' },
+    ...CHANGE_OPTIONS,
+  },
+  exitCodes: CHANGE_EXIT_CODES,
+  async run({ domain, target, limit, scale, mode, for: duration, standing, ...options }, context) {
+    if (standing) {
+      rejectOptions({ scale, mode, for: duration }, 'with --standing');
+      if (!limit)
+        throw new UsageError('--standing requires --limit, such as 5000/hour or a plan name');
+      return setCustomerLimit(
+        domain,
+        { descriptor: requireCustomerDescriptor(target), limit },
+        options,
+        context,
+      );
+    }
+    const { name, effect } = parseEffect(limit, scale, mode);
+    const { by = context.user, reason, dryRun: validateOnly } = options;
+    const override = { target: parseTarget(domain, target, name), effect, by, reason };
+    const durationMs = parseOverrideDuration(duration ?? '1h');
+    const request = { override, lasts: durationFromMs(Math.round(durationMs)), validateOnly };
+    const response = await (await connectAdmin(options, context)).setOverride(request);
+    if (options.json) printJson(getReceivedJson(response), context.output);
+    else printLines([...response.effects, `until ${formatTime(response.until)}`], context.output);
+    return ExitCode.OK;
+  },
+});
+
+const clearCommand = defineCommand({
+  name: 'override clear',
+  summary: 'Remove overrides or a customer limit',
+  arguments: ARGUMENTS,
+  options: {
+    limit: {
+      value: 'name',
+      help: "select one of the target's limits; NAME=VALUE is also accepted",
+    },
+    scale: { value: 'name', help: 'same as --limit' },
+    all: { help: 'remove every override in the domain' },
+    standing: { help: 'remove the customer limit of a descriptor' },
+    ...CHANGE_OPTIONS,
+  },
+  exitCodes: CHANGE_EXIT_CODES,
+  async run({ domain, target: targetText, limit, scale, all, standing, ...options }, context) {
+    if (standing) {
+      rejectOptions({ limit, scale, all }, 'with --standing');
+      return setCustomerLimit(
+        domain,
+        { descriptor: requireCustomerDescriptor(targetText), limit: '' },
+        options,
+        context,
+      );
+    }
+    if (limit !== undefined) rejectOptions({ scale }, 'with --limit');
+    const target = parseTarget(domain, targetText, parseLimitName(limit ?? scale ?? ''));
+    const { by = context.user, reason, dryRun: validateOnly } = options;
+    const request = { target, by, reason, all, validateOnly, maxListed: PAGE_SIZE };
+    const response = await (await connectAdmin(options, context)).clearOverrides(request);
+    const lines = response.cleared.map(formatOverride);
+    if (response.clearedTotal > lines.length)
+      lines.push(`${response.clearedTotal - lines.length} more`);
+    const prefix = validateOnly ? 'would be cleared' : 'cleared';
+    if (options.json) printJson(getReceivedJson(response), context.output);
+    else for (const line of lines) context.output.print(`${prefix}: ${line}`);
+    return ExitCode.OK;
+  },
+});
+
+const importCommand = defineCommand({
+  name: 'override import',
+  summary: 'Import customer limits from a CSV file',
+  details:
+    'The import applies all rows or none. It is like weir customer import, but reads the second column as the limit if no title names one.',
+  arguments: {
+    domain: DOMAIN,
+    file: { help: 'CSV file with lines such as customer=acme,5000/hour, or - for standard input' },
+  },
+  options: {
+    replace: { help: 'remove customer limits that are not in the file' },
+    standing: { help: 'has no effect: an import always sets customer limits' },
+    ...CHANGE_OPTIONS,
+  },
+  exitCodes: IMPORT_EXIT_CODES,
+  run: importCustomerLimits,
+});
+
+export const overrideCommands = [listCommand, setCommand, clearCommand, importCommand];
+
+async function listOverrides(
+  client: AdminClient,
+  domain: string,
+  json: boolean,
+  output: Output,
+): Promise<ExitCode> {
+  let page = await client.listOverrides({ domain, pageSize: PAGE_SIZE });
+  const pages = [page];
+  while (page.nextPageToken !== '') {
+    page = await client.listOverrides({
+      domain,
+      pageSize: PAGE_SIZE,
+      pageToken: page.nextPageToken,
+    });
+    pages.push(page);
+  }
+  const { standing = 0, standingUnknown } = page;
+  if (json) {
+    const overrides = pages.flatMap(
+      (response) => (getReceivedJson(response)['overrides'] ?? []) as JsonValue[],
+    );
+    printJson({ ...getReceivedJson(page), overrides }, output);
+  } else {
+    const lines = pages.flatMap(({ overrides }) => overrides.map(formatOverride));
+    printLines(lines.length === 0 ? ['no overrides: the limits files apply'] : lines, output);
+    if (standingUnknown !== '')
+      output.print(`the number of customer limits is unknown: ${standingUnknown}`);
+    else if (standing > 0) {
+      output.print(
+        `${pluralize(standing, 'customer limit')}: weir override list --standing DOMAIN`,
+      );
+    }
+  }
+  return standingUnknown === '' ? ExitCode.OK : ExitCode.FAILED;
+}
+
+/** Go's durations have no days, but operators try them. */
+function parseOverrideDuration(text: string): number {
+  const [, days, unit] = /^(\d+)([dw])$/.exec(text) ?? [];
+  if (Number(days) > (unit === 'd' ? 1 : 0)) {
+    throw new UsageError(
+      `invalid --for '${text}': the maximum is 24h. For a longer change, use weir customer set or block, or edit the limits file`,
+    );
+  }
+  const durationMs = parseGoDuration(text === '1d' ? '24h' : text);
+  if (durationMs !== null && durationMs > 0) return durationMs;
+  throw new UsageError(`invalid --for '${text}': expected a duration such as 30m or 2h, up to 24h`);
+}
+
+function requireCustomerDescriptor(target: string | undefined): string {
+  if (target === undefined)
+    throw new UsageError("--standing requires a descriptor, such as 'customer=acme'");
+  requireDescriptor(target);
+  return target;
+}
+
+/** A target that contains `=` is a descriptor. Any other target is a rule path. */
+function parseTarget(domain: string, target: string | undefined, limitName: string) {
+  if (target === undefined) return { domain, rule: limitName };
+  if (!target.includes('=')) return { domain, rule: joinRulePath(target, limitName) };
+  return { domain, rule: limitName, entries: [...requireDescriptor(target).entries] };
+}
+
+/**
+ * Returns the full path of the limit `name` within the rule path `rule`. Either argument may already be the full path.
+ */
+function joinRulePath(rule: string, name: string): string {
+  if (name === '' || name === rule || rule.endsWith(`.${name}`)) return rule;
+  return name.startsWith(`${rule}.`) ? name : `${rule}.${name}`;
+}
+
+/**
+ * Extracts the limit name from `NAME` or `NAME=VALUE`, so that `override clear` accepts the syntax of `override set`.
+ * Returns '' for a value alone, such as `5000/hour`.
+ */
+function parseLimitName(text: string): string {
+  if (text.includes('=')) return text.slice(0, text.lastIndexOf('='));
+  return /^[\d.]+(?:\/.*)?$/.test(text) ? '' : text;
+}
+
+/** The returned `name` selects one of several limits: `steady` in `steady=2000/hour`. */
+function parseEffect(
+  limit?: string,
+  scale?: string,
+  mode?: string,
+): { name: string; effect: Override['effect'] } {
+  const [text, extra] = [limit, scale, mode].filter((value) => value !== undefined);
+  if (text === undefined || extra !== undefined) {
+    throw new UsageError('specify exactly one of --limit, --scale and --mode');
+  }
+  if (mode !== undefined) return { name: '', effect: { case: 'mode', value: mode } };
+  const separator = text.lastIndexOf('=');
+  const [name, value] = [text.slice(0, Math.max(0, separator)), text.slice(separator + 1)];
+  if (limit !== undefined) return { name, effect: { case: 'limit', value } };
+  if (value === '' || Number.isNaN(Number(value)))
+    throw new UsageError(`invalid --scale '${value}': expected a number`);
+  return { name, effect: { case: 'scale', value: Number(value) } };
+}
+
+export function formatOverride({ target, effect, until, by, reason }: Override): string {
+  const value =
+    effect.case === 'scale'
+      ? `${effect.value} times the limit`
+      : (effect.value ?? 'unknown effect');
+  return `${formatTarget(target)}: ${value}, until ${formatTime(until)} (${by}: ${reason})`;
+}
+
+function formatTime(time: Timestamp | undefined): string {
+  return time === undefined ? 'an unknown time' : toJson(TimestampSchema, time);
+}

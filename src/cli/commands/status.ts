@@ -1,0 +1,72 @@
+import { timestampMs } from '@bufbuild/protobuf/wkt';
+import { formatRoughDuration } from '../../core/rough-duration.ts';
+import type { GetStatusResponse, Replica } from '../../gen/weir/admin/v1/admin_pb.ts';
+import { connectAdmin, getReceivedJson } from '../admin-client.ts';
+import { defineCommand } from '../command.ts';
+import { ExitCode } from '../errors.ts';
+import { ADMIN_OPTIONS } from '../options.ts';
+import { formatRate, pluralize, printJson, printLines } from '../output.ts';
+import { formatTable } from '../table.ts';
+
+export const statusCommand = defineCommand({
+  name: 'status',
+  summary: 'Show the rule set, load and Redis latency of every replica',
+  details: 'Measures rates for 2 seconds, and lists any problems that need attention.',
+  options: ADMIN_OPTIONS,
+  exitCodes: { 0: 'there are no problems', 1: 'a problem needs attention, or the request failed' },
+  async run(options, context) {
+    const { output, terminal } = context;
+    const response = await (await connectAdmin(options, context)).getStatus({});
+    if (options.json) printJson(getReceivedJson(response), output);
+    else printLines(formatStatus(response, terminal.width), output);
+    return response.notices.length === 0 ? ExitCode.OK : ExitCode.FAILED;
+  },
+});
+
+function formatStatus({ fleet, notices, replicas }: GetStatusResponse, width: number): string[] {
+  const sum = (field: 'requestsPerSecond' | 'refusedPerSecond'): string =>
+    formatRate(replicas.reduce((total, replica) => total + replica[field], 0));
+  const ruleSets = pluralize(new Set(replicas.map(({ ruleSet }) => ruleSet)).size, 'rule set');
+  const rates = `${sum('requestsPerSecond')} requests/s, ${sum('refusedPerSecond')} rejected/s`;
+  const numeric = ['>UPTIME', '>REQUESTS/S', '>REJECTED/S', '>REDIS', '>DEGRADED'];
+  const headers = ['REPLICA', 'ROLE', 'VERSION', 'RULE SET', ...numeric];
+  return [
+    `${fleet && `${fleet}: `}${pluralize(replicas.length, 'replica')}, ${ruleSets}, ${rates}`,
+    ...notices.map(({ text, runbook }) =>
+      runbook ? `! ${text.replace(/\.$/, '')}. See docs/runbooks.md#${runbook}` : `! ${text}`,
+    ),
+    '',
+    ...formatTable(headers, replicas.map(formatReplica), width),
+    ...formatClusterCalls(replicas),
+  ];
+}
+
+/** Returns one line for each way in which replicas call a Redis Cluster. */
+function formatClusterCalls(replicas: readonly Replica[]): string[] {
+  const counts = new Map<string, number>();
+  for (const { clusterCalls: mode, clusterCallsReason: reason } of replicas) {
+    if (mode === '') continue;
+    const calls = mode === 'mixed' ? 'one call per bin for some nodes' : `one call per ${mode}`;
+    const text = reason === '' ? calls : `${calls}, because ${reason}`;
+    counts.set(text, (counts.get(text) ?? 0) + 1);
+  }
+  const lines = [...counts].map(
+    ([text, count]) => `Redis Cluster (${pluralize(count, 'Weir replica')}): ${text}`,
+  );
+  return lines.length === 0 ? [] : ['', ...lines];
+}
+
+function formatReplica({ startedAt, redisTime, ...replica }: Replica): string[] {
+  const uptimeMs = startedAt && Math.max(0, Date.now() - timestampMs(startedAt));
+  return [
+    replica.name,
+    replica.role,
+    replica.version,
+    replica.ruleSet,
+    uptimeMs === undefined ? '' : formatRoughDuration(Math.round(uptimeMs / 1000)),
+    formatRate(replica.requestsPerSecond),
+    formatRate(replica.refusedPerSecond),
+    redisTime ? `${(Number(redisTime.seconds) * 1000 + redisTime.nanos / 1e6).toFixed(1)} ms` : '',
+    `${Math.round(100 * replica.degraded)}%`,
+  ];
+}

@@ -1,0 +1,62 @@
+import type { GetTopResponse } from '../../gen/weir/admin/v1/admin_pb.ts';
+import { pause } from '../../runtime/waits.ts';
+import { connectAdmin, formatTarget, getReceivedJson } from '../admin-client.ts';
+import { defineCommand } from '../command.ts';
+import { ExitCode, ignoreInterrupt } from '../errors.ts';
+import { ADMIN_OPTIONS } from '../options.ts';
+import { formatRate, printJson, printLines } from '../output.ts';
+import { formatTable } from '../table.ts';
+
+const REFRESH_MS = 2000;
+
+export const topCommand = defineCommand({
+  name: 'top',
+  summary: 'Show the most used limits and the most rejected clients',
+  details: 'In a terminal, the display refreshes every 2 seconds until you press Ctrl-C.',
+  arguments: { domain: { help: 'show only this domain', optional: true } },
+  options: ADMIN_OPTIONS,
+  exitCodes: { 0: 'success', 1: 'the request failed, or other replicas are unreachable' },
+  async run({ domain = '', json, ...connection }, context) {
+    const { output, terminal } = context;
+    const client = await connectAdmin(connection, context);
+    while (!terminal.signal.aborted) {
+      const response = await client.getTop({ domain }).catch(ignoreInterrupt);
+      if (response === null) break;
+      if (json) printJson(getReceivedJson(response), output);
+      else {
+        terminal.clear?.();
+        printLines(formatTop(response, terminal.width), output);
+      }
+      // `notHeard` is set if other replicas did not report. The rates are then too low, so the command fails.
+      if (json || terminal.clear === null) return response.notHeard ? ExitCode.FAILED : ExitCode.OK;
+      await pause(REFRESH_MS, terminal.signal);
+    }
+    return ExitCode.OK;
+  },
+});
+
+function formatTop(
+  { limits, limitsTotal, refused, notHeard }: GetTopResponse,
+  width: number,
+): string[] {
+  const limitRows = limits.map(({ target, allows, isTrial: isShadow, ...usage }) => [
+    formatTarget(target),
+    isShadow ? `${allows}, shadow mode` : allows,
+    `${Math.floor(100 * usage.full)}%`,
+    formatRate(usage.hitsPerSecond),
+    isShadow ? `(${formatRate(usage.refusedPerSecond)})` : formatRate(usage.refusedPerSecond),
+  ]);
+  const clientRows = refused.map(({ target, refusedPerSecond }) => [
+    formatTarget({ ...target, rule: '' }),
+    formatRate(refusedPerSecond),
+  ]);
+  return [
+    ...(notHeard === '' ? [] : [`! other replicas are unreachable: ${notHeard}`, '']),
+    ...formatTable(['LIMIT', 'ALLOWS', '>MAX USAGE', '>HITS/S', '>REJECTED/S'], limitRows, width),
+    `${limits.length} of ${limitsTotal} limits`,
+    '',
+    ...(refused.length === 0
+      ? ['no requests were rejected in the last 2 s']
+      : formatTable(['MOST REJECTED', '>REJECTED/S'], clientRows, width)),
+  ];
+}

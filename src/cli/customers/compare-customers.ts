@@ -1,0 +1,84 @@
+/**
+ * Checks every customer of the edited domains against new limits, for `weir diff`. A summary by rule would not do,
+ * because a new rule can capture single customers.
+ */
+import { toCustomerRecord } from '../../core/customers/customer-change.ts';
+import { type CustomerRecord, EMPTY_RECORD } from '../../core/customers/customer-record.ts';
+import type { LimitsChange } from '../../limit-tests/compare-limits.ts';
+import { CustomerImpact, type VoidedCustomerLimit } from '../../limit-tests/customer-impact.ts';
+import type { Connection } from '../admin-client.ts';
+import type { RuleSets } from '../affected-clients.ts';
+import type { Context } from '../command.ts';
+import { ApiError, UnsupportedMethodError } from '../errors.ts';
+import { formatCount } from '../output.ts';
+import { withProgress } from '../progress.ts';
+import { CUSTOMER_PAGE_SIZE, connectCustomers, fetchPages } from './connect.ts';
+
+export interface CustomerComparison {
+  /** Part of the JSON output of `weir diff`. */
+  readonly report: {
+    readonly voidedCustomerLimits: readonly VoidedCustomerLimit[];
+    /** Why the customers could not be read, or ''. */
+    readonly customersUnknown: string;
+  };
+  /** Adds the number of affected customers to the changed plans. */
+  readonly addCounts: (changes: readonly LimitsChange[]) => LimitsChange[];
+  readonly fetchRecord: (domain: string, descriptor: string) => Promise<CustomerRecord>;
+}
+
+/** `old` must be the server's active rules. */
+export async function compareCustomers(
+  { old, next }: RuleSets,
+  connection: Connection,
+  context: Context,
+): Promise<CustomerComparison> {
+  const client = await connectCustomers(connection, context);
+  const impacts = new Map<string, CustomerImpact>();
+  let customersUnknown = '';
+  let count = 0;
+  const compareDomain = async (domain: string, report: (text: string) => void): Promise<void> => {
+    const [before, after] = [old.get(domain), next.get(domain)];
+    if (JSON.stringify(before?.descriptors) === JSON.stringify(after?.descriptors)) return;
+    const impact = new CustomerImpact(domain, before?.rules, after?.rules);
+    const request = { domain, pageSize: CUSTOMER_PAGE_SIZE };
+    for await (const { customers } of fetchPages((pageToken) =>
+      client.listCustomers({ ...request, pageToken }),
+    )) {
+      for (const customer of customers) impact.add(customer.descriptor, toCustomerRecord(customer));
+      count += customers.length;
+      report(`compared ${formatCount(count, 'customer')}`);
+    }
+    impacts.set(domain, impact);
+  };
+  try {
+    await withProgress(context.terminal, async (report) => {
+      for (const domain of old.keys()) await compareDomain(domain, report);
+    });
+  } catch (error) {
+    if (error instanceof UnsupportedMethodError)
+      context.output.printError(`customers were not compared: ${error.message}`);
+    else if (!(error instanceof ApiError)) throw error;
+    // A replica without Redis has no customers.
+    else if (error.code !== 'failed_precondition') customersUnknown = error.message;
+  }
+  return {
+    report: {
+      voidedCustomerLimits: [...impacts.values()].flatMap(({ voided }) => voided),
+      customersUnknown,
+    },
+    addCounts: (changes) => changes.map((change) => addCount(change, impacts.get(change.domain))),
+    async fetchRecord(domain, descriptor) {
+      if (count === 0 || !impacts.has(domain)) return EMPTY_RECORD;
+      const { customer } = await client.getCustomer({ domain, descriptor });
+      return customer === undefined ? EMPTY_RECORD : toCustomerRecord(customer);
+    },
+  };
+}
+
+function addCount(change: LimitsChange, impact: CustomerImpact | undefined): LimitsChange {
+  if (impact === undefined || change.plans === undefined) return change;
+  return {
+    ...change,
+    plans: change.plans.map((plan) => ({ ...plan, customers: impact.countCustomers(plan) })),
+  };
+}

@@ -1,0 +1,31 @@
+/** The client for the CustomerService of the admin API. */
+import type { Client } from '@connectrpc/connect';
+import type { CustomerService } from '../../gen/weir/admin/v1/customer_pb.ts';
+import { type Connection, connectService } from '../admin-client.ts';
+import type { Context } from '../command.ts';
+
+/** The most customers that the API returns in one page. */
+export const CUSTOMER_PAGE_SIZE = 1000;
+
+export type CustomerClient = Client<typeof CustomerService>;
+
+export async function connectCustomers(
+  connection: Connection,
+  context: Context,
+): Promise<CustomerClient> {
+  // Commands that only read files do not load this module.
+  const { CustomerService: service } = await import('../../gen/weir/admin/v1/customer_pb.ts');
+  return connectService(service, connection, context);
+}
+
+/** Yields the pages of a listing, one request at a time. */
+export async function* fetchPages<Page extends { readonly nextPageToken: string }>(
+  fetchPage: (pageToken: string) => Promise<Page>,
+): AsyncGenerator<Page> {
+  let pageToken = '';
+  do {
+    const page = await fetchPage(pageToken);
+    yield page;
+    pageToken = page.nextPageToken;
+  } while (pageToken !== '');
+}

@@ -1,0 +1,35 @@
+/** Formats customer records and their history for people. */
+import { timestampDate } from '@bufbuild/protobuf/wkt';
+import type { Customer, HistoryEntry, ImportCounts } from '../../gen/weir/admin/v1/customer_pb.ts';
+import { formatCount, formatInteger } from '../output.ts';
+import { formatTable } from '../table.ts';
+
+export function formatRecord(customer: Customer | undefined): string {
+  return customer?.summary || 'no record';
+}
+
+export function formatCounts(counts: ImportCounts | undefined): string {
+  const { added = 0, changed = 0, unchanged = 0, removed = 0 } = counts ?? {};
+  return Object.entries({ new: added, changed, unchanged, removed })
+    .map(([name, count]) => `${formatInteger(count)} ${name}`)
+    .join(', ');
+}
+
+export function describeNewCounters(customers: number): string {
+  return `the billing day moves for ${formatCount(customers, 'customer')}, which starts new counters`;
+}
+
+/** The table is never truncated to the terminal's width, because the change and its reason matter most. */
+export function formatHistory(entries: readonly HistoryEntry[]): string[] {
+  return formatTable(
+    ['TIME (UTC)', 'BY', 'ACTION', 'TARGET', 'CHANGE', 'REASON'],
+    entries.map(({ at, by, action, domain, descriptor, rule, before, after, counts, reason }) => [
+      at === undefined ? '' : timestampDate(at).toISOString().slice(0, 19).replace('T', ' '),
+      by,
+      action,
+      [domain, descriptor, rule].filter(Boolean).join(' '),
+      counts === undefined ? `${before || 'none'} → ${after || 'none'}` : formatCounts(counts),
+      reason,
+    ]),
+  );
+}

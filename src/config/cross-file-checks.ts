@@ -1,0 +1,153 @@
+/**
+ * Finds conflicts between limits files.
+ *
+ * If two files declare one domain, both get an error and the domain keeps its rules. If the domain has no rules yet,
+ * the first valid file is used, because some limits are better than none.
+ *
+ * With MERGE_DOMAIN_CONFIG, files conflict if they repeat a descriptor, disagree on `charge`, or use one key both for a
+ * descriptor and in `starts_on`. The later file gets the error.
+ */
+import { listCompositeKeys } from './descriptors/matchers.ts';
+import { MergedStartKeys } from './descriptors/starts-on.ts';
+import type { ChargeMode, ParsedLimits } from './parsed-limits.ts';
+import type { Position, Problem } from './problem.ts';
+
+/** A file's declaration of a domain. */
+export interface DomainClaim {
+  readonly file: string;
+  readonly domain: string;
+  /** Parses the file on demand and caches the result. Null if the file is unreadable. */
+  readonly parse: (() => ParsedLimits) | null;
+}
+
+const LISTED_FILES_MAX = 3;
+const NO_POSITION: Position = { line: 0, column: 0 };
+
+/** Returns the problems by file name. Earlier claims take precedence over later ones. */
+export function findCrossFileProblems(
+  claims: readonly DomainClaim[],
+  merge: boolean,
+): ReadonlyMap<string, readonly Problem[]> {
+  const problemsByFile = new Map<string, readonly Problem[]>();
+  for (const [domain, group] of groupByDomain(claims)) {
+    if (group.length < 2) continue;
+    if (merge) checkMergedFiles(group, problemsByFile);
+    else {
+      for (const claim of group) {
+        problemsByFile.set(claim.file, [
+          ...(problemsByFile.get(claim.file) ?? []),
+          createDuplicateDomainProblem(claim, domain, group),
+        ]);
+      }
+    }
+  }
+  return problemsByFile;
+}
+
+function groupByDomain(
+  claims: readonly DomainClaim[],
+): ReadonlyMap<string, readonly DomainClaim[]> {
+  const groups = new Map<string, DomainClaim[]>();
+  for (const claim of claims) {
+    const group = groups.get(claim.domain);
+    if (group === undefined) groups.set(claim.domain, [claim]);
+    else group.push(claim);
+  }
+  return groups;
+}
+
+function createDuplicateDomainProblem(
+  claim: DomainClaim,
+  domain: string,
+  group: readonly DomainClaim[],
+): Problem {
+  const duplicate = `duplicate domain '${domain}' in config file`;
+  const others = group.filter((other) => other !== claim).map(({ file }) => file);
+  const suffix =
+    others.length > LISTED_FILES_MAX ? ` and ${others.length - LISTED_FILES_MAX} more` : '';
+  const message =
+    `${duplicate}: also defined in ${others.slice(0, LISTED_FILES_MAX).join(', ')}${suffix}. Remove one file, or merge them with ` +
+    'MERGE_DOMAIN_CONFIG=true. Until then, Weir keeps the active rules, or uses only the first valid file at startup';
+  // envoyproxy/ratelimit reports only the later file. An empty `reference` makes Weir's compatible check command omit
+  // the first file too.
+  const reference = claim === group[0] ? '' : duplicate;
+  const position = claim.parse?.().domainPosition ?? NO_POSITION;
+  return createConflictProblem(claim.file, position, { path: 'domain', message, reference });
+}
+
+/** Compares only top-level descriptors, because nested ones conflict only if their parents do. */
+function checkMergedFiles(
+  group: readonly DomainClaim[],
+  problemsByFile: Map<string, readonly Problem[]>,
+): void {
+  const owners = new Map<string, string>();
+  const keys = new MergedStartKeys();
+  let firstCharge: ChargeSetting | null = null;
+  for (const { file, domain, parse } of group) {
+    if (parse === null) continue;
+    const { config, topLevelPositions, charge, domainPosition } = parse();
+    const problems: Problem[] = [];
+    const conflictingKey = keys.addOrFindConflict(config?.descriptors ?? []);
+    if (conflictingKey !== undefined)
+      problems.push(createStartsOnProblem(file, domainPosition, conflictingKey));
+    if (charge !== null) {
+      firstCharge ??= { file, mode: charge.mode };
+      if (firstCharge.mode !== charge.mode)
+        problems.push(createChargeProblem(file, charge.position, firstCharge));
+    }
+    const topLevel = config?.descriptors.filter((descriptor) => descriptor.depth === 0) ?? [];
+    for (const [index, descriptor] of topLevel.entries()) {
+      const compositeKeys = listCompositeKeys(descriptor);
+      const duplicateKey = compositeKeys.find(
+        (compositeKey) => (owners.get(compositeKey) ?? file) !== file,
+      );
+      if (duplicateKey === undefined) {
+        for (const compositeKey of compositeKeys) owners.set(compositeKey, file);
+        continue;
+      }
+      const owner = owners.get(duplicateKey);
+      const reference = `duplicate descriptor composite key '${domain}.${duplicateKey}'`;
+      const message = `${reference}: already defined in ${owner}`;
+      const path = `descriptors[${index}]`;
+      problems.push(
+        createConflictProblem(file, topLevelPositions[index] as Position, {
+          path,
+          message,
+          reference,
+        }),
+      );
+    }
+    if (problems.length > 0) problemsByFile.set(file, problems);
+  }
+}
+
+function createStartsOnProblem(file: string, position: Position, key: string): Problem {
+  const message = `'${key}' is used by starts_on in one file and as a descriptor key in another: rename one of them`;
+  return createConflictProblem(file, position, {
+    path: 'descriptors',
+    message,
+    reference: message,
+  });
+}
+
+interface ChargeSetting {
+  readonly file: string;
+  readonly mode: ChargeMode;
+}
+
+function createChargeProblem(
+  file: string,
+  position: Position,
+  firstCharge: ChargeSetting,
+): Problem {
+  const message = `charge must be the same in all files of a domain: ${firstCharge.file} sets ${firstCharge.mode}`;
+  return createConflictProblem(file, position, { path: 'charge', message, reference: message });
+}
+
+function createConflictProblem(
+  file: string,
+  position: Position,
+  details: { readonly path: string; readonly message: string; readonly reference: string },
+): Problem {
+  return { file, ...position, ...details, severity: 'error', stage: 'rules' };
+}

@@ -1,0 +1,77 @@
+/** Reads and validates a limit's `algorithm` and `burst`. */
+import { COUNT_MAX, REQUESTS_MAX } from '../../core/rules/limit.ts';
+import type { LimitConfig } from '../../core/rules/limits-file.ts';
+import { UNIT_SECONDS } from '../../core/rules/unit.ts';
+import { ALGORITHMS, type Meter, WINDOW_SECONDS_MAX } from '../../core/rules/window.ts';
+import type { TreeMap } from '../yaml/tree.ts';
+
+/** Returns undefined for fixed windows. */
+export function readAlgorithm({ algorithm }: TreeMap): Meter['algorithm'] | undefined {
+  return ALGORITHMS.find((name) => name === algorithm);
+}
+
+/** Returns the largest `requests_per_unit` allowed with the limit's `algorithm` and `quota`. */
+export function getRequestsMax(tree: TreeMap): number {
+  return readAlgorithm(tree) === undefined && tree['quota'] !== 'leased' ? REQUESTS_MAX : COUNT_MAX;
+}
+
+/** Returns the first error and the key it concerns, or null. */
+export function findAlgorithmProblem(
+  tree: TreeMap,
+  limit: LimitConfig,
+): readonly [key: string, message: string] | null {
+  const { unlimited, isLeased, requestsPerUnit } = limit;
+  const algorithm = readAlgorithm(tree);
+  const hasBurst = typeof tree['burst'] === 'number';
+  if (requestsPerUnit > getRequestsMax(tree)) {
+    const method = algorithm === undefined ? 'quota: leased' : `algorithm: ${algorithm}`;
+    return [
+      'requests_per_unit',
+      `requests_per_unit cannot exceed ${COUNT_MAX} with ${method}. Remove that setting, or use a smaller limit with a shorter unit`,
+    ];
+  }
+  if (unlimited && (algorithm !== undefined || hasBurst)) {
+    const key = hasBurst ? 'burst' : 'algorithm';
+    return [key, `${key} cannot be combined with unlimited: remove one of them`];
+  }
+  if (algorithm !== undefined && isLeased === true) {
+    return [
+      'algorithm',
+      `algorithm: ${algorithm} cannot be combined with quota: leased. Remove one of them`,
+    ];
+  }
+  if (hasBurst && algorithm !== 'token_bucket') {
+    return ['burst', 'burst requires algorithm: token_bucket'];
+  }
+  if (hasBurst && requestsPerUnit === 0) {
+    return ['burst', 'the bucket would never refill: set requests_per_unit above 0'];
+  }
+  if (hasBurst && computeRefillSeconds(tree, limit) > WINDOW_SECONDS_MAX) {
+    return [
+      'burst',
+      'the bucket would take more than 10 years to refill: lower burst or raise requests_per_unit',
+    ];
+  }
+  return null;
+}
+
+/** Returns why the limit cannot have its `keep_periods`, or null. Only counted fixed windows have periods. */
+export function findKeepPeriodsProblem(tree: TreeMap, limit: LimitConfig): string | null {
+  const { unlimited, isLeased, algorithm } = limit;
+  if (typeof tree['keep_periods'] !== 'number' || !(unlimited || isLeased || algorithm))
+    return null;
+  const other = unlimited ? 'unlimited' : isLeased ? 'quota: leased' : `algorithm: ${algorithm}`;
+  return `keep_periods cannot be combined with ${other}. Remove one of them`;
+}
+
+/**
+ * Returns the time an empty token bucket takes to refill. That time must have a maximum, because it becomes the
+ * counter's TTL in Redis.
+ */
+function computeRefillSeconds(
+  { burst, unit_multiplier: multiplier }: TreeMap,
+  { unit, requestsPerUnit }: LimitConfig,
+): number {
+  const unitSeconds = (UNIT_SECONDS[unit] ?? 0) * (typeof multiplier === 'number' ? multiplier : 1);
+  return (Number(burst) / requestsPerUnit) * unitSeconds;
+}

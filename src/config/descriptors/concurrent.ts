@@ -1,0 +1,81 @@
+/**
+ * Reads a descriptor's `concurrent` key: the maximum number of requests in flight, and when an unreleased slot expires.
+ */
+
+import { parseDuration } from '../../core/duration.ts';
+import type { LimitConfig } from '../../core/rules/limits-file.ts';
+import { Unit } from '../../core/rules/unit.ts';
+import { WINDOW_SECONDS_MAX } from '../../core/rules/window.ts';
+import { formatShownFields } from '../schema/shown-fields.ts';
+import { isTreeMap, type TreeMap } from '../yaml/tree.ts';
+import { asString, type DescriptorProblems } from './matchers.ts';
+
+/** The key in the limits file, which is also the suffix of the limit's metric name. */
+const LABEL = 'concurrent';
+
+const EXPIRES_SYNTAX = /^\d{1,9} ?[smhd]$/;
+
+const ERRORS = {
+  requests: 'requests is missing: set it to the maximum number of concurrent requests',
+  expires: 'expires is missing: set it to the longest time a request can take, such as 5m',
+  leased: 'quota: leased cannot be combined with concurrent. Remove one of them',
+  unlimited:
+    'unlimited cannot be combined with concurrent: to limit only concurrency, remove this rate limit',
+  name: "the name 'concurrent' is reserved for the concurrency limit: rename that entry of rate_limits",
+};
+
+export function readConcurrent(
+  item: TreeMap,
+  rateLimits: readonly LimitConfig[],
+  problems: DescriptorProblems,
+): LimitConfig | undefined {
+  const { concurrent: tree } = item;
+  if (!isTreeMap(tree)) return undefined;
+  const requests = typeof tree['requests'] === 'number' ? tree['requests'] : null;
+  if (requests === null) problems.error([LABEL, 'requests'], ERRORS.requests);
+  const expiresMs = readExpires(asString(tree['expires']), problems);
+  if (rateLimits.some(({ label }) => label === LABEL)) problems.error([LABEL], ERRORS.name);
+  checkRateLimitCompatibility(item, problems);
+  return {
+    requestsPerUnit: requests ?? 0,
+    unit: Unit.UNKNOWN,
+    unlimited: false,
+    name: '',
+    replaces: [],
+    expiresMs,
+    label: LABEL,
+    displayLines: [
+      `${LABEL}: {requests: ${requests}, expires: ${asString(tree['expires'])}}`,
+      ...formatShownFields(item, 'descriptor'),
+    ],
+  };
+}
+
+/** Returns the duration in milliseconds. If the text is invalid, reports an error and returns a placeholder. */
+function readExpires(text: string, problems: DescriptorProblems): number {
+  const path = [LABEL, 'expires'];
+  const ms = parseDuration(text, EXPIRES_SYNTAX);
+  if (text === '') problems.error(path, ERRORS.expires);
+  else if (ms === null) {
+    problems.error(path, `invalid duration '${text}': use a value such as 30s, 5m, 2h or 1d`);
+  } else if (ms < 1000 || ms > WINDOW_SECONDS_MAX * 1000) {
+    problems.error(path, `expires must be between 1 second and 10 years, not ${text}`);
+  }
+  return ms ?? 1000;
+}
+
+/**
+ * If the descriptor has exactly one rate limit, checks that it can be combined with `concurrent`. DescriptorReader
+ * checks longer lists.
+ */
+function checkRateLimitCompatibility(
+  { rate_limit: single, rate_limits: list }: TreeMap,
+  problems: DescriptorProblems,
+): void {
+  const isSingleEntryList = Array.isArray(list) && list.length === 1;
+  const limit = isSingleEntryList ? list[0] : single;
+  if (!isTreeMap(limit)) return;
+  const path = isSingleEntryList ? ['rate_limits', 0] : ['rate_limit'];
+  if (limit['unlimited'] === true) problems.error([...path, 'unlimited'], ERRORS.unlimited);
+  else if (limit['quota'] === 'leased') problems.error([...path, 'quota'], ERRORS.leased);
+}

@@ -1,0 +1,451 @@
+/**
+ * Validates the rules of a limits file and flattens its descriptors into a pre-order list for the compiler.
+ *
+ * Each descriptor's checks run in envoyproxy/ratelimit's order: key, duplicates, unit, replaces, share_threshold,
+ * children. An error does not stop the later checks.
+ */
+import type {
+  DescriptorConfig,
+  DomainConfig,
+  InheritedSettings,
+  LimitConfig,
+} from '../../core/rules/limits-file.ts';
+import { formatRate, isUnit, parseUnit, type Unit } from '../../core/rules/unit.ts';
+import { isWildcard } from '../../core/rules/wildcard.ts';
+import { findMultiplierProblem } from '../../core/rules/window.ts';
+import type { Path, ProblemList } from '../problem-list.ts';
+import { formatShownFields } from '../schema/shown-fields.ts';
+import type { Locator } from '../yaml/locator.ts';
+import { isTreeMap, type TreeMap, type TreeValue } from '../yaml/tree.ts';
+import { findAlgorithmProblem, findKeepPeriodsProblem, readAlgorithm } from './algorithm.ts';
+import { readBlockFor } from './block-for.ts';
+import { readConcurrent } from './concurrent.ts';
+import {
+  adviseOnDuplicate,
+  describeSibling,
+  findUnnamedSameWindowLimits,
+  SAME_WINDOW_WARNING,
+  type Sibling,
+} from './duplicate-advice.ts';
+import { NOTHING_INHERITED, readInherited } from './inherited.ts';
+import { findCalendarProblem, findTimeZoneProblem } from './local-calendar.ts';
+import {
+  asString,
+  type DescriptorProblems,
+  formatMatcherName,
+  listCompositeKeys,
+  type Matcher,
+  matchesManyValues,
+  readMatcher,
+} from './matchers.ts';
+import { inheritOnLimit, readOnLimit } from './on-limit.ts';
+import { findIgnoredKeys, readPassthroughKeys } from './passthrough-keys.ts';
+import { readPlans } from './plans.ts';
+import { findNearestUnit, RuleHints, UNIT_CHOICES } from './rule-hints.ts';
+import {
+  formatLeasedCalendarError,
+  formatLeasedPerValueWarning,
+  LEASED_MULTIPLIER_ERROR,
+  readReplaces,
+  readRequiredKeys,
+} from './simple-keys.ts';
+import { readStartsOn, StartKeys } from './starts-on.ts';
+
+/** The maximum length of `rate_limits`. Each limit in the list needs its own counter for every value. */
+const LIMITS_MAX = 8;
+const EMPTY_LIST_ERROR =
+  'rate_limits is empty, so nothing would be limited: add a limit or remove the key';
+const BOTH_KEYS_ERROR =
+  'rate_limits cannot be combined with rate_limit: move that limit into the list';
+const UNLIMITED_IN_LIST_ERROR =
+  'unlimited cannot be combined with other limits, which would still apply: remove it or the others';
+const LEASED_IN_LIST_ERROR =
+  'quota: leased cannot be combined with other limits. Remove quota or the other limits';
+
+const UNUSED_ON_LIMIT_WARNING = 'on_limit has no effect because the descriptor has no limit';
+const NESTED_CHARGE_WARNING =
+  "'charge' has no effect here: it belongs in the top level of the file";
+
+interface Scope {
+  readonly parentKey: string;
+  readonly depth: number;
+  /** The siblings read so far, by composite key (`key` or `key_value`). */
+  readonly siblings: Map<string, Sibling>;
+  readonly inherited: InheritedSettings;
+  /** The name of the nearest ancestor that has a counter per value, or '' if there is none. */
+  readonly perValueName: string;
+}
+
+const ROOT_SCOPE = { parentKey: '', depth: 0, inherited: NOTHING_INHERITED, perValueName: '' };
+
+export class DescriptorReader {
+  /** In pre-order. */
+  readonly descriptors: DescriptorConfig[] = [];
+  /** The index of each top-level descriptor in the file's `descriptors` list. */
+  readonly topLevelIndexes: number[] = [];
+  /** The indexes of the descriptors that set `on_store_failure` themselves. */
+  readonly explicitFailureModeIndexes: number[] = [];
+  readonly #locator: Locator;
+  readonly #problems: ProblemList;
+  readonly #calendarUnits: readonly Unit[];
+  readonly #path: (string | number)[] = [];
+  #domainSettings: Pick<DomainConfig, 'requiredKeys' | 'onLimit'> = { requiredKeys: [] };
+  readonly #reporter: DescriptorProblems = {
+    error: (path, message) => this.#error(path, message),
+    warn: (path, message) => this.#warn(path, message),
+  };
+  /** Persists between calls, because the top-level list may arrive in chunks. */
+  readonly #topLevelSiblings = new Map<string, Sibling>();
+  readonly #startKeys = new StartKeys();
+  readonly #hints: RuleHints | null;
+
+  /**
+   * `calendarUnits` are the units with calendar-aligned windows, as set by USE_CALENDAR_MONTH_RATE_LIMIT and similar
+   * settings. Pass null as `hints` to skip the warnings about likely authoring mistakes, as xDS does.
+   */
+  constructor(
+    locator: Locator,
+    problems: ProblemList,
+    calendarUnits: readonly Unit[] = [],
+    hints: RuleHints | null = new RuleHints(),
+  ) {
+    this.#hints = hints;
+    this.#locator = locator;
+    this.#problems = problems;
+    this.#calendarUnits = calendarUnits;
+  }
+
+  /**
+   * Reads the top-level `descriptors` list. A large file's list arrives in chunks, and `firstIndex` is then the index
+   * of the chunk's first descriptor. `parentKey` is the domain followed by a dot.
+   */
+  readList(list: TreeValue | undefined, parentKey: string, firstIndex = 0): void {
+    if (!Array.isArray(list)) return;
+    this.#readList(
+      list,
+      { ...ROOT_SCOPE, parentKey, siblings: this.#topLevelSiblings },
+      firstIndex,
+    );
+  }
+
+  #readList(list: readonly TreeValue[], scope: Scope, firstIndex: number): void {
+    this.#path.push('descriptors');
+    for (const [offset, item] of list.entries()) {
+      if (!isTreeMap(item)) continue;
+      const index = firstIndex + offset;
+      if (scope.depth === 0) this.topLevelIndexes.push(index);
+      this.#path.push(index);
+      this.#readDescriptor(item, scope);
+      this.#path.pop();
+    }
+    this.#path.pop();
+  }
+
+  /**
+   * Applies the file's top-level defaults. Call it last, because in a chunked file those keys may follow the
+   * descriptors.
+   */
+  applyDefaults(root: TreeMap): void {
+    this.#checkCalendar(root, 0);
+    for (const conflict of this.#startKeys.findConflicts(this.descriptors))
+      this.#error(...conflict);
+    const defaults = readInherited(root, NOTHING_INHERITED);
+    const onLimit = readOnLimit(root['on_limit'], this.#reporter);
+    this.#domainSettings = {
+      requiredKeys: readRequiredKeys(root, this.#reporter),
+      ...(onLimit && { onLimit }),
+    };
+    if (defaults === NOTHING_INHERITED && onLimit === undefined) return;
+    for (const [index, descriptor] of this.descriptors.entries()) {
+      const mergedOnLimit =
+        onLimit && descriptor.limit && inheritOnLimit(onLimit, descriptor.onLimit);
+      this.descriptors[index] = {
+        ...defaults,
+        ...descriptor,
+        ...(mergedOnLimit && { onLimit: mergedOnLimit }),
+      };
+    }
+  }
+
+  toConfig(domain: string): DomainConfig {
+    return { domain, descriptors: this.descriptors, ...this.#domainSettings };
+  }
+
+  #readDescriptor(item: TreeMap, scope: Scope): void {
+    const matcher = readMatcher(item, this.#reporter);
+    const composite = formatMatcherName(matcher);
+    if (matcher.key === '') this.#error('key', 'descriptor has empty key');
+    else this.#checkDuplicate(item, matcher, scope);
+    const shareThreshold = item['share_threshold'] === true;
+    const isList = matcher.values !== undefined || matcher.cidr !== undefined;
+    const canShare = isList || isWildcard(composite);
+    const hasOneCounter = !matchesManyValues(matcher) || (canShare && shareThreshold);
+    const perValueName = hasOneCounter ? scope.perValueName : composite;
+    const rateLimits = this.#readLimits(item, perValueName);
+    const concurrent = readConcurrent(item, rateLimits, this.#reporter);
+    const limits = concurrent === undefined ? rateLimits : [...rateLimits, concurrent];
+    const [limit = null, ...additionalLimits] = limits;
+    if (shareThreshold && !canShare) this.#reportMissingWildcard(composite);
+    const onLimit = readOnLimit(item['on_limit'], this.#reporter);
+    if (limit === null && isTreeMap(item['on_limit']))
+      this.#warn('on_limit', UNUSED_ON_LIMIT_WARNING);
+    const inherited = readInherited(item, scope.inherited);
+    if (typeof item['on_store_failure'] === 'string')
+      this.explicitFailureModeIndexes.push(this.descriptors.length);
+    if (item['charge'] === 'all_or_nothing') this.#warn('charge', NESTED_CHARGE_WARNING);
+    const { metadata, descriptors: children } = item;
+    const descriptor: DescriptorConfig = {
+      depth: scope.depth,
+      ...matcher,
+      limit,
+      shadowMode: item['shadow_mode'] === true,
+      quotaMode: item['quota_mode'] === true,
+      detailedMetric: item['detailed_metric'] === true,
+      valueToMetric: item['value_to_metric'] === true,
+      shareThreshold,
+      metadata: isTreeMap(metadata) ? metadata : null,
+      ...(additionalLimits.length > 0 && { additionalLimits }),
+      ...(onLimit !== undefined && { onLimit }),
+    };
+    const ownIndex = this.descriptors.length;
+    this.descriptors.push(
+      inherited === NOTHING_INHERITED ? descriptor : { ...descriptor, ...inherited },
+    );
+    if (Array.isArray(children)) {
+      const parentKey = `${scope.parentKey}${composite}.`;
+      const depth = scope.depth + 1;
+      this.#readList(
+        children,
+        { parentKey, depth, siblings: new Map(), inherited, perValueName },
+        0,
+      );
+    }
+    this.#checkCalendar(item, ownIndex);
+    this.#reportHints(item, { prefix: scope.parentKey, name: composite }, limits);
+  }
+
+  #reportHints(
+    item: TreeMap,
+    name: { prefix: string; name: string },
+    limits: readonly LimitConfig[],
+  ): void {
+    const hints = this.#hints?.check(item, name, limits) ?? [];
+    if (!this.#problems.hasErrors) for (const [field, text] of hints) this.#warn(field, text);
+  }
+
+  /** Checks a map's `timezone` and `week_starts`, which apply to the descriptors from `firstIndex` on. */
+  #checkCalendar(map: TreeMap, firstIndex: number): void {
+    const problem = findTimeZoneProblem(map);
+    if (problem !== null) this.#error('timezone', problem);
+    const specifiedKeys = ['timezone', 'week_starts'].filter((name) => asString(map[name]) !== '');
+    if (specifiedKeys.length === 0) return;
+    for (let index = firstIndex; index < this.descriptors.length; index += 1) {
+      const { limit, additionalLimits = [] } = this.descriptors[index] as DescriptorConfig;
+      if ([limit, ...additionalLimits].some((candidate) => candidate?.usesCalendar === true))
+        return;
+    }
+    for (const name of specifiedKeys) {
+      this.#warn(
+        name,
+        `${name} has no effect because no limit that it applies to has calendar: true or starts_on`,
+      );
+    }
+  }
+
+  /**
+   * Reports an error if an earlier sibling matches one of this descriptor's values. Only the first such value is
+   * reported.
+   */
+  #checkDuplicate(item: TreeMap, matcher: Matcher, { siblings, parentKey }: Scope): void {
+    const compositeKeys = listCompositeKeys(matcher);
+    const sibling = describeSibling(item, this.#path.at(-1) as number, compositeKeys.length);
+    const duplicateKey = compositeKeys.find((compositeKey) => siblings.has(compositeKey));
+    if (duplicateKey === undefined)
+      for (const compositeKey of compositeKeys) siblings.set(compositeKey, sibling);
+    else {
+      const original = siblings.get(duplicateKey) as Sibling;
+      this.#reportDuplicate(
+        parentKey + duplicateKey,
+        original.index,
+        adviseOnDuplicate(matcher.key, original, sibling),
+      );
+    }
+  }
+
+  #readLimits(item: TreeMap, perValueName: string): readonly LimitConfig[] {
+    const { rate_limit: single, rate_limits: list } = item;
+    const isEmpty = list === null || (Array.isArray(list) && list.length === 0);
+    if (isEmpty) this.#error('rate_limits', EMPTY_LIST_ERROR);
+    if (!Array.isArray(list)) {
+      if (!isTreeMap(single)) return [];
+      this.#path.push('rate_limit');
+      const limit = this.#readLimit(single, item, perValueName);
+      this.#path.pop();
+      return [limit];
+    }
+    if (isTreeMap(single)) this.#error('rate_limits', BOTH_KEYS_ERROR);
+    if (list.length > LIMITS_MAX) {
+      this.#error(
+        'rate_limits',
+        `rate_limits has ${list.length} limits: the maximum is ${LIMITS_MAX}`,
+      );
+    }
+    this.#path.push('rate_limits');
+    const limits: LimitConfig[] = [];
+    for (const [index, tree] of list.entries()) {
+      if (!isTreeMap(tree)) continue;
+      this.#path.push(index);
+      const limit = this.#readLimit(tree, item, perValueName);
+      limits.push(list.length === 1 ? limit : this.#labelListEntry(limits, limit));
+      this.#path.pop();
+    }
+    for (const index of findUnnamedSameWindowLimits(limits))
+      this.#warn([index, 'name'], SAME_WINDOW_WARNING);
+    this.#path.pop();
+    return limits;
+  }
+
+  /**
+   * Gives an entry of `rate_limits` a unique label, and rejects unlimited and leased limits, which cannot be combined
+   * with others.
+   */
+  #labelListEntry(others: readonly LimitConfig[], limit: LimitConfig): LimitConfig {
+    const label = limit.name === '' ? formatRate(limit) : limit.name;
+    if (limit.unlimited) this.#error('unlimited', UNLIMITED_IN_LIST_ERROR);
+    else if (limit.isLeased === true) this.#error('quota', LEASED_IN_LIST_ERROR);
+    else if (others.some((other) => other.label === label)) {
+      this.#error(
+        'name',
+        `another limit in this list is also named '${label}': give each limit a unique name`,
+      );
+    }
+    return { ...limit, label };
+  }
+
+  #readLimit(tree: TreeMap, item: TreeMap, perValueName: string): LimitConfig {
+    const unlimited = tree['unlimited'] === true;
+    const unitName = asString(tree['unit']);
+    const unit = parseUnit(unitName);
+    this.#checkUnit(unitName, isUnit(unit), unlimited);
+    const { requests_per_unit: requests } = tree;
+    if (!unlimited && (requests === undefined || requests === null)) {
+      this.#warn(
+        'requests_per_unit',
+        'requests_per_unit is missing and defaults to 0, which rejects every request',
+      );
+    }
+    const limit: LimitConfig = {
+      requestsPerUnit: typeof requests === 'number' ? requests : 0,
+      unit,
+      unlimited,
+      name: asString(tree['name']),
+      replaces: readReplaces(tree, this.#reporter),
+    };
+    const { unit_multiplier: specifiedMultiplier } = tree;
+    const unitMultiplier = typeof specifiedMultiplier === 'number' ? specifiedMultiplier : 1;
+    if (typeof specifiedMultiplier === 'number') this.#checkMultiplier(limit, specifiedMultiplier);
+    const isLeased = tree['quota'] === 'leased';
+    if (isLeased) this.#checkLeased(limit, unitMultiplier, perValueName);
+    const algorithm = readAlgorithm(tree);
+    const candidateLimit = { ...limit, unitMultiplier, ...(algorithm && { algorithm }) };
+    this.#checkCompatibility(tree, { ...candidateLimit, ...(isLeased && { isLeased }) });
+    const block = readBlockFor(tree, this.#reporter);
+    const displayLines = [
+      ...formatShownFields(tree, 'rate_limits'),
+      ...formatShownFields(item, 'descriptor'),
+    ];
+    const isShadowMode = this.#path.at(-1) !== 'rate_limit' && tree['shadow_mode'] === true;
+    if (displayLines.length === 0 && !isShadowMode) return limit;
+    return {
+      ...limit,
+      ...(isShadowMode && { isShadow: isShadowMode }),
+      ...(unitMultiplier > 1 && { unitMultiplier }),
+      ...(algorithm !== undefined && { algorithm }),
+      ...readPassthroughKeys(tree),
+      ...block,
+      ...readStartsOn(tree),
+      ...readPlans(tree, this.#reporter),
+      ...(displayLines.length > 0 && { displayLines }),
+      ...(isLeased && { isLeased }),
+    };
+  }
+
+  #checkCompatibility(tree: TreeMap, limit: LimitConfig): void {
+    const problem = findAlgorithmProblem(tree, limit);
+    if (problem !== null) this.#error(...problem);
+    const conflict = findCalendarProblem(tree, limit);
+    if (conflict !== null) this.#error(...conflict);
+    const keepProblem = findKeepPeriodsProblem(tree, limit);
+    if (keepProblem !== null) this.#error('keep_periods', keepProblem);
+    for (const warning of findIgnoredKeys(tree)) this.#warn(...warning);
+    this.#startKeys.add(tree, this.#pathTo('starts_on'));
+  }
+
+  #checkMultiplier({ unlimited, unit }: LimitConfig, multiplier: number): void {
+    const problem = isUnit(unit) ? findMultiplierProblem(unit, multiplier) : null;
+    if (unlimited) {
+      this.#error('unit_multiplier', 'should not specify unit_multiplier when unlimited');
+    } else if (problem !== null) {
+      this.#error('unit_multiplier', `unit_multiplier: ${multiplier} ${problem}`);
+    }
+  }
+
+  #checkLeased({ unlimited, unit }: LimitConfig, multiplier: number, perValueName: string): void {
+    if (unlimited) this.#error('quota', 'should not specify quota when unlimited');
+    else if (multiplier > 1) this.#error('quota', LEASED_MULTIPLIER_ERROR);
+    else if (this.#calendarUnits.includes(unit))
+      this.#error('quota', formatLeasedCalendarError(unit));
+    else if (perValueName !== '') this.#warn('quota', formatLeasedPerValueWarning(perValueName));
+  }
+
+  #checkUnit(name: string, isKnown: boolean, unlimited: boolean): void {
+    if (unlimited && isKnown) {
+      this.#error('unit', 'should not specify rate limit unit when unlimited');
+    } else if (unlimited && name !== '') {
+      this.#warn('unit', `unit '${name}' is ignored because the limit is unlimited`);
+    } else if (!unlimited && !isKnown) {
+      const reference = `invalid rate limit unit '${name}'`;
+      const nearest = findNearestUnit(name);
+      const [multiplier = '1'] = /^\d+/.exec(name) ?? [];
+      const multiplierHint = multiplier === '1' ? '' : ` with unit_multiplier: ${multiplier}`;
+      const suggestion = nearest === null ? '' : `. Did you mean '${nearest}'${multiplierHint}?`;
+      this.#error('unit', `${reference}: must be ${UNIT_CHOICES}${suggestion}`, reference);
+    }
+  }
+
+  #reportDuplicate(composite: string, originalIndex: number, advice: string): void {
+    const reference = `duplicate descriptor composite key '${composite}'`;
+    const { line } = this.#problems.toPosition(
+      this.#locator.findOffset([...this.#path.slice(0, -1), originalIndex]),
+    );
+    this.#error('', `${reference}: already defined on line ${line}. ${advice}`, reference);
+  }
+
+  #reportMissingWildcard(composite: string): void {
+    this.#error(
+      'share_threshold',
+      `share_threshold can only be used with wildcard values (containing '*'), but found key '${composite}'`,
+    );
+  }
+
+  /**
+   * `field` is a key or path below the current node, or '' for the node itself. `reference` is envoyproxy/ratelimit's
+   * wording of the error.
+   */
+  #error(field: string | Path, message: string, reference = message): void {
+    const path = this.#pathTo(field);
+    if (this.#problems.hasErrorAt(path)) return;
+    const offset = this.#locator.findOffset(path);
+    this.#problems.error({ offset, path, message, reference }, 'rules');
+  }
+
+  #warn(field: string | Path, message: string): void {
+    const path = this.#pathTo(field);
+    if (this.#problems.hasErrorAt(path)) return;
+    this.#problems.warn({ offset: this.#locator.findOffset(path), path, message });
+  }
+
+  #pathTo(field: string | Path): Path {
+    return field === '' ? [...this.#path] : this.#path.concat(field);
+  }
+}

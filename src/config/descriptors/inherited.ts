@@ -1,0 +1,27 @@
+/** Reads the keys that nested descriptors inherit. The nearest ancestor that sets a key wins. */
+import type { InheritedSettings } from '../../core/rules/limits-file.ts';
+import { WEEKDAYS } from '../../core/rules/window.ts';
+import { FAILURE_MODES } from '../../core/verdict/failure-mode.ts';
+import type { TreeMap } from '../yaml/tree.ts';
+import { asString } from './matchers.ts';
+
+/** Returned when no ancestor sets an inheritable key. Callers detect that case by comparing with this object. */
+export const NOTHING_INHERITED: InheritedSettings = Object.freeze({});
+
+const WEEK_STARTS = new Map(WEEKDAYS.map((day) => [day.toLowerCase(), day]));
+
+/** Returns the values that apply at `map`. Returns `parent` itself if `map` sets none. */
+export function readInherited(map: TreeMap, parent: InheritedSettings): InheritedSettings {
+  const { critical, charge } = map;
+  const failureMode = FAILURE_MODES.find((mode) => mode === map['on_store_failure']);
+  const timeZone = asString(map['timezone']);
+  const weekStart = WEEK_STARTS.get(asString(map['week_starts']));
+  const own: InheritedSettings = {
+    ...(failureMode !== undefined && { failureMode }),
+    ...(typeof critical === 'boolean' && { isCritical: critical }),
+    ...(timeZone !== '' && { timeZone }),
+    ...(weekStart !== undefined && { weekStart }),
+    ...(charge === 'all' && { countsRejected: true }),
+  };
+  return Object.keys(own).length === 0 ? parent : { ...parent, ...own };
+}

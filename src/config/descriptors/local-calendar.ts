@@ -1,0 +1,87 @@
+/** Validates `calendar`, `starts_on` and `timezone`. */
+
+import { findClosestName } from '../../core/edit-distance.ts';
+import type { LimitConfig } from '../../core/rules/limits-file.ts';
+import { isTimeZone } from '../../core/rules/time-zone.ts';
+import { formatUnit, Unit } from '../../core/rules/unit.ts';
+import type { TreeMap } from '../yaml/tree.ts';
+import { asString } from './matchers.ts';
+import { findStartsOnProblem } from './starts-on.ts';
+
+/** No time zone name is longer. */
+const NAME_LENGTH_MAX = 40;
+const CALENDAR_UNITS: readonly Unit[] = [Unit.DAY, Unit.WEEK, Unit.MONTH, Unit.YEAR];
+const STARTS_ON_UNITS: readonly Unit[] = [Unit.MONTH, Unit.YEAR];
+
+export function findTimeZoneProblem({ timezone }: TreeMap): string | null {
+  if (timezone === undefined) return null;
+  const name = asString(timezone);
+  if (name === '')
+    return 'timezone is empty: use an IANA name such as Europe/Berlin, or remove the key to use UTC';
+  if (isTimeZone(name)) return null;
+  if (name.length > NAME_LENGTH_MAX)
+    return `unknown time zone: the name is too long (${name.length} characters)`;
+  const suggestion = findNearestZone(name);
+  const advice =
+    suggestion === null
+      ? 'Use an IANA name such as Europe/Berlin'
+      : `Did you mean '${suggestion}'?`;
+  return `unknown time zone '${name}'. ${advice}`;
+}
+
+/** Suggests a time zone for a misspelled name, which is compared with each zone's full name and with its city. */
+function findNearestZone(name: string): string | null {
+  const zones = ['UTC', ...Intl.supportedValuesOf('timeZone')];
+  return findClosestName(normalize(name), zones, (zone) => [
+    normalize(zone),
+    normalize(zone.slice(zone.lastIndexOf('/') + 1)),
+  ]);
+}
+
+function normalize(name: string): string {
+  return name.toLowerCase().replaceAll(/[^a-z\d]/g, '');
+}
+
+/** Returns the first error in `calendar` or `starts_on` and the key it concerns, or null. */
+export function findCalendarProblem(
+  tree: TreeMap,
+  limit: LimitConfig,
+): readonly [key: string, message: string] | null {
+  if (tree['starts_on'] !== undefined) {
+    const conflict = findConflict(limit, 'starts_on', 'starts_on', STARTS_ON_UNITS);
+    const problem = conflict ?? findStartsOnProblem(tree, limit.unit);
+    return problem === null ? null : ['starts_on', problem];
+  }
+  const conflict =
+    tree['calendar'] === true
+      ? findConflict(limit, 'calendar', 'calendar: true', CALENDAR_UNITS)
+      : null;
+  return conflict === null ? null : ['calendar', conflict];
+}
+
+/**
+ * Returns why the limit cannot use calendar windows, or null. `setting` is how messages refer to the key, such as
+ * `calendar: true`.
+ */
+function findConflict(
+  { unit, unlimited, unitMultiplier = 1, algorithm, isLeased }: LimitConfig,
+  key: string,
+  setting: string,
+  units: readonly Unit[],
+): string | null {
+  if (unlimited) return `${key} cannot be combined with unlimited: remove one of them`;
+  if (unit !== Unit.UNKNOWN && !units.includes(unit)) {
+    const names = units
+      .map((supported) => formatUnit(supported))
+      .join(', ')
+      .replace(/, (?=\w+$)/, ' or ');
+    return `${setting} requires the unit ${names}, not ${formatUnit(unit)}`;
+  }
+  if (unitMultiplier > 1)
+    return `${setting} cannot be combined with unit_multiplier: remove one of them`;
+  if (algorithm !== undefined) {
+    return `${setting} requires fixed windows: remove ${key} or 'algorithm: ${algorithm}'`;
+  }
+  if (isLeased === true) return `${key} cannot be combined with quota: leased. Remove one of them`;
+  return null;
+}

@@ -1,0 +1,40 @@
+/** Reads a limit's `plans`, which maps each customer plan to its own number of requests per unit. */
+
+import { isPlanName } from '../../core/rules/customer-limit.ts';
+import type { Plans } from '../../core/rules/limits-file.ts';
+import { isTreeMap, type TreeMap } from '../yaml/tree.ts';
+import { getRequestsMax } from './algorithm.ts';
+import { asString, type DescriptorProblems } from './matchers.ts';
+
+/** Each plan is compiled into its own limit. */
+const PLANS_MAX = 100;
+
+export function readPlans(
+  limit: TreeMap,
+  problems: DescriptorProblems,
+): { readonly plans?: Plans } {
+  const { plans: tree } = limit;
+  if (!isTreeMap(tree)) return {};
+  const requestsMax = getRequestsMax(limit);
+  const plans: [name: string, requests: number][] = [];
+  for (const [name, value] of Object.entries(tree)) {
+    const text = asString(value);
+    const requests = /^\d{1,16}$/.test(text) ? Number(text) : -1;
+    if (requests < 0 || requests > requestsMax) {
+      const message = `${name} must be an integer from 0 to ${requestsMax}, not '${text}'`;
+      problems.error(['plans', name], message);
+    }
+    if (!isPlanName(name)) {
+      problems.error(
+        ['plans', name],
+        `invalid plan name '${name}': it cannot start with a digit or contain a space, a comma, = or /`,
+      );
+    }
+    plans.push([name, requests]);
+  }
+  if (plans.length > PLANS_MAX) {
+    problems.error(['plans'], `too many plans: the maximum is ${PLANS_MAX}`);
+  }
+  // `fromEntries` defines own properties, so a plan named `__proto__` stays an ordinary key.
+  return { plans: Object.fromEntries(plans) };
+}

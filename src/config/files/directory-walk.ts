@@ -1,0 +1,221 @@
+/**
+ * Two equivalent walks of the limits directory: a blocking one that lists the files, and an asynchronous one that
+ * detects changes on the main thread.
+ *
+ * Symlinks are followed and can form cycles. Each folder is therefore visited once, through its shortest path, with
+ * ties broken by name. A walk stops after ENTRIES_MAX entries.
+ *
+ * Kubernetes mounts a ConfigMap as a `..data` symlink to a timestamped folder, with one symlink per file. Folders that
+ * start with `..` are skipped, or each file would be read twice.
+ */
+import { type Dirent, opendirSync, realpathSync, statSync } from 'node:fs';
+import { opendir, realpath, stat } from 'node:fs/promises';
+import { join } from 'node:path';
+import { compareText } from '../problem.ts';
+import { ENTRIES_MAX, FOLDER_DEPTH_MAX } from '../size-limits.ts';
+
+export interface LimitsDirectory {
+  readonly path: string;
+  /** RUNTIME_IGNOREDOTFILES. */
+  readonly ignoreDotFiles: boolean;
+}
+
+/** The directory has too many entries. The message is shown to the operator. */
+export class WalkError extends Error {}
+
+const READ_BATCH_SIZE = 256;
+
+/** More concurrent calls would monopolize libuv's small thread pool. */
+const CONCURRENT_STATS_MAX = 32;
+
+interface Folder {
+  readonly path: string;
+  /** The limits directory itself has depth 0. */
+  readonly depth: number;
+}
+
+/** A breadth-first queue that holds each folder once. Iteration includes folders added along the way. */
+class FolderQueue {
+  readonly #root: string;
+  readonly #folders: Folder[];
+  /** Holds real paths, because inode numbers are not unique on every file system. */
+  readonly #seen: Set<string>;
+  readonly #entriesMax: number;
+  #entriesLeft: number;
+
+  constructor(root: string, realPath: string, entriesMax: number) {
+    this.#root = root;
+    this.#entriesMax = entriesMax;
+    this.#entriesLeft = entriesMax;
+    this.#folders = [{ path: root, depth: 0 }];
+    this.#seen = new Set([realPath]);
+  }
+
+  get entriesLeft(): number {
+    return this.#entriesLeft;
+  }
+
+  [Symbol.iterator](): Iterator<Folder> {
+    return this.#folders.values();
+  }
+
+  /** Call this before visiting a folder's entries. Throws a WalkError if there are too many. */
+  countEntries(entries: number): void {
+    this.#entriesLeft -= entries;
+    if (this.#entriesLeft >= 0) return;
+    throw new WalkError(
+      `too many files and folders in ${this.#root}: the maximum is ${this.#entriesMax}`,
+    );
+  }
+
+  add(folder: Folder, realPath: string): void {
+    if (this.#seen.has(realPath)) return;
+    this.#seen.add(realPath);
+    this.#folders.push(folder);
+  }
+}
+
+export function isConfigMapInternal(name: string): boolean {
+  return name.startsWith('..');
+}
+
+function isIgnored({ ignoreDotFiles }: LimitsDirectory, name: string): boolean {
+  return ignoreDotFiles && name.startsWith('.');
+}
+
+/**
+ * Returns the paths of all entries that are not folders. Folders that are nested too deeply are included, so that the
+ * attempt to read them reports an error. Throws a WalkError, or a system error if a folder cannot be opened.
+ */
+export function listFiles(directory: LimitsDirectory, entriesMax = ENTRIES_MAX): readonly string[] {
+  const files: string[] = [];
+  const realRoot = realpathSync.native(directory.path);
+  const folders = new FolderQueue(directory.path, realRoot, entriesMax);
+  for (const { path: folder, depth } of folders) {
+    const entries = readEntries(folder, folders.entriesLeft + 1);
+    folders.countEntries(entries.length);
+    for (const entry of entries) {
+      if (isIgnored(directory, entry.name)) continue;
+      const path = join(folder, entry.name);
+      const realPath = resolveFolder(path, entry);
+      if (realPath !== null && isConfigMapInternal(entry.name)) continue;
+      if (realPath === null || depth >= FOLDER_DEPTH_MAX) files.push(path);
+      else folders.add({ path, depth: depth + 1 }, realPath);
+    }
+  }
+  return files;
+}
+
+/** Returns at most `max` entries, sorted by name. Throws if the folder cannot be read. */
+export function readEntries(folder: string, max: number): Dirent[] {
+  const entries: Dirent[] = [];
+  const handle = opendirSync(folder, { bufferSize: READ_BATCH_SIZE });
+  try {
+    while (entries.length < max) {
+      const entry = handle.readSync();
+      if (entry === null) break;
+      entries.push(entry);
+    }
+  } finally {
+    handle.closeSync();
+  }
+  return entries.sort((a, b) => compareText(a.name, b.name));
+}
+
+/**
+ * Returns the real path of a folder or of a symlink to one. Returns null for anything else, including a dangling
+ * symlink.
+ */
+function resolveFolder(path: string, entry: Dirent): string | null {
+  if (!entry.isDirectory() && !entry.isSymbolicLink()) return null;
+  try {
+    return statSync(path).isDirectory() ? realpathSync.native(path) : null;
+  } catch {
+    return null;
+  }
+}
+
+/**
+ * Returns a string that changes whenever a file is edited, replaced, added or removed, or a symlink is retargeted. It
+ * uses only names, sizes, times and inodes. Never rejects: an error becomes a line of the signature.
+ */
+export async function computeSignature(
+  directory: LimitsDirectory,
+  entriesMax = ENTRIES_MAX,
+): Promise<string> {
+  const lines: string[] = [];
+  try {
+    const realRoot = await realpath(directory.path);
+    const folders = new FolderQueue(directory.path, realRoot, entriesMax);
+    for (const folder of folders) await addFolderToSignature(directory, folder, { folders, lines });
+  } catch (error) {
+    lines.push(String(error));
+  }
+  return lines.join('\n');
+}
+
+interface SignatureState {
+  readonly folders: FolderQueue;
+  readonly lines: string[];
+}
+
+async function addFolderToSignature(
+  directory: LimitsDirectory,
+  { path: folder, depth }: Folder,
+  { folders, lines }: SignatureState,
+): Promise<void> {
+  let names: string[];
+  try {
+    names = await readNames(folder, folders.entriesLeft + 1);
+  } catch (error) {
+    lines.push(`${folder} ${String(error)}`);
+    return;
+  }
+  folders.countEntries(names.length);
+  const included = names.filter((name) => !isIgnored(directory, name));
+  for (let start = 0; start < included.length; start += CONCURRENT_STATS_MAX) {
+    const pending = included
+      .slice(start, start + CONCURRENT_STATS_MAX)
+      .map((name) => statEntry(folder, name));
+    // Results are handled in name order, so that a folder with several paths is always visited through the same one.
+    for (const { path, line, realPath } of await Promise.all(pending)) {
+      lines.push(line);
+      if (realPath !== null && depth < FOLDER_DEPTH_MAX) {
+        folders.add({ path, depth: depth + 1 }, realPath);
+      }
+    }
+  }
+}
+
+/** Returns at most `max` entry names, sorted. Rejects if the folder cannot be read. */
+async function readNames(folder: string, max: number): Promise<string[]> {
+  const names: string[] = [];
+  for await (const { name } of await opendir(folder, { bufferSize: READ_BATCH_SIZE })) {
+    names.push(name);
+    if (names.length === max) break;
+  }
+  return names.sort(compareText);
+}
+
+interface EntryStat {
+  readonly path: string;
+  readonly line: string;
+  /** Null unless the entry is a folder to visit. */
+  readonly realPath: string | null;
+}
+
+async function statEntry(folder: string, name: string): Promise<EntryStat> {
+  const path = join(folder, name);
+  try {
+    const stats = await stat(path, { bigint: true });
+    const attributes = [stats.dev, stats.ino, stats.size, stats.mtimeNs, stats.ctimeNs];
+    const shouldVisit = stats.isDirectory() && !isConfigMapInternal(name);
+    return {
+      path,
+      line: `${path} ${attributes.join(' ')}`,
+      realPath: shouldVisit ? await realpath(path) : null,
+    };
+  } catch {
+    return { path, line: `${path} gone`, realPath: null };
+  }
+}

@@ -1,0 +1,207 @@
+/**
+ * Reads one limits file without trusting its type or reported size. Only regular files are opened. If the path is
+ * replaced by a pipe or device between the type check and the open, O_NONBLOCK prevents blocking and a second check
+ * prevents the read. A file that grows or reports no size is read only up to the size limit.
+ */
+
+import { closeSync, constants, fstatSync, openSync, readSync, type Stats, statSync } from 'node:fs';
+import { getErrorMessage } from '../../core/error-text.ts';
+import { createFileProblem, type Problem } from '../problem.ts';
+import { DIRECTORY_BYTES_MAX, FILE_BYTES_MAX, FOLDER_DEPTH_MAX } from '../size-limits.ts';
+
+export type LimitsFile =
+  | { readonly file: string; readonly text: string }
+  | {
+      readonly file: string;
+      readonly problem: Problem;
+      /** Whatever could be read, which may reveal the file's domain. */
+      readonly partialText: string;
+    };
+
+export interface ReadResult {
+  readonly result: LimitsFile;
+  /** The number of bytes read, even if the file was then rejected. */
+  readonly bytes: number;
+}
+
+/** Extra buffer space for files that have grown or report no size. */
+const SLACK_BYTES = 4096;
+
+const EMPTY_BUFFER: Buffer = Buffer.alloc(0);
+
+/** How much of an oversized file is read to find its domain, which may follow a long comment. */
+const HEAD_BYTES = 8192;
+
+export type DecodedText =
+  | { readonly text: string }
+  | { readonly latin1: string; readonly invalidByte: InvalidByte };
+
+/** The first byte that is not valid UTF-8. Line and column are 1-based. */
+export interface InvalidByte {
+  readonly value: number;
+  readonly line: number;
+  readonly column: number;
+}
+
+/**
+ * `bytesLeft` is what remains of the directory's total size limit. One extra byte is read to detect a file that exceeds
+ * `bytesLeft` or FILE_BYTES_MAX. Blocks and never throws.
+ */
+export function readLimitsFile(file: string, bytesLeft: number): ReadResult {
+  try {
+    const { content, failure } = readBounded(file, bytesLeft);
+    const bytes = content.length;
+    const rejection = failure ?? findSizeProblem(bytes, bytesLeft);
+    const result =
+      rejection === null
+        ? decodeFile(file, content)
+        : createUnreadableFile(file, rejection, content);
+    return { result, bytes };
+  } catch (error) {
+    return {
+      result: createUnreadableFile(
+        file,
+        formatFsError(error, file, 'file'),
+        EMPTY_BUFFER,
+        formatGoFsError(error, file),
+      ),
+      bytes: 0,
+    };
+  }
+}
+
+export function decodeFile(file: string, content: Buffer): LimitsFile {
+  const text = decodeText(content);
+  if ('text' in text) return { file, text: text.text };
+  const { value, line, column } = text.invalidByte;
+  const byte = `0x${value.toString(16).toUpperCase().padStart(2, '0')}`;
+  const message = `error loading config file: yaml: invalid UTF-8 byte ${byte}. Save the file as UTF-8`;
+  return {
+    file,
+    problem: { ...createFileProblem(file, message), line, column },
+    partialText: text.latin1,
+  };
+}
+
+interface BoundedRead {
+  readonly content: Buffer;
+  /** Why the file was not read in full. If null, `content` can still exceed the size limit by one byte. */
+  readonly failure: string | null;
+}
+
+function readBounded(file: string, bytesLeft: number): BoundedRead {
+  const typeFailure = findTypeProblem(statSync(file));
+  if (typeFailure !== null) return { content: EMPTY_BUFFER, failure: typeFailure };
+  const fd = openSync(file, constants.O_RDONLY | constants.O_NONBLOCK);
+  try {
+    const stats = fstatSync(fd);
+    const swappedTypeFailure = findTypeProblem(stats);
+    if (swappedTypeFailure !== null) return { content: EMPTY_BUFFER, failure: swappedTypeFailure };
+    const failure = findSizeProblem(stats.size, bytesLeft);
+    const bytesMax = failure === null ? Math.min(FILE_BYTES_MAX, bytesLeft) + 1 : HEAD_BYTES;
+    return { content: readUpTo(fd, stats.size, bytesMax), failure };
+  } finally {
+    closeSync(fd);
+  }
+}
+
+function readUpTo(fd: number, sizeExpected: number, bytesMax: number): Buffer {
+  let buffer = Buffer.allocUnsafe(Math.min(sizeExpected + SLACK_BYTES, bytesMax));
+  let filled = 0;
+  while (filled < bytesMax) {
+    if (filled === buffer.length) {
+      const larger = Buffer.allocUnsafe(Math.min(filled * 2, bytesMax));
+      buffer.copy(larger);
+      buffer = larger;
+    }
+    const bytes = readSync(fd, buffer, filled, buffer.length - filled, null);
+    if (bytes === 0) break;
+    filled += bytes;
+  }
+  return buffer.subarray(0, filled);
+}
+
+function findSizeProblem(bytes: number, bytesLeft: number): string | null {
+  if (bytes > FILE_BYTES_MAX) return `the file exceeds the size limit of ${FILE_BYTES_MAX} bytes`;
+  if (bytes > bytesLeft)
+    return `the limits files exceed the total size limit of ${DIRECTORY_BYTES_MAX} bytes`;
+  return null;
+}
+
+function findTypeProblem(stats: Stats): string | null {
+  if (stats.isFile()) return null;
+  if (stats.isDirectory()) return `the folder is nested more than ${FOLDER_DEPTH_MAX} levels deep`;
+  return `is ${describeSpecialFile(stats)}, not a regular file`;
+}
+
+function describeSpecialFile(stats: Stats): string {
+  if (stats.isFIFO()) return 'a named pipe';
+  if (stats.isSocket()) return 'a socket';
+  return stats.isCharacterDevice() ? 'a character device' : 'a block device';
+}
+
+/** `reference` is the reason as envoyproxy/ratelimit words it. */
+function createUnreadableFile(
+  file: string,
+  failure: string,
+  content = EMPTY_BUFFER,
+  reference = failure,
+): LimitsFile {
+  const partialText = content.toString('latin1', 0, HEAD_BYTES);
+  const problem = createFileProblem(file, failure, `error reading file ${file}: ${reference}`);
+  return { file, problem, partialText };
+}
+
+export function formatFsError(error: unknown, path: string, kind: 'file' | 'directory'): string {
+  const { code, path: errorPath } = error as NodeJS.ErrnoException;
+  // The error may be about a subfolder that was deleted during the walk.
+  if (code === 'ENOENT' && errorPath === path) {
+    return `no such ${kind}: create it or correct the path`;
+  }
+  const text = getErrorMessage(error);
+  const reason = /^E[A-Z]+: (.*?), /.exec(text)?.[1] ?? text;
+  return `cannot be read: ${reason}${errorPath === undefined || errorPath === path ? '' : ` (${errorPath})`}`;
+}
+
+/** Formats an error as Go does: `open PATH: no such file or directory`. */
+export function formatGoFsError(error: unknown, path: string): string {
+  const text = getErrorMessage(error);
+  const reason = /^E[A-Z]+: (.*?), /.exec(text)?.[1];
+  return reason === undefined ? text : `open ${path}: ${reason}`;
+}
+
+/**
+ * Decodes UTF-8, or UTF-16 with a byte order mark, which PowerShell's `>` writes. Anything else is decoded as Latin-1
+ * so that the domain can still be found.
+ */
+function decodeText(content: Buffer): DecodedText {
+  try {
+    return { text: new TextDecoder(detectEncoding(content), { fatal: true }).decode(content) };
+  } catch {
+    return { latin1: content.toString('latin1'), invalidByte: findInvalidByte(content) };
+  }
+}
+
+function detectEncoding([first, second]: Buffer): string {
+  if (first === 0xff && second === 0xfe) return 'utf-16le';
+  return first === 0xfe && second === 0xff ? 'utf-16be' : 'utf-8';
+}
+
+/**
+ * Node decodes invalid bytes as U+FFFD. The re-encoded content therefore matches the original up to the first invalid
+ * byte.
+ */
+function findInvalidByte(content: Buffer): InvalidByte {
+  const reencoded = Buffer.from(content.toString('utf8'));
+  const offset = content.findIndex((byte, index) => byte !== reencoded[index]);
+  const lineStart = content.lastIndexOf(0x0a, offset - content.length - 1) + 1;
+  let line = 1;
+  for (
+    let newline = content.indexOf(0x0a);
+    newline >= 0 && newline < offset;
+    newline = content.indexOf(0x0a, newline + 1)
+  )
+    line++;
+  const before = content.toString('utf8', lineStart, offset);
+  return { value: content[offset] as number, line, column: before.length + 1 };
+}

@@ -1,0 +1,61 @@
+/**
+ * Reports empty keys that should hold a map or a list. Like envoyproxy/ratelimit, Weir treats them as omitted, but they
+ * usually mean a truncated file or wrong indentation.
+ */
+import { isScalar, type Node } from 'yaml';
+import type { NodeWalk } from '../yaml/node-walk.ts';
+import { getDescription } from './field-table.ts';
+import type { Level } from './field-types.ts';
+import { findField, isStrictKey } from './fields.ts';
+
+interface Entry {
+  readonly key: Node | null;
+  readonly value: Node | null;
+}
+
+/**
+ * Returns the sibling keys that should have been indented under an empty key. The empty key's error covers them, so the
+ * caller must not report them again.
+ */
+export function reportEmptyKeys(
+  entries: ReadonlyMap<string, Entry>,
+  level: Level,
+  walk: NodeWalk,
+): ReadonlySet<string> {
+  const reported = new Set<string>();
+  for (const [name, { key, value }] of entries) {
+    const field = findField(name);
+    if (field?.innerLevel === undefined || getDescription(field, level) === undefined) continue;
+    if (!isEmpty(value, walk)) continue;
+    const { innerLevel } = field;
+    const misindented = [...entries.keys()].filter((other) =>
+      belongsToInnerLevel(other, level, innerLevel),
+    );
+    for (const other of misindented) reported.add(other);
+    walk.path.push(name);
+    if (misindented.length > 0) {
+      const [verb, pronoun] = misindented.length === 1 ? ['is', 'it'] : ['are', 'them'];
+      const cause = `${name} is empty because ${misindented.join(' and ')} ${verb} at the same indentation`;
+      walk.error(key, `${cause}: indent ${pronoun} under ${name}`);
+    } else if (!isStrictKey(field)) {
+      // A strict key (one added after Weir 0.1.0) gets an error instead, when its value is validated.
+      walk.warn(key, `${name} is empty and has no effect: add its contents or remove it`);
+    }
+    walk.path.pop();
+  }
+  return reported;
+}
+
+/** Whether the key is valid at `innerLevel` but not at `level`. A key has a description only where it is valid. */
+function belongsToInnerLevel(name: string, level: Level, innerLevel: Level): boolean {
+  const field = findField(name);
+  if (field === undefined) return false;
+  return (
+    getDescription(field, level) === undefined && getDescription(field, innerLevel) !== undefined
+  );
+}
+
+function isEmpty(value: Node | null, walk: NodeWalk): boolean {
+  if (value === null) return true;
+  return isScalar(value) && value.tag === undefined && walk.resolve(value).kind === 'null';
+}

@@ -1,0 +1,309 @@
+/**
+ * Defines every key of a limits file: its location, type and description. Parsing, validation, the JSON Schema, `weir
+ * explain` and /rlconfig are all derived from this table.
+ *
+ * envoyproxy/ratelimit accepts each of its keys at any level, with the same type everywhere. It rejects files that
+ * contain Weir-only keys.
+ */
+
+import { COUNT_MAX } from '../../core/rules/limit.ts';
+import type { Field, Level } from './field-types.ts';
+import { LIMIT_FIELDS } from './limit-fields.ts';
+
+/**
+ * Returns a key's description at a level (the kind of map that contains the key), or undefined if the key has no
+ * meaning there.
+ */
+export function getDescription({ docs }: Field, level: Level): string | undefined {
+  return docs[level] ?? (level === 'rate_limits' ? docs.rate_limit : undefined);
+}
+
+export const FIELD_TABLE: readonly Field[] = [
+  {
+    name: 'domain',
+    kind: 'text',
+    isRequired: true,
+    docs: {
+      root: "The `domain` of Envoy's rate limit filter. Each domain has one file, unless MERGE_DOMAIN_CONFIG=true.",
+    },
+  },
+  {
+    name: 'descriptors',
+    kind: 'list',
+    innerLevel: 'descriptor',
+    docs: {
+      root: 'Rules for the first entry of a descriptor. Each level tries the exact value, the smallest cidr network, wildcards in file order, and then the key without a value.',
+      descriptor: 'Rules for the next entry of the descriptor.',
+    },
+  },
+  {
+    name: 'required_keys',
+    kind: 'strings',
+    isWeirOnly: true,
+    since: '0.3.0',
+    docs: {
+      root: 'Keys that every request must have in one of its descriptors. Envoy omits a descriptor whose header is missing, which would bypass its limit. Weir logs and counts such requests, and handles them according to on_missing_key.',
+    },
+  },
+  {
+    name: 'on_missing_key',
+    kind: 'word',
+    words: ['closed', 'open'],
+    isWeirOnly: true,
+    since: '0.3.0',
+    docs: {
+      root: 'How to handle a request that lacks one of required_keys. closed (the default) rejects it. open applies the limits of its other descriptors.',
+    },
+  },
+  {
+    name: 'key',
+    kind: 'text',
+    isRequired: true,
+    docs: {
+      descriptor:
+        "The entry's key. `*` matches zero or more characters, and the pattern is then matched against the combined string `key_value`.",
+    },
+  },
+  {
+    name: 'value',
+    kind: 'text',
+    docs: {
+      descriptor:
+        "The entry's value. If omitted, the rule matches any value that no sibling rule matches. `*` matches zero or more characters. Quote values that look like decimals, such as 1.5.",
+    },
+  },
+  {
+    name: 'values',
+    kind: 'strings',
+    isWeirOnly: true,
+    since: '0.2.0',
+    docs: {
+      descriptor:
+        'A list of values to match instead of `value`. Each has its own counter unless share_threshold is true. `*` matches zero or more characters.',
+    },
+  },
+  {
+    name: 'cidr',
+    kind: 'strings',
+    isWeirOnly: true,
+    since: '0.2.0',
+    docs: {
+      descriptor:
+        'IP networks to match instead of `value`, such as 10.0.0.0/8 or 2001:db8::/32. Each address has its own counter unless share_threshold is true. If several rules match, the smallest network wins.',
+    },
+  },
+  {
+    name: 'rate_limit',
+    kind: 'map',
+    innerLevel: 'rate_limit',
+    docs: {
+      descriptor:
+        'The limit for descriptors that end at this entry. If omitted, they have no limit.',
+    },
+  },
+  {
+    name: 'rate_limits',
+    kind: 'list',
+    innerLevel: 'rate_limits',
+    isWeirOnly: true,
+    since: '0.2.0',
+    docs: {
+      descriptor:
+        'Up to 8 limits instead of one rate_limit. All of them must allow a request. By default, a rejected request consumes no quota in any of its descriptors. Metrics, /rlconfig and `weir explain` identify each limit by its name.',
+    },
+  },
+  {
+    name: 'concurrent',
+    kind: 'map',
+    innerLevel: 'concurrent',
+    isWeirOnly: true,
+    since: '0.2.0',
+    docs: {
+      descriptor:
+        'A concurrency limit, which can be combined with rate_limit or rate_limits. Envoy must report the end of each request, as shown in docs/guides/recipes.md.',
+    },
+  },
+  {
+    name: 'requests',
+    kind: 'number',
+    min: 0,
+    max: COUNT_MAX,
+    isWeirOnly: true,
+    since: '0.2.0',
+    isRequired: true,
+    docs: {
+      concurrent:
+        'The maximum number of requests in flight, from 0 to 4294967295. 0 rejects every request.',
+    },
+  },
+  {
+    name: 'expires',
+    kind: 'text',
+    isWeirOnly: true,
+    since: '0.2.0',
+    isRequired: true,
+    docs: {
+      concurrent:
+        'How long an unreleased slot is held, from 1s to 3650d. Choose a duration longer than your slowest request, such as 5m.',
+    },
+  },
+  {
+    name: 'shadow_mode',
+    kind: 'flag',
+    docs: {
+      descriptor: 'Counts requests but never rejects them. Use shadow mode to dry-run a limit.',
+      rate_limits:
+        'Counts requests for this limit but never rejects them. The other limits in the list are still enforced.',
+    },
+  },
+  {
+    name: 'quota_mode',
+    kind: 'flag',
+    docs: {
+      descriptor: 'Rejects a request only when all of its quota mode limits are exhausted.',
+    },
+  },
+  {
+    name: 'detailed_metric',
+    kind: 'flag',
+    docs: {
+      descriptor:
+        "Adds the request's values to this rule's metrics. Use it only for low-cardinality values.",
+    },
+  },
+  {
+    name: 'value_to_metric',
+    kind: 'flag',
+    docs: {
+      descriptor: "Adds the request's value at this level to the metrics of nested rules.",
+    },
+  },
+  {
+    name: 'share_threshold',
+    kind: 'flag',
+    docs: {
+      descriptor:
+        'Makes all matching values share one counter. Requires `values`, `cidr` or a value that contains `*`.',
+    },
+  },
+  {
+    name: 'metadata',
+    kind: 'free',
+    docs: {
+      descriptor:
+        "A map that is merged into the response's dynamic metadata when RESPONSE_DYNAMIC_METADATA=true.",
+    },
+  },
+  ...LIMIT_FIELDS,
+  {
+    name: 'on_limit',
+    kind: 'map',
+    innerLevel: 'on_limit',
+    isWeirOnly: true,
+    since: '0.2.0',
+    sinceAtTop: '0.3.0',
+    isShownInExplain: true,
+    docs: {
+      root: 'The headers and body of 429 responses for the limits in this file. A descriptor can override each key and each header.',
+      descriptor:
+        'The headers and body of 429 responses for this rule: up to 8192 bytes, without line breaks.',
+    },
+  },
+  {
+    name: 'headers',
+    kind: 'names',
+    isWeirOnly: true,
+    since: '0.2.0',
+    docs: {
+      on_limit:
+        'Headers to add to the 429 response. Values can contain {seconds}, {time}, {limit} and {name}, as the body can.',
+    },
+  },
+  {
+    name: 'problem',
+    kind: 'flag',
+    isWeirOnly: true,
+    since: '0.3.0',
+    docs: {
+      on_limit:
+        'Sends a machine-readable application/problem+json response that includes the retry delay. `body` becomes its `detail` field.',
+    },
+  },
+  {
+    name: 'body',
+    kind: 'text',
+    isWeirOnly: true,
+    since: '0.2.0',
+    docs: {
+      on_limit:
+        "The body of the 429 response. For JSON, also set the content-type header. Placeholders: {seconds} is the retry delay, {time} is when that delay ends, {limit} is the rate (such as 20/hour), and {name} is the limit's name.",
+    },
+  },
+  {
+    name: 'on_store_failure',
+    kind: 'word',
+    words: ['local', 'open', 'closed', 'error'],
+    isWeirOnly: true,
+    docs: {
+      root: "The default failure mode for this file during a Redis outage. local enforces each replica's share of the limit in memory. open allows requests (fail open). closed rejects them (fail closed). error fails the call, so Envoy's failure_mode_deny decides. Defaults to STORE_FAILURE_MODE. If files are merged, it applies only to the descriptors in this file.",
+      descriptor:
+        'The failure mode during a Redis outage: local, open, closed or error. Applies to this descriptor and nested ones, unless they override it. Defaults to the value of the parent descriptor, the file or STORE_FAILURE_MODE.',
+    },
+  },
+  {
+    name: 'critical',
+    kind: 'flag',
+    isWeirOnly: true,
+    docs: {
+      root: "After a Redis outage, this file's rules resume counting in Redis without the gradual ramp-up. A descriptor can override it. If files are merged, it applies only to the descriptors in this file.",
+      descriptor:
+        'After a Redis outage, the rule resumes counting in Redis without the gradual ramp-up. Applies to this descriptor and nested ones, unless they override it.',
+    },
+  },
+  {
+    name: 'timezone',
+    kind: 'text',
+    isWeirOnly: true,
+    since: '0.2.0',
+    docs: {
+      root: 'The time zone of calendar windows in this file, such as Europe/Berlin. Defaults to UTC. A descriptor can override it.',
+      descriptor:
+        'The time zone of calendar windows, such as Europe/Berlin. Applies to this descriptor and nested ones, unless they override it.',
+    },
+  },
+  {
+    name: 'week_starts',
+    kind: 'word',
+    words: ['monday', 'tuesday', 'wednesday', 'thursday', 'friday', 'saturday', 'sunday'],
+    isWeirOnly: true,
+    since: '0.2.0',
+    docs: {
+      root: 'The first day of calendar weeks in this file. Defaults to monday. A descriptor can override it.',
+      descriptor:
+        'The first day of calendar weeks. Applies to this descriptor and nested ones, unless they override it.',
+    },
+  },
+  {
+    name: 'charge',
+    kind: 'word',
+    words: ['all', 'all_or_nothing'],
+    isWeirOnly: true,
+    docs: {
+      root: 'Whether a rejected request consumes quota. By default, only fixed windows are charged, and nothing is charged if a matching rule has multiple limits or a concurrency limit. With `all`, a rejected request is charged to every limit in this file. With `all_or_nothing`, it is charged to no limit in any of its descriptors, although rules in shadow_mode or quota_mode do not prevent a charge. all_or_nothing applies to the whole domain, so merged files that set charge must agree.',
+      descriptor:
+        'With `all`, rejected requests are charged to the limits of this descriptor and nested ones. Use it for costs charged after the response, or to block clients until they back off.',
+    },
+  },
+  {
+    name: 'quota',
+    kind: 'word',
+    words: ['leased'],
+    isWeirOnly: true,
+    conflictsWithUnlimited: true,
+    isShownInExplain: true,
+    docs: {
+      rate_limit:
+        'leased avoids a Redis call per request: an elected replica leases shares of the limit, and each replica decides locally. A per-second limit is a rate with a burst of 10% of the limit. A longer unit is a count per window. Cannot be combined with unlimited.',
+    },
+  },
+];

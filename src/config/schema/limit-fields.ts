@@ -1,0 +1,194 @@
+/** Defines the keys of `rate_limit` and of each `rate_limits` entry. field-table.ts includes these rows. */
+import { COUNT_MAX, REQUESTS_MAX } from '../../core/rules/limit.ts';
+import type { Field } from './field-types.ts';
+
+export const LIMIT_FIELDS: readonly Field[] = [
+  {
+    name: 'unit',
+    kind: 'text',
+    words: ['second', 'minute', 'hour', 'day', 'week', 'month', 'year'],
+    conflictsWithUnlimited: true,
+    docs: {
+      rate_limit:
+        'second, minute, hour, day, week, month (30 days) or year (365 days), case-insensitive. Windows are aligned to the Unix epoch, unless a setting such as USE_CALENDAR_MONTH_RATE_LIMIT changes that.',
+    },
+  },
+  {
+    name: 'requests_per_unit',
+    kind: 'number',
+    min: 0,
+    max: REQUESTS_MAX,
+    docs: {
+      rate_limit:
+        'Requests allowed per window, from 0 to 1000000000000000. With an algorithm or quota: leased, the maximum is 4294967295. 0 rejects every request.',
+    },
+  },
+  {
+    name: 'plans',
+    kind: 'names',
+    isWeirOnly: true,
+    since: '0.3.0',
+    isShownInExplain: true,
+    conflictsWithUnlimited: true,
+    docs: {
+      rate_limit:
+        'The limit for each plan, such as { business: 5000 }. Assign customers to plans with `weir override import`. Cannot be combined with unlimited.',
+    },
+  },
+  {
+    name: 'unit_multiplier',
+    kind: 'number',
+    min: 1,
+    max: 10_000,
+    isWeirOnly: true,
+    since: '0.2.0',
+    isShownInExplain: true,
+    conflictsWithUnlimited: true,
+    docs: {
+      rate_limit:
+        'The window length in units, from 1 to 10000 and at most 10 years. For example, 5 with unit: minute gives a 5-minute window. These windows are always aligned to the Unix epoch. Cannot be combined with unlimited or quota: leased.',
+    },
+  },
+  {
+    name: 'calendar',
+    kind: 'flag',
+    isWeirOnly: true,
+    since: '0.2.0',
+    isShownInExplain: true,
+    conflictsWithUnlimited: true,
+    property: 'usesCalendar',
+    docs: {
+      rate_limit:
+        'Aligns windows to the calendar in `timezone`: days start at midnight, weeks on Monday (or week_starts), months on the 1st and years on January 1. Cannot be combined with shorter units, unit_multiplier, another algorithm, unlimited or quota: leased.',
+    },
+  },
+  {
+    name: 'starts_on',
+    kind: 'text',
+    isWeirOnly: true,
+    since: '0.3.0',
+    isShownInExplain: true,
+    conflictsWithUnlimited: true,
+    docs: {
+      rate_limit:
+        "Starts each month or year on the customer's billing day, in `timezone`. Specify the day, such as 15 or 2026-03-15, or the key of the entry that contains it. A customer limit can override the day. Cannot be combined with other units, unit_multiplier, another algorithm, unlimited or quota: leased.",
+    },
+  },
+  {
+    name: 'algorithm',
+    kind: 'word',
+    words: ['fixed_window', 'sliding_window', 'token_bucket'],
+    isWeirOnly: true,
+    since: '0.2.0',
+    isShownInExplain: true,
+    conflictsWithUnlimited: true,
+    docs: {
+      rate_limit:
+        'fixed_window (the default) resets the counter in each window. sliding_window enforces the limit over every interval of that length. token_bucket refills evenly and allows bursts of up to `burst`. By default, sliding windows and token buckets do not charge rejected requests. Cannot be combined with unlimited or quota: leased.',
+    },
+  },
+  {
+    name: 'burst',
+    kind: 'number',
+    min: 1,
+    max: COUNT_MAX,
+    isWeirOnly: true,
+    since: '0.2.0',
+    isShownInExplain: true,
+    conflictsWithUnlimited: true,
+    property: 'burst',
+    docs: {
+      rate_limit:
+        'The bucket size for algorithm: token_bucket, from 1 to 4294967295. Defaults to requests_per_unit.',
+    },
+  },
+  {
+    name: 'unlimited',
+    kind: 'flag',
+    docs: {
+      rate_limit: 'Allows every request without counting it. Takes no unit.',
+    },
+  },
+  {
+    name: 'replaces',
+    kind: 'list',
+    innerLevel: 'replaces',
+    docs: {
+      rate_limit: 'The limits to disable, by name, for requests that match this limit.',
+    },
+  },
+  {
+    name: 'block_for',
+    kind: 'text',
+    isWeirOnly: true,
+    since: '0.4.0',
+    isShownInExplain: true,
+    conflictsWithUnlimited: true,
+    docs: {
+      rate_limit:
+        'After this limit rejects a request, rejects all requests of that counter for this long, such as 15m (1s to 365d). Blocked requests are not counted and do not prolong the block. Cannot be combined with unlimited or quota: leased.',
+    },
+  },
+  {
+    name: 'warn_near',
+    kind: 'flag',
+    isWeirOnly: true,
+    since: '0.3.0',
+    isShownInExplain: true,
+    conflictsWithUnlimited: true,
+    property: 'warnsNear',
+    docs: {
+      rate_limit:
+        'Warns once per window when a counter reaches 80% of the limit (NEAR_LIMIT_RATIO), with the x-ratelimit-near header, an event and a metric. Cannot be combined with unlimited or quota: leased.',
+    },
+  },
+  {
+    name: 'suggest',
+    kind: 'flag',
+    isWeirOnly: true,
+    since: '0.3.0',
+    isShownInExplain: true,
+    conflictsWithUnlimited: true,
+    property: 'suggests',
+    docs: {
+      rate_limit:
+        'Records in weir_limit_beyond_total how many clients a lower or higher limit would have rejected. Cannot be combined with algorithm, unlimited or quota: leased.',
+    },
+  },
+  {
+    name: 'keep_periods',
+    kind: 'number',
+    min: 1,
+    max: 100,
+    isWeirOnly: true,
+    since: '0.4.0',
+    isShownInExplain: true,
+    conflictsWithUnlimited: true,
+    property: 'keptPeriods',
+    docs: {
+      rate_limit:
+        'Records allowed and rejected hits separately for `weir usage`, and keeps this many earlier periods, from 1 to 100. Cannot be combined with another algorithm, unlimited or quota: leased.',
+    },
+  },
+  {
+    name: 'hidden',
+    kind: 'flag',
+    isWeirOnly: true,
+    since: '0.3.0',
+    isShownInExplain: true,
+    conflictsWithUnlimited: true,
+    property: 'isHidden',
+    docs: {
+      rate_limit:
+        'Omits this limit from response headers and bodies. Clients still get the retry delay. Cannot be combined with unlimited.',
+    },
+  },
+  {
+    name: 'name',
+    kind: 'text',
+    docs: {
+      rate_limit: 'The name that clients see and that `replaces` refers to.',
+      replaces: 'The name of another limit.',
+    },
+  },
+];

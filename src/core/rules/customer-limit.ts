@@ -1,0 +1,62 @@
+/**
+ * The short syntax of a customer record, which is all that version 0.3.0 parses: a number of requests or a plan (a named
+ * number in the rule's `plans`), and optionally the day on which monthly and yearly windows start.
+ */
+
+import { REQUESTS_MAX } from './limit.ts';
+import { parseStartDay, type StartDay } from './start-day.ts';
+
+export type CustomerLimitSpec = {
+  /** 0 if no start day is given. */
+  readonly start: StartDay;
+} & CustomerAmount;
+
+type CustomerAmount =
+  | {
+      readonly kind: 'limit';
+      readonly requests: number;
+      /**
+       * The suffix of the number, such as `/hour` or ` at once` (a concurrency limit). Only limits of that kind are
+       * replaced, or all if this is ''.
+       */
+      readonly per: string;
+      /** The name of the limit to replace, or '' for all. */
+      readonly name: string;
+    }
+  | { readonly kind: 'plan'; readonly plan: string }
+  /** The amount in the limits file applies. */
+  | { readonly kind: 'default' };
+
+/** Matches `starts_on DAY`, alone or after an amount. */
+const STARTS_ON_PATTERN = /^(?:(.*\S) +)?starts_on:? +(\S+)$/;
+
+/**
+ * Parses `5000/hour`, `5000`, `20 at once`, `steady=5000/hour` or a plan name, optionally followed by `starts_on 15`,
+ * which may also stand alone. Returns null if the text is invalid.
+ */
+export function parseCustomerLimitSpec(text: string): CustomerLimitSpec | null {
+  const [, amount = '', day] = STARTS_ON_PATTERN.exec(text) ?? [];
+  if (day === undefined) return buildSpec(parseAmount(text), 0);
+  const start = parseStartDay(day);
+  if (start === 0) return null;
+  return buildSpec(amount === '' ? { kind: 'default' } : parseAmount(amount), start);
+}
+
+function buildSpec(amount: CustomerAmount | null, start: StartDay): CustomerLimitSpec | null {
+  return amount && { ...amount, start };
+}
+
+function parseAmount(text: string): CustomerAmount | null {
+  const [, name = '', digits, per = ''] =
+    /^(?:([^=]+)=)?(\d{1,16})(\/.+| at once)?$/.exec(text) ?? [];
+  if (digits !== undefined) {
+    const requests = Number(digits);
+    return requests > REQUESTS_MAX ? null : { kind: 'limit', requests, per, name };
+  }
+  return isPlanName(text) ? { kind: 'plan', plan: text } : null;
+}
+
+/** A plan name must not be mistakable for a limit. */
+export function isPlanName(text: string): boolean {
+  return /^[^\s=,/\d][^\s=,/]*$/.test(text);
+}

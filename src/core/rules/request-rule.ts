@@ -1,0 +1,104 @@
+/**
+ * The rule for a descriptor that supplies its own limit, which replaces the limits in the limits file. As in
+ * envoyproxy/ratelimit, the file's `shadow_mode`, `quota_mode`, `name` and `replaces` are ignored. Windows, `on_limit`,
+ * `block_for` and the failure mode come from the *counterpart*, the file's limit for the same descriptor.
+ */
+import { computeNearThreshold, type RuleStats } from '../counting/rule-stats.ts';
+import type { FailureMode } from '../verdict/failure-mode.ts';
+import { type LimitOptions, NO_LIMIT_OPTIONS, type OnLimit } from './limits-file.ts';
+import type { Entry, LimitOverride } from './request.ts';
+import type { Rule } from './rule.ts';
+import type { Calendar } from './window.ts';
+
+const HIDDEN_OPTIONS: LimitOptions = Object.freeze({ isHidden: true });
+const CALENDAR_OPTIONS: LimitOptions = Object.freeze({ usesCalendar: true });
+
+/** Returns the file's limit with the same unit as the request's limit, or else the first candidate. */
+export function findCounterpart<T extends { readonly rule: Rule | null }>(
+  candidates: readonly T[],
+  limit: LimitOverride,
+): T | undefined {
+  return candidates.find(({ rule }) => rule !== null && hasSameUnit(rule, limit)) ?? candidates[0];
+}
+
+function hasSameUnit(
+  { limit: { window } }: Rule,
+  { unit, unitMultiplier = 1 }: LimitOverride,
+): boolean {
+  return window.unit === unit && window.multiplier === unitMultiplier;
+}
+
+export interface RequestRuleInput {
+  readonly entries: readonly Entry[];
+  readonly limit: LimitOverride;
+  /** Null if the file has no rule for the descriptor. */
+  readonly counterpart: Rule | null;
+  /** The top-level `on_limit` of the file. */
+  readonly onLimit: OnLimit | null;
+  readonly path: string;
+  readonly stats: RuleStats;
+}
+
+interface RequestRuleSettings {
+  readonly calendar: Calendar;
+  readonly nearLimitRatio: number;
+  readonly failureMode: FailureMode;
+}
+
+/**
+ * Returns NO_LIMIT_OPTIONS if there is nothing to inherit. With any other object, the response would not report reset
+ * times as envoyproxy/ratelimit does (see `usesWeirOnlyOptions` in limiter/respond.ts).
+ */
+function inheritOptions(counterpart: Rule | null, sharesWindow: boolean): LimitOptions {
+  const { isHidden, usesCalendar, keptPeriods } = counterpart?.options ?? NO_LIMIT_OPTIONS;
+  if (sharesWindow && keptPeriods !== undefined)
+    return { keptPeriods, ...(isHidden && { isHidden }) };
+  if (isHidden) return HIDDEN_OPTIONS;
+  return sharesWindow && usesCalendar ? CALENDAR_OPTIONS : NO_LIMIT_OPTIONS;
+}
+
+/** A request-supplied limit is always enforced, so it must not inherit a block that is only being tried in shadow mode. */
+function inheritBlock(counterpart: Rule | null, options: LimitOptions): LimitOptions {
+  const blockMs = counterpart?.shadowMode === false ? counterpart.options.blockMs : undefined;
+  return blockMs === undefined ? options : { ...options, blockMs };
+}
+
+export function createRequestRule(input: RequestRuleInput, settings: RequestRuleSettings): Rule {
+  const { entries, limit, counterpart, path, stats } = input;
+  const { requestsPerUnit, unit, unitMultiplier } = limit;
+  const sharesWindow =
+    counterpart !== null && hasSameUnit(counterpart, limit) && !counterpart.limit.window.isMetered;
+  return {
+    requestsPerUnit,
+    limit: Object.freeze({
+      capacity: requestsPerUnit,
+      window: sharesWindow
+        ? counterpart.limit.window
+        : settings.calendar.getWindow(unit, unitMultiplier),
+      failureMode: counterpart?.limit.failureMode ?? settings.failureMode,
+      isCritical: counterpart?.limit.isCritical ?? false,
+      isLeased: false,
+    }),
+    name: '',
+    unlimited: false,
+    shadowMode: false,
+    quotaMode: false,
+    replaces: [],
+    countsRejected: counterpart?.countsRejected ?? false,
+    options: inheritBlock(counterpart, inheritOptions(counterpart, sharesWindow)),
+    thresholds: null,
+    plans: null,
+    startsOn: sharesWindow ? counterpart.startsOn : null,
+    displayLines: [],
+    metadata: null,
+    onLimit: counterpart === null ? input.onLimit : counterpart.onLimit,
+    keyTag: null,
+    nearThreshold: computeNearThreshold(requestsPerUnit, settings.nearLimitRatio),
+    path,
+    descriptorPath: counterpart?.descriptorPath ?? entries.map(({ key }) => key).join('.'),
+    stats,
+    // Rejections show under the file's rule in `weir top` and the `weir_rule_…` metrics.
+    tally: counterpart?.tally ?? null,
+    isFromRequest: true,
+  };
+}

@@ -1,0 +1,108 @@
+/**
+ * Turns counter readings into a code for each check and for the whole request, and records the hits in the rule
+ * statistics. This runs for every request, so results are written into the `Check`.
+ */
+import {
+  recordBlocked,
+  recordCachedOverLimit,
+  recordCharge,
+  recordDegraded,
+  recordRejected,
+} from '../counting/record-hits.ts';
+import type { RuleStats } from '../counting/rule-stats.ts';
+import type { Descriptor } from '../rules/request.ts';
+import type { Check } from './check.ts';
+import { evaluateQuotaGroups, isInQuotaMode } from './quota-groups.ts';
+import { isOver } from './reading.ts';
+import { Code, REMAINING_UNLIMITED } from './response.ts';
+
+/**
+ * Sets the check's `code` and `remaining`, and records its hits. A check is over the limit if the count after its hits
+ * exceeds the limit, so a zero-hit check at exactly the limit is OK. A refund is always OK.
+ */
+export function evaluateCheck(check: Check): void {
+  evaluate(check, false);
+}
+
+/**
+ * Evaluates the checks of an all-or-nothing request. If it is rejected, the rejecting checks record all their hits as
+ * over the limit, and the others record nothing.
+ */
+export function evaluateAllOrNothing(checks: readonly Check[]): void {
+  const isRequestRejected = checks.some(rejectsRequest);
+  for (const check of checks) evaluate(check, isRequestRejected);
+}
+
+function evaluate(check: Check, isRequestRejected: boolean): void {
+  const rule = check.rule;
+  if (rule === null) return;
+  if (rule.unlimited) {
+    check.remaining = REMAINING_UNLIMITED;
+    return;
+  }
+  if (check.hasNoReading && !check.isBlocked) return;
+  const stats = check.stats as RuleStats;
+  if (check.isKnownOver && rule.whenUnblocked !== undefined) {
+    recordRejected(stats, rule, check.hits, 0);
+  } else if (check.isKnownOver) {
+    recordCachedOverLimit(stats, rule, check.hits);
+  } else if (isRequestRejected) {
+    if (rejectsRequest(check)) recordRejected(stats, rule, check.hits, check.after);
+  } else if (check.isBlocked) {
+    recordBlocked(stats, rule, check.hits, check.after);
+  } else if (check.degraded !== null) {
+    recordDegraded(stats, rule, check);
+  } else if (!check.isRefund) {
+    recordCharge(stats, rule, check.before, check.after);
+  }
+  if (exceedsLimit(check)) {
+    if (rule.shadowMode) check.isShadowOver = true;
+    else check.code = Code.OVER_LIMIT;
+  } else if (check.left >= 0) check.remaining = check.left;
+  else check.remaining = Math.max(0, rule.limit.capacity - check.after);
+}
+
+function rejectsRequest(check: Check): boolean {
+  const { rule } = check;
+  if (rule === null || rule.unlimited || (check.hasNoReading && !check.isBlocked)) return false;
+  return check.isBinding && exceedsLimit(check);
+}
+
+/** Whether the counter is over its limit, according to the store, the over-limit cache or a block. */
+export function exceedsLimit(check: Check): boolean {
+  return check.isKnownOver || check.isBlocked || isOver(check);
+}
+
+type EvaluatedCheck = Pick<Check, 'rule' | 'code'>;
+
+/**
+ * One exceeded limit without `quota_mode` rejects the request. Rules with `quota_mode` reject it only if every quota
+ * group (the limits of one backend, see quota-groups.ts) is exhausted. With `isGlobalQuotaMode` (QUOTA_MODE), every
+ * limited rule is in quota mode.
+ */
+export function computeOverallCode(
+  checks: readonly EvaluatedCheck[],
+  descriptors: readonly Descriptor[],
+  isGlobalQuotaMode: boolean,
+): Code {
+  let quotaModeCount = 0;
+  let quotaModeOverCount = 0;
+  for (const check of checks) {
+    const isOverLimit = isRejected(check);
+    if (!isInQuotaMode(check.rule, isGlobalQuotaMode)) {
+      if (isOverLimit) return Code.OVER_LIMIT;
+      continue;
+    }
+    quotaModeCount++;
+    if (isOverLimit) quotaModeOverCount++;
+  }
+  if (quotaModeOverCount === 0) return Code.OK;
+  if (quotaModeOverCount === quotaModeCount) return Code.OVER_LIMIT;
+  const groups = evaluateQuotaGroups(checks, descriptors, isGlobalQuotaMode, isRejected);
+  return [...groups.values()].every(Boolean) ? Code.OVER_LIMIT : Code.OK;
+}
+
+/** Whether an evaluated check has the code OVER_LIMIT, which it never has in shadow mode. */
+export function isRejected({ code }: Pick<Check, 'code'>): boolean {
+  return code === Code.OVER_LIMIT;
+}

@@ -1,0 +1,73 @@
+/**
+ * The counters of one window. Dropping them takes constant time.
+ *
+ * A key consists of a scope, which is a prefix that many counters share, and a suffix. Each scope has its own table,
+ * indexed by suffix. A lookup then takes 0.1 µs instead of 0.3 µs, because V8 need not flatten and hash the full key.
+ */
+import { intern } from '../../core/intern.ts';
+import type { WallMs } from '../../core/time.ts';
+import type { CounterName } from '../../limiter/counter-store.ts';
+import { type Counter, CounterTable } from './counter-table.ts';
+import { detachString, isShortenedKey, shortenKey } from './key.ts';
+
+/**
+ * Rules have few scopes, but clients can create more where a rule accepts any key. Further scopes share one table, so
+ * that eviction finds the largest table quickly.
+ */
+const SCOPES_MAX = 256;
+
+export class WindowTable {
+  /** The memory of one counter relative to a fixed window counter. */
+  readonly counterSize: number;
+  /** The window is [`start`, `end`). */
+  start: WallMs = 0;
+  end: WallMs = 0;
+  /** When a new generation replaces this table. Unused for fixed windows. */
+  rotatesAt: WallMs = 0;
+  #scopes = new Map<string, CounterTable>();
+  /** Counters without a scope, and those beyond SCOPES_MAX, by full key. */
+  #unscoped = new CounterTable();
+
+  constructor(counterSize = 1) {
+    this.counterSize = counterSize;
+  }
+
+  get(name: CounterName): Counter | undefined {
+    const table = this.#scopes.get(name.scope ?? '');
+    return table === undefined
+      ? this.#unscoped.get(shortenKey(name.key))
+      : table.get(shortenKey(name.suffix ?? ''));
+  }
+
+  add({ key, scope = '', suffix = '' }: CounterName, count: number): Counter {
+    const table = this.#scopes.get(scope) ?? this.#createTable(scope);
+    const storedKey = detachString(shortenKey(table === null ? key : suffix));
+    return (table ?? this.#unscoped).add(storedKey, count);
+  }
+
+  /** Returns null if the scope must use `#unscoped` until the window ends. */
+  #createTable(scope: string): CounterTable | null {
+    if (scope === '' || this.#scopes.size >= SCOPES_MAX) return null;
+    const table = new CounterTable();
+    this.#scopes.set(intern(scope), table);
+    return table;
+  }
+
+  *tables(): Generator<CounterTable> {
+    yield this.#unscoped;
+    yield* this.#scopes.values();
+  }
+
+  /** Yields the keys of the wanted scopes, and all keys that are stored without a scope. */
+  *keys(isWanted: (scope: string) => boolean): Generator<{ key: string; isShortened: boolean }> {
+    for (const [scope, table] of [['', this.#unscoped] as const, ...this.#scopes]) {
+      if (scope !== '' && !isWanted(scope)) continue;
+      for (const key of table.keys()) yield { key: scope + key, isShortened: isShortenedKey(key) };
+    }
+  }
+
+  clear(): void {
+    this.#scopes = new Map();
+    this.#unscoped = new CounterTable();
+  }
+}

@@ -1,0 +1,115 @@
+/**
+ * Delays small Redis calls on a busy replica, so that each call carries more counters. A call costs Redis as much as
+ * five counters, and a fast Redis replies before the next request arrives, so group commit alone batches little.
+ *
+ * A request is held only while all of these conditions are true:
+ * - Requests arrive fast enough that others will join it. An idle replica therefore sends every request immediately.
+ * - Holding has recently gathered requests. It does not if a caller waits for each response before its next request.
+ * - Its call is still small, and its deadline is not close.
+ *
+ * The nodes of a cluster share one pacer, so that the process wakes up once for all of them.
+ */
+import { computeHoldMs, FULL_CALL_CHARGES, PACED_REQUESTS_MIN } from '../../core/call-pacing.ts';
+import type { DurationMs, MonotonicMs } from '../../core/time.ts';
+
+/** The request rate is measured over this many hold times. */
+const SAMPLE_HOLDS = 32;
+/** A request that follows a pause of this many hold times finds the replica idle. */
+const IDLE_HOLDS = 4;
+/** A request is held only if this many hold times remain until its deadline. */
+const DEADLINE_HOLDS_MIN = 3;
+/** If the average hold gathers fewer requests, pacing is suspended for SUSPEND_MS. */
+const GATHERED_MIN = 1.25;
+const SUSPEND_MS: DurationMs = 2000;
+
+export class CallPacer {
+  readonly #timeoutMs: DurationMs;
+  #holdMs: DurationMs;
+  /** The callbacks of the stores that are holding a call, at most one per store. */
+  #waiters: (() => void)[] = [];
+  #isBusy = false;
+  #wasIdle = true;
+  #lastRequestAt: MonotonicMs = -Infinity;
+  #suspendedUntil: MonotonicMs = -Infinity;
+  #sampleStartedAt: MonotonicMs = -Infinity;
+  /** The requests and holds of the current sample. */
+  #requests = 0;
+  #holds = 0;
+
+  constructor(timeoutMs: DurationMs) {
+    this.#timeoutMs = timeoutMs;
+    this.#holdMs = computeHoldMs(1, timeoutMs);
+  }
+
+  setServers(servers: number): void {
+    this.#holdMs = computeHoldMs(servers, this.#timeoutMs);
+  }
+
+  /** Call this once per `charge` call, before `shouldHold`. */
+  recordRequest(now: MonotonicMs): void {
+    const holdMs = this.#holdMs;
+    this.#wasIdle = now - this.#lastRequestAt > IDLE_HOLDS * holdMs;
+    this.#lastRequestAt = now;
+    if (now - this.#sampleStartedAt >= SAMPLE_HOLDS * holdMs) this.#endSample(now);
+    this.#requests += 1;
+  }
+
+  #endSample(now: MonotonicMs): void {
+    if (this.#requests < GATHERED_MIN * this.#holds) this.#suspendedUntil = now + SUSPEND_MS;
+    const requestsPerHold = (this.#requests * this.#holdMs) / (now - this.#sampleStartedAt);
+    this.#isBusy = requestsPerHold >= PACED_REQUESTS_MIN && now >= this.#suspendedUntil;
+    this.#sampleStartedAt = now;
+    this.#requests = 0;
+    this.#holds = 0;
+  }
+
+  /** `charges` is the size of the call, including the latest request, whose deadline is in `remainingMs`. */
+  shouldHold(charges: number, remainingMs: DurationMs): boolean {
+    if (!this.#isBusy || this.#wasIdle) return false;
+    return charges < FULL_CALL_CHARGES && remainingMs >= DEADLINE_HOLDS_MIN * this.#holdMs;
+  }
+
+  /** Calls `release` within one hold time. */
+  hold(release: () => void): void {
+    if (this.#waiters.push(release) === 1) setTimeout(this.#releaseAll, this.#holdMs);
+  }
+
+  readonly #releaseAll = (): void => {
+    const waiters = this.#waiters;
+    this.#waiters = [];
+    this.#holds += 1;
+    for (const release of waiters) release();
+  };
+}
+
+/** The hold on one store's next call. */
+export class CallHold {
+  readonly #pacer: CallPacer;
+  readonly #onRelease: () => void;
+  #isWaiting = false;
+  /** True while the store must not send its queue. */
+  isActive = false;
+
+  constructor(pacer: CallPacer, onRelease: () => void) {
+    this.#pacer = pacer;
+    this.#onRelease = onRelease;
+  }
+
+  /**
+   * Call this after queueing a request. Only the first request of a call starts a hold, so that the hold overlaps any
+   * wait for a reply instead of following it. A later request can end the hold.
+   */
+  update(isFirst: boolean, charges: number, remainingMs: DurationMs): void {
+    this.isActive = (isFirst || this.isActive) && this.#pacer.shouldHold(charges, remainingMs);
+    if (!this.isActive || this.#isWaiting) return;
+    this.#isWaiting = true;
+    this.#pacer.hold(this.#release);
+  }
+
+  readonly #release = (): void => {
+    this.#isWaiting = false;
+    if (!this.isActive) return;
+    this.isActive = false;
+    this.#onRelease();
+  };
+}

@@ -1,0 +1,57 @@
+/**
+ * Queries the sequence keys that ordinary traffic may not reach.
+ *
+ * Only a call with the same sequence key reveals whether an earlier call was applied (call-outcomes.ts) or lost
+ * (acknowledged-calls.ts). With node calls, most bins rarely get a call of their own, and an anchor can move to a node
+ * that has another anchor. The audit sends a zero-hit call to each such bin until one is answered.
+ */
+import type { ChargeGroup, CounterStore } from '../../../limiter/counter-store.ts';
+import { Poller } from '../../../runtime/poller.ts';
+import { createOutcomeQuery, HOURLY_LIMIT } from '../../groups.ts';
+import { CallOutcomes } from '../call-outcomes.ts';
+
+const INTERVAL_MS = 250;
+
+/** A group that is sent in a call for `bin`, regardless of its key. */
+export interface BinQuery extends ChargeGroup {
+  readonly bin: number;
+}
+
+export interface SequenceAuditOptions {
+  readonly store: Pick<CounterStore, 'charge'>;
+  readonly keyPrefix: string;
+  readonly isReachable: (bin: number) => boolean;
+}
+
+export class SequenceAudit {
+  readonly #options: SequenceAuditOptions;
+  readonly #poller = new Poller(() => this.#query());
+  /** The bins whose query is in flight. */
+  readonly #querying = new Set<number>();
+  #isClosed = false;
+  readonly outcomes = new CallOutcomes(() => {
+    if (!this.#isClosed) this.#poller.start(INTERVAL_MS);
+  });
+
+  constructor(options: SequenceAuditOptions) {
+    this.#options = options;
+  }
+
+  stop(): void {
+    this.#isClosed = true;
+    this.#poller.stop();
+  }
+
+  #query(): void {
+    const { store, keyPrefix, isReachable } = this.#options;
+    const openBins = this.outcomes.listOpenBins();
+    if (openBins.length === 0) this.#poller.stop();
+    const query = createOutcomeQuery({ key: `${keyPrefix}weir:probe` }, HOURLY_LIMIT);
+    for (const bin of openBins) {
+      if (!isReachable(bin) || this.#querying.has(bin)) continue;
+      this.#querying.add(bin);
+      const group: BinQuery = { ...query, bin };
+      store.charge([group], { onComplete: () => this.#querying.delete(bin) });
+    }
+  }
+}

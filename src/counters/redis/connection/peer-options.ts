@@ -1,0 +1,111 @@
+/**
+ * The ioredis options for every connection to a peer, which here means a Redis server or a Sentinel. One ioredis client
+ * is one connection attempt: it never reconnects, queues or resends. Authentication is in redis-login.ts.
+ */
+import { connect, isIP, type Socket, type TcpSocketConnectOpts } from 'node:net';
+import { type ConnectionOptions, checkServerIdentity, connect as connectTls } from 'node:tls';
+import { AbstractConnector } from 'ioredis';
+import type { DurationMs } from '../../../core/time.ts';
+import { KEEP_ALIVE_MS, type NodeAddress } from '../redis-options.ts';
+import type { RedisLogin } from './redis-login.ts';
+import { type RedisTls, readRedisTls } from './redis-tls.ts';
+
+/** How long to wait for the peer to close its side before destroying the socket. */
+const DISCONNECT_TIMEOUT_MS = 20;
+
+export interface PeerOptions extends RedisLogin {
+  readonly address: NodeAddress;
+  readonly tls: RedisTls | null;
+  readonly connectTimeoutMs: DurationMs;
+  /** The connection is dropped if a reply is pending and the peer is silent for this long. */
+  readonly silenceMaxMs: DurationMs;
+  /** Defaults to KEEP_ALIVE_MS. A negative value disables keepalive. */
+  readonly keepAliveMs?: DurationMs;
+}
+
+interface PeerConnectorOptions {
+  readonly disconnectTimeout: number;
+  readonly host?: string;
+  readonly port?: number;
+  readonly path?: string;
+  readonly tls?: ConnectionOptions;
+}
+
+/** Throws if a TLS file is unusable. */
+export function buildClientOptions(options: PeerOptions) {
+  const { address, tls, connectTimeoutMs, silenceMaxMs, keepAliveMs = KEEP_ALIVE_MS } = options;
+  const tlsOptions =
+    tls === null ? {} : { tls: { ...buildIdentityOptions(address, tls), ...readRedisTls(tls) } };
+  return {
+    ...address,
+    ...tlsOptions,
+    Connector: PeerConnector,
+    // Weir doesn't need HELLO, INFO or CLIENT, and some servers rename them.
+    protocol: 2,
+    enableReadyCheck: false,
+    disableClientInfo: true,
+    lazyConnect: true,
+    enableOfflineQueue: false,
+    maxRetriesPerRequest: 0,
+    autoResendUnfulfilledCommands: false,
+    connectTimeout: connectTimeoutMs,
+    socketTimeout: silenceMaxMs,
+    // ioredis disables keepalive for null, but would apply its own default for undefined.
+    keepAlive: keepAliveMs < 0 ? (null as unknown as number) : keepAliveMs,
+    disconnectTimeout: DISCONNECT_TIMEOUT_MS,
+    retryStrategy: () => null,
+  } as const;
+}
+
+/**
+ * Returns the TLS options that identify the server. SNI matters because one address can front many servers with
+ * different certificates. RFC 6066 forbids IP addresses and a trailing dot in the name.
+ */
+function buildIdentityOptions(
+  address: NodeAddress,
+  { clusterHosts = [] }: RedisTls,
+): ConnectionOptions {
+  if ('path' in address) return {};
+  const { host } = address;
+  if (isIP(host) === 0) return { servername: host.replace(/\.$/, '') };
+  const names = clusterHosts.filter((name) => isIP(name) === 0);
+  if (names[0] === undefined) return {};
+  return {
+    servername: names[0],
+    checkServerIdentity: (_name, certificate) => {
+      const matches = (name: string) => checkServerIdentity(name, certificate) === undefined;
+      return names.some(matches) ? undefined : checkServerIdentity(host, certificate);
+    },
+  };
+}
+
+/**
+ * Creates the socket with a permanent error listener. ioredis listens only for the first error, so a second one, such
+ * as a TLS alert after a rejected certificate, would crash the process.
+ */
+class PeerConnector extends AbstractConnector {
+  readonly #options: PeerConnectorOptions;
+
+  /** ioredis passes in the result of `buildClientOptions`. */
+  constructor(options: unknown) {
+    const connectorOptions = options as PeerConnectorOptions;
+    super(connectorOptions.disconnectTimeout);
+    this.#options = connectorOptions;
+  }
+
+  override connect(): Promise<Socket> {
+    const { host, port, path, tls } = this.#options;
+    const address = path === undefined ? { host, port } : { path };
+    const socket =
+      tls === undefined
+        ? connect(address as TcpSocketConnectOpts)
+        : connectTls({ ...(address as TcpSocketConnectOpts), ...tls });
+    // ioredis reads `firstError` if the socket is already destroyed.
+    socket.on('error', (error) => {
+      this.firstError ??= error;
+    });
+    this.connecting = true;
+    this.stream = socket;
+    return Promise.resolve(socket);
+  }
+}

@@ -1,0 +1,102 @@
+/**
+ * Polls one server over a persistent connection: a Sentinel for the current primary, or a Redis server for its role.
+ * Queries never overlap, a silent server is disconnected, and failures back off exponentially.
+ */
+import { Redis } from 'ioredis';
+import type { DurationMs } from '../../../core/time.ts';
+import { buildClientOptions, type PeerOptions } from './peer-options.ts';
+import { logIn } from './redis-login.ts';
+
+const BACKOFF_MAX_MS = 500;
+
+export interface PolledPeerOptions<T> {
+  readonly peer: PeerOptions;
+  readonly query: (redis: Redis) => Promise<T>;
+  /** The delay between a reply and the next query. */
+  readonly periodMs: DurationMs;
+  readonly onReply: (reply: T) => void;
+  readonly onError: (error: Error) => void;
+}
+
+export class PolledPeer<T> {
+  readonly #options: PolledPeerOptions<T>;
+  #periodMs: DurationMs;
+  #redis: Redis | null = null;
+  /** The socket error, which is more informative than "connection closed". */
+  #cause: Error | null = null;
+  #isClosed = false;
+  #failures = 0;
+  #wake: () => void = () => {};
+
+  /** Starts polling immediately. */
+  constructor(options: PolledPeerOptions<T>) {
+    this.#options = options;
+    this.#periodMs = options.periodMs;
+    void this.#run();
+  }
+
+  /** A shorter period interrupts the current delay, unless the poller is backing off. */
+  set periodMs(ms: DurationMs) {
+    const isSooner = ms < this.#periodMs;
+    this.#periodMs = ms;
+    if (isSooner && this.#failures === 0) this.#wake();
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#redis?.disconnect();
+    this.#wake();
+  }
+
+  async #run(): Promise<void> {
+    while (!this.#isClosed) {
+      // Queries must not overlap.
+      // oxlint-disable-next-line no-await-in-loop
+      await this.#poll();
+      // oxlint-disable-next-line no-await-in-loop
+      if (!this.#isClosed) await this.#pause();
+    }
+  }
+
+  async #poll(): Promise<void> {
+    try {
+      const reply = await this.#options.query(this.#redis ?? (await this.#connect()));
+      this.#failures = 0;
+      if (!this.#isClosed) this.#options.onReply(reply);
+    } catch (error) {
+      this.#redis?.disconnect();
+      this.#redis = null;
+      this.#failures += 1;
+      if (!this.#isClosed) this.#options.onError(this.#cause ?? (error as Error));
+    }
+  }
+
+  async #connect(): Promise<Redis> {
+    const redis = new Redis(buildClientOptions(this.#options.peer));
+    this.#redis = redis;
+    this.#cause = null;
+    redis.on('error', (error: Error) => {
+      this.#cause ??= error;
+    });
+    redis.on('end', () => {
+      if (this.#redis === redis) this.#redis = null;
+    });
+    await redis.connect();
+    await logIn(redis, this.#options.peer);
+    return redis;
+  }
+
+  #pause(): Promise<void> {
+    const ms =
+      this.#failures === 0
+        ? this.#periodMs
+        : Math.min(this.#periodMs * 2 ** (this.#failures - 1), BACKOFF_MAX_MS);
+    return new Promise((resolve) => {
+      const timer = setTimeout(resolve, ms);
+      this.#wake = () => {
+        clearTimeout(timer);
+        resolve();
+      };
+    });
+  }
+}

@@ -1,0 +1,74 @@
+/**
+ * Authenticates a new connection and selects its database. ioredis could do this, but it would print warnings to the
+ * console, and send HELLO and INFO, which some servers rename.
+ */
+import { readFileSync } from 'node:fs';
+import type { Redis } from 'ioredis';
+import { classifyReplyError, isReplyError } from '../redis-errors.ts';
+import { getIamToken, type IamLogin } from './iam-token.ts';
+
+export interface RedisLogin {
+  readonly username?: string | undefined;
+  /** If absent, no AUTH command is sent. */
+  readonly password?: string | undefined;
+  /**
+   * A file that contains `password` or `user:password`, and overrides `password`. It is reread for every connection,
+   * which supports rotation.
+   */
+  readonly authFile?: string | undefined;
+  /** ElastiCache IAM authentication, which overrides all other credentials. */
+  readonly iam?: IamLogin | undefined;
+  readonly db?: number | undefined;
+}
+
+/** The code selects the error's class in redis-error-rows.ts. */
+class AuthFileError extends Error {
+  readonly code = 'AUTH_FILE';
+}
+
+/** Resolves with null, or with a harmless AUTH error to log. Rejects if the connection is unusable. */
+export async function logIn(redis: Redis, login: RedisLogin): Promise<Error | null> {
+  const db = login.db ?? 0;
+  const authenticated = authenticate(redis, login);
+  // Both commands are pipelined. Check AUTH first, because its failure also makes SELECT fail.
+  const [auth, select] = await Promise.allSettled([
+    authenticated,
+    db === 0 ? Promise.resolve() : redis.call('select', [db]),
+  ]);
+  const authError = auth.status === 'rejected' ? (auth.reason as Error) : null;
+  if (authError !== null && !isNoPasswordError(authError)) throw authError;
+  if (select.status === 'rejected') throw select.reason;
+  return authError;
+}
+
+/** Rejects with the server's error. Throws synchronously if the credentials cannot be loaded. */
+export function authenticate(redis: Redis, login: RedisLogin): Promise<unknown> {
+  const { username, password } = loadCredentials(login);
+  const user = username === undefined || username === '' ? [] : [username];
+  return password === undefined ? Promise.resolve() : redis.call('auth', [...user, password]);
+}
+
+function isNoPasswordError(error: Error): boolean {
+  return isReplyError(error) && classifyReplyError(error.message).name === 'no_password';
+}
+
+function loadCredentials({ username, password, authFile, iam }: RedisLogin) {
+  if (iam !== undefined) return { username: iam.userId, password: getIamToken(iam, Date.now()) };
+  if (authFile === undefined) return { username, password };
+  const text = readAuthFile(authFile);
+  const colon = text.indexOf(':');
+  if (colon < 0) return { username, password: text };
+  return { username: text.slice(0, colon), password: text.slice(colon + 1) };
+}
+
+function readAuthFile(path: string): string {
+  let text: string;
+  try {
+    text = readFileSync(path, 'utf8').trim();
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException;
+    throw new AuthFileError(`redis credential file ${path} cannot be read: ${code}`);
+  }
+  if (text === '') throw new AuthFileError(`redis credential file ${path} is empty`);
+  return text;
+}

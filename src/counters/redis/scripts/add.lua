@@ -1,0 +1,88 @@
+-- The most common call: it only adds hits to epoch-aligned fixed windows. The script takes the keys and arguments of
+-- charge.lua and has the same effect, at half the cost per call, because it creates no closures and matches no
+-- patterns. The call must have a deadline and a number, exact windows, and no vectors.
+--
+-- Reply  Two MessagePack values in one string: the previous text of the sequence key, and an array of the Redis time,
+--        the status and the count before each run. If a counter failed, the reply is an array of that string and the
+--        error texts.
+
+local ARGV, keys, pcall, type, sub = ARGV, KEYS, redis.pcall, type, string.sub
+local COUNT_MAX, LEFTOVER_MS, REPAIR_SAMPLE_MIN, SEQUENCE_SECONDS = 9007199254740991, 3, 16, '600'
+-- A call number and its separator take 16 characters, and the key keeps 7 earlier numbers.
+local NUMBER_LENGTH, OLDER_LENGTH = 15, 111
+
+local time = redis.call('TIME')
+local micros = time[2] + 0
+local now = time[1] * 1000 + (micros - micros % 1000) / 1000
+local sequenceKey, sequence = keys[1], ARGV[2]
+local history = redis.call('GET', sequenceKey) or ''
+if now > ARGV[1] + 0 then return cmsgpack.pack(history, { now, 1 }) end
+local older = ''
+if history ~= '' then
+  if sequence + 0 <= sub(history, 1, NUMBER_LENGTH) + 0 then return cmsgpack.pack(history, { now, 2 }) end
+  older = ' ' .. sub(history, 1, OLDER_LENGTH)
+end
+local stored = pcall('SET', sequenceKey, sequence .. older, 'EX', SEQUENCE_SECONDS)
+local sequenceError = stored.err and stored
+
+local keyIndex, runs = 1, #keys - 1
+local isNodeCall = runs == 0
+if isNodeCall then
+  runs = ARGV[#ARGV] + 0
+  keys, keyIndex = ARGV, #ARGV - 1 - runs
+end
+local repairIndex = keyIndex + 1 + micros % (runs < REPAIR_SAMPLE_MIN and REPAIR_SAMPLE_MIN or runs)
+local reply, replyIndex, errors = { now, sequenceError and 3 or 0, 0 }, 2, nil
+local argIndex = 4 + 2 * ARGV[4]
+for section = 5, argIndex, 2 do
+  local length, expiry = ARGV[section] * 1000, nil
+  local elapsed = now % length
+  for _ = 1, ARGV[section + 1] + 0 do
+    keyIndex, argIndex, replyIndex = keyIndex + 1, argIndex + 1, replyIndex + 1
+    local key, text = keys[keyIndex], ARGV[argIndex]
+    local hits = text == '1' and 1 or text + 0
+    -- `result` is the reply to the last command that matters, and a table if that command failed.
+    local result, before = sequenceError, nil
+    if not result and elapsed < LEFTOVER_MS then
+      result = pcall('PTTL', key)
+      result = result == 0 and pcall('DEL', key) or result
+      if type(result) ~= 'table' then result = nil end
+    end
+    result = result or pcall('INCRBY', key, text)
+    if type(result) == 'number' then
+      before = result - hits
+      local needsExpiry = before == 0
+      if before < 0 or result > COUNT_MAX then
+        before = math.max(0, math.min(redis.call('DECRBY', key, text), COUNT_MAX))
+        redis.call('SET', key, string.format('%.0f', math.min(before + hits, COUNT_MAX)))
+        needsExpiry = true
+      elseif keyIndex == repairIndex and not needsExpiry then
+        local ttl = pcall('PTTL', key)
+        needsExpiry = ttl == -1 or type(ttl) == 'number' and ttl > length
+      end
+      if needsExpiry then
+        expiry = expiry or string.format('%.0f', now - elapsed + length)
+        result = pcall('PEXPIREAT', key, expiry)
+        -- A counter without an expiry would stay over its limit forever, so the addition is undone.
+        if type(result) == 'table' then
+          if before > 0 or type(pcall('DEL', key)) == 'table' then pcall('DECRBY', key, text) end
+          before = nil
+        end
+      end
+    end
+    if not before then
+      errors = errors or {}
+      local number, message = 1, result.err or 'ERR unknown'
+      while errors[number] and errors[number] ~= message do number = number + 1 end
+      errors[number], before = message, -number
+    end
+    reply[replyIndex] = before
+  end
+end
+
+if errors then
+  table.insert(errors, 1, cmsgpack.pack(history, reply))
+  return errors
+end
+if isNodeCall then pcall('SET', sequenceKey, sub(sequence, 1, -2) .. '0' .. older, 'KEEPTTL') end
+return cmsgpack.pack(history, reply)

@@ -1,0 +1,56 @@
+/** Parses Sentinel replies, which are untrusted network input. */
+import type { HostPort } from '../redis-options.ts';
+import { REPLICAS_MAX, type SentinelReport } from './sentinel-view.ts';
+
+/** The maximum length of a DNS name (RFC 1035). */
+const HOST_LENGTH_MAX = 253;
+
+/**
+ * The failover states in which the promoted replica has confirmed its new role. The Sentinel already uses and announces
+ * the new epoch, but `SENTINEL MASTER` returns the old primary until the other replicas follow the new one.
+ */
+const PROMOTED_STATES = ['reconf_slaves', 'update_config'];
+
+/** Parses the replies to `SENTINEL MASTER` and `SENTINEL REPLICAS`. Throws if they name no primary. */
+export function parseSentinelReport(master: unknown, replicas: unknown): SentinelReport {
+  const fields = parseFields(master);
+  const primary = parseAddress(fields);
+  if (primary === null) throw new Error('the Sentinel returned no valid primary address');
+  const replicaFields = (Array.isArray(replicas) ? replicas.slice(0, REPLICAS_MAX) : []).map(
+    parseFields,
+  );
+  const rawEpoch = Number(fields.get('config-epoch') ?? 0);
+  const epoch = Number.isSafeInteger(rawEpoch) ? rawEpoch : 0;
+  const replicaAddresses = replicaFields.map(parseAddress).filter((replica) => replica !== null);
+  const isFailingOver = hasFlag(fields, 'failover_in_progress');
+  const promotedFields = isFailingOver
+    ? replicaFields.find((replica) => hasFlag(replica, 'promoted'))
+    : undefined;
+  const promoting = promotedFields === undefined ? null : parseAddress(promotedFields);
+  if (promoting !== null && PROMOTED_STATES.includes(fields.get('failover-state') ?? '')) {
+    const decided = { primary: promoting, isFailingOver: false, promoting: null };
+    return { ...decided, epoch, replicas: [primary, ...replicaAddresses] };
+  }
+  return { primary, epoch, isFailingOver, promoting, replicas: replicaAddresses };
+}
+
+function hasFlag(fields: ReadonlyMap<string, string>, flag: string): boolean {
+  return (fields.get('flags') ?? '').split(',').includes(flag);
+}
+
+/** Parses a flat list of alternating names and values. */
+function parseFields(reply: unknown): Map<string, string> {
+  const fields = new Map<string, string>();
+  if (!Array.isArray(reply)) return fields;
+  for (let index = 0; index + 1 < reply.length; index += 2) {
+    fields.set(String(reply[index]), String(reply[index + 1]));
+  }
+  return fields;
+}
+
+function parseAddress(fields: ReadonlyMap<string, string>): HostPort | null {
+  const host = fields.get('ip') ?? '';
+  const port = Number(fields.get('port'));
+  const isHost = host !== '' && host.length <= HOST_LENGTH_MAX && !/\s/.test(host);
+  return isHost && Number.isInteger(port) && port > 0 && port < 65_536 ? { host, port } : null;
+}

@@ -1,0 +1,251 @@
+/**
+ * Decides which server is the primary, from Sentinel reports and the servers' own roles. It does no I/O.
+ *
+ * Sentinels report a new primary about 0.7 s after its promotion. To switch sooner, a replica that claims to be the
+ * primary is accepted in two cases: a Sentinel reports a failover, or the reported primary doesn't respond as one.
+ *
+ * Two Sentinels can each promote a replica, in different epochs. The higher epoch wins, but the loser claims to be the
+ * primary for up to 8 s more. So the evidence ranks as follows: the configuration with the highest epoch, a failover
+ * that started from it, and last a server's own claim. A claim is stale, and ignored, if another primary has been
+ * reported since it was made.
+ */
+import type { MonotonicMs } from '../../../core/time.ts';
+import { formatRedisAddress, type HostPort } from '../redis-options.ts';
+
+/** The maximum number of replicas polled for a promotion. */
+export const REPLICAS_MAX = 16;
+/** How long all Sentinels must report another primary, without a failover, before Weir switches to it. */
+export const DISPUTED_MS = 3000;
+/** How long a search waits for the reported primary to respond, before it prefers a promoted replica. */
+export const PRIMARY_REPLY_TIMEOUT_MS = 150;
+
+export interface SentinelReport {
+  /** During a failover, this is the promoted replica once the Sentinel has confirmed the promotion. */
+  readonly primary: HostPort;
+  /** Increases with every failover. */
+  readonly epoch: number;
+  /** True while a failover has not yet produced a primary. */
+  readonly isFailingOver: boolean;
+  /** The replica selected for promotion, if any. */
+  readonly promoting: HostPort | null;
+  readonly replicas: readonly HostPort[];
+}
+
+/** A server's own role, or `failed` if it did not respond. */
+export type ServerRole = 'primary' | 'replica' | 'failed';
+
+export class SentinelView {
+  readonly #reports = new Map<string, SentinelReport>();
+  readonly #roles = new Map<string, ServerRole>();
+  #searchStartedAt: MonotonicMs = 0;
+  /** The last report, kept in case the Sentinels go down with the primary. */
+  #lastReport: SentinelReport | null = null;
+  /** The servers that last claimed to be the primary. */
+  readonly #claims = new Set<string>();
+  /** The servers that another primary has superseded. They can keep claiming the role for seconds. */
+  readonly #staleClaims = new Set<string>();
+  #chosenPrimary: HostPort | null = null;
+  /** The newest epoch known to support the chosen primary. */
+  #chosenEpoch = -1;
+  /** The last time at which `isDisputed` was false. */
+  #agreedAt: MonotonicMs = 0;
+
+  /** `report` is null if the Sentinel stopped responding. */
+  recordReport(sentinel: string, report: SentinelReport | null, now: MonotonicMs): void {
+    if (report === null) this.#reports.delete(sentinel);
+    else this.#reports.set(sentinel, report);
+    if (!this.isDisputed) this.#agreedAt = now;
+    const { newest } = this;
+    if (newest === null) return;
+    this.#supersede(newest);
+    if (isSameAddress(this.#chosenPrimary, newest.primary)) {
+      this.#chosenEpoch = Math.max(this.#chosenEpoch, newest.epoch);
+    }
+    this.#lastReport = newest;
+  }
+
+  /**
+   * When the reported primary changes, the other servers' claims to be the primary become stale. A claim stays stale
+   * until its server reports that it is a replica.
+   */
+  #supersede({ primary }: SentinelReport): void {
+    const previous = this.#lastReport?.primary;
+    if (previous !== undefined && !isSameAddress(previous, primary)) {
+      for (const server of this.#claims) this.#staleClaims.add(server);
+      this.#staleClaims.add(formatRedisAddress(previous));
+    }
+    this.#staleClaims.delete(formatRedisAddress(primary));
+    for (const server of this.#promoting) this.#staleClaims.delete(server);
+    const known = new Set(this.candidates.map(formatRedisAddress));
+    for (const servers of [this.#claims, this.#staleClaims]) {
+      for (const server of servers) if (!known.has(server)) servers.delete(server);
+    }
+  }
+
+  recordRole(server: string, role: ServerRole): void {
+    this.#roles.set(server, role);
+    if (role === 'primary') this.#claims.add(server);
+    else if (role === 'replica') {
+      this.#claims.delete(server);
+      this.#staleClaims.delete(server);
+    }
+  }
+
+  beginSearch(now: MonotonicMs): void {
+    this.#searchStartedAt = now;
+    this.clearRoles();
+  }
+
+  clearRoles(): void {
+    this.#roles.clear();
+  }
+
+  /** The report with the highest epoch among the responding Sentinels. */
+  get newest(): SentinelReport | null {
+    let newest: SentinelReport | null = null;
+    for (const report of this.#reports.values()) {
+      if (newest === null || isNewer(report, newest)) newest = report;
+    }
+    return newest;
+  }
+
+  get isFailingOver(): boolean {
+    return this.#failovers.length > 0;
+  }
+
+  /** Failovers from an older configuration are ignored, because they can no longer win votes. */
+  get #failovers(): SentinelReport[] {
+    const { newest } = this;
+    return [...this.#reports.values()].filter(
+      ({ isFailingOver, epoch, primary }) =>
+        isFailingOver && epoch === newest?.epoch && isSameAddress(primary, newest.primary),
+    );
+  }
+
+  /** The replicas selected for promotion. */
+  get #promoting(): Set<string> {
+    const promoting = this.#failovers.map((report) => report.promoting);
+    return new Set(promoting.filter((server) => server !== null).map(formatRedisAddress));
+  }
+
+  /** The servers to poll for their role, with the reported primaries first. */
+  get candidates(): HostPort[] {
+    const known = new Map<string, HostPort>();
+    const reports = this.#reports.size > 0 ? [...this.#reports.values()] : [this.#lastReport];
+    for (const report of reports) {
+      if (report !== null) known.set(formatRedisAddress(report.primary), report.primary);
+    }
+    const max = known.size + REPLICAS_MAX;
+    for (const replica of reports.flatMap((report) => report?.replicas ?? [])) {
+      if (known.size < max) known.set(formatRedisAddress(replica), replica);
+    }
+    return [...known.values()];
+  }
+
+  /** Returns the primary, or null if the evidence is inconclusive. */
+  choose(now: MonotonicMs): HostPort | null {
+    const report = this.newest ?? this.#lastReport;
+    if (report === null) return null;
+    const reported = report.primary;
+    const role = this.#roles.get(formatRedisAddress(reported));
+    const promoted = this.#findPromoted(reported);
+    const isLate = now - this.#searchStartedAt >= PRIMARY_REPLY_TIMEOUT_MS;
+    const retained = this.#findUnreportedPrimary(report);
+    if (retained !== null) {
+      const retainedRole = this.#roles.get(formatRedisAddress(retained));
+      if (retainedRole === 'primary') return retained;
+      if (retainedRole === undefined && !isLate) return null;
+    }
+    if (this.isFailingOver) {
+      if (promoted !== null) return promoted;
+      const hasResponded = (server: HostPort) => this.#roles.has(formatRedisAddress(server));
+      if (!isLate && !this.candidates.every(hasResponded)) return null;
+    }
+    if (role === 'primary') return reported;
+    return role !== undefined || isLate ? promoted : null;
+  }
+
+  /** Makes `chosen` the current primary, which only newer reports can override. */
+  commit(chosen: HostPort, now: MonotonicMs): void {
+    this.#chosenPrimary = chosen;
+    this.#agreedAt = now;
+    this.#chosenEpoch = this.newest?.epoch ?? this.#chosenEpoch;
+  }
+
+  /** Clears the current primary, regardless of epochs. */
+  clearPrimary(): void {
+    this.#chosenPrimary = null;
+    this.#chosenEpoch = -1;
+  }
+
+  /** True if no Sentinel reports the current primary and no failover is in progress. */
+  get isDisputed(): boolean {
+    const reports = [...this.#reports.values()];
+    const disagrees = ({ primary }: SentinelReport) => !isSameAddress(this.#chosenPrimary, primary);
+    const isKnown = this.#chosenPrimary !== null && reports.length > 0;
+    return isKnown && reports.every(disagrees) && !this.isFailingOver;
+  }
+
+  /**
+   * Returns the reported primary if it differs from the current one and has a newer epoch, or null. Replacing the
+   * Sentinels resets epochs. So the reported primary also qualifies if it claims the role and `isDisputed` has been
+   * true for DISPUTED_MS.
+   */
+  findSuccessor(now: MonotonicMs): HostPort | null {
+    const { newest } = this;
+    if (
+      newest === null ||
+      newest.isFailingOver ||
+      isSameAddress(this.#chosenPrimary, newest.primary)
+    )
+      return null;
+    if (newest.epoch > this.#chosenEpoch) return newest.primary;
+    const isLongDisputed = this.isDisputed && now - this.#agreedAt >= DISPUTED_MS;
+    const role = this.#roles.get(formatRedisAddress(newest.primary));
+    return isLongDisputed && role === 'primary' ? newest.primary : null;
+  }
+
+  /** Returns the primary to switch to, or null to stay. */
+  findNewPrimary(now: MonotonicMs): HostPort | null {
+    const candidate = this.findSuccessor(now) ?? (this.isFailingOver ? this.choose(now) : null);
+    return candidate === null || isSameAddress(this.#chosenPrimary, candidate) ? null : candidate;
+  }
+
+  formatRole(server: HostPort): string {
+    return this.#roles.get(formatRedisAddress(server)) ?? 'no reply yet';
+  }
+
+  /**
+   * Returns the current primary if it was promoted and the Sentinels have yet to report it. The old primary may respond
+   * again if it was only frozen.
+   */
+  #findUnreportedPrimary({ primary, epoch }: SentinelReport): HostPort | null {
+    if (this.#chosenPrimary === null || isSameAddress(this.#chosenPrimary, primary)) return null;
+    return epoch <= this.#chosenEpoch ? this.#chosenPrimary : null;
+  }
+
+  /**
+   * Returns the replica that claims to be the primary, or null if none or several do. If the Sentinels have selected
+   * replicas for promotion, only those are considered.
+   */
+  #findPromoted(reported: HostPort): HostPort | null {
+    const selected = this.#promoting;
+    const promoted = this.candidates.filter((server) => {
+      const node = formatRedisAddress(server);
+      const isSelected = selected.size === 0 || selected.has(node);
+      const isClaimed = this.#roles.get(node) === 'primary' && !this.#staleClaims.has(node);
+      return isClaimed && isSelected && !isSameAddress(reported, server);
+    });
+    return promoted.length === 1 ? (promoted[0] as HostPort) : null;
+  }
+}
+
+/** Within one epoch, a finished failover is newer than one in progress. */
+function isNewer(report: SentinelReport, other: SentinelReport): boolean {
+  if (report.epoch !== other.epoch) return report.epoch > other.epoch;
+  return other.isFailingOver && !report.isFailingOver;
+}
+
+function isSameAddress(address: HostPort | null, other: HostPort): boolean {
+  return address !== null && address.host === other.host && address.port === other.port;
+}

@@ -1,0 +1,142 @@
+/**
+ * Rolls back parts of a group that was split across servers. If one server rejects its part of a request, the readings
+ * from the other servers are rewritten as if nothing was charged, and their hits are refunded asynchronously.
+ *
+ * Each refund is tried once. If it fails, the counter stays too high until its window ends. Concurrency slots are the
+ * exception: see `retrySlotRelease`.
+ */
+import { isConcurrencyWindow } from '../../core/rules/window.ts';
+import type { MonotonicMs } from '../../core/time.ts';
+import { isOver } from '../../core/verdict/reading.ts';
+import {
+  type Charge,
+  type ChargeGroup,
+  ChargePolicy,
+  type CounterStore,
+} from '../../limiter/counter-store.ts';
+import { subtractHits, toReportedCount } from '../count.ts';
+import { createInternalCharge, createInternalGroup } from '../groups.ts';
+
+/** The local clock and the store's clock are each rounded to a millisecond. */
+const CLOCK_ROUNDING_MS = 2;
+
+export class Rollback<Part extends ChargeGroup> {
+  readonly part: Part;
+  /** For each charge, a refund of exactly the hits that it added, which may be 0. */
+  readonly #refunds: readonly Charge[];
+
+  /** Rewrites the part's readings as if it had not been applied. */
+  constructor(part: Part) {
+    this.part = part;
+    this.#refunds = part.charges.map(createRefund);
+    revertReadings(part.charges);
+  }
+
+  get hits(): number {
+    return sumHits(this.#refunds);
+  }
+
+  /**
+   * Returns the refunds for a part that was sent at or after `startedAt`. A refund must not reach the next window, so
+   * it gets a deadline. The current window lasts until at least `startedAt + resetMs`, and the store's clock estimate
+   * may be off by the time since `startedAt`. With an idempotency key (`requestId`), the store checks the window
+   * itself.
+   */
+  createGroups(startedAt: MonotonicMs, now: MonotonicMs): ChargeGroup[] {
+    const { requestId } = this.part;
+    if (requestId !== '') {
+      return [{ ...createInternalGroup(this.#refunds), policy: ChargePolicy.ROLLBACK, requestId }];
+    }
+    const margin = now - startedAt + CLOCK_ROUNDING_MS;
+    return this.#refunds
+      .filter(({ hits }) => hits > 0)
+      .map((charge) => ({
+        ...createInternalGroup([charge]),
+        deadlineMs: startedAt + charge.resetMs - margin,
+      }))
+      .filter(({ deadlineMs }) => deadlineMs > now);
+  }
+}
+
+/** `startedAt` is the earliest time at which the charges may have been applied. */
+export interface RollbackTimes {
+  readonly startedAt: MonotonicMs;
+  readonly now: MonotonicMs;
+}
+
+/** Sends rollbacks and counts their outcomes. */
+export class RollbackSender {
+  refundedHits = 0;
+  /** Hits whose refund was too late for the window, failed, or had an unknown outcome. */
+  lostHits = 0;
+  /** Retries a failed refund if that refund releases concurrency slots. Returns true if it will retry. */
+  retrySlotRelease: ((failed: ChargeGroup) => boolean) | null = null;
+
+  /**
+   * Sends each rollback to the store of its part. Call this before notifying the listener, so that the refunds precede
+   * the caller's next charge.
+   */
+  send<Part extends ChargeGroup>(
+    rollbacks: readonly Rollback<Part>[],
+    { startedAt, now }: RollbackTimes,
+    findStore: (part: Part) => Pick<CounterStore, 'charge'> | undefined,
+  ): void {
+    for (const rollback of rollbacks) {
+      const groups = rollback.createGroups(startedAt, now);
+      // Refunds that are already too late are not sent.
+      this.lostHits += rollback.hits - sumGroupHits(groups);
+      if (groups.length > 0) findStore(rollback.part)?.charge(groups, this);
+    }
+  }
+
+  readonly onComplete = (groups: readonly ChargeGroup[]): void => {
+    for (const group of groups) {
+      if (group.failure === null) this.refundedHits += sumHits(group.charges);
+      else if (this.retrySlotRelease?.(group) !== true) this.lostHits += sumHits(group.charges);
+    }
+  };
+}
+
+/** Returns each counter's count before its first charge. */
+export function collectInitialCounts(charges: readonly Charge[]): Map<string, number> {
+  const counts = new Map<string, number>();
+  for (const { key, before } of charges) if (!counts.has(key)) counts.set(key, before);
+  return counts;
+}
+
+function sumGroupHits(groups: readonly ChargeGroup[]): number {
+  return groups.reduce((sum, { charges }) => sum + sumHits(charges), 0);
+}
+
+function sumHits(charges: readonly Charge[]): number {
+  return charges.reduce((sum, { hits }) => sum + hits, 0);
+}
+
+function createRefund(charge: Charge): Charge {
+  const { limit, hits, isRefund, before, after, resetMs, slot = 0 } = charge;
+  const { window } = limit;
+  // The reading alone does not show whether hits were added. Under a limit without fixed windows (`isMetered`), a
+  // rejected charge reads as if it had been applied. A zero-hit check may too.
+  const wasApplied = !isRefund && hits > 0 && (!window.isMetered || !isOver(charge));
+  const refund = createInternalCharge(charge, limit, wasApplied ? after - before : 0);
+  // A concurrency slot can be released until it expires.
+  const ttlMs = isConcurrencyWindow(window) ? window.lengthMs : resetMs;
+  return { ...refund, isRefund: true, resetMs: ttlMs, slot };
+}
+
+/** Rewrites the readings as if no hits had been added. Refunds in the group stay applied. */
+function revertReadings(charges: readonly Charge[]): void {
+  const counts = collectInitialCounts(charges);
+  for (const charge of charges) {
+    const before = counts.get(charge.key) as number;
+    // Releasing a slot that has expired frees nothing.
+    const refunded = isConcurrencyWindow(charge.limit.window)
+      ? charge.before - charge.after
+      : charge.hits;
+    charge.before = before;
+    const count = charge.isRefund ? subtractHits(before, refunded) : before;
+    charge.after = toReportedCount(count, charge);
+    if (charge.slot !== undefined && !charge.isRefund) charge.slot = 0;
+    counts.set(charge.key, count);
+  }
+}

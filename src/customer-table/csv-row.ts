@@ -1,0 +1,16 @@
+/** Formats CSV whose cells stay text when a spreadsheet opens the file. */
+import { protectCell } from './formula-guard.ts';
+
+/** A number is written as it is. Only strings are protected from being read as formulas. */
+export type CsvRow = readonly (string | number)[];
+
+export function formatCsvRow(cells: CsvRow): string {
+  return cells
+    .map((cell) => (typeof cell === 'number' ? cell : quote(protectCell(cell))))
+    .join(',');
+}
+
+/** Semicolons and tabs are separators in some locales. */
+function quote(text: string): string {
+  return /[,;"\t\r\n]|^\s|\s$/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
+}

@@ -1,0 +1,24 @@
+/** The rows of an export, which an import reads back to the same records. */
+
+export interface ExportedCustomer {
+  readonly descriptor: string;
+  readonly plan: string;
+  readonly limits: readonly { readonly name: string; readonly amount: string }[];
+  readonly billingDay: string;
+  readonly blocked: boolean;
+}
+
+/** IDs are exported as `key=value`, so a spreadsheet cannot turn `00123` or `1e5` into a number. */
+export const EXPORT_TITLES = ['descriptor', 'plan', 'limits', 'billing_day', 'blocked'];
+
+export function toExportRow(customer: ExportedCustomer): string[] {
+  const { descriptor, plan, limits, billingDay, blocked } = customer;
+  return [
+    // The backslashes mark these characters as intended. An import would otherwise trim, skip or reject them.
+    descriptor.replace(/^[^\S ]|^#|\s$|[\ufffd\u200b\p{Cc}]/gu, '\\$&').replace(/^[^=,]+$/, '$&='),
+    plan,
+    limits.map(({ name, amount }) => (name === '' ? amount : `${name}=${amount}`)).join('; '),
+    billingDay,
+    blocked ? 'yes' : 'no',
+  ];
+}

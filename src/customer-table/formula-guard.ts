@@ -1,0 +1,13 @@
+/**
+ * A spreadsheet evaluates a cell that starts with `=`, `+`, `-` or `@`. An export puts an apostrophe in front of such a
+ * cell, and an import removes it. Existing apostrophes get one more, so that the two steps are exact inverses.
+ */
+const FORMULA = /^'*[=+\-@\t\r]/;
+
+export function protectCell(text: string): string {
+  return FORMULA.test(text) ? `'${text}` : text;
+}
+
+export function unprotectCell(text: string): string {
+  return text.startsWith("'") && FORMULA.test(text) ? text.slice(1) : text;
+}

@@ -1,0 +1,144 @@
+/**
+ * The data behind `weir status`, `top` and `tail`. A tail is one `weir tail` client's subscription to sampled
+ * decisions. Replicas of different releases exchange this data as JSON, so field names are fixed: `refused` means
+ * rejected, `isTrial` means shadow mode, and `allows` is a formatted limit such as `1000/hour`.
+ */
+import { type ClusterCalls, mergeClusterCalls } from '../core/cluster-calls.ts';
+import type { DurationMs, WallMs } from '../core/time.ts';
+
+export interface TailFilter {
+  /** Empty for all domains. */
+  readonly domain: string;
+  /** One descriptor must contain all these entries, in any order. An empty value matches any value. */
+  readonly entries: readonly SampledEntry[];
+  readonly only: (typeof TAIL_SELECTORS)[number];
+  readonly perSecond: number;
+}
+
+/** Selects all decisions, rejections, requests with an unmatched descriptor, or degraded responses. */
+export const TAIL_SELECTORS = ['', 'over', 'unmatched', 'degraded'] as const;
+
+export interface SampledEntry {
+  readonly key: string;
+  readonly value: string;
+}
+
+export interface SampledDecision {
+  readonly atMs: WallMs;
+  /** As in the metrics: `ok`, `over_limit`, `shadowed` or `store_error`. */
+  readonly answer: string;
+  readonly domain: string;
+  readonly counters: readonly SampledCounter[];
+}
+
+/** The result for one descriptor. */
+export interface SampledCounter {
+  readonly entries: readonly SampledEntry[];
+  /** `rule`, `name` and `allows` are empty if no rule matches. */
+  readonly rule: string;
+  readonly name: string;
+  readonly allows: string;
+  readonly capacity: number;
+  readonly used: number;
+  readonly isOver: boolean;
+  /** The limit is in shadow mode. */
+  readonly isTrial: boolean;
+  /** Present if the request supplied the limit. Replicas before 0.4.0 omit it. */
+  readonly isFromRequest?: true;
+  /** Why the decision was made without the shared counters, or ''. */
+  readonly degraded: string;
+}
+
+export interface RejectedKey {
+  readonly domain: string;
+  readonly rule: string;
+  readonly entries: readonly SampledEntry[];
+  /** Requests rejected since the last poll. */
+  requests: number;
+}
+
+/**
+ * The active tails by ID. Sampling stops after a few seconds unless this query is sent again, which is called a poll.
+ */
+export interface LiveQuery {
+  readonly tails: Readonly<Record<string, TailFilter>>;
+}
+
+/** What was sampled since the previous poll. */
+export interface LiveSample {
+  /** Absent without a connected Redis Cluster. */
+  readonly clusterCalls?: ClusterCalls | undefined;
+  readonly decisions: Readonly<Record<string, readonly SampledDecision[]>>;
+  /** Per tail, the number of matching decisions that were dropped. */
+  readonly leftOut: Readonly<Record<string, number>>;
+  readonly refused: readonly RejectedKey[];
+}
+
+/** The traffic on one limit. */
+export interface LimitReport {
+  readonly domain: string;
+  readonly rule: string;
+  readonly name: string;
+  readonly allows: string;
+  readonly isTrial: boolean;
+  /** The utilization of the fullest counter in the last 1 to 2 minutes. 1 means at the limit. */
+  readonly full: number;
+  readonly hitsPerSecond: number;
+  readonly refusedPerSecond: number;
+}
+
+export interface ReplicaReport {
+  /** Unique per process start. */
+  readonly id: string;
+  readonly name: string;
+  readonly version: string;
+  readonly startedMs: WallMs;
+  /** A hash of the active limits. */
+  readonly ruleSet: string;
+  /** Why the latest limits were rejected, or ''. */
+  readonly limitsProblem: string;
+  /** Problems with the replication of customer limits and overrides. Release 0.3.0 omits this. */
+  readonly replicationProblems?: readonly string[];
+  /** The Raft role, such as `leader`, or '' outside a quota group. */
+  readonly role: string;
+  /** Empty if the replica is ready. */
+  readonly whyNotReady: string;
+  readonly requestsPerSecond: number;
+  readonly refusedPerSecond: number;
+  /** The fraction of responses made without the shared counters, from 0 to 1. */
+  readonly degraded: number;
+  /** The mean Redis call latency, or null if there were no calls. */
+  readonly redisMs: DurationMs | null;
+  /** Absent without a connected Redis Cluster, and before 0.4.0. */
+  readonly clusterCalls?: ClusterCalls | undefined;
+  readonly limits: readonly LimitReport[];
+  readonly limitsTotal: number;
+  readonly refused: readonly (Omit<RejectedKey, 'requests'> & { readonly perSecond: number })[];
+}
+
+/** Merges the poll results of several workers. */
+export function mergeSamples(
+  tailIds: readonly string[],
+  samples: readonly LiveSample[],
+): LiveSample {
+  const mapTails = <T>(compute: (name: string) => T): Record<string, T> =>
+    Object.fromEntries(tailIds.map((name) => [name, compute(name)]));
+  return {
+    decisions: mapTails((name) => samples.flatMap(({ decisions }) => decisions[name] ?? [])),
+    leftOut: mapTails((name) =>
+      samples.reduce((sum, { leftOut }) => sum + (leftOut[name] ?? 0), 0),
+    ),
+    refused: samples.flatMap(({ refused }) => refused),
+    clusterCalls: mergeClusterCalls(samples.map(({ clusterCalls }) => clusterCalls)),
+  };
+}
+
+/** Applies to each replica's report and to the merged table. */
+const LIMITS_REPORTED_MAX = 20;
+
+/** Ranks limits by rejection rate, then by utilization. */
+export function selectBusiest(limits: readonly LimitReport[]): LimitReport[] {
+  return limits
+    .toSorted((a, b) => b.refusedPerSecond - a.refusedPerSecond || b.full - a.full)
+    .slice(0, LIMITS_REPORTED_MAX);
+}

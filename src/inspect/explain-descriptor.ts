@@ -1,0 +1,247 @@
+/**
+ * Serves `/explain` on the debug port: the active rule that a descriptor matches, and its current count. Counters are
+ * read with 0 hits, which changes nothing.
+ */
+
+import { formatRoughDuration } from '../core/rough-duration.ts';
+import { type Explanation, explainMatch } from '../core/rules/explain.ts';
+import {
+  explanationToJson,
+  formatExplanation,
+  formatKnownDomains,
+} from '../core/rules/explanation-lines.ts';
+import { formatRuleLimit } from '../core/rules/format-rule-limit.ts';
+import { describeInvalidDescriptor, parseDescriptor } from '../core/rules/parse-descriptor.ts';
+import type { Rule } from '../core/rules/rule.ts';
+import { ANY_DOMAIN } from '../core/rules/rule-set.ts';
+import { formatStartDay } from '../core/rules/start-day.ts';
+import { isConcurrencyWindow } from '../core/rules/window.ts';
+import type { Check } from '../core/verdict/check.ts';
+import { escapeInvisible } from '../core/visible-text.ts';
+import type { ExplainFormat, TextResult } from '../http/replica.ts';
+import type { OverrideSource } from '../limiter/override-source.ts';
+import type { RequestLimitLog } from '../limiter/request-limits.ts';
+import { RULES_MISSING, type RuleSource } from '../limiter/rule-source.ts';
+import { type DayInUse, resolveBillingDays } from './billing-days.ts';
+import { chargeCheck, type DescriptorChecks, findDescriptorChecks } from './descriptor-checks.ts';
+import { type BlockSources, readBlock } from './read-block.ts';
+
+export interface ExplainDependencies extends BlockSources {
+  readonly rules: Pick<RuleSource, 'current'>;
+  readonly overrides: OverrideSource;
+  readonly requestLimits: Pick<RequestLimitLog, 'find'>;
+}
+
+/** `text` is `key=value,key=value`. */
+export async function explainDescriptor(
+  domain: string,
+  text: string,
+  format: ExplainFormat,
+  deps: ExplainDependencies,
+): Promise<TextResult> {
+  const { overrides, requestLimits, isGlobalShadowMode } = deps;
+  const { current } = deps.rules;
+  if (current === null) return { status: 503, lines: [RULES_MISSING] };
+  const parsed = parseDescriptor(text);
+  if (parsed === null) return buildBadRequest(describeInvalidDescriptor(text));
+  const rules = current.domains.get(domain);
+  if (rules === undefined) {
+    const { brokenDomains, domains } = current;
+    if (brokenDomains.has(domain) && domain !== ANY_DOMAIN) {
+      return buildBadRequest(
+        `the domain '${domain}' has no active limits, because its files are invalid`,
+      );
+    }
+    const others = formatKnownDomains(new Set(domains.keys()));
+    return buildBadRequest(`no active limits file defines the domain '${domain}'${others}`);
+  }
+  const override = overrides.find(domain);
+  const { descriptor, inferred } = await resolveBillingDays(rules, parsed, override, deps.store);
+  const explanation = explainMatch(rules, descriptor);
+  const found = await findDescriptorChecks(rules, descriptor, override, requestLimits);
+  const read = (checks: readonly Check[]): Promise<(Count | null)[]> =>
+    Promise.all(checks.map((check) => readCount(check, deps)));
+  const [counts, requestLimitCounts] = await Promise.all([
+    read(found.fromFile),
+    read(found.isRequestIgnored ? [] : found.fromRequests),
+  ]);
+  if (format === 'json') {
+    const object = buildJson(explanation, counts, requestLimitCounts, found);
+    // The escapes that make control characters visible are also valid in JSON strings.
+    return { status: 200, lines: JSON.stringify(object, null, 2).split('\n').map(escapeInvisible) };
+  }
+  const lines = [
+    ...describeEffectiveLimits(found, explanation, override?.forced ?? null),
+    ...formatExplanation(explanation, rules, formatFailureMode),
+  ];
+  for (const { check, failure, blockedSeconds } of counts.filter((count) => count !== null)) {
+    const label = counts.length === 1 ? '' : ` of ${check.rule?.path}`;
+    lines.push(`count${label}: ${formatCount(check, failure)}`);
+    lines.push(...describeBlock(label, check, blockedSeconds));
+    const changed = describeOverride(check, explanation);
+    if (changed !== null) lines.push(`override${label}: ${changed}`);
+  }
+  lines.push(...describeRequestLimits(found, requestLimitCounts, counts));
+  lines.push(...inferred.map(describeDayInUse));
+  if (found.isCustomerBlocked) lines.push('the customer is blocked: every request is rejected');
+  const forced = override?.forced ?? null;
+  if (forced !== null)
+    lines.push(`override: the domain is ${forced}, which takes precedence over the above`);
+  if (isGlobalShadowMode && counts.length > 0)
+    lines.push('SHADOW_MODE is on: no request is rejected');
+  return { status: 200, lines: lines.map(escapeInvisible) };
+}
+
+/**
+ * Request-supplied limits come first, because a request that supplies a limit is not subject to the limits file's
+ * limits.
+ */
+function buildJson(
+  explanation: Explanation,
+  counts: readonly (Count | null)[],
+  requestLimitCounts: readonly (Count | null)[],
+  { failure, isCustomerBlocked }: DescriptorChecks,
+): object {
+  const suppliedLimits = requestLimitCounts.flatMap((count) =>
+    count === null ? [] : [{ rule: count.check.rule as Rule, counterKey: count.check.key }],
+  );
+  const all = { ...explanation, limits: [...suppliedLimits, ...explanation.limits] };
+  const objects = [...requestLimitCounts, ...counts].map((count) => toCountJson(count, all));
+  return {
+    ...explanationToJson(all, formatFailureMode, objects),
+    ...(isCustomerBlocked && { customerBlocked: true }),
+    ...(failure !== null && { requestLimitsFailure: failure }),
+  };
+}
+
+function describeDayInUse({ key, days }: DayInUse): string {
+  const [first, ...others] = days.map(formatStartDay);
+  const line = `billing day: ${first}, inferred from the usage`;
+  if (others.length === 0) return line;
+  return `${line}; also in use: ${others.join(', ')} (add ${key}=DAY to the descriptor to select one)`;
+}
+
+function describeRequestLimits(
+  { fromRequests, isRequestIgnored, failure }: DescriptorChecks,
+  requestLimitCounts: readonly (Count | null)[],
+  fileCounts: readonly (Count | null)[],
+): string[] {
+  if (failure !== null) {
+    const isReported = fileCounts.some((count) => count?.failure?.startsWith(UNKNOWN_COUNT_PREFIX));
+    return isReported
+      ? []
+      : [`count of request-supplied limits: ${UNKNOWN_COUNT_PREFIX}${failure}`];
+  }
+  return fromRequests.flatMap((check, index) => {
+    const limit = `request-supplied limit: ${formatRuleLimit(check.rule as Rule)}`;
+    if (isRequestIgnored) return [`${limit}, ignored: the override is enforced instead`];
+    return [
+      `${limit}, replaces the above for requests that supply it`,
+      `counter: ${check.key}`,
+      `count of the request-supplied limit: ${formatCount(check, requestLimitCounts[index]?.failure ?? null)}`,
+      ...describeBlock('', check, requestLimitCounts[index]?.blockedSeconds),
+    ];
+  });
+}
+
+function describeBlock(label: string, { rule }: Check, seconds = 0): string[] {
+  if (seconds === 0) return [];
+  const effect =
+    rule?.shadowMode === true ? ', but in shadow mode' : '; weir counter reset lifts it';
+  return [`block${label}: ends in ${formatRoughDuration(seconds)}${effect}`];
+}
+
+/** Leads the explanation if the limits that apply are not those of the file, which the rest describes. */
+function describeEffectiveLimits(
+  { fromFile, isCustomerBlocked }: DescriptorChecks,
+  explanation: Explanation,
+  forced: string | null,
+): string[] {
+  const rules = fromFile.flatMap(({ rule }) => (rule === null || rule.unlimited ? [] : [rule]));
+  if (rules.length === 0) return [];
+  if (forced === 'open' || forced === 'closed') return [`effective limit: the domain is ${forced}`];
+  if (isCustomerBlocked) return ['effective limit: the customer is blocked'];
+  if (fromFile.every((check) => describeOverride(check, explanation) === null)) return [];
+  const limits = rules.map(
+    (rule) => `${formatRuleLimit(rule)}${rules.length > 1 ? ` (${rule.name || rule.path})` : ''}`,
+  );
+  return [`effective limit: ${limits.join(', ')}, after overrides and the customer's record`];
+}
+
+/** Describes the limit as an operator has changed it. Returns null if it is unchanged. */
+function describeOverride({ rule }: Check, { limits }: Explanation): string | null {
+  return rule === null || limits.some((limit) => limit.rule === rule)
+    ? null
+    : formatRuleLimit(rule);
+}
+
+function buildBadRequest(message: string): TextResult {
+  return { status: 400, lines: [escapeInvisible(message)] };
+}
+
+function formatFailureMode({ limit }: Rule): string {
+  return limit.failureMode;
+}
+
+interface Count {
+  /** The check holds the counter's reading unless `failure` is set. */
+  readonly check: Check;
+  readonly failure: string | null;
+  /** The time until the counter's block ends. Absent or 0 if there is none. */
+  readonly blockedSeconds?: number;
+}
+
+const UNKNOWN_COUNT_PREFIX = 'not known, ';
+/**
+ * Shown instead of the count of a `quota: leased` limit, because reading it would make this replica acquire a share of
+ * the quota.
+ */
+const LEASED_NOTE = 'leased to the replicas, see /leases';
+
+/** Returns null if the check has no counter. */
+async function readCount(check: Check, sources: BlockSources): Promise<Count | null> {
+  if (check.key === '') return null;
+  if (check.limit.isLeased) return { check, failure: LEASED_NOTE };
+  const [countError, block] = await Promise.all([
+    chargeCheck(check, sources.store),
+    readBlock(check, sources),
+  ]);
+  const error = countError ?? block.error;
+  if (error !== null) return { check, failure: `${UNKNOWN_COUNT_PREFIX}${error}` };
+  return { check, failure: null, blockedSeconds: Math.ceil(block.remainingMs / 1000) };
+}
+
+function computeRemaining({ after, left, limit }: Check): number {
+  return Math.max(0, left < 0 ? limit.capacity - after : left);
+}
+
+function formatCount(check: Check, failure: string | null): string {
+  if (failure !== null) return failure;
+  const { after, resetSeconds, limit } = check;
+  const exhausted = computeRemaining(check) > 0 ? '' : formatExhausted(check);
+  if (isConcurrencyWindow(limit.window)) return `${after} in flight${exhausted}`;
+  const resetLabel = limit.window.isMetered ? 'the full quota is available' : 'the window ends';
+  return `${after}${exhausted}, ${resetLabel} in ${formatRoughDuration(resetSeconds)}`;
+}
+
+function toCountJson(count: Count | null, explanation: Explanation): object | null {
+  if (count === null) return null;
+  const { check, failure, blockedSeconds = 0 } = count;
+  const override = describeOverride(check, explanation);
+  const overridden = override === null ? {} : { override };
+  if (failure !== null) return { count: null, countFailure: failure, ...overridden };
+  const { after, resetSeconds } = check;
+  const blocked = blockedSeconds === 0 ? {} : { remaining: 0, blockedSeconds };
+  return {
+    count: after,
+    remaining: computeRemaining(check),
+    resetSeconds,
+    ...blocked,
+    ...overridden,
+  };
+}
+
+/** A limit in shadow mode must not be mistaken for the cause of a rejection. */
+function formatExhausted({ rule }: Check): string {
+  return rule?.shadowMode === true ? ', used up but in shadow mode' : ', used up';
+}

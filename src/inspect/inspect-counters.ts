@@ -1,0 +1,212 @@
+/** Reads the counters of one descriptor, and credits them (subtracts hits), for `weir counter`. */
+
+import { createInvalidError, createNotFoundError } from '../core/operation-error.ts';
+import type { DomainRules } from '../core/rules/domain-rules.ts';
+import { formatRuleLimit } from '../core/rules/format-rule-limit.ts';
+import { formatDescriptor } from '../core/rules/parse-descriptor.ts';
+import { createDescriptor, type Descriptor } from '../core/rules/request.ts';
+import { getListedPath, type Rule } from '../core/rules/rule.ts';
+import { formatStartDay, normalizeStartDay } from '../core/rules/start-day.ts';
+import type { Check } from '../core/verdict/check.ts';
+import type { CounterQuery, CounterReading } from '../http/replica.ts';
+import { getBlockMs } from '../limiter/blocks/block-marker.ts';
+import type { CounterStore } from '../limiter/counter-store.ts';
+import type { OverrideSource } from '../limiter/override-source.ts';
+import type { RequestLimitLog } from '../limiter/request-limits.ts';
+import { RULES_MISSING, type RuleSource } from '../limiter/rule-source.ts';
+import { wallNow } from '../runtime/clocks.ts';
+import { type DayInUse, resolveBillingDays } from './billing-days.ts';
+import { chargeCheck, findDescriptorChecks } from './descriptor-checks.ts';
+import { type BlockSources, liftBlock, readBlock } from './read-block.ts';
+
+export interface CounterSources extends BlockSources {
+  readonly rules: Pick<RuleSource, 'current'>;
+  readonly overrides: OverrideSource;
+  readonly requestLimits: Pick<RequestLimitLog, 'find'>;
+}
+
+/** Returns one reading for each limit. Throws an OperationError if there is no such limit. */
+export async function inspectCounters(
+  { domain, entries, limit, credit }: CounterQuery,
+  sources: CounterSources,
+): Promise<readonly CounterReading[]> {
+  const { overrides, requestLimits } = sources;
+  const { current } = sources.rules;
+  if (current === null) throw createNotFoundError(RULES_MISSING);
+  const rules = current.domains.get(domain);
+  if (rules === undefined)
+    throw createNotFoundError(`domain: no active limits file defines '${domain}'`);
+  const override = overrides.find(domain);
+  const requested = createDescriptor(entries);
+  const { descriptor, inferred } = await resolveBillingDays(
+    rules,
+    requested,
+    override,
+    sources.store,
+  );
+  if (credit > 0) checkUnambiguous(inferred);
+  const found = await findDescriptorChecks(rules, descriptor, override, requestLimits);
+  // While an override replaces a request-supplied limit, that limit's counter is not shown. It is still credited,
+  // because the limit applies again when the override ends.
+  const fromRequests = found.isRequestIgnored && credit === 0 ? [] : found.fromRequests;
+  const counted = [...fromRequests, ...found.fromFile].filter(({ key }) => key !== '');
+  const lookupFailureReadings =
+    found.failure === null ? [] : [buildLookupFailureReading(found.failure)];
+  const text = formatDescriptor(entries);
+  if (counted.length === 0 && lookupFailureReadings.length > 0) return lookupFailureReadings;
+  if (counted.length === 0)
+    throw createNotFoundError(`descriptor: '${text}' has no limit in the domain '${domain}'`);
+  const selected = counted.filter(
+    ({ rule }) => limit === '' || [rule?.name, getListedPath(rule as Rule)].includes(limit),
+  );
+  if (selected.length === 0) {
+    const names = counted.map(({ rule }) => rule?.name || getListedPath(rule as Rule)).join(', ');
+    throw createNotFoundError(
+      `limit: '${text}' has no limit named '${limit}'; available: ${names}`,
+    );
+  }
+  // A request-supplied limit can share its counter with a limit from the limits file. That counter must not be credited
+  // twice.
+  const distinct = selected.filter(
+    (check) => credit === 0 || !selected.some((other) => sharesRequestCounter(check, other)),
+  );
+  const readings = await Promise.all(
+    distinct.map(async (check) => {
+      // The counter is credited first. Otherwise a request could find it exhausted, and start a new block.
+      const reading = {
+        ...(await readCounter(check, credit, sources.store)),
+        ...(found.isCustomerBlocked && { isCustomerBlocked: true }),
+        ...findBillingDay(check, rules, descriptor),
+      };
+      return addBlock(reading, check, credit === Infinity, sources);
+    }),
+  );
+  // A limit in shadow mode has its own block, even if it shares its counter.
+  const sharing = selected.filter((check) => !distinct.includes(check) && getBlockMs(check) > 0);
+  if (credit === Infinity) await Promise.all(sharing.map((check) => liftBlock(check, sources)));
+  // If no counter could be read, the readings already report the outage.
+  return readings.every(({ error }) => error !== null)
+    ? readings
+    : [...readings, ...lookupFailureReadings];
+}
+
+/** Adds the counter's block to its reading, and lifts the block if `shouldLift` is set. */
+async function addBlock(
+  reading: CounterReading,
+  check: Check,
+  shouldLift: boolean,
+  sources: BlockSources,
+): Promise<CounterReading> {
+  if (reading.error !== null) return reading;
+  const { remainingMs: blockedMs, error } = await readBlock(check, sources);
+  if (error !== null)
+    return { ...reading, error, isOutcomeUnknown: reading.after < reading.before };
+  if (blockedMs === 0) return reading;
+  const liftError = shouldLift ? await liftBlock(check, sources) : null;
+  if (liftError === null) return { ...reading, blockedMs, isBlockLifted: shouldLift };
+  const message = `cannot lift the block: ${liftError}`;
+  return { ...reading, blockedMs, error: message, isOutcomeUnknown: true };
+}
+
+function checkUnambiguous(inferred: readonly DayInUse[]): void {
+  const ambiguous = inferred.find(({ days }) => days.length > 1);
+  if (ambiguous === undefined) return;
+  const days = ambiguous.days.map(formatStartDay).join(', ');
+  throw createInvalidError(
+    `the customer has usage under several billing days (${days}): add ${ambiguous.key}=DAY to the descriptor`,
+  );
+}
+
+/** Returns the day that the customer's record or an entry gives the check's limit. */
+function findBillingDay(
+  { rule }: Check,
+  rules: DomainRules,
+  descriptor: Descriptor,
+): Pick<CounterReading, 'billingDay'> {
+  const { starts } = descriptor;
+  if (starts === undefined) return {};
+  const fileRule = rules
+    .matchEach(createDescriptor(descriptor.entries))
+    .find((check) => check.rule?.path === rule?.path)?.rule;
+  if (!fileRule?.startsOn) return {};
+  const { startsOn, limit } = fileRule;
+  const supplied = starts.entries.find(({ key }) => key === startsOn.key)?.day ?? 0;
+  const { unit } = limit.window;
+  const day = normalizeStartDay(unit, starts.customerDay) || normalizeStartDay(unit, supplied);
+  return day === 0 ? {} : { billingDay: formatStartDay(day) };
+}
+
+function sharesRequestCounter(check: Check, other: Check): boolean {
+  const isSame = check.key === other.key && check.limit.window.id === other.limit.window.id;
+  return isSame && other.rule?.isFromRequest === true && check.rule?.isFromRequest === false;
+}
+
+function buildLookupFailureReading(error: string): CounterReading {
+  const limit = {
+    rule: 'request-supplied limits',
+    name: '',
+    allows: '',
+    capacity: 0,
+    isShadowMode: false,
+  };
+  return {
+    ...limit,
+    isFromRequest: true,
+    before: 0,
+    after: 0,
+    resetMs: 0,
+    creditedCounter: null,
+    error,
+  };
+}
+
+async function readCounter(
+  check: Check,
+  credit: number,
+  store: Pick<CounterStore, 'charge'>,
+): Promise<CounterReading> {
+  const rule = check.rule as Rule;
+  const { name, shadowMode: isShadowMode, limit, isFromRequest } = rule;
+  const { window, capacity, isLeased } = limit;
+  const limitFields = {
+    rule: getListedPath(rule),
+    name,
+    allows: formatRuleLimit(rule),
+    capacity,
+    isShadowMode,
+    isFromRequest,
+  };
+  const emptyReading = { ...limitFields, before: 0, after: 0, resetMs: 0, creditedCounter: null };
+  // Reading a `quota: leased` limit would make this replica acquire a share of the quota.
+  if (isLeased)
+    return { ...emptyReading, error: 'the limit is leased: see /leases on the debug port' };
+  const error = await chargeCheck(check, store);
+  if (error !== null) return { ...emptyReading, error };
+  const { after: before, resetMs } = check;
+  if (credit === 0 || before === 0)
+    return { ...emptyReading, before, after: before, resetMs, error: null };
+  check.hits = Math.min(credit, before);
+  check.isRefund = true;
+  const refundError = await chargeCheck(check, store);
+  if (refundError !== null)
+    return {
+      ...emptyReading,
+      before,
+      after: before,
+      resetMs,
+      error: refundError,
+      isOutcomeUnknown: true,
+    };
+  const untilMs = wallNow() + Math.ceil(check.resetMs);
+  const { key, after } = check;
+  // The over-limit cache holds only fixed windows.
+  const creditedCounter = window.isMetered ? null : { key, untilMs, lengthMs: window.lengthMs };
+  return {
+    ...limitFields,
+    before,
+    after,
+    resetMs: check.resetMs,
+    creditedCounter,
+    error: null,
+  };
+}

@@ -1,0 +1,33 @@
+/** A hash of the active rules, by which replicas can be compared. It is computed in the background after each load. */
+import { createHash } from 'node:crypto';
+import type { RuleSet } from '../core/rules/rule-set.ts';
+import { yieldToEventLoop } from '../telemetry/page-text.ts';
+import { formatDomainLines } from './rule-lines.ts';
+
+/** The hash is exported as a Prometheus value, which is a double and holds 48 bits exactly. */
+const HASH_BYTES = 6;
+/** Takes about 0.5 ms. */
+const SLICE_LINES = 500;
+
+export class RuleSetHash {
+  /** The last completed hash, or 0 before the first. */
+  value = 0;
+  #latest: RuleSet | null = null;
+
+  async update(set: RuleSet): Promise<void> {
+    this.#latest = set;
+    const hash = createHash('sha256');
+    let count = 0;
+    // Sorted, because the map's order depends on the order of loads.
+    for (const domain of [...set.domains.keys()].toSorted()) {
+      for (const line of formatDomainLines(set, domain)) {
+        hash.update(`${line}\n`);
+        count += 1;
+        if (count % SLICE_LINES !== 0) continue;
+        await yieldToEventLoop();
+        if (this.#latest !== set) return;
+      }
+    }
+    this.value = hash.digest().readUIntBE(0, HASH_BYTES);
+  }
+}

@@ -1,0 +1,50 @@
+/** Compiles validated limits files as the service does with default settings. */
+
+import { mergeDomainSettings, type ParsedLimits } from '../config/parsed-limits.ts';
+import { RuleStats } from '../core/counting/rule-stats.ts';
+import { DomainCompiler, type DomainRules } from '../core/rules/domain-rules.ts';
+import { createExactKeyFormat, type KeyFormat } from '../core/rules/key-format.ts';
+import type { DescriptorConfig } from '../core/rules/limits-file.ts';
+import { EPOCH_CALENDAR } from '../core/rules/window.ts';
+
+/** The default of the setting. */
+export const NEAR_LIMIT_RATIO = 0.8;
+
+export interface CompiledDomain {
+  readonly rules: DomainRules;
+  /** In file order. */
+  readonly descriptors: readonly DescriptorConfig[];
+}
+
+export type Domains = ReadonlyMap<string, CompiledDomain>;
+
+/** The files must be valid. Files of one domain are merged in the order given. */
+export function compileDomains(files: readonly ParsedLimits[]): Domains {
+  const byDomain = new Map<string, ParsedLimits[]>();
+  for (const file of files) {
+    const name = file.domain ?? '';
+    byDomain.set(name, [...(byDomain.get(name) ?? []), file]);
+  }
+  return new Map(
+    [...byDomain].map(([domain, domainFiles]) => [domain, compileChecked(domain, domainFiles)]),
+  );
+}
+
+/** `files` must be valid and belong to `domain`. */
+export function compileChecked(
+  domain: string,
+  files: readonly ParsedLimits[],
+  keyFormat: KeyFormat = createExactKeyFormat(''),
+): CompiledDomain {
+  const compiler = new DomainCompiler(domain, {
+    keyFormat,
+    calendar: EPOCH_CALENDAR,
+    nearLimitRatio: NEAR_LIMIT_RATIO,
+    bindStats: () => new RuleStats(),
+    failureMode: 'error',
+    bindCallerSuppliedStats: () => new RuleStats(),
+  });
+  const descriptors = files.flatMap(({ config }) => config?.descriptors ?? []);
+  for (const descriptor of descriptors) compiler.add(descriptor);
+  return { rules: compiler.finish(mergeDomainSettings(files)), descriptors };
+}

@@ -1,0 +1,105 @@
+/** Counts the customers whose plan a change to a domain's limits alters, and those whose record it voids. */
+import { findCustomerRules, findIneffectiveParts } from '../core/customers/customer-change.ts';
+import {
+  type CustomerRecord,
+  describeCustomerRecord,
+  EMPTY_RECORD,
+  numberAppliesTo,
+  resolveRecordRequests,
+} from '../core/customers/customer-record.ts';
+import type { DomainRules } from '../core/rules/domain-rules.ts';
+import { parseDescriptor } from '../core/rules/parse-descriptor.ts';
+import type { Rule } from '../core/rules/rule.ts';
+import { applyLimitChange } from '../overrides/overridden-limits.ts';
+import { type PlanChange, pairLimits } from './compare-plans.ts';
+import { NEAR_LIMIT_RATIO } from './compile-checked.ts';
+
+/** Part of the JSON output of `weir diff`. */
+export interface VoidedCustomerLimit {
+  readonly domain: string;
+  /** What loses its effect, and why. */
+  readonly text: string;
+  customers: number;
+  /** The descriptor of one of the customers. */
+  readonly example: string;
+}
+
+/** Every customer may have a different number. Further findings share one entry. */
+const FINDINGS_MAX = 50;
+
+export class CustomerImpact {
+  readonly #domain: string;
+  readonly #old: DomainRules | undefined;
+  readonly #next: DomainRules | undefined;
+  /** By plan and limit path. */
+  readonly #planCustomers = new Map<string, number>();
+  /** By text. */
+  readonly #voided = new Map<string, VoidedCustomerLimit>();
+
+  constructor(domain: string, old: DomainRules | undefined, next: DomainRules | undefined) {
+    this.#domain = domain;
+    this.#old = old;
+    this.#next = next;
+  }
+
+  get voided(): VoidedCustomerLimit[] {
+    return [...this.#voided.values()].sort(
+      (a, b) => b.customers - a.customers || a.text.localeCompare(b.text),
+    );
+  }
+
+  countCustomers({ plan, path }: Pick<PlanChange, 'plan' | 'path'>): number {
+    return this.#planCustomers.get(`${plan} ${path}`) ?? 0;
+  }
+
+  add(descriptor: string, record: CustomerRecord): void {
+    const entries = parseDescriptor(descriptor)?.entries ?? [];
+    const old = findCustomerRules(this.#old, entries);
+    const next = findCustomerRules(this.#next, entries);
+    for (const [before, after] of record.plan === '' ? [] : pairLimits(old, next)) {
+      const hasOwnNumber = (rule: Rule | undefined): boolean =>
+        rule === undefined || record.numbers.some((number) => numberAppliesTo(number, rule));
+      if (hasOwnNumber(before) && hasOwnNumber(after)) continue;
+      const key = { plan: record.plan, path: (before ?? after)?.path ?? '' };
+      this.#planCustomers.set(`${key.plan} ${key.path}`, this.countCustomers(key) + 1);
+    }
+    const findings = splitRecord(record).flatMap((part) => {
+      const [cause] = findIneffectiveParts(part, next);
+      if (cause === undefined || findIneffectiveParts(part, old).length > 0) return [];
+      const name = part.isBlocked ? 'a block' : describeCustomerRecord(part);
+      return `${name} would lose its effect (${cause})`;
+    });
+    const isListed = (text: string): boolean =>
+      this.#voided.has(text) || this.#voided.size < FINDINGS_MAX;
+    const texts = findings.map((text) =>
+      isListed(text) ? text : 'other customer limits would lose their effect',
+    );
+    for (const text of new Set(texts)) {
+      const entry = this.#voided.get(text) ?? {
+        domain: this.#domain,
+        text,
+        customers: 0,
+        example: descriptor,
+      };
+      entry.customers += 1;
+      this.#voided.set(text, entry);
+    }
+  }
+}
+
+/** Returns the rule with the limit that the customer gets, which is 0 while the customer is blocked. */
+export function applyRecord(record: CustomerRecord, rule: Rule): Rule {
+  const requests = record.isBlocked ? 0 : resolveRecordRequests(record, rule);
+  if (requests === null) return rule;
+  return applyLimitChange(rule, { kind: 'limit', rule: rule.path, requests }, NEAR_LIMIT_RATIO);
+}
+
+/** Returns one record for each field that is set. */
+function splitRecord({ plan, numbers, billingDay, isBlocked }: CustomerRecord): CustomerRecord[] {
+  return [
+    ...(isBlocked ? [{ isBlocked }] : []),
+    ...(plan === '' ? [] : [{ plan }]),
+    ...numbers.map((number) => ({ numbers: [number] })),
+    ...(billingDay === '' ? [] : [{ billingDay }]),
+  ].map((part) => ({ ...EMPTY_RECORD, ...part }));
+}

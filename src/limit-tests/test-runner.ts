@@ -1,0 +1,213 @@
+/**
+ * Runs one user-written test of a limits file against the real limiter, with empty in-memory counters and a clock that
+ * only the test advances.
+ */
+import { RuleStats } from '../core/counting/rule-stats.ts';
+import { applyCustomerChange, findCustomerRules } from '../core/customers/customer-change.ts';
+import {
+  type CustomerRecord,
+  EMPTY_RECORD,
+  formatCustomerRecord,
+} from '../core/customers/customer-record.ts';
+import { OperationError } from '../core/operation-error.ts';
+import { formatRuleLimit } from '../core/rules/format-rule-limit.ts';
+import { formatDescriptor } from '../core/rules/parse-descriptor.ts';
+import type { Descriptor, RateLimitRequest } from '../core/rules/request.ts';
+import type { Rule } from '../core/rules/rule.ts';
+import type { RuleSet } from '../core/rules/rule-set.ts';
+import type { WallMs } from '../core/time.ts';
+import { Code } from '../core/verdict/response.ts';
+import { MemoryCounterStore } from '../counters/memory/memory-counter-store.ts';
+import { Blocks } from '../limiter/blocks/blocks.ts';
+import { BrokenDomains } from '../limiter/broken-domains.ts';
+import type { DecisionFailure, DecisionListener } from '../limiter/decide.ts';
+import { Decision } from '../limiter/decision.ts';
+import { Limiter, type LimiterOptions } from '../limiter/limiter.ts';
+import { match } from '../limiter/match.ts';
+import type { Observer } from '../limiter/observer.ts';
+import { ActiveOverrides } from '../overrides/active-overrides.ts';
+import { listLimitNames } from '../overrides/overridden-limits.ts';
+import { NEAR_LIMIT_RATIO } from './compile-checked.ts';
+import { type Expected, STEP_REQUESTS_MAX, type Step } from './step.ts';
+
+const START_TIME: WallMs = Date.UTC(2026, 0);
+const MISSING_KEY_RESULT = 'refused, because a key in required_keys is missing';
+
+const NOOP_OBSERVER: Observer = {
+  getRuleStats: () => new RuleStats(),
+  getCallerSuppliedStats: () => new RuleStats(),
+  domainNotFound: () => {},
+  ruleNotFound: () => {},
+  storeFailed: () => {},
+  globalShadow: () => {},
+};
+
+/** Uses the service's defaults. */
+function createLimiterOptions(
+  set: RuleSet,
+  overrides: ActiveOverrides,
+  now: () => number,
+): LimiterOptions {
+  return {
+    rules: { current: set },
+    store: new MemoryCounterStore({ now }),
+    overrides,
+    brokenDomains: new BrokenDomains('error'),
+    observer: NOOP_OBSERVER,
+    blockCode: { Blocks },
+    overLimitMonitor: null,
+    overLimitCache: null,
+    monotonicNow: now,
+    wallNow: now,
+    stopsIncrementWhenOver: false,
+    isGlobalShadowMode: false,
+    isGlobalQuotaMode: false,
+    addsMetadata: false,
+    headers: null,
+  };
+}
+
+type Outcome =
+  | { readonly kind: 'passed' }
+  | { readonly kind: 'unlimited' }
+  | { readonly kind: 'refused'; readonly by: readonly Rule[] }
+  | { readonly kind: 'failed'; readonly text: string };
+
+const NO_RESPONSE = { kind: 'failed', text: 'no response' } as Outcome;
+
+export class TestRunner {
+  readonly #domain: string;
+  readonly #options: LimiterOptions;
+  readonly #limiter: Limiter;
+  readonly #overrides: ActiveOverrides;
+  /** By descriptor. */
+  readonly #records = new Map<string, CustomerRecord>();
+  #now = START_TIME;
+
+  constructor(domain: string, set: RuleSet) {
+    this.#domain = domain;
+    const now = (): number => this.#now;
+    this.#overrides = new ActiveOverrides({
+      nearLimitRatio: NEAR_LIMIT_RATIO,
+      wallNow: now,
+      monotonicNow: now,
+    });
+    this.#options = createLimiterOptions(set, this.#overrides, now);
+    this.#limiter = new Limiter(this.#options);
+  }
+
+  /** Returns null if the step passes, and otherwise a description of the failure. */
+  run(step: Step): string | null {
+    if (step.kind === 'wait') {
+      this.#now += step.ms;
+      return null;
+    }
+    if (step.kind === 'at') {
+      const now = new Date(this.#now).toISOString().slice(0, 19).replace('T', ' ');
+      if (step.at < this.#now) return `is in the past: the test clock is already at ${now} UTC`;
+      this.#now = step.at;
+      return null;
+    }
+    if (step.kind === 'set') return this.#setCustomer(step);
+    const { descriptors, expected } = step;
+    if (expected.kind === 'any') {
+      this.#send(descriptors);
+      return null;
+    }
+    const actual =
+      expected.kind === 'limited'
+        ? this.#checkMatch(descriptors, expected.by)
+        : this.#checkResponses(descriptors, expected);
+    return actual === null ? null : `got ${actual}`;
+  }
+
+  #setCustomer({ descriptor, change }: Extract<Step, { kind: 'set' }>): string | null {
+    const rules = this.#options.rules.current?.domains.get(this.#domain);
+    const { entries } = rules?.extractStartDays(descriptor, null) ?? descriptor;
+    const key = formatDescriptor(entries);
+    try {
+      const before = this.#records.get(key) ?? EMPTY_RECORD;
+      const record = applyCustomerChange(before, change, findCustomerRules(rules, entries));
+      this.#records.set(key, record);
+      this.#overrides.setCustomerLimits(this.#domain, [[entries, formatCustomerRecord(record)]]);
+      return null;
+    } catch (error) {
+      if (error instanceof OperationError) return `failed: ${error.message}`;
+      throw error;
+    }
+  }
+
+  #checkMatch(descriptors: readonly Descriptor[], by: string): string | null {
+    const decision = new Decision(this.#buildRequest(descriptors), NOOP_LISTENER, this.#options);
+    const failure = match(decision, this.#overrides.find(this.#domain), this.#options);
+    if (failure !== null) return failure.text;
+    if (decision.isRejectedForMissingKey) return MISSING_KEY_RESULT;
+    const rules = decision.checks.flatMap(({ rule }) => (rule?.unlimited === false ? [rule] : []));
+    const isExpected =
+      by === '' ? rules.length === 0 : rules.some((rule) => listLimitNames(rule).includes(by));
+    if (isExpected) return null;
+    return rules.length === 0 ? 'no limit' : `limited by ${formatRules(rules)}`;
+  }
+
+  #checkResponses(
+    descriptors: readonly Descriptor[],
+    expected: Extract<Expected, { kind: 'passes' | 'refused' }>,
+  ): string | null {
+    const expectsRejection = expected.kind === 'refused';
+    const expectedPasses = expectsRejection ? expected.after : expected.times;
+    for (let passed = 0; passed <= STEP_REQUESTS_MAX; passed += 1) {
+      if (!expectsRejection && passed === expectedPasses) return null;
+      const outcome = this.#send(descriptors);
+      if (outcome.kind === 'failed') return outcome.text;
+      if (outcome.kind === 'unlimited') return 'no limit';
+      if (outcome.kind === 'passed') continue;
+      const { by } = outcome;
+      const name = expectsRejection ? expected.by : '';
+      const isExpectedLimit = name === '' || by.some((rule) => listLimitNames(rule).includes(name));
+      if (expectsRejection && passed === expectedPasses && isExpectedLimit) return null;
+      if (by.length === 0) return MISSING_KEY_RESULT;
+      const prefix = passed === 0 ? '' : `${passed} ${passed === 1 ? 'passes' : 'pass'}, then `;
+      return `${prefix}refused by ${formatRules(by)}`;
+    }
+    return `more than ${STEP_REQUESTS_MAX} pass`;
+  }
+
+  #send(descriptors: readonly Descriptor[]): Outcome {
+    let outcome = NO_RESPONSE;
+    this.#limiter.decide(this.#buildRequest(descriptors), {
+      ...NOOP_LISTENER,
+      decided: (response) => {
+        const { checks, isRejectedForMissingKey } = response as Decision;
+        const exceeded = (isRejectedForMissingKey ? [] : checks).flatMap(({ code, rule }) =>
+          code === Code.OVER_LIMIT && rule !== null ? [rule] : [],
+        );
+        const isLimited = checks.some(({ rule }) => rule?.unlimited === false);
+        if (response.overallCode === Code.OVER_LIMIT) outcome = { kind: 'refused', by: exceeded };
+        else outcome = { kind: isLimited ? 'passed' : 'unlimited' };
+      },
+      failed: ({ text }: DecisionFailure) => {
+        outcome = { kind: 'failed', text };
+      },
+    });
+    return outcome;
+  }
+
+  #buildRequest(descriptors: readonly Descriptor[]): RateLimitRequest {
+    return { domain: this.#domain, descriptors, hitsAddend: 0 };
+  }
+}
+
+const NOOP_LISTENER: DecisionListener = {
+  deadlineMs: 0,
+  requestId: '',
+  decided: () => {},
+  failed: () => {},
+  crashed: (error) => {
+    throw error;
+  },
+};
+
+/** Formats rules as `checkout (5/minute)`. */
+function formatRules(rules: readonly Rule[]): string {
+  return rules.map((rule) => `${rule.name || rule.path} (${formatRuleLimit(rule)})`).join(' and ');
+}

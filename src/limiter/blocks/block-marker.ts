@@ -1,0 +1,52 @@
+/**
+ * How a `block_for` block is stored. Its marker is a token bucket that holds one hit and takes the length of the block
+ * to drain:
+ *
+ *   charge of 1 hit   starts the block, and changes nothing if a block is already running
+ *   charge of 0 hits  reads the time that is left
+ *   refund of 1 hit   lifts the block
+ *
+ * Every store therefore supports blocks, by its own clock and atomically. The bucket's level is the remaining time in
+ * milliseconds, and the key does not contain the length. If a reload raises `block_for`, running blocks keep their end.
+ * If it lowers `block_for`, they are capped at the new length.
+ */
+import type { Rule } from '../../core/rules/rule.ts';
+import { createBlockWindow } from '../../core/rules/window.ts';
+import type { DurationMs } from '../../core/time.ts';
+import type { Check } from '../../core/verdict/check.ts';
+import { createMarkerCharge, createMarkerLimit } from '../markers.ts';
+
+export interface BlockKeyOptions {
+  /** CACHE_KEY_PREFIX, if other processes share the store. */
+  readonly sharedKeyPrefix?: string | undefined;
+  readonly isGlobalShadowMode: boolean;
+}
+
+/** Returns the limit's `block_for`, or 0 if it has none. */
+export function getBlockMs({ rule }: Check): DurationMs {
+  return rule?.options.blockMs ?? 0;
+}
+
+export function isShadowBlock(check: Check, { isGlobalShadowMode }: BlockKeyOptions): boolean {
+  return isGlobalShadowMode || (check.rule as Rule).shadowMode;
+}
+
+/**
+ * Blocks in shadow mode have their own keys, so that they never lock a client out when the limit becomes enforced. The
+ * window is part of the key because envoyproxy/ratelimit's counter keys lack it.
+ */
+export function buildBlockKey(check: Check, options: BlockKeyOptions): string {
+  const { sharedKeyPrefix: prefix = '' } = options;
+  const kind = isShadowBlock(check, options) ? 'shadow-block' : 'block';
+  return `${prefix}${kind},${check.limit.window.id},${check.key.slice(prefix.length)}`;
+}
+
+export function createBlockCharge(key: string, lengthMs: DurationMs, hits: 0 | 1): Check {
+  const limit = createMarkerLimit({ capacity: 1, window: createBlockWindow(lengthMs) });
+  return createMarkerCharge({ key, limit, hits });
+}
+
+/** Returns how long the block lasts after a successful charge, or 0 if there is none. */
+export function readRemainingMs({ after, resetMs }: Check): DurationMs {
+  return after > 0 ? resetMs : 0;
+}

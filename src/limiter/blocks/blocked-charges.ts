@@ -1,0 +1,138 @@
+/** Determines which checks of a request can be blocked, and what a block does to the request's charges. */
+import { HITS_UNSET } from '../../core/rules/request.ts';
+import type { Rule } from '../../core/rules/rule.ts';
+import type { DurationMs } from '../../core/time.ts';
+import type { Check } from '../../core/verdict/check.ts';
+import { isCustomerBlocked } from '../blocked-customers.ts';
+import { getRequestedHits, isLimited } from '../costs.ts';
+import type { Decision } from '../decision.ts';
+import { isConcurrencyCheck, isSlotRelease } from '../in-flight.ts';
+import type { PaymentMarkers } from '../payment-markers.ts';
+import { type BlockKeyOptions, buildBlockKey, getBlockMs, isShadowBlock } from './block-marker.ts';
+
+/** A check whose limit has `block_for`, and the state of its counter's block. */
+export interface Blockable {
+  readonly check: Check;
+  /** The position in `Decision.checks`. */
+  readonly index: number;
+  /** The key of the block's marker. */
+  readonly key: string;
+  readonly isShadow: boolean;
+  /** How long the block lasts, or 0 if the counter is not blocked. */
+  remainingMs: DurationMs;
+  /** Where `remainingMs` is from: the store, this process's memory if the store failed, or that memory during overload. */
+  source: 'store' | 'local' | 'overload';
+}
+
+/**
+ * Returns the checks with `block_for`, or null if there are none. Blocks do not apply to refunds, to end-of-stream
+ * calls, or to a request that is rejected for a missing key.
+ */
+export function listBlockable(decision: Decision, options: BlockKeyOptions): Blockable[] | null {
+  const { checks, descriptors, isRejectedForMissingKey } = decision;
+  let blockable: Blockable[] | null = null;
+  for (let index = 0; index < checks.length; index++) {
+    const check = checks[index] as Check;
+    if (getBlockMs(check) === 0 || check.isRefund || isCustomerBlocked(check)) continue;
+    (blockable ??= []).push({
+      check,
+      index,
+      key: buildBlockKey(check, options),
+      isShadow: isShadowBlock(check, options),
+      remainingMs: 0,
+      source: 'local',
+    });
+  }
+  if (blockable === null || isRejectedForMissingKey) return null;
+  return descriptors.some(isSlotRelease) ? null : blockable;
+}
+
+/** Whether the check at `index` has a cost that may be a payment. Many clients send the default cost explicitly. */
+export function hasNamedCost({ request, descriptors }: Decision, index: number): boolean {
+  const hits = descriptors[index]?.hitsAddend;
+  return hits === HITS_UNSET ? request.hitsAddend > 1 : hits !== 0;
+}
+
+/** Whether the check at `index` has a named cost, and its rule has recently received a zero-hit check. */
+export function isPaidAfterward(
+  decision: Decision,
+  index: number,
+  markers: PaymentMarkers,
+): boolean {
+  const { rule } = decision.checks[index] as Check;
+  return hasNamedCost(decision, index) && markers.has(decision.request.domain, rule as Rule);
+}
+
+/**
+ * Whether the check at `index` is a zero-hit check whose call also pays its counter. Another region reports an allowed
+ * request in this form (envoy/multi-region.yaml), so the check rejects nothing.
+ */
+export function isPartOfPayment(
+  decision: Decision,
+  index: number,
+  markers: PaymentMarkers,
+): boolean {
+  if (getRequestedHits(decision, index) > 0) return false;
+  const { key, limit } = decision.checks[index] as Check;
+  return decision.checks.some(
+    (other, otherIndex) =>
+      other.isPayment &&
+      other.key === key &&
+      other.limit.window.id === limit.window.id &&
+      isPaidAfterward(decision, otherIndex, markers),
+  );
+}
+
+/** Whether a running block rejects the request, whatever its other limits say. */
+export function isRejectedByBlock(
+  blocks: readonly Blockable[],
+  isGlobalQuotaMode: boolean,
+): boolean {
+  if (isGlobalQuotaMode) return false;
+  return blocks.some((block) => isEnforced(block) && block.check.rule?.quotaMode === false);
+}
+
+function isEnforced({ remainingMs, isShadow }: Blockable): boolean {
+  return remainingMs > 0 && !isShadow;
+}
+
+/**
+ * Turns the charges of a blocked request into reads, which still provide the headers and the retry delay. A block in
+ * `quota_mode` does not reject the request, so it affects only its own counter.
+ *
+ * A named cost is still counted if it is a payment or its limit has `charge: all`, because the work may be done.
+ */
+export function withholdCharges(
+  decision: Decision,
+  blocks: readonly Blockable[],
+  markers: PaymentMarkers,
+  isGlobalQuotaMode: boolean,
+): void {
+  const { checks } = decision;
+  const enforced = blocks.filter(isEnforced);
+  if (enforced.length === 0) return;
+  const isRejected = isRejectedByBlock(enforced, isGlobalQuotaMode);
+  for (const [index, check] of checks.entries()) {
+    const block = enforced.find((candidate) => candidate.check === check);
+    if ((block === undefined && !isRejected) || check.isRefund || check.isKnownOver) continue;
+    if (!isLimited(check) || mayBePayment(decision, index, markers)) continue;
+    if (check.hits > 0) {
+      // With `requiresQuota`, the reading tells exactly when one hit is allowed again.
+      check.requiresQuota = block !== undefined && check.hits === 1 && check.limit.window.isMetered;
+      check.hits = 0;
+      check.isPayment = false;
+      decision.hasWithheldCharges = true;
+    }
+    if (block?.source === 'overload')
+      decision.charges = decision.charges.filter((charge) => charge !== check);
+  }
+  decision.hasPayments = checks.some(({ isPayment }) => isPayment);
+  // Under the original idempotency key, a retry after the block would get these readings and go uncounted.
+  if (decision.hasWithheldCharges && decision.requestId !== '') decision.requestId += ' blocked';
+}
+
+function mayBePayment(decision: Decision, index: number, markers: PaymentMarkers): boolean {
+  const check = decision.checks[index] as Check;
+  if (isConcurrencyCheck(check) || !hasNamedCost(decision, index)) return false;
+  return isPaidAfterward(decision, index, markers) || check.rule?.countsRejected === true;
+}

@@ -1,0 +1,238 @@
+/**
+ * Implements `block_for`. A request with such a limit takes up to three store calls:
+ *
+ *   read    finds the running blocks (block-marker.ts)
+ *   charge  is the usual call, reduced to reads if the request is blocked (blocked-charges.ts)
+ *   settle  starts a block for each limit that has just rejected the request
+ *
+ * If the store fails, the blocks that this process knows apply instead (known-blocks.ts), whatever the failure mode.
+ */
+import type { DurationMs, MonotonicMs } from '../../core/time.ts';
+import type { Check } from '../../core/verdict/check.ts';
+import { isOver } from '../../core/verdict/reading.ts';
+import { computeCounterDelayMs } from '../../core/verdict/retry-delay.ts';
+import { getRequestedHits, isLimited } from '../costs.ts';
+import type { Decision } from '../decision.ts';
+import { MarkerCall } from '../markers.ts';
+import type { DomainOverride } from '../override-source.ts';
+import type { MarkedRule, PaymentMarkers } from '../payment-markers.ts';
+import {
+  type BlockKeyOptions,
+  createBlockCharge,
+  getBlockMs,
+  readRemainingMs,
+} from './block-marker.ts';
+import {
+  type Blockable,
+  hasNamedCost,
+  isPaidAfterward,
+  isPartOfPayment,
+  isRejectedByBlock,
+  listBlockable,
+  withholdCharges,
+} from './blocked-charges.ts';
+import { type KnownBlockOptions, KnownBlocks } from './known-blocks.ts';
+
+/** During overload, a block that was read this recently is not read again. `counter reset` takes this long then. */
+const OVERLOAD_TRUST_MS: DurationMs = 1000;
+
+export interface BlockOptions extends KnownBlockOptions, BlockKeyOptions {
+  readonly isGlobalQuotaMode: boolean;
+  /** The failure mode `local` multiplies hits by the number of replicas, so its rejections are only estimates. */
+  readonly isFallbackScaled?: boolean;
+  readonly pressure?: { readonly isActive: boolean };
+  /** Called once for each block, at the replica that starts it. During an outage, each replica starts its own. */
+  readonly onBlockStarted?: (domain: string, check: Check, isShadow: boolean) => void;
+}
+
+export class Blocks {
+  readonly #options: BlockOptions;
+  readonly #known: KnownBlocks;
+  readonly #paymentMarkers: PaymentMarkers;
+
+  constructor(options: BlockOptions, paymentMarkers: PaymentMarkers) {
+    this.#paymentMarkers = paymentMarkers;
+    this.#options = options;
+    this.#known = new KnownBlocks(options);
+  }
+
+  /** Reads the request's blocks, and sets `decision.blocks`. `done` is also called if the store fails. */
+  read(decision: Decision, forced: DomainOverride['forced'], done: () => void): void {
+    const isForced = forced === 'open' || forced === 'closed';
+    const blocks = isForced ? null : listBlockable(decision, this.#options);
+    if (blocks === null) {
+      done();
+      return;
+    }
+    decision.isLocal = forced === 'local';
+    decision.blocks = {
+      withhold: () =>
+        withholdCharges(decision, blocks, this.#paymentMarkers, this.#options.isGlobalQuotaMode),
+      settle: (onSettled) => this.#settle(decision, blocks, onSettled),
+    };
+    // A block treats payments differently from other costs, so unknown payment markers are read at the same time.
+    const rules = this.#listUnknownPaymentMarkers(decision);
+    let pendingReads = rules.length > 0 ? 2 : 1;
+    const onRead = (): void => {
+      pendingReads -= 1;
+      if (pendingReads === 0) runGuarded(decision, done);
+    };
+    if (rules.length > 0) this.#paymentMarkers.read(decision, rules, onRead);
+    this.#readBlocks(decision, blocks, onRead);
+  }
+
+  #listUnknownPaymentMarkers(decision: Decision): MarkedRule[] {
+    const { checks, request, isLocal } = decision;
+    if (!this.#paymentMarkers.isShared || isLocal) return [];
+    return checks.flatMap((check, index) => {
+      if (!isLimited(check) || check.isRefund || !hasNamedCost(decision, index)) return [];
+      return this.#paymentMarkers.has(request.domain, check.rule) ? [] : [check.rule];
+    });
+  }
+
+  /** Sets `remainingMs` and `source` of each entry. */
+  #readBlocks(decision: Decision, blocks: readonly Blockable[], done: () => void): void {
+    const { monotonicNow, pressure } = this.#options;
+    const now = monotonicNow();
+    for (const block of blocks) {
+      const known = this.#known.find(block.key, now);
+      if (known === null) continue;
+      block.remainingMs = Math.min(Math.ceil(known.endsAt - now), getBlockMs(block.check));
+      if (pressure?.isActive === true && now - known.seenAt < OVERLOAD_TRUST_MS)
+        block.source = 'overload';
+    }
+    const unread = decision.isLocal ? [] : blocks.filter(({ source }) => source !== 'overload');
+    this.#call(decision, unread, 0, (markers) => {
+      for (const [index, marker] of markers.entries())
+        if (marker !== null) this.#applyReading(unread[index] as Blockable, marker);
+      if (markers.includes(null)) shortenDeadline(decision, monotonicNow());
+      done();
+    });
+  }
+
+  #applyReading(block: Blockable, marker: Check): void {
+    const remainingMs = readRemainingMs(marker);
+    if (remainingMs === 0 && this.#known.isUnstored(block.key)) return;
+    // The store's block replaces this process's. If there is none, it has ended or an operator has lifted it.
+    if (remainingMs === 0 || this.#known.isUnstored(block.key)) this.#known.forget(block.key);
+    block.remainingMs = remainingMs;
+    block.source = 'store';
+  }
+
+  #settle(decision: Decision, blocks: readonly Blockable[], done: () => void): void {
+    const starting = isRejectedByBlock(blocks, this.#options.isGlobalQuotaMode)
+      ? []
+      : blocks.filter((block) => startsBlock(decision, block, this.#paymentMarkers));
+    // After a failed call, the response does not wait for the store again.
+    const written = starting.filter(
+      ({ source, check }) => source === 'store' && check.degraded === null,
+    );
+    if (written.length > 0) shortenDeadline(decision, this.#options.monotonicNow());
+    this.#call(decision, written, 1, (markers) => {
+      for (const block of starting)
+        this.#start(decision, block, markers[written.indexOf(block)] ?? null);
+      for (const block of blocks) if (block.remainingMs > 0) this.#markBlocked(decision, block);
+      done();
+    });
+  }
+
+  /** `marker` is null if the block could not be stored. */
+  #start({ request, isLocal }: Decision, block: Blockable, marker: Check | null): void {
+    const { check, key, isShadow } = block;
+    const now = this.#options.monotonicNow();
+    // A concurrent request may have started the block first.
+    const known = this.#known.find(key, now);
+    if (marker !== null) block.remainingMs = readRemainingMs(marker);
+    else if (known !== null) block.remainingMs = Math.ceil(known.endsAt - now);
+    else {
+      block.remainingMs = getBlockMs(check);
+      const endsAt = now + block.remainingMs;
+      this.#known.remember(key, { endsAt, retryAt: endsAt, seenAt: now });
+      // An estimate may lock out a client that is within its limit, so that block ends with the outage.
+      const isEstimate = check.degraded !== null && this.#options.isFallbackScaled === true;
+      if (!isLocal && !isEstimate) this.#known.storeLater(key);
+    }
+    if (marker === null ? known === null : marker.before === 0)
+      this.#options.onBlockStarted?.(request.domain, check, isShadow);
+    block.source = marker === null ? 'local' : 'store';
+  }
+
+  #markBlocked(decision: Decision, { check, index, key, remainingMs, source }: Blockable): void {
+    const now = this.#options.monotonicNow();
+    const hits = getRequestedHits(decision, index);
+    const cost = hits === 0 && check.requiresQuota ? 1 : hits;
+    // A client that returned while its counter is still exhausted would be blocked again.
+    const counterMs =
+      source === 'overload'
+        ? (this.#known.find(key, now)?.retryAt ?? now) - now
+        : computeCounterDelayMs(check, cost);
+    check.resetMs = Math.max(remainingMs, counterMs);
+    check.hits = hits;
+    check.isBlocked = true;
+    if (source === 'store') {
+      const retryAt = now + check.resetMs;
+      this.#known.remember(key, { endsAt: now + remainingMs, retryAt, seenAt: now });
+    }
+  }
+
+  /** Charges the marker of each block. `proceed` receives the markers in order, with null for each that failed. */
+  #call(
+    decision: Decision,
+    blocks: readonly Blockable[],
+    hits: 0 | 1,
+    proceed: (markers: readonly (Check | null)[]) => void,
+  ): void {
+    const { request, deadlineMs } = decision;
+    const calls = blocks.map(({ key, check }) => {
+      const marker = createBlockCharge(key, getBlockMs(check), hits);
+      // While the circuit breaker ramps up, the marker of a critical limit reaches the store as its counter does.
+      if (check.limit.isCritical) marker.limit = { ...marker.limit, isCritical: true };
+      return new MarkerCall(request.domain, [marker], deadlineMs);
+    });
+    const onComplete = (): void => {
+      const markers = calls.map(({ charges, failure }) =>
+        failure === null ? (charges[0] as Check) : null,
+      );
+      runGuarded(decision, () => proceed(markers));
+    };
+    if (calls.length === 0) onComplete();
+    else this.#options.store.charge(calls, { onComplete });
+  }
+}
+
+/** An exception fails only this request, not the rest of the store's batch. */
+function runGuarded({ listener }: Decision, step: () => void): void {
+  try {
+    step();
+  } catch (error) {
+    listener.crashed(error);
+  }
+}
+
+/**
+ * Gives the next store call half of the time that is left, so that the response still arrives well before Envoy gives
+ * up and allows the request. This applies to the charge after a failed read, which may time out too, and to the start
+ * of a block, which can be stored later.
+ */
+function shortenDeadline(decision: Decision, now: MonotonicMs): void {
+  if (decision.deadlineMs > now) decision.deadlineMs = (now + decision.deadlineMs) / 2;
+}
+
+/**
+ * Only a client that exceeds a counter is blocked. A payment rejects nothing, and neither a limit of 0 nor the failure
+ * mode `closed` says anything about the client's usage.
+ */
+function startsBlock(
+  decision: Decision,
+  { check, index, remainingMs }: Blockable,
+  markers: PaymentMarkers,
+): boolean {
+  if (remainingMs > 0 || !isOver(check) || check.limit.capacity === 0) return false;
+  if (isPaidAfterward(decision, index, markers) || isPartOfPayment(decision, index, markers))
+    return false;
+  if (check.degraded !== null) return decision.isLocal || check.limit.failureMode === 'local';
+  const { failure } = decision;
+  return (
+    failure === null || failure.parts?.every(({ charges }) => !charges.includes(check)) === true
+  );
+}

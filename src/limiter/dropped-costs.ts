@@ -1,0 +1,151 @@
+/**
+ * Handles dropped costs: explicit `hits_addend` values that the store did not count because they exceeded the remaining
+ * quota. That is correct for a cost known in advance, but loses usage if the cost was a payment.
+ *
+ * A payment follows a zero-hit check, possibly at another replica. That check marks the rule with a flag in the shared
+ * store, called a marker (payment-markers.ts). So before responding, the limiter reads the markers of the rules with
+ * dropped costs. If a rule is marked, its cost is charged again as a payment. Requests within their limits never wait
+ * for this read. A replica caches markers, but never their absence.
+ */
+import type { Rule } from '../core/rules/rule.ts';
+import type { Check } from '../core/verdict/check.ts';
+import { exceedsLimit } from '../core/verdict/evaluate.ts';
+import { isOver } from '../core/verdict/reading.ts';
+import { isCustomerBlocked } from './blocked-customers.ts';
+import { applyPolicy } from './charge.ts';
+import {
+  getRequestedHits,
+  hasExplicitCost,
+  isFreeWhenRejected,
+  isLimited,
+  needsMarkerForUsage,
+} from './costs.ts';
+import { ChargePolicy } from './counter-store.ts';
+import type { Decision } from './decision.ts';
+import { isConcurrencyCheck } from './in-flight.ts';
+import type { MarkedRule, PaymentMarkers } from './payment-markers.ts';
+
+/** Returns the rules whose markers must be read to confirm that the request was charged correctly, or null. */
+export function findUnconfirmedCosts(
+  decision: Decision,
+  markers: PaymentMarkers,
+): MarkedRule[] | null {
+  const { checks, request, policy } = decision;
+  if (!checks.some(exceedsLimit) || decision.requestId !== '' || !hasStoreReadings(decision)) {
+    return null;
+  }
+  const isBlocked = isGroupBlocked(decision);
+  // A cost that exceeded its limit may have been counted anyway. Its marker still matters if the cost blocked other
+  // charges, or if the over-limit cache will now drop the next costs for its counter.
+  const hasSideEffects = decision.cacheReadAt > 0 || (isBlocked && decision.charges.length > 1);
+  let rules: MarkedRule[] | null = null;
+  for (const [index, check] of checks.entries()) {
+    if (!isPossiblePayment(decision, index)) continue;
+    // `markers.has` alone is not enough: this process may have received the marker after it sent this cost to the store
+    // as an ordinary charge.
+    const isPaid = check.isPayment && !check.requiresQuota;
+    if (isPaid && markers.has(request.domain, check.rule as Rule)) continue;
+    const isUnconfirmed = check.isKnownOver
+      ? policy !== ChargePolicy.ALL
+      : !wasCharged(check, decision, isBlocked) || (hasSideEffects && isOver(check));
+    if (isUnconfirmed || needsMarkerForUsage(check)) (rules ??= []).push(check.rule as Rule);
+  }
+  return rules;
+}
+
+/**
+ * Turns the dropped costs of marked rules into payments, and sets `decision.charges` to what is still to be charged.
+ * Returns false if nothing is left to charge.
+ */
+export function recoverPayments(decision: Decision, markers: PaymentMarkers): boolean {
+  const { checks, charges, request, policy } = decision;
+  const isBlocked = isGroupBlocked(decision);
+  const payments: Check[] = [];
+  const blockedChecks: Check[] = [];
+  let isAnyMarked = false;
+  let isBlockedByOthers = false;
+  for (const [index, check] of checks.entries()) {
+    if (!isLimited(check)) continue;
+    const isPayment = isPossiblePayment(decision, index) && markers.has(request.domain, check.rule);
+    if (isPayment) isAnyMarked = true;
+    else if (check.isBinding && exceedsLimit(check)) isBlockedByOthers = true;
+    if (wasCharged(check, decision, isBlocked)) continue;
+    if (isPayment) payments.push(check);
+    else if (!check.isKnownOver && !check.isPayment) blockedChecks.push(check);
+  }
+  // An all-or-nothing group can always be sent again, because its rejection charged nothing.
+  const resendsGroup =
+    decision.isAllOrNothing || (policy !== ChargePolicy.ALL && !isBlockedByOthers);
+  const resent = resendsGroup ? [...payments, ...blockedChecks] : payments;
+  if (!isAnyMarked || resent.length === 0) return false;
+  for (const check of payments) {
+    Object.assign(check, { isPayment: true, requiresQuota: false, isKnownOver: false });
+  }
+  // The over-limit cache may have turned charges into reads. This restores the hits of those that are sent again.
+  for (const check of resent) {
+    check.hits = isConcurrencyCheck(check) ? 1 : getRequestedHits(decision, checks.indexOf(check));
+  }
+  const zeroHitChecks = charges.filter((charge) => !checks.includes(charge));
+  decision.charges = resendsGroup ? [...resent, ...zeroHitChecks] : resent;
+  decision.payments = null;
+  decision.hasPayments = true;
+  // A payment must be counted even if its caller has stopped waiting.
+  decision.deadlineMs = 0;
+  applyPolicy(decision);
+  return true;
+}
+
+/**
+ * Reports each cost above 1 that was dropped although its counter had quota left. Such a counter still allows smaller
+ * costs, so if the dropped costs are unrecognized payments, the limit is never reached.
+ */
+export function reportDroppedCosts(
+  decision: Decision,
+  report: (domain: string, rule: Rule) => void,
+): void {
+  const { checks, request } = decision;
+  if (!checks.some(exceedsLimit) || !hasStoreReadings(decision)) return;
+  const isBlocked = isGroupBlocked(decision);
+  for (const [index, check] of checks.entries()) {
+    const isTooLarge = check.hits > 1 && isOver(check) && check.before < check.limit.capacity;
+    if (
+      isTooLarge &&
+      isPossiblePayment(decision, index) &&
+      !wasCharged(check, decision, isBlocked)
+    ) {
+      report(request.domain, check.rule as Rule);
+    }
+  }
+}
+
+/** Whether the check at `index` has an explicit cost that a marker would turn into a payment. */
+function isPossiblePayment(decision: Decision, index: number): boolean {
+  const check = decision.checks[index] as Check;
+  if (!isLimited(check) || check.isRefund || isConcurrencyCheck(check)) return false;
+  if (isCustomerBlocked(check)) return false;
+  return hasExplicitCost(decision, index) && getRequestedHits(decision, index) > 0;
+}
+
+/** During an outage a marker cannot be read either, and trying would only delay the response. */
+function hasStoreReadings({ failure, payments, checks }: Decision): boolean {
+  if (failure !== null || (payments !== null && payments.failure !== null)) return false;
+  return checks.every(({ degraded }) => degraded === null);
+}
+
+/** Whether an exceeded limit kept the store from applying the request's other charges. */
+function isGroupBlocked({ policy, charges, checks }: Decision): boolean {
+  if (policy === ChargePolicy.ALL) return false;
+  return (
+    charges.some((charge) => charge.isBinding && isOver(charge)) ||
+    checks.some((check) => check.isBinding && check.isKnownOver)
+  );
+}
+
+function wasCharged(check: Check, decision: Decision, isBlocked: boolean): boolean {
+  if (check.isRefund) return true;
+  if (check.isKnownOver) return false;
+  if (check.isPayment) return !check.requiresQuota || check.before < check.limit.capacity;
+  if (!isOver(check)) return !isBlocked;
+  // A fixed window counts the hits that exceed it, unless the request is all-or-nothing.
+  return check.hits > 0 && !isFreeWhenRejected(check) && !(decision.isAllOrNothing && isBlocked);
+}

@@ -1,0 +1,165 @@
+/**
+ * Implements `warn_near`: one event and one client-visible header per counter and window, across all replicas.
+ *
+ * Any request that reads a count at or above the threshold tries to claim a marker, a shared flag that only one request
+ * can set (near-markers.ts). The response waits for the result.
+ *
+ * Envoy discards the response to an end-of-stream payment, and Weir cannot recognize such a request, so the header
+ * could be lost. Where payments are likely, the header therefore has markers of its own. The table shows which
+ * `MarkerKind` a request must claim to send the event and the header:
+ *
+ *   request                       event    header
+ *   zero-hit check                first    check
+ *   `charge: all`, cost 1         first    second
+ *   `charge: all`, larger cost    first    first, or else second, because one in two requests may be a payment
+ *   any other charge              first    first
+ */
+import type { Rule } from '../core/rules/rule.ts';
+import type { WallMs } from '../core/time.ts';
+import type { Check } from '../core/verdict/check.ts';
+import { isOver } from '../core/verdict/reading.ts';
+import { formatPolicyName } from '../core/verdict/rejection-text.ts';
+import { getRequestedHits } from './costs.ts';
+import type { CounterStore } from './counter-store.ts';
+import type { Decision } from './decision.ts';
+import { MarkerCall } from './markers.ts';
+import { type MarkerKind, NearMarkers } from './near-markers.ts';
+import { hasSharedReading } from './thresholds.ts';
+
+const NEAR_HEADER = 'x-ratelimit-near';
+
+export interface NearWarningOptions {
+  /** CACHE_KEY_PREFIX */
+  readonly keyPrefix: string;
+  readonly wallNow: () => WallMs;
+  /** Records the event and the metric. */
+  readonly onNear: (domain: string, check: Check) => void;
+}
+
+/** A marker to claim, and what a successful claim sends. */
+interface Step {
+  readonly kind: MarkerKind;
+  readonly addsHeader: boolean;
+  /** Tried if the marker is already taken. */
+  readonly otherwise?: Step;
+}
+
+const EVENT_ONLY: Step = { kind: 'first', addsHeader: false };
+const SECOND_MARKER_STEP: Step = { kind: 'second', addsHeader: true };
+const ZERO_HIT_STEPS: readonly Step[] = [EVENT_ONLY, { kind: 'check', addsHeader: true }];
+const SINGLE_HIT_STEPS: readonly Step[] = [EVENT_ONLY, SECOND_MARKER_STEP];
+const POSSIBLE_PAYMENT_STEPS: readonly Step[] = [
+  { kind: 'first', addsHeader: true, otherwise: SECOND_MARKER_STEP },
+];
+const CHARGE_STEPS: readonly Step[] = [{ kind: 'first', addsHeader: true }];
+
+interface Claim {
+  readonly step: Step;
+  readonly counter: Check;
+  readonly marker: Check;
+}
+
+/** A response that waits for its claims. */
+interface HeldResponse {
+  readonly decision: Decision;
+  readonly store: Pick<CounterStore, 'charge'>;
+  readonly respond: (decision: Decision) => void;
+  /** The names of the limits that the header lists. */
+  readonly names: Set<string>;
+}
+
+export class NearWarnings {
+  readonly #options: NearWarningOptions;
+  readonly #markers: NearMarkers;
+
+  constructor(options: NearWarningOptions) {
+    this.#options = options;
+    this.#markers = new NearMarkers(options.keyPrefix);
+  }
+
+  /** Returns true if a warning may be due. In that case `respond` is called after the claims complete. */
+  holdResponse(
+    decision: Decision,
+    store: HeldResponse['store'],
+    respond: HeldResponse['respond'],
+  ): boolean {
+    const { checks } = decision;
+    let claims: Claim[] | null = null;
+    for (let index = 0; index < checks.length; index++) {
+      const counter = checks[index] as Check;
+      if (!isNear(counter, decision)) continue;
+      for (const step of chooseSteps(decision, index)) {
+        const claim = this.#claim(step, counter);
+        if (claim !== null) (claims ??= []).push(claim);
+      }
+    }
+    if (claims === null) return false;
+    this.#sendClaims(claims, { decision, store, respond, names: new Set() });
+    return true;
+  }
+
+  #claim(step: Step | undefined, counter: Check): Claim | null {
+    if (step === undefined) return null;
+    const marker = this.#markers.claim(step.kind, counter, this.#options.wallNow());
+    return marker === null ? this.#claim(step.otherwise, counter) : { step, counter, marker };
+  }
+
+  #sendClaims(claims: readonly Claim[], held: HeldResponse): void {
+    const { decision, store } = held;
+    const claimedAt = this.#options.wallNow();
+    const charges = claims.map(({ marker }) => marker);
+    // With the request's deadline, the store gives up before Envoy does, so a slow claim cannot make Envoy fail open.
+    const call = new MarkerCall(decision.request.domain, charges, decision.deadlineMs);
+    const onComplete = (): void => {
+      try {
+        this.#complete(claims, held, claimedAt);
+      } catch (error) {
+        decision.listener.crashed(error);
+      }
+    };
+    store.charge([call], { onComplete });
+  }
+
+  #complete(claims: readonly Claim[], held: HeldResponse, claimedAt: WallMs): void {
+    const { decision, names } = held;
+    const further: Claim[] = [];
+    for (const { step, counter, marker } of claims) {
+      if (this.#markers.complete(marker, claimedAt)) {
+        const rule = counter.rule as Rule;
+        if (step.kind === 'first') this.#options.onNear(decision.request.domain, counter);
+        if (step.addsHeader && !rule.options.isHidden) names.add(formatPolicyName(rule));
+      } else {
+        const claim = this.#claim(step.otherwise, counter);
+        if (claim !== null) further.push(claim);
+      }
+    }
+    if (further.length > 0) {
+      this.#sendClaims(further, held);
+      return;
+    }
+    if (names.size > 0) {
+      const header = { key: NEAR_HEADER, value: [...names].join(', ') };
+      decision.responseHeaders = [...(decision.responseHeaders ?? []), header];
+      // During overload, a response may be replayed to identical requests, which would repeat the header.
+      if (decision.repeatPolicy !== 'priority') decision.repeatPolicy = undefined;
+    }
+    held.respond(decision);
+  }
+}
+
+function isNear(check: Check, { isAllOrNothing }: Decision): boolean {
+  const { rule, limit } = check;
+  if (rule?.thresholds?.warnsNear !== true || limit.capacity === 0 || !hasSharedReading(check))
+    return false;
+  // If the store rejected a charge without counting it, `after` still includes its hits, so `before` is the real count.
+  const isDropped = isOver(check) && !check.isPayment && (isAllOrNothing || limit.window.isMetered);
+  return (isDropped ? check.before : check.after) >= Math.max(1, rule.nearThreshold);
+}
+
+/** Uses the cost in the request, because `Check.hits` is also 0 when the over-limit cache rejects the request. */
+function chooseSteps(decision: Decision, index: number): readonly Step[] {
+  const cost = getRequestedHits(decision, index);
+  if (cost === 0) return ZERO_HIT_STEPS;
+  if (decision.checks[index]?.rule?.countsRejected !== true) return CHARGE_STEPS;
+  return cost === 1 ? SINGLE_HIT_STEPS : POSSIBLE_PAYMENT_STEPS;
+}

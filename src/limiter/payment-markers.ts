@@ -1,0 +1,141 @@
+/**
+ * Records which rules receive costs after the work is done, so that every replica treats those costs as payments (see
+ * costs.ts).
+ *
+ * A client that pays afterward first sends a zero-hit check, which sets a flag on the rule, called its marker. The
+ * payment may reach another replica, so markers are counters in the shared store. Each is written to two daily windows
+ * that end 12 hours apart, so it lasts 12 to 24 hours.
+ */
+import { createExactKeyFormat } from '../core/rules/key-format.ts';
+import { type Limit, REQUESTS_MAX } from '../core/rules/limit.ts';
+import type { Rule } from '../core/rules/rule.ts';
+import { STAGGERED_DAYS } from '../core/rules/window.ts';
+import type { DurationMs, MonotonicMs } from '../core/time.ts';
+import type { CounterStore } from './counter-store.ts';
+import { createMarkerCharge, createMarkerLimit, MarkerCall } from './markers.ts';
+
+/** The minimum lifetime of a marker, which is much longer than any request. */
+const LIFETIME_MS_MIN: DurationMs = 12 * 3_600_000;
+/**
+ * While zero-hit checks keep arriving, a replica rewrites their marker this often. If Redis loses its data, other
+ * replicas may not know the marker for up to this long, and do not count payments that exceed the limit.
+ */
+const REFRESH_MS: DurationMs = 5000;
+/** Beyond this number, the oldest marker of a domain is evicted from this process. The shared store still has it. */
+const MARKERS_PER_DOMAIN_MAX = 100_000;
+/**
+ * Distinguishes marker keys from the keys of rate limit counters, whose tags are empty or start with `#` and a digit.
+ */
+const KEY_TAG = '#payments,';
+
+/** With the failure mode `local`, a marker that is set during a Redis outage is written to Redis afterward. */
+const MARKER_LIMITS: readonly Limit[] = STAGGERED_DAYS.map((window) =>
+  createMarkerLimit({ capacity: REQUESTS_MAX, window, failureMode: 'local' }),
+);
+
+/** All limits of a descriptor share one marker, because a zero-hit check reaches all of them. */
+export type MarkedRule = Pick<Rule, 'descriptorPath'>;
+
+interface Marker {
+  expiresAt: MonotonicMs;
+  /** From this time on, a zero-hit check writes the marker to the shared store. */
+  refreshAt: MonotonicMs;
+}
+
+export interface PaymentMarkerOptions {
+  readonly store: Pick<CounterStore, 'charge'>;
+  readonly monotonicNow: () => MonotonicMs;
+  /** CACHE_KEY_PREFIX, if other processes share the store. Without it, markers stay in this process. */
+  readonly sharedKeyPrefix?: string | undefined;
+}
+
+/** The request that triggers a marker call. */
+interface TriggeringRequest {
+  readonly request: { readonly domain: string };
+  readonly deadlineMs: MonotonicMs;
+}
+
+export class PaymentMarkers {
+  readonly #options: PaymentMarkerOptions;
+  /** By domain and rule path, because paths stay the same across a reload and compiled rules do not. */
+  readonly #markers = new Map<string, Map<string, Marker>>();
+
+  constructor(options: PaymentMarkerOptions) {
+    this.#options = options;
+  }
+
+  /** Whether another process may have set a marker that this one does not know. */
+  get isShared(): boolean {
+    return this.#options.sharedKeyPrefix !== undefined;
+  }
+
+  /** Whether this process knows that the rule is marked. */
+  has(domain: string, { descriptorPath }: MarkedRule): boolean {
+    const marker = this.#markers.get(domain)?.get(descriptorPath);
+    return marker !== undefined && this.#options.monotonicNow() < marker.expiresAt;
+  }
+
+  /** Marks the rule in this process. Returns true if the caller should also make a {@link createWrite} call. */
+  set(domain: string, { descriptorPath }: MarkedRule): boolean {
+    const now = this.#options.monotonicNow();
+    const marker = this.#extend(domain, descriptorPath, now + LIFETIME_MS_MIN);
+    return this.isShared && now >= marker.refreshAt;
+  }
+
+  /**
+   * Returns a call to send along with the zero-hit check, so that the markers are stored before the client can pay.
+   * Pass it to {@link complete} afterwards.
+   */
+  createWrite(trigger: TriggeringRequest, rules: readonly MarkedRule[]): MarkerCall {
+    return this.#createCall(trigger, rules, 1);
+  }
+
+  /** Reads markers from the shared store, after which {@link has} knows them. `done` is also called on failure. */
+  read(trigger: TriggeringRequest, rules: readonly MarkedRule[], done: () => void): void {
+    const call = this.#createCall(trigger, rules, 0);
+    const onComplete = (): void => {
+      this.complete(call);
+      done();
+    };
+    this.#options.store.charge([call], { onComplete });
+  }
+
+  /** Caches the readings of a finished call. The `suffix` of each charge is the path of its rule. */
+  complete({ domain, charges, failure }: MarkerCall): void {
+    if (failure !== null) return;
+    const now = this.#options.monotonicNow();
+    for (const { suffix: path, hits, after, resetMs } of charges) {
+      if (after === 0) continue;
+      const marker = this.#extend(domain, path, now + resetMs);
+      if (hits > 0) marker.refreshAt = now + REFRESH_MS;
+    }
+  }
+
+  #extend(domain: string, path: string, expiresAt: MonotonicMs): Marker {
+    let markers = this.#markers.get(domain);
+    if (markers === undefined) this.#markers.set(domain, (markers = new Map()));
+    let marker = markers.get(path);
+    if (marker === undefined) {
+      if (markers.size >= MARKERS_PER_DOMAIN_MAX) markers.delete(markers.keys().next().value ?? '');
+      markers.set(path, (marker = { expiresAt, refreshAt: 0 }));
+    }
+    marker.expiresAt = Math.max(marker.expiresAt, expiresAt);
+    return marker;
+  }
+
+  #createCall(
+    { request: { domain }, deadlineMs }: TriggeringRequest,
+    rules: readonly MarkedRule[],
+    hits: number,
+  ): MarkerCall {
+    const format = createExactKeyFormat(this.#options.sharedKeyPrefix ?? '');
+    const paths = [...new Set(rules.map(({ descriptorPath }) => descriptorPath))];
+    const charges = MARKER_LIMITS.flatMap((limit) => {
+      const scope = format.formatScope(domain, limit.window, [], KEY_TAG);
+      return paths.map((suffix) =>
+        createMarkerCharge({ key: scope + suffix, scope, suffix, limit, hits }),
+      );
+    });
+    return new MarkerCall(domain, charges, deadlineMs);
+  }
+}

@@ -1,0 +1,137 @@
+/**
+ * Counts rejected requests per limit and per counter key. The hit statistics cannot be used for that: a rejected
+ * zero-hit check has no hits, a request with `hits_addend` has many, and a payment that exceeds its limit has hits but
+ * rejects nothing.
+ */
+import type { RuleTally } from '../core/counting/rule-stats.ts';
+import type { OverLimit } from '../core/events/abuse-monitor.ts';
+import { type Descriptor, HITS_UNSET } from '../core/rules/request.ts';
+import type { MonotonicMs } from '../core/time.ts';
+import { type GlobalModes, isAllowedOverLimit } from '../core/verdict/beyond-limit.ts';
+import type { Check } from '../core/verdict/check.ts';
+import { exceedsLimit } from '../core/verdict/evaluate.ts';
+import { isInQuotaMode } from '../core/verdict/quota-groups.ts';
+import { Code } from '../core/verdict/response.ts';
+import type { Decision } from './decision.ts';
+import { isSlotRelease } from './in-flight.ts';
+import type { PaymentMarkers } from './payment-markers.ts';
+import type { UsageRecorder } from './usage-recorder.ts';
+
+/** Receives each counter that made a response OVER_LIMIT. `counter.requests` is 0 for a payment. */
+export interface OverLimitMonitor {
+  recordOverLimit(
+    domain: string,
+    counter: OverLimit,
+    now: MonotonicMs,
+    descriptor: Descriptor,
+  ): void;
+}
+
+/** Receives the rejected requests of each counter, for `weir top`. It must not throw. */
+export type RejectionListener = (
+  domain: string,
+  check: Check,
+  descriptor: Descriptor,
+  requests: number,
+) => void;
+
+export interface RejectionOptions extends GlobalModes {
+  /** Null when neither events nor per-key metrics are enabled. */
+  readonly overLimitMonitor: OverLimitMonitor | null;
+  /** `onRejected` is null while no operator is watching. */
+  readonly decisionObserver?: { readonly onRejected: RejectionListener | null };
+  /** Called for each payment whose response is OVER_LIMIT. */
+  readonly onPaymentOverLimit?: () => void;
+  readonly markers: Pick<PaymentMarkers, 'has'>;
+  readonly usageRecorder?: Pick<UsageRecorder, 'record'>;
+  readonly monotonicNow: () => MonotonicMs;
+}
+
+/**
+ * Counts a decision that is OVER_LIMIT, or would be without shadow mode. `times` is the number of identical requests that
+ * received this response during an overload.
+ */
+export function countRejection(decision: Decision, options: RejectionOptions, times = 1): void {
+  const isEndOfStreamCall = isEndOfStream(decision, options);
+  if (!isEndOfStreamCall) countPerLimit(decision, options, times);
+  if (decision.overallCode !== Code.OVER_LIMIT) return;
+  if (isEndOfStreamCall) options.onPaymentOverLimit?.();
+  countPerKey(decision, options, times, isEndOfStreamCall);
+}
+
+/**
+ * Whether this is Envoy's end-of-stream call for a request that has finished, so that OVER_LIMIT rejects nothing. The
+ * protocol does not identify such a call, so it is inferred: the call releases a concurrency slot, or all its charges
+ * are payments to rules that have recently received a zero-hit check (`markers`). `Check.isPayment` alone is not
+ * enough, because it is also set for ordinary requests with `charge: all` or a cost above the limit.
+ */
+function isEndOfStream(decision: Decision, { markers }: RejectionOptions): boolean {
+  const { checks, descriptors, request, hasPayments } = decision;
+  if (descriptors.some(isSlotRelease)) return true;
+  if (!hasPayments) return false;
+  for (let i = 0; i < checks.length; i++) {
+    const { rule, hits, isRefund, isPayment } = checks[i] as Check;
+    if (rule === null || rule.unlimited || isRefund || hits === 0) continue;
+    // Many clients send the default cost of 1 explicitly with every request.
+    const hasCost = request.hitsAddend > 1 || descriptors[i]?.hitsAddend !== HITS_UNSET;
+    if (!(isPayment && hasCost && markers.has(request.domain, rule))) return false;
+  }
+  return true;
+}
+
+/** A request counts once for every limit that rejects it, however many of its descriptors match that limit. */
+function countPerLimit(decision: Decision, modes: GlobalModes, times: number): void {
+  const { checks } = decision;
+  const counted = checks.length > 1 ? new Set<RuleTally>() : null;
+  for (const check of checks) {
+    const { rule } = check;
+    if (rule === null || rule.tally === null || counted?.has(rule.tally)) continue;
+    const { tally, shadowMode } = rule;
+    if (!(shadowMode ? exceedsLimit(check) : isRejecting(check, decision, modes))) continue;
+    counted?.add(tally);
+    if (shadowMode || modes.isGlobalShadowMode) tally.shadowRejections += times;
+    else tally.rejections += times;
+  }
+}
+
+/** Counts one key per descriptor: the key of the limit that the response reports. */
+function countPerKey(
+  decision: Decision,
+  options: RejectionOptions,
+  times: number,
+  isEndOfStreamCall: boolean,
+): void {
+  const { overLimitMonitor } = options;
+  const onRejected = options.decisionObserver?.onRejected ?? null;
+  if (overLimitMonitor === null && onRejected === null) return;
+  const { statuses, request } = decision;
+  const counted = statuses.length > 1 ? new Set<string>() : null;
+  for (const [index, check] of statuses.entries()) {
+    const { key, limit, rule, hits, degraded } = check;
+    if (key === '' || !isRejecting(check, decision, options)) continue;
+    const requests = isEndOfStreamCall || counted?.has(key) ? 0 : times;
+    counted?.add(key);
+    const descriptor = request.descriptors[index] as Descriptor;
+    if (requests > 0) onRejected?.(request.domain, check, descriptor, requests);
+    // A rejection by a failure mode or a forced mode says nothing about the client's usage, so the monitor does not
+    // receive it.
+    if (overLimitMonitor === null || degraded !== null) continue;
+    const counter = { key, limit, rule, hits: hits * times, requests };
+    overLimitMonitor.recordOverLimit(request.domain, counter, options.monotonicNow(), descriptor);
+  }
+}
+
+/**
+ * Whether the check causes the rejection. An exhausted limit in `quota_mode` causes none while the request has another
+ * group of `quota_mode` limits with quota left. SHADOW_MODE is ignored here.
+ */
+function isRejecting(
+  check: Check,
+  decision: Decision,
+  { isGlobalQuotaMode }: GlobalModes,
+): boolean {
+  if (check.code !== Code.OVER_LIMIT) return false;
+  if (!isInQuotaMode(check.rule, isGlobalQuotaMode)) return true;
+  const modes = { isGlobalShadowMode: false, isGlobalQuotaMode };
+  return !isAllowedOverLimit(check, decision.checks, decision.descriptors, modes);
+}

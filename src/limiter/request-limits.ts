@@ -1,0 +1,154 @@
+/**
+ * Handles request-supplied limits (Envoy's `limit` field in a descriptor): how they combine with overrides, and a
+ * record of the recent ones.
+ *
+ * No file contains such a limit, and its unit determines which counter is used. Without the record, `weir explain` and
+ * `weir counter` could not find the counter that rejects the client.
+ */
+import type { DomainRules } from '../core/rules/domain-rules.ts';
+import type { Descriptor, LimitOverride } from '../core/rules/request.ts';
+import { findCounterpart } from '../core/rules/request-rule.ts';
+import type { Rule } from '../core/rules/rule.ts';
+import { isUnit, UNIT_NAMES } from '../core/rules/unit.ts';
+import type { DurationMs, MonotonicMs, WallMs } from '../core/time.ts';
+import type { Check } from '../core/verdict/check.ts';
+import { getBlockMs } from './blocks/block-marker.ts';
+import type { DomainOverride } from './override-source.ts';
+
+/**
+ * Applies overrides to `supplied`, the check of a request-supplied limit, and returns the checks to enforce. If the
+ * descriptor has a customer limit or a `--limit` override, the limits file's limits apply instead, with that value.
+ * Otherwise a `--scale` override multiplies the request-supplied limit.
+ */
+export function applyOverrides(
+  supplied: Check,
+  rules: DomainRules,
+  descriptor: Descriptor,
+  override: DomainOverride,
+): Check[] {
+  const { entries } = descriptor;
+  const fileChecks = rules.matchEach({ ...descriptor, limit: null });
+  const hasAbsoluteLimit = fileChecks.map((check) =>
+    override.hasAbsoluteLimit(check, rules, entries),
+  );
+  if (hasAbsoluteLimit.includes(true)) {
+    for (const [index, check] of fileChecks.entries()) {
+      override.applyLimits(check, rules, entries);
+      // The request-supplied limit would have been enforced, so its replacement must be too, even if the file's rule is
+      // in shadow mode or `quota_mode`.
+      if (hasAbsoluteLimit[index]) check.rule = enforce(check.rule as Rule);
+    }
+    return fileChecks;
+  }
+  const counterpart = findCounterpart(fileChecks, descriptor.limit as LimitOverride);
+  override.scaleSuppliedLimit(supplied, counterpart as Check, rules, entries);
+  return [supplied];
+}
+
+/** A `block_for` that is only being tried in shadow mode is not enforced along with the limit. */
+function enforce(rule: Rule): Rule {
+  const dropsBlock = rule.shadowMode && rule.options.blockMs !== undefined;
+  const options = dropsBlock ? { ...rule.options, blockMs: 0 } : rule.options;
+  return { ...rule, shadowMode: false, quotaMode: false, options };
+}
+
+/** Storage that all processes share. `id` is from `DomainRules.identify`, and a descriptor has one record per unit. */
+export interface RequestLimitStore {
+  put(id: string, limit: LimitOverride, ttlMs: DurationMs): Promise<void>;
+  get(id: string, unit: number): Promise<LimitOverride | null>;
+  close(): void;
+}
+
+/** A record outlives its window by this much, so that per-second limits can be inspected too. */
+const GRACE_MS: DurationMs = 60_000;
+/** A record is rewritten this often, because another replica may have overwritten it with an outdated limit. */
+const REFRESH_MS: DurationMs = 1000;
+/** Bounds the store writes per process. A limit that is skipped is recorded with a later request. */
+const WRITES_PER_SECOND_MAX = 2000;
+/** Unchanged records are rewritten only below this many writes per second, which leaves capacity for new records. */
+const REFRESHES_PER_SECOND_MAX = 100;
+/** The cache of written records is cleared at this size: about 8 MB, or 30,000 typical descriptors. */
+const WRITTEN_CHARACTERS_MAX = 4_000_000;
+const ENTRY_OVERHEAD_CHARACTERS = 100;
+
+const UNITS = UNIT_NAMES.map((_, unit) => unit).filter(isUnit);
+
+interface LastWrite {
+  readonly limit: LimitOverride;
+  readonly refreshAt: MonotonicMs;
+  readonly expiresAt: MonotonicMs;
+}
+
+export interface RequestLimitLogOptions {
+  readonly store: RequestLimitStore;
+  readonly monotonicNow: () => MonotonicMs;
+  readonly wallNow: () => WallMs;
+}
+
+/** Writes in the background. No request waits for it, and a failed write affects no decision. */
+export class RequestLimitLog {
+  readonly #options: RequestLimitLogOptions;
+  /** By unit and counter key. With KEY_FORMAT=reference the key does not contain the unit. */
+  readonly #written = UNIT_NAMES.map(() => new Map<string, LastWrite>());
+  #writtenCharacters = 0;
+  #secondEndsAt: MonotonicMs = 0;
+  #writesThisSecond = 0;
+
+  constructor(options: RequestLimitLogOptions) {
+    this.#options = options;
+  }
+
+  /** Records the limit that `descriptor` supplies. `check` identifies the limit's counter. */
+  record(rules: DomainRules, descriptor: Descriptor, check: Check): void {
+    const limit = descriptor.limit as LimitOverride;
+    const now = this.#options.monotonicNow();
+    const written = this.#written[limit.unit] as Map<string, LastWrite>;
+    const last = written.get(check.key);
+    const isCurrent = last !== undefined && now < last.expiresAt && isSameLimit(last.limit, limit);
+    if (isCurrent && now < last.refreshAt) return;
+    if (!this.#tryAcquireWrite(now, isCurrent ? REFRESHES_PER_SECOND_MAX : WRITES_PER_SECOND_MAX))
+      return;
+    if (last === undefined) this.#reserveCacheSpace(check.key);
+    const windowMs = check.limit.window.computeRemainingMs(this.#options.wallNow());
+    const { key } = check;
+    const expiresAt = now + Math.max(windowMs, GRACE_MS / 2);
+    written.set(key, { limit, refreshAt: now + REFRESH_MS, expiresAt });
+    // A block can outlast the window, and `weir counter reset` needs the record to lift it.
+    this.#options.store
+      .put(rules.identify(descriptor), limit, Math.ceil(windowMs) + GRACE_MS + getBlockMs(check))
+      .catch(() => written.delete(key));
+  }
+
+  /** The limits that recent requests supplied for a descriptor. Rejects if the store fails. */
+  async find(rules: DomainRules, descriptor: Descriptor): Promise<LimitOverride[]> {
+    const id = rules.identify(descriptor);
+    const limits = await Promise.all(UNITS.map((unit) => this.#options.store.get(id, unit)));
+    return limits.filter((limit) => limit !== null);
+  }
+
+  close(): void {
+    this.#options.store.close();
+  }
+
+  #tryAcquireWrite(now: MonotonicMs, max: number): boolean {
+    if (now >= this.#secondEndsAt) {
+      this.#secondEndsAt = now + 1000;
+      this.#writesThisSecond = 0;
+    }
+    if (this.#writesThisSecond >= max) return false;
+    this.#writesThisSecond += 1;
+    return true;
+  }
+
+  #reserveCacheSpace(key: string): void {
+    if (this.#writtenCharacters > WRITTEN_CHARACTERS_MAX) {
+      for (const written of this.#written) written.clear();
+      this.#writtenCharacters = 0;
+    }
+    this.#writtenCharacters += key.length + ENTRY_OVERHEAD_CHARACTERS;
+  }
+}
+
+function isSameLimit(a: LimitOverride, b: LimitOverride): boolean {
+  return a.requestsPerUnit === b.requestsPerUnit && a.unitMultiplier === b.unitMultiplier;
+}

@@ -1,0 +1,37 @@
+/**
+ * Reports counter changes for rules with `suggest`. That option counts the clients that each of several hypothetical
+ * limits, called candidates, would have rejected. A reading has the count before and after the charge. So the monitor
+ * needs no extra state to see a counter cross each candidate once per window.
+ */
+
+import type { Check } from '../core/verdict/check.ts';
+import { Code } from '../core/verdict/response.ts';
+import type { Decision } from './decision.ts';
+
+export interface ThresholdMonitor {
+  /** Called when a counter has used most of its limit. */
+  readonly recordNearLimit: (domain: string, check: Check) => void;
+  /** Called when a counter has moved from `check.before` to `check.after`. */
+  counted(domain: string, check: Check): void;
+}
+
+export function reportThresholds(decision: Decision, monitor: ThresholdMonitor): void {
+  // A rejected all-or-nothing request counted nothing, so its retry would report the same crossings again.
+  if (decision.isAllOrNothing && decision.overallCode === Code.OVER_LIMIT) return;
+  for (const check of decision.checks) {
+    const hasCandidateLimits = (check.rule?.thresholds?.candidateLimits.length ?? 0) > 0;
+    if (hasCandidateLimits && check.hits > 0 && hasSharedReading(check))
+      monitor.counted(decision.request.domain, check);
+  }
+}
+
+/** Whether a charge or zero-hit check has read the counter that all replicas share. */
+export function hasSharedReading({
+  isRefund,
+  isKnownOver,
+  hasNoReading,
+  degraded,
+  limit,
+}: Check): boolean {
+  return !isRefund && !isKnownOver && !hasNoReading && degraded === null && !limit.isLeased;
+}

@@ -1,0 +1,132 @@
+/**
+ * Records the allowed, rejected and refunded hits of limits with `keep_periods`, for `weir usage`.
+ *
+ * A limit's own counter cannot serve that purpose: it expires with its window, operators can reset it, and it may include
+ * rejected hits. So each decision is also added to usage counters. These are ordinary counters whose keys name the period,
+ * so they work in every store. They only grow, which makes the totals independent of the order of the writes. The response
+ * does not wait for them.
+ */
+import type { Limit } from '../core/rules/limit.ts';
+import { type Descriptor, HITS_UNSET } from '../core/rules/request.ts';
+import type { Rule } from '../core/rules/rule.ts';
+import { createRetentionWindow, type LimitWindow } from '../core/rules/window.ts';
+import type { WallMs } from '../core/time.ts';
+import type { Check } from '../core/verdict/check.ts';
+import { Code } from '../core/verdict/response.ts';
+import { isCustomerBlocked } from './blocked-customers.ts';
+import { getRequestedHits } from './costs.ts';
+import {
+  type ChargeListener,
+  ChargePolicy,
+  COUNT_MAX,
+  type CounterStore,
+} from './counter-store.ts';
+import type { Decision } from './decision.ts';
+import { isSlotRelease } from './in-flight.ts';
+import { createMarkerCharge, createMarkerLimit } from './markers.ts';
+import type { PaymentMarkers } from './payment-markers.ts';
+
+export type UsageKind = 'allowed' | 'rejected' | 'refunded';
+
+/** Returns the key scope of the usage counters that belong to the counters in `scope`, which starts with `keyPrefix`. */
+export function formatUsageScope(
+  keyPrefix: string,
+  kind: UsageKind,
+  periodStart: WallMs,
+  scope: string,
+): string {
+  return `${keyPrefix}usage,${kind},${periodStart / 1000},${scope.slice(keyPrefix.length)}`;
+}
+
+export interface UsageRecorderOptions {
+  /** Must not charge hits in advance, as PrepaidCounterStore does. */
+  readonly store: Pick<CounterStore, 'charge'>;
+  /** CACHE_KEY_PREFIX */
+  readonly keyPrefix: string;
+  readonly wallNow: () => WallMs;
+}
+
+type Markers = Pick<PaymentMarkers, 'has'>;
+
+/** During an outage, the store keeps the hits and replays them, so a failure needs no handling here. */
+const IGNORE_RESULT: ChargeListener = { onComplete: () => {} };
+
+export class UsageRecorder {
+  readonly #options: UsageRecorderOptions;
+  /** The limit of the usage counters in each window's latest period, indexed by `keep_periods`. */
+  readonly #latest = new WeakMap<LimitWindow, { start: WallMs; limits: Limit[] }>();
+
+  constructor(options: UsageRecorderOptions) {
+    this.#options = options;
+  }
+
+  /** `times` is the number of identical requests that received this decision. */
+  record(decision: Decision, markers: Markers, times: number): void {
+    const { checks, requestId } = decision;
+    // Allocated lazily, because the domain's other limits must cost nothing.
+    let charges: Check[] | null = null;
+    for (let index = 0; index < checks.length; index++) {
+      const check = checks[index] as Check;
+      // While an override forces the domain's mode, its requests must not use the shared store.
+      if (check.rule?.options.keptPeriods === undefined || check.degraded === 'override') continue;
+      const hits = getRequestedHits(decision, index) * times;
+      if (hits === 0 || isSlotRelease(decision.descriptors[index] as Descriptor)) continue;
+      (charges ??= []).push(
+        this.#createCharge(check, classifyHits(decision, index, markers), hits),
+      );
+    }
+    if (charges === null) return;
+    const group = {
+      charges,
+      policy: ChargePolicy.ALL,
+      deadlineMs: 0,
+      // A retry gets the decision of its first attempt, and must not be recorded again.
+      requestId: requestId === '' ? '' : `${requestId} usage`,
+      failure: null,
+    };
+    this.#options.store.charge([group], IGNORE_RESULT);
+  }
+
+  #createCharge(check: Check, kind: UsageKind, hits: number): Check {
+    const { keyPrefix, wallNow } = this.#options;
+    const { suffix } = check;
+    const { window } = check.limit;
+    // The over-limit cache has no reading from the store, and a block replaces `resetMs` with its own end.
+    const resetMs = check.isBlocked || check.isKnownOver ? 0 : check.resetMs;
+    // The store's clock selected the window. Its middle identifies it even if this process's clock differs.
+    const start = window.findStart(wallNow() + (resetMs > 0 ? resetMs - window.lengthMs / 2 : 0));
+    const scope = formatUsageScope(keyPrefix, kind, start, check.scope);
+    const limit = this.#getLimit(window, start, (check.rule as Rule).options.keptPeriods as number);
+    const fields = { key: scope + suffix, scope, suffix, limit, hits: Math.min(hits, COUNT_MAX) };
+    const charge = createMarkerCharge(fields);
+    // The store replays payments that it missed during an outage.
+    charge.isPayment = true;
+    return charge;
+  }
+
+  #getLimit(window: LimitWindow, start: WallMs, keptPeriods: number): Limit {
+    let latest = this.#latest.get(window);
+    if (latest?.start !== start) {
+      latest = { start, limits: [] };
+      this.#latest.set(window, latest);
+    }
+    return (latest.limits[keptPeriods] ??= createMarkerLimit({
+      capacity: COUNT_MAX,
+      window: createRetentionWindow(window, start, keptPeriods),
+      failureMode: 'open',
+    }));
+  }
+}
+
+/** The work that a payment or an end-of-stream call reports is done, so its cost is usage even if it exceeds the limit. */
+function classifyHits(decision: Decision, index: number, markers: Markers): UsageKind {
+  const { checks, descriptors, request, overallCode } = decision;
+  const { isRefund, rule } = checks[index] as Check;
+  if (isRefund) return 'refunded';
+  if (overallCode === Code.OK || descriptors.some(isSlotRelease)) return 'allowed';
+  // A blocked customer's costs are never counted, so they are not payments.
+  if (isCustomerBlocked({ rule })) return 'rejected';
+  // Many clients send the default cost of 1 explicitly with every request.
+  const hasCost = request.hitsAddend > 1 || descriptors[index]?.hitsAddend !== HITS_UNSET;
+  return hasCost && markers.has(request.domain, rule as Rule) ? 'allowed' : 'rejected';
+}

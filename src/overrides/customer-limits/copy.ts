@@ -1,0 +1,32 @@
+/** A copy of all customer records, as a replica, a snapshot file or Redis holds it. */
+
+import { includesAll, joinVectors, mergeItem, type VersionVector } from '../version-vector.ts';
+import { RecordSet } from './record-set.ts';
+
+export interface Copy {
+  readonly records: RecordSet;
+  /** The writes that `records` includes. */
+  readonly vector: VersionVector;
+  /** Writes that Redis is known to have had, and that no copy found since includes. Null if there are none. */
+  readonly lost: VersionVector | null;
+}
+
+export const EMPTY_COPY: Copy = { records: RecordSet.EMPTY, vector: {}, lost: null };
+
+/** Returns a copy with the writes of both. If `stored` lacks nothing, it is returned itself. */
+export async function mergeCopies(own: Copy, stored: Copy): Promise<Copy> {
+  if (includesAll(stored.vector, own.vector)) return stored;
+  if (includesAll(own.vector, stored.vector)) return own;
+  const vector = joinVectors(own.vector, stored.vector);
+  const lost = joinVectors(own.lost ?? {}, stored.lost ?? {});
+  const records = await mergeRecords(own, stored);
+  return { records, vector, lost: includesAll(vector, lost) ? null : lost };
+}
+
+export function mergeRecords(own: Copy, other: Copy): Promise<RecordSet> {
+  return own.records.combine(
+    other.records,
+    (a, b) => mergeItem([a, own.vector], [b, other.vector]),
+    (a, b) => a.digest === b.digest,
+  );
+}

@@ -1,0 +1,60 @@
+/** The snapshot of the customer records. Each text of the file is one packed bucket. */
+
+import { type Snapshot, SnapshotKeeper, type SnapshotOptions } from '../snapshot-keeper.ts';
+import { includesAll } from '../version-vector.ts';
+import type { Copy } from './copy.ts';
+import type { Position } from './legacy-writes.ts';
+import { type Bucket, createBucket } from './record-bucket.ts';
+import { RecordSet } from './record-set.ts';
+import type { Replicator } from './replicator.ts';
+
+interface Header extends Pick<Copy, 'vector' | 'lost'> {
+  readonly position: Position;
+  readonly count: number;
+}
+
+export class CustomerSnapshot {
+  readonly #keeper: SnapshotKeeper<Header>;
+  readonly #replicator: Replicator;
+
+  constructor(replicator: Replicator, options: SnapshotOptions) {
+    this.#keeper = new SnapshotKeeper('customers', options);
+    this.#replicator = replicator;
+  }
+
+  load(): Promise<void> {
+    const buckets: Bucket[] = [];
+    return this.#keeper.load(
+      (packed) => buckets.push(createBucket(packed)),
+      ({ vector, lost, position }) =>
+        this.#replicator.seed({ records: RecordSet.fromBuckets(buckets), vector, lost }, position),
+    );
+  }
+
+  offer(): void {
+    const snapshot = this.#capture();
+    if (snapshot !== null) this.#keeper.offer(snapshot);
+  }
+
+  async flush(): Promise<void> {
+    const snapshot = this.#capture();
+    if (snapshot !== null) await this.#keeper.flush(snapshot);
+  }
+
+  /** Returns null until this process knows of any write. */
+  #capture(): Snapshot<Header> | null {
+    const { copy, position } = this.#replicator;
+    const { records, vector, lost } = copy;
+    if (Object.keys(vector).length === 0) return null;
+    return {
+      state: copy,
+      header: { count: records.count, vector, lost, position },
+      texts: listPacked(records),
+      isIncludedIn: (stored) => includesAll(stored.vector, vector),
+    };
+  }
+}
+
+function* listPacked({ buckets }: RecordSet): Generator<string> {
+  for (const { packed, count } of buckets) if (count > 0) yield packed;
+}

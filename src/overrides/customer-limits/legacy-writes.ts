@@ -1,0 +1,76 @@
+/**
+ * Interprets a stream whose last entry is from release 0.3.0 and does not continue from this process's position. Such
+ * entries do not say which writes the records include, so that is inferred from the rest of the stream.
+ */
+
+import type { DurationMs } from '../../core/time.ts';
+import { includesAll, includesWrite, type VersionVector } from '../version-vector.ts';
+import type { Copy } from './copy.ts';
+import type { RecordTable } from './record-table.ts';
+import {
+  type EntryHeader,
+  formatLegacyWriteId,
+  RELOAD_EPOCH_PREFIX,
+  toVersion,
+} from './redis-layout.ts';
+import { applyLegacyEntry } from './table-reader.ts';
+
+/** Within this time, 0.3.0 has restored its copy over a stream that a replica without a copy started. */
+const RESTORE_MS_MAX: DurationMs = 120_000;
+
+/** The last stream entry that a copy is known to include. */
+export type Position = Pick<EntryHeader, 'id' | 'epoch'>;
+
+export interface StreamSurvey {
+  /** The last stamped entry of the current epoch. */
+  readonly stamped: EntryHeader | null;
+  /** The writes that the records in Redis must include if there is no such entry. */
+  readonly vector: VersionVector;
+  /** The own copy and the stream together have every write, so the records in Redis add nothing. */
+  readonly isCovered: boolean;
+}
+
+export async function surveyStream(
+  table: RecordTable,
+  last: EntryHeader,
+  own: Copy,
+  position: Position,
+): Promise<StreamSurvey> {
+  let oldest: EntryHeader | null = null;
+  let stamped: EntryHeader | null = null;
+  let hasUnknownStamp = false;
+  for await (const entry of table.readEntries('', last.id)) {
+    oldest ??= entry;
+    if (entry.stamp === null) continue;
+    hasUnknownStamp ||= !includesAll(own.vector, entry.stamp.vector);
+    if (entry.epoch === last.epoch) stamped = entry;
+  }
+  if (oldest === null) return { stamped, vector: {}, isCovered: false };
+  const hasGap = oldest.number > 1 && toVersion(oldest.id) > toVersion(position.id);
+  const isNewStream =
+    oldest.stamp !== null &&
+    oldest.number === 1 &&
+    !oldest.epoch.startsWith(RELOAD_EPOCH_PREFIX) &&
+    toVersion(last.id) - toVersion(oldest.id) < RESTORE_MS_MAX * 1000;
+  return {
+    stamped,
+    vector: hasGap && position.epoch === last.epoch ? own.vector : {},
+    isCovered: position.id !== '' && !hasGap && !hasUnknownStamp && !isNewStream,
+  };
+}
+
+/** Applies the writes of 0.3.0 that are still in the stream, unless `known` includes them. */
+export async function applyLegacyWrites(
+  table: RecordTable,
+  last: EntryHeader,
+  start: Copy,
+  known: VersionVector,
+): Promise<Copy> {
+  let copy = start;
+  for await (const entry of table.readEntries('', last.id)) {
+    const writeId = formatLegacyWriteId(entry.epoch, toVersion(entry.id));
+    if (entry.stamp === null && !includesWrite(known, writeId))
+      copy = await applyLegacyEntry(copy, entry);
+  }
+  return copy;
+}

@@ -1,0 +1,32 @@
+/**
+ * Decides when the report of lost customer limits ends. Nothing tells which domains lost changes, so every record from
+ * before the loss is in doubt until it is written again.
+ */
+
+import { pace } from '../../runtime/pacer.ts';
+import { findLatestVersion, parseVersion, type VersionVector } from '../version-vector.ts';
+import type { ImportOptions } from './customer-store.ts';
+import { listRecords, type StoredRecord } from './record-bucket.ts';
+import type { RecordSet } from './record-set.ts';
+
+export function predatesLoss({ writeId }: StoredRecord, lost: VersionVector | null): boolean {
+  return lost !== null && parseVersion(writeId) <= findLatestVersion(lost);
+}
+
+/**
+ * Returns the loss that remains after an import. Only a replacing import claims that no record is missing, and a caller
+ * that is restricted to some domains cannot make that claim for the others.
+ */
+export async function findRemainingLoss(
+  lost: VersionVector | null,
+  imported: RecordSet,
+  { isReplace, isRestricted = false }: ImportOptions,
+): Promise<VersionVector | null> {
+  if (lost === null || !isReplace || isRestricted) return lost;
+  for (const bucket of imported.buckets) {
+    if (bucket.count === 0) continue;
+    if (listRecords(bucket).some((record) => predatesLoss(record, lost))) return lost;
+    await pace();
+  }
+  return null;
+}

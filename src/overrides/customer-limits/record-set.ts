@@ -1,0 +1,163 @@
+/**
+ * An immutable set of customer records. Versions share their unchanged buckets, so a change is cheap, and a snapshot or
+ * a restore can read one version while later changes apply. Long operations let requests run in between.
+ */
+
+import { pace } from '../../runtime/pacer.ts';
+import {
+  addDigests,
+  BUCKET_COUNT,
+  type Bucket,
+  changeRecord,
+  createBucket,
+  EMPTY_BUCKET,
+  findBucketIndex,
+  findRecord,
+  listRecords,
+  packRecord,
+  readFirstName,
+  type StoredRecord,
+} from './record-bucket.ts';
+
+/** The records of one name in two sets. At least one is defined. */
+type RecordPair = [own: StoredRecord | undefined, other: StoredRecord | undefined];
+
+/** Returns the record to keep. */
+type Resolve = (...pair: RecordPair) => StoredRecord | undefined;
+
+export class RecordSet {
+  static readonly EMPTY = new RecordSet(new Array<Bucket>(BUCKET_COUNT).fill(EMPTY_BUCKET));
+
+  readonly buckets: readonly Bucket[];
+  readonly count: number = 0;
+  readonly digest: number = 0;
+
+  constructor(buckets: readonly Bucket[]) {
+    this.buckets = buckets;
+    for (const { count, digest } of buckets) {
+      if (count === 0) continue;
+      this.count += count;
+      this.digest = addDigests(this.digest, digest);
+    }
+  }
+
+  /** Each bucket must be a non-empty bucket of another set. */
+  static fromBuckets(filled: readonly Bucket[]): RecordSet {
+    const buckets = RecordSet.EMPTY.buckets.slice();
+    for (const bucket of filled) buckets[findBucketIndex(readFirstName(bucket))] = bucket;
+    return new RecordSet(buckets);
+  }
+
+  find(name: string): StoredRecord | undefined {
+    return findRecord(this.buckets[findBucketIndex(name)] as Bucket, name);
+  }
+
+  async apply(changes: readonly StoredRecord[]): Promise<RecordSet> {
+    if (changes.length === 0) return this;
+    const buckets = this.buckets.slice();
+    for (const change of changes) {
+      const index = findBucketIndex(change.name);
+      buckets[index] = changeRecord(buckets[index] as Bucket, change);
+      await pace();
+    }
+    return new RecordSet(buckets);
+  }
+
+  /** Yields the records bucket by bucket. */
+  async *list(): AsyncGenerator<StoredRecord[]> {
+    for (const bucket of this.buckets) {
+      if (bucket.count === 0) continue;
+      yield listRecords(bucket);
+      await pace();
+    }
+  }
+
+  /** Calls `resolve` for each name in either set. Buckets for which `isKept` is true stay as they are. */
+  async combine(
+    other: RecordSet,
+    resolve: Resolve,
+    isKept: (own: Bucket, other: Bucket) => boolean,
+  ): Promise<RecordSet> {
+    const buckets = this.buckets.slice();
+    for (let index = 0; index < BUCKET_COUNT; index += 1) {
+      const [a, b] = [buckets[index] as Bucket, other.buckets[index] as Bucket];
+      if (a.count + b.count === 0 || isKept(a, b)) continue;
+      buckets[index] = combineBuckets(a, b, resolve);
+      await pace();
+    }
+    return new RecordSet(buckets);
+  }
+
+  /** Yields the records that differ in `target`, bucket by bucket. */
+  async *listDifferences(target: RecordSet): AsyncGenerator<RecordPair[]> {
+    for (let index = 0; index < BUCKET_COUNT; index += 1) {
+      const [a, b] = [this.buckets[index] as Bucket, target.buckets[index] as Bucket];
+      if (a.digest === b.digest) continue;
+      yield [...pairRecords(a, b)].filter(
+        ([before, after]) => before?.writeId !== after?.writeId || before?.text !== after?.text,
+      );
+      await pace();
+    }
+  }
+
+  /** Returns the changes that turn this set into `target`, or null if there are more than `countMax`. */
+  async diff(target: RecordSet, countMax: number): Promise<StoredRecord[] | null> {
+    const changes: StoredRecord[] = [];
+    for await (const pairs of this.listDifferences(target)) {
+      for (const [before, after] of pairs)
+        changes.push(after ?? { ...(before as StoredRecord), text: '' });
+      if (changes.length > countMax) return null;
+    }
+    return changes;
+  }
+}
+
+/** Calls `resolve` for each name in either bucket. Returns `own` itself if nothing changes. */
+export function combineBuckets(own: Bucket, other: Bucket, resolve: Resolve): Bucket {
+  let isChanged = false;
+  const lines: string[] = [];
+  for (const pair of pairRecords(own, other)) {
+    const record = resolve(...pair);
+    isChanged ||= record !== pair[0];
+    if (record !== undefined) lines.push(packRecord(record));
+  }
+  return isChanged ? createBucket(lines.join('')) : own;
+}
+
+function* pairRecords(a: Bucket, b: Bucket): Generator<RecordPair> {
+  const others = new Map(listRecords(b).map((record) => [record.name, record]));
+  for (const record of listRecords(a)) {
+    yield [record, others.get(record.name)];
+    others.delete(record.name);
+  }
+  for (const record of others.values()) yield [undefined, record];
+}
+
+/** A bucket's latest lines are joined at this count, so that few small objects survive a garbage collection. */
+const LINES_PER_CHUNK = 12;
+
+/** Builds a large set faster than `apply`. If a name is added twice, the last record wins. */
+export class RecordSetBuilder {
+  readonly #pending = new Map<number, { readonly chunks: string[]; readonly lines: string[] }>();
+
+  add(record: StoredRecord): void {
+    const index = findBucketIndex(record.name);
+    const pending = this.#pending.get(index) ?? { chunks: [], lines: [] };
+    this.#pending.set(index, pending);
+    if (pending.lines.push(packRecord(record)) === LINES_PER_CHUNK)
+      pending.chunks.push(pending.lines.splice(0).join(''));
+  }
+
+  /** Passes each bucket through `finish` as soon as it exists, so that the set is never in memory in both forms. */
+  async build(finish: (bucket: Bucket, index: number) => Bucket): Promise<RecordSet> {
+    const buckets: Bucket[] = [];
+    for (let index = 0; index < BUCKET_COUNT; index += 1) {
+      const pending = this.#pending.get(index);
+      this.#pending.delete(index);
+      const added = pending && createBucket([...pending.chunks, ...pending.lines].join(''));
+      buckets.push(finish(added ?? EMPTY_BUCKET, index));
+      if (added !== undefined) await pace();
+    }
+    return new RecordSet(buckets);
+  }
+}

@@ -1,0 +1,263 @@
+/**
+ * Keeps this process's copy of the customer records and the one in Redis equal. Neither replaces the other: the two are
+ * merged, and whatever Redis lacks is written back. So it does not matter which replica notices a loss first.
+ *
+ * The methods must not run concurrently.
+ */
+
+import { OperationError } from '../../core/operation-error.ts';
+import type { DurationMs, WallMs } from '../../core/time.ts';
+import {
+  addWrite,
+  includesAll,
+  joinVectors,
+  type VersionVector,
+  type WriteId,
+  Writer,
+} from '../version-vector.ts';
+import { type Copy, EMPTY_COPY, mergeCopies, mergeRecords } from './copy.ts';
+import type { HistoryNote } from './customer-store.ts';
+import { applyLegacyWrites, type Position, surveyStream } from './legacy-writes.ts';
+import type { RecordSet } from './record-set.ts';
+import { type Head, type RecordTable, WriteConflict } from './record-table.ts';
+import { type EntryHeader, isSameEntry, UNDATED_ID } from './redis-layout.ts';
+import { followStream, isIntact, loadTable, PATCH_SIZE_MAX, type Stored } from './table-reader.ts';
+
+/** How long a replica with an incomplete copy leaves damaged records to the others, before it keeps what remains. */
+export const SALVAGE_AFTER_MS: DurationMs = 3000;
+const LOAD_ATTEMPTS_MAX = 3;
+
+/** Redis responds, but its records differ from this process's and cannot be repaired yet. */
+export class OutOfSyncError extends OperationError {
+  constructor(message: string, options?: ErrorOptions) {
+    super('unavailable', message, options);
+  }
+}
+
+/** Redis rejects the records that it lacks. This process's copy is complete nevertheless. */
+export class RestoreError extends OutOfSyncError {}
+
+export interface ReplicatorOptions {
+  readonly table: RecordTable;
+  readonly wallNow: () => WallMs;
+  /** Makes the request path apply `next`. */
+  readonly activate: (previous: RecordSet, next: RecordSet) => Promise<void>;
+  readonly onRestored: (count: number) => void;
+}
+
+/** `stored` is null if the records in Redis are of no use and must be replaced. */
+interface Finding {
+  readonly head: Head;
+  readonly stored: Stored | null;
+}
+
+export class Replicator {
+  readonly #options: ReplicatorOptions;
+  readonly writer: Writer;
+  #copy = EMPTY_COPY;
+  #position: Position = { id: '', epoch: '' };
+  /** Null until the first successful read. */
+  #stored: Stored | null = null;
+  /** The head as of the last `sync` or `write`. */
+  #head: Head | null = null;
+  /** The writes that Redis has announced since the last successful sync. */
+  #announced: VersionVector = {};
+  #damage: { readonly entry: EntryHeader; readonly sinceMs: WallMs } | null = null;
+
+  constructor(options: ReplicatorOptions) {
+    this.#options = options;
+    this.writer = new Writer(options.wallNow);
+  }
+
+  get copy(): Copy {
+    return this.#copy;
+  }
+
+  get position(): Position {
+    return this.#position;
+  }
+
+  /** Starts from a snapshot. Call this before the first `sync`. */
+  async seed(copy: Copy, position: Position): Promise<void> {
+    this.#position = position;
+    await this.#adopt(copy);
+  }
+
+  /** When this resolves, Redis and this process had the same verified records. */
+  async sync(): Promise<void> {
+    const { head, stored } = await this.#read();
+    if (stored !== null) {
+      this.#stored = stored;
+      await this.#adopt(await mergeCopies(this.#copy, stored.copy));
+    }
+    const { vector, lost } = this.#copy;
+    if (!includesAll(joinVectors(vector, lost ?? {}), this.#announced))
+      await this.#adopt(this.#markLoss(this.#copy));
+    const isRestore = stored?.copy !== this.#copy;
+    const needsStamp = head.entry.stamp === null && !isEmpty(head);
+    if (isRestore || needsStamp) await this.#writeBack({ head, stored }, isRestore);
+    else this.#confirm(head);
+    this.#announced = {};
+    this.#damage = null;
+  }
+
+  /** Replaces the records in Redis and in this process. Call `sync` first, and derive `records` from `copy`. */
+  async write(
+    { records, lost }: Pick<Copy, 'records' | 'lost'>,
+    writeId: WriteId,
+    history: readonly HistoryNote[],
+  ): Promise<void> {
+    const copy = { records, lost, vector: addWrite(this.#copy.vector, writeId) };
+    await this.#publish({ head: this.#head as Head, stored: this.#stored }, copy, history, false);
+    await this.#adopt(copy);
+  }
+
+  async #read(): Promise<Finding> {
+    const { table } = this.#options;
+    let damaged: EntryHeader | null = null;
+    for (let attempt = 0; attempt < LOAD_ATTEMPTS_MAX; attempt += 1) {
+      const head = await table.readHead();
+      const { entry } = head;
+      this.#announced = joinVectors(this.#announced, entry.stamp?.vector ?? {});
+      const finding = await this.#readWithoutLoading(head);
+      if (finding !== null) return finding;
+      const own = this.#copy;
+      const survey =
+        entry.stamp === null
+          ? await surveyStream(table, entry, own, this.#position)
+          : { stamped: null, vector: {}, isCovered: false };
+      // A snapshot may predate writes that only 0.3.0 has seen, so only a running process discards the records.
+      if (survey.isCovered && this.#stored !== null) {
+        await this.#adopt(await applyLegacyWrites(table, entry, own, own.vector));
+        return { head, stored: null };
+      }
+      const result = await loadTable(table, entry, survey);
+      if (result.kind === 'interrupted') continue;
+      if (result.kind === 'loaded') return this.#mergeLegacyWrites(result);
+      // A failover during the scan also fails the verification, but only once.
+      if (damaged !== null && isSameEntry(damaged, result.head.entry))
+        return this.#salvage(result.head, result.records);
+      damaged = result.head.entry;
+    }
+    throw new OutOfSyncError(
+      'the customer limits in Redis were replaced while they were being loaded',
+    );
+  }
+
+  /** Returns null if the records must be loaded. */
+  async #readWithoutLoading(head: Head): Promise<Finding | null> {
+    const { entry } = head;
+    const own = this.#copy;
+    if (entry.id === '') {
+      if (isEmpty(head))
+        return { head, stored: { entry, copy: EMPTY_COPY, defaultId: UNDATED_ID, unstamped: [] } };
+      if (!this.#stored?.entry.id) return null;
+      // Only the stream is gone. The own copy also takes precedence over replicas that load the records meanwhile.
+      await this.#adopt({ ...own, vector: addWrite(own.vector, UNDATED_ID) });
+      return { head, stored: null };
+    }
+    let stored = this.#stored && (await followStream(this.#options.table, this.#stored, entry));
+    const { stamp } = entry;
+    if (stored === null && stamp?.digest === own.records.digest) {
+      const copy = { records: own.records, vector: stamp.vector, lost: stamp.lost };
+      stored = { entry, copy, defaultId: stamp.defaultId, unstamped: [] };
+    }
+    if (stored === null) return null;
+    if (isIntact(stored, head)) return { head, stored };
+    await this.#adopt(await mergeCopies(own, stored.copy));
+    return { head, stored: null };
+  }
+
+  /** Records that 0.3.0 wrote lose any conflict in a merge, unless the stream still tells when they were written. */
+  async #mergeLegacyWrites({ head, stored }: { head: Head; stored: Stored }): Promise<Finding> {
+    const own = this.#copy;
+    if (head.entry.stamp === null && !includesAll(stored.copy.vector, own.vector)) {
+      const merged = await mergeCopies(own, stored.copy);
+      await this.#adopt(
+        await applyLegacyWrites(this.#options.table, head.entry, merged, own.vector),
+      );
+    }
+    return { head, stored };
+  }
+
+  async #salvage(head: Head, remains: RecordSet): Promise<Finding> {
+    const own = this.#copy;
+    const { stamp } = head.entry;
+    if (stamp !== null && includesAll(own.vector, stamp.vector)) return { head, stored: null };
+    const now = this.#options.wallNow();
+    if (this.#damage === null || !isSameEntry(this.#damage.entry, head.entry))
+      this.#damage = { entry: head.entry, sinceMs: now };
+    if (now - this.#damage.sinceMs < SALVAGE_AFTER_MS) {
+      throw new OutOfSyncError(
+        'the customer limits in Redis are incomplete: waiting for a replica to restore them',
+      );
+    }
+    // The remains claim to include no writes, so a complete copy that turns up later loses nothing to them.
+    const records = await mergeRecords(own, { records: remains, vector: {}, lost: null });
+    await this.#adopt(this.#markLoss({ ...own, records }));
+    return { head, stored: null };
+  }
+
+  #markLoss(copy: Copy): Copy {
+    const vector = addWrite(copy.vector, this.writer.createId(copy.vector));
+    const lost = joinVectors(copy.lost ?? {}, this.#announced);
+    return { ...copy, vector, lost: includesAll(vector, lost) ? null : lost };
+  }
+
+  async #writeBack(finding: Finding, isRestore: boolean): Promise<void> {
+    try {
+      await this.#publish(finding, this.#copy, [], isRestore);
+    } catch (cause) {
+      if (cause instanceof WriteConflict) throw cause;
+      const reason = (cause as Error).message.replace('nothing was changed: ', '');
+      throw new RestoreError(`cannot restore customer limits to Redis: ${reason}`, {
+        cause,
+      });
+    }
+    if (isRestore) this.#options.onRestored(this.#copy.records.count);
+  }
+
+  async #publish(
+    { head, stored }: Finding,
+    copy: Copy,
+    history: readonly HistoryNote[],
+    isRepair: boolean,
+  ): Promise<void> {
+    const { table } = this.#options;
+    const changes = stored && (await listChanges(stored, copy.records));
+    const write = { head, copy, history };
+    const written =
+      stored === null || changes === null
+        ? await table.rewrite(write)
+        : await table.patch({ ...write, changes, defaultId: stored.defaultId, isRepair });
+    const { entry } = written;
+    this.#stored = { entry, copy, defaultId: entry.stamp?.defaultId ?? '', unstamped: [] };
+    this.#confirm(written);
+  }
+
+  #confirm(head: Head): void {
+    this.#head = head;
+    this.#position = { id: head.entry.id, epoch: head.entry.epoch };
+  }
+
+  async #adopt(copy: Copy): Promise<void> {
+    const previous = this.#copy.records;
+    if (copy.records.digest !== previous.digest)
+      await this.#options.activate(previous, copy.records);
+    this.#copy = copy;
+  }
+}
+
+function isEmpty({ entry, recordCount, detailCount }: Head): boolean {
+  return entry.id === '' && recordCount + detailCount === 0;
+}
+
+/** Returns the changes that bring Redis to `target`, or null if they are too many to write in place. */
+async function listChanges({ copy, unstamped }: Stored, target: RecordSet) {
+  const changes = await copy.records.diff(target, PATCH_SIZE_MAX);
+  if (changes === null) return null;
+  const byName = new Map(changes.map((change) => [change.name, change]));
+  for (const name of unstamped)
+    byName.set(name, target.find(name) ?? { name, text: '', writeId: '' });
+  return byName.size > PATCH_SIZE_MAX ? null : [...byName.values()];
+}

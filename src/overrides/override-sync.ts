@@ -1,0 +1,375 @@
+/**
+ * Keeps this replica's overrides in sync with those of the other replicas.
+ *
+ * The whole set is one JSON string under one Redis key, which every replica polls. Writes are
+ * optimistic: read the latest set, apply the change, compare-and-set, retry on conflict.
+ *
+ * - While Redis is unavailable, the last known set stays active.
+ * - If Redis loses the key, or fails over to an older version, a replica with the newer set writes
+ *   it back. If both have writes that the other lacks, the sets are merged.
+ * - A large set is processed in slices, so that requests are not delayed.
+ */
+import { randomUUID } from 'node:crypto';
+import { getErrorMessage } from '../core/error-text.ts';
+import { OperationError } from '../core/operation-error.ts';
+import type { DurationMs } from '../core/time.ts';
+import { wallNow } from '../runtime/clocks.ts';
+import { pace } from '../runtime/pacer.ts';
+import { awaitWithin, pause } from '../runtime/waits.ts';
+import type { Logger } from '../telemetry/logger.ts';
+import { yieldToEventLoop } from '../telemetry/page-text.ts';
+import type { OverrideController, OverrideWriter } from './override-controller.ts';
+import { mergeOverrides } from './override-merge.ts';
+import {
+  formatOverrideJson,
+  formatOverrideTarget,
+  type Override,
+  type OverrideChange,
+  type OverrideSet,
+} from './override-set.ts';
+import {
+  formatOverrides,
+  OverrideStore,
+  parseOverrides,
+  parseStoredVersion,
+  type StoredOverrides,
+  type StoredText,
+  splitOverrides,
+} from './override-store.ts';
+import { hasReplyError, type ReplicationHealth } from './replication-health.ts';
+import type { Snapshot, SnapshotKeeper } from './snapshot-keeper.ts';
+import { TaskQueue } from './task-queue.ts';
+import {
+  addWrite,
+  includesAll,
+  includesWrite,
+  joinVectors,
+  type VersionVector,
+  Writer,
+} from './version-vector.ts';
+
+/** A change must reach every replica within a second. */
+const POLL_INTERVAL_MS: DurationMs = 500;
+/** After this many conflicts with other replicas, the caller has to retry. */
+const WRITE_ATTEMPTS_MAX = 10;
+/** The random pause after a conflict grows by up to this much with each attempt. */
+const BACKOFF_STEP_MS: DurationMs = 20;
+/** A change that waits longer is dropped, so that it cannot apply after its caller has given up. */
+const QUEUE_WAIT_MS_MAX: DurationMs = 3000;
+const OVERRIDES_PER_TURN = 200;
+/** How long startup waits for the first poll before it continues without shared overrides. */
+const FIRST_POLL_TIMEOUT_MS: DurationMs = 1000;
+
+export interface OverrideSyncOptions {
+  /** This replica's own copy of the overrides. */
+  readonly local: Pick<OverrideController, 'set' | 'preview' | 'commit' | 'follow'>;
+  readonly key: string;
+  /** The error messages of this client are shown to operators. */
+  readonly redis: {
+    call(command: string, args: readonly (string | number)[]): Promise<unknown>;
+  };
+  readonly logger: Pick<Logger, 'warn' | 'info' | 'announce'>;
+  readonly health?: ReplicationHealth;
+  readonly snapshot?: SnapshotKeeper<OverrideSnapshotHeader> | null;
+}
+
+interface OverrideSnapshotHeader {
+  readonly version: number;
+}
+
+class InvalidTextError extends Error {}
+
+export class OverrideSync implements OverrideWriter {
+  readonly #options: OverrideSyncOptions;
+  readonly #store: OverrideStore;
+  /** The local set as stored in Redis. The next write expects to replace this text. */
+  #syncedText: StoredText = [];
+  /** The set for the snapshot while Redis has no key, so that a clear still reaches the file. */
+  #lastText: StoredText = [];
+  #pollTimer: NodeJS.Timeout | undefined;
+  /** Why the last poll failed. Null if it succeeded. */
+  #pollError: string | null = null;
+  /** Polls and changes run one at a time, because each replaces the text that the next expects. */
+  readonly #queue = new TaskQueue();
+  readonly #writer = new Writer(wallNow);
+  /** The writes that the local set includes. */
+  #vector: VersionVector = {};
+  #isStopped = false;
+
+  constructor(options: OverrideSyncOptions) {
+    this.#options = options;
+    this.#store = new OverrideStore(options.key, options.redis);
+  }
+
+  /** Starts polling. Resolves after the first poll or FIRST_POLL_TIMEOUT_MS, and never rejects. */
+  async start(): Promise<void> {
+    await this.#loadSnapshot();
+    await awaitWithin(this.#poll(), FIRST_POLL_TIMEOUT_MS);
+  }
+
+  get pollError(): string | null {
+    return this.#pollError;
+  }
+
+  /** Stops polling. The overrides stay active until they expire. */
+  stop(): void {
+    this.#isStopped = true;
+    clearTimeout(this.#pollTimer);
+  }
+
+  /** Brings the snapshot up to date. Never rejects. */
+  async flush(): Promise<void> {
+    const captured = this.#capture();
+    if (captured !== null) await this.#options.snapshot?.flush(captured);
+  }
+
+  /**
+   * Writes a change to Redis, and then applies it locally. If Redis fails, the error says whether the change may have
+   * been written.
+   */
+  change(change: OverrideChange): Promise<readonly Override[]> {
+    const createError = (): Error => {
+      const cause = this.#pollError ?? 'Redis is slow, or too many changes are waiting. Try again';
+      return new OperationError('unavailable', `nothing was changed: ${cause}`);
+    };
+    return this.#queue.runSoon(
+      () => this.#changeWithRetries(change),
+      QUEUE_WAIT_MS_MAX,
+      createError,
+    );
+  }
+
+  async #changeWithRetries(requested: OverrideChange): Promise<readonly Override[]> {
+    const { local } = this.#options;
+    for (let attempt = 0; attempt < WRITE_ATTEMPTS_MAX; attempt += 1) {
+      if (attempt > 0) await pause(Math.random() * attempt * BACKOFF_STEP_MS, undefined);
+      await this.#sync().catch((error: Error) => {
+        throw new OperationError('unavailable', `nothing was changed: ${error.message}`);
+      });
+      await yieldToEventLoop();
+      const writeId = this.#writer.createId(this.#vector);
+      const change =
+        requested.kind === 'set'
+          ? { ...requested, override: { ...requested.override, writeId } }
+          : requested;
+      const next = local.preview(change);
+      const vector = addWrite(this.#vector, writeId);
+      const text = await formatText(next, vector);
+      if (!(await this.#write(text, change))) continue;
+      this.#syncedText = text;
+      this.#vector = vector;
+      const cleared = local.commit(change, next);
+      await yieldToEventLoop();
+      return cleared;
+    }
+    throw new OperationError(
+      'conflict',
+      'write conflict: other replicas are changing overrides; retry',
+    );
+  }
+
+  /** Returns false if another replica has written since the last sync. */
+  async #write(next: StoredText, change: OverrideChange): Promise<boolean> {
+    try {
+      return await this.#store.compareAndSet(this.#syncedText, next);
+    } catch (error) {
+      this.#writer.rename();
+      // The write may have succeeded with only its reply lost. Read the key to find out.
+      const text = await this.#store.read(this.#syncedText).catch(() => null);
+      // Another replica may have written again since, so a `set` change counts as written if the text contains its
+      // override.
+      const evidence = change.kind === 'set' ? formatOverrideJson(change.override) : next.join('');
+      if (text?.join('').includes(evidence)) return true;
+      const isUnchanged = text === this.#syncedText;
+      const outcome = isUnchanged
+        ? 'nothing was changed'
+        : 'the change may or may not have been applied';
+      throw new OperationError(
+        'unavailable',
+        `${outcome} (see weir override list): ${(error as Error).message}`,
+        {
+          cause: error,
+        },
+      );
+    }
+  }
+
+  /** Syncs once, and schedules the next poll. Never rejects. */
+  async #poll(): Promise<void> {
+    const { logger, health, snapshot } = this.#options;
+    try {
+      await this.#queue.run(() => this.#sync());
+      health?.report('overrides_out_of_sync', null);
+      if (this.#pollError !== null) logger.info('override sync with Redis has recovered');
+      this.#pollError = null;
+    } catch (error) {
+      if (this.#pollError === null && !this.#isStopped) {
+        const meanwhile = 'the last known overrides stay active';
+        const details = { error: getErrorMessage(error), meanwhile };
+        logger.warn('cannot sync overrides with Redis', details);
+      }
+      this.#pollError = getErrorMessage(error);
+      if (hasReplyError(error) || error instanceof InvalidTextError)
+        health?.report('overrides_out_of_sync', `overrides are out of sync: ${this.#pollError}`);
+    }
+    if (this.#isStopped) return;
+    const captured = this.#capture();
+    if (captured !== null) snapshot?.offer(captured);
+    this.#pollTimer = setTimeout(() => void this.#poll(), POLL_INTERVAL_MS).unref();
+  }
+
+  /** Adopts the set in Redis, or repairs Redis if the local set is newer. */
+  async #sync(): Promise<void> {
+    const { local } = this.#options;
+    const text = await this.#store.read(this.#syncedText);
+    if (text === this.#syncedText) return;
+    if (text.length === 0) {
+      // The key expired, or Redis lost it. Restore it only if there are overrides.
+      if (local.set.overrides.length > 0) await this.#store.compareAndSet([], this.#syncedText);
+      else [this.#lastText, this.#syncedText] = [this.#syncedText, []];
+      return;
+    }
+    await yieldToEventLoop();
+    const set = splitOverrides(text.join(''));
+    if (set === null) throw this.#createInvalidTextError();
+    const { vector, version } = set;
+    const isRedisCurrent = includesAll(vector ?? this.#vector, this.#vector);
+    if (isRedisCurrent && version >= local.set.version) {
+      await this.#adopt(set);
+      this.#syncedText = text;
+      return;
+    }
+    // Redis has lost writes, and a replica that lacked them may have restored its set or written since.
+    const isLocalCurrent = version < local.set.version && includesAll(this.#vector, vector ?? {});
+    if (!isLocalCurrent) await this.#merge(set);
+    if (!isLocalCurrent || this.#syncedText.length === 0)
+      this.#syncedText = await formatText(local.set, this.#vector);
+    await this.#store.compareAndSet(text, this.#syncedText);
+  }
+
+  async #merge({ pieces, vector: storedVector, ...rest }: StoredOverrides): Promise<void> {
+    const stored: Override[] = [];
+    for (const piece of pieces) {
+      const overrides = parseOverrides(piece);
+      if (overrides === null) throw this.#createInvalidTextError();
+      stored.push(...overrides);
+      await pace();
+    }
+    const vector = storedVector ?? {};
+    const { overrides, ...merged } = await mergeOverrides(
+      { ...this.#options.local.set, vector: this.#vector },
+      { ...rest, overrides: stored, vector },
+    );
+    await this.#adopt({ ...merged, pieces: overrides.map(formatOverrideJson), vector });
+  }
+
+  async #loadSnapshot(): Promise<void> {
+    const text: string[] = [];
+    await this.#options.snapshot?.load(
+      (chunk) => text.push(chunk),
+      async () => {
+        const set = splitOverrides(text.join(''));
+        if (set === null) throw new Error('the file does not contain overrides');
+        await this.#adopt(set);
+        this.#syncedText = text;
+      },
+    );
+  }
+
+  #capture(): Snapshot<OverrideSnapshotHeader> | null {
+    const text = this.#syncedText.length > 0 ? this.#syncedText : this.#lastText;
+    if (text.length === 0) return null;
+    const version = parseStoredVersion(text);
+    return {
+      state: text,
+      header: { version },
+      texts: text,
+      isIncludedIn: (stored) => stored.version >= version,
+    };
+  }
+
+  /** Activates new overrides in slices, and then removes those that the stored set lacks. */
+  async #adopt({ pieces, vector, ...rest }: StoredOverrides): Promise<void> {
+    const { local, logger } = this.#options;
+    await yieldToEventLoop();
+    const before = local.set.overrides;
+    const known = new Map<string, Override>();
+    for (const override of before) known.set(formatOverrideJson(override), override);
+    const stored = new Set<Override>();
+    let added: readonly Override[] = [];
+    let addedCount = 0;
+    for (let start = 0; start < pieces.length; start += OVERRIDES_PER_TURN) {
+      if (added.length > 0)
+        local.follow({ ...local.set, overrides: local.set.overrides.concat(added) });
+      await yieldToEventLoop();
+      const slice = resolvePieces(pieces.slice(start, start + OVERRIDES_PER_TURN), known);
+      if (slice === null) throw this.#createInvalidTextError();
+      for (const override of slice.all) stored.add(override);
+      added = slice.added;
+      addedCount += added.length;
+    }
+    await yieldToEventLoop();
+    const remaining = local.set.overrides.filter((override) => stored.has(override));
+    local.follow({ ...rest, overrides: remaining.concat(added) });
+    // Release 0.3.0 drops the vector, but keeps the write ID of each override.
+    this.#vector =
+      vector === null ? addOverrideWrites(this.#vector, stored) : joinVectors(this.#vector, vector);
+    if (addedCount === 0 && stored.size === before.length) return;
+    // Logged regardless of LOG_LEVEL, because an override may be why every request is rejected.
+    const details = { overrides: stored.size, advice: 'weir override list' };
+    logger.announce('emergency overrides were changed by another replica', details);
+  }
+
+  #createInvalidTextError(): Error {
+    return new InvalidTextError(
+      `${this.#options.key} does not contain valid overrides: delete this Redis key`,
+    );
+  }
+}
+
+async function formatText(set: OverrideSet, vector: VersionVector): Promise<StoredText> {
+  const text: string[] = [];
+  for (const chunk of formatOverrides(set, randomUUID(), vector)) {
+    text.push(chunk);
+    await yieldToEventLoop();
+  }
+  return text;
+}
+
+function addOverrideWrites(start: VersionVector, overrides: Iterable<Override>): VersionVector {
+  let vector = start;
+  // The newest come first, so that few writes need to be added.
+  for (const { writeId } of [...overrides].reverse())
+    if (writeId !== undefined && !includesWrite(vector, writeId))
+      vector = addWrite(vector, writeId);
+  return vector;
+}
+
+/**
+ * Parses the JSON pieces, reusing the objects in `known`. Returns the unexpired overrides and which of them are new, or
+ * null if a piece is invalid.
+ */
+function resolvePieces(
+  pieces: readonly string[],
+  known: ReadonlyMap<string, Override>,
+): { readonly all: readonly Override[]; readonly added: readonly Override[] } | null {
+  const now = wallNow();
+  const all: Override[] = [];
+  const added: Override[] = [];
+  for (const piece of pieces) {
+    const unchanged = known.get(piece);
+    const overrides = unchanged === undefined ? parseOverrides(piece) : [unchanged];
+    if (overrides === null) return null;
+    for (const override of overrides) {
+      if (override.untilMs <= now) continue;
+      const existing = unchanged ?? known.get(formatOverrideJson(override));
+      all.push(existing ?? override);
+      if (existing !== undefined) continue;
+      added.push(override);
+      // `formatOverrideTarget` caches its result. Fill the cache now, or the next change would format all targets in
+      // one event loop turn.
+      formatOverrideTarget(override);
+    }
+  }
+  return { all, added };
+}

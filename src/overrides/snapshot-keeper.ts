@@ -1,0 +1,115 @@
+/** Loads a snapshot at startup and keeps it up to date. Failures are reported, and never stop the service. */
+
+import { getErrorMessage } from '../core/error-text.ts';
+import type { DurationMs } from '../core/time.ts';
+import { monotonicNow } from '../runtime/clocks.ts';
+import { SnapshotFile } from '../runtime/snapshot-file.ts';
+import type { Logger } from '../telemetry/logger.ts';
+import { type ReplicationHealth, SNAPSHOT_NAMES } from './replication-health.ts';
+
+const FORMAT = 1;
+/** The pause after a write is this many times as long as the write took. */
+const PAUSE_FACTOR = 10;
+const PAUSE_MS_MAX: DurationMs = 30_000;
+
+export interface SnapshotOptions {
+  /** SNAPSHOT_DIR. */
+  readonly directory: string;
+  /** The Redis key prefix of the state. A snapshot of another prefix belongs to another fleet. */
+  readonly key: string;
+  /** Workers only read the file that their supervisor writes. */
+  readonly isReadOnly: boolean;
+  readonly health: ReplicationHealth;
+  readonly logger: Pick<Logger, 'warn'>;
+}
+
+export interface Snapshot<Header> {
+  /** Compared by identity, to skip writing the same state again. */
+  readonly state: unknown;
+  readonly header: Header;
+  readonly texts: Iterable<string>;
+  /** Replicas may share the directory, and one that lags must not replace a newer file. */
+  readonly isIncludedIn: (stored: Header) => boolean;
+}
+
+export class SnapshotKeeper<Header extends object> {
+  readonly #options: SnapshotOptions;
+  readonly #kind: keyof typeof SNAPSHOT_NAMES;
+  readonly #file: SnapshotFile;
+  #savedState: unknown = null;
+  #isInvalid = false;
+  #writing: Promise<void> | null = null;
+  #pauseEnd = 0;
+
+  constructor(kind: keyof typeof SNAPSHOT_NAMES, options: SnapshotOptions) {
+    this.#options = options;
+    this.#kind = kind;
+    this.#file = new SnapshotFile(options.directory, SNAPSHOT_NAMES[kind]);
+  }
+
+  /** Calls `activate` only if the whole file is valid. Never rejects. */
+  async load(
+    visit: (text: string) => void,
+    activate: (header: Header) => Promise<void>,
+  ): Promise<void> {
+    try {
+      const header = await this.#file.read(visit);
+      if (header !== null) await activate(this.#checkHeader(header));
+    } catch (error) {
+      this.#isInvalid = true;
+      this.#report('read', error);
+    }
+  }
+
+  /** Starts a write, unless the file is up to date or was written too recently. Call this regularly. */
+  offer(snapshot: Snapshot<Header>): void {
+    if (this.#writing !== null || monotonicNow() < this.#pauseEnd) return;
+    this.#writing = this.#save(snapshot).finally(() => {
+      this.#writing = null;
+    });
+  }
+
+  /** Writes without a pause. Never rejects. */
+  async flush(snapshot: Snapshot<Header>): Promise<void> {
+    await this.#writing;
+    await this.#save(snapshot);
+  }
+
+  async #save({ state, header, texts, isIncludedIn }: Snapshot<Header>): Promise<void> {
+    const { key, isReadOnly, health } = this.#options;
+    if (isReadOnly || state === this.#savedState) return;
+    const start = monotonicNow();
+    try {
+      if (this.#isInvalid) await this.#file.setAside();
+      this.#isInvalid = false;
+      const isCurrent = await this.#file
+        .readHeader()
+        .then((stored) => isIncludedIn(this.#checkHeader(stored)))
+        .catch(() => false);
+      if (!isCurrent) await this.#file.write({ weirSnapshot: FORMAT, key, ...header }, texts);
+      this.#savedState = state;
+      health.report(`${this.#kind}_snapshot`, null);
+    } catch (error) {
+      this.#report('write', error);
+    }
+    const end = monotonicNow();
+    this.#pauseEnd = end + Math.min(PAUSE_FACTOR * (end - start), PAUSE_MS_MAX);
+  }
+
+  #checkHeader(header: unknown): Header {
+    const { weirSnapshot: format, key } = header as { weirSnapshot?: unknown; key?: unknown };
+    if (format !== FORMAT) throw new Error('the file has a format that this release cannot read');
+    if (key !== this.#options.key) throw new Error('the file belongs to another CACHE_KEY_PREFIX');
+    return header as Header;
+  }
+
+  #report(action: 'read' | 'write', error: unknown): void {
+    const { health, logger, isReadOnly } = this.#options;
+    // The supervisor reports the same failure, and only it can tell when the failure ends.
+    if (isReadOnly) return;
+    const details = { path: this.#file.path, error: getErrorMessage(error) };
+    const message = `cannot ${action} the snapshot ${details.path}: ${details.error}`;
+    if (health.report(`${this.#kind}_snapshot`, message))
+      logger.warn(`cannot ${action} a snapshot`, details);
+  }
+}

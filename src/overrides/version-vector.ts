@@ -1,0 +1,111 @@
+/**
+ * Tells which writes a copy of shared state includes. A single version number cannot: after Redis loses data, replicas
+ * may write on top of different copies, and neither result is then newer than the other.
+ */
+
+import { randomUUID } from 'node:crypto';
+import type { WallMs } from '../core/time.ts';
+
+/** `VERSION.WRITER`. Versions are microseconds since 1970, and increase even if clocks disagree. */
+export type WriteId = string;
+
+/** The latest version of each writer. A copy that includes a write also includes that writer's earlier ones. */
+export type VersionVector = Readonly<Record<string, number>>;
+
+/**
+ * Each process is a writer. The least recent writers are folded into the entry `ALL_WRITERS`, so a lost write can no
+ * longer be merged once this many other processes have written after it.
+ */
+const WRITERS_MAX = 32;
+const ALL_WRITERS = '*';
+const RADIX = 36;
+
+export function formatWriteId(version: number, writer: string): WriteId {
+  return `${version.toString(RADIX)}.${writer}`;
+}
+
+export function parseVersion(id: WriteId): number {
+  return Number.parseInt(id, RADIX);
+}
+
+function parseWriter(id: WriteId): string {
+  return id.slice(id.indexOf('.') + 1);
+}
+
+export function findLatestVersion(vector: VersionVector): number {
+  return Math.max(0, ...Object.values(vector));
+}
+
+function findVersion(vector: VersionVector, writer: string): number {
+  return Math.max(vector[writer] ?? 0, vector[ALL_WRITERS] ?? 0);
+}
+
+export function includesWrite(vector: VersionVector, id: WriteId): boolean {
+  return parseVersion(id) <= findVersion(vector, parseWriter(id));
+}
+
+export function includesAll(vector: VersionVector, other: VersionVector): boolean {
+  return Object.entries(other).every(([writer, version]) => version <= findVersion(vector, writer));
+}
+
+export function addWrite(vector: VersionVector, id: WriteId): VersionVector {
+  return joinVectors(vector, { [parseWriter(id)]: parseVersion(id) });
+}
+
+export function joinVectors(a: VersionVector, b: VersionVector): VersionVector {
+  const latestFirst = Object.keys({ ...a, ...b })
+    .filter((writer) => writer !== ALL_WRITERS)
+    .map((writer) => [writer, Math.max(a[writer] ?? 0, b[writer] ?? 0)] as const)
+    .sort(([, x], [, y]) => y - x);
+  const folded = latestFirst[WRITERS_MAX]?.[1] ?? 0;
+  const floor = Math.max(a[ALL_WRITERS] ?? 0, b[ALL_WRITERS] ?? 0, folded);
+  const kept = Object.fromEntries(latestFirst.filter(([, version]) => version > floor));
+  return floor === 0 ? kept : { ...kept, [ALL_WRITERS]: floor };
+}
+
+export function isVersionVector(value: unknown): value is VersionVector {
+  return (
+    typeof value === 'object' && value !== null && Object.values(value).every(Number.isSafeInteger)
+  );
+}
+
+/**
+ * Merges one item of two copies. An item that only one copy has was removed if the other copy includes the write that
+ * created it, and is new otherwise. Of two concurrent writes, the later wins.
+ */
+export function mergeItem<T extends { readonly writeId: WriteId }>(
+  [a, vectorA]: readonly [T | undefined, VersionVector],
+  [b, vectorB]: readonly [T | undefined, VersionVector],
+): T | undefined {
+  const isNewInA = a !== undefined && !includesWrite(vectorB, a.writeId);
+  const isNewInB = b !== undefined && !includesWrite(vectorA, b.writeId);
+  if (isNewInA !== isNewInB) return isNewInA ? a : b;
+  if (a === undefined || b === undefined) return undefined;
+  const [later, earlier] = parseVersion(a.writeId) > parseVersion(b.writeId) ? [a, b] : [b, a];
+  // A copy that includes the later write, but has the earlier item, has seen the later item removed.
+  return isNewInA || a.writeId === b.writeId ? later : earlier;
+}
+
+/** Creates the write IDs of one process. */
+export class Writer {
+  readonly #wallNow: () => WallMs;
+  #name = createWriterName();
+
+  constructor(wallNow: () => WallMs) {
+    this.#wallNow = wallNow;
+  }
+
+  createId(after: VersionVector): WriteId {
+    const version = Math.max(findLatestVersion(after) + 1, Math.floor(this.#wallNow()) * 1000);
+    return formatWriteId(version, this.#name);
+  }
+
+  /** Call this when the outcome of a write is unknown. Later writes would otherwise claim to include it. */
+  rename(): void {
+    this.#name = createWriterName();
+  }
+}
+
+function createWriterName(): string {
+  return randomUUID().slice(0, 8);
+}

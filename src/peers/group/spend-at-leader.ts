@@ -1,0 +1,83 @@
+/**
+ * Decides a spend query, in which a replica asks the leader for hits that the replica's share cannot cover: at least
+ * `least` and at most `hits`. The leader spends from its own share, and waits for a larger share if necessary. All of a
+ * limit's remaining quota can therefore be spent, whatever the size of the charges.
+ */
+import type { HeldResource } from '../../core/quota/holder.ts';
+import { isRateDecidedAtLeader } from '../../core/quota/rate-plan.ts';
+import { SpendResult } from '../../core/quota/spend-result.ts';
+import type { DurationMs } from '../../core/time.ts';
+import { type Clocks, readMoment } from '../clocks.ts';
+import type { Lessee, SpendDecision, SpendQuery } from './lessee.ts';
+
+const OVER: SpendDecision = { kind: 'decided', result: SpendResult.OVER, admitted: 0 };
+const UNDECIDED: SpendDecision = { kind: 'decided', result: SpendResult.INSUFFICIENT, admitted: 0 };
+
+export interface LeaderContext {
+  /** The leader's own lessee. */
+  readonly lessee: Lessee;
+  readonly clocks: Clocks;
+  /** The number of replicas with a session in the ledger. */
+  readonly sessions: number;
+}
+
+/** Resolves within `timeoutMs`, plus one event loop turn. */
+export async function spendAtLeader(
+  { lessee, clocks, sessions }: LeaderContext,
+  query: SpendQuery,
+  timeoutMs: DurationMs,
+): Promise<SpendDecision> {
+  const { resource, quota, least } = query;
+  const giveUpAt = clocks.monotonic() + timeoutMs;
+  for (let hasResponse = false; ; hasResponse = true) {
+    const { at, wall } = readMoment(clocks);
+    if (!lessee.track(resource, quota, at, true)) return decideUntracked(query, sessions);
+    const held = lessee.find(resource) as HeldResource;
+    const result = hasResponse
+      ? lessee.retrySpendHeld(held, least, at, wall)
+      : lessee.spendHeld(held, least, at, wall);
+    if (result === SpendResult.SPENT) {
+      return { kind: 'decided', result, admitted: least + spendMore(lessee, clocks, query) };
+    }
+    if (result === SpendResult.OVER) return OVER;
+    // A fresh lease response reports how many hits no replica holds. If they are too few, waiting cannot help.
+    if (
+      hasResponse &&
+      result === SpendResult.INSUFFICIENT &&
+      exceedsAvailable(lessee, clocks, query)
+    )
+      return OVER;
+    if (!(await lessee.waitForResponse(giveUpAt - at))) return UNDECIDED;
+  }
+}
+
+/**
+ * Decides for a leader without capacity for the resource. The caller has exhausted its share of a rate, unless the rate
+ * is too small to divide. The caller may then never get a share, and a rejection would block all of its requests.
+ */
+function decideUntracked({ quota }: SpendQuery, sessions: number): SpendDecision {
+  return quota.kind === 'rate' && !isRateDecidedAtLeader(quota, sessions) ? OVER : UNDECIDED;
+}
+
+/** Spends as many of the hits beyond `least` as the share covers. */
+function spendMore(lessee: Lessee, clocks: Clocks, { resource, hits, least }: SpendQuery): number {
+  const share = lessee.find(resource)?.share;
+  const more = Math.min(hits - least, share?.left ?? 0);
+  if (more <= 0) return 0;
+  const { at, wall } = readMoment(clocks);
+  return lessee.spend(resource, more, at, wall) === SpendResult.SPENT ? more : 0;
+}
+
+/**
+ * Whether `least` exceeds the leader's share plus the hits that no replica holds. Returns false until a lease response
+ * describes the current window, because a Raft commit may just be slow.
+ */
+function exceedsAvailable(
+  lessee: Lessee,
+  clocks: Clocks,
+  { resource, least }: SpendQuery,
+): boolean {
+  const share = lessee.find(resource)?.share;
+  const availability = share?.kind === 'count' ? share.getAvailability(clocks.monotonic()) : null;
+  return availability !== null && least > availability.own + availability.free;
+}

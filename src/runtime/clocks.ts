@@ -1,0 +1,39 @@
+/** The real clocks, for modules that take a clock as a dependency. */
+import type { DurationMs, MonotonicMs, WallMs } from '../core/time.ts';
+
+export const wallNow = (): WallMs => Date.now();
+export const monotonicNow = (): MonotonicMs => performance.now();
+
+/** Runs `task` once unless the returned function is called first. Does not keep the process alive. */
+export function scheduleOnce(ms: DurationMs, task: () => void): () => void {
+  const timer = setTimeout(task, ms);
+  timer.unref();
+  return () => clearTimeout(timer);
+}
+
+/**
+ * Caches the time until the current event loop callback ends. One socket read or store reply can carry a hundred calls,
+ * and reading the system clock for each costs 2% of the total work. Use it only where those calls may share a
+ * timestamp.
+ */
+export class TurnClock<Time = number> {
+  readonly #read: () => Time;
+  /** Null until the clock is first read in the current callback. */
+  #time: Time | null = null;
+
+  constructor(read: () => Time) {
+    this.#read = read;
+  }
+
+  readonly now = (): Time => {
+    if (this.#time !== null) return this.#time;
+    const time = this.#read();
+    this.#time = time;
+    queueMicrotask(this.#reset);
+    return time;
+  };
+
+  readonly #reset = (): void => {
+    this.#time = null;
+  };
+}

@@ -1,0 +1,14 @@
+import { setImmediate } from 'node:timers/promises';
+import type { DurationMs } from '../core/time.ts';
+import { monotonicNow } from './clocks.ts';
+
+const SLICE_MS: DurationMs = 2;
+
+let sliceEnd = 0;
+
+/** Await this between the steps of long work. It lets pending requests run once the work has used up its time slice. */
+export async function pace(): Promise<void> {
+  if (monotonicNow() < sliceEnd) return;
+  await setImmediate();
+  sliceEnd = monotonicNow() + SLICE_MS;
+}

@@ -1,0 +1,129 @@
+/**
+ * A file that is replaced atomically and read as a whole or not at all. Every line is JSON: a header, any number of
+ * strings, and a SHA-256 of the preceding lines.
+ */
+
+import { createHash, randomUUID } from 'node:crypto';
+import { mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises';
+import { basename, dirname, join } from 'node:path';
+import type { DurationMs } from '../core/time.ts';
+import { wallNow } from './clocks.ts';
+
+const WRITE_LENGTH = 131_072;
+/** An older temporary file was left by a crash. A newer one may belong to another replica. */
+const ABANDONED_AFTER_MS: DurationMs = 600_000;
+
+export class SnapshotFile {
+  readonly path: string;
+
+  constructor(directory: string, name: string) {
+    this.path = join(directory, name);
+  }
+
+  /** Returns the header, or null if the file does not exist. Discard what `visit` received if this rejects. */
+  async read(visit: (text: string) => void): Promise<unknown> {
+    const hash = createHash('sha256');
+    let header: unknown = null;
+    let isVerified = false;
+    const exists = await this.#readLines((line) => {
+      if (isVerified) throw new Error('the file has text after its checksum');
+      const value: unknown = parseLine(line);
+      if (header === null) header = value;
+      else if (typeof value === 'string') visit(value);
+      else if (line === formatChecksum(hash.copy().digest('hex'))) isVerified = true;
+      else throw new Error('the file does not match its checksum');
+      hash.update(line);
+      return true;
+    });
+    if (exists && !isVerified) throw new Error('the file is truncated');
+    return header;
+  }
+
+  /** Returns the unverified header, or null if the file does not exist. */
+  async readHeader(): Promise<unknown> {
+    let header: unknown = null;
+    await this.#readLines((line) => {
+      header = parseLine(line);
+      return false;
+    });
+    return header;
+  }
+
+  async write(header: object, texts: Iterable<string>): Promise<void> {
+    const directory = dirname(this.path);
+    await mkdir(directory, { recursive: true });
+    await this.#removeAbandoned(directory);
+    const temporary = `${this.path}.${randomUUID()}.tmp`;
+    try {
+      const file = await open(temporary, 'wx', 0o600);
+      try {
+        for (const chunk of formatChunks(header, texts)) await file.writeFile(chunk);
+        await file.sync();
+      } finally {
+        await file.close();
+      }
+      await rename(temporary, this.path);
+    } finally {
+      await rm(temporary, { force: true });
+    }
+  }
+
+  /** Keeps an unreadable file for the operator. */
+  async setAside(): Promise<void> {
+    await rename(this.path, `${this.path}.invalid`).catch(ignoreMissing);
+  }
+
+  /** Stops when `visit` returns false. Returns false if the file does not exist. */
+  async #readLines(visit: (line: string) => boolean): Promise<boolean> {
+    const file = await open(this.path).catch(ignoreMissing);
+    if (file === null) return false;
+    try {
+      for await (const line of file.readLines())
+        if (line.trim() !== '' && !visit(line.trim())) break;
+    } finally {
+      await file.close();
+    }
+    return true;
+  }
+
+  async #removeAbandoned(directory: string): Promise<void> {
+    for (const name of await readdir(directory)) {
+      if (!name.startsWith(`${basename(this.path)}.`) || !name.endsWith('.tmp')) continue;
+      const stats = await stat(join(directory, name)).catch(ignoreMissing);
+      if (stats !== null && wallNow() - stats.mtimeMs > ABANDONED_AFTER_MS)
+        await rm(join(directory, name), { force: true });
+    }
+  }
+}
+
+function* formatChunks(header: object, texts: Iterable<string>): Generator<string> {
+  const first = JSON.stringify(header);
+  const hash = createHash('sha256').update(first);
+  let chunk = `${first}\n`;
+  for (const text of texts) {
+    const line = JSON.stringify(text);
+    hash.update(line);
+    chunk += `${line}\n`;
+    if (chunk.length < WRITE_LENGTH) continue;
+    yield chunk;
+    chunk = '';
+  }
+  yield `${chunk}${formatChecksum(hash.digest('hex'))}\n`;
+}
+
+function formatChecksum(sha256: string): string {
+  return JSON.stringify({ sha256 });
+}
+
+function parseLine(line: string): unknown {
+  try {
+    return JSON.parse(line);
+  } catch (cause) {
+    throw new Error('the file is truncated, or is not a snapshot in UTF-8', { cause });
+  }
+}
+
+function ignoreMissing(error: NodeJS.ErrnoException): null {
+  if (error.code === 'ENOENT') return null;
+  throw error;
+}

@@ -1,0 +1,150 @@
+/**
+ * A replica without ADMIN_PORT applies the overrides and customer limits that operators set through other replicas.
+ * Until Redis shows that some replica has an admin port, this replica only polls for a few keys. A fleet without any
+ * admin port therefore needs no extra Redis writes or permissions.
+ */
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { formatHashTag } from '../core/hash-tag.ts';
+import type { DurationMs } from '../core/time.ts';
+import {
+  REPLICATION_PROBLEMS,
+  ReplicationHealth,
+  SNAPSHOT_NAMES,
+} from '../overrides/replication-health.ts';
+import { awaitWithin } from '../runtime/waits.ts';
+import type { RedisSettings, Settings } from '../settings/settings.ts';
+import type { ReplicaContext, ReplicaSync, Replication } from './replica-sync.ts';
+import type { SideListener } from './service.ts';
+import type { SharedRedis } from './shared-redis.ts';
+
+const PROBE_INTERVAL_MS: DurationMs = 500;
+/** How long startup waits for the first probe. */
+const FIRST_PROBE_MS: DurationMs = 1000;
+/** The reply of PTTL for a key that does not exist. */
+const NO_KEY = -2;
+
+export function createReplication(telemetry: ReplicaContext['telemetry']): Replication {
+  const health = new ReplicationHealth();
+  telemetry.register('weir_replication_problem', () =>
+    REPLICATION_PROBLEMS.map((problem) => ({
+      labels: { problem },
+      value: Number(health.has(problem)),
+    })),
+  );
+  return { health, customerStore: null };
+}
+
+/**
+ * Returns a task that syncs overrides and heartbeats through Redis. Returns no task if this replica has an admin port,
+ * because `AdminServer` then starts the sync.
+ */
+export function createReplicaFollower(settings: Settings, context: ReplicaContext): SideListener[] {
+  if (settings.server.admin !== null) return [];
+  let sync: ReplicaSync | null = null;
+  const listen = async (): Promise<number> => {
+    sync = await (await import('./replica-sync.ts')).startReplicaSync(settings, context);
+    return 0;
+  };
+  return [{ listen, close: async () => sync?.stop() }];
+}
+
+/**
+ * Loads the customer limits and follows their changes, which needs Redis without a proxy. Startup waits until they are
+ * loaded, except in a supervisor, which serves no requests.
+ */
+export function createCustomerLimitFollower(
+  settings: Settings,
+  { overrides, logger, replication }: ReplicaContext,
+  role: 'single' | 'worker' | 'supervisor',
+): SideListener[] {
+  const { redis, snapshotDirectory: directory } = settings;
+  if (redis === null || redis.isProxy) return [];
+  let stop: (() => Promise<void>) | null = null;
+  const listen = async (): Promise<number> => {
+    const { openSharedRedis } = await import('./shared-redis.ts');
+    const { CustomerLimitFeed } = await import('../overrides/customer-limits/feed.ts');
+    const shared = openSharedRedis(redis, settings);
+    const feed = new CustomerLimitFeed({
+      ...shared,
+      overrides: overrides.active,
+      snapshot: directory === '' ? null : { directory, isReadOnly: role === 'worker' },
+      health: replication.health,
+      logger,
+    });
+    replication.customerStore = feed.store;
+    stop = async () => {
+      await feed.stop();
+      shared.redis.close();
+    };
+    const started = feed.start();
+    if (role !== 'supervisor') await started;
+    return 0;
+  };
+  return [{ listen, close: async () => stop?.() }];
+}
+
+/** Starts `followers` once this replica, or another that shares its Redis, has an admin port, or if a snapshot exists. */
+export function deferUntilAdminSeen(settings: Settings, followers: SideListener[]): SideListener[] {
+  if (settings.server.admin !== null) return followers;
+  if (settings.redis === null || followers.length === 0) return [];
+  const { snapshotDirectory: directory } = settings;
+  const paths =
+    directory === '' ? [] : Object.values(SNAPSHOT_NAMES).map((name) => join(directory, name));
+  if (paths.some((path) => existsSync(path))) return followers;
+  return [new AdminProbe(settings.redis, settings, followers)];
+}
+
+class AdminProbe implements SideListener {
+  readonly #redis: RedisSettings;
+  readonly #settings: Settings;
+  readonly #followers: readonly SideListener[];
+  #shared: SharedRedis | null = null;
+  #timer: NodeJS.Timeout | undefined;
+  /** Null until the followers are started. */
+  #started: Promise<unknown> | null = null;
+  #isClosed = false;
+
+  constructor(redis: RedisSettings, settings: Settings, followers: readonly SideListener[]) {
+    this.#redis = redis;
+    this.#settings = settings;
+    this.#followers = followers;
+  }
+
+  /** Waits until existing overrides are active, unless Redis is unavailable. */
+  async listen(): Promise<number> {
+    const { openSharedRedis } = await import('./shared-redis.ts');
+    this.#shared = openSharedRedis(this.#redis, this.#settings);
+    await awaitWithin(this.#probe(this.#shared), FIRST_PROBE_MS);
+    await this.#started;
+    return 0;
+  }
+
+  async close(graceMs: DurationMs): Promise<void> {
+    this.#isClosed = true;
+    clearTimeout(this.#timer);
+    this.#shared?.redis.close();
+    if (this.#started === null) return;
+    await awaitWithin(this.#started, graceMs);
+    await Promise.all(this.#followers.map((follower) => follower.close(graceMs)));
+  }
+
+  async #probe(shared: SharedRedis): Promise<void> {
+    const { key, redis } = shared;
+    const tag = formatHashTag(key);
+    // Any of these keys indicates an admin port: the replica registry (which 0.3.0 does not write), the overrides and
+    // the customer limits.
+    const keys = [`${key}:replicas${tag}`, key, `${key}:standing${tag}`];
+    // Errors are ignored, because the counter store already logs when Redis is unavailable.
+    const ttls = await Promise.all(
+      keys.map((probedKey) => redis.call('PTTL', [probedKey]).catch(() => NO_KEY)),
+    );
+    if (!this.#isClosed && ttls.every((ttl) => ttl === NO_KEY)) {
+      this.#timer = setTimeout(() => void this.#probe(shared), PROBE_INTERVAL_MS).unref();
+      return;
+    }
+    redis.close();
+    if (this.#isClosed) return;
+    this.#started = Promise.all(this.#followers.map((follower) => follower.listen()));
+  }
+}

@@ -1,0 +1,91 @@
+/** The admin port (ADMIN_PORT). The API and the web console are loaded only when the port opens. */
+
+import type { AdminContext } from '../admin/api/context.ts';
+import type { ConnectionLimiter } from '../http/connection-limiter.ts';
+import { DEFAULT_HTTP_LIMITS, HttpListener, type Routes } from '../http/http-listener.ts';
+import { wallNow } from '../runtime/clocks.ts';
+import type { AdminSettings, Settings } from '../settings/settings.ts';
+import type { UsageLister } from '../usage/usage-lister.ts';
+import { createErrorLog } from './monitoring/error-log.ts';
+import type { ReplicaContext, ReplicaSync } from './replica-sync.ts';
+import type { SideListener } from './service.ts';
+
+/** Nothing is sent while an import is committed, which can take minutes on a replica that is short of CPU. */
+const IDLE_TIMEOUT_MS = 600_000;
+
+export class AdminServer implements SideListener {
+  readonly #settings: Settings;
+  readonly #admin: AdminSettings;
+  readonly #context: ReplicaContext;
+  #listener: SideListener | null = null;
+  /** Null until `listen` is called. */
+  connections: ConnectionLimiter | null = null;
+  #sync: ReplicaSync | null = null;
+  #usage: UsageLister | null = null;
+
+  constructor(settings: Settings, admin: AdminSettings, context: ReplicaContext) {
+    this.#settings = settings;
+    this.#admin = admin;
+    this.#context = context;
+  }
+
+  async listen(): Promise<number> {
+    const { logger } = this.#context;
+    const { startReplicaSync } = await import('./replica-sync.ts');
+    this.#sync = await startReplicaSync(this.#settings, this.#context);
+    const { tls: tlsFiles, ...address } = this.#admin;
+    const tls = tlsFiles && new (await import('./tls/http-tls.ts')).HttpTls(tlsFiles, logger);
+    const listener = new HttpListener({
+      address: { name: 'admin', setting: 'ADMIN_PORT', ...address },
+      routes: await this.#createRoutes(this.#sync),
+      ...(tls !== null && { tls: tls.options }),
+      log: createErrorLog(logger),
+      limits: { ...DEFAULT_HTTP_LIMITS, idleTimeoutMs: IDLE_TIMEOUT_MS },
+    });
+    this.connections = listener.connections;
+    this.#listener = tls?.wrap(listener) ?? listener;
+    return this.#listener.listen();
+  }
+
+  async close(graceMs: number): Promise<void> {
+    await this.#listener?.close(graceMs);
+    this.#usage?.close();
+    await this.#sync?.stop();
+  }
+
+  async #createRoutes({ live, registry, overrideSync }: ReplicaSync): Promise<Routes> {
+    const { createConnectRoutes } = await import('../admin/api/connect-routes.ts');
+    const { createPageRoutes } = await import('../admin/console/page-routes.ts');
+    const { AdminTokens } = await import('../admin/api/admin-tokens.ts');
+    const { rules, replica, overrides, logger, audit } = this.#context;
+    const { metrics, counters } = this.#settings;
+    const { tokenPath } = this.#admin;
+    const tokens =
+      tokenPath === ''
+        ? null
+        : new AdminTokens(tokenPath, (text, fields) => logger.warn(text, fields));
+    const context: Omit<AdminContext, 'history'> = {
+      ruleSource: rules,
+      replica,
+      overrides,
+      overrideWriter: overrideSync ?? overrides,
+      customerLimits: this.#context.replication.customerStore,
+      registry,
+      live,
+      listUsage: async (query) => {
+        const { createUsageLister } = await import('./usage-listing.ts');
+        this.#usage ??= createUsageLister(this.#settings, this.#context);
+        return this.#usage.list(query);
+      },
+      fleet: metrics.tags.map(([, value]) => value).join(' '),
+      hasOverLimitCache: counters.overLimitCacheBytes > 0,
+      wallNow,
+      logger,
+      audit,
+    };
+    return new Map([
+      ...createPageRoutes(),
+      ...createConnectRoutes(context, tokens, createErrorLog(logger)),
+    ]);
+  }
+}

@@ -1,0 +1,56 @@
+/**
+ * Counts dropped costs, and logs a hint if they recur. A cost (a hits_addend above 1) is dropped, meaning not counted,
+ * when it exceeds the quota that its counter has left.
+ */
+import type { Rule } from '../../core/rules/rule.ts';
+import type { DurationMs, MonotonicMs } from '../../core/time.ts';
+import type { Logger } from '../../telemetry/logger.ts';
+import { OTHER } from '../../telemetry/rule-stats-registry.ts';
+import type { Telemetry } from '../../telemetry/telemetry.ts';
+
+/** Rules beyond this number share one metric series, with `other` in both labels. */
+const SERIES_MAX = 200;
+/** A single dropped cost is an ordinary rejection. */
+const DROPS_PER_HINT_MIN = 10;
+const HINT_INTERVAL_MS: DurationMs = 3_600_000;
+
+const HINT =
+  'Costs that exceed the remaining quota are repeatedly not counted. If they are reported after the work is done, ' +
+  'such as completion tokens, set `charge: all` on the rule. If they are reservations, no action is needed.';
+
+interface Series {
+  readonly labels: { readonly domain: string; readonly rule: string };
+  value: number;
+  valueAtLastHint: number;
+  nextHintAt: MonotonicMs;
+}
+
+export function createDroppedCostMonitor(
+  telemetry: Pick<Telemetry, 'register'>,
+  logger: Pick<Logger, 'warn'>,
+  now: () => MonotonicMs,
+): (domain: string, rule: Pick<Rule, 'descriptorPath'>) => void {
+  const seriesByName = new Map<string, Series>();
+  telemetry.register('weir_costs_dropped_total', () => [...seriesByName.values()]);
+
+  const findSeries = (domain: string, rule: string): Series => {
+    const name = `${domain.length}:${domain}${rule}`;
+    const known = seriesByName.get(name);
+    if (known !== undefined) return known;
+    if (seriesByName.size >= SERIES_MAX && (domain !== OTHER || rule !== OTHER))
+      return findSeries(OTHER, OTHER);
+    const series = { labels: { domain, rule }, value: 0, valueAtLastHint: 0, nextHintAt: 0 };
+    seriesByName.set(name, series);
+    return series;
+  };
+
+  return (domain, { descriptorPath }) => {
+    const series = findSeries(domain, descriptorPath);
+    series.value += 1;
+    const dropped = series.value - series.valueAtLastHint;
+    if (dropped < DROPS_PER_HINT_MIN || now() < series.nextHintAt) return;
+    series.valueAtLastHint = series.value;
+    series.nextHintAt = now() + HINT_INTERVAL_MS;
+    logger.warn(HINT, { ...series.labels, dropped });
+  };
+}

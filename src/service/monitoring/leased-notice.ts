@@ -1,0 +1,46 @@
+/**
+ * Warns when leased limits are loaded but the settings keep replicas from sharing them. The warning repeats only if all
+ * leased limits are removed and some are added again.
+ */
+import type { RuleSet } from '../../core/rules/rule-set.ts';
+import type { Settings } from '../../settings/settings.ts';
+import type { Logger } from '../../telemetry/logger.ts';
+
+/** Call the returned function for each new rule set. It returns whether the set has leased limits. */
+export function createLeasedNotice(
+  settings: Settings,
+  workers: number,
+  logger: Logger,
+): (set: RuleSet) => boolean {
+  const warning = findWarning(settings, workers);
+  let hadLeasedLimits = false;
+  return (set) => {
+    const rules = countLeasedRules(set);
+    if (warning !== null && rules > 0 && !hadLeasedLimits) logger.warn(warning, { rules });
+    hadLeasedLimits = rules > 0;
+    return hadLeasedLimits;
+  };
+}
+
+function findWarning({ redis, quota, counters }: Settings, workers: number): string | null {
+  if (workers > 1) {
+    return 'leased limits are counted in Redis like other limits, because WORKERS is greater than 1';
+  }
+  if (quota.peers.length > 0 && counters.localReplicas < quota.peers.length) {
+    return (
+      'leased limits may be exceeded without a leader, because the local failure mode divides each limit by ' +
+      'LOCAL_LIMITER_REPLICAS, which is lower than the number of voters; set it to the number of replicas'
+    );
+  }
+  if (redis === null || quota.peers.length > 0) return null;
+  return (
+    'leased limits are not shared between replicas, so each replica allows the full limit; ' +
+    'set QUOTA_PEERS to share them'
+  );
+}
+
+function countLeasedRules({ domains }: RuleSet): number {
+  let count = 0;
+  for (const { leased } of domains.values()) count += leased.length;
+  return count;
+}

@@ -1,0 +1,71 @@
+/**
+ * Warns once when a Redis clock is skewed against this host's. Rate limit windows follow the Redis clock, so limits
+ * stay exact. However, window boundaries shift on a failover between servers whose clocks differ.
+ */
+import type { Audit } from '../../core/events/event.ts';
+import type { DurationMs } from '../../core/time.ts';
+import { Poller } from '../../runtime/poller.ts';
+import type { Logger } from '../../telemetry/logger.ts';
+
+const POLL_INTERVAL_MS: DurationMs = 5000;
+/** The same threshold as for peer clocks, well above normal NTP error. */
+export const REDIS_CLOCK_WARN_MS: DurationMs = 50;
+/** A skewed clock has recovered below this fraction of the threshold, so that the warning does not flap. */
+const RECOVERY_RATIO = 0.8;
+
+export interface RedisClockReading {
+  readonly address: string;
+  /** Positive if the server's clock is ahead. */
+  readonly aheadMs: number;
+  /** The measurement error of `aheadMs`, caused by the network round trip. */
+  readonly uncertaintyMs: DurationMs;
+}
+
+export class RedisClockMonitor {
+  readonly #read: () => Iterable<RedisClockReading>;
+  readonly #logger: Pick<Logger, 'warn' | 'info'>;
+  readonly #audit: Audit;
+  /** The addresses currently reported as skewed. */
+  #skewed = new Set<string>();
+  readonly #poller = new Poller(() => this.poll());
+  /** The rounded clock offset, at the last poll, of the first listed server that has replied. */
+  aheadMs = 0;
+
+  constructor(
+    read: () => Iterable<RedisClockReading>,
+    logger: Pick<Logger, 'warn' | 'info'>,
+    audit: Audit,
+  ) {
+    this.#read = read;
+    this.#logger = logger;
+    this.#audit = audit;
+  }
+
+  start(): void {
+    this.#poller.start(POLL_INTERVAL_MS);
+  }
+
+  stop(): void {
+    this.#poller.stop();
+  }
+
+  poll(): void {
+    const skewed = new Set<string>();
+    const readings = [...this.#read()];
+    // The offset and the uncertainty are both 0 before the first reply.
+    const first = readings.find(({ uncertaintyMs }) => uncertaintyMs > 0);
+    if (first !== undefined) this.aheadMs = Math.round(first.aheadMs);
+    for (const { address, aheadMs, uncertaintyMs } of readings) {
+      const skewMsMin = Math.max(0, Math.abs(aheadMs) - uncertaintyMs);
+      const wasSkewed = this.#skewed.has(address);
+      const isSkewed = skewMsMin >= REDIS_CLOCK_WARN_MS * (wasSkewed ? RECOVERY_RATIO : 1);
+      if (isSkewed) skewed.add(address);
+      if (isSkewed === wasSkewed) continue;
+      const details = { address, aheadMs: Math.round(aheadMs) };
+      if (isSkewed) this.#logger.warn('redis clock is skewed against this host', details);
+      else this.#logger.info('redis clock is in sync with this host again', details);
+      this.#audit({ name: isSkewed ? 'redis-clock-off' : 'redis-clock-good', details });
+    }
+    this.#skewed = skewed;
+  }
+}

@@ -1,0 +1,63 @@
+/**
+ * Throttled logs for denied connections and failed requests, both of which leave traffic without rate limiting. The
+ * first line of a kind (for example, one reason and certificate subject) is logged immediately. Repeats are logged at
+ * growing intervals, with the number suppressed.
+ */
+import { LogThrottle } from '../../core/log-throttle.ts';
+import type { MonotonicMs } from '../../core/time.ts';
+import type { Logger } from '../../telemetry/logger.ts';
+import type { TlsRejection, WireRejection } from '../../wire/tls/rejection.ts';
+
+/** Clients can invent certificate subjects, so kinds beyond this many are throttled together. */
+const KINDS_MAX = 100;
+
+const DENIED_MESSAGE = 'denied a caller, so its requests are not rate limited';
+/** Messages for causes that are not denials. */
+const MESSAGES_BY_CAUSE: Partial<Record<(TlsRejection | WireRejection)['cause'], string>> = {
+  goaway: 'a caller closed its connection with an error, which aborted its calls',
+  idle: 'closed an idle connection; the caller can reconnect',
+};
+
+export function createRejectionLog(
+  port: string,
+  logger: Pick<Logger, 'warn'>,
+  now: () => MonotonicMs,
+): (rejection: TlsRejection | WireRejection) => void {
+  const throttle = new BoundedLogThrottle();
+  return ({ cause, address, reason, subject }) => {
+    const suppressed = throttle.record(`${reason} ${subject}`, now());
+    if (suppressed < 0) return;
+    logger.warn(`${port}: ${MESSAGES_BY_CAUSE[cause] ?? DENIED_MESSAGE}`, {
+      cause,
+      address,
+      reason,
+      ...(subject === '' ? {} : { subject }),
+      ...(suppressed === 0 ? {} : { leftOut: suppressed }),
+    });
+  };
+}
+
+/** `message` must be a constant. `reason` may contain numbers from the caller. */
+export function createThrottledLog(
+  logger: Pick<Logger, 'warn'>,
+  now: () => MonotonicMs,
+): (message: string, reason: string) => void {
+  const throttle = new BoundedLogThrottle();
+  return (message, reason) => {
+    const suppressed = throttle.record(`${message} ${reason}`, now());
+    if (suppressed >= 0)
+      logger.warn(message, suppressed === 0 ? { reason } : { reason, leftOut: suppressed });
+  };
+}
+
+export class BoundedLogThrottle {
+  readonly #throttle = new LogThrottle();
+
+  /** Returns -1 to suppress the line, otherwise how many of its kind were suppressed since the last one. */
+  record(kind: string, now: MonotonicMs): number {
+    const throttle = this.#throttle;
+    if (!throttle.has(kind) && throttle.size >= KINDS_MAX) throttle.forgetQuiet(now);
+    const name = throttle.has(kind) || throttle.size < KINDS_MAX ? kind : '';
+    return throttle.record(name, '', now)?.leftOut ?? -1;
+  }
+}

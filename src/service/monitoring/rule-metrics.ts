@@ -1,0 +1,49 @@
+/** Registers the per-rule metrics and rotates their peak utilization every minute. */
+import type { RuleSet } from '../../core/rules/rule-set.ts';
+import type { DurationMs } from '../../core/time.ts';
+import { wallNow } from '../../runtime/clocks.ts';
+import type { Settings } from '../../settings/settings.ts';
+import { yieldToEventLoop } from '../../telemetry/page-text.ts';
+import type { Telemetry } from '../../telemetry/telemetry.ts';
+
+const MINUTE_MS: DurationMs = 60_000;
+/** Delays the timer past the minute boundary. If it fired slightly early, it would fire twice for the same minute. */
+const MARGIN_MS: DurationMs = 10;
+const RULES_PER_TURN = 2000;
+
+/** The rotation timer runs for the life of the process. */
+export function registerRuleMetrics(telemetry: Telemetry, { metrics, modes }: Settings): void {
+  const options = {
+    rulesMax: metrics.rulesMax,
+    isGlobalShadowMode: modes.shadow,
+    isGlobalQuotaMode: modes.quota,
+  };
+  telemetry.addSection(async function* (tags) {
+    const { renderRuleMetrics } = await import('./rule-page.ts');
+    yield* renderRuleMetrics(telemetry.rules, options, tags);
+  });
+  scheduleRotation(telemetry);
+}
+
+/** Aligned to the wall clock, so that all workers rotate together. */
+function scheduleRotation(telemetry: Telemetry): void {
+  const delayMs = MINUTE_MS - (wallNow() % MINUTE_MS) + MARGIN_MS;
+  setTimeout(() => {
+    void rotatePeaks(telemetry.rules);
+    scheduleRotation(telemetry);
+  }, delayMs).unref();
+}
+
+/** Makes each rule's peak utilization the previous minute's peak, and starts the new minute at 0. */
+export async function rotatePeaks(set: RuleSet | null): Promise<void> {
+  let visited = 0;
+  for (const { rules } of set?.domains.values() ?? []) {
+    for (const { tally } of rules) {
+      visited += 1;
+      if (visited % RULES_PER_TURN === 0) await yieldToEventLoop();
+      if (tally === null) continue;
+      tally.previousPeakUtilization = tally.peakUtilization;
+      tally.peakUtilization = 0;
+    }
+  }
+}

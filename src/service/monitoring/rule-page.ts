@@ -1,0 +1,218 @@
+/**
+ * Renders the `weir_rule_*` metrics for `/metrics` from each rule's tally: its hit and rejection totals. Exports at
+ * most METRICS_RULES_MAX limits and 400 bytes per line, and blocks the event loop for less than 1 ms at a time.
+ */
+import { createHash } from 'node:crypto';
+import type { RuleTally } from '../../core/counting/rule-stats.ts';
+import type { Rule } from '../../core/rules/rule.ts';
+import type { RuleSet } from '../../core/rules/rule-set.ts';
+import { formatUnit } from '../../core/rules/unit.ts';
+import { isConcurrencyWindow } from '../../core/rules/window.ts';
+import type { GlobalModes } from '../../core/verdict/beyond-limit.ts';
+import { escapeInvisible } from '../../core/visible-text.ts';
+import {
+  formatFamilyHeader,
+  formatSample,
+  withLabels,
+  yieldToEventLoop,
+} from '../../telemetry/page-text.ts';
+import { RULE_METRICS } from '../../telemetry/rule-metrics.ts';
+import { escapeLabelValue } from '../../telemetry/stat-name.ts';
+
+const [HITS, REJECTIONS, BLOCKS, LIMIT, PEAK_UTILIZATION, , , OMITTED] = RULE_METRICS;
+
+const SCANNED_PER_TURN = 2000;
+const RENDERED_PER_TURN = 100;
+
+/** Maximum label value sizes after escaping. The rest of a line takes at most 110 bytes. */
+const DOMAIN_BYTES_MAX = 90;
+const RULE_BYTES_MAX = 190;
+const DIGEST_DIGITS = 8;
+
+export interface RulePageOptions extends GlobalModes {
+  /** METRICS_RULES_MAX */
+  readonly rulesMax: number;
+}
+
+/** One limit to export. Rules with the same path and limit share one series. */
+interface RuleSeries {
+  readonly rule: Rule;
+  readonly tally: RuleTally;
+  /** `domain="…",rule="…",limit="…"` */
+  readonly labels: string;
+}
+
+/** Yields chunks of whole lines, with an event loop turn between them. `tags` are added to every metric. */
+export async function* renderRuleMetrics(
+  set: RuleSet | null,
+  options: RulePageOptions,
+  tags: string,
+): AsyncGenerator<string> {
+  if (set === null) return;
+  const { selected, omitted } = await selectLimits(set, options.rulesMax);
+  yield* renderFamily(HITS, selected, (series) => formatHits(series, options, tags));
+  yield* renderFamily(REJECTIONS, selected, ({ tally, labels }) => {
+    const outcomes = { rejected: tally.rejections, shadowed: tally.shadowRejections };
+    return formatOutcomes(REJECTIONS.name, labels, outcomes, tags);
+  });
+  const blocking = selected.filter(({ rule }) => rule.options.blockMs !== undefined);
+  if (blocking.length > 0) {
+    yield* renderFamily(BLOCKS, blocking, ({ tally, labels }) => {
+      return `${BLOCKS.name}${withLabels(`{${labels}}`, tags)} ${formatSample(tally.blocks)}\n`;
+    });
+  }
+  yield* renderFamily(LIMIT, selected, ({ rule, labels }) => {
+    const { window } = rule.limit;
+    const unit = isConcurrencyWindow(window)
+      ? 'in flight'
+      : formatUnit(window.unit, window.multiplier);
+    const allLabels = `{${labels},unit="${unit}",mode="${getMode(rule, options)}"}`;
+    return `${LIMIT.name}${withLabels(allLabels, tags)} ${formatSample(rule.requestsPerUnit)}\n`;
+  });
+  yield* renderFamily(PEAK_UTILIZATION, selected, ({ tally, labels }) => {
+    const ratio = Math.max(tally.peakUtilization, tally.previousPeakUtilization);
+    return `${PEAK_UTILIZATION.name}${withLabels(`{${labels}}`, tags)} ${formatSample(ratio)}\n`;
+  });
+  yield `${formatFamilyHeader(OMITTED)}${OMITTED.name}${withLabels('', tags)} ${omitted}\n`;
+}
+
+async function* renderFamily(
+  row: (typeof RULE_METRICS)[number],
+  selected: readonly RuleSeries[],
+  formatLines: (series: RuleSeries) => string,
+): AsyncGenerator<string> {
+  yield formatFamilyHeader(row);
+  for (let offset = 0; offset < selected.length; offset += RENDERED_PER_TURN) {
+    yield selected
+      .slice(offset, offset + RENDERED_PER_TURN)
+      .map(formatLines)
+      .join('');
+    await yieldToEventLoop();
+  }
+}
+
+function formatHits({ tally, labels }: RuleSeries, modes: GlobalModes, tags: string): string {
+  const { within, over, shadowed } = tally;
+  // SHADOW_MODE allows every request, regardless of the rule.
+  const outcomes = modes.isGlobalShadowMode
+    ? { within, over: 0, shadowed: shadowed + over }
+    : { within, over, shadowed };
+  return formatOutcomes(HITS.name, labels, outcomes, tags);
+}
+
+function formatOutcomes(
+  metric: string,
+  labels: string,
+  outcomes: Readonly<Record<string, number>>,
+  tags: string,
+): string {
+  return Object.entries(outcomes)
+    .map(([outcome, count]) => {
+      const allLabels = withLabels(`{${labels},outcome="${outcome}"}`, tags);
+      return `${metric}${allLabels} ${formatSample(count)}\n`;
+    })
+    .join('');
+}
+
+function getMode(rule: Rule, { isGlobalShadowMode, isGlobalQuotaMode }: GlobalModes): string {
+  if (rule.shadowMode || isGlobalShadowMode) return 'shadow';
+  return rule.quotaMode || isGlobalQuotaMode ? 'quota' : 'enforced';
+}
+
+/**
+ * Selects all limits if there are at most `rulesMax`. Otherwise selects those with rejections, then those with hits.
+ * Both groups are in file order, so the selection is stable between scrapes.
+ */
+async function selectLimits(
+  { domains }: RuleSet,
+  rulesMax: number,
+): Promise<{ readonly selected: readonly RuleSeries[]; readonly omitted: number }> {
+  const ranks: Candidate[][] = [[], [], []];
+  const counts = [0, 0, 0];
+  const seen = new Set<RuleTally>();
+  let visited = 0;
+  for (const { domain, rules } of domains.values()) {
+    for (const rule of rules) {
+      visited += 1;
+      if (visited % SCANNED_PER_TURN === 0) await yieldToEventLoop();
+      const { tally } = rule;
+      if (tally === null || seen.has(tally)) continue;
+      const rank = computeRank(tally);
+      (counts[rank] as number) += 1;
+      const ranked = ranks[rank] as Candidate[];
+      if (ranked.length === rulesMax) continue;
+      seen.add(tally);
+      ranked.push({ domain, rule, tally });
+    }
+  }
+  const [rejectingCount = 0, hitCount = 0, idleCount = 0] = counts;
+  const fitsAll = rejectingCount + hitCount + idleCount <= rulesMax;
+  const candidates = ranks.slice(0, fitsAll ? 3 : 2).flat();
+  const selected: RuleSeries[] = [];
+  for (
+    let offset = 0;
+    offset < Math.min(rulesMax, candidates.length);
+    offset += RENDERED_PER_TURN
+  ) {
+    selected.push(
+      ...candidates.slice(offset, Math.min(rulesMax, offset + RENDERED_PER_TURN)).map(toSeries),
+    );
+    await yieldToEventLoop();
+  }
+  return { selected, omitted: Math.max(0, rejectingCount + hitCount - rulesMax) };
+}
+
+interface Candidate {
+  readonly domain: string;
+  readonly rule: Rule;
+  readonly tally: RuleTally;
+}
+
+/** 0: has rejections, including shadowed ones. 1: has hits. 2: idle. */
+function computeRank({
+  within,
+  over,
+  shadowed,
+  rejections,
+  shadowRejections,
+}: RuleTally): 0 | 1 | 2 {
+  if (over + shadowed + rejections + shadowRejections > 0) return 0;
+  return within > 0 ? 1 : 2;
+}
+
+function toSeries({ domain, rule, tally }: Candidate): RuleSeries {
+  const values = [
+    `domain="${truncateLabelValue(domain, DOMAIN_BYTES_MAX)}"`,
+    `rule="${truncateLabelValue(escapeInvisible(rule.path), RULE_BYTES_MAX)}"`,
+    `limit="${escapeLabelValue(tally.limit)}"`,
+  ];
+  return { rule, tally, labels: values.join() };
+}
+
+/** Escapes a label value. If it is too long, a digest of the full text replaces its middle. */
+function truncateLabelValue(text: string, bytesMax: number): string {
+  const escaped = escapeLabelValue(text);
+  if (Buffer.byteLength(escaped) <= bytesMax) return escaped;
+  const digest = createHash('sha256').update(text).digest('hex').slice(0, DIGEST_DIGITS);
+  const marker = `...${digest}...`;
+  const half = (bytesMax - marker.length) / 2;
+  // Every character takes at least one byte, so slices of `bytesMax` characters are long enough.
+  const head = Array.from(text.slice(0, bytesMax));
+  const tail = Array.from(text.slice(-bytesMax)).toReversed();
+  return [...takeWithinBytes(head, half), marker, ...takeWithinBytes(tail, half).toReversed()].join(
+    '',
+  );
+}
+
+/** Returns the leading characters, escaped, that fit into `bytesMax`. */
+function takeWithinBytes(characters: readonly string[], bytesMax: number): string[] {
+  const escaped: string[] = [];
+  let bytes = 0;
+  for (const character of characters) {
+    const text = escapeLabelValue(character);
+    bytes += Buffer.byteLength(text);
+    if (bytes > bytesMax) break;
+    escaped.push(text);
+  }
+  return escaped;
+}

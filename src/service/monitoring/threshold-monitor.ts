@@ -1,0 +1,71 @@
+/**
+ * Records metrics and events for two options of a limit. `warn_near` reports counters that approach the limit.
+ * `suggest` tries several candidate limits and reports how many counters would exceed each.
+ */
+import type { AbuseMonitor } from '../../core/events/abuse-monitor.ts';
+import { formatRuleLimit } from '../../core/rules/format-rule-limit.ts';
+import type { Rule } from '../../core/rules/rule.ts';
+import type { ThresholdMonitor } from '../../limiter/thresholds.ts';
+import type { Telemetry } from '../../telemetry/telemetry.ts';
+
+/** The maximum number of tracked limits. Each has about a dozen series. */
+const LIMITS_MAX = 200;
+
+interface ThresholdCounts {
+  readonly domain: string;
+  readonly rule: string;
+  readonly limit: string;
+  readonly candidates: readonly number[];
+  /** How many counters exceeded each candidate limit. */
+  readonly exceeded: number[];
+  near: number;
+}
+
+/** `abuse` records the near-limit events. It is null if events are disabled. */
+export function createThresholdMonitor(
+  telemetry: Pick<Telemetry, 'register'>,
+  abuse: Pick<AbuseMonitor, 'recordNearLimit'> | null,
+): ThresholdMonitor {
+  const byRule = new WeakMap<Rule, ThresholdCounts | null>();
+  /** Keyed by domain, rule path and limit, so that the counts survive a reload. */
+  const byName = new Map<string, ThresholdCounts>();
+  const findCounts = (domain: string, rule: Rule): ThresholdCounts | null => {
+    const known = byRule.get(rule);
+    if (known !== undefined) return known;
+    const limit = formatRuleLimit(rule);
+    const name = JSON.stringify([domain, rule.path, limit]);
+    const candidates = rule.thresholds?.candidateLimits ?? [];
+    const exceeded = candidates.map(() => 0);
+    const created = { domain, rule: rule.path, limit, candidates, exceeded, near: 0 };
+    const counts = byName.get(name) ?? (byName.size < LIMITS_MAX ? created : null);
+    if (counts !== null) byName.set(name, counts);
+    byRule.set(rule, counts);
+    return counts;
+  };
+  telemetry.register('weir_limit_near_total', () =>
+    [...byName.values()].map(({ domain, rule, limit, near }) => {
+      return { labels: { domain, rule, limit }, value: near };
+    }),
+  );
+  telemetry.register('weir_limit_beyond_total', () =>
+    [...byName.values()].flatMap(({ domain, rule, limit, candidates, exceeded }) =>
+      candidates.map((candidate, index) => {
+        const labels = { domain, rule, limit, number: String(candidate) };
+        return { labels, value: exceeded[index] ?? 0 };
+      }),
+    ),
+  );
+  return {
+    recordNearLimit: (domain, check) => {
+      const counts = findCounts(domain, check.rule as Rule);
+      if (counts !== null) counts.near += 1;
+      abuse?.recordNearLimit(domain, check);
+    },
+    counted: (domain, { rule, before, after }) => {
+      const { candidates = [], exceeded = [] } = findCounts(domain, rule as Rule) ?? {};
+      for (const [index, candidate] of candidates.entries()) {
+        if (before <= candidate && after > candidate) exceeded[index] = (exceeded[index] ?? 0) + 1;
+      }
+    },
+  };
+}

@@ -1,0 +1,112 @@
+/**
+ * Connects a replica to the others through Redis, with or without an admin port. The replica applies the shared
+ * overrides, sends heartbeats, and reports to `weir status`, `top` and `tail`.
+ */
+
+import { createLiveChannel } from '../admin/live/live-channel.ts';
+import { LiveMonitor } from '../admin/live/live-monitor.ts';
+import { ReplicaRegistry } from '../admin/live/replica-registry.ts';
+import { ReplicaReporter } from '../admin/live/replica-report.ts';
+import type { Audit } from '../core/events/event.ts';
+import type { MemoryCounterStore } from '../counters/memory/memory-counter-store.ts';
+import type { Replica } from '../http/replica.ts';
+import type { RuleSource } from '../limiter/rule-source.ts';
+import type { CustomerStore } from '../overrides/customer-limits/customer-store.ts';
+import type { OverrideController } from '../overrides/override-controller.ts';
+import { OverrideSync } from '../overrides/override-sync.ts';
+import type { ReplicationHealth } from '../overrides/replication-health.ts';
+import { SnapshotKeeper } from '../overrides/snapshot-keeper.ts';
+import { monotonicNow, wallNow } from '../runtime/clocks.ts';
+import type { Settings } from '../settings/settings.ts';
+import type { Logger } from '../telemetry/logger.ts';
+import type { Telemetry } from '../telemetry/telemetry.ts';
+import type { SharedRedis } from './shared-redis.ts';
+
+/** What the tasks that follow Redis share with the admin API. */
+export interface Replication {
+  readonly health: ReplicationHealth;
+  /** Set when the customer limit follower starts. Null without Redis, and behind a proxy. */
+  customerStore: CustomerStore | null;
+}
+
+/** The dependencies of the HTTP listeners and `startReplicaSync`. */
+export interface ReplicaContext {
+  readonly overrides: OverrideController;
+  readonly replica: Replica;
+  readonly rules: RuleSource;
+  /** Absent in a supervisor, which counts nothing. */
+  readonly memory?: MemoryCounterStore;
+  readonly logger: Logger;
+  readonly audit: Audit;
+  readonly replication: Replication;
+  readonly telemetry: Pick<Telemetry, 'register' | 'totals'>;
+}
+
+export interface ReplicaSync {
+  readonly live: LiveMonitor;
+  /** Null without Redis. */
+  readonly overrideSync: OverrideSync | null;
+  /** Null without Redis. */
+  readonly registry: ReplicaRegistry | null;
+  /**
+   * The connection for multi-key scripts. Null without Redis, and behind a proxy, which may put a script's keys on
+   * different servers.
+   */
+  readonly multiKeyRedis: SharedRedis | null;
+  /** Never rejects. */
+  stop(): Promise<void>;
+}
+
+/** Resolves when the shared overrides are active in this replica, or after a short wait if Redis is unavailable. */
+export async function startReplicaSync(
+  settings: Settings,
+  context: ReplicaContext,
+): Promise<ReplicaSync> {
+  const { redis, snapshotDirectory: directory } = settings;
+  const { health } = context.replication;
+  const { replica, logger } = context;
+  const sharedRedis = redis && (await import('./shared-redis.ts')).openSharedRedis(redis, settings);
+  const reporter = new ReplicaReporter(settings, context);
+  const { id, name } = reporter;
+  const overrideSync =
+    sharedRedis &&
+    new OverrideSync({
+      local: context.overrides,
+      key: sharedRedis.key,
+      redis: sharedRedis.redis,
+      logger,
+      health,
+      snapshot:
+        directory === ''
+          ? null
+          : new SnapshotKeeper('overrides', {
+              directory,
+              key: sharedRedis.key,
+              isReadOnly: false,
+              health,
+              logger,
+            }),
+    });
+  const registry =
+    sharedRedis &&
+    new ReplicaRegistry({
+      ...sharedRedis,
+      id,
+      state: () => ({ name, overridesError: overrideSync?.pollError ?? null }),
+      wallNow,
+      onError: (error) =>
+        logger.warn('heartbeat failed: weir status may report this replica as missing', { error }),
+    });
+  await Promise.all([overrideSync?.start(), registry?.start()]);
+  const multiKeyRedis = redis?.isProxy === true ? null : sharedRedis;
+  const channel = multiKeyRedis && createLiveChannel({ ...multiKeyRedis, id, monotonicNow });
+  const live = new LiveMonitor({ replica, reporter, channel, monotonicNow });
+  const stop = async (): Promise<void> => {
+    live.close();
+    overrideSync?.stop();
+    await overrideSync?.flush();
+    await registry?.stop();
+    sharedRedis?.redis.close();
+  };
+  return { live, overrideSync, registry, multiKeyRedis, stop };
+}

@@ -1,0 +1,32 @@
+import type { Settings } from '../../settings/settings.ts';
+
+export interface CertificateFile {
+  /** The metric label. */
+  readonly certificate: string;
+  readonly path: string;
+  /** A certificate chain, a CA bundle or a certificate revocation list. */
+  readonly kind: 'chain' | 'ca' | 'crl';
+}
+
+/** Lists the configured files. A file that serves two ports is listed twice. */
+export function listCertificateFiles(settings: Settings): CertificateFile[] {
+  const { server, limits, redis, redisPerSecond, quota } = settings;
+  const files: CertificateFile[] = [];
+  const add = (
+    certificate: string,
+    path: string | null | undefined,
+    kind: CertificateFile['kind'] = 'chain',
+  ): void => {
+    if (path !== null && path !== undefined) files.push({ certificate, path, kind });
+  };
+  add('grpc', server.grpcTls?.certPath);
+  add('http', server.httpTls?.certPath);
+  const clients = server.grpcTls ?? server.httpTls;
+  add('client_authority', clients?.clientCaPath, 'ca');
+  add('client_revocations', clients?.clientCrlPath, 'crl');
+  add('redis', redis?.tls?.certPath);
+  add('redis_per_second', redisPerSecond?.tls?.certPath);
+  add('peers', quota.tls?.certPath);
+  add('xds', limits.xds?.tls?.certPath || null);
+  return files;
+}

@@ -1,0 +1,32 @@
+/** Builds the usage lister for the configured store. The admin port loads this module for its first listing. */
+import { OperationError } from '../core/operation-error.ts';
+import type { MemoryCounterStore } from '../counters/memory/memory-counter-store.ts';
+import { wallNow } from '../runtime/clocks.ts';
+import type { Settings } from '../settings/settings.ts';
+import { MemorySource } from '../usage/memory-source.ts';
+import { RedisSource } from '../usage/redis-source.ts';
+import { UsageLister } from '../usage/usage-lister.ts';
+import { findUsageObstacle } from './limiter-options.ts';
+import type { ReplicaContext } from './replica-sync.ts';
+
+/** Throws an OperationError if the settings make a listing impossible. */
+export function createUsageLister(
+  settings: Settings,
+  { rules, overrides, memory }: ReplicaContext,
+): UsageLister {
+  const obstacle = findUsageObstacle(settings);
+  if (obstacle !== null) throw new OperationError('unsupported', `cannot list usage: ${obstacle}`);
+  const { redis, redisPerSecond } = settings;
+  const { keyPrefix } = settings.counters;
+  return new UsageLister({
+    rules,
+    overrides: overrides.active,
+    keyPrefix,
+    // Workers require Redis, so without Redis this process has the counters.
+    main:
+      redis === null
+        ? new MemorySource(memory as MemoryCounterStore, wallNow)
+        : new RedisSource(redis, keyPrefix),
+    perSecond: redisPerSecond && new RedisSource(redisPerSecond, keyPrefix),
+  });
+}

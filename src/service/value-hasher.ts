@@ -1,0 +1,57 @@
+/**
+ * With VALUE_HASH_KEY_FILE, descriptor values are stored and displayed as HMACs. A known value still leads to its
+ * counter, but a hash does not reveal the value.
+ */
+import { createHmac } from 'node:crypto';
+import { readFileSync } from 'node:fs';
+import type { ValueHasher } from '../core/rules/key-format.ts';
+import type { Settings } from '../settings/settings.ts';
+
+/** In base64url characters: 132 bits, so collisions are negligible. */
+const HASH_LENGTH = 22;
+/** Hashes are cached because each takes a few microseconds and values recur. The full cache takes about 2 MB. */
+const CACHED_HASHES_MAX = 16_384;
+/** A shorter secret could be guessed. */
+const SECRET_BYTES_MIN = 16;
+
+function readSecret(path: string): Buffer {
+  try {
+    return readFileSync(path);
+  } catch (error) {
+    throw new Error(`VALUE_HASH_KEY_FILE cannot be read: ${(error as Error).message}`, {
+      cause: error,
+    });
+  }
+}
+
+/** One hasher per process, so that the secret is read once and the cache is shared. */
+const hashers = new WeakMap<Settings['counters'], ValueHasher>();
+
+/** Returns null if values are not hashed. Throws if the key file is unreadable or too short. */
+export function getValueHasher({ counters }: Pick<Settings, 'counters'>): ValueHasher | null {
+  if (counters.valueHashKeyPath === '') return null;
+  const hasher = hashers.get(counters) ?? createValueHasher(counters.valueHashKeyPath);
+  hashers.set(counters, hasher);
+  return hasher;
+}
+
+function createValueHasher(path: string): ValueHasher {
+  const secret = readSecret(path);
+  if (secret.length < SECRET_BYTES_MIN) {
+    throw new Error(
+      `VALUE_HASH_KEY_FILE=${path} is too short: the key needs at least ${SECRET_BYTES_MIN} bytes`,
+    );
+  }
+  const cache = new Map<string, string>();
+  return (value) => {
+    const cached = cache.get(value);
+    if (cached !== undefined) return cached;
+    const hash = createHmac('sha256', secret)
+      .update(value)
+      .digest('base64url')
+      .slice(0, HASH_LENGTH);
+    if (cache.size >= CACHED_HASHES_MAX) cache.clear();
+    cache.set(value, hash);
+    return hash;
+  };
+}

@@ -1,0 +1,156 @@
+/**
+ * Sends a few hundred synthetic requests before the ports open, so that V8 compiles the request path. Without this,
+ * responses in the first 100 ms under load take up to 50 ms, and Envoy's default timeout is 20 ms.
+ *
+ * The requests use loopback connections to a temporary listener, limiter and store, so they affect no circuit breaker,
+ * log or metric, except process metrics. In Redis they only read counters and create none.
+ */
+
+import { compileDomain } from '../config/reload/compile-domain.ts';
+import { encodeSlice } from '../config/reload/descriptor-slice.ts';
+import { NO_AUDIT } from '../core/events/event.ts';
+import { DEFAULT_DESCRIPTOR, type DescriptorConfig } from '../core/rules/limits-file.ts';
+import { Unit } from '../core/rules/unit.ts';
+import type { DurationMs } from '../core/time.ts';
+import { BrokenDomains } from '../limiter/broken-domains.ts';
+import { Limiter, type LimiterOptions } from '../limiter/limiter.ts';
+import { createRateLimitHandler, SHOULD_RATE_LIMIT } from '../rpc/should-rate-limit.ts';
+import { monotonicNow, wallNow } from '../runtime/clocks.ts';
+import type { Settings } from '../settings/settings.ts';
+import { Logger } from '../telemetry/logger.ts';
+import { OverloadController } from '../wire/grpc/overload.ts';
+import { sendFlood } from '../wire/native/flood-client.ts';
+import { NativeServer } from '../wire/native/native-server.ts';
+import { sendWarmUpCalls } from '../wire/native/warm-up-client.ts';
+import { createCounterStores, type StoreDependencies } from './counter-stores.ts';
+import { buildLimiterOptions, buildRateLimitOptions } from './limiter-options.ts';
+import { buildCompileOptions } from './limits-source.ts';
+import { buildListenerOptions } from './listener-options.ts';
+import { createErrorLog } from './monitoring/error-log.ts';
+import { createTelemetry } from './monitoring/metrics.ts';
+
+/** The first 20 real calls take 23 ms of CPU without a warm-up and 6 ms with it. A 6× longer warm-up gains nothing. */
+const CALLS = 500;
+/** The deadline of the whole warm-up, and also the timeout of each call. */
+const WARM_UP_MS_MAX = 1000;
+const CONNECTIONS = 4;
+const IN_FLIGHT_PER_CONNECTION = 5;
+const HOST = '127.0.0.1';
+const DOMAIN = 'weir-rehearsal';
+const KEY = 'caller';
+const DESCRIPTOR_VALUE_COUNT = 100;
+
+const RULE: DescriptorConfig = {
+  ...DEFAULT_DESCRIPTOR,
+  key: KEY,
+  limit: { requestsPerUnit: 1000, unit: Unit.HOUR, unlimited: false, name: '', replaces: [] },
+};
+
+type WarmUpDependencies = Pick<LimiterOptions, 'overrides'> &
+  Pick<StoreDependencies, 'hybridClock'>;
+
+/**
+ * Records whether this process has warmed up with Redis (true) and without (false). A second service in the process
+ * reuses the compiled code.
+ */
+const completedWarmUps = new Set<boolean>();
+
+export async function warmUpOnce(settings: Settings, deps: WarmUpDependencies): Promise<void> {
+  const hasRedis = settings.redis !== null;
+  if (completedWarmUps.has(hasRedis)) return;
+  completedWarmUps.add(hasRedis);
+  await warmUp(settings, deps);
+}
+
+/** Rejects if loopback or a second Redis connection is unavailable. */
+export async function warmUp(
+  settings: Settings,
+  deps: WarmUpDependencies,
+  msMax = WARM_UP_MS_MAX,
+): Promise<void> {
+  if (settings.server.grpcListener !== 'native') return;
+  const logger = new Logger({ ...settings.log, write: () => {}, now: wallNow, fields: {} });
+  const observer = await createTelemetry(settings, logger, false);
+  const storeDeps = { telemetry: observer, logger, audit: NO_AUDIT, isWorker: true };
+  const { redis, memory } = await createCounterStores(withRedisTimeout(settings, msMax), {
+    ...storeDeps,
+    ...deps,
+  });
+  const store = redis?.guard ?? memory;
+  try {
+    await store.start();
+    const rules = await compileDomain(
+      DOMAIN,
+      [encodeSlice([RULE])],
+      buildCompileOptions(settings, observer),
+    );
+    const domains = new Map([[DOMAIN, rules]]);
+    const decider = new Limiter({
+      rules: { current: { version: 1, domains, brokenDomains: new Set() } },
+      store,
+      observer,
+      overrides: deps.overrides,
+      brokenDomains: new BrokenDomains('error'),
+      overLimitMonitor: null,
+      overLimitCache: null,
+      monotonicNow,
+      ...buildLimiterOptions(settings, { ...storeDeps, events: { abuse: null } }),
+      // Keeps the warm-up from writing to Redis: a zero-hit check could otherwise leave a payment marker
+      // (payment-markers.ts).
+      sharedKeyPrefix: undefined,
+    });
+    const handler = createRateLimitHandler({
+      decider,
+      observer,
+      logFailure: () => {},
+      ...buildRateLimitOptions(settings),
+    });
+    const overload = new OverloadController();
+    const server = new NativeServer({
+      overload,
+      ...buildListenerOptions(settings),
+      tls: null,
+      listen: { host: HOST, port: 0 },
+      methods: { unary: new Map([[SHOULD_RATE_LIMIT, handler]]), serverStreaming: new Map() },
+      log: createErrorLog(logger),
+    });
+    const port = await server.listen();
+    const messages = Array.from({ length: DESCRIPTOR_VALUE_COUNT }, (_, caller) =>
+      encodeRequest(caller),
+    );
+    const calls = {
+      messages,
+      calls: CALLS / CONNECTIONS,
+      inFlight: IN_FLIGHT_PER_CONNECTION,
+      timeoutMs: msMax,
+    };
+    const client = { host: HOST, port, path: SHOULD_RATE_LIMIT, ...calls };
+    await Promise.all(Array.from({ length: CONNECTIONS }, () => sendWarmUpCalls(client)));
+    overload.begin();
+    await sendFlood({ host: HOST, port }, SHOULD_RATE_LIMIT, messages[0] as Buffer);
+    await server.drain(0);
+  } finally {
+    await (redis ?? memory).close();
+  }
+}
+
+/** Raises the Redis timeout, because calls would exceed the normal one until V8 has compiled the code. */
+function withRedisTimeout(settings: Settings, timeoutMs: DurationMs): Settings {
+  const { redis, health } = settings;
+  if (redis === null) return settings;
+  return { ...settings, redis: { ...redis, timeoutMs }, health: { ...health, pings: null } };
+}
+
+/** Encodes a RateLimitRequest (rls.proto) with hits_addend 0 in its descriptor, including the 5-byte gRPC prefix. */
+function encodeRequest(caller: number): Buffer {
+  const entry = Buffer.concat([encodeField(1, KEY), encodeField(2, `caller-${caller}`)]);
+  const descriptor = Buffer.concat([encodeField(1, entry), encodeField(3, '')]);
+  const request = Buffer.concat([encodeField(1, DOMAIN), encodeField(2, descriptor)]);
+  return Buffer.concat([Buffer.of(0, 0, 0, 0, request.length), request]);
+}
+
+/** The value must be at most 127 bytes. */
+function encodeField(number: number, value: string | Buffer): Buffer {
+  const bytes = Buffer.from(value);
+  return Buffer.concat([Buffer.of((number << 3) | 2, bytes.length), bytes]);
+}

@@ -1,0 +1,151 @@
+/** Settings for counting, windows, response headers and request size limits. */
+import { MONTHS, WEEKDAYS } from '../../core/rules/window.ts';
+import { bool, choice, defineRows, float, headerName, int, path, text } from '../row.ts';
+
+export const COUNTING_ROWS = [
+  ...defineRows({ group: 'Counting and responses', origin: 'reference' }, [
+    choice('STORE_FAILURE_MODE', 'local', ['local', 'open', 'closed', 'error'], {
+      origin: 'weir',
+      doc: 'The [failure mode](../guides/high-availability.md#failure-modes) during a Redis outage: local fallback, fail open, fail closed, or an error. `on_store_failure` in a limits file takes precedence.',
+    }),
+    int('LOCAL_LIMITER_REPLICAS', '1', [1, 10_000], {
+      unit: 'replicas',
+      origin: 'weir',
+      doc: 'Number of replicas. During a Redis outage, each replica enforces the remaining quota divided by this number.',
+    }),
+    choice('BACKEND_TYPE', '', ['redis', 'memory'], {
+      unsupportedValues: {
+        memcache: 'Memcached is not supported: use BACKEND_TYPE=redis or memory',
+      },
+      doc: 'Where counters are stored. Default: `redis` if `REDIS_URL` is set, otherwise `memory`.',
+    }),
+    choice('KEY_FORMAT', 'exact', ['exact', 'reference'], {
+      origin: 'weir',
+      doc: 'Format of counter keys in Redis. Use `reference` to share counters with envoyproxy/ratelimit during a [migration](../getting-started/migrating.md).',
+    }),
+    path('VALUE_HASH_KEY_FILE', '', {
+      origin: 'weir',
+      doc: 'File with a secret of at least 16 bytes, used to replace descriptor values with [keyed hashes](../guides/security.md#protect-descriptor-values). Changing the secret resets all counters.',
+    }),
+    text('CACHE_KEY_PREFIX', '', { doc: 'Prefix for counter keys in Redis.' }),
+    int('EXPIRATION_JITTER_MAX_SECONDS', '300', [0, 31_536_000], {
+      unit: 'seconds',
+      doc: 'Maximum random time added to the TTL of a counter in Redis. Applies only with `KEY_FORMAT=reference`.',
+    }),
+    int('LOCAL_CACHE_SIZE_IN_BYTES', '0', [0, 68_719_476_736], {
+      unit: 'bytes',
+      doc: 'Size of the cache of over-limit counters, which lets Weir [reject requests without calling Redis](../guides/sizing.md#relieve-a-bottleneck). 0 disables the cache.',
+    }),
+    float('NEAR_LIMIT_RATIO', '0.8', [0, 1], {
+      doc: 'Fraction of a limit above which hits count as `near_limit` in metrics.',
+    }),
+    bool('STOP_CACHE_KEY_INCREMENT_WHEN_OVERLIMIT', 'false', {
+      doc: "If one limit rejects a request, the request's other limits are not charged.",
+    }),
+    bool('SHADOW_MODE', 'false', { doc: 'Counts every request but rejects none.' }),
+    bool('IDEMPOTENCY_KEY_ENABLED', 'true', {
+      origin: 'weir',
+      doc: 'Counts calls once if they have the same `idempotency-key` gRPC metadata and the same costs. Refunds with the same key count once regardless of their size. [Disable this](../guides/security.md#hardening-checklist) unless one of your callers needs it.',
+    }),
+    bool('QUOTA_MODE', 'false', {
+      doc: 'Enables [`quota_mode`](limits.md#quota-mode) for every rule. Quotas for the same backend and model count as one.',
+    }),
+    bool('RESPONSE_DYNAMIC_METADATA', 'false', {
+      doc: 'Returns the descriptors and the metadata of the matching rules to Envoy as dynamic metadata.',
+    }),
+    bool('SANITIZE_DESCRIPTOR_METRIC_DOTS', 'false', {
+      doc: 'Replaces `.` with `_` in descriptor keys and values that appear in metric names.',
+    }),
+    bool('USE_CALENDAR_MONTH_RATE_LIMIT', 'false', {
+      doc: 'Starts monthly windows on the 1st at 00:00 UTC. Otherwise, a month is 30 days. Changing this or one of the next three settings resets the affected counters.',
+    }),
+    choice('WEEK_RATE_LIMIT_RESET_DAY', 'Thursday', WEEKDAYS, {
+      invalidMessage:
+        'assigning WEEK_RATE_LIMIT_RESET_DAY: invalid weekday "{value}": expected one of ' +
+        WEEKDAYS.join(', '),
+      doc: 'Day on which weekly windows start, at 00:00 UTC.',
+    }),
+    bool('USE_CALENDAR_YEAR_RATE_LIMIT', 'false', {
+      doc: 'Starts yearly windows on the 1st of `YEAR_RATE_LIMIT_START_MONTH` at 00:00 UTC. Otherwise, a year is 365 days.',
+    }),
+    choice('YEAR_RATE_LIMIT_START_MONTH', 'January', MONTHS, {
+      invalidMessage:
+        'assigning YEAR_RATE_LIMIT_START_MONTH: invalid month "{value}": expected an English month name such as January or April',
+      doc: 'First month of the year when `USE_CALENDAR_YEAR_RATE_LIMIT` is enabled.',
+    }),
+    bool('LIMIT_RESPONSE_HEADERS_ENABLED', 'false', {
+      doc: 'Adds limit, remaining and reset [headers](limits.md#rate-limit-headers) to responses sent to clients.',
+    }),
+    headerName('LIMIT_LIMIT_HEADER', 'RateLimit-Limit', {
+      doc: 'Name of the response header for the limit.',
+    }),
+    headerName('LIMIT_REMAINING_HEADER', 'RateLimit-Remaining', {
+      doc: 'Name of the response header for the remaining quota.',
+    }),
+    headerName('LIMIT_RESET_HEADER', 'RateLimit-Reset', {
+      doc: 'Name of the response header for the seconds until the window ends.',
+    }),
+    bool('LIMIT_PER_UNIT_HEADERS_ENABLED', 'false', {
+      doc: 'Adds limit and remaining headers for each unit, such as `RateLimit-Limit-Minutes` and `RateLimit-Remaining-Minutes`. If several limits share a unit, the one with the least remaining quota is reported.',
+    }),
+    choice('LIMIT_POLICY_HEADERS', 'off', ['off', 'draft-10'], {
+      origin: 'weir',
+      doc: 'Adds the `ratelimit-policy` and `ratelimit` response headers, as defined by draft-ietf-httpapi-ratelimit-headers-10. They list every limit that applies to the client.',
+    }),
+    bool('LIMIT_REQUEST_HEADERS_ENABLED', 'false', {
+      doc: 'Adds limit, remaining and reset headers to the request that Envoy forwards upstream.',
+    }),
+    headerName('LIMIT_REQUEST_LIMIT_HEADER', 'RateLimit-Limit', {
+      doc: 'Name of the request header for the limit.',
+    }),
+    headerName('LIMIT_REQUEST_REMAINING_HEADER', 'RateLimit-Remaining', {
+      doc: 'Name of the request header for the remaining quota.',
+    }),
+    headerName('LIMIT_REQUEST_RESET_HEADER', 'RateLimit-Reset', {
+      doc: 'Name of the request header for the seconds until the window ends.',
+    }),
+    bool('LIMIT_RETRY_AFTER', 'false', {
+      origin: 'weir',
+      doc: 'Adds a `retry-after` header to rejections, with the seconds until the same request can be allowed.',
+    }),
+  ]),
+  ...defineRows({ group: 'Resource limits', origin: 'weir' }, [
+    int('MEMORY_KEYS_MAX', '', [1, 16_000_000], {
+      unit: 'counters',
+      doc: 'Maximum number of [counters in memory](../guides/sizing.md). Above it, the counters with the lowest counts are evicted and restart at 0. Default: 1,000,000 or as many as fit in 25% of the heap, whichever is lower.',
+    }),
+    int('REDIS_BATCH_CHARGES_MAX', '1000', [1, 7000], {
+      unit: 'charges',
+      doc: 'Maximum number of charges in one script call, which blocks Redis while it runs. A request with more limits, up to 100,000, is sent in its own call.',
+    }),
+    int('REDIS_QUEUED_REQUESTS_MAX', '20000', [1, 10_000_000], {
+      unit: 'requests',
+      doc: 'Maximum number of requests waiting for Redis. The failure mode decides further requests immediately.',
+    }),
+    int('REQUEST_MESSAGE_BYTES_MAX', '1048576', [1, 67_108_864], {
+      unit: 'bytes',
+      doc: "Maximum request size. A larger gRPC request is rejected with OVER_LIMIT, and a larger `/json` body gets 413. Raise it if you raise Envoy's `max_request_headers_kb`.",
+    }),
+    int('REQUEST_DOMAIN_BYTES_MAX', '1024', [1, 65_536], {
+      unit: 'bytes',
+      doc: "Maximum length of a request's domain.",
+    }),
+    int('REQUEST_DESCRIPTORS_MAX', '256', [1, 65_536], {
+      unit: 'descriptors',
+      doc: 'Maximum number of descriptors in a request.',
+    }),
+    int('REQUEST_ENTRIES_MAX', '64', [1, 4096], {
+      unit: 'entries',
+      doc: 'Maximum number of entries in a descriptor.',
+    }),
+    int('REQUEST_KEY_BYTES_MAX', '4096', [1, 1_048_576], {
+      unit: 'bytes',
+      doc: "Maximum length of an entry's key.",
+    }),
+    int('REQUEST_VALUE_BYTES_MAX', '65536', [1, 16_777_216], {
+      unit: 'bytes',
+      noEffectReason:
+        'values of any length are counted; REQUEST_MESSAGE_BYTES_MAX limits the size of the whole request',
+    }),
+  ]),
+];

@@ -1,0 +1,104 @@
+/** Settings for listeners, shutdown and health checks. */
+import { bool, choice, defineRows, duration, int, path, port, text } from '../row.ts';
+
+/** Each worker is a process of about 100 MB. */
+const WORKERS_MAX = 256;
+
+/** This many streams on one connection take about 0.5 GB. */
+export const STREAMS_MAX = 1_000_000;
+/** The maximum for the drain and keepalive timeouts. */
+const DAY_MS = 86_400_000;
+/** The maximum for connection ages and the keepalive interval. */
+const YEAR_MS = 31_536_000_000;
+
+export const SERVER_ROWS = defineRows({ group: 'Server', origin: 'reference' }, [
+  int('WORKERS', '1', [1, WORKERS_MAX], {
+    origin: 'weir',
+    unit: 'processes',
+    word: 'auto',
+    doc: 'Number of [worker processes](../guides/sizing.md#workers) that serve gRPC. `auto` starts one per core.',
+  }),
+  text('HOST', '0.0.0.0', {
+    doc: 'Listen address of the HTTP port (`/json`, `/healthcheck`, `/livez`, `/ready`).',
+  }),
+  port('PORT', '8080', { doc: 'HTTP port.' }),
+  text('DEBUG_HOST', '0.0.0.0', {
+    doc: 'Listen address of the debug port (`/rlconfig`, `/stats`, `/metrics`).',
+  }),
+  port('DEBUG_PORT', '6070', { doc: 'Debug port.' }),
+  int('ADMIN_PORT', '', [0, 65_535], {
+    origin: 'weir',
+    unit: 'port',
+    doc: 'Port of the [admin API and console](../guides/operating.md), which are disabled if it is unset. A replica without it still applies overrides set through another replica that shares its Redis.',
+  }),
+  text('ADMIN_HOST', '127.0.0.1', {
+    origin: 'weir',
+    doc: 'Listen address of the admin port. A non-loopback address requires `ADMIN_TOKEN_FILE`.',
+  }),
+  path('ADMIN_TOKEN_FILE', '', {
+    origin: 'weir',
+    doc: 'File of [Bearer tokens for the admin API](../guides/security.md#admin-api-tokens), with one `NAME read TOKEN` or `NAME change TOKEN` per line, optionally followed by `domains=A,B`. If set, every caller needs a token.',
+  }),
+  path('SNAPSHOT_DIR', '', {
+    origin: 'weir',
+    doc: 'Directory for a copy of the customer limits and overrides, which a replica loads at startup and restores to Redis. Replicas may share it. Requires Redis.',
+  }),
+  text('GRPC_HOST', '0.0.0.0', { doc: 'Listen address of the gRPC port.' }),
+  port('GRPC_PORT', '8081', {
+    doc: 'Port of the gRPC rate limit service that Envoy calls.',
+  }),
+  path('GRPC_UDS', '', {
+    doc: 'Unix socket for gRPC. Replaces `GRPC_HOST:GRPC_PORT`.',
+  }),
+  choice('GRPC_LISTENER', 'native', ['native', 'grpc-js'], {
+    origin: 'weir',
+    doc: 'gRPC server implementation. `grpc-js` is a fallback that uses many times more CPU and has [fewer protections](compatibility.md#transport).',
+  }),
+  int('GRPC_MAX_CONCURRENT_STREAMS', '1000', [0, STREAMS_MAX], {
+    unit: 'calls',
+    doc: 'Maximum number of concurrent calls on one connection. Above it, Envoy opens another connection. 0 means unlimited.',
+  }),
+  int('GRPC_CONNECTIONS_MAX', '10000', [1, 1_000_000], {
+    origin: 'weir',
+    unit: 'connections',
+    doc: 'Maximum number of gRPC connections. At the maximum, a new connection replaces an idle one.',
+  }),
+  duration('GRPC_KEEPALIVE_TIME', '2m', [0, YEAR_MS], {
+    origin: 'weir',
+    doc: 'Idle time after which Weir pings a gRPC connection. 0 disables pings.',
+  }),
+  duration('GRPC_KEEPALIVE_TIMEOUT', '20s', [1000, DAY_MS], {
+    origin: 'weir',
+    doc: 'How long to wait for the response to a ping before closing the connection.',
+  }),
+  duration('GRPC_MAX_CONNECTION_AGE', '24h', [0, YEAR_MS], {
+    doc: 'Age at which Weir sends GOAWAY on a gRPC connection, so that Envoy reconnects and finds new replicas. 0 means unlimited.',
+  }),
+  duration('GRPC_MAX_CONNECTION_AGE_GRACE', '1h', [0, YEAR_MS], {
+    doc: 'How long open calls can continue after `GRPC_MAX_CONNECTION_AGE`. 0 means unlimited.',
+  }),
+  bool('GRPC_SERVER_USE_TLS', 'false', {
+    doc: "Enables [TLS](../guides/security.md#tls-and-mtls) on the gRPC port. Envoy's cluster needs `alpn_protocols: [h2]` in its `common_tls_context`.",
+  }),
+  path('GRPC_SERVER_TLS_CERT', '', {
+    doc: 'PEM file with the server certificate chain. Weir picks up [rotated files](../guides/security.md#rotate-certificates) within seconds.',
+  }),
+  path('GRPC_SERVER_TLS_KEY', '', { doc: "PEM file with the server's private key." }),
+  path('GRPC_CLIENT_TLS_CACERT', '', {
+    doc: 'PEM file with the CA certificates for clients. Setting it enables mTLS: every client needs a certificate.',
+  }),
+  text('GRPC_CLIENT_TLS_SAN', '', {
+    doc: 'Subject alternative name (DNS, URI, IP or email) required in every client certificate.',
+  }),
+  bool('HEALTHY_WITH_AT_LEAST_ONE_CONFIG_LOADED', 'false', {
+    doc: 'Fails `/healthcheck` until limits are loaded. See [Health checks](../guides/high-availability.md#health-checks).',
+  }),
+  duration('DRAIN_DELAY', '0s', [0, DAY_MS], {
+    origin: 'weir',
+    doc: 'At shutdown, the time between failing health checks and sending GOAWAY. Weir keeps serving during this time.',
+  }),
+  duration('DRAIN_TIMEOUT', '20s', [0, DAY_MS], {
+    origin: 'weir',
+    doc: 'At shutdown, how long to wait for open calls to complete.',
+  }),
+]);

@@ -1,0 +1,177 @@
+/**
+ * The prom-client registry for `weir_*` and process metrics. Each metric is a function that is called at scrape time,
+ * so nothing here runs on the request path.
+ */
+import { Counter, collectDefaultMetrics, Gauge, type Metric, Registry } from 'prom-client';
+import type { DurationHistogram } from './duration-histogram.ts';
+import { registerLoopDelay } from './loop-delay.ts';
+import type { RegistrySnapshot } from './metric-aggregator.ts';
+import type { MetricRow } from './metric-row.ts';
+import { type LabelName, WEIR_METRICS, type WeirMetricName } from './metric-table.ts';
+import { formatSample, renderRegistry } from './page-text.ts';
+import { OTHER } from './rule-stats-registry.ts';
+import { toPrintableValue } from './stat-name.ts';
+
+export interface LabeledValue<L extends string> {
+  readonly labels: Readonly<Record<L, string>>;
+  readonly value: number;
+}
+
+/** Returns a number, or one value per label set. A gauge may return null to be omitted. */
+export type MetricReader<N extends WeirMetricName> = [LabelName<N>] extends [never]
+  ? () => number | null
+  : () => Iterable<LabeledValue<LabelName<N>>>;
+
+export type HistogramName = Extract<(typeof WEIR_METRICS)[number], { type: 'histogram' }>['name'];
+
+export interface LabeledHistogram<L extends string> {
+  readonly labels: Readonly<Record<L, string>>;
+  readonly times: DurationHistogram;
+}
+
+export type HistogramReader<N extends HistogramName> = () => Iterable<
+  LabeledHistogram<LabelName<N>>
+>;
+
+/** Converts `{ name: count }` into one sample per name, with `label` set to that name. */
+export function byLabel<L extends string>(
+  label: L,
+  values: Readonly<Record<string, number>>,
+): LabeledValue<L>[] {
+  return Object.entries(values).map(([name, value]) => ({
+    labels: { [label]: name } as Record<L, string>,
+    value,
+  }));
+}
+
+/** prom-client's event loop monitor cannot be disabled, so it gets this sampling interval of 24 days. */
+const NEVER_MS = 2 ** 31 - 1;
+
+/** Per metric. Further label sets are summed as `other`. */
+const LABEL_SETS_MAX = 1000;
+
+const START_TIME = 'process_start_time_seconds';
+
+export class MetricRegistry {
+  readonly #registry = new Registry();
+
+  addTags(tags: Readonly<Record<string, string>>): void {
+    this.#registry.setDefaultLabels(tags);
+  }
+
+  /** Starts monitoring garbage collection and the event loop. `requests` returns the number of requests so far. */
+  addProcessMetrics(requests: () => number): void {
+    collectDefaultMetrics({ register: this.#registry, eventLoopMonitoringPrecision: NEVER_MS });
+    registerLoopDelay(this.#registry, requests);
+  }
+
+  /** Throws if the metric is already registered, which is a bug. */
+  register<N extends WeirMetricName>(name: N, read: MetricReader<N>): void {
+    const row = WEIR_METRICS.find((candidate) => candidate.name === name) as MetricRow;
+    const readAny = read as () => number | null | Iterable<LabeledValue<string>>;
+    const aggregator: 'sum' | 'max' | 'min' = row.workerAggregation ?? 'sum';
+    const configuration = {
+      name,
+      help: row.help,
+      labelNames: [...row.labels],
+      aggregator,
+      registers: [this.#registry],
+    };
+    if (row.type === 'counter') {
+      new Counter({
+        ...configuration,
+        collect() {
+          this.reset();
+          for (const { labels, value } of capLabelSets(row, readAny() ?? 0))
+            this.inc(labels, value);
+        },
+      });
+    } else {
+      new Gauge({
+        ...configuration,
+        collect() {
+          this.reset();
+          const values = readAny();
+          // Remove the sample, because `reset` leaves an unlabeled gauge at 0.
+          if (values === null) this.remove();
+          else for (const { labels, value } of capLabelSets(row, values)) this.set(labels, value);
+        },
+      });
+    }
+  }
+
+  /** Renders the `/metrics` output, with an event loop turn between chunks. */
+  render(): AsyncGenerator<string> {
+    return renderRegistry(this.#registry);
+  }
+
+  registerHistogram<N extends HistogramName>(name: N, read: HistogramReader<N>): void {
+    const row = WEIR_METRICS.find((candidate) => candidate.name === name) as MetricRow;
+    const { help, type } = row;
+    const metric = { name, help, type, aggregator: 'sum' };
+    const get = () =>
+      Promise.resolve({
+        ...metric,
+        values: [...read()].flatMap((reading) => toHistogramSamples(name, reading)),
+      });
+    this.#registry.registerMetric({ ...metric, get } as unknown as Metric);
+  }
+
+  /** Returns the current values, each with its aggregator for combining processes. */
+  async snapshot(): Promise<RegistrySnapshot> {
+    const metrics = (await this.#registry.getMetricsAsJSON()) as unknown as RegistrySnapshot;
+    // By default, prom-client omits the start time when it aggregates processes.
+    return metrics.map((metric) =>
+      metric.name === START_TIME ? { ...metric, aggregator: 'min' } : metric,
+    );
+  }
+}
+
+const MS_PER_SECOND = 1000;
+
+/** Uses prom-client's sample format. */
+function toHistogramSamples(name: string, { labels, times }: LabeledHistogram<string>) {
+  const bucket = (le: string, value: number) => ({
+    metricName: `${name}_bucket`,
+    labels: { ...labels, le },
+    value,
+  });
+  return [
+    ...times
+      .computeCumulativeCounts()
+      .map((value, index) =>
+        bucket(formatSample((times.boundsMs[index] as number) / MS_PER_SECOND), value),
+      ),
+    bucket('+Inf', times.count),
+    { metricName: `${name}_sum`, labels, value: times.sumMs / MS_PER_SECOND },
+    { metricName: `${name}_count`, labels, value: times.count },
+  ];
+}
+
+/** Some label values, such as domains, come from callers. */
+function sanitizeLabels(
+  labels: Readonly<Record<string, string>>,
+): Readonly<Record<string, string>> {
+  return Object.fromEntries(
+    Object.entries(labels).map(([name, value]) => [name, toPrintableValue(value)]),
+  );
+}
+
+function* capLabelSets(
+  row: MetricRow,
+  values: number | Iterable<LabeledValue<string>>,
+): Iterable<LabeledValue<string>> {
+  if (typeof values === 'number') {
+    yield { labels: {}, value: values };
+    return;
+  }
+  let count = 0;
+  let rest = 0;
+  for (const sample of values) {
+    count += 1;
+    if (count <= LABEL_SETS_MAX) yield { ...sample, labels: sanitizeLabels(sample.labels) };
+    else rest += sample.value;
+  }
+  if (count <= LABEL_SETS_MAX) return;
+  yield { labels: Object.fromEntries(row.labels.map((label) => [label, OTHER])), value: rest };
+}

@@ -1,0 +1,76 @@
+/** Lists the counters of the memory store. A Map has no cursor, so each scan keeps its iterator between pages. */
+import { randomUUID } from 'node:crypto';
+import { OperationError } from '../core/operation-error.ts';
+import type { WallMs } from '../core/time.ts';
+import type { MemoryCounterStore } from '../counters/memory/memory-counter-store.ts';
+import type { WindowTable } from '../counters/memory/window-table.ts';
+import {
+  type CounterAddress,
+  type CounterSource,
+  PAGE_KEYS,
+  type ScannedKey,
+  type ScanPage,
+} from './counter-source.ts';
+
+/** Beyond this many unfinished scans, the one that has waited longest is dropped. */
+const SCANS_MAX = 16;
+
+export class MemorySource implements CounterSource {
+  readonly #store: Pick<MemoryCounterStore, 'listTables'>;
+  readonly #now: () => WallMs;
+  /** By cursor. Each cursor is valid once, so that a repeated request cannot skip a page. */
+  readonly #scans = new Map<string, Iterator<ScannedKey>>();
+
+  constructor(store: Pick<MemoryCounterStore, 'listTables'>, now: () => WallMs) {
+    this.#store = store;
+    this.#now = now;
+  }
+
+  async now(): Promise<WallMs> {
+    return this.#now();
+  }
+
+  async scan(stems: readonly string[], cursor: string): Promise<ScanPage> {
+    const scan = cursor === '' ? this.#listKeys(stems) : this.#scans.get(cursor);
+    this.#scans.delete(cursor);
+    if (scan === undefined) {
+      throw new OperationError(
+        'conflict',
+        'the page token has expired or is from another replica: start the listing again',
+      );
+    }
+    const keys: ScannedKey[] = [];
+    while (keys.length < PAGE_KEYS) {
+      const next = scan.next();
+      if (next.done === true) return { keys, cursor: '' };
+      keys.push(next.value);
+    }
+    const [oldest = ''] = this.#scans.keys();
+    if (this.#scans.size >= SCANS_MAX) this.#scans.delete(oldest);
+    const nextCursor = randomUUID();
+    this.#scans.set(nextCursor, scan);
+    return { keys, cursor: nextCursor };
+  }
+
+  /** Changing `keep_periods` puts a period's further hits into another table, so the tables are added up. */
+  async read(counters: readonly CounterAddress[]): Promise<number[]> {
+    const all = this.#store.listTables();
+    const tablesByScope = new Map<string, WindowTable[]>();
+    return counters.map(({ scope, suffix, isInWindow }) => {
+      const tables =
+        tablesByScope.get(scope) ?? all.filter(([id]) => isInWindow(id)).map(([, table]) => table);
+      tablesByScope.set(scope, tables);
+      const name = { key: scope + suffix, scope, suffix };
+      return tables.reduce((sum, table) => sum + (table.get(name)?.count ?? 0), 0);
+    });
+  }
+
+  close(): void {
+    this.#scans.clear();
+  }
+
+  *#listKeys(stems: readonly string[]): Generator<ScannedKey> {
+    const isWanted = (scope: string): boolean => stems.some((stem) => scope.startsWith(stem));
+    for (const [, table] of this.#store.listTables()) yield* table.keys(isWanted);
+  }
+}

@@ -1,0 +1,239 @@
+/**
+ * Lists the counters in Redis with SCAN, one primary after another, on connections that requests do not use.
+ *
+ * A SCAN cursor is meaningless on another server, and a slot migration can move keys to a primary that was already
+ * scanned. Both would lose keys silently, so both are detected and end the listing.
+ */
+import { hash } from 'node:crypto';
+import {
+  createInvalidError,
+  OperationError,
+  rethrowAsUnavailable,
+} from '../core/operation-error.ts';
+import type { WallMs } from '../core/time.ts';
+import { BINS_DEFAULT, Bins } from '../counters/redis/cluster/bins.ts';
+import { parseClusterView } from '../counters/redis/cluster/cluster-view.ts';
+import { KEY_CHARACTERS_MAX, shortenKey } from '../counters/redis/counter-key.ts';
+import { RedisCommandError, RedisCommands } from '../counters/redis/redis-commands.ts';
+import { resolveRedisOptions } from '../counters/redis/redis-options.ts';
+import { resolveRedisForKey } from '../events/event-redis.ts';
+import type { RedisSettings } from '../settings/settings.ts';
+import {
+  type CounterAddress,
+  type CounterSource,
+  PAGE_KEYS,
+  type ScannedKey,
+  type ScanPage,
+} from './counter-source.ts';
+import { buildKeyPattern, escapeGlob } from './key-pattern.ts';
+
+/** The keys that one SCAN examines. That occupies Redis for well under 1 ms. */
+const SCAN_COUNT = 250;
+/** A page ends after this many SCANs even if it is empty, so that it finishes long before its caller's timeout. */
+const SCANS_PER_PAGE_MAX = 100;
+const CONNECT_MS_MAX = 2000;
+/** Connections are closed after this time without a call. It is longer than any call. */
+const IDLE_MS = 60_000;
+
+/** A script, so that the run ID is certain to be that of the server that interpreted the cursor. */
+const SCAN_SCRIPT = `
+local page = redis.call('SCAN', ARGV[1], 'MATCH', ARGV[2], 'COUNT', ${SCAN_COUNT})
+return { string.match(redis.call('INFO', 'server'), 'run_id:(%x+)') or '', page[1], page[2] }`;
+
+/** The layout's hash, the index of the primary, its run ID and its SCAN cursor. */
+const CURSOR = /^(\w+):(\d{1,4}):(\w*):(\d{1,20})$/;
+
+/** The bins of each primary, ordered by their first bin, so that a failover does not change the layout. */
+type Layout = readonly (readonly number[])[];
+
+export class RedisSource implements CounterSource {
+  readonly #settings: RedisSettings;
+  readonly #keyPrefix: string;
+  /** Null outside a cluster, where all keys count as bin 0. */
+  readonly #bins: Bins | null;
+  /** By the first bin of the primary. */
+  readonly #connections = new Map<number, RedisCommands>();
+  #layout: Layout = [[0]];
+  #idleTimer: NodeJS.Timeout | undefined;
+
+  constructor(settings: RedisSettings, keyPrefix: string) {
+    this.#settings = settings;
+    this.#keyPrefix = keyPrefix;
+    this.#bins = settings.target.kind === 'cluster' ? new Bins(BINS_DEFAULT, keyPrefix) : null;
+  }
+
+  async now(): Promise<WallMs> {
+    const reply = await this.#call(0, 'TIME', []).catch(async (error: unknown) => {
+      await this.#rejectProxy();
+      throw error;
+    });
+    const [seconds, micros] = reply as [string, string];
+    return Number(seconds) * 1000 + Math.floor(Number(micros) / 1000);
+  }
+
+  async scan(stems: readonly string[], cursor: string): Promise<ScanPage> {
+    if (this.#bins !== null) this.#layout = await this.#readLayout(this.#bins);
+    else if (cursor === '') await this.#rejectProxy();
+    const layout = this.#layout;
+    const layoutHash = hash('sha256', JSON.stringify(layout)).slice(0, 16);
+    const position = CURSOR.exec(cursor || `${layoutHash}:0::0`);
+    if (position === null) throw createInvalidError('page_token: is not from this method');
+    const [, expectedHash, indexText, expectedRunId, startCursor = ''] = position;
+    const index = Number(indexText);
+    const bins = layout[index];
+    if (expectedHash !== layoutHash || bins === undefined) throw createReshardingError();
+    const pattern = this.#buildPattern(stems);
+    const keys: ScannedKey[] = [];
+    let [runId, next] = [expectedRunId, startCursor];
+    for (let scans = 0; scans < SCANS_PER_PAGE_MAX && keys.length < PAGE_KEYS; scans += 1) {
+      const reply = await this.#call(bins[0] as number, 'EVAL', [SCAN_SCRIPT, 0, next, pattern]);
+      const [replyRunId, replyCursor, found] = reply as [string, string, string[]];
+      if (next !== '0' && replyRunId !== runId)
+        throw createRetryError('Redis restarted or failed over');
+      for (const key of found) keys.push(this.#toScannedKey(key));
+      [runId, next] = [replyRunId, replyCursor];
+      if (next !== '0') continue;
+      await this.#rejectMigration(bins);
+      return { keys, cursor: index + 1 < layout.length ? `${layoutHash}:${index + 1}::0` : '' };
+    }
+    return { keys, cursor: `${layoutHash}:${index}:${runId}:${next}` };
+  }
+
+  /** Sends one MGET for each bin, because a command cannot span the slots of a cluster. */
+  async read(counters: readonly CounterAddress[]): Promise<number[]> {
+    const batches = new Map<number, { indexes: number[]; keys: string[] }>();
+    for (const [index, { scope, suffix }] of counters.entries()) {
+      const key = scope + suffix;
+      const bin = this.#bins?.getBin({ key }) ?? 0;
+      const batch = batches.get(bin) ?? { indexes: [], keys: [] };
+      batches.set(bin, batch);
+      batch.indexes.push(index);
+      batch.keys.push(this.#toRedisKey(bin, shortenKey(key).slice(this.#keyPrefix.length)));
+    }
+    const counts = counters.map(() => 0);
+    const reads = [...batches].map(async ([bin, { indexes, keys }]) => {
+      const [firstBin = 0] = this.#layout.find((bins) => bins.includes(bin)) ?? [];
+      const values = (await this.#call(firstBin, 'MGET', keys)) as (string | null)[];
+      for (const [at, index] of indexes.entries())
+        counts[index] = parseCount(values[at] ?? '0', keys[at]);
+    });
+    await Promise.all(reads);
+    return counts;
+  }
+
+  close(): void {
+    clearTimeout(this.#idleTimer);
+    for (const connection of this.#connections.values()) connection.close();
+    this.#connections.clear();
+  }
+
+  #buildPattern(stems: readonly string[]): string {
+    const names = stems.map((stem) => stem.slice(this.#keyPrefix.length));
+    return `${escapeGlob(this.#keyPrefix)}${this.#bins === null ? '' : '{b*}'}${buildKeyPattern(names)}`;
+  }
+
+  #toRedisKey(bin: number, name: string): string {
+    return this.#keyPrefix + (this.#bins?.routes[bin]?.tag ?? '') + name;
+  }
+
+  #toScannedKey(redisKey: string): ScannedKey {
+    const prefix = this.#keyPrefix;
+    const key =
+      this.#bins === null
+        ? redisKey
+        : prefix + redisKey.slice(redisKey.indexOf('}', prefix.length) + 1);
+    return { key, isShortened: key.length > KEY_CHARACTERS_MAX };
+  }
+
+  async #readLayout({ slots }: Bins): Promise<Layout> {
+    const reply = await this.#call(0, 'CLUSTER', ['SLOTS']);
+    // Addresses only tell the primaries apart here, so the reporting node's own address is not needed.
+    const { ranges } = parseClusterView('', reply, { host: '', port: 0 });
+    const binsByPrimary = new Map<string, number[]>();
+    for (const [bin, slot] of slots.entries()) {
+      const owner = ranges.find(({ first, last }) => first <= slot && slot <= last)?.primary;
+      if (owner === undefined) {
+        throw new OperationError('unavailable', `slot ${slot} of the Redis Cluster has no primary`);
+      }
+      const address = `${owner.host} ${owner.port}`;
+      binsByPrimary.set(address, [...(binsByPrimary.get(address) ?? []), bin]);
+    }
+    return [...binsByPrimary.values()];
+  }
+
+  /** A primary redirects the read of a missing key if the slot is leaving it. */
+  async #rejectMigration(bins: readonly number[]): Promise<void> {
+    if (this.#bins === null) return;
+    const probe = (bin: number) =>
+      this.#call(bins[0] as number, 'GET', [this.#toRedisKey(bin, 'weir:bin')]);
+    await Promise.all(bins.map(probe));
+  }
+
+  /**
+   * A proxy that the settings do not declare might scan only one of its servers. As in endpoint.ts, a proxy answers PING,
+   * but fails a script without keys or with keys in two slots.
+   */
+  async #rejectProxy(): Promise<void> {
+    if (this.#bins !== null) return;
+    const keys = ['weir:a', 'weir:b'].map((name) => this.#keyPrefix + name);
+    try {
+      await this.#call(0, 'EVAL', ['return 1', 0]);
+      await this.#call(0, 'EVAL', ['return 1', 2, ...keys]);
+    } catch (error) {
+      const reply = ((error as Error).cause as RedisCommandError | undefined)?.replyError ?? '';
+      if (/^(?!ERR |CROSSSLOT )[A-Z]+ /.test(reply)) throw error;
+      if (reply === '') await this.#call(0, 'PING', []);
+      throw new OperationError(
+        'unsupported',
+        `cannot list usage: the Redis address is a proxy or does not support scripts (${(error as Error).message})`,
+      );
+    }
+  }
+
+  async #call(
+    firstBin: number,
+    command: string,
+    args: readonly (string | number)[],
+  ): Promise<unknown> {
+    clearTimeout(this.#idleTimer);
+    this.#idleTimer = setTimeout(() => this.close(), IDLE_MS).unref();
+    try {
+      return await this.#getConnection(firstBin).call(command, args);
+    } catch (error) {
+      const reply = error instanceof RedisCommandError ? (error.replyError ?? '') : '';
+      if (this.#bins !== null && /^(?:MOVED|ASK|TRYAGAIN) /.test(reply))
+        throw createReshardingError();
+      if (!/^NOPERM |^ERR .*(?:ACL|can't run this command)/.test(reply))
+        return rethrowAsUnavailable(error);
+      const text = `cannot list usage: Weir's Redis user needs +scan +mget +eval +info +time (${reply})`;
+      throw new OperationError('unsupported', text, { cause: error });
+    }
+  }
+
+  #getConnection(firstBin: number): RedisCommands {
+    let connection = this.#connections.get(firstBin);
+    if (connection === undefined) {
+      const target = resolveRedisForKey(this.#settings, this.#toRedisKey(firstBin, ''));
+      const timeouts = { startMaxMs: CONNECT_MS_MAX, connectTimeoutMs: CONNECT_MS_MAX };
+      connection = new RedisCommands(resolveRedisOptions({ ...target, ...timeouts }));
+      this.#connections.set(firstBin, connection);
+    }
+    return connection;
+  }
+}
+
+function parseCount(value: string, key = ''): number {
+  if (/^-?\d+$/.test(value)) return Math.max(0, Number(value));
+  throw new OperationError(
+    'unavailable',
+    `the Redis key '${key}' does not hold a count: delete it`,
+  );
+}
+
+function createRetryError(cause: string): OperationError {
+  return new OperationError('conflict', `${cause} during the listing: start it again`);
+}
+
+function createReshardingError(): OperationError {
+  return createRetryError('slots of the Redis Cluster moved');
+}

@@ -1,0 +1,113 @@
+/**
+ * Rolls out a rule set in two phases: every worker compiles it, then a commit message activates it in all of them.
+ * Workers use different rules only while that message is in transit. A worker that misses the deadline for compiling
+ * does not block the others. That worker activates the set once it is compiled, and the rules version metric shows the
+ * lag.
+ */
+import type { DurationMs } from '../core/time.ts';
+import { NO_RULES, type RetainedRuleSet } from './retained-rules.ts';
+
+/**
+ * The deadline for compiling. 100,000 rules compile in 1 s on an idle core, and a hung worker is killed before this
+ * deadline.
+ */
+const ROLLOUT_MS_MAX = 10_000;
+
+export interface RuleReceiver {
+  /** Sends the parts of the set that the worker lacks. The worker replies with `ready`. */
+  sendRules(set: RetainedRuleSet): void;
+  commit(version: number): void;
+  /** Tells the worker that the supervisor's first load of limits is complete, even if it found no rules. */
+  markInitialized(): void;
+}
+
+export interface RuleRolloutOptions {
+  /** Called after the commit. `late` is the number of workers that were not ready. */
+  readonly onCommitted: (version: number, late: number) => void;
+  readonly timeoutMs?: DurationMs;
+}
+
+export class RuleRollout {
+  readonly #options: RuleRolloutOptions;
+  /** The latest version that each worker has compiled, or -1. */
+  readonly #readyVersions = new Map<RuleReceiver, number>();
+  #target: RetainedRuleSet = NO_RULES;
+  /** The newest set that arrived during the current rollout. */
+  #next: RetainedRuleSet | null = null;
+  #isCommitted = true;
+  #isInitialized = false;
+  #timer: NodeJS.Timeout | undefined;
+
+  constructor(options: RuleRolloutOptions) {
+    this.#options = options;
+  }
+
+  offer(set: RetainedRuleSet): void {
+    if (!this.#isCommitted) {
+      this.#next = set;
+      return;
+    }
+    this.#target = set;
+    this.#isCommitted = false;
+    this.#timer = setTimeout(() => this.#commitAll(), this.#options.timeoutMs ?? ROLLOUT_MS_MAX);
+    for (const worker of this.#readyVersions.keys()) worker.sendRules(set);
+    this.#commitIfAllReady();
+  }
+
+  /** Marks the initial load as complete. A worker is notified only once it has the current rules. */
+  markInitialized(): void {
+    this.#isInitialized = true;
+    if (!this.#isCommitted) return;
+    for (const [worker, version] of this.#readyVersions) {
+      if (version === this.#target.version) worker.markInitialized();
+    }
+  }
+
+  join(worker: RuleReceiver): void {
+    this.#readyVersions.set(worker, -1);
+    worker.sendRules(this.#target);
+  }
+
+  leave(worker: RuleReceiver): void {
+    this.#readyVersions.delete(worker);
+    this.#commitIfAllReady();
+  }
+
+  markReady(worker: RuleReceiver, version: number): void {
+    this.#readyVersions.set(worker, version);
+    if (version !== this.#target.version) return;
+    if (this.#isCommitted) this.#commit(worker);
+    else this.#commitIfAllReady();
+  }
+
+  close(): void {
+    clearTimeout(this.#timer);
+  }
+
+  #commitIfAllReady(): void {
+    if (this.#isCommitted) return;
+    const { version } = this.#target;
+    if ([...this.#readyVersions.values()].every((readyVersion) => readyVersion === version))
+      this.#commitAll();
+  }
+
+  #commit(worker: RuleReceiver): void {
+    worker.commit(this.#target.version);
+    if (this.#isInitialized) worker.markInitialized();
+  }
+
+  #commitAll(): void {
+    clearTimeout(this.#timer);
+    this.#isCommitted = true;
+    const { version } = this.#target;
+    let late = 0;
+    for (const [worker, ready] of this.#readyVersions) {
+      if (ready === version) this.#commit(worker);
+      else late += 1;
+    }
+    this.#options.onCommitted(version, late);
+    const next = this.#next;
+    this.#next = null;
+    if (next !== null) this.offer(next);
+  }
+}

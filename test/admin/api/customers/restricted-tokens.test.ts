@@ -1,0 +1,130 @@
+/** A token with `domains=` can neither change nor see other domains. */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { parseTokens } from '../../../../src/admin/api/admin-tokens.ts';
+import { ADMIN_SERVICES } from '../../../../src/admin/api/method-policies.ts';
+import { createLimitsDirectory } from '../../../config/support.ts';
+import { startOwnRedis } from '../../../support/admin-replica.ts';
+import { until } from '../../../support/waiting.ts';
+import { AUTHOR, SHOP, startShop } from './support.ts';
+
+const [ROOT, SHOP_ONLY, TWO] = ['root', 'shop', 'two'].map((name) => name.padEnd(16, '0')) as [
+  string,
+  string,
+  string,
+];
+const SECRET = SHOP.replace('shop', 'secret');
+
+test('every method confines a restricted token to its domains', async () => {
+  const tokens = `root change ${ROOT}\nann change ${SHOP_ONLY} domains=shop\neve read ${TWO} domains=shop,gone\n`;
+  const { call, check, directory } = await startShop({
+    files: { 'shop.yaml': SHOP, 'secret.yaml': SECRET },
+    redisPort: (await startOwnRedis()).port,
+    env: { ADMIN_TOKEN_FILE: join(createLimitsDirectory({ tokens }), 'tokens') },
+  });
+  for (const domain of ['shop', 'secret']) {
+    const descriptor = `customer=${domain}`;
+    await call(
+      'UpdateCustomer',
+      { domain, descriptor, change: { blocked: true }, ...AUTHOR },
+      ROOT,
+    );
+    await call(
+      'SetOverride',
+      { override: { target: { domain }, mode: 'local', ...AUTHOR }, lasts: '3600s' },
+      ROOT,
+    );
+  }
+  const { importId } = await call('BeginImport', { domain: 'secret', ...AUTHOR }, ROOT);
+  writeFileSync(join(directory, 'secret.yaml'), `${SECRET}unknown_secret_key: 1\n`);
+  await until(
+    () => call('GetStatus', {}, ROOT),
+    ({ notices }) => notices.some(({ text }) => text.includes('were rejected')),
+  );
+
+  const target = { domain: 'secret' };
+  const namingSecret = { domain: 'secret', target, override: { target }, importId };
+  const unscoped: string[] = [];
+  for (const { name, input } of ADMIN_SERVICES.flatMap(({ methods }) => methods)) {
+    const field = Object.entries(namingSecret).find(([key]) => key in input.field);
+    if (field === undefined) unscoped.push(name);
+    else
+      expect(await call(name, Object.fromEntries([field]), SHOP_ONLY), name).toMatchObject({
+        code: 'permission_denied',
+      });
+  }
+
+  await call('Tail', { listener: 'same' }, ROOT);
+  expect(await call('Tail', { listener: 'same' }, SHOP_ONLY)).toMatchObject({
+    isNewListener: true,
+  });
+  const readWithTraffic = (method: string, request: object) =>
+    until(
+      async () => {
+        for (const domain of ['secret', 'shop']) await check('customer', domain, 1, domain);
+        return JSON.stringify(await call(method, request, SHOP_ONLY));
+      },
+      (text) => text.includes('shop'),
+    );
+  const listings = [
+    'ListOverrides',
+    'ListCustomers',
+    'ListHistory',
+    'ListStandingLimits',
+    'GetTop',
+    ...unscoped,
+  ];
+  for (const method of listings)
+    expect(await readWithTraffic(method, {}), method).not.toContain('secret');
+  expect(await readWithTraffic('Tail', { listener: 'same' })).not.toContain('secret');
+  expect(await readWithTraffic('ListCustomers', { search: 's' })).not.toContain('secret');
+  expect(await call('ListOverrides', {}, SHOP_ONLY)).toMatchObject({
+    standing: 1,
+    overridesTotal: 1,
+  });
+  expect(
+    (await call('GetCounters', { target: { domain: 'gone', entries: [{ key: 'a' }] } }, TWO))
+      .message,
+  ).toBe("domain: no active limits file defines 'gone'");
+  expect((await call('Tail', { listener: 'a' }, TWO)).message).toContain(
+    'restricted to gone, shop; name one of them',
+  );
+
+  // An import's ID is not a secret, so a caller could relabel it with a domain of its own.
+  const relabeled = Buffer.from(
+    Buffer.from(importId, 'base64url').toString().replace('secret', 'shop'),
+  ).toString('base64url');
+  const rows = [{ descriptor: 'customer=x', change: { plan: 'pro' } }];
+  expect(await call('AddImportRows', { importId: relabeled, rows }, SHOP_ONLY)).toHaveProperty(
+    'code',
+  );
+  await call('AddImportRows', { importId, rows }, ROOT);
+  await call('AddImportRows', { importId: relabeled, rows: [{ descriptor: '=' }] }, SHOP_ONLY);
+  await call('AbortImport', { importId: relabeled }, SHOP_ONLY);
+  expect(await call('CommitImport', { importId }, ROOT)).toHaveProperty('counts');
+
+  expect(await call('GetCaller', {}, TWO)).toMatchObject({
+    name: 'eve',
+    role: 'read',
+    isRestricted: true,
+    domains: ['gone', 'shop'],
+  });
+  expect(await call('GetCaller', {}, ROOT)).toMatchObject({
+    isRestricted: false,
+    domains: ['secret', 'shop'],
+  });
+});
+
+test.each([
+  `${ROOT} domains=`,
+  `${ROOT} domains=a, b`,
+  `${ROOT} domains=a,,b`,
+  `${ROOT} domain=a`,
+  'domains=shop,search,more',
+])("the line 'ann read %s' grants no access", (rest) => {
+  expect(parseTokens(`ann read ${rest}`)).toEqual({
+    tokens: [],
+    errors: [expect.stringMatching(/^line 1: invalid/)],
+  });
+});

@@ -1,0 +1,66 @@
+/** With VALUE_HASH_KEY_FILE, descriptor values never appear in Redis, CLI output or metrics. */
+import { mkdtempSync, writeFileSync } from 'node:fs';
+import { Redis } from 'ioredis';
+import { expect, onTestFinished, test } from 'vitest';
+import { startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
+import { until } from '../../support/child.ts';
+import { parseTestSettings } from '../../support/settings.ts';
+
+const FILES = {
+  'shop.yaml': `domain: shop
+descriptors:
+  - { key: user, rate_limit: { unit: day, requests_per_unit: 1 } }
+  - { key: path, value: /a, rate_limit: { unit: day, requests_per_unit: 1 } }
+`,
+};
+
+function writeSecretFile(text: string): string {
+  const path = `${mkdtempSync('/tmp/weir-secret-')}/key`;
+  writeFileSync(path, text);
+  return path;
+}
+
+test('finds counters by value but displays only hashes', async () => {
+  const { port: redisPort } = await startOwnRedis();
+  const env = {
+    VALUE_HASH_KEY_FILE: writeSecretFile('0123456789abcdef'),
+    METRICS_LIMITED_KEYS_MAX: '10',
+  };
+  const { check, weir, metrics } = await startAdminReplica({ files: FILES, redisPort, env });
+  expect([
+    await check('user', 'ann'),
+    await check('user', 'ann'),
+    await check('user', 'bob'),
+  ]).toEqual([200, 429, 200]);
+  expect([await check('path', '/a'), await check('path', '/a')]).toEqual([200, 429]);
+  const [, , row] = await weir('counter', 'get', 'shop', 'user=ann');
+  expect(row).toMatch(/^user +1\/day +2 /);
+
+  const redis = new Redis(redisPort, '127.0.0.1');
+  onTestFinished(() => redis.disconnect());
+  const keys = (await redis.keys('*')).join(' ');
+  expect(keys).toMatch(/4:shop,4:user=[\w-]{22}/);
+  const top = await until(
+    async () => {
+      await check('user', 'ann');
+      return (await weir('top')).join('\n');
+    },
+    (text) => text.includes('shop user='),
+  );
+  for (const text of [keys, top, await metrics()]) {
+    expect(text).not.toMatch(/\bann\b/);
+    expect(text).toContain('user');
+  }
+});
+
+test('rejects a short secret and KEY_FORMAT=reference', async () => {
+  const path = writeSecretFile('short');
+  const start = startAdminReplica({ files: FILES, env: { VALUE_HASH_KEY_FILE: path } });
+  await expect(start).rejects.toThrow(
+    `VALUE_HASH_KEY_FILE=${path} is too short: the key needs at least 16 bytes`,
+  );
+  const settings = { VALUE_HASH_KEY_FILE: path, KEY_FORMAT: 'reference' };
+  expect(() => parseTestSettings(settings)).toThrow(
+    'VALUE_HASH_KEY_FILE requires KEY_FORMAT=exact',
+  );
+});

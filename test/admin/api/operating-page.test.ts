@@ -1,0 +1,78 @@
+/** Runs the commands in docs/guides/operating.md and docs/runbooks.md against live replicas. */
+import { readFileSync } from 'node:fs';
+import { expect, test } from 'vitest';
+import { startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
+import { readShellBlocks, runShell } from '../../support/docs/page-shell.ts';
+import { NO_TERMINAL } from '../../support/terminal.ts';
+
+const PAGE = readFileSync(new URL('../../../docs/guides/operating.md', import.meta.url), 'utf8');
+const RUNBOOKS = readFileSync(new URL('../../../docs/runbooks.md', import.meta.url), 'utf8');
+const FILES = {
+  'shop.yaml': `domain: shop
+descriptors:
+  - { key: user, rate_limit: { unit: hour, requests_per_unit: 1000 } }
+`,
+};
+
+/** Splits a line into arguments as a shell would. */
+function splitArgs(line: string): string[] {
+  return Array.from(line.matchAll(/'([^']*)'|(\S+)/g), ([, quoted, bare]) => quoted ?? bare ?? '');
+}
+
+test('every documented command succeeds', async () => {
+  const { port: redisPort } = await startOwnRedis();
+  const start = () => startAdminReplica({ files: FILES, redisPort });
+  const [replica] = await Promise.all([start(), start()]);
+
+  const blocks = Array.from(PAGE.matchAll(/```sh\n(.*?)```/gs), ([, text]) => text as string);
+  const cells = Array.from(
+    RUNBOOKS.matchAll(/\| `(weir override [^`]+)` \|/g),
+    ([, text]) => text as string,
+  );
+  const lines = [...blocks.join('').split('\n'), ...cells].filter((line) =>
+    line.startsWith('weir '),
+  );
+  expect(lines.length).toBeGreaterThan(12);
+  // The last command clears the overrides that the earlier ones set.
+  for (const line of lines) {
+    const args = splitArgs(line)
+      .slice(1)
+      .map((arg) => arg.replace('localhost:6071', new URL(replica.url).host))
+      .map((arg) => (arg === 'new-limits' ? replica.directory : arg));
+    if (args[0] === 'tail') {
+      const abort = new AbortController();
+      setTimeout(() => abort.abort(), 600);
+      expect(
+        await replica.tail({ ...NO_TERMINAL, signal: abort.signal }, [], args.slice(1)),
+        line,
+      ).toBe(0);
+      continue;
+    }
+    const [code, ...output] = await replica.weir(...args);
+    expect([code, output.length > 0], `${line}\n${output.join('\n')}`).toEqual([0, true]);
+  }
+  expect(await replica.weir('override', 'list')).toEqual([
+    0,
+    'no overrides: the limits files apply',
+  ]);
+});
+
+test('the diagnostic commands collect metrics, rules and a profile', async () => {
+  const { port: redisPort } = await startOwnRedis();
+  const { debugAddress, check: ask } = await startAdminReplica({ files: FILES, redisPort });
+  await ask('user', 'ann');
+  const curlBlocks = (page: string): string[] =>
+    readShellBlocks(page)
+      .filter((block) => block.startsWith('curl '))
+      .map((block) => block.replaceAll('localhost:6070', debugAddress));
+
+  const [collect = ''] = curlBlocks('docs/guides/operating.md');
+  const saved = await runShell(
+    `${collect.replace('seconds=10', 'seconds=1')}cat metrics rules *.cpuprofile`,
+  );
+  expect(saved).toMatch(/weir_build_info.*shop\.user.*"nodes"/s);
+
+  const checks = curlBlocks('docs/runbooks.md');
+  expect(checks.length).toBeGreaterThan(4);
+  for (const check of checks) expect(await runShell(check), check).toMatch(/^weir_/m);
+});

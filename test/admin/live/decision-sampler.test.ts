@@ -1,0 +1,88 @@
+import { expect, test } from 'vitest';
+import { DecisionSampler } from '../../../src/admin/live/decision-sampler.ts';
+import type { TailFilter } from '../../../src/http/live.ts';
+import { createWorld } from '../../limiter/world.ts';
+import { parseTestDescriptors } from '../../support/limits-text.ts';
+import { testDescriptor } from '../../support/rules.ts';
+
+const ALL: TailFilter = { domain: '', entries: [], only: '', perSecond: 100 };
+
+function sampleRequests(tails: Readonly<Record<string, TailFilter>>) {
+  const sampler = new DecisionSampler(null, 0);
+  const world = createWorld(
+    [
+      { key: 'a', limit: '1/hour' },
+      { key: 'free', limit: 'unlimited' },
+    ],
+    { decisionObserver: sampler },
+  );
+  sampler.poll({ tails });
+  for (const text of ['a=1', 'a=1', 'a=2', 'b=1', 'free=1']) world.ask(text);
+  return sampler.poll({ tails });
+}
+
+test('applies each tail filter', () => {
+  const sampled = (filter: Partial<TailFilter>) =>
+    (sampleRequests({ x: { ...ALL, ...filter } }).decisions['x'] ?? []).map(
+      ({ answer, counters: [counter] }) =>
+        `${answer} ${counter?.entries.map(({ key, value }) => `${key}=${value}`).join()}`,
+    );
+  expect(sampled({})).toEqual(['ok a=1', 'over_limit a=1', 'ok a=2', 'ok b=1', 'ok free=1']);
+  expect(sampled({ only: 'over' })).toEqual(['over_limit a=1']);
+  expect(sampled({ only: 'unmatched' })).toEqual(['ok b=1']);
+  expect(sampled({ only: 'degraded' })).toEqual([]);
+  expect(sampled({ domain: 'other' })).toEqual([]);
+  expect(sampled({ entries: [{ key: 'a', value: '' }] })).toHaveLength(3);
+  expect(sampled({ entries: [{ key: 'a', value: '2' }] })).toEqual(['ok a=2']);
+});
+
+test('shares one budget among all tails and counts dropped decisions', () => {
+  const { decisions, leftOut, refused } = sampleRequests({ x: { ...ALL, perSecond: 4 }, y: ALL });
+  expect([decisions['x']?.length, leftOut['x']]).toEqual([2, 3]);
+  expect([decisions['y']?.length, leftOut['y']]).toEqual([5, 0]);
+  expect(refused).toMatchObject([{ rule: 'a', requests: 1 }]);
+  const greedy = sampleRequests({
+    x: { ...ALL, perSecond: 1_000_000 },
+    y: { ...ALL, perSecond: 2 },
+  });
+  expect(greedy.decisions['x']).toHaveLength(5);
+  expect([greedy.decisions['y']?.length, greedy.leftOut['y']]).toEqual([1, 4]);
+});
+
+test('shows the name and count of an exceeded shadow-mode limit', () => {
+  const sampler = new DecisionSampler(null, 0);
+  const world = createWorld(
+    parseTestDescriptors(`domain: d
+descriptors:
+  - key: user
+    rate_limits:
+      - { name: now, unit: hour, requests_per_unit: 9 }
+      - { name: trial, unit: hour, requests_per_unit: 1, shadow_mode: true }
+`),
+    { decisionObserver: sampler },
+  );
+  sampler.poll({ tails: { x: ALL } });
+  for (const text of ['user=a', 'user=a']) world.ask(text);
+  const sampled = sampler.poll({ tails: { x: ALL } }).decisions['x'];
+  expect(sampled).toMatchObject([
+    { answer: 'ok', counters: [{ name: 'now', isOver: false }] },
+    { answer: 'shadowed', counters: [{ name: 'trial', used: 2, capacity: 1, isOver: true }] },
+  ]);
+});
+
+test('shows the current count for a zero-hit check, even if it is rejected', () => {
+  const sampler = new DecisionSampler(null, 0);
+  const world = createWorld([{ key: 'a', limit: '2/hour', isAllOrNothing: true }], {
+    decisionObserver: sampler,
+  });
+  sampler.poll({ tails: { x: ALL } });
+  const zeroHits = { descriptors: [testDescriptor('a=1', { hitsAddend: 0 })] };
+  for (const extra of [{}, zeroHits, {}, zeroHits]) world.ask('a=1', extra);
+  const sampled = sampler.poll({ tails: { x: ALL } }).decisions['x'] ?? [];
+  expect(sampled.map(({ answer, counters: [counter] }) => [answer, counter?.used])).toEqual([
+    ['ok', 1],
+    ['ok', 1],
+    ['ok', 2],
+    ['over_limit', 2],
+  ]);
+});

@@ -1,0 +1,30 @@
+import { Redis } from 'ioredis';
+import { expect, onTestFinished, test } from 'vitest';
+import { createLiveChannel } from '../../../src/admin/live/live-channel.ts';
+import type { ReplicaReport } from '../../../src/http/live.ts';
+import { startRedis } from '../../support/redis/redis-server.ts';
+
+test('drops rejected keys from a message that is too long', async () => {
+  const server = await startRedis();
+  const client = new Redis(server.port);
+  onTestFinished(async () => {
+    client.disconnect();
+    await server.stop();
+  });
+  const redis = {
+    call: (command: string, args: readonly (string | number)[]) => client.call(command, ...args),
+  };
+  const openChannel = (id: string) =>
+    createLiveChannel({ id, key: 'k', redis, monotonicNow: () => 0 });
+  const listener = openChannel('a');
+  await listener.receive();
+
+  const entries = Array.from({ length: 10 }, () => ({ key: 'k', value: 'v'.repeat(1000) }));
+  const refused = Array.from({ length: 20 }, () => ({ entries }));
+  const report = { refused } as unknown as ReplicaReport;
+  await openChannel('b').publish({ name: 'b', report, answer: { decisions: {}, leftOut: {} } });
+
+  expect(await listener.receive()).toMatchObject([
+    { name: 'b', report: { refused: refused.slice(0, 4) } },
+  ]);
+});

@@ -1,0 +1,94 @@
+/** Replicas that crash, shut down, lack an admin port or cannot read overrides, on a real Redis. */
+import { Redis } from 'ioredis';
+import { expect, onTestFinished, test } from 'vitest';
+import { startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
+import { until } from '../../support/child.ts';
+import { type ServiceOptions, startService } from '../../support/service.ts';
+
+const files = {
+  'shop.yaml': `domain: shop
+descriptors:
+  - { key: user, rate_limit: { unit: day, requests_per_unit: 100000 } }
+`,
+};
+const BLOCK = ['--limit', '0', '--reason', 'abuse'];
+const REGISTRY = 'weir:overrides:replicas{weir:overrides}';
+
+async function setUp() {
+  const { port: redisPort } = await startOwnRedis();
+  const redis = new Redis(redisPort, '127.0.0.1');
+  onTestFinished(() => redis.disconnect());
+  /** Starts a process without ADMIN_PORT. */
+  const spawn = async (options: ServiceOptions = {}) => {
+    const service = await startService({ files, redisPort, ...options });
+    onTestFinished(() => service[Symbol.asyncDispose]());
+    const ask = async (value: string): Promise<number> => {
+      const body = JSON.stringify({
+        domain: 'shop',
+        descriptors: [{ entries: [{ key: 'user', value }] }],
+      });
+      const response = await fetch(`http://127.0.0.1:${service.ports.http}/json`, {
+        method: 'POST',
+        body,
+      });
+      await response.arrayBuffer();
+      return response.status;
+    };
+    return { service, ask };
+  };
+  return { redis, spawn, startAdmin: () => startAdminReplica({ files, redisPort }) };
+}
+
+const filterNotices = (lines: readonly unknown[]): string[] =>
+  lines.map(String).filter((line) => line.startsWith('! '));
+
+test('replicas without ADMIN_PORT follow overrides, and only one that crashes is reported', async () => {
+  const { redis, spawn, startAdmin } = await setUp();
+  const [crashing, leaving] = await Promise.all([spawn(), spawn({ env: { WORKERS: '2' } })]);
+  expect(await redis.keys('weir:overrides*')).toEqual([]);
+
+  const admin = await startAdmin();
+  await admin.weir('override', 'set', 'shop', 'user=eve', ...BLOCK);
+  await admin.weir('override', 'set', '--standing', 'shop', 'user=mal', ...BLOCK);
+  await until(
+    () => Promise.all([crashing, leaving].flatMap(({ ask }) => [ask('eve'), ask('mal')])),
+    (statuses) => statuses.every((status) => status === 429),
+  );
+  expect(await redis.hlen(REGISTRY)).toBe(3);
+
+  await Promise.all([crashing.service.stop('SIGKILL'), leaving.service.stop('SIGTERM')]);
+  const { ports } = crashing.service;
+  const [code, ...lines] = await admin.weir('status');
+  expect([code, filterNotices(lines)]).toEqual([
+    1,
+    [expect.stringMatching(`:${ports.grpc} has been missing for .+ or in 10 minutes`)],
+  ]);
+  await until(
+    async () => (await admin.weir('override', 'set', 'shop', 'user=eve', ...BLOCK)).join('\n'),
+    (text) => new RegExp(`may not reach \\S+:${ports.grpc}: see weir status`).test(text),
+  );
+
+  const restarted = await spawn({ ports });
+  expect([await restarted.ask('eve'), await restarted.ask('mal')]).toEqual([429, 429]);
+  expect(filterNotices(await admin.weir('status'))).toEqual([]);
+});
+
+test('a replica that cannot read overrides is reported, and one missing for 10 minutes is not', async () => {
+  const { redis, startAdmin } = await setUp();
+  const admin = await startAdmin();
+  const state = JSON.stringify({ name: 'long-gone', overridesError: null });
+  await redis.hset(REGISTRY, 'old-id', `${Date.now() - 601_000} ${state}`);
+  expect(await admin.weir('override', 'set', 'shop', 'user=eve', ...BLOCK)).toContain(
+    'every replica applies it within a second',
+  );
+  await redis.set('weir:overrides', 'nonsense');
+  await startAdmin();
+  expect(await redis.hexists(REGISTRY, 'old-id')).toBe(0);
+  const notices = await until(
+    async () => filterNotices(await admin.weir('status')),
+    (found) => found.some((notice) => notice.includes('out of sync')),
+  );
+  expect(notices).toEqual([
+    expect.stringContaining('overrides are out of sync: weir:overrides does not contain valid'),
+  ]);
+});

@@ -1,0 +1,71 @@
+/** Counts how often each pair of features is in play within a single call. */
+import type { Call, Settings } from './inputs.ts';
+import type { Limit } from './oracle/limits.ts';
+import type { CallResult } from './oracle/oracle.ts';
+
+export interface CheckedCall extends CallResult {
+  readonly call: Call;
+  readonly settings: Settings;
+  readonly isAllOrNothing: boolean;
+}
+
+type Detector = (checked: CheckedCall) => boolean;
+
+/** A limit of the file counts even if the request supplies its own, because that combination is under test. */
+function detectLimit(hasFeature: (limit: Limit) => boolean): Detector {
+  return ({ plan }) => plan.matches.some(({ fileLimits }) => fileLimits.some(hasFeature));
+}
+
+const DETECTORS: Readonly<Record<string, Detector>> = {
+  'sliding window': detectLimit(({ kind }) => kind === 'sliding_window'),
+  'token bucket': detectLimit(({ kind }) => kind === 'token_bucket'),
+  'several limits': ({ plan }) => plan.matches.some(({ rule }) => rule?.rate_limits !== undefined),
+  concurrent: detectLimit(({ kind }) => kind === 'concurrent'),
+  'charge: all': detectLimit(({ chargesAll }) => chargesAll),
+  'charge: all_or_nothing': ({ isAllOrNothing }) => isAllOrNothing,
+  'shadow mode': detectLimit(({ isShadow }) => isShadow),
+  'quota mode': detectLimit(({ isQuota }) => isQuota),
+  replaces: ({ plan }) => plan.hasReplaced,
+  plan: detectLimit(({ customer }) => customer === 'plan'),
+  'blocked customer': detectLimit(({ isCustomerBlocked }) => isCustomerBlocked),
+  'billing day': detectLimit(({ hasBillingDay }) => hasBillingDay),
+  keep_periods: detectLimit(({ usageName }) => usageName !== null),
+  override: detectLimit(({ override }) => override !== null),
+  'request-supplied limit': ({ call }) => call.descriptors.some(({ limit }) => limit !== undefined),
+  'missing required key': ({ plan }) => plan.missingKey !== null,
+  'zero-hit check': ({ call }) => call.descriptors.some(({ hits }) => hits === 0),
+  payment: ({ plan }) => plan.checks.some(({ isPaidAfterwards }) => isPaidAfterwards),
+  refund: ({ call }) => call.descriptors.some(({ isRefund }) => isRefund),
+  'over-limit cache': ({ mayUseCache }) => mayUseCache,
+  block: ({ outcome }) => outcome.readings.some(({ block }) => block !== undefined),
+  'limit headers': ({ settings }) => settings.LIMIT_RESPONSE_HEADERS_ENABLED !== undefined,
+};
+
+const FEATURES = Object.entries(DETECTORS);
+
+export class PairCoverage {
+  calls = 0;
+  rejections = 0;
+  /** The count of features i and j is at `i * FEATURES.length + j`. */
+  readonly #counts = new Uint32Array(FEATURES.length ** 2);
+
+  record(checked: CheckedCall): void {
+    this.calls += 1;
+    if (checked.outcome.isRejected) this.rejections += 1;
+    const present = FEATURES.flatMap(([, detect], index) => (detect(checked) ? [index] : []));
+    for (const first of present) {
+      for (const second of present) (this.#counts[first * FEATURES.length + second] as number) += 1;
+    }
+  }
+
+  /** Returns every pair with its number of calls, the rarest first. */
+  listPairs(): { readonly pair: string; readonly calls: number }[] {
+    const pairs = FEATURES.flatMap(([first], i) =>
+      FEATURES.slice(0, i).map(([second], j) => ({
+        pair: `${second} + ${first}`,
+        calls: this.#counts[i * FEATURES.length + j] ?? 0,
+      })),
+    );
+    return pairs.sort((a, b) => a.calls - b.calls);
+  }
+}

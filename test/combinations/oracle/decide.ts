@@ -1,0 +1,200 @@
+/** Applies a planned call to the counters: what is counted, which limits are exceeded, and whether the call is rejected. */
+import type { Settings } from '../inputs.ts';
+import { applyBlocks, type Block, type BlockedCheck, planBlocks } from './blocks.ts';
+import { addHits, type Counter, EMPTY, mayHaveExpired, readCount, removeHits } from './counters.ts';
+import type { Limit } from './limits.ts';
+import { type Check, isAboveLimit, type Plan, type PlanContext } from './plan.ts';
+
+/** The counters of one domain, by `Limit.counterId`. */
+export type Counters = ReadonlyMap<string, Counter>;
+
+/** Selects one of `options` outcomes that are all correct. The oracle tries each of them. */
+export type Choose = (options: number) => number;
+
+/** What the over-limit cache of the called replica may contain. It can lose an entry at any time. */
+export interface CacheView {
+  /** The highest count that the replica has read for an exhausted counter; -1 if there is none. */
+  exhaustedCount(limit: Limit): number;
+  /** The hits that the cache may have rejected without counting them. A refund cancels those first. */
+  uncountedHits(limit: Limit): number;
+}
+
+export interface Reading extends BlockedCheck {
+  /** Set if the limit's counter is blocked after the call. */
+  readonly block?: Block;
+  readonly isOver: boolean;
+  /** The over-limit cache or a customer's block answered, and nothing was counted. */
+  readonly isCached: boolean;
+  readonly countBefore: number;
+  /** The count that the response reports. */
+  readonly count: number;
+  readonly counter: Counter;
+}
+
+export interface Outcome {
+  readonly readings: readonly Reading[];
+  readonly counters: Counters;
+  readonly isRejected: boolean;
+  /** The counters at which the call took a concurrency slot. A rejected call frees them after its response. */
+  readonly slots: readonly string[];
+}
+
+export interface DecideContext extends PlanContext {
+  readonly cache: CacheView;
+  readonly choose: Choose;
+}
+
+export function decide(context: DecideContext, plan: Plan, counters: Counters): Outcome {
+  const { operator, settings, now } = context;
+  const isKeyMissing = plan.missingKey === 'closed';
+  const checks = isKeyMissing
+    ? plan.checks.filter((check) => check.appliesWithoutKey)
+    : plan.checks;
+  const next = new Map(counters);
+  const readings =
+    operator.mode === null
+      ? applyBlocks(
+          context,
+          chargeAll(context, plan.policy, planBlocks(context, plan, checks, counters), counters),
+          next,
+        )
+      : checks.map((check) => readForced(check, context));
+  const isRejected = !settings.SHADOW_MODE && (isKeyMissing || exceedsLimits(readings, settings));
+  if (operator.mode !== null) return { readings, counters, isRejected, slots: [] };
+  const slots: string[] = [];
+  for (const { limit, counter, count, countBefore } of readings) {
+    const tookSlot = limit.kind === 'concurrent' && count > countBefore;
+    if (tookSlot) slots.push(limit.counterId);
+    const isFreed = tookSlot && isRejected;
+    next.set(limit.counterId, isFreed ? removeHits(counter, limit, 1, now, now) : counter);
+  }
+  return { readings, counters: next, isRejected, slots };
+}
+
+/** An open or closed domain does not use Redis, so a replica may not know that a cost is a payment and needs no slot. */
+function readForced(check: Check, { operator, choose }: DecideContext): Reading {
+  const isCharge = check.action !== 'refund' || (check.isPaidAfterwards && choose(2) === 1);
+  const isOver = operator.mode === 'closed' && isCharge;
+  return { ...check, isOver, isCached: false, countBefore: 0, count: 0, counter: EMPTY };
+}
+
+export function readCounter(
+  counters: Counters,
+  limit: Limit,
+  now: number,
+  choose: Choose,
+): Counter {
+  const counter = counters.get(limit.counterId) ?? EMPTY;
+  return mayHaveExpired(counter, limit, now) && choose(2) === 1 ? EMPTY : counter;
+}
+
+function chargeAll(
+  context: DecideContext,
+  policy: Plan['policy'],
+  checks: readonly BlockedCheck[],
+  counters: Counters,
+): Reading[] {
+  const { settings, now, choose } = context;
+  const isAtomic = policy === 'all_or_nothing';
+  const before = checks.map((check): Reading => {
+    const counter = readCounter(counters, check.limit, now, choose);
+    const count = readCount(counter, check.limit, now);
+    const isCached =
+      check.limit.isCustomerBlocked ||
+      (!check.isBlockable && mayBeCached(context, policy, check) && choose(2) === 1);
+    const isOver =
+      isCached ||
+      (check.withheld
+        ? count + check.withheld.hitsToFit > check.limit.capacity
+        : !fits(check, count, isAtomic));
+    return { ...check, isOver, isCached, countBefore: count, count, counter };
+  });
+  // Limits in shadow mode or quota mode keep no other limit of an all-or-nothing call from counting.
+  const isBinding = ({ limit }: Reading): boolean =>
+    !isAtomic || !(settings.SHADOW_MODE || limit.isShadow || isQuota(limit, settings));
+  const blockers = before.filter(
+    (reading) =>
+      reading.isOver && isBinding(reading) && (reading.withheld !== undefined || canBlock(reading)),
+  );
+  const isBlocked = policy !== 'independent' && blockers.length > 0;
+  const isBlockedByCache = isBlocked && blockers.some(({ isCached }) => isCached);
+  return before.map((reading) => {
+    const { action, limit, hits, count, isOver, isCached } = reading;
+    if (isCached || reading.withheld) return reading;
+    if (action === 'refund') return applyRefund(context, reading);
+    const isFixed = limit.kind === 'fixed_window';
+    if (action === 'payment') return applyHits(reading, now);
+    if (action === 'oversized') {
+      return isFixed || count < limit.capacity ? applyHits(reading, now) : reading;
+    }
+    // The other limits of a blocked call are only read, so they report whether they are already over.
+    if (isBlockedByCache || (isBlocked && !isBinding(reading))) {
+      return { ...reading, isOver: hits === 0 ? isOver : count > limit.capacity };
+    }
+    const isCounted = isOver ? isFixed && !(isAtomic && isBlocked) : !isBlocked;
+    return isCounted ? applyHits(reading, now) : reading;
+  });
+}
+
+/** Where a rejection counts nothing, a zero-hit check asks for room for one hit. Elsewhere the count itself shows that. */
+export function hitsToFit({ action, hits, limit }: Check, isAtomic: boolean): number {
+  return action === 'check' && (isAtomic || limit.kind !== 'fixed_window') ? 1 : hits;
+}
+
+function fits(check: Check, count: number, isAtomic: boolean): boolean {
+  return check.action === 'refund' || count + hitsToFit(check, isAtomic) <= check.limit.capacity;
+}
+
+/** An ordinary payment arrives when the work is done, which is too late to block other charges. */
+function canBlock({ action, limit, hits }: Check): boolean {
+  return (
+    limit.isCustomerBlocked || action !== 'payment' || limit.chargesAll || isAboveLimit(hits, limit)
+  );
+}
+
+/** A replica that has not yet learned that a rule is pay-afterwards may answer its costs from the cache. */
+function mayBeCached({ cache }: DecideContext, policy: Plan['policy'], check: Check): boolean {
+  const { action, limit, hits } = check;
+  if (limit.kind !== 'fixed_window' || action === 'refund') return false;
+  if (policy !== 'independent' && (limit.chargesAll ? hits > 0 : action === 'oversized'))
+    return false;
+  const count = cache.exhaustedCount(limit);
+  return count >= 0 && count + (policy === 'all_or_nothing' ? hits : 0) > limit.capacity;
+}
+
+function applyHits(reading: Reading, now: number): Reading {
+  const { limit, hits } = reading;
+  const counter = addHits(reading.counter, limit, hits, now);
+  return { ...reading, counter, count: readCount(counter, limit, now) };
+}
+
+function applyRefund({ cache, choose, now }: DecideContext, reading: Reading): Reading {
+  const { limit, hits, takenAt } = reading;
+  const canceled = choose(Math.min(hits, cache.uncountedHits(limit)) + 1);
+  const counter = removeHits(reading.counter, limit, hits - canceled, now, takenAt);
+  return { ...reading, counter, count: readCount(counter, limit, now) };
+}
+
+export function isQuota(limit: Limit, settings: Settings): boolean {
+  return limit.isQuota || (settings.QUOTA_MODE !== undefined && !limit.isCustomerBlocked);
+}
+
+/** Whether the status of this limit is OVER_LIMIT. */
+export function isViolated({ isOver, limit }: Reading): boolean {
+  return isOver && !limit.isShadow;
+}
+
+/** Quota limits reject a call only when every descriptor that has one is exhausted. */
+function areQuotasExhausted(readings: readonly Reading[], settings: Settings): boolean {
+  const quotas = readings.filter(({ limit }) => isQuota(limit, settings));
+  const isExhausted = ({ index }: Reading): boolean =>
+    quotas.some((reading) => reading.index === index && isViolated(reading));
+  return quotas.length > 0 && quotas.every(isExhausted);
+}
+
+function exceedsLimits(readings: readonly Reading[], settings: Settings): boolean {
+  const isHardLimitOver = readings.some(
+    (reading) => isViolated(reading) && !isQuota(reading.limit, settings),
+  );
+  return isHardLimitOver || areQuotasExhausted(readings, settings);
+}

@@ -1,0 +1,383 @@
+/** Finds the limits that apply to a descriptor: the file's, as changed by operators, or the one that the request supplies. */
+import { BlockList, isIPv4 } from 'node:net';
+import {
+  type CustomerLimit,
+  type Entry,
+  type FileLimit,
+  type FileRule,
+  formatEntries,
+  formatLimit,
+  formatOverrideName,
+  formatRulePath,
+  type LimitOverride,
+  type LimitsFile,
+  listLimitNames,
+  listRateLimits,
+  type OnLimit,
+  type OperatorState,
+  type RequestLimit,
+  stripBillingDay,
+  type Unit,
+} from '../inputs.ts';
+import {
+  type Calendar,
+  findCalendarWindow,
+  findEpochWindow,
+  UNIT_MS,
+  type Window,
+} from './windows.ts';
+
+const REFERENCE_KEYS = ['name', 'unit', 'requests_per_unit', 'replaces'];
+
+export interface Limit {
+  /** Limits with the same id share a counter. */
+  readonly counterId: string;
+  /** The descriptor, as its counter names it. */
+  readonly counted: string;
+  /** The name by which `weir usage` selects the limit. Null without `keep_periods`. */
+  readonly usageName: string | null;
+  readonly kind: 'fixed_window' | 'sliding_window' | 'token_bucket' | 'concurrent';
+  /** Null for a concurrency limit. */
+  readonly unit: Unit | null;
+  readonly multiplier: number;
+  readonly lengthMs: number;
+  /** The current window; meaningful only for `fixed_window`. */
+  readonly window: Window;
+  readonly calendar: Calendar | null;
+  readonly requests: number;
+  /** The burst of a bucket, otherwise `requests`. */
+  readonly capacity: number;
+  readonly name: string;
+  readonly replaces: readonly string[];
+  readonly isHidden: boolean;
+  readonly isShadow: boolean;
+  readonly isQuota: boolean;
+  readonly warnsNear: boolean;
+  /** `block_for`, or 0. */
+  readonly blockMs: number;
+  /** `charge: all` */
+  readonly chargesAll: boolean;
+  readonly onLimit: OnLimit | null;
+  /** What operators have changed about this limit. */
+  readonly customer: 'plan' | 'number' | null;
+  readonly isCustomerBlocked: boolean;
+  readonly override: LimitOverride['effect'] | null;
+  readonly hasBillingDay: boolean;
+  /** The limit has a key that envoyproxy/ratelimit lacks. */
+  readonly hasOwnKeys: boolean;
+}
+
+export interface Match {
+  /** Identifies what a zero-hit check marks as pay-afterwards. */
+  readonly ruleId: string;
+  /** The rule of the file, if it has a limit. */
+  readonly rule: FileRule | null;
+  readonly isUnlimited: boolean;
+  /** The file's limits with the operators' changes. */
+  readonly fileLimits: readonly Limit[];
+  /** The limits that are enforced. They differ from `fileLimits` only if the request supplies a limit. */
+  readonly limits: readonly Limit[];
+  /** The limit that the request supplies. It is not in `limits` if an operator has set a number. */
+  readonly supplied: Limit | null;
+}
+
+export interface MatchContext {
+  readonly file: LimitsFile;
+  readonly operator: OperatorState;
+  readonly now: number;
+}
+
+/** Remembers its matches, because a long run would otherwise spend much of its time here. */
+export class Matcher {
+  readonly #context: MatchContext;
+  readonly #matches = new Map<string, Match>();
+
+  constructor(context: MatchContext) {
+    this.#context = context;
+  }
+
+  match(entries: readonly Entry[], limit: RequestLimit | undefined): Match {
+    const id = `${formatEntries(entries)} ${limit ? formatLimit(limit) : ''}`;
+    const match = this.#matches.get(id) ?? matchDescriptor(this.#context, entries, limit);
+    this.#matches.set(id, match);
+    return match;
+  }
+}
+
+function matchDescriptor(
+  context: MatchContext,
+  sent: readonly Entry[],
+  requestLimit: RequestLimit | undefined,
+): Match {
+  const entries = stripBillingDay(sent);
+  const rules = findRules(context.file, entries);
+  const rule = rules.at(-1) ?? null;
+  const isUnlimited = rule?.rate_limit?.unlimited === true;
+  const ruleId = rule === null ? entries.map(({ key }) => key).join('.') : formatRulePath(rules);
+  const fileLimits = rule === null || isUnlimited ? [] : listLimits(context, rules, sent);
+  const match = { ruleId, rule, isUnlimited, fileLimits, limits: fileLimits, supplied: null };
+  if (requestLimit === undefined) return match;
+  const supplied = buildRequestLimit(context, { entries, rules, fileLimits }, requestLimit);
+  if (fileLimits.some(hasOperatorNumber)) {
+    const enforce = (limit: Limit): Limit =>
+      hasOperatorNumber(limit) && !limit.isCustomerBlocked
+        ? { ...limit, isShadow: false, isQuota: false, blockMs: getEnforcedBlockMs(limit) }
+        : limit;
+    return { ...match, supplied, limits: fileLimits.map(enforce) };
+  }
+  return { ...match, supplied, isUnlimited: false, limits: [supplied] };
+}
+
+/** A request that supplies a limit is never blocked by a limit in shadow mode. */
+function getEnforcedBlockMs(limit: Limit | undefined): number {
+  return limit?.isShadow === false ? limit.blockMs : 0;
+}
+
+function hasOperatorNumber({ customer, isCustomerBlocked, override }: Limit): boolean {
+  return isCustomerBlocked || customer !== null || (override !== null && 'limit' in override);
+}
+
+/** Returns one rule for each entry, or none if an entry has no rule. The generated siblings have distinct keys. */
+function findRules(file: LimitsFile, entries: readonly Entry[]): FileRule[] {
+  const rules: FileRule[] = [];
+  for (const { key, value } of entries) {
+    const siblings = (rules.at(-1) ?? file).descriptors ?? [];
+    const rule = siblings.find(
+      (candidate) => candidate.key === key && matchesValue(candidate, value),
+    );
+    if (rule === undefined) return [];
+    rules.push(rule);
+  }
+  return rules;
+}
+
+function matchesValue({ value: pattern, values, cidr }: FileRule, value: string): boolean {
+  if (values !== undefined) return values.includes(value);
+  if (cidr !== undefined)
+    return isIPv4(value) && cidr.some((candidate) => isInNetwork(value, candidate));
+  if (pattern === undefined) return true;
+  return pattern.endsWith('*') ? value.startsWith(pattern.slice(0, -1)) : value === pattern;
+}
+
+function isInNetwork(address: string, network: string): boolean {
+  const [first = '', bits] = network.split('/');
+  const list = new BlockList();
+  list.addSubnet(first, Number(bits));
+  return list.check(address);
+}
+
+/** Names the counters of a descriptor. With `share_threshold`, the rule's first value replaces the request's value. */
+function formatCounted(rules: readonly FileRule[], entries: readonly Entry[]): string {
+  const counted = entries.map(({ key, value }, index) => {
+    const rule = rules[index];
+    const shared = rule?.share_threshold && (rule.value ?? (rule.values ?? rule.cidr)?.[0]);
+    return { key, value: shared ?? value };
+  });
+  return formatEntries(counted);
+}
+
+function listLimits(
+  context: MatchContext,
+  rules: readonly FileRule[],
+  sent: readonly Entry[],
+): Limit[] {
+  const entries = stripBillingDay(sent);
+  const { file, operator, now } = context;
+  const rule = rules.at(-1) as FileRule;
+  const counted = formatCounted(rules, entries);
+  const customer = operator.customers.find(
+    (candidate) => formatEntries(candidate.entries) === formatEntries(entries),
+  );
+  const path = formatRulePath(rules);
+  const names = listLimitNames(rule, path);
+  const levels = [file, ...rules];
+  const { concurrent } = rule;
+  const slots: FileLimit[] = concurrent ? [{ requests_per_unit: concurrent.requests }] : [];
+  return [...listRateLimits(rule), ...slots].map((source, index) => {
+    const { requests_per_unit: requests = 0 } = source;
+    const { multiplier, ...shape } = readShape(source, rule);
+    const calendar = findCalendar(
+      source,
+      levels,
+      customer?.startsOn ?? readBillingDay(source, sent),
+    );
+    const limit: Limit = {
+      ...locateCounter(counted, { ...shape, calendar }, now),
+      multiplier,
+      requests,
+      capacity: source.burst ?? requests,
+      name: source.name ?? '',
+      replaces: source.replaces?.map(({ name }) => name) ?? [],
+      isHidden: source.hidden === true,
+      isShadow: (rule.shadow_mode ?? source.shadow_mode) === true,
+      isQuota: rule.quota_mode === true,
+      warnsNear: source.warn_near === true,
+      blockMs: Number.parseInt(source.block_for ?? '0', 10) * UNIT_MS.second,
+      chargesAll: levels.some(({ charge }) => charge === 'all'),
+      onLimit: mergeOnLimit(file.on_limit, rule.on_limit),
+      customer: null,
+      isCustomerBlocked: customer?.isBlocked === true,
+      override: null,
+      hasBillingDay: source.starts_on !== undefined,
+      usageName: source.keep_periods ? formatOverrideName(names[index] ?? '', path) : null,
+      hasOwnKeys: Object.keys(source).some((key) => !REFERENCE_KEYS.includes(key)),
+    };
+    const name = names[index] ?? '';
+    return applyOverride(
+      customer === undefined ? limit : applyCustomerLimit(limit, source, customer, name),
+      findOverride(context, { counted, path, name }),
+    );
+  });
+}
+
+/** A limit without a unit stands for the rule's `concurrent`. */
+function readShape(
+  { unit, unit_multiplier: multiplier = 1, algorithm = 'fixed_window' }: FileLimit,
+  { concurrent }: FileRule,
+): Pick<Limit, 'kind' | 'unit' | 'multiplier' | 'lengthMs'> {
+  if (unit !== undefined)
+    return { kind: algorithm, unit, multiplier, lengthMs: UNIT_MS[unit] * multiplier };
+  const lengthMs = Number.parseInt(concurrent?.expires ?? '', 10) * UNIT_MS.minute;
+  return { kind: 'concurrent', unit: null, multiplier, lengthMs };
+}
+
+/** An override for a descriptor takes precedence over one for its rule. */
+function findOverride(
+  { file, operator }: MatchContext,
+  { counted, path, name }: Readonly<Record<'counted' | 'path' | 'name', string>>,
+): LimitOverride | undefined {
+  const matching = operator.overrides.filter(({ target: { entries, rule = path } }) => {
+    const matchesCounter = !entries || formatCounted(findRules(file, entries), entries) === counted;
+    return matchesCounter && (rule === path || rule === formatOverrideName(name, path));
+  });
+  return matching.find(({ target }) => target.entries) ?? matching[0];
+}
+
+function locateCounter(
+  counted: string,
+  shape: Pick<Limit, 'kind' | 'unit' | 'lengthMs' | 'calendar'>,
+  now: number,
+): typeof shape & Pick<Limit, 'counterId' | 'counted' | 'window'> {
+  const { kind, unit, lengthMs, calendar } = shape;
+  const window =
+    calendar === null || unit === null
+      ? findEpochWindow(lengthMs, now)
+      : findCalendarWindow(unit, calendar, now);
+  const start = calendar === null ? '' : ` from day ${calendar.monthStarts}`;
+  return { ...shape, window, counted, counterId: `${counted} ${kind} ${lengthMs} ms${start}` };
+}
+
+function findCalendar(
+  { calendar, starts_on }: FileLimit,
+  levels: readonly Pick<FileRule, 'timezone' | 'week_starts'>[],
+  billingDay: number,
+): Calendar | null {
+  if (calendar === undefined && starts_on === undefined) return null;
+  return {
+    timezone: levels.findLast(({ timezone }) => timezone)?.timezone ?? 'UTC',
+    weekStarts: levels.findLast(({ week_starts }) => week_starts)?.week_starts ?? 'monday',
+    monthStarts: starts_on === undefined ? 1 : billingDay,
+  };
+}
+
+/** A request without a valid day counts from the 1st. */
+function readBillingDay({ starts_on }: FileLimit, sent: readonly Entry[]): number {
+  if (typeof starts_on === 'number') return starts_on;
+  const value = sent.find(({ key }) => key === starts_on)?.value ?? '';
+  return Number(/\d\d?$/.exec(value)?.[0] ?? 1);
+}
+
+function mergeOnLimit(top: OnLimit | undefined, own: OnLimit | undefined): OnLimit | null {
+  if (top === undefined && own === undefined) return null;
+  return { ...top, ...own, headers: { ...top?.headers, ...own?.headers } };
+}
+
+function applyCustomerLimit(
+  limit: Limit,
+  { plans }: FileLimit,
+  customer: CustomerLimit,
+  name: string,
+): Limit {
+  const { plan, requests } = customer;
+  if (requests !== undefined && (customer.name ?? name) === name)
+    return { ...setRequests(limit, requests), customer: 'number' };
+  const planRequests = plan === undefined ? undefined : plans?.[plan];
+  if (planRequests === undefined) return limit;
+  return { ...setRequests(limit, planRequests), customer: 'plan' };
+}
+
+/** `--limit` on a rule leaves customer limits alone; `--scale` changes them too. */
+function applyOverride(limit: Limit, override: LimitOverride | undefined): Limit {
+  if (override === undefined) return limit;
+  const { target, effect } = override;
+  if ('scale' in effect) {
+    const requests = Math.floor(limit.requests * effect.scale);
+    const capacity = Math.floor(limit.capacity * effect.scale);
+    return { ...limit, requests, capacity, override: effect };
+  }
+  if (target.entries === undefined && limit.customer !== null) return limit;
+  return { ...setRequests(limit, effect.limit), override: effect };
+}
+
+/** A bucket's burst keeps its proportion to the rate. */
+function setRequests(limit: Limit, requests: number): Limit {
+  const { capacity, requests: before } = limit;
+  return {
+    ...limit,
+    requests,
+    capacity: before === 0 ? requests : Math.ceil((capacity * requests) / before),
+  };
+}
+
+interface MatchedRules {
+  readonly entries: readonly Entry[];
+  readonly rules: readonly FileRule[];
+  readonly fileLimits: readonly Limit[];
+}
+
+/** The counterpart is the file's limit with the same unit and multiplier, or else the first one. */
+function buildRequestLimit(
+  { file, now }: MatchContext,
+  { entries, rules, fileLimits }: MatchedRules,
+  { requests: supplied, unit, multiplier }: RequestLimit,
+): Limit {
+  const sameWindow = fileLimits.find(
+    (candidate) => candidate.unit === unit && candidate.multiplier === multiplier,
+  );
+  const counterpart = sameWindow ?? fileLimits[0];
+  const override = counterpart?.override ?? null;
+  const requests =
+    override && 'scale' in override ? Math.floor(supplied * override.scale) : supplied;
+  const lengthMs = UNIT_MS[unit] * multiplier;
+  const calendar = sameWindow?.calendar ?? null;
+  const usageName = sameWindow?.usageName ?? null;
+  return {
+    ...locateCounter(
+      formatEntries(entries),
+      { kind: 'fixed_window', unit, lengthMs, calendar },
+      now,
+    ),
+    multiplier,
+    requests,
+    capacity: requests,
+    name: '',
+    replaces: [],
+    isHidden: counterpart?.isHidden ?? false,
+    isShadow: false,
+    isQuota: false,
+    warnsNear: false,
+    blockMs: getEnforcedBlockMs(counterpart),
+    chargesAll: rules.length > 0 && [file, ...rules].some(({ charge }) => charge === 'all'),
+    onLimit: mergeOnLimit(file.on_limit, rules.at(-1)?.on_limit),
+    customer: null,
+    isCustomerBlocked: false,
+    override,
+    hasBillingDay: sameWindow?.hasBillingDay ?? false,
+    usageName,
+    hasOwnKeys:
+      usageName !== null ||
+      calendar !== null ||
+      counterpart?.isHidden === true ||
+      getEnforcedBlockMs(counterpart) > 0,
+  };
+}

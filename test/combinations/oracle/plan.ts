@@ -1,0 +1,159 @@
+/** Determines what a call asks of each limit, before any counter is read. See "Charge" in docs/reference/limits.md. */
+import type { Call, Descriptor, Settings } from '../inputs.ts';
+import { type Limit, type Match, type MatchContext, type Matcher } from './limits.ts';
+
+/**
+ * - `charge`: a cost that is known in advance, or one concurrency slot.
+ * - `check`: a zero-hit check.
+ * - `payment`: counted in full, whatever quota remains.
+ * - `oversized`: a named cost above the whole limit. It is counted in full if any quota remains.
+ * - `refund`: also a slot release. A refund of 0 hits only reads the counter.
+ */
+type Action = 'charge' | 'check' | 'payment' | 'oversized' | 'refund';
+
+export interface Check {
+  /** The position of its descriptor in the call. */
+  readonly index: number;
+  readonly limit: Limit;
+  readonly action: Action;
+  readonly hits: number;
+  /** A named cost at a pay-afterwards rule. */
+  readonly isPaidAfterwards: boolean;
+  /** A cost that the call names, other than a `hits_addend` of 1 for the whole call. */
+  readonly isNamedCost: boolean;
+  /** It can be part of an end-of-stream call, so it is applied even if the call lacks a required key. */
+  readonly appliesWithoutKey: boolean;
+  /** `limit.isCustomerBlocked` is set only if the block also rejects this check. */
+  readonly isOfBlockedCustomer?: boolean;
+  /** For a slot release: when the slot was taken. */
+  readonly takenAt: number | undefined;
+}
+
+export interface Plan {
+  readonly matches: readonly Match[];
+  /** The first limit of each descriptor, then all further limits. Replaced limits are left out. */
+  readonly checks: readonly Check[];
+  readonly hasReplaced: boolean;
+  /** What a rejection does to the other charges of the call. */
+  readonly policy: 'independent' | 'stop_when_over' | 'all_or_nothing';
+  /** `on_missing_key`, if the call lacks a required key. */
+  readonly missingKey: 'closed' | 'open' | null;
+  /** The call releases a concurrency slot. */
+  readonly isEndOfStream: boolean;
+  /** The rules that the call marks as pay-afterwards. */
+  readonly marks: readonly string[];
+}
+
+export interface PlanContext extends MatchContext {
+  readonly settings: Settings;
+  readonly matcher: Matcher;
+  readonly markedRules: ReadonlySet<string>;
+}
+
+export function planCall(context: PlanContext, call: Call): Plan {
+  const { descriptors } = call;
+  const matches = descriptors.map(({ entries, limit }) => context.matcher.match(entries, limit));
+  const byDescriptor = matches.map((match, index) =>
+    match.limits.map((limit) =>
+      planCustomerCheck(context, limit, (enforced) =>
+        planCheck(call, index, enforced, context.markedRules.has(match.ruleId)),
+      ),
+    ),
+  );
+  const all = [
+    ...byDescriptor.flatMap((checks) => checks.slice(0, 1)),
+    ...byDescriptor.flatMap((checks) => checks.slice(1)),
+  ];
+  const replaced = new Set(matches.flatMap(listReplaced));
+  const checks = all.filter(
+    ({ limit, isOfBlockedCustomer }) => isOfBlockedCustomer || !replaced.has(limit.name),
+  );
+  const isBlocked =
+    context.operator.mode !== 'open' &&
+    checks.some(
+      ({ isOfBlockedCustomer, index }) => isOfBlockedCustomer && !descriptors[index]?.isRefund,
+    );
+  const missingKey = findMissingKey(context, descriptors);
+  const zeroHit = checks.filter(({ index }) => descriptors[index]?.hits === 0);
+  return {
+    matches,
+    checks,
+    hasReplaced: checks.length < all.length,
+    policy: isBlocked ? 'all_or_nothing' : choosePolicy(context, matches),
+    missingKey,
+    isEndOfStream: descriptors.some(({ slot }) => slot !== undefined),
+    marks: missingKey === 'closed' ? [] : zeroHit.map(({ index }) => matches[index]?.ruleId ?? ''),
+  };
+}
+
+function listReplaced({ isUnlimited, rule, limits }: Match): readonly string[] {
+  if (isUnlimited) return rule?.rate_limit?.replaces?.map(({ name }) => name) ?? [];
+  return limits.flatMap(({ replaces }) => replaces);
+}
+
+/** A block is a limit of 0 that is always enforced, except for refunds and in an open domain. */
+function planCustomerCheck(
+  { operator }: PlanContext,
+  limit: Limit,
+  plan: (limit: Limit) => Check,
+): Check {
+  if (!limit.isCustomerBlocked) return plan(limit);
+  const zero = { ...limit, requests: 0, capacity: 0, isShadow: false, isQuota: false };
+  const check = { ...plan({ ...zero, chargesAll: false, blockMs: 0 }), isOfBlockedCustomer: true };
+  const isExempt = check.action === 'refund' || operator.mode === 'open';
+  return isExempt ? { ...check, limit: { ...limit, isCustomerBlocked: false } } : check;
+}
+
+function planCheck(call: Call, index: number, limit: Limit, isMarked: boolean): Check {
+  const { hits: own, isRefund, slot } = call.descriptors[index] as Descriptor;
+  const named = own ?? call.hits;
+  const cost = named ?? 1;
+  const isPaidAfterwards = isMarked && !isRefund && (named ?? 0) > 0;
+  const check = (action: Action, hits: number): Check => ({
+    index,
+    limit,
+    action,
+    hits,
+    isPaidAfterwards,
+    isNamedCost: own === undefined ? cost > 1 : own > 0,
+    appliesWithoutKey:
+      action === 'charge' ? isMarked && limit.kind !== 'concurrent' : action !== 'check',
+    takenAt: slot?.takenAt,
+  });
+  if (limit.kind === 'concurrent') {
+    // A token names only the slots that its request got, and a shadow or quota limit may have had none left.
+    if (isRefund)
+      return check('refund', slot?.counterIds.includes(limit.counterId) === false ? 0 : 1);
+    const isEndOfStream = call.descriptors.some((descriptor) => descriptor.slot !== undefined);
+    return isEndOfStream || (isPaidAfterwards && cost > 1)
+      ? check('refund', 0)
+      : check('charge', 1);
+  }
+  if (isRefund) return check('refund', slot === undefined ? cost : 0);
+  if (cost === 0) return check('check', 0);
+  if (isPaidAfterwards || limit.chargesAll) return check('payment', cost);
+  return check(named !== undefined && isAboveLimit(cost, limit) ? 'oversized' : 'charge', cost);
+}
+
+/** A limit of 0 is a block, not a budget that a cost can exceed. */
+export function isAboveLimit(hits: number, { capacity }: Limit): boolean {
+  return capacity > 0 && hits > capacity;
+}
+
+function choosePolicy({ file, settings }: PlanContext, matches: readonly Match[]): Plan['policy'] {
+  const isAtomic = matches.some(
+    ({ limits }) => limits.length > 1 || limits[0]?.kind === 'concurrent',
+  );
+  if (isAtomic || file.charge === 'all_or_nothing') return 'all_or_nothing';
+  return settings.STOP_CACHE_KEY_INCREMENT_WHEN_OVERLIMIT ? 'stop_when_over' : 'independent';
+}
+
+function findMissingKey(
+  { file, operator }: PlanContext,
+  descriptors: readonly Descriptor[],
+): Plan['missingKey'] {
+  if (operator.mode === 'open' || descriptors.every(({ isRefund }) => isRefund)) return null;
+  const keys = new Set(descriptors.flatMap(({ entries }) => entries.map(({ key }) => key)));
+  const isMissing = file.required_keys?.some((key) => !keys.has(key)) === true;
+  return isMissing ? (file.on_missing_key ?? 'closed') : null;
+}

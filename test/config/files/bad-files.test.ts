@@ -1,0 +1,121 @@
+/**
+ * Realistic invalid files next to a valid one. At startup the domain must be broken instead of unknown, which would
+ * allow its requests. On reload it must keep its rules.
+ */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, test } from 'vitest';
+import { FILE_BYTES_MAX } from '../../../src/config/size-limits.ts';
+import { ANY_DOMAIN } from '../../../src/core/rules/rule-set.ts';
+import { findLimit, startRegistry } from '../start-registry.ts';
+import { buildLimitsFile, createLimitsDirectory } from '../support.ts';
+
+const EDGE =
+  'domain: edge\ndescriptors:\n  - key: user\n    rate_limit: {unit: minute, requests_per_unit: 10}\n';
+const OTHER = buildLimitsFile('other', 'k');
+
+const utf16 = (text: string, hasBom: boolean): Buffer =>
+  Buffer.from(`${hasBom ? '\ufeff' : ''}${text}`, 'utf16le');
+
+const INVALID_FILES: readonly [string, string | Buffer][] = [
+  ['a Latin-1 byte in a comment', Buffer.from(`# f\u00fcr alle\n${EDGE}`, 'latin1')],
+  ['a Latin-1 byte in a value', Buffer.from(`${EDGE}    value: \u00dcrich\n`, 'latin1')],
+  ['UTF-16 without a byte order mark', utf16(EDGE, false)],
+  ['half of a UTF-16 character', Buffer.concat([utf16(EDGE, true), Buffer.of(0x41)])],
+  ['tabs', EDGE.replaceAll('  ', '\t')],
+  ['a merge conflict', `<<<<<<< HEAD\n${EDGE}=======\n${EDGE}>>>>>>> theirs\n`],
+  ['a Markdown fence', `\`\`\`yaml\n${EDGE}\`\`\`\n`],
+  ['a quote that is not closed', EDGE.replace('user', '"user')],
+  ['a wildcard without quotes', EDGE.replace('user', 'user\n    value: *.example.com')],
+  ['a template that was not rendered', EDGE.replace('10}', '{{ .Values.limit }}}')],
+  ['a control character', `${EDGE}# \u0001\n`],
+  ['an unknown key', `${EDGE}foo: 1\n`],
+  ['a whole ConfigMap', `data:\n  config.yaml: |\n    ${EDGE.replaceAll('\n', '\n    ')}\n`],
+  ['everything nested under another key', `edge:\n  ${EDGE.replaceAll('\n', '\n  ')}`],
+  ['too many bytes', `${EDGE}#${' '.repeat(FILE_BYTES_MAX)}`],
+];
+
+describe.each(INVALID_FILES)('a file with %s', (_name, content) => {
+  test('marks its domain as broken at startup', async () => {
+    const { first } = await startRegistry(createLimitsDirectory({ edge: content, other: OTHER }));
+    expect([...(first.set?.brokenDomains ?? [])]).toEqual(['edge']);
+    expect(first.broken).toEqual(['edge']);
+    expect(findLimit(first.set, 'other', 'k')).toBe(1);
+  });
+
+  test("keeps its domain's rules on reload", async () => {
+    const path = createLimitsDirectory({ edge: EDGE, other: OTHER });
+    const { until } = await startRegistry(path);
+    writeFileSync(join(path, 'edge'), content);
+    const { set, kept, broken } = await until(({ errors }) => errors.length > 0);
+    expect([kept, broken]).toEqual([['edge'], []]);
+    expect(findLimit(set, 'edge', 'user')).toBe(10);
+  });
+});
+
+test('reads UTF-16 with a byte order mark, as written by PowerShell', async () => {
+  const { first } = await startRegistry(createLimitsDirectory({ edge: utf16(EDGE, true) }));
+  expect(findLimit(first.set, 'edge', 'user')).toBe(10);
+});
+
+test('marks every unknown domain as broken if an invalid file names none', async () => {
+  const path = createLimitsDirectory({ edge: '', other: OTHER });
+  const { first, until } = await startRegistry(path);
+  expect([...(first.set?.brokenDomains ?? [])]).toEqual([ANY_DOMAIN]);
+  writeFileSync(join(path, 'edge'), EDGE);
+  const { set } = await until((load) => findLimit(load.set, 'edge', 'user') === 10);
+  expect(set?.brokenDomains.size).toBe(0);
+});
+
+describe('two files with one domain', () => {
+  const COPY = EDGE.replace('10', '1000');
+
+  test('both get an error, and the first is used at startup', async () => {
+    const files = { 'config-2025.yaml': COPY, 'config.yaml': EDGE, other: OTHER };
+    const { first } = await startRegistry(createLimitsDirectory(files));
+    expect([first.broken, first.kept]).toEqual([[], ['edge']]);
+    expect(findLimit(first.set, 'edge', 'user')).toBe(1000);
+    expect(first.errors).toEqual([
+      "config-2025.yaml:1:9 domain duplicate domain 'edge' in config file: also defined in config.yaml. " +
+        'Remove one file, or merge them with MERGE_DOMAIN_CONFIG=true. Until then, Weir keeps the active rules, or uses only the first valid file at startup',
+      "config.yaml:1:9 domain duplicate domain 'edge' in config file: also defined in config-2025.yaml. " +
+        'Remove one file, or merge them with MERGE_DOMAIN_CONFIG=true. Until then, Weir keeps the active rules, or uses only the first valid file at startup',
+    ]);
+  });
+
+  test('keep the last valid rules active, even if one of them changes', async () => {
+    const path = createLimitsDirectory({ 'config.yaml': EDGE });
+    const { until } = await startRegistry(path);
+    writeFileSync(join(path, 'config-2025.yaml'), COPY);
+    const duplicated = await until(({ errors }) => errors.length === 2);
+    expect(duplicated.kept).toEqual(['edge']);
+    writeFileSync(join(path, 'config.yaml'), EDGE.replace('10', '20'));
+    const version = duplicated.set?.version ?? 0;
+    const { set } = await until(
+      (load) => (load.set?.version ?? 0) > version && load.errors.length > 0,
+    );
+    expect(findLimit(set, 'edge', 'user')).toBe(10);
+  });
+});
+
+test('loads limits from a file that is named like documentation', async () => {
+  const files = { 'limits.md': `# Ours\n${EDGE}`, 'readme-api.yaml': OTHER };
+  const { first } = await startRegistry(createLimitsDirectory(files));
+  expect(first.stats?.warnings).toEqual([]);
+  expect([findLimit(first.set, 'edge', 'user'), findLimit(first.set, 'other', 'k')]).toEqual([
+    10, 1,
+  ]);
+});
+
+test('ignores editor files and documentation with a warning', async () => {
+  const ignored = ['edge~', '#edge#', '.edge.swp', '.gitkeep', '4913', 'README.md'];
+  const page = `# Limits\n\nOurs look so:\n\n\`\`\`yaml\n${EDGE}\`\`\`\n`;
+  const files = Object.fromEntries(
+    ignored.map((name) => [name, /README/.test(name) ? page : EDGE]),
+  );
+  const { first } = await startRegistry(createLimitsDirectory({ ...files, edge: EDGE }));
+  expect(first.errors).toEqual([]);
+  expect(first.set?.brokenDomains.size).toBe(0);
+  expect(findLimit(first.set, 'edge', 'user')).toBe(10);
+  expect(first.stats?.warnings.map(({ message }) => message)).toHaveLength(ignored.length);
+});

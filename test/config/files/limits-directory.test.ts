@@ -1,0 +1,250 @@
+import { once } from 'node:events';
+import { existsSync, mkdirSync, rmSync, symlinkSync, truncateSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:net';
+import { dirname, join, relative } from 'node:path';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { computeSignature, listFiles } from '../../../src/config/files/directory-walk.ts';
+import { readLimitsDirectory } from '../../../src/config/files/limits-directory.ts';
+import { readLimitsFile } from '../../../src/config/files/read-limits-file.ts';
+import { formatProblem } from '../../../src/config/problem.ts';
+import { FILE_BYTES_MAX, FOLDER_DEPTH_MAX } from '../../../src/config/size-limits.ts';
+import { createLimitsDirectory, makePipe } from '../support.ts';
+
+/** Returns each file's name, or its problem if it is unreadable. */
+function read(path: string, ignoreDotFiles = false): string[] {
+  const { files, problem } = readLimitsDirectory({ path, ignoreDotFiles });
+  if (problem !== null) return [formatProblem(problem).replaceAll(path, 'DIR')];
+  return files.map((file) =>
+    'text' in file
+      ? relative(path, file.file)
+      : formatProblem(file.problem).replaceAll(path, 'DIR'),
+  );
+}
+
+describe('reading a directory', () => {
+  test('returns all files and nested files, sorted', () => {
+    const path = createLimitsDirectory({
+      'b.yaml': '',
+      a: '',
+      'sub/c.txt': '',
+      'sub/deep/d': '',
+      '.hidden': '',
+    });
+    expect(read(path)).toEqual(['.hidden', 'a', 'b.yaml', 'sub/c.txt', 'sub/deep/d']);
+    expect(read(path, true)).toEqual(['a', 'b.yaml', 'sub/c.txt', 'sub/deep/d']);
+  });
+
+  test('reads the files of a ConfigMap once', () => {
+    const path = createLimitsDirectory({ '..2026_01_01/limits.yaml': 'domain: a' });
+    symlinkSync('..2026_01_01', join(path, '..data'));
+    symlinkSync('..data/limits.yaml', join(path, 'limits.yaml'));
+    expect(read(path)).toEqual(['limits.yaml']);
+  });
+
+  test('returns no files for an empty directory', () => {
+    expect(read(createLimitsDirectory())).toEqual([]);
+  });
+
+  test('reports a missing directory', () => {
+    const path = join(createLimitsDirectory(), 'none');
+    expect(read(path)).toEqual(['DIR: no such directory: create it or correct the path']);
+  });
+
+  test('reports a dangling symlink for that file only', () => {
+    const path = createLimitsDirectory({ a: '' });
+    symlinkSync('nowhere', join(path, 'b'));
+    expect(read(path)).toEqual(['a', 'DIR/b: no such file: create it or correct the path']);
+  });
+
+  test('does not loop on a symlink to the directory', () => {
+    const path = createLimitsDirectory({ a: '' });
+    symlinkSync(path, join(path, 'again'));
+    expect(read(path)).toEqual(['a']);
+  });
+
+  test('reads a multiply linked folder once, by its shortest and then first path', () => {
+    const path = createLimitsDirectory({ 'm/deep/x': '' });
+    symlinkSync('../m/deep', join(path, 'm/a'));
+    symlinkSync('m/deep', join(path, 'z'));
+    symlinkSync('m/deep', join(path, 'y'));
+    expect(read(path)).toEqual(['y/x']);
+  });
+
+  test("reads a ConfigMap's subfolder through ..data", () => {
+    const path = createLimitsDirectory({ '..1/sub/limits.yaml': 'domain: a' });
+    symlinkSync('..1', join(path, '..data'));
+    symlinkSync('..data/sub', join(path, 'sub'));
+    expect(read(path)).toEqual(['sub/limits.yaml']);
+  });
+
+  test('reports a self-referencing symlink for that file only', () => {
+    const path = createLimitsDirectory({ a: '' });
+    symlinkSync('b', join(path, 'b'));
+    const lines = read(path);
+    expect(lines[0]).toBe('a');
+    expect(lines[1]).toMatch(/^DIR\/b: cannot be read: .*symbolic links/);
+  });
+
+  test('reports a folder nested more than 8 levels deep', () => {
+    const deep = Array.from({ length: FOLDER_DEPTH_MAX }, (_, i) => `d${i}`).join('/');
+    const path = createLimitsDirectory({ [`${deep}/a`]: '', [`${deep}/more/b`]: '' });
+    expect(read(path)).toEqual([
+      `${deep}/a`,
+      `DIR/${deep}/more: the folder is nested more than 8 levels deep`,
+    ]);
+  });
+
+  test.each([
+    [7, null],
+    [6, 'too many files and folders in DIR: the maximum is 6'],
+    [2, 'too many files and folders in DIR: the maximum is 2'],
+  ])('walks 7 entries with a maximum of %i', (entriesMax, reason) => {
+    const path = createLimitsDirectory({ a: '', b: '', 'sub/a': '', 'sub/b': '', '.x': '' });
+    symlinkSync('sub', join(path, 'sub2'));
+    const walk = () => listFiles({ path, ignoreDotFiles: true }, entriesMax);
+    if (reason === null) expect(walk()).toHaveLength(4);
+    else expect(walk).toThrow(reason.replace('DIR', path));
+  });
+
+  test('rejects a directory with a symlink to /', () => {
+    const path = createLimitsDirectory({ a: '' });
+    symlinkSync('/', join(path, 'everything'));
+    const [line, ...more] = read(path);
+    expect(more).toEqual([]);
+    expect(line).toMatch(/^DIR: (?:too many files|cannot be read)/);
+  });
+
+  test('reports text that is not UTF-8', () => {
+    const path = createLimitsDirectory({ a: new Uint8Array([0x64, 0xff, 0xfe]) });
+    expect(read(path)).toEqual([
+      'DIR/a:1:2 error loading config file: yaml: invalid UTF-8 byte 0xFF. Save the file as UTF-8',
+    ]);
+  });
+
+  test('rejects an oversized file', () => {
+    const path = createLimitsDirectory({ a: '' });
+    truncateSync(join(path, 'a'), FILE_BYTES_MAX + 1);
+    expect(read(path)[0]).toContain(`the file exceeds the size limit of ${FILE_BYTES_MAX} bytes`);
+  });
+
+  test('rejects the files that exceed the total size limit', () => {
+    const path = createLimitsDirectory();
+    for (const name of ['a', 'b', 'c', 'd', 'e']) {
+      writeFileSync(join(path, name), '');
+      truncateSync(join(path, name), FILE_BYTES_MAX);
+    }
+    const lines = read(path);
+    expect(lines.slice(0, 4)).toEqual(['a', 'b', 'c', 'd']);
+    expect(lines[4]).toContain('the total size limit');
+  });
+});
+
+describe('special files', () => {
+  test.each([
+    ['a named pipe', (path: string) => makePipe(path), 'is a named pipe, not a regular file'],
+    [
+      'a symlink to /dev/zero',
+      (path: string) => symlinkSync('/dev/zero', path),
+      'is a character device, not a regular file',
+    ],
+  ])('reports %s without reading it', (_name, create, reason) => {
+    const path = createLimitsDirectory({ a: '' });
+    create(join(path, 'z'));
+    expect(read(path)).toEqual(['a', `DIR/z: ${reason}`]);
+  });
+
+  test('reports a socket', async () => {
+    const path = createLimitsDirectory();
+    const server = createServer().listen(join(path, 's'));
+    onTestFinished(() => void server.close());
+    await once(server, 'listening');
+    expect(read(path)).toEqual(['DIR/s: is a socket, not a regular file']);
+  });
+
+  // Only Linux has /proc.
+  test.runIf(existsSync('/proc/self/smaps')).each([10, 20_000])(
+    'stops reading a file that reports size 0 at the limit of %i bytes',
+    (bytesLeft) => {
+      const { result: file, bytes } = readLimitsFile('/proc/self/smaps', bytesLeft);
+      expect(bytes).toBe(bytesLeft + 1);
+      expect('problem' in file && file.problem.message).toContain('the total size limit');
+    },
+  );
+});
+
+describe('the signature of a directory', () => {
+  test.each<[string, (path: string) => void]>([
+    ['an edit', (path) => writeFileSync(join(path, 'a'), 'other')],
+    ['a new file', (path) => writeFileSync(join(path, 'b'), '')],
+    ['a deleted file', (path) => rmSync(join(path, 'a'))],
+    ['a new file in a folder', (path) => writeFileSync(join(path, 'sub/x'), '')],
+    ['a new folder', (path) => mkdirSync(join(path, 'more'))],
+    ['a deleted directory', (path) => rmSync(path, { recursive: true })],
+    [
+      'a replaced directory',
+      (path) => {
+        rmSync(path, { recursive: true });
+        mkdirSync(path);
+        writeFileSync(join(path, 'a'), 'text');
+      },
+    ],
+    [
+      'a swapped link',
+      (path) => {
+        rmSync(join(path, 'link'));
+        symlinkSync(join(dirname(path), 'config/sub/y'), join(path, 'link'));
+      },
+    ],
+  ])('changes with %s', async (_name, change) => {
+    const path = createLimitsDirectory({ a: 'text', 'sub/x0': '', 'sub/y': '' });
+    symlinkSync(join(path, 'a'), join(path, 'link'));
+    const directory = { path, ignoreDotFiles: false };
+    const before = await computeSignature(directory);
+    expect(await computeSignature(directory)).toBe(before);
+    change(path);
+    expect(await computeSignature(directory)).not.toBe(before);
+  });
+
+  test('visits a multiply linked folder once', async () => {
+    const path = createLimitsDirectory({ a: '', 'sub/x': '' });
+    for (const name of ['l0', 'l1', 'l2', 'l3']) symlinkSync('.', join(path, name));
+    symlinkSync('..', join(path, 'sub/up'));
+    const lines = (await computeSignature({ path, ignoreDotFiles: false })).split('\n');
+    expect(lines.map((line) => relative(path, line.split(' ')[0] as string))).toEqual([
+      'a',
+      'l0',
+      'l1',
+      'l2',
+      'l3',
+      'sub',
+      'sub/up',
+      'sub/x',
+    ]);
+  });
+
+  test('stops at the entry limit, and changes when the directory is within it again', async () => {
+    const path = createLimitsDirectory({ a: '', 'sub/a': '', 'sub/b': '', 'sub/c': '' });
+    const directory = { path, ignoreDotFiles: false };
+    expect(await computeSignature(directory, 4)).toMatch(
+      /too many files and folders .*: the maximum is 4/,
+    );
+    rmSync(join(path, 'sub/b'));
+    const within = await computeSignature(directory, 4);
+    expect(within).not.toContain('too many');
+    expect(within.split('\n')).toHaveLength(4);
+  });
+
+  test('includes the error for an unreadable folder', async () => {
+    const path = join(createLimitsDirectory(), 'none');
+    expect(await computeSignature({ path, ignoreDotFiles: false })).toContain('ENOENT');
+  });
+
+  test('skips ignored dotfiles', async () => {
+    const path = createLimitsDirectory({ a: '' });
+    const directory = { path, ignoreDotFiles: true };
+    writeFileSync(join(path, '.a'), '');
+    const before = await computeSignature(directory);
+    writeFileSync(join(path, '.a'), 'more');
+    expect(await computeSignature(directory)).toBe(before);
+  });
+});

@@ -1,0 +1,64 @@
+import { expect, test } from 'vitest';
+import { parseLimits } from '../../../src/config/parse-limits.ts';
+import { compileDomain } from '../../../src/config/reload/compile-domain.ts';
+import { encodeSlice } from '../../../src/config/reload/descriptor-slice.ts';
+import { RuleStats } from '../../../src/core/counting/rule-stats.ts';
+import { createExactKeyFormat } from '../../../src/core/rules/key-format.ts';
+import { EPOCH_CALENDAR } from '../../../src/core/rules/window.ts';
+import { buildLimitsFile } from '../build-limits-file.ts';
+
+const RULES = 40;
+/** The simulated cost of one rule, so that a few rules fill a turn. */
+const RULE_MS = 1;
+
+function busyWait(ms: number): void {
+  const end = performance.now() + ms;
+  while (performance.now() < end);
+}
+
+test('yields to the event loop within a slice', async () => {
+  const keys = Array.from({ length: RULES }, (_, i) => `k=v${i}`);
+  const slice = parseLimits('f', buildLimitsFile('x', ...keys)).config?.descriptors ?? [];
+  let turns = 0;
+  let isDone = false;
+  const count = (): void => {
+    turns++;
+    if (!isDone) setImmediate(count);
+  };
+  setImmediate(count);
+  const rules = await compileDomain('x', [encodeSlice(slice)], {
+    keyFormat: createExactKeyFormat(''),
+    calendar: EPOCH_CALENDAR,
+    nearLimitRatio: 0.8,
+    failureMode: 'error',
+    bindCallerSuppliedStats: () => new RuleStats(),
+    bindStats: () => {
+      busyWait(RULE_MS);
+      return new RuleStats();
+    },
+  });
+  isDone = true;
+  expect(rules.ruleCount).toBe(RULES);
+  // 40 ms of work in 4 ms turns. A slow machine only takes more turns.
+  expect(turns).toBeGreaterThanOrEqual(5);
+});
+
+test('collects the young generation every 500 descriptors', async () => {
+  const keys = Array.from({ length: 1200 }, (_, i) => `k=v${i}`);
+  const slice = parseLimits('f', buildLimitsFile('x', ...keys)).config?.descriptors ?? [];
+  let compiledCount = 0;
+  const collectedAt: number[] = [];
+  await compileDomain('x', [encodeSlice(slice)], {
+    keyFormat: createExactKeyFormat(''),
+    calendar: EPOCH_CALENDAR,
+    nearLimitRatio: 0.8,
+    failureMode: 'error',
+    bindCallerSuppliedStats: () => new RuleStats(),
+    bindStats: () => {
+      compiledCount += 1;
+      return new RuleStats();
+    },
+    runMinorGc: () => collectedAt.push(compiledCount),
+  });
+  expect(collectedAt).toEqual([500, 1000]);
+});

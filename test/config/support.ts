@@ -1,0 +1,28 @@
+/** Creates limits directories for tests. */
+import { execFileSync } from 'node:child_process';
+import { mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { onTestFinished } from 'vitest';
+
+export { buildLimitsFile, compileOptions } from './build-limits-file.ts';
+
+/** Creates a temporary directory with these files, and removes it after the test. */
+export function createLimitsDirectory(
+  files: Readonly<Record<string, string | Uint8Array>> = {},
+): string {
+  const root = realpathSync(mkdtempSync(join(tmpdir(), 'weir-limits-')));
+  onTestFinished(() => rmSync(root, { recursive: true, force: true }));
+  const path = join(root, 'config');
+  mkdirSync(path);
+  for (const [name, text] of Object.entries(files)) {
+    mkdirSync(dirname(join(path, name)), { recursive: true });
+    writeFileSync(join(path, name), text);
+  }
+  return path;
+}
+
+/** Creates a named pipe, on which a normal `open` blocks. */
+export function makePipe(path: string): void {
+  execFileSync('sh', ['-c', 'mkfifo "$0"', path]);
+}

@@ -1,0 +1,211 @@
+/** Limits without fixed windows lose no hits across short outages. */
+import { describe, expect, test } from 'vitest';
+import { Unit } from '../../../src/core/rules/unit.ts';
+import {
+  ALGORITHMS,
+  createConcurrencyWindow,
+  createMeteredWindow,
+  type LimitWindow,
+} from '../../../src/core/rules/window.ts';
+import { GuardedCounterStore } from '../../../src/counters/guarded/guarded-counter-store.ts';
+import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
+import type { Charge } from '../../../src/limiter/counter-store.ts';
+import { buildGroup, charge, group, sendGroups, type TestCharge } from '../../contract/charges.ts';
+import { until } from '../../support/waiting.ts';
+import { FailingStore } from './failing-store.ts';
+
+const UNAVAILABLE = { code: 'unavailable', text: 'gone' } as const;
+const MINUTE_MS = 60_000;
+const LIMIT = 60;
+
+const hourly = (algorithm: (typeof ALGORITHMS)[number]): LimitWindow =>
+  createMeteredWindow(Unit.HOUR, 1, { algorithm, requests: LIMIT, capacity: LIMIT });
+
+class Rig {
+  wall = 100 * 60 * MINUTE_MS;
+  readonly inner = new FailingStore(() => this.wall);
+  readonly guard: GuardedCounterStore;
+  readonly fields: TestCharge;
+
+  constructor(window: LimitWindow, replicas = 1) {
+    const now = () => this.wall;
+    const local = { store: new MemoryCounterStore({ now }), replicas, now };
+    this.guard = new GuardedCounterStore({ inner: this.inner, local, monotonic: () => 0 });
+    this.fields = { key: 'k', window, limit: LIMIT, failureMode: 'local' };
+  }
+
+  async hit(overrides: Partial<TestCharge> = {}): Promise<Charge> {
+    const request = group({ ...this.fields, ...overrides });
+    await sendGroups(this.guard, [request]);
+    return request.charges[0] as Charge;
+  }
+
+  /** Sends single hits, and returns how many are allowed. */
+  async countAllowed(sent = 2 * LIMIT): Promise<number> {
+    let allowed = 0;
+    for (let hit = 0; hit < sent; hit += 1) {
+      const { after, limit } = await this.hit();
+      if (after <= limit.capacity) allowed += 1;
+    }
+    return allowed;
+  }
+
+  async recover(): Promise<void> {
+    this.inner.failure = null;
+    this.guard.replay.schedule();
+    await until(
+      () => this.guard.replay.entries,
+      (remaining) => remaining === 0,
+    );
+  }
+}
+
+const kinds = [
+  ['sliding_window', hourly('sliding_window')],
+  ['token_bucket', hourly('token_bucket')],
+  ['concurrent', createConcurrencyWindow(3_600_000, LIMIT)],
+] as const;
+
+describe.each(kinds)('%s', (_, window) => {
+  test.each([
+    [60, 1, 0],
+    [60, 3, 0],
+    [30, 1, 30],
+    [30, 3, 10],
+    // Counts below 5% of the limit are not remembered.
+    [2, 1, 60],
+  ])('with %i of 60 used, each of %i replicas allows %i more', async (used, replicas, more) => {
+    const rig = new Rig(window, replicas);
+    expect(await rig.countAllowed(used)).toBe(used);
+    rig.inner.failure = UNAVAILABLE;
+    expect(await rig.countAllowed()).toBe(more);
+  });
+
+  test('stays exhausted across repeated outages', async () => {
+    const rig = new Rig(window);
+    expect(await rig.countAllowed()).toBe(LIMIT);
+    for (let outage = 0; outage < 5; outage += 1) {
+      rig.inner.failure = UNAVAILABLE;
+      expect(await rig.countAllowed(5)).toBe(0);
+      rig.inner.failure = null;
+      expect(await rig.countAllowed(5)).toBe(0);
+    }
+  });
+});
+
+test.each(ALGORITHMS)('replays the hits allowed during an outage to a %s', async (algorithm) => {
+  const rig = new Rig(hourly(algorithm));
+  expect(await rig.countAllowed(20)).toBe(20);
+  rig.inner.failure = UNAVAILABLE;
+  expect(await rig.countAllowed(25)).toBe(25);
+  await rig.recover();
+  expect([await rig.countAllowed(), rig.guard.replay.replayedHits]).toEqual([15, 25]);
+});
+
+test.each([
+  // The 20 earlier hits drain first, so only 15 of the 25 drain in 35 minutes.
+  ['token_bucket', 35, 10, 50],
+  // The last of the 21 slices ends after at most 63 minutes.
+  ['sliding_window', 35, 25, 15],
+  ['sliding_window', 64, 0, 60],
+] as const)(
+  'of 25 hits at a %s, replays those that remain after %i minutes: %i',
+  async (algorithm, minutes, replayed, remaining) => {
+    const rig = new Rig(hourly(algorithm));
+    await rig.countAllowed(20);
+    rig.inner.failure = UNAVAILABLE;
+    await rig.countAllowed(25);
+    rig.wall += minutes * MINUTE_MS;
+    await rig.recover();
+    expect([rig.guard.replay.replayedHits, rig.guard.replay.lostHits]).toEqual([replayed, 0]);
+    expect(await rig.countAllowed()).toBe(remaining);
+  },
+);
+
+test.each([
+  ['a sliding window', { window: hourly('sliding_window') }],
+  ['a token bucket', { window: hourly('token_bucket') }],
+  ['a fixed window', { window: undefined, unit: Unit.YEAR }],
+  ['failure mode closed', { window: hourly('sliding_window'), failureMode: 'closed' }],
+] as const)('replays payments in full: %s', async (_, { window, ...fields }) => {
+  const rig = new Rig(hourly('sliding_window'));
+  rig.inner.failure = UNAVAILABLE;
+  const paid = { key: 'p', limit: LIMIT, ...(window ? { window } : {}), isPayment: true };
+  for (const hits of [50, 50]) {
+    await sendGroups(rig.guard, [group({ failureMode: 'local', ...paid, ...fields, hits })]);
+  }
+  await rig.recover();
+  expect(rig.guard.replay.replayedHits).toBe(100);
+});
+
+test.each(ALGORITHMS)(
+  'remembers the readings of requests with IDs after a %s has drained',
+  async (algorithm) => {
+    const rig = new Rig(hourly(algorithm));
+    const hit = async (requestId: string) =>
+      sendGroups(rig.guard, [buildGroup([charge(rig.fields)], { requestId })]);
+    for (let index = 0; index < LIMIT; index += 1) await hit(`first ${index}`);
+    rig.wall += 120 * MINUTE_MS;
+    for (let index = 0; index < 40; index += 1) await hit(`second ${index}`);
+    rig.inner.failure = UNAVAILABLE;
+    expect(await rig.countAllowed()).toBe(20);
+  },
+);
+
+describe.each(ALGORITHMS)('a cost above the whole limit of a %s', (algorithm) => {
+  const large = { hits: 100, isPayment: true, requiresQuota: true } as const;
+
+  test('counts once during an outage, however often it is sent', async () => {
+    const rig = new Rig(hourly(algorithm));
+    rig.inner.failure = UNAVAILABLE;
+    for (let sent = 0; sent < 10; sent += 1) await rig.hit(large);
+    await rig.recover();
+    expect(rig.guard.replay.replayedHits).toBe(100);
+  });
+
+  test('is remembered in a later outage', async () => {
+    const rig = new Rig(hourly(algorithm));
+    await rig.hit(large);
+    rig.inner.failure = UNAVAILABLE;
+    expect(await rig.countAllowed()).toBe(0);
+  });
+
+  test('includes the hits that await replay in its reading', async () => {
+    const rig = new Rig(hourly(algorithm));
+    rig.inner.failure = UNAVAILABLE;
+    await rig.countAllowed(10);
+    rig.inner.failure = null;
+    expect(await rig.hit(large)).toMatchObject({ before: 10, after: 110 });
+  });
+});
+
+test('a slot that is released during an outage is available again', async () => {
+  const rig = new Rig(createConcurrencyWindow(3_600_000, LIMIT));
+  const { slot = 0 } = await rig.hit();
+  expect(await rig.countAllowed()).toBe(LIMIT - 1);
+  rig.inner.failure = UNAVAILABLE;
+  await rig.hit({ isRefund: true, slot });
+  expect(await rig.countAllowed(5)).toBe(1);
+});
+
+test('slots that are taken during an outage stay taken in later outages', async () => {
+  const rig = new Rig(createConcurrencyWindow(3_600_000, LIMIT));
+  const allowedCounts: number[] = [];
+  for (let outage = 0; outage < 3; outage += 1) {
+    rig.inner.failure = UNAVAILABLE;
+    allowedCounts.push(await rig.countAllowed());
+    rig.inner.failure = null;
+    allowedCounts.push(await rig.countAllowed(1));
+  }
+  expect(allowedCounts).toEqual([LIMIT, 1, 0, 1, 0, 1]);
+});
+
+test('replays exactly the undrained hits to a fast bucket', async () => {
+  const meter = { algorithm: 'token_bucket', requests: 1000, capacity: LIMIT } as const;
+  const rig = new Rig(createMeteredWindow(Unit.SECOND, 1, meter));
+  rig.inner.failure = UNAVAILABLE;
+  expect(await rig.countAllowed(LIMIT)).toBe(LIMIT);
+  rig.wall += 10;
+  await rig.recover();
+  expect(rig.guard.replay.replayedHits).toBe(LIMIT - 10);
+});

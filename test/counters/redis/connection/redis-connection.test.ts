@@ -1,0 +1,264 @@
+import { mkdtempSync, rmSync } from 'node:fs';
+import { createServer, type Server, type Socket } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Redis } from 'ioredis';
+import { expect, test } from 'vitest';
+import { ErrorCounts } from '../../../../src/counters/redis/error-counts.ts';
+import { RedisCounterStore } from '../../../../src/counters/redis/redis-counter-store.ts';
+import type { RedisEvent } from '../../../../src/counters/redis/redis-options.ts';
+import { group, readings, sendCharge, sendGroups } from '../../../contract/charges.ts';
+import { until } from '../../../support/child.ts';
+import { freePort } from '../../../support/free-ports.ts';
+import { startRedis } from '../../../support/redis/redis-server.ts';
+import { expectFasterThan } from '../../../support/timing.ts';
+import { startFakeRedis } from '../fake-redis.ts';
+import { startRig, waitForHealth } from '../rig.ts';
+
+const EXACT = { keyFormat: 'exact', timeoutMs: 5000 } as const;
+
+test('is unavailable before start and after close', async () => {
+  const address = { host: '127.0.0.1', port: await freePort() };
+  const store = new RedisCounterStore({ ...EXACT, address });
+  expect(store.isHealthy).toBe(false);
+  expect(store.reconnects).toBe(0);
+  const [result] = await sendGroups(store, [group({ key: 'k' })]);
+  const text = `redis 127.0.0.1:${address.port}: no connection`;
+  expect(result?.failure).toEqual({ code: 'unavailable', text });
+  await store.close();
+  expect(await sendCharge(store, { key: 'k' })).toBe('unavailable');
+});
+
+test('rejects start after startMaxMs, and connects once Redis is up', async () => {
+  const port = await freePort();
+  const address = { host: '127.0.0.1', port };
+  const store = new RedisCounterStore({ ...EXACT, address, startMaxMs: 200, retryMaxMs: 50 });
+  await expect(store.start()).rejects.toThrow(
+    new RegExp(`^redis 127.0.0.1:${port} was not ready in 200 ms: .*ECONNREFUSED`),
+  );
+  const ready = waitForHealth(store, true);
+  await using server = await startRedis({ port });
+  await ready;
+  expect(await sendCharge(store, { key: 'k' })).toBe('0>1');
+  await store.close();
+  expect(server.port).toBe(port);
+});
+
+test('closes immediately between connection attempts', async () => {
+  const address = { host: '127.0.0.1', port: await freePort() };
+  const events: string[] = [];
+  const onEvent = ({ kind }: { kind: string }) => events.push(kind);
+  const store = new RedisCounterStore({ ...EXACT, address, onEvent });
+  const rejected = expect(store.start()).rejects.toThrow('closed before it was ready');
+  await until(
+    () => events,
+    (kinds) => kinds.includes('error'),
+  );
+  const startMs = performance.now();
+  await store.close();
+  await rejected;
+  expectFasterThan(performance.now() - startMs, 1000);
+});
+
+test('rejects start if the store is closed first', async () => {
+  const address = { host: '127.0.0.1', port: await freePort() };
+  const store = new RedisCounterStore({ ...EXACT, address });
+  const started = store.start();
+  const rejected = expect(started).rejects.toThrow('closed before it was ready');
+  await store.close();
+  await rejected;
+});
+
+test('reports a wrong password at start without revealing it', async () => {
+  await using server = await startRedis({ args: ['--requirepass', 'right'], password: 'right' });
+  const address = { host: '127.0.0.1', port: server.port };
+  const texts: string[] = [];
+  const onEvent = ({ text }: { text: string }) => texts.push(text);
+  const wrong = { ...EXACT, address, startMaxMs: 2000, password: 's3cret', onEvent };
+  const store = new RedisCounterStore(wrong);
+  await expect(store.start()).rejects.toThrow(/WRONGPASS/);
+  await store.close();
+  expect(texts.length).toBeGreaterThan(0);
+  expect(texts.join()).not.toContain('s3cret');
+  const right = new RedisCounterStore({ ...wrong, startMaxMs: 5000, password: 'right' });
+  await right.start();
+  expect(await sendCharge(right, { key: 'k' })).toBe('0>1');
+  await right.close();
+});
+
+const deniedCommands = [['-evalsha'], ['-eval', '-script']];
+test.each(deniedCommands)('returns the NOPERM error for a user with %s', async (...denied) => {
+  await using server = await startRedis();
+  const address = { host: '127.0.0.1', port: server.port };
+  const admin = new Redis(server.port);
+  await admin.acl('SETUSER', 'rl', 'on', '>pw', '~*', '+@all', ...denied);
+  admin.disconnect();
+  const store = new RedisCounterStore({ ...EXACT, address, username: 'rl', password: 'pw' });
+  await store.start();
+  const [result] = await sendGroups(store, [group({ key: 'k' })]);
+  expect(result?.failure?.code).toBe('refused');
+  expect(result?.failure?.text).toMatch(/^redis: NOPERM /);
+  expect(store.isHealthy).toBe(true);
+  await store.close();
+});
+
+test('counts over a Unix socket in the configured database', async () => {
+  const folder = mkdtempSync(join(tmpdir(), 'weir-redis-'));
+  const path = join(folder, 's');
+  await using rig = await startRig({ address: { path }, db: 3 }, { args: ['--unixsocket', path] });
+  expect(await sendCharge(rig.store, { key: 'k' })).toBe('0>1');
+  await rig.redis.select(3);
+  expect(await rig.redis.get('k')).toBe('1');
+  expect(rig.events[0]).toMatchObject({ kind: 'ready', address: path, text: 'connected' });
+  rmSync(folder, { recursive: true });
+});
+
+test('treats a read-only replica as unavailable and reconnects', async () => {
+  await using rig = await startRig();
+  await rig.redis.replicaof('127.0.0.1', String(await freePort()));
+  const lost = waitForHealth(rig.store, false);
+  const [result] = await sendGroups(rig.store, [group({ key: 'k' })]);
+  expect(result?.failure?.code).toBe('unavailable');
+  expect(result?.failure?.text).toMatch(/^redis: READONLY /);
+  await lost;
+  await rig.redis.replicaof('NO', 'ONE');
+  await waitForHealth(rig.store, true);
+  expect(await sendCharge(rig.store, { key: 'k' })).toBe('0>1');
+});
+
+test('waits for pending charges on close, which is idempotent', async () => {
+  await using rig = await startRig();
+  const pending = sendGroups(rig.store, [group({ key: 'k' })]);
+  const closed = rig.store.close();
+  expect(rig.store.close()).toBe(closed);
+  expect(rig.store.isHealthy).toBe(false);
+  expect(await sendCharge(rig.store, { key: 'k' })).toBe('unavailable');
+  await closed;
+  expect(readings(await pending)).toEqual([['0>1']]);
+});
+
+test('closes within the timeout if Redis hangs', async () => {
+  await using rig = await startRig({ timeoutMs: 100, silenceMaxMs: 60_000 });
+  rig.server.freeze();
+  const pending = sendGroups(rig.store, [group({ key: 'k' })]);
+  const start = performance.now();
+  await rig.store.close();
+  expectFasterThan(performance.now() - start, 1000);
+  expect(readings(await pending)).toEqual([['timeout']]);
+});
+
+test('drops a peer that stays silent during the handshake', async () => {
+  const sockets: Socket[] = [];
+  const silentServer: Server = createServer((socket) => sockets.push(socket.on('error', () => {})));
+  const port = await freePort();
+  await new Promise<void>((resolve) => silentServer.listen(port, '127.0.0.1', resolve));
+  const address = { host: '127.0.0.1', port };
+  const store = new RedisCounterStore({ ...EXACT, address, silenceMaxMs: 50, startMaxMs: 5000 });
+  const started = store.start().catch(() => {});
+  await until(
+    () => sockets.length,
+    (count) => count >= 3,
+  );
+  await store.close();
+  await started;
+  silentServer.close();
+});
+
+test('drops the connection if a reply never completes', async () => {
+  await using fake = await startFakeRedis('$1000000\r\n');
+  const address = { host: '127.0.0.1', port: fake.port };
+  const errors = new ErrorCounts();
+  const store = new RedisCounterStore({
+    keyFormat: 'exact',
+    address,
+    errors,
+    timeoutMs: 100,
+    silenceMaxMs: 400,
+  });
+  await store.start();
+  const trickle = setInterval(() => fake.write('x'), 20);
+  const lost = waitForHealth(store, false);
+  expect(await sendCharge(store, { key: 'k' })).toBe('timeout');
+  await lost;
+  clearInterval(trickle);
+  await waitForHealth(store, true);
+  expect([...errors.entries()].map(({ labels }) => labels.class)).toContain('timed_out');
+  await store.close();
+});
+
+test('fails sent and queued charges when the connection is cut', async () => {
+  await using rig = await startRig();
+  rig.server.freeze();
+  const pending = sendGroups(rig.store, [group({ key: 'k' })]);
+  await until(
+    () => rig.store.calls,
+    (calls) => calls === 1,
+  );
+  const queued = sendGroups(rig.store, [group({ key: 'k' })]);
+  const lost = waitForHealth(rig.store, false);
+  const killed = rig.server.kill();
+  await lost;
+  await killed;
+  expect(readings(await pending)).toEqual([['unavailable']]);
+  expect(readings(await queued)).toEqual([['unavailable']]);
+});
+
+test('reports a server that is not Redis as a protocol error', async () => {
+  const httpServer: Server = createServer((socket) => {
+    socket.on('error', () => {});
+    socket.end('HTTP/1.1 400 Bad Request\r\n\r\n');
+  });
+  const port = await freePort();
+  await new Promise<void>((resolve) => httpServer.listen(port, '127.0.0.1', resolve));
+  const events: RedisEvent[] = [];
+  const onEvent = (event: RedisEvent) => events.push(event);
+  const address = { host: '127.0.0.1', port };
+  const store = new RedisCounterStore({ ...EXACT, address, onEvent, startMaxMs: 2000 });
+  await expect(store.start()).rejects.toThrow(/Unknown RESP type/);
+  expect(events[0]).toMatchObject({
+    kind: 'error',
+    address: `127.0.0.1:${port}`,
+    row: { name: 'protocol' },
+    command: 'connect',
+    leftOut: 0,
+  });
+  await store.close();
+  httpServer.close();
+});
+
+test('reports an unresolvable host name', async () => {
+  const events: RedisEvent[] = [];
+  const onEvent = (event: RedisEvent) => events.push(event);
+  // A malformed name fails without a DNS query, which could be slow.
+  const address = { host: 'redis..invalid', port: 6379 };
+  const store = new RedisCounterStore({ ...EXACT, address, onEvent, startMaxMs: 4000 });
+  const started = expect(store.start()).rejects.toThrow(/redis..invalid:6379/);
+  await until(
+    () => events.map(({ row }) => row?.name),
+    (names) => names.includes('name_not_found'),
+  );
+  await store.close();
+  await started;
+});
+
+test('counts every error, and reports how many events were suppressed', async () => {
+  let now = 0;
+  const errors = new ErrorCounts();
+  await using rig = await startRig({ errors, monotonic: () => now });
+  await rig.redis.set('text', 'no number');
+  const chargeInvalidKey = () => sendGroups(rig.store, [group({ key: 'text' })]);
+  await chargeInvalidKey();
+  await chargeInvalidKey();
+  await chargeInvalidKey();
+  now += 10_000;
+  await chargeInvalidKey();
+  const errorEvents = rig.events.filter(({ kind }) => kind === 'error');
+  expect(errorEvents.map(({ row, leftOut }) => [row?.name, leftOut])).toEqual([
+    ['err', 0],
+    ['err', 2],
+  ]);
+  const node = `127.0.0.1:${rig.server.port}`;
+  expect([...errors.entries()]).toEqual([
+    { labels: { class: 'err', node, command: expect.any(String) }, value: 4 },
+  ]);
+});

@@ -1,0 +1,201 @@
+/** Tests TLS against a real Redis and Sentinel, with the certificates in test/wire/tls. */
+import { spawnSync } from 'node:child_process';
+import { copyFileSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { afterAll, describe, expect, test } from 'vitest';
+import {
+  type RedisTls,
+  readRedisTls,
+} from '../../../../src/counters/redis/connection/redis-tls.ts';
+import { sendCharge } from '../../../contract/charges.ts';
+import { Child, until } from '../../../support/child.ts';
+import { freePort } from '../../../support/free-ports.ts';
+import { findRedisProgram } from '../../../support/parts.ts';
+import { type RedisServer, startRedis } from '../../../support/redis/redis-server.ts';
+import { openStore } from '../rig.ts';
+
+const pem = (name: string) =>
+  fileURLToPath(new URL(`../../../wire/tls/${name}.pem`, import.meta.url));
+const home = mkdtempSync(join(tmpdir(), 'weir-redis-tls-'));
+afterAll(() => rmSync(home, { recursive: true, force: true }));
+
+const CA: RedisTls = {
+  caPath: pem('ca'),
+  certPath: null,
+  keyPath: null,
+  skipsHostnameVerification: false,
+};
+const WITH_CLIENT: RedisTls = { ...CA, certPath: pem('envoy'), keyPath: pem('envoy.key') };
+
+/** A build without TLS rejects the first option. Other builds exit on the second. */
+function hasTls(): boolean {
+  const { stdout, stderr } = spawnSync(findRedisProgram(), ['--tls-port', '0', '--port', 'x']);
+  return !`${stdout}${stderr}`.includes("'tls-port");
+}
+
+interface TlsServer extends AsyncDisposable {
+  readonly server: RedisServer;
+  readonly tlsPort: number;
+}
+
+/** `certificate` is the base name of the server's PEM files. */
+async function startTlsRedis(
+  certificate = 'server',
+  requiresClientCert = false,
+): Promise<TlsServer> {
+  const tlsPort = await freePort();
+  const args = [
+    ...buildTlsArgs(tlsPort, certificate),
+    '--tls-auth-clients',
+    requiresClientCert ? 'yes' : 'no',
+  ];
+  const server = await startRedis({ args });
+  return { server, tlsPort, [Symbol.asyncDispose]: async () => void (await server.stop()) };
+}
+
+function buildTlsArgs(port: number, certificate: string): string[] {
+  const settings = {
+    'tls-port': port,
+    'tls-ca-cert-file': pem('ca'),
+    'tls-cert-file': pem(certificate),
+    'tls-key-file': pem(`${certificate}.key`),
+  };
+  return Object.entries(settings).flatMap(([name, value]) => [`--${name}`, String(value)]);
+}
+
+/** These stores would retry forever, so stop at the first error. */
+const REFUSED = { expectsError: true };
+
+// Without TLS support in the server, these tests are skipped locally and fail in CI.
+const skip = !hasTls() && process.env['CI'] !== 'true';
+describe('TLS to Redis', { skip }, () => {
+  test('counts if the certificate is from the configured CA', async () => {
+    await using redis = await startTlsRedis();
+    await using opened = await openStore({ port: redis.tlsPort, tls: CA });
+    expect(opened.failure).toBeNull();
+    expect(await sendCharge(opened.store, { key: 'k' })).toBe('0>1');
+  });
+
+  test('presents a client certificate if the server requires one', async () => {
+    await using redis = await startTlsRedis('server', true);
+    await using without = await openStore({ port: redis.tlsPort, tls: CA, ...REFUSED });
+    expect(without.failure).not.toBe('connected');
+    await using opened = await openStore({ port: redis.tlsPort, tls: WITH_CLIENT });
+    expect(opened.failure).toBeNull();
+    expect(await sendCharge(opened.store, { key: 'k' })).toBe('0>1');
+  });
+
+  test.each([
+    ['from another CA', 'server', { ...CA, caPath: pem('stranger') }, /certificate/],
+    ['from an unknown CA', 'server', { ...CA, caPath: null }, /certificate/],
+    ['for another name', 'envoy', CA, /does not match certificate's altnames/],
+  ])('rejects a certificate %s', async (_what, certificate, tls, text) => {
+    await using redis = await startTlsRedis(certificate);
+    await using opened = await openStore({ port: redis.tlsPort, tls, ...REFUSED });
+    expect(opened.failure).toMatch(text);
+    expect(opened.events.map(({ row }) => row?.name)).toContain('tls');
+    expect(opened.store.isHealthy).toBe(false);
+  });
+
+  test('still verifies the CA if host name verification is skipped', async () => {
+    await using redis = await startTlsRedis('envoy');
+    const skips = { skipsHostnameVerification: true };
+    await using opened = await openStore({ port: redis.tlsPort, tls: { ...CA, ...skips } });
+    expect(opened.failure).toBeNull();
+    expect(await sendCharge(opened.store, { key: 'k' })).toBe('0>1');
+    const tls = { ...CA, ...skips, caPath: pem('stranger') };
+    await using stranger = await openStore({ port: redis.tlsPort, tls, ...REFUSED });
+    expect(stranger.failure).toMatch(/certificate/);
+  });
+
+  test('uses rotated files on the next attempt', async () => {
+    await using redis = await startTlsRedis();
+    const caPath = join(home, 'rotated.pem');
+    copyFileSync(pem('stranger'), caPath);
+    const fastRetry = { ...REFUSED, retryMaxMs: 100 };
+    await using opened = await openStore({
+      port: redis.tlsPort,
+      tls: { ...CA, caPath },
+      ...fastRetry,
+    });
+    expect(opened.failure).not.toBeNull();
+    // The file is briefly missing, as during a rotation.
+    rmSync(caPath);
+    await until(
+      () => opened.events.map(({ text }) => text),
+      (texts) => texts.some((text) => text.includes(`${caPath}: cannot be read: ENOENT`)),
+    );
+    copyFileSync(pem('ca'), caPath);
+    await until(
+      () => opened.store.isHealthy,
+      (value) => value,
+    );
+    expect(await sendCharge(opened.store, { key: 'k' })).toBe('0>1');
+  });
+
+  test('classifies the error if only one side uses TLS', async () => {
+    await using redis = await startTlsRedis();
+    await using tls = await openStore({ port: redis.server.port, tls: CA, ...REFUSED });
+    expect(tls.failure).not.toBeNull();
+    await using plain = await openStore({ port: redis.tlsPort, ...REFUSED });
+    expect(plain.failure).not.toBeNull();
+    const expectedClasses = ['tls', 'reset', 'lost', 'protocol', 'timed_out'];
+    for (const { row } of [...tls.events, ...plain.events])
+      expect(expectedClasses).toContain(row?.name);
+  });
+
+  test('uses TLS for the Sentinels too', async () => {
+    await using redis = await startTlsRedis();
+    const port = await freePort();
+    const file = join(home, 'sentinel.conf');
+    const toConfigLines = (args: string[]) => args.join(' ').replaceAll('--', '\n');
+    writeFileSync(
+      file,
+      [
+        `port 0\nbind 127.0.0.1\ndir ${home}\ntls-replication yes\ntls-auth-clients no`,
+        toConfigLines(buildTlsArgs(port, 'server')),
+        `sentinel monitor rl 127.0.0.1 ${redis.tlsPort} 1\n`,
+      ].join('\n'),
+    );
+    const child = new Child({
+      command: [findRedisProgram(), file, '--sentinel'],
+      env: process.env,
+    });
+    const address = { primary: 'rl', sentinels: [{ host: '127.0.0.1', port }] };
+    await using opened = await openStore({ address, tls: CA });
+    expect(opened.failure).toBeNull();
+    expect(opened.events.at(-1)).toMatchObject({ address: `127.0.0.1:${redis.tlsPort}` });
+    expect(await sendCharge(opened.store, { key: 'k' })).toBe('0>1');
+    await child.stop('SIGKILL');
+  });
+});
+
+describe('TLS files', () => {
+  const garbage = join(home, 'garbage.pem');
+  writeFileSync(garbage, 'no certificate');
+
+  test.each<[Partial<RedisTls>, string | RegExp]>([
+    [{ caPath: '/nowhere.pem' }, 'REDIS_TLS_CACERT=/nowhere.pem: cannot be read: ENOENT'],
+    [{ caPath: home }, `REDIS_TLS_CACERT=${home}: cannot be read: EISDIR`],
+    [{ caPath: garbage }, `REDIS_TLS_CACERT=${garbage}: invalid PEM: `],
+    [{ ...WITH_CLIENT, certPath: garbage }, `REDIS_TLS_CLIENT_CERT=${garbage}: invalid PEM: `],
+    [{ ...WITH_CLIENT, keyPath: garbage }, `REDIS_TLS_CLIENT_KEY=${garbage}: invalid PEM: `],
+    [
+      { ...WITH_CLIENT, keyPath: pem('server.key') },
+      /REDIS_TLS_CLIENT_KEY=.*: the key does not match REDIS_TLS_CLIENT_CERT/,
+    ],
+  ])('rejects %j with %s', (value, text) => {
+    expect(() => readRedisTls({ ...CA, ...value })).toThrow(text);
+  });
+
+  test('shares one context between connections until the configuration changes', () => {
+    const { secureContext, checkServerIdentity } = readRedisTls(WITH_CLIENT);
+    expect(checkServerIdentity).toBeUndefined();
+    expect(readRedisTls({ ...WITH_CLIENT }).secureContext).toBe(secureContext);
+    const other = readRedisTls({ ...CA, skipsHostnameVerification: true });
+    expect(other.secureContext).not.toBe(secureContext);
+    expect(other.checkServerIdentity?.()).toBeUndefined();
+  });
+});

@@ -1,0 +1,95 @@
+/** Tests servers whose role changes between discovery and connection. */
+import { expect, test, vi } from 'vitest';
+import { RedisCounterStore } from '../../../../src/counters/redis/redis-counter-store.ts';
+import type { RedisEvent } from '../../../../src/counters/redis/redis-options.ts';
+import { SentinelSource } from '../../../../src/counters/redis/sentinel/sentinel-source.ts';
+import { until } from '../../../support/child.ts';
+import { encodeRespArray, startFakeRedis } from '../fake-redis.ts';
+
+/** Starts a fake Sentinel that reports the primary at `port` and the given replicas. */
+function startFakeSentinel(port: () => number, replicas: readonly number[] = []) {
+  const server = (serverPort: number) => ['ip', '127.0.0.1', 'port', String(serverPort)];
+  return startFakeRedis('', ([name, subcommand]) => {
+    if (name !== 'sentinel') return undefined;
+    if (subcommand === 'master') return encodeRespArray([...server(port()), 'flags', 'master']);
+    return `*${replicas.length}\r\n${replicas.map((serverPort) => encodeRespArray(server(serverPort))).join('')}`;
+  });
+}
+
+/** Starts a fake Redis that reports each of `roles` in turn, then repeats the last. */
+function startServerWithRoles(roles: string[]) {
+  return startFakeRedis('', ([name]) => {
+    if (name !== 'role') return undefined;
+    return encodeRespArray([(roles.length > 1 ? roles.shift() : roles[0]) as string]);
+  });
+}
+
+async function open(port: number) {
+  const events: RedisEvent[] = [];
+  const store = new RedisCounterStore({
+    address: { primary: 'rl', sentinels: [{ host: '127.0.0.1', port }] },
+    keyFormat: 'exact',
+    startMaxMs: 10_000,
+    onEvent: (event) => events.push(event),
+  });
+  await store.start();
+  return { store, events, [Symbol.asyncDispose]: () => store.close() };
+}
+
+test('searches again if the server has become a replica by the time it is connected', async () => {
+  await using redis = await startServerWithRoles(['master', 'slave', 'slave', 'master']);
+  await using sentinel = await startFakeSentinel(() => redis.port);
+  await using opened = await open(sentinel.port);
+  expect(opened.events.map(({ kind, row, text }) => [kind, row?.name, text])).toEqual([
+    ['error', 'no_primary', 'the server is not a primary: its role is slave'],
+    ['ready', undefined, 'connected'],
+  ]);
+});
+
+test('reports the error of a server that denies ROLE', async () => {
+  await using redis = await startFakeRedis('', ([name]) =>
+    name === 'role' ? '-NOPERM no right to role\r\n' : undefined,
+  );
+  await using sentinel = await startFakeSentinel(() => redis.port);
+  const store = new RedisCounterStore({
+    address: { primary: 'rl', sentinels: [{ host: '127.0.0.1', port: sentinel.port }] },
+    keyFormat: 'exact',
+    startMaxMs: 2000,
+  });
+  await expect(store.start()).rejects.toThrow(
+    `127.0.0.1:${redis.port} is the reported primary; 127.0.0.1:${redis.port}: NOPERM no right to role`,
+  );
+  await store.close();
+});
+
+test('disconnects from servers that are no longer candidates', async () => {
+  await using former = await startServerWithRoles(['slave']);
+  await using redis = await startServerWithRoles(['master']);
+  let port = former.port;
+  await using sentinel = await startFakeSentinel(() => port);
+  const opening = open(sentinel.port);
+  await until(
+    () => former.connections,
+    (count) => count > 0,
+  );
+  port = redis.port;
+  await using opened = await opening;
+  expect(opened.events.at(-1)?.address).toBe(`127.0.0.1:${redis.port}`);
+  await until(
+    () => former.connections,
+    (count) => count === 0,
+  );
+});
+
+test('leaves no timer running for a search that another has replaced', async () => {
+  vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
+  const server = { username: undefined, password: undefined, tls: null };
+  const address = { primary: 'rl', sentinels: [] };
+  const source = new SentinelSource({ address, server, monotonic: () => 0 });
+  const searches = [source.find(), source.find()];
+  source.close();
+  const running = vi.getTimerCount();
+  vi.useRealTimers();
+  expect(running).toBe(0);
+  expect(await Promise.all(searches)).toEqual([null, null]);
+});

@@ -1,0 +1,241 @@
+/** Tests a store behind real Sentinels: every kind of failover, and errors in the Sentinel list. */
+import { readFileSync } from 'node:fs';
+import { beforeAll, describe, expect, test } from 'vitest';
+import { RedisCounterStore } from '../../../../src/counters/redis/redis-counter-store.ts';
+import type {
+  RedisEvent,
+  RedisStoreOptions,
+  SentinelAddress,
+} from '../../../../src/counters/redis/redis-options.ts';
+import { sendCharge } from '../../../contract/charges.ts';
+import { until } from '../../../support/child.ts';
+import { freePort } from '../../../support/free-ports.ts';
+import type { RedisNode } from '../../../support/redis/redis-node.ts';
+import { startRedis } from '../../../support/redis/redis-server.ts';
+import {
+  SENTINEL_PRIMARY,
+  type SentinelRig,
+  startSentinelRig,
+} from '../../../support/redis/sentinel-rig.ts';
+
+/** A failover takes about 1 s, but much longer on a busy machine. */
+const FAILOVER_MS_MAX = 15_000;
+
+interface StartedStore extends AsyncDisposable {
+  readonly store: RedisCounterStore;
+  readonly events: RedisEvent[];
+  readonly started: Promise<void>;
+}
+
+function startStore(
+  address: SentinelAddress,
+  options: Partial<RedisStoreOptions> = {},
+): StartedStore {
+  const events: RedisEvent[] = [];
+  const store = new RedisCounterStore({
+    address,
+    keyFormat: 'exact',
+    timeoutMs: 500,
+    silenceMaxMs: 500,
+    onEvent: (event) => events.push(event),
+    ...options,
+  });
+  return {
+    store,
+    events,
+    started: store.start(),
+    [Symbol.asyncDispose]: () => store.close(),
+  };
+}
+
+function getAddress(rig: SentinelRig): SentinelAddress {
+  const sentinels = rig.sentinels.map(({ port }) => ({ host: '127.0.0.1', port }));
+  return { primary: SENTINEL_PRIMARY, sentinels };
+}
+
+function withLogin(rig: SentinelRig, username: string, password: string): SentinelAddress {
+  const { primary, sentinels } = getAddress(rig);
+  return { primary, sentinels: sentinels.map((sentinel) => ({ ...sentinel, username, password })) };
+}
+
+/** Resolves once the store has connected to `node` and a charge has succeeded. */
+async function waitUntilServedBy({ store, events }: StartedStore, node: RedisNode): Promise<void> {
+  await until(
+    () => listReadyAddresses(events),
+    (addresses) => addresses.includes(node.address),
+    FAILOVER_MS_MAX,
+  );
+  await until(
+    () => sendCharge(store, { key: 'after' }),
+    (reading) => reading.includes('>'),
+    FAILOVER_MS_MAX,
+  );
+}
+
+const listReadyAddresses = (events: readonly RedisEvent[]) =>
+  events.filter(({ kind }) => kind === 'ready').map(({ address }) => address);
+
+describe.concurrent('failover', () => {
+  test.each([
+    ['killed', (rig: SentinelRig) => rig.killPrimary()],
+    ['frozen', (rig: SentinelRig) => rig.freezePrimary()],
+  ])('switches to the new primary after the old one is %s', async (_fault, fault) => {
+    await using rig = await startSentinelRig();
+    await using client = startStore(getAddress(rig));
+    await client.started;
+    expect(await sendCharge(client.store, { key: 'k' })).toBe('0>1');
+    const old = rig.primary();
+    const promoted = rig.waitForPromotion();
+    await fault(rig);
+    // There is no traffic, so a frozen primary must be detected through the Sentinels.
+    const { node } = await promoted;
+    await waitUntilServedBy(client, node);
+    // After resuming, the old primary briefly claims the role again.
+    old.thaw();
+    await until(
+      () => Promise.all(rig.sentinels.map((s) => s.text('SENTINEL', 'MASTER', SENTINEL_PRIMARY))),
+      (texts) => texts.every((text) => !text.includes(`,${old.port},`)),
+      FAILOVER_MS_MAX,
+    );
+    expect(listReadyAddresses(client.events).lastIndexOf(old.address)).toBe(0);
+    expect(listReadyAddresses(client.events)[1]).toBe(node.address);
+  });
+
+  test('leaves a working primary in a planned failover', {
+    timeout: 60_000,
+  }, async () => {
+    await using rig = await startSentinelRig();
+    await using client = startStore(getAddress(rig));
+    await client.started;
+    const old = rig.primary();
+    const promoted = rig.waitForPromotion();
+    await rig.failover();
+    const { node } = await promoted;
+    await waitUntilServedBy(client, node);
+    expect(Number(await node.text('GET', 'after'))).toBeGreaterThan(0);
+    const moved = client.events.find(({ kind }) => kind === 'moved');
+    expect(moved).toMatchObject({
+      address: old.address,
+      text: `the primary is now ${node.address}`,
+    });
+  });
+});
+
+describe.concurrent('the Sentinel list', () => {
+  let rig: SentinelRig;
+  beforeAll(async () => {
+    rig = await startSentinelRig();
+    return () => rig[Symbol.asyncDispose]();
+  });
+
+  test('may contain dead, unresolvable and duplicate entries', async () => {
+    const [first] = getAddress(rig).sentinels;
+    const dead = { host: '127.0.0.1', port: await freePort() };
+    const unresolvable = { host: 'sentinel..invalid', port: 26_379 };
+    const sentinels = [dead, unresolvable, first, first].filter(
+      (sentinel) => sentinel !== undefined,
+    );
+    await using client = startStore({ primary: SENTINEL_PRIMARY, sentinels });
+    await client.started;
+    expect(await sendCharge(client.store, { key: 'mixed' })).toBe('0>1');
+    await until(
+      () => client.events.map(({ row, address, command }) => [row?.name, address, command]),
+      (value) => value.some(([name]) => name === 'name_not_found'),
+    );
+    const refused = client.events.find(({ row }) => row?.name === 'refused');
+    expect(refused).toMatchObject({ address: `127.0.0.1:${dead.port}`, command: 'sentinel' });
+  });
+
+  test('reports an unknown primary name at start, and keeps retrying', async () => {
+    const { sentinels } = getAddress(rig);
+    await using client = startStore({ primary: 'other', sentinels }, { startMaxMs: 2000 });
+    await expect(client.started).rejects.toThrow(
+      /^redis primary other was not ready in 2000 ms: sentinel .*: ERR No such master with that name/,
+    );
+    const { sentinels: all } = rig;
+    const { host, port } = { host: '127.0.0.1', port: rig.primary().port };
+    for (const sentinel of all) {
+      // oxlint-disable-next-line no-await-in-loop
+      await sentinel.call('SENTINEL', 'MONITOR', 'other', host, port, 2);
+    }
+    await until(
+      () => client.store.isHealthy,
+      (value) => value,
+      FAILOVER_MS_MAX,
+    );
+    for (const sentinel of all) {
+      // oxlint-disable-next-line no-await-in-loop
+      await sentinel.call('SENTINEL', 'REMOVE', 'other');
+    }
+    // The store keeps its current primary.
+    expect(await sendCharge(client.store, { key: 'late' })).toContain('>');
+  });
+
+  test('works with the documented ACL permissions for a dedicated user', async () => {
+    const page = readFileSync(new URL('../../../../docs/guides/redis.md', import.meta.url), 'utf8');
+    const [line = ''] = /^ACL SETUSER .*\+sentinel.*$/m.exec(page) ?? [];
+    const args = line.split(' ').slice(1);
+    await Promise.all(rig.sentinels.map((sentinel) => sentinel.call('ACL', ...args)));
+    const address = withLogin(rig, args[1] ?? '', 'password');
+    await using client = startStore(address);
+    await client.started;
+    expect(await sendCharge(client.store, { key: 'rights' })).toBe('0>1');
+    // A slow search is reported too, whatever the permissions.
+    const errors = client.events.filter(
+      ({ kind, row, text }) =>
+        kind === 'error' && (row?.name !== 'no_primary' || /NOPERM/.test(text ?? '')),
+    );
+    expect(errors).toEqual([]);
+  });
+
+  test('is followed to another primary after the Sentinels are reconfigured', async () => {
+    await using other = await startRedis();
+    const movingAddress = { ...getAddress(rig), primary: 'moving' };
+    const monitor = (port: number) =>
+      Promise.all(
+        rig.sentinels.map((sentinel) =>
+          sentinel.call('SENTINEL', 'MONITOR', 'moving', '127.0.0.1', port, 2),
+        ),
+      );
+    const remove = () =>
+      Promise.all(rig.sentinels.map((sentinel) => sentinel.call('SENTINEL', 'REMOVE', 'moving')));
+    await monitor(rig.primary().port);
+    await using client = startStore(movingAddress);
+    await client.started;
+    await remove();
+    await monitor(other.port);
+    await until(
+      () => listReadyAddresses(client.events).at(-1),
+      (address) => address === `127.0.0.1:${other.port}`,
+      FAILOVER_MS_MAX,
+    );
+    await remove();
+  });
+
+  test("reports a wrong password with the Sentinel's address", async () => {
+    const address = withLogin(rig, 'weir', 'wrong');
+    await using client = startStore(address, { startMaxMs: 4000 });
+    await expect(client.started).rejects.toThrow(/sentinel 127.0.0.1:\d+: WRONGPASS /);
+    const wrong = client.events.find(({ row }) => row?.name === 'wrongpass');
+    expect(wrong?.command).toBe('sentinel');
+    expect(JSON.stringify(client.events)).not.toContain('"wrong"');
+  });
+
+  test('is limited to 32 entries', () => {
+    const sentinels = Array.from({ length: 33 }, (_, i) => ({ host: 's', port: i + 1 }));
+    expect(() => startStore({ primary: 'rl', sentinels })).toThrow(
+      'at most 32 Sentinels are supported, got 33',
+    );
+  });
+
+  test('reports unreachable Sentinels while the search continues', async () => {
+    const sentinels = [{ host: '127.0.0.1', port: await freePort() }];
+    await using client = startStore({ primary: 'rl', sentinels }, { startMaxMs: 100 });
+    await expect(client.started).rejects.toThrow(/ms: sentinel .*ECONNREFUSED/);
+    const searchEvent = await until(
+      () => client.events.find(({ row }) => row?.name === 'no_primary'),
+      (value) => value !== undefined,
+    );
+    expect(searchEvent?.text).toMatch(/^sentinel 127.0.0.1:\d+: connect ECONNREFUSED/);
+  });
+});

@@ -1,0 +1,48 @@
+/**
+ * Guards against regressions in startup CPU and idle memory. Machine-dependent values are relative to a baseline
+ * process. The measurements need an idle machine, so they have their own command: `npm run test:footprint`.
+ */
+import { beforeAll, expect, test } from 'vitest';
+import { build } from '../scripts/build.mjs';
+import { type LeanName, measureFootprint } from './bench/lean.ts';
+import { measureStartCost } from './bench/start-cost.ts';
+import { expectTiming } from './support/timing.ts';
+
+/**
+ * The maximum of several runs on a busy machine. `ownMemory` is a multiple of the bare server's. Lower these values
+ * after an improvement.
+ */
+const RECORDED = {
+  'Weir, memory': { ownMemory: 5, wakeUps: 47 },
+  'Weir, Redis': { ownMemory: 6.7, wakeUps: 47 },
+} as const;
+const TOLERANCE = 1.1;
+/** Below TOLERANCE, because an idle process still grows slightly while its wake-ups are counted. */
+const SETTLED = 1.07;
+/** In baseline iterations, for release 0.3.0 on an AMD EPYC (33 on a Xeon). It varies by 6% while other tests run. */
+const START_COST = 35;
+
+beforeAll(() => build());
+
+test('a start takes no more CPU than recorded', async () => {
+  const cost = await measureStartCost();
+  expectTiming(() => expect(cost).toBeLessThan(START_COST * TOLERANCE));
+});
+
+test('memory and wake-ups are not worse than recorded', async () => {
+  const isSettled = (ownBytes: (name: LeanName) => number): boolean =>
+    Object.entries(RECORDED).every(
+      ([name, { ownMemory }]) =>
+        ownBytes(name as LeanName) / ownBytes('bare Node server') < ownMemory * SETTLED,
+    );
+  const lean = await measureFootprint({ rounds: 8, settleMs: 15_000, isSettled, restMs: 5000 });
+  const bare = lean['bare Node server'];
+  for (const [name, recorded] of Object.entries(RECORDED)) {
+    const measured = lean[name as LeanName];
+    const { ownMemory, wakeUps } = recorded;
+    expect
+      .soft(measured.lowestOwnBytes / bare.lowestOwnBytes, name)
+      .toBeLessThan(ownMemory * TOLERANCE);
+    expectTiming(() => expect(measured.wakeUps, name).toBeLessThan(wakeUps * TOLERANCE));
+  }
+}, 300_000);

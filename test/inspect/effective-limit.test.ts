@@ -1,0 +1,34 @@
+import { expect, test } from 'vitest';
+import { startAdminReplica, startOwnRedis } from '../support/admin-replica.ts';
+
+const LIMITS =
+  'domain: shop\ndescriptors: [{ key: user, rate_limit: { unit: day, requests_per_unit: 5 } }]\n';
+
+test('explain leads with the limit that applies, if it is not the limit of the file', async () => {
+  const replica = await startAdminReplica({ files: { 'shop.yaml': LIMITS } });
+  const readLead = async () => (await replica.weir('explain', 'shop', 'user=ann'))[1];
+  expect(await readLead()).toBe('1. user=ann');
+  await replica.weir(
+    'override',
+    'set',
+    'shop',
+    'user=ann',
+    '--limit',
+    '9',
+    '--for',
+    '1d',
+    '--reason',
+    'test',
+  );
+  expect(await readLead()).toMatch(/^effective limit: 9\/day/);
+  await replica.weir('override', 'set', 'shop', '--mode', 'closed', '--reason', 'test');
+  expect(await readLead()).toBe('effective limit: the domain is closed');
+});
+
+test("explain leads with a customer's block", async () => {
+  const { port: redisPort } = await startOwnRedis();
+  const replica = await startAdminReplica({ files: { 'shop.yaml': LIMITS }, redisPort });
+  await replica.weir('customer', 'block', 'shop', 'user=ann', '--reason', 'unpaid');
+  const [, lead] = await replica.weir('explain', 'shop', 'user=ann');
+  expect(lead).toBe('effective limit: the customer is blocked');
+});

@@ -1,0 +1,383 @@
+/**
+ * Does an operator's jobs in the console, in Chromium. The tests share one browser tab, a Redis and two replicas, and
+ * run in order. The console is served by the first replica, and traffic goes to the second.
+ */
+import { execFileSync } from 'node:child_process';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import type { Browser, Locator, Page } from 'playwright-core';
+import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
+import { runAdminCli } from '../support/admin-replica.ts';
+import { Child, until } from '../support/child.ts';
+import { auditPage, launchBrowser, openPage } from '../support/console-page.ts';
+import { freePort } from '../support/free-ports.ts';
+import { describeWithChromium } from '../support/parts.ts';
+import { type RedisServer, startRedis } from '../support/redis/redis-server.ts';
+import { type Service, startService } from '../support/service.ts';
+
+/** Would change the title as HTML, reverse the following text, or end a shell's quotes. */
+const EVIL = `<img src=x onerror=document.title='evil'>\u202egnp`;
+const EVIL_SHOWN = EVIL.replace('\u202e', '\\u202e');
+const [CHANGE_TOKEN, READ_TOKEN] = ['change-token-0123456789', 'read-token-0123456789'];
+const FILES = {
+  'api.yaml': `domain: api
+descriptors:
+  - key: customer
+    rate_limits:
+      - { name: small, unit: year, requests_per_unit: 2, plans: { pro: 9000 } }
+      - { name: large, unit: year, requests_per_unit: 1000000 }
+  - { key: path, value: /idle, rate_limit: { unit: hour, requests_per_unit: 10000 } }
+`,
+};
+
+describeWithChromium('the console', (executablePath) => {
+  const folder = mkdtempSync(join(tmpdir(), 'weir-console-'));
+  let browser: Browser;
+  let page: Page;
+  let problems: string[];
+  let redis: RedisServer;
+  let first: Service;
+  let second: Service;
+  let server: string;
+
+  beforeAll(async () => {
+    writeFileSync(join(folder, 'tokens'), `ann change ${CHANGE_TOKEN}\nrex read ${READ_TOKEN}\n`);
+    writeFileSync(join(folder, 'token'), CHANGE_TOKEN);
+    redis = await startRedis();
+    const adminPort = String(await freePort());
+    server = `127.0.0.1:${adminPort}`;
+    const start = (env = {}) => startService({ files: FILES, redisPort: redis.port, env });
+    [first, second, browser] = await Promise.all([
+      start({ ADMIN_PORT: adminPort, ADMIN_TOKEN_FILE: join(folder, 'tokens') }),
+      start(),
+      launchBrowser(executablePath),
+    ]);
+    ({ page, problems } = await openPage(browser));
+  });
+  afterAll(async () => {
+    await browser.close();
+    await Promise.all([first, second, redis].map((each) => each[Symbol.asyncDispose]()));
+    rmSync(folder, { recursive: true });
+  });
+  afterEach(() => expect(problems.splice(0)).toEqual([]));
+
+  const dialog = () => page.getByRole('dialog');
+  const row = (text: string) => page.getByRole('row').filter({ hasText: text });
+  const see = (text: string | RegExp) =>
+    page.getByText(text).filter({ visible: true }).first().waitFor();
+  const click = (name: string, scope: Page | Locator = page) =>
+    scope.getByRole('button', { name, exact: true }).click();
+  const visit = (name: string) => page.getByRole('navigation').getByRole('link', { name }).click();
+  const weir = (...args: string[]) =>
+    runAdminCli({ WEIR_SERVER: server, WEIR_TOKEN_FILE: join(folder, 'token') }, args);
+  const audit = async () => expect(await auditPage(page)).toEqual([]);
+
+  /** Chromium logs every failed call as an error. This removes those that a test provokes. */
+  function expectFailedCalls(cause: RegExp): void {
+    const logged = problems.splice(0);
+    expect(logged.length).toBeGreaterThan(0);
+    expect(
+      logged.filter((text) => !text.startsWith('Failed to load resource') || !cause.test(text)),
+    ).toEqual([]);
+  }
+
+  async function check(value: string): Promise<number> {
+    const body = JSON.stringify({
+      domain: 'api',
+      descriptors: [{ entries: [{ key: 'customer', value }] }],
+    });
+    const response = await fetch(`http://127.0.0.1:${second.ports.http}/json`, {
+      method: 'POST',
+      body,
+    });
+    await response.arrayBuffer();
+    return response.status;
+  }
+
+  const awaitStatus = (value: string, status: number) =>
+    until(
+      () => check(value),
+      (actual) => actual === status,
+    );
+  const sendUntilShown = (value: string, locator: Locator) =>
+    until(
+      async () => (await check(value)) && locator.count(),
+      (count) => count > 0,
+    );
+
+  async function signIn(token: string): Promise<void> {
+    await page.getByLabel('Admin token').fill(token);
+    await click('Sign in');
+  }
+
+  async function search(text: string, title: string): Promise<void> {
+    await page.getByRole('combobox', { name: 'Search' }).fill(text);
+    await page.getByRole('listbox').getByRole('option', { name: title }).first().click();
+    await page.getByRole('heading', { level: 1, name: title }).waitFor();
+  }
+
+  /** Awaits the preview, checks that the equivalent command does the same in a shell, and applies the change. */
+  async function confirm(
+    button: string,
+    effect: string,
+    cliEffect: string,
+    reason = 'ticket 1',
+  ): Promise<void> {
+    await dialog().getByLabel('Reason').fill(reason);
+    await dialog().getByText(effect).first().waitFor();
+    const command = await dialog().locator('pre').textContent();
+    const script = `weir() { printf '%s\\0' "$@"; }; ${command} --dry-run`;
+    const args = execFileSync('bash', ['--norc', '-c', script], {
+      encoding: 'utf8',
+      env: { LC_ALL: 'C.UTF-8' },
+    })
+      .split('\0')
+      .slice(0, -1);
+    expect(args).toContain(reason);
+    const [code, ...lines] = await weir(...args);
+    expect([code, lines.join('\n')]).toEqual([0, expect.stringContaining(cliEffect)]);
+    await click(button, dialog());
+    await dialog().waitFor({ state: 'detached' });
+    // The confirmation can cover a button. On a slow machine, it may already have disappeared.
+    await page.evaluate(`document.querySelector('[role=status] button')?.click()`);
+  }
+
+  test('signs in, after rejecting a wrong token', async () => {
+    await page.goto(`http://${server}`);
+    await signIn('not-the-right-token');
+    await see('The token is invalid');
+    await audit();
+    expectFailedCalls(/401/);
+    await signIn(CHANGE_TOKEN);
+    await see('Can make changes');
+  });
+
+  test('lists limits that have no traffic, and scales one', async () => {
+    await visit('Limits');
+    await row('path=/idle').getByText('10,000/hour').waitFor();
+    await audit();
+    await click('Override', row('path=/idle'));
+    await dialog().getByLabel('New limit').fill('3x');
+    await confirm('Override limit', '30,000/hour instead of 10,000/hour', '30000/hour');
+    await row('path=/idle').getByText('Override by ann').waitFor();
+    await visit('Overrides');
+    await click('Clear');
+    await confirm('Clear override', 'removes “3× the limit”', 'would be cleared');
+    await visit('Limits');
+    await page.getByLabel('Filter rules').fill('LARGE');
+    await see(/^1 limit$/);
+    expect(await row('customer').textContent()).toMatch(/1,000,000\/year.*api\.yaml/);
+  });
+
+  test('reports health, and shows a rejected client whose hostile name stays text', async () => {
+    await visit('Overview');
+    await see('Everything is healthy.');
+    await see('2 of 2');
+    const link = page.getByRole('link').filter({ hasText: `customer=${EVIL_SHOWN}` });
+    await page.mouse.move(0, 0);
+    await sendUntilShown(EVIL, link);
+    await audit();
+    // A bookmark of release 0.3.0 opens the same page as the link, whose row moves with the traffic.
+    await page.goto(`http://${server}/#${encodeURIComponent(`api customer=${EVIL}`)}`);
+    await see('small allows 2/year, and the quota is exhausted.');
+    expect(await page.getByRole('heading', { level: 1 }).textContent()).toBe(
+      `customer=${EVIL_SHOWN}`,
+    );
+    expect([await page.title(), await page.locator('main img').count()]).toEqual([
+      `Customer · ${server} · Weir`,
+      0,
+    ]);
+  });
+
+  test('raises a limit for two hours, and clears the override', async () => {
+    await click('Override limit');
+    await dialog().getByLabel('New limit').fill('100,000');
+    await dialog().getByLabel('Duration').fill('2 hours');
+    await dialog().getByText("Invalid duration '2 hours'").waitFor();
+    expect(await dialog().getByRole('button', { name: 'Override limit' }).isDisabled()).toBe(true);
+    await click('2h', dialog());
+    await audit();
+    await confirm(
+      'Override limit',
+      'small: 100,000/year instead of 2/year',
+      'small: 100000/year',
+      EVIL,
+    );
+    await awaitStatus(EVIL, 200);
+    await visit('Overrides');
+    await row(EVIL_SHOWN)
+      .getByText(/Expires in (?:2 hours|1[12]\d minutes)/)
+      .waitFor();
+    await audit();
+    await click('Clear');
+    await confirm('Clear override', 'removes “100,000/year”', 'would be cleared');
+    await see('No overrides');
+    await awaitStatus(EVIL, 429);
+  });
+
+  test('explains a 429 from a loose search, and resets one of several limits', async () => {
+    expect([await check('acme'), await check('acme'), await check('acme')]).toEqual([
+      200, 200, 429,
+    ]);
+    await page.keyboard.press('/');
+    await page.keyboard.type('api acme');
+    await page.keyboard.press('Enter');
+    await see('small allows 2/year, and the quota is exhausted.');
+    await click('Refund', row('2/year'));
+    await confirm('Refund hits', 'small: 1 of 2 used (was 2)', 'small: 1 of 2 used');
+    await click('Reset', row('2/year'));
+    await confirm('Reset usage', 'small: 0 of 2 used (was 1)', 'small: 0 of 2 used');
+    await row('2/year').getByText('0 of 2').waitFor();
+    await see('2 of 1,000,000');
+    await awaitStatus('acme', 200);
+  });
+
+  test("changes a customer's plan, and blocks and unblocks the customer", async () => {
+    await click('Change plan');
+    await dialog().getByLabel('Plan', { exact: true }).selectOption('pro');
+    await dialog().getByLabel('Own limit for large').fill('25000');
+    await confirm('Change plan', 'no record → plan pro, large=25,000', 'plan pro, large=25000');
+    await see('9,000/year');
+    await click('Block');
+    await confirm('Block', '→ blocked', '→ blocked', 'fraud');
+    await see(/ann blocked this customer on .*: fraud/);
+    await awaitStatus('acme', 429);
+    await audit();
+    await click('Unblock');
+    await confirm('Unblock', '→ plan pro', '→ plan pro');
+    await awaitStatus('acme', 200);
+  });
+
+  test('closes and opens a domain', async () => {
+    await visit('Overrides');
+    for (const [mode, effect, status] of [
+      ['closed', 'are rejected', 429],
+      ['open', 'none are counted', 200],
+    ] as const) {
+      await click('Set domain mode');
+      await dialog().getByLabel('Mode').selectOption(mode);
+      await confirm('Set domain mode', effect, effect);
+      await see(new RegExp(`api is ${mode} for .* Show override`));
+      await awaitStatus(mode === 'open' ? EVIL : 'acme', status);
+    }
+    await click('Clear all');
+    await confirm('Clear all overrides', 'removes “Open', 'would be cleared: api: open');
+    await awaitStatus(EVIL, 429);
+  });
+
+  test('imports customers after a preview, finds them, and exports them', async () => {
+    const upload = async (text: string) => {
+      await dialog()
+        .getByLabel('CSV file')
+        .setInputFiles({ name: 'plans.csv', mimeType: 'text/csv', buffer: Buffer.from(text) });
+      await click('Preview import');
+    };
+    await visit('Customers');
+    await click('Import CSV');
+    await dialog().waitFor();
+    await page.goBack();
+    await dialog().waitFor({ state: 'detached' });
+    await visit('Customers');
+    await click('Import CSV');
+    await dialog().getByLabel('Reason').fill('December plans');
+    await upload('');
+    await see('plans.csv is empty.');
+    await upload('customer,plan\nglobex,pro\ninitech,gold\n');
+    await see(/Row 3: .*gold/);
+    await upload('customer,plan\nglobex,pro\n"initech,pro\n');
+    await see('a quoted cell is not closed');
+    const generated = Array.from({ length: 300 }, (_, index) => `c${index};pro\n`);
+    await upload(`Customer;Plan\nGlobex Ünited;pro\n${generated.join('')}`);
+    await see('301 added, 0 changed, 0 removed, 0 unchanged');
+    // The second half of a double click on "Preview import" must not commit.
+    await dialog().locator('[type=submit]').dispatchEvent('click', { detail: 2 });
+    await audit();
+    expect((await weir('customer', 'get', 'api', 'customer=c1'))[1]).toBe('customer=c1: no record');
+    await click('Import 301 rows');
+    await see('Customers imported');
+    await click('Next');
+    await see('Page 2');
+    await audit();
+    const [download] = await Promise.all([page.waitForEvent('download'), click('Export CSV')]);
+    const lines = readFileSync(await download.path(), 'utf8')
+      .trimEnd()
+      .split('\n');
+    expect(lines).toHaveLength(303);
+    expect(lines).toContain('customer=acme,pro,large=25000,,no');
+    await search('glob', 'customer=Globex Ünited');
+    await click('Delete record');
+    await confirm('Delete record', 'plan pro → no record', 'plan pro → no record');
+    await see('The limits file applies to this client.');
+  });
+
+  test('shows who changed what, and live traffic, in dark mode on a phone', async () => {
+    await visit('History');
+    expect(await row('fraud').textContent()).toMatch(/Customer blocked.*customer=acme.*ann/);
+    expect(await row('December plans').textContent()).toContain('301 added');
+    await page.setViewportSize({ width: 390, height: 800 });
+    await page.emulateMedia({ colorScheme: 'dark' });
+    await audit();
+    await visit('Live traffic');
+    await page.getByLabel('Result').selectOption('over');
+    await page.mouse.move(0, 0);
+    await sendUntilShown(EVIL, row(EVIL_SHOWN).filter({ hasText: 'Rejected' }));
+    await audit();
+  });
+
+  test('signs out, and shows a read-only token no buttons that change anything', async () => {
+    await click('Sign out');
+    expect(await page.evaluate('sessionStorage.length')).toBe(0);
+    await signIn(READ_TOKEN);
+    const buttons = () => page.getByRole('main').getByRole('button').allTextContents();
+    await search('acme', 'customer=acme');
+    await see('Billing day');
+    await see('9,000/year');
+    await audit();
+    expect(await buttons()).toEqual([]);
+    for (const [view, text, expected] of [
+      ['Limits', '3 limits', []],
+      ['Overrides', 'No overrides', []],
+      ['Customers', 'Page 1', ['Export CSV', 'Previous', 'Next']],
+    ] as const) {
+      await visit(view);
+      await see(text);
+      expect(await buttons()).toEqual(expected);
+    }
+  });
+
+  test('shows a banner with a runbook during a Redis outage, and when Weir is gone', async () => {
+    await visit('Overview');
+    await redis.kill();
+    await page.getByRole('alert').getByText('Redis is unavailable').waitFor();
+    await audit();
+    // After a stall, a notice about a missing replica can come first.
+    await page.locator('.banner a[href$="section=redis"]').first().click();
+    await page.getByRole('heading', { name: 'Redis', exact: true }).waitFor();
+    await first.stop('SIGKILL');
+    await page.getByRole('alert').getByText('Connection lost').waitFor();
+    await page.getByRole('link', { name: 'Open runbook' }).click();
+    await page.getByRole('heading', { name: 'Replicas down' }).waitFor();
+    await audit();
+    await page.close();
+    expectFailedCalls(/net::ERR_|503/);
+  });
+
+  test('runs from source in `npm run demo`', async () => {
+    await second.stop();
+    const script = fileURLToPath(new URL('../../scripts/demo/main.ts', import.meta.url));
+    const { SERVICE_MAIN: _bundle, ...env } = process.env;
+    const demo = new Child({ command: [process.execPath, script], env });
+    try {
+      await demo.ready(async () => demo.output.includes('Ctrl-C'));
+      ({ page, problems } = await openPage(browser));
+      await page.goto(/http:\S+/.exec(demo.output)?.[0] ?? '');
+      await search('scraper', 'customer=scraper');
+      await see(/security blocked this customer/);
+      await page.close();
+    } finally {
+      expect((await demo.stop('SIGINT')).code).toBe(0);
+    }
+  });
+});

@@ -1,0 +1,75 @@
+/** The headers that a client receives from a real Envoy in front of two replicas, when tokens are paid afterwards. */
+import { expect, test } from 'vitest';
+import { describeWithEnvoy } from '../../support/parts.ts';
+import { startRedis } from '../../support/redis/redis-server.ts';
+import { Envoy } from '../../support/servers/envoy.ts';
+import { type Bootstrap, createTestBootstrap } from '../../support/servers/envoy-bootstrap.ts';
+import { Upstream } from '../../support/servers/upstream.ts';
+import { startService } from '../../support/service.ts';
+import { ensureTimeInWindow } from '../../support/window.ts';
+
+const LIMITS = `domain: token-quota
+descriptors:
+  - key: user
+    rate_limit: { name: tokens, unit: day, requests_per_unit: 10000, warn_near: true }
+  - key: user
+    value: bob
+    charge: all
+    rate_limits:
+      - { unit: day, requests_per_unit: 1000 }
+      - { unit: year, requests_per_unit: 1000, algorithm: sliding_window }
+`;
+
+/** Adds Envoy's own headers, and a timeout that a busy test machine meets. */
+function adaptFilter(bootstrap: Bootstrap): Bootstrap {
+  const settings = '"enable_x_ratelimit_headers":"DRAFT_VERSION_03","timeout":"5s"';
+  return JSON.parse(
+    JSON.stringify(bootstrap).replace(/(?<="domain":"token-quota",)"timeout":"[^"]+"/, settings),
+  ) as Bootstrap;
+}
+
+describeWithEnvoy('client headers through Envoy', (envoyPath) => {
+  test('warns of the limit once and keeps all reset headers consistent', async () => {
+    await ensureTimeInWindow(86_400, 30);
+    await using application = await Upstream.start({ headers: { 'x-tokens-used': '1000' } });
+    await using redis = await startRedis();
+    const env = {
+      LIMIT_RETRY_AFTER: 'true',
+      LIMIT_RESPONSE_HEADERS_ENABLED: 'true',
+      REDIS_TIMEOUT: '5s',
+    };
+    const options = { files: { 'limits.yaml': LIMITS }, redisPort: redis.port, env };
+    await using first = await startService(options);
+    await using second = await startService(options);
+    const ports = { weir: [first.ports.grpc, second.ports.grpc], application: [application.port] };
+    await using envoy = await Envoy.start(
+      envoyPath,
+      adaptFilter(createTestBootstrap('token-quota.yaml', ports)),
+    );
+    await envoy.waitForStat('cluster.weir.membership_healthy', (healthy) => healthy === 2);
+    let calls = 0;
+    const get = async (user: string) => {
+      const response = await envoy.get('/', { 'x-user-id': user });
+      calls += response.status === 200 ? 2 : 1;
+      await envoy.waitForStat('cluster.weir.upstream_rq_total', (total) => total >= calls);
+      await envoy.waitForStat('cluster.weir.upstream_rq_active', (active) => active === 0);
+      return response;
+    };
+
+    const warned: number[] = [];
+    for (let request = 1; request <= 13; request += 1) {
+      if ((await get('ann')).headers.get('x-ratelimit-near') === 'tokens') warned.push(request);
+    }
+    expect(warned).toEqual([9]);
+
+    await get('bob');
+    const { status, headers } = await get('bob');
+    const delay = headers.get('retry-after');
+    expect([status, headers.get('ratelimit-reset'), headers.get('x-ratelimit-reset')]).toEqual([
+      429,
+      delay,
+      delay,
+    ]);
+    expect(Number(delay)).toBeGreaterThan(86_400);
+  });
+});

@@ -1,0 +1,178 @@
+/** Features in combination, through a real Envoy that balances its calls over two replicas with one Redis. */
+import { expect, test } from 'vitest';
+import { runAdminCli } from '../../support/admin-replica.ts';
+import { listRecipes } from '../../support/docs/limits-page.ts';
+import { freePort } from '../../support/free-ports.ts';
+import { describeWithEnvoy } from '../../support/parts.ts';
+import { startRedis } from '../../support/redis/redis-server.ts';
+import { Envoy } from '../../support/servers/envoy.ts';
+import { createTestBootstrap } from '../../support/servers/envoy-bootstrap.ts';
+import {
+  applyRecipe,
+  cloneListener,
+  type Listener,
+} from '../../support/servers/envoy-listeners.ts';
+import { Upstream } from '../../support/servers/upstream.ts';
+import { startService } from '../../support/service.ts';
+import { ensureTimeInWindow } from '../../support/window.ts';
+
+const CALLS = 'cluster.weir.upstream_rq_total';
+const CALLS_IN_FLIGHT = 'cluster.weir.upstream_rq_active';
+
+const KEY_DESCRIPTOR = `
+          - actions:
+              - request_headers: { header_name: x-api-key, descriptor_key: api_key }`;
+const REQUIRED = 'required_keys: [api_key]\non_missing_key: closed\n';
+
+/** A recipe of docs/guides/recipes.md, whose requests also need a key that Envoy's end-of-stream call lacks. */
+function recipeWithKey(title: string, limits?: string) {
+  const recipe = findRecipe(title);
+  return {
+    envoy: recipe.envoy.replace('        rate_limits:', `        rate_limits:${KEY_DESCRIPTOR}`),
+    limits: REQUIRED + (limits ?? recipe.limits),
+  };
+}
+
+function findRecipe(title: string) {
+  const recipe = listRecipes().find((candidate) => candidate.title === title);
+  if (recipe === undefined) throw new Error(`docs/guides/recipes.md has no recipe '${title}'`);
+  // The marker of the zero-hit check must suffice.
+  return { envoy: recipe.envoy, limits: recipe.limits.replace('    charge: all\n', '') };
+}
+
+const file = (rule: string): string => `domain: shop\ndescriptors:\n  - ${rule}\n`;
+
+const SCENARIOS = {
+  // Envoy alternates between the replicas, so a check and its payment reach different ones.
+  payments: findRecipe('Charge after the response'),
+  tokens: recipeWithKey(
+    'Charge after the response',
+    file('{ key: user, rate_limit: { unit: day, requests_per_unit: 2500 } }'),
+  ),
+  logins: recipeWithKey('Limit failed logins'),
+  uploads: recipeWithKey(
+    'Concurrency limit',
+    file('{ key: tenant, concurrent: { requests: 2, expires: 5m } }'),
+  ),
+  reservations: recipeWithKey('Reserve and refund'),
+  supplied: {
+    envoy: `
+routes:
+  - match: { prefix: / }
+    route:
+      cluster: application
+      rate_limits:
+        - actions: [{ request_headers: { header_name: x-tenant-id, descriptor_key: tenant } }]
+          limit: { dynamic_metadata: { metadata_key: { key: plans, path: [{ key: limit }] } } }`,
+    limits: file('{ key: tenant, rate_limit: { unit: hour, requests_per_unit: 3 } }'),
+  },
+};
+
+const SET_LIMIT = {
+  name: 'envoy.filters.http.set_metadata',
+  typed_config: {
+    '@type': 'type.googleapis.com/envoy.extensions.filters.http.set_metadata.v3.Config',
+    metadata: [
+      { metadata_namespace: 'plans', value: { limit: { requests_per_unit: 5, unit: 'DAY' } } },
+    ],
+  },
+};
+
+function createListener(template: Listener, domain: string, routes: string): Listener {
+  const listener = cloneListener(domain, template);
+  applyRecipe(listener, routes.replace('response.code == 401', 'response.code == 200'));
+  listener.filter_chains[0]?.filters[0]?.typed_config.http_filters.unshift(SET_LIMIT);
+  return listener;
+}
+
+describeWithEnvoy('two replicas behind Envoy', (envoyPath) => {
+  test('payments, required keys, request-supplied limits and blocks', async () => {
+    await ensureTimeInWindow(3600, 60);
+    await using redis = await startRedis();
+    await using upstream = await Upstream.start({ headers: { 'x-tokens-used': '1000' } });
+    const files = Object.fromEntries(
+      Object.entries(SCENARIOS).map(([domain, { limits }]) => [
+        `${domain}.yaml`,
+        limits.replace('domain: shop', `domain: ${domain}`),
+      ]),
+    );
+    const admins = [String(await freePort()), String(await freePort())] as const;
+    const start = (ADMIN_PORT: string) =>
+      startService({
+        files,
+        redisPort: redis.port,
+        env: { ADMIN_PORT, LIMIT_RETRY_AFTER: 'true' },
+      });
+    await using first = await start(admins[0]);
+    await using second = await start(admins[1]);
+    const bootstrap = createTestBootstrap('basic.yaml', {
+      weir: [first.ports.grpc, second.ports.grpc],
+      application: [upstream.port],
+    });
+    const template = bootstrap.static_resources.listeners[0] as Listener;
+    bootstrap.static_resources.listeners = Object.entries(SCENARIOS).map(([domain, { envoy }]) =>
+      createListener(template, domain, envoy),
+    );
+    await using envoy = await Envoy.start(envoyPath, bootstrap);
+    await envoy.waitForStat('cluster.weir.membership_healthy', (healthy) => healthy === 2);
+
+    const HEADERS = { 'x-api-key': 'k', 'x-user-id': 'ann', 'x-tenant-id': 'acme' };
+    const countAllowed = async (
+      domain: keyof typeof SCENARIOS,
+      times: number,
+      headers: object = HEADERS,
+    ) => {
+      let count = 0;
+      for (let sent = 0; sent < times; sent += 1) {
+        const calls = await envoy.stat(CALLS);
+        const response = await fetch(`${envoy.urls.get(domain)}/login`, {
+          headers: { ...headers },
+        });
+        await response.arrayBuffer();
+        if (response.status !== 200) continue;
+        count += 1;
+        if (domain === 'supplied') continue;
+        // Envoy makes the end-of-stream call after the response.
+        await envoy.waitForStat(CALLS, (now) => now === calls + 2);
+        await envoy.waitForStat(CALLS_IN_FLIGHT, (now) => now === 0);
+      }
+      return count;
+    };
+
+    expect(await countAllowed('payments', 40)).toBe(6);
+    expect(await countAllowed('tokens', 2, { 'x-user-id': 'ann' })).toBe(0);
+    expect(await countAllowed('tokens', 10)).toBe(3);
+    expect(await countAllowed('logins', 30)).toBe(5);
+    expect(await countAllowed('uploads', 10)).toBe(10);
+    expect(await countAllowed('reservations', 10)).toBe(7);
+    const missing = (service: typeof first) =>
+      service.metricSum('weir_unmatched_descriptors_total', 'cause="key"');
+    expect((await missing(first)) + (await missing(second))).toBe(2);
+
+    const weir = async (replica: 0 | 1, ...args: string[]) =>
+      (await runAdminCli({ ADMIN_PORT: admins[replica] }, args)).join('\n');
+    // With its failures credited, only the block keeps the client out. Envoy alternates between the replicas.
+    const address = ['logins', 'masked_remote_address=127.0.0.1/32', '--reason', 'test'];
+    expect(await weir(0, 'counter', 'credit', ...address, '--hits', '5')).toContain(
+      'still blocked',
+    );
+    for (const _ of admins) {
+      const response = await fetch(`${envoy.urls.get('logins')}/login`, { headers: HEADERS });
+      await response.arrayBuffer();
+      expect(response.status).toBe(429);
+      // The window alone would end within 630 s.
+      expect(Number(response.headers.get('retry-after'))).toBeGreaterThan(630);
+    }
+    expect(await weir(1, 'counter', 'reset', ...address)).toContain('block lifted');
+    expect(await countAllowed('logins', 7)).toBe(5);
+
+    const explain = (replica: 0 | 1) => weir(replica, 'counter', 'get', 'supplied', 'tenant=acme');
+    expect(await countAllowed('supplied', 7)).toBe(5);
+    await expect.poll(() => explain(0)).toMatch(/5\/day, from the request +7/);
+    await weir(0, 'counter', 'reset', 'supplied', 'tenant=acme', '--reason', 'test');
+    expect(await countAllowed('supplied', 2)).toBe(2);
+    await weir(0, 'override', 'set', 'supplied', 'tenant=acme', '--limit', '0', '--reason', 'test');
+    await expect.poll(() => explain(1)).toContain('0/hour');
+    expect(await countAllowed('supplied', 4)).toBe(0);
+  });
+});

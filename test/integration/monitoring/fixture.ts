@@ -1,0 +1,146 @@
+/** Everything that the dashboards show: three voting replicas, Redis, Envoy, an application and Prometheus. */
+import type { JsonObject } from '@bufbuild/protobuf';
+import { Fleet, redisEnv } from '../../faults/quota/fleet.ts';
+import { pause } from '../../support/child.ts';
+import { RlsClient } from '../../support/clients/rls-client.ts';
+import { type RedisServer, startRedis } from '../../support/redis/redis-server.ts';
+import { Envoy } from '../../support/servers/envoy.ts';
+import { createTestBootstrap, listHttpFilters } from '../../support/servers/envoy-bootstrap.ts';
+import { Prometheus } from '../../support/servers/prometheus.ts';
+import { Upstream } from '../../support/servers/upstream.ts';
+
+const FILES = {
+  'shop.yaml': `domain: shop
+descriptors:
+  - key: user
+    rate_limit: { unit: minute, requests_per_unit: 2000 }
+  - key: path
+    value: /checkout
+    rate_limit: { name: checkout, unit: second, requests_per_unit: 10 }
+  - key: path
+    value: /search
+    shadow_mode: true
+    rate_limit: { unit: second, requests_per_unit: 20 }
+  - key: tenant
+    rate_limit: { unit: second, requests_per_unit: 50, quota: leased }
+`,
+  // The limits for envoy/basic.yaml.
+  'basic.yaml': `domain: basic
+descriptors:
+  - key: user
+    rate_limit: { unit: minute, requests_per_unit: 20 }
+  - key: tenant
+    rate_limit: { unit: minute, requests_per_unit: 5000 }
+  - key: route
+    value: api
+    rate_limit: { unit: second, requests_per_unit: 100 }
+`,
+};
+
+const buildRequest = (domain: string, key: string, value: string) => ({
+  domain,
+  descriptors: [{ entries: [{ key, value }] }],
+});
+const USUAL = [
+  ...['ann', 'ben', 'eve', 'eve', 'eve', 'eve'].map((user) => buildRequest('shop', 'user', user)),
+  ...['/checkout', '/search', '/search'].map((path) => buildRequest('shop', 'path', path)),
+  ...['red', 'red', 'blue'].map((tenant) => buildRequest('shop', 'tenant', tenant)),
+];
+/** A rotation that covers every limit and an occasional misspelled domain. */
+const REQUESTS = [
+  ...Array.from({ length: 20 }, () => USUAL).flat(),
+  buildRequest('shpo', 'user', 'ann'),
+];
+/** Longer than a busy machine's delays and shorter than a test. */
+const ENVOY_TIMEOUT_MS = 500;
+/** The interval between requests. */
+const PAUSE_MS = 16;
+/** Enough requests to exceed a limit of 20 per minute, even if a minute ends among them. */
+const OVER_LIMIT_TURNS = 41;
+
+export interface MonitoringFixture extends AsyncDisposable {
+  readonly redis: RedisServer;
+  readonly prometheus: Prometheus;
+  /** Sends traffic to the replicas and to Envoy. */
+  sendTraffic(durationMs: number): Promise<void>;
+  /** Freezes all replicas until Envoy fails open. */
+  hang(): Promise<void>;
+}
+
+export interface MonitoringFixtureOptions {
+  readonly envoy: string;
+  readonly prometheus: string;
+  /** The scrape interval. */
+  readonly interval: string;
+  /** The `host:port` of additional replicas without traffic. */
+  readonly others?: readonly string[];
+}
+
+export async function startMonitoringFixture(
+  options: MonitoringFixtureOptions,
+): Promise<MonitoringFixture> {
+  await using started = new AsyncDisposableStack();
+  const redis = started.use(await startRedis());
+  const application = started.use(await Upstream.start());
+  const env = {
+    ...redisEnv('127.0.0.1', redis.port),
+    REDIS_TIMEOUT: '50ms',
+    EVENTS_STREAM: 'weir:events',
+    METRICS_LIMITED_KEYS_MAX: '10',
+  };
+  const fleet = started.use(
+    await Fleet.start({ voters: 3, lessees: 0, files: FILES, env: () => env }),
+  );
+  const clients = fleet.targets.map(({ port }) => started.use(new RlsClient(port)));
+  const bootstrap = createTestBootstrap('basic.yaml', {
+    weir: fleet.targets.map(({ port }) => port),
+    application: [application.port],
+  });
+  const { listeners } = bootstrap.static_resources;
+  for (const { typed_config: filter } of listeners.flatMap(listHttpFilters)) {
+    if ('timeout' in filter) filter['timeout'] = `${ENVOY_TIMEOUT_MS / 1000}s`;
+  }
+  const envoy = started.use(await Envoy.start(options.envoy, bootstrap));
+  const targets = {
+    weir: [
+      ...fleet.replicas.map(({ metricsAddress }) => metricsAddress),
+      ...(options.others ?? []),
+    ],
+    envoy: [new URL(envoy.admin).host],
+  };
+  const { interval } = options;
+  const prometheus = started.use(await Prometheus.start(options.prometheus, { targets, interval }));
+  const resources = started.move();
+  let isFirstLoad = true;
+  return {
+    redis,
+    prometheus,
+    async sendTraffic(durationMs) {
+      let next = 0;
+      const timer = setInterval(() => {
+        for (const client of clients) {
+          void client.shouldRateLimit(REQUESTS[next % REQUESTS.length] as JsonObject);
+          next += 1;
+        }
+      }, PAUSE_MS);
+      const endsAt = performance.now() + durationMs;
+      // However slow the machine is, the first load sends every kind of request and exceeds a limit behind Envoy.
+      const isIncomplete = (turn: number): boolean =>
+        isFirstLoad && (turn < OVER_LIMIT_TURNS || next < REQUESTS.length);
+      for (let turn = 0; performance.now() < endsAt || isIncomplete(turn); turn += 1) {
+        // Each user sends one request, except eve, who exceeds the limit.
+        const user = turn < OVER_LIMIT_TURNS || turn % 10 === 0 ? 'eve' : `user${turn}`;
+        await envoy.get('/', { 'x-user-id': user, 'x-tenant-id': 'red' });
+        await pause(PAUSE_MS);
+      }
+      clearInterval(timer);
+      isFirstLoad = false;
+    },
+    async hang() {
+      for (const replica of fleet.replicas) replica.freeze();
+      await envoy.get('/', { 'x-user-id': 'ann' });
+      for (const replica of fleet.replicas) replica.thaw();
+    },
+    [Symbol.asyncDispose]: () => resources.disposeAsync(),
+  };
+}

@@ -1,0 +1,61 @@
+/** Replicas of 0.3.0 and of this version share customer limits and overrides, in both directions. */
+import { expect, test } from 'vitest';
+import { connect } from '../../overrides/customer-limits/connect.ts';
+import { startCustomerReplica } from '../../overrides/customer-limits/replica-process.ts';
+import {
+  createStore,
+  createTable,
+  importRecords,
+  KEYS,
+  listRecords,
+  setRecords,
+} from '../../overrides/customer-limits/rig.ts';
+import { startOwnRedis } from '../../support/admin-replica.ts';
+import { describeWithReleased } from '../../support/parts.ts';
+import { until } from '../../support/waiting.ts';
+
+const BLOCKED = '{"plan":"pro","blocked":true}';
+
+describeWithReleased('0.3.0', 'a rolling upgrade', (main) => {
+  test('each version follows the writes and restores of the other', async () => {
+    const { port } = await startOwnRedis();
+    const { redis, caller } = connect(port);
+    const old = await startCustomerReplica({ redisPort: port, main });
+    await old.set('user=before', '5');
+    await old.set('user=cleared', '5');
+    const current = await startCustomerReplica({ redisPort: port });
+    const awaitBoth = (limits: Record<string, number>) =>
+      Promise.all([old.awaitLimits(limits), current.awaitLimits(limits)]);
+    await current.set('user=new', '6');
+    await old.set('user=old', '7');
+    await importRecords(createStore(caller), createTable(1100, '8'));
+    await setRecords(createStore(caller), { 'user=blocked': BLOCKED });
+    const limits = { before: 5, new: 6, old: 7, u1099: 8, blocked: 0 };
+    await awaitBoth(limits);
+
+    await current.change('override', 'set', 'shop', 'user=new', '--scale', '2', '--for', '1h');
+    await old.change('override', 'set', 'shop', 'user=old', '--scale', '2', '--for', '1h');
+    await awaitBoth({ new: 12, old: 14 });
+    await old.change('override', 'clear', 'shop', 'user=new');
+    await current.change('override', 'clear', 'shop', 'user=old');
+    await awaitBoth(limits);
+
+    // The old replica misses a change, and then restores its copy, which also lacks the blocked customer's plan.
+    old.service.child.signal('SIGSTOP');
+    await current.set('user=cleared', '');
+    current.service.child.signal('SIGSTOP');
+    await redis.flushall();
+    old.service.child.signal('SIGCONT');
+    await until(() => redis.exists(KEYS.records), Boolean);
+    await old.set('user=meanwhile', '9');
+    current.service.child.signal('SIGCONT');
+    await awaitBoth({ ...limits, cleared: 1, meanwhile: 9 });
+    expect(await listRecords(createStore(caller))).toMatchObject({ 'user=blocked': BLOCKED });
+
+    old.service.child.signal('SIGSTOP');
+    await redis.flushall();
+    await current.set('user=after', '4');
+    old.service.child.signal('SIGCONT');
+    await awaitBoth({ ...limits, after: 4 });
+  });
+});

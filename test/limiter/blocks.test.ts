@@ -1,0 +1,412 @@
+/** `block_for` in the limiter, with a simulated clock. The oracles cover its combinations with other features. */
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
+import { EMPTY_RECORD, formatCustomerRecord } from '../../src/core/customers/customer-record.ts';
+import { createExactKeyFormat } from '../../src/core/rules/key-format.ts';
+import { Unit } from '../../src/core/rules/unit.ts';
+import type { Check } from '../../src/core/verdict/check.ts';
+import { Code, type RateLimitResponse } from '../../src/core/verdict/response.ts';
+import { GuardedCounterStore } from '../../src/counters/guarded/guarded-counter-store.ts';
+import { MemoryCounterStore } from '../../src/counters/memory/memory-counter-store.ts';
+import { buildBlockKey } from '../../src/limiter/blocks/block-marker.ts';
+import {
+  KNOWN_BLOCKS_MAX,
+  KnownBlocks,
+  RETRY_BATCH_MAX,
+} from '../../src/limiter/blocks/known-blocks.ts';
+import type { ChargeGroup, ChargeListener } from '../../src/limiter/counter-store.ts';
+import type { LimiterOptions } from '../../src/limiter/limiter.ts';
+import { NearWarnings } from '../../src/limiter/near-warnings.ts';
+import { OverLimitCache } from '../../src/limiter/over-limit-cache.ts';
+import { parseTestDescriptors } from '../support/limits-text.ts';
+import { compileDomain, testDescriptor } from '../support/rules.ts';
+import { createWorld } from './world.ts';
+
+const MINUTE = 60_000;
+const LOGIN = 'unit: minute, requests_per_unit: 2, block_for: 15m';
+const TERMS = { by: 'ann', reason: 'test' };
+
+beforeEach(() => {
+  vi.useFakeTimers({ now: Date.UTC(2030, 0) });
+});
+afterEach(() => {
+  vi.useRealTimers();
+});
+
+/** A shared store that can fail, and can delay calls. */
+class SharedStore extends MemoryCounterStore {
+  isDown = false;
+  calls = 0;
+  lastDeadlineMs = 0;
+  /** If set, calls wait here. */
+  queue: (() => void)[] | null = null;
+
+  constructor() {
+    super({ now: Date.now });
+  }
+
+  override charge(groups: readonly ChargeGroup[], listener: ChargeListener): void {
+    this.calls += 1;
+    this.lastDeadlineMs = groups[0]?.deadlineMs ?? 0;
+    if (this.isDown) {
+      for (const group of groups) group.failure = { code: 'unavailable', text: 'down' };
+      listener.onComplete(groups);
+    } else if (this.queue === null) super.charge(groups, listener);
+    else this.queue.push(() => super.charge(groups, listener));
+  }
+}
+
+/** A replica whose rule `user` has the given limit and further keys. `site` has an ordinary limit. */
+function createReplica(
+  shared: SharedStore,
+  limit: string,
+  keys = '',
+  options: Partial<LimiterOptions> = {},
+) {
+  const rules = parseTestDescriptors(`domain: d
+descriptors:
+  - { key: user, rate_limit: { ${limit} }, ${keys} }
+  - { key: site, rate_limit: { unit: day, requests_per_unit: 100 } }
+`);
+  const local = { store: new MemoryCounterStore({ now: Date.now }), replicas: 1, now: Date.now };
+  const started: string[] = [];
+  const world = createWorld(rules, {
+    store: new GuardedCounterStore({ inner: shared, local, monotonic: Date.now }),
+    sharedKeyPrefix: '',
+    monotonicNow: Date.now,
+    wallNow: Date.now,
+    addsRetryAfter: true,
+    onBlockStarted: (_, { key }, isShadow) => started.push(`${key}${isShadow ? ' shadow' : ''}`),
+    ...options,
+  });
+  /** Returns `OK`, `shadow`, `error`, or the `retry-after` of a rejection. */
+  const send = (hitsAddend?: number, requestId = ''): string => {
+    const descriptors = [
+      testDescriptor('user=ann', hitsAddend === undefined ? {} : { hitsAddend }),
+    ];
+    return describeResult(world.ask('', { descriptors, requestId }));
+  };
+  const sendMany = (times: number): string[] => Array.from({ length: times }, () => send());
+  return { world, started, send, sendMany };
+}
+
+function describeResult(result: object): string {
+  if ('kind' in result) return 'error';
+  const { overallCode, responseHeaders, isShadowed } = result as RateLimitResponse;
+  if (overallCode === Code.OK) return isShadowed ? 'shadow' : 'OK';
+  return responseHeaders?.find(({ key }) => key === 'retry-after')?.value ?? 'no retry-after';
+}
+
+describe('a block', () => {
+  test.each(['fixed_window', 'sliding_window', 'token_bucket'])(
+    'of a %s applies at every replica, and ends on time however often the client retries',
+    (algorithm) => {
+      const shared = new SharedStore();
+      const a = createReplica(shared, `${LOGIN}, algorithm: ${algorithm}`);
+      const b = createReplica(shared, `${LOGIN}, algorithm: ${algorithm}`);
+      expect(a.sendMany(3)).toEqual(['OK', 'OK', '900']);
+      vi.advanceTimersByTime(5 * MINUTE);
+      expect([b.send(), a.send()]).toEqual(['600', '600']);
+      vi.advanceTimersByTime(10 * MINUTE - 1);
+      expect(b.sendMany(5)).toEqual(['1', '1', '1', '1', '1']);
+      vi.advanceTimersByTime(1);
+      expect(b.sendMany(3)).toEqual(['OK', 'OK', '900']);
+      expect([a.started.length, b.started.length]).toEqual([1, 1]);
+    },
+  );
+
+  test("charges none of the request's limits, and counts its hits as over the limit", () => {
+    const { world, sendMany } = createReplica(new SharedStore(), LOGIN);
+    sendMany(3);
+    vi.advanceTimersByTime(MINUTE);
+    const { statuses } = world.ask('user=ann;site=all') as RateLimitResponse;
+    expect(statuses.map(({ remaining }) => remaining)).toEqual([0, 100]);
+    expect(world.stats.get('user')).toMatchObject({ totalHits: 4, withinLimit: 2, overLimit: 2 });
+    expect(describeResult(world.ask('user=bob'))).toBe('OK');
+  });
+
+  test('is not prolonged by a concurrent rejection that reaches the store later', async () => {
+    const shared = new SharedStore();
+    const [a, b] = [createReplica(shared, LOGIN), createReplica(shared, LOGIN)];
+    a.sendMany(2);
+    const queue: (() => void)[] = [];
+    shared.queue = queue;
+    const late = b.world.askLater('user=ann');
+    // Replica b finds no block, and is over the limit.
+    for (const _ of ['read', 'charge']) queue.shift()?.();
+    shared.queue = null;
+    expect(a.send()).toBe('900');
+    vi.advanceTimersByTime(10_000);
+    queue.shift()?.();
+    expect([describeResult(await late), a.send()]).toEqual(['890', '890']);
+    expect([a.started.length, b.started.length]).toEqual([1, 0]);
+  });
+
+  test('that is shorter than the window reports when the counter allows a retry', () => {
+    const { send, sendMany, started } = createReplica(
+      new SharedStore(),
+      'unit: hour, requests_per_unit: 1, block_for: 10s',
+    );
+    expect(sendMany(3)).toEqual(['OK', '3600', '3600']);
+    vi.advanceTimersByTime(59 * MINUTE + 55_000);
+    expect([send(), started.length]).toEqual(['10', 2]);
+  });
+
+  test('starts at a rejected zero-hit check and not at a payment, which is always counted', () => {
+    const shared = new SharedStore();
+    const limit = 'unit: hour, requests_per_unit: 5, block_for: 10m';
+    const [a, b] = [createReplica(shared, limit), createReplica(shared, limit)];
+    expect([a.send(0), b.send(7), b.started]).toEqual(['OK', '3600', []]);
+    vi.advanceTimersByTime(55 * MINUTE);
+    expect(a.send(0)).toBe('600');
+    vi.advanceTimersByTime(6 * MINUTE);
+    expect(createReplica(shared, limit).send(6)).toBe('3540');
+    vi.advanceTimersByTime(5 * MINUTE);
+    expect(a.send(0)).toBe('3240');
+  });
+
+  test.each(['fixed_window', 'sliding_window', 'token_bucket'])(
+    "of a %s does not start at another region's reports",
+    (algorithm) => {
+      const replica = createReplica(new SharedStore(), `${LOGIN}, algorithm: ${algorithm}`);
+      const descriptors = [0, 1].map((hitsAddend) => testDescriptor('user=ann', { hitsAddend }));
+      for (let report = 0; report < 4; report += 1) replica.world.ask('', { descriptors });
+      expect(replica.started).toEqual([]);
+      expect(replica.send()).toBe('900');
+    },
+  );
+
+  test('does not let a retry with its idempotency key go uncounted afterward', () => {
+    const limit = 'unit: second, requests_per_unit: 1, block_for: 5s';
+    const { send, sendMany } = createReplica(new SharedStore(), limit);
+    sendMany(2);
+    vi.advanceTimersByTime(2000);
+    expect(send(undefined, 'id')).toBe('3');
+    vi.advanceTimersByTime(3000);
+    expect([send(undefined, 'id'), send()]).toEqual(['OK', '5']);
+  });
+
+  test('in shadow mode is only reported, and does not apply once the limit is enforced', () => {
+    const shared = new SharedStore();
+    const trial = createReplica(shared, LOGIN, 'shadow_mode: true');
+    const canary = createReplica(shared, LOGIN, '', { isGlobalShadowMode: true });
+    expect(trial.sendMany(3)).toEqual(['OK', 'OK', 'shadow']);
+    vi.advanceTimersByTime(MINUTE);
+    expect([canary.send(), createReplica(shared, LOGIN).send()]).toEqual(['shadow', 'OK']);
+    expect(trial.started).toEqual([expect.stringMatching(/ann shadow$/)]);
+  });
+
+  test.each([
+    ['raises', 'block_for: 1h', '840'],
+    ['lowers', 'block_for: 3m', '120'],
+    ['removes', '', 'OK'],
+  ])('after a reload that %s block_for', (_, key, expected) => {
+    const shared = new SharedStore();
+    createReplica(shared, LOGIN).sendMany(3);
+    const reloaded = createReplica(shared, `unit: minute, requests_per_unit: 2, ${key}`);
+    vi.advanceTimersByTime(MINUTE);
+    expect(reloaded.send()).toBe(expected);
+  });
+
+  test('applies to a request-supplied limit', () => {
+    const { world } = createReplica(new SharedStore(), LOGIN);
+    const limit = { requestsPerUnit: 1, unit: Unit.SECOND };
+    const descriptors = [testDescriptor('user=ann', { limit })];
+    expect([1, 2].map(() => describeResult(world.ask('', { descriptors })))).toEqual(['OK', '900']);
+  });
+
+  test('bypasses the over-limit cache, whose entries may be outdated', () => {
+    const overLimitCache = new OverLimitCache(1e6);
+    createReplica(new SharedStore(), LOGIN, '', { overLimitCache }).sendMany(5);
+    expect(overLimitCache.lookupCount).toBe(0);
+  });
+
+  test('does not live on in the over-limit cache after a reload removes block_for', () => {
+    const [shared, overLimitCache] = [new SharedStore(), new OverLimitCache(1e6)];
+    createReplica(shared, LOGIN, '', { overLimitCache }).sendMany(3);
+    vi.advanceTimersByTime(MINUTE);
+    const limit = 'unit: minute, requests_per_unit: 2';
+    expect(createReplica(shared, limit, '', { overLimitCache }).send()).toBe('OK');
+  });
+
+  test('does not repeat the warn_near warning', () => {
+    let warnings = 0;
+    const nearWarnings = new NearWarnings({
+      keyPrefix: '',
+      wallNow: Date.now,
+      onNear: () => (warnings += 1),
+    });
+    const limit = `${LOGIN}, warn_near: true`;
+    createReplica(new SharedStore(), limit, '', { nearWarnings }).sendMany(4);
+    expect(warnings).toBe(1);
+  });
+
+  test("is stored within half of the caller's remaining time", () => {
+    const shared = new SharedStore();
+    const { world, sendMany } = createReplica(shared, LOGIN);
+    sendMany(2);
+    world.ask('user=ann', { deadlineMs: Date.now() + 8 });
+    expect(shared.lastDeadlineMs).toBe(Date.now() + 4);
+  });
+
+  test('costs one read per second during overload, and may be replayed', () => {
+    const shared = new SharedStore();
+    const { world, send, sendMany } = createReplica(shared, LOGIN, '', {
+      pressure: { isActive: true },
+    });
+    sendMany(3);
+    vi.advanceTimersByTime(MINUTE);
+    expect(send()).toBe('840');
+    const { calls } = shared;
+    expect(world.ask('user=ann')).toMatchObject({ repeatPolicy: { ttlMs: 840_000 } });
+    expect([send(), shared.calls]).toEqual(['840', calls]);
+    vi.advanceTimersByTime(1000);
+    expect([send(), shared.calls]).toEqual(['839', calls + 2]);
+  });
+});
+
+test('a limiter without the code for blocks fails instead of ignoring the key', () => {
+  const { send } = createReplica(new SharedStore(), LOGIN, '', { blockCode: { Blocks: null } });
+  expect(() => send()).toThrow('before its code was loaded');
+});
+
+describe('overrides', () => {
+  const forMinute = (clock: number) => ({ ...TERMS, untilMs: clock + MINUTE });
+
+  test.each(['closed', 'zero'])('a domain that is %s starts no block', (mode) => {
+    const { world, send, started } = createReplica(new SharedStore(), LOGIN);
+    if (mode === 'closed') world.overrides.force('d', 'closed', forMinute(world.clock));
+    else world.overrides.scale('d', 'user', 0, forMinute(world.clock));
+    expect([send(), started]).toEqual(['60', []]);
+  });
+
+  test('a customer whom an operator has blocked starts no block', () => {
+    const shared = new SharedStore();
+    const { world, sendMany } = createReplica(shared, LOGIN);
+    const record = formatCustomerRecord({ ...EMPTY_RECORD, isBlocked: true });
+    world.overrides.active.setCustomerLimits('d', [[[{ key: 'user', value: 'ann' }], record]]);
+    expect(sendMany(3)).not.toContain('OK');
+    expect(shared.calls).toBe(0);
+  });
+
+  test('an open domain suspends a block', () => {
+    const { world, send, sendMany } = createReplica(new SharedStore(), LOGIN);
+    sendMany(3);
+    world.overrides.force('d', 'open', forMinute(world.clock));
+    expect(send()).toBe('OK');
+    world.overrides.clear('d', TERMS);
+    expect(send()).toBe('900');
+  });
+
+  test('a local domain blocks without the shared store', () => {
+    const shared = new SharedStore();
+    const { world, send, sendMany } = createReplica(shared, LOGIN);
+    world.overrides.force('d', 'local', forMinute(world.clock));
+    expect(sendMany(3)).toEqual(['OK', 'OK', '900']);
+    vi.advanceTimersByTime(MINUTE);
+    expect([send(), shared.calls]).toEqual(['840', 0]);
+  });
+});
+
+describe('during an outage', () => {
+  test.each([
+    ['local', 'OK'],
+    ['open', 'OK'],
+    ['closed', '60'],
+    ['error', 'error'],
+  ])('a known block holds with on_store_failure: %s', (mode, afterward) => {
+    const shared = new SharedStore();
+    createReplica(shared, LOGIN).sendMany(3);
+    const { send, started } = createReplica(
+      shared,
+      LOGIN,
+      `on_store_failure: ${mode}, critical: true`,
+    );
+    expect(send()).toBe('900');
+    shared.isDown = true;
+    vi.advanceTimersByTime(5 * MINUTE);
+    expect(send()).toBe('600');
+    vi.advanceTimersByTime(10 * MINUTE);
+    expect([send(), started]).toEqual([afterward, []]);
+  });
+
+  test('a new block holds locally, and then reaches the other replicas with its original end', () => {
+    const shared = new SharedStore();
+    const [a, b] = [
+      createReplica(shared, LOGIN, 'on_store_failure: local'),
+      createReplica(shared, LOGIN),
+    ];
+    shared.isDown = true;
+    expect(a.sendMany(3)).toEqual(['OK', 'OK', '900']);
+    vi.advanceTimersByTime(2 * MINUTE);
+    expect(a.send()).toBe('780');
+    shared.isDown = false;
+    expect([a.send(), b.send()]).toEqual(['780', 'OK']);
+    vi.advanceTimersByTime(1000);
+    expect([a.send(), b.send(), a.started.length]).toEqual(['779', '779', 1]);
+    expect(vi.getTimerCount()).toBe(0);
+  });
+
+  test('a block that rests on an estimated count ends with the outage', () => {
+    const shared = new SharedStore();
+    const { send, sendMany } = createReplica(shared, LOGIN, 'on_store_failure: local', {
+      isFallbackScaled: true,
+    });
+    shared.isDown = true;
+    sendMany(3);
+    vi.advanceTimersByTime(2 * MINUTE);
+    expect(send()).toBe('780');
+    shared.isDown = false;
+    vi.advanceTimersByTime(1000);
+    expect(send()).toBe('OK');
+  });
+
+  test("the charge leaves half of the caller's time unused after a failed read", () => {
+    const shared = new SharedStore();
+    shared.isDown = true;
+    createReplica(shared, LOGIN).world.ask('user=ann', { deadlineMs: Date.now() + 8 });
+    expect(shared.lastDeadlineMs).toBe(Date.now() + 4);
+  });
+});
+
+describe('KnownBlocks', () => {
+  const createBlock = () => ({ endsAt: Date.now() + MINUTE, retryAt: 0, seenAt: 0 });
+
+  test.each([
+    ['blocks', KNOWN_BLOCKS_MAX + 1, 0, 101],
+    ['characters', 5, 900_000, 1],
+  ])('forgets the oldest beyond its maximum of %s', (_, count, length, forgotten) => {
+    const known = new KnownBlocks({ store: new SharedStore(), monotonicNow: Date.now });
+    const formatKey = (index: number): string => String(index).padEnd(length);
+    for (let index = 0; index < count; index += 1) known.remember(formatKey(index), createBlock());
+    const isKnown = (index: number): boolean => known.find(formatKey(index), Date.now()) !== null;
+    expect([0, forgotten - 1, forgotten].map(isKnown)).toEqual([false, false, true]);
+  });
+
+  test('stores blocks in batches, and gives up on those that have ended', () => {
+    const store = new SharedStore();
+    const known = new KnownBlocks({ store, monotonicNow: Date.now });
+    const add = (key: string): void => {
+      known.remember(key, createBlock());
+      known.storeLater(key);
+    };
+    store.isDown = true;
+    add('ended');
+    vi.advanceTimersByTime(2 * MINUTE);
+    expect(vi.getTimerCount()).toBe(0);
+    Object.assign(store, { isDown: false, calls: 0 });
+    for (let index = 0; index <= RETRY_BATCH_MAX; index += 1) add(`key${index}`);
+    vi.advanceTimersByTime(1000);
+    expect([store.calls, store.keyCount]).toEqual([2, RETRY_BATCH_MAX + 1]);
+  });
+});
+
+test('the stored key of a block stays the same across releases', () => {
+  const rules = compileDomain('d', [{ key: 'user', limit: '2/minute' }], {
+    keyFormat: createExactKeyFormat('weir:'),
+  });
+  const [check] = rules.matchEach(testDescriptor('user=ann')) as [Check];
+  const keys = [false, true].map((isGlobalShadowMode) =>
+    buildBlockKey(check, { sharedKeyPrefix: 'weir:', isGlobalShadowMode }),
+  );
+  expect(keys).toEqual(['weir:block,m,m1:d,4:user=ann', 'weir:shadow-block,m,m1:d,4:user=ann']);
+});

@@ -1,0 +1,213 @@
+/** `warn_near` sends one event and one client-visible header per counter and window, whichever replica gets a call. */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { Redis } from 'ioredis';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import type { RateLimitResponse } from '../../src/core/verdict/response.ts';
+import { MemoryCounterStore } from '../../src/counters/memory/memory-counter-store.ts';
+import type { CounterStore } from '../../src/limiter/counter-store.ts';
+import { NearWarnings } from '../../src/limiter/near-warnings.ts';
+import { startAdminReplica, startOwnRedis } from '../support/admin-replica.ts';
+import { parseTestDescriptors } from '../support/limits-text.ts';
+import { testDescriptor } from '../support/rules.ts';
+import { until } from '../support/waiting.ts';
+import { ensureTimeInWindow } from '../support/window.ts';
+import { createWorld, type World } from './world.ts';
+
+const LIMITS = `domain: near
+descriptors:
+  - key: customer
+    rate_limit: { name: daily, unit: day, requests_per_unit: 10, warn_near: true }
+  - key: tokens
+    rate_limit: { name: tokens, unit: day, requests_per_unit: 10000, warn_near: true }
+  - key: bucket
+    rate_limit: { name: bucket, unit: minute, requests_per_unit: 60, algorithm: token_bucket, burst: 10, warn_near: true }
+  - key: sliding
+    rate_limit: { unit: day, requests_per_unit: 10000, algorithm: sliding_window, warn_near: true }
+  - key: all
+    charge: all
+    rate_limit: { unit: day, requests_per_unit: 100, algorithm: sliding_window, warn_near: true }
+  - key: plan
+    rate_limit: { unit: day, requests_per_unit: 100, plans: { small: 30 }, warn_near: true }
+  - key: one
+    rate_limit: { unit: day, requests_per_unit: 1, warn_near: true }
+  - key: hidden
+    rate_limit: { unit: day, requests_per_unit: 10, warn_near: true, hidden: true }
+  - key: ip
+    rate_limit: { unit: day, requests_per_unit: 0 }
+`;
+
+/** Two limiters that share a store and a clock, and take turns in the given order. */
+function createReplicas(order: readonly number[]) {
+  const state = { now: 7_200_000, events: 0, headers: 0, storeCalls: 0 };
+  const shared = new MemoryCounterStore({ now: () => state.now });
+  const store: Pick<CounterStore, 'charge'> = {
+    charge: (groups, listener) => {
+      state.storeCalls += 1;
+      shared.charge(groups, listener);
+    },
+  };
+  const options = { keyPrefix: '', wallNow: () => state.now, onNear: () => (state.events += 1) };
+  const worlds = [0, 1].map(() =>
+    createWorld(parseTestDescriptors(LIMITS), { store, nearWarnings: new NearWarnings(options) }),
+  );
+  let turn = 0;
+  /** A call whose response Envoy discards. A negative cost is a refund. */
+  const pay = (key: string, cost: number): RateLimitResponse => {
+    const world = worlds[order[turn++ % order.length] as number] as World;
+    const terms = { hitsAddend: Math.abs(cost), isNegativeHits: cost < 0 };
+    return world.ask('', { descriptors: [testDescriptor(`${key}=a`, terms)] }) as RateLimitResponse;
+  };
+  const request = (key: string, cost = 1): void => {
+    if (pay(key, cost).responseHeaders?.some((header) => header.key === 'x-ratelimit-near'))
+      state.headers += 1;
+  };
+  return { state, request, pay };
+}
+
+describe.each([[[0]], [[0, 1]], [[0, 0, 1]], [[0, 1, 1, 0]]])(
+  'replicas in the order %j',
+  (order) => {
+    test.each([
+      ['one hit per request', 'customer', 1, null, 12],
+      ['a limit of 1', 'one', 1, null, 3],
+      ['pay afterwards', 'tokens', 0, 1000, 13],
+      ['a payment that exceeds the limit', 'tokens', 0, 7000, 4],
+      ['reserve and refund', 'sliding', 2000, -1900, 90],
+      ['charge: all', 'all', 1, null, 110],
+      ['charge: all with payments of one hit', 'all', 0, 1, 110],
+      ['charge: all with a first cost of one hit', 'all', 1, 20, 7],
+      ['the prompt reaches the threshold', 'all', 20, 10, 5],
+      ['the completion reaches the threshold', 'all', 10, 20, 5],
+    ])('%s', (_, key, first, afterwards, times) => {
+      const { state, request, pay } = createReplicas(order);
+      for (let i = 0; i < times; i += 1) {
+        request(key, first);
+        if (afterwards !== null) pay(key, afterwards);
+      }
+      expect(state).toMatchObject({ events: 1, headers: 1 });
+    });
+
+    test('a bucket that stays near its limit warns once per window length', () => {
+      const { state, request } = createReplicas(order);
+      state.now += 50_000;
+      for (let i = 0; i < 8; i += 1) request('bucket');
+      const headersAfter = (seconds: number): number => {
+        for (let i = 0; i < seconds; i += 1) {
+          state.now += 1000;
+          request('bucket');
+        }
+        return state.headers;
+      };
+      expect([15, 44, 4].map(headersAfter)).toEqual([1, 1, 2]);
+      expect(state.events).toBe(2);
+    });
+
+    test('the next fixed window warns again', () => {
+      const { state, request } = createReplicas(order);
+      for (const now of [86_399_999, 86_400_000]) {
+        state.now = now;
+        for (const cost of [8, 1, 1]) request('customer', cost);
+      }
+      expect(state).toMatchObject({ events: 2, headers: 2 });
+    });
+  },
+);
+
+test('a hidden limit has the event but no header', () => {
+  const { state, request } = createReplicas([0]);
+  request('hidden', 8);
+  expect(state).toMatchObject({ events: 1, headers: 0 });
+});
+
+test('each replica makes one extra store call, and none below the threshold', () => {
+  const { state, request } = createReplicas([0, 1]);
+  for (let i = 0; i < 7; i += 1) request('customer');
+  expect(state.storeCalls).toBe(7);
+  for (let i = 0; i < 10; i += 1) request('customer');
+  expect(state.storeCalls).toBe(17 + 2);
+});
+
+test('if the store cannot serve a marker, the response is sent and the replica warns once', () => {
+  const memory = new MemoryCounterStore({ now: () => 0 });
+  const store: Pick<CounterStore, 'charge'> = {
+    charge: (groups, listener) => {
+      const [group] = groups;
+      if (!group?.charges[0]?.key.startsWith('near,')) return memory.charge(groups, listener);
+      group.failure = { code: 'timeout', text: 'timed out' };
+      return listener.onComplete(groups);
+    },
+  };
+  const nearWarnings = new NearWarnings({ keyPrefix: '', wallNow: () => 0, onNear: () => {} });
+  const world = createWorld(parseTestDescriptors(LIMITS), { store, nearWarnings });
+  const headers = [8, 1].map(
+    (hitsAddend) => (world.ask('customer=a', { hitsAddend }) as RateLimitResponse).responseHeaders,
+  );
+  expect(headers).toEqual([[{ key: 'x-ratelimit-near', value: 'daily' }], null]);
+});
+
+test('two replicas with Redis record every warning once', async () => {
+  await ensureTimeInWindow(86_400, 30);
+  const { port } = await startOwnRedis();
+  const env = { EVENTS_STREAM: 'ev', CACHE_KEY_PREFIX: 'test:', LOG_LEVEL: 'error' };
+  const start = () => startAdminReplica({ files: { 'near.yaml': LIMITS }, redisPort: port, env });
+  const replicas = [await start(), await start()] as const;
+  const redis = new Redis(port, '127.0.0.1');
+  onTestFinished(() => redis.disconnect());
+  let turn = 0;
+  /** Returns whether the response has the header. */
+  const send = async (key: string, value: string, hitsAddend: number): Promise<boolean> => {
+    const descriptors = [{ entries: [{ key, value }], hitsAddend }];
+    const replica = replicas[turn++ % 2 === 0 ? 0 : 1];
+    return (await replica.json(JSON.stringify({ domain: 'near', descriptors }))).body.includes(
+      'x-ratelimit-near',
+    );
+  };
+  const countHeaders = async (
+    key: string,
+    value: string,
+    costs: readonly number[],
+  ): Promise<number> => {
+    let headers = 0;
+    for (const cost of costs) headers += Number(await send(key, value, cost));
+    return headers;
+  };
+
+  const customers = Array.from({ length: 40 }, (_, index) => `c${index}`);
+  // Both calls of a customer are in flight together, one at each replica.
+  const burst = await Promise.all(
+    customers.flatMap((name) => [send('customer', name, 8), send('customer', name, 1)]),
+  );
+  expect(burst.filter(Boolean)).toHaveLength(40);
+  for (let ip = 1; ip <= 10; ip += 1) await send('ip', String(ip), 1);
+  expect(await countHeaders('customer', 'lone', [8, 1, 1])).toBe(1);
+  expect(await countHeaders('bucket', 'a', [8, 1, 1])).toBe(1);
+
+  expect(await countHeaders('plan', 'x', [25])).toBe(0);
+  const table = join(replicas[0].directory, '.plans.csv');
+  writeFileSync(table, 'plan=x,small\n');
+  const [code] = await replicas[0].weir(
+    'override',
+    'import',
+    'near',
+    table,
+    '--reason',
+    'downgrade',
+  );
+  expect(code).toBe(0);
+  for (const { explain } of replicas) {
+    await until(
+      () => explain('plan=x', 'near'),
+      (text) => text.includes('30/day'),
+    );
+  }
+  expect(await countHeaders('plan', 'x', [1, 1, 1, 1, 1, 1])).toBe(1);
+
+  const countEvents = async (): Promise<number> => {
+    const entries = await redis.xrange('ev:abuse', '-', '+');
+    return entries.filter(([, fields]) => fields.includes('near-limit')).length;
+  };
+  expect(await until(countEvents, (count) => count >= 43)).toBe(43);
+  const markers = await redis.keys('*near,first*');
+  expect(markers.filter((key) => key.startsWith('test:'))).toHaveLength(43);
+});

@@ -1,0 +1,51 @@
+/** `suggest` and `warn_near` report a counter once per window when it crosses a threshold. */
+import { expect, test } from 'vitest';
+import { AbuseMonitor } from '../../src/core/events/abuse-monitor.ts';
+import type { NewEvent } from '../../src/core/events/event.ts';
+import { startAdminReplica } from '../support/admin-replica.ts';
+
+const FILES = {
+  'shop.yaml': `domain: shop
+descriptors:
+  - key: user
+    shadow_mode: true
+    rate_limit: { unit: day, requests_per_unit: 10, suggest: true }
+  - key: customer
+    rate_limit: { name: daily, unit: day, requests_per_unit: 5, warn_near: true }
+`,
+};
+
+test('counts the keys that each candidate limit would have rejected', async () => {
+  const { check, metrics } = await startAdminReplica({ files: FILES });
+  const requestCounts = { ann: 1, bob: 3, eve: 12 };
+  for (const [user, times] of Object.entries(requestCounts)) {
+    for (let i = 0; i < times; i += 1) await check('user', user);
+  }
+  const page = await metrics();
+  const countBeyond = (number: number): number => {
+    const labels = `domain="shop",rule="user",limit="10/day",number="${number}"`;
+    return Number(page.split(`weir_limit_beyond_total{${labels}} `)[1]?.split('\n')[0]);
+  };
+  expect([0, 1, 2, 3, 5, 10, 15, 100].map(countBeyond)).toEqual([3, 2, 2, 1, 1, 1, 0, 0]);
+});
+
+test('warns a client once when it has used most of a limit', async () => {
+  const { check, getClientResponse, metrics } = await startAdminReplica({ files: FILES });
+  await check('customer', 'acme', 3);
+  const next = () => getClientResponse([[{ key: 'customer', value: 'acme' }]]);
+  expect([await next(), await next()]).toEqual([['x-ratelimit-near: daily'], []]);
+  expect(await metrics()).toContain(
+    'weir_limit_near_total{domain="shop",rule="customer",limit="5/day"} 1',
+  );
+});
+
+test('near-limit events are exempt from the rate limit on abuse events', () => {
+  const events: NewEvent[] = [];
+  const watch = new AbuseMonitor((event) => events.push(event));
+  const counter = { key: 'd4:shop', limit: { capacity: 5 }, rule: { path: 'customer' } };
+  for (let i = 0; i < 9; i += 1) watch.recordNearLimit('shop', counter);
+  const details = { domain: 'shop', rule: 'customer', key: 'd4:shop', limit: 5, leftOut: 0 };
+  expect(events).toEqual(
+    Array.from({ length: 9 }, () => ({ kind: 'abuse', name: 'near-limit', details })),
+  );
+});

@@ -1,0 +1,81 @@
+/** What `keep_periods` records for calls that test/combinations does not generate. */
+import { expect, test } from 'vitest';
+import { MemoryCounterStore } from '../../src/counters/memory/memory-counter-store.ts';
+import type { ChargeGroup, ChargeListener } from '../../src/limiter/counter-store.ts';
+import type { LimiterOptions } from '../../src/limiter/limiter.ts';
+import { UsageRecorder } from '../../src/limiter/usage-recorder.ts';
+import { parseTestDescriptors } from '../support/limits-text.ts';
+import { createWorld } from './world.ts';
+
+const RULES = parseTestDescriptors(`
+domain: d
+descriptors:
+  - { key: kept, rate_limit: { unit: hour, requests_per_unit: 2, keep_periods: 1 } }
+  - { key: locked, rate_limit: { unit: minute, requests_per_unit: 1, keep_periods: 1, block_for: 1h } }
+  - { key: plain, rate_limit: { unit: hour, requests_per_unit: 2 } }
+`);
+/** The world's clock starts at 7200 s. */
+const WORLD_START_MS = 7_200_000;
+
+function setUp(options: Partial<LimiterOptions> = {}, hostMs = WORLD_START_MS) {
+  const memory = new MemoryCounterStore({ now: () => WORLD_START_MS });
+  const counts: Record<string, number> = {};
+  const charge = (groups: readonly ChargeGroup[], listener: ChargeListener): void => {
+    memory.charge(groups, listener);
+    for (const { key, after } of groups.flatMap(({ charges }) => charges)) counts[key] = after;
+  };
+  const usageRecorder = new UsageRecorder({
+    store: { charge },
+    keyPrefix: '',
+    wallNow: () => hostMs,
+  });
+  return { counts, world: createWorld(RULES, { usageRecorder, ...options }) };
+}
+
+test('writes nothing for a limit without keep_periods', () => {
+  const { world, counts } = setUp();
+  world.ask('plain=a');
+  expect([counts, world.charged()]).toEqual([{}, 1]);
+});
+
+test("names the period by the store's clock if the host's clock is behind", () => {
+  const { world, counts } = setUp({}, WORLD_START_MS - 5000);
+  for (let request = 0; request < 3; request++) world.ask('kept=a');
+  expect(counts).toEqual({
+    'usage,allowed,7200,h1:d,4:kept=a': 2,
+    'usage,rejected,7200,h1:d,4:kept=a': 1,
+  });
+});
+
+test('records the attempts during a block in the current period, not in the one in which the block ends', () => {
+  const { world, counts } = setUp();
+  for (let request = 0; request < 4; request++) world.ask('locked=a');
+  expect(counts).toEqual({
+    'usage,allowed,7200,m1:d,6:locked=a': 1,
+    'usage,rejected,7200,m1:d,6:locked=a': 3,
+  });
+});
+
+test('records a retry with an idempotency key once', () => {
+  const { world, counts } = setUp();
+  for (const requestId of ['1', '1', '2', '3', '3']) world.ask('kept=a', { requestId });
+  expect(Object.values(counts)).toEqual([2, 1]);
+});
+
+test('records the rejections that the listener replays during overload', () => {
+  const { world, counts } = setUp({ pressure: { isActive: true } });
+  world.ask('kept=a', { hitsAddend: 2 });
+  const response = world.ask('kept=a');
+  const policy = 'kind' in response ? undefined : response.repeatPolicy;
+  if (typeof policy === 'object') policy.onReused(40);
+  expect(Object.values(counts)).toEqual([2, 41]);
+});
+
+test.each([
+  ['unlimited: true', 'unlimited'],
+  ['unit: day, requests_per_unit: 1, quota: leased', 'quota: leased'],
+  ['unit: day, requests_per_unit: 1, algorithm: sliding_window', 'algorithm: sliding_window'],
+])('a limits file cannot combine keep_periods with %s', (keys, other) => {
+  const text = `domain: d\ndescriptors: [{ key: k, value: v, rate_limit: { ${keys}, keep_periods: 1 } }]`;
+  expect(() => parseTestDescriptors(text)).toThrow(`keep_periods cannot be combined with ${other}`);
+});

@@ -1,0 +1,154 @@
+/**
+ * Option combinations that Grafana accepts but ignores or misrenders. Each comment names the function in Grafana's source
+ * that the rule comes from.
+ */
+import { readdirSync, readFileSync } from 'node:fs';
+import { expect, test } from 'vitest';
+
+interface FieldConfig {
+  readonly unit?: string;
+  readonly min?: number;
+  readonly max?: number;
+  readonly displayName?: string;
+  readonly color?: { readonly mode: string };
+  readonly thresholds?: { readonly steps: readonly { readonly value: number | null }[] };
+  readonly mappings?: readonly object[];
+  readonly custom?: {
+    readonly axisSoftMax?: number;
+    readonly showPoints?: string;
+    readonly stacking?: { readonly mode: string };
+    readonly scaleDistribution?: { readonly type: string };
+    readonly thresholdsStyle?: { readonly mode: string };
+  };
+}
+
+interface Panel {
+  readonly type: string;
+  readonly title: string;
+  readonly panels?: readonly Panel[];
+  readonly targets: readonly { readonly expr: string; readonly legendFormat?: string }[];
+  readonly fieldConfig: {
+    readonly defaults: FieldConfig;
+    readonly overrides: readonly { readonly matcher: { readonly options: string } }[];
+  };
+  readonly options: { readonly sortBy?: readonly { readonly displayName: string }[] };
+  readonly transformations: readonly {
+    readonly id: string;
+    readonly options: {
+      readonly renameByName?: Record<string, string>;
+      readonly excludeByName?: Record<string, boolean>;
+    };
+  }[];
+}
+
+interface Dashboard {
+  readonly panels: readonly Panel[];
+  readonly annotations: { readonly list: readonly { readonly expr: string }[] };
+}
+
+const DIRECTORY = new URL('../../monitoring/grafana/dashboards/', import.meta.url);
+const dashboards = readdirSync(DIRECTORY).map(
+  (file) => JSON.parse(readFileSync(new URL(file, DIRECTORY), 'utf8')) as Dashboard,
+);
+const panels = dashboards.flatMap((dashboard) =>
+  dashboard.panels.flatMap((panel) => (panel.type === 'row' ? (panel.panels ?? []) : [panel])),
+);
+
+/** Returns the panels of these types whose defaults match, and throws if there are none. */
+function findPanels(types: readonly string[], matches = (_defaults: FieldConfig) => true) {
+  const found = panels
+    .filter(({ type, fieldConfig }) => types.includes(type) && matches(fieldConfig.defaults))
+    .map((panel) => ({ ...panel, defaults: panel.fieldConfig.defaults }));
+  if (found.length === 0) throw new Error(`no ${types.join(' or ')} panel matches`);
+  return found;
+}
+
+const findTopThreshold = ({ thresholds }: FieldConfig) => thresholds?.steps.at(-1)?.value ?? null;
+const isLogarithmic = ({ custom }: FieldConfig) => custom?.scaleDistribution?.type === 'log';
+
+// prepareTimelineFields replaces the values with threshold labels such as "< 1", so no mapping matches.
+test('a state timeline with value mappings is not colored by thresholds', () => {
+  for (const { title, defaults } of findPanels(['state-timeline'])) {
+    expect(defaults.mappings, title).not.toHaveLength(0);
+    expect(defaults.color?.mode, title).toBe('fixed');
+  }
+});
+
+// createNoValuesFieldDisplay colors "No data" with the base threshold: green or red, though nothing is known.
+test('missing data has a neutral color', () => {
+  for (const { title, defaults } of findPanels(['stat', 'bargauge'])) {
+    expect(defaults.mappings, title).toMatchObject([
+      { type: 'special', options: { match: 'null+nan', result: { color: 'text' } } },
+    ]);
+  }
+});
+
+// clearNameForSingleSeries drops the legend of a single bar unless the field has a display name.
+test('a bar gauge labels its bar when there is only one', () => {
+  for (const { title, defaults, targets } of findPanels(['bargauge'])) {
+    const label = /^\{\{(\w+)\}\}$/.exec(targets[0]?.legendFormat ?? '')?.[1];
+    expect(defaults.displayName, title).toBe(`\${__field.labels.${label}}`);
+  }
+});
+
+// UPlotScaleBuilder fits the axis to the data, not to the thresholds, and ignores a soft maximum on a logarithmic scale.
+test('threshold lines are inside the axis range while the service is healthy', () => {
+  const withThresholds = findPanels(['timeseries'], (config) => findTopThreshold(config) !== null);
+  for (const { title, defaults, targets } of withThresholds) {
+    const threshold = findTopThreshold(defaults) as number;
+    expect(defaults.custom?.thresholdsStyle?.mode, title).toBe('dashed');
+    if (isLogarithmic(defaults)) expect(targets.at(-1)?.expr, title).toBe(`vector(${threshold})`);
+    else expect(defaults.custom?.axisSoftMax, title).toBeGreaterThan(threshold);
+  }
+});
+
+// UPlotScaleBuilder gives a series that is constantly 0 the range 0 to 100, which is 10000% in this unit.
+test('a percentage axis has a maximum', () => {
+  const percentages = findPanels(['timeseries'], ({ unit }) => unit === 'percentunit');
+  for (const { title, defaults } of percentages) {
+    expect(defaults.max ?? defaults.custom?.axisSoftMax, title).toBeDefined();
+  }
+});
+
+// UPlotScaleBuilder starts the axis near the lowest value, which cuts off the bottom band.
+test('a stacked chart starts at 0', () => {
+  const stacked = findPanels(['timeseries'], ({ custom }) => custom?.stacking?.mode === 'normal');
+  for (const { title, defaults } of stacked) expect(defaults.min, title).toBe(0);
+});
+
+// preparePlotConfigBuilder draws a sample between two gaps only in this mode. topk and `> 0` produce such samples.
+test('isolated samples are drawn', () => {
+  for (const { title, defaults } of findPanels(['timeseries'])) {
+    expect(defaults.custom?.showPoints, title).toBe('auto');
+  }
+});
+
+// getDisplayProcessor formats a string as a number if its field has a unit, so the label "007" becomes 7.
+test('the label columns of a table have no unit', () => {
+  for (const { title, defaults } of findPanels(['table'])) {
+    expect(defaults.unit, title).toBeUndefined();
+  }
+});
+
+// applyFieldOverrides runs after the transformations, and silently skips a name that matches no field.
+test('table overrides and sorting name visible columns', () => {
+  for (const { title, fieldConfig, options, transformations } of findPanels(['table'])) {
+    const organize = transformations.find(({ id }) => id === 'organize')?.options;
+    const visible = Object.entries(organize?.renameByName ?? {})
+      .filter(([field]) => organize?.excludeByName?.[field] !== true)
+      .map(([, name]) => name);
+    const overridden = fieldConfig.overrides.map(({ matcher }) => matcher.options);
+    expect(overridden, title).toEqual(visible);
+    for (const { displayName } of options.sortBy ?? [])
+      expect(visible, title).toContain(displayName);
+  }
+});
+
+// An annotation's `step` is only a minimum. On a long time range, a fixed window misses the changes between two steps.
+test('annotation windows grow with the step', () => {
+  const expressions = dashboards.flatMap(({ annotations }) =>
+    annotations.list.map(({ expr }) => expr),
+  );
+  expect(expressions).not.toHaveLength(0);
+  expect(expressions.filter((expr) => !expr.includes('[$__rate_interval]'))).toEqual([]);
+});

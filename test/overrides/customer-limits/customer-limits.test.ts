@@ -1,0 +1,211 @@
+/** Customer limits across replicas: imported at one, enforced at all. */
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Redis } from 'ioredis';
+import { expect, onTestFinished, test } from 'vitest';
+import { startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
+import { until } from '../../support/child.ts';
+
+const FILES = {
+  'shop.yaml': `domain: shop
+descriptors:
+  - key: customer
+    rate_limit: { unit: day, requests_per_unit: 1, plans: { business: 3 } }
+    descriptors:
+      - { key: path, rate_limit: { unit: day, requests_per_unit: 1 } }
+  - key: member
+    rate_limit: { unit: month, starts_on: since, requests_per_unit: 1 }
+  - key: two
+    rate_limits:
+      - { unit: minute, requests_per_unit: 5, name: quick }
+      - { unit: day, requests_per_unit: 1, name: slow }
+`,
+};
+const REASON = ['--reason', 'plans of December'];
+
+function writeTable(text: string): string {
+  const directory = mkdtempSync(join(tmpdir(), 'weir-table-'));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const path = join(directory, 'plans.csv');
+  writeFileSync(path, text);
+  return path;
+}
+
+/** Returns how many of ten requests are allowed. */
+async function countAllowed(
+  replica: Awaited<ReturnType<typeof startAdminReplica>>,
+  key: string,
+  value: string,
+) {
+  let count = 0;
+  for (let i = 0; i < 10; i += 1) if ((await replica.check(key, value)) === 200) count += 1;
+  return count;
+}
+
+test('applies an import at all replicas, including later ones and during a Redis outage', async () => {
+  const redis = await startOwnRedis();
+  const start = () => startAdminReplica({ files: FILES, redisPort: redis.port });
+  const [first, second] = await Promise.all([start(), start()]);
+  const path = writeTable(
+    'customer=acme,business\ncustomer=globex,5/day\n"customer=x,path=/a",4\ntwo=1,slow=2/day\n',
+  );
+  const load = (...args: string[]) =>
+    first.weir('override', 'import', 'shop', path, ...REASON, ...args);
+  expect(await load('--dry-run')).toEqual([
+    0,
+    '4 limits: 4 new, 0 changed, 0 unchanged, 0 removed',
+    'nothing was changed',
+  ]);
+  expect(await load()).toEqual([0, '4 limits: 4 new, 0 changed, 0 unchanged, 0 removed']);
+  await until(
+    () => second.explain('customer=globex'),
+    (text) => text.includes('override: 5/day'),
+  );
+  expect(await countAllowed(second, 'customer', 'acme')).toBe(3);
+  expect(await countAllowed(second, 'customer', 'globex')).toBe(5);
+  expect(await countAllowed(second, 'customer', 'else')).toBe(1);
+  expect(await countAllowed(second, 'two', '1')).toBe(2);
+  // A temporary override scales customer limits too.
+  await first.weir('override', 'set', 'shop', 'customer', '--scale', '2', ...REASON);
+  await until(
+    () => second.explain('customer=globex'),
+    (text) => text.includes('override: 10/day'),
+  );
+  const later = await start();
+  expect(await later.explain('customer=acme')).toContain('override: 6/day');
+
+  const runWithStanding = (command: string, ...args: string[]) =>
+    first.weir('override', command, '--standing', 'shop', ...args);
+  expect(await runWithStanding('list', 'customer=acme')).toEqual([0, 'customer=acme,business']);
+  expect(await runWithStanding('clear', 'customer=acme', ...REASON)).toEqual([
+    0,
+    'customer=acme: the limits file applies again',
+    'customer: 1/day instead of 3/day',
+  ]);
+  expect(await runWithStanding('set', 'customer=new', '--limit', '7', ...REASON)).toEqual([
+    0,
+    'customer=new: 7, until it is cleared',
+    'customer: 7/day instead of 1/day',
+  ]);
+  expect(await runWithStanding('clear', 'customer=acme', ...REASON)).toEqual([
+    1,
+    "weir: nothing to clear: 'customer=acme' has no customer limit",
+  ]);
+  await runWithStanding('set', 'member=m', '--limit', 'starts_on 15', ...REASON);
+  // The descriptor may include the billing day, as requests do.
+  expect(await runWithStanding('list', 'member=m,since=3')).toEqual([0, 'member=m,starts_on 15']);
+  await runWithStanding('clear', 'member=m', ...REASON);
+  writeFileSync(path, 'customer=globex,6/day\n');
+  expect(await load()).toEqual([
+    0,
+    '1 limit: 0 new, 1 changed, 0 unchanged, 0 removed',
+    'kept 3 limits not in the file: use --replace to remove them',
+  ]);
+  expect(await load('--replace')).toEqual([0, '1 limit: 0 new, 0 changed, 1 unchanged, 3 removed']);
+  expect(await runWithStanding('list')).toEqual([0, 'customer=globex,6/day']);
+  for (const replica of [first, second, later]) {
+    await until(
+      () => replica.explain('customer=globex'),
+      (text) => text.includes('override: 12/day'),
+    );
+  }
+  const redo = await load('--replace', '--dry-run');
+  expect(redo).toEqual([
+    0,
+    '1 limit: 0 new, 0 changed, 1 unchanged, 0 removed',
+    'nothing was changed',
+  ]);
+  // Redis loses its data, as after a restart.
+  const client = new Redis(redis.port, '127.0.0.1');
+  await client.flushall();
+  client.disconnect();
+  await until(
+    () => runWithStanding('list'),
+    ([, line]) => line === 'customer=globex,6/day',
+  );
+  await redis.stop();
+  expect((await second.explain('customer=globex')).includes('override: 12/day')).toBe(true);
+  expect((await load())[0]).toBe(1);
+});
+
+test('changes nothing if a table has errors, and reports each of them', async () => {
+  const { port: redisPort } = await startOwnRedis();
+  const { weir } = await startAdminReplica({ files: FILES, redisPort });
+  const path = writeTable(
+    'customer=a,5/hour\ncustomer=b,gold\ncustom=c,5\ncustomer=d,5/hr/x\ntwo=1,9/month\ncustomer=e,5\n',
+  );
+  expect(await weir('override', 'import', 'shop', path, ...REASON)).toEqual([
+    1,
+    `${path}, row 1: '5/hour' matches none of the limits of this descriptor: 1/day`,
+    `${path}, row 2: unknown plan 'gold': expected one of business`,
+    `${path}, row 3: 'custom=c' has no limit in the domain 'shop'`,
+    `${path}, row 4: '5/hr/x' matches none of the limits of this descriptor: 1/day`,
+    `${path}, row 5: '9/month' matches none of the limits of this descriptor: quick=5/minute, slow=1/day`,
+    'weir: nothing was changed',
+  ]);
+  expect(await weir('override', 'list', '--standing', 'shop')).toEqual([
+    0,
+    'no customer limits: the limits files apply',
+  ]);
+});
+
+test('keeps customer limits under a rule override, and reports a removed plan', async () => {
+  const { port: redisPort } = await startOwnRedis();
+  const { weir, explain, directory } = await startAdminReplica({ files: FILES, redisPort });
+  const setCustomerLimit = (customer: string, limit: string) =>
+    weir('override', 'set', '--standing', 'shop', customer, '--limit', limit, ...REASON);
+  await setCustomerLimit('customer=acme', '3');
+  await setCustomerLimit('customer=globex', 'business');
+  await until(
+    () => explain('customer=acme'),
+    (text) => text.includes('override: 3/day'),
+  );
+  const set = (target: string, ...args: string[]) =>
+    weir('override', 'set', 'shop', target, ...args, ...REASON);
+  expect((await set('customer', '--limit', '2')).slice(0, 3)).toEqual([
+    0,
+    'customer: 2/day instead of 1/day',
+    'customer limits are not affected: use --scale to change them too',
+  ]);
+  expect(await explain('customer=acme')).toContain('override: 3/day');
+  expect(await explain('customer=else')).toContain('override: 2/day');
+  expect((await set('customer=acme', '--scale', '2', '--dry-run'))[1]).toBe(
+    'customer: 6/day instead of 3/day',
+  );
+  const path = join(directory, 'shop.yaml');
+  writeFileSync(path, FILES['shop.yaml'].replace(/, plans: {.*?}/, ''));
+  await until(
+    () => weir('status'),
+    (lines) =>
+      lines.some((line) =>
+        String(line).includes(
+          "shop: the record of customer=globex no longer matches the limits: unknown plan 'business': the limit has no plans",
+        ),
+      ),
+  );
+});
+
+test('reports that Redis is required, and rejects invalid arguments', async () => {
+  const { weir } = await startAdminReplica({ files: FILES });
+  const path = writeTable('customer=a,5\n');
+  expect(await weir('override', 'import', 'shop', path, ...REASON)).toEqual([
+    1,
+    'weir: customer limits require a direct connection to Redis (no proxy): set the limits in a limits file instead',
+  ]);
+  const misused = [
+    ['import', 'shop', ...REASON],
+    ['import', 'shop', path],
+    ['set', '--standing', 'shop', 'a=1', ...REASON],
+    ['set', '--standing', 'shop', '--limit', '5', ...REASON],
+    ['clear', '--standing', 'shop', '=1', ...REASON],
+  ];
+  const results = await Promise.all(misused.map((args) => weir('override', ...args)));
+  expect(results.map(([code, text]) => [code, text])).toEqual([
+    [2, "weir: missing required argument 'file'"],
+    [2, "weir: required option '--reason <text>' not specified"],
+    [2, 'weir: --standing requires --limit, such as 5000/hour or a plan name'],
+    [2, "weir: --standing requires a descriptor, such as 'customer=acme'"],
+    [2, "weir: invalid descriptor '=1': use key=value,key=value"],
+  ]);
+});

@@ -1,0 +1,38 @@
+import { expect, test } from 'vitest';
+import type { DomainRules } from '../../../src/core/rules/domain-rules.ts';
+import { createLoadListener } from '../../../src/service/monitoring/load-listener.ts';
+import { Logger } from '../../../src/telemetry/logger.ts';
+import { createTestTelemetry } from '../../telemetry/test-telemetry.ts';
+
+test('warns when a load leaves requests without limits', () => {
+  const lines: string[] = [];
+  const write = (line: string): number => lines.push(line.replace(/^time="[^"]*" /, '').trimEnd());
+  const listener = createLoadListener({
+    telemetry: createTestTelemetry().telemetry,
+    logger: new Logger({ level: 'WARN', format: 'text', write, now: () => 0 }),
+    audit: () => {},
+    onLoaded: () => {},
+    failureMode: 'error',
+  });
+  const set = { version: 1, domains: new Map(), brokenDomains: new Set<string>() };
+  const counts = { rules: 0, compiledDomains: 0, durationMs: 1, warnings: [], errors: 0 };
+  listener.loaded(set, { ...counts, files: 1, domains: 1 });
+  expect(lines).toEqual([]);
+  const domains = (...names: string[]) => new Map(names.map((name) => [name, {} as DomainRules]));
+  listener.loaded(
+    { ...set, domains: domains('shop', 'cart') },
+    { ...counts, files: 2, domains: 2 },
+  );
+  listener.loaded(
+    { ...set, domains: domains('shpo', 'cart') },
+    { ...counts, files: 2, domains: 2 },
+  );
+  expect(lines.splice(0)).toEqual([
+    'level=warning msg="domains were removed, so all their requests are allowed" count=1 domains=shop',
+  ]);
+  listener.loaded({ ...set, domains: domains() }, { ...counts, files: 0, domains: 0 });
+  expect(lines).toEqual([
+    'level=warning msg="no limits are loaded, so all requests are allowed" files=0',
+    'level=warning msg="domains were removed, so all their requests are allowed" count=2 domains="shpo, cart"',
+  ]);
+});

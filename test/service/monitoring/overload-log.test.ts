@@ -1,0 +1,23 @@
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import { createOverloadLog } from '../../../src/service/monitoring/overload-log.ts';
+
+beforeEach(() => void vi.useFakeTimers());
+afterEach(() => void vi.useRealTimers());
+
+test('logs a flapping overload once, with the total of shed calls', () => {
+  const lines: unknown[][] = [];
+  const overload = { shedCount: 5 };
+  const onChange = createOverloadLog(overload, { warn: (...line) => lines.push(line) });
+  for (let time = 0; time < 100; time += 1) {
+    onChange(true);
+    overload.shedCount += 2;
+    vi.advanceTimersByTime(50);
+    onChange(false);
+    vi.advanceTimersByTime(50);
+  }
+  expect(lines).toEqual([['overloaded: this process receives more calls than it can handle']]);
+  vi.advanceTimersByTime(10_000);
+  expect(lines.slice(1)).toEqual([['overload ended', { turnedAway: 200 }]]);
+  onChange(true);
+  expect(lines).toHaveLength(3);
+});

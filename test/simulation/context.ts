@@ -1,0 +1,53 @@
+/** The state and callbacks that the components of a run share. */
+import type { LeaseRequest } from '../../src/core/quota/message.ts';
+import type { QuotaOptions } from '../../src/core/quota/options.ts';
+import type { Quota } from '../../src/core/quota/quota.ts';
+import type { Standing } from '../../src/core/raft/cluster-bootstrap.ts';
+import type { NodeId } from '../../src/core/raft/log-entry.ts';
+import type { Message } from '../../src/core/raft/message.ts';
+import type { RaftLimits, RaftOptions } from '../../src/core/raft/options.ts';
+import type { Random } from '../core/quota/support/random.ts';
+import type { LeaseChecks } from './checks/lease-checks.ts';
+import type { LedgerChecks } from './checks/ledger-checks.ts';
+import type { RaftChecks } from './checks/raft-checks.ts';
+import type { EventQueue } from './event-queue.ts';
+import type { Machine } from './machine.ts';
+import type { Network } from './network.ts';
+import type { Replica } from './replica.ts';
+import type { Reply, Voter } from './voter.ts';
+
+export interface SimulationContext {
+  readonly queue: EventQueue;
+  readonly quotaOptions: QuotaOptions;
+  /** The currently configured quotas. */
+  readonly quotas: Map<string, Quota>;
+  readonly network: Network;
+  readonly machines: readonly Machine[];
+  readonly voters: readonly Voter[];
+  readonly replicas: readonly Replica[];
+  readonly raftChecks: RaftChecks;
+  readonly ledgerChecks: LedgerChecks;
+  readonly leaseChecks: LeaseChecks;
+  readonly machineRandom: Random;
+  readonly workRandom: Random;
+  readonly diskRandom: Random;
+  /** True during the calm phase, when demand for the measured resources is high. */
+  readonly isMeasured: boolean;
+  readonly presentReplicas: number;
+  raftOptions(id: NodeId, incarnation: number, limits: RaftLimits): RaftOptions;
+  sendRaft(from: Voter, message: Message): void;
+  /** `receive` gets the voter's wall clock and bootstrap standing. */
+  sendProbe(from: Voter, to: NodeId, receive: (wall: number, standing: Standing) => void): void;
+  sendRequest(
+    from: Machine,
+    voter: number,
+    request: LeaseRequest,
+    receive: (reply: Reply) => void,
+  ): void;
+  /** Called when a leader has applied all committed entries. */
+  elected(voter: Voter): void;
+  /** Called when a replica has returned all of its shares. */
+  hasLeft(replica: Replica): void;
+  /** Stops a voter with a failed disk until its process restarts. */
+  voterFailed(voter: Voter): Promise<void>;
+}

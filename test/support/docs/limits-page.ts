@@ -1,0 +1,103 @@
+/**
+ * Parses the examples in docs/reference/limits.md and docs/guides/recipes.md. An example is a limits file, optionally
+ * preceded by Envoy configuration and followed by requests with their expected results.
+ */
+import { readFileSync } from 'node:fs';
+import { until } from '../child.ts';
+import { ensureTimeInWindow } from '../window.ts';
+
+const read = (path: string): string =>
+  readFileSync(new URL(`../../../${path}`, import.meta.url), 'utf8');
+export const LIMITS_PAGE = read('docs/reference/limits.md');
+export const RECIPES_PAGE = read('docs/guides/recipes.md');
+
+/** One line of an example: a request, at least two spaces, and the result. */
+export interface Outcome {
+  /** A UTC time such as `12:00:59` or `2026-01-31 12:00:59`, or '' if the time does not matter. */
+  readonly time: string;
+  readonly request: string;
+  readonly result: string;
+}
+
+export interface Example {
+  /** The nearest heading above the example. */
+  readonly title: string;
+  readonly limits: string;
+  /** The nearest `routes` or `virtual_hosts` block above the example, or '' if there is none. */
+  readonly envoy: string;
+  readonly outcomes: readonly Outcome[];
+}
+
+const HEADING_OR_BLOCK = /^#+ (.+)$|^```(yaml|text)\n([^]*?)^```$/gm;
+const OUTCOME = /^(?:((?:\d{4}-\d\d-\d\d )?\d\d:\d\d:\d\d) +)?(\S.*?) {2,}(\S.*)$/;
+
+function parseExamples(page: string): Example[] {
+  const examples: Example[] = [];
+  let title = '';
+  let envoy = '';
+  for (const [, heading, kind, text = ''] of page.matchAll(HEADING_OR_BLOCK)) {
+    if (heading !== undefined) title = heading;
+    else if (/^(routes|virtual_hosts):/.test(text)) envoy = text;
+    else if (/^(#.*\n)*domain:/.test(text) && !/^tests:/m.test(text))
+      examples.push({ title, limits: text, envoy, outcomes: [] });
+    else if (kind === 'text') {
+      const last = examples.pop();
+      if (last === undefined) throw new Error(`requests without a limits file: ${text}`);
+      examples.push({ ...last, outcomes: text.trimEnd().split('\n').map(parseOutcome) });
+    }
+  }
+  return examples;
+}
+
+export const listLimitsExamples = (): Example[] => parseExamples(LIMITS_PAGE);
+export const listRecipes = (): Example[] => parseExamples(RECIPES_PAGE);
+
+/** Returns the limits files on a page, ignoring its text blocks. */
+export const readLimitsFiles = (path: string): Pick<Example, 'title' | 'limits'>[] =>
+  parseExamples(read(path).replaceAll(/^```text\n[^]*?^```$/gm, ''));
+
+/** Converts headings to anchors as GitHub does. */
+export function toAnchors(headings: readonly string[]): string[] {
+  const seen = new Map<string, number>();
+  return headings.map((heading) => {
+    const plain = heading.toLowerCase().replaceAll(/[^\p{L}\p{N}\s_-]/gu, '');
+    const anchor = plain.trim().replaceAll(' ', '-');
+    const count = seen.get(anchor) ?? 0;
+    seen.set(anchor, count + 1);
+    return count === 0 ? anchor : `${anchor}-${count}`;
+  });
+}
+
+function parseOutcome(line: string): Outcome {
+  const [, time = '', request, result] = OUTCOME.exec(line) ?? [];
+  if (request === undefined || result === undefined)
+    throw new Error(`invalid example line, expected a request and a result: ${line}`);
+  return { time, request, result };
+}
+
+/** More requests than any example allows. */
+const REQUESTS_MAX = 200;
+
+/** Sends requests until one is rejected, and describes the result in the page's notation. */
+export async function sendUntilRejected(
+  isRejected: () => boolean | Promise<boolean>,
+): Promise<string> {
+  for (let allowed = 0; allowed < REQUESTS_MAX; allowed++) {
+    if (await isRejected()) return allowed === 0 ? 'refused' : `${allowed} pass, then refused`;
+  }
+  return 'all pass';
+}
+
+/** Repeats an example with a per-second limit if its window ended before all requests were sent. */
+export async function runRecipe(
+  { limits }: Pick<Example, 'limits'>,
+  expected: string,
+  isRejected: () => Promise<boolean>,
+): Promise<string> {
+  if (!limits.includes('unit: second')) return sendUntilRejected(isRejected);
+  const attempt = async (): Promise<string> => {
+    await ensureTimeInWindow(1, 0.9);
+    return sendUntilRejected(isRejected);
+  };
+  return until(attempt, (result) => result === expected);
+}

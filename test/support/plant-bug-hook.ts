@@ -1,0 +1,13 @@
+/** Preloaded with `node --import` to plant a bug as a module loads. See planted-bug.ts. */
+import { registerHooks } from 'node:module';
+import { plantBug, type SourceBug } from './planted-bug.ts';
+
+const bug = JSON.parse(process.env['WEIR_TEST_BUG'] ?? '') as SourceBug;
+
+registerHooks({
+  load(url, context, nextLoad) {
+    const loaded = nextLoad(url, context);
+    if (!url.endsWith(bug.file)) return loaded;
+    return { ...loaded, source: plantBug(String(loaded.source), bug) };
+  },
+});

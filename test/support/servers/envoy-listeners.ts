@@ -1,0 +1,37 @@
+/**
+ * Adds listeners to an Envoy bootstrap, and applies the Envoy configuration of the recipes in docs/guides/recipes.md.
+ */
+import { parse } from 'yaml';
+import { type Bootstrap, listHttpFilters } from './envoy-bootstrap.ts';
+
+const FILTER = 'envoy.filters.http.ratelimit';
+
+/** The fields of `HttpConnectionManager` that recipes change. */
+interface HttpConnectionConfig {
+  route_config: { virtual_hosts: { routes: unknown[] }[] };
+  xff_num_trusted_hops?: number;
+}
+export type Listener = Bootstrap['static_resources']['listeners'][number];
+
+export function getConnectionConfig(listener: Listener): HttpConnectionConfig {
+  return listener.filter_chains[0]?.filters[0]?.typed_config as unknown as HttpConnectionConfig;
+}
+
+/** Returns a copy of the listener that uses, and is named after, another rate limit domain. */
+export function cloneListener(domain: string, template: Listener): Listener {
+  const listener = { ...structuredClone(template), name: domain };
+  for (const { name, typed_config } of listHttpFilters(listener)) {
+    if (name === FILTER) typed_config['domain'] = domain;
+  }
+  return listener;
+}
+
+/** Replaces the listener's `routes` or `virtual_hosts`. */
+export function applyRecipe(listener: Listener, envoyYaml: string): void {
+  const { routes, virtual_hosts } = parse(envoyYaml) as Partial<
+    HttpConnectionConfig['route_config'] & { routes: unknown[] }
+  >;
+  const { route_config } = getConnectionConfig(listener);
+  if (virtual_hosts !== undefined) route_config.virtual_hosts = virtual_hosts;
+  else Object.assign(route_config.virtual_hosts[0] as object, { routes });
+}

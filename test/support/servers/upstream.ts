@@ -1,0 +1,45 @@
+/** A minimal application behind Envoy, which responds with 200, its name and the configured headers. */
+import { createServer, type IncomingMessage, type Server } from 'node:http';
+import type { AddressInfo } from 'node:net';
+
+/** Larger than any headers that tests send through Envoy. */
+const HEADER_BYTES_MAX = 4 * 1024 * 1024;
+
+export interface UpstreamOptions {
+  readonly name?: string;
+  /** The response headers, or a function that derives them from the request. */
+  readonly headers?:
+    | Record<string, string>
+    | ((request: IncomingMessage) => Record<string, string>);
+}
+
+export class Upstream {
+  readonly #server: Server;
+  /** The number of requests received. */
+  served = 0;
+
+  private constructor(options: UpstreamOptions) {
+    const { name = 'application', headers = {} } = options;
+    this.#server = createServer({ maxHeaderSize: HEADER_BYTES_MAX }, (request, response) => {
+      this.served++;
+      request.resume();
+      const added = typeof headers === 'function' ? headers(request) : headers;
+      response.writeHead(200, { 'content-type': 'text/plain', ...added }).end(name);
+    });
+  }
+
+  static async start(options: UpstreamOptions = {}): Promise<Upstream> {
+    const upstream = new Upstream(options);
+    await new Promise<void>((resolve) => upstream.#server.listen(0, '127.0.0.1', resolve));
+    return upstream;
+  }
+
+  get port(): number {
+    return (this.#server.address() as AddressInfo).port;
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#server.closeAllConnections();
+    await new Promise((resolve) => this.#server.close(resolve));
+  }
+}
