@@ -27,7 +27,7 @@ interface ReportedClaim {
 
 interface SessionClaims {
   weight: number;
-  /** The latest lease request that was applied. */
+  /** The ID of the latest lease request that was applied. */
   requestId: number;
   readonly resources: Set<string>;
 }
@@ -37,8 +37,8 @@ export class Claims {
   readonly #byResource = new Map<string, ResourceClaims>();
 
   /**
-   * Applies a lease request, unless a later one was applied or a partial one has nothing to build on. Returns the
-   * resources whose demand changed.
+   * Applies a lease request, unless a later request was applied. A partial request (changes only) is ignored until the
+   * session has sent a full request. Returns the resources whose demand changed.
    */
   update(session: SessionId, { id, base, wants, dropped, health }: LeaseRequest): string[] {
     const known = this.#bySession.get(session);
@@ -98,9 +98,7 @@ export class Claims {
     return this.#byResource.get(resource)?.bySession.size ?? 0;
   }
 
-  /**
-   * Counts sessions with nonzero demand. Returns at least 1, which stands for the session that is requesting a share.
-   */
+  /** Counts sessions with nonzero demand. Returns at least 1, so that a session that requests a share always counts. */
   countActiveClaimants(resource: string): number {
     return Math.max(1, this.#byResource.get(resource)?.activeCount ?? 0);
   }

@@ -96,7 +96,8 @@ export interface SetQuota extends Timestamped {
 
 /**
  * Moves the ledger's time back to `ts`, after clocks that were ahead had advanced it. Hits already granted from a count
- * quota still count against the limit. Sessions get new IDs, so that their holders start over in the earlier window.
+ * quota still count against the limit. Sessions get new IDs, so that their holders discard their state and can accept
+ * shares in the earlier window.
  */
 export interface SetTime extends Timestamped {
   readonly kind: 'set-time';

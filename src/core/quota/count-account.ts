@@ -63,7 +63,7 @@ export class CountAccount {
     return computeWindowStart(this.quota, time) <= this.window && this.taken > this.quota.limit;
   }
 
-  /** Whether removing the account would lose no share and no hit of the current window. */
+  /** Whether the account can be removed: it has no shares, and no hits count against the current window. */
   isIdle(time: WallMs): boolean {
     return (
       this.shares.size === 0 &&
@@ -87,8 +87,8 @@ export class CountAccount {
     if (!Number.isSafeInteger(this.totals.granted + added)) this.#resetTotals();
     if (previous === null) this.removeShare(session);
     const { used, returned } = previous ?? { used: 0, returned: 0 };
-    const stamp = { term, generation: nextGeneration };
-    this.shares.set(session, { ...stamp, window: this.window, granted, used, returned });
+    const shareVersion = { term, generation: nextGeneration };
+    this.shares.set(session, { ...shareVersion, window: this.window, granted, used, returned });
     this.taken += added;
     this.totals = { ...this.totals, granted: this.totals.granted + added };
     return { kind: 'shared', generation: nextGeneration, amount: added };

@@ -65,12 +65,16 @@ const SLOT_MS = 250;
 const SLOTS = 16;
 /** The estimate covers at least this many full slots, so that a brief stall does not look like a change in demand. */
 const SLOTS_MIN = 3;
-/** Random (Poisson) arrivals differ by this many standard deviations in less than 1% of all estimates. */
+/**
+ * A difference of more than this many standard deviations counts as a change in demand. Steady random (Poisson) traffic
+ * exceeds it in less than 1% of all estimates.
+ */
 const CHANGE_DEVIATIONS = 3.5;
 
 /**
  * Estimates the demand for a rate quota as the mean since the last significant change. A moving average would either
- * follow a change slowly or report noise, and each share that moves because of noise is unusable on its way.
+ * follow a change slowly or report noise, and noise is costly: while capacity moves from one replica to another,
+ * neither replica can use it.
  */
 export class RateDemand {
   readonly #createdAt: MonotonicMs;
@@ -122,7 +126,7 @@ export class RateDemand {
     let recent = this.#sumHits(SLOTS_MIN - 1);
     for (let slot = SLOTS_MIN; slot < oldest; slot += 1) {
       recent += this.#hits[slot] as number;
-      // Under steady demand, the number of recent hits is binomial with this probability.
+      // Under steady demand, each hit falls in the recent slots with this probability, so `recent` is binomial.
       const ratio = (currentMs + slot * SLOT_MS) / (currentMs + oldest * SLOT_MS);
       const deviations = Math.abs(recent - total * ratio) / Math.sqrt(total * ratio * (1 - ratio));
       if (deviations <= deviationsMax) continue;

@@ -1,8 +1,8 @@
 /**
  * Decides which shares of a rate quota are *fresh*, meaning that their token bucket starts full. Buckets normally start
- * empty, because another replica may just have spent the same burst. A full bucket is safe once no replica has had a
- * share for the burst's refill time. The first share then starts full, so that the first client requests are not
- * rejected.
+ * empty, because another replica may just have spent the same burst. A full bucket is safe once the quota has had no
+ * shares for as long as its burst takes to refill. The first share then starts full, so that the first client requests
+ * are not rejected.
  *
  * This state is not replicated: a new leader assumes that every rate quota was in use. Only one lease response grants
  * the full bucket. If that response is lost, the share starts empty.

@@ -8,7 +8,7 @@
  * still needed.
  *
  * Safety rules:
- * - A session is expired only after its lease deadline, and is never extended afterward.
+ * - The leader ends an unresponsive session only after its lease deadline, and never extends that lease afterward.
  * - A revocation completes when the holder has seen it, or when every lease granted before it has expired. A response
  *   carries the lower share and the extension together, so a holder cannot get one without the other.
  */
@@ -51,15 +51,18 @@ interface RequestContext {
 
 /** Interval for repeating a proposal that was not applied. It is longer than a typical commit. */
 const REPROPOSE_MS = 250;
-/** Planning one resource for 100 replicas takes 0.2 ms and blocks requests. */
+/** Planning (recomputing the shares of) one resource takes 0.2 ms with 100 replicas, and blocks the event loop. */
 const PLANNED_PER_TICK_MAX = 32;
 /** Removing idle resources is not urgent, so the log entries are spread over several ticks. */
 const REMOVED_PER_TICK_MAX = 16;
-/** The interval between lease requests while rate shares may have to move. Moving a share takes three intervals. */
+/**
+ * The interval between lease requests while rate shares may have to move. Moving a share from one holder to another
+ * takes three intervals.
+ */
 const POLL_MS = 400;
-/** The interval while capacity that was just freed is about to be granted again. */
+/** The shorter interval between lease requests while freed capacity is about to be granted to another holder. */
 const RAISE_POLL_MS = 100;
-/** Large groups poll less often, so that the leader receives at most 200 polls per second. */
+/** The polling interval is at least this long per session, so that the leader receives at most 200 polls per second. */
 const POLL_MS_PER_SESSION = 5;
 
 export class Grantor {
@@ -106,7 +109,7 @@ export class Grantor {
     return this.#deadlines.get(session, now);
   }
 
-  /** Returns the commands to propose, in order, before calling `respond`. */
+  /** Returns the commands for a lease request. The caller proposes them in order, and then calls `respond`. */
   receive(request: LeaseRequest, moment: LeaderMoment): Command[] {
     this.#detectClockJump(moment);
     const { at, time } = moment;
@@ -162,7 +165,10 @@ export class Grantor {
     return { kind: 'granted', ...header, session: id, grantedMs, sequence, ...shares };
   }
 
-  /** Returns the commands that are due by time alone. Runs several times per second and may repeat commands. */
+  /**
+   * Returns the commands that need no lease request, such as session expirations. Runs several times per second and may
+   * repeat commands.
+   */
   tick(moment: LeaderMoment): Command[] {
     this.#detectClockJump(moment);
     const { at, time } = moment;
@@ -292,10 +298,11 @@ export class Grantor {
       isLeader: isDecidedAtLeader(remaining, holders) && id === this.#ownSession,
     });
     const shortfall = need - left;
-    // Hits that a client request is waiting for are spent immediately, so they may exceed the chunk (the normal size of
-    // a share).
+    // A grant may exceed the chunk (the normal size of a share) if a client request is waiting for the hits, because
+    // they will not sit unused.
     const needed = chunk > 0 && shortfall <= remaining ? shortfall : 0;
-    // Half a chunk lasts most of a renewal interval. Smaller top-ups would only fill the log.
+    // Top up only once half of the chunk is spent. The other half lasts most of a renewal interval, so earlier top-ups
+    // would only fill the Raft log.
     const refill = !(perSecond > 0) || left * 2 > chunk ? 0 : chunk - left;
     const amount = Math.max(needed, refill);
     if (amount <= 0) return [];
@@ -342,7 +349,10 @@ export class Grantor {
     };
   }
 
-  /** The leader cannot call a holder, so the holder polls while one of its rate shares is contended or just changed. */
+  /**
+   * The leader cannot call a holder, so the holder polls while it competes with other holders for a rate quota, or one
+   * of its rate shares has just changed.
+   */
   #choosePollMs(session: SessionId, { seen }: LeaseRequest): DurationMs {
     const { sessions, accounts } = this.#ledger;
     if (sessions.size === 1) return 0;

@@ -126,14 +126,14 @@ export function isDecidedAtLeader(remaining: number, holders: number): boolean {
 
 interface SentGrant {
   readonly grant: Grant;
-  /** The first response that carried the grant. */
+  /** The serial number of the first response that carried the grant. */
   readonly serial: number;
 }
 
 /**
  * The grants that the leader has sent to one session. A changed grant is repeated in every response until a request
- * shows that the holder has accepted one of them. A partial response thus never extends a lease without every lowered
- * share.
+ * shows that the holder has accepted one of those responses. A partial response (changes only) that extends a lease
+ * thus always includes every lowered share.
  */
 export class SentGrants {
   readonly #sent = new Map<string, SentGrant>();
@@ -144,7 +144,10 @@ export class SentGrants {
     return this.#serial;
   }
 
-  /** Starts a new response. Returns those of the session's `grants` that are `wanted` or changed after response `base`. */
+  /**
+   * Starts a new response. Returns the grants whose resource is in `wanted`, and the grants that changed after the
+   * response with serial number `base`.
+   */
   selectChanges(
     grants: ReadonlyMap<string, Grant>,
     wanted: ReadonlySet<string>,
@@ -161,7 +164,8 @@ export class SentGrants {
     if (this.#sent.size === grants.size) return changes;
     for (const [resource, sent] of this.#sent) {
       if (grants.has(resource)) continue;
-      // Omitting a rate share does not remove it, so an empty share takes its place until the holder has seen that.
+      // A holder keeps a rate share that a partial response omits. To remove the share, send an empty one until the
+      // holder has accepted it.
       const grant: RateGrant = { ...NO_RATE_SHARE, resource };
       const isSent = isEquivalent(sent.grant, grant);
       if (sent.grant.kind === 'count' || (isSent && sent.serial <= base))
@@ -186,7 +190,8 @@ function isEquivalent(sent: Grant, next: Grant): boolean {
     sent.granted === next.granted &&
     sent.free === next.free &&
     sent.isRevoked === next.isRevoked &&
-    // The holder's margin for clock drift is proportional to `endsInMs`, so it must shrink as the window ends.
+    // To allow for clock drift, the holder stops spending early by a fraction of `endsInMs`. Resending the grant
+    // whenever `endsInMs` has halved keeps that margin small.
     next.endsInMs * 2 > sent.endsInMs
   );
 }

@@ -55,8 +55,8 @@ export class HeldCount {
   }
 
   /**
-   * The part of `left` that can be returned to the ledger. The ledger treats reported hits as spent even after a
-   * refund.
+   * The part of `left` that can be returned to the ledger. Hits that were reported as spent and then refunded are
+   * excluded, because the ledger still counts them as spent.
    */
   get returnable(): number {
     return this.#granted - Math.max(this.#spent, this.#reportedSpent) - this.#returned;
@@ -67,7 +67,7 @@ export class HeldCount {
     return this.#free;
   }
 
-  /** The share can be spent until this time, which precedes the window's end despite clock drift. */
+  /** The share can be spent until this time. It is before the window's end, even with the maximum clock drift. */
   get endsAt(): MonotonicMs {
     return this.#endsAt;
   }
@@ -174,7 +174,10 @@ export class HeldCount {
     return this.#spent > this.#reportedSpent || this.#returned !== this.#reportedReturned;
   }
 
-  /** Starts a window with no local history, so the ledger's totals are the complete usage. */
+  /**
+   * Starts a new window from the ledger's totals. They are complete, because this object has spent nothing in that
+   * window.
+   */
   #startWindow({ window, used, returned }: CountGrant): void {
     this.#window = window;
     this.#spent = used;

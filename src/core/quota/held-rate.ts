@@ -1,7 +1,7 @@
 /**
  * This replica's share of a rate quota: a token bucket on the monotonic clock. While a time daemon speeds up or slows
- * down that clock, the rate is off by the same factor. This error is accepted, because a safety margin would cost 10%
- * of every rate quota.
+ * down that clock, the rate is off by the same factor. This inaccuracy is accepted, because allowing for the worst case
+ * would leave 10% of every rate quota unused.
  */
 import type { DurationMs, MonotonicMs } from '../time.ts';
 import type { OverflowAction, RateGrant } from './message.ts';
@@ -50,7 +50,7 @@ export class HeldRate {
     return this.#bucket.rate === 0 && this.#whenInsufficient === 'request-more';
   }
 
-  /** Tokens as of the last use. */
+  /** The tokens in the bucket when it was last used. */
   get left(): number {
     return this.#bucket.tokens;
   }

@@ -1,8 +1,8 @@
 /**
  * The replica's lease logic, one instance per process. The holder spends shares of *resources* (leased counters) in
- * memory while its lease is valid, renews the lease with the Raft leader, and reports usage. The quota ledger knows the
- * holder as a *session*. Without a leader, the holder spends until the lease expires, then returns EXPIRED so that the
- * failure mode decides.
+ * memory while its lease is valid, renews the lease with the Raft leader, and reports usage. The quota ledger records
+ * each run of a holder as a *session*. Without a leader, the holder spends until the lease expires, then returns
+ * EXPIRED so that the failure mode decides.
  *
  * Safety rules:
  * - The lease is measured from when the lease request was sent, and is checked against the monotonic and wall clocks on
@@ -43,8 +43,8 @@ export type { HeldResource };
 /** Number of pending lease requests whose responses are accepted. It exceeds the retries in one renewal interval. */
 const PENDING_REQUESTS_MAX = 8;
 /**
- * Minimum interval between lease requests while client requests depend on the response: on the leader, which needs no
- * network call, and for a resource's first grant.
+ * Minimum interval between lease requests while client requests are waiting for the response. It applies to a
+ * resource's first grant, and to any grant on the leader, where a lease request needs no network call.
  */
 const BLOCKING_REQUEST_INTERVAL_MS = 5;
 
@@ -69,12 +69,15 @@ export class Holder {
   isOnLeader = false;
   #session: SessionId = 0;
   #seen: LedgerVersion = { term: 0, generation: 0 };
-  /** The serial number of the last accepted response, or 0 if the next lease request must be full. */
+  /**
+   * The serial number of the last accepted response, or 0 if the next lease request must be full (list all demand, not
+   * only changes).
+   */
   #base = 0;
   #lastId = 0;
   /** The interval between lease requests that the leader last asked for. */
   #pollMs: DurationMs = Infinity;
-  /** When a lease request last examined all resources, and all rate quotas. */
+  /** When a lease request last examined all resources (`#renewedAt`), and at least all rate quotas (`#polledAt`). */
   #renewedAt: MonotonicMs = -Infinity;
   #polledAt: MonotonicMs = 0;
   #sentAt: MonotonicMs = -Infinity;
@@ -82,7 +85,7 @@ export class Holder {
   #isUrgent = false;
   /** Whether a client request has been waiting for hits since the last lease request. */
   #hasWaiters = false;
-  /** Whether a resource has begun to await its grant since the last lease request. */
+  /** Whether, since the last lease request, a spend failed on a resource for which the leader knows of no demand. */
   #hasNewDemand = false;
   #isLeaving = false;
   #hasLeft = false;
@@ -120,7 +123,8 @@ export class Holder {
 
   /**
    * Starts requesting shares of a resource, or updates its quota. Returns false if too many resources are tracked or
-   * the name is invalid. The leader *borrows* a resource to decide for another replica. Its own resources have priority.
+   * the name is invalid. `isBorrowed` means that the leader tracks the resource only to decide hits for another
+   * replica. Such resources have a lower priority than the leader's own.
    */
   track(resource: string, quota: Quota, now: MonotonicMs, isBorrowed = false): boolean {
     const tracked = this.#tracked.get(resource);
@@ -160,7 +164,7 @@ export class Holder {
     const tracked = held as TrackedResource;
     if (this.#isLeaving || !this.#lease.isValid(now, wall)) {
       this.#recordNeed(tracked, hits);
-      // A clock step ended the lease without the leader's knowledge, so renew immediately.
+      // A clock jump ended the lease without the leader's knowledge, so renew immediately.
       this.#isUrgent ||= this.#session !== 0 && this.#lease.until === -Infinity;
       return SpendResult.EXPIRED;
     }
@@ -237,7 +241,10 @@ export class Holder {
     };
   }
 
-  /** Returns the full form of a request, for a voter other than the one that sent the last accepted response. */
+  /**
+   * Converts a partial request (changes only) to a full request. Only the voter that sent the last accepted response
+   * can apply a partial request.
+   */
   toFullRequest(request: LeaseRequest): LeaseRequest {
     if (request.base === 0) return request;
     return { ...request, base: 0, wants: this.#resources.listWants(false), dropped: [] };
@@ -311,8 +318,8 @@ export class Holder {
   }
 
   /**
-   * Starts a new incarnation if responses stay stale for a full lease, so that the old session's shares cannot be spent
-   * twice.
+   * Starts a new incarnation, and thus a new session, if responses stay stale for a full lease TTL. By then the old
+   * session's lease has expired, so its shares cannot be spent twice.
    */
   #handleStale(now: MonotonicMs): ResponseOutcome {
     if (now - this.#acceptedAt < toGrantorWaitMs(this.#options.ttlMs, this.#options))
@@ -347,7 +354,7 @@ export class Holder {
     this.#isUrgent = true;
   }
 
-  /** Drops this lease request and all earlier ones, whose responses would add nothing. */
+  /** Stops waiting for responses to lease request `id` and all earlier requests. */
   #dropPendingRequests(id: number): void {
     for (const earlier of this.#pendingRequests.keys())
       if (earlier <= id) this.#pendingRequests.delete(earlier);

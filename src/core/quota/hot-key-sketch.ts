@@ -2,7 +2,7 @@
  * Finds hot keys in bounded memory with the Space-Saving sketch (Metwally, Agrawal, El Abbadi, 2005), which has m
  * counters. A new key takes over the smallest counter and inherits its count. After n hits, no count is too low, none
  * is too high by more than n/m, and every key with more than n/m hits has a counter. `decay` halves all counts so that
- * old hits fade. The bounds then apply to the decayed n.
+ * old hits fade. These guarantees then hold with n halved too.
  */
 export interface HotKey {
   readonly key: string;

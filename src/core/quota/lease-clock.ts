@@ -3,8 +3,9 @@
  * paused process. It is measured from when the lease request was *sent*, so it starts earlier here than on the leader
  * that granted it.
  *
- * The monotonic clock may pause while a machine is suspended, so any time the wall clock gains on it counts as elapsed.
- * If the *offset* (wall clock minus monotonic clock) changes by more than `clockJumpMs`, the lease ends.
+ * The monotonic clock may pause while a machine is suspended, so if the wall clock advances further than the monotonic
+ * clock, the difference also counts as elapsed time. If the *offset* (wall clock minus monotonic clock) changes by more
+ * than `clockJumpMs`, the lease ends.
  */
 import type { DurationMs, MonotonicMs, WallMs } from '../time.ts';
 import { type QuotaOptions, toUsableMs } from './options.ts';
@@ -30,8 +31,8 @@ export class LeaseClock {
   #lastOffset = 0;
   #offsetMin = 0;
   /**
-   * Time that the wall clock gained before its last backward step. It is kept so that the step cannot hide an earlier
-   * suspend.
+   * How far the offset had grown before the wall clock last stepped back. The growth may be time that the machine spent
+   * suspended, so it still counts as elapsed.
    */
   #gainedMs: DurationMs = 0;
 

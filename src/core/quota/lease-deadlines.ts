@@ -35,7 +35,7 @@ export class LeaseDeadlines {
     this.#deadlines.set(session, Math.max(until, this.get(session, now)));
   }
 
-  /** Returns the deadline on the leader's clock. A new session gets one TTL to make contact. */
+  /** Returns the deadline on the leader's clock. A new session gets one TTL to send its next lease request. */
   get(session: SessionId, now: MonotonicMs): MonotonicMs {
     const known = this.#deadlines.get(session);
     if (known !== undefined) return known;

@@ -133,10 +133,13 @@ function readCounts(reader: ByteReader, account: CountAccount): void {
 
 function readCountShare(reader: ByteReader): [SessionId, CountShare] {
   const session = reader.number();
-  const stamp = { term: reader.number(), generation: reader.number() };
+  const shareVersion = { term: reader.number(), generation: reader.number() };
   const window = reader.number();
   const granted = reader.number();
-  return [session, { ...stamp, window, granted, used: reader.number(), returned: reader.number() }];
+  return [
+    session,
+    { ...shareVersion, window, granted, used: reader.number(), returned: reader.number() },
+  ];
 }
 
 function readRates(reader: ByteReader, account: RateAccount): void {
@@ -147,8 +150,8 @@ function readRates(reader: ByteReader, account: RateAccount): void {
 
 function readRateShare(reader: ByteReader): [SessionId, RateShare] {
   const session = reader.number();
-  const stamp = { term: reader.number(), generation: reader.number() };
-  return [session, { ...stamp, held: readSize(reader), target: readSize(reader) }];
+  const shareVersion = { term: reader.number(), generation: reader.number() };
+  return [session, { ...shareVersion, held: readSize(reader), target: readSize(reader) }];
 }
 
 function readSize(reader: ByteReader): RateShareSize {

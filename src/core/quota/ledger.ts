@@ -139,8 +139,8 @@ export class Ledger {
   }
 
   /**
-   * Moves the ledger's time back. A session must never return to an earlier window, so each session gets a new ID. Its
-   * replica learns that ID by reopening the session. Shares of rate quotas carry over. Shares of count quotas are
+   * Moves the ledger's time back. A session must never return to an earlier window, so each session gets a new ID. Each
+   * replica learns its new ID by reopening its session. Shares of rate quotas carry over. Shares of count quotas are
    * treated as spent instead of freed, because the replica may still spend them.
    */
   #rewind(ts: WallMs): void {

@@ -53,7 +53,7 @@ export interface Want {
   readonly perSecond: number;
   /** Count shares only: the unspent hits. */
   readonly left: number;
-  /** The hits of the largest waiting charge that exceeds `left`, or 0. */
+  /** The cost in hits of the largest client request that is waiting for more than `left`, or 0. */
   readonly need: number;
 }
 
@@ -66,7 +66,9 @@ export interface GrantedLease {
   readonly grantedMs: DurationMs;
   /** Sequence number of the last applied report. */
   readonly sequence: number;
-  /** Numbers the responses to this session in this term. 0 if the leader needs a full request next. */
+  /**
+   * This response's number among the responses to this session in this term. 0 if the leader needs a full request next.
+   */
   readonly serial: number;
   /** How soon the leader wants the next request because rate shares may have to move, or 0 for a regular renewal. */
   readonly pollMs: DurationMs;
@@ -91,7 +93,8 @@ export interface LeaseRejection {
 /**
  * What a holder does when its share is too small:
  * - `request-more`: request a larger share.
- * - `leader`: let the leader decide, because it holds the remainder or spare capacity.
+ * - `leader`: let the leader decide, because the leader holds what is left of the quota, or the quota has spare
+ *   capacity.
  * - `over`: reject, because the window is exhausted.
  */
 export type OverflowAction = 'request-more' | 'leader' | 'over';

@@ -20,7 +20,7 @@ export interface QuotaOptions {
    * chrony by up to 8.3%.
    */
   readonly drift: number;
-  /** Added when the grantor waits for a lease to expire, to cover timer and rounding errors. */
+  /** Extra time that the grantor waits for a lease to expire, to cover timer and rounding errors. */
   readonly marginMs: DurationMs;
   /**
    * If a holder's wall and monotonic clocks diverge by more than this during a lease, it assumes that the machine was
@@ -31,9 +31,11 @@ export interface QuotaOptions {
   readonly chunkMin: number;
   /** Shares are this multiple of the demand in one renewal interval. */
   readonly headroom: number;
-  /** An idle replica keeps this fraction of an equal split of a rate quota that has spare capacity. */
+  /**
+   * While a rate quota has spare capacity, an idle replica keeps this fraction of an equal share (limit ÷ replicas).
+   */
   readonly floorRatio: number;
-  /** A share of a rate quota is lowered only by more than this fraction. */
+  /** A share of a rate quota is lowered only if it would shrink by more than this fraction. */
   readonly hysteresis: number;
   /** Time constant of the moving average of the demand for a count quota. */
   readonly demandMs: DurationMs;

@@ -29,7 +29,7 @@ export type Quota = CountQuota | RateQuota;
 /** The same maximum as in limits files. */
 export const LIMIT_MAX = 2 ** 32 - 1;
 
-/** A rate quota's burst is its limit divided by this, so one second exceeds the limit by at most 10%. */
+/** A rate quota's burst is its limit divided by this, so the hits in any one second exceed the limit by at most 10%. */
 export const BURST_DIVISOR = 10;
 
 /** Returns why the quota is invalid, or null. */

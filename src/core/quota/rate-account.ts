@@ -1,7 +1,8 @@
 /**
  * The ledger's account for a rate quota, with one share for each session (one run of a replica). A grant never pushes
- * the total held rate or burst above the quota. Lowering a share takes two steps: `revoke` records the smaller target,
- * and `ack` frees the difference. Capacity is thus granted again only once the former replica cannot spend it.
+ * the total rate or burst of all shares above the quota. Lowering a share takes two steps: `revoke` records the smaller
+ * target, and `ack` frees the difference. Capacity is thus granted again only once the replica that had it can no
+ * longer spend it.
  */
 import {
   type Ack,

@@ -20,14 +20,20 @@ export interface RateChange extends RateShareSize {
   readonly session: SessionId;
 }
 
-/** Raising uses only this fraction of the hysteresis, so that little capacity sits idle. */
+/** The minimum change for raising a share is this fraction of the hysteresis, so that little capacity sits idle. */
 const RAISE_HYSTERESIS_RATIO = 0.25;
 
-/** Shares move without hysteresis once they waste this fraction of the hits that the limit allows. */
+/**
+ * The hysteresis is ignored if the current shares reject more than this fraction of the hits that the target shares
+ * would allow.
+ */
 const WASTE_RATIO_MAX = 0.01;
 /** Without spare capacity, the minimum shares of all claimants add up to this fraction of the limit. */
 const CONTENDED_FLOOR_RATIO = 0.005;
-/** A bucket of one token is full whenever it can allow a hit, so it loses part of its rate. */
+/**
+ * The smallest burst that can use a share's whole rate. With a burst of 1, the bucket stops refilling as soon as it has
+ * one token, so it loses the time until the next hit.
+ */
 const ACTIVE_BURST_MIN = 2;
 
 const EMPTY_SIZE: RateShareSize = { rate: 0, burst: 0 };
@@ -48,7 +54,7 @@ export interface RatePlan {
   readonly changes: readonly RateChange[];
   /** Whether total demand, including headroom, is below the limit. */
   readonly hasSpare: boolean;
-  /** Whether the demand is so high that one replica's share depends on the others giving up theirs. */
+  /** Whether demand is so high that raising one replica's share may require lowering another's. */
   readonly isContended: boolean;
 }
 
@@ -66,7 +72,8 @@ export function planRate(input: RatePlanInput): RatePlan {
   const raised = planRaising(input, sizes, isWasteful).filter(
     ({ session }) => !loweredSessions.has(session),
   );
-  // Half of the spare capacity stays free, so below this demand any claimant can get all of it without a revocation.
+  // Half of the spare capacity stays free. While demand with headroom is at most a third of the limit, that free half
+  // could cover all demand, so traffic can shift between replicas without lowering any share.
   const isBusy = sum(listDemands(input)) * options.headroom * 3 > account.quota.limit;
   return { changes: [...lowered, ...raised], hasSpare, isContended: isBusy && claims.length > 1 };
 }
@@ -89,11 +96,14 @@ function isWastingHits(input: RatePlanInput, targets: Targets['sizes']): boolean
   return planned - current > WASTE_RATIO_MAX * planned;
 }
 
-/** Whether a share is far below its target. The other shares' surpluses add up, even if each is within the hysteresis. */
+/**
+ * Whether a share is far below its target. This can happen even if each other share is only slightly above its own
+ * target, because the surpluses add up.
+ */
 function isUnfair({ account, options }: RatePlanInput, targets: Targets['sizes']): boolean {
   for (const [session, { rate }] of targets) {
     const current = account.shares.get(session)?.target.rate ?? 0;
-    if (isFar(rate, current, options.hysteresis)) return true;
+    if (isSignificantDrop(rate, current, options.hysteresis)) return true;
   }
   return false;
 }
@@ -102,7 +112,9 @@ function estimateAllowed({ rate, burst }: RateShareSize, demand: number): number
   return Math.min(demand, (rate * Math.min(burst, ACTIVE_BURST_MIN)) / ACTIVE_BURST_MIN);
 }
 
-/** Revokes shares that are no longer claimed, and surplus that another session needs. */
+/**
+ * Removes the shares of sessions that are no longer claimants, and lowers shares whose surplus another session needs.
+ */
 function planLowering(
   input: RatePlanInput,
   targets: Targets['sizes'],
@@ -112,14 +124,15 @@ function planLowering(
   const { held, quota } = account;
   const isOvercommitted = held.rate > quota.limit || held.burst > quota.burst;
   const isNeededElsewhere = isOvercommitted || hasShortfall(account, targets);
-  const isPressing = isOvercommitted || isUrgent || hasMissingShare(account, targets);
+  const shouldIgnoreHysteresis = isOvercommitted || isUrgent || hasMissingShare(account, targets);
   const changes: RateChange[] = [];
   for (const [session, share] of account.shares) {
     const target = targets.get(session);
     if (target === undefined && !isKnown(session)) continue;
     const isDue =
       target === undefined ||
-      (isNeededElsewhere && (isPressing || isFarAbove(share.target, target, options.hysteresis)));
+      (isNeededElsewhere &&
+        (shouldIgnoreHysteresis || isFarAbove(share.target, target, options.hysteresis)));
     if (!isDue) continue;
     const lowered = lower(share.target, target ?? EMPTY_SIZE);
     if (exceeds(share.target, lowered, 0)) changes.push({ kind: 'revoke', session, ...lowered });
@@ -181,7 +194,8 @@ function computeTargets(input: RatePlanInput): Targets {
 
 /**
  * Covers the demand first and adds headroom only from what is left, so that no replica holds unused capacity while
- * another rejects. Excess demand is cut proportionally, as a single counter would cut it.
+ * another rejects hits. If demand exceeds the limit, equally healthy replicas reject the same fraction of their hits,
+ * as they would with one shared counter.
  */
 function divideRate(limit: number, input: RatePlanInput): number[] {
   const { claims, options } = input;
@@ -203,7 +217,10 @@ function divideRate(limit: number, input: RatePlanInput): number[] {
   return covered.map((rate, index) => rate + (headroom[index] as number));
 }
 
-/** Splits the burst in proportion to the rates, so that a later claimant finds some of both. */
+/**
+ * Splits the burst in proportion to the rates, so that any unallocated rate comes with unallocated burst for a later
+ * claimant.
+ */
 function divideBurst(available: RateShareSize, rates: readonly number[]): number[] {
   const claims = rates.map((rate) => ({
     wants: Math.ceil((available.burst * rate) / available.rate),
@@ -267,13 +284,15 @@ function exceeds(current: RateShareSize, target: RateShareSize, hysteresis: numb
 function isFarAbove(current: RateShareSize, target: RateShareSize, hysteresis: number): boolean {
   return (
     target.rate === 0 ||
-    isFar(current.rate, target.rate, hysteresis) ||
-    isFar(current.burst, target.burst, hysteresis)
+    isSignificantDrop(current.rate, target.rate, hysteresis) ||
+    isSignificantDrop(current.burst, target.burst, hysteresis)
   );
 }
 
-/** Whether the difference exceeds both the hysteresis and the noise in a small share's demand. */
-function isFar(from: number, to: number, hysteresis: number): boolean {
+/**
+ * Whether `to` is below `from` by more than both the hysteresis and the random variation of demand (its square root).
+ */
+function isSignificantDrop(from: number, to: number, hysteresis: number): boolean {
   return from - to > Math.max(hysteresis * from, Math.sqrt(from));
 }
 

@@ -13,9 +13,9 @@ import type { RateAccount } from './rate-account.ts';
 import { planRate, type RatePlan } from './rate-plan.ts';
 import { isRevoking } from './share.ts';
 
-/** Planning this many claims takes about 6 ms and blocks requests. */
+/** Planning this many claims blocks the event loop for about 6 ms. */
 const CLAIMS_PER_TICK_MAX = 3200;
-/** The fixed cost of one plan, in claims. */
+/** Each plan has a fixed cost, equal to that of this many claims. */
 const PLAN_OVERHEAD = 10;
 
 export class RatePlanner {
@@ -41,15 +41,18 @@ export class RatePlanner {
   }
 
   /**
-   * Whether the session's demand exceeds its share, although the last plan covered all demand. The next plan cannot wait
-   * for a tick then, because the response would neither raise the share nor ask the holder to poll.
+   * Whether the session's demand exceeds its share, although the last plan covered all demand. The leader must then
+   * plan immediately, not at its next tick. Otherwise, the lease response would neither raise the share nor tell the
+   * replica to ask again soon.
    */
   isOutgrown({ resource, perSecond }: Want, account: RateAccount, session: SessionId): boolean {
     const demand = (perSecond * getQuotaUnitMs(account.quota)) / 1000;
     return this.hasSpare(resource) && demand > (account.shares.get(session)?.target.rate ?? 0);
   }
 
-  /** Whether much of the quota is free, although the last plan needs all of it. */
+  /**
+   * Whether shares are about to be raised: much of the quota is unallocated, although the last plan needs all of it.
+   */
   isRaiseDue(resource: string, { free, quota }: RateAccount): boolean {
     return !this.hasSpare(resource) && free.rate > this.#options.hysteresis * quota.limit;
   }
@@ -90,7 +93,8 @@ export class RatePlanner {
       options: this.#options,
     });
     this.#lastPlans.set(resource, summary);
-    // A full ledger rejects a first share indefinitely, so that change alone must not cause another plan.
+    // Only changes to existing shares count. A full ledger keeps rejecting a new share, which would otherwise be
+    // planned again on every tick.
     const isMoving = changes.some(({ session }) => account.shares.has(session));
     if (isMoving || [...account.shares.values()].some(isRevoking)) this.unsettle(resource);
     return changes.map(({ kind, session, rate: amount, burst }) => {

@@ -12,7 +12,7 @@ export interface Session {
 }
 
 /** Identifies a share's last change, so that stale commands can be rejected. */
-export interface ShareStamp {
+export interface ShareVersion {
   /** The term of the leader that proposed the change. */
   readonly term: number;
   /** Comes from one ledger-wide counter, so it orders all changes. */
@@ -20,7 +20,7 @@ export interface ShareStamp {
 }
 
 /** A share of a count quota (hits per fixed window). The totals are cumulative within the window. */
-export interface CountShare extends ShareStamp {
+export interface CountShare extends ShareVersion {
   readonly window: WallMs;
   readonly granted: number;
   /** Usage that the replica has reported. */
@@ -32,7 +32,7 @@ export interface CountShare extends ShareStamp {
  * A share of a rate quota. The replica may be spending `held`. While the share is being lowered (revoked), `target` is
  * smaller.
  */
-export interface RateShare extends ShareStamp {
+export interface RateShare extends ShareVersion {
   readonly held: RateShareSize;
   readonly target: RateShareSize;
 }

@@ -1,6 +1,7 @@
 /**
- * The resources (leased counters) of one holder, and what the Raft leader has yet to learn about them. A changed want
- * or a dropped resource is repeated in every lease request until the holder accepts a response to one of them.
+ * The resources (leased counters) of one holder (a replica that spends shares), and what the Raft leader has yet to
+ * learn about them. A *want* is the holder's demand for one resource. A changed want or a dropped resource is repeated
+ * in every lease request until the holder accepts a response to one of those requests.
  */
 import type { MonotonicMs } from '../time.ts';
 import { isValidName, SHARES_PER_SESSION_MAX } from './bounds.ts';
@@ -18,7 +19,10 @@ const IDLE_MS = 60_000;
 const DEMAND_CHANGE_MIN = 0.01;
 /** While a count quota has this many free hits, a replica keeps a minimal share between infrequent requests. */
 const AMPLE_FREE_HITS = 100;
-/** The leader borrows only up to this many tracked resources, which leaves capacity for its own new ones. */
+/**
+ * The leader *borrows* a resource when it tracks the resource only to decide hits for another replica. It stops
+ * borrowing at this many tracked resources, which leaves capacity for its own new resources.
+ */
 const BORROWING_MAX = SHARES_PER_SESSION_MAX - 16;
 
 /** The public view of a tracked resource. */
@@ -38,20 +42,23 @@ export interface TrackedResource extends HeldResource {
   need: number;
   /** The next lease request must carry a new want. */
   isDue: boolean;
-  /** The first lease request that carried `want`, or 0 once the leader has confirmed it. */
+  /** The ID of the first lease request that carried `want`, or 0 once the leader has responded. */
   unconfirmedSince: number;
   /** A spend failed while the leader knew of no demand, and the leader has not yet responded to that demand. */
   isAwaitingGrant: boolean;
 }
 
-/** Which resources a lease request examines: the due ones, also all rate quotas, or all. */
+/**
+ * Which resources a lease request examines: those with `isDue` (`due`), those plus all rate quotas (`rates`), or every
+ * resource (`all`).
+ */
 export type ReviewScope = 'due' | 'rates' | 'all';
 
 export class TrackedResources {
   readonly #options: QuotaOptions;
   readonly #reports: ReportQueue;
   readonly #byName = new Map<string, TrackedResource>();
-  /** Maps each dropped resource to the first lease request that reported it. */
+  /** Maps each dropped resource to the ID of the first lease request that reported the drop. */
   readonly #dropped = new Map<string, number>();
   /** The rate quotas that the leader began to track on behalf of another replica, oldest first. */
   readonly #borrowed = new Set<string>();
@@ -94,7 +101,7 @@ export class TrackedResources {
     let hasCountChanged = false;
     for (const [resource, tracked] of this.#byName) {
       const { kind } = tracked.share;
-      // Repeating a count's want unchanged could get its `need` granted twice.
+      // Rebuild a count quota's unconfirmed want. If it were resent unchanged, the leader could grant its `need` twice.
       tracked.isDue ||= kind === 'count' && tracked.unconfirmedSince > 0;
       if (!(tracked.isDue || scope === 'all' || (scope === 'rates' && kind === 'rate'))) continue;
       this.#reviewResource(resource, tracked, id, now);
@@ -143,7 +150,7 @@ export class TrackedResources {
       this.#drop(resource, id);
       return;
     }
-    if (!tracked.isDue && !hasNews(tracked, perSecond)) return;
+    if (!tracked.isDue && !isWorthReporting(tracked, perSecond)) return;
     const left = share.kind === 'count' && now < share.endsAt ? share.left : 0;
     const need = tracked.need > left ? tracked.need : 0;
     tracked.want = { resource, quota, perSecond, left, need };
@@ -180,8 +187,11 @@ export class TrackedResources {
   }
 }
 
-/** Whether the leader could act on a new want. A want without any grant is repeated, because the ledger may be full. */
-function hasNews({ want, share }: TrackedResource, perSecond: number): boolean {
+/**
+ * Whether the leader could act on a new want. A want that has had no grant is repeated, because the ledger may have
+ * been full at the last attempt.
+ */
+function isWorthReporting({ want, share }: TrackedResource, perSecond: number): boolean {
   const reported = want?.perSecond ?? 0;
   if (share.kind === 'count') return perSecond > 0 || reported > 0 || share.window < 0;
   return share.isPending || Math.abs(perSecond - reported) > DEMAND_CHANGE_MIN * reported;

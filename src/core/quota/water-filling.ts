@@ -61,7 +61,7 @@ function findLevel(capacity: number, boundedClaims: readonly BoundedClaim[]): nu
   return level;
 }
 
-/** Keeps floating-point error from exceeding the capacity. The remainder is distributed afterward. */
+/** Keeps floating-point error from pushing the total above the capacity. The remainder is distributed afterward. */
 const ROUNDING_MARGIN = 1 - 1e-9;
 
 /** Rounds shares down, then distributes the remainder by largest fractional part. */
