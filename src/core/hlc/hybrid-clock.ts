@@ -4,8 +4,8 @@
  * after receiving a message is greater than the message's, so effects sort after their causes despite clock skew.
  *
  * A remote timestamp more than OFFSET_MS_MAX ahead of the wall clock is rejected. Otherwise, one wrong clock would drag
- * all others along. A full counter carries into the next millisecond. If the wall clock steps back, only the counter
- * advances until the wall clock catches up.
+ * all others along. When the counter overflows, it carries into the next millisecond. If the wall clock steps back,
+ * only the counter advances until the wall clock catches up.
  */
 import type { DurationMs, WallMs } from '../time.ts';
 import {
@@ -47,7 +47,7 @@ export class HybridClock {
   receive(remote: HybridTime, wall: WallMs): ReceivedTime {
     if (!isValidTime(remote)) return { kind: 'malformed' };
     if (compareTimes(remote, this.#latest) > 0) {
-      // The offset is measured from the incremented timestamp, because a full counter carries into the next
+      // The offset is measured from the incremented timestamp, because a counter at its maximum carries into the next
       // millisecond.
       const byMs = increment(remote).wallMs - toPhysicalMs(wall);
       if (byMs > OFFSET_MS_MAX) return { kind: 'ahead', byMs };
@@ -63,7 +63,7 @@ function increment({ wallMs, counter }: HybridTime): HybridTime {
   return wallMs < WALL_MS_MAX ? { wallMs: wallMs + 1, counter: 0 } : { wallMs, counter };
 }
 
-/** An invalid wall clock counts as one that has not advanced. */
+/** Returns 0 for an invalid wall clock time, so that only the counter advances. */
 function toPhysicalMs(wall: WallMs): number {
   return wall > 0 && wall <= WALL_MS_MAX ? Math.floor(wall) : 0;
 }

@@ -54,8 +54,8 @@ function sendReply(node: RaftNode, to: NodeId, body: AppendReply): void {
 }
 
 /**
- * Skips the entries that this follower has committed. They must match, because every leader has all committed entries
- * (3.6.3). A delayed append may start far below the commit index.
+ * Skips the entries that this follower has committed. They must match the leader's entries, because every leader has
+ * all committed entries (3.6.3). A delayed append may start far below the commit index.
  */
 function skipCommitted(
   node: RaftNode,
@@ -67,7 +67,7 @@ function skipCommitted(
   return { prev: committed ?? prev, entries: entries.slice(skipped) };
 }
 
-/** True only if a voter lost its log. The append must then be dropped. */
+/** Whether the append contradicts a committed entry, which can happen only if a voter lost its log. */
 function conflictsWithCommitted(node: RaftNode, { prev, entries }: Append): boolean {
   return [prev, ...entries].some(({ index, term }) => {
     const local = index <= node.commit ? node.log.positionAt(index) : null;

@@ -1,12 +1,12 @@
 /**
  * Decides when voters may bootstrap a new Raft group. An empty disk belongs either to a new voter or to one that lost
- * its vote and log. The latter could vote twice and elect a leader that lacks committed entries. Only the other voters
- * can tell the two cases apart:
+ * its vote and log. A voter that lost them could vote twice and elect a leader that lacks committed entries. Only the
+ * other voters can tell the two cases apart:
  *
  *   new ──all others are new or founders──▶ founder ──all others are founders──▶ member
  *
- * A founder has persisted term 1. The first election is in term 2, after every voter has become a founder, so a voter
- * that is still new after that has lost its disk.
+ * A founder has persisted term 1. The first election is in term 2, and starts only after every voter has become a
+ * founder. A voter that is new after that election must therefore have lost its disk.
  */
 import type { Persist } from './effect.ts';
 import type { NodeId } from './log-entry.ts';

@@ -5,7 +5,7 @@
  *   record… ─▶ dirty ─flush─▶ in flight (sequence n) ─acknowledge─▶ durable, messages of n released
  *
  * A message that reveals this node's term, vote or log is held until all earlier changes are durable. Only a leader's
- * appends need not wait (10.2.1), because they promise nothing about its disk.
+ * appends are sent immediately (10.2.1), because they do not imply that the entries are on the leader's disk.
  */
 import type { MonotonicMs } from '../time.ts';
 import type { Persist, Send } from './effect.ts';
@@ -60,7 +60,7 @@ export class Durability {
     return this.#held.length;
   }
 
-  /** The sequence of the persist that makes all changes so far durable. */
+  /** The sequence number of the persist that makes all changes so far durable. */
   get pendingSequence(): number {
     return this.#dirty === null ? this.#sequence : this.#sequence + 1;
   }

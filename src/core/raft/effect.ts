@@ -39,7 +39,7 @@ export interface Persist {
   readonly entries: readonly RaftEntry[];
 }
 
-/** Delivery may be lost, duplicated, delayed or reordered. */
+/** The message may be lost, duplicated, delayed or reordered. */
 export interface Send {
   readonly kind: 'send';
   readonly to: NodeId;

@@ -9,7 +9,7 @@ import type { LogIndex, NodeId } from './log-entry.ts';
 import type { Snapshot } from './snapshot.ts';
 
 export type ProgressState =
-  /** `isWaiting` means a probe is in flight. If it is lost, a heartbeat reply triggers the next. */
+  /** `isWaiting` means a probe is in flight. If it is lost, a heartbeat reply triggers the next probe. */
   | { readonly kind: 'probe'; isWaiting: boolean }
   /** `inFlight` has the last index of each unacknowledged append, oldest first. */
   | { readonly kind: 'replicate'; inFlight: LogIndex[] }
@@ -70,7 +70,10 @@ export class FollowerProgress {
     this.state = { kind: 'replicate', inFlight: inFlight.filter((last) => last > this.match) };
   }
 
-  /** Whether a rejection of the append that followed `prevIndex` is current, rather than a delayed reply. */
+  /**
+   * Whether the follower's rejection is current, not a delayed reply. `prevIndex` is the index just before the rejected
+   * entries.
+   */
   isCurrentRejection(prevIndex: LogIndex): boolean {
     if (this.state.kind === 'snapshot' || prevIndex <= this.match) return false;
     return this.state.kind === 'probe' ? prevIndex === this.next - 1 : prevIndex < this.next;

@@ -41,7 +41,7 @@ export function becomeLeader(node: RaftNode): void {
   broadcastHeartbeat(node, leader);
 }
 
-/** Starts a heartbeat round, which also sends each follower its missing entries. */
+/** Starts a heartbeat round (one heartbeat to every follower), which also sends each follower its missing entries. */
 function broadcastHeartbeat(node: RaftNode, leader: Leader): void {
   leader.rounds.start(node.now);
   leader.nextHeartbeatAt = node.now + node.options.electionTimeoutMs / HEARTBEATS_PER_TIMEOUT;

@@ -20,8 +20,8 @@ export function findDropReason(node: RaftNode, message: Message): MessageDropRea
   if (to !== node.id) return 'not-for-us';
   if (!node.peers.includes(from)) return 'unknown-sender';
   if (!isNonNegativeInteger(incarnation) || !isNonNegativeInteger(term)) return 'malformed';
-  // The incarnation increases with each restart. A message sent before the peer restarted may contradict its current
-  // state.
+  // A peer's incarnation increases with each restart. A message sent before the peer restarted may contradict its
+  // current state.
   if (incarnation < (node.incarnations.get(from) ?? 0)) return 'old-incarnation';
   return isValidBody(message.body, term) ? null : 'malformed';
 }

@@ -21,11 +21,11 @@ export interface RaftOptions {
 
 /** Size limits of a Raft node. Entry sizes are measured with `computeEntryBytes`. */
 export interface RaftLimits {
-  /** Per command. */
+  /** The maximum size of one command. */
   readonly payloadBytesMax: number;
-  /** Per append. A single larger entry is sent alone. */
+  /** The maximum size of the entries in one append. A single larger entry is sent alone. */
   readonly appendBytesMax: number;
-  /** Unacknowledged appends with entries, per follower (10.2.2). */
+  /** The maximum number of unacknowledged appends per follower, excluding heartbeats (10.2.2). */
   readonly inFlightMax: number;
   /** A leader rejects proposals while its uncommitted entries would exceed this size. */
   readonly uncommittedBytesMax: number;

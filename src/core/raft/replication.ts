@@ -12,7 +12,7 @@ import { sendNow } from './sending.ts';
 import { tryFinishTransfer } from './transfer.ts';
 
 /**
- * Always sends at least one message, which resets the follower's election timer and exposes lost appends.
+ * Always sends at least one message, which resets the follower's election timer and whose reply reveals lost appends.
  * Unacknowledged entries are not resent until the follower replies, so an unreachable follower costs little.
  */
 export function sendHeartbeat(node: RaftNode, leader: Leader, progress: FollowerProgress): void {

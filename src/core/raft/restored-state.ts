@@ -47,8 +47,8 @@ export function assertRestorable({ voters }: RaftOptions, restored: RestoredStat
 
 /**
  * Returns the entries after a snapshot that ends at `base`. A crash between installing a snapshot and truncating the
- * log can leave conflicting entries. The stored log then has a different term at the base index, and all entries are
- * discarded.
+ * log can leave conflicting entries. The stored entry at the base index then has a different term than the snapshot,
+ * and all entries are discarded.
  */
 export function selectEntriesAfter(base: Position, entries: readonly RaftEntry[]): RaftEntry[] {
   const baseEntry = entries.find(({ index }) => index === base.index);

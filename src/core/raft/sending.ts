@@ -4,7 +4,7 @@ import type { NodeId } from './log-entry.ts';
 import { MESSAGE_VERSION, type MessageBody } from './message.ts';
 import type { RaftNode } from './raft-node.ts';
 
-/** For leader messages, which promise nothing about the leader's disk (Raft thesis, 10.2.1). */
+/** For a leader's messages, which do not imply that anything is on the leader's disk (Raft thesis, 10.2.1). */
 export function sendNow(node: RaftNode, to: NodeId, body: MessageBody): void {
   node.effects.push(buildSend(node, to, body));
 }

@@ -14,7 +14,10 @@ import { receive } from './receiving.ts';
 import { advanceCommit, applyCommitted } from './replication.ts';
 import { handleTransfer } from './transfer.ts';
 
-/** Mutates `node`. `now` is the node's monotonic time. A value earlier than the last one is ignored. */
+/**
+ * Mutates `node`. `now` is the node's monotonic time. If it is earlier than in the previous step, the previous time is
+ * used.
+ */
 export function step(node: RaftNode, input: Input, now: MonotonicMs): readonly Effect[] {
   node.now = Math.max(node.now, now);
   node.effects = [];

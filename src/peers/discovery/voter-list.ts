@@ -1,4 +1,4 @@
-/** Compares voter IDs only, ignoring order. Addresses may change. */
+/** Compares voter lists by ID and in any order. Addresses are ignored, because they may change. */
 import type { NodeId } from '../../core/raft/log-entry.ts';
 
 export function isSameVoterList(a: readonly NodeId[], b: readonly NodeId[]): boolean {

@@ -76,7 +76,7 @@ export class ClockSkew {
   /**
    * The latest time that a majority of the voters' clocks has reached, so a minority of fast clocks cannot advance it.
    * Valid only on a voter, and null until a majority is known. An unreachable voter keeps its last offset, so that a
-   * wrong clock does not gain influence.
+   * wrong clock gains no influence while a correct one is unreachable.
    */
   get majorityTime(): WallMs | null {
     const wall = this.#clocks.wall();

@@ -136,7 +136,8 @@ export class Granting {
       const commands = moment === null ? [] : grantor.receive(request, moment);
       if (commands.length === 0) return;
       const isApplied = await this.#apply(commands, giveUpAt - clocks.monotonic());
-      // Only setup commands lead to another round. Repeating a grant would apply it twice.
+      // Start another round only if this one just opened a session or created quotas. After a grant, another round
+      // would grant the same demand twice.
       if (!isApplied || this.#grantor !== grantor || !commands.every(isSetupCommand)) return;
     }
   }

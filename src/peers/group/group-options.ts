@@ -32,7 +32,7 @@ export interface GroupOptions {
   readonly electionTimeoutMs: DurationMs;
   readonly quota: QuotaOptions;
   readonly clocks: Clocks;
-  /** Timestamps peer messages. */
+  /** Provides the timestamps of peer messages. */
   readonly hybridClock: HybridClock;
   readonly resolver: Resolver;
   /** Returns the service's inputs to the health score. */

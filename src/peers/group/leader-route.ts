@@ -1,6 +1,6 @@
 /**
- * Sends a call to the Raft leader. It tries the last known leader, then any voter it is redirected to, then the other
- * voters. Each voter is tried at most once per call, so retrying is up to the caller.
+ * Sends a call to the Raft leader. It tries the last known leader, then any voter that a response names as leader, then
+ * the other voters. Each voter is tried at most once per call, so retrying is up to the caller.
  */
 import type { NodeId } from '../../core/raft/log-entry.ts';
 import type { NotLeader } from '../messages/lease-messages.ts';

@@ -45,7 +45,7 @@ export class LeaseService {
   };
 }
 
-/** Throws MalformedPeerMessage if `hits` is 0 or less than `least`. */
+/** `least` is the fewest hits that the caller accepts. Throws MalformedPeerMessage if `hits` is 0 or below `least`. */
 function decodeSpendQuery({ resource, quota, hits: wireHits, least }: SpendRequest): SpendQuery {
   const hits = decodeInteger(wireHits);
   const hitsMin = decodeInteger(least) || hits;

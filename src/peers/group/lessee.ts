@@ -20,7 +20,7 @@ import type { LeaseReply, NotLeader } from '../messages/lease-messages.ts';
 import { LeaderRoute } from './leader-route.ts';
 import type { PeerCounts } from './peer-counts.ts';
 
-/** Maximum concurrent lease requests. Each has a timeout, so the next one waits only briefly. */
+/** Maximum concurrent lease requests. Each has a timeout, so a further request waits only briefly for its turn. */
 const IN_FLIGHT_MAX = 4;
 /** A spend query (see `decide`) tries the last known leader and one other voter. */
 const SPEND_ATTEMPTS = 2;
@@ -84,8 +84,11 @@ export class Lessee {
   #timer: NodeJS.Timeout | undefined;
   /** When the next lease request is due, or Infinity if the timer is not set. */
   #scheduledAt: MonotonicMs = Infinity;
-  /** The voter that sent the last accepted response. Another voter may be too old to understand a partial request. */
-  #baseVoter: NodeId | null = null;
+  /**
+   * The voter that sent the last accepted response. Only this voter gets partial requests (changes only), because
+   * another voter may run an older version that does not support them.
+   */
+  #lastAcceptedVoter: NodeId | null = null;
   #inFlight = 0;
   #isRunning = false;
   #needsSession = false;
@@ -111,7 +114,7 @@ export class Lessee {
     return this.#deps.instance;
   }
 
-  /** The voter that last responded as leader. Null initially and after a call to it fails. */
+  /** The voter that last responded as leader. Null initially, and after a call to that voter fails. */
   get leader(): NodeId | null {
     return this.#route.leader;
   }
@@ -288,7 +291,8 @@ export class Lessee {
     let lastVoter: NodeId | null = null;
     const attempt = (voter: NodeId): Promise<LeaseReply | null> => {
       lastVoter = voter;
-      const sent = voter === this.#baseVoter ? request : this.#holder.toFullRequest(request);
+      const sent =
+        voter === this.#lastAcceptedVoter ? request : this.#holder.toFullRequest(request);
       return voterClient.lease(voter, sent, options.retryMs * 2);
     };
     const reply = await this.#route.call(attempt, voters.length);
@@ -309,7 +313,7 @@ export class Lessee {
     const outcome = this.#holder.receive(reply, at, wall);
     if (outcome === 'accepted') {
       this.#lastResponseAt = at;
-      this.#baseVoter = voter;
+      this.#lastAcceptedVoter = voter;
     }
     if (reply.kind === 'granted') this.#leaselessSince = null;
     else if (reply.reason === 'not-opened') this.#recordLeaseless('refused');

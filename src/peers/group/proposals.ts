@@ -25,7 +25,7 @@ export class Proposals {
     this.#counts = counts;
   }
 
-  /** Resolves to true if all of the proposal's commands were applied. */
+  /** Resolves to true if all of the proposal's `count` commands were applied. */
   add(id: number, count: number): Promise<boolean> {
     return new Promise((resolve) => this.#submitted.set(id, { count, resolve }));
   }

@@ -3,9 +3,9 @@
  * roles:
  *
  * - Every replica is a lessee, which holds and spends shares.
- * - It is also a Raft voter if the voter list names it or is empty. After a disk failure, the voter stops and is
- *   reopened periodically, while the lessee uses another leader. With no leader, failure modes apply once the lease
- *   expires.
+ * - A replica is also a Raft voter if it is in the voter list, or if that list is empty. After a disk failure, the
+ *   voter stops and is reopened periodically, while the lessee uses another leader. With no leader, failure modes apply
+ *   once the lease expires.
  */
 import { create } from '@bufbuild/protobuf';
 import type { Ledger } from '../../core/quota/ledger.ts';
@@ -243,8 +243,8 @@ export class QuotaGroup {
   }
 
   /**
-   * Decides hits that another replica's share cannot cover. The leader spends them from its own share, which holds any
-   * remaining quota that is too small to divide.
+   * Decides hits that another replica's share cannot cover. The leader spends those hits from its own share, which
+   * holds any remaining quota that is too small to divide.
    */
   async #decide(query: SpendQuery, timeoutMs: DurationMs): Promise<SpendDecision | NotLeader> {
     const role = this.#voterRole;

@@ -37,7 +37,11 @@ export async function spendAtLeader(
       ? lessee.retrySpendHeld(held, least, at, wall)
       : lessee.spendHeld(held, least, at, wall);
     if (result === SpendResult.SPENT) {
-      return { kind: 'decided', result, admitted: least + spendMore(lessee, clocks, query) };
+      return {
+        kind: 'decided',
+        result,
+        admitted: least + spendBeyondMinimum(lessee, clocks, query),
+      };
     }
     if (result === SpendResult.OVER) return OVER;
     // A fresh lease response reports how many hits no replica holds. If they are too few, waiting cannot help.
@@ -52,15 +56,20 @@ export async function spendAtLeader(
 }
 
 /**
- * Decides for a leader without capacity for the resource. The caller has exhausted its share of a rate, unless the rate
- * is too small to divide. The caller may then never get a share, and a rejection would block all of its requests.
+ * Decides when the leader cannot track another resource. For a rate quota, the calling replica has normally exhausted
+ * its share, so the hits are rejected. If the rate is too small to divide, that replica may never get a share. The
+ * query then stays undecided, because rejecting it would block all of that replica's requests.
  */
 function decideUntracked({ quota }: SpendQuery, sessions: number): SpendDecision {
   return quota.kind === 'rate' && !isRateDecidedAtLeader(quota, sessions) ? OVER : UNDECIDED;
 }
 
 /** Spends as many of the hits beyond `least` as the share covers. */
-function spendMore(lessee: Lessee, clocks: Clocks, { resource, hits, least }: SpendQuery): number {
+function spendBeyondMinimum(
+  lessee: Lessee,
+  clocks: Clocks,
+  { resource, hits, least }: SpendQuery,
+): number {
   const share = lessee.find(resource)?.share;
   const more = Math.min(hits - least, share?.left ?? 0);
   if (more <= 0) return 0;

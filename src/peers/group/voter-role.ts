@@ -1,6 +1,6 @@
 /**
  * Assembles a voter with its storage, its peer server, its links to the other voters, and the component that grants
- * leases. `standing` is a voter's bootstrap phase (see ClusterBootstrap).
+ * leases. `standing` is a voter's phase in starting a new Raft group: new, founder or member (see ClusterBootstrap).
  */
 
 import { create } from '@bufbuild/protobuf';
@@ -148,7 +148,7 @@ export class VoterRole implements LocalVoter {
     for (const link of this.#links.values()) link.tick();
   }
 
-  /** Transfers leadership, if held, waiting at most `timeoutMs` for it. */
+  /** Stops the voter. A leader first transfers leadership, and waits at most `timeoutMs` for the transfer. */
   async close(timeoutMs: DurationMs): Promise<void> {
     await awaitWithin(this.voter.transfer(), timeoutMs);
     this.granting.close();
@@ -267,8 +267,8 @@ function listVoterIds({ nodeId, voters }: GroupOptions): NodeId[] {
 }
 
 /**
- * Whether proposing `set-time` is safe for this peer. Older versions cannot decode that ledger command. It is safe for
- * a disconnected voter, which on reconnecting receives a snapshot instead of the log entry (see Voter).
+ * Whether proposing `set-time` is safe for this peer. Older versions cannot decode that ledger command. A disconnected
+ * voter is safe, because it receives a snapshot instead of the log entry when it reconnects (see Voter).
  */
 function canSetTime({ isConnected, commandKinds }: PeerLink): boolean {
   return !isConnected || commandKinds >= COMMAND_KIND_COUNT;

@@ -74,8 +74,8 @@ export interface VoterDisk {
 }
 
 /**
- * Storage for a standalone replica without a data directory. No peer relies on its state, so it may be lost on exit,
- * like in-memory counters.
+ * Storage for a standalone replica without a data directory. Its state is lost on exit, like in-memory counters. This
+ * is safe, because no peer relies on that state.
  */
 export const VOLATILE_DISK: VoterDisk = {
   persist: () => Promise.resolve(),
@@ -268,7 +268,7 @@ export class Voter {
       if (outcome.kind === 'reported') this.#deps.counts.excessHits += outcome.excess;
     }
     // Older versions cannot decode the `set-time` command. An immediate snapshot replaces that log entry, so neither a
-    // rollback nor a lagging peer has to read it.
+    // downgraded voter nor a lagging peer has to read the command.
     const isSetTime = command?.kind === 'set-time';
     this.#bytesSinceSnapshot += computeEntryBytes(entry);
     if (index % CHECKPOINT_ENTRIES === 0) {
@@ -314,7 +314,7 @@ export class Voter {
   #setTimer(deadline: MonotonicMs): void {
     clearTimeout(this.#timer);
     if (this.#isStopped) return;
-    // Round up, because an early timer would only be set again.
+    // Round up, because a timer that fires early would only have to be set again.
     const ms = Math.max(0, Math.ceil(deadline - this.#deps.clocks.monotonic()));
     this.#timer = setTimeout(() => this.#tick(), ms).unref();
   }

@@ -26,7 +26,7 @@ import {
 } from '../../gen/weir/peer/v1/peer_pb.ts';
 import { decodeAmount, decodeInteger, MalformedPeerMessage, requireField } from './wire-values.ts';
 
-/** The lease protocol version. A leader rejects any other. */
+/** The lease protocol version. A leader rejects any other version. */
 export const LEASE_VERSION = 1;
 
 /** A voter's reply to a lease request. `leader` is null if the voter knows of none. */

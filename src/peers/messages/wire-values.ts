@@ -52,8 +52,8 @@ export function requireField<T>(value: T | undefined, fieldName: string): T {
 
 /**
  * Propagates the hybrid logical clock between replicas. Each message carries the sender's time, and the receiver's
- * clock advances past it. A timestamp too far ahead is ignored, but its message is still processed, because quotas use
- * their own clocks.
+ * clock advances past it. A timestamp too far ahead is ignored, but its message is still processed, because leases and
+ * quotas do not depend on the hybrid clock.
  */
 export class PeerTime {
   readonly #clock: HybridClock;

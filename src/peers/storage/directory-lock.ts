@@ -2,10 +2,10 @@
  * Allows one process per directory. Node has no flock, so a lock is a file that records its holder's PID, start time,
  * host name and boot ID. The lock is valid while that process is alive.
  *
- * A process first creates its own lock under a unique name, then checks the other locks. It gives up if one is valid,
- * and removes stale ones. If two processes race, at least one sees the other, so both may fail but never both succeed.
- * The file is written and synced under a temporary name and then hard-linked, so a lock is never empty, even after a
- * crash.
+ * A process first creates its own lock under a unique name, then checks the other locks. It gives up if another lock is
+ * valid. Otherwise, it removes the stale locks. If two processes race, at least one sees the other, so both may fail
+ * but never both succeed. The file is written and synced under a temporary name and then hard-linked, so a lock is
+ * never empty, even after a crash.
  *
  * A lock from another host name is always respected, because its process cannot be checked. Containers that share a
  * host name cannot see each other's processes, so the operator must mount the volume in only one at a time.

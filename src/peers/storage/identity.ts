@@ -1,7 +1,7 @@
 /**
- * The identity file records which voter owns a Raft data directory. It is written last when the directory is created,
- * so a missing identity or a missing log is detectable. It is human-readable but must not be edited: a voter that takes
- * another's ID could vote twice.
+ * The identity file records which voter owns a Raft data directory. It is written after the log when the directory is
+ * created, so an identity file without a log proves that the log was lost. It is human-readable but must not be edited:
+ * a voter that takes another's ID could vote twice.
  */
 import { crc32 } from 'node:zlib';
 import { getErrorMessage, type Invalid } from '../../core/error-text.ts';

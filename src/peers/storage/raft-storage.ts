@@ -94,8 +94,8 @@ export class RaftStorage {
   }
 
   /**
-   * Resolves once the data is durable. Calls must not overlap. A crash during the call persists nothing, only the
-   * snapshot, or everything.
+   * Resolves once the data is durable. Calls must not overlap. After a crash during the call, the disk has either none
+   * of the data, only the snapshot, or all of the data.
    */
   async persist(effect: Persist): Promise<void> {
     this.#assertUsable();

@@ -128,9 +128,9 @@ export async function resumeLog(
 }
 
 /**
- * Returns a record that replaces all log entries, or null if none is needed. There are two cases. Entries that conflict
- * with the snapshot or end before it must be deleted, or replay would append new entries to them. A large log is
- * reduced to the entries after the snapshot, so that older segments can be deleted.
+ * Returns a record that replaces all log entries, or null if none is needed. There are two cases. First, a log that
+ * conflicts with the snapshot or ends before it must be emptied, or replay would append new entries to the outdated
+ * ones. Second, a large log is reduced to the entries after the snapshot, so that older segments can be deleted.
  */
 function buildRepairRecord(
   scan: DirectoryScan,

@@ -43,7 +43,7 @@ export class SegmentSpans {
 
   /**
    * Returns the oldest segment if it has no entries after `through`. The next segment must contain a record, so that
-   * the term and vote stay on disk. After a crash, that segment may be empty.
+   * the term and vote stay on disk. After a crash, the next segment may have no record.
    */
   findRemovable(through: LogIndex): SegmentSpan | null {
     const [oldest, next] = this.#spans;

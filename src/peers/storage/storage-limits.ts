@@ -21,7 +21,7 @@ export const STORAGE_LIMITS: StorageLimits = {
   directoryBytesMax: 512 * MIB,
 };
 
-/** The previous snapshot is a fallback if the latest is corrupt and the log still reaches back to it. */
+/** If the latest snapshot is corrupt, the previous one is used, provided that the log still has all later entries. */
 export const SNAPSHOTS_RETAINED = 2;
 
 /** Applies the defaults. Throws a StorageError that names an invalid limit. */

@@ -18,7 +18,7 @@ import type { PeerRejectionCause } from './peer-rejection.ts';
  * lease four times in this period.
  */
 const BINDING_TTL_MS: DurationMs = 10_000;
-/** Fits the maximum number of replicas with a lease, plus as many that recently left. */
+/** Enough for the maximum number of lessees (replicas with a lease), plus an equal number that recently left. */
 const LESSEES_MAX = 2048;
 
 export interface PeerIdentitiesOptions {

@@ -35,7 +35,10 @@ const PROBE_INTERVAL_MS = 500;
 const RETRY_MS_MIN = 100;
 const RETRY_MS_MAX = 1000;
 const REJECTED_RETRY_MS = 5000;
-/** A probe must be overdue for two ticks, because its response may be waiting unread after this process was paused. */
+/**
+ * A probe fails only after it is overdue on two ticks. If this process was paused, the response may still be unread at
+ * the first tick.
+ */
 const OVERDUE_TICKS_MAX = 2;
 
 export interface PeerLinkOptions {

@@ -18,14 +18,14 @@ import type { PeerTls } from './peer-tls.ts';
 
 /** 4× the maximum number of replicas. Each replica has one connection, or briefly two. */
 const CONNECTIONS_MAX = 4096;
-/** Peers have low latency, and an idle client must not occupy a connection for long. */
+/** Ample for a peer's TLS handshake, and short enough that an idle client does not occupy a connection for long. */
 const HANDSHAKE_MS_MAX = 5000;
 /** AEAD ciphers with forward secrecy. TLS 1.3 has no others. */
 const CIPHERS =
   'ECDHE-ECDSA-AES128-GCM-SHA256:ECDHE-RSA-AES128-GCM-SHA256:ECDHE-ECDSA-AES256-GCM-SHA384:' +
   'ECDHE-RSA-AES256-GCM-SHA384:ECDHE-ECDSA-CHACHA20-POLY1305:ECDHE-RSA-CHACHA20-POLY1305';
 
-/** The host lacks the address or its address family. */
+/** Errors that mean this machine does not have the address, or does not support its family (IPv4 or IPv6). */
 const ADDRESS_UNAVAILABLE_CODES = new Set(['EADDRNOTAVAIL', 'EAFNOSUPPORT']);
 
 export interface PeerListenerOptions {
@@ -118,7 +118,7 @@ export class PeerListener {
     const tlsOptions: TlsOptions = {
       ...toTlsOptions(this.#tls),
       requestCert: true,
-      // #authorize rejects untrusted certificates instead, because Node would close the connection without a report.
+      // Node would reject an untrusted certificate silently, so #authorize rejects and reports it instead.
       rejectUnauthorized: false,
       ALPNProtocols: ['h2'],
       handshakeTimeout: HANDSHAKE_MS_MAX,

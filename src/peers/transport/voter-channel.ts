@@ -51,7 +51,7 @@ export class VoterChannel {
   #attempt = 0;
   /** Whether the current client failed. Several failed calls count as one failure. */
   #hasFailed = false;
-  /** Runs until the client has connected. */
+  /** The timeout of the current connection attempt (see CONNECT_MS_MAX). */
   #connectTimer: NodeJS.Timeout | null = null;
   #isClosed = false;
 
