@@ -29,8 +29,8 @@ const ASSET_EXTENSIONS = ['.lua', '.html', '.css', '.svg'];
 const CONSOLE = 'admin/console/page';
 
 /**
- * Each matching module is bundled with its imports into one chunk. The service loads all three chunks. The parser
- * thread loads the first two, and a health check loads only the first.
+ * The module that a `test` pattern matches is bundled with its imports into one chunk. The service loads all three
+ * chunks. The parser thread loads the first two, and a health check loads only the first.
  */
 const CHUNK_GROUPS = [
   { name: 'settings', test: /settings\/read-settings\.ts$/, priority: 3 },
@@ -100,8 +100,8 @@ async function writeBundle(dist, withPackages) {
   });
   const { output } = await bundle.write({
     dir: dist,
-    // Chunks sit one folder below dist/, like modules below src/, so relative paths to config/ and package.json still
-    // work.
+    // Chunks sit one folder below dist/, just as modules sit below src/, so relative paths to config/ and package.json
+    // still work.
     chunkFileNames: 'chunks/[name].js',
     codeSplitting: { groups: CHUNK_GROUPS },
     // The output is not minified, so stack traces are readable without source maps, which would be larger than the
@@ -136,7 +136,10 @@ function failOnWarning(level, { message }) {
   if (level === 'warn') throw new Error(message);
 }
 
-/** A module without a path is a runtime helper that rolldown injects, so rolldown's license covers it. */
+/**
+ * Lists the bundled files for the license notices. A module without a path is a helper that rolldown injects, so it is
+ * attributed to rolldown.
+ */
 function listBundledFiles(output) {
   const rolldown = join(ROOT, 'node_modules/rolldown/package.json');
   const ids = output.flatMap((chunk) => chunk.moduleIds ?? []);

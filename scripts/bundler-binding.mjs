@@ -30,7 +30,7 @@ export function lacksBundlerBinding() {
 /** Does nothing unless rolldown is installed without a binding. Throws if no binding can be installed. */
 export function installBundlerBinding() {
   if (!lacksBundlerBinding()) return;
-  // Inside node_modules, so that the rename stays on one file system.
+  // The temporary project is inside node_modules, because `renameSync` cannot move files across file systems.
   const project = mkdtempSync(join(ROOT, 'node_modules/.bundler-binding-'));
   try {
     writeBindingsProject(project);
@@ -66,7 +66,10 @@ function listBindings(project) {
   return existsSync(scope) ? readdirSync(scope).filter((name) => name.startsWith('binding-')) : [];
 }
 
-/** Copies the bindings' lock entries without `engines`. npm still selects the platform and verifies the hash. */
+/**
+ * Writes an npm project that depends only on the bindings, with their lock entries but without `engines`. npm still
+ * selects the platform and verifies the hash.
+ */
 function writeBindingsProject(project) {
   const lock = JSON.parse(readFileSync(join(ROOT, 'package-lock.json'), 'utf8'));
   const manifest = { optionalDependencies: {} };

@@ -1,6 +1,6 @@
 /**
  * A cross-process lock file. It is created with `link`, which is atomic, so the file always contains its owner's
- * process ID. A lock is taken over if its owner has exited or it is too old.
+ * process ID. A lock that is too old, or whose owner has exited, is taken over.
  * This file must run on Node 20 before `npm ci`, so it is JavaScript and imports no packages.
  */
 import {
@@ -90,7 +90,8 @@ function isAlive(pid) {
 }
 
 /**
- * Moves the lock file aside and checks it again. If another process has just acquired the lock, the file is moved back.
+ * Another process may have just replaced the stale lock with its own. The file is therefore moved aside, checked again,
+ * and moved back if it is no longer stale.
  */
 function removeStaleLock(path) {
   const movedPath = `${path}.stale.${process.pid}`;

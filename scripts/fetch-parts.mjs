@@ -3,10 +3,12 @@
  * paths in .cache/parts.json for test/support/parts.ts. Without a group, it fetches every part.
  * This file must run on Node 20 before `npm ci`, so it is JavaScript and imports no packages.
  *
- * Each part lists its sources in order, and the first that works wins. Parts that are already recorded cost no process and no
- * network access. With CI=true a missing part is a failure; otherwise its tests are reported as skipped.
+ * Each part lists its sources in order, and the first that works wins. For a part that is already recorded, the script
+ * starts no process and does not use the network. With CI=true a missing part is a failure; otherwise its tests are
+ * reported as skipped.
  *
- * Optional parts take more than a minute to build. They are used if they are found, and built only with INTEROP=all.
+ * Optional parts take more than a minute to build. They are built only with INTEROP=all, but an existing copy is always
+ * used.
  */
 import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';

@@ -1,4 +1,7 @@
-/** Generates the reference pages, the JSON Schema for limits files, the dashboards and the Kubernetes alert rules. */
+/**
+ * Generates the reference pages, the JSON Schema for limits files, the dashboards, the Kubernetes alert rules and the
+ * Helm template of Envoy's cluster settings.
+ */
 import { writeFileSync } from 'node:fs';
 import { writeDashboards } from './dashboards/files.ts';
 import { renderAdminApiPage } from './docs/admin-api-page.ts';

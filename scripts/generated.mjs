@@ -35,7 +35,7 @@ export async function checkProto() {
   }
 }
 
-/** Fails if the docs generator would change a file. It restores any file that changed. */
+/** Fails if the docs generator would change a file. Runs the generator in place, and then undoes its changes. */
 export async function checkDocs() {
   const before = readDocs();
   const result = await generateDocs();

@@ -1,10 +1,10 @@
 /**
- * Installs missing packages, and ensures that `npm run` finds a Node that runs TypeScript. The npm scripts call this
- * first, so that each works on a fresh clone.
+ * Installs missing packages, and ensures that `npm run` finds a Node that runs TypeScript. The npm scripts run this
+ * file first, so that each of them works on a fresh clone.
  * This file must run on Node 20 before `npm ci`, so it is JavaScript and imports no packages.
  *
- * The installed state comes from node_modules/.package-lock.json, which npm writes last. A manual install therefore
- * counts, and an interrupted one does not. `--runtime` requires only the production dependencies.
+ * The installed state comes from node_modules/.package-lock.json, which npm writes last. A manual install is therefore
+ * recognized, and an interrupted install is repeated. `--runtime` requires only the production dependencies.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';

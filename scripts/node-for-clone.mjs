@@ -1,6 +1,7 @@
 /**
  * Provides a Node that runs TypeScript. If the system's Node is too old, the version pinned in tools/node is installed
- * into node_modules, where `npm run` finds it first. The published package is JavaScript and does not need it.
+ * into node_modules, where `npm run` finds it first. The published package is JavaScript and does not need the newer
+ * Node.
  * This file must run on Node 20 before `npm ci`, so it is JavaScript and imports no packages.
  */
 import { spawnSync } from 'node:child_process';
@@ -32,7 +33,10 @@ export function hasTypeScriptNode({ version, execPath } = process, isInstalled =
   return isInstalled || (runsTypeScript(version) && !isFromNodeModules);
 }
 
-/** Returns the Node that `npm run` finds. The running Node differs if this process started before the download. */
+/**
+ * Returns the Node that `npm run` finds. That is not the running Node if this process started before `fetchNode`
+ * downloaded a newer one.
+ */
 export function findProjectNode() {
   return existsSync(BIN) ? BIN : process.execPath;
 }

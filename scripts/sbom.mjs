@@ -1,6 +1,6 @@
 /**
  * `npm run -s sbom` prints the package's bill of materials as CycloneDX. `npm run -s sbom -- IMAGE` adds the Node and
- * Debian packages of an image built from this commit. It uses Docker or, failing that, Podman.
+ * Debian packages of an image built from this commit. Reading the image needs Docker or Podman.
  */
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -72,13 +72,13 @@ function addImage(bom, image) {
     );
   }
   bom.metadata.component.type = 'container';
-  bom.components.push(component('application', 'node', node, `pkg:generic/node@${node}`));
+  bom.components.push(buildComponent('application', 'node', node, `pkg:generic/node@${node}`));
   for (const entry of dpkg.split('\n\n')) {
     const field = (name) => new RegExp(`^${name}: (.*)$`, 'm').exec(entry)?.[1] ?? '';
     if (!field('Status').endsWith(' installed')) continue;
     const [name, version] = [field('Package'), field('Version')];
     const purl = `pkg:deb/debian/${name}@${encodeURIComponent(version)}?arch=${field('Architecture')}`;
-    bom.components.push(component('library', name, version, purl));
+    bom.components.push(buildComponent('library', name, version, purl));
   }
 }
 
@@ -88,7 +88,7 @@ function toPackageUrl([path, { version }]) {
   return `pkg:npm/${name.replace('@', '%40')}@${version}`;
 }
 
-function component(type, name, version, purl) {
+function buildComponent(type, name, version, purl) {
   return { 'bom-ref': purl, type, name, version, purl };
 }
 

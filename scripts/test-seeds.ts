@@ -1,6 +1,6 @@
 /**
- * `npm run test:seeds [-- FILE...]`: runs the property and seeded tests with a random `TEST_SEED`, or with the one that is
- * set, and prints the command that reproduces the run.
+ * `npm run test:seeds [-- FILE...]`: runs the property and seeded tests with `TEST_SEED`, or with a random seed if that
+ * variable is not set. Prints the command that reproduces the run.
  */
 import { spawnSync } from 'node:child_process';
 import { randomInt } from 'node:crypto';
@@ -10,7 +10,7 @@ import { classifyTestFiles } from '../test/support/runner/test-files.ts';
 const ROOT = fileURLToPath(new URL('..', import.meta.url));
 
 const seed = process.env['TEST_SEED'] ?? String(randomInt(2, 2 ** 31 - 1));
-// The import validates the seed once, instead of once per test file.
+// Importing seeded.ts validates the seed, so an invalid seed fails here instead of in every test file.
 process.env['TEST_SEED'] = seed;
 await import('../test/support/seeded.ts');
 

@@ -16,7 +16,7 @@ import { buildThresholds, buildVisual, type VisualBuilder } from './visuals.ts';
 
 /** The newest schema version that Grafana 10 supports. */
 const SCHEMA_VERSION = 39;
-/** A placeholder for the URL of docs/runbooks.md. Users replace it here and in the alerts. */
+/** A placeholder for the URL of docs/runbooks.md. Users replace it in the generated dashboards and alert rules. */
 const RUNBOOKS = 'https://weir.example/docs/runbooks.md';
 const TAG = 'weir';
 /**

@@ -146,7 +146,7 @@ const QUOTAS: Row = {
       thresholds: neutral('quota-voter'),
       queries: [
         {
-          // Only voters have a Raft term above 0, so the filter excludes non-voters, which report no peers.
+          // Non-voters report no peers and would lower the minimum. Only voters have a Raft term above 0.
           expr: `min by (job) (weir_quota_peers{${JOB}} and on (job, instance) weir_quota_term{${JOB}} > 0) + 1`,
           legend: 'reachable',
         },

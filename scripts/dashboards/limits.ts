@@ -3,7 +3,7 @@ import { type Dashboard, lowIsGood, neutral, type Row } from './panel.ts';
 
 const JOB = 'job=~"$job"';
 const RULES = `${JOB},domain=~"$domain"`;
-/** Per-minute limits reject in bursts, which a shorter range would draw as a sawtooth. */
+/** Per-minute limits reject in bursts, so a shorter range would draw a sawtooth. */
 const SMOOTHING_RANGE = '[5m]';
 const LIMIT_LABELS = 'domain, rule, limit';
 const LIMIT_LEGEND = '{{domain}} {{rule}} {{limit}}';

@@ -3,7 +3,7 @@ import { type Dashboard, highIsGood, lowIsGood, neutral, type Row } from './pane
 
 const JOB = 'job=~"$job"';
 const RATE_INTERVAL = '[$__rate_interval]';
-/** Per-minute limits reject in bursts, which a shorter range would draw as a sawtooth. */
+/** Per-minute limits reject in bursts, so a shorter range would draw a sawtooth. */
 const SMOOTHING_RANGE = '[5m]';
 /** Excludes invalid requests, which are the caller's error. */
 const VALID_REQUESTS = `(sum(rate(weir_answers_total{${JOB},answer!="refused"}${RATE_INTERVAL})) > 0)`;

@@ -13,7 +13,7 @@ export interface Step {
 
 /**
  * `runbook` is an anchor in docs/runbooks.md, '' for the whole page, or null for no link. A panel that can turn red
- * needs one.
+ * needs a link.
  */
 export interface Thresholds {
   readonly steps: readonly [Step, ...Step[]];

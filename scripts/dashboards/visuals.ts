@@ -92,7 +92,7 @@ function buildStat({ expr }: StatPanel): StatBuilder {
 }
 
 function buildBarGauge({ query }: BarGaugePanel): BarGaugeBuilder {
-  // Grafana hides the legend of a single bar, but not its display name.
+  // If there is only one bar, Grafana hides its legend but shows its display name, so the legend becomes that name.
   const name = query.legend.replaceAll(
     /\{\{(\w+)\}\}/g,
     (_, label) => `\${__field.labels.${label}}`,
@@ -117,7 +117,7 @@ function buildTimeSeries({
   const builder = new TimeSeriesBuilder()
     .lineWidth(1)
     .fillOpacity(10)
-    // Only this mode draws a sample that lies between two gaps.
+    // Without points, a single sample between two gaps would be invisible.
     .showPoints(common.VisibilityMode.Auto)
     .legend(new common.VizLegendOptionsBuilder().showLegend(true))
     .tooltip(

@@ -77,7 +77,7 @@ export async function seed(adminUrl: string, httpUrl: string): Promise<void> {
   for (const { id, plan, billingDay, used } of CUSTOMERS) {
     if (plan !== '' || billingDay !== '')
       await update(id, { plan, billingDay }, 'billing', 'New contract');
-    // With `charge: all`, the hits count although they exceed the burst limit.
+    // With `charge: all`, these hits count toward the monthly limit even though they exceed the burst limit.
     await sendRequest(httpUrl, 'api', {
       entries: [{ key: 'customer', value: id }],
       hitsAddend: used,

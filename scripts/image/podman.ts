@@ -1,6 +1,6 @@
 /**
- * Runs Podman for the image tests. It is installed if necessary, stores its data in `.cache`, and runs as root without
- * systemd on cgroup v1 or v2.
+ * Runs Podman for the image tests. Podman is installed if necessary, stores its data in `.cache`, and runs as root
+ * without systemd on cgroup v1 or v2.
  */
 import { execFile } from 'node:child_process';
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
@@ -21,7 +21,7 @@ network_config_dir = "${join(DATA_DIRECTORY, 'networks')}"
 default_subnet = "198.18.0.0/24"
 default_subnet_pools = [{ base = "198.19.0.0/16", size = 24 }]
 `;
-/** Resolves container names. Its package also installs netavark, which creates the networks. */
+/** The DNS server for container names. Its package also installs netavark, which creates the networks. */
 const DNS_SERVER_PATH = '/usr/lib/podman/aardvark-dns';
 /** A build downloads packages, possibly over a slow connection. */
 const COMMAND_MS_MAX = 10 * 60_000;
