@@ -28,7 +28,8 @@ export function formatListenAddress(address: ListenAddress): string {
 }
 
 /**
- * The advice for each system error code. Callers pass only the error message, so the code is searched for in that text.
+ * The advice for each system error code. Callers pass only the error message, so `formatBindError` searches it for the
+ * code.
  */
 const REMEDIES: readonly (readonly [code: string, text: string])[] = [
   ['EADDRINUSE', 'is already in use: stop the other listener or change GRPC_PORT'],

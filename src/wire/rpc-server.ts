@@ -25,8 +25,8 @@ export type GrpcStatus = (typeof GrpcStatus)[keyof typeof GrpcStatus];
 /** Identifies a request, so that a retry is not charged twice. */
 export const REQUEST_ID_HEADER = 'idempotency-key';
 /**
- * A longer ID is ignored and the call is counted normally. The ID may come from the proxy's client, which must not be
- * able to make the call fail.
+ * A longer ID is ignored and the call is counted normally. A long ID is not an error, because it may come from the
+ * proxy's client, which must not be able to make the call fail.
  */
 const REQUEST_ID_BYTES_MAX = 128;
 
@@ -111,8 +111,8 @@ export interface UnaryCall {
 export type UnaryHandler = (request: Uint8Array, call: UnaryCall) => void;
 
 /**
- * How many messages may be queued for a slow reader. Streams report states that rarely change, so a reader this far
- * behind has stopped reading.
+ * How many messages may be queued for a slow reader. Streaming calls send a message only when a state changes, which is
+ * rare, so a reader this far behind has stopped reading.
  */
 export const STREAM_BACKLOG_MAX = 64;
 
@@ -132,8 +132,8 @@ export type BidiHandler = StreamHandler;
 export interface RpcMethods {
   readonly unary: ReadonlyMap<string, UnaryHandler>;
   /**
-   * Handlers for unary calls whose message is too large. They receive an empty request. Without one, the call fails
-   * with RESOURCE_EXHAUSTED.
+   * Handlers for unary calls whose message is too large. They receive an empty request. If a method has no such
+   * handler, the call fails with RESOURCE_EXHAUSTED.
    */
   readonly tooLarge?: ReadonlyMap<string, UnaryHandler>;
   readonly serverStreaming: ReadonlyMap<string, StreamHandler>;

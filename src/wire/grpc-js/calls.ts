@@ -64,7 +64,8 @@ export class GrpcJsUnaryCallWithHeaders extends GrpcJsUnaryCall {
 }
 
 /**
- * Converts a grpc-js deadline (wall clock, Infinity for none) immediately, so that a later clock step cannot move it.
+ * Converts a grpc-js deadline from the wall clock to the monotonic clock, so that a later clock step cannot move it.
+ * Returns 0 if there is no deadline.
  */
 function toMonotonicDeadline(wallDeadlineMs: number): number {
   if (!Number.isFinite(wallDeadlineMs)) return 0;

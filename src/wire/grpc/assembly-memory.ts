@@ -7,14 +7,14 @@
  * holds the most.
  */
 
+import type { AssemblyBudget } from './message-reader.ts';
+
 export interface AssemblyCounters {
   /** Requests rejected because their connection, or the server, buffered too many incomplete requests. */
   assembliesRejected: number;
-  /** Connections that lost all their incomplete requests because they held the most memory when it ran out. */
+  /** Connections that lost all their incomplete requests because they held the most memory at the total cap. */
   assembliesEvicted: number;
 }
-
-import type { AssemblyBudget } from './message-reader.ts';
 
 export interface AssemblyLimits {
   /** Per connection. */
@@ -37,8 +37,8 @@ export class AssemblyMemory {
   }
 
   /**
-   * Makes space for `bytes` by evicting connections that hold more than `requesterBytes`, largest first. Returns false
-   * if that frees too little.
+   * Makes space for `bytes` by evicting connections, largest first. Evicts only those that hold more than
+   * `requesterBytes`, which is what the requesting connection would then hold. Returns false if that frees too little.
    */
   evictToFit(bytes: number, requesterBytes: number): boolean {
     while (this.bytes + bytes > this.limits.assemblyTotalBytesMax) {

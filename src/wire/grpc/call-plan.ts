@@ -20,7 +20,7 @@ export type CallPlan = UnaryPlan | StreamPlan | ErrorPlan | NonGrpcPlan;
 
 export interface CallParams {
   readonly path: string;
-  /** Counted from the arrival of the headers; 0 if the client set no timeout. */
+  /** The timeout starts when the headers arrive; 0 if the client set no timeout. */
   readonly timeoutMs: number;
   /** If false, compressed messages are invalid. */
   readonly isGzip: boolean;

@@ -31,8 +31,8 @@ export interface ConnectionTransport {
   /** Counts decompressed bytes against the read budget: the bytes that the connection may read per event loop turn. */
   countBytes(bytes: number): void;
   /**
-   * The estimated time that a call and its response wait in socket buffers. Accessing this property schedules the next
-   * measurement.
+   * The estimated time that a call and its response wait in socket buffers. Reading this property also schedules the
+   * next measurement, if one is due.
    */
   readonly queueDelayMs?: number;
   /** The round-trip time without queuing. */
@@ -94,7 +94,7 @@ export class GrpcService {
   }
 }
 
-/** `#shedIfLate` never sheds the calls in this many bytes at the start of a socket read (about 10 calls). */
+/** Calls within this many bytes of the start of a socket read (about 10 calls) are never shed for being late. */
 const EXEMPT_READ_BYTES = 1024;
 
 const SHED_RESPONSE: PreparedResponse = {
@@ -191,6 +191,7 @@ export class GrpcConnection implements RequestListener, CallContext {
     const plan = memo as CallPlan | null;
     if (plan?.kind !== 'unary' || plan.requestId !== '' || this.#denial !== null) return null;
     const cached = overload.lookUp(bytes, start + PREFIX_BYTES, end);
+    // A request with priority is always served normally.
     if (cached === null) return null;
     const canShed = !isNeverShed(plan.timeoutMs, bytes, end);
     const lateResponse =
@@ -212,9 +213,9 @@ export class GrpcConnection implements RequestListener, CallContext {
   /**
    * Returns the response that sheds a call that would finish too late, or null if the call has enough time.
    *
-   * A call is shed once the queue delay exceeds half of (timeout - base RTT). Serving calls that barely meet their
-   * deadline would make all later calls miss theirs. If the client is still waiting, it gets an error, which frees one
-   * of its HTTP/2 streams. Otherwise nothing is sent.
+   * A call is shed once the queue delay exceeds half of (timeout - base RTT). The margin is needed because serving
+   * calls that barely meet their deadline would make all later calls miss theirs. A client that is still waiting gets
+   * an error, which frees one of its HTTP/2 streams. A client that has timed out gets no response.
    */
   #shedIfLate(timeoutMs: number): PreparedResponse | null {
     if (timeoutMs === 0) return null;

@@ -24,21 +24,22 @@ const TARGET_LATENCY_MS = 12;
  */
 const TARGET_TURN_MS = 6;
 /**
- * The call budget does not apply for this long at the start of a turn, so that a few busy connections can use the
- * available time.
+ * The call budget does not apply for this long at the start of a turn, so that a few busy connections can use the time
+ * that other connections leave unused.
  */
 const BUDGET_EXEMPT_MS = 3;
 /** Overload starts after this long without idle time. Anything shorter is a burst. */
 const ENTER_AFTER_MS = 60;
 /**
- * Overload ends once the event loop has had idle time in every sample for this long. A shorter lull may be temporary.
+ * Overload ends once the event loop has had idle time in every sample for this long. After a shorter lull, the load may
+ * return.
  */
 const EXIT_AFTER_MS = 200;
 /** A smaller fraction of idle time counts as none. */
 const IDLE_FRACTION_MIN = 0.03;
 /**
- * A cached response saves at least this much time. The savings are subtracted from the idle time, so that overload does
- * not end merely because the cache is working.
+ * A cached response saves at least this much CPU time. The saved time does not count as idle time, so that overload
+ * does not end merely because the cache is working.
  */
 const SAVED_PER_CACHE_HIT_MS = 0.001;
 /** Without overload, idle time is sampled after this many calls, and at most once per interval. */
@@ -53,17 +54,20 @@ const GROWTH_FACTOR_MAX = 1.2;
 const SHRINK_FACTOR_MIN = 0.5;
 
 /**
- * A client whose timeout is at least this long is not a proxy with a waiting user. It prefers a late response to an
- * error.
+ * A client whose timeout is at least this long is assumed not to be a proxy with a waiting user. Such a client prefers
+ * a late response to an error.
  */
 const LONG_TIMEOUT_MS = 1000;
 
-/** Returns true for refunds and for calls with a long timeout. The request ends at `bytes[end]`. */
+/**
+ * Returns true for refunds (requests that subtract hits) and for calls with a long timeout. The request ends at
+ * `bytes[end]`.
+ */
 export function isNeverShed(timeoutMs: number, bytes: Uint8Array, end: number): boolean {
   return timeoutMs >= LONG_TIMEOUT_MS || isRefund(bytes, end);
 }
 
-/** An idle-time source that disables overload detection. */
+/** Pass to OverloadController to disable overload detection: it reports all time as idle. */
 export const alwaysIdle = (): number => performance.now();
 
 export class OverloadController {
@@ -120,7 +124,8 @@ export class OverloadController {
   }
 
   /**
-   * Applies the handler's policy to later identical requests: they get this response from the cache, or are never shed.
+   * Applies the handler's policy to later identical requests. Depending on the policy, they either get this response
+   * from the cache or are never shed.
    */
   applyRepeatPolicy(request: Uint8Array, response: Uint8Array, policy: RepeatPolicy): void {
     if (policy === 'priority') {

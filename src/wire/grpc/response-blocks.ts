@@ -53,8 +53,8 @@ const STATUS_MESSAGE_LENGTH_MAX = 2048;
 const utf8 = new TextEncoder();
 
 /**
- * Percent-encodes the UTF-8 of a `grpc-message` value. Every gRPC client decodes it to the original, except for lone
- * surrogates.
+ * Percent-encodes the UTF-8 of a `grpc-message` value. Every gRPC client decodes the result to the original text,
+ * except that lone surrogates are lost.
  */
 function encodeGrpcMessage(text: string): string {
   let encoded = '';

@@ -11,7 +11,7 @@ import type { RepeatPolicy } from '../rpc-server.ts';
 
 const SLOTS = 1024;
 const REQUEST_BYTES_MAX = 512;
-/** After this time, the request gets a fresh decision. */
+/** The maximum lifetime of a cached response. After it, the request gets a fresh decision. */
 const RESPONSE_TTL_MS = 100;
 const PRIORITY_TTL_MS = 1000;
 
@@ -107,8 +107,8 @@ const REFUND = [0x20, 1] as const;
 
 /**
  * Returns true if the request's last descriptor is a refund (it subtracts from a counter). The request ends at `end`.
- * Proxies write fields in order, so only the request's `hits_addend` (tag 0x18) can follow that descriptor. The refund
- * goes undetected if `hits_addend` exceeds 127.
+ * Only the last 4 bytes are inspected: proxies write fields in order, so `is_negative_hits` ends the descriptor, and
+ * only the request's `hits_addend` (tag 0x18) can follow. The refund goes undetected if `hits_addend` exceeds 127.
  */
 export function isRefund(bytes: Uint8Array, end: number): boolean {
   const [tag, value] = REFUND;

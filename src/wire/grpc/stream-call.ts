@@ -21,9 +21,15 @@ import {
 } from './request-body.ts';
 import { encodeTrailers, encodeTrailersOnly, OK_BLOCKS } from './response-blocks.ts';
 
-/** Disables the request timeout, because a client may pause indefinitely between messages. */
+/**
+ * As `incompleteSinceMs`, this value disables the request timeout, because a client may pause indefinitely between
+ * messages.
+ */
 const NEVER = Number.POSITIVE_INFINITY;
-/** The maximum size of one message of a bidirectional call. gRPC server reflection requests contain only names. */
+/**
+ * The maximum size of one message of a bidirectional call. The limit is small because these calls serve gRPC server
+ * reflection, whose requests contain only names.
+ */
 const MESSAGE_BYTES_MAX = 4096;
 
 export class StreamGrpcCall implements StreamCall, StreamOwner, PartialCall {

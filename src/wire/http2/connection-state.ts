@@ -1,6 +1,6 @@
 /** The state that the components of one connection share, and the handling of stream errors and connection errors. */
 import type { Http2Counters } from './counters.ts';
-import { type Flood, FloodGuard, Flood as Kind } from './flood-guard.ts';
+import { Flood, FloodGuard } from './flood-guard.ts';
 import { FrameSender, type SenderListener, type SenderOptions } from './frame-sender.ts';
 import type { Http2Limits } from './limits.ts';
 import { ErrorCode, INT31_MAX } from './protocol.ts';
@@ -23,13 +23,13 @@ export type ReportRejection = (
 ) => void;
 
 /**
- * Multiplies `concurrentStreamsMax` until the peer acknowledges the server's SETTINGS, which announce that maximum.
- * Envoy opens up to 1,024 streams if many requests were waiting for the connection.
+ * The peer learns `concurrentStreamsMax` from the server's SETTINGS. Until it acknowledges them, it may open that
+ * maximum times this factor. Envoy opens up to 1,024 streams if many requests were waiting for the connection.
  */
 const BEFORE_SETTINGS_FACTOR = 4;
 /**
- * An orphaned call is a canceled call whose handler is still running. A connection may have this many times
- * `concurrentStreamsMax` of them.
+ * An orphaned call is a canceled call whose handler is still running. A connection may have up to
+ * `concurrentStreamsMax` × this factor orphaned calls.
  */
 const ORPHANED_FACTOR = 4;
 
@@ -98,7 +98,7 @@ export class ConnectionState implements SenderListener {
     this.counters.streamsFailed++;
     this.report('call', text);
     this.resetStream(id, code);
-    this.countFlood(Kind.RESET);
+    this.countFlood(Flood.RESET);
   }
 
   /** Sends RST_STREAM without counting an error. */

@@ -188,8 +188,8 @@ export class Http2Connection implements FrameListener {
   }
 
   /**
-   * Returns true if a response sent since `ms` has an `onUnread` callback, which runs if the peer did not read the
-   * response.
+   * Returns true if a handler needs to know whether the peer read a response that was sent at or after the time `ms`
+   * (see `UnaryCall.onUnread`).
    */
   hasUnreadListenerSince(ms: MonotonicMs): boolean {
     return this.#state.streams.recent.hasUnreadListenerSince(ms);

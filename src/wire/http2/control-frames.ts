@@ -111,14 +111,19 @@ export class ControlFrames {
     }
   }
 
-  /** RST_STREAM is forbidden on a stream that was never opened, so its error becomes a connection error. */
+  /**
+   * Resets the stream. RST_STREAM is forbidden on a stream that was never opened, so in that case the connection fails
+   * instead.
+   */
   #failPriority(id: number, code: ErrorCode): void {
     const state = this.#state;
     if (id > state.streams.lastId) state.fail(code, 'invalid PRIORITY frame (RFC 9113, 6.3)');
     else state.failStream(id, code, 'invalid PRIORITY frame (RFC 9113, 6.3)');
   }
 
-  /** Acknowledges before it resizes the windows, because peers expect the ACK ahead of the unblocked DATA. */
+  /**
+   * Sends the ACK before resizing the windows, because peers expect the ACK before any DATA that the new size unblocks.
+   */
   #applySettings(frame: Frame): void {
     const state = this.#state;
     let window = state.sender.initialWindow;

@@ -1,4 +1,4 @@
-/** Monotonic counters for all connections of a server. Metrics read them on demand. */
+/** Running totals for all connections of a server. They are read when metrics are collected. */
 export class Http2Counters {
   connectionsOpened = 0;
   connectionsClosed = 0;

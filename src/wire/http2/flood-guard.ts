@@ -18,6 +18,7 @@ export const Flood = {
 } as const;
 export type Flood = (typeof Flood)[keyof typeof Flood];
 
+/** The counter for each kind of flood, indexed by `Flood`. */
 const COUNTERS = [
   'resetFloods',
   'pingFloods',
@@ -31,7 +32,9 @@ const COUNTERS = [
 const PROPORTIONAL_KINDS: readonly Flood[] = [Flood.PING, Flood.WINDOW_UPDATE, Flood.LATE_RESET];
 
 const PERIOD_MS = 1000;
-/** One PING and two WINDOW_UPDATE frames per call are normal. */
+/**
+ * Each call raises the caps of PROPORTIONAL_KINDS by this much. One PING and two WINDOW_UPDATEs per call are normal.
+ */
 const ALLOWANCE_PER_REQUEST = 4;
 
 export class FloodGuard {

@@ -30,7 +30,7 @@ const NO_BYTES = new Uint8Array(0);
 
 export class FrameReader {
   /**
-   * Responds to calls during overload without the listener's `onFrame`. Tried before each frame; null without overload.
+   * Set only during overload. It is tried before each frame, and the frames that it consumes never reach `onFrame`.
    */
   fastPath: FastPath | null = null;
   readonly #listener: FrameListener;

@@ -17,6 +17,7 @@ import {
 } from './protocol.ts';
 import type { Http2Stream, Outbox, ResponseBlocks, StreamSender } from './stream.ts';
 
+// Frame types combined with their flags (`type << 8 | flags`), as `putFrameHeader` expects.
 const HEADERS = (FrameType.HEADERS << 8) | Flag.END_HEADERS;
 const LAST_HEADERS = HEADERS | Flag.END_STREAM;
 const DATA = FrameType.DATA << 8;

@@ -60,7 +60,7 @@ export class HeaderBlockCache {
   }
 }
 
-/** Hashes only the length, the last byte (the newest field) and the middle byte, where a client's blocks differ. */
+/** Hashes only the length, the last byte and the middle byte, which usually tell one client's blocks apart. */
 function computeSlot(bytes: Uint8Array, start: number, end: number): number {
   const last = bytes[end - 1] ?? 0;
   const middle = bytes[(start + end) >>> 1] ?? 0;

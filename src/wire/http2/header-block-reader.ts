@@ -3,7 +3,7 @@
  * HPACK tables in sync.
  *
  * Proxies forward their clients' headers, so blocks can be very long. They are decoded incrementally and only an
- * incomplete field is buffered, so any block needs only a few KiB.
+ * incomplete field is buffered, so even a very long block needs only a few KiB of memory.
  */
 import type { ConnectionState } from './connection-state.ts';
 import type { Frame } from './frame-reader.ts';

@@ -14,11 +14,11 @@ import { INITIAL_WINDOW_BYTES } from './protocol.ts';
  */
 export interface Http2Limits {
   /**
-   * The maximum number of open streams. Further streams get REFUSED_STREAM, which clients may retry. In addition, the
-   * handlers of 4× as many canceled calls may still be running.
+   * The maximum number of open streams. Further streams get REFUSED_STREAM, which clients may retry. Canceled calls
+   * whose handlers are still running have a separate maximum, 4× this value.
    */
   readonly concurrentStreamsMax: number;
-  /** The encoded size of a request's header block. At most one field of it is buffered. */
+  /** The maximum encoded size of a request's header block. Only one field at a time is buffered. */
   readonly headerBlockBytesMax: number;
   /** CONTINUATION frames per header block, not counting those that are at least half full. */
   readonly continuationFramesMax: number;
@@ -33,7 +33,10 @@ export interface Http2Limits {
    * responses are limited only by the number of open calls, because the peer has had no time to read them.
    */
   readonly unsentBytesMax: number;
-  /** Streams that the peer resets before the request is complete, or that the server resets because of an error. */
+  /**
+   * Streams that the peer resets before the request is complete, or that the server resets because of an error. Resets
+   * of closed streams are counted separately, against the same value.
+   */
   readonly resetsPerSecondMax: number;
   readonly pingsPerSecondMax: number;
   readonly settingsPerSecondMax: number;
@@ -70,15 +73,16 @@ export const HTTP2_LIMITS: Http2Limits = {
   streamWindowBytes: INITIAL_WINDOW_BYTES,
   // 1,000 responses of 32 KiB. A busy Envoy with small windows needs more than a second to read them.
   unsentBytesMax: 33_554_432,
-  // Clients with short timeouts reset many calls when the counter store or this process is slow, some before they send
-  // the message. This limit only stops floods that cost several percent of a core.
+  // When the counter store or this process is slow, clients with short timeouts reset many calls, sometimes before
+  // sending the request message. This limit only stops floods that cost several percent of a core.
   resetsPerSecondMax: 50_000,
-  // gRPC clients send consecutive PINGs to measure the round trip. Each request allows 4 more in that second.
+  // gRPC clients send consecutive PINGs to measure the round trip. Each request raises this limit by 4 for the current
+  // second.
   pingsPerSecondMax: 1000,
   // Ordinary peers send one or two per connection.
   settingsPerSecondMax: 50,
   emptyDataPerSecondMax: 1000,
-  // Peers send at most two per response. Each request allows 4 more in that second.
+  // Peers send at most two per response. Each request raises this limit by 4 for the current second.
   windowUpdatesPerSecondMax: 2000,
   noOpFramesPerSecondMax: 1000,
   // A request is one or two frames, so 10 s tolerates a bad network.

@@ -3,8 +3,8 @@
  * Map when a newer stream needs its slot.
  *
  * A Map alone makes garbage collection slower, because V8 links each outgrown hash table to its successor. Once one
- * table reaches the old generation, closed streams survive until a major collection. With one counter store call per
- * request, that affected a sixth of all allocated memory.
+ * table reaches the old generation, it keeps its successors and their closed streams alive until a major collection.
+ * With one counter store call per request, a sixth of all allocated memory was kept alive in this way.
  */
 interface HasStreamId {
   /** Always odd, as for all client-initiated streams. */

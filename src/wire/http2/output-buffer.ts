@@ -76,7 +76,7 @@ export class OutputBuffer {
   }
 
   /**
-   * Hands the written bytes to the caller and empties the buffer. The caller must return them with
+   * Hands the written bytes to the caller and empties the buffer. The caller must then free them with
    * `OutputMemory.release`.
    */
   take(): Uint8Array {

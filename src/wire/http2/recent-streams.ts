@@ -1,9 +1,9 @@
 /**
  * Remembers how a connection's recent streams closed, and whom to notify if the peer did not read a response.
  *
- * The peer learns about a closed stream with a delay, so late frames are not always errors. A late RST_STREAM means
- * that the peer canceled the call before it received the response. The history covers as many streams as the peer may
- * have open.
+ * The peer learns only after a delay that a stream has closed, so late frames are not always errors. A late RST_STREAM
+ * means that the peer canceled the call before it received the response. The history covers as many streams as the peer
+ * may have open.
  */
 import type { MonotonicMs } from '../../core/time.ts';
 

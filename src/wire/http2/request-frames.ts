@@ -113,7 +113,8 @@ export class RequestFrames {
   };
 
   /**
-   * Returns the stream ID if the frame resets a closed stream, otherwise 0. Such frames dominate once clients time out.
+   * Returns the stream ID if the frame resets a closed stream, otherwise 0. Once clients start to time out, most frames
+   * are such resets.
    */
   #readLateResetId(bytes: Uint8Array, offset: number, lastId: number): number {
     const isComplete = bytes.length - offset >= RESET_BYTES && bytes[offset + 2] === 4;
@@ -311,7 +312,7 @@ export class RequestFrames {
     return true;
   }
 
-  /** Handles DATA on a stream that is not open. That is harmless if the server reset the stream. */
+  /** Handles DATA on a stream that is not open. The frame is not an error if the server reset the stream. */
   #onLateFrame(id: number): void {
     const state = this.#state;
     if (id > state.streams.lastId) {

@@ -39,7 +39,7 @@ export class HeadBuilder implements FieldSink {
   readonly #exposedHeaders: ReadonlySet<string> | undefined;
   readonly #fieldsMax: number;
 
-  /** Also retains the first field of each name in `exposedHeaders`. */
+  /** In addition to the gRPC fields, the builder retains the first field with each name in `exposedHeaders`. */
   constructor(exposedHeaders?: ReadonlySet<string>) {
     this.#exposedHeaders = exposedHeaders;
     this.#fieldsMax = FIELDS_MAX + (exposedHeaders?.size ?? 0);

@@ -7,10 +7,10 @@
 import type { MonotonicMs } from '../../core/time.ts';
 import type { FrameSender } from './frame-sender.ts';
 
-const PING = Uint8Array.of(0x77, 0x65, 0x69, 0x72, 0x2d, 0x6c, 0x61, 0x67);
+const PING_PAYLOAD = Uint8Array.of(0x77, 0x65, 0x69, 0x72, 0x2d, 0x6c, 0x61, 0x67);
 /**
- * No socket queue causes this much delay. A peer that takes longer is assumed to ignore PINGs, so nothing can be
- * measured.
+ * A peer that takes longer than this to acknowledge a PING is assumed to ignore PINGs, because no socket queue causes
+ * this much delay. The delay is then unknown.
  */
 const ACK_WAIT_MS_MAX = 5000;
 /** Older measurements are ignored. */
@@ -53,7 +53,7 @@ export class RoundTripMonitor {
   ping(nowMs: MonotonicMs): void {
     this.isDue = false;
     this.#sentMs = nowMs;
-    this.#sender.ping(PING, false);
+    this.#sender.ping(PING_PAYLOAD, false);
   }
 
   onSettingsAck(nowMs: MonotonicMs): void {
@@ -62,7 +62,8 @@ export class RoundTripMonitor {
 
   onPingAck(payload: Uint8Array, nowMs: MonotonicMs): void {
     const isPingPending = this.#measuredMs > 0 && this.#sentMs > 0;
-    if (isPingPending && payload.every((byte, i) => byte === PING[i])) this.#recordAck(nowMs);
+    if (isPingPending && payload.every((byte, i) => byte === PING_PAYLOAD[i]))
+      this.#recordAck(nowMs);
   }
 
   #recordAck(nowMs: MonotonicMs): void {

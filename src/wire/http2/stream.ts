@@ -38,7 +38,7 @@ export interface ResponseBlocks {
   readonly trailers: Uint8Array;
 }
 
-/** The part of a connection's FrameSender that the owner of a stream uses. The methods are documented there. */
+/** The part of a connection's FrameSender that the owner of a stream uses. FrameSender documents the methods. */
 export interface StreamSender {
   readonly nowMs: MonotonicMs;
   readonly now: () => MonotonicMs;
@@ -60,9 +60,10 @@ export class Http2Stream {
   readonly id: number;
   readonly sender: StreamSender;
   readonly openedMs: number;
-  /** When the incomplete request started to arrive. In a bidirectional call, when the incomplete message did. */
+  /** When the incomplete request started to arrive. In a bidirectional call, this refers to the current message. */
   incompleteSinceMs: MonotonicMs;
   owner: StreamOwner | null = null;
+  /** True once the peer has sent the whole request (END_STREAM). */
   isRemoteDone = false;
   isClosed = false;
   /** Can become negative if the peer lowers its initial window size. */

@@ -21,8 +21,8 @@ export function encodeFrame(
 
 export const EMPTY_SETTINGS: Buffer = encodeFrame(FrameType.SETTINGS, 0, 0);
 
-/** Opens the stream and connection windows so far that the client never needs another WINDOW_UPDATE. */
 const WINDOW_SIZE_BYTES = [0x3f, 0xff, 0xff, 0xff];
+/** Makes the stream and connection windows so large that the client never needs another WINDOW_UPDATE. */
 export const WIDE_WINDOWS: Buffer = Buffer.concat([
   encodeFrame(FrameType.SETTINGS, 0, 0, Buffer.of(0, 4, ...WINDOW_SIZE_BYTES)),
   encodeFrame(FrameType.WINDOW_UPDATE, 0, 0, Buffer.of(...WINDOW_SIZE_BYTES)),

@@ -1,6 +1,6 @@
 /**
- * Enforces GRPC_CONNECTIONS_MAX. A new connection may come from a proxy or a health probe, so at the maximum an idle
- * connection is evicted to admit it.
+ * Enforces GRPC_CONNECTIONS_MAX. At the maximum, an idle connection is evicted to admit a new one, because rejecting
+ * the new connection could lock out a proxy or fail a health probe.
  *
  * The oldest silent connection (one that never made a call) is evicted first, otherwise the connection that has been
  * idle longest. Silent connections therefore cannot lock out or evict real clients.
@@ -42,7 +42,10 @@ const FIRST_CALL_GRACE_MS = 1000;
 
 export class ConnectionLimiter {
   readonly #connectionsMax: number;
-  /** Keyed by peer address, which a TCP socket shares with its TLS socket. */
+  /**
+   * Keyed by peer address, because `tryAdd` receives the TCP socket and `attach` may receive the TLS socket on top of
+   * it.
+   */
   readonly #entries = new Map<string | Socket, Entry>();
   /** Connections without an observed call, oldest first. */
   readonly #silent = new Set<Entry>();
@@ -118,7 +121,7 @@ export class ConnectionLimiter {
   #scan(nowMs: MonotonicMs): void {
     this.tick(nowMs);
     const entries = [...this.#entries.values()];
-    // The sort is stable, so the oldest connection wins a tie.
+    // The sort is stable, so among equally idle connections the oldest is evicted first.
     this.#idle = entries
       .filter(isIdle)
       .sort((a, b) => a.lastCallMs - b.lastCallMs)

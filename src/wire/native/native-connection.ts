@@ -1,6 +1,6 @@
 /**
  * Connects a socket to an Http2Connection, and handles backpressure, maximum age and closing. For fairness, each
- * connection has a read budget: `turnBytesMax` bytes per event loop turn.
+ * connection has a read budget: `turnBytesMax` bytes per turn (one iteration of the event loop).
  */
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
@@ -23,6 +23,7 @@ export interface ConnectionTimeouts {
   readonly ageMsMax: number;
   /** How long calls may take to finish after graceful shutdown starts. 0 means no limit. */
   readonly ageGraceMs: number;
+  /** How long the peer has to close the socket after the last frame. */
   readonly lingerMs: number;
 }
 
@@ -42,8 +43,9 @@ export interface SharedConnectionState {
 }
 
 /**
- * Only chunks of at least this size count against the read budget, because Node reads a socket again in the same turn
- * only after a full read. With TLS, every chunk counts, because one read yields a chunk per record.
+ * Smaller chunks do not count against the read budget: after a read that does not fill its buffer, Node does not read
+ * the socket again in the same turn. With TLS, every chunk counts, because one large read yields a small chunk per TLS
+ * record.
  */
 const LARGE_CHUNK_BYTES = 16_384;
 /** Responses count against `unsentBytesMax` once they have been blocked for this long. */
@@ -66,8 +68,8 @@ export class NativeConnection implements ConnectionTransport, ResponseHolder, Ev
   #previousWriteMs: MonotonicMs = 0;
   /**
    * The time of the last write before a TCP reset; Infinity without a reset. The peer did not read that write or any
-   * later one. The peer may have read earlier responses, so it remains responsible for releasing the concurrency slots
-   * that they granted.
+   * later one. Earlier responses count as read, so the peer remains responsible for releasing any concurrency slots
+   * that those responses granted.
    */
   #unreadSinceMs: MonotonicMs = Number.POSITIVE_INFINITY;
   /** The value last reported to `shared.unsent`. */
@@ -315,7 +317,7 @@ export class NativeConnection implements ConnectionTransport, ResponseHolder, Ev
     if (!this.#hasTcpReset) this.#unreadSinceMs = lastWriteMs;
   }
 
-  /** Needs no cleanup of the socket, because a 'close' event follows. */
+  /** Does not clean up the socket, because a 'close' event follows. */
   #onError({ syscall }: NodeJS.ErrnoException): void {
     this.#recordTcpReset(syscall === 'write' ? this.#previousWriteMs : this.#lastWriteMs);
     this.#http2.onTransportLost(this.#unreadSinceMs);
@@ -326,7 +328,7 @@ export class NativeConnection implements ConnectionTransport, ResponseHolder, Ev
    * trigger a TCP reset, which the server detects by writing once more (`probe`).
    */
   #onEnd(): void {
-    // A paused socket also emits 'end'. `resume` calls this method again after the remaining input.
+    // A socket emits 'end' even while it is paused. `resume` calls this method again once the remaining input is read.
     if (this.#remainder !== null) return;
     if (this.#hasTcpReset) {
       this.#socket.destroy();

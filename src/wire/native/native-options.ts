@@ -41,12 +41,12 @@ type SharedLimits = Pick<
 
 export const NATIVE_TUNING: NativeTuning = {
   ...HTTP2_LIMITS,
-  // Envoy opens one connection per worker, so this allows 600 Envoys with 16 workers each. Idle, they use 100 MiB, or
-  // 600 MiB with TLS.
+  // Envoy opens one connection per worker thread, so this allows 600 Envoys with 16 threads each. When idle, that many
+  // connections use 100 MiB, or 600 MiB with TLS.
   connectionsMax: 10_000,
   // Envoy splits calls of 16 KiB or more into several frames, and sends up to 1,000 concurrently.
   assemblyBytesMax: 33_554_432,
-  // This memory is rarely used, because most requests arrive in one piece. It holds 60 requests of the maximum size.
+  // Fits 60 requests of the maximum size. This memory is rarely used, because most requests arrive in one piece.
   // Outgrown buffers can double the memory until they are garbage-collected.
   assemblyTotalBytesMax: 134_217_728,
   // Fits about 500,000 typical responses, excluding the output of the current turn.

@@ -38,7 +38,7 @@ import { UnsentResponses } from './unsent-responses.ts';
 
 /** Node fires a timer with a longer delay immediately. */
 const TIMER_MS_MAX = 2_147_483_647;
-/** Keeps connections that opened together from closing together. */
+/** Randomizes the maximum age, so that connections that opened together do not all close together. */
 const AGE_JITTER = 0.1;
 
 export interface NativeCounters {
@@ -68,8 +68,8 @@ export class NativeServer implements RpcServer {
   readonly #connectionLimiter: ConnectionLimiter;
   readonly #trust: ClientTrust | null;
   /**
-   * Checks timeouts only after the sockets were read (setImmediate), so that a stall of this process is not blamed on
-   * its peers.
+   * `setImmediate` delays the timeout checks until the sockets have been read. Otherwise, after this process stalls,
+   * peers would time out while their data is waiting in the socket.
    */
   readonly #ticker = new Poller(() => void setImmediate(() => this.#tick()));
   #destroyTimer: NodeJS.Timeout | undefined;

@@ -1,8 +1,8 @@
 /**
  * Node destroys a socket as soon as a write fails. That discards any unread input that the peer sent before it closed
- * the connection. After this process stalls, such input holds requests that must be counted. It also holds releases of
- * concurrency slots, which Envoy never resends. If the socket stays open, the kernel still delivers the input, followed
- * by the end of the stream.
+ * the connection. After this process stalls, such input can contain requests that must be counted, and calls that
+ * release concurrency slots. Envoy never resends those calls. If the socket stays open, the kernel still delivers the
+ * input, followed by the end of the stream.
  */
 // oxlint-disable no-underscore-dangle -- `_write` and `_writev` are Node's documented stream hooks.
 import type { Socket } from 'node:net';

@@ -6,8 +6,8 @@
 import type { MonotonicMs } from '../../core/time.ts';
 
 /**
- * How many waiting connections resume per turn. Together they read 0.5 MiB of small calls. That takes 2 ms, or 10 ms if
- * each call needs a rate limit decision.
+ * How many waiting connections resume per turn. Together they read up to 0.5 MiB. With small calls, that takes 2 ms, or
+ * 10 ms if each call needs a rate limit decision.
  */
 const RESUMES_PER_TURN_MAX = 8;
 

@@ -1,7 +1,7 @@
 /**
  * A client that calls this process at startup, so that V8 compiles the request path before real traffic arrives. It
- * behaves like Envoy: a few concurrent calls on one connection, with HPACK-indexed headers after the first call. Node's
- * HTTP/2 client would add 20 MB and a fifth of the CPU time to startup.
+ * behaves like Envoy: a few concurrent calls on one connection, with HPACK-indexed headers after the first call. Using
+ * Node's HTTP/2 client instead would cost 20 MB of memory and 20% more CPU time at startup.
  */
 import { connect, type Socket } from 'node:net';
 import type { DurationMs } from '../../core/time.ts';

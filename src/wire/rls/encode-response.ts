@@ -49,24 +49,24 @@ export function encodeRateLimitResponse(response: RateLimitResponse): Uint8Array
 }
 
 function writeMetadata(metadata: JsonObject): void {
-  const mark = writer.written;
+  const writtenBefore = writer.written;
   writeStruct(writer, metadata);
-  writer.message(RESPONSE_DYNAMIC_METADATA, mark);
+  writer.message(RESPONSE_DYNAMIC_METADATA, writtenBefore);
 }
 
 function writeHeaders(tag: number, headers: readonly Header[]): void {
   for (let i = headers.length - 1; i >= 0; i--) {
     const { key, value } = headers[i] as Header;
-    const mark = writer.written;
+    const writtenBefore = writer.written;
     writeText(HEADER_VALUE, value);
     writeText(HEADER_KEY, key);
-    writer.message(tag, mark);
+    writer.message(tag, writtenBefore);
   }
 }
 
 function writeStatus(status: Status): void {
   const { rule } = status;
-  const mark = writer.written;
+  const writtenBefore = writer.written;
   const isHidden = rule?.options.isHidden === true;
   const hasLimit = rule !== null && !rule.unlimited && !isHidden;
   if (status.isShadowOver) writer.number(STATUS_SHADOW_OVER_LIMIT, 1);
@@ -74,32 +74,33 @@ function writeStatus(status: Status): void {
   if (!isHidden) writeNumber(STATUS_LIMIT_REMAINING, Math.min(status.remaining, UINT32_MAX));
   if (hasLimit) writeLimit(rule);
   writeNumber(STATUS_CODE, status.code);
-  writer.message(RESPONSE_STATUSES, mark);
+  writer.message(RESPONSE_STATUSES, writtenBefore);
 }
 
 function writeLimit(rule: Rule): void {
-  const mark = writer.written;
+  const writtenBefore = writer.written;
   const { unit, multiplier } = rule.limit.window;
   if (multiplier > 1) writeMultiplier(multiplier);
   writeText(LIMIT_NAME, rule.name);
   writeNumber(LIMIT_UNIT, unit);
   writeNumber(LIMIT_REQUESTS_PER_UNIT, Math.min(rule.requestsPerUnit, UINT32_MAX));
-  writer.message(STATUS_CURRENT_LIMIT, mark);
+  writer.message(STATUS_CURRENT_LIMIT, writtenBefore);
 }
 
 /** Writes a UInt32Value. */
 function writeMultiplier(multiplier: number): void {
-  const mark = writer.written;
+  const writtenBefore = writer.written;
   writer.number(WRAPPER_VALUE, multiplier);
-  writer.message(LIMIT_UNIT_MULTIPLIER, mark);
+  writer.message(LIMIT_UNIT_MULTIPLIER, writtenBefore);
 }
 
 /** Writes a Duration of whole seconds, even if it is 0. */
 function writeDuration(seconds: number): void {
-  const mark = writer.written;
-  // A slowly refilling token bucket that is far overdrawn can take more than 2^32 seconds to reset.
+  const writtenBefore = writer.written;
+  // A token bucket that refills slowly and was charged far beyond its capacity can take more than 2^32 seconds to
+  // reset.
   writeNumber(DURATION_SECONDS, Math.min(seconds, UINT32_MAX));
-  writer.message(STATUS_DURATION_UNTIL_RESET, mark);
+  writer.message(STATUS_DURATION_UNTIL_RESET, writtenBefore);
 }
 
 function writeNumber(tag: number, value: number): void {

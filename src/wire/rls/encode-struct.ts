@@ -16,8 +16,8 @@ const VALUE_LIST = 0x32;
 
 /**
  * The maximum nesting of objects and arrays. Each level takes up to three nested messages, and protobuf parsers,
- * including Envoy's, reject more than 100. Deeper values become null, which loses a value instead of the whole
- * decision.
+ * including Envoy's, reject more than 100. Deeper values become null, because Envoy would otherwise discard the whole
+ * response.
  */
 export const STRUCT_DEPTH_MAX = 30;
 
@@ -30,19 +30,19 @@ function writeFields(writer: WireWriter, object: JsonObject, depth: number): voi
   const keys = Object.keys(object);
   for (let i = keys.length - 1; i >= 0; i--) {
     const key = keys[i] as string;
-    const mark = writer.written;
+    const writtenBefore = writer.written;
     writeValue(writer, object[key] as JsonValue, depth);
     writer.byte(FIELD_VALUE);
     writer.text(key);
     writer.byte(FIELD_KEY);
-    writer.length(mark);
+    writer.length(writtenBefore);
     writer.byte(STRUCT_FIELDS);
   }
 }
 
 /** Writes a Value with its length, without its tag. */
 function writeValue(writer: WireWriter, value: JsonValue, depth: number): void {
-  const mark = writer.written;
+  const writtenBefore = writer.written;
   switch (typeof value) {
     case 'string':
       writer.text(value);
@@ -59,7 +59,7 @@ function writeValue(writer: WireWriter, value: JsonValue, depth: number): void {
     default:
       writeNested(writer, value, depth);
   }
-  writer.length(mark);
+  writer.length(writtenBefore);
 }
 
 function writeNested(
@@ -72,14 +72,14 @@ function writeNested(
     writer.byte(VALUE_NULL);
     return;
   }
-  const mark = writer.written;
+  const writtenBefore = writer.written;
   if (Array.isArray(value)) {
     writeItems(writer, value, depth + 1);
-    writer.length(mark);
+    writer.length(writtenBefore);
     writer.byte(VALUE_LIST);
   } else {
     writeFields(writer, value, depth + 1);
-    writer.length(mark);
+    writer.length(writtenBefore);
     writer.byte(VALUE_STRUCT);
   }
 }

@@ -1,7 +1,7 @@
 /**
- * Caches decoded strings by their bytes. There are few distinct domains and entry keys, so nearly every lookup hits, at
- * a third of the cost of decoding. A request with 25-character names decodes in 0.24 µs instead of 0.40 µs. V8 also
- * keeps the hash of a reused string, which speeds up rule lookups.
+ * Caches decoded strings by their bytes. There are few distinct domains and entry keys, so nearly every lookup is a
+ * cache hit, which costs a third as much as decoding. A request with 25-character names decodes in 0.24 µs instead of
+ * 0.40 µs. V8 also keeps the hash of a reused string, which speeds up rule lookups.
  *
  * The table is direct-mapped: a new string replaces the one in its slot. Memory is therefore bounded, and a hostile key
  * costs only a miss.

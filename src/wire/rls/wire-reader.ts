@@ -132,8 +132,8 @@ export class WireReader {
   }
 
   /**
-   * If the last string read by `text()` was invalid UTF-8, returns its bytes as a Latin-1 string, once. Otherwise
-   * returns null.
+   * If the last string read by `text()` was invalid UTF-8, returns its bytes as a Latin-1 string and forgets them.
+   * Otherwise returns null.
    */
   takeInvalidBytes(): string | null {
     const bytes = this.#invalidBytes;
@@ -296,7 +296,7 @@ function decodeLong(bytes: Uint8Array): string | null {
     }
   }
   const text = utf8.decode(bytes);
-  // U+FFFD is either a replacement for invalid bytes or part of the input.
+  // U+FFFD may replace invalid bytes or be part of the input, so `decodeLossless` must decide.
   return text.includes('\ufffd') ? null : text;
 }
 

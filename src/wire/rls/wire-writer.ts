@@ -13,8 +13,8 @@ const VARINT32_BYTES_MAX = 5;
 /** UTF-8 takes at most three bytes per UTF-16 code unit. */
 const UTF8_BYTES_PER_UNIT = 3;
 /**
- * `finish` caches one Uint8Array view per message length up to this one. A view takes about 100 bytes, and responses
- * have few distinct lengths.
+ * `finish` caches one Uint8Array view for each message length up to this maximum. A view takes about 100 bytes, and
+ * responses have few distinct lengths.
  */
 const VIEW_BYTES_MAX = 256;
 
@@ -47,14 +47,14 @@ export class WireWriter {
     return this.#bytes.length - this.#offset;
   }
 
-  /** Writes the number of bytes written since `mark`. */
-  length(mark: number): void {
-    this.uint32(this.written - mark);
+  /** Writes a length prefix for the bytes that were added since `written` had the value `writtenBefore`. */
+  length(writtenBefore: number): void {
+    this.uint32(this.written - writtenBefore);
   }
 
-  /** Writes the length and the tag of the embedded message that was written since `mark`. */
-  message(tag: number, mark: number): void {
-    this.number(tag, this.written - mark);
+  /** Writes the length and the tag of the embedded message that was added since `written` was `writtenBefore`. */
+  message(tag: number, writtenBefore: number): void {
+    this.number(tag, this.written - writtenBefore);
   }
 
   /** Writes one byte: a tag whose field number is below 16, a bool, or an enum below 128. */

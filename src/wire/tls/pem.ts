@@ -58,6 +58,7 @@ function parsePrivateKey(pem: Buffer): KeyObject {
   if (!/-----BEGIN [A-Z ]*PRIVATE KEY-----/.test(pem.toString('latin1'))) {
     throw new Error('contains no private key');
   }
+  // Called only to throw a clear error if the file is truncated.
   extractPemBlocks(pem, 'PRIVATE KEY');
   return parseOrExplain('private key', () => createPrivateKey(pem));
 }

@@ -63,7 +63,7 @@ export function toHandshakeRejection(
   error: NodeJS.ErrnoException,
   socket: TLSSocket,
 ): TlsRejection | null {
-  // Prefers the code, because OpenSSL's message contains a memory address.
+  // The code is the better reason to log, because OpenSSL's message contains a memory address.
   const reason = error.code ?? error.message;
   return DISCONNECT_CODES.has(reason) ? null : createTlsRejection(socket, 'handshake', reason);
 }

@@ -1,8 +1,8 @@
 /**
  * Parses certificate revocation lists (CRLs; RFC 5280, section 5).
  *
- * OpenSSL could check them, but it rejects every client once a list expires or if a CA in the chain has no list. In
- * Weir, a list applies until it is replaced. The operator provides the file, so its signature is not verified. Delta
+ * OpenSSL could check the lists, but it rejects every client if a list has expired or if a CA in the chain has no list.
+ * In Weir, a list applies until it is replaced. The operator provides the file, so its signature is not verified. Delta
  * and indirect CRLs are not supported.
  */
 import type { X509Certificate } from 'node:crypto';
@@ -57,7 +57,7 @@ export class Revocations {
     const issuer = readIssuer(fields);
     const serials = this.#serials.get(issuer) ?? new Set();
     this.#serials.set(issuer, serials);
-    // The revoked certificates follow the algorithm and the issuer. An empty list omits the field.
+    // The revoked certificates follow the algorithm and the issuer. A CRL without entries omits the field.
     const revoked = filterSequences(fields)[2];
     for (const { content } of revoked === undefined ? [] : parseElements(revoked.content)) {
       const [serial] = parseElements(content);

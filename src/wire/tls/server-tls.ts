@@ -1,6 +1,6 @@
 /**
- * The TLS configuration of a port: its certificate and key, and optionally the CAs and the SAN that client certificates
- * must have.
+ * The TLS configuration of a port: its certificate and key, and optionally the CAs that must have signed a client
+ * certificate and the subject alternative name (SAN) that it must have.
  */
 import { assertKeyPair, parseCertificates } from './pem.ts';
 import { Revocations } from './revocations.ts';

@@ -1,4 +1,7 @@
-/** The TLS state of the native gRPC listener. It is built by the caller, so that plaintext never loads this code. */
+/**
+ * The TLS state of the native gRPC listener. The listener's creator builds it, so that a process without TLS never
+ * loads this code.
+ */
 import type { Server } from 'node:tls';
 import { ClientTrust } from './client-trust.ts';
 import type { ServerTls } from './server-tls.ts';

@@ -205,7 +205,7 @@ export class HpackDecoder {
     for (let scale = 1; this.#offset < this.#end; scale *= 128) {
       const byte = this.#bytes[this.#offset++] as number;
       value += (byte & 0x7f) * scale;
-      // The limit on `scale` also ends a run of empty continuation bytes.
+      // Continuation bytes of 0x80 add nothing to `value`, so the limit on `scale` stops an endless run of them.
       if (value > INTEGER_MAX || scale > INTEGER_MAX) return INVALID;
       if (byte < 0x80) return value;
     }

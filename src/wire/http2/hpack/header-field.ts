@@ -42,8 +42,8 @@ const SPECIAL_NAMES: ReadonlyMap<string, HeaderFieldKind> = new Map([
 
 const REGULAR_NAME = /^[!#$%&'*+\-.^_`|~0-9a-z]+$/;
 /**
- * Forbids NUL, CR and LF. HTTP/2 also forbids leading and trailing whitespace, but Envoy forwards it from its clients,
- * and failing the call would leave the request uncounted.
+ * Forbids NUL, CR and LF. HTTP/2 also forbids leading and trailing whitespace, but Weir allows it: Envoy forwards such
+ * values from its clients, and failing the call would leave the request uncounted.
  */
 const VALID_VALUE = /^[^\0\r\n]*$/;
 

@@ -42,7 +42,7 @@ const CODES = assignCodes();
 const TREE = buildTree();
 const TABLE = buildTable();
 /** 1 for the states in which a string may end. */
-const ACCEPTING_STATES = findEndStates();
+const ACCEPTING_STATES = findAcceptingStates();
 
 /** Scratch space for decoding. It grows to twice the longest input. */
 let decoded = Buffer.allocUnsafeSlow(1024);
@@ -98,7 +98,7 @@ function computeTransition(state: number, bits: number): number {
   return node | byte;
 }
 
-function findEndStates(): Uint8Array {
+function findAcceptingStates(): Uint8Array {
   const states = new Uint8Array(STATES);
   for (let node = 0, bits = 0; bits <= PADDING_BITS_MAX; bits++) {
     states[node] = 1;
