@@ -6,7 +6,9 @@ import { resolveWorkerCount, WORKER_ROLE } from './workers/protocol.ts';
 const EXIT_INVALID_SETTINGS = 2;
 /** Startup failed, or the shutdown was forced. */
 const EXIT_FAILURE = 1;
-/** The process exits this long after the drain deadlines, even if something still hangs. */
+/**
+ * The process exits this long after the drain delay and the drain timeout have passed, even if something still hangs.
+ */
 const FORCE_EXIT_AFTER_MS = 5000;
 
 // Otherwise Node opens a debugger on SIGUSR1, through which any local user could run code.
@@ -67,7 +69,10 @@ async function supervise(): Promise<void> {
   process.exit(await supervisor.run());
 }
 
-/** Logs the notes about the settings and installs the shutdown handler. */
+/**
+ * Logs the notes about the settings and installs the signal handler: the first signal drains, and a second exits
+ * immediately.
+ */
 function setUpProcess(logger: Logger, running: { stop(): void; kill(): void }): void {
   for (const note of warnings) logger.announce('setting', { note }, 'WARN');
   for (const note of notes) logger.announce('setting', { note });

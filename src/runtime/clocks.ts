@@ -12,8 +12,8 @@ export function scheduleOnce(ms: DurationMs, task: () => void): () => void {
 }
 
 /**
- * Caches the time until the current event loop callback ends. One socket read or store reply can carry a hundred calls,
- * and reading the system clock for each costs 2% of the total work. Use it only where those calls may share a
+ * Caches the time until the current event loop callback ends. One socket read or Redis reply can carry 100 calls, and
+ * reading the system clock for each call costs 2% of the CPU time. Use this clock only where those calls may share a
  * timestamp.
  */
 export class TurnClock<Time = number> {

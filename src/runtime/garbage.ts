@@ -17,8 +17,8 @@ export function disablePretenuring(): void {
 /**
  * Runs one full collection (20 to 30 ms) before requests arrive. Until its first full collection, V8 keeps lowering the
  * heap size that triggers one. Without this call, that collection came after about 17 s of load and stalled up to 100
- * requests for 20 ms. The second comes only when the heap has grown to a multiple of its live size, which takes
- * minutes.
+ * requests for 20 ms. The next full collection comes only when the heap has grown to a multiple of its live size, which
+ * takes minutes.
  */
 export function collectStartupGarbage(): void {
   if (isStartupCollected) return;
@@ -28,8 +28,9 @@ export function collectStartupGarbage(): void {
 let isStartupCollected = false;
 
 /**
- * Collects only the young generation, which takes a few milliseconds if done often. Use it while allocating many
- * long-lived objects: V8 would wait until the generation is full and promote them all in one pause.
+ * Collects only the young generation, which takes a few milliseconds if done often. Call it repeatedly while allocating
+ * many long-lived objects. Otherwise V8 would wait until the young generation is full, and then move all the objects to
+ * the old generation in one long pause.
  */
 export function runMinorGc(): void {
   collect ??= exposeGc();
@@ -37,8 +38,9 @@ export function runMinorGc(): void {
 }
 
 /**
- * For CLI commands that stream a million rows in the service's container. V8 would otherwise let their garbage take more
- * than 50 MiB. Collections become more frequent, so the service must not call this.
+ * Keeps the heap small for CLI commands that stream a million rows and share the service's container. V8 would
+ * otherwise let their garbage take more than 50 MiB. Collections become more frequent, so the service must not call
+ * this.
  */
 export function preferSmallHeap(): void {
   setFlagsFromString('--semi-space-growth-factor=1');

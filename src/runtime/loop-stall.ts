@@ -1,15 +1,14 @@
 /**
- * Detects event loop stalls, so that a store call delayed by this process is not mistaken for a slow store. If a
- * periodic timer fires late, no socket was read in the meantime. The timer only runs around store calls, so an idle
- * process can sleep.
+ * Detects event loop stalls, so that a delay in this process is not blamed on the counter store (Redis). If a periodic
+ * timer fires late, no socket was read in the meantime. The timer only runs around store calls, so an idle process can
+ * sleep.
  */
 import type { DurationMs, MonotonicMs } from '../core/time.ts';
 import { Poller } from './poller.ts';
 
 const TICK_MS = 5;
 /**
- * The timer keeps running this long after the last store call must have ended, so that it does not restart for every
- * call.
+ * The timer runs this much longer than the longest possible store call, so that it does not restart for every call.
  */
 const IDLE_AFTER_MS = 1000;
 
@@ -49,7 +48,10 @@ export class LoopStallMonitor {
     this.#poller.stop();
   }
 
-  /** Whether the loop stalled after `since`, which must be the start of a call. */
+  /**
+   * Whether the loop stalled after `since`, which must be the start time of a store call: the timer may not run at
+   * other times.
+   */
   wasStalledSince(since: MonotonicMs): boolean {
     // After a stall, this method may run before the overdue tick, so it also checks the time since the last tick.
     return this.#lastStallEnd >= since || this.#now() - this.#lastTick > TICK_MS + this.#stallMs;

@@ -9,6 +9,7 @@ import { basename, dirname, join } from 'node:path';
 import type { DurationMs } from '../core/time.ts';
 import { wallNow } from './clocks.ts';
 
+/** The file is written in chunks of about this many characters. */
 const WRITE_LENGTH = 131_072;
 /** An older temporary file was left by a crash. A newer one may belong to another replica. */
 const ABANDONED_AFTER_MS: DurationMs = 600_000;
@@ -20,7 +21,10 @@ export class SnapshotFile {
     this.path = join(directory, name);
   }
 
-  /** Returns the header, or null if the file does not exist. Discard what `visit` received if this rejects. */
+  /**
+   * Passes each string to `visit`. Returns the header, or null if the file does not exist. The checksum is verified
+   * last, so if the promise rejects, discard what `visit` received.
+   */
   async read(visit: (text: string) => void): Promise<unknown> {
     const hash = createHash('sha256');
     let header: unknown = null;
@@ -68,7 +72,7 @@ export class SnapshotFile {
     }
   }
 
-  /** Keeps an unreadable file for the operator. */
+  /** Renames an unreadable file to `<path>.invalid`, so that the operator can inspect it. */
   async setAside(): Promise<void> {
     await rename(this.path, `${this.path}.invalid`).catch(ignoreMissing);
   }

@@ -1,6 +1,7 @@
 /**
- * The supervisor's gRPC port. It accepts connections without reading from them and hands each to a worker. This
- * balances connections by count, supports Unix sockets and port 0, and leaves no connection queued for a dead process.
+ * The supervisor's gRPC port. It accepts connections without reading from them and hands each to a worker. Accepting in
+ * one process gives each worker a similar number of connections, works with Unix sockets and port 0, and leaves no
+ * connection queued for a dead worker.
  */
 import { createServer, type Server, type Socket } from 'node:net';
 import { clearStaleSocket, formatBindError, type ListenAddress } from '../wire/listen-address.ts';

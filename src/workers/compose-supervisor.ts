@@ -113,7 +113,7 @@ async function createSideListeners(
   dependencies: Omit<ReplicaContext, 'replication'>,
 ): Promise<SideListener[]> {
   const context = { ...dependencies, replication: createReplication(dependencies.telemetry) };
-  // Workers read customer limits themselves. The supervisor needs them only for its admin API and the snapshot.
+  // Workers read customer limits themselves. The supervisor needs them only for its admin API and the snapshot file.
   const needsCustomerLimits = settings.server.admin !== null || settings.snapshotDirectory !== '';
   const followers = [
     ...(needsCustomerLimits ? createCustomerLimitFollower(settings, context, 'supervisor') : []),
@@ -131,17 +131,17 @@ function startProcess(
     // Replaces WORKERS=auto with the actual count, because each worker enforces 1/WORKERS of the replica's local
     // fallback limit during a Redis outage.
     env: { ...env, WORKERS: String(workers) },
-    // Preserves typed arrays and numbers that JSON cannot represent.
+    // Unlike JSON, this serialization preserves typed arrays and numbers such as Infinity.
     serialization: 'advanced',
   });
 }
 
-function createRolloutLog(logger: Logger): (version: number, late: number) => void {
-  return (rulesVersion, late) => {
-    if (late > 0)
+function createRolloutLog(logger: Logger): (version: number, lateWorkers: number) => void {
+  return (rulesVersion, lateWorkers) => {
+    if (lateWorkers > 0)
       logger.warn('some workers have not activated the latest rules yet', {
         version: rulesVersion,
-        late,
+        late: lateWorkers,
       });
     else logger.info('all workers have the latest rules', { version: rulesVersion });
   };

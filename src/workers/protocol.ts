@@ -54,8 +54,8 @@ export type WorkerCommand =
   /** Carries a socket, unless the socket closed in transit. */
   | { readonly kind: 'connection' }
   /**
-   * Follows every `connection`. A worker that has no free file descriptor never receives `connection`, and detects the
-   * loss from this message.
+   * Follows every `connection` message. If a worker has no free file descriptor, that message is lost, and the worker
+   * detects the loss when this one arrives alone.
    */
   | { readonly kind: 'connection-sent' }
   | {

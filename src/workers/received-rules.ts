@@ -14,7 +14,7 @@ import type { DomainRevision, RulesCommand } from './protocol.ts';
 
 export interface ReceivedRulesOptions {
   readonly compile: CompileDomainOptions;
-  /** Loads the code that a set needs, before the set can become active. */
+  /** Imports the lazily loaded code that a rule set needs, before the set can become active. */
   readonly prepare?: (set: RuleSet) => Promise<void>;
   /** Called when a set is compiled and awaits its commit. */
   readonly onReady: (version: number) => void;

@@ -5,8 +5,8 @@
 import type { DurationMs, MonotonicMs } from '../core/time.ts';
 
 /** The restart delay doubles with each crash in the last WINDOW_MS. */
-const DELAY_MS_MIN = 100;
-export const DELAY_MS_MAX = 2000;
+const RESTART_DELAY_MS_MIN = 100;
+export const RESTART_DELAY_MS_MAX = 2000;
 /** The crashes tolerated within WINDOW_MS across all workers, or two per worker if that is more. */
 const CRASHES_MAX = 10;
 const WINDOW_MS = 60_000;
@@ -26,7 +26,7 @@ export class RestartPolicy {
     this.#exitTimes.push(now);
     const { length } = this.#exitTimes;
     if (length > this.#crashesMax) return null;
-    return Math.min(DELAY_MS_MIN * 2 ** (length - 1), DELAY_MS_MAX);
+    return Math.min(RESTART_DELAY_MS_MIN * 2 ** (length - 1), RESTART_DELAY_MS_MAX);
   }
 
   get summary(): string {

@@ -1,8 +1,8 @@
 /**
  * Rolls out a rule set in two phases: every worker compiles it, then a commit message activates it in all of them.
- * Workers use different rules only while that message is in transit. A worker that misses the deadline for compiling
- * does not block the others. That worker activates the set once it is compiled, and the rules version metric shows the
- * lag.
+ * The workers' rules differ only while that message is in transit. A worker that misses the deadline for compiling does
+ * not block the others. That worker activates the set as soon as it has compiled it, and the rules version metric shows
+ * the lag.
  */
 import type { DurationMs } from '../core/time.ts';
 import { NO_RULES, type RetainedRuleSet } from './retained-rules.ts';
@@ -22,8 +22,8 @@ export interface RuleReceiver {
 }
 
 export interface RuleRolloutOptions {
-  /** Called after the commit. `late` is the number of workers that were not ready. */
-  readonly onCommitted: (version: number, late: number) => void;
+  /** Called after the commit. `lateWorkers` is the number of workers that were not ready. */
+  readonly onCommitted: (version: number, lateWorkers: number) => void;
   readonly timeoutMs?: DurationMs;
 }
 
@@ -42,6 +42,7 @@ export class RuleRollout {
     this.#options = options;
   }
 
+  /** Starts rolling out the set, or queues it if a rollout is in progress. */
   offer(set: RetainedRuleSet): void {
     if (!this.#isCommitted) {
       this.#next = set;
@@ -100,12 +101,12 @@ export class RuleRollout {
     clearTimeout(this.#timer);
     this.#isCommitted = true;
     const { version } = this.#target;
-    let late = 0;
+    let lateWorkers = 0;
     for (const [worker, ready] of this.#readyVersions) {
       if (ready === version) this.#commit(worker);
-      else late += 1;
+      else lateWorkers += 1;
     }
-    this.#options.onCommitted(version, late);
+    this.#options.onCommitted(version, lateWorkers);
     const next = this.#next;
     this.#next = null;
     if (next !== null) this.offer(next);

@@ -21,7 +21,7 @@ import type { Logger } from '../telemetry/logger.ts';
 import type { AcceptPort } from './accept-port.ts';
 import { Deferred } from './deferred.ts';
 import { HEARTBEAT_INTERVAL_MS, type WorkerReport } from './protocol.ts';
-import { DELAY_MS_MAX, type RestartPolicy } from './restart-policy.ts';
+import { RESTART_DELAY_MS_MAX, type RestartPolicy } from './restart-policy.ts';
 import type { RuleRollout } from './rule-rollout.ts';
 import type { WorkerChild, WorkerExit, WorkerListener } from './worker-child.ts';
 import type { WorkerPool } from './worker-pool.ts';
@@ -33,10 +33,12 @@ export interface SupervisorDependencies {
   readonly rollout: RuleRollout;
   readonly pool: WorkerPool;
   readonly restarts: RestartPolicy;
+  /** The HTTP ports, and the background tasks that start and stop with them. */
   readonly sideListeners: readonly SideListener[];
   /** Null without StatsD. */
   readonly reporter: MetricsPusher | null;
   readonly openPort: (onConnection: (socket: Socket) => void) => AcceptPort;
+  /** Starts a worker process. */
   readonly start: (number: number, listener: WorkerListener) => WorkerChild;
   readonly monotonicNow: () => number;
   readonly logger: Logger;
@@ -47,8 +49,8 @@ export interface SupervisorDependencies {
 }
 
 /**
- * Workers are killed this long after the drain delay and drain timeout have passed. A worker normally exits on its own
- * within the first 5 s of this period.
+ * Remaining workers are killed this long after the drain delay and drain timeout have passed. A worker normally exits
+ * on its own within the first 5 s of this period.
  */
 const KILL_AFTER_MS = 7000;
 
@@ -78,7 +80,7 @@ export class Supervisor implements WorkerListener {
     return this.#isStarted ? this.#deps.pool.whyUnhealthy : 'starting';
   }
 
-  /** Why the replica should get no traffic, or null. It stays ready while a worker is being replaced. */
+  /** Why the replica should get no traffic, or null. The replica stays ready while a worker is being replaced. */
   get whyNotReady(): string | null {
     const { pool, rules } = this.#deps;
     if (this.#isStopping) return 'draining';
@@ -168,7 +170,7 @@ export class Supervisor implements WorkerListener {
       ...(code === null ? {} : { code }),
       ...(signal === null ? {} : { signal }),
     });
-    this.#replace(reason, !this.#failedToStart.has(worker));
+    this.#scheduleRestart(reason, this.#failedToStart.has(worker));
   }
 
   #startWorker(): void {
@@ -181,19 +183,19 @@ export class Supervisor implements WorkerListener {
       worker = start(this.#lastWorkerNumber, this);
     } catch (error) {
       this.#deps.logger.error('cannot start a worker process', { error: String(error) });
-      this.#replace('crashed');
+      this.#scheduleRestart('crashed');
       return;
     }
     pool.add(worker);
     rollout.join(worker);
   }
 
-  #replace(reason: 'crashed' | 'hung', couldStart = true): void {
+  #scheduleRestart(reason: 'crashed' | 'hung', hasFailedToStart = false): void {
     const { restarts, pool, monotonicNow } = this.#deps;
-    // A replacement may fail to start because a file that it reads is temporarily invalid. While other workers are
-    // serving, that does not count as a crash, so the supervisor keeps retrying instead of exiting.
-    const isTolerated = !couldStart && pool.count('serving') > 0;
-    const delayMs = isTolerated ? DELAY_MS_MAX : restarts.recordExit(monotonicNow());
+    // A replacement worker may fail to start because a file that it reads is temporarily invalid. While other workers
+    // are serving, that does not count as a crash, so the supervisor keeps retrying instead of exiting.
+    const isTolerated = hasFailedToStart && pool.count('serving') > 0;
+    const delayMs = isTolerated ? RESTART_DELAY_MS_MAX : restarts.recordExit(monotonicNow());
     if (delayMs === null) {
       this.#giveUp(
         `${restarts.summary}, so they are no longer restarted: see the earlier errors for the cause`,

@@ -33,13 +33,13 @@ export interface WorkerListener {
   onExit(worker: WorkerChild, exit: WorkerExit): void;
 }
 
-/** A worker is killed after this many checks, 1 s apart, without a message. */
+/** A worker is killed if it sends no message for this many heartbeat checks, which are 1 s apart. */
 const MISSED_HEARTBEATS_MAX = 5;
 /** Replaces MISSED_HEARTBEATS_MAX until the worker's first message, because starting is slow on a busy machine. */
 const STARTUP_MISSED_HEARTBEATS_MAX = 60;
 /** Queries come from HTTP requests, so this equals the maximum number of HTTP connections. */
 const PENDING_QUERIES_MAX = 1024;
-/** Further connections are closed while this many are queued for a worker. */
+/** If this many connections are queued for a worker, further connections are closed. */
 const QUEUED_SOCKETS_MAX = 1024;
 
 interface PendingQuery {
@@ -51,10 +51,10 @@ export class WorkerChild implements RuleReceiver {
   readonly number: number;
   readonly #process: ChildProcess;
   readonly #listener: WorkerListener;
-  readonly #pending = new Map<number, PendingQuery>();
-  readonly #sockets: Socket[] = [];
+  readonly #pendingQueries = new Map<number, PendingQuery>();
+  readonly #queuedSockets: Socket[] = [];
   #sentRevisions: ReadonlySet<number> = new Set();
-  #sending: Promise<void> = Promise.resolve();
+  #rulesQueue: Promise<void> = Promise.resolve();
   #state: WorkerState = 'starting';
   #isHealthy = false;
   /** The worker's counter store does not respond to pings. */
@@ -100,7 +100,7 @@ export class WorkerChild implements RuleReceiver {
 
   /** Open and queued connections. */
   get load(): number {
-    return this.#connections + this.#sockets.length + (this.#isHandingOver ? 1 : 0);
+    return this.#connections + this.#queuedSockets.length + (this.#isHandingOver ? 1 : 0);
   }
 
   sendOverrides(set: OverrideSet): void {
@@ -112,7 +112,7 @@ export class WorkerChild implements RuleReceiver {
   }
 
   sendRules(set: RetainedRuleSet): void {
-    this.#sending = this.#sending.then(() => this.#sendRules(set));
+    this.#rulesQueue = this.#rulesQueue.then(() => this.#sendRules(set));
   }
 
   commit(version: number): void {
@@ -125,11 +125,11 @@ export class WorkerChild implements RuleReceiver {
 
   /** Hands over an accepted connection that has not been read from. */
   handOver(socket: Socket): void {
-    if (this.#sockets.length >= QUEUED_SOCKETS_MAX) {
+    if (this.#queuedSockets.length >= QUEUED_SOCKETS_MAX) {
       socket.destroy();
       return;
     }
-    this.#sockets.push(socket);
+    this.#queuedSockets.push(socket);
     this.#handOverNext();
   }
 
@@ -139,12 +139,12 @@ export class WorkerChild implements RuleReceiver {
     ...args: Parameters<WorkerQueries[M]>
   ): ReturnType<WorkerQueries[M]> {
     return new Promise((resolve, reject) => {
-      if (this.#state === 'ended' || this.#pending.size >= PENDING_QUERIES_MAX) {
+      if (this.#state === 'ended' || this.#pendingQueries.size >= PENDING_QUERIES_MAX) {
         reject(new Error(`worker ${this.number} has exited or has too many pending queries`));
         return;
       }
       this.#lastQueryId += 1;
-      this.#pending.set(this.#lastQueryId, { resolve, reject });
+      this.#pendingQueries.set(this.#lastQueryId, { resolve, reject });
       void this.#send({ kind: 'query', id: this.#lastQueryId, method, args });
     }) as ReturnType<WorkerQueries[M]>;
   }
@@ -192,12 +192,12 @@ export class WorkerChild implements RuleReceiver {
   /** Hands over one socket at a time, so that a crash loses only that one. */
   #handOverNext(): void {
     if (this.#isHandingOver || this.#state === 'ended') return;
-    let socket = this.#sockets.shift();
-    while (socket?.destroyed === true) socket = this.#sockets.shift();
+    let socket = this.#queuedSockets.shift();
+    while (socket?.destroyed === true) socket = this.#queuedSockets.shift();
     if (socket === undefined) return;
     if (!this.#process.connected) {
       // The worker has exited. `onExit` will pass the queued sockets to other workers.
-      this.#sockets.unshift(socket);
+      this.#queuedSockets.unshift(socket);
       return;
     }
     this.#isHandingOver = true;
@@ -219,8 +219,8 @@ export class WorkerChild implements RuleReceiver {
     } else if (report.kind === 'serving' && this.#state === 'starting') {
       this.#state = 'serving';
     } else if (report.kind === 'result' || report.kind === 'query-failed') {
-      const pending = this.#pending.get(report.id);
-      this.#pending.delete(report.id);
+      const pending = this.#pendingQueries.get(report.id);
+      this.#pendingQueries.delete(report.id);
       if (report.kind === 'result') pending?.resolve(report.result);
       else if (report.code === undefined) pending?.reject(new Error(report.text));
       else pending?.reject(new OperationError(report.code, report.text));
@@ -230,11 +230,11 @@ export class WorkerChild implements RuleReceiver {
 
   #handleExit(code: number | null, signal: NodeJS.Signals | null): void {
     this.#state = 'ended';
-    for (const pending of this.#pending.values()) {
+    for (const pending of this.#pendingQueries.values()) {
       pending.reject(new Error(`worker ${this.number} exited`));
     }
-    this.#pending.clear();
-    const sockets = this.#sockets.splice(0);
+    this.#pendingQueries.clear();
+    const sockets = this.#queuedSockets.splice(0);
     this.#listener.onExit(this, { code, signal, wasHung: this.#wasHung, sockets });
   }
 }

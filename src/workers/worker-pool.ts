@@ -28,7 +28,7 @@ const NO_WORKER_RESULT = {
 export class WorkerPool {
   readonly #size: number;
   readonly #telemetry: Telemetry;
-  readonly #totals = new MetricAggregator();
+  readonly #workerMetrics = new MetricAggregator();
   /** The running workers, at most `#size`. */
   readonly #workers = new Map<WorkerChild, CountsReceiver>();
   #overrides = NO_OVERRIDES;
@@ -66,7 +66,7 @@ export class WorkerPool {
   remove(worker: WorkerChild, exit: WorkerExit): void {
     this.#workers.get(worker)?.end();
     this.#workers.delete(worker);
-    this.#totals.recordExit(worker.number);
+    this.#workerMetrics.recordExit(worker.number);
     for (const socket of exit.sockets) this.dispatch(socket);
   }
 
@@ -97,10 +97,10 @@ export class WorkerPool {
     return serving.length > 0 ? null : 'no worker is serving';
   }
 
-  /** Hands a connection to the worker that has the fewest. */
+  /** Hands a connection to the worker that has the fewest connections. */
   dispatch(socket: Socket): void {
     const worker = this.#findLeastLoaded();
-    // The client reconnects, to this replica or another.
+    // If no worker is available, closing the socket makes the client reconnect, to this replica or another.
     if (worker === null) socket.destroy();
     else worker.handOver(socket);
   }
@@ -108,7 +108,7 @@ export class WorkerPool {
   /** Records metric reports and ignores all others. */
   recordMetrics(worker: WorkerChild, report: WorkerReport): void {
     if (report.kind === 'counts') this.#workers.get(worker)?.add(report.counts);
-    if (report.kind === 'process-metrics') this.#totals.report(worker.number, report.state);
+    if (report.kind === 'process-metrics') this.#workerMetrics.report(worker.number, report.state);
   }
 
   /** Queries a random worker. */
@@ -164,7 +164,7 @@ export class WorkerPool {
     await this.refresh();
     const telemetry = this.#telemetry;
     const processMetrics = await telemetry.snapshotMetrics();
-    yield* telemetry.renderPageChunks(() => this.#totals.render(processMetrics));
+    yield* telemetry.renderPageChunks(() => this.#workerMetrics.render(processMetrics));
   }
 
   async listStatLines(): Promise<Iterable<string>> {

@@ -12,7 +12,7 @@ export interface BackoffOptions {
    * instead.
    */
   readonly factor: number;
-  /** Randomizes each delay to between 50% and 100%, so that replicas do not reconnect together. */
+  /** Randomizes each delay to between 50% and 100% of its value, so that replicas do not reconnect together. */
   readonly hasJitter: boolean;
   /** Returns a number in [0, 1). */
   readonly random: () => number;

@@ -1,8 +1,9 @@
 /**
  * The client side of the xDS protocol, without timers or I/O.
  *
- * A control plane resends a NACKed response immediately, thousands of times per second. Invalid content is therefore
- * NACKed once and ACKed when it is repeated, which stops the loop. The error remains in the log and metrics.
+ * A control plane resends a NACKed response immediately, so NACKing every copy would loop thousands of times per
+ * second. Invalid content is therefore NACKed once and ACKed when it is repeated, which stops the loop. The error
+ * remains in the log and metrics.
  */
 import { create, fromBinary, toBinary } from '@bufbuild/protobuf';
 import type { ResponseIdentity } from '../config/xds-limits.ts';
@@ -92,15 +93,14 @@ export class SotwExchange implements Exchange {
   readonly method = 'StreamAggregatedResources';
   readonly #node: ClientNode;
   readonly #nacks = new NackTracker();
-  /** The version of the last ACKed response. */
-  #version = '';
-  /** The last non-empty version. A response that removes everything has an empty version. */
-  #lastVersion: string;
+  #ackedVersion = '';
+  /** Ignores responses that remove all limits, because their version is empty. */
+  #lastNonEmptyVersion: string;
 
   /** `version` is that of the active limits, or '' if there are none. */
   constructor(node: ClientNode, version: string) {
     this.#node = node;
-    this.#lastVersion = version;
+    this.#lastNonEmptyVersion = version;
   }
 
   /**
@@ -108,7 +108,7 @@ export class SotwExchange implements Exchange {
    * and would not report that all limits were removed.
    */
   buildInitialRequest(): Uint8Array {
-    const initialVersion = this.#lastVersion === '' ? '' : PLACEHOLDER_VERSION;
+    const initialVersion = this.#lastNonEmptyVersion === '' ? '' : PLACEHOLDER_VERSION;
     const request = {
       typeUrl: LIMITS_TYPE,
       versionInfo: initialVersion,
@@ -124,9 +124,14 @@ export class SotwExchange implements Exchange {
   reply(identity: ResponseIdentity, errors: readonly string[]): ExchangeReply {
     const { version, nonce: responseNonce } = identity;
     const { outcome, ...detail } = this.#nacks.evaluate(identity, errors);
-    if (outcome !== 'partial') this.#version = version;
-    if (version !== '') this.#lastVersion = version;
-    const request = { typeUrl: LIMITS_TYPE, versionInfo: this.#version, responseNonce, ...detail };
+    if (outcome !== 'partial') this.#ackedVersion = version;
+    if (version !== '') this.#lastNonEmptyVersion = version;
+    const request = {
+      typeUrl: LIMITS_TYPE,
+      versionInfo: this.#ackedVersion,
+      responseNonce,
+      ...detail,
+    };
     return {
       outcome,
       request: toBinary(DiscoveryRequestSchema, create(DiscoveryRequestSchema, request)),

@@ -43,7 +43,7 @@ export interface StreamListener {
   /** Called once connected. From then on, silence means that the control plane has nothing to send. */
   opened(): void;
   received(response: Uint8Array): void;
-  /** Called last, whatever the stream's status. */
+  /** Called once when the stream ends, with or without an error. */
   ended(reason: string): void;
 }
 

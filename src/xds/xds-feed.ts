@@ -1,6 +1,6 @@
 /**
- * Feeds limits from an xDS control plane over one stream at a time. Whenever the stream ends, the feed reconnects and
- * the rules stay active. A snapshot is the active limits, encoded as an xDS response.
+ * Receives limits from an xDS control plane, over one stream at a time. Whenever the stream ends, the feed reconnects
+ * and the rules stay active. A snapshot is the active limits, encoded as an xDS response.
  */
 
 import { formatProblem, isError } from '../config/problem.ts';
@@ -30,8 +30,8 @@ const INITIAL_SYNC_QUIET_MS = 10_000;
  */
 const FIRST_RESPONSE_TIMEOUT_MS = 15_000;
 /**
- * If no stream has opened after this long, the replica serves without rules, because restarting the replica would not
- * help.
+ * If no stream has opened after this long, the replica serves without rules. Otherwise it would never become healthy
+ * and would be restarted, which would not help.
  */
 const STARTUP_TIMEOUT_MS = 240_000;
 
@@ -43,7 +43,10 @@ export interface XdsFeedOptions {
   readonly random: () => number;
   readonly monotonic: () => MonotonicMs;
   readonly events: XdsEvents;
-  /** HEALTHY_WITH_AT_LEAST_ONE_CONFIG_LOADED: the feed never counts as initialized without limits. */
+  /**
+   * HEALTHY_WITH_AT_LEAST_ONE_CONFIG_LOADED: the feed never reports itself as initialized, so the replica is healthy
+   * only once it has limits.
+   */
   readonly needsDomain: boolean;
   /** The limits that were active when the process last exited, encoded as a response. */
   readonly snapshot: Uint8Array | null;
@@ -69,7 +72,7 @@ export class XdsFeed implements LimitsFeed {
   #retryTimer: NodeJS.Timeout | undefined;
   #quietTimer: NodeJS.Timeout | undefined;
   #startupTimer: NodeJS.Timeout | undefined;
-  /** The newest response. It is loaded after any load of limits that is already in progress. */
+  /** The newest response. If a load is already in progress, this response is loaded next. */
   #response: Uint8Array | null = null;
   /** The stream that delivered the newest response. Cleared when the load of that response starts. */
   #responseStream: XdsStream | null = null;
@@ -89,6 +92,7 @@ export class XdsFeed implements LimitsFeed {
   #isClosed = false;
   #isInitialized = false;
   isConnected = false;
+  /** The number of streams that ended or could not be opened. */
   failures = 0;
   readonly responseCounts: Record<ResponseOutcome, number> = {
     accepted: 0,
@@ -157,7 +161,7 @@ export class XdsFeed implements LimitsFeed {
 
   onLoaded({ outcomes, problem, xds }: LoadResult): void {
     const stream = this.#replyStream;
-    // A snapshot from disk or a reloaded response needs no ACK.
+    // No ACK is due for a snapshot from disk, for a response that is loaded again, or on a stream that has ended.
     const isReplyAwaited = stream !== null && stream === this.#stream;
     if (xds === null) {
       this.#response = null;
@@ -201,7 +205,7 @@ export class XdsFeed implements LimitsFeed {
     if (added.length + removed.length > 0) this.#options.events.changed(added, removed);
   }
 
-  /** Saves run one at a time, and only the newest pending snapshot is written. */
+  /** Writes one snapshot at a time. If several arrive during a write, only the newest is written next. */
   #updateSnapshot(snapshot: Uint8Array): void {
     this.#snapshot = snapshot;
     this.#unsavedSnapshot = snapshot;
