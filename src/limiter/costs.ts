@@ -163,7 +163,7 @@ export function separatePayments(decision: Decision): void {
     const others = charges.filter(({ isPayment }) => !isPayment);
     decision.charges = [
       ...others,
-      ...payments.filter(canBlockOtherCharges).map(createZeroHitCheck),
+      ...payments.filter(canPreventOtherCharges).map(createZeroHitCheck),
     ];
     decision.payments = {
       charges: payments,
@@ -182,7 +182,7 @@ export function separatePayments(decision: Decision): void {
  * Whether exceeding this payment's limit blocks the request's other charges. An ordinary payment does not, because the
  * work is already done.
  */
-function canBlockOtherCharges(payment: Check): boolean {
+function canPreventOtherCharges(payment: Check): boolean {
   const { isBinding, rule, hits } = payment;
   return isBinding && (rule?.countsRejected === true || exceedsWholeLimit(hits, payment));
 }

@@ -34,10 +34,10 @@ export function findUnconfirmedCosts(
   if (!checks.some(exceedsLimit) || decision.requestId !== '' || !hasStoreReadings(decision)) {
     return null;
   }
-  const isBlocked = isGroupBlocked(decision);
+  const isRejected = isGroupRejected(decision);
   // A cost that exceeded its limit may have been counted anyway. Its marker still matters if the cost blocked other
   // charges, or if the over-limit cache will now drop the next costs for its counter.
-  const hasSideEffects = decision.cacheReadAt > 0 || (isBlocked && decision.charges.length > 1);
+  const hasSideEffects = decision.cacheReadAt > 0 || (isRejected && decision.charges.length > 1);
   let rules: MarkedRule[] | null = null;
   for (const [index, check] of checks.entries()) {
     if (!isPossiblePayment(decision, index)) continue;
@@ -47,7 +47,7 @@ export function findUnconfirmedCosts(
     if (isPaid && markers.has(request.domain, check.rule as Rule)) continue;
     const isUnconfirmed = check.isKnownOver
       ? policy !== ChargePolicy.ALL
-      : !wasCharged(check, decision, isBlocked) || (hasSideEffects && isOver(check));
+      : !wasCharged(check, decision, isRejected) || (hasSideEffects && isOver(check));
     if (isUnconfirmed || needsMarkerForUsage(check)) (rules ??= []).push(check.rule as Rule);
   }
   return rules;
@@ -59,24 +59,24 @@ export function findUnconfirmedCosts(
  */
 export function recoverPayments(decision: Decision, markers: PaymentMarkers): boolean {
   const { checks, charges, request, policy } = decision;
-  const isBlocked = isGroupBlocked(decision);
+  const isRejected = isGroupRejected(decision);
   const payments: Check[] = [];
-  const blockedChecks: Check[] = [];
+  const unchargedChecks: Check[] = [];
   let isAnyMarked = false;
-  let isBlockedByOthers = false;
+  let isRejectedByOthers = false;
   for (const [index, check] of checks.entries()) {
     if (!isLimited(check)) continue;
     const isPayment = isPossiblePayment(decision, index) && markers.has(request.domain, check.rule);
     if (isPayment) isAnyMarked = true;
-    else if (check.isBinding && exceedsLimit(check)) isBlockedByOthers = true;
-    if (wasCharged(check, decision, isBlocked)) continue;
+    else if (check.isBinding && exceedsLimit(check)) isRejectedByOthers = true;
+    if (wasCharged(check, decision, isRejected)) continue;
     if (isPayment) payments.push(check);
-    else if (!check.isKnownOver && !check.isPayment) blockedChecks.push(check);
+    else if (!check.isKnownOver && !check.isPayment) unchargedChecks.push(check);
   }
   // An all-or-nothing group can always be sent again, because its rejection charged nothing.
   const resendsGroup =
-    decision.isAllOrNothing || (policy !== ChargePolicy.ALL && !isBlockedByOthers);
-  const resent = resendsGroup ? [...payments, ...blockedChecks] : payments;
+    decision.isAllOrNothing || (policy !== ChargePolicy.ALL && !isRejectedByOthers);
+  const resent = resendsGroup ? [...payments, ...unchargedChecks] : payments;
   if (!isAnyMarked || resent.length === 0) return false;
   for (const check of payments) {
     Object.assign(check, { isPayment: true, requiresQuota: false, isKnownOver: false });
@@ -105,13 +105,13 @@ export function reportDroppedCosts(
 ): void {
   const { checks, request } = decision;
   if (!checks.some(exceedsLimit) || !hasStoreReadings(decision)) return;
-  const isBlocked = isGroupBlocked(decision);
+  const isRejected = isGroupRejected(decision);
   for (const [index, check] of checks.entries()) {
     const isTooLarge = check.hits > 1 && isOver(check) && check.before < check.limit.capacity;
     if (
       isTooLarge &&
       isPossiblePayment(decision, index) &&
-      !wasCharged(check, decision, isBlocked)
+      !wasCharged(check, decision, isRejected)
     ) {
       report(request.domain, check.rule as Rule);
     }
@@ -133,7 +133,7 @@ function hasStoreReadings({ failure, payments, checks }: Decision): boolean {
 }
 
 /** Whether an exceeded limit kept the store from applying the request's other charges. */
-function isGroupBlocked({ policy, charges, checks }: Decision): boolean {
+function isGroupRejected({ policy, charges, checks }: Decision): boolean {
   if (policy === ChargePolicy.ALL) return false;
   return (
     charges.some((charge) => charge.isBinding && isOver(charge)) ||
@@ -141,11 +141,11 @@ function isGroupBlocked({ policy, charges, checks }: Decision): boolean {
   );
 }
 
-function wasCharged(check: Check, decision: Decision, isBlocked: boolean): boolean {
+function wasCharged(check: Check, decision: Decision, isRejected: boolean): boolean {
   if (check.isRefund) return true;
   if (check.isKnownOver) return false;
   if (check.isPayment) return !check.requiresQuota || check.before < check.limit.capacity;
-  if (!isOver(check)) return !isBlocked;
+  if (!isOver(check)) return !isRejected;
   // A fixed window counts the hits that exceed it, unless the request is all-or-nothing.
-  return check.hits > 0 && !isFreeWhenRejected(check) && !(decision.isAllOrNothing && isBlocked);
+  return check.hits > 0 && !isFreeWhenRejected(check) && !(decision.isAllOrNothing && isRejected);
 }

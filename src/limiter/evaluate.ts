@@ -28,8 +28,8 @@ export function evaluate(decision: Decision, options: EvaluateOptions): Decision
   const failure = decision.failure ?? payments?.failure ?? null;
   if (failure !== null) {
     observer.storeFailed(failure.code);
-    markUnserved(decision);
-    if (payments !== null) markUnserved(payments);
+    markMissingReadings(decision);
+    if (payments !== null) markMissingReadings(payments);
   }
   const { isAllOrNothing } = decision;
   if (isAllOrNothing) evaluateAllOrNothing(checks);
@@ -64,7 +64,7 @@ export function evaluate(decision: Decision, options: EvaluateOptions): Decision
 }
 
 /** Marks the charges that have no reading, either from the store or from a failure mode. */
-function markUnserved({ charges, failure }: ChargeGroup): void {
+function markMissingReadings({ charges, failure }: ChargeGroup): void {
   if (failure === null) return;
   const { parts } = failure;
   const failed = parts === undefined ? null : new Set(parts.flatMap((part) => part.charges));

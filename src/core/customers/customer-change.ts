@@ -196,12 +196,12 @@ function checkRequested(requested: CustomerRecord, rules: readonly Rule[]): void
       if (capacityProblem !== null) throw createInvalidError(capacityProblem);
     }
     const others = numbers.filter((_, otherIndex) => otherIndex !== index);
-    const rival = others.find(
+    const duplicate = others.find(
       (other) => isSuperseded(number, [other], rules) && isSuperseded(other, [number], rules),
     );
-    if (rival === undefined) continue;
+    if (duplicate === undefined) continue;
     throw createInvalidError(
-      `'${formatCustomerNumber(number)}' and '${formatCustomerNumber(rival)}' set the same limit: keep one`,
+      `'${formatCustomerNumber(number)}' and '${formatCustomerNumber(duplicate)}' set the same limit: keep one`,
     );
   }
 }

@@ -48,7 +48,7 @@ export function listBlockable(decision: Decision, options: BlockKeyOptions): Blo
 }
 
 /** Whether the check at `index` has a cost that may be a payment. Many clients send the default cost explicitly. */
-export function hasNamedCost({ request, descriptors }: Decision, index: number): boolean {
+export function hasNonDefaultCost({ request, descriptors }: Decision, index: number): boolean {
   const hits = descriptors[index]?.hitsAddend;
   return hits === HITS_UNSET ? request.hitsAddend > 1 : hits !== 0;
 }
@@ -60,7 +60,7 @@ export function isPaidAfterward(
   markers: PaymentMarkers,
 ): boolean {
   const { rule } = decision.checks[index] as Check;
-  return hasNamedCost(decision, index) && markers.has(decision.request.domain, rule as Rule);
+  return hasNonDefaultCost(decision, index) && markers.has(decision.request.domain, rule as Rule);
 }
 
 /**
@@ -133,6 +133,6 @@ export function withholdCharges(
 
 function mayBePayment(decision: Decision, index: number, markers: PaymentMarkers): boolean {
   const check = decision.checks[index] as Check;
-  if (isConcurrencyCheck(check) || !hasNamedCost(decision, index)) return false;
+  if (isConcurrencyCheck(check) || !hasNonDefaultCost(decision, index)) return false;
   return isPaidAfterward(decision, index, markers) || check.rule?.countsRejected === true;
 }

@@ -1,9 +1,9 @@
 /**
  * Implements `block_for`. A request with such a limit takes up to three store calls:
  *
- *   read    finds the running blocks (block-marker.ts)
- *   charge  is the usual call, reduced to reads if the request is blocked (blocked-charges.ts)
- *   settle  starts a block for each limit that has just rejected the request
+ *   read     finds the running blocks (block-marker.ts)
+ *   charge   is the usual call, reduced to reads if the request is blocked (blocked-charges.ts)
+ *   enforce  starts a block for each limit that has just rejected the request
  *
  * If the store fails, the blocks that this process knows apply instead (known-blocks.ts), whatever the failure mode.
  */
@@ -24,7 +24,7 @@ import {
 } from './block-marker.ts';
 import {
   type Blockable,
-  hasNamedCost,
+  hasNonDefaultCost,
   isPaidAfterward,
   isPartOfPayment,
   isRejectedByBlock,
@@ -68,7 +68,7 @@ export class Blocks {
     decision.blocks = {
       withhold: () =>
         withholdCharges(decision, blocks, this.#paymentMarkers, this.#options.isGlobalQuotaMode),
-      settle: (onSettled) => this.#settle(decision, blocks, onSettled),
+      enforce: (onEnforced) => this.#enforce(decision, blocks, onEnforced),
     };
     // A block treats payments differently from other costs, so unknown payment markers are read at the same time.
     const rules = this.#listUnknownPaymentMarkers(decision);
@@ -85,7 +85,7 @@ export class Blocks {
     const { checks, request, isLocal } = decision;
     if (!this.#paymentMarkers.isShared || isLocal) return [];
     return checks.flatMap((check, index) => {
-      if (!isLimited(check) || check.isRefund || !hasNamedCost(decision, index)) return [];
+      if (!isLimited(check) || check.isRefund || !hasNonDefaultCost(decision, index)) return [];
       return this.#paymentMarkers.has(request.domain, check.rule) ? [] : [check.rule];
     });
   }
@@ -102,7 +102,7 @@ export class Blocks {
         block.source = 'overload';
     }
     const unread = decision.isLocal ? [] : blocks.filter(({ source }) => source !== 'overload');
-    this.#call(decision, unread, 0, (markers) => {
+    this.#chargeMarkers(decision, unread, 0, (markers) => {
       for (const [index, marker] of markers.entries())
         if (marker !== null) this.#applyReading(unread[index] as Blockable, marker);
       if (markers.includes(null)) shortenDeadline(decision, monotonicNow());
@@ -119,7 +119,7 @@ export class Blocks {
     block.source = 'store';
   }
 
-  #settle(decision: Decision, blocks: readonly Blockable[], done: () => void): void {
+  #enforce(decision: Decision, blocks: readonly Blockable[], done: () => void): void {
     const starting = isRejectedByBlock(blocks, this.#options.isGlobalQuotaMode)
       ? []
       : blocks.filter((block) => startsBlock(decision, block, this.#paymentMarkers));
@@ -128,7 +128,7 @@ export class Blocks {
       ({ source, check }) => source === 'store' && check.degraded === null,
     );
     if (written.length > 0) shortenDeadline(decision, this.#options.monotonicNow());
-    this.#call(decision, written, 1, (markers) => {
+    this.#chargeMarkers(decision, written, 1, (markers) => {
       for (const block of starting)
         this.#start(decision, block, markers[written.indexOf(block)] ?? null);
       for (const block of blocks) if (block.remainingMs > 0) this.#markBlocked(decision, block);
@@ -176,7 +176,7 @@ export class Blocks {
   }
 
   /** Charges the marker of each block. `proceed` receives the markers in order, with null for each that failed. */
-  #call(
+  #chargeMarkers(
     decision: Decision,
     blocks: readonly Blockable[],
     hits: 0 | 1,

@@ -6,7 +6,7 @@ import type { ChangeCounts, ImportOptions, RecordChange } from './customer-store
 import { predatesLoss } from './loss-repair.ts';
 import { formatRecordName, parseRecordName, type StoredRecord } from './record-bucket.ts';
 import type { RecordSet } from './record-set.ts';
-import { MERGED_MARK, type StagedImport } from './staged-imports.ts';
+import { MERGED_FLAG, type StagedImport } from './staged-imports.ts';
 
 const DESCRIPTOR_SHOWN_MAX = 200;
 const SAMPLE_MAX = 100;
@@ -34,7 +34,7 @@ export async function applyImport(
       return record !== undefined && predatesLoss(record, lost) ? { ...record, writeId } : record;
     }
     // A removal leaves no write ID behind, so it shows only in a row that was merged with the removed record.
-    if (record === undefined ? row?.writeId === MERGED_MARK : isConcurrent(record))
+    if (record === undefined ? row?.writeId === MERGED_FLAG : isConcurrent(record))
       throw createConflict(name);
     if (sample.length < SAMPLE_MAX) {
       const { descriptor } = parseRecordName(name);

@@ -46,7 +46,7 @@ export interface ReplicatorOptions {
 }
 
 /** `stored` is null if the records in Redis are of no use and must be replaced. */
-interface Finding {
+interface ReadResult {
   readonly head: Head;
   readonly stored: Stored | null;
 }
@@ -112,15 +112,15 @@ export class Replicator {
     await this.#adopt(copy);
   }
 
-  async #read(): Promise<Finding> {
+  async #read(): Promise<ReadResult> {
     const { table } = this.#options;
     let damaged: EntryHeader | null = null;
     for (let attempt = 0; attempt < LOAD_ATTEMPTS_MAX; attempt += 1) {
       const head = await table.readHead();
       const { entry } = head;
       this.#announced = joinVectors(this.#announced, entry.stamp?.vector ?? {});
-      const finding = await this.#readWithoutLoading(head);
-      if (finding !== null) return finding;
+      const readResult = await this.#readWithoutLoading(head);
+      if (readResult !== null) return readResult;
       const own = this.#copy;
       const survey =
         entry.stamp === null
@@ -145,12 +145,12 @@ export class Replicator {
   }
 
   /** Returns null if the records must be loaded. */
-  async #readWithoutLoading(head: Head): Promise<Finding | null> {
+  async #readWithoutLoading(head: Head): Promise<ReadResult | null> {
     const { entry } = head;
     const own = this.#copy;
     if (entry.id === '') {
       if (isEmpty(head))
-        return { head, stored: { entry, copy: EMPTY_COPY, defaultId: UNDATED_ID, unstamped: [] } };
+        return { head, stored: { entry, copy: EMPTY_COPY, defaultId: UNDATED_ID, outdatedDetails: [] } };
       if (!this.#stored?.entry.id) return null;
       // Only the stream is gone. The own copy also takes precedence over replicas that load the records meanwhile.
       await this.#adopt({ ...own, vector: addWrite(own.vector, UNDATED_ID) });
@@ -160,7 +160,7 @@ export class Replicator {
     const { stamp } = entry;
     if (stored === null && stamp?.digest === own.records.digest) {
       const copy = { records: own.records, vector: stamp.vector, lost: stamp.lost };
-      stored = { entry, copy, defaultId: stamp.defaultId, unstamped: [] };
+      stored = { entry, copy, defaultId: stamp.defaultId, outdatedDetails: [] };
     }
     if (stored === null) return null;
     if (isIntact(stored, head)) return { head, stored };
@@ -169,7 +169,7 @@ export class Replicator {
   }
 
   /** Records that 0.3.0 wrote lose any conflict in a merge, unless the stream still tells when they were written. */
-  async #mergeLegacyWrites({ head, stored }: { head: Head; stored: Stored }): Promise<Finding> {
+  async #mergeLegacyWrites({ head, stored }: { head: Head; stored: Stored }): Promise<ReadResult> {
     const own = this.#copy;
     if (head.entry.stamp === null && !includesAll(stored.copy.vector, own.vector)) {
       const merged = await mergeCopies(own, stored.copy);
@@ -180,7 +180,7 @@ export class Replicator {
     return { head, stored };
   }
 
-  async #salvage(head: Head, remains: RecordSet): Promise<Finding> {
+  async #salvage(head: Head, remains: RecordSet): Promise<ReadResult> {
     const own = this.#copy;
     const { stamp } = head.entry;
     if (stamp !== null && includesAll(own.vector, stamp.vector)) return { head, stored: null };
@@ -204,9 +204,9 @@ export class Replicator {
     return { ...copy, vector, lost: includesAll(vector, lost) ? null : lost };
   }
 
-  async #writeBack(finding: Finding, isRestore: boolean): Promise<void> {
+  async #writeBack(readResult: ReadResult, isRestore: boolean): Promise<void> {
     try {
-      await this.#publish(finding, this.#copy, [], isRestore);
+      await this.#publish(readResult, this.#copy, [], isRestore);
     } catch (cause) {
       if (cause instanceof WriteConflict) throw cause;
       const reason = (cause as Error).message.replace('nothing was changed: ', '');
@@ -218,7 +218,7 @@ export class Replicator {
   }
 
   async #publish(
-    { head, stored }: Finding,
+    { head, stored }: ReadResult,
     copy: Copy,
     history: readonly HistoryNote[],
     isRepair: boolean,
@@ -231,7 +231,7 @@ export class Replicator {
         ? await table.rewrite(write)
         : await table.patch({ ...write, changes, defaultId: stored.defaultId, isRepair });
     const { entry } = written;
-    this.#stored = { entry, copy, defaultId: entry.stamp?.defaultId ?? '', unstamped: [] };
+    this.#stored = { entry, copy, defaultId: entry.stamp?.defaultId ?? '', outdatedDetails: [] };
     this.#confirm(written);
   }
 
@@ -253,11 +253,11 @@ function isEmpty({ entry, recordCount, detailCount }: Head): boolean {
 }
 
 /** Returns the changes that bring Redis to `target`, or null if they are too many to write in place. */
-async function listChanges({ copy, unstamped }: Stored, target: RecordSet) {
+async function listChanges({ copy, outdatedDetails }: Stored, target: RecordSet) {
   const changes = await copy.records.diff(target, PATCH_SIZE_MAX);
   if (changes === null) return null;
   const byName = new Map(changes.map((change) => [change.name, change]));
-  for (const name of unstamped)
+  for (const name of outdatedDetails)
     byName.set(name, target.find(name) ?? { name, text: '', writeId: '' });
   return byName.size > PATCH_SIZE_MAX ? null : [...byName.values()];
 }

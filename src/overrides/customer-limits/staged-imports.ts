@@ -24,8 +24,8 @@ export const IMPORT_IDLE_MS: DurationMs = 120_000;
 const ROW_PREFIX = '=';
 const OTHER_FIELDS = 3;
 /** A row's value starts with one of these marks, according to `ImportRow.isMerged`. */
-export const MERGED_MARK = '~';
-const NEW_MARK = '+';
+export const MERGED_FLAG = '~';
+const NEW_FLAG = '+';
 
 /** In every script, KEYS are the slots, and ARGV starts with the time and the import's ID. */
 const SWEEP_SCRIPT = `${DROP_LUA}
@@ -93,7 +93,7 @@ export class StagedImports {
   async add(target: ImportTarget, rows: readonly ImportRow[]): Promise<number[]> {
     const args = rows.flatMap(({ descriptor, text, isMerged }) => [
       ROW_PREFIX + descriptor,
-      (isMerged === true ? MERGED_MARK : NEW_MARK) + text,
+      (isMerged === true ? MERGED_FLAG : NEW_FLAG) + text,
     ]);
     const reply = await this.#run(ADD_SCRIPT, target, args);
     if (reply === null) throw createClosedError();

@@ -28,7 +28,7 @@ export interface Stored {
    * The records whose details are outdated, because 0.3.0 changed them after the last stamp. Collecting stops above
    * PATCH_SIZE_MAX.
    */
-  readonly unstamped: readonly string[];
+  readonly outdatedDetails: readonly string[];
 }
 
 export type LoadResult =
@@ -64,7 +64,7 @@ export async function loadTable(
     addWrite(legacyBase.vector, formatLegacyWriteId(epoch, toVersion(entry.id) || 1));
   const copy = { records, vector, lost: stamp?.lost ?? null };
   const head = await table.readHead();
-  const stored = await replay(table, { entry, copy, defaultId, unstamped: outdated }, head.entry);
+  const stored = await replay(table, { entry, copy, defaultId, outdatedDetails: outdated }, head.entry);
   if (stored === null) return { kind: 'interrupted' };
   if (matchesStamp(stored) && isIntact(stored, head)) return { kind: 'loaded', stored, head };
   return { kind: 'damaged', records: stored.copy.records, head };
@@ -105,14 +105,14 @@ async function applyEntry(stored: Stored, entry: Entry): Promise<Stored | null> 
   if (stamp !== null) {
     const records = await stored.copy.records.apply(entry.readChanges());
     const copy = { records, vector: stamp.vector, lost: stamp.lost };
-    return { entry, copy, defaultId: stamp.defaultId, unstamped: [] };
+    return { entry, copy, defaultId: stamp.defaultId, outdatedDetails: [] };
   }
   // A new epoch means that 0.3.0 has replaced all records.
   if (entry.epoch !== stored.entry.epoch) return null;
-  const isFull = stored.unstamped.length > PATCH_SIZE_MAX;
+  const isFull = stored.outdatedDetails.length > PATCH_SIZE_MAX;
   const names = isFull ? [] : entry.readChanges().map(({ name }) => name);
-  const unstamped = [...new Set([...stored.unstamped, ...names])];
-  return { ...stored, entry, copy: await applyLegacyEntry(stored.copy, entry), unstamped };
+  const outdatedDetails = [...new Set([...stored.outdatedDetails, ...names])];
+  return { ...stored, entry, copy: await applyLegacyEntry(stored.copy, entry), outdatedDetails };
 }
 
 /** `outdated` names the details that no longer fit their record, because 0.3.0 has changed or removed it. */
