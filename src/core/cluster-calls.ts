@@ -1,4 +1,4 @@
-/** How a replica calls its Redis Cluster. */
+/** How a replica batches its calls to Redis Cluster. A bin is one of 256 groups of counters, each in one hash slot. */
 export interface ClusterCalls {
   /** One call per node, one call per bin, or some nodes of each kind. */
   readonly mode: 'node' | 'bin' | 'mixed';

@@ -10,8 +10,8 @@ const INTERVAL_MAX_MS: DurationMs = 3_600_000;
 /** A condition that has not occurred for this long has ended. */
 const QUIET_MS: DurationMs = 600_000;
 /**
- * A new text is logged before the interval ends, if the previous line is at least this old. Texts may keep changing, so
- * this applies only to a condition's first TEXTS_MAX texts.
+ * A new text is logged before the interval ends, if the previous line is at least this old. Only a condition's first
+ * TEXTS_MAX texts are logged early, so that an ever-changing text cannot flood the log.
  */
 const NEW_TEXT_INTERVAL_MS: DurationMs = 1000;
 const TEXTS_MAX = 8;

@@ -25,8 +25,8 @@ export interface EventLogDependencies {
 }
 
 /**
- * `incarnation` identifies one run of a process. It combines the start time with a random number below this constant,
- * in case two processes start in the same millisecond.
+ * `incarnation` identifies one run of a process. It combines the start time with a random number below
+ * INCARNATIONS_PER_MS, in case two processes start in the same millisecond.
  */
 const INCARNATIONS_PER_MS = 1024;
 

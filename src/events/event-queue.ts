@@ -5,7 +5,9 @@
 import type { EventKind } from '../core/events/event.ts';
 import type { DurationMs, MonotonicMs } from '../core/time.ts';
 
-/** Per kind. Covers minutes of an outage at a normal event rate, and takes a few megabytes at worst. */
+/**
+ * The capacity of each queue. It holds several minutes of events at a normal rate, and takes a few megabytes at worst.
+ */
 export const EVENT_QUEUE_MAX = 1024;
 /** A batch of this size blocks Redis for a fraction of a millisecond. */
 export const BATCH_MAX = 32;

@@ -68,7 +68,7 @@ function createReplyError(): Error {
 
 /**
  * In Redis Cluster the keys share a hash tag, so that one script can use them all. The fence key includes `clusterId`,
- * because each quota group has its own terms.
+ * because each Raft cluster numbers its terms separately.
  */
 export function buildEventKeys(stream: string, clusterId: string, isCluster: boolean): EventKeys {
   const name = isCluster ? `{${stream}}` : stream;

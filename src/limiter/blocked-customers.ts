@@ -18,7 +18,7 @@ export function isBlockedCharge(check: Check): boolean {
   return !check.isRefund && isCustomerBlocked(check);
 }
 
-/** Gives the check the limit that applies without the block. It has no effect on other checks. */
+/** Gives the check the limit that applies without the block. Does nothing if the customer is not blocked. */
 export function liftCustomerBlock(check: Check): void {
   const rule = check.rule?.whenUnblocked;
   if (rule === undefined) return;
@@ -26,13 +26,17 @@ export function liftCustomerBlock(check: Check): void {
   check.limit = rule.limit;
 }
 
-/** Decides a blocked customer's check, unless the check is exempt from the block or the domain is forced closed. */
+/**
+ * Rejects a blocked customer's check without the store, unless the check is exempt from the block. If an override
+ * forces the domain `closed`, that override rejects the check instead.
+ */
 export function applyCustomerBlock(
   check: Check,
   forced: DomainOverride['forced'],
   now: WallMs,
 ): void {
-  // Refunds and slot releases belong to requests from before the block, and an open domain allows everyone.
+  // Refunds and slot releases belong to requests from before the block, and a domain that is forced `open` allows all
+  // requests.
   if (check.isRefund || forced === 'open') liftCustomerBlock(check);
   else if (forced !== 'closed') {
     const { window } = check.limit;

@@ -23,7 +23,8 @@ export class BrokenDomains {
   }
 
   /**
-   * Whether a domain without rules is broken rather than unknown. Before the first successful load, every domain is.
+   * Whether a domain without rules is broken rather than unknown. Before the first successful load, every domain is
+   * broken.
    */
   has(domain: string, set: RuleSet | null): boolean {
     if (set === null) return true;

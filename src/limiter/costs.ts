@@ -55,7 +55,10 @@ export function isFreeWhenRejected({ limit }: Check): boolean {
   return limit.window.isMetered || limit.isLeased;
 }
 
-/** With `keep_periods`, the marker decides whether a cost in a rejected call is recorded as allowed or as rejected. */
+/**
+ * With `keep_periods`, the rule's payment marker decides whether a cost in a rejected call is recorded as allowed or as
+ * rejected.
+ */
 export function needsMarkerForUsage({ rule }: Check): boolean {
   return rule?.options.keptPeriods !== undefined;
 }
@@ -113,8 +116,8 @@ export function classifyCosts(decision: Decision, markers: PaymentMarkers): Mark
 }
 
 /**
- * Returns the suffix for the idempotency key. The suffix is empty for refunds and the default cost. Release 0.2.0
- * appends none, so such a retry has the same key on old and new replicas.
+ * Returns the suffix for the idempotency key. The suffix is empty for refunds and the default cost. Release 0.2.0 never
+ * appends a suffix, so during an upgrade, a retry of such a request has the same key on old and new replicas.
  */
 function formatCosts({ checks }: Decision): string {
   if (checks.every(({ isRefund }) => isRefund)) return '';
@@ -153,7 +156,7 @@ function classifySlot(check: Check, isPayment: boolean): void {
 /**
  * For a request whose charges depend on each other, moves the payments into a separate group, which the store charges
  * first. If a payment can reject the request, a zero-hit check of its counter stays in the original group. That check
- * blocks the other charges if the payment has exceeded its limit.
+ * prevents the other charges if the payment has exceeded its limit.
  */
 export function separatePayments(decision: Decision): void {
   const { charges, deadlineMs, requestId, isLocal } = decision;
@@ -179,8 +182,8 @@ export function separatePayments(decision: Decision): void {
 }
 
 /**
- * Whether exceeding this payment's limit blocks the request's other charges. An ordinary payment does not, because the
- * work is already done.
+ * Whether exceeding this payment's limit prevents the request's other charges. An ordinary payment does not, because
+ * the work is already done.
  */
 function canPreventOtherCharges(payment: Check): boolean {
   const { isBinding, rule, hits } = payment;

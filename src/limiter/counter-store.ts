@@ -45,9 +45,9 @@ export interface Charge extends CounterName {
    */
   readonly isPayment?: boolean;
   /**
-   * The charge succeeds only if quota for one hit is left, even if `hits` is 0. If none is left, the reading is as if
-   * one hit had been counted, and `resetMs` is the time until one hit is allowed. Only valid where rejected charges are
-   * not counted: for limits that do not use fixed windows, or with ALL_OR_NOTHING.
+   * The charge succeeds only if quota for one hit is left, even if `hits` is 0. If none is left, the reading is the
+   * same as if one hit had been counted, and `resetMs` is the time until one hit is allowed. Only valid where rejected
+   * charges are not counted: for limits that do not use fixed windows, or with ALL_OR_NOTHING.
    */
   readonly requiresQuota?: boolean;
   /** Set by GuardedCounterStore if the reading comes from a failure mode. */
@@ -79,8 +79,8 @@ export const ChargePolicy = {
   STOP_WHEN_OVER: 1,
   /**
    * `charge: all_or_nothing`: if any charge with `isBinding` would exceed its limit, only refunds are applied. The
-   * exceeding charges read as if they had been applied, so that they report OVER_LIMIT. Charges to the same counter add
-   * up.
+   * exceeding charges get the readings that they would have had if applied, so that they report OVER_LIMIT. Charges to
+   * the same counter add up.
    *
    * This is atomic if one server has all the counters. Otherwise each server is charged separately and rolled back if
    * necessary, which never exceeds a limit.
@@ -100,7 +100,8 @@ export interface ChargeGroup {
   readonly charges: readonly Charge[];
   readonly policy: ChargePolicy;
   /**
-   * When the caller stops waiting, or 0 for no deadline. A store may give up earlier, and never applies a charge later.
+   * When the caller stops waiting, or 0 for no deadline. A store may give up earlier, and never applies a charge after
+   * the deadline.
    */
   readonly deadlineMs: MonotonicMs;
   /**

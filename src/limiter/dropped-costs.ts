@@ -1,11 +1,12 @@
 /**
  * Handles dropped costs: explicit `hits_addend` values that the store did not count because they exceeded the remaining
- * quota. That is correct for a cost known in advance, but loses usage if the cost was a payment.
+ * quota. That is correct for a cost known in advance, but loses usage if the cost was a payment (a cost that is
+ * reported after the work is done).
  *
  * A payment follows a zero-hit check, possibly at another replica. That check marks the rule with a flag in the shared
  * store, called a marker (payment-markers.ts). So before responding, the limiter reads the markers of the rules with
  * dropped costs. If a rule is marked, its cost is charged again as a payment. Requests within their limits never wait
- * for this read. A replica caches markers, but never their absence.
+ * for this read. A replica remembers that a rule is marked, but rereads the marker of an unmarked rule every time.
  */
 import type { Rule } from '../core/rules/rule.ts';
 import type { Check } from '../core/verdict/check.ts';
@@ -35,7 +36,7 @@ export function findUnconfirmedCosts(
     return null;
   }
   const isRejected = isGroupRejected(decision);
-  // A cost that exceeded its limit may have been counted anyway. Its marker still matters if the cost blocked other
+  // A cost that exceeded its limit may have been counted anyway. Its marker still matters if the cost prevented other
   // charges, or if the over-limit cache will now drop the next costs for its counter.
   const hasSideEffects = decision.cacheReadAt > 0 || (isRejected && decision.charges.length > 1);
   let rules: MarkedRule[] | null = null;
@@ -96,8 +97,9 @@ export function recoverPayments(decision: Decision, markers: PaymentMarkers): bo
 }
 
 /**
- * Reports each cost above 1 that was dropped although its counter had quota left. Such a counter still allows smaller
- * costs, so if the dropped costs are unrecognized payments, the limit is never reached.
+ * Reports each cost above 1 that was dropped although its counter had quota left. A dropped cost leaves the count
+ * unchanged. If such costs are really payments that Weir did not recognize, the usage is lost and the limit is never
+ * reached.
  */
 export function reportDroppedCosts(
   decision: Decision,

@@ -1,6 +1,7 @@
 /**
- * A marker is a flag that all replicas share. It is stored as an ordinary counter, so it works in every store and on every
- * Redis topology, and it expires with its window. A charge of 1 hit sets a marker, and a charge of 0 hits reads it.
+ * A marker is a flag that all replicas share, used for payments, `warn_near` and `block_for`. It is stored as an
+ * ordinary counter, so it works in every store and on every Redis topology, and it expires with its window. A charge of
+ * 1 hit sets a marker, and a charge of 0 hits reads it.
  */
 import { type Limit, NO_LIMIT } from '../core/rules/limit.ts';
 import type { MonotonicMs } from '../core/time.ts';

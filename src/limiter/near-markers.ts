@@ -12,8 +12,8 @@ import { createMarkerCharge, createMarkerLimit } from './markers.ts';
 export type MarkerKind = 'first' | 'second' | 'check';
 
 /**
- * The maximum for each of `#current` and `#previous`. A forgotten marker costs one more store call, not a second
- * warning.
+ * The maximum number of entries in each of `#current` and `#previous`. A forgotten marker costs one more store call,
+ * not a second warning.
  */
 const REMEMBERED_MAX = 20_000;
 const REMEMBERED_CHARACTERS_MAX = 2_000_000;
@@ -42,7 +42,7 @@ export class NearMarkers {
     const { window } = counter.limit;
     // The key contains the start of the counter's window, so a claim that arrives late cannot take the next window's
     // marker. The start is derived from the middle of the window, which tolerates clock skew between the store and this
-    // process. A block replaces `resetMs` with its own end.
+    // process. For a blocked check, `resetMs` is the end of the block, so the current time is used instead.
     const middle = counter.isBlocked ? now : now + counter.resetMs - window.lengthMs / 2;
     const start = window.isMetered ? 0 : window.findStart(middle);
     const name = counter.key.slice(this.#keyPrefix.length);

@@ -4,9 +4,10 @@
  * Any request that reads a count at or above the threshold tries to claim a marker, a shared flag that only one request
  * can set (near-markers.ts). The response waits for the result.
  *
- * Envoy discards the response to an end-of-stream payment, and Weir cannot recognize such a request, so the header
- * could be lost. Where payments are likely, the header therefore has markers of its own. The table shows which
- * `MarkerKind` a request must claim to send the event and the header:
+ * A payment (a cost reported after the work is done) arrives in Envoy's end-of-stream call, whose response Envoy
+ * discards. Weir cannot recognize such a call, so a header sent to it would be lost. Where payments are likely, the
+ * header therefore has markers of its own. The table shows which `MarkerKind` a request must claim to send the event
+ * and the header:
  *
  *   request                       event    header
  *   zero-hit check                first    check

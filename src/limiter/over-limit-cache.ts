@@ -3,8 +3,9 @@
  * (LOCAL_CACHE_SIZE_IN_BYTES, off by default). The cached count is compared with each request's own limit. So the cache
  * rejects only what the store would reject, except after a refund through another process.
  *
- * Some clients also refund rejected hits. The store never counted the hits that the cache rejected, so those hits are
- * deducted from the refund. Once a refund reaches the store, the counter bypasses the cache until its window ends.
+ * Some clients send a refund even for hits that were rejected. The store never counted the hits that the cache
+ * rejected, so those hits are deducted from the refund. Once a refund reaches the store, the counter bypasses the cache
+ * until its window ends.
  *
  * When the estimated size exceeds the maximum, the oldest entries are evicted.
  */
@@ -12,7 +13,7 @@ import type { Limit } from '../core/rules/limit.ts';
 import type { LimitWindow } from '../core/rules/window.ts';
 import type { DurationMs, MonotonicMs } from '../core/time.ts';
 
-/** A Map entry, the entry object and a string header. */
+/** The memory for a Map entry, the entry object and the key's string header. */
 const ENTRY_OVERHEAD_BYTES = 96;
 
 interface OverLimitEntry {

@@ -18,13 +18,14 @@ import { createMarkerCharge, createMarkerLimit, MarkerCall } from './markers.ts'
 const LIFETIME_MS_MIN: DurationMs = 12 * 3_600_000;
 /**
  * While zero-hit checks keep arriving, a replica rewrites their marker this often. If Redis loses its data, other
- * replicas may not know the marker for up to this long, and do not count payments that exceed the limit.
+ * replicas may miss the marker for up to this long. Meanwhile, they do not count payments that exceed the limit.
  */
 const REFRESH_MS: DurationMs = 5000;
 /** Beyond this number, the oldest marker of a domain is evicted from this process. The shared store still has it. */
 const MARKERS_PER_DOMAIN_MAX = 100_000;
 /**
- * Distinguishes marker keys from the keys of rate limit counters, whose tags are empty or start with `#` and a digit.
+ * Distinguishes marker keys from the keys of rate limit counters, whose key tags (key-tags.ts) are empty or start with
+ * `#` and a digit.
  */
 const KEY_TAG = '#payments,';
 

@@ -1,7 +1,7 @@
 /**
  * Counts rejected requests per limit and per counter key. The hit statistics cannot be used for that: a rejected
- * zero-hit check has no hits, a request with `hits_addend` has many, and a payment that exceeds its limit has hits but
- * rejects nothing.
+ * zero-hit check has no hits, a request with `hits_addend` has many, and a payment (a cost reported after the work is
+ * done) that exceeds its limit has hits but rejects nothing.
  */
 import type { RuleTally } from '../core/counting/rule-stats.ts';
 import type { OverLimit } from '../core/events/abuse-monitor.ts';
@@ -122,8 +122,8 @@ function countPerKey(
 }
 
 /**
- * Whether the check causes the rejection. An exhausted limit in `quota_mode` causes none while the request has another
- * group of `quota_mode` limits with quota left. SHADOW_MODE is ignored here.
+ * Whether the check causes the rejection. An exhausted limit in `quota_mode` does not, if another of the request's
+ * quota groups (the limits of one backend) has quota left. SHADOW_MODE is ignored here.
  */
 function isRejecting(
   check: Check,

@@ -17,8 +17,9 @@ import type { DomainOverride } from './override-source.ts';
 
 /**
  * Applies overrides to `supplied`, the check of a request-supplied limit, and returns the checks to enforce. If the
- * descriptor has a customer limit or a `--limit` override, the limits file's limits apply instead, with that value.
- * Otherwise a `--scale` override multiplies the request-supplied limit.
+ * descriptor has a customer limit or a `--limit` override, the request-supplied limit is ignored: the limits in the
+ * limits file apply, as changed by that customer limit or override. Otherwise a `--scale` override multiplies the
+ * request-supplied limit.
  */
 export function applyOverrides(
   supplied: Check,
@@ -45,14 +46,20 @@ export function applyOverrides(
   return [supplied];
 }
 
-/** A `block_for` that is only being tried in shadow mode is not enforced along with the limit. */
+/**
+ * Turns off shadow mode and `quota_mode`. A rule in shadow mode also loses its `block_for`, which was never meant to
+ * block clients.
+ */
 function enforce(rule: Rule): Rule {
   const dropsBlock = rule.shadowMode && rule.options.blockMs !== undefined;
   const options = dropsBlock ? { ...rule.options, blockMs: 0 } : rule.options;
   return { ...rule, shadowMode: false, quotaMode: false, options };
 }
 
-/** Storage that all processes share. `id` is from `DomainRules.identify`, and a descriptor has one record per unit. */
+/**
+ * Stores the records of request-supplied limits for all processes. `id` is from `DomainRules.identify`, and a
+ * descriptor has one record per unit.
+ */
 export interface RequestLimitStore {
   put(id: string, limit: LimitOverride, ttlMs: DurationMs): Promise<void>;
   get(id: string, unit: number): Promise<LimitOverride | null>;
@@ -85,7 +92,10 @@ export interface RequestLimitLogOptions {
   readonly wallNow: () => WallMs;
 }
 
-/** Writes in the background. No request waits for it, and a failed write affects no decision. */
+/**
+ * Records request-supplied limits in the background. No request waits for a write, and a failed write affects no
+ * decision.
+ */
 export class RequestLimitLog {
   readonly #options: RequestLimitLogOptions;
   /** By unit and counter key. With KEY_FORMAT=reference the key does not contain the unit. */

@@ -2,8 +2,9 @@
  * Implements `required_keys`, so that a client cannot bypass a limit by omitting the header that identifies the client.
  *
  * Envoy's end-of-stream call contains only the descriptors with `apply_on_stream_done`, so it usually lacks the
- * required key. Its payments, refunds and slot releases are applied anyway. The response is still OVER_LIMIT, so a
- * client gains nothing by imitating such a call. Envoy ignores the response to a real one.
+ * required key. Its payments (costs reported after the work is done), refunds and slot releases are applied anyway. The
+ * response is still OVER_LIMIT, so a client gains nothing by imitating such a call. Envoy ignores the response to a
+ * real end-of-stream call.
  */
 import type { DomainRules } from '../core/rules/domain-rules.ts';
 import type { Descriptor, RateLimitRequest } from '../core/rules/request.ts';
@@ -70,7 +71,7 @@ export function isExemptFromKeys(decision: Decision, markers: KnownMarkers): boo
   const endOfStreamDescriptors = new Set<Descriptor>();
   for (const [index, check] of checks.entries()) {
     const descriptor = descriptors[index] as Descriptor;
-    // Without a limit there is no marker, and a cost on the descriptor is the only sign of a payment.
+    // A descriptor without a limit has no payment marker, so its own `hits_addend` is the only sign of a payment.
     const isPayment = isLimited(check)
       ? isPaymentWithoutKey(decision, index, markers)
       : descriptor.hitsAddend > 0;

@@ -146,9 +146,9 @@ function computeRemainingFraction({ remaining, limit }: Check): number {
 }
 
 /**
- * Envoy and the RateLimit-* headers show one limit, but another limit may block the client for longer. So an exhausted
- * limit's reset time is extended until the whole request would be allowed again. Statuses are replaced with copies, so
- * `checks` keep the stores' readings.
+ * Envoy and the RateLimit-* headers show one limit, but another limit may keep rejecting the client for longer. So an
+ * exhausted limit's reset time is extended until the whole request would be allowed again. Statuses are replaced with
+ * copies, so `checks` keep the stores' readings.
  */
 function extendResetTimes(decision: Decision, options: RespondOptions): void {
   if (!decision.statuses.some(isExhausted) || mustMatchReference(decision, options)) return;

@@ -3,7 +3,7 @@
 import type { DomainRules } from '../core/rules/domain-rules.ts';
 import type { LimitsText, RuleSet } from '../core/rules/rule-set.ts';
 
-/** The reason that probes give for a replica without rules. */
+/** The reason that health checks report for a replica without rules. */
 export const RULES_MISSING = 'no limits are loaded: see the log, or run `weir check`';
 
 /** True if at least one valid domain is loaded, or if `isInitialized` says that having no domains is intended. */

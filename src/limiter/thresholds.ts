@@ -1,7 +1,7 @@
 /**
  * Reports counter changes for rules with `suggest`. That option counts the clients that each of several hypothetical
- * limits, called candidates, would have rejected. A reading has the count before and after the charge. So the monitor
- * needs no extra state to see a counter cross each candidate once per window.
+ * limits, called candidates, would have rejected. A reading has the count before and after the charge. From those two
+ * counts, the monitor sees which candidates the counter has just crossed, so it keeps no state per counter.
  */
 
 import type { Check } from '../core/verdict/check.ts';

@@ -53,7 +53,10 @@ const IGNORE_RESULT: ChargeListener = { onComplete: () => {} };
 
 export class UsageRecorder {
   readonly #options: UsageRecorderOptions;
-  /** The limit of the usage counters in each window's latest period, indexed by `keep_periods`. */
+  /**
+   * For each window, the start of its latest period and the limits of that period's usage counters, indexed by
+   * `keep_periods`.
+   */
   readonly #latest = new WeakMap<LimitWindow, { start: WallMs; limits: Limit[] }>();
 
   constructor(options: UsageRecorderOptions) {
@@ -63,7 +66,7 @@ export class UsageRecorder {
   /** `times` is the number of identical requests that received this decision. */
   record(decision: Decision, markers: Markers, times: number): void {
     const { checks, requestId } = decision;
-    // Allocated lazily, because the domain's other limits must cost nothing.
+    // Allocated lazily, so that limits without `keep_periods` cause no allocation.
     let charges: Check[] | null = null;
     for (let index = 0; index < checks.length; index++) {
       const check = checks[index] as Check;
@@ -91,15 +94,17 @@ export class UsageRecorder {
     const { keyPrefix, wallNow } = this.#options;
     const { suffix } = check;
     const { window } = check.limit;
-    // The over-limit cache has no reading from the store, and a block replaces `resetMs` with its own end.
+    // `resetMs` locates the window only if it comes from the counter's reading. The over-limit cache has no reading,
+    // and for a blocked check `resetMs` is the end of the block.
     const resetMs = check.isBlocked || check.isKnownOver ? 0 : check.resetMs;
-    // The store's clock selected the window. Its middle identifies it even if this process's clock differs.
+    // The store's clock selected the window. Looking up the middle of that window finds it despite clock skew in this
+    // process.
     const start = window.findStart(wallNow() + (resetMs > 0 ? resetMs - window.lengthMs / 2 : 0));
     const scope = formatUsageScope(keyPrefix, kind, start, check.scope);
     const limit = this.#getLimit(window, start, (check.rule as Rule).options.keptPeriods as number);
     const fields = { key: scope + suffix, scope, suffix, limit, hits: Math.min(hits, COUNT_MAX) };
     const charge = createMarkerCharge(fields);
-    // The store replays payments that it missed during an outage.
+    // Usage is sent as a payment, because after an outage the store replays the payments that it missed.
     charge.isPayment = true;
     return charge;
   }
@@ -118,7 +123,10 @@ export class UsageRecorder {
   }
 }
 
-/** The work that a payment or an end-of-stream call reports is done, so its cost is usage even if it exceeds the limit. */
+/**
+ * A payment or an end-of-stream call reports work that is already done, so its cost is usage even if it exceeds the
+ * limit.
+ */
 function classifyHits(decision: Decision, index: number, markers: Markers): UsageKind {
   const { checks, descriptors, request, overallCode } = decision;
   const { isRefund, rule } = checks[index] as Check;

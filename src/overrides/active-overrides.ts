@@ -107,7 +107,10 @@ export class ActiveOverrides implements OverrideSource {
     this.#linkCustomerLimits();
   }
 
-  /** Activates the store's records. `changes` has an entry for each domain whose records have changed. */
+  /**
+   * Activates the customer records in `buckets` (see record-bucket.ts). `changes` has an entry for each domain whose
+   * records have changed.
+   */
   switchCustomerLimits(buckets: readonly Bucket[], changes: ReadonlyMap<string, KeyCounts>): void {
     for (const domain of changes.keys()) this.#ensureCustomerLimits(domain);
     for (const [domain, limits] of this.#customerLimits)
@@ -185,7 +188,7 @@ export class ActiveOverrides implements OverrideSource {
   }
 }
 
-/** Applies one override to a rule's limit. Counts are unaffected. */
+/** Applies one override to a rule's limit. The counters keep their counts. */
 class LimitAdjuster {
   /** A `--limit` override of a whole rule does not apply to descriptors with a customer limit. */
   readonly skipsCustomerLimits: boolean;

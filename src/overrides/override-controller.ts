@@ -46,8 +46,8 @@ export interface OverrideControllerOptions {
 const AUDITS_PER_TURN = 50;
 
 /**
- * Applies an operator's changes. `OverrideSync` implements this if Redis is configured, and otherwise
- * `OverrideController`.
+ * Applies an operator's changes. The implementation is `OverrideSync` if Redis is configured, and `OverrideController`
+ * otherwise.
  */
 export interface OverrideWriter {
   /** Returns the overrides that the change cleared. Fails with an OperationError. */

@@ -14,7 +14,8 @@ interface Item {
 /** Merges two sets that each have writes which the other lacks. An override that either has cleared stays cleared. */
 export async function mergeOverrides(a: OverrideCopy, b: OverrideCopy): Promise<OverrideSet> {
   const [older, newer] = a.version < b.version ? [a, b] : [b, a];
-  // Release 0.3.0 sets no write ID, so the set with the higher version decides about its overrides.
+  // Overrides that release 0.3.0 has set have no write ID. They are kept only if they are in the set with the higher
+  // version.
   const olderItems = await indexByTarget(older, null);
   const newerItems = await indexByTarget(newer, formatWriteId(newer.version * 1000, 'v3'));
   const overrides = [...new Set([...olderItems.keys(), ...newerItems.keys()])].flatMap(

@@ -35,8 +35,8 @@ export type ForcedMode = (typeof FORCED_MODES)[number];
 export const OVERRIDE_MS_MAX: DurationMs = 24 * 3_600_000;
 export const OVERRIDE_DOMAINS_MAX = 64;
 /**
- * The maximum numbers of rule overrides and of descriptor overrides, across all domains. The two are separate, and
- * forced modes count toward neither, so that blocking thousands of clients never prevents another emergency change.
+ * The maximum numbers of rule overrides and of descriptor overrides, across all domains. The two maximums are separate,
+ * and forced modes count toward neither, so that blocking thousands of clients never prevents another emergency change.
  */
 export const OVERRIDE_RULES_MAX = 1000;
 export const OVERRIDE_DESCRIPTORS_MAX = 5000;
@@ -98,7 +98,10 @@ export interface OverrideSet {
 }
 
 export const NO_OVERRIDES: OverrideSet = { version: 0, overrides: [], givenBack: [] };
-/** A change takes a second to reach all replicas. This is more counters than an operator credits in that time. */
+/**
+ * An entry must stay in the set for about a second to reach all replicas, and operators credit fewer counters than this
+ * in a second.
+ */
 const CREDITED_COUNTERS_MAX = 64;
 
 export interface OverrideContext {
@@ -243,7 +246,7 @@ function memoize(format: (override: Override) => string): (override: Override) =
   };
 }
 
-/** Identifies the target of an override: a domain, a rule or a descriptor. Each has at most one. */
+/** Identifies the target of an override: a domain, a rule or a descriptor. Each target has at most one override. */
 export const formatOverrideTarget = memoize(({ domain, what: effect }) =>
   formatTargetKey(domain, effect.kind === 'force' ? null : effect),
 );

@@ -164,7 +164,10 @@ export interface StoredOverrides extends Omit<OverrideSet, 'overrides'> {
   readonly vector: VersionVector | null;
 }
 
-/** Starts every override but the first. It cannot occur in a string, where quotes are escaped. */
+/**
+ * Every override except the first starts with this text. It cannot occur inside a JSON string, because quotes are
+ * escaped there.
+ */
 const OVERRIDE_SEPARATOR = ',{"domain":"';
 
 /**

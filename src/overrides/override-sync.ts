@@ -84,7 +84,10 @@ export class OverrideSync implements OverrideWriter {
   readonly #store: OverrideStore;
   /** The local set as stored in Redis. The next write expects to replace this text. */
   #syncedText: StoredText = [];
-  /** The set for the snapshot while Redis has no key, so that a clear still reaches the file. */
+  /**
+   * The text that Redis last had. While the key does not exist, the snapshot is written from this text, so that the
+   * file does not keep overrides that were cleared.
+   */
   #lastText: StoredText = [];
   #pollTimer: NodeJS.Timeout | undefined;
   /** Why the last poll failed. Null if it succeeded. */
@@ -239,7 +242,8 @@ export class OverrideSync implements OverrideWriter {
       this.#syncedText = text;
       return;
     }
-    // Redis has lost writes, and a replica that lacked them may have restored its set or written since.
+    // Redis has lost writes. Since then, a replica that also lacks them may have restored its own set or made a change,
+    // in which case the two sets must be merged.
     const isLocalCurrent = version < local.set.version && includesAll(this.#vector, vector ?? {});
     if (!isLocalCurrent) await this.#merge(set);
     if (!isLocalCurrent || this.#syncedText.length === 0)
@@ -311,7 +315,7 @@ export class OverrideSync implements OverrideWriter {
     await yieldToEventLoop();
     const remaining = local.set.overrides.filter((override) => stored.has(override));
     local.follow({ ...rest, overrides: remaining.concat(added) });
-    // Release 0.3.0 drops the vector, but keeps the write ID of each override.
+    // When release 0.3.0 writes the set, it drops the version vector but keeps the write ID of each override.
     this.#vector =
       vector === null ? addOverrideWrites(this.#vector, stored) : joinVectors(this.#vector, vector);
     if (addedCount === 0 && stored.size === before.length) return;

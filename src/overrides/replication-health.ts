@@ -26,7 +26,7 @@ export class ReplicationHealth {
     return this.#messages.has(problem);
   }
 
-  /** Null ends the problem. Returns true if the problem has just begun. */
+  /** Records a problem, or clears it if `message` is null. Returns true if the problem has just begun. */
   report(problem: ReplicationProblem, message: string | null): boolean {
     const isNew = message !== null && !this.#messages.has(problem);
     if (message === null) this.#messages.delete(problem);

@@ -1,4 +1,7 @@
-/** Loads a snapshot at startup and keeps it up to date. Failures are reported, and never stop the service. */
+/**
+ * Loads a snapshot (a local file with a copy of state that is stored in Redis) at startup and keeps it up to date.
+ * Failures are reported, and never stop the service.
+ */
 
 import { getErrorMessage } from '../core/error-text.ts';
 import type { DurationMs } from '../core/time.ts';
@@ -28,7 +31,10 @@ export interface Snapshot<Header> {
   readonly state: unknown;
   readonly header: Header;
   readonly texts: Iterable<string>;
-  /** Replicas may share the directory, and one that lags must not replace a newer file. */
+  /**
+   * Whether the file with the header `stored` already includes this state. Replicas may share the directory, and one
+   * that lags must not replace a newer file.
+   */
   readonly isIncludedIn: (stored: Header) => boolean;
 }
 
@@ -69,7 +75,7 @@ export class SnapshotKeeper<Header extends object> {
     });
   }
 
-  /** Writes without a pause. Never rejects. */
+  /** Writes the snapshot even if the last write was recent. Never rejects. */
   async flush(snapshot: Snapshot<Header>): Promise<void> {
     await this.#writing;
     await this.#save(snapshot);
@@ -105,7 +111,8 @@ export class SnapshotKeeper<Header extends object> {
 
   #report(action: 'read' | 'write', error: unknown): void {
     const { health, logger, isReadOnly } = this.#options;
-    // The supervisor reports the same failure, and only it can tell when the failure ends.
+    // The supervisor reports the same failure, and only the supervisor writes the file, so only it can tell when the
+    // failure ends.
     if (isReadOnly) return;
     const details = { path: this.#file.path, error: getErrorMessage(error) };
     const message = `cannot ${action} the snapshot ${details.path}: ${details.error}`;

@@ -1,6 +1,6 @@
 /**
- * Tells which writes a copy of shared state includes. A single version number cannot: after Redis loses data, replicas
- * may write on top of different copies, and neither result is then newer than the other.
+ * A version vector records which writes a copy of shared state includes. A single version number is not enough: after
+ * Redis loses data, replicas may write on top of different copies, and neither result is then newer than the other.
  */
 
 import { randomUUID } from 'node:crypto';
@@ -13,8 +13,9 @@ export type WriteId = string;
 export type VersionVector = Readonly<Record<string, number>>;
 
 /**
- * Each process is a writer. The least recent writers are folded into the entry `ALL_WRITERS`, so a lost write can no
- * longer be merged once this many other processes have written after it.
+ * Each process is a writer. A vector lists at most this many writers, and combines the least recent ones into the entry
+ * `ALL_WRITERS`. A lost write can therefore no longer be recovered by a merge once this many other processes have
+ * written after it.
  */
 const WRITERS_MAX = 32;
 const ALL_WRITERS = '*';
@@ -82,7 +83,8 @@ export function mergeItem<T extends { readonly writeId: WriteId }>(
   if (isNewInA !== isNewInB) return isNewInA ? a : b;
   if (a === undefined || b === undefined) return undefined;
   const [later, earlier] = parseVersion(a.writeId) > parseVersion(b.writeId) ? [a, b] : [b, a];
-  // A copy that includes the later write, but has the earlier item, has seen the later item removed.
+  // A copy that includes the later write, but has the earlier item, dropped the later item on purpose, so the earlier
+  // item wins.
   return isNewInA || a.writeId === b.writeId ? later : earlier;
 }
 
@@ -100,7 +102,10 @@ export class Writer {
     return formatWriteId(version, this.#name);
   }
 
-  /** Call this when the outcome of a write is unknown. Later writes would otherwise claim to include it. */
+  /**
+   * Call this when the outcome of a write is unknown. A vector that includes a write also includes the same writer's
+   * earlier ones, so under the old name, the next write would make the uncertain one count as applied.
+   */
   rename(): void {
     this.#name = createWriterName();
   }

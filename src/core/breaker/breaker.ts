@@ -1,13 +1,13 @@
 /**
- * A circuit breaker as a pure state machine. The time and a random number are arguments, and nothing happens between
- * calls.
+ * A circuit breaker as a pure state machine. The time and a random number are arguments, and the state changes only
+ * when a method is called.
  *
  *   closed ──trip──▶ open ──backoff or health check──▶ half-open ──probes succeed──▶ ramping ──▶ closed
  *                     ▲                                   │ a probe fails or times out  │ trip
  *                     └───────────────────────────────────┴─────────────────────────────┘
  *
- * Every transition starts a new epoch. A result counts only in the epoch of its permit, so late results from an earlier
- * state are ignored.
+ * Every transition starts a new epoch. A call's result counts only in the epoch in which the call was permitted, so
+ * late results from an earlier state are ignored.
  *
  * The backoff is decorrelated jitter (Brooker, AWS Architecture Blog, 2015): wait = min(max, random between base and 3
  * × last wait).
@@ -32,7 +32,7 @@ export type BreakerState =
   /** A growing fraction of calls is allowed. */
   | { readonly kind: 'ramping'; readonly since: MonotonicMs };
 
-/** Only probes are allowed. */
+/** Only probes (trial calls) are allowed. `started` and `succeeded` count them. */
 export interface HalfOpen {
   readonly kind: 'half-open';
   readonly started: number;

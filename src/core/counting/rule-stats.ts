@@ -40,7 +40,9 @@ export class RuleTally {
   /** Peak utilization (count ÷ limit) of any counter in this minute and the previous one. */
   peakUtilization = 0;
   previousPeakUtilization = 0;
-  /** The generation of the last rule set that included this limit. A tally with an outdated generation is dropped. */
+  /**
+   * The generation of the last rule set that included this limit. The tally is dropped once that rule set is outdated.
+   */
   lastCompilation = 0;
 
   constructor(limit: string) {

@@ -1,4 +1,7 @@
-/** Validates partial updates of a customer's record against the descriptor's limits, and applies them. */
+/**
+ * Validates partial updates of a customer's record against the descriptor's limits, and applies them. In this file, a
+ * number is a request count that replaces the one in the limits file (see `CustomerNumber`).
+ */
 import { createInvalidError } from '../operation-error.ts';
 import type { DomainRules } from '../rules/domain-rules.ts';
 import { formatRuleLimit } from '../rules/format-rule-limit.ts';
@@ -20,7 +23,7 @@ import {
   sortNumbers,
 } from './customer-record.ts';
 
-/** Absent fields keep their values, and '' removes a value. It has the shape of the API's `CustomerChange`. */
+/** Absent fields keep their values, and '' removes a value. This type has the shape of the API's `CustomerChange`. */
 export interface CustomerChange {
   readonly plan?: string | undefined;
   readonly limits?: readonly { readonly name: string; readonly amount: string }[] | undefined;
@@ -37,11 +40,11 @@ export const REMOVE_ALL_FIELDS: CustomerChange = {
   blocked: false,
 };
 
-/** The maximum number of own numbers in a record. */
+/** The maximum length of a record's `numbers`. */
 const NUMBERS_MAX = 32;
 const NO_LIMIT_TEXT = 'the descriptor matches no limit';
 
-/** Returns the limits that the files give a descriptor, without `unlimited` ones. */
+/** Returns the limits that the limits files define for a descriptor, without `unlimited` ones. */
 export function findCustomerRules(
   rules: DomainRules | undefined,
   entries: readonly Pick<Entry, 'key' | 'value'>[],
@@ -52,7 +55,7 @@ export function findCustomerRules(
 
 /**
  * Returns the changed record. `rules` comes from `findCustomerRules`. Throws an OperationError if a value that the
- * change sets is invalid or would have no effect. Fields that it does not name are not validated.
+ * change sets is invalid or would have no effect. Fields that the change omits are not validated.
  */
 export function applyCustomerChange(
   record: CustomerRecord,
@@ -97,8 +100,9 @@ export function toCustomerRecord(customer: {
 }
 
 /**
- * Converts the `limit` text of `SetStandingLimits` to a change. A plan replaces unnamed numbers, because setting the
- * plan again is how that method's callers undo a number such as 0. Throws an OperationError if the text is invalid.
+ * Converts the `limit` text of `SetStandingLimits` to a change. Setting a plan also removes the numbers that name no
+ * limit. Numbers take precedence over the plan, so callers of that method could not otherwise undo a number such as 0
+ * by setting the plan again. Throws an OperationError if the text is invalid.
  */
 export function parseStandingLimit(text: string): CustomerChange {
   const record = parseCustomerRecord(text);
@@ -206,7 +210,7 @@ function checkRequested(requested: CustomerRecord, rules: readonly Rule[]): void
   }
 }
 
-/** A misspelled name would otherwise remove nothing and report success. */
+/** Throws if `name` is unknown. A misspelled name would otherwise remove nothing and report success. */
 function checkRemovedName(name: string, record: CustomerRecord, rules: readonly Rule[]): void {
   const isKnown =
     name === '' ||
@@ -217,13 +221,16 @@ function checkRemovedName(name: string, record: CustomerRecord, rules: readonly 
   throw createInvalidError(`unknown limit '${name}': ${advice}`);
 }
 
-/** A name also removes a number that selects only that limit by its unit. */
+/** Removing a limit by name also removes an unnamed number, such as `5000/hour`, that applies only to that limit. */
 function isRemovedByName(number: CustomerNumber, name: string, rules: readonly Rule[]): boolean {
   if (name === '') return number.name === '';
   return isSuperseded(number, [{ name, requests: 0, per: '' }], rules);
 }
 
-/** Whether `newer` leaves `number` no limit to apply to. Otherwise an old, more specific number would hide a new one. */
+/**
+ * Whether `newer` covers every limit that `number` applies to. Such a number must be removed: if it is more specific
+ * than the new ones, it would take precedence over them.
+ */
 function isSuperseded(
   number: CustomerNumber,
   newer: readonly CustomerNumber[],
@@ -232,7 +239,8 @@ function isSuperseded(
   const { name, per } = number;
   if (newer.some((other) => other.name === name && (name !== '' || other.per === per))) return true;
   const targets = rules.filter((rule) => numberAppliesTo(number, rule));
-  // An unnamed number whose unit no longer exists can only be meant to be replaced.
+  // The number matches no limit, for example because the limit's unit has changed. If it is unnamed, any new unnamed
+  // number replaces it.
   if (targets.length === 0) return name === '' && newer.some((other) => other.name === '');
   return targets.every((rule) => newer.some((other) => numberAppliesTo(other, rule)));
 }

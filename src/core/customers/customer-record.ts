@@ -1,13 +1,14 @@
 /**
- * A customer's permanent record, and the text in which it is stored. A record with at most one plan or number and no
- * block is stored in the syntax of version 0.3.0 (see rules/customer-limit.ts). Any other record is a JSON object.
+ * A customer's permanent record, and the text in which it is stored. If the customer is not blocked and has at most one
+ * plan or request count, the record is stored in the syntax of version 0.3.0 (see rules/customer-limit.ts). Any other
+ * record is a JSON object.
  */
 import { parseCustomerLimitSpec } from '../rules/customer-limit.ts';
 import { formatRuleLimit } from '../rules/format-rule-limit.ts';
 import type { Rule } from '../rules/rule.ts';
 import { parseStartDay } from '../rules/start-day.ts';
 
-/** A customer's own number for some of the descriptor's limits. */
+/** A request count that replaces the one in the limits file, for some or all of a customer's limits. */
 export interface CustomerNumber {
   /** The name or path of a limit, or '' for all limits. */
   readonly name: string;
@@ -85,9 +86,9 @@ export function formatCustomerRecord(record: CustomerRecord): string {
 }
 
 /**
- * Returns the closest text that version 0.3.0 parses. It has room for one amount: 0 for a blocked customer, else a
- * number that covers all limits or is 0, else the plan, else the first number. The billing day is always kept, so both
- * versions use the same counters.
+ * Returns the closest text that version 0.3.0 parses. That syntax holds one amount, which is the first of these that
+ * exists: 0 if the customer is blocked, a number that is 0, a number for all limits, the plan, the first number. The
+ * billing day is always kept, so both versions use the same counters.
  */
 export function toLegacyText(text: string): string {
   const record = isJsonRecord(text) ? parseJsonRecord(text) : null;
@@ -152,7 +153,10 @@ export function findPlanRequests(plan: string, { plans, unlimited }: Rule): numb
   return !unlimited && plans !== null && Object.hasOwn(plans, plan) ? (plans[plan] ?? null) : null;
 }
 
-/** Returns the number of requests that the record gives the rule, or null if the file's applies. It ignores a block. */
+/**
+ * Returns the number of requests that the record gives the rule, or null if the limits file's number applies.
+ * `isBlocked` is ignored.
+ */
 export function resolveRecordRequests(record: CustomerRecord, rule: Rule): number | null {
   const number = record.numbers.find((candidate) => numberAppliesTo(candidate, rule));
   return number?.requests ?? findPlanRequests(record.plan, rule);

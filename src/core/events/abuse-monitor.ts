@@ -132,7 +132,10 @@ export class AbuseMonitor {
     this.#droppedSinceLastEvent = 0;
   }
 
-  /** Reports the start of a block. An attack from many addresses starts many, so `perSecondMax` applies. */
+  /**
+   * Reports the start of a `block_for` block. An attack from many addresses starts many blocks, so `perSecondMax`
+   * applies.
+   */
   recordBlock(
     domain: string,
     { key, limit, rule }: Omit<OverLimit, 'hits' | 'requests'>,

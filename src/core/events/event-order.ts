@@ -11,7 +11,8 @@ import { compareEvents, type RecordedEvent } from './event.ts';
 /** The size of the buffer. When it is full, the earliest events are released. */
 export const BUFFERED_EVENTS_MAX = 4096;
 /**
- * A timestamp more than this far ahead of its event's arrival is assumed wrong, and does not mark other events as late.
+ * If an event's timestamp is later than its arrival by more than this, the writer's clock is assumed to be wrong. Such
+ * an event does not cause the following ones to be marked as late.
  */
 const AHEAD_MS_MAX = 1000;
 

@@ -86,7 +86,7 @@ export class LimitedKeys {
     return [...this.#listed.values()];
   }
 
-  /** Reassigns the free and expired slots. A key with no rejections in this minute gets none. */
+  /** Reassigns the free and expired slots. A key with no rejections in this minute gets no slot. */
   #rankKeys(now: MonotonicMs): void {
     this.#nextRankingAt = now + RANKING_INTERVAL_MS;
     const contenders = [...this.#listed, ...this.#candidates]

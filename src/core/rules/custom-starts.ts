@@ -54,8 +54,8 @@ export class CustomStartDays {
   }
 
   /**
-   * Returns the descriptor with the default start day. Overrides identify a customer by that descriptor's counter key,
-   * whatever the customer's actual day.
+   * Returns the descriptor with the default start day. Overrides are indexed by the counter key of the returned
+   * descriptor, so that they apply whatever the customer's start day is.
    */
   withDefaultStartDay(descriptor: Descriptor): Descriptor {
     return { ...this.extract(descriptor, null), starts: NO_START_DAYS };

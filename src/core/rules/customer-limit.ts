@@ -1,6 +1,6 @@
 /**
- * The short syntax of a customer record, which is all that version 0.3.0 parses: a number of requests or a plan (a named
- * number in the rule's `plans`), and optionally the day on which monthly and yearly windows start.
+ * The short syntax of a customer record, the only syntax that version 0.3.0 parses: a number of requests or a plan (a
+ * named number in the rule's `plans`), and optionally the day on which monthly and yearly windows start.
  */
 
 import { REQUESTS_MAX } from './limit.ts';

@@ -350,7 +350,7 @@ export class DomainCompiler {
     const others = additionalLimits.map((limit) => compileLimit(limit, descriptor, this.#options));
     const all = [first, ...additionalLimits];
     // With `starts_on`, a limit's window depends on the customer and may equal that of another limit. Key tags, which
-    // keep such counters apart, are therefore assigned as if every limit had the default start day.
+    // keep such counters apart (key-tags.ts), are therefore assigned as if every limit had the default start day.
     const withDefaultStartDay = [compiled, ...others].map((asCompiled, index) => {
       const limit = all[index] as LimitConfig;
       if (limit.startsOn === undefined) return asCompiled;

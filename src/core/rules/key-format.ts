@@ -1,8 +1,8 @@
 /**
- * The format of counter keys. A key is a scope, which all counters of a rule share, followed by a suffix. The suffix is
- * a head (empty except in the envoyproxy/ratelimit format), then a key part and a value part for each descriptor entry.
- * The compiler joins the constant parts in advance, so a rule whose values are all literal has a constant key. The
- * scope depends only on the descriptor and the window, not on the rule.
+ * The format of counter keys. A key is a scope, which all counters of a rule share, followed by a suffix. The suffix
+ * consists of a head (empty except in the envoyproxy/ratelimit format), followed by a key part and a value part for
+ * each descriptor entry. The compiler joins the constant parts in advance, so a rule whose values are all literal has a
+ * constant key. The scope depends only on the descriptor and the window, not on the rule.
  */
 import type { Rule } from './rule.ts';
 import type { LimitWindow } from './window.ts';
@@ -16,7 +16,7 @@ export interface KeyFormat {
   readonly extended: KeyFormat;
   /**
    * Returns the format for keys with values that are not UTF-8. `encodingFlags` has `%` for each such entry and `.` for
-   * each other entry. Its keys never collide with this format's.
+   * each other entry. Keys in the returned format never collide with keys in this one.
    */
   withEncodingFlags(encodingFlags: string): KeyFormat;
   formatScope(domain: string, window: LimitWindow, keys: readonly string[], keyTag: string): string;

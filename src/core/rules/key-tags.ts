@@ -3,8 +3,8 @@
  * one get a distinguishing tag in their keys.
  *
  * The untagged counter belongs to the smallest enforced (not shadow mode) limit. A request charges all enforced limits
- * or none, so their counts are equal and the smallest limit decides. Its count therefore survives reordering, renaming
- * or changing the limits, or adding one in shadow mode.
+ * or none, so their counts are equal and the smallest limit decides. The count that decides is therefore kept when
+ * limits are reordered, renamed or changed, or when one is added in shadow mode.
  */
 import type { Limit } from './limit.ts';
 import type { LimitConfig } from './limits-file.ts';

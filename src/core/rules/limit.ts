@@ -11,8 +11,8 @@ import { type LimitWindow, NO_WINDOW } from './window.ts';
  */
 export const REQUESTS_MAX = 1_000_000_000_000_000;
 /**
- * The maximum for all other limits and their counts, including costs charged after the response. Redis stores these
- * numbers in 32 bits.
+ * The maximum for sliding windows, token buckets, concurrency limits and leased limits, and for their counts, including
+ * costs charged after the response. Redis stores these numbers in 32 bits.
  */
 export const COUNT_MAX = 4_294_967_295;
 

@@ -38,7 +38,7 @@ export interface LimitOptions {
   readonly suggests?: true;
   /** `block_for`. Absent or 0 if the limit has none. */
   readonly blockMs?: number;
-  /** `keep_periods`: usage is recorded, and kept for this many periods after its own. At least 1. */
+  /** `keep_periods`: usage is recorded, and each period's usage is kept for this many further periods. At least 1. */
   readonly keptPeriods?: number;
 }
 

@@ -73,8 +73,8 @@ export function attachRule(
     quotaMode: descriptor.quotaMode,
     replaces: limit.replaces,
     countsRejected: descriptor.countsRejected ?? false,
-    // Every option has a display line, so a limit without display lines has no options. Its config need not stay in
-    // memory.
+    // Every option has a display line, so a limit without display lines has no options. The rule then does not
+    // reference the limit's config, which can be garbage collected.
     options: limit.displayLines === undefined ? NO_LIMIT_OPTIONS : limit,
     thresholds: buildThresholds(limit),
     plans: limit.plans ?? null,

@@ -46,8 +46,8 @@ interface RequestRuleSettings {
 }
 
 /**
- * Returns NO_LIMIT_OPTIONS if there is nothing to inherit. With any other object, the response would not report reset
- * times as envoyproxy/ratelimit does (see `usesWeirOnlyOptions` in limiter/respond.ts).
+ * Returns NO_LIMIT_OPTIONS itself if there is nothing to inherit. `usesWeirOnlyOptions` (limiter/respond.ts) compares
+ * with that object to decide whether reset times must match those of envoyproxy/ratelimit.
  */
 function inheritOptions(counterpart: Rule | null, sharesWindow: boolean): LimitOptions {
   const { isHidden, usesCalendar, keptPeriods } = counterpart?.options ?? NO_LIMIT_OPTIONS;
@@ -57,7 +57,7 @@ function inheritOptions(counterpart: Rule | null, sharesWindow: boolean): LimitO
   return sharesWindow && usesCalendar ? CALENDAR_OPTIONS : NO_LIMIT_OPTIONS;
 }
 
-/** A request-supplied limit is always enforced, so it must not inherit a block that is only being tried in shadow mode. */
+/** A request-supplied limit is always enforced, so it does not inherit `block_for` from a limit in shadow mode. */
 function inheritBlock(counterpart: Rule | null, options: LimitOptions): LimitOptions {
   const blockMs = counterpart?.shadowMode === false ? counterpart.options.blockMs : undefined;
   return blockMs === undefined ? options : { ...options, blockMs };

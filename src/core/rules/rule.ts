@@ -62,13 +62,13 @@ export interface Rule {
   readonly descriptorPath: string;
   readonly stats: RuleStats;
   /**
-   * The totals of this limit across all descriptor values. Null for a request-supplied limit that no rule matches, and
-   * for rules that serve no requests.
+   * The totals of this limit across all descriptor values. Null for a request-supplied limit that no rule matches, for
+   * unlimited rules, and for rules that are compiled without serving requests.
    */
   readonly tally: RuleTally | null;
   /** True when an operator's override for a single descriptor changed the limit. */
   readonly isKeyOverride?: boolean;
-  /** Set only while the customer is blocked: the rule that applies without the block. */
+  /** Set only while an operator has blocked the customer. It is the rule that would apply otherwise. */
   readonly whenUnblocked?: Rule;
   /** True if the request supplied the limit. */
   readonly isFromRequest: boolean;

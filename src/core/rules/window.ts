@@ -161,7 +161,10 @@ export function createConcurrencyWindow(expiresMs: DurationMs, capacity: number)
 
 const BLOCK_METER: Meter = { algorithm: 'token_bucket', requests: 1, capacity: 1 };
 
-/** The window of a `block_for` marker (block-marker.ts). All lengths have the same ID, and so share their counters. */
+/**
+ * The window of the counter that stores a `block_for` block (block-marker.ts). Its ID does not depend on `lengthMs`, so
+ * changing `block_for` keeps the running blocks.
+ */
 export function createBlockWindow(lengthMs: DurationMs): LimitWindow {
   return new LimitWindow(Unit.UNKNOWN, 1, alignEvenly(lengthMs, 'block'), BLOCK_METER);
 }
@@ -181,14 +184,18 @@ function alignEvenly(lengthMs: DurationMs, keySuffix = '', offsetMs: DurationMs 
   };
 }
 
-/** The ID of every retention window of one period contains this text, whatever its length. */
+/**
+ * Returns the text that appears in the ID of every retention window (see `createRetentionWindow`) of the period that
+ * begins at `start`, regardless of `keep_periods`.
+ */
 export function formatRetentionMark({ id }: LimitWindow, start: WallMs): string {
   return `(${id}@${start})`;
 }
 
 /**
- * Returns the window of a counter that belongs to the period that begins at `start`, and outlives it by `periods` more.
- * The window begins one period early, so that it also contains the time of a clock that is slightly behind.
+ * Returns the window of a `keep_periods` usage counter. The counter records the period that begins at `start`, and is
+ * kept for `periods` further periods. The window begins one period early, so that a store whose clock is slightly
+ * behind still selects it.
  */
 export function createRetentionWindow(
   window: LimitWindow,
@@ -412,8 +419,8 @@ function alignToCalendar(unit: Unit, weekStart: Weekday, start: StartDay): Align
   if (unit !== Unit.YEAR) return alignEvenly(DAY_MS);
   if (start === 0 || start === NEW_YEAR) return alignToYear('January');
   const [month, day] = [Math.floor(start / 100) - 1, start % 100];
-  // The suffix includes the day even if it is 1, so that the key differs from that of a YEAR_RATE_LIMIT_START_MONTH
-  // year.
+  // The suffix includes the day even if it is 1, so that the key differs from the key of a year whose first month is
+  // set by YEAR_RATE_LIMIT_START_MONTH.
   return alignToMonths(12, `${day}${abbreviate(MONTHS[month] as Month)}`, month, day);
 }
 

@@ -59,7 +59,7 @@ export class Check {
 
 /**
  * Drops every check whose rule is named in another rule's `replaces`. Two rules that replace each other are both
- * dropped. An unlimited rule can replace others but is never dropped, and neither is a blocked customer's rule.
+ * dropped. Unlimited rules and the rules of blocked customers can replace others, but are never dropped.
  */
 export function applyReplaces(checks: readonly Check[]): void {
   let replaced: Set<string> | null = null;

@@ -19,7 +19,7 @@ interface Policy {
   readonly waitMs: DurationMs;
 }
 
-/** Returns no headers if no limit that is disclosed to clients applies. */
+/** Returns an empty array unless the request matched a limit that clients may see. */
 export function buildPolicyHeaders(
   evaluated: EvaluatedRequest,
   isGlobalQuotaMode: boolean,

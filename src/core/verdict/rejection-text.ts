@@ -24,7 +24,7 @@ export interface RejectionContext {
   readonly now: WallMs;
 }
 
-/** Names are truncated because every rejection carries them. */
+/** Limit names are truncated to keep the responses to rejected requests small. */
 const NAME_LENGTH_MAX = 100;
 
 const MISSING_KEY_DETAIL =

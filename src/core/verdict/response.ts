@@ -53,9 +53,9 @@ export interface RateLimitResponse {
   /** A failure mode decided at least one descriptor. Not encoded. */
   readonly usedFailureMode?: boolean;
   /**
-   * How load shedding treats later identical requests. `priority` gives them priority. The object form reuses this
-   * response for up to `ttlMs`, then passes the number of reuses to `onReused`. Set only under overload, and not
-   * encoded.
+   * How load shedding treats later identical requests. With `priority`, they are served in preference to others. With
+   * the object form, this response is replayed to them for up to `ttlMs`, and `onReused` then receives the number of
+   * replays. Set only under overload, and not encoded.
    */
   readonly repeatPolicy?:
     | 'priority'

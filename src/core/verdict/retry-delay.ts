@@ -17,13 +17,13 @@ export interface EvaluatedRequest {
   readonly descriptors: readonly Descriptor[];
 }
 
-/** In a sliding window, a hit expires up to 5% of the window's length late. */
+/** In a sliding window, a hit can stay counted for up to 105% of the window's length. */
 const SLIDING_RETENTION = 21 / 20;
 
 /**
- * Returns the enforced limits that decide when the request is allowed again, each with its delay (0 if it does not
- * block). With `quota_mode`, the request needs only one quota group (the limits of one backend). Only the group that is
- * available first is included.
+ * Returns the enforced limits that decide when the request is allowed again, each with its delay (0 if it allows the
+ * request now). With `quota_mode`, the request needs only one quota group (the limits of one backend). Only the group
+ * that is available first is included.
  */
 export function findDecidingLimits(
   evaluated: EvaluatedRequest,
@@ -106,7 +106,7 @@ function sumCostsByCounter({
   return costs;
 }
 
-/** A limit that this request used up, but did not exceed, also blocks a retry. */
+/** A limit that this request used up, but did not exceed, also delays a retry. */
 function computeLimitDelayMs(check: Check, cost: number): DurationMs {
   const { rule, limit, resetMs } = check;
   const isOver = check.code === Code.OVER_LIMIT;
@@ -118,7 +118,7 @@ function computeLimitDelayMs(check: Check, cost: number): DurationMs {
   return !isOver && check.remaining >= cost ? 0 : computeRefillMs(check, cost);
 }
 
-/** The time until the reading of a check that is not yet evaluated allows `cost` hits, or 0 if it does now. */
+/** The time until the check's counter allows `cost` hits, or 0 if it does now. The check need not be evaluated yet. */
 export function computeCounterDelayMs(check: Check, cost: number): DurationMs {
   const { degraded, limit, after, resetMs } = check;
   if (degraded !== null) return isReadingOver(check) ? resetMs : 0;

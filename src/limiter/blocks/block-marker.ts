@@ -1,14 +1,14 @@
 /**
- * How a `block_for` block is stored. Its marker is a token bucket that holds one hit and takes the length of the block
- * to drain:
+ * How a `block_for` block is stored. Its marker (a counter that serves as a shared flag) is a token bucket that holds
+ * one hit and takes the length of the block to drain:
  *
  *   charge of 1 hit   starts the block, and changes nothing if a block is already running
  *   charge of 0 hits  reads the time that is left
  *   refund of 1 hit   lifts the block
  *
- * Every store therefore supports blocks, by its own clock and atomically. The bucket's level is the remaining time in
- * milliseconds, and the key does not contain the length. If a reload raises `block_for`, running blocks keep their end.
- * If it lowers `block_for`, they are capped at the new length.
+ * Because a block is an ordinary counter, every store supports it, updates it atomically and times it with its own
+ * clock. The bucket's level is the remaining time in milliseconds, and the key does not contain the length. If a reload
+ * raises `block_for`, running blocks keep their end time. If it lowers `block_for`, they are capped at the new length.
  */
 import type { Rule } from '../../core/rules/rule.ts';
 import { createBlockWindow } from '../../core/rules/window.ts';
@@ -33,7 +33,8 @@ export function isShadowBlock(check: Check, { isGlobalShadowMode }: BlockKeyOpti
 
 /**
  * Blocks in shadow mode have their own keys, so that they never lock a client out when the limit becomes enforced. The
- * window is part of the key because envoyproxy/ratelimit's counter keys lack it.
+ * window is part of the key because counter keys in the envoyproxy/ratelimit format omit it, and limits with different
+ * windows need separate blocks.
  */
 export function buildBlockKey(check: Check, options: BlockKeyOptions): string {
   const { sharedKeyPrefix: prefix = '' } = options;
@@ -46,7 +47,7 @@ export function createBlockCharge(key: string, lengthMs: DurationMs, hits: 0 | 1
   return createMarkerCharge({ key, limit, hits });
 }
 
-/** Returns how long the block lasts after a successful charge, or 0 if there is none. */
+/** Returns the block's remaining time from its marker's reading, or 0 if no block is running. */
 export function readRemainingMs({ after, resetMs }: Check): DurationMs {
   return after > 0 ? resetMs : 0;
 }

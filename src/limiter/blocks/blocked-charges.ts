@@ -1,4 +1,7 @@
-/** Determines which checks of a request can be blocked, and what a block does to the request's charges. */
+/**
+ * Determines which checks of a request `block_for` can block, and what a block does to the request's charges. A payment
+ * is a cost that is reported after the work is done (costs.ts).
+ */
 import { HITS_UNSET } from '../../core/rules/request.ts';
 import type { Rule } from '../../core/rules/rule.ts';
 import type { DurationMs } from '../../core/time.ts';
@@ -15,12 +18,15 @@ export interface Blockable {
   readonly check: Check;
   /** The position in `Decision.checks`. */
   readonly index: number;
-  /** The key of the block's marker. */
+  /** The key of the counter that stores the block (block-marker.ts). */
   readonly key: string;
   readonly isShadow: boolean;
   /** How long the block lasts, or 0 if the counter is not blocked. */
   remainingMs: DurationMs;
-  /** Where `remainingMs` is from: the store, this process's memory if the store failed, or that memory during overload. */
+  /**
+   * Where `remainingMs` comes from. `local` and `overload` both mean this process's memory, which is used if the store
+   * failed or the service is overloaded, respectively.
+   */
   source: 'store' | 'local' | 'overload';
 }
 
@@ -47,13 +53,19 @@ export function listBlockable(decision: Decision, options: BlockKeyOptions): Blo
   return descriptors.some(isSlotRelease) ? null : blockable;
 }
 
-/** Whether the check at `index` has a cost that may be a payment. Many clients send the default cost explicitly. */
+/**
+ * Whether the check at `index` has an explicit cost that may be a payment. A request-level `hits_addend` of 1 does not
+ * count, because many clients send that default explicitly.
+ */
 export function hasNonDefaultCost({ request, descriptors }: Decision, index: number): boolean {
   const hits = descriptors[index]?.hitsAddend;
   return hits === HITS_UNSET ? request.hitsAddend > 1 : hits !== 0;
 }
 
-/** Whether the check at `index` has a named cost, and its rule has recently received a zero-hit check. */
+/**
+ * Whether the check at `index` has a payment: its cost is explicit, and its rule has recently received a zero-hit
+ * check.
+ */
 export function isPaidAfterward(
   decision: Decision,
   index: number,
@@ -64,8 +76,9 @@ export function isPaidAfterward(
 }
 
 /**
- * Whether the check at `index` is a zero-hit check whose call also pays its counter. Another region reports an allowed
- * request in this form (envoy/multi-region.yaml), so the check rejects nothing.
+ * Whether the check at `index` is a zero-hit check, and the same request has a payment to the same counter. This is how
+ * another region reports a request that it has already allowed (envoy/multi-region.yaml), so no client is rejected by
+ * the check.
  */
 export function isPartOfPayment(
   decision: Decision,
@@ -100,7 +113,8 @@ function isEnforced({ remainingMs, isShadow }: Blockable): boolean {
  * Turns the charges of a blocked request into reads, which still provide the headers and the retry delay. A block in
  * `quota_mode` does not reject the request, so it affects only its own counter.
  *
- * A named cost is still counted if it is a payment or its limit has `charge: all`, because the work may be done.
+ * An explicit cost is still counted if it is a payment or its limit has `charge: all`, because the work may already
+ * have been done.
  */
 export function withholdCharges(
   decision: Decision,
@@ -127,7 +141,8 @@ export function withholdCharges(
       decision.charges = decision.charges.filter((charge) => charge !== check);
   }
   decision.hasPayments = checks.some(({ isPayment }) => isPayment);
-  // Under the original idempotency key, a retry after the block would get these readings and go uncounted.
+  // Change the idempotency key. Otherwise, the store would return these readings to a retry after the block, and would
+  // not count that retry.
   if (decision.hasWithheldCharges && decision.requestId !== '') decision.requestId += ' blocked';
 }
 

@@ -5,7 +5,7 @@
  *   charge   is the usual call, reduced to reads if the request is blocked (blocked-charges.ts)
  *   enforce  starts a block for each limit that has just rejected the request
  *
- * If the store fails, the blocks that this process knows apply instead (known-blocks.ts), whatever the failure mode.
+ * If the store fails, this process enforces the blocks that it remembers (known-blocks.ts), whatever the failure mode.
  */
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
 import type { Check } from '../../core/verdict/check.ts';
@@ -33,7 +33,10 @@ import {
 } from './blocked-charges.ts';
 import { type KnownBlockOptions, KnownBlocks } from './known-blocks.ts';
 
-/** During overload, a block that was read this recently is not read again. `counter reset` takes this long then. */
+/**
+ * During overload, a block that was read this recently is not read again. So `weir counter reset` may need this long to
+ * lift it.
+ */
 const OVERLOAD_TRUST_MS: DurationMs = 1000;
 
 export interface BlockOptions extends KnownBlockOptions, BlockKeyOptions {
@@ -70,7 +73,8 @@ export class Blocks {
         withholdCharges(decision, blocks, this.#paymentMarkers, this.#options.isGlobalQuotaMode),
       enforce: (onEnforced) => this.#enforce(decision, blocks, onEnforced),
     };
-    // A block treats payments differently from other costs, so unknown payment markers are read at the same time.
+    // A blocked request's payments are still counted. Payment markers identify them (payment-markers.ts), so the
+    // markers that this process lacks are read together with the blocks.
     const rules = this.#listUnknownPaymentMarkers(decision);
     let pendingReads = rules.length > 0 ? 2 : 1;
     const onRead = (): void => {
@@ -113,7 +117,8 @@ export class Blocks {
   #applyReading(block: Blockable, marker: Check): void {
     const remainingMs = readRemainingMs(marker);
     if (remainingMs === 0 && this.#known.isUnstored(block.key)) return;
-    // The store's block replaces this process's. If there is none, it has ended or an operator has lifted it.
+    // The store's block replaces the remembered one. If the store has none, the block has ended or an operator has
+    // lifted it.
     if (remainingMs === 0 || this.#known.isUnstored(block.key)) this.#known.forget(block.key);
     block.remainingMs = remainingMs;
     block.source = 'store';
@@ -148,7 +153,8 @@ export class Blocks {
       block.remainingMs = getBlockMs(check);
       const endsAt = now + block.remainingMs;
       this.#known.remember(key, { endsAt, retryAt: endsAt, seenAt: now });
-      // An estimate may lock out a client that is within its limit, so that block ends with the outage.
+      // An estimated count may block a client that is within its limit. Such a block is never written to the store, so
+      // it does not spread to other replicas.
       const isEstimate = check.degraded !== null && this.#options.isFallbackScaled === true;
       if (!isLocal && !isEstimate) this.#known.storeLater(key);
     }
@@ -161,7 +167,8 @@ export class Blocks {
     const now = this.#options.monotonicNow();
     const hits = getRequestedHits(decision, index);
     const cost = hits === 0 && check.requiresQuota ? 1 : hits;
-    // A client that returned while its counter is still exhausted would be blocked again.
+    // The retry delay also covers the counter: a client that retried while it is still exhausted would be blocked
+    // again.
     const counterMs =
       source === 'overload'
         ? (this.#known.find(key, now)?.retryAt ?? now) - now
@@ -185,7 +192,7 @@ export class Blocks {
     const { request, deadlineMs } = decision;
     const calls = blocks.map(({ key, check }) => {
       const marker = createBlockCharge(key, getBlockMs(check), hits);
-      // While the circuit breaker ramps up, the marker of a critical limit reaches the store as its counter does.
+      // While the circuit breaker ramps up, a critical limit's charges always reach the store, so its marker must too.
       if (check.limit.isCritical) marker.limit = { ...marker.limit, isCritical: true };
       return new MarkerCall(request.domain, [marker], deadlineMs);
     });
@@ -211,8 +218,8 @@ function runGuarded({ listener }: Decision, step: () => void): void {
 
 /**
  * Gives the next store call half of the time that is left, so that the response still arrives well before Envoy gives
- * up and allows the request. This applies to the charge after a failed read, which may time out too, and to the start
- * of a block, which can be stored later.
+ * up and allows the request. Two calls use this: the charge after a failed read, because it may time out too, and the
+ * write of a new block, because it can be retried in the background.
  */
 function shortenDeadline(decision: Decision, now: MonotonicMs): void {
   if (decision.deadlineMs > now) decision.deadlineMs = (now + decision.deadlineMs) / 2;

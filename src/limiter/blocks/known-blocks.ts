@@ -1,13 +1,16 @@
 /**
  * The blocks that this process has seen. They decide requests while the store is unavailable, and during overload. A
- * block that could not be stored is retried in the background, so that it reaches the other replicas after an outage.
+ * failed write of a block is retried in the background, so that it reaches the other replicas after an outage.
  */
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
 import type { ChargeGroup, CounterStore } from '../counter-store.ts';
 import { MarkerCall } from '../markers.ts';
 import { createBlockCharge } from './block-marker.ts';
 
-/** Beyond either maximum, the oldest blocks are forgotten. The store still has them. The maximums allow about 10 MB. */
+/**
+ * Beyond either maximum, the oldest blocks are forgotten. The store still has them. At the maximums, the blocks take
+ * about 10 MB.
+ */
 export const KNOWN_BLOCKS_MAX = 50_000;
 const KEY_CHARACTERS_MAX = 4_000_000;
 /** Blocks are forgotten in batches, because finding a Map's oldest entry scans all recently deleted entries. */

@@ -7,7 +7,10 @@ export interface ActivationTarget {
   readonly overrides: Pick<ActiveOverrides, 'switchCustomerLimits'>;
 }
 
-/** Switches the request path from one set to the next in a single step, so that no request sees a mixture. */
+/**
+ * Switches the request path from one set of customer records to the next in a single step, so that no request sees a
+ * mixture.
+ */
 export async function activateRecords(
   { overrides }: ActivationTarget,
   previous: RecordSet,

@@ -1,3 +1,4 @@
+/** Computes the customer records that result from an import, and detects conflicts with concurrent writes. */
 import { OperationError } from '../../core/operation-error.ts';
 import { truncate } from '../../core/visible-text.ts';
 import { includesWrite, type WriteId } from '../version-vector.ts';
@@ -21,7 +22,8 @@ export async function applyImport(
   const counts = { added: 0, changed: 0, unchanged: 0, removed: 0 };
   const sample: RecordChange[] = [];
   const prefix = formatRecordName(domain, '');
-  // Neither vector includes a record that was salvaged after a loss.
+  // A record was written during the import if the current version vector includes its write and `base` does not. A
+  // record that was recovered from damaged Redis data may be in neither vector, and is then not a conflict.
   const isConcurrent = (record: StoredRecord): boolean =>
     includesWrite(vector, record.writeId) && !includesWrite(base, record.writeId);
   const resolve = (record: StoredRecord | undefined, row: StoredRecord | undefined) => {
@@ -30,10 +32,11 @@ export async function applyImport(
     const text = row?.text ?? '';
     if (text === (record?.text ?? '')) {
       counts.unchanged += 1;
-      // The new ID records that the import has confirmed the record.
+      // A record from before a data loss may be outdated. A new write ID shows that the import has confirmed it.
       return record !== undefined && predatesLoss(record, lost) ? { ...record, writeId } : record;
     }
-    // A removal leaves no write ID behind, so it shows only in a row that was merged with the removed record.
+    // A removed record leaves no write ID to compare. Its removal is detected only if the row was merged with that
+    // record, which proves that the record existed earlier in the import.
     if (record === undefined ? row?.writeId === MERGED_FLAG : isConcurrent(record))
       throw createConflict(name);
     if (sample.length < SAMPLE_MAX) {

@@ -1,12 +1,12 @@
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import type { Bucket } from './record-bucket.ts';
 
-/** Buckets this short add up to only 8 MiB. */
+/** Shorter buckets are not worth compressing: all 4,096 of them together take at most 8 MiB. */
 const UNCOMPRESSED_LENGTH_MAX = 2048;
 
 /**
- * For the input of a large change, which is read only once or twice. The heap of a 512 MiB container has room for the
- * current and the next million records, but not for a third million.
+ * Compresses a bucket of records that is read only once or twice, such as the rows of an import. The heap of a 512 MiB
+ * container fits two sets of a million records, the current one and the next, but not a third uncompressed set.
  */
 export function compressBucket(bucket: Bucket): Bucket {
   if (bucket.packed.length <= UNCOMPRESSED_LENGTH_MAX) return bucket;

@@ -7,13 +7,13 @@ export interface Copy {
   readonly records: RecordSet;
   /** The writes that `records` includes. */
   readonly vector: VersionVector;
-  /** Writes that Redis is known to have had, and that no copy found since includes. Null if there are none. */
+  /** Writes that Redis once had, but that are missing from every copy found since. Null if there are none. */
   readonly lost: VersionVector | null;
 }
 
 export const EMPTY_COPY: Copy = { records: RecordSet.EMPTY, vector: {}, lost: null };
 
-/** Returns a copy with the writes of both. If `stored` lacks nothing, it is returned itself. */
+/** Returns a copy with the writes of both. Returns `stored` itself if it already includes all writes of `own`. */
 export async function mergeCopies(own: Copy, stored: Copy): Promise<Copy> {
   if (includesAll(stored.vector, own.vector)) return stored;
   if (includesAll(own.vector, stored.vector)) return own;

@@ -1,6 +1,7 @@
 /**
- * The customer records of one domain, as the request path reads them. Lookups search the store's own buckets, so a
- * record is in memory only once, and a change of any size becomes active by replacing one reference.
+ * The customer records of one domain, as the request path reads them. Lookups search the same buckets (packed groups of
+ * records) that the customer store holds, so a record is in memory only once, and a change of any size becomes active
+ * by replacing one reference.
  */
 
 import {
@@ -30,7 +31,10 @@ const RECENT_MAX = 16_384;
 const RECENT_LENGTH_MAX = 128;
 /** The maximum number of cached parsed records. A million customers typically share far fewer distinct ones. */
 export const PARSED_RECORDS_MAX = 16_384;
-/** Stands for all descriptors with several entries. No stored descriptor has an empty key. */
+/**
+ * The key under which all descriptors with several entries are counted. It cannot collide, because no stored descriptor
+ * has an empty key.
+ */
 const MULTI_ENTRY_KEY = '';
 
 export type Entries = readonly Pick<Entry, 'key' | 'value'>[];
@@ -58,11 +62,11 @@ export class CustomerLimits {
   readonly #nearLimitRatio: number;
   /** The records of all domains. After `set`, the array may have holes. */
   #buckets: readonly (Bucket | undefined)[] = [];
-  /** Has no count of 0, so a descriptor whose key is absent needs no search. */
+  /** Keys without records are removed, so a descriptor whose key is absent needs no search. */
   readonly #counts: KeyCounts = new Map();
   /** Recent lookups, by the keys of `#counts` and then by value. */
   readonly #recent = new Map<string, Map<string, SharedRecord | null>>();
-  /** By their text. */
+  /** Parsed records, by their stored text. */
   readonly #parsed = new Map<string, SharedRecord>();
 
   constructor(domain: string, nearLimitRatio: number) {
@@ -115,7 +119,10 @@ export class CustomerLimits {
     return [...this.#counts.keys()].filter((key) => key !== MULTI_ENTRY_KEY);
   }
 
-  /** Returns the rule with the descriptor's number, or the same rule if the descriptor has none. It ignores a block. */
+  /**
+   * Returns the rule with the customer's limit applied, or the same rule if the customer has none. `isBlocked` is
+   * ignored.
+   */
   apply(entries: Entries, rule: Rule): Rule {
     return this.find(entries)?.apply(rule) ?? rule;
   }
@@ -145,7 +152,7 @@ export class CustomerLimits {
   }
 
   #search(entries: Entries): SharedRecord | null {
-    // The name of such a descriptor would be that of another one.
+    // A key that contains `=` would produce the record name of a different descriptor.
     for (const { key } of entries) if (key.includes('=')) return null;
     const name = formatRecordName(this.#domain, formatDescriptor(entries));
     const stored = findRecord(this.#buckets[findBucketIndex(name)] ?? EMPTY_BUCKET, name);
@@ -166,6 +173,7 @@ export class CustomerLimits {
   }
 }
 
+/** A parsed record and the rules derived from it. Customers whose records have the same text share one instance. */
 class SharedRecord {
   readonly record: CustomerRecord;
   readonly startDay: StartDay;
@@ -195,7 +203,10 @@ function selectKey(entries: Entries): string {
   return entries.length === 1 ? (entries[0] as Entry).key : MULTI_ENTRY_KEY;
 }
 
-/** A substring would keep its whole bucket in memory after the bucket is replaced. */
+/**
+ * Detaches a substring from its parent string. Otherwise, the substring would keep its whole bucket in memory after the
+ * bucket is replaced.
+ */
 function copyText(text: string): string {
   return Buffer.from(text).toString();
 }

@@ -1,4 +1,7 @@
-/** The snapshot of the customer records. Each text of the file is one packed bucket. */
+/**
+ * Saves the customer records to a file in SNAPSHOT_DIR and loads them at startup. The file has one entry per bucket of
+ * records.
+ */
 
 import { type Snapshot, SnapshotKeeper, type SnapshotOptions } from '../snapshot-keeper.ts';
 import { includesAll } from '../version-vector.ts';

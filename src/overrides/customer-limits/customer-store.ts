@@ -1,6 +1,7 @@
 /**
  * The storage of customer records and the change history, as the admin API uses it. A record is an opaque, canonical
- * text. Every method rejects with an OperationError, and `unavailable` says whether a change may have been applied.
+ * text. Methods fail with an OperationError. If its code is `unavailable`, the message says whether a change may have
+ * been applied.
  */
 
 import type { WallMs } from '../../core/time.ts';
@@ -72,7 +73,9 @@ export interface ImportRow {
   readonly descriptor: string;
   /** '' removes the record. */
   readonly text: string;
-  /** The text includes fields of an existing record, so the import must not outlast the removal of that record. */
+  /**
+   * The text includes fields of an existing record, so the import must fail if that record is removed in the meantime.
+   */
   readonly isMerged?: boolean;
 }
 
@@ -88,7 +91,7 @@ export interface ImportOptions {
   readonly isReplace: boolean;
   /** The caller may use only some domains. */
   readonly isRestricted?: boolean;
-  /** Only counts, and leaves the import open. */
+  /** Counts the changes without applying them, and leaves the import open. */
   readonly isDryRun: boolean;
   /** Receives up to 100 of the changes, in no particular order, before `describe` is called. A retry calls it again. */
   readonly onSample?: (changes: readonly RecordChange[]) => void;
@@ -110,7 +113,8 @@ export interface CustomerStore {
 
   /**
    * Updates up to 1,000 distinct descriptors atomically. `plan` receives their current texts, and is called again if
-   * another write intervenes. If it throws, nothing changes. The result is active on this replica when this resolves.
+   * another write intervenes. If it throws, nothing changes. When the promise resolves, the change is active on this
+   * replica.
    */
   update(
     domain: string,

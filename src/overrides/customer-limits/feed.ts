@@ -19,12 +19,17 @@ import type { RedisCaller } from './redis-layout.ts';
 import { OutOfSyncError, RestoreError } from './replicator.ts';
 
 const POLL_INTERVAL_MS: DurationMs = 1000;
-/** Startup stops waiting if one call to Redis stays unanswered for this many checks. */
+/** Startup stops waiting if one Redis call gets no reply for this many intervals of CHECK_INTERVAL_MS. */
 const SILENT_CHECKS_MAX = 4;
 const CHECK_INTERVAL_MS: DurationMs = 250;
-/** A failed restore can use much Redis memory and bandwidth, so the pause between attempts doubles up to this. */
+/**
+ * A failed restore can use much Redis memory and bandwidth, so the pause between attempts doubles, up to this maximum.
+ */
 const RESTORE_PAUSE_MS_MAX: DurationMs = 16_000;
-/** Losing the race to repair Redis is normal, unless it goes on for this many polls. */
+/**
+ * Replicas repair Redis concurrently, so write conflicts are normal. They are reported only after this many failed
+ * polls in a row.
+ */
 const CONFLICTS_TOLERATED = 5;
 const POLLS_PER_SWEEP = 60;
 
@@ -120,7 +125,10 @@ export class CustomerLimitFeed {
     this.#timer = setTimeout(() => void this.#poll(), pauseMs).unref();
   }
 
-  /** An unreachable Redis is only logged, because it has its own notices and alerts. */
+  /**
+   * If Redis is unavailable, the failure is logged but not reported as a replication problem, because an outage has its
+   * own alerts.
+   */
   #reportFailure(error: unknown): void {
     const { health, logger } = this.#options;
     const isConflict = error instanceof WriteConflict;

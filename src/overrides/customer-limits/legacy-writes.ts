@@ -1,6 +1,8 @@
 /**
- * Interprets a stream whose last entry is from release 0.3.0 and does not continue from this process's position. Such
- * entries do not say which writes the records include, so that is inferred from the rest of the stream.
+ * Handles writes by replicas of release 0.3.0. Their entries in the change stream have no stamp (a summary of the whole
+ * set, see redis-layout.ts), so they do not say which writes the records in Redis include. If the last entry is such an
+ * entry, and does not continue from the one that this process read last, this module infers those writes from the rest
+ * of the stream.
  */
 
 import type { DurationMs } from '../../core/time.ts';
@@ -15,18 +17,21 @@ import {
 } from './redis-layout.ts';
 import { applyLegacyEntry } from './table-reader.ts';
 
-/** Within this time, 0.3.0 has restored its copy over a stream that a replica without a copy started. */
+/**
+ * After Redis loses its data, a replica without a copy may start a new stream. Replicas of 0.3.0 then restore their own
+ * copy within this time.
+ */
 const RESTORE_MS_MAX: DurationMs = 120_000;
 
 /** The last stream entry that a copy is known to include. */
 export type Position = Pick<EntryHeader, 'id' | 'epoch'>;
 
 export interface StreamSurvey {
-  /** The last stamped entry of the current epoch. */
+  /** The last entry that has a stamp and belongs to the current epoch (see `EntryHeader`). */
   readonly stamped: EntryHeader | null;
-  /** The writes that the records in Redis must include if there is no such entry. */
+  /** The writes that the records in Redis must include if `stamped` is null. */
   readonly vector: VersionVector;
-  /** The own copy and the stream together have every write, so the records in Redis add nothing. */
+  /** This process's copy and the stream together have every write, so the records in Redis add nothing. */
   readonly isCovered: boolean;
 }
 

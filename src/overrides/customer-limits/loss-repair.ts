@@ -1,6 +1,6 @@
 /**
- * Decides when the report of lost customer limits ends. Nothing tells which domains lost changes, so every record from
- * before the loss is in doubt until it is written again.
+ * Decides when Weir stops reporting that Redis has lost customer limits. It is unknown which domains lost changes, so
+ * every record from before the loss may be outdated until it is written again.
  */
 
 import { pace } from '../../runtime/pacer.ts';
@@ -14,8 +14,9 @@ export function predatesLoss({ writeId }: StoredRecord, lost: VersionVector | nu
 }
 
 /**
- * Returns the loss that remains after an import. Only a replacing import claims that no record is missing, and a caller
- * that is restricted to some domains cannot make that claim for the others.
+ * Returns the lost writes that must still be reported after an import, or null. Only an import with `--replace`
+ * confirms that no record is missing, and a caller that is restricted to some domains cannot confirm that for the
+ * others.
  */
 export async function findRemainingLoss(
   lost: VersionVector | null,

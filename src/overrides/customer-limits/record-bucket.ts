@@ -1,6 +1,7 @@
 /**
- * A group of records packed into one string. A million records then cost the garbage collector a few thousand objects.
- * Snapshot files store this text, and Redis stores sums of its digests, so neither may change.
+ * A bucket is a group of customer records packed into one string. A million records then cost the garbage collector a
+ * few thousand objects. Snapshot files store the packed text, and Redis stores the sum of the buckets' digests, so the
+ * text format and the hash function must not change.
  */
 
 import type { WriteId } from '../version-vector.ts';
@@ -44,7 +45,7 @@ export function addDigests(a: number, b: number): number {
 }
 
 export function packRecord({ name, text, writeId }: StoredRecord): string {
-  // A template would leave a tree of seven strings for the garbage collector.
+  // A template literal would leave a tree of seven strings for the garbage collector.
   return ['\r', escapeField(name), '\t', escapeField(text), '\t', writeId].join('');
 }
 
@@ -64,7 +65,7 @@ export function listRecords({ packed }: Bucket): StoredRecord[] {
 }
 
 export function listDomainRecords({ packed }: Bucket, domain: string): StoredRecord[] {
-  // The names of a domain continue with a line feed, and a vertical tab is the next character in order.
+  // Every name in the domain starts with `DOMAIN\n`. `\v` is the character after `\n`, so `DOMAIN\v` ends the range.
   const prefix = `\r${escapeField(domain)}`;
   const range = packed.slice(seekLine(packed, `${prefix}\n`), seekLine(packed, `${prefix}\v`));
   return splitLines(range).map(unpackLine);
@@ -140,7 +141,7 @@ function unescapeField(text: string): string {
   return text.includes('%') ? decodeURIComponent(text) : text;
 }
 
-/** A 48-bit hash from two multiplicative lanes. It detects accidents, not forgeries. */
+/** A 48-bit hash that combines two multiplicative hashes. It detects accidental corruption and is not cryptographic. */
 function hashText(text: string): number {
   let low = 0x811c9dc5;
   let high = 0x9e3779b9;

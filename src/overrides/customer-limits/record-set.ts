@@ -1,6 +1,7 @@
 /**
- * An immutable set of customer records. Versions share their unchanged buckets, so a change is cheap, and a snapshot or
- * a restore can read one version while later changes apply. Long operations let requests run in between.
+ * An immutable set of customer records. Versions share their unchanged buckets (packed groups of records), so a change
+ * is cheap, and a snapshot or a restore can read one version while later changes apply. Long operations yield to the
+ * event loop, so that requests are not delayed.
  */
 
 import { pace } from '../../runtime/pacer.ts';
@@ -133,7 +134,10 @@ function* pairRecords(a: Bucket, b: Bucket): Generator<RecordPair> {
   for (const record of others.values()) yield [undefined, record];
 }
 
-/** A bucket's latest lines are joined at this count, so that few small objects survive a garbage collection. */
+/**
+ * The builder joins a bucket's pending lines into one string whenever it has this many, so that few small objects
+ * survive a garbage collection.
+ */
 const LINES_PER_CHUNK = 12;
 
 /** Builds a large set faster than `apply`. If a name is added twice, the last record wins. */
@@ -148,7 +152,10 @@ export class RecordSetBuilder {
       pending.chunks.push(pending.lines.splice(0).join(''));
   }
 
-  /** Passes each bucket through `finish` as soon as it exists, so that the set is never in memory in both forms. */
+  /**
+   * Passes each bucket through `finish` as soon as it exists, so that the set is never fully in memory both before and
+   * after `finish`.
+   */
   async build(finish: (bucket: Bucket, index: number) => Bucket): Promise<RecordSet> {
     const buckets: Bucket[] = [];
     for (let index = 0; index < BUCKET_COUNT; index += 1) {

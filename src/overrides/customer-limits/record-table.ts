@@ -1,4 +1,8 @@
-/** Reads and writes the customer records in Redis. Every write is conditional on the last stream entry. */
+/**
+ * Reads and writes the customer records in Redis. Every write appends an entry to the change stream, and succeeds only
+ * if the last entry is still the one that the writer read. redis-layout.ts describes the keys and defines the terms
+ * stamp, details and epoch.
+ */
 
 import { randomUUID } from 'node:crypto';
 import { OperationError } from '../../core/operation-error.ts';
@@ -48,7 +52,10 @@ export interface Patch extends Write {
   /** Turns the records at `head` into `copy`. Names are unique. */
   readonly changes: readonly StoredRecord[];
   readonly defaultId: WriteId;
-  /** Replicas of 0.3.0 may be ahead of `head`, and must then reload instead of restoring. */
+  /**
+   * The write restores lost changes. Replicas of 0.3.0 may be ahead of `head`, so the write starts an epoch that makes
+   * them reload from Redis instead of writing their own copy back.
+   */
   readonly isRepair: boolean;
 }
 
@@ -67,7 +74,7 @@ export class WriteConflict extends OperationError {
 }
 
 const RECORDS_PER_CALL = 500;
-/** An entry can have 1,000 changes. */
+/** This is small, because one stream entry can hold 1,000 changes. */
 const ENTRIES_PER_CALL = 8;
 
 export class RecordTable {
@@ -144,7 +151,10 @@ export class RecordTable {
     return this.#append(PATCH_SCRIPT, write, fields, [recordCount, detailCount, ...rows.flat()]);
   }
 
-  /** Writes all records beside the current ones, and swaps them in if they are complete. Returns the new head. */
+  /**
+   * Writes all records to temporary hashes, which replace the current hashes once they are complete. Returns the new
+   * head.
+   */
   rewrite(write: Write): Promise<Head> {
     return this.withLock(async () => {
       const { records } = write.copy;
@@ -156,7 +166,7 @@ export class RecordTable {
     });
   }
 
-  /** Returns the number of details. */
+  /** Fills the temporary hashes. Returns the number of fields in the details hash. */
   async #stage(last: EntryHeader, records: RecordSet, defaultId: WriteId): Promise<number> {
     let detailCount = 0;
     const batch: string[] = [];
@@ -222,7 +232,10 @@ function startReloadEpoch(): { epoch: string; number: number } {
   return { epoch: `${RELOAD_EPOCH_PREFIX}${randomUUID()}`, number: 1 };
 }
 
-/** Returns the write ID of the majority, if there is one (Boyer-Moore vote). Those records need no details. */
+/**
+ * Returns the write ID that most records have, if there is one (Boyer-Moore vote). As the `defaultId`, it is stored
+ * once instead of in the details hash for each record.
+ */
 async function findCommonWriteId(records: RecordSet): Promise<WriteId> {
   let candidate = UNDATED_ID;
   let lead = 0;

@@ -95,7 +95,10 @@ export class RedisCustomerStore implements CustomerStore {
     return findTexts(records, formatNames(domain, descriptors));
   }
 
-  /** The token is the next bucket. Its prefix keeps it apart from the HSCAN cursors that 0.3.0 uses as tokens. */
+  /**
+   * The page token is `b` and the index of the next bucket. The `b` distinguishes it from the HSCAN cursors that 0.3.0
+   * uses as tokens.
+   */
   async readPage(domain: string, pageToken: string): Promise<RecordPage> {
     let index = Number(pageToken.slice(1));
     if (!/^(?:b\d+)?$/.test(pageToken) || index >= BUCKET_COUNT) throw createPageTokenError();
@@ -216,7 +219,7 @@ export class RedisCustomerStore implements CustomerStore {
       await replicator.write(next, writeId, history);
     } catch (cause) {
       if (cause instanceof OperationError || hasReplyError(cause)) rethrowAsUnchanged(cause);
-      // Only the reply may have been lost.
+      // The write may have succeeded with only its reply lost. Sync to find out.
       replicator.writer.rename();
       await replicator.sync().catch(() => {});
       if (includesWrite(replicator.copy.vector, writeId)) return;

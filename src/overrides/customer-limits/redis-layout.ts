@@ -1,6 +1,10 @@
 /**
- * How customer records are stored in Redis. Release 0.3.0 reads and writes the records hash and the stream, and ignores
- * everything else. No key has a TTL, so the `volatile-*` policies evict none.
+ * How customer records are stored in Redis. The records hash has one field per record, and the details hash adds what
+ * release 0.3.0 cannot parse. Each write appends its changes to a stream, which replicas follow, together with a stamp:
+ * a summary of the whole set after the write.
+ *
+ * Replicas of 0.3.0 read and write only the records hash and the stream, and write no stamps. No key has a TTL, so the
+ * `volatile-*` policies evict none.
  */
 
 import { toLegacyText } from '../../core/customers/customer-record.ts';
@@ -16,9 +20,12 @@ export interface RedisCaller {
 export function formatKeys(key: string) {
   const format = (suffix: string): string => `${key}:standing${suffix}${formatHashTag(key)}`;
   return {
-    /** A hash of each record's text, reduced to what 0.3.0 can parse. */
+    /** A Redis hash with each record's text, reduced to what 0.3.0 can parse. */
     records: format(''),
-    /** A hash of `WRITE_ID [TEXT]` for the records that differ from the stamp's `defaultId` or from the reduced text. */
+    /**
+     * A Redis hash of `WRITE_ID [TEXT]`. A record appears here only if its write ID is not the stamp's `defaultId`, or
+     * if `records` lacks part of its text.
+     */
     details: format('-details'),
     /** The latest changes. */
     stream: format('-news'),
@@ -32,13 +39,13 @@ export function formatKeys(key: string) {
 }
 export type CustomerKeys = ReturnType<typeof formatKeys>;
 
-/** Describes the whole set after a stream entry. */
+/** A summary of the whole set after a stream entry. Replicas verify their copy against it. */
 export interface Stamp {
   readonly vector: VersionVector;
   readonly lost: VersionVector | null;
   readonly count: number;
   readonly digest: number;
-  /** The write ID of the records that have no details. */
+  /** The write ID of the records that are not in the details hash. */
   readonly defaultId: WriteId;
 }
 
@@ -46,12 +53,12 @@ export interface Stamp {
 export interface EntryHeader {
   /** '' if the stream is empty. */
   readonly id: string;
-  /** A random ID that changes when the numbering restarts. */
+  /** A random ID that changes whenever `number`, the entry's sequence number, restarts at 1. */
   readonly epoch: string;
   readonly number: number;
   /** Null if 0.3.0 wrote the entry. */
   readonly stamp: Stamp | null;
-  /** `stamp` as stored, or ''. An ID can recur after a failover, but not together with this text. */
+  /** `stamp` as stored, or ''. A stream ID can recur after a failover, so entries are compared by both ID and stamp. */
   readonly stampText: string;
   /** The size of the details hash after a stamped entry. */
   readonly detailCount: number;
@@ -61,7 +68,10 @@ export interface Entry extends EntryHeader {
   readChanges(): StoredRecord[];
 }
 
-/** The values of `fields` are `life`, `number`, `news`, and from 0.4.0 `details`, `stamp` and `detailCount`. */
+/**
+ * `fields` alternates names and values. The names are `life` (the epoch), `number`, `news` (the changes) and, since
+ * 0.4.0, `details`, `stamp` and `detailCount`.
+ */
 export type RawEntry = readonly [id: string, fields: readonly string[]];
 
 /** An epoch with this prefix makes replicas of 0.3.0 reload. Any other new epoch makes them restore their own copy. */
@@ -88,7 +98,7 @@ export function isSameEntry(a: EntryHeader, b: EntryHeader): boolean {
   return a.id === b.id && a.stampText === b.stampText;
 }
 
-/** Converts a stream ID, which is `MS-SEQUENCE`, to a version. */
+/** Converts a stream ID, which is `MS-SEQUENCE`, to a version as used in write IDs. */
 export function toVersion(streamId: string): number {
   const [ms = 0, sequence = 0] = streamId.split('-').map(Number);
   return ms * 1000 + Math.min(sequence, 999);

@@ -1,13 +1,16 @@
 /**
- * The scripts that read the head of the customer records and change them. Each does a bounded amount of work.
+ * The Lua scripts that read the latest state of the customer records and change them (see redis-layout.ts). Each does a
+ * bounded amount of work. A large change fills two temporary hashes, the `next` ones, which then replace the current
+ * hashes.
  *
  * KEYS: records, details, stream, history, lock, next records, next details.
- * ARGV of the writing scripts starts with: the caller, its time, and the ID and stamp of the entry it expects last.
+ * ARGV of the writing scripts starts with: the caller's ID, the caller's time, and the ID and stamp of the stream entry
+ * that must be the last one.
  */
 
 import type { DurationMs } from '../../core/time.ts';
 
-/** A replica that falls further behind reloads all records. */
+/** The length of the change stream. A replica that falls further behind reloads all records. */
 export const STREAM_ENTRIES_MAX = 200;
 export const HISTORY_ENTRIES_MAX = 10_000;
 /** A lock that is not renewed for this long can be taken over. */

@@ -2,7 +2,7 @@
  * Keeps this process's copy of the customer records and the one in Redis equal. Neither replaces the other: the two are
  * merged, and whatever Redis lacks is written back. So it does not matter which replica notices a loss first.
  *
- * The methods must not run concurrently.
+ * redis-layout.ts defines the terms stamp and details. The methods must not run concurrently.
  */
 
 import { OperationError } from '../../core/operation-error.ts';
@@ -23,7 +23,10 @@ import { type Head, type RecordTable, WriteConflict } from './record-table.ts';
 import { type EntryHeader, isSameEntry, UNDATED_ID } from './redis-layout.ts';
 import { followStream, isIntact, loadTable, PATCH_SIZE_MAX, type Stored } from './table-reader.ts';
 
-/** How long a replica with an incomplete copy leaves damaged records to the others, before it keeps what remains. */
+/**
+ * If the records in Redis are damaged and this replica's copy is incomplete too, it waits this long for another replica
+ * to restore them. It then keeps the records that are left.
+ */
 export const SALVAGE_AFTER_MS: DurationMs = 3000;
 const LOAD_ATTEMPTS_MAX = 3;
 
@@ -34,7 +37,7 @@ export class OutOfSyncError extends OperationError {
   }
 }
 
-/** Redis rejects the records that it lacks. This process's copy is complete nevertheless. */
+/** Writing the missing records back to Redis failed. This process's copy is still complete. */
 export class RestoreError extends OutOfSyncError {}
 
 export interface ReplicatorOptions {
@@ -58,9 +61,11 @@ export class Replicator {
   #position: Position = { id: '', epoch: '' };
   /** Null until the first successful read. */
   #stored: Stored | null = null;
-  /** The head as of the last `sync` or `write`. */
+  /** The last stream entry and the hash sizes as of the last `sync` or `write`. */
   #head: Head | null = null;
-  /** The writes that Redis has announced since the last successful sync. */
+  /**
+   * The writes that the stamps in Redis have listed since the last successful sync. Any that no copy includes are lost.
+   */
   #announced: VersionVector = {};
   #damage: { readonly entry: EntryHeader; readonly sinceMs: WallMs } | null = null;
 
@@ -126,7 +131,8 @@ export class Replicator {
         entry.stamp === null
           ? await surveyStream(table, entry, own, this.#position)
           : { stamped: null, vector: {}, isCovered: false };
-      // A snapshot may predate writes that only 0.3.0 has seen, so only a running process discards the records.
+      // Skip loading, and replace the records in Redis, only if this process has read Redis before. A copy that comes
+      // from a snapshot may lack writes that only 0.3.0 has seen.
       if (survey.isCovered && this.#stored !== null) {
         await this.#adopt(await applyLegacyWrites(table, entry, own, own.vector));
         return { head, stored: null };
@@ -134,7 +140,8 @@ export class Replicator {
       const result = await loadTable(table, entry, survey);
       if (result.kind === 'interrupted') continue;
       if (result.kind === 'loaded') return this.#mergeLegacyWrites(result);
-      // A failover during the scan also fails the verification, but only once.
+      // A failover during the scan also fails the verification, so the records count as damaged only after two failures
+      // at the same stream entry.
       if (damaged !== null && isSameEntry(damaged, result.head.entry))
         return this.#salvage(result.head, result.records);
       damaged = result.head.entry;
@@ -150,9 +157,13 @@ export class Replicator {
     const own = this.#copy;
     if (entry.id === '') {
       if (isEmpty(head))
-        return { head, stored: { entry, copy: EMPTY_COPY, defaultId: UNDATED_ID, outdatedDetails: [] } };
+        return {
+          head,
+          stored: { entry, copy: EMPTY_COPY, defaultId: UNDATED_ID, outdatedDetails: [] },
+        };
       if (!this.#stored?.entry.id) return null;
-      // Only the stream is gone. The own copy also takes precedence over replicas that load the records meanwhile.
+      // Only the stream is gone. Other replicas may load the records meanwhile, with the write ID UNDATED_ID. Including
+      // that write makes this process's copy win a merge with theirs.
       await this.#adopt({ ...own, vector: addWrite(own.vector, UNDATED_ID) });
       return { head, stored: null };
     }
@@ -192,7 +203,8 @@ export class Replicator {
         'the customer limits in Redis are incomplete: waiting for a replica to restore them',
       );
     }
-    // The remains claim to include no writes, so a complete copy that turns up later loses nothing to them.
+    // The remaining records get an empty version vector. A merge with a complete copy then does not mistake the missing
+    // records for removed ones.
     const records = await mergeRecords(own, { records: remains, vector: {}, lost: null });
     await this.#adopt(this.#markLoss({ ...own, records }));
     return { head, stored: null };

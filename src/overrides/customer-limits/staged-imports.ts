@@ -1,6 +1,7 @@
 /**
  * The rows of open imports. Each import is one Redis hash, so any replica can continue it, and an eviction removes it
- * as a whole. The hash has no TTL, because a full Redis would evict it first. `sweep` removes idle imports instead.
+ * as a whole. The hash has no TTL, because under a `volatile-*` policy a full Redis evicts keys with a TTL. `sweep`
+ * removes idle imports instead.
  */
 
 import { randomUUID } from 'node:crypto';
@@ -23,11 +24,14 @@ export const IMPORT_IDLE_MS: DurationMs = 120_000;
 /** Rows are stored under this prefix and their descriptor, beside the fields `id`, `base` and `expiry`. */
 const ROW_PREFIX = '=';
 const OTHER_FIELDS = 3;
-/** A row's value starts with one of these marks, according to `ImportRow.isMerged`. */
+/** A row's value starts with MERGED_FLAG if `ImportRow.isMerged` is set, and otherwise with NEW_FLAG. */
 export const MERGED_FLAG = '~';
 const NEW_FLAG = '+';
 
-/** In every script, KEYS are the slots, and ARGV starts with the time and the import's ID. */
+/**
+ * In every script, KEYS are the IMPORTS_MAX keys that can each hold one import, and ARGV starts with the time and the
+ * import's ID.
+ */
 const SWEEP_SCRIPT = `${DROP_LUA}
 local own, free
 for _, key in ipairs(KEYS) do
@@ -66,7 +70,9 @@ export interface StagedImport {
   readonly domain: string;
   /** The writes that existed when the import began. */
   readonly base: VersionVector;
-  /** A row with the text '' removes its record. A row's `writeId` holds its mark. */
+  /**
+   * A row with the text '' removes its record. A row's `writeId` holds MERGED_FLAG or NEW_FLAG instead of a write ID.
+   */
   readonly rows: RecordSet;
 }
 
@@ -110,7 +116,7 @@ export class StagedImports {
       const name = formatRecordName(domain, field.slice(1));
       builder.add({ name, text: value.slice(1), writeId: value.charAt(0) });
     });
-    // Another import may have taken the slot during the scan.
+    // Another import may have taken over the key during the scan, so check that this one is still open.
     await this.#open(target);
     const rows = await builder.build(compressBucket);
     if (rows.count === rowCount) return { domain, base: JSON.parse(base) as VersionVector, rows };

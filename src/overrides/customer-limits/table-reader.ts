@@ -1,4 +1,7 @@
-/** Finds out what Redis holds, by following the stream or by loading all records. Both results are verified. */
+/**
+ * Reads the customer records from Redis, by following the change stream or by loading all of them. Either result is
+ * verified against the stamp, the summary of the whole set in the last stream entry (redis-layout.ts).
+ */
 
 import { toLegacyText } from '../../core/customers/customer-record.ts';
 import { addWrite, type VersionVector, type WriteId } from '../version-vector.ts';
@@ -16,7 +19,7 @@ import {
   toVersion,
 } from './redis-layout.ts';
 
-/** The most changes that are written in place. */
+/** The maximum number of changes that are written in place. A larger write replaces all records. */
 export const PATCH_SIZE_MAX = 1000;
 
 /** What Redis holds as of a stream entry. */
@@ -25,8 +28,8 @@ export interface Stored {
   readonly copy: Copy;
   readonly defaultId: WriteId;
   /**
-   * The records whose details are outdated, because 0.3.0 changed them after the last stamp. Collecting stops above
-   * PATCH_SIZE_MAX.
+   * The names of the records whose fields in the details hash are outdated, because 0.3.0 changed the records after the
+   * last stamp. The list stops growing once it is longer than PATCH_SIZE_MAX.
    */
   readonly outdatedDetails: readonly string[];
 }
@@ -38,7 +41,10 @@ export type LoadResult =
   /** The records were replaced during the scan. */
   | { readonly kind: 'interrupted' };
 
-/** Returns the state at `last`, or null if the stream does not lead there from `start`. */
+/**
+ * Applies the stream entries from `start` to `last`. Returns null if entries are missing or the result fails
+ * verification.
+ */
 export async function followStream(
   table: RecordTable,
   start: Stored,
@@ -64,7 +70,11 @@ export async function loadTable(
     addWrite(legacyBase.vector, formatLegacyWriteId(epoch, toVersion(entry.id) || 1));
   const copy = { records, vector, lost: stamp?.lost ?? null };
   const head = await table.readHead();
-  const stored = await replay(table, { entry, copy, defaultId, outdatedDetails: outdated }, head.entry);
+  const stored = await replay(
+    table,
+    { entry, copy, defaultId, outdatedDetails: outdated },
+    head.entry,
+  );
   if (stored === null) return { kind: 'interrupted' };
   if (matchesStamp(stored) && isIntact(stored, head)) return { kind: 'loaded', stored, head };
   return { kind: 'damaged', records: stored.copy.records, head };
@@ -115,7 +125,10 @@ async function applyEntry(stored: Stored, entry: Entry): Promise<Stored | null> 
   return { ...stored, entry, copy: await applyLegacyEntry(stored.copy, entry), outdatedDetails };
 }
 
-/** `outdated` names the details that no longer fit their record, because 0.3.0 has changed or removed it. */
+/**
+ * `outdated` names the records that 0.3.0 has changed or removed, so that their fields in the details hash no longer
+ * match.
+ */
 async function scanRecords(
   table: RecordTable,
   defaultId: WriteId,
