@@ -6,7 +6,8 @@
 // `x-seconds: 60` sets how long the response takes.
 import { createServer } from 'node:http';
 
-const server = createServer(({ headers }, response) => {
+// Node would close idle connections after 6 s, and Envoy returns 503 if it reuses one at that moment.
+const server = createServer({ keepAliveTimeout: 0 }, ({ headers }, response) => {
   response.writeHead(Number(headers['x-answer'] ?? 200), { 'x-tokens-used': '1000' });
   response.flushHeaders();
   setTimeout(() => response.end(), Number(headers['x-seconds'] ?? 0) * 1000);

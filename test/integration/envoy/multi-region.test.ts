@@ -8,6 +8,7 @@ import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { parse } from 'yaml';
 import { describeWithEnvoy } from '../../support/parts.ts';
+import { KEEP_IDLE_CONNECTIONS } from '../../support/servers/upstream.ts';
 import { EVENT_MS_MAX, pause, until } from '../../support/waiting.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
 import { YEARLY_LIMITS } from './fixture.ts';
@@ -71,7 +72,7 @@ describeWithEnvoy('three regions, 150 ms apart', (envoyPath) => {
   let regions: Region[];
 
   beforeAll(async () => {
-    const application = createServer({ keepAliveTimeout: 0 }, (request, response) => {
+    const application = createServer(KEEP_IDLE_CONNECTIONS, (request, response) => {
       if (request.url !== '/upload') return void response.end();
       response.flushHeaders();
       uploads.push(response);

@@ -15,6 +15,7 @@ import {
   cloneListener,
   type Listener,
 } from '../../support/servers/envoy-listeners.ts';
+import { KEEP_IDLE_CONNECTIONS } from '../../support/servers/upstream.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
 import { startEnvoyFixture } from './fixture.ts';
 
@@ -46,7 +47,7 @@ async function serveCompletion(request: IncomingMessage, response: ServerRespons
 }
 
 async function startModel(): Promise<Server> {
-  const model = createServer({ keepAliveTimeout: 0 }, (request, response) => {
+  const model = createServer(KEEP_IDLE_CONNECTIONS, (request, response) => {
     serveCompletion(request, response).catch(() => response.destroy());
   });
   await once(model.listen(0, '127.0.0.1'), 'listening');

@@ -10,6 +10,7 @@ import { expect, test } from 'vitest';
 import { until } from '../../support/child.ts';
 import { describeWithEnvoy } from '../../support/parts.ts';
 import { listHttpFilters } from '../../support/servers/envoy-bootstrap.ts';
+import { KEEP_IDLE_CONNECTIONS } from '../../support/servers/upstream.ts';
 import { startEnvoyFixture } from './fixture.ts';
 
 const LIMITS = `domain: uploads
@@ -25,7 +26,7 @@ const TIMEOUTS = 'cluster.weir.upstream_rq_timeout';
 /** Responds immediately, except to uploads, which the test ends. */
 class Application {
   readonly uploads: ServerResponse[] = [];
-  readonly #server = createServer((request, response) => {
+  readonly #server = createServer(KEEP_IDLE_CONNECTIONS, (request, response) => {
     if (request.resume().url === '/upload') this.uploads.push(response);
     else response.end();
   });

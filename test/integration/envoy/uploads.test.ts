@@ -10,6 +10,7 @@ import { type Example, listRecipes } from '../../support/docs/limits-page.ts';
 import { describeWithEnvoy } from '../../support/parts.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { readBootstrap } from '../../support/servers/envoy-bootstrap.ts';
+import { KEEP_IDLE_CONNECTIONS } from '../../support/servers/upstream.ts';
 import {
   type EnvoyFixture,
   type EnvoyFixtureOptions,
@@ -27,7 +28,7 @@ const EXPLAIN = '/explain?domain=uploads&descriptor=tenant%3Dacme';
 
 /** An application that responds only when the test says so. */
 class SlowApplication {
-  readonly #server = createServer((request, response) => {
+  readonly #server = createServer(KEEP_IDLE_CONNECTIONS, (request, response) => {
     request.resume();
     this.open.add(response);
     response.on('close', () => this.open.delete(response));

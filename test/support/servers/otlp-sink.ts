@@ -30,7 +30,7 @@ export interface OtlpSink extends AsyncDisposable {
 /** `getStatus` returns the HTTP status for each export, or 0 to never respond. */
 export async function startOtlpSink(getStatus = (): number => 200): Promise<OtlpSink> {
   const spanLog = new SpanLog();
-  const server = createServer((request, response) => {
+  const server = createServer({ keepAliveTimeout: 0 }, (request, response) => {
     const chunks: Buffer[] = [];
     request.on('data', (chunk: Buffer) => chunks.push(chunk));
     request.on('end', () => {

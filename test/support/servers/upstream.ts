@@ -4,6 +4,11 @@ import type { AddressInfo } from 'node:net';
 
 /** Larger than any headers that tests send through Envoy. */
 const HEADER_BYTES_MAX = 4 * 1024 * 1024;
+/**
+ * The options of every HTTP server behind Envoy. By default, Node closes a connection after 6 idle seconds. If Envoy
+ * reuses the connection at that moment, the client gets a 503.
+ */
+export const KEEP_IDLE_CONNECTIONS = { keepAliveTimeout: 0 } as const;
 
 export interface UpstreamOptions {
   readonly name?: string;
@@ -20,7 +25,8 @@ export class Upstream {
 
   private constructor(options: UpstreamOptions) {
     const { name = 'application', headers = {} } = options;
-    this.#server = createServer({ maxHeaderSize: HEADER_BYTES_MAX }, (request, response) => {
+    const serverOptions = { ...KEEP_IDLE_CONNECTIONS, maxHeaderSize: HEADER_BYTES_MAX };
+    this.#server = createServer(serverOptions, (request, response) => {
       this.served++;
       request.resume();
       const added = typeof headers === 'function' ? headers(request) : headers;
