@@ -21,6 +21,8 @@ export interface DescriptorChecks {
    * The file's limits, with customer limits and overrides applied. If none matches, this is one check without a rule.
    */
   readonly fromFile: readonly Check[];
+  /** The name of the customer's plan, for each check in `fromFile` whose limit the plan sets. */
+  readonly plans: ReadonlyMap<Check, string>;
   /** The limits that recent requests supplied, scaled by any `--scale` override. */
   readonly fromRequests: readonly Check[];
   /** True if an override or customer limit takes precedence over `fromRequests`. */
@@ -38,9 +40,15 @@ export async function findDescriptorChecks(
   requestLimits: Pick<RequestLimitLog, 'find'>,
 ): Promise<DescriptorChecks> {
   const fromFile = rules.matchEach(descriptor);
-  for (const check of fromFile) override?.applyLimits(check, rules, descriptor.entries);
+  const plans = new Map<Check, string>();
+  for (const check of fromFile) {
+    const plan = override?.findAppliedPlan(check, rules, descriptor.entries) ?? null;
+    if (plan !== null) plans.set(check, plan);
+    override?.applyLimits(check, rules, descriptor.entries);
+  }
   const found = {
     fromFile,
+    plans,
     fromRequests: [],
     isRequestIgnored: false,
     isCustomerBlocked: fromFile.some(isCustomerBlocked),

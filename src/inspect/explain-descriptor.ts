@@ -79,7 +79,9 @@ export async function explainDescriptor(
     lines.push(`count${label}: ${formatCount(check, failure)}`);
     lines.push(...describeBlock(label, check, blockedSeconds));
     const changed = describeOverride(check, explanation);
-    if (changed !== null) lines.push(`override${label}: ${changed}`);
+    const plan = found.plans.get(check);
+    const source = plan === undefined ? 'override' : `customer's plan '${plan}'`;
+    if (changed !== null) lines.push(`${source}${label}: ${changed}`);
   }
   lines.push(...describeRequestLimits(found, requestLimitCounts, counts));
   lines.push(...inferred.map(describeDayInUse));
@@ -122,7 +124,7 @@ function describeDayInUse({ key, days }: DayInUse): string {
 }
 
 function describeRequestLimits(
-  { fromRequests, isRequestIgnored, failure }: DescriptorChecks,
+  { fromRequests, isRequestIgnored, plans, failure }: DescriptorChecks,
   requestLimitCounts: readonly (Count | null)[],
   fileCounts: readonly (Count | null)[],
 ): string[] {
@@ -132,9 +134,10 @@ function describeRequestLimits(
       ? []
       : [`count of request-supplied limits: ${UNKNOWN_COUNT_PREFIX}${failure}`];
   }
+  const enforced = plans.size > 0 ? "customer's plan" : 'override';
   return fromRequests.flatMap((check, index) => {
     const limit = `request-supplied limit: ${formatRuleLimit(check.rule as Rule)}`;
-    if (isRequestIgnored) return [`${limit}, ignored: the override is enforced instead`];
+    if (isRequestIgnored) return [`${limit}, ignored: the ${enforced} is enforced instead`];
     return [
       `${limit}, replaces the above for requests that supply it`,
       `counter: ${check.key}`,

@@ -28,6 +28,11 @@ export interface DomainOverride {
   /** Whether a customer limit or a `--limit` override applies. Call it before `applyLimits`. */
   hasAbsoluteLimit(check: Check, rules: DomainRules, entries: readonly Entry[]): boolean;
   /**
+   * Returns the customer's plan if it sets the limit of `check`. Returns null if the limit comes from the file, the
+   * customer's own number or an override. Call it before `applyLimits`.
+   */
+  findAppliedPlan(check: Check, rules: DomainRules, entries: readonly Entry[]): string | null;
+  /**
    * Scales the request-supplied limit in `check` if `counterpart`, the corresponding limit in the limits file, has a
    * `--scale` override.
    */

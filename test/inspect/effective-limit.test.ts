@@ -32,3 +32,27 @@ test("explain leads with a customer's block", async () => {
   const [, lead] = await replica.weir('explain', 'shop', 'user=ann');
   expect(lead).toBe('effective limit: the customer is blocked');
 });
+
+test("explain names the customer's plan that sets a limit, and its JSON keeps the released label", async () => {
+  const { port: redisPort } = await startOwnRedis();
+  const files = { 'shop.yaml': LIMITS.replace('5 }', '5, plans: { pro: 50 } }') };
+  const { weir } = await startAdminReplica({ files, redisPort });
+  const explain = (...flags: string[]) => weir('explain', 'shop', 'user=ann', ...flags);
+  const change = (...args: string[]) => weir(...args, '--reason', 'test');
+
+  await change('customer', 'set', 'shop', 'user=ann', '--plan', 'pro');
+  expect(await explain()).toContain("customer's plan 'pro': 50/day");
+  const [, ...json] = await explain('--json');
+  expect(JSON.parse(json.join('')).explanation).toContain('override: 50/day');
+
+  // A `--limit` override of the whole rule skips customers with a plan.
+  await change('override', 'set', 'shop', 'user', '--limit', '7');
+  expect(await explain()).toContain("customer's plan 'pro': 50/day");
+
+  await change('override', 'set', 'shop', 'user=ann', '--scale', '2');
+  expect(await explain()).toContain('override: 100/day');
+
+  await change('override', 'clear', 'shop', '--all');
+  await change('customer', 'set', 'shop', 'user=ann', '--limit', '9');
+  expect(await explain()).toContain('override: 9/day');
+});
