@@ -30,7 +30,7 @@ import {
 const TIMEOUT_MS = 10_000;
 const ADDRESS = /^(?:\[[\da-f:.]+\]|[\w.-]+):(\d{1,5})$/i;
 const PORT_MAX = 65_535;
-/** The names of the methods that change nothing. */
+/** The methods that change no active data. Only CommitImport applies an import. */
 const READ_METHOD = /^(?:Get|List|Tail|BeginImport|AddImportRows|AbortImport)/;
 /** The errors that occur before a request is sent. */
 const CONNECT_ERROR =
@@ -56,7 +56,7 @@ export function getReceivedJson(response: Message): JsonObject {
 
 /** Throws a ConfigurationError if the address or token is invalid. The client's methods throw a CommandError. */
 export async function connectAdmin(connection: Connection, context: Context): Promise<AdminClient> {
-  // Commands that only read files do not load this module.
+  // The import is lazy, so that commands that only read files do not load the generated code.
   const { AdminService: service } = await import('../gen/weir/admin/v1/admin_pb.ts');
   return connectService(service, connection, context);
 }
@@ -140,7 +140,7 @@ class UnexpectedResponseError extends Error {}
 /** Throws an ApiError for an error of the admin API. */
 async function readJson(response: Response, { fields }: DescMessage): Promise<JsonObject> {
   const { ok, status } = response;
-  // A gateway in front of Weir can fail after it has forwarded the request.
+  // A gateway can return 502 or 504 after it has forwarded the request, so Weir may still have applied a change.
   const Failure = status === 502 || status === 504 ? Error : UnexpectedResponseError;
   const json = (await response.json().catch((error: Error) => {
     throw error instanceof SyntaxError ? new Failure(`status ${status}, no JSON`) : error;
@@ -151,7 +151,7 @@ async function readJson(response: Response, { fields }: DescMessage): Promise<Js
     if (typeof message !== 'string') throw new Failure(`status ${status}`);
     throw new ApiError(typeof code === 'string' ? code : 'unknown', message);
   }
-  // Every release sends zero values too, so a response without any of them is from another kind of server.
+  // Weir sends fields even if they have their zero value, so a body without any known field is not from Weir.
   const alwaysSent = fields.filter(
     ({ presence }) => presence === FeatureSet_FieldPresence.IMPLICIT,
   );

@@ -39,7 +39,7 @@ const SHORT_WINDOW_MS = 10_000;
 interface Observation {
   used: number;
   isRejected: boolean;
-  /** 0 if only zero-hit checks were rejected. */
+  /** Can be 0 even if `isRejected` is true, because a rejected zero-hit check adds no hits. */
   rejectedPerSecond: number;
 }
 
@@ -48,7 +48,7 @@ const NOT_OBSERVED: Observation = { used: 0, isRejected: false, rejectedPerSecon
 interface Client {
   readonly domain: string;
   readonly entries: Entry[];
-  /** Absent until it has been fetched. */
+  /** The customer's record (plan, own limits and block). Absent until it has been fetched. */
   readonly record?: CustomerRecord;
   /** Keyed by rule path. */
   readonly observations: Map<string, Observation>;
@@ -63,7 +63,7 @@ export async function findAffectedClients(
 ): Promise<AffectedClients> {
   const affected: AffectedClients = { wouldPass: [], wouldBeRefused: [], countUnknown: [] };
   const { old, next } = ruleSets;
-  // A restricted token cannot tail all domains in one request.
+  // A restricted token cannot sample all domains in one request, so each changed domain is sampled separately.
   const domains = isRestricted
     ? [...old.keys()].filter(
         (domain) => !isDeepStrictEqual(old.get(domain)?.descriptors, next.get(domain)?.descriptors),
@@ -185,15 +185,15 @@ function assessLimit(
   observation: Observation = NOT_OBSERVED,
 ): LimitState {
   const isShortWindow = window.lengthMs <= SHORT_WINDOW_MS;
-  // The demand (hits per window) is estimated from the rejection rate, because a counter may omit rejected hits and a
-  // short window resets quickly.
+  // The demand (hits per window) of a rejected client is the capacity plus its rejected hits. The counter would
+  // understate it, because a counter may omit rejected hits and a short window resets quickly.
   const rejectedPerWindow = (observation.rejectedPerSecond * window.lengthMs) / 1000;
   const demand = rejectedPerWindow > 0 ? capacity + rejectedPerWindow : observation.used;
   return {
     // A long window may have ended since the sample, in which case the client is no longer rejected.
     isRejected: !shadowMode && observation.isRejected && (isShortWindow || isOver),
     isExhaustedAt: (newCapacity) => {
-      // An override takes precedence over both versions of the file.
+      // A capacity that differs from the file's comes from an override, which stays in effect when the file changes.
       if (activeCapacity !== capacity) return isOver;
       return isShortWindow ? demand > newCapacity : Math.max(used, observation.used) >= newCapacity;
     },

@@ -1,14 +1,14 @@
 /**
- * Colors output for a terminal. It runs after the output is escaped and aligned, and only adds color, so commands and
- * their plain output do not depend on it.
+ * Colors output for a terminal. Color is added last, after the output is escaped and aligned, so commands need no
+ * knowledge of it.
  */
 import type { Environment } from '../settings/read-settings.ts';
 import type { Output } from './output.ts';
 
-const SGR = { bold: 1, dim: 2, red: 31, green: 32, yellow: 33 } as const;
+const ANSI_CODES = { bold: 1, dim: 2, red: 31, green: 32, yellow: 33 } as const;
 
 /** The first pattern that matches a line colors the text that it matches. */
-const HIGHLIGHTS: readonly (readonly [RegExp, keyof typeof SGR])[] = [
+const HIGHLIGHTS: readonly (readonly [RegExp, keyof typeof ANSI_CODES])[] = [
   [/^weir:/, 'red'],
   [/^! .*/, 'yellow'],
   [/^\+ .*|(?<=^ +)✓.*/, 'green'],
@@ -24,7 +24,7 @@ const HIGHLIGHTS: readonly (readonly [RegExp, keyof typeof SGR])[] = [
   [/(?<=: )0 errors(?=, \d+ warning)/, 'green'],
   [/(?<=: )\d+ errors?(?=, \d+ warning)/, 'red'],
   [/^nothing was changed$/, 'yellow'],
-  // Table headers, help headings and the lead of `weir explain`.
+  // Table headers, help headings and the `effective limit` line of `weir explain`.
   [
     /^[A-Z/% ]+ {2}[A-Z/%]+$|^(?:Usage|Arguments|Options|Commands|Exit codes):|^effective limit.*/,
     'bold',
@@ -56,5 +56,5 @@ export function createColorOutput(
 function highlight(line: string): string {
   const [pattern, style] = HIGHLIGHTS.find(([candidate]) => candidate.test(line)) ?? [];
   if (pattern === undefined || style === undefined) return line;
-  return line.replace(pattern, (text) => `\x1b[${SGR[style]}m${text}\x1b[0m`);
+  return line.replace(pattern, (text) => `\x1b[${ANSI_CODES[style]}m${text}\x1b[0m`);
 }

@@ -22,7 +22,7 @@ export interface Context {
   readonly user: string;
   readonly terminal: Terminal;
   readonly output: Output;
-  /** Opens standard input. Absent if it is a terminal. */
+  /** Opens standard input. Absent if standard input is a terminal. */
   readonly openInput?: () => Readable;
 }
 
@@ -79,6 +79,7 @@ export interface CommandSpec<Arguments = ArgumentSpecs, Options = OptionSpecs, V
   readonly arguments?: Arguments;
   readonly options?: Options;
   readonly exitCodes: Readonly<Partial<Record<ExitCode, string>>>;
+  /** The exit code for failures, if the command uses 1 for a regular result. */
   readonly failureExitCode?: ExitCode;
   /** Receives the arguments and options by name. Throws a CommandError on failure. */
   readonly run: (values: Values, context: Context) => CommandResult;

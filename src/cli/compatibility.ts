@@ -14,7 +14,8 @@ export function findUnsupportedKeys(
   target: (typeof COMPATIBILITY_TARGETS)[number],
   { file, weirOnlyKeys }: ParsedLimits,
 ): Problem[] {
-  // The list is empty for envoyproxy/ratelimit, which supports none of Weir's own keys.
+  // `supported` lists the releases up to the target. It is empty for envoyproxy/ratelimit, which supports none of
+  // Weir's own keys.
   const supported: readonly string[] = RELEASES.slice(
     0,
     (RELEASES as readonly string[]).indexOf(target) + 1,

@@ -1,6 +1,6 @@
 /**
- * Customer limits: `weir override import`, and the `--standing` form of list, set and clear. The admin API calls them
- * standing limits, and reports invalid ones as `faults`.
+ * Customer limits: `weir override import`, and the `--standing` form of list, set and clear. The admin API calls
+ * customer limits "standing limits", and reports invalid ones in its `faults` field.
  */
 import type { JsonValue } from '@bufbuild/protobuf';
 import { connectAdmin, getReceivedJson } from './admin-client.ts';
@@ -72,7 +72,7 @@ export async function importCustomerLimits(
   context: Context,
 ): Promise<ExitCode> {
   const { output } = context;
-  // Other commands do not load the CSV parser.
+  // The import is lazy, so that other commands do not load the CSV parser.
   const { importTable } = await import('./customers/import-table.ts');
   const { rows, response } = await importTable({ ...options, isPositional: true }, context);
   const { added = 0, changed = 0, unchanged = 0, removed = 0 } = response.counts ?? {};

@@ -1,16 +1,16 @@
 /**
- * A set of texts that stores only a digest of each. A million take about 13 MiB, a fifth of what a Set needs. The digest
- * has 72 bits, so the chance that any two of a million texts collide is 1 in 10^10.
+ * A set of strings that stores only a digest of each. A million strings take about 13 MiB, a fifth of what a Set needs.
+ * The digest has 72 bits, so the chance that any two of a million strings collide is 1 in 10^10.
  */
 import { hash } from 'node:crypto';
 
 /** The digest's first byte selects a shard. Shards grow separately, so growth never holds a second copy of the set. */
 const SHARDS = 256;
 const SLOTS_MIN = 16;
-const LOAD_MAX = 0.8;
-const GROWTH = 1.5;
+const LOAD_FACTOR_MAX = 0.8;
+const GROWTH_FACTOR = 1.5;
 
-/** An open-addressing table. Each slot has two words, and a first word of 0 marks a free slot. */
+/** An open-addressing table. Each slot has two 32-bit words. A slot is free if its first word is 0. */
 interface Shard {
   words: Uint32Array;
   size: number;
@@ -28,7 +28,7 @@ export class DigestSet {
     const readBits = (start: number, end: number): number =>
       Number.parseInt(hex.slice(start, end), 16);
     const shard = this.#shards[readBits(0, 2)] as Shard;
-    if (2 * shard.size > shard.words.length * LOAD_MAX) shard.words = grow(shard.words);
+    if (2 * shard.size > shard.words.length * LOAD_FACTOR_MAX) shard.words = grow(shard.words);
     const isNew = insert(shard.words, readBits(2, 10) || 1, readBits(10, 18));
     if (isNew) shard.size += 1;
     return isNew;
@@ -46,7 +46,7 @@ function insert(words: Uint32Array, first: number, second: number): boolean {
 }
 
 function grow(old: Uint32Array): Uint32Array {
-  const words = new Uint32Array(2 * Math.ceil((old.length / 2) * GROWTH));
+  const words = new Uint32Array(2 * Math.ceil((old.length / 2) * GROWTH_FACTOR));
   for (let at = 0; at < old.length; at += 2) {
     if (old[at] !== 0) insert(words, old[at] as number, old[at + 1] as number);
   }

@@ -31,7 +31,7 @@ async function readInput(stream: AsyncIterable<Buffer>): Promise<LimitsFile> {
       throw new CommandError(`standard input exceeds the size limit of ${FILE_BYTES_MAX} bytes`);
     chunks.push(chunk);
   }
-  // The command before the pipe has probably failed, which must not pass as valid limits.
+  // Empty input usually means that the command before the pipe failed, so it must not count as a valid file.
   if (bytes === 0)
     throw new CommandError('standard input is empty: pipe a limits file to the command');
   return decodeFile('<stdin>', Buffer.concat(chunks));

@@ -97,7 +97,7 @@ function buildOption(name: string, spec: OptionSpec): Option {
   return option.default(spec.default).makeOptionMandatory(required);
 }
 
-/** Commander would silently use the last value. Repeating the same value is harmless. */
+/** Rejects an option that is repeated with a different value. Commander would silently use the last one. */
 function rejectRepetition(command: Command, name: string): void {
   const flag = formatFlag(name);
   let first: string | undefined;
@@ -151,7 +151,7 @@ export function parseValues(command: Command, args: readonly string[]): object {
   return { ...Object.fromEntries(flags), ...command.opts(), ...Object.fromEntries(positionals) };
 }
 
-/** Commander would read `--reason --dry-run` as a reason, and the change would be applied for real. */
+/** In `--reason --dry-run`, commander would read `--dry-run` as the reason, and the change would really be applied. */
 function rejectMissingValues(command: Command, args: readonly string[]): void {
   for (const [index, arg] of takeBeforeSeparator(args).entries()) {
     const takesValue = command.options.some(({ long, required }) => required && long === arg);

@@ -16,7 +16,10 @@ interface Origin {
 }
 
 export class RuleOrigins {
-  /** Keyed by a rule's `stats` object, because the copies of a rule for other `starts_on` days share that object. */
+  /**
+   * Keyed by a rule's `stats` object, because a rule is copied for each billing day (`starts_on`) and all copies share
+   * that object.
+   */
   readonly #origins = new Map<RuleStats, Origin>();
 
   /** `rules` must be all the rules compiled from `files`. */

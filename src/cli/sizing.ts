@@ -15,9 +15,9 @@ const MEASURED_COSTS = {
   descriptorUs: 5,
   /** The cost of waking the event loop for a request. */
   wakeUs: 80,
-  /** The further cost of a wake-up with Redis, whose reply wakes the event loop again. */
+  /** Added to `wakeUs` if the request uses Redis, because the reply wakes the event loop again. */
   redisWakeUs: 70,
-  /** The cost of each further call, if a batch goes to several cluster nodes. */
+  /** The cost of each call after the first, if a batch goes to several cluster nodes. */
   nodeCallUs: 12,
   /** Above this many requests/s per replica, one wake-up handles several requests. */
   wakesPerSecondMax: 1500,
@@ -30,7 +30,7 @@ const MEASURED_COSTS = {
   redisBytes: 13e6,
   counterBytes: 146,
 
-  /** Both directions, excluding TCP and TLS overhead. */
+  /** Network bytes count both directions, excluding TCP and TLS overhead. */
   requestNetBytes: 110,
   descriptorNetBytes: 50,
   callNetBytes: 200,
@@ -71,10 +71,10 @@ export interface Estimate {
 
 /** Redis Cluster needs 3 primaries for a failover. */
 const CLUSTER_MIN = 3;
-/** A cluster spreads its counters over this many bins, so further servers would stay idle. */
+/** A cluster spreads its counters over this many hash slots, so additional servers would stay idle. */
 export const CLUSTER_MAX = 256;
 /** The default REDIS_TIMEOUT. */
-const TIMEOUT_MS = 10;
+const REDIS_TIMEOUT_MS = 10;
 
 type Traffic = Pick<FleetLoad, 'requestsPerSecond' | 'descriptors' | 'leased' | 'replicas'>;
 
@@ -173,11 +173,16 @@ function computeCallRates(fleet: Traffic, servers: number): { batches: number; c
   const charges = computeRedisChargeRate(fleet) / fleet.replicas;
   if (charges === 0) return { batches: 0, calls: 0 };
   const requests = fleet.requestsPerSecond / fleet.replicas;
-  const holdSeconds = computeHoldMs(servers, TIMEOUT_MS) / 1000;
+  const holdSeconds = computeHoldMs(servers, REDIS_TIMEOUT_MS) / 1000;
   const wakes = computeWakeUpRate(fleet);
-  // A hold starts with the first request after the previous batch, and ends early if its calls are full.
-  const held = Math.max(1 / (holdSeconds + 1 / requests), charges / servers / FULL_CALL_CHARGES);
-  const batches = requests * holdSeconds >= PACED_REQUESTS_MIN ? Math.min(held, wakes) : wakes;
+  // A busy replica holds requests for `holdSeconds` to batch them. The wait starts with the first request after the
+  // previous batch, and ends early once each call has FULL_CALL_CHARGES charges.
+  const pacedBatches = Math.max(
+    1 / (holdSeconds + 1 / requests),
+    charges / servers / FULL_CALL_CHARGES,
+  );
+  const batches =
+    requests * holdSeconds >= PACED_REQUESTS_MIN ? Math.min(pacedBatches, wakes) : wakes;
   const serversCalled = servers * (1 - (1 - 1 / servers) ** (charges / batches));
   return { batches, calls: batches * serversCalled };
 }

@@ -2,7 +2,7 @@
 import { escapeInvisible } from '../core/visible-text.ts';
 
 const GAP = '  ';
-/** A shorter cell would be unrecognizable. */
+/** Cells are not truncated below this width, because they would be unrecognizable. */
 const TEXT_WIDTH_MIN = 12;
 
 /** A header that starts with `>` makes its column right-aligned. */

@@ -1,4 +1,7 @@
-/** Fetches the pages of `weir usage`, removes repeated rows, and prints the rest. CSV and JSON are streamed. */
+/**
+ * Fetches the pages of `weir usage` and prints their rows. The server may return a row twice, so duplicates are
+ * dropped. CSV and JSON are streamed.
+ */
 import type { JsonValue } from '@bufbuild/protobuf';
 import type { Timestamp } from '@bufbuild/protobuf/wkt';
 import type { CsvRow } from '../customer-table/csv-row.ts';
@@ -124,12 +127,14 @@ function createTablePrinter({ output, terminal }: Context): Printer {
       if (total === 0) return;
       keepLargest();
       const rows = largest.map(listCells);
-      const shown = [...COLUMNS.entries()].filter(([at]) => rows.some((row) => row[at] !== ''));
-      const headers = shown.map(([at, name]) => {
-        const isNumeric = rows.some((row) => typeof row[at] === 'number');
+      const shown = [...COLUMNS.entries()].filter(([column]) =>
+        rows.some((row) => row[column] !== ''),
+      );
+      const headers = shown.map(([column, name]) => {
+        const isNumeric = rows.some((row) => typeof row[column] === 'number');
         return (isNumeric ? '>' : '') + name.replace('_', ' ').toUpperCase();
       });
-      const cells = rows.map((row) => shown.map(([at]) => String(row[at])));
+      const cells = rows.map((row) => shown.map(([column]) => String(row[column])));
       printLines(formatTable(headers, cells, terminal.width), output);
       if (total > rows.length)
         output.printError(

@@ -3,7 +3,7 @@
  * if a cross-file check needs its content.
  */
 import type { Unit } from '../core/rules/unit.ts';
-import { type DomainClaim, findCrossFileProblems } from './cross-file-checks.ts';
+import { type DomainDeclaration, findCrossFileProblems } from './cross-file-checks.ts';
 import { fingerprint } from './files/fingerprint.ts';
 import { createIgnoredWarning, stripBackupSuffix } from './files/limits-directory.ts';
 import type { LimitsFile } from './files/read-limits-file.ts';
@@ -16,8 +16,9 @@ import { findDomains, findSuspectedDomains } from './yaml/find-domains.ts';
 export interface KnownFile {
   readonly fingerprint: string;
   readonly domain: string;
+  /** Whether the file's domain has any rules. */
   readonly hasRules?: boolean;
-  /** The UTF-8 text, in shared memory. Set only with MERGE_DOMAIN_CONFIG. */
+  /** The UTF-8 text, in memory shared between the main and parser threads. Set only with MERGE_DOMAIN_CONFIG. */
   readonly text?: Uint8Array;
 }
 
@@ -35,8 +36,8 @@ export interface FileOutcome {
   /** With MERGE_DOMAIN_CONFIG: the last valid version, which is used while the file is invalid. */
   readonly fallback?: KnownFile;
   /**
-   * Set if several files declare one domain and this is the first without other errors. This file is loaded if the
-   * domain has no rules yet.
+   * Set if several files declare the same domain, and this file is the first whose only error is that conflict. This
+   * file is loaded if the domain has no rules yet.
    */
   readonly isFirstDuplicate?: true;
   /**
@@ -73,14 +74,14 @@ export class CheckedLimits {
   }
 
   #checkUnmerged(individual: readonly FileOutcome[]): FileOutcome[] {
-    const conflicts = findCrossFileProblems(this.#toClaims(individual), false);
-    const claimedDomains = new Set<string>();
+    const conflicts = findCrossFileProblems(this.#listDeclarations(individual), false);
+    const seenDomains = new Set<string>();
     return individual.map((outcome) => {
       const problems = conflicts.get(outcome.file);
       if (problems === undefined) return outcome;
       const [domain = ''] = outcome.domains;
-      const isFirstDuplicate = outcome.isValid && !claimedDomains.has(domain);
-      if (isFirstDuplicate) claimedDomains.add(domain);
+      const isFirstDuplicate = outcome.isValid && !seenDomains.has(domain);
+      if (isFirstDuplicate) seenDomains.add(domain);
       return { ...markInvalid(outcome, problems), ...(isFirstDuplicate && { isFirstDuplicate }) };
     });
   }
@@ -106,7 +107,10 @@ export class CheckedLimits {
         fallback !== undefined || known.get(file)?.fingerprint === hash;
       const unchanged = effective.filter(isUnchanged);
       const changed = effective.filter((candidate) => !isUnchanged(candidate));
-      const conflicts = findCrossFileProblems(this.#toClaims([...unchanged, ...changed]), true);
+      const conflicts = findCrossFileProblems(
+        this.#listDeclarations([...unchanged, ...changed]),
+        true,
+      );
       if (conflicts.size === 0) return outcomes;
       outcomes = outcomes.map((candidate) => {
         const problems = conflicts.get(candidate.file);
@@ -174,12 +178,12 @@ export class CheckedLimits {
     return { file, fingerprint: hash, ...guess, isValid, problems };
   }
 
-  #toClaims(outcomes: readonly FileOutcome[]): DomainClaim[] {
+  #listDeclarations(outcomes: readonly FileOutcome[]): DomainDeclaration[] {
     return outcomes.flatMap(({ file, domains, fallback }) => {
       // An unreadable file has no text to parse.
       const parse = this.#texts.has(file) ? () => this.parse(file) : null;
-      const claimed = fallback === undefined ? domains : [fallback.domain];
-      return claimed.map((domain) => ({ file, domain, parse }));
+      const declared = fallback === undefined ? domains : [fallback.domain];
+      return declared.map((domain) => ({ file, domain, parse }));
     });
   }
 }

@@ -13,7 +13,7 @@ import type { ChargeMode, ParsedLimits } from './parsed-limits.ts';
 import type { Position, Problem } from './problem.ts';
 
 /** A file's declaration of a domain. */
-export interface DomainClaim {
+export interface DomainDeclaration {
   readonly file: string;
   readonly domain: string;
   /** Parses the file on demand and caches the result. Null if the file is unreadable. */
@@ -23,20 +23,20 @@ export interface DomainClaim {
 const LISTED_FILES_MAX = 3;
 const NO_POSITION: Position = { line: 0, column: 0 };
 
-/** Returns the problems by file name. Earlier claims take precedence over later ones. */
+/** Returns the problems by file name. Earlier declarations take precedence over later ones. */
 export function findCrossFileProblems(
-  claims: readonly DomainClaim[],
+  declarations: readonly DomainDeclaration[],
   merge: boolean,
 ): ReadonlyMap<string, readonly Problem[]> {
   const problemsByFile = new Map<string, readonly Problem[]>();
-  for (const [domain, group] of groupByDomain(claims)) {
+  for (const [domain, group] of groupByDomain(declarations)) {
     if (group.length < 2) continue;
     if (merge) checkMergedFiles(group, problemsByFile);
     else {
-      for (const claim of group) {
-        problemsByFile.set(claim.file, [
-          ...(problemsByFile.get(claim.file) ?? []),
-          createDuplicateDomainProblem(claim, domain, group),
+      for (const declaration of group) {
+        problemsByFile.set(declaration.file, [
+          ...(problemsByFile.get(declaration.file) ?? []),
+          createDuplicateDomainProblem(declaration, domain, group),
         ]);
       }
     }
@@ -45,24 +45,24 @@ export function findCrossFileProblems(
 }
 
 function groupByDomain(
-  claims: readonly DomainClaim[],
-): ReadonlyMap<string, readonly DomainClaim[]> {
-  const groups = new Map<string, DomainClaim[]>();
-  for (const claim of claims) {
-    const group = groups.get(claim.domain);
-    if (group === undefined) groups.set(claim.domain, [claim]);
-    else group.push(claim);
+  declarations: readonly DomainDeclaration[],
+): ReadonlyMap<string, readonly DomainDeclaration[]> {
+  const groups = new Map<string, DomainDeclaration[]>();
+  for (const declaration of declarations) {
+    const group = groups.get(declaration.domain);
+    if (group === undefined) groups.set(declaration.domain, [declaration]);
+    else group.push(declaration);
   }
   return groups;
 }
 
 function createDuplicateDomainProblem(
-  claim: DomainClaim,
+  declaration: DomainDeclaration,
   domain: string,
-  group: readonly DomainClaim[],
+  group: readonly DomainDeclaration[],
 ): Problem {
   const duplicate = `duplicate domain '${domain}' in config file`;
-  const others = group.filter((other) => other !== claim).map(({ file }) => file);
+  const others = group.filter((other) => other !== declaration).map(({ file }) => file);
   const suffix =
     others.length > LISTED_FILES_MAX ? ` and ${others.length - LISTED_FILES_MAX} more` : '';
   const message =
@@ -70,14 +70,14 @@ function createDuplicateDomainProblem(
     'MERGE_DOMAIN_CONFIG=true. Until then, Weir keeps the active rules, or uses only the first valid file at startup';
   // envoyproxy/ratelimit reports only the later file. An empty `reference` makes Weir's compatible check command omit
   // the first file too.
-  const reference = claim === group[0] ? '' : duplicate;
-  const position = claim.parse?.().domainPosition ?? NO_POSITION;
-  return createConflictProblem(claim.file, position, { path: 'domain', message, reference });
+  const reference = declaration === group[0] ? '' : duplicate;
+  const position = declaration.parse?.().domainPosition ?? NO_POSITION;
+  return createConflictProblem(declaration.file, position, { path: 'domain', message, reference });
 }
 
 /** Compares only top-level descriptors, because nested ones conflict only if their parents do. */
 function checkMergedFiles(
-  group: readonly DomainClaim[],
+  group: readonly DomainDeclaration[],
   problemsByFile: Map<string, readonly Problem[]>,
 ): void {
   const owners = new Map<string, string>();

@@ -39,7 +39,9 @@ import {
 } from './yaml/yaml-text.ts';
 
 const CHUNK_ITEMS = 256;
-/** The parser still needs the last items of the list that it is building. */
+/**
+ * This many items stay in the list, because the parser may still modify the last items of a list that it is building.
+ */
 const RETAINED_ITEMS = 2;
 
 /** Matches a possible anchor: `&` where a node can start. */
@@ -71,7 +73,7 @@ class ChunkParser {
   readonly #treeReader: TreeReader;
   readonly #shape: ShapeCheck;
   readonly #descriptorReader: DescriptorReader;
-  /** Null unless `domain` precedes the first chunk. */
+  /** The file's domain if the `domain` key precedes `descriptors`, and otherwise null. */
   #domain: string | null = null;
 
   constructor(file: string, text: string, calendarUnits: readonly Unit[], chunkItems: number) {
@@ -174,7 +176,7 @@ class ChunkParser {
   }
 
   #toSyntaxFailure({ errors }: Document): ParsedLimits {
-    // The parser's line index may end well before the error's position.
+    // The lines are indexed again, because the parser may have stopped well before the error's position.
     const lines = indexLines(this.#text);
     const syntaxErrors = toSyntaxErrors(errors, this.#text, lines);
     // Only syntax errors are reported for invalid YAML.

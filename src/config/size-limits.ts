@@ -18,8 +18,8 @@ export const DIRECTORY_BYTES_MAX = 128 * 1024 * 1024;
 export const FILES_MAX = 10_000;
 
 /**
- * The maximum number of files and folders, which allows one folder per file. They are counted before they are visited,
- * because a symlink can lead anywhere, even to `/`.
+ * The maximum number of files and folders, which allows one folder per file. It keeps a walk short even if a symlink
+ * leads to a huge tree, such as `/`.
  */
 export const ENTRIES_MAX = 20_000;
 

@@ -20,7 +20,7 @@ import {
   RateLimitConfigSchema,
 } from '../gen/ratelimit/config/ratelimit/v3/rls_conf_pb.ts';
 import type { FileOutcome } from './check-limits.ts';
-import { type DomainClaim, findCrossFileProblems } from './cross-file-checks.ts';
+import { type DomainDeclaration, findCrossFileProblems } from './cross-file-checks.ts';
 import { fingerprint } from './files/fingerprint.ts';
 import type { ParsedLimits } from './parsed-limits.ts';
 import { compareText, createFileProblem, isError, type Problem } from './problem.ts';
@@ -30,7 +30,9 @@ export interface XdsJob {
   readonly encodedResponse: Uint8Array;
   /** The active limits, encoded as a response. Null if there are none. */
   readonly previous: Uint8Array | null;
-  /** Whether to keep domains that the response omits. A control plane that just started may not know them yet. */
+  /**
+   * Whether to keep domains that the response omits. A control plane that just started may not know all domains yet.
+   */
   readonly keepsMissing: boolean;
 }
 
@@ -71,7 +73,7 @@ export class XdsLimits {
     );
     for (const resource of resources) this.#resources.set(resource.parsed.file, resource);
     const conflicts = findCrossFileProblems(
-      resources.flatMap(({ parsed }) => toClaims(parsed)),
+      resources.flatMap(({ parsed }) => listDeclarations(parsed)),
       false,
     );
     const outcomes = resources.map(({ parsed, config }) => toOutcome(parsed, config, conflicts));
@@ -177,7 +179,7 @@ function encodeResponse(versionInfo: string, configs: readonly RateLimitConfig[]
   );
 }
 
-function toClaims(parsed: ParsedLimits): DomainClaim[] {
+function listDeclarations(parsed: ParsedLimits): DomainDeclaration[] {
   const { file, domain } = parsed;
   return domain === null ? [] : [{ file, domain, parse: () => parsed }];
 }

@@ -4,10 +4,13 @@ import { unprotectCell } from './formula-guard.ts';
 /** A cell or a row cannot be imported. The message gives the cause and the fix. */
 export class TableError extends Error {}
 
-/** A decoder replaced bytes of a cell that the import needs. */
+/** A cell that the import needs has bytes that are invalid in the file's encoding. */
 export class EncodingError extends TableError {}
 
-/** Removes surrounding whitespace, unless a backslash escapes it, and the markers that keep a cell as text. */
+/**
+ * Removes surrounding whitespace, unless a backslash escapes it, and the markers that make a spreadsheet treat a cell
+ * as text: `="…"` and a leading apostrophe.
+ */
 export function cleanCell(cell: string): string {
   const trimmed = cell.trim();
   const isSpaceEscaped = trimmed.endsWith('\\') && trimmed.replaceAll('\\\\', '').endsWith('\\');
@@ -15,7 +18,7 @@ export function cleanCell(cell: string): string {
   return /^="[^"]*"$/.test(text) ? text.slice(2, -1) : unprotectCell(text);
 }
 
-/** A number with any separators, and what follows it. */
+/** Captures a number, including its thousands and decimal separators, and the text after it. */
 const AMOUNT = /^(\d(?:[\d.,'’\s]*\d)?)(.*)$/s;
 const SCIENTIFIC = /^\d(?:[.,]\d+)?E\+\d\d+$/;
 const UNIT_ADJECTIVES = new Map([
@@ -35,8 +38,9 @@ export function rejectRounded(text: string): void {
 }
 
 /**
- * Normalizes `5,000 per Hour` to `5000/hour`. `unit` is the row's unit cell, or ''. `separator` is the file's, which
- * hints at its locale. Text that does not start with a digit is returned unchanged.
+ * Normalizes `5,000 per Hour` to `5000/hour`. `unit` is the row's unit cell, or ''. `separator` is the file's cell
+ * separator, which indicates whether the decimal mark is a comma or a period. Text that does not start with a digit is
+ * returned unchanged.
  */
 export function readAmount(text: string, unit: string, separator: string): string {
   const [, digits, rest = ''] = AMOUNT.exec(text) ?? [];
@@ -44,10 +48,10 @@ export function readAmount(text: string, unit: string, separator: string): strin
   rejectRounded(text);
   const suffix = rest.trim();
   if (suffix !== '' && !/^(?:\/|per\s|at once$)/i.test(suffix)) return text;
-  const [own, column] = [readUnit(suffix), readUnit(unit)];
-  if (own !== '' && column !== '' && own !== column)
+  const [ownUnit, columnUnit] = [readUnit(suffix), readUnit(unit)];
+  if (ownUnit !== '' && columnUnit !== '' && ownUnit !== columnUnit)
     throw new TableError(`'${text}' contradicts the unit '${unit}': remove one of them`);
-  return readInteger(digits, separator) + (own || column);
+  return readInteger(digits, separator) + (ownUnit || columnUnit);
 }
 
 /** Returns the suffix of an amount, such as `/hour`, or ''. */
@@ -59,14 +63,15 @@ function readUnit(text: string): string {
 }
 
 function readInteger(text: string, separator: string): string {
-  const whole = text.replace(/[.,]00?$/, '');
-  if (/^\d+$/.test(whole)) return whole;
-  const [, mark] = /^[1-9]\d{0,2}(\D)(?:\d{2,3}\1)*\d{3}$/.exec(whole) ?? [];
-  if (mark === undefined) throw new TableError(`invalid limit '${text}': expected a whole number`);
-  const digits = whole.replaceAll(mark, '');
-  // Spreadsheets use semicolons between cells where the comma is the decimal mark.
+  const integer = text.replace(/[.,]00?$/, '');
+  if (/^\d+$/.test(integer)) return integer;
+  const [, groupSeparator] = /^[1-9]\d{0,2}(\D)(?:\d{2,3}\1)*\d{3}$/.exec(integer) ?? [];
+  if (groupSeparator === undefined)
+    throw new TableError(`invalid limit '${text}': expected a whole number`);
+  const digits = integer.replaceAll(groupSeparator, '');
+  // In locales whose decimal mark is a comma, spreadsheets separate cells with semicolons.
   const decimalMark = separator === ';' ? ',' : '.';
-  if (mark !== decimalMark || text.split(/\D/).length > 2) return digits;
+  if (groupSeparator !== decimalMark || text.split(/\D/).length > 2) return digits;
   throw new TableError(`'${text}' is ambiguous: write ${digits} without a thousands separator`);
 }
 

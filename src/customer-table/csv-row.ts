@@ -10,7 +10,7 @@ export function formatCsvRow(cells: CsvRow): string {
     .join(',');
 }
 
-/** Semicolons and tabs are separators in some locales. */
+/** Also quotes semicolons and tabs, because they separate cells in some locales. */
 function quote(text: string): string {
   return /[,;"\t\r\n]|^\s|\s$/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
 }

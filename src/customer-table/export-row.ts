@@ -14,7 +14,8 @@ export const EXPORT_TITLES = ['descriptor', 'plan', 'limits', 'billing_day', 'bl
 export function toExportRow(customer: ExportedCustomer): string[] {
   const { descriptor, plan, limits, billingDay, blocked } = customer;
   return [
-    // The backslashes mark these characters as intended. An import would otherwise trim, skip or reject them.
+    // Escapes outer whitespace, a leading `#` and invisible characters with a backslash. An import would otherwise trim
+    // the whitespace, skip the row as a comment, or reject the row.
     descriptor.replace(/^[^\S ]|^#|\s$|[\ufffd\u200b\p{Cc}]/gu, '\\$&').replace(/^[^=,]+$/, '$&='),
     plan,
     limits.map(({ name, amount }) => (name === '' ? amount : `${name}=${amount}`)).join('; '),

@@ -17,7 +17,7 @@ const SIGNATURES: readonly (readonly [bytes: string, problem: string])[] = [
   ['\x1f\x8b', 'is compressed with gzip: decompress it first'],
 ];
 
-/** A problem continues a sentence that starts with the file's name. */
+/** A returned `problem` is worded to follow the file's name, as in `is compressed with gzip`. */
 export function detectFormat(head: Uint8Array): FileFormat | Invalid {
   const start = String.fromCharCode(...head.subarray(0, 4));
   const [, problem] = SIGNATURES.find(([bytes]) => start.startsWith(bytes)) ?? [];
@@ -28,7 +28,7 @@ export function detectFormat(head: Uint8Array): FileFormat | Invalid {
   return { encoding, separator: detectSeparator(text) };
 }
 
-/** Without a byte order mark, UTF-16 shows in the zero byte of the first character. */
+/** Without a byte order mark, UTF-16 is recognized by the zero byte in its first (ASCII) character. */
 function detectEncoding([first, second]: Uint8Array): FileFormat['encoding'] {
   if ((first === 0xff && second === 0xfe) || second === 0) return 'utf-16le';
   return (first === 0xfe && second === 0xff) || first === 0 ? 'utf-16be' : 'utf-8';

@@ -1,6 +1,7 @@
 /**
  * A spreadsheet evaluates a cell that starts with `=`, `+`, `-` or `@`. An export puts an apostrophe in front of such a
- * cell, and an import removes it. Existing apostrophes get one more, so that the two steps are exact inverses.
+ * cell, and an import removes it. A cell such as `'=1` also gets an extra apostrophe, so that an import restores it
+ * exactly.
  */
 const FORMULA = /^'*[=+\-@\t\r]/;
 

@@ -3,7 +3,9 @@ import type { CustomerRow } from './table-reader.ts';
 
 /** The most rows that the API accepts in one request. */
 export const BATCH_ROWS = 250;
-/** The API also caps the JSON values in a request, of which each limit has three. */
+/**
+ * The most customer limits in one request. The API caps a request's number of JSON values, and each limit adds three.
+ */
 const REQUEST_LIMITS_MAX = 600;
 /** Without a maximum, an unclosed quote would collect the rest of the file in memory. */
 const ROW_BYTES_MAX = 1_048_576;
@@ -20,6 +22,7 @@ export function getCsvOptions(separator: string) {
   };
 }
 
+/** Starts a new request whenever the rows so far contain REQUEST_LIMITS_MAX limits. */
 export function* splitByLimits(rows: readonly CustomerRow[]): Generator<CustomerRow[]> {
   let part: CustomerRow[] = [];
   let limits = 0;

@@ -13,7 +13,7 @@ export interface TableOptions {
   readonly keys: readonly string[];
   /** The names of the domain's limits. */
   readonly limitNames: readonly string[];
-  /** The file's separator. */
+  /** The file's cell separator. */
   readonly separator: string;
   /** Gives columns other titles. The new title '' ignores a column. */
   readonly renames?: readonly (readonly [title: string, newTitle: string])[];
@@ -26,7 +26,10 @@ type Field = 'descriptor' | 'plan' | 'limit' | 'limits' | 'unit' | 'billing_day'
 export interface Column {
   /** As written in the file. */
   readonly title: string;
-  /** A `key` column holds the values of a descriptor key, and a `number` column those of a named limit. */
+  /**
+   * A `key` column holds the values of a descriptor key, and a `number` column holds each customer's own value for a
+   * named limit.
+   */
   readonly role: Field | 'key' | 'number' | 'ignored';
   /** The key or the limit name. */
   readonly name?: string;
@@ -39,7 +42,7 @@ export interface Layout {
   /** The number of the last row above the data, or 0. */
   readonly headerRow: number;
   readonly hasTitles: boolean;
-  /** What the import does not read, or reads by position. */
+  /** Warnings about skipped rows, ignored columns and columns whose role was guessed. */
   readonly notices: readonly string[];
 }
 
@@ -105,7 +108,10 @@ function startsWithDescriptor(cells: readonly string[]): boolean {
   return !isComment(cells) && /^[^=]+=/.test(cells[0] ?? '') && !isCaption(cells);
 }
 
-/** Prefers a row that names both the customer and a value, because a title row may contain either word. */
+/**
+ * Prefers a row that names both the customer and a value, because a caption above the table may contain one such word
+ * too.
+ */
 function findHeader(
   rows: readonly TableRow[],
   options: TableOptions,
@@ -119,8 +125,8 @@ function findHeader(
   const hasKnownTitle = ({ cells }: TableRow): boolean =>
     assignRoles(cells, options).some(({ role }) => role !== 'ignored');
   const mayBeTitles = ({ cells }: TableRow): boolean => !/^\d/.test(cells[1] ?? '');
-  const unknown = areDescriptorsBelow ? candidates.slice(-1) : candidates.slice(0, 1);
-  return complete ?? candidates.find(hasKnownTitle) ?? unknown.find(mayBeTitles);
+  const fallbackRows = areDescriptorsBelow ? candidates.slice(-1) : candidates.slice(0, 1);
+  return complete ?? candidates.find(hasKnownTitle) ?? fallbackRows.find(mayBeTitles);
 }
 
 function assignRoles(titles: readonly string[], options: TableOptions): Column[] {
@@ -141,7 +147,7 @@ function assignRoles(titles: readonly string[], options: TableOptions): Column[]
   const plainKeys = meanings.filter(({ key, field, limitName }) => key && !field && !limitName);
   const firstKey = meanings.find(({ key }) => key !== undefined);
   let keyColumns = plainKeys.length > 0 || firstKey === undefined ? plainKeys : [firstKey];
-  // In the released format, only the first column is a key, and later ones are notes.
+  // In the format of release 0.3.0, only the first column is a key, and later ones are notes.
   if (isPositional && firstKey !== undefined && firstKey === meanings[0]) keyColumns = [firstKey];
   return meanings.map((meaning): Column => {
     const { title, field, key, limitName } = meaning;

@@ -19,7 +19,7 @@ export interface RowChange {
 /** One entry of a `limits` cell. Names may contain semicolons, so an entry ends only after an amount. */
 const LIST_ENTRY = /\s*(?:(\d[^=;]*)|([^=]+)=([^=;]+))(?:;|$)/gy;
 
-/** `cells` must be clean. Throws a TableError if one is invalid. */
+/** `cells` must have passed through `cleanCell`. Throws a TableError if a cell is invalid. */
 export function readChange(
   columns: readonly Column[],
   cells: readonly string[],
@@ -55,9 +55,9 @@ function splitLimits(cell: string): [name: string, amount: string][] {
     throw new TableError(
       `invalid limits '${cell}': expected a list such as burst=80; monthly=5000`,
     );
-  return entries.map(([, alone, name = '', amount = '']) => [
+  return entries.map(([, unnamedAmount, name = '', amount = '']) => [
     name.trim(),
-    (alone ?? amount).trim(),
+    (unnamedAmount ?? amount).trim(),
   ]);
 }
 

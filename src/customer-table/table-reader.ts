@@ -33,8 +33,11 @@ const QUOTED_LENGTH_MAX = 40;
 export class TableReader {
   readonly #options: TableOptions;
   readonly #layout: Layout;
-  /** The `descriptor` column, or the key columns in the order of their keys. `key` is '' for the former. */
-  readonly #identity: readonly { readonly index: number; readonly key: string }[];
+  /**
+   * The columns that identify the customer: either the `descriptor` column, whose `key` is '', or one column per
+   * descriptor key, outermost key first.
+   */
+  readonly #identityColumns: readonly { readonly index: number; readonly key: string }[];
   /** Rows that were skipped or partly read, by the notice that describes them. */
   readonly #skipped = new Map<string, { count: number; readonly first: string }>();
   /** A total row is skipped only at the end of the table. Elsewhere it may be a customer. */
@@ -44,7 +47,7 @@ export class TableReader {
   constructor(head: readonly TableRow[], options: TableOptions) {
     this.#options = options;
     this.#layout = findLayout(head, options);
-    this.#identity = this.#layout.columns
+    this.#identityColumns = this.#layout.columns
       .flatMap(({ role, name: key = '' }, index) =>
         role === 'key' || role === 'descriptor' ? [{ index, key }] : [],
       )
@@ -78,7 +81,7 @@ export class TableReader {
     if (first === undefined) return;
     const { columns } = this.#layout;
     if (isComment(cells) && !FORMULA_ERROR.test(first)) return this.#skipComment(row, cells);
-    const label = cells[this.#identity[0]?.index ?? 0] || first;
+    const label = cells[this.#identityColumns[0]?.index ?? 0] || first;
     if (TOTAL.test(label)) {
       this.#pendingTotal ??= { row, label };
       return this.#noteSkipped('skipped a total', row, label);
@@ -101,11 +104,14 @@ export class TableReader {
     result.customers.push({ row, descriptor, change });
   }
 
-  /** A name such as `#1 Plumbing` can start a customer's row, and `--replace` would remove a skipped customer. */
+  /**
+   * Throws if the apparent comment may be a customer's row that starts with a name such as `#1 Plumbing`. If that row
+   * were skipped, `--replace` would remove the customer.
+   */
   #skipComment(row: number, cells: readonly string[]): void {
     const [first = ''] = cells;
     const { columns } = this.#layout;
-    const hasCustomer = this.#identity.some(({ index }) => index > 0 && cells[index]);
+    const hasCustomer = this.#identityColumns.some(({ index }) => index > 0 && cells[index]);
     if (columns[0]?.role === 'ignored' && hasCustomer && cells.length === columns.length)
       throw new TableError(
         `'${first}' starts like a comment, but the row names a customer: remove the row, or move the customer column to the front`,
@@ -114,11 +120,11 @@ export class TableReader {
   }
 
   #readDescriptor(cells: readonly string[]): string {
-    const parts = this.#identity.flatMap(({ index, key }) => {
+    const parts = this.#identityColumns.flatMap(({ index, key }) => {
       const cell = cells[index] ?? '';
       if (cell === '') return [];
       const prefix = cell.slice(0, Math.max(0, cell.indexOf('=')));
-      // An ID may contain `=`, as base64 does, so only a known key starts a descriptor.
+      // An ID may contain `=`, as base64 does, so a cell is read as `key=value` only if it starts with a known key.
       if (key === '' || this.#options.keys.includes(prefix)) return [this.#checkDescriptor(cell)];
       rejectRounded(cell);
       if (FORMULA_ERROR.test(cell)) throw new TableError(`the ${key} is the formula error ${cell}`);
@@ -148,7 +154,7 @@ export class TableReader {
         if (title === '') untitled ??= cell;
       } else if (/(?<!\\)\ufffd/.test(cell)) {
         throw new EncodingError('the text is not valid UTF-8: save the file as CSV UTF-8');
-      } else if (['limit', 'limits', 'number'].includes(role)) this.#checkSplit(cells, index);
+      } else if (['limit', 'limits', 'number'].includes(role)) this.#checkSplitNumber(cells, index);
     }
     if (untitled !== undefined)
       this.#noteSkipped('ignored a cell without a column title', row, untitled);
@@ -168,7 +174,8 @@ export class TableReader {
         `'${cell}' is in a column without a title: add a header row, such as descriptor,limits,billing_day`,
       );
     }
-    // A separator inside an unquoted cell shifts the following cells. The released format allows notes there.
+    // A separator inside an unquoted cell shifts the following cells. The format of release 0.3.0 (`isPositional`) is
+    // exempt, because it allows notes after the last column.
     if (hasTitles && index >= columns.length && this.#options.isPositional !== true)
       throw new TableError(
         `'${cell}' is beyond the last title: quote cells that contain the separator`,
@@ -176,15 +183,18 @@ export class TableReader {
   }
 
   /** Rejects a number that an unquoted thousands separator has split into two cells. */
-  #checkSplit(cells: readonly string[], index: number): void {
+  #checkSplitNumber(cells: readonly string[], index: number): void {
     const [cell = '', next = ''] = cells.slice(index, index + 2);
     if (this.#options.separator !== ',') return;
     if (!/(?:^|=)[1-9]\d{0,2}$/.test(cell) || !/^\d{3}(?:\/|$| starts_on)/.test(next)) return;
     const { columns } = this.#layout;
     const { title = '', role = 'ignored' } = columns[index + 1] ?? {};
-    const isOwnValue = role === 'ignored' ? /^[1-9]\d\d$/.test(next) : !next.startsWith('0');
+    const isPlausibleAlone = role === 'ignored' ? /^[1-9]\d\d$/.test(next) : !next.startsWith('0');
     const isKeyValue = role === 'key' && cells.length <= columns.length;
-    if (isKeyValue || (isOwnValue && !NOTE_TITLE.test(title) && cells.length <= columns.length))
+    if (
+      isKeyValue ||
+      (isPlausibleAlone && !NOTE_TITLE.test(title) && cells.length <= columns.length)
+    )
       return;
     throw new TableError(
       `'${cell},${next}' is two columns: write numbers without commas, as 100000`,
@@ -199,7 +209,7 @@ export class TableReader {
   }
 }
 
-/** Such a character is almost always pasted by mistake, and the record would never match a request. */
+/** An invisible character is almost always pasted by mistake, and the record would never match a request. */
 function rejectInvisible(id: string): void {
   if (/[\p{Cc}\u200b]/u.test(id))
     throw new TableError(

@@ -91,14 +91,14 @@ interface MatchResult {
   readonly rule: string;
   /** For example, `5/minute and 100/day`. Empty if there is no limit. */
   readonly allows: string;
-  /** `allows` is a released JSON value. This is the same text in standard terms, for people. */
+  /** The same limits as `allows`, worded for people. The wording of `allows` is fixed, because it is released JSON. */
   readonly displayText: string;
   /** The matching rules, without `unlimited` ones. */
   readonly limits: readonly Rule[];
   readonly counterKeys: readonly string[];
   /** The smallest capacity of the matching limits. */
   readonly capacity: number;
-  /** The entry keys that `starts_on` names. */
+  /** The keys of the request entries that supply a billing day, as named by `starts_on`. */
   readonly dayKeys: readonly string[];
   /** The remaining settings, by limits-file key. */
   readonly settings: Readonly<Record<string, unknown>>;
@@ -253,7 +253,8 @@ function* generateSamples(
     const { depth, values, cidr } = descriptor;
     names.length = depth;
     levels.length = depth;
-    // Several lists can have the same key, so lists and their children are named by value.
+    // Several lists can have the same key, so a descriptor with a list, and its children, are named by the sample's
+    // `key=value` instead of the rule path.
     names.push((values ?? cidr) === undefined ? formatMatcherName(descriptor) : '');
     levels.push(createSamples(descriptor));
     for (const path of expandPaths(levels)) {

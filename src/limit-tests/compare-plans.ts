@@ -11,10 +11,11 @@ export interface PlanChange {
   readonly limit: string;
   /** The limit's path in the old version, or in the new one if the limit is new. */
   readonly path: string;
-  /** Such as `600/minute`. '' if the limit does not define the plan in that version. */
+  /** The plan's old limit, such as `600/minute`, or '' if the plan was not defined. */
   readonly before: string;
+  /** The plan's new limit, in the same format. */
   readonly allows: string;
-  /** The customers who get this number from their plan. Only a running replica knows them. */
+  /** How many customers get this limit from their plan. Absent unless a running replica was queried. */
   readonly customers?: number;
 }
 

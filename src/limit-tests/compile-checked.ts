@@ -7,7 +7,7 @@ import { createExactKeyFormat, type KeyFormat } from '../core/rules/key-format.t
 import type { DescriptorConfig } from '../core/rules/limits-file.ts';
 import { EPOCH_CALENDAR } from '../core/rules/window.ts';
 
-/** The default of the setting. */
+/** The default of the NEAR_LIMIT_RATIO setting. */
 export const NEAR_LIMIT_RATIO = 0.8;
 
 export interface CompiledDomain {

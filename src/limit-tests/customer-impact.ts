@@ -1,4 +1,7 @@
-/** Counts the customers whose plan a change to a domain's limits alters, and those whose record it voids. */
+/**
+ * Counts the customers that a change to a domain's limits affects. Either their plan's limit changes, or a part of
+ * their record (plan, own limit, billing day or block) is voided, which means that it loses its effect.
+ */
 import { findCustomerRules, findIneffectiveParts } from '../core/customers/customer-change.ts';
 import {
   type CustomerRecord,
@@ -24,16 +27,16 @@ export interface VoidedCustomerLimit {
   readonly example: string;
 }
 
-/** Every customer may have a different number. Further findings share one entry. */
+/** Each customer's own limit could produce a different finding, so findings beyond this many are combined into one. */
 const FINDINGS_MAX = 50;
 
 export class CustomerImpact {
   readonly #domain: string;
   readonly #old: DomainRules | undefined;
   readonly #next: DomainRules | undefined;
-  /** By plan and limit path. */
+  /** The number of customers, keyed by plan and limit path. */
   readonly #planCustomers = new Map<string, number>();
-  /** By text. */
+  /** Keyed by the finding's `text`. */
   readonly #voided = new Map<string, VoidedCustomerLimit>();
 
   constructor(domain: string, old: DomainRules | undefined, next: DomainRules | undefined) {

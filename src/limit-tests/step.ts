@@ -18,7 +18,9 @@ export type Expected =
   | { readonly kind: 'refused'; readonly after: number; readonly by: string }
   /** The request matches the limit named `by`. If `by` is '', the request matches no limit. */
   | { readonly kind: 'limited'; readonly by: string }
-  /** A payment (`costs 5` without an expected result) or a refund. Any response is accepted. */
+  /**
+   * A cost charged after the response (`costs 5` without an expected result), or a refund. Any response is accepted.
+   */
   | { readonly kind: 'any' };
 
 export type Step =
@@ -36,8 +38,10 @@ export type Step =
 export const STEP_REQUESTS_MAX = 100_000;
 
 const WAIT_SYNTAX = /^\d+[smhd]$/;
-const FIELDS = "'plan NAME', '5000/hour', 'NAME=5000', 'billing day 15', 'blocked' or 'unblocked'";
-const RESULTS = "'passes', 'refused', '5 pass, then refused', 'no limit' or 'limited by NAME'";
+const FIELD_EXAMPLES =
+  "'plan NAME', '5000/hour', 'NAME=5000', 'billing day 15', 'blocked' or 'unblocked'";
+const RESULT_EXAMPLES =
+  "'passes', 'refused', '5 pass, then refused', 'no limit' or 'limited by NAME'";
 
 /** Parses one line of a test. `text` is the part before the colon and `result` the part after it. */
 export function parseStep(text: string, result: string): Step | Invalid {
@@ -90,7 +94,7 @@ function parseSet([descriptor, second]: readonly Descriptor[], text: string): St
     const number = parseCustomerNumber(field);
     if (name !== undefined) change = { ...change, [name === 'plan' ? name : 'billingDay']: value };
     else if (/^(?:un)?blocked$/.test(field)) change = { ...change, blocked: field === 'blocked' };
-    else if (number === null) return { problem: `invalid field '${field}': use ${FIELDS}` };
+    else if (number === null) return { problem: `invalid field '${field}': use ${FIELD_EXAMPLES}` };
     else {
       const limit = { name: number.name, amount: `${number.requests}${number.per}` };
       change = { ...change, limits: [...(change.limits ?? []), limit] };
@@ -125,7 +129,7 @@ function parseExpected(text: string): Expected | Invalid {
   const refused = /^(?:(\d+) pass(?:es)?, then )?refused(?: by (.+))?$/.exec(text);
   const passes = /^(?:(\d+) )?pass(?:es)?$/.exec(text);
   if (refused === null && (passes === null || text === 'pass')) {
-    return { problem: `invalid result '${text}': use ${RESULTS}` };
+    return { problem: `invalid result '${text}': use ${RESULT_EXAMPLES}` };
   }
   const times = Number((refused ?? passes)?.[1] ?? (refused === null ? 1 : 0));
   if (times > STEP_REQUESTS_MAX) {

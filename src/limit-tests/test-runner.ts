@@ -44,12 +44,12 @@ const NOOP_OBSERVER: Observer = {
 
 /** Uses the service's defaults. */
 function createLimiterOptions(
-  set: RuleSet,
+  ruleSet: RuleSet,
   overrides: ActiveOverrides,
   now: () => number,
 ): LimiterOptions {
   return {
-    rules: { current: set },
+    rules: { current: ruleSet },
     store: new MemoryCounterStore({ now }),
     overrides,
     brokenDomains: new BrokenDomains('error'),
@@ -80,11 +80,11 @@ export class TestRunner {
   readonly #options: LimiterOptions;
   readonly #limiter: Limiter;
   readonly #overrides: ActiveOverrides;
-  /** By descriptor. */
+  /** Keyed by the formatted descriptor. */
   readonly #records = new Map<string, CustomerRecord>();
   #now = START_TIME;
 
-  constructor(domain: string, set: RuleSet) {
+  constructor(domain: string, ruleSet: RuleSet) {
     this.#domain = domain;
     const now = (): number => this.#now;
     this.#overrides = new ActiveOverrides({
@@ -92,7 +92,7 @@ export class TestRunner {
       wallNow: now,
       monotonicNow: now,
     });
-    this.#options = createLimiterOptions(set, this.#overrides, now);
+    this.#options = createLimiterOptions(ruleSet, this.#overrides, now);
     this.#limiter = new Limiter(this.#options);
   }
 

@@ -187,7 +187,7 @@ export function readLimits(
 
 interface CheckResult {
   readonly contents: DirectoryContents;
-  /** Grouped by file, then in the order in which envoyproxy/ratelimit finds them. */
+  /** Grouped by file. Within a file, they are in the order in which envoyproxy/ratelimit finds them. */
   readonly problems: readonly Problem[];
   /** Counts only the files without errors. */
   readonly ruleCount: number;
@@ -270,7 +270,7 @@ function tryStat(path: string) {
   try {
     return statSync(path);
   } catch {
-    return null; // Reading the path reports the cause.
+    return null; // The caller then tries to read the path, which reports the cause.
   }
 }
 

@@ -13,11 +13,11 @@ export function createCompletionCommand(getCommands: () => readonly CommandSpec[
     exitCodes: { 0: 'the script was printed' },
     run({ shell }, { output }) {
       const candidates = listCandidates(getCommands());
-      const domainPaths = getCommands()
+      const domainCommands = getCommands()
         .filter(takesDomain)
         .map(({ name }) => name);
       if (shell === 'zsh') output.print('autoload -U +X bashcompinit && bashcompinit');
-      printLines((shell === 'fish' ? formatFish : formatBash)(candidates, domainPaths), output);
+      printLines((shell === 'fish' ? formatFish : formatBash)(candidates, domainCommands), output);
       return ExitCode.OK;
     },
   });
@@ -44,7 +44,7 @@ function listCandidates(commands: readonly CommandSpec[]): Candidates {
   return candidates;
 }
 
-function formatBash(candidates: Candidates, domainPaths: readonly string[]): string[] {
+function formatBash(candidates: Candidates, domainCommands: readonly string[]): string[] {
   // Longer paths come first, because the first matching pattern wins.
   const cases = [...candidates]
     .toSorted(([a], [b]) => b.length - a.length)
@@ -54,7 +54,7 @@ function formatBash(candidates: Candidates, domainPaths: readonly string[]): str
     '  local words=\'\' domain typed="${COMP_WORDS[COMP_CWORD]}"',
     // `compgen -W` would expand a domain's name as shell code, so the names are compared as text.
     '  case "${COMP_WORDS[*]:1:$((COMP_CWORD - 1))}" in',
-    `    ${domainPaths.map((path) => `'${path}'`).join(' | ')})`,
+    `    ${domainCommands.map((path) => `'${path}'`).join(' | ')})`,
     '      if [[ $typed != -* ]]; then',
     '        COMPREPLY=()',
     '        while IFS= read -r domain; do',
@@ -72,7 +72,7 @@ function formatBash(candidates: Candidates, domainPaths: readonly string[]): str
   ];
 }
 
-function formatFish(candidates: Candidates, domainPaths: readonly string[]): string[] {
+function formatFish(candidates: Candidates, domainCommands: readonly string[]): string[] {
   return [...candidates].flatMap(([path, words]) => {
     const tests = path.split(' ').map((word) => `__fish_seen_subcommand_from ${word}`);
     const prefix = `complete -c weir -n '${path ? tests.join('; and ') : '__fish_use_subcommand'}'`;
@@ -80,7 +80,7 @@ function formatFish(candidates: Candidates, domainPaths: readonly string[]): str
       ...words.map(
         (word) => `${prefix} ${word.startsWith('--') ? `-l ${word.slice(2)}` : `-a ${word}`}`,
       ),
-      ...(domainPaths.includes(path) ? [`${prefix} -a '(weir domains 2>/dev/null)'`] : []),
+      ...(domainCommands.includes(path) ? [`${prefix} -a '(weir domains 2>/dev/null)'`] : []),
     ];
   });
 }

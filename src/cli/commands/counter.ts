@@ -83,7 +83,7 @@ async function credit(
   if (values.json) printJson(getReceivedJson(response), context.output);
   else printLines(response.effects, context.output);
   if (amount.case === 'all' && values.limit === undefined && response.counters.length > 1) {
-    for (const { name, target, allows } of response.counters.filter(isResetQuota)) {
+    for (const { name, target, allows } of response.counters.filter(wasQuotaReset)) {
       context.output.printError(
         `warning: the reset includes the quota ${name || target?.rule} (${allows}). To reset only one limit, use --limit NAME`,
       );
@@ -92,8 +92,11 @@ async function credit(
   return toExitCode(response.counters);
 }
 
-/** Monthly and yearly counts are often billed, and an operator who lifts a burst limit may not expect to lose them. */
-function isResetQuota({ allows, unknown }: Counter): boolean {
+/**
+ * Whether the reset included a monthly or yearly count. Such counts are often used for billing, and an operator who
+ * only meant to reset a burst limit may not expect to lose them.
+ */
+function wasQuotaReset({ allows, unknown }: Counter): boolean {
   return unknown === '' && /[/ ](?:month|year)s?\b/.test(allows);
 }
 

@@ -20,7 +20,7 @@ import { formatCount, NOTHING_CHANGED, printJson, printLines, printPage } from '
 import { withProgress } from '../progress.ts';
 import { formatTable } from '../table.ts';
 
-/** A table is held in memory to align its columns. */
+/** The maximum of `--max`. All rows are kept in memory to align the columns. */
 const LISTED_MAX = 10_000;
 
 const listCommand = defineCommand({
@@ -89,7 +89,7 @@ const importCommand = defineCommand({
   exitCodes: IMPORT_EXIT_CODES,
   async run({ column = [], ...values }, context) {
     const options = { ...values, renames: column.map(parseRename) };
-    // Other commands do not load the CSV parser.
+    // The import is lazy, so that other commands do not load the CSV parser.
     const { importTable } = await import('../customers/import-table.ts');
     const result = await importTable(options, context);
     const { response, notices } = result;
@@ -149,10 +149,10 @@ function getCustomersJson(page: ListCustomersResponse): JsonValue[] {
 function formatJsonPage(
   page: ListCustomersResponse,
   isStarted: boolean,
-  printed: number,
+  printedCount: number,
 ): string[] {
   const lines = getCustomersJson(page).map(
-    (customer, index) => `${printed + index === 0 ? ' ' : ','} ${JSON.stringify(customer)}`,
+    (customer, index) => `${printedCount + index === 0 ? ' ' : ','} ${JSON.stringify(customer)}`,
   );
   return [
     ...(isStarted ? [] : ['{"customers": [']),

@@ -149,7 +149,7 @@ function parseChange(values: OptionValues<typeof FIELD_OPTIONS>): RowChange {
   );
   if (given.length === 0)
     throw new UsageError('specify at least one of --plan, --limit, --billing-day and --unset');
-  // An empty value removes a field in the API, and an unset shell variable must not do that.
+  // The API removes a field whose value is empty. `--plan "$PLAN"` must not do that by accident if PLAN is unset.
   const empty = given.find(({ text }) => text === '' || text.endsWith('='));
   if (empty !== undefined)
     throw new UsageError(

@@ -66,7 +66,7 @@ export const diffCommand = defineCommand({
       const options = { ...flags, input };
       if (second === undefined) return diffWithServer(null, first, options, context);
       if (options.server !== undefined) return diffWithServer(first, second, options, context);
-      const [old, next] = readAll([first, second], options, output) as [Domains, Domains];
+      const [old, next] = compilePaths([first, second], options, output) as [Domains, Domains];
       return printDiff({ old, next }, null, options, output);
     });
   },
@@ -80,7 +80,7 @@ async function diffWithServer(
 ): Promise<ExitCode> {
   const { output } = context;
   const client = await connectAdmin(options, context);
-  const [next, old] = readAll(
+  const [next, old] = compilePaths(
     oldPath === null ? [newPath] : [newPath, oldPath],
     options,
     output,
@@ -97,11 +97,15 @@ async function diffWithServer(
   return printDiff({ old: old ?? active, next }, { affected, customers }, options, output);
 }
 
-/** Returns whether the token is restricted. Throws if it hides one of the domains, which would then appear to be new. */
+/**
+ * Returns whether the token is restricted to certain domains. Throws if the token cannot read one of `domains`, because
+ * the diff would wrongly show that domain as new.
+ */
 async function checkTokenDomains(client: AdminClient, domains: Domains): Promise<boolean> {
   const caller = await client.getCaller({}).catch((error: unknown) => {
     if (!(error instanceof CommandError) || error instanceof InterruptedError) throw error;
-    // Version 0.3.0 has neither this method nor restricted tokens. Any other failure recurs in the next request.
+    // Version 0.3.0 has neither this method nor restricted tokens. Other failures can be ignored here too, because the
+    // next request reports them.
     return null;
   });
   if (caller?.isRestricted !== true) return false;
@@ -166,8 +170,8 @@ function formatComparison({ changes, unchanged }: Comparison): string[] {
   ];
 }
 
-/** Prints the errors of all paths before it throws. */
-function readAll(paths: readonly string[], options: Options, output: Output): Domains[] {
+/** Compiles the limits at each path. If any are invalid, prints the errors of all paths and then throws. */
+function compilePaths(paths: readonly string[], options: Options, output: Output): Domains[] {
   const failures: string[] = [];
   const all = paths.flatMap((path) => {
     const { contents, checked } = readLimits([path], options, options.input);

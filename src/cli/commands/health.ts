@@ -44,7 +44,9 @@ export const healthCommand = defineCommand({
   },
 });
 
-/** Skips certificate verification, because the certificate is issued for the machine's external names. */
+/**
+ * Skips certificate verification, because the certificate names the machine's external hosts, not its loopback address.
+ */
 function fetchStatus(host: string, port: number, useTls: boolean): Promise<number | undefined> {
   const { request } = requireModule(useTls ? 'node:https' : 'node:http') as
     | typeof Http

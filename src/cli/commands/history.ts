@@ -10,7 +10,7 @@ import { printJson, printLines } from '../output.ts';
 
 /** The most entries that the API returns in one page. */
 const PAGE_SIZE = 200;
-/** A table is held in memory to align its columns. */
+/** The maximum of `--max`. All rows are kept in memory to align the columns. */
 const LISTED_MAX = 10_000;
 
 export const historyCommand = defineCommand({

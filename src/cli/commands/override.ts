@@ -191,7 +191,9 @@ async function listOverrides(
   return standingUnknown === '' ? ExitCode.OK : ExitCode.FAILED;
 }
 
-/** Go's durations have no days, but operators try them. */
+/**
+ * Parses a Go duration into milliseconds. Go has no `d` or `w` unit, but `1d` is accepted and longer ones get advice.
+ */
 function parseOverrideDuration(text: string): number {
   const [, days, unit] = /^(\d+)([dw])$/.exec(text) ?? [];
   if (Number(days) > (unit === 'd' ? 1 : 0)) {

@@ -140,17 +140,17 @@ function printPlan(options: PlanOptions, json: boolean, output: Output): void {
 }
 
 function warnOfOverload(
-  load: ReturnType<typeof estimate> | undefined,
+  unleasedEstimate: ReturnType<typeof estimate> | undefined,
   replicas: number,
   recommended: number,
   { printError }: Output,
 ): void {
-  if ((load?.redis?.cores ?? 0) > CLUSTER_MAX * UTILIZATION_MAX) {
+  if ((unleasedEstimate?.redis?.cores ?? 0) > CLUSTER_MAX * UTILIZATION_MAX) {
     printError(
       `weir: one Redis Cluster can use at most ${CLUSTER_MAX} servers, which are too few: split the fleet`,
     );
   }
-  if ((load?.replica.cores ?? 0) > UTILIZATION_MAX) {
+  if ((unleasedEstimate?.replica.cores ?? 0) > UTILIZATION_MAX) {
     const are = replicas === 1 ? 'is' : 'are';
     printError(
       `weir: ${formatCount(replicas, 'replica')} ${are} too few: use at least ${formatInteger(recommended)}`,

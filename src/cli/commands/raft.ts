@@ -142,7 +142,7 @@ function formatHex(payload: Uint8Array): string {
   return payload.length > BYTES_SHOWN ? `${hex}…` : hex;
 }
 
-/** Names come from a file and can contain any character. */
+/** Names are quoted because they come from a file and can contain any character. */
 function quote(name: string): string {
   return JSON.stringify(name);
 }

@@ -41,7 +41,10 @@ function formatStatus({ fleet, notices, replicas }: GetStatusResponse, width: nu
   ];
 }
 
-/** Returns one line for each way in which replicas call a Redis Cluster. */
+/**
+ * Returns one line for each way in which replicas batch their Redis Cluster calls: per node, or per bin (a group of
+ * counters that share a hash slot).
+ */
 function formatClusterCalls(replicas: readonly Replica[]): string[] {
   const counts = new Map<string, number>();
   for (const { clusterCalls: mode, clusterCallsReason: reason } of replicas) {

@@ -36,7 +36,7 @@ export const tailCommand = defineCommand({
     const entries = descriptor === undefined ? [] : [...requireDescriptor(descriptor).entries];
     const filters = (['over', 'unmatched', 'degraded'] as const).filter((name) => options[name]);
     if (filters.length > 1) throw new UsageError(`--${filters.join(' and --')} cannot be combined`);
-    // The server enforces the maximum.
+    // The server enforces the maximum of 1000.
     if (!/^\d{1,4}$/.test(rate) || Number(rate) === 0) {
       throw new UsageError(`invalid --rate '${rate}': expected an integer from 1 to 1000`);
     }

@@ -1,6 +1,6 @@
 /**
- * Checks every customer of the edited domains against new limits, for `weir diff`. A summary by rule would not do,
- * because a new rule can capture single customers.
+ * Checks every customer of the edited domains against new limits, for `weir diff`. Customers are checked one by one,
+ * because a new rule may match only some of the customers that an old rule matched.
  */
 import { toCustomerRecord } from '../../core/customers/customer-change.ts';
 import { type CustomerRecord, EMPTY_RECORD } from '../../core/customers/customer-record.ts';
@@ -58,7 +58,7 @@ export async function compareCustomers(
     if (error instanceof UnsupportedMethodError)
       context.output.printError(`customers were not compared: ${error.message}`);
     else if (!(error instanceof ApiError)) throw error;
-    // A replica without Redis has no customers.
+    // `failed_precondition` means that Redis is not configured, so there are no customers to compare.
     else if (error.code !== 'failed_precondition') customersUnknown = error.message;
   }
   return {

@@ -1,4 +1,4 @@
-/** Streams a table to the server, which applies all of its rows or none. */
+/** Streams a CSV table of customers to the server, which applies all of the rows or none. */
 import { EncodingError, TableError } from '../../customer-table/cell-values.ts';
 import { BATCH_ROWS, splitByLimits } from '../../customer-table/import-batches.ts';
 import type { TableOptions, TableRow } from '../../customer-table/layout.ts';
@@ -17,7 +17,7 @@ import { openTableFile, type TableFile } from './table-file.ts';
 
 /** Reading stops after this many errors. */
 const ERRORS_SHOWN_MAX = 20;
-/** The server compares up to a million rows with the active records. */
+/** A commit can take minutes, because the server compares up to a million rows with the active records. */
 const COMMIT_TIMEOUT_MS = 600_000;
 const ABORT_TIMEOUT_MS = 2000;
 
@@ -32,7 +32,7 @@ export interface ImportOptions
 export interface ImportResult {
   readonly rows: number;
   readonly response: CommitImportResponse;
-  /** What the import did not read. They have been printed to stderr. */
+  /** Warnings, such as skipped rows and ignored columns. They have already been printed to stderr. */
   readonly notices: readonly string[];
 }
 
@@ -46,7 +46,7 @@ interface Upload {
 interface Session {
   readonly client: CustomerClient;
   readonly table: TableFile;
-  readonly begun: BeginImportResponse;
+  readonly beginResponse: BeginImportResponse;
   readonly options: ImportOptions;
 }
 
@@ -56,10 +56,13 @@ export async function importTable(options: ImportOptions, context: Context): Pro
   const table = await openTableFile(options.file, context);
   let openImportId: string | null = null;
   try {
-    const begun = await client.beginImport({ domain, by, reason, replace });
-    const { importId } = begun;
+    const beginResponse = await client.beginImport({ domain, by, reason, replace });
+    const { importId } = beginResponse;
     openImportId = importId;
-    const { rows, notices } = await uploadAndReport({ client, table, begun, options }, context);
+    const { rows, notices } = await uploadAndReport(
+      { client, table, beginResponse, options },
+      context,
+    );
     const response = await withProgress(context.terminal, (report) => {
       report(`${validateOnly ? 'comparing' : 'applying'} ${formatCount(rows, 'row')}`);
       return client.commitImport(
@@ -103,7 +106,7 @@ async function uploadAndReport(session: Session, { terminal, output }: Context):
 }
 
 async function uploadRows(session: Session, report: (text: string) => void): Promise<Upload> {
-  const { client, table, begun } = session;
+  const { client, table, beginResponse } = session;
   const upload: Upload = { rows: 0, notices: [], errors: [], isEncodingInvalid: false };
   const warnings: string[] = [];
   let warningCount = 0;
@@ -114,7 +117,7 @@ async function uploadRows(session: Session, report: (text: string) => void): Pro
     upload.errors.push(...errors.map(({ row, error }) => ({ row, text: error.message })));
     upload.isEncodingInvalid ||= errors.some(({ error }) => error instanceof EncodingError);
     for (const part of splitByLimits(rows)) {
-      const response = await client.addImportRows({ importId: begun.importId, rows: part });
+      const response = await client.addImportRows({ importId: beginResponse.importId, rows: part });
       upload.errors.push(...response.errors);
       for (const { row, text } of response.warnings) {
         warningCount += 1;
@@ -131,8 +134,11 @@ async function uploadRows(session: Session, report: (text: string) => void): Pro
   return upload;
 }
 
-function createReader(head: readonly TableRow[], { table, begun, options }: Session): TableReader {
-  const { keys, limitNames } = begun;
+function createReader(
+  head: readonly TableRow[],
+  { table, beginResponse, options }: Session,
+): TableReader {
+  const { keys, limitNames } = beginResponse;
   try {
     return new TableReader(head, { ...options, keys, limitNames, separator: table.separator });
   } catch (error) {
@@ -144,7 +150,10 @@ function createReader(head: readonly TableRow[], { table, begun, options }: Sess
   }
 }
 
-/** Lets the next import start immediately. If this request fails, the server discards the import after a while. */
+/**
+ * Discards the uncommitted import, so that the next one can start immediately. If this request fails, the server
+ * discards the import after a while.
+ */
 async function abortImport(client: CustomerClient, importId: string): Promise<void> {
   const signal = AbortSignal.timeout(ABORT_TIMEOUT_MS);
   await client.abortImport({ importId }, { signal }).catch(() => {});

@@ -10,7 +10,7 @@ import type { Context } from '../command.ts';
 import { CommandError, ConfigurationError, InterruptedError, UsageError } from '../errors.ts';
 
 export interface TableFile {
-  /** For messages. */
+  /** The path, or `standard input`, as shown in messages. */
   readonly name: string;
   readonly separator: string;
   /** Yields all rows, `size` at a time. Throws a CommandError if the file is unreadable or not CSV. */

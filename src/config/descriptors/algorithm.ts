@@ -55,7 +55,10 @@ export function findAlgorithmProblem(
   return null;
 }
 
-/** Returns why the limit cannot have its `keep_periods`, or null. Only counted fixed windows have periods. */
+/**
+ * Returns why the limit cannot have its `keep_periods`, or null. Periods exist only for fixed windows that are neither
+ * unlimited nor leased.
+ */
 export function findKeepPeriodsProblem(tree: TreeMap, limit: LimitConfig): string | null {
   const { unlimited, isLeased, algorithm } = limit;
   if (typeof tree['keep_periods'] !== 'number' || !(unlimited || isLeased || algorithm))

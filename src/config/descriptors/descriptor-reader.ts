@@ -69,7 +69,7 @@ const NESTED_CHARGE_WARNING =
 interface Scope {
   readonly parentKey: string;
   readonly depth: number;
-  /** The siblings read so far, by composite key (`key` or `key_value`). */
+  /** The sibling descriptors read so far, by composite key (`key` or `key_value`). */
   readonly siblings: Map<string, Sibling>;
   readonly inherited: InheritedSettings;
   /** The name of the nearest ancestor that has a counter per value, or '' if there is none. */
@@ -173,19 +173,19 @@ export class DescriptorReader {
 
   #readDescriptor(item: TreeMap, scope: Scope): void {
     const matcher = readMatcher(item, this.#reporter);
-    const composite = formatMatcherName(matcher);
+    const compositeKey = formatMatcherName(matcher);
     if (matcher.key === '') this.#error('key', 'descriptor has empty key');
     else this.#checkDuplicate(item, matcher, scope);
     const shareThreshold = item['share_threshold'] === true;
     const isList = matcher.values !== undefined || matcher.cidr !== undefined;
-    const canShare = isList || isWildcard(composite);
+    const canShare = isList || isWildcard(compositeKey);
     const hasOneCounter = !matchesManyValues(matcher) || (canShare && shareThreshold);
-    const perValueName = hasOneCounter ? scope.perValueName : composite;
+    const perValueName = hasOneCounter ? scope.perValueName : compositeKey;
     const rateLimits = this.#readLimits(item, perValueName);
     const concurrent = readConcurrent(item, rateLimits, this.#reporter);
     const limits = concurrent === undefined ? rateLimits : [...rateLimits, concurrent];
     const [limit = null, ...additionalLimits] = limits;
-    if (shareThreshold && !canShare) this.#reportMissingWildcard(composite);
+    if (shareThreshold && !canShare) this.#reportMissingWildcard(compositeKey);
     const onLimit = readOnLimit(item['on_limit'], this.#reporter);
     if (limit === null && isTreeMap(item['on_limit']))
       this.#warn('on_limit', UNUSED_ON_LIMIT_WARNING);
@@ -212,7 +212,7 @@ export class DescriptorReader {
       inherited === NOTHING_INHERITED ? descriptor : { ...descriptor, ...inherited },
     );
     if (Array.isArray(children)) {
-      const parentKey = `${scope.parentKey}${composite}.`;
+      const parentKey = `${scope.parentKey}${compositeKey}.`;
       const depth = scope.depth + 1;
       this.#readList(
         children,
@@ -221,7 +221,7 @@ export class DescriptorReader {
       );
     }
     this.#checkCalendar(item, ownIndex);
-    this.#reportHints(item, { prefix: scope.parentKey, name: composite }, limits);
+    this.#reportHints(item, { prefix: scope.parentKey, name: compositeKey }, limits);
   }
 
   #reportHints(
@@ -413,18 +413,18 @@ export class DescriptorReader {
     }
   }
 
-  #reportDuplicate(composite: string, originalIndex: number, advice: string): void {
-    const reference = `duplicate descriptor composite key '${composite}'`;
+  #reportDuplicate(compositeKey: string, originalIndex: number, advice: string): void {
+    const reference = `duplicate descriptor composite key '${compositeKey}'`;
     const { line } = this.#problems.toPosition(
       this.#locator.findOffset([...this.#path.slice(0, -1), originalIndex]),
     );
     this.#error('', `${reference}: already defined on line ${line}. ${advice}`, reference);
   }
 
-  #reportMissingWildcard(composite: string): void {
+  #reportMissingWildcard(compositeKey: string): void {
     this.#error(
       'share_threshold',
-      `share_threshold can only be used with wildcard values (containing '*'), but found key '${composite}'`,
+      `share_threshold can only be used with wildcard values (containing '*'), but found key '${compositeKey}'`,
     );
   }
 

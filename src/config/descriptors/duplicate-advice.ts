@@ -51,8 +51,9 @@ function isIncompatible(sibling: Sibling, other: Sibling): boolean {
 }
 
 /**
- * Returns the indexes of the limits that need a name to identify their counter. Of the limits with the same window, one
- * uses the plain counter key and all others need a name.
+ * Returns the indexes of the limits that need a name to identify their counter. If several limits have the same window,
+ * one uses the plain counter key. The key of each other limit includes its name or, if it has none, its position, which
+ * changes when the list is edited.
  */
 export function findUnnamedSameWindowLimits(limits: readonly LimitConfig[]): number[] {
   const windows = limits.map(({ unit, unitMultiplier, algorithm, usesCalendar }) =>

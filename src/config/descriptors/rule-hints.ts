@@ -67,7 +67,10 @@ export class RuleHints {
   /** The metric names of the limits checked so far. */
   readonly #metricNames = new Set<string>();
 
-  /** Returns pairs of key and warning, with '' for the descriptor itself. Call it once per descriptor. */
+  /**
+   * Returns `[key, warning]` pairs. The key is '' if the warning concerns the whole descriptor. Call it once per
+   * descriptor.
+   */
   check(
     item: TreeMap,
     { prefix, name }: DescriptorName,

@@ -6,7 +6,7 @@
  * ties broken by name. A walk stops after ENTRIES_MAX entries.
  *
  * Kubernetes mounts a ConfigMap as a `..data` symlink to a timestamped folder, with one symlink per file. Folders that
- * start with `..` are skipped, or each file would be read twice.
+ * start with `..` are skipped, so that each file is read only once.
  */
 import { type Dirent, opendirSync, realpathSync, statSync } from 'node:fs';
 import { opendir, realpath, stat } from 'node:fs/promises';

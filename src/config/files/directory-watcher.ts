@@ -17,7 +17,7 @@ import {
   readEntries,
 } from './directory-walk.ts';
 
-/** Detects a change within a second, even without file system events. */
+/** At this interval, a change is detected within a second, even without file system events. */
 const POLL_MS = 400;
 const DEBOUNCE_MS = 50;
 const DEBOUNCE_MS_MAX = 400;

@@ -21,7 +21,7 @@ export interface DirectoryContents {
   readonly problem: Problem | null;
 }
 
-/** These files are never loaded. An editor's copy would conflict with its original. */
+/** These files are never loaded. An editor's temporary copy would declare the same domain as its original. */
 const IGNORED_NAMES: readonly (readonly [RegExp, string])[] = [
   [/~$|^#.*#$|^\.#|^\..*\.sw[a-p]$|^4913$/, 'it is a temporary editor file'],
   [/^\.(?:gitkeep|gitignore|gitattributes|keep|DS_Store)$/, 'it is a Git or macOS metadata file'],

@@ -6,8 +6,8 @@ import type { CompileOptions } from '../../core/rules/node-compiler.ts';
 import { type DescriptorSlice, decodeSlice } from './descriptor-slice.ts';
 
 /**
- * The compiler yields after this time. It delays a request by at most this long, plus the time to compile one
- * descriptor.
+ * The compiler yields to the event loop after this time, so it delays a request by at most this long, plus the time to
+ * compile one descriptor.
  */
 const TURN_MS_MAX = 4;
 /**

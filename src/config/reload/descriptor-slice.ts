@@ -16,7 +16,7 @@ export interface DescriptorSlice {
   readonly keysAndValues: readonly string[];
   /** The distinct combinations of the other fields. */
   readonly settings: readonly DescriptorSettings[];
-  /** Each descriptor's index into `settings`. */
+  /** For each descriptor, the index of its entry in `settings`. */
   readonly settingsIndexes: Uint32Array;
   /** Identical in all slices of a domain. A domain without descriptors has one empty slice. */
   readonly domain: DomainSettings;

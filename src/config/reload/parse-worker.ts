@@ -60,7 +60,7 @@ export class ParserClient {
     this.#thread.on('exit', () => this.#fail('the parser thread exited unexpectedly'));
   }
 
-  /** If false, close this worker and create a new one for the next load. */
+  /** If false, close this client and create a new one for the next load. */
   get isReusable(): boolean {
     const isThread = this.#thread instanceof Worker;
     return isThread && this.#failure === null && this.#textLength <= REUSE_TEXT_LENGTH_MAX;

@@ -2,7 +2,7 @@
  * Decides what a load of the limits files does to each domain. A domain is rebuilt or kept as a whole. With
  * MERGE_DOMAIN_CONFIG, each invalid file instead falls back to its last valid text, if any.
  *
- * If all of a domain's files are valid, the domain is rebuilt when any of the files has changed.
+ * A domain whose files are all valid is rebuilt if any of them has changed.
  *
  * An invalid file affects both the domain it last provided and the domain it now names. Those domains keep their last
  * valid rules until the file is fixed or deleted.
@@ -36,7 +36,7 @@ export interface ReloadPlan {
 }
 
 /** The files that declare one domain. */
-interface Claims {
+interface DomainFiles {
   readonly valid: SourceFile[];
   /**
    * Without MERGE_DOMAIN_CONFIG: the first of several files that declare the domain. That file is used only if the
@@ -60,15 +60,15 @@ export function planReload(
     broken: new Set<string>(),
   };
   const invalidFiles = new Set(outcomes.filter(({ isValid }) => !isValid).map(({ file }) => file));
-  const claims = collectClaims(active, outcomes, invalidFiles);
-  for (const [domain, domainClaims] of claims) {
+  const filesByDomain = groupFilesByDomain(active, outcomes, invalidFiles);
+  for (const [domain, domainFiles] of filesByDomain) {
     const sources = active.get(domain);
     const isRetained = !merge && sources?.some(({ file }) => invalidFiles.has(file)) === true;
-    const action = chooseAction(domainClaims, sources, isRetained);
-    if (action === 'build') plan.build.set(domain, selectSources(domainClaims));
+    const action = chooseAction(domainFiles, sources, isRetained);
+    if (action === 'build') plan.build.set(domain, selectSources(domainFiles));
     else if (action !== 'removed') plan[action].add(domain);
     const hasRules = action === 'unchanged' || action === 'build';
-    if (domainClaims.hasInvalid && hasRules && (merge || domainClaims.firstDuplicate !== null))
+    if (domainFiles.hasInvalid && hasRules && (merge || domainFiles.firstDuplicate !== null))
       plan.degraded.add(domain);
   }
   if (hasUnknownBrokenDomain(active, outcomes)) plan.broken.add(ANY_DOMAIN);
@@ -77,17 +77,17 @@ export function planReload(
 
 /** `isRetained` means that all of the domain's active rules came from a file that is now invalid. */
 function chooseAction(
-  claims: Claims,
+  domainFiles: DomainFiles,
   sources: readonly SourceFile[] | undefined,
   isRetained: boolean,
 ): 'kept' | 'broken' | 'unchanged' | 'build' | 'removed' {
-  const { valid, hasInvalid } = claims;
+  const { valid, hasInvalid } = domainFiles;
   if (sources !== undefined && hasInvalid && (isRetained || valid.length === 0)) return 'kept';
-  if (selectSources(claims).length === 0) return hasInvalid ? 'broken' : 'removed';
+  if (selectSources(domainFiles).length === 0) return hasInvalid ? 'broken' : 'removed';
   return sources !== undefined && areSameSources(sources, valid) ? 'unchanged' : 'build';
 }
 
-function selectSources({ valid, firstDuplicate }: Claims): readonly SourceFile[] {
+function selectSources({ valid, firstDuplicate }: DomainFiles): readonly SourceFile[] {
   return valid.length === 0 && firstDuplicate !== null ? [firstDuplicate] : valid;
 }
 
@@ -104,40 +104,40 @@ function hasUnknownBrokenDomain(
   return unattributed.some(({ file }) => !activeFiles.has(file));
 }
 
-function collectClaims(
+function groupFilesByDomain(
   active: ReadonlyMap<string, readonly SourceFile[]>,
   outcomes: readonly FileOutcome[],
   invalidFiles: ReadonlySet<string>,
-): ReadonlyMap<string, Claims> {
-  const claims = new Map<string, Claims>();
-  const getClaims = (domain: string): Claims => {
-    const domainClaims = claims.get(domain) ?? {
+): ReadonlyMap<string, DomainFiles> {
+  const filesByDomain = new Map<string, DomainFiles>();
+  const getFiles = (domain: string): DomainFiles => {
+    const domainFiles = filesByDomain.get(domain) ?? {
       valid: [],
       firstDuplicate: null,
       hasInvalid: false,
     };
-    claims.set(domain, domainClaims);
-    return domainClaims;
+    filesByDomain.set(domain, domainFiles);
+    return domainFiles;
   };
   for (const [domain, sources] of active) {
-    if (sources.some(({ file }) => invalidFiles.has(file))) getClaims(domain).hasInvalid = true;
+    if (sources.some(({ file }) => invalidFiles.has(file))) getFiles(domain).hasInvalid = true;
   }
   for (const outcome of outcomes) {
     const { file, domains, isValid, fallback, isFirstDuplicate } = outcome;
     const source = toSource(file, outcome);
-    if (fallback !== undefined) getClaims(fallback.domain).valid.push(toSource(file, fallback));
+    if (fallback !== undefined) getFiles(fallback.domain).valid.push(toSource(file, fallback));
     for (const domain of domains) {
-      const domainClaims = getClaims(domain);
-      if (isValid) domainClaims.valid.push(source);
-      else domainClaims.hasInvalid = true;
-      if (isFirstDuplicate) domainClaims.firstDuplicate = source;
+      const domainFiles = getFiles(domain);
+      if (isValid) domainFiles.valid.push(source);
+      else domainFiles.hasInvalid = true;
+      if (isFirstDuplicate) domainFiles.firstDuplicate = source;
     }
   }
   for (const domain of outcomes.flatMap(({ suspectedDomains }) => suspectedDomains)) {
-    const hasValid = (claims.get(domain)?.valid.length ?? 0) > 0;
-    if (domain !== ANY_DOMAIN && !hasValid) getClaims(domain).hasInvalid = true;
+    const hasValid = (filesByDomain.get(domain)?.valid.length ?? 0) > 0;
+    if (domain !== ANY_DOMAIN && !hasValid) getFiles(domain).hasInvalid = true;
   }
-  return claims;
+  return filesByDomain;
 }
 
 function toSource(

@@ -74,7 +74,7 @@ export interface RuleRegistryOptions {
   readonly listener: LoadListener;
   /** Observes a domain's descriptors on their way to the compiler, so that they can be forwarded to workers. */
   readonly tap?: DescriptorTap;
-  /** Runs before a rule set is activated. If it rejects, the load fails. */
+  /** Runs before a rule set is activated. If the promise rejects, the load fails. */
   readonly prepare?: (set: RuleSet) => Promise<void>;
   readonly delayedMs?: number;
 }
@@ -94,9 +94,11 @@ export class RuleRegistry implements RuleSource {
   #isLoading = false;
   #isLoadPending = false;
   #isClosed = false;
-  /** The number of loads started. `failures` counts those that failed entirely. */
+  /** The number of loads started. */
   attempts = 0;
+  /** The number of loads that failed entirely. */
   failures = 0;
+  /** The first error of the last load, or null if it had none. */
   problem: string | null = null;
   texts: readonly LimitsText[] = [];
   /** The number of files in the last load. */

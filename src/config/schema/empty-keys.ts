@@ -1,6 +1,6 @@
 /**
- * Reports empty keys that should hold a map or a list. Like envoyproxy/ratelimit, Weir treats them as omitted, but they
- * usually mean a truncated file or wrong indentation.
+ * Reports empty keys that should hold a map or a list. Like envoyproxy/ratelimit, Weir treats such keys as omitted, but
+ * they usually indicate a truncated file or wrong indentation.
  */
 import { isScalar, type Node } from 'yaml';
 import type { NodeWalk } from '../yaml/node-walk.ts';

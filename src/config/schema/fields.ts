@@ -31,7 +31,7 @@ export function isStrictKey({ since }: Field): boolean {
   return since !== undefined;
 }
 
-/** Whether only strict keys can contain this kind of map. */
+/** Whether this kind of map occurs only under keys added after 0.1.0, so that any misplaced key in it is an error. */
 export function isStrictLevel(level: Level): boolean {
   const parents = FIELD_TABLE.filter(({ innerLevel }) => innerLevel === level);
   return parents.length > 0 && parents.every(isStrictKey);

@@ -1,11 +1,11 @@
 /**
- * Finds the domains in unparsable text by looking for `domain:` lines. Without this, requests for a broken file's
- * domain would be allowed like those for an unknown domain.
+ * Finds the domains in unparsable text by looking for `domain:` lines. Otherwise the domain of an invalid file would
+ * count as unknown, and its requests would be allowed regardless of LIMITS_FAILURE_MODE.
  */
 import { ANY_DOMAIN } from '../../core/rules/rule-set.ts';
 
 export interface FoundDomains {
-  /** Domains at the top level. A merge conflict can produce several. */
+  /** The domains that the file declares at its top level. A Git merge conflict can produce several. */
   readonly claimed: readonly string[];
   /**
    * Domains found elsewhere: indented, inside a ConfigMap or spelled `Domain:`. Such a domain is treated as broken only

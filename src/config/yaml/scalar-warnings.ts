@@ -38,7 +38,7 @@ export function findStringWarning(name: string, text: string, node: Scalar): str
   return null;
 }
 
-/** In `value: #general`, the missing space after `#` suggests that a value was intended. */
+/** In `value: #general`, the missing space after `#` suggests that the author meant a value, not a comment. */
 function findCommentWarning(name: string, { comment, type }: Scalar): string | null {
   const looksLikeValue = type === 'PLAIN' && typeof comment === 'string' && /^[^\s#]/.test(comment);
   if (!looksLikeValue) return null;

@@ -31,11 +31,11 @@ export const YAML_OPTIONS = {
   logLevel: 'error',
 } as const;
 
-/** envoyproxy/ratelimit ignores later documents silently. */
+/** Only a warning, because envoyproxy/ratelimit accepts such a file and silently ignores the later documents. */
 export const EXTRA_DOCUMENT_WARNING =
   'the rest of the file is ignored because only the first YAML document is read: put each domain in its own file';
 
-/** Errors after the first are mostly its consequences. */
+/** Few errors are reported, because most are consequences of the first one. */
 const SYNTAX_ERRORS_MAX = 20;
 
 /** Characters that YAML does not allow unescaped anywhere in a stream. */
@@ -50,20 +50,20 @@ interface CompatibleMessage {
   readonly text: string;
   readonly kind: 'scan' | 'grammar';
 }
-const NO_KEY: CompatibleMessage = { text: 'did not find expected key', kind: 'grammar' };
-const NO_TOKEN: CompatibleMessage = {
+const EXPECTED_KEY: CompatibleMessage = { text: 'did not find expected key', kind: 'grammar' };
+const INVALID_TOKEN_START: CompatibleMessage = {
   text: 'found character that cannot start any token',
   kind: 'scan',
 };
-const NO_FLOW_END: CompatibleMessage = {
+const EXPECTED_FLOW_END: CompatibleMessage = {
   text: "did not find expected ',' or '}'",
   kind: 'grammar',
 };
 const COMPATIBLE_MESSAGES: Partial<Record<YAMLError['code'], CompatibleMessage>> = {
-  TAB_AS_INDENT: NO_TOKEN,
-  BAD_SCALAR_START: NO_TOKEN,
-  BAD_INDENT: NO_KEY,
-  BLOCK_IN_FLOW: NO_FLOW_END,
+  TAB_AS_INDENT: INVALID_TOKEN_START,
+  BAD_SCALAR_START: INVALID_TOKEN_START,
+  BAD_INDENT: EXPECTED_KEY,
+  BLOCK_IN_FLOW: EXPECTED_FLOW_END,
   BLOCK_AS_IMPLICIT_KEY: { text: 'mapping values are not allowed in this context', kind: 'scan' },
   MULTILINE_IMPLICIT_KEY: { text: "could not find expected ':'", kind: 'scan' },
 };
