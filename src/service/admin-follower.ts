@@ -1,7 +1,8 @@
 /**
- * A replica without ADMIN_PORT applies the overrides and customer limits that operators set through other replicas.
- * Until Redis shows that some replica has an admin port, this replica only polls for a few keys. A fleet without any
- * admin port therefore needs no extra Redis writes or permissions.
+ * A replica without ADMIN_PORT still applies the overrides and customer limits (permanent limits for one descriptor)
+ * that operators set through other replicas. A follower is a background task that reads them from Redis. Until Redis
+ * shows that some replica has an admin port, this replica only polls for a few keys. If no replica has an admin port,
+ * Weir therefore needs no extra Redis writes or permissions.
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -50,8 +51,8 @@ export function createReplicaFollower(settings: Settings, context: ReplicaContex
 }
 
 /**
- * Loads the customer limits and follows their changes, which needs Redis without a proxy. Startup waits until they are
- * loaded, except in a supervisor, which serves no requests.
+ * Returns a task that loads the customer limits and follows their changes. Returns no task without Redis or behind a
+ * Redis proxy. Startup waits for the limits to load, except in the supervisor process, which serves no requests.
  */
 export function createCustomerLimitFollower(
   settings: Settings,
@@ -84,7 +85,10 @@ export function createCustomerLimitFollower(
   return [{ listen, close: async () => stop?.() }];
 }
 
-/** Starts `followers` once this replica, or another that shares its Redis, has an admin port, or if a snapshot exists. */
+/**
+ * Delays `followers` until some replica on the same Redis has an admin port. There is no delay if this replica has an
+ * admin port itself, or has a snapshot file of overrides or customer limits to load.
+ */
 export function deferUntilAdminSeen(settings: Settings, followers: SideListener[]): SideListener[] {
   if (settings.server.admin !== null) return followers;
   if (settings.redis === null || followers.length === 0) return [];
@@ -95,6 +99,7 @@ export function deferUntilAdminSeen(settings: Settings, followers: SideListener[
   return [new AdminProbe(settings.redis, settings, followers)];
 }
 
+/** Polls Redis for a sign that some replica has an admin port, and then starts the followers. */
 class AdminProbe implements SideListener {
   readonly #redis: RedisSettings;
   readonly #settings: Settings;
@@ -132,8 +137,8 @@ class AdminProbe implements SideListener {
   async #probe(shared: SharedRedis): Promise<void> {
     const { key, redis } = shared;
     const tag = formatHashTag(key);
-    // Any of these keys indicates an admin port: the replica registry (which 0.3.0 does not write), the overrides and
-    // the customer limits.
+    // Any of these keys shows that some replica has an admin port: the replica registry, the overrides and the customer
+    // limits. The registry alone is not enough, because Weir 0.3.0 does not write it.
     const keys = [`${key}:replicas${tag}`, key, `${key}:standing${tag}`];
     // Errors are ignored, because the counter store already logs when Redis is unavailable.
     const ttls = await Promise.all(

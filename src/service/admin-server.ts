@@ -10,7 +10,10 @@ import { createErrorLog } from './monitoring/error-log.ts';
 import type { ReplicaContext, ReplicaSync } from './replica-sync.ts';
 import type { SideListener } from './service.ts';
 
-/** Nothing is sent while an import is committed, which can take minutes on a replica that is short of CPU. */
+/**
+ * The connection is idle while Weir commits an import of customer limits, which can take minutes on a replica that is
+ * short of CPU.
+ */
 const IDLE_TIMEOUT_MS = 600_000;
 
 export class AdminServer implements SideListener {

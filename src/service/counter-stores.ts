@@ -1,6 +1,9 @@
 /**
- * Builds the counter store. Its layers, from the outside in: leased limits, optional prepaid hits for hot counters,
- * then Redis or memory. A worker process does not lease, and counts leased limits like any others.
+ * Builds the counter store, which has these layers from the outside in. The leased store decides `quota: leased` limits
+ * from this replica's share of each limit. The optional prepaid store charges hot counters in advance and spends those
+ * hits from memory. The innermost store counts in Redis or in memory.
+ *
+ * A worker process has no leased store, and counts leased limits like any others.
  */
 import type { Audit } from '../core/events/event.ts';
 import type { HybridClock } from '../core/hlc/hybrid-clock.ts';

@@ -1,4 +1,4 @@
-/** Records events to the Redis stream named by EVENTS_STREAM. */
+/** Records audit and abuse events to the Redis streams that EVENTS_STREAM names. */
 import { hostname } from 'node:os';
 import { AbuseMonitor } from '../core/events/abuse-monitor.ts';
 import type { Audit } from '../core/events/event.ts';
@@ -16,7 +16,7 @@ import type { Telemetry } from '../telemetry/telemetry.ts';
 import { createEventStreamLog } from './monitoring/event-logs.ts';
 import { registerEventMetrics } from './monitoring/event-metrics.ts';
 
-/** How often the abuse monitor checks for summaries that are due. */
+/** How often the abuse monitor checks whether an event that summarizes a counter's rejections is due. */
 const SWEEP_MS: DurationMs = 1000;
 /** The deadline for the final flush, which normally takes a few milliseconds. */
 const STOP_MS_MAX: DurationMs = 500;
@@ -95,8 +95,8 @@ export class EventRecorder {
 }
 
 /**
- * Replicas in a quota group use their unique QUOTA_NODE_ID. Others use the host name, which in Kubernetes is the pod
- * name.
+ * Returns the name of this process in events. A replica with QUOTA_PEERS uses its unique QUOTA_NODE_ID. Other replicas
+ * use the host name, which in Kubernetes is the pod name.
  */
 function formatInstanceName({ quota }: Settings, workerNumber: number | null): string {
   const name = quota.peers.length > 0 ? quota.nodeId : hostname();

@@ -1,6 +1,6 @@
 /**
  * Audit and abuse events of this process. Without EVENTS_STREAM nothing is recorded, but the hybrid logical clock still
- * runs: it passes timestamps between quota peers, which keeps their events ordered.
+ * runs: the replicas in QUOTA_PEERS exchange its timestamps, so that the events of those that do record stay in order.
  */
 import type { AbuseMonitor } from '../core/events/abuse-monitor.ts';
 import { type Audit, NO_AUDIT } from '../core/events/event.ts';

@@ -35,7 +35,7 @@ export interface GrpcDependencies {
   readonly logger: Logger;
   /** Only the native listener supports overload control. */
   readonly overload: OverloadController;
-  /** In a worker, the supervisor accepts the connections. */
+  /** A worker process does not bind the port: the supervisor process accepts connections and hands them over. */
   readonly isWorker: boolean;
 }
 

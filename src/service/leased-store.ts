@@ -1,4 +1,7 @@
-/** Connects the leased counter store to the quota group, the replicas that divide leased limits into shares. */
+/**
+ * Connects the leased counter store to the quota group: the replicas that divide each `quota: leased` limit among
+ * themselves. Each replica gets a share, which it spends without calling Redis.
+ */
 
 import type { LeasedCounterStore } from '../counters/leased/leased-counter-store.ts';
 import { attachLeases } from '../counters/leased/leases.ts';
@@ -28,7 +31,8 @@ export function enableLeases(
     moment: new TurnClock(() => ({ at: monotonicNow(), wall: wallNow() })).now,
     monotonic: monotonicNow,
     decideMs: settings.quota.timeoutMs,
-    // The local fallback divides each limit by the number of replicas, which is at least the number of voters.
+    // The local fallback divides each limit by the number of replicas. Every voter (Raft member) is a replica, so the
+    // number of voters is a lower bound, even if LOCAL_LIMITER_REPLICAS is set too low.
     local: { store: memory, replicas: Math.max(localReplicas, voters), now: wallNow },
   });
 }

@@ -1,7 +1,9 @@
 /**
- * This replica's role in leased limits: its quota group and the shares it holds. The code is large and most replicas
- * have no leased limit, so it is loaded lazily: at startup if QUOTA_PEERS is set, and otherwise just before the first
- * leased limit becomes active.
+ * Loads, starts and stops the quota group: the replicas that divide each `quota: leased` limit into shares, one for
+ * each replica to spend.
+ *
+ * The group's code is large and most replicas have no leased limit, so the code is loaded lazily: at startup if
+ * QUOTA_PEERS is set, and otherwise just before the first leased limit becomes active.
  */
 import { toLeasedQuota } from '../core/quota/quota.ts';
 import { listLeasedCounters } from '../core/rules/leased-counters.ts';
@@ -13,8 +15,8 @@ import type { LeasingDependencies } from './leased-store.ts';
 import type { QuotaLifecycle } from './service.ts';
 
 /**
- * These modules are imported one at a time, because a module and its imports load in a single event loop turn and block
- * requests. Loading them in one step blocks 3× as long as the slowest stage, which is grpc-js.
+ * Importing a module blocks requests until the module and all its imports have loaded. These modules are therefore
+ * imported one at a time. A single import of all of them blocks 3× as long as the slowest stage, which loads grpc-js.
  */
 const LOAD_STAGES = [
   () => import('../peers/transport/peer-tls.ts'),
@@ -76,8 +78,8 @@ export class Leasing implements QuotaLifecycle {
 
   /**
    * Opens a session with the Raft leader and requests shares in advance, so that a replica that starts under load
-   * already has them. Covers only counters whose descriptor values are all literal in the limits file. Call when rules
-   * with leased limits become active.
+   * already has them. Only rules that specify every descriptor value qualify, because other counters are unknown until
+   * a request arrives. Call when rules with leased limits become active.
    */
   prefetchShares({ domains }: RuleSet): void {
     if (this.#group === null) return;

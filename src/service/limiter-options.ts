@@ -39,7 +39,10 @@ interface Reporters {
   readonly logger: Pick<Logger, 'warn'>;
 }
 
-/** Holds about 8,000 over-limit counters. That is enough, because the busiest ones are hit again within a second. */
+/**
+ * The size of the cache that rejects over-limit clients during overload: about 8,000 counters. That is enough, because
+ * a busy client whose counter is evicted calls again within a second, which adds the counter back.
+ */
 const OVERLOAD_CACHE_BYTES = 1_048_576;
 
 type LimiterDependencies = Pick<
@@ -64,8 +67,8 @@ export async function createLimiter(
     ...deps,
     observer: telemetry,
     overLimitMonitor: await createOverLimitMonitor(settings, events.abuse, telemetry),
-    // During overload, this cache rejects known over-limit clients without Redis. The memory store is fast enough
-    // without it.
+    // During overload, this cache rejects known over-limit clients without calling Redis. The memory store is fast
+    // enough to need no cache.
     overloadCache: settings.redis === null ? undefined : new OverLimitCache(OVERLOAD_CACHE_BYTES),
     monotonicNow,
     isFallbackScaled: settings.counters.localReplicas > 1,
@@ -116,7 +119,7 @@ export function buildLimiterOptions(
   };
 }
 
-/** Returns CACHE_KEY_PREFIX if other processes share the counter store. */
+/** Returns CACHE_KEY_PREFIX if counters are in Redis, where other processes share them. Otherwise undefined. */
 export function getSharedKeyPrefix({ redis, counters }: Settings): string | undefined {
   return redis === null ? undefined : counters.keyPrefix;
 }
@@ -128,7 +131,7 @@ function buildHeaderOptions(response: Settings['response']): HeaderOptions | nul
   return { response: headers, request, perUnit, policy };
 }
 
-/** Returns why usage can be neither listed nor kept with these settings, or null if it can. */
+/** Returns why these settings rule out usage reports (`weir usage` and `keep_periods`), or null if they do not. */
 export function findUsageObstacle({ counters, redis, redisPerSecond }: Settings): string | null {
   if (counters.keyFormat === 'reference')
     return 'with KEY_FORMAT=reference, counter keys are ambiguous';

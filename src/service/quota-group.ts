@@ -16,7 +16,10 @@ import { GroupReporter } from './monitoring/group-report.ts';
 import { RecentErrors } from './monitoring/recent-errors.ts';
 import { readPeerTls, watchPeerTls } from './tls/quota-tls.ts';
 
-/** The Raft election timeout. An election takes 1 to 2 s, and a lease outlasts three elections. */
+/**
+ * The Raft election timeout. An election takes 1 to 2 s. A lease (a replica's right to spend its shares) lasts longer
+ * than three elections.
+ */
 const ELECTION_TIMEOUT_MS = 1000;
 /** A group of one has no follower that needs heartbeats, so its timers can run rarely. */
 const SINGLE_NODE_ELECTION_TIMEOUT_MS = 60_000;

@@ -41,12 +41,12 @@ import type { RedisBackend } from './redis-nodes.ts';
 const STORE_START_MS = 2000;
 /** Added to REDIS_TIMEOUT, so that an unresponsive connection is dropped only after all its requests have timed out. */
 const UNRESPONSIVE_MARGIN_MS = 500;
-/** The circuit breaker counts a call as slow at this fraction of REDIS_TIMEOUT. The call's result is still used. */
+/** The circuit breaker counts a call as slow if it takes this fraction of REDIS_TIMEOUT. Its result is still used. */
 const SLOW_CALL_FRACTION = 0.8;
 /** An event loop stall longer than this fraction of the shortest Redis timeout can make a healthy Redis look slow. */
 const STALL_FRACTION = 0.25;
 
-/** Latency histogram buckets. REDIS_TIMEOUT defaults to 10 ms, and Envoy waits 20 ms. */
+/** Latency histogram buckets. They include the default REDIS_TIMEOUT (10 ms) and Envoy's default timeout (20 ms). */
 const LATENCY_BUCKETS_MS: readonly DurationMs[] = [
   0.1, 0.25, 0.5, 1, 2.5, 5, 10, 20, 50, 100, 1000,
 ];
@@ -97,7 +97,7 @@ export function createRedisStore(
     });
   clockMonitor.start();
   pings?.start();
-  // With envoyproxy/ratelimit's key format, windows follow this host's clock.
+  // Windows follow the Redis clock, except with KEY_FORMAT=reference, where they follow this host's clock.
   const aheadMs = counters.keyFormat === 'reference' ? () => 0 : () => clockMonitor.aheadMs;
   const [main, perSecond] = backends.map(({ store }) => store);
   const split =

@@ -22,10 +22,10 @@ import type { Logger } from '../telemetry/logger.ts';
 import type { Telemetry } from '../telemetry/telemetry.ts';
 import type { SharedRedis } from './shared-redis.ts';
 
-/** What the tasks that follow Redis share with the admin API. */
+/** The state that the admin API reads from the background tasks that sync overrides and customer limits from Redis. */
 export interface Replication {
   readonly health: ReplicationHealth;
-  /** Set when the customer limit follower starts. Null without Redis, and behind a proxy. */
+  /** Null until the sync of customer limits starts. Stays null without Redis or behind a Redis proxy. */
   customerStore: CustomerStore | null;
 }
 
@@ -34,7 +34,7 @@ export interface ReplicaContext {
   readonly overrides: OverrideController;
   readonly replica: Replica;
   readonly rules: RuleSource;
-  /** Absent in a supervisor, which counts nothing. */
+  /** Absent in the supervisor process, because only its workers have counters. */
   readonly memory?: MemoryCounterStore;
   readonly logger: Logger;
   readonly audit: Audit;

@@ -1,6 +1,6 @@
 /**
- * Stores the limits that requests recently supplied in their descriptors, so that `weir explain` and `weir counter` can
- * find their counters. Uses Redis if it is configured, otherwise memory.
+ * A request can supply its own limit in a descriptor. These stores remember such limits, because `weir explain` and
+ * `weir counter` need the limit to find its counter. The records are in Redis if it is configured, otherwise in memory.
  */
 
 import { hash } from 'node:crypto';
@@ -14,11 +14,11 @@ import { monotonicNow, wallNow } from '../runtime/clocks.ts';
 import type { RedisSettings, Settings } from '../settings/settings.ts';
 import type { SharedRedis } from './shared-redis.ts';
 
-/** About 20 MB. Beyond this, the record that was written longest ago is evicted. */
+/** This many records take about 20 MB. Beyond that, the record that was written longest ago is evicted. */
 const MEMORY_RECORDS_MAX = 100_000;
-/** While Redis hangs, writes beyond this many fail immediately. */
+/** If this many writes are already waiting for Redis, further writes fail immediately. */
 const PENDING_WRITES_MAX = 2000;
-/** After a failure, writes pause for this long, so that they do not reconnect with every request. */
+/** After a failure, writes pause for this long, so that not every request causes an attempt to reconnect. */
 const WRITE_PAUSE_MS: DurationMs = 1000;
 
 export function createRequestLimitLog(settings: Settings): RequestLimitLog {

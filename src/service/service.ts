@@ -33,7 +33,7 @@ export interface SideListener {
   close(graceMs: DurationMs): Promise<void>;
 }
 
-/** This replica's membership in the quota group. */
+/** This replica's membership in the quota group, the replicas that divide `quota: leased` limits into shares. */
 export interface QuotaLifecycle {
   /** Rejects if the peer port cannot be bound. */
   start(): Promise<void>;
@@ -56,7 +56,7 @@ export interface MetricsPusher {
 }
 
 export interface TracingLifecycle {
-  /** Loads the exporter, which would otherwise block requests later. Never rejects. */
+  /** Loads the exporter's code now, because loading it later would block requests. Never rejects. */
   start(): Promise<void>;
   /** Flushes within `graceMs`. Never rejects. */
   stop(graceMs: DurationMs): Promise<void>;
@@ -66,7 +66,9 @@ export interface ServiceDependencies {
   readonly events: EventsLifecycle;
   readonly rules: RuleSource;
   readonly store: CounterStore;
-  /** The record of request-supplied limits, which may hold a Redis connection. */
+  /**
+   * Remembers the limits that requests supplied in their descriptors. It may have its own Redis connection to close.
+   */
   readonly requestLimits: { close(): void };
   /** Null in a worker process. */
   readonly quota: QuotaLifecycle | null;
@@ -76,7 +78,10 @@ export interface ServiceDependencies {
   readonly reporter: MetricsPusher | null;
   /** Null if tracing is disabled. */
   readonly traces: TracingLifecycle | null;
-  /** Makes V8 compile the request path. If it fails, the first responses may be slow. */
+  /**
+   * Sends synthetic requests, so that V8 compiles the request path. If the warm-up fails, the first responses may be
+   * slow.
+   */
   readonly warmUp: () => Promise<void>;
   /** Null without TLS, and with the grpc-js listener. */
   readonly tlsReload: TlsReloader | null;
@@ -92,13 +97,13 @@ export interface ServiceDependencies {
 
 /** How long shutdown waits for the store and rule source to close. No request depends on them by then. */
 const CLOSE_MS_MAX = 2000;
-/** Long enough to report the final usage of leased shares and to elect a new leader. */
+/** How long shutdown waits to leave the quota group: enough to report the final usage and to elect a new leader. */
 const QUOTA_STOP_MS_MAX = 6000;
 /** How long a shutdown waits for a startup in progress. */
 const START_MS_MAX = 5000;
-/** Short, because the StatsD server is normally on the same network. */
+/** The deadline for the last StatsD flush. It is short, because the server is normally on the same network. */
 export const METRICS_FLUSH_MS_MAX = 1000;
-/** Must fit in the time between the drain and the forced exit. */
+/** The deadline for the last export of spans. It must fit between the end of the drain and the forced exit. */
 const TRACES_FLUSH_MS_MAX = 4000;
 
 export class Service {

@@ -17,7 +17,7 @@ import type { SideListener } from './service.ts';
 import { StartupGate } from './startup-gate.ts';
 import { listCertificateFiles } from './tls/certificate-files.ts';
 
-/** The minimum memory budget for incoming `/json` bodies: enough for 8 of the default maximum size. */
+/** The minimum memory budget for incoming `/json` bodies: 8 bodies of the default REQUEST_MESSAGE_BYTES_MAX. */
 const BODIES_BYTES_MIN = 8_388_608;
 
 export async function createHttpListeners(
@@ -106,8 +106,8 @@ async function createCertificateMonitor(
   { logger, telemetry }: Pick<ReplicaContext, 'logger' | 'telemetry'>,
 ): Promise<SideListener> {
   const files = listCertificateFiles(settings);
-  const code = files.length === 0 ? null : await import('./tls/certificate-monitor.ts');
-  const monitor = code && new code.CertificateMonitor(files, logger, wallNow);
+  const monitorModule = files.length === 0 ? null : await import('./tls/certificate-monitor.ts');
+  const monitor = monitorModule && new monitorModule.CertificateMonitor(files, logger, wallNow);
   registerCertificateMetrics(telemetry, monitor);
   return {
     listen: () => {

@@ -16,6 +16,7 @@ const UNAVAILABLE: HttpResult = {
 export class StartupGate {
   #isStarted = false;
 
+  /** Returns a view of `replica` that reports itself as unhealthy, and fails `/json`, until the service has started. */
   guard(replica: Replica): Replica {
     return {
       ...replica,

@@ -1,4 +1,7 @@
-/** Builds the usage lister for the configured store. The admin port loads this module for its first listing. */
+/**
+ * Builds the lister behind `weir usage`, which reports how much of a limit each customer has used. The admin port loads
+ * this module for its first listing.
+ */
 import { OperationError } from '../core/operation-error.ts';
 import type { MemoryCounterStore } from '../counters/memory/memory-counter-store.ts';
 import { wallNow } from '../runtime/clocks.ts';
@@ -22,7 +25,7 @@ export function createUsageLister(
     rules,
     overrides: overrides.active,
     keyPrefix,
-    // Workers require Redis, so without Redis this process has the counters.
+    // Without Redis there are no worker processes, so the counters are in the memory of this process.
     main:
       redis === null
         ? new MemorySource(memory as MemoryCounterStore, wallNow)

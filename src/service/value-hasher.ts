@@ -1,6 +1,6 @@
 /**
- * With VALUE_HASH_KEY_FILE, descriptor values are stored and displayed as HMACs. A known value still leads to its
- * counter, but a hash does not reveal the value.
+ * With VALUE_HASH_KEY_FILE, descriptor values are stored and displayed as HMACs. An operator who knows a value can
+ * still look up its counter, but a hash does not reveal the value.
  */
 import { createHmac } from 'node:crypto';
 import { readFileSync } from 'node:fs';

@@ -1,6 +1,6 @@
 /**
- * Sends a few hundred synthetic requests before the ports open, so that V8 compiles the request path. Without this,
- * responses in the first 100 ms under load take up to 50 ms, and Envoy's default timeout is 20 ms.
+ * Sends a few hundred synthetic requests before the ports open, so that V8 compiles the request path. Without a
+ * warm-up, responses in the first 100 ms under load take up to 50 ms, which exceeds Envoy's default timeout of 20 ms.
  *
  * The requests use loopback connections to a temporary listener, limiter and store, so they affect no circuit breaker,
  * log or metric, except process metrics. In Redis they only read counters and create none.
@@ -50,8 +50,8 @@ type WarmUpDependencies = Pick<LimiterOptions, 'overrides'> &
   Pick<StoreDependencies, 'hybridClock'>;
 
 /**
- * Records whether this process has warmed up with Redis (true) and without (false). A second service in the process
- * reuses the compiled code.
+ * The warm-ups that this process has run: `true` stands for one with Redis, and `false` for one without. A second
+ * service in the same process reuses the compiled code, so it skips the warm-up.
  */
 const completedWarmUps = new Set<boolean>();
 
@@ -62,7 +62,7 @@ export async function warmUpOnce(settings: Settings, deps: WarmUpDependencies): 
   await warmUp(settings, deps);
 }
 
-/** Rejects if loopback or a second Redis connection is unavailable. */
+/** Rejects if it cannot listen on loopback or open its own connection to Redis. */
 export async function warmUp(
   settings: Settings,
   deps: WarmUpDependencies,
@@ -95,8 +95,8 @@ export async function warmUp(
       overLimitCache: null,
       monotonicNow,
       ...buildLimiterOptions(settings, { ...storeDeps, events: { abuse: null } }),
-      // Keeps the warm-up from writing to Redis: a zero-hit check could otherwise leave a payment marker
-      // (payment-markers.ts).
+      // Keeps the warm-up from writing to Redis. With a shared prefix, a zero-hit check can store a flag there, which
+      // says that its rule receives costs after the response (see payment-markers.ts).
       sharedKeyPrefix: undefined,
     });
     const handler = createRateLimitHandler({
@@ -126,6 +126,7 @@ export async function warmUp(
     };
     const client = { host: HOST, port, path: SHOULD_RATE_LIMIT, ...calls };
     await Promise.all(Array.from({ length: CONNECTIONS }, () => sendWarmUpCalls(client)));
+    // Also warm up the code that sheds load.
     overload.begin();
     await sendFlood({ host: HOST, port }, SHOULD_RATE_LIMIT, messages[0] as Buffer);
     await server.drain(0);

@@ -21,6 +21,7 @@ const DOMAINS_LOGGED_MAX = 20;
 export interface XdsFeedDependencies {
   readonly telemetry: Telemetry;
   readonly logger: Logger;
+  /** HEALTHY_WITH_AT_LEAST_ONE_CONFIG_LOADED. */
   readonly needsDomain: boolean;
   /** Called when the control plane has responded or has no limits to send. */
   readonly onInitialized: () => void;

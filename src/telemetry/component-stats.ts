@@ -17,7 +17,7 @@ export class ComponentStats {
     string,
     { readonly kind: ComponentStatKind; readonly read: () => number }
   >();
-  /** In the supervisor, the sums reported by the workers. */
+  /** The sums that worker processes have reported. Empty except in their supervisor process. */
   readonly #remote = new Map<string, ComponentStat>();
 
   register(name: string, kind: ComponentStatKind, read: () => number): void {

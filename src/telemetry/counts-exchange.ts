@@ -1,13 +1,13 @@
 /**
- * Transfers metric counts from workers to the supervisor, and to the statsd reporter. Reports carry deltas, so totals
- * never decrease when a worker exits. A path is the dotted name of a rule's stats. Each path is sent once, and later
- * reports refer to it by index.
+ * Transfers metric counts from worker processes to their supervisor, and from a process to its statsd reporter. Reports
+ * carry deltas, so totals never decrease when a worker exits. A path is the dotted name of a rule's stats. Each path is
+ * sent once, and later reports refer to it by index.
  */
 import type { RuleStats, RuleTally } from '../core/counting/rule-stats.ts';
 import { RESPONSE_KINDS, type RpcMethodName } from '../rpc/rpc-observer.ts';
 import type { ComponentStat } from './component-stats.ts';
 import type { DurationHistogram } from './duration-histogram.ts';
-import { RULE_FIELDS as FIELDS, SERVICE_FIELDS } from './reference-stats.ts';
+import { RULE_FIELDS, SERVICE_FIELDS } from './reference-stats.ts';
 import type { NamedStats, RuleStatsRegistry, StatsPath } from './rule-stats-registry.ts';
 import type { ServiceCounts } from './service-counts.ts';
 
@@ -15,12 +15,16 @@ import type { ServiceCounts } from './service-counts.ts';
 const REPORT_PATHS_MAX = 2000;
 
 export interface CountsReport {
-  /** Ascending indexes of removed paths. Apply them first, because they shift the later indexes. */
+  /**
+   * Ascending indexes of removed paths. Remove these paths first: the other indexes in the report assume that they are
+   * gone.
+   */
   readonly removed: readonly number[];
   /** New paths, appended to those of earlier reports. */
   readonly paths: readonly StatsPath[];
   /** For each changed path, its index followed by the deltas of its RULE_FIELDS. */
   readonly added: readonly number[];
+  /** Deltas of the number of descriptors for each unknown domain. */
   readonly notFound: readonly (readonly [domain: string, added: number])[];
   /** Deltas of the service-wide counters, in SERVICE_FIELDS order. */
   readonly service: readonly number[];
@@ -29,11 +33,15 @@ export interface CountsReport {
   readonly paymentsOverLimit: number;
   /** `/json` latency, as the delta of two `DurationHistogram` snapshots. */
   readonly jsonTimes: readonly number[];
+  /** gRPC latencies by method, in the same form as `jsonTimes`. */
   readonly times: readonly (readonly [method: RpcMethodName, added: readonly number[]])[];
   /** Redis call latencies, by pool. */
   readonly commandTimes: readonly (readonly [pool: string, added: readonly number[]])[];
   readonly components: readonly ComponentReport[];
-  /** Per-limit hit and rejection totals. Only filled in reports from a worker to the supervisor. */
+  /**
+   * The tallies (hit and rejection totals) of the limits that changed. Only filled in reports from a worker to the
+   * supervisor.
+   */
   readonly tallies: readonly TallyReport[];
 }
 
@@ -68,13 +76,13 @@ export interface ProcessCounts {
   readonly service: ServiceCounts;
 }
 
-/** A source of count deltas. A consumer must keep the same reporter for its lifetime. */
+/** Produces the reports for one consumer. Each report builds on the previous ones, so a reporter cannot be replaced. */
 export class CountsReporter {
   readonly #registry: RuleStatsRegistry;
   readonly #service: ServiceCounts;
   /** The registry's list of paths at the last report. The registry replaces the list when it removes paths. */
   #namedStats: readonly NamedStats[];
-  /** The last reported FIELDS of every path, flattened. */
+  /** The last reported RULE_FIELDS of every path, one path after another. */
   #reported: number[] = [];
   /** The last reported TALLY_FIELDS. Null if tallies are not reported. */
   readonly #reportedTallies: WeakMap<RuleTally, number[]> | null;
@@ -111,7 +119,7 @@ export class CountsReporter {
     const reported: number[] = [];
     for (
       let pathIndex = 0, currentIndex = 0;
-      pathIndex * FIELDS.length < this.#reported.length;
+      pathIndex * RULE_FIELDS.length < this.#reported.length;
       pathIndex += 1
     ) {
       if (before[pathIndex] !== named[currentIndex]) {
@@ -119,8 +127,8 @@ export class CountsReporter {
         continue;
       }
       currentIndex += 1;
-      const first = pathIndex * FIELDS.length;
-      for (let index = first; index < first + FIELDS.length; index += 1)
+      const first = pathIndex * RULE_FIELDS.length;
+      for (let index = first; index < first + RULE_FIELDS.length; index += 1)
         reported.push(this.#reported[index] as number);
     }
     this.#reported = reported;
@@ -137,15 +145,15 @@ export class CountsReporter {
       .slice(from, to)
       .entries()) {
       const pathIndex = from + index;
-      const first = pathIndex * FIELDS.length;
+      const first = pathIndex * RULE_FIELDS.length;
       if (reported.length === first) {
         paths.push(statsPath);
-        for (const _ of FIELDS) reported.push(0);
+        for (const _ of RULE_FIELDS) reported.push(0);
       }
       for (const tally of tallies) this.#takeTally(pathIndex, tally, changed);
-      if (!FIELDS.some((field, offset) => stats[field] !== reported[first + offset])) continue;
+      if (!RULE_FIELDS.some((field, offset) => stats[field] !== reported[first + offset])) continue;
       added.push(pathIndex);
-      for (const [offset, field] of FIELDS.entries()) {
+      for (const [offset, field] of RULE_FIELDS.entries()) {
         added.push(stats[field] - (reported[first + offset] as number));
         reported[first + offset] = stats[field];
       }
@@ -247,13 +255,13 @@ export class CountsReceiver {
     this.#namedStats = named;
     this.#paths = removeIndexes(this.#paths, report.removed);
     for (const path of paths) this.#paths.push(path);
-    for (let index = 0; index < added.length; index += 1 + FIELDS.length) {
+    for (let index = 0; index < added.length; index += 1 + RULE_FIELDS.length) {
       const pathIndex = added[index] as number;
       const stats =
         this.#statsCache[pathIndex] ??
         this.#registry.findReportedStats(this.#paths[pathIndex] as StatsPath);
       this.#statsCache[pathIndex] = stats;
-      for (const [offset, field] of FIELDS.entries()) {
+      for (const [offset, field] of RULE_FIELDS.entries()) {
         stats[field] += added[index + 1 + offset] as number;
       }
     }

@@ -1,7 +1,7 @@
 /**
  * A fixed-bucket histogram that is fast enough for the request path and does not allocate. The bounds include
- * envoyproxy/ratelimit's defaults (5 ms to 10 s), so existing `le` queries keep working. They add sub-millisecond
- * buckets and Envoy's default timeout of 20 ms.
+ * envoyproxy/ratelimit's defaults (5 ms to 10 s), so existing `le` queries keep working. Weir adds bounds below 5 ms,
+ * and one at Envoy's default timeout of 20 ms.
  */
 import type { DurationMs } from '../core/time.ts';
 
@@ -32,7 +32,7 @@ export class DurationHistogram {
   readonly #millisecondBuckets: Float64Array | null;
   #sumMs = 0;
 
-  /** `withPerMsCounts` is for sinks that need individual durations, such as statsd. It requires the default bounds. */
+  /** `withMillisecondBuckets` is for statsd, which needs individual durations. It requires the default bounds. */
   constructor(withMillisecondBuckets = false, boundsMs = BUCKET_BOUNDS_MS) {
     this.boundsMs = boundsMs;
     this.#counts = new Float64Array(boundsMs.length + 1);

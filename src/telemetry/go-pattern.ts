@@ -1,6 +1,6 @@
 /**
- * Compiles regular expressions in Go syntax, which differs from JavaScript's. They run on names that contain
- * caller-supplied values, so they use RE2, which matches in linear time.
+ * Compiles regular expressions in Go syntax, which differs from JavaScript's. The patterns run on stat names that
+ * contain caller-supplied values. RE2 matches in linear time, so no value can block the event loop.
  */
 import { createRequire } from 'node:module';
 import type * as Engine from 're2js';

@@ -31,6 +31,7 @@ const LEVEL_TEXT: Readonly<Record<LogLevelName, string>> = {
 
 /** Built-in fields, which a message's fields must not overwrite. */
 const RESERVED = new Set(['@timestamp', '@message', 'time', 'msg', 'level']);
+/** Matches a value that needs no quotes in a text line. */
 const PLAIN = /^[\w.:/@+*-]+$/;
 /** Valid in JSON but unsafe to display: C1 controls, line separators and bidirectional marks. */
 const INVISIBLE = /[\u007f-\u009f\u200b-\u200f\u2028-\u202e\u2066-\u2069\ufeff]/g;

@@ -83,7 +83,7 @@ export class Logger {
     this.#write(level, message, fields);
   }
 
-  /** Logs suppression counts that have not been reported yet. Call at shutdown. */
+  /** Logs how many repeats of each message were suppressed since it was last written. Call at shutdown. */
   flush(): void {
     for (const [message, suppressed] of this.#repeats.takeUnreported()) {
       this.#write('INFO', 'suppressed repeated messages', { message, suppressed });

@@ -1,6 +1,6 @@
 /**
  * Exports event loop delay under prom-client's metric names. prom-client's monitor always wakes the process 100 times
- * per second. This one drops to 5 times per second after a minute without requests.
+ * per second. The monitor in this file slows to 5 times per second after a minute without requests.
  */
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { Gauge, type Registry } from 'prom-client';
@@ -11,7 +11,10 @@ const BUSY_INTERVAL_MS = 10;
 const IDLE_INTERVAL_MS = 200;
 /** How often to check for new requests. */
 const POLL_INTERVAL_MS = 1000;
-/** Longer than a scrape interval, so that the last samples of a busy period are scraped before they are discarded. */
+/**
+ * After this many polls without a request, sampling slows down, which discards the samples so far. The wait is longer
+ * than a scrape interval, so that Prometheus sees the last samples of a busy period.
+ */
 const IDLE_AFTER_POLLS = 60;
 const NS_PER_MS = 1e6;
 const NS_PER_SECOND = 1e9;

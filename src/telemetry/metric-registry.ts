@@ -47,7 +47,7 @@ export function byLabel<L extends string>(
 /** prom-client's event loop monitor cannot be disabled, so it gets this sampling interval of 24 days. */
 const NEVER_MS = 2 ** 31 - 1;
 
-/** Per metric. Further label sets are summed as `other`. */
+/** The maximum number of label sets per metric. Further label sets are summed as `other`. */
 const LABEL_SETS_MAX = 1000;
 
 const START_TIME = 'process_start_time_seconds';
@@ -148,7 +148,7 @@ function toHistogramSamples(name: string, { labels, times }: LabeledHistogram<st
   ];
 }
 
-/** Some label values, such as domains, come from callers. */
+/** Replaces terminal control characters, because some label values, such as domains, come from callers. */
 function sanitizeLabels(
   labels: Readonly<Record<string, string>>,
 ): Readonly<Record<string, string>> {

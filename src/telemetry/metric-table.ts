@@ -152,11 +152,11 @@ export const WEIR_METRICS = [
     help: '1 while customer limits or overrides differ from those in Redis (out_of_sync), are known to be incomplete (lost), or have no usable snapshot (snapshot), otherwise 0.',
   }),
   counter('weir_degraded_charges_total', ['mode', 'reason'], {
-    help: 'Charges decided by a failure mode, by mode and reason.',
+    help: 'Charges that a failure mode decided instead of the store. The labels give the mode and the reason.',
   }),
   gauge('weir_breaker_closed', ['redis', 'node', 'class'], {
     workerAggregation: 'min',
-    help: '1 while the circuit breaker is closed and Weir calls Redis normally, otherwise 0. node is cluster for a Redis Cluster as a whole.',
+    help: '1 while the circuit breaker is closed and Weir calls Redis normally, otherwise 0. The breaker for a whole Redis Cluster has node=cluster.',
   }),
   counter('weir_breaker_openings_total', ['redis', 'node', 'class'], {
     help: 'Times that a Redis circuit breaker opened.',
@@ -210,7 +210,7 @@ export const WEIR_METRICS = [
     help: 'Rule paths that have their own rate limit stats; see METRICS_SERIES_MAX.',
   }),
   counter('weir_metrics_other_total', ['cause'], {
-    help: 'Times that a caller-supplied domain or rule path was counted under the label value other, by the cardinality cap that was reached.',
+    help: 'Times that a caller-supplied domain or rule path was counted under the label value `other`. The cause label names the cardinality cap that was reached.',
   }),
   counter('weir_log_messages_suppressed_total', [], {
     help: 'Log messages suppressed because they repeated too often.',

@@ -56,7 +56,7 @@ export function withLabels(labels: string, extra: string): string {
   return `{${[labels.slice(1, -1), ...others.map(([label]) => label)].join()}}`;
 }
 
-/** A chunk ends after the metric that reaches this many lines, about 0.3 ms of work. */
+/** Whole metrics are added to a chunk until it has at least this many lines, which is about 0.3 ms of work. */
 const LINES_PER_TURN = 100;
 
 /** Renders a registry, with an event loop turn between chunks. */

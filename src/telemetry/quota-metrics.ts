@@ -1,4 +1,7 @@
-/** The rows of metric-table.ts for global quotas. */
+/**
+ * The rows of metric-table.ts for global quotas. The replicas divide each `quota: leased` limit into shares. Voters are
+ * the Raft members among them, and the ledger is the voters' replicated record of all shares.
+ */
 import { counter, gauge } from './metric-row.ts';
 
 export const QUOTA_METRICS = [
@@ -68,7 +71,7 @@ export const QUOTA_METRICS = [
     help: 'Hits on leased limits allowed by a failure mode: paid (reported to the leader), lost (the window ended first).',
   }),
   gauge('weir_quota_promoted_keys', [], {
-    help: 'Hot counters that are currently prepaid.',
+    help: 'Hot counters for which this process currently charges Redis in advance; see QUOTA_PROMOTE_RATE.',
   }),
   counter('weir_quota_prepaid_hits_total', ['outcome'], {
     help: 'Hits prepaid in Redis, and the parts of them that were spent, given_back (refunded) or lost (the window ended or the call timed out).',

@@ -1,4 +1,4 @@
-/** The metrics of envoyproxy/ratelimit that Weir also exports on `/metrics`. */
+/** The metrics of envoyproxy/ratelimit (the reference implementation) that Weir also exports on `/metrics`. */
 
 import { COMPONENT_METRICS } from './component-metrics.ts';
 import { counter, histogram } from './metric-row.ts';

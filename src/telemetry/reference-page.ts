@@ -1,7 +1,7 @@
 /**
- * Renders the metrics of envoyproxy/ratelimit for `/metrics`. A mapping (the default one, or PROMETHEUS_MAPPER_YAML)
- * turns their dotted stat names into Prometheus names and labels. Counters at 0 are omitted, as in
- * envoyproxy/ratelimit.
+ * Renders the metrics of envoyproxy/ratelimit (the reference implementation) for `/metrics`. A mapping (the default
+ * one, or PROMETHEUS_MAPPER_YAML) turns their dotted stat names into Prometheus names and labels. Counters at 0 are
+ * omitted, as in envoyproxy/ratelimit.
  *
  * Rendering yields to the event loop, because 100,000 series would otherwise stall requests. Lines are joined rather
  * than concatenated, because V8's concatenated (rope) strings are expensive to garbage collect.
@@ -23,9 +23,9 @@ import type { NamedStats, RuleStatsRegistry } from './rule-stats-registry.ts';
 import type { ServiceCounts } from './service-counts.ts';
 import { toMetricName } from './stat-name.ts';
 
-/** About 2 ms of work. */
+/** How many series are rendered per event loop turn: about 2 ms of work. */
 const SERIES_PER_TURN = 2000;
-/** Lower, because each series may need a lookup in the mapping file. */
+/** Replaces SERIES_PER_TURN when a mapping file is used, because each series may then need a lookup in the mapping. */
 const MAPPED_SERIES_PER_TURN = 500;
 const HELP = new Map<string, string>(REFERENCE_METRICS.map(({ name, help }) => [name, help]));
 
@@ -70,7 +70,7 @@ function createDefaultMapping(responseTimeAsMs: boolean): Mapping {
 }
 
 /**
- * The samples of one metric; `labels` and `sum` are the first. Stats with the same labels are summed, as in
+ * The samples of one metric. `labels` and `sum` describe the first sample. Stats with the same labels are summed, as in
  * envoyproxy/ratelimit.
  */
 interface Family {
@@ -95,8 +95,8 @@ export class ReferencePage {
   readonly #mapping: Mapping;
   readonly #hasMappingFile: boolean;
   /**
-   * Caches each rule's Prometheus names and labels in RULE_FIELDS order, because a regex match takes microseconds.
-   * Bounded by the registry.
+   * Caches each rule's Prometheus names and labels in RULE_FIELDS order, because a regex match takes microseconds. An
+   * entry is released when the registry removes its rule.
    */
   readonly #targets = new WeakMap<NamedStats, (MetricTarget | null | undefined)[]>();
 

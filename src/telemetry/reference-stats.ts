@@ -1,6 +1,6 @@
 /**
- * The dotted stat names of envoyproxy/ratelimit. /stats and statsd use them as they are, and a mapping translates them
- * for Prometheus.
+ * The dotted stat names of envoyproxy/ratelimit (the reference implementation). `/stats` and statsd use them unchanged,
+ * and a mapping translates them for Prometheus.
  */
 import type { RuleStats } from '../core/counting/rule-stats.ts';
 import type { ComponentStat } from './component-stats.ts';

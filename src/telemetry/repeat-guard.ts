@@ -1,9 +1,9 @@
 /** Throttles repeats of each log message. The next line that is written reports how many were suppressed. */
 import type { WallMs } from '../core/time.ts';
 
-/** Per message. Enough to show a burst without filling a disk. */
+/** How often one message can be written per second: enough to show a burst without filling a disk. */
 export const MESSAGES_PER_SECOND_MAX = 10;
-/** Rarely reached, because messages are constants. */
+/** How many different messages are tracked. Messages are constants, so this cap is rarely reached. */
 const DISTINCT_MESSAGES_MAX = 256;
 const WINDOW_MS = 1000;
 /** Messages beyond DISTINCT_MESSAGES_MAX share one allowance. */
@@ -59,7 +59,7 @@ export class RepeatGuard {
     return window;
   }
 
-  /** Keeps the windows whose suppressed messages have not been reported yet. */
+  /** Removes expired windows, except those with a count of suppressed messages that has not been logged yet. */
   #evictIdle(now: WallMs): void {
     for (const [message, window] of this.#windows) {
       if (now - window.startMs >= WINDOW_MS && window.suppressed === 0)

@@ -1,6 +1,6 @@
 /**
- * Renders the response metrics for `/metrics`. Every label set is exported as 0 from the start, so that Prometheus sees
- * the first failure as an increase.
+ * Renders the response metrics for `/metrics`. Every label set is exported from the start, even while it is 0, so that
+ * Prometheus sees the first failure as an increase.
  */
 import { RESPONSE_KINDS } from '../rpc/rpc-observer.ts';
 import { DurationHistogram } from './duration-histogram.ts';

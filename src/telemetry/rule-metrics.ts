@@ -3,10 +3,10 @@ import { counter, gauge } from './metric-row.ts';
 
 export const RULE_METRICS = [
   counter('weir_rule_hits_total', ['domain', 'rule', 'limit', 'outcome'], {
-    help: 'Hits per limit, by outcome: within, over, shadowed (over the limit, but allowed by shadow mode). rule is the path that `/rlconfig` shows. Beyond METRICS_RULES_MAX limits, those with rejections take priority.',
+    help: 'Hits per limit, by outcome: within, over, shadowed (over the limit, but allowed by shadow mode). The rule label is the path that `/rlconfig` shows. Beyond METRICS_RULES_MAX limits, those with rejections take priority.',
   }),
   counter('weir_rule_rejections_total', ['domain', 'rule', 'limit', 'outcome'], {
-    help: 'Requests that each limit rejected, regardless of their cost. outcome: rejected, or shadowed (would be rejected without shadow mode). A request that exceeds several limits counts for each. Payments are excluded.',
+    help: 'Requests that each limit rejected, regardless of their cost. outcome: rejected, or shadowed (would be rejected without shadow mode). A request that exceeds several limits counts for each. Costs reported after a request has finished are excluded.',
   }),
   counter('weir_rule_blocks_total', ['domain', 'rule', 'limit'], {
     help: 'Blocks that a limit with `block_for` has started, including those in shadow mode.',
@@ -22,7 +22,7 @@ export const RULE_METRICS = [
     help: 'Rejected hits of the most frequently rejected keys, such as remote_address=198.51.100.1. A key stays listed for 10 minutes. Requires METRICS_LIMITED_KEYS_MAX.',
   }),
   counter('weir_limited_key_rejections_total', ['rule', 'key'], {
-    help: 'Rejected requests of the keys in `weir_limited_key_hits_total`, regardless of their cost. Payments are excluded. Requires METRICS_LIMITED_KEYS_MAX.',
+    help: 'Rejected requests of the keys in `weir_limited_key_hits_total`, regardless of their cost. Costs reported after a request has finished are excluded. Requires METRICS_LIMITED_KEYS_MAX.',
   }),
   gauge('weir_metrics_rules_left_out', [], {
     workerAggregation: 'max',

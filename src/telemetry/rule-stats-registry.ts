@@ -1,10 +1,11 @@
 /**
  * Holds the stats of every rule, by domain and stats path (the rule's dotted name in /stats). Requests increment the
  * stats objects in place. Most rules refer to their stats object directly; request-supplied limits and
- * `detailed_metric` need two Map lookups.
+ * `detailed_metric` rules look theirs up by domain and path for each request.
  *
- * Unknown domains, request-supplied limits and `detailed_metric` values come from callers, so their number and length
- * are capped. The excess is counted under `other`. Caller-supplied paths are never removed.
+ * Callers choose the names of unknown domains, the paths of request-supplied limits and the values in `detailed_metric`
+ * paths, so the number and length of those names are capped. The excess is counted under `other`. Caller-supplied paths
+ * are never removed.
  *
  * Paths from limits files are not capped. They are removed once two consecutive rule sets lack them. A rule that is
  * missing for one edit therefore keeps its counts, and edits do not leak memory.
@@ -14,10 +15,10 @@ import type { RuleSet } from '../core/rules/rule-set.ts';
 import { yieldToEventLoop } from './page-text.ts';
 import { formatLabels, sanitizeStatName } from './stat-name.ts';
 
-/** The overflow domain and path. A real domain or path with this name shares its stats. */
+/** The domain and path under which names beyond a cap are counted. A real domain or path `other` shares those stats. */
 export const OTHER = 'other';
 
-/** In UTF-16 code units. A request may carry megabytes of values. */
+/** The maximum length of a caller-supplied path or domain, in UTF-16 code units. Requests can carry megabytes. */
 const PATH_LENGTH_MAX = 1024;
 
 export interface SeriesBounds {
@@ -57,12 +58,12 @@ export interface NamedStats {
   tallies: readonly RuleTally[];
   readonly labels: string;
   /** The number (`#generation`) of the last rule set that contained the path. */
-  lastCompilation: number;
+  lastGeneration: number;
 }
 
 const NO_TALLIES: readonly RuleTally[] = [];
 
-/** About 0.5 ms of sweeping after a load. */
+/** How many rules or paths `prune` visits per event loop turn: about 0.5 ms of work. */
 const ITEMS_PER_TURN = 1000;
 
 export class RuleStatsRegistry {
@@ -94,14 +95,14 @@ export class RuleStatsRegistry {
   }
 
   /**
-   * The stats of all paths. Append-only, so that a scrape can iterate over the list across event loop turns. A removal
-   * replaces the list and preserves the order.
+   * The stats of all paths. A list only ever grows, so that a scrape can iterate over it across event loop turns. To
+   * remove paths, the registry builds a new list in the same order.
    */
   get named(): readonly NamedStats[] {
     return this.#lists.named;
   }
 
-  /** The same stats, grouped by labels. */
+  /** The stats of all paths, grouped by their Prometheus labels. */
   get labeled(): readonly LabeledStats[] {
     return this.#lists.labeled;
   }
@@ -117,14 +118,14 @@ export class RuleStatsRegistry {
     const known = entry.tallies.find((tally) => tally.limit === limit);
     const tally = known ?? createTally(limit);
     if (known === undefined) entry.tallies = [...entry.tallies, tally];
-    tally.lastCompilation = this.#generation;
+    tally.lastGeneration = this.#generation;
     return tally;
   }
 
   #findLimitsFileEntry(domain: string, path: string): NamedStats {
     const known = this.#domains.get(domain)?.get(path);
     const entry = known ?? this.#addEntry({ domain, path, isCallerSupplied: false });
-    entry.lastCompilation = this.#generation;
+    entry.lastGeneration = this.#generation;
     return entry;
   }
 
@@ -202,7 +203,7 @@ export class RuleStatsRegistry {
       stats,
       tallies: NO_TALLIES,
       labels,
-      lastCompilation: this.#generation,
+      lastGeneration: this.#generation,
     };
     this.#byStats.set(stats, entry);
     members.push(stats);
@@ -228,13 +229,14 @@ export class RuleStatsRegistry {
     return this.#sweeping;
   }
 
+  /** Sets `lastGeneration` on every path and limit in the rule set, so that the sweep keeps them. */
   async #mark({ domains }: RuleSet, generation: number): Promise<void> {
     let visited = 0;
     for (const { rules } of domains.values()) {
       for (const { stats, tally } of rules) {
         const entry = this.#byStats.get(stats);
-        if (entry !== undefined) entry.lastCompilation = generation;
-        if (tally !== null) tally.lastCompilation = generation;
+        if (entry !== undefined) entry.lastGeneration = generation;
+        if (tally !== null) tally.lastGeneration = generation;
         visited += 1;
         if (visited % ITEMS_PER_TURN === 0) await yieldToEventLoop();
       }
@@ -251,7 +253,7 @@ export class RuleStatsRegistry {
     // Paths added during the sweep are appended, so the loop reaches them.
     for (let index = 0; index < named.length; index += 1) {
       const entry = named[index] as NamedStats;
-      if (entry.statsPath.isCallerSupplied || entry.lastCompilation >= oldest)
+      if (entry.statsPath.isCallerSupplied || entry.lastGeneration >= oldest)
         retainEntry(kept, entry, oldest);
       else this.#drop(entry.statsPath);
       if (index % ITEMS_PER_TURN === ITEMS_PER_TURN - 1) await yieldToEventLoop();
@@ -286,8 +288,8 @@ function findLabelGroup({ labeled, byLabels }: Lists, labels: string): LabeledSt
 }
 
 function retainEntry(lists: Lists, entry: NamedStats, oldest: number): void {
-  if (entry.tallies.some(({ lastCompilation }) => lastCompilation < oldest)) {
-    entry.tallies = entry.tallies.filter(({ lastCompilation }) => lastCompilation >= oldest);
+  if (entry.tallies.some(({ lastGeneration }) => lastGeneration < oldest)) {
+    entry.tallies = entry.tallies.filter(({ lastGeneration }) => lastGeneration >= oldest);
   }
   findLabelGroup(lists, entry.labels).members.push(entry.stats);
   lists.named.push(entry);
@@ -317,6 +319,6 @@ function createTally(limit: string): RuleTally {
     blocks: 0,
     peakUtilization: 0,
     previousPeakUtilization: 0,
-    lastCompilation: 0,
+    lastGeneration: 0,
   };
 }

@@ -4,7 +4,6 @@ import type { ResponseKind, RpcMethodName } from '../rpc/rpc-observer.ts';
 import { ComponentStats } from './component-stats.ts';
 import { DurationHistogram } from './duration-histogram.ts';
 
-/** Callers must bound the number of domains that they count, because DomainCounts does not. */
 export interface DomainCount {
   readonly domain: string;
   count: number;
@@ -42,7 +41,7 @@ export class ServiceCounts {
   readonly components = new ComponentStats();
   readonly #withMillisecondBuckets: boolean;
 
-  /** With `withPerMsCounts`, the histograms also count calls for each whole millisecond of latency, for statsd. */
+  /** With `withMillisecondBuckets`, the histograms also count calls per whole millisecond of latency, for statsd. */
   constructor(withMillisecondBuckets = false) {
     this.#withMillisecondBuckets = withMillisecondBuckets;
     this.responseTimes = {
@@ -64,6 +63,7 @@ function createResponseCounts(): Record<ResponseKind, number> {
   return { ok: 0, over_limit: 0, shadowed: 0, store_error: 0, internal_error: 0, refused: 0 };
 }
 
+/** A count per domain. This class has no cap, so its users must limit the number of domains. */
 export class DomainCounts {
   readonly #counts = new Map<string, DomainCount>();
 

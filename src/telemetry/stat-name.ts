@@ -1,7 +1,7 @@
 /**
  * Converts dotted stat names to Prometheus names and labels, following the default mapping of envoyproxy/ratelimit. The
- * first three segments of `<domain>.<path>` become domain, key1 and key2, and the rest is dropped. A domain that
- * contains dots therefore shifts the keys.
+ * first three segments of `<domain>.<path>` become domain, key1 and key2, and the rest is dropped. If a domain contains
+ * dots, its later segments therefore end up in key1 and key2.
  */
 
 const STATSD_SYNTAX = /[:|]/g;
@@ -37,14 +37,14 @@ export function formatLabels(statName: string): string {
 }
 
 /**
- * Replaces invalid characters and prefixes a leading digit. The second replacement also makes V8 flatten the string,
- * whose fragments would otherwise take five times the memory.
+ * Replaces invalid characters with `_`, and puts `_` before a leading digit. The second replacement also makes V8 copy
+ * the string into one piece. As a chain of fragments, the string would take 5× the memory.
  */
 export function toMetricName(name: string): string {
   return name.replaceAll(NOT_IN_METRIC_NAMES, '_').replace(/^(?=\d)/, '_');
 }
 
-/** Replaces terminal controls with underscores, for values that prom-client escapes. */
+/** Replaces terminal control characters with underscores. Does not escape the value, because prom-client does that. */
 export function toPrintableValue(text: string): string {
   return text.replaceAll(TERMINAL_CONTROLS, '_');
 }

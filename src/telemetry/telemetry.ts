@@ -31,8 +31,8 @@ import { escapeLabelValue } from './stat-name.ts';
 export const PAGE_CONTENT_TYPE = 'text/plain; version=0.0.4; charset=utf-8';
 
 /**
- * How many domains weir_unmatched_descriptors_total exports as 0. The rest of the metric's series cap is left for
- * nonzero counts.
+ * The maximum number of domains for which weir_unmatched_descriptors_total exports a 0. A metric can have 1,000 series,
+ * and the rest are left for nonzero counts.
  */
 const ZERO_FILLED_DOMAINS_MAX = 500;
 
@@ -45,7 +45,7 @@ export interface TelemetryOptions {
   /** Adds `process_*` and `nodejs_*`, which continuously monitor the event loop and garbage collection. */
   readonly withProcessMetrics: boolean;
   /** Also counts durations per millisecond, for statsd. */
-  readonly withPerMsCounts?: boolean;
+  readonly withMillisecondBuckets?: boolean;
   /** Labels added to every metric. */
   readonly tags?: Readonly<Record<string, string>>;
   /** Renames the metrics of envoyproxy/ratelimit. Null selects the default mapping. */
@@ -85,7 +85,7 @@ export class Telemetry implements Observer, RpcObserver {
 
   constructor(options: TelemetryOptions) {
     this.#ruleStats = new RuleStatsRegistry(options.bounds);
-    this.#service = new ServiceCounts(options.withPerMsCounts);
+    this.#service = new ServiceCounts(options.withMillisecondBuckets);
     this.#logger = options.logger;
     const { tags = {} } = options;
     this.#tags = Object.entries(tags)
@@ -186,7 +186,7 @@ export class Telemetry implements Observer, RpcObserver {
     this.#logger.error('internal error while handling a request', { error: formatError(error) });
   }
 
-  /** The total requests, and how many of them the store failed to serve. */
+  /** The number of requests since startup, and how many of them the counter store failed to serve. */
   get requestTotals(): { readonly requests: number; readonly failures: number } {
     const { responseTimes, storeFailures } = this.#service;
     const failures = Object.values(storeFailures).reduce((sum, count) => sum + count, 0);
@@ -224,7 +224,7 @@ export class Telemetry implements Observer, RpcObserver {
     this.#service.components.register(name, kind, read);
   }
 
-  /** Counts this process only. */
+  /** The ShouldRateLimit calls in flight in this process, without those of other workers. */
   get requestsInFlight(): number {
     return this.#service.startedCalls - this.#service.responseTimes.ShouldRateLimit.count;
   }

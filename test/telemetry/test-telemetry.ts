@@ -21,7 +21,7 @@ export function createTestTelemetry(
   options: {
     bounds?: Partial<SeriesBounds>;
     responseTimeAsMs?: boolean;
-    withPerMsCounts?: boolean;
+    withMillisecondBuckets?: boolean;
     tags?: Record<string, string>;
     mapping?: Mapping;
   } = {},
@@ -39,7 +39,7 @@ export function createTestTelemetry(
     logger,
     version: '1.2.3',
     withProcessMetrics: false,
-    withPerMsCounts: options.withPerMsCounts ?? false,
+    withMillisecondBuckets: options.withMillisecondBuckets ?? false,
     tags: options.tags ?? {},
     mapping: options.mapping ?? null,
   });

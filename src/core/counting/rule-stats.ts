@@ -43,7 +43,7 @@ export class RuleTally {
   /**
    * The generation of the last rule set that included this limit. The tally is dropped once that rule set is outdated.
    */
-  lastCompilation = 0;
+  lastGeneration = 0;
 
   constructor(limit: string) {
     this.limit = limit;

@@ -10,7 +10,7 @@ import type { Telemetry } from '../../telemetry/telemetry.ts';
 
 /** Rules beyond this number share one metric series, with `other` in both labels. */
 const SERIES_MAX = 200;
-/** A single dropped cost is an ordinary rejection. */
+/** An occasional dropped cost is an ordinary rejection, so the hint is logged only after this many. */
 const DROPS_PER_HINT_MIN = 10;
 const HINT_INTERVAL_MS: DurationMs = 3_600_000;
 

@@ -16,8 +16,8 @@ const MESSAGES = {
 } as const;
 
 /**
- * Logs an outage when it starts, then at growing intervals. The recovery is a warning too, so that operators who saw
- * the outage also see its end.
+ * Logs an outage when it starts, then at growing intervals. The recovery is logged as a warning too, so that any
+ * LOG_LEVEL that shows the outage also shows its end.
  */
 export function createRedisLog(logger: Logger, isPerSecond = false): (event: RedisEvent) => void {
   return (event) => {

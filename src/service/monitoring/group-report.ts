@@ -1,6 +1,7 @@
 /**
  * Turns events of the quota group (the replicas that share leased limits through Raft) into log lines and audit events.
- * A voter reports a split, meaning a network partition, when it can no longer reach a majority.
+ * A voter (a Raft member) reports a split, meaning a network partition, when it can no longer reach a majority of the
+ * voters.
  */
 import { type Audit, NO_AUDIT } from '../../core/events/event.ts';
 import type { GroupEvent } from '../../peers/group/group-options.ts';
@@ -24,7 +25,7 @@ const LEASELESS_MESSAGES = {
     'this replica has no leases: no quota leader is responding; leased limits use their failure modes',
 } as const;
 
-/** Port scans and TCP health checks end their handshakes this way. They are counted but not logged. */
+/** Port scans and TCP health checks abort the TLS handshake with these errors, which are counted but not logged. */
 const DISCONNECT_ERROR_PATTERN = /ECONNRESET|EPIPE/;
 
 export interface GroupReporterOptions {
@@ -33,13 +34,13 @@ export interface GroupReporterOptions {
   readonly nodeId: string;
   /** The total number of voters. 0 means a standalone replica, whose elections are not reported. */
   readonly voters: number;
-  /** Non-voters have no peer connections to lose. */
+  /** Whether this replica is a voter. Only voters stay connected to the other voters, so only they report splits. */
   readonly isVoter: boolean;
 }
 
 export class GroupReporter {
   readonly #options: GroupReporterOptions;
-  /** Does nothing on a standalone replica. Voter failures are always audited, through `options.audit`. */
+  /** Records nothing on a standalone replica. Voter failures are audited there too, so they use `options.audit`. */
   readonly #audit: Audit;
   readonly #rejectionThrottle = new BoundedLogThrottle();
   readonly #connected = new Set<string>();
@@ -122,8 +123,8 @@ export class GroupReporter {
   }
 
   /**
-   * Only `leader-elected` sets the event's `term`. The event stream drops events whose `term` is outdated, which could
-   * apply to `leader-lost`.
+   * The event stream drops an event whose top-level `term` is older than the latest leader's. The term of `leader-lost`
+   * may already be that old, so that event carries its term in `details` instead.
    */
   #reportRole({ role, term, leader }: EventOfKind<'role-changed'>): void {
     const { logger, nodeId, voters } = this.#options;

@@ -1,4 +1,7 @@
-/** Metrics for leased limits and prepaid counters. */
+/**
+ * Metrics for the two stores that decide without calling Redis: the leased store, which spends this replica's share of
+ * a `quota: leased` limit, and the prepaid store, which spends hits that it charged to a hot counter in advance.
+ */
 
 import { FAILURE_MODES } from '../../core/verdict/failure-mode.ts';
 import type { LeasedCounterStore } from '../../counters/leased/leased-counter-store.ts';

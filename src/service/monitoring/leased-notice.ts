@@ -1,6 +1,6 @@
 /**
- * Warns when leased limits are loaded but the settings keep replicas from sharing them. The warning repeats only if all
- * leased limits are removed and some are added again.
+ * Warns when the limits files use `quota: leased`, but the settings keep the replicas from dividing those limits
+ * correctly among themselves. The warning repeats only if all leased limits are removed and some are added again.
  */
 import type { RuleSet } from '../../core/rules/rule-set.ts';
 import type { Settings } from '../../settings/settings.ts';

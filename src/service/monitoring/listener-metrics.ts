@@ -1,4 +1,4 @@
-/** Metrics for the gRPC and HTTP ports and their certificates. The grpc-js listener provides none. */
+/** Metrics for the gRPC and HTTP ports and their certificates. The grpc-js listener provides no gRPC metrics. */
 
 import type { BodyMemory } from '../../http/body-memory.ts';
 import type { ConnectionLimiter } from '../../http/connection-limiter.ts';

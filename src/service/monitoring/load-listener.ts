@@ -9,7 +9,7 @@ import type { Logger } from '../../telemetry/logger.ts';
 import { byLabel } from '../../telemetry/metric-registry.ts';
 import type { Telemetry } from '../../telemetry/telemetry.ts';
 
-/** Applies to each load of the limits files. Further problems are only counted; `weir check` lists them all. */
+/** The maximum number of problems logged per load. Further problems are only counted; `weir check` lists them all. */
 const PROBLEMS_LOGGED_MAX = 20;
 
 export interface LoadListenerOptions {
@@ -25,8 +25,8 @@ export function createLoadListener(options: LoadListenerOptions): LoadListener {
   const { telemetry, logger, audit, onLoaded, failureMode } = options;
   let loadedAtSeconds = 0;
   let problemCount = 0;
-  // Domains by state. `current` domains match their files. Because of an invalid file, `kept` domains have old or
-  // incomplete rules, and `broken` domains have none.
+  // The number of domains in each state. `current` domains match their files. The other two states have an invalid
+  // file: `kept` domains run on old or incomplete rules, and `broken` domains have no rules.
   let domains = { current: 0, kept: 0, broken: 0 };
   let domainNames: ReadonlySet<string> = new Set();
   telemetry.register('weir_rule_set_loaded_timestamp_seconds', () => loadedAtSeconds);
@@ -96,7 +96,7 @@ function logLoad(logger: Logger, set: RuleSet, stats: LoadStats): void {
   const { files, domains, rules, errors, durationMs } = stats;
   const durationText = `${Math.round(durationMs)}ms`;
   logger.info('limits loaded', { version: set.version, files, domains, rules, took: durationText });
-  // Usually the limits directory setting points one level too high or low, and this warning is the only symptom.
+  // The usual cause is a limits directory path that is one level too high or too low, which has no other symptom.
   if (domains === 0 && errors === 0) {
     logger.warn('no limits are loaded, so all requests are allowed', { files });
   }

@@ -27,7 +27,7 @@ export function computeMemoryKeysMax({ counters }: Settings): number {
   return counters.memoryKeysMax ?? Math.min(MEMORY_KEYS_MAX_DEFAULT, Math.floor(capacity));
 }
 
-/** Includes the supervisor. */
+/** Counts the workers and their supervisor process. */
 function countProcesses({ server }: Settings): number {
   const workers = server.workers === 'auto' ? availableParallelism() : server.workers;
   return workers > 1 ? workers + 1 : 1;

@@ -35,7 +35,9 @@ import { computeMemoryLimitBytes } from './memory-limit.ts';
 import { registerQuotaGroupMetrics } from './peer-metrics.ts';
 import { registerRuleMetrics } from './rule-metrics.ts';
 
-/** Why a failure mode decided instead of the store. Other components add their own reasons. */
+/**
+ * The values of the `reason` label of weir_degraded_charges_total for Redis failures. `registerMetrics` adds others.
+ */
 const STORE_REASONS = ['breaker', 'unavailable', 'timeout', 'overloaded', 'refused'] as const;
 
 export interface MetricSources {
@@ -66,14 +68,14 @@ export async function createTelemetry(
 ): Promise<Telemetry> {
   const { metrics } = settings;
   const { responseTimeAsMs, statsd, tags, mapperPath } = metrics;
-  const withPerMsCounts = statsd !== null;
+  const withMillisecondBuckets = statsd !== null;
   const telemetry = new Telemetry({
     bounds: metrics,
     responseTimeAsMs,
     logger,
     version,
     withProcessMetrics,
-    withPerMsCounts,
+    withMillisecondBuckets,
     mapping: await readMetricMapping(mapperPath, logger),
     tags: Object.fromEntries(tags.map(([name, value]) => [toLabelName(name), value])),
   });
@@ -100,9 +102,7 @@ function toLabelName(tag: string): string {
   return tag.replaceAll(/[^a-zA-Z0-9_]/g, '_').replace(/^(?=\d)/, '_');
 }
 
-/**
- * After Redis fails a charge with an error reply, weir_store_healthy stays 0 for this long if no other request arrives.
- */
+/** After Redis returns an error for a charge, weir_store_healthy stays 0 for this long or until a call succeeds. */
 const ERROR_REPLY_TTL_MS = 60_000;
 
 /** Whether a reachable Redis is failing charges with error replies, for example because it is out of memory. */
@@ -207,8 +207,8 @@ function registerReplayMetrics(telemetry: Telemetry, guard: GuardedCounterStore)
 }
 
 /**
- * Reads PROMETHEUS_MAPPER_YAML. Returns null if it is unset or unusable, and the default names apply. Wrong metric
- * names are no reason to stop rate limiting.
+ * Reads PROMETHEUS_MAPPER_YAML. Returns null, which selects the default metric names, if the setting is unset or the
+ * file is unusable. A bad file does not fail startup, because rate limiting does not depend on metric names.
  */
 async function readMetricMapping(path: string, logger: Logger): Promise<Mapping | null> {
   if (path === '') return null;

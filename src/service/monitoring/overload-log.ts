@@ -1,6 +1,6 @@
 /**
- * Logs the start and end of an overload. Near capacity the state flips several times per second, which is logged as a
- * single overload.
+ * Logs the start and end of an overload. Near capacity, overload starts and ends several times per second. Such a
+ * period is logged as a single overload.
  */
 import type { DurationMs } from '../../core/time.ts';
 import { scheduleOnce } from '../../runtime/clocks.ts';
@@ -11,8 +11,8 @@ import type { OverloadController } from '../../wire/grpc/overload.ts';
 const QUIET_PERIOD_MS: DurationMs = 10_000;
 
 /**
- * Returns a handler for `OverloadController.onChange`. The `overload ended` line counts the shed calls, which Envoy may
- * have allowed unchecked.
+ * Returns a handler for `OverloadController.onChange`. The `overload ended` line counts the shed calls, because Envoy
+ * may have allowed those requests without a rate limit decision.
  */
 export function createOverloadLog(
   overload: Pick<OverloadController, 'shedCount'>,

@@ -10,6 +10,7 @@ import { monotonicNow } from '../../runtime/clocks.ts';
 import { byLabel } from '../../telemetry/metric-registry.ts';
 import type { Telemetry } from '../../telemetry/telemetry.ts';
 
+/** A record instead of a list, so that the compiler reports a missing kind of Raft message. */
 const MESSAGE_KIND_SET: Readonly<Record<MessageKind, true>> = {
   'pre-vote': true,
   'pre-vote-reply': true,
@@ -28,7 +29,7 @@ const CLOCK_STATES = ['good', 'off', 'passive', 'fenced'] as const;
 
 type MeasuredGroup = Pick<QuotaGroup, 'status' | 'ledger' | 'counts'>;
 
-/** Reported until the first leased limit starts the group. */
+/** The values that are reported until the quota group is loaded. */
 const NO_GROUP: MeasuredGroup = {
   status: {
     isStarted: false,
@@ -123,7 +124,10 @@ function registerLedgerMetrics(telemetry: Telemetry, group: () => MeasuredGroup)
   );
 }
 
-/** Sums the hits in the current window of every quota that is leased as a number of hits rather than as a rate. */
+/**
+ * Sums the hits in the current windows of the ledger, the replicated record of all shares. Skips quotas that are leased
+ * as a rate instead of a number of hits. Hits are stranded if their holder never reported whether it used them.
+ */
 function sumWindowHits(ledger: Ledger | null) {
   const sums = { granted: 0, used: 0, returned: 0, stranded: 0 };
   for (const account of ledger?.accounts.values() ?? []) {

@@ -1,5 +1,5 @@
 /**
- * Warns once when a Redis clock is skewed against this host's. Rate limit windows follow the Redis clock, so limits
+ * Warns once when a Redis clock differs from this host's clock. Rate limit windows follow the Redis clock, so limits
  * stay exact. However, window boundaries shift on a failover between servers whose clocks differ.
  */
 import type { Audit } from '../../core/events/event.ts';
@@ -8,9 +8,11 @@ import { Poller } from '../../runtime/poller.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 
 const POLL_INTERVAL_MS: DurationMs = 5000;
-/** The same threshold as for peer clocks, well above normal NTP error. */
+/** Well above normal NTP error. The quota group uses the same threshold for the clocks of its replicas. */
 export const REDIS_CLOCK_WARN_MS: DurationMs = 50;
-/** A skewed clock has recovered below this fraction of the threshold, so that the warning does not flap. */
+/**
+ * A clock counts as recovered only when its skew is below this fraction of the threshold, so the warning cannot flap.
+ */
 const RECOVERY_RATIO = 0.8;
 
 export interface RedisClockReading {
@@ -28,7 +30,9 @@ export class RedisClockMonitor {
   /** The addresses currently reported as skewed. */
   #skewed = new Set<string>();
   readonly #poller = new Poller(() => this.poll());
-  /** The rounded clock offset, at the last poll, of the first listed server that has replied. */
+  /**
+   * How far the Redis clock was ahead of this host's at the last poll. Taken from the first server that has replied.
+   */
   aheadMs = 0;
 
   constructor(

@@ -21,8 +21,8 @@ const ZERO_FILLED_ERRORS = REDIS_ERROR_ROWS.flatMap(({ name }) =>
   ['charge', 'connect'].map((command) => ({ class: name, command })),
 );
 /**
- * The maximum number of zero-valued error series per Redis deployment, enough for five nodes. The rest of the metric's
- * series cap is left for real errors.
+ * The maximum number of zero-valued error series per Redis deployment, enough for five nodes. A metric can have 1,000
+ * series, and the rest are left for errors that did occur.
  */
 const ZERO_FILLED_MAX = 440;
 

@@ -10,7 +10,7 @@ import type { Logger } from '../../telemetry/logger.ts';
 
 export interface PingOptions {
   readonly everyMs: DurationMs;
-  /** Consecutive failures after which a Redis is unresponsive. At least 1. */
+  /** The number of consecutive failed pings after which a Redis counts as unresponsive. At least 1. */
   readonly failuresMax: number;
   /** The prefix of all counter keys. */
   readonly keyPrefix: string;

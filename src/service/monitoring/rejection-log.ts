@@ -8,11 +8,11 @@ import type { MonotonicMs } from '../../core/time.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import type { TlsRejection, WireRejection } from '../../wire/tls/rejection.ts';
 
-/** Clients can invent certificate subjects, so kinds beyond this many are throttled together. */
+/** Clients can invent certificate subjects, so the number of kinds is capped. Further kinds share one throttle. */
 const KINDS_MAX = 100;
 
 const DENIED_MESSAGE = 'denied a caller, so its requests are not rate limited';
-/** Messages for causes that are not denials. */
+/** The messages for closed connections whose caller was not denied. */
 const MESSAGES_BY_CAUSE: Partial<Record<(TlsRejection | WireRejection)['cause'], string>> = {
   goaway: 'a caller closed its connection with an error, which aborted its calls',
   idle: 'closed an idle connection; the caller can reconnect',

@@ -1,4 +1,7 @@
-/** Registers the per-rule metrics and rotates their peak utilization every minute. */
+/**
+ * Registers the per-rule metrics. Every minute, starts a new measurement of each rule's peak utilization: its highest
+ * count as a fraction of its limit.
+ */
 import type { RuleSet } from '../../core/rules/rule-set.ts';
 import type { DurationMs } from '../../core/time.ts';
 import { wallNow } from '../../runtime/clocks.ts';
@@ -7,8 +10,12 @@ import { yieldToEventLoop } from '../../telemetry/page-text.ts';
 import type { Telemetry } from '../../telemetry/telemetry.ts';
 
 const MINUTE_MS: DurationMs = 60_000;
-/** Delays the timer past the minute boundary. If it fired slightly early, it would fire twice for the same minute. */
+/**
+ * Delays the timer past the minute boundary. A timer that fired just before the boundary would be set for the same
+ * boundary again.
+ */
 const MARGIN_MS: DurationMs = 10;
+/** How many rules are updated per event loop turn. */
 const RULES_PER_TURN = 2000;
 
 /** The rotation timer runs for the life of the process. */

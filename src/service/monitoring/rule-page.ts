@@ -1,6 +1,7 @@
 /**
  * Renders the `weir_rule_*` metrics for `/metrics` from each rule's tally: its hit and rejection totals. Exports at
- * most METRICS_RULES_MAX limits and 400 bytes per line, and blocks the event loop for less than 1 ms at a time.
+ * most METRICS_RULES_MAX limits, keeps each line within 400 bytes, and blocks the event loop for less than 1 ms at a
+ * time.
  */
 import { createHash } from 'node:crypto';
 import type { RuleTally } from '../../core/counting/rule-stats.ts';
@@ -21,6 +22,7 @@ import { escapeLabelValue } from '../../telemetry/stat-name.ts';
 
 const [HITS, REJECTIONS, BLOCKS, LIMIT, PEAK_UTILIZATION, , , OMITTED] = RULE_METRICS;
 
+/** How many rules are scanned, and how many are rendered, per event loop turn. */
 const SCANNED_PER_TURN = 2000;
 const RENDERED_PER_TURN = 100;
 
@@ -127,8 +129,8 @@ async function selectLimits(
   { domains }: RuleSet,
   rulesMax: number,
 ): Promise<{ readonly selected: readonly RuleSeries[]; readonly omitted: number }> {
-  const ranks: Candidate[][] = [[], [], []];
-  const counts = [0, 0, 0];
+  const candidatesByRank: Candidate[][] = [[], [], []];
+  const countsByRank = [0, 0, 0];
   const seen = new Set<RuleTally>();
   let visited = 0;
   for (const { domain, rules } of domains.values()) {
@@ -138,16 +140,16 @@ async function selectLimits(
       const { tally } = rule;
       if (tally === null || seen.has(tally)) continue;
       const rank = computeRank(tally);
-      (counts[rank] as number) += 1;
-      const ranked = ranks[rank] as Candidate[];
+      (countsByRank[rank] as number) += 1;
+      const ranked = candidatesByRank[rank] as Candidate[];
       if (ranked.length === rulesMax) continue;
       seen.add(tally);
       ranked.push({ domain, rule, tally });
     }
   }
-  const [rejectingCount = 0, hitCount = 0, idleCount = 0] = counts;
-  const fitsAll = rejectingCount + hitCount + idleCount <= rulesMax;
-  const candidates = ranks.slice(0, fitsAll ? 3 : 2).flat();
+  const [rejectingCount = 0, activeCount = 0, idleCount = 0] = countsByRank;
+  const fitsAll = rejectingCount + activeCount + idleCount <= rulesMax;
+  const candidates = candidatesByRank.slice(0, fitsAll ? 3 : 2).flat();
   const selected: RuleSeries[] = [];
   for (
     let offset = 0;
@@ -159,7 +161,7 @@ async function selectLimits(
     );
     await yieldToEventLoop();
   }
-  return { selected, omitted: Math.max(0, rejectingCount + hitCount - rulesMax) };
+  return { selected, omitted: Math.max(0, rejectingCount + activeCount - rulesMax) };
 }
 
 interface Candidate {

@@ -7,7 +7,9 @@ import { compileMogrifiers } from '../../telemetry/statsd/mogrifier.ts';
 import { StatsdReporter } from '../../telemetry/statsd/statsd-reporter.ts';
 import type { Telemetry } from '../../telemetry/telemetry.ts';
 
-/** A mogrifier (a DogStatsD renaming rule) with an invalid pattern is logged and skipped. */
+/**
+ * Builds the statsd reporter. A mogrifier (a DogStatsD renaming rule) with an invalid pattern is logged and skipped.
+ */
 export function createStatsdReporter(
   settings: StatsdSettings,
   telemetry: Telemetry,

@@ -1,7 +1,7 @@
 import type { Settings } from '../../settings/settings.ts';
 
 export interface CertificateFile {
-  /** The metric label. */
+  /** The value of the `certificate` label in metrics, such as `grpc`. */
   readonly certificate: string;
   readonly path: string;
   /** A certificate chain, a CA bundle or a certificate revocation list. */

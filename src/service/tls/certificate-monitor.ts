@@ -65,7 +65,10 @@ export class CertificateMonitor {
     this.#poller.stop();
   }
 
-  /** Never rejects. Unreadable or invalid files are not logged, because the component that uses them does that. */
+  /**
+   * Never rejects. Skips an unreadable or invalid file silently, because the component that uses the file logs the
+   * error.
+   */
   async poll(): Promise<void> {
     if (this.#isPolling) return;
     this.#isPolling = true;

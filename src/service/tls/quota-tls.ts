@@ -1,4 +1,4 @@
-/** Reads and reloads the PEM files with which quota peers authenticate each other. */
+/** Reads and reloads the PEM files for mTLS between the replicas of the quota group (QUOTA_PEERS). */
 import type { PeerTls } from '../../peers/transport/peer-tls.ts';
 import type { QuotaTlsFiles } from '../../settings/settings.ts';
 import type { Logger } from '../../telemetry/logger.ts';
@@ -18,8 +18,9 @@ export function readPeerTls({ certPath, keyPath, caPath }: QuotaTlsFiles): PeerT
 }
 
 /**
- * Returns a function that starts watching the files. That function passes changed contents to `renew`, and returns a
- * stop function. Invalid files are logged, and the previous ones stay active.
+ * Returns a function that starts watching the files. The watcher calls `renew` with the new contents after each change,
+ * and is stopped by the function that starting it returned. Invalid files are logged, and the previous ones stay
+ * active.
  */
 export function watchPeerTls(
   { certPath, keyPath, caPath }: QuotaTlsFiles,

@@ -1,5 +1,5 @@
 /**
- * Reloads certificates every second and applies changes to new connections.
+ * Checks the certificate files every second, and applies changes to new connections.
  *
  * The files are polled rather than watched, because mounts swap symlinks, tools write in place and network file systems
  * send no events. Invalid files are logged once and the previous ones stay active. The server's key pair and the client
@@ -32,8 +32,9 @@ interface FileGroup {
   readonly name: string;
   readonly paths: Readonly<Record<string, string | null>>;
   /**
-   * True for the key pair, because a half-updated pair fails validation. False for the CA and CRL: a partly written
-   * file can be valid and lock clients out, so two consecutive polls must read the same contents.
+   * Whether a change applies as soon as it is read. True for the key pair, where validation catches a half-finished
+   * update. False for the CA and CRL files: a partly written file can be valid and still lock clients out, so two
+   * consecutive polls must read the same contents.
    */
   readonly appliesOnFirstRead: boolean;
   /** The contents at the previous poll. */

@@ -35,7 +35,10 @@ interface MappingRule {
   readonly scale?: number;
 }
 
-/** `timer_type`, `observer_type` and `ttl` have no effect: durations are always histograms, and series never expire. */
+/**
+ * The keys that cause no warning. `timer_type`, `observer_type` and `ttl` are accepted but have no effect: durations
+ * are always histograms, and series never expire.
+ */
 const KNOWN_KEYS = new Set(
   'match match_type match_metric_type name labels action scale help timer_type observer_type ttl'.split(
     ' ',

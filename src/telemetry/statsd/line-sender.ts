@@ -7,9 +7,9 @@ import type { DurationMs } from '../../core/time.ts';
 import { awaitWithin } from '../../runtime/waits.ts';
 import { openTransport, type StatsdAddress, type StatsdTransport } from './transport.ts';
 
-/** The same as in envoyproxy/ratelimit: about 50,000 lines. */
+/** About 50,000 lines. envoyproxy/ratelimit has the same buffer size. */
 export const BUFFERED_BYTES_MAX = 4 * 1024 * 1024;
-/** The same as in envoyproxy/ratelimit. */
+/** The delay before reconnecting, as in envoyproxy/ratelimit. */
 const RETRY_MS = 3000;
 
 export interface SenderEvents {

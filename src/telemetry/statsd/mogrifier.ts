@@ -22,7 +22,7 @@ const GROUP_REFERENCE = /\$\d+/g;
 
 /** The first matching pattern wins. Throws an error for the operator if a pattern is invalid. */
 export function compileMogrifiers(configs: readonly MogrifierConfig[]): Mogrifier {
-  const mogrifiers = configs.map((text) => ({ ...text, compiled: compilePattern(text) }));
+  const mogrifiers = configs.map((config) => ({ ...config, compiled: compilePattern(config) }));
   return (name) => {
     for (const { compiled: pattern, to, tags } of mogrifiers) {
       const matcher = pattern.matcher(name);

@@ -16,8 +16,8 @@ import { sanitizeStatName, toPrintableName } from '../stat-name.ts';
 import type { Stat } from './line-format.ts';
 
 /**
- * The maximum number of timer lines per report, or 1,000 per second at the default interval. Above it, durations are
- * sampled.
+ * The maximum number of timer lines per report, which is 1,000 per second at the default flush interval. With more
+ * calls than that, durations are sampled.
  */
 export const DURATION_LINES_MAX = 10_000;
 
@@ -73,7 +73,7 @@ function* convertCalls({ times, commandTimes }: CountsReport): Iterable<Stat> {
   ];
   const calls = timers.reduce((sum, item) => sum + item.calls, 0);
   const linesPerCall = Math.min(1, DURATION_LINES_MAX / calls);
-  for (const { name, total, perMsCounts: millisecondBuckets, calls: callCount } of timers) {
+  for (const { name, total, millisecondBuckets, calls: callCount } of timers) {
     if (callCount > 0 && total !== null) yield createCounter(total, callCount);
     for (const [ms, count] of millisecondBuckets.entries()) {
       const lines = Math.ceil(count * linesPerCall);
@@ -89,7 +89,7 @@ function createTimer(name: string, total: string | null, snapshot: readonly numb
   return {
     name,
     total,
-    perMsCounts: millisecondBuckets,
+    millisecondBuckets,
     calls: millisecondBuckets.reduce((sum, count) => sum + count, 0),
   };
 }

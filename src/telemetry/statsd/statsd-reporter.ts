@@ -10,7 +10,7 @@ import type { LineFormat } from './line-format.ts';
 import type { LineSender } from './line-sender.ts';
 import { ReportConverter } from './report-stats.ts';
 
-/** About 2 ms of work. */
+/** How many lines are formatted per event loop turn: about 2 ms of work. */
 const LINES_PER_TURN = 2000;
 
 export interface StatsdReporterOptions {

@@ -1,5 +1,6 @@
 /**
- * Reads the caller's sampling decision from trace headers without allocating, because most requests are not sampled.
+ * Reads the caller's sampling decision from trace headers. This runs for every request, including the many that are not
+ * traced, so it allocates nothing.
  */
 import type { TraceOrigin } from '../../rpc/request-trace.ts';
 

@@ -173,8 +173,8 @@ export class SpanWriter {
 
 export class TraceIdGenerator implements IdGenerator {
   /**
-   * The random number (0 to 1) that made the next trace's sampling decision. It is encoded in the trace ID, so that
-   * other samplers can compare it with their own rates.
+   * The random number (0 to 1) that was compared with the sampling rate to select the trace. The next trace ID encodes
+   * this number, so that other samplers can compare it with their own rates.
    */
   samplingValue = 0;
 

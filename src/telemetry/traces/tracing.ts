@@ -10,7 +10,10 @@ import { readSamplingDecision } from './sampling.ts';
 import type { SpanWriter } from './span-writer.ts';
 import type { SpanCounts, TracingOptions } from './tracing-options.ts';
 
-/** The maximum number of requests waiting for their spans. One event loop turn completes somewhat fewer. */
+/**
+ * The maximum number of requests waiting for their spans. This is somewhat more than the number of requests that one
+ * event loop turn can complete.
+ */
 const PENDING_MAX = 1024;
 /** Creating one request's spans takes about 10 µs. */
 const REQUESTS_PER_TURN = 32;

@@ -38,7 +38,7 @@ function recordSampleStats(telemetry: Telemetry): void {
 
 describe('statsd', () => {
   test('keeps names and counts aligned after rules are removed', async () => {
-    const { telemetry } = createTestTelemetry({ withPerMsCounts: true });
+    const { telemetry } = createTestTelemetry({ withMillisecondBuckets: true });
     const lines = createLineReader(telemetry, createStatsdFormat([]));
     for (const keys of [['a', 'b', 'c'], ['c'], ['c']]) {
       await loadRules(telemetry, ['shop'], Object.fromEntries(keys.map((key) => [key, '1/hour'])));
@@ -51,7 +51,7 @@ describe('statsd', () => {
   });
 
   test('appends tags to names and sends only deltas', () => {
-    const { telemetry } = createTestTelemetry({ withPerMsCounts: true });
+    const { telemetry } = createTestTelemetry({ withMillisecondBuckets: true });
     const lines = createLineReader(telemetry, createStatsdFormat(TAGS));
     recordSampleStats(telemetry);
     const end = '.__env=prod.__team=edge';
@@ -75,7 +75,7 @@ describe('statsd', () => {
   });
 
   test('sends deltas of component counters, and gauges in every report', () => {
-    const { telemetry } = createTestTelemetry({ withPerMsCounts: true });
+    const { telemetry } = createTestTelemetry({ withMillisecondBuckets: true });
     const lines = createLineReader(telemetry, createStatsdFormat([]));
     let [total, active] = [3, 0];
     telemetry.registerComponentStat('ratelimit.redis_pool.cx_total', 'counter', () => total);
@@ -96,14 +96,14 @@ describe('statsd', () => {
   });
 
   test('keeps a value that contains a newline on one line', () => {
-    const { telemetry } = createTestTelemetry({ withPerMsCounts: true });
+    const { telemetry } = createTestTelemetry({ withMillisecondBuckets: true });
     const lines = createLineReader(telemetry, createStatsdFormat([]));
     telemetry.getCallerSuppliedStats('shop', 'user_a\nforged:9|c').totalHits += 1;
     expect(lines()).toEqual(['ratelimit.service.rate_limit.shop.user_a_forged_9_c.total_hits:1|c']);
   });
 
   test('samples durations above the line cap and includes the sample rate', () => {
-    const { telemetry } = createTestTelemetry({ withPerMsCounts: true });
+    const { telemetry } = createTestTelemetry({ withMillisecondBuckets: true });
     const lines = createLineReader(telemetry, createStatsdFormat([]));
     for (let call = 0; call < 4 * DURATION_LINES_MAX; call += 1) {
       telemetry.requestFinished('ShouldRateLimit', call % 4 === 0 ? 7.5 : 0.2);
@@ -121,7 +121,7 @@ describe('statsd', () => {
 
 describe('Datadog', () => {
   test('uses native tags', () => {
-    const { telemetry } = createTestTelemetry({ withPerMsCounts: true });
+    const { telemetry } = createTestTelemetry({ withMillisecondBuckets: true });
     const lines = createLineReader(telemetry, createDogStatsdFormat(TAGS, NO_TAGS));
     telemetry.domainNotFound('nowhere');
     telemetry.requestFinished('ShouldRateLimit', 1);
