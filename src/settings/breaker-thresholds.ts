@@ -72,9 +72,9 @@ function parseByClass(
   threshold: Threshold,
 ): Readonly<Record<BreakerClass, number>> | null {
   const [defaultText = '', ...rest] = text.split(',');
-  const first = parseThreshold(defaultText, threshold);
-  if (first === null) return null;
-  const byClass = { check: first, refund: first, peek: first };
+  const defaultValue = parseThreshold(defaultText, threshold);
+  if (defaultValue === null) return null;
+  const byClass = { check: defaultValue, refund: defaultValue, peek: defaultValue };
   for (const part of rest) {
     const [name = '', value = ''] = part.trim().split('=');
     const breakerClass = BREAKER_CLASSES.find((known) => known === name);

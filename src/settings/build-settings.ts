@@ -46,7 +46,7 @@ export function buildSettings(context: SettingsContext) {
       localReplicas: values.LOCAL_LIMITER_REPLICAS * (workers === 'auto' ? 1 : workers),
     },
     ...buildRedisSettings(context, backend),
-    /** '' if no snapshot is kept. */
+    /** The directory for a local copy of the overrides and customer limits, or '' for none. */
     snapshotDirectory: resolveSnapshotDirectory(context, backend),
     quota: buildQuotaSettings(context, backend),
     events: buildEventSettings(context, backend),
@@ -125,7 +125,10 @@ function findSingleWorkerReason(values: Values, backend: 'redis' | 'memory'): st
   return null;
 }
 
-/** Node's HTTP/2 server silently rejects the `:authority` of Istio clusters, and Envoy then allows the requests. */
+/**
+ * grpc-js uses Node's HTTP/2 server, which resets any call whose `:authority` is an Istio cluster name and logs
+ * nothing. Envoy then fails open.
+ */
 const ISTIO_NOTE =
   'GRPC_LISTENER=grpc-js resets calls from Istio clusters (outbound|8081||…): with Istio, use GRPC_LISTENER=native or ' +
   'set `authority` as k8s/gateways/istio.yaml does';
@@ -173,9 +176,9 @@ function resolveConnectionsMax({ values, isSet, notes }: SettingsContext): numbe
 
 interface LimitsDirectory {
   readonly directory: string;
-  /** The variables that set the directory, or `shipped` for the example limits. */
+  /** The source of the limits. `RUNTIME` stands for the RUNTIME_* variables, and `shipped` for the example limits. */
   readonly directoryFrom: 'shipped' | 'LIMITS_DIRECTORY' | 'RUNTIME' | 'xDS';
-  /** A symbolic link whose replacement triggers a reload. If null, only file changes trigger one. */
+  /** A symbolic link whose replacement triggers a reload. If null, only changes to the files trigger a reload. */
   readonly watchRoot: string | null;
 }
 

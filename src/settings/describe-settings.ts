@@ -37,9 +37,9 @@ function formatMetricsAddress({ metrics, server }: Settings): string {
 
 function describeRedis({ redis, redisPerSecond }: Settings): Record<string, string | boolean> {
   if (redis === null) return {};
-  const first = { redis: formatRedisTarget(redis.target), redisTls: redis.tls !== null };
-  if (redisPerSecond === null) return first;
-  return { ...first, redisPerSecond: formatRedisTarget(redisPerSecond.target) };
+  const mainRedis = { redis: formatRedisTarget(redis.target), redisTls: redis.tls !== null };
+  if (redisPerSecond === null) return mainRedis;
+  return { ...mainRedis, redisPerSecond: formatRedisTarget(redisPerSecond.target) };
 }
 
 function describeQuota({ quota }: Settings): Record<string, string | number | boolean> {

@@ -10,7 +10,7 @@ const NAMES = SETTINGS_TABLE.map(({ name }) => name);
 const COMMON_PREFIXES = ['', 'EXTRA_', 'HTTP_', 'OTEL_', 'SSL_'];
 /** Only names with one of these prefixes are compared, so that other programs' variables cause no warnings. */
 const SETTING_PREFIXES = new Set(
-  NAMES.map(getPrefix).filter((word) => !COMMON_PREFIXES.includes(word)),
+  NAMES.map(getPrefix).filter((prefix) => !COMMON_PREFIXES.includes(prefix)),
 );
 /**
  * Prefixes specific to a rate limit service. An unknown variable with such a prefix may be a setting of another version
@@ -29,7 +29,7 @@ const RATE_LIMIT_PREFIXES = [
   'USE_CALENDAR_',
   'XDS_CLIENT_',
 ];
-/** Matches the variables that Kubernetes and Docker set for a service named `redis`. */
+/** Matches the variables that Kubernetes and Docker set for each service, such as REDIS_SERVICE_HOST. */
 const SERVICE_LINK =
   /_(?:SERVICE_HOST|SERVICE_PORT(?:_\w+)?|PORT(?:_\d+_(?:TCP|UDP|SCTP)(?:_\w+)?)?|NAME|ENV_\w+)$/;
 

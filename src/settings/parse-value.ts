@@ -88,6 +88,7 @@ function parseDuration(row: Row, text: string): ParseResult {
 }
 
 function checkRange(row: Row, value: number): ParseResult {
+  // Adding 0 turns -0 into 0.
   if (value >= (row.min as number) && value <= (row.max as number)) return { value: value + 0 };
   return { expected: describeRange(row) };
 }

@@ -1,6 +1,6 @@
 /**
- * Reads the environment into `Settings`, or reports all problems together. A problem prevents startup, and names the
- * variable, its value and the fix. No message shows a secret.
+ * Reads the environment into `Settings`, or reports all problems together. A problem prevents startup. Its message
+ * names the variable, its value and the fix. No message shows a secret.
  */
 import { escapeInvisible } from '../core/visible-text.ts';
 import { buildSettings } from './build-settings.ts';
@@ -13,7 +13,10 @@ import { SETTINGS_TABLE, type Values } from './table.ts';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
-/** Notes report settings without effect. Warnings report probable mistakes, such as misspelled names. */
+/**
+ * Notes report harmless findings, such as a setting that has no effect. Warnings report probable mistakes, such as
+ * misspelled names.
+ */
 interface Diagnostics {
   readonly notes: readonly string[];
   readonly warnings: readonly string[];

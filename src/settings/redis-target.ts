@@ -1,8 +1,8 @@
 /**
  * Parses REDIS_URL in the forms that envoyproxy/ratelimit accepts: `host:port`, a `redis://` or `rediss://` URL, a Unix
  * socket path, a primary's name followed by Sentinels, or cluster nodes. If REDIS_SOCKET_TYPE is unset, Weir assumes
- * TCP unless the address is a path, and logs a note. (envoyproxy/ratelimit assumes `unix`, which operators often
- * forget.)
+ * TCP unless the address is a path, and logs a note. (envoyproxy/ratelimit assumes `unix`, a default that operators
+ * often overlook.)
  */
 import { splitHostPort } from './parse-value.ts';
 import type { Address } from './row.ts';

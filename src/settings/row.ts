@@ -50,11 +50,11 @@ export interface Row {
   readonly word?: string;
   /** Maps enum values that only envoyproxy/ratelimit supports to an error message. */
   readonly unsupportedValues?: Readonly<Record<string, string>>;
-  /** Replaces the start of the message for an unknown enum value. `{value}` is a placeholder. */
+  /** Replaces the start of the message for an unknown enum value. `{value}` stands for the value. */
   readonly unknownText?: string;
-  /** The entire message for an invalid value, matching envoyproxy/ratelimit. `{value}` is a placeholder. */
+  /** The entire message for an invalid value, matching envoyproxy/ratelimit. `{value}` stands for the value. */
   readonly invalidMessage?: string;
-  /** Leaving the variable unset differs from setting it to `default`, as `doc` explains. */
+  /** If the variable is unset, Weir does not use `default` but behaves as `doc` describes. */
   readonly hasInferredDefault?: true;
   /** Why the variable has no effect in Weir. A non-default value produces a note at startup. */
   readonly noEffectReason?: string;
@@ -80,7 +80,7 @@ type RowOptions = Partial<
 /** A variable without a default is '' if it is unset. */
 type OrUnset<D extends string, V> = D extends '' ? V | '' : V;
 
-/** `shared` supplies defaults for the fields of all rows. */
+/** Completes each row with the fields in `shared`, unless the row sets them itself. */
 export function defineRows<R extends PartialRow>(
   shared: Pick<Row, 'group' | 'origin'> & Partial<Row>,
   rows: readonly R[],

@@ -15,7 +15,7 @@ export interface QuotaPeer {
 }
 
 const TLS_FILES = ['QUOTA_TLS_CERT', 'QUOTA_TLS_KEY', 'QUOTA_TLS_CA'] as const;
-/** These have no effect without QUOTA_PEERS. */
+/** These settings have no effect without QUOTA_PEERS. */
 const SETTINGS_REQUIRING_PEERS = [
   'QUOTA_LISTEN',
   ...TLS_FILES,
@@ -47,13 +47,14 @@ interface QuotaGroupSettings {
   } | null;
   /** The certificate names accepted from replicas that are not voters. If empty, any name is accepted. */
   readonly peerNames: readonly string[];
+  /** QUOTA_DATA_DIR, where a voter persists its Raft state. Null if unset. */
   readonly directory: string | null;
 }
 
 export function buildQuotaSettings(context: SettingsContext, backend: 'redis' | 'memory') {
   return {
     ...buildGroupSettings(context),
-    /** How long to wait for the leader. */
+    /** How long a request waits for the group's leader before the failure mode decides. */
     timeoutMs: context.values.QUOTA_TIMEOUT,
     promote: buildPromoteSettings(context, backend),
   } as const;

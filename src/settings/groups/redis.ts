@@ -16,7 +16,7 @@ import { Secret } from '../secret.ts';
 import { SETTINGS_TABLE, type Values } from '../table.ts';
 
 const TLS_FILES = ['REDIS_TLS_CACERT', 'REDIS_TLS_CLIENT_CERT', 'REDIS_TLS_CLIENT_KEY'] as const;
-/** These have no effect without REDIS_PERSECOND. */
+/** These settings have no effect without REDIS_PERSECOND. */
 const PER_SECOND_ONLY = [
   'REDIS_PERSECOND_URL',
   'REDIS_PERSECOND_TYPE',
@@ -33,7 +33,7 @@ const PER_SECOND_ONLY = [
 
 /** Envoy's default timeout for the entire rate limit call. */
 const ENVOY_TIMEOUT_MS = 20;
-/** Used if REDIS_IO_TIMEOUT is 0. In envoyproxy/ratelimit, 0 means no timeout. */
+/** REDIS_IO_TIMEOUT=0 means no timeout in envoyproxy/ratelimit. Weir always needs a timeout, and uses this one. */
 const NO_TIMEOUT_FALLBACK_MS = 60_000;
 
 /** `redis` is null if counters are in memory. `redisPerSecond` is null if the main Redis counts all limits. */
@@ -88,7 +88,7 @@ function buildInstanceSettings(
   return {
     ...endpoint,
     ...(auth === '' ? {} : withUser(parseRedisAuth(auth), endpoint.username)),
-    /** Read for each connection. It takes precedence over the password. */
+    /** A file with credentials, which is read for each new connection. It takes precedence over `password`. */
     authFile: authFile || null,
     /** Authenticates with an AWS IAM token instead of a password. */
     iam: buildIamSettings(context, prefix, usesTls),
@@ -107,8 +107,8 @@ function buildInstanceSettings(
 }
 
 /**
- * REDIS_IO_TIMEOUT takes precedence over REDIS_TIMEOUT. Adds a note if the timeout is at least Envoy's, because Envoy
- * would time out first and allow the request.
+ * REDIS_IO_TIMEOUT takes precedence over REDIS_TIMEOUT. Adds a note unless the timeout is shorter than Envoy's default,
+ * because Envoy would time out first and allow the request.
  */
 function resolveTimeout(
   { values, getEnv, notes }: SettingsContext,
@@ -261,7 +261,7 @@ function buildIamSettings(context: SettingsContext, prefix: RedisPrefix, usesTls
     region: values[`${name}_REGION`] || getEnv('AWS_REGION') || getEnv('AWS_DEFAULT_REGION'),
     /** If null, the keys come from a file. */
     keys: readAwsKeys(getEnv),
-    /** Read each time a token is created. */
+    /** The AWS credentials and config files, which are read each time a token is created. */
     files: [
       getEnv('AWS_SHARED_CREDENTIALS_FILE') || `${home}/.aws/credentials`,
       getEnv('AWS_CONFIG_FILE') || `${home}/.aws/config`,

@@ -12,7 +12,7 @@ interface MogrifierSettings {
   readonly tags: readonly string[];
 }
 
-/** With a shorter interval, the metrics would outweigh the service's own traffic. */
+/** With a shorter flush interval, sending metrics would cause more traffic than serving requests. */
 const FLUSH_INTERVAL_MS_MIN = 100;
 /** Separators in the statsd protocol. */
 const SEPARATORS = /[.:|]/g;
@@ -23,8 +23,10 @@ const DATADOG_TAGS = [
   ['DD_VERSION', 'version'],
 ] as const;
 
-/** Braces are excluded because they would override the hash tag that Weir adds for Redis Cluster. */
-const STREAM = /^[A-Za-z0-9][A-Za-z0-9:._-]{0,199}$/;
+/**
+ * A valid stream name. Braces are excluded because they would override the hash tag that Weir adds for Redis Cluster.
+ */
+const STREAM_NAME = /^[A-Za-z0-9][A-Za-z0-9:._-]{0,199}$/;
 
 /**
  * Parses EXTRA_TAGS, sorted by name. As in envoyproxy/ratelimit, tags without a name or value are skipped. An invalid
@@ -109,7 +111,7 @@ export function buildTracingSettings({ values }: SettingsContext) {
     /** If '', a random ID is used. */
     serviceInstanceId: values.TRACING_SERVICE_INSTANCE_ID,
     protocol: values.TRACING_EXPORTER_PROTOCOL,
-    /** Applies to requests that carry no sampling decision. */
+    /** The fraction of requests to trace, among those whose trace headers contain no sampling decision. */
     samplingRate: values.TRACING_SAMPLING_RATE,
     /** Spans include the full request, and the response as JSON. */
     includesRequestText: values.TRACING_REQUEST_TEXT,
@@ -122,7 +124,7 @@ export function buildTracingSettings({ values }: SettingsContext) {
  * attribute names.
  */
 function parseConventions(text: string): 'stable' | 'old' | 'both' {
-  const options = text.split(',').map((rpcOption) => rpcOption.trim());
+  const options = text.split(',').map((option) => option.trim());
   const rpcOption = options.find((option) => option === 'rpc/old' || option === 'rpc/dup');
   if (rpcOption === undefined) return 'stable';
   return rpcOption === 'rpc/old' ? 'old' : 'both';
@@ -139,7 +141,7 @@ export function buildEventSettings(
       notes.push('EVENTS_MAXLEN has no effect while EVENTS_STREAM is unset');
     return null;
   }
-  if (!STREAM.test(stream)) {
+  if (!STREAM_NAME.test(stream)) {
     problems.push(
       `EVENTS_STREAM="${sanitizeForMessage(stream)}" must be a name of 1 to 200 letters, digits, colons, dots, ` +
         'hyphens and underscores; for example EVENTS_STREAM=weir:events',

@@ -45,7 +45,7 @@ export const COUNTING_ROWS = [
     bool('SHADOW_MODE', 'false', { doc: 'Counts every request but rejects none.' }),
     bool('IDEMPOTENCY_KEY_ENABLED', 'true', {
       origin: 'weir',
-      doc: 'Counts calls once if they have the same `idempotency-key` gRPC metadata and the same costs. Refunds with the same key count once regardless of their size. [Disable this](../guides/security.md#hardening-checklist) unless one of your callers needs it.',
+      doc: 'Counts repeated calls only once if they have the same `idempotency-key` gRPC metadata and the same costs. Refunds with the same key count once regardless of their size. [Disable this](../guides/security.md#hardening-checklist) unless one of your callers needs it.',
     }),
     bool('QUOTA_MODE', 'false', {
       doc: 'Enables [`quota_mode`](limits.md#quota-mode) for every rule. Quotas for the same backend and model count as one.',

@@ -1,6 +1,6 @@
 /**
- * Settings for the quota group, whose replicas lease shares of global quotas, and for prepaying hot Redis counters.
- * groups/quota.ts validates the settings.
+ * Settings for the quota group (the replicas that divide global quotas among themselves through Raft), and for charging
+ * hot Redis counters in advance. groups/quota.ts validates the settings.
  */
 import { bool, defineRows, duration, int, path, text } from '../row.ts';
 

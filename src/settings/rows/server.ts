@@ -29,7 +29,7 @@ export const SERVER_ROWS = defineRows({ group: 'Server', origin: 'reference' }, 
   int('ADMIN_PORT', '', [0, 65_535], {
     origin: 'weir',
     unit: 'port',
-    doc: 'Port of the [admin API and console](../guides/operating.md), which are disabled if it is unset. A replica without it still applies overrides set through another replica that shares its Redis.',
+    doc: 'Port of the [admin API and console](../guides/operating.md), which are disabled if the port is unset. A replica without an admin port still applies overrides set through another replica that shares its Redis.',
   }),
   text('ADMIN_HOST', '127.0.0.1', {
     origin: 'weir',
@@ -41,7 +41,7 @@ export const SERVER_ROWS = defineRows({ group: 'Server', origin: 'reference' }, 
   }),
   path('SNAPSHOT_DIR', '', {
     origin: 'weir',
-    doc: 'Directory for a copy of the customer limits and overrides, which a replica loads at startup and restores to Redis. Replicas may share it. Requires Redis.',
+    doc: 'Directory for a copy of the customer limits and overrides, which a replica loads at startup and restores to Redis. Replicas may share the directory. Requires Redis.',
   }),
   text('GRPC_HOST', '0.0.0.0', { doc: 'Listen address of the gRPC port.' }),
   port('GRPC_PORT', '8081', {
