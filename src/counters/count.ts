@@ -8,7 +8,7 @@ export const NO_UNIT_FAILURE: StoreFailure = {
   text: 'cannot charge a counter whose limit has no unit',
 };
 
-/** Saturates at COUNT_MAX. Both operands are at most COUNT_MAX, so a larger sum cannot round below it. */
+/** Saturates at COUNT_MAX. A larger sum may be inexact as a double, but it never rounds down to COUNT_MAX or below. */
 export function addHits(count: number, hits: number): number {
   const sum = count + hits;
   return sum > COUNT_MAX ? COUNT_MAX : sum;
@@ -24,8 +24,8 @@ export function applyCharge(count: number, charge: Charge): number {
 }
 
 /**
- * Returns how many hits must fit within the limit for the charge to be applied. Only for counters that do not count
- * rejected charges.
+ * Returns how many hits must fit within the limit for the charge to be applied. Only for sliding windows and token
+ * buckets, which leave a rejected charge uncounted.
  */
 export function computeRequiredHits(charge: Charge): number {
   const { hits, isRefund, isPayment = false, requiresQuota = false } = charge;
@@ -34,15 +34,16 @@ export function computeRequiredHits(charge: Charge): number {
 }
 
 /**
- * Returns the count that a charge reports. If `requiresQuota` is set and the limit is used up, the result is one hit
- * higher, so that the charge reads as over the limit.
+ * Returns the count that a charge reports. If the charge requires remaining quota (`requiresQuota`) and none is left,
+ * the result is one hit higher, so that the charge reads as over the limit.
  */
 export function toReportedCount(count: number, { requiresQuota, limit }: Charge): number {
   return requiresQuota === true && count >= limit.capacity ? addHits(count, 1) : count;
 }
 
 /**
- * Returns how many hits must expire before `requiredHits` more fit. Returns `count` if they already fit or never will.
+ * Returns how many hits must expire before `requiredHits` more fit. If the required hits already fit, or never can,
+ * returns the whole `count`.
  */
 export function computeExcess(count: number, requiredHits: number, capacity: number): number {
   const excess = count + requiredHits - capacity;

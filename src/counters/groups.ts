@@ -23,7 +23,8 @@ export function createInternalGroup(charges: readonly Charge[]): ChargeGroup {
 
 /**
  * Creates a zero-hit group that makes Redis report whether it applied earlier calls that got no response. The group is
- * all-or-nothing, because a plain read gets no such report.
+ * all-or-nothing, because a plain read is sent without a call number, and only numbered calls get that report
+ * (redis/call-outcomes.ts).
  */
 export function createOutcomeQuery(name: CounterName, limit: Limit): ChargeGroup {
   return {
@@ -58,7 +59,9 @@ export function buildRetryKey({ requestId, charges, policy }: ChargeGroup): stri
   return key;
 }
 
-/** Windows that Weir 0.1.0 supports are named by their unit, so that 0.1.0 replicas recognize the retry key. */
+/**
+ * Weir 0.1.0 names a window by its unit. Its windows keep that name, so that replicas of all versions agree on the key.
+ */
 function formatWindowName({ id, unit, multiplier, epochSeconds }: LimitWindow): string | number {
   return multiplier === 1 && epochSeconds > 0 ? unit : id;
 }
@@ -87,7 +90,10 @@ export const HOURLY_LIMIT: Limit = Object.freeze({
   window: EPOCH_CALENDAR.getWindow(Unit.HOUR),
 });
 
-/** Creates a charge that a store makes on its own behalf. Load shedding never drops it, and it has no fallback. */
+/**
+ * Creates a charge that a store makes on its own behalf. Under overload it is among the last to be dropped. If the
+ * store fails it, no failure mode applies.
+ */
 export function createInternalCharge(name: CounterName, limit: Limit, hits: number): Charge {
   const { key, scope, suffix } = name;
   return {
@@ -105,7 +111,7 @@ export function createInternalCharge(name: CounterName, limit: Limit, hits: numb
   };
 }
 
-/** Adds already decided hits to a counter, or refunds them if `hits` is negative. */
+/** Adds hits that were already allowed to a counter, or refunds hits if `hits` is negative. Ignores the result. */
 export function changeCount(
   store: CounterStore,
   { key, scope, suffix }: CounterName,

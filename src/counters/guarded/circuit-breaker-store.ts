@@ -1,7 +1,7 @@
 /**
  * A CounterStore that stops calling a failing inner store. Each command class has its own circuit breaker: check (adds
- * hits), refund and peek (only reads). A blocked group fails immediately with the code `breaker`. Health checks run
- * while any breaker is not closed, so recovery needs no traffic.
+ * hits), refund and peek (only reads). A call that its breaker blocks fails immediately with the code `breaker`. Health
+ * checks run while any breaker is not closed, so recovery needs no traffic.
  *
  * There are no timeouts here: the inner store must complete every group within its own deadline.
  */
@@ -51,7 +51,7 @@ export interface CircuitBreakerStoreOptions {
   readonly isAnyServing?: () => boolean;
 }
 
-/** Frequent health checks keep recovery from waiting for an open breaker's backoff, which may be long. */
+/** An open breaker's backoff may be long. Frequent health checks detect a recovery without waiting for it to end. */
 const HEALTH_CHECK_INTERVAL_MS = 250;
 
 /** Enough keys that they are unlikely to all hash to one server. */
@@ -66,7 +66,10 @@ export class CircuitBreakerStore extends CounterStoreDecorator {
   readonly #options: CircuitBreakerStoreOptions;
   readonly #breakers: Readonly<Record<CommandClass, Breaker>>;
   readonly #allBreakers: readonly Breaker[];
-  /** How often each breaker has opened. A failed probe belongs to the same outage and is not counted. */
+  /**
+   * How often each breaker has opened. Reopening after a failed half-open probe is part of the same outage, and is not
+   * counted.
+   */
   readonly openCounts: Record<CommandClass, number> = { check: 0, refund: 0, peek: 0 };
   #isShutDown = false;
   /** Runs while any breaker is not closed. */

@@ -30,7 +30,7 @@ export interface LocalFallback {
  * count for `local`. Returns false if a charge has the mode `error` and gets no reading. An all-or-nothing group stays
  * atomic in the fallback.
  *
- * @param isRejectedElsewhere Another charge, which got a reading from the store, rejects the request.
+ * @param isRejectedElsewhere True if the request is rejected by another charge, which the store did serve.
  */
 export function degrade(
   group: ChargeGroup,
@@ -63,8 +63,9 @@ export function chargeForcedLocal(group: ChargeGroup, local: LocalFallback): voi
 }
 
 /**
- * Whether the group releases only concurrency slots that a local fallback granted (negative `slot`). Any replica can
- * apply the release, because the total across replicas stays correct.
+ * Whether the group releases only concurrency slots that a local fallback granted (negative `slot`). The release may
+ * reach a different replica than the one that granted the slot. That replica applies it anyway, which keeps the total
+ * across replicas correct.
  */
 export function isLocalRelease({ charges }: ChargeGroup): boolean {
   return (

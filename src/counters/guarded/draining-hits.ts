@@ -1,6 +1,7 @@
 /**
  * Hits allowed during an outage are replayed (sent to the store) after the store recovers. In a sliding window or token
- * bucket, hits drain (stop counting) over time. This module tracks that, so that only the remainder is replayed.
+ * bucket, hits drain (stop counting) over time. This module tracks the draining, so that only the hits that still count
+ * are replayed.
  *
  * In a sliding window, a batch of hits expires together after one window length. In a token bucket, a batch drains
  * after the earlier hits, at the bucket's rate divided by the number of replicas.

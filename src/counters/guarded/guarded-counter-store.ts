@@ -2,11 +2,12 @@
  * A CounterStore that keeps serving when its inner store fails.
  *
  * 1. A group goes to the inner store, unless it is counted only locally.
- * 2. Readings from the store are adjusted by the hits that await replay (pending-hits.ts).
+ * 2. Hits that the store missed during an outage are added to its readings until step 4 has sent them
+ *    (pending-hits.ts).
  * 3. Charges that failed get degraded readings by their failure mode (degrade.ts). The local fallback continues from
  *    the store's last reading (last-readings.ts).
  * 4. Hits that the store missed wait in the replay ledger (ledger.ts, unrelated to the quota ledger), and are replayed
- *    when the store recovers (replay.ts).
+ *    (sent again) when the store recovers (replay.ts).
  */
 import { isConcurrencyWindow } from '../../core/rules/window.ts';
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
@@ -105,9 +106,9 @@ export class GuardedCounterStore extends CounterStoreDecorator {
   }
 
   /**
-   * An inner store rolls back a request by releasing its concurrency slots, and calls this function if the release
-   * fails. The release is replayed only if Redis did not apply it. Returns false if the group has a request ID or
-   * contains any other kind of refund.
+   * Queues a failed release of concurrency slots for replay. An inner store calls this function when it cannot roll
+   * back a request that took slots. The release is replayed only if Redis did not apply it. Returns false, and queues
+   * nothing, if the group has a request ID or contains any other kind of refund.
    */
   readonly retrySlotRelease = (failed: ChargeGroup): boolean => {
     if (failed.requestId !== '' || !failed.charges.every(isStoreRelease)) return false;
@@ -161,7 +162,7 @@ export class GuardedCounterStore extends CounterStoreDecorator {
   }
 
   #recordFailedPart(part: ChargeGroup, group: ChargeGroup, { code, outcome }: StoreFailure): void {
-    // A retry with a request ID gets the slot of the first attempt, whose pending hits are already recorded.
+    // With a request ID, a retry gets the concurrency slot of the first attempt, so that slot must stay taken.
     if (group.requestId === '' && part.charges.some(acquiresSlot)) this.#releaseLateSlots(outcome);
     const isRepeat = group.isRepeat === true || part.isRepeat === true;
     for (const charge of part.charges) {
@@ -176,7 +177,10 @@ export class GuardedCounterStore extends CounterStoreDecorator {
     this.degradedCounts.set(name, (this.degradedCounts.get(name) ?? 0) + 1);
   }
 
-  /** A timed-out call may still take concurrency slots. The client never learns of them, so they are released here. */
+  /**
+   * A timed-out call may still take concurrency slots in Redis. The client never gets those slots, so they are released
+   * here.
+   */
   #releaseLateSlots(outcome: PendingOutcome | undefined): void {
     outcome?.onKnown((_, lateCharges = []) => {
       const groups = lateCharges.map((lateCharge) => {

@@ -15,8 +15,8 @@ import type { MemoryCounterStore } from '../memory/memory-counter-store.ts';
 /** The maximum number of copied counters. That many take about 20 MB, even while the store is healthy. */
 export const LAST_READINGS_MAX = 100_000;
 /**
- * Counters below 1/20 of their limit are not copied. They are the vast majority, copying adds a tenth to the cost of a
- * charge, and omitting one lets an outage exceed its limit by at most 5%.
+ * Counters below 1/20 of their limit are not copied. Most counters are that low, and copying makes a charge 10% more
+ * expensive. During an outage, a counter that was not copied can exceed its limit by at most 5%.
  */
 const USAGE_THRESHOLD_DIVISOR = 20;
 
@@ -48,7 +48,8 @@ export function copyReadings(
 
 /**
  * Whether the counter is worth copying: its failure mode is `local`, or the charge is internal (`createInternalCharge`
- * marks it critical, with mode `error`). A prepaid counter's only readings come from internal charges.
+ * marks it critical, with mode `error`). Internal charges qualify because a counter that is charged in advance
+ * (../prepaid) has no other readings.
  */
 function needsFallback({ limit }: Charge): boolean {
   const { failureMode, isCritical } = limit;
@@ -65,7 +66,10 @@ function computeStoredCount(charge: Charge, isAllOrNothing: boolean): number {
   return changesNothing && isOver(charge) ? before : after;
 }
 
-/** A retry gets the reading of its first attempt. Those hits may have expired or drained since. */
+/**
+ * Whether the reading may be out of date. A retry gets the reading of its first attempt, whose hits may have expired
+ * since.
+ */
 function mayBeStale({ limit: { window }, resetMs }: Charge): boolean {
   return window.lengthMs - (window.isMetered ? 0 : resetMs) < IDEMPOTENCY_MS;
 }

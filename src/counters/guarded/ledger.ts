@@ -1,7 +1,7 @@
 /**
  * The replay ledger holds hits that the local fallback allowed and the shared store has not counted, until their window
- * ends. Hits with an unknown outcome are excluded, because they could be counted twice. Concurrency slot releases that
- * the store missed are kept too. This ledger is unrelated to the quota ledger.
+ * ends. Hits that the store may have counted are excluded, because a replay could count them twice. Concurrency slot
+ * releases that the store missed are kept too. This ledger is unrelated to the quota ledger.
  *
  * The ledger caps both the number of counters and the total length of their keys, which clients control. Hits beyond a
  * cap are dropped and added to `droppedHits`. The store then allows that many extra hits in their windows.
@@ -22,7 +22,7 @@ export interface ReplayEntry {
   readonly windowEnd: WallMs;
   /** How the hits drain until `windowEnd`. Only for sliding windows and token buckets. */
   readonly batches?: readonly HitBatch[];
-  /** The slot to release. 0 or absent for ordinary hits. */
+  /** The concurrency slot to release. 0 or absent for ordinary hits. */
   readonly slot?: number;
 }
 
@@ -107,7 +107,7 @@ export class ReplayLedger {
       if (this.#replaying.size >= max) break;
       this.#entries.delete(entryKey);
       this.#characters -= entry.key.length;
-      // Drained hits are not lost: they would have drained in the store too.
+      // Sliding window and token bucket hits that have drained are not lost: they would have drained in the store too.
       const isLost = entry.windowEnd <= cutoff && entry.batches === undefined;
       if (isLost) this.expiredHits += entry.hits;
       if (entry.windowEnd <= cutoff) continue;

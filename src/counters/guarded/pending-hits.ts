@@ -1,7 +1,7 @@
 /**
- * Determines which hits and concurrency slot releases the store missed during an outage. Until they are replayed
- * (replay.ts), they are added to the store's readings, so that clients cannot spend the same quota twice right after
- * recovery.
+ * Determines which hits and concurrency slot releases the store missed during an outage. Until replay.ts has sent them
+ * to the store, the missed hits are added to the store's readings, so that clients cannot spend the same quota twice
+ * right after recovery.
  */
 import { isConcurrencyWindow, NO_WINDOW } from '../../core/rules/window.ts';
 import { isOver } from '../../core/verdict/reading.ts';
@@ -38,8 +38,9 @@ function wasConsumed(charge: Charge, group: ChargeGroup): boolean {
   const { isRefund, isPayment, requiresQuota, before, after, limit } = charge;
   const { window, failureMode } = limit;
   if (isRefund || window === NO_WINDOW || isConcurrencyWindow(window)) return false;
-  // A payment (a cost reported after the response) always counts, because no proxy resends it. With `requiresQuota`,
-  // the request may be rejected and resent, so the payment counts only if the local counter had quota left.
+  // A payment (a cost reported after the response) always counts, because the proxy reports it only once. With
+  // `requiresQuota`, the request may be rejected and resent, so the payment counts only if the local counter had quota
+  // left.
   if (isPayment === true) {
     return requiresQuota !== true || (failureMode === 'local' && before < limit.capacity);
   }

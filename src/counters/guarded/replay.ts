@@ -1,7 +1,7 @@
 /**
- * Replays hits that the store missed during an outage: keeps them in a ReplayLedger, and charges them on recovery. Hits
- * of an unanswered call are replayed only if the store's next call shows that it was not applied. Without traffic, this
- * class sends that next call.
+ * Replays hits that the store missed during an outage: keeps them in a ReplayLedger, and charges them on recovery. If a
+ * call got no reply, Redis may have applied it anyway. Its hits are replayed only if the reply to a later call shows
+ * that Redis did not. This class sends such calls itself, in case there is no traffic.
  */
 import type { DurationMs, MonotonicMs, WallMs } from '../../core/time.ts';
 import type {
@@ -29,7 +29,8 @@ export interface ReplayOptions {
 /** Counters per replay call. Small batches do not delay requests. */
 const REPLAY_ENTRIES_MAX = 500;
 /**
- * The pause after a failed replay. Without it, successes on a partly available store would trigger constant retries.
+ * The pause after a failed replay. Every successful request triggers a replay, so without the pause, a store with one
+ * failed server would be retried constantly.
  */
 const REPLAY_PAUSE_MS = 100;
 /**
@@ -64,7 +65,7 @@ export class Replay {
     this.#ledger = new ReplayLedger(options.pendingCountersMax);
   }
 
-  /** Counters that await replay, plus entries whose outcome is still pending. */
+  /** The number of counters that await replay, plus the entries that the store may or may not have counted. */
   get entries(): number {
     return this.#ledger.entries + this.#unresolved.size;
   }
@@ -84,7 +85,7 @@ export class Replay {
     return charges.map(({ key, limit }) => this.#ledger.countPendingHits(key, limit.window, now));
   }
 
-  /** Adds hits that were allowed locally. `outcome` is present if the failed call reached the store. */
+  /** Adds hits that were allowed locally. `outcome` is present if the store may have applied the failed call. */
   add(entry: ReplayEntry, outcome: PendingOutcome | undefined): void {
     if (outcome === undefined) this.#record(entry);
     else this.#awaitOutcome(entry, outcome);
@@ -125,7 +126,7 @@ export class Replay {
 
   /**
    * Sends a zero-hit query for each unresolved counter. Any reply from a Redis server reveals which earlier calls it
-   * applied. Each counter is queried because only the inner store knows which server has it.
+   * applied. One query per server would be enough, but only the inner store knows which server has which counter.
    */
   #queryOutcomes(): void {
     if (this.#isQuerying) return;
@@ -157,8 +158,8 @@ export class Replay {
   }
 
   /**
-   * Sends one batch at a time until the replay ledger is empty. The store's `isHealthy` is ignored, because some of its
-   * servers may be available, and failed entries are kept.
+   * Sends one batch at a time until the replay ledger is empty. Replays even while the store is unhealthy: some of its
+   * servers may be available, and entries that fail return to the ledger.
    */
   #replay(): void {
     const { inner, now, monotonic, callMsMax } = this.#options;

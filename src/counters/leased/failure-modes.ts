@@ -3,10 +3,10 @@
  * `local` starts from the leader's last response:
  *
  * - For a count quota (a window longer than a second), this replica allows the rest of its own share plus an equal part
- *   of the ungranted hits. The leader may have granted those hits since, so the fleet can exceed the limit by that
- *   many.
- * - For a rate quota (per second), this replica allows an equal part of the limit, including what its share allowed in
- *   the same second.
+ *   of the ungranted hits. The leader may have granted the same hits to other replicas since, so all replicas together
+ *   can exceed the limit by that many hits.
+ * - For a rate quota (per second), this replica allows an equal part of the limit. Hits that its share allowed in the
+ *   same second count toward that part.
  */
 
 import type { HeldResource } from '../../core/quota/holder.ts';
@@ -89,7 +89,8 @@ function decideLocally(
   for (const [index, { charge }] of undecided.entries()) {
     const localCharge = localCharges[index] as Charge;
     scaleLocalReading(charge, localCharge, local.replicas);
-    // Counters also count rejected hits. Undo that, because more quota may become available soon.
+    // The counter has counted the rejected hits. They are subtracted, so that they don't use up quota that arrives
+    // later.
     if (!isAtomic && !isRepeat && isOver(localCharge)) {
       changeCount(local.store, charge, charge.limit, -charge.hits);
     }

@@ -1,11 +1,12 @@
 /**
  * Queues the charges of one resource (a leased counter) that exceed this replica's share, for the quota leader to
  * decide. One query is in flight at a time, and later charges are batched into the next. An exhausted limit therefore
- * costs the leader one query per round trip per replica. Rejections are cached briefly. A lease response clears the
- * cache, and the waiting charges try the share again.
+ * costs the leader one query per round trip per replica. Rejections are cached briefly. A lease response (the leader's
+ * reply to a lease renewal) clears the cache, and the waiting charges try the share again.
  *
- * While a query is overdue, new charges do not wait for it. For count quotas (windows longer than a second), hits
- * granted too late become credit for later charges in the same window, so that they are not wasted.
+ * While a query is overdue, new charges time out immediately instead of waiting for it. For count quotas (windows
+ * longer than a second), hits granted too late become credit for later charges in the same window, so that they are not
+ * wasted.
  */
 import type { Quota } from '../../core/quota/quota.ts';
 import { SpendResult } from '../../core/quota/spend-result.ts';
@@ -14,7 +15,10 @@ import type { DurationMs, MonotonicMs, WallMs } from '../../core/time.ts';
 import type { LeasedCounts } from './leased-counts.ts';
 import type { LeaderDecision, LeasedShares } from './leased-shares.ts';
 
-/** How long a count quota's rejection is cached. Hits that other replicas return are noticed only after this time. */
+/**
+ * How long a count quota's rejection is cached. If other replicas give back unused hits, this replica notices only
+ * after this time.
+ */
 const COUNT_REJECTION_TTL_MS: DurationMs = 100;
 /** Shorter for a rate (per-second) quota, because the leader's token bucket refills. */
 const RATE_REJECTION_TTL_MS: DurationMs = 50;
@@ -45,7 +49,7 @@ interface Rejection {
 interface ShareWindow {
   readonly window: WallMs;
   readonly until: MonotonicMs;
-  /** Hits from this window can be spent until this time. */
+  /** Hits granted for this window can be spent until this time. */
   readonly usableUntil: MonotonicMs;
 }
 
@@ -157,8 +161,9 @@ export class LeaderQueue {
   }
 
   /**
-   * A first grant takes one Raft commit, and so would the query. The query would also make the leader hold a share of
-   * every replica's resources.
+   * Returns true if this replica's first share of the resource is on its way. The charges then wait for that share
+   * instead of querying the leader. A query would be no faster, because both take one Raft commit. It would also make
+   * the leader take a share of its own, for every resource that any replica uses.
    */
   #awaitFirstGrant(): boolean {
     if (!this.#deps.shares.isAwaitingGrant(this.#resource)) return false;
@@ -254,7 +259,7 @@ export class LeaderQueue {
     this.#completeMatching(tryAssign, SpendResult.SPENT);
     const now = this.#deps.monotonic();
     const window = this.#findWindow(now);
-    // Credit is safe only if the query and its response fall in the same window.
+    // If the window changed during the query, the hits may belong to the old window, so they cannot become credit.
     if (queryWindow === null || window === null || queryWindow.window !== window.window) {
       this.#deps.counts.wastedHits += left;
       return;

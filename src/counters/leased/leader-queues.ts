@@ -1,5 +1,6 @@
 /**
- * Holds the charges that wait for the quota leader: one LeaderQueue per resource (leased counter), with a shared cap.
+ * Holds the charges that wait for the quota leader: one LeaderQueue per resource (leased counter), with a cap on the
+ * total number of waiting charges.
  */
 import type { Quota } from '../../core/quota/quota.ts';
 import { SpendResult } from '../../core/quota/spend-result.ts';

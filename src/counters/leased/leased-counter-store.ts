@@ -1,10 +1,10 @@
 /**
  * A CounterStore decorator that decides leased limits in memory from this replica's shares, usually before `charge`
- * returns. All other charges go to the inner store unchanged. So do charges of a leased limit if this replica or the
- * quota ledger has no capacity for another counter.
+ * returns. All other charges go to the inner store unchanged. A leased limit is also counted in the inner store if this
+ * replica or the quota ledger has no capacity for another counter.
  *
- * The lease code is supplied through `enableLeases` before the first leased limit becomes active. Most replicas never
- * load it.
+ * Most deployments have no leased limits, so the lease code is loaded lazily. It is passed to `enableLeases` before the
+ * first leased limit becomes active.
  */
 import { SpendResult } from '../../core/quota/spend-result.ts';
 import type { Charge, ChargeGroup, ChargeListener } from '../../limiter/counter-store.ts';

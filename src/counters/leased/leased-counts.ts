@@ -7,7 +7,10 @@ export type LeaseResult =
   /** Allowed by the quota leader. */
   | 'leader'
   | 'over'
-  /** Rejected because the leader had already reported the limit as exhausted, and did not respond again in time. */
+  /**
+   * Rejected because the leader had already reported the limit as exhausted, and did not respond to a new query in
+   * time.
+   */
   | 'withheld'
   /** Decided by the failure mode, because no decision arrived in time. */
   | 'lapsed'

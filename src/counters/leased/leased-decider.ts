@@ -1,6 +1,7 @@
 /**
- * Decides one leased charge from this replica's share, or by querying the quota leader. A resource is a leased counter.
- * Per-second limits are rate quotas, and limits with longer windows are count quotas.
+ * Decides one leased charge from this replica's share, or by querying the quota leader. A resource is a leased counter,
+ * and `held` is a resource with this replica's share of it. Per-second limits are rate quotas, and limits with longer
+ * windows are count quotas.
  */
 import type { HeldResource } from '../../core/quota/holder.ts';
 import type { Moment } from '../../core/quota/lease-clock.ts';
@@ -27,8 +28,8 @@ import { isGranted, UntrackedLimits } from './untracked-limits.ts';
 export interface DeciderOptions {
   readonly shares: LeasedShares;
   /**
-   * The clock for spending shares. It may be cached for one event loop turn, because all of that turn's responses are
-   * sent at its end anyway.
+   * The clock for spending shares. Its reading may be cached for one event loop turn, because responses are sent only
+   * at the end of the turn.
    */
   readonly moment: () => Moment;
   /** The clock for callers' deadlines. */
@@ -155,7 +156,9 @@ export class LeasedDecider {
     return SpendResult.SPENT;
   }
 
-  /** Whether the limit is known to be exhausted, or the debts cover all the quota last reported as remaining. */
+  /**
+   * Whether the limit is known to be exhausted, or the unpaid debts would use up all the quota that was last reported.
+   */
   #isExhausted({ key, limit }: Charge, { share }: HeldResource, moment: Moment): boolean {
     if (share.kind === 'rate') return isGranted(share) && share.getTokens(moment.at) === 0;
     if (share.isKnownOver(moment.at)) return true;
@@ -199,7 +202,10 @@ export class LeasedDecider {
     return result;
   }
 
-  /** The leader's rejection stays valid until the window ends or the leader reports otherwise, even without a lease. */
+  /**
+   * A rejection by the leader stays valid until the window ends or the leader reports otherwise, even if the lease
+   * expires.
+   */
   #isKnownOver({ key, hits, limit }: Charge, held: HeldResource, now: MonotonicMs): boolean {
     const { share } = this.#shares.find(key) ?? held;
     if (share.kind === 'count' && share.isKnownOver(now)) return true;
@@ -207,7 +213,8 @@ export class LeasedDecider {
   }
 
   /**
-   * Tries the share again for a waiting charge. A failure is not recorded, because the leader query is still pending.
+   * Tries the share again for a waiting charge. If the share is still too small, nothing is recorded, because the
+   * charge keeps waiting for the leader.
    */
   #retry(charge: Charge, held: HeldResource, listener: LeaderListener): SpendResult {
     const moment = this.moment();
@@ -220,7 +227,9 @@ export class LeasedDecider {
     return result;
   }
 
-  /** Makes the failure modes decide all current and future waiting charges. */
+  /**
+   * Stops querying the leader. Failure modes decide the charges that are waiting now, and any that would wait later.
+   */
   close(): void {
     this.leaderQueues.close();
     this.requests.clear();

@@ -1,7 +1,8 @@
 /**
- * The leased charges of one group. Each is decided by this replica's share, then by the quota leader, then by its
- * rule's failure mode. If the charges depend on each other and one is rejected, the others are refunded. Hits granted
- * by the leader cannot be refunded, so they are lost until the window ends.
+ * The leased charges of one group. This replica's share decides each charge if it can. Otherwise the quota leader
+ * decides, and if the leader does not respond in time, the rule's failure mode does. If the charges depend on each
+ * other and one is rejected, the others are refunded. Hits granted by the leader cannot be refunded, so they are lost
+ * until the window ends.
  *
  * Requests are deduplicated by ID. A duplicate that arrives while the original is still waiting is not charged, and is
  * decided by failure modes.
@@ -60,7 +61,7 @@ export class LeasedPart extends PartGroup {
   #pendingCount = 1;
   #onDone: () => void = () => {};
 
-  /** The decider must be able to lease every charge. */
+  /** `decider.resolveResource` must return a resource for every charge. */
   constructor(group: ChargeGroup, charges: readonly Charge[], decider: LeasedDecider) {
     super(SHARES_TARGET, charges, group);
     this.#decider = decider;
@@ -86,7 +87,7 @@ export class LeasedPart extends PartGroup {
     this.#finishOne();
   }
 
-  /** Refunds spent hits and cancels debts. The caller updates the readings. */
+  /** Refunds the hits spent from shares, and cancels the `owed` hits. The caller updates the readings. */
   refund(): void {
     const moment = this.#decider.moment();
     for (const entry of this.#entries) {
@@ -198,7 +199,8 @@ export class LeasedPart extends PartGroup {
       const { charge } = entry;
       counts.recordDegraded(charge.limit.failureMode);
       if (isCharged) entry.owed = debts.recordDegraded(charge, this.#moment);
-      // mergeParts uses `before` to detect a rejection, so it must be at the limit, as in other over-limit readings.
+      // `mergeParts` detects a rejection from `before`, so `before` must be at the limit, as in other leased
+      // rejections.
       if (isOver(charge)) charge.before = charge.limit.capacity;
     }
     if (hasReadings) return;

@@ -1,4 +1,4 @@
-/** Deduplicates client requests for leased limits by ID, both decided ones and those waiting for the quota leader. */
+/** Detects duplicate requests for leased limits by their ID, even while the original waits for the quota leader. */
 import type { WallMs } from '../../core/time.ts';
 import type { Charge } from '../../limiter/counter-store.ts';
 import { RecentRequests } from '../memory/recent-requests.ts';
@@ -19,8 +19,8 @@ export class LeasedRequests {
   }
 
   /**
-   * Ends a request for which `begin` returned `new`. It is remembered only if a share or the leader decided it, not a
-   * failure mode.
+   * Ends a request for which `begin` returned `new`. The result is remembered if a share or the leader decided the
+   * request, and not if a failure mode did.
    */
   end(key: string, charges: readonly Charge[], wall: WallMs, isDecided: boolean): void {
     this.#waiting.delete(key);

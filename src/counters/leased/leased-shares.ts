@@ -1,6 +1,6 @@
 /**
- * This replica's shares, as provided by the Lessee (`src/peers/group`). A resource is a leased counter, named by its
- * key.
+ * This replica's shares of the global quotas. `Lessee` (`src/peers/group`) implements the interface, and renews the
+ * lease. A resource is a leased counter, named by its key.
  */
 import type { HeldResource, ResponseOutcome } from '../../core/quota/holder.ts';
 import type { Quota } from '../../core/quota/quota.ts';
@@ -14,7 +14,7 @@ export interface LeasedShares {
   find(resource: string): HeldResource | undefined;
   /** Starts requesting shares, or updates the quota. Returns false if the resource cannot be leased. */
   track(resource: string, quota: Quota, now: MonotonicMs): boolean;
-  /** Whether a lease request for the resource's first hits is imminent or in flight. */
+  /** Whether the lease request for this replica's first share of the resource is in flight or about to be sent. */
   isAwaitingGrant(resource: string): boolean;
   /** Returns null if there is no valid lease or the window has ended. */
   findSpendableShare(
@@ -23,11 +23,14 @@ export interface LeasedShares {
     wall: WallMs,
   ): HeldResource['share'] | null;
   spendHeld(held: HeldResource, hits: number, now: MonotonicMs, wall: WallMs): SpendResult;
-  /** Like `spendHeld`, for hits that are already included in the demand reported to the quota leader. */
+  /**
+   * Like `spendHeld`, but does not add the hits to the demand reported to the quota leader: the first attempt already
+   * did.
+   */
   retrySpendHeld(held: HeldResource, hits: number, now: MonotonicMs, wall: WallMs): SpendResult;
   /**
-   * Queries the quota leader, and never rejects. Resolves to null on timeout, and any hits that the leader granted are
-   * then lost.
+   * Queries the quota leader. The promise never rejects. It resolves to null on timeout, and any hits that the leader
+   * granted are then lost.
    */
   decide(query: LeaderQuery, timeoutMs: DurationMs): Promise<LeaderDecision | null>;
   /** Calls `listener` after each lease response that is not stale. Returns an unsubscribe function. */

@@ -36,7 +36,7 @@ interface Debt {
   paid: PaidHits | null;
 }
 
-/** Hits paid from one window of a share. */
+/** The part of a debt that was deducted from a share, and the share's window at that time. */
 interface PaidHits {
   readonly share: HeldCount;
   readonly window: WallMs;
@@ -56,7 +56,7 @@ export type ChangeCounter = (name: CounterName, limit: Limit, hits: number) => v
 export class LocalDebts {
   readonly #debts = new Map<string, Debt>();
   readonly #decrementLocal: ChangeCounter;
-  /** Total hits paid after the fact. */
+  /** Total hits of debts that were paid. */
   paidHits = 0;
   /** Total hits never paid, because their window ended or there were too many debts. */
   lostHits = 0;

@@ -1,15 +1,17 @@
 /**
- * Lists the resources (leased counters) that do not fit in the quota ledger, and are counted in the inner store
- * instead. The ledger cannot see those hits, so after a minute this replica requests shares for them again, a few at a
- * time.
+ * Lists the untracked resources: leased counters that do not fit in the quota ledger, and are counted in the inner
+ * store instead. The ledger cannot see hits in that store, so the move is temporary: after a minute, this replica
+ * requests shares again, for a few resources at a time.
  *
- * The leader never reports that the ledger is full. This replica infers it from responses while it has a lease:
- * - A count quota (a window longer than a second) in the ledger gets a grant, even if exhausted. One without a
- *   grant after several responses is not in the ledger.
- * - A rate quota (per second) may be missing because other replicas, possibly dead, hold all of it. The replica first
- *   waits longer than any lease.
+ * The leader never reports that the ledger is full. This replica infers it from missing grants, but only while it has a
+ * lease:
+ * - A count quota (a window longer than a second) that is in the ledger always gets a grant, if only an empty one. If
+ *   several responses bring no grant, the quota is not in the ledger.
+ * - A rate quota (per second) may also lack a grant because other replicas, possibly dead ones, hold all of it. This
+ *   replica therefore first waits until their leases have expired.
  *
- * Only lease responses change where a limit is counted, so all charges in a batch agree.
+ * A counter moves between the shares and the store only when a lease response arrives, so never in the middle of a
+ * batch.
  */
 import { RESOURCES_MAX, SHARES_PER_SESSION_MAX } from '../../core/quota/bounds.ts';
 import type { ResponseOutcome } from '../../core/quota/holder.ts';
@@ -18,7 +20,7 @@ import type { DurationMs, MonotonicMs } from '../../core/time.ts';
 import type { LeasedShares } from './leased-shares.ts';
 import type { Share } from './reading.ts';
 
-/** The first response may belong to a lease request that was sent before the resource was added. */
+/** One response without a grant proves nothing: its lease request may have been sent before the resource was added. */
 const RESPONSES_MIN = 2;
 /**
  * How long a count quota may lack a grant: slightly less than the renewal interval. The wait is needed because the
@@ -31,14 +33,14 @@ const RATE_WAIT_MS: DurationMs = 20_000;
 const RESPONSE_GAP_MS_MAX: DurationMs = 5_000;
 /** Delay before requesting a share again. A full ledger frees resources that have been idle for a minute. */
 const RETRY_DELAY_MS: DurationMs = 60_000;
-/** Maximum concurrent retries. Each adds Raft log entries to every lease request. */
+/** Maximum concurrent retries. Each retry makes every lease request write more Raft log entries. */
 const RETRIES_MAX = 4;
 /** Caps `#waits`, which grows while no lease responses arrive. When the map is full, its oldest entry is dropped. */
 const WAITS_MAX = SHARES_PER_SESSION_MAX;
 /** Caps the resources listed as counted in the store. Beyond it, the one with the earliest retry time is forgotten. */
 const REMEMBERED_MAX = RESOURCES_MAX;
 
-/** A resource counts as untracked for this long after its last charge in the store. */
+/** `countCharged` includes a resource for this long after its last charge in the store. */
 const CHARGED_MS: DurationMs = 60_000;
 
 interface GrantWait {

@@ -1,16 +1,16 @@
 /**
- * The counters of one window and key scope (a prefix that many keys share). A small table is a single Map, so no shard
- * has to be computed. At SHARDING_THRESHOLD keys it is sharded, because V8 rehashes a whole Map when it grows. With a
- * million counters, no insertion or eviction then blocks for more than about 1 ms.
+ * The counters of one window and key scope (a prefix that many keys share). A small table is a single Map. At
+ * SHARDING_THRESHOLD keys, the table is split into many Maps (shards), because V8 blocks the event loop while it
+ * rehashes a growing Map. With a million counters, no insertion or eviction then blocks for more than about 1 ms.
  *
  * Eviction visits the shards in turn and removes the smallest counts first, because evicting a count near its limit
- * would give that client its whole quota again. Among counts of equal bit length, the oldest go first. One pass frees
- * 1/16 of a shard, so an insertion visits 16 counters on average.
+ * would give that client its whole quota again. Counts are compared only by their bit length, and among equals the
+ * oldest counter goes first. One pass frees 1/16 of a shard, so an insertion visits 16 counters on average.
  */
 import { hashKey } from './key.ts';
 import type { MeteredCount } from './metered-count.ts';
 
-/** An object, so that a charge needs only one lookup. */
+/** A mutable object, so that a charge can read and update the count with one Map lookup. */
 export interface Counter {
   count: number;
   /** The state of a sliding window, token bucket or concurrency counter. Absent for fixed windows. */
@@ -47,7 +47,10 @@ export class CounterTable {
     for (const shard of this.#shards) yield* shard.keys();
   }
 
-  /** Adds a new counter. The key must not be a slice of a longer string (see `detachString`). */
+  /**
+   * Adds a new counter. The key must not be a slice of a longer string, which it would keep in memory (see
+   * `detachString`).
+   */
   add(key: string, count: number): Counter {
     if (this.#keyCount === SHARDING_THRESHOLD && this.#shards.length === 1) this.#split();
     const counter = { count };

@@ -1,10 +1,10 @@
 /**
  * In-process counters that use the host's clock, for a single replica, for tests, and as the local fallback. Expiry
- * needs no scan: a window's tables are dropped whole by the next charge or sweep.
+ * needs no scan: when a window ends, the next charge or periodic sweep drops all its counters together.
  *
- * If the clock goes back into the previous window, the current window is kept and lasts longer. After a larger step, a
- * new window starts, because the old counts would otherwise be frozen for the length of the step. A client may then get
- * its quota twice.
+ * If the clock goes back into the previous window, the current window is kept and lasts longer. If the clock goes back
+ * further, a new window starts, because the old counts would otherwise last until the clock catches up. A client may
+ * then get its quota twice.
  *
  * Memory is limited by `keysMax` and by a maximum key length (key.ts). A metered counter (sliding window, token bucket
  * or concurrency) counts as two or three keys. When the store is full, a new key evicts from the largest table
@@ -32,7 +32,10 @@ import { WindowTable } from './window-table.ts';
 
 /** About 130 MB with keys of 40 characters. */
 export const MEMORY_KEYS_MAX_DEFAULT = 1_000_000;
-/** Ended windows are freed within this time, which is short compared with garbage collection. */
+/**
+ * Ended windows are dropped within this time. A shorter interval would not help, because garbage collection takes
+ * longer.
+ */
 const SWEEP_INTERVAL_MS = 500;
 
 export interface MemoryStoreOptions {
@@ -40,7 +43,10 @@ export interface MemoryStoreOptions {
   readonly now: () => WallMs;
   /** At least 1. Defaults to MEMORY_KEYS_MAX_DEFAULT. */
   readonly keysMax?: number;
-  /** Beyond this many counters, `adopt` adds only those that have reached their limit. Defaults to `keysMax`. */
+  /**
+   * Beyond this many counters, `adopt` (which copies a count from another store) adds only counters that have reached
+   * their limit. Defaults to `keysMax`.
+   */
   readonly adoptedMax?: number;
   /** Schedules the sweep. The default timer does not keep the process alive. */
   readonly repeat?: Repeat;
@@ -177,7 +183,7 @@ export class MemoryCounterStore implements CounterStore {
     return null;
   }
 
-  /** Decides from the counts as they were before the group. */
+  /** Implements STOP_WHEN_OVER. Each charge is tested against its count from before the group. */
   #chargeUnlessOver(charges: readonly Charge[], now: WallMs): StoreFailure | null {
     let isAnyOver = false;
     for (const charge of charges) {
@@ -278,7 +284,10 @@ export class MemoryCounterStore implements CounterStore {
     if (metered.count > meter.capacity) this.#retainOverdrawn(charge, metered, now);
   }
 
-  /** Looks in the previous generation, and in the tables of token buckets that are filled beyond their burst. */
+  /**
+   * Looks in the previous generation (see `#ensureGeneration`), and in the tables of token buckets that are filled
+   * beyond their burst.
+   */
   #findInOlderTables(charge: Charge): MeteredCount | undefined {
     const { id } = charge.limit.window;
     return (
@@ -289,8 +298,8 @@ export class MemoryCounterStore implements CounterStore {
   }
 
   /**
-   * Payments can fill a token bucket beyond its burst. Such a bucket may still be draining when its regular table is
-   * dropped, so it is also kept in a longer-lived table.
+   * Payments (costs charged after the response) can fill a token bucket beyond its burst. Such a bucket may still be
+   * draining when its regular table is dropped, so it is also kept in a longer-lived table.
    */
   #retainOverdrawn(charge: Charge, metered: MeteredCount, now: WallMs): void {
     const { window } = charge.limit;
@@ -307,9 +316,9 @@ export class MemoryCounterStore implements CounterStore {
   }
 
   /**
-   * Returns the current generation of sliding window, token bucket or concurrency counters. A table is rotated once its
-   * counters have had time to drain. Counters that are charged again move to the new table, and the rest are dropped
-   * with the old one.
+   * Returns the current table of sliding window, token bucket or concurrency counters. Such counters have no common
+   * window end, so they expire by generation: a new table is started every `ttlMs`, the time in which an idle counter
+   * drains. Counters that are charged again move to the new table, and the rest are dropped with the old one.
    */
   #ensureGeneration(
     window: LimitWindow,

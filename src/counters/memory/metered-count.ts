@@ -7,14 +7,15 @@ export interface MeteredCount {
   /** The count as of the last charge. */
   readonly count: number;
   /**
-   * Applies the charge if it fits or is a payment, and writes its reading. If `shouldApply` is false, it only reads.
+   * Applies the charge if it fits within the limit or is a payment (a cost charged after the response), and writes its
+   * reading. If `shouldApply` is false, the counter is only read.
    *
    * A charge that does not fit reads as if it had been applied, and `resetMs` is the time until it fits. Otherwise
    * `resetMs` is the time until the counter is empty. A concurrency counter cannot predict either time, and reports a
    * constant.
    */
   charge(charge: Charge, now: WallMs, shouldApply: boolean): void;
-  /** Adopts another store's count. Additional hits are treated as having arrived now. */
+  /** Sets the count to one that was read from another store. Additional hits are treated as having arrived now. */
   adopt(count: number, context: ReadingContext): void;
 }
 

@@ -1,8 +1,8 @@
 /**
  * Remembers the readings of requests with an ID, so that a retry gets the same readings and charges nothing.
  *
- * There are two generations, which rotate when the newer is IDEMPOTENCY_MS old or full. Keys are hashed, because
- * clients control their length.
+ * Requests are kept in two maps (generations). When the current one is full or IDEMPOTENCY_MS old, it replaces the
+ * previous one. Keys are hashed, because clients control their length.
  */
 import { hash } from 'node:crypto';
 import type { WallMs } from '../../core/time.ts';

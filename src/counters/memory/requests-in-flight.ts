@@ -1,7 +1,7 @@
 /**
- * A concurrency counter. Slots are counted per time slice, which is 1/SLICES of the expiry time, so an unreleased slot
- * expires at most one slice late and never early. A charge's `slot` is its slice number, so releasing an expired slot
- * cannot free another request's slot. in-flight.lua implements the same algorithm.
+ * A concurrency counter. Slots are counted per time slice, which is 1/SLICES of the time after which a slot expires, so
+ * an unreleased slot expires at most one slice late and never early. A charge's `slot` is its slice number, so
+ * releasing an expired slot cannot free another request's slot. in-flight.lua implements the same algorithm.
  */
 import { CONCURRENCY_RETRY_MS, type LimitWindow, type Meter } from '../../core/rules/window.ts';
 import type { WallMs } from '../../core/time.ts';
@@ -37,7 +37,8 @@ export class RequestsInFlight implements MeteredCount {
     const before = this.count;
     const isOver = !isRefund && hits > 0 && before + hits > capacity;
     if (shouldApply && isRefund) {
-      // A negative slot was granted by the shared store, so it is among the adopted slots.
+      // The local fallback passes -1 for a slot that the shared store granted (guarded/degrade.ts), so it is in
+      // `#adopted`.
       if (slot < 0) this.#adopted?.release(hits, 0);
       else this.#local.release(hits, slot);
     } else if (shouldApply && !isOver && hits > 0) {
@@ -71,8 +72,8 @@ class SliceCounts {
   }
 
   /**
-   * Advances to `slice` and expires old slots. Ignores a small backward clock step, because a release finds its slot by
-   * slice number.
+   * Advances to `slice` and expires old slots. If the clock went back a little, the slices keep their numbers, because
+   * a release finds its slot by that number.
    */
   moveTo(slice: number): void {
     const elapsed = slice - this.newestSlice;

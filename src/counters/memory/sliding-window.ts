@@ -3,8 +3,8 @@
  * slices, whose total never exceeds the limit. The limit is therefore strict, and about 95% (20/21) of it is usable
  * under steady demand.
  *
- * Rejected hits are not counted. Payments are always counted, and expire like other hits. meters.lua implements the
- * same algorithm.
+ * Rejected hits are not counted. Payments (costs charged after the response) are always counted, and expire like other
+ * hits. meters.lua implements the same algorithm.
  */
 import { COUNT_MAX } from '../../core/rules/limit.ts';
 import type { LimitWindow, Meter } from '../../core/rules/window.ts';

@@ -12,7 +12,7 @@ import type { MeteredCount, ReadingContext } from './metered-count.ts';
 export class TokenBucket implements MeteredCount {
   #level = 0;
   #updatedAt: WallMs = 0;
-  /** A payment has raised the level above the burst. */
+  /** A payment (a cost charged after the response) has raised the level above the burst. */
   #isOverdrawn = false;
   count = 0;
 

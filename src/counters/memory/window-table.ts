@@ -11,8 +11,8 @@ import { type Counter, CounterTable } from './counter-table.ts';
 import { detachString, isShortenedKey, shortenKey } from './key.ts';
 
 /**
- * Rules have few scopes, but clients can create more where a rule accepts any key. Further scopes share one table, so
- * that eviction finds the largest table quickly.
+ * Rules have few scopes, but clients can create more where a rule accepts any key. Eviction searches all tables for the
+ * largest, so their number is capped, and further scopes share one table.
  */
 const SCOPES_MAX = 256;
 

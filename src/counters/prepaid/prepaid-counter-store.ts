@@ -1,7 +1,8 @@
 /**
  * A CounterStore decorator that charges hot counters in advance, in chunks of many hits, and then decides most requests
  * in memory (see PrepaidKey). Only single-charge requests without an ID qualify. Everything else, including charges
- * that exceed the prepaid hits, goes to the inner store, whose counter stays correct for all other clients.
+ * that exceed the prepaid hits, goes to the inner store, whose counter includes the prepaid hits and so stays correct
+ * for other replicas.
  */
 
 import { HotKeySketch } from '../../core/quota/hot-key-sketch.ts';
@@ -20,7 +21,7 @@ import { CounterStoreDecorator } from '../counter-store-decorator.ts';
 import { createInternalCharge, createInternalGroup } from '../groups.ts';
 import { PrepaidKey } from './prepaid-key.ts';
 
-/** Interval for promoting hot keys and demoting cold ones. */
+/** The interval at which hot keys are promoted to prepaid, and cold keys are demoted to ordinary charging. */
 const REVIEW_INTERVAL_MS: DurationMs = 1000;
 /** A key is demoted below this fraction of the promotion rate. */
 const DEMOTION_RATIO = 0.5;
@@ -165,7 +166,7 @@ export class PrepaidCounterStore extends CounterStoreDecorator {
     this.counts.lostHits += prepaid.takeLost();
   }
 
-  /** A chunk without a response cannot be spent, but may still have been counted. */
+  /** A chunk that got no reply cannot be spent. If the store may have counted it anyway, its hits are lost. */
   #onLateOutcome(outcome: ChargeOutcome, hits: number): void {
     if (outcome === 'not-applied') return;
     this.counts.chargedHits += hits;

@@ -1,7 +1,7 @@
 /**
  * A hot counter for which this replica has charged hits in advance, to spend them in memory. The store counts prepaid
- * hits immediately, so they are never allowed twice. They expire when the counter's window ends. The time until then is
- * measured from when the charge was *sent*, and shortened by 1% for clock drift.
+ * hits immediately, so they are never allowed twice. Prepaid hits expire when the counter's window ends. To be safe,
+ * the time until then is measured from when the charge was *sent*, and shortened by 1% for clock drift.
  *
  * Each advance charge is called a chunk. It covers the expected demand, but at most an eighth of the remaining quota.
  * Chunks therefore shrink near the limit, and the last hits are charged individually. Unspent hits are lost when the
@@ -30,7 +30,10 @@ export class PrepaidKey {
   readonly limit: Limit;
   readonly #demand: Demand;
   #unspentHits = 0;
-  /** The counter's value right after the last successful chunk. Readings count up to this value. */
+  /**
+   * The counter's value right after the last successful chunk. Readings rise toward this value as the prepaid hits are
+   * spent.
+   */
   #countAfterChunk = 0;
   /** The counter's last observed value. */
   #count = 0;

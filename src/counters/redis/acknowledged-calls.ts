@@ -3,8 +3,9 @@
  * before they were persisted.
  *
  * Each Redis client numbers its calls. charge.lua stores the last numbers in a sequence key, one per bin (a set of
- * counters that are on one server). Numbers and counters therefore reach Redis replicas and disk in the same order.
- * Every reply lists those numbers. An acknowledged call with a higher number was lost, along with its hits.
+ * counters that are on one server). One script writes both, so a call's number is replicated and persisted together
+ * with its hits. Every reply lists the stored numbers. If an acknowledged call is newer than all of them, Redis has
+ * lost that call and its hits.
  *
  * The count of lost hits is exact for the last HISTORY_MAX calls, with one exception: two Redis replicas are promoted
  * in turn, and the second has calls that the first lacked.
@@ -14,7 +15,7 @@
  */
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
 
-/** Covers several seconds of calls, more than a Redis replica can lag and still be promoted. */
+/** Covers several seconds of calls. A Redis replica that lags by more than that is not promoted. */
 const HISTORY_MAX = 65_536;
 const HISTORY_INITIAL = 1024;
 /** Slightly less than SEQUENCE_SECONDS in charge.lua, after which the sequence key expires. */

@@ -1,10 +1,10 @@
 /**
- * Resolves the outcome of calls whose connection was lost before the reply.
+ * Finds out whether Redis applied a call whose connection was lost before the reply.
  *
  * Each call has a number that charge.lua stores in a sequence key in Redis (see "Sequence" there). The reply to a later
- * call lists the last numbers that were applied. If it lists none, the server's run ID decides. A restarted server has
- * lost its data, so the calls must be repeated. A server with the same run ID has evicted only the sequence key, so the
- * outcome of the calls stays unknown.
+ * call lists the last numbers that were applied. If it lists none, the key is missing, and the server's run ID (which
+ * changes on restart) shows why. A restarted server has lost its data, so the calls must be repeated. A server with the
+ * same run ID has evicted only the sequence key, so the outcome of the calls stays unknown.
  *
  * All connections of a topology share one instance, because counters can move between servers. The instance tracks at
  * most CALLS_MAX calls per bin (a set of counters that are on one server), and resolves older calls as `unknown`.
@@ -51,7 +51,7 @@ export class DeferredOutcome implements PendingOutcome {
 export interface SequenceReport {
   /** The numbers of the last applied calls, newest first, padded with 0. */
   readonly appliedCalls: readonly number[];
-  /** The applied calls that may have skipped some of their counters. */
+  /** The applied calls that may have skipped counters whose cluster slot had moved. */
   readonly partialCalls?: readonly number[];
   /** The server rejects calls with a lower number from now on. */
   readonly fencedBefore: number;
@@ -81,7 +81,7 @@ export class CallOutcomes {
   /** The run ID of the server that last served each bin. */
   readonly #runIds = new Map<number, number>();
 
-  /** For each bin whose server may have lost data, the last call number that was issued before then. */
+  /** For each bin whose server may have lost data, the last call number issued before the loss was suspected. */
   readonly #suspectBins = new Map<number, number>();
   readonly #onOpen: () => void;
 
@@ -130,7 +130,7 @@ export class CallOutcomes {
     const { appliedCalls, partialCalls = [], runId, isFenced, number } = reply;
     if (number > (this.#suspectBins.get(bin) ?? Infinity)) {
       this.#suspectBins.delete(bin);
-      // A promoted Redis replica lacks the whole sequence key if the bin's first call was recent.
+      // A different server without the sequence key has received none of the bin's calls, so all their hits are lost.
       if (appliedCalls[0] === 0 && runId !== this.#runIds.get(bin))
         this.acknowledged.countAllAsLost(bin, now);
     }

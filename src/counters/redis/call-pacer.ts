@@ -1,11 +1,13 @@
 /**
- * Delays small Redis calls on a busy replica, so that each call carries more counters. A call costs Redis as much as
- * five counters, and a fast Redis replies before the next request arrives, so group commit alone batches little.
+ * Delays small Redis calls on a busy replica, so that each call carries more counters. The fixed cost of a call equals
+ * that of five counters. Requests are also batched while a call is in flight, but a fast Redis replies before the next
+ * request arrives.
  *
- * A request is held only while all of these conditions are true:
+ * Such a delay is called a hold. A request is held only while all of these conditions are true:
  * - Requests arrive fast enough that others will join it. An idle replica therefore sends every request immediately.
- * - Holding has recently gathered requests. It does not if a caller waits for each response before its next request.
- * - Its call is still small, and its deadline is not close.
+ * - Recent holds have collected several requests each. They don't if the caller waits for each response before it sends
+ *   the next request.
+ * - The call is still small, and the request's deadline is not close.
  *
  * The nodes of a cluster share one pacer, so that the process wakes up once for all of them.
  */
@@ -14,11 +16,11 @@ import type { DurationMs, MonotonicMs } from '../../core/time.ts';
 
 /** The request rate is measured over this many hold times. */
 const SAMPLE_HOLDS = 32;
-/** A request that follows a pause of this many hold times finds the replica idle. */
+/** The replica counts as idle if no request has arrived for this many hold times. */
 const IDLE_HOLDS = 4;
 /** A request is held only if this many hold times remain until its deadline. */
 const DEADLINE_HOLDS_MIN = 3;
-/** If the average hold gathers fewer requests, pacing is suspended for SUSPEND_MS. */
+/** If the average hold collects fewer requests than this, pacing is suspended for SUSPEND_MS. */
 const GATHERED_MIN = 1.25;
 const SUSPEND_MS: DurationMs = 2000;
 
@@ -96,8 +98,8 @@ export class CallHold {
   }
 
   /**
-   * Call this after queueing a request. Only the first request of a call starts a hold, so that the hold overlaps any
-   * wait for a reply instead of following it. A later request can end the hold.
+   * Call this after queueing a request. Only the first request of a call starts a hold. The hold then runs while the
+   * previous call is still in flight, instead of adding to that wait. A later request can end the hold.
    */
   update(isFirst: boolean, charges: number, remainingMs: DurationMs): void {
     this.isActive = (isFirst || this.isActive) && this.#pacer.shouldHold(charges, remainingMs);

@@ -1,20 +1,21 @@
 /**
  * Decides which script call carries a group's charges: groups with the same route share a call. A single Redis has one
- * route. With several servers counters are hashed into bins, and each bin has a route, because all keys of a call must
- * be on one server. In a cluster, a node call can carry the groups of several routes (cluster/node-calls.ts).
+ * route. All keys of a call must be on one server. So with several servers, counters are hashed into bins (sets of
+ * counters that are always on one server), and each bin has a route. In a cluster, a node call can carry the groups of
+ * several routes (cluster/node-calls.ts).
  */
 import type { ChargeGroup } from '../../limiter/counter-store.ts';
 
 export interface CallRoute {
-  /** The calls of a bin share one sequence key, which records the applied calls, whichever server they reach. */
+  /** Each bin has one sequence key, in which Redis records the calls that it applied. The key moves with the bin. */
   readonly bin: number;
   /** The bin's hash tag, inserted after the key prefix, or '' for none. */
   readonly tag: string;
   /** A key to send before all others, for proxies that route by the first key, or '' for none. */
   readonly routingKey: string;
   /**
-   * Calls with the same shard reach the same server behind the address. It is 0 for a single server, and null if the
-   * server cannot be determined.
+   * Identifies the server behind a proxy: calls with the same shard reach the same server. The shard is 0 for a single
+   * server, and null if the server cannot be determined.
    */
   readonly shard: number | null;
   /** True if the bin's hash slot is migrating to the node, which then requires ASKING before the call. */
@@ -24,7 +25,9 @@ export interface CallRoute {
    * if its reply is lost.
    */
   readonly isSequenced: boolean;
-  /** True for a node call, whose `bin` and `tag` apply only to the sequence key. */
+  /**
+   * True for a node call, which carries counters of several bins. Its `bin` and `tag` apply only to the sequence key.
+   */
   readonly isNodeCall: boolean;
 }
 

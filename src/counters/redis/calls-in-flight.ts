@@ -14,8 +14,8 @@ import type { ChargeCall } from './charge-call.ts';
 import type { QueuedCharges } from './charge-queue.ts';
 
 /**
- * Half as many calls as charge.lua remembers, so that outcomes can be resolved even if two connections in a row are
- * lost with all their calls.
+ * Half as many calls as charge.lua remembers. Weir can then find out which calls Redis applied, even if two connections
+ * in a row are lost with all their calls.
  */
 const CALLS_MAX = 4;
 const CALL_INTERVAL_RATIO = 0.2;

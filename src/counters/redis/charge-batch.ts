@@ -70,7 +70,7 @@ export interface BatchOutcome {
   /** The Redis time. */
   readonly clock: WallMs;
   readonly appliedCalls: readonly number[];
-  /** The applied calls that may have skipped some of their counters. */
+  /** The applied calls that may have skipped counters whose cluster slot had moved. */
   readonly partialCalls: readonly number[];
   /** The server's run ID if the call requested it, otherwise 0. */
   readonly runId: number;
@@ -88,7 +88,7 @@ export const CALLS_REPORTED = 8;
 /** Indexed by the second integer of a reply. charge.lua defines the outcomes. */
 const OUTCOME_KINDS = ['applied', 'late', 'overtaken', 'unrecorded'] as const;
 
-/** In Redis, a call's number is followed by one more digit, which is 1 if the call may have skipped counters. */
+/** Redis stores a call's number with one more decimal digit: a flag that is 1 if the call may have skipped counters. */
 const MARK_BASE = 10;
 
 export class ChargeBatch {
@@ -100,8 +100,8 @@ export class ChargeBatch {
   /** How many of `#runs` have been distributed, that is, written into their charges as readings. */
   #distributedCount = 0;
   /**
-   * The runs of each window. Keyed by the window's ID or `meterArgument` (its algorithm and parameters), because keys
-   * in the envoyproxy/ratelimit format don't identify the window.
+   * The runs of each window, by the window's ID or `meterArgument` (its algorithm and parameters). In the
+   * envoyproxy/ratelimit format, counters of different windows can have the same key, and their runs must not merge.
    */
   readonly #sections = new Map<string, Section>();
   readonly #vectors: ChargeGroup[] = [];
@@ -117,15 +117,15 @@ export class ChargeBatch {
   /** The hits that the call added, according to the reply. Includes the hits of retried requests. */
   hitsAdded = 0;
   /**
-   * If the last distributed group was abandoned (it timed out before the reply), its charges that took a concurrency
-   * slot.
+   * The charges of the last distributed group that took a concurrency slot. Empty unless that group was abandoned (it
+   * timed out before the reply).
    */
   abandonedSlots: readonly Charge[] = [];
 
   constructor(keys: KeyPlan, isNodeCall = false) {
     this.#keys = keys;
     this.#isNodeCall = isNodeCall;
-    // A node call needs its sequence key even for reads, because that is its only declared key.
+    // A node call (cluster/node-calls.ts) declares no key but its sequence key, so it needs that key even to read.
     this.isNumbered = isNodeCall;
   }
 
@@ -199,7 +199,7 @@ export class ChargeBatch {
     return section;
   }
 
-  /** Returns true if add.lua can apply the batch. The reply is then expected from that script. */
+  /** Returns true if add.lua can apply the batch. If so, `read` then expects the reply format of add.lua. */
   selectAddScript({ deadline, sequence }: CallHeader): boolean {
     if (deadline === null || sequence === null) return false;
     if (this.#keys.format !== 'exact' || this.#vectors.length > 0) return false;
@@ -280,7 +280,9 @@ export class ChargeBatch {
     }
   }
 
-  /** Parses the script's reply. Returns null if it is malformed, and then nothing may be distributed. */
+  /**
+   * Parses the script's reply. Returns null if the reply is malformed, in which case `distribute` must not be called.
+   */
   read(reply: unknown): BatchOutcome | null {
     const reader = new ScriptReply(reply, this.#usesAddScript);
     const clock = reader.readCount();

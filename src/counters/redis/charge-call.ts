@@ -3,9 +3,9 @@
  * part) for each route, because all keys of a script call must be on one server. The parts are sent in one write, and
  * the entries complete together once every part has ended.
  *
- * An entry whose deadline passes before then is abandoned: it fails with a timeout. Its caller may reuse the groups, so
- * the late reply is not written into them. The reply only resolves the entry's `deferredOutcomes`, which report whether
- * Redis applied each group.
+ * If an entry's deadline passes first, the entry is abandoned: it fails with a timeout. Its caller may reuse the
+ * groups, so the late reply is not written into them. The reply only resolves the entry's `deferredOutcomes`, which
+ * report whether Redis applied each group.
  */
 import type { MonotonicMs } from '../../core/time.ts';
 import type { ChargeGroup, ChargeOutcome, StoreFailure } from '../../limiter/counter-store.ts';
@@ -26,7 +26,10 @@ export const INTERRUPTED_FAILURE: StoreFailure = {
   outcome: { onKnown: (listener) => listener('unknown') },
 };
 
-/** The failure of every group in a node call whose anchor was redirected. The redirection does not apply to them. */
+/**
+ * The failure of every group in a node call (cluster/node-calls.ts) that was redirected. Only the slot of the call's
+ * sequence key, its anchor, has moved, so the groups must not follow the redirection.
+ */
 export const ANCHOR_MOVED_FAILURE: StoreFailure = {
   code: 'refused',
   text: 'redis cluster: the slot of the sequence key has moved',
@@ -138,7 +141,7 @@ function toPartialFailure(failure: StoreFailure, deferred: DeferredOutcome | nul
   return { ...failure, outcome };
 }
 
-/** Returns true for a malformed reply or an aborted script, whose writes Redis does not roll back. */
+/** Returns true after a malformed reply or an aborted script. Redis does not roll back an aborted script's writes. */
 function mayBeApplied(failure: StoreFailure): boolean {
   return failure === UNEXPECTED_REPLY || isFromScript(failure.text);
 }
@@ -230,8 +233,8 @@ export class ChargeCall {
   }
 
   /**
-   * Creates the parts of the groups that cannot join the node call. Other groups of those bins use the same parts,
-   * which keeps the charges of each counter in order.
+   * Creates a part for each bin (a set of counters with one hash tag) that has a group that cannot join the node call.
+   * All groups of such a bin use that part, which keeps the charges of each counter in order.
    */
   #createBinParts(nodeCalls: NodeCallRouter): void {
     for (const { groups } of this.#entries) {

@@ -35,7 +35,7 @@ export interface CallBounds {
   readonly charactersPerCallMax: number;
 }
 
-/** Covers a charge's object, and its numbers in the call and the reply. */
+/** Added to each key's length, to account for the memory of the charge and of its numbers in the call and the reply. */
 const CHARGE_OVERHEAD_CHARACTERS = 128;
 /** Reserved from a caller's deadline for delivering the response. Timers alone can be 1 ms late. */
 export const RESPONSE_MARGIN_MS: DurationMs = 2;

@@ -49,8 +49,8 @@ export function createKeyPlan(
   options: KeyOptions,
 ): KeyPlan {
   const { keyFormat, keyPrefix, expirationJitterMaxSeconds, now, random } = options;
-  // `shard` is null if calls may run without a script. A counter then cannot expire with its window, so the key must
-  // identify the window.
+  // `shard` is null if calls may run without a script. Only a script can make a counter expire exactly with its window,
+  // so the key must then identify the window, as in the reference format.
   if (keyFormat === 'exact' && shard !== null) {
     return { format: 'exact', prefix: keyPrefix, tag, clock: now };
   }
@@ -82,7 +82,7 @@ export function applyKeyPlan(key: string, plan: KeyPlan): string {
 export interface KeyParts {
   readonly scope: string;
   readonly suffix: string;
-  /** Overrides the plan's hash tag, because the counters of a node call are in different bins. */
+  /** Overrides the plan's hash tag. In a node call (cluster/node-calls.ts), each counter can have a different tag. */
   readonly tag?: string | undefined;
 }
 
@@ -135,8 +135,8 @@ export function writeWindow(
 }
 
 function formatConcurrencyArgument({ lengthMs, meter }: LimitWindow, slot: number): string {
-  // The local fallback granted a negative slot, so Redis never counted it. Slot 1 has long expired, and releases
-  // nothing.
+  // A negative slot was granted by the local fallback, so Redis has nothing to release. Slots are numbered by time, so
+  // slot 1 expired long ago, and releasing it has no effect.
   return `concurrent ${lengthMs} ${slot < 0 ? 1 : slot} ${meter?.capacity}`;
 }
 

@@ -12,15 +12,17 @@ const SLACK_RATIO_MAX = 0.1;
 export class DeadlineTimer {
   readonly #monotonic: () => MonotonicMs;
   readonly #onExpire: (now: MonotonicMs) => void;
-  /** Deadlines this close count as expired, because the next timer would be 1 to 2 ms late. */
+  /**
+   * A deadline that is at most this far away counts as expired, because a new timer for it would fire 1 to 2 ms late.
+   */
   readonly #slackMs: DurationMs;
   #timer: NodeJS.Timeout | null = null;
   /** Infinity while the timer is not armed. */
   #deadline: MonotonicMs = Infinity;
 
   /**
-   * `onExpire` is called once per arming, with the time up to which deadlines have expired. It must rearm the timer for
-   * the next deadline.
+   * `onExpire` is called when the timer fires, with the time up to which deadlines have expired. The callback must
+   * rearm the timer for the next deadline.
    */
   constructor(
     monotonic: () => MonotonicMs,

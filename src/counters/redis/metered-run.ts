@@ -1,7 +1,8 @@
 /**
- * Derives the readings of metered counters (those without fixed windows) from the reply of charge.lua. A run consists
- * of `times` charges to one counter, all with equal hits. The script applies as many as fit, and returns the count
- * before the run and a detail value (meters.lua). Each charge gets the reading it would have had alone.
+ * Derives the readings of metered counters (token buckets, sliding windows and concurrency limits) from the reply of
+ * charge.lua. A run consists of `times` charges to one counter, all with equal hits. The script applies as many as fit,
+ * and returns the count before the run and a detail value (meters.lua). Each charge gets the reading it would have had
+ * alone.
  */
 import { COUNT_MAX } from '../../core/rules/limit.ts';
 import { CONCURRENCY_RETRY_MS, type LimitWindow, type Meter } from '../../core/rules/window.ts';
@@ -18,8 +19,9 @@ export interface MeteredRun {
   /** The count before the next charge of the run. */
   count: number;
   /**
-   * For a token bucket, what rounding up to `count` added: `count` × window length minus the exact level. For a sliding
-   * window, the milliseconds until the last charge fits or the window is empty. For a concurrency limit, the slot.
+   * For a token bucket, the rounding error of `count`: `count` × window length, minus the bucket's exact level. For a
+   * sliding window, the milliseconds until the last charge fits or the window is empty. For a concurrency limit, the
+   * slot.
    */
   detail: number;
 }

@@ -3,12 +3,12 @@
  *
  * Batching works like a database's group commit. Charge groups queue while a script call is in flight, and are sent
  * together when its reply arrives, or earlier if the reply is slow (calls-in-flight.ts). Higher load therefore means
- * larger calls and fewer calls per charge. A busy replica also holds small calls briefly (call-pacer.ts).
+ * larger calls and fewer calls per charge. A busy replica also delays small calls briefly (call-pacer.ts).
  *
  * Every group completes within `timeoutMs` and by its caller's deadline, whatever Redis does. A call carries the latest
  * deadline of its groups in Redis time, and charges nothing if it arrives later. An overdue call still counts as in
- * flight, so calls don't pile up at an unresponsive server. The outcome of timed-out charges is resolved afterward
- * (call-outcomes.ts), so that they are neither lost nor counted twice.
+ * flight, so calls don't pile up at an unresponsive server. Weir later finds out whether Redis applied the timed-out
+ * charges (call-outcomes.ts), so that they are neither lost nor counted twice.
  */
 import type { MonotonicMs } from '../../core/time.ts';
 import type {
@@ -364,15 +364,15 @@ export class RedisCounterStore implements CounterStore {
       this.#outcomes.recordReply(part.route.bin, callReply, now);
     }
     for (const text of outcome.errors) {
-      // The cluster resends a counter that a node call skipped, so the refusal is not an error.
+      // A node call skips counters whose slot has moved. The cluster store resends their charges, so that is no error.
       if (!(part.route.isNodeCall && isSlotRefusal(text)))
         this.#connection.reportReplyError(text, part.command);
     }
   }
 
   /**
-   * Sends the next call before writing this reply into its groups, so that Redis works in parallel. Calls never end
-   * synchronously, so a series of unsendable calls cannot recurse here.
+   * Sends the next call before writing this reply into its groups, so that Redis works in the meantime. The flush
+   * cannot recurse into this method, because even a call that cannot be sent ends asynchronously.
    */
   #onPartEnded(call: ChargeCall): void {
     if (!call.hasEnded) return;

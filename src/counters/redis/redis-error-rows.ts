@@ -45,7 +45,10 @@ function defineOutage(
   return defineErrorRow(name, prefixes, { code: 'unavailable', severity: 'WARN', ...options });
 }
 
-/** For errors that a former primary can return after a failover, when the address now leads to the new one. */
+/**
+ * For errors that a former primary can return after a failover. A new connection to the address may reach the new
+ * primary.
+ */
 function defineReconnect(
   name: string,
   prefixes: readonly string[],

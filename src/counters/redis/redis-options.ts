@@ -38,7 +38,7 @@ export interface SentinelHost extends HostPort {
 /** Bounds the polling load, since each Sentinel is queried several times per second. */
 export const SENTINELS_MAX = 32;
 
-/** Whichever cluster node owns the slot. */
+/** The address of whichever cluster node currently owns the hash slot. */
 export interface SlotAddress {
   /** The nodes from which the others are discovered. */
   readonly seeds: readonly HostPort[];
@@ -105,7 +105,10 @@ export interface RedisStoreOptions extends RedisLogin {
   readonly retryMaxMs?: DurationMs;
   /** Bounds how long one script call blocks Redis, at about 0.5 µs per charge. */
   readonly chargesPerCallMax?: number;
-  /** The maximum size of a group. A group is never split, so one above `chargesPerCallMax` gets its own call. */
+  /**
+   * The maximum number of charges in a group. A group is never split, so one above `chargesPerCallMax` gets its own
+   * call.
+   */
   readonly chargesPerGroupMax?: number;
   /**
    * The maximum total key length of a call, plus 128 per charge. A larger group gets its own call. This bounds the
@@ -128,8 +131,8 @@ export interface RedisStoreOptions extends RedisLogin {
   /** Detects proxies. If null or absent, the address is assumed to be a Redis server. */
   readonly endpoint?: Endpoint | null;
   /**
-   * Resolves calls whose reply was lost. All stores of a cluster share one instance. By default, the store creates its
-   * own.
+   * Finds out whether Redis applied the calls whose reply was lost. All stores of a cluster share one instance. By
+   * default, the store creates its own.
    */
   readonly outcomes?: CallOutcomes;
 }

@@ -9,8 +9,8 @@ import type { MeteredRun } from './metered-run.ts';
 /**
  * What a run does to its counter. A READ run can still become ADD or REFUND. VECTOR marks a charge that depends on the
  * other charges of its request, so the script evaluates them together. The last three apply only to metered counters
- * (those without fixed windows): a check for remaining quota, an unconditional payment, and a payment that needs quota
- * for one hit.
+ * (those without fixed windows). CHECK_QUOTA tests whether any quota is left. PAY counts a cost that was reported after
+ * the response, even beyond the limit. PAY_IF_QUOTA counts that cost only if quota for one hit is left.
  */
 export const Operation = {
   READ: 0,
@@ -24,8 +24,8 @@ export const Operation = {
 export type Operation = (typeof Operation)[keyof typeof Operation];
 
 /**
- * The key has already been shortened if it was too long. It lacks the window start that the envoyproxy/ratelimit key
- * format appends.
+ * The run's key (`scope` and `suffix`) has already been shortened if it was too long. `writeKey` appends the window
+ * start if the key format needs it.
  */
 export interface Run extends KeyParts, MeteredRun {
   operation: Operation;

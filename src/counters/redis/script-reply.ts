@@ -1,7 +1,7 @@
 /**
- * Reads and validates a reply from charge.lua or add.lua. A proxy or a server that is not Redis can return anything, and numbers
- * guessed from such a reply could allow every request. So the reply is used only if `isValid` is true after the last
- * read.
+ * Reads and validates a reply from charge.lua or add.lua. A proxy or a server that is not Redis can return anything,
+ * and numbers guessed from such a reply could allow every request. So the reply is used only if `isValid` is true after
+ * the last read.
  *
  * The integers arrive as one MessagePack array, because ioredis takes 0.2 µs to parse each RESP integer.
  */

@@ -48,7 +48,7 @@ export function mergeParts<Part extends ChargeGroup>(
   const isIncomplete = failed.length > 0 && group.policy === ChargePolicy.ALL_OR_NOTHING;
   if (!isRejected && !isIncomplete) return [];
   const rollbacks = served.filter((part) => !isPartOver(part)).map((part) => new Rollback(part));
-  // A rejection stands, whatever the failed part would have returned.
+  // If one part rejects the request, the result of the failed part would not have mattered.
   if (isIncomplete && !isRejected) failAllParts(group, failed, served);
   return rollbacks.filter(({ hits }) => hits > 0);
 }

@@ -45,9 +45,9 @@ export type ParentGroup = Pick<
 export type ShardSelector = (charge: Charge) => number;
 
 /**
- * Partitions a group's charges by shard, preserving their order. Most groups have one shard, and their array is reused.
- * Returns an empty list if the group is empty, or if it fails because it spans shards and one of its limits has no
- * window.
+ * Partitions a group's charges by shard, preserving their order. If all charges have the same shard, as most do, the
+ * group's own array is reused. Returns an empty list for an empty group. If the group spans shards and one of its
+ * limits has no window, sets `group.failure` and returns an empty list.
  */
 export function partitionByShard(
   group: ChargeGroup,

@@ -19,7 +19,7 @@ function extendHash(start: number, text: string): number {
   const length = Math.min(text.length, KEY_CHARACTERS_MAX);
   let hash = start | 0;
   for (let index = 0; index < length; index += 1) {
-    // command-writer.ts explains why the method is not called directly.
+    // This is faster than `text.charCodeAt`, which V8 looks up again for each string representation.
     hash = Math.imul(hash ^ String.prototype.charCodeAt.call(text, index), FNV_PRIME);
   }
   return hash;
@@ -30,7 +30,9 @@ export class Bins {
   /** The routes are indexed by bin. `askingRoutes` are for a node that is importing the bin's slot. */
   readonly routes: readonly CallRoute[];
   readonly askingRoutes: readonly CallRoute[];
-  /** The routes of node calls, indexed by the anchor bin (node-calls.ts). */
+  /**
+   * The routes of calls that carry all bins of a node (node-calls.ts), indexed by the bin whose sequence key they use.
+   */
   readonly nodeRoutes: readonly CallRoute[];
   /** The hash slot of each bin. */
   readonly slots: readonly number[];
@@ -55,12 +57,12 @@ export class Bins {
 
   /** Uses FNV-1a over the first KEY_CHARACTERS_MAX UTF-16 units of the key. */
   hashKey({ key, scope = '', suffix = '' }: CounterName): number {
-    // Reading `key` would copy its two parts into a new string.
+    // Reading the characters of `key` would make V8 copy `scope` and `suffix` into a new flat string.
     const hash =
       scope === '' || key.length > KEY_CHARACTERS_MAX
         ? extendHash(FNV_BASIS, key)
         : extendHash(extendHash(FNV_BASIS, scope), suffix);
-    // Fold in the high bits, because the low bits of a product don't depend on them.
+    // Fold in the high bits, because the bin depends mostly on the low bits, which multiplication mixes poorly.
     return (hash ^ (hash >>> 15)) >>> 0;
   }
 

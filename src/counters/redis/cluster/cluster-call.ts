@@ -1,14 +1,15 @@
 /**
  * Sends a batch through a cluster: splits its groups into parts by bin (a set of counters with the same hash tag), and
  * sends each part to its node. A redirected part was not applied, so it follows the redirection until its deadline. Any
- * other failure is final, because the part may have been applied. A part that a node call skipped (node-calls.ts) is
- * resent in a call for its bin, which the node can redirect.
+ * other failure is final, because the part may have been applied. A node call, which carries many bins (node-calls.ts),
+ * skips the parts whose slot has moved. Each skipped part is resent in a call for its own bin, which the node can
+ * redirect.
  *
  * While a hash slot migrates, both nodes reject multi-key calls with TRYAGAIN. The part is then split by counter,
- * because one of the two nodes always accepts a single key. Those calls omit the sequence key that records applied
- * calls. For a group such as an all-or-nothing one, merge-parts.ts combines their results. A request ID needs a second
- * key, so a part with an ID waits for the migration to end. Halfway to its deadline, the part drops the ID and is split
- * too.
+ * because one of the two nodes always accepts a single key. These single-key calls omit the sequence key that records
+ * applied calls. If their charges depend on each other, as in an all-or-nothing group, merge-parts.ts combines the
+ * results. A request ID needs a second key, so a part with an ID waits for the migration to end. Halfway to its
+ * deadline, the part drops the ID and is split too.
  */
 import { NO_WINDOW } from '../../../core/rules/window.ts';
 import type { MonotonicMs } from '../../../core/time.ts';
@@ -36,7 +37,10 @@ import type { BinQuery } from './sequence-audit.ts';
 
 /** More redirections than this mean that the nodes disagree about the slot's owner. */
 export const REDIRECTIONS_MAX = 3;
-/** A larger group is split by bin, because each part counts against the queue limit of its node. */
+/**
+ * A group with up to this many independent charges gets one part per charge. A larger group gets one per bin, because
+ * each part counts against the queue limit of its node.
+ */
 const SPLIT_CHARGES_MAX = 64;
 
 const NO_OWNER: StoreFailure = {
@@ -83,7 +87,9 @@ export class ClusterCall {
   /** The parts of all groups, in order. */
   readonly #parts: ClusterPart[] = [];
   #pendingCount = 0;
-  /** True if the result of a group may need more than the readings of its parts. */
+  /**
+   * True if a group was split by bin. Its parts must be merged even if all succeed, because one may reject the others.
+   */
   #needsMerge = false;
 
   constructor(
@@ -134,7 +140,7 @@ export class ClusterCall {
   ): ClusterPart {
     const cluster = this.#cluster;
     const part = new ClusterPart(index, charges, cluster.bins.routes[bin] as CallRoute, parent);
-    // A part with several keys could be applied in part if the node refused only some of them.
+    // A node call skips each key whose slot has moved, so a part with several keys could end up half applied.
     const hasOneKey = charges.length === 1 && parent.requestId === '';
     part.canJoinNodeCall = hasOneKey && !cluster.isMigrating(bin, this.#startedAt);
     this.#parts.push(part);

@@ -27,7 +27,10 @@ export interface ClusterMonitorOptions {
   readonly seeds: readonly HostPort[];
   readonly peer: RedisLogin & Pick<PeerOptions, 'tls'>;
   readonly monotonic: () => MonotonicMs;
-  /** Receives one node's view of the topology. Returns false to reject the view, whose nodes are then ignored too. */
+  /**
+   * Receives one node's view of the topology. Returns false to reject the view. Its list of nodes is then not used for
+   * polling.
+   */
   readonly onView: (view: ClusterView) => boolean;
   readonly onError: (error: Error, node: string) => void;
 }
@@ -36,7 +39,7 @@ export class ClusterMonitor {
   readonly #options: ClusterMonitorOptions;
   /** The nodes of the last accepted view. */
   #knownNodes: readonly HostPort[] = [];
-  /** For each address, the number of the last poll in which it failed, and (next field) in which it was queried. */
+  /** Both maps hold poll numbers (see `pollCount`), by node address. */
   readonly #lastFailedPoll = new Map<string, number>();
   readonly #lastQueriedPoll = new Map<string, number>();
   #pollCount = 0;

@@ -8,8 +8,8 @@ import type { NodeCalls } from './node-calls.ts';
 /** For this long after a node is discovered, charges wait for it to connect. */
 const CONNECT_GRACE_MS = 1000;
 /**
- * How long to keep a node after an ASK redirection to it. An importing node may own no slots, so CLUSTER SLOTS does not
- * list it.
+ * How long to keep a node after an ASK redirection to it. A node that is importing its first slot is not yet in CLUSTER
+ * SLOTS, and would otherwise be closed as unused.
  */
 const ASK_RETENTION_MS = 10_000;
 

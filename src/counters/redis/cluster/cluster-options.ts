@@ -19,7 +19,10 @@ export interface ClusterOptions extends NodeOptions {
    * Defaults to BINS_DEFAULT.
    */
   readonly bins?: number;
-  /** If false, every node gets one call per bin. Defaults to true. */
+  /**
+   * Whether one call may carry all bins of a node (node-calls.ts). If false, each bin gets its own call. Defaults to
+   * true.
+   */
   readonly allowsNodeCalls?: boolean;
   /** Wraps the store of a newly discovered node in circuit breakers. */
   readonly createBreakerStore: (store: RedisCounterStore, address: string) => CircuitBreakerStore;

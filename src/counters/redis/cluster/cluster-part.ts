@@ -11,7 +11,7 @@ export class ClusterPart extends PartGroup {
   /** The node named by an ASK redirection, or null to use the bin's owner. */
   target: ClusterNode | null = null;
   redirections = 0;
-  /** True if the part may be sent in a node call. A part that is resent never is. */
+  /** True if the part may share a call with other bins of its node (node-calls.ts). Always false once it is resent. */
   canJoinNodeCall = false;
 
   /** `parent.deadlineMs` is always set, even if the group has no deadline. */

@@ -1,9 +1,11 @@
 /**
- * Decides whether one script call may carry the counters of all bins of a node.
+ * Decides whether one script call may carry all counters of a node, instead of one call per bin (a set of counters with
+ * the same hash tag).
  *
  * Redis rejects a call that declares keys of several slots. A **node call** therefore declares only the sequence key of
- * one bin, the node's **anchor**, and passes the counters as arguments. The node checks the slot of each command, so a
- * counter that has moved fails alone and unchanged, and is resent in a call for its bin (cluster-call.ts).
+ * one bin, the node's **anchor**, and passes the counters as arguments. The node checks the slot of each command, so if
+ * a counter has moved, only that counter fails, and its count stays unchanged. Its charge is resent in a call for its
+ * bin (cluster-call.ts).
  *
  * A server without that check, such as a proxy, would silently store the counters of other servers. Each connection
  * must therefore pass a probe first.
@@ -42,7 +44,10 @@ export interface NodeCallsOptions {
 export class NodeCalls implements NodeCallRouter {
   readonly #options: NodeCallsOptions;
   #ownBins: readonly number[] = [];
-  /** One of `#ownBins`, unless the node has none. It rarely changes, so that the next call reports on earlier ones. */
+  /**
+   * One of `#ownBins`, unless the node has none. The anchor is kept as long as possible, because only a call with the
+   * same sequence key reveals whether earlier calls were applied.
+   */
   #anchor: number | undefined;
   /** The probe in flight on the current connection. */
   #probe: Promise<unknown> | null = null;
@@ -90,8 +95,8 @@ export class NodeCalls implements NodeCallRouter {
   }
 
   /**
-   * Probes the connection unless it has passed. A migration can make a probe fail, so call this after every topology
-   * poll. `foreignBin` belongs to another node, and is -1 if there is none.
+   * Probes the connection, unless it has already passed a probe. A migration can make a probe fail, so call this after
+   * every topology poll. `foreignBin` belongs to another node, and is -1 if there is none.
    */
   probe(foreignBin: number): void {
     if (this.#obstacle === null || this.#obstacle === 'disabled' || this.#probe !== null) return;

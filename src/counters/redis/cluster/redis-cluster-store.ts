@@ -41,7 +41,10 @@ import { SLOTS } from './slots.ts';
 
 /** The delay before a waiting part is retried. It must be well below callers' deadlines. */
 const RETRY_DELAY_MS = 2;
-/** After an ASK or TRYAGAIN redirection, a bin stays out of node calls for this long, which saves a round trip. */
+/**
+ * After an ASK or TRYAGAIN redirection, a bin gets its own calls for this long. A call for the whole node
+ * (node-calls.ts) would probably skip the bin's counters, and waste a round trip.
+ */
 const MIGRATION_MS = 1000;
 
 export class RedisClusterStore implements CounterStore, ClusterRouter {
@@ -127,7 +130,7 @@ export class RedisClusterStore implements CounterStore, ClusterRouter {
     return this.#outcomes.acknowledged;
   }
 
-  /** How the connected slot owners are called, or undefined if none is connected. */
+  /** Whether the connected slot owners get one call per node or per bin, and why. Undefined if none is connected. */
   get calls(): ClusterCalls | undefined {
     const owners = this.nodes().filter(
       (node) => node.store.isHealthy && this.#owners.includes(node),

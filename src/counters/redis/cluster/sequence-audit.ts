@@ -1,9 +1,11 @@
 /**
- * Queries the sequence keys that ordinary traffic may not reach.
+ * Reads the sequence keys that ordinary traffic may not reach. Each bin (a set of counters with the same hash tag) has
+ * a sequence key, in which Redis records the calls that it applied.
  *
  * Only a call with the same sequence key reveals whether an earlier call was applied (call-outcomes.ts) or lost
- * (acknowledged-calls.ts). With node calls, most bins rarely get a call of their own, and an anchor can move to a node
- * that has another anchor. The audit sends a zero-hit call to each such bin until one is answered.
+ * (acknowledged-calls.ts). A node call (node-calls.ts) uses the sequence key of only one of the node's bins, and that
+ * choice can change. Most sequence keys are therefore rarely read. For each bin with a call in doubt, the audit sends
+ * zero-hit calls until one gets a reply.
  */
 import type { ChargeGroup, CounterStore } from '../../../limiter/counter-store.ts';
 import { Poller } from '../../../runtime/poller.ts';

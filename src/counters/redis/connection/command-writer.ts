@@ -9,8 +9,8 @@
 /** The size of the reused buffer. 100 charges take 6 KiB. */
 const BUFFER_BYTES = 64 * 1024;
 /**
- * The maximum size of a command. It is five times the larger of two limits: a call's keys (redis-options.ts) and one
- * request.
+ * The maximum size of a command. It leaves a fivefold margin over both the maximum key length of a call
+ * (redis-options.ts) and the maximum size of a request.
  */
 const BYTES_MAX = 64 * 1024 * 1024;
 /** An upper bound on an argument's framing: `$`, 10 digits and two CRLFs. */

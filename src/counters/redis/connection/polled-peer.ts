@@ -35,7 +35,7 @@ export class PolledPeer<T> {
     void this.#run();
   }
 
-  /** A shorter period interrupts the current delay, unless the poller is backing off. */
+  /** Setting a shorter period ends the current delay, unless the poller is backing off. */
   set periodMs(ms: DurationMs) {
     const isSooner = ms < this.#periodMs;
     this.#periodMs = ms;

@@ -16,7 +16,7 @@ export class PoolCounts {
   calls = 0;
   replies = 0;
   failures = 0;
-  /** Requests that hit the store's timeout, hit their caller's shorter deadline, or found the queue full. */
+  /** Requests that reached the store's timeout, reached their caller's shorter deadline, or found the queue full. */
   timedOut = 0;
   shortDeadlineTimeouts = 0;
   overloaded = 0;

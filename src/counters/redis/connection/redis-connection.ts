@@ -34,7 +34,7 @@ import { NotConnectedError, NotSentError, type RedisCall, ScriptCall } from './s
 import { checkRole, checkScripting, WrongServerError } from './server-checks.ts';
 
 const RETRY_FIRST_MS = 50;
-/** Caps the backoff exponent, at a delay far above any `retryMaxMs`. */
+/** Keeps the backoff exponent from growing without bound. The delay has reached `retryMaxMs` long before. */
 const DOUBLINGS_MAX = 20;
 /** How often a pending search for the primary reports its state. */
 const SEARCH_REPORT_INTERVAL_MS = 10_000;

@@ -1,6 +1,6 @@
 /**
- * Checks that a newly connected server can run scripts and has the right role. A server that fails is never marked
- * ready, so it shows as unavailable instead of failing every request.
+ * Checks that a newly connected server can run scripts and has the right role. A server that fails a check is never
+ * marked ready, so Weir reports it as unavailable instead of sending it calls that would all fail.
  */
 import type { Redis } from 'ioredis';
 import { classifyReplyError, isReplyError } from '../redis-errors.ts';
@@ -15,7 +15,10 @@ export class WrongServerError extends Error {
   }
 }
 
-/** Error classes (redis-error-rows.ts) that would also fail every charge. Other errors may affect only some keys. */
+/**
+ * If the check gets one of these error classes (redis-error-rows.ts), every charge would get it too. Other errors may
+ * affect only some keys.
+ */
 const FATAL_ERROR_CLASSES: readonly string[] = ['noauth', 'unknown_command'];
 
 /** Returns the reason why the server cannot run scripts, or null if it can. Never rejects. */

@@ -1,7 +1,8 @@
 /**
  * Loads the CAs that are trusted by default: Node's bundle and the system's store, where companies install their own.
  * Node can read the system store too, but it prints a warning if a directory is missing, as in a minimal image, and
- * treats a list of directories as one path. This module searches the same paths as Go, and so as envoyproxy/ratelimit.
+ * treats a list of directories as one path. This module searches the same paths as Go, in which envoyproxy/ratelimit is
+ * written.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import tls from 'node:tls';

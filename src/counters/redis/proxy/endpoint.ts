@@ -6,8 +6,8 @@
  * connection. The second is a script with keys in two hash slots, which Redis Cluster rejects. If the address
  * nevertheless serves every slot, it is a proxy for a cluster rather than one node.
  *
- * Counters keep their single-Redis key names unless hash slots require tags, so adding a proxy in front of one server
- * preserves them.
+ * Counters keep their single-Redis key names unless the proxy requires hash tags. Adding a proxy in front of one server
+ * therefore preserves the counts.
  */
 import type { Redis } from 'ioredis';
 import { BINS_DEFAULT, Bins } from '../cluster/bins.ts';
@@ -61,8 +61,8 @@ export class Endpoint {
   }
 
   /**
-   * Handles a connection that closed silently during the handshake. Returns true if that is a detection result rather
-   * than an error.
+   * Handles a connection that closed silently during the handshake. Returns true if the close is part of proxy
+   * detection, and so must not be reported as an error.
    */
   handleEarlyClose(): boolean {
     const previous = this.#state;

@@ -2,9 +2,9 @@
  * Splits groups behind a proxy, so that each call has keys on one server and all Weir replicas reach the same server
  * for a counter.
  *
- * Proxies route by a call's first key, and cluster endpoints require all keys in one slot. Hashing counters into bins
- * satisfies both: all calls of a bin start with the same routing key, and every key carries the bin's hash tag if the
- * proxy enforces hash slots.
+ * Proxies route by a call's first key, and cluster endpoints require all keys in one slot. Hashing counters into a
+ * fixed number of sets (bins) satisfies both: all calls of a bin start with the same routing key, and every key carries
+ * the bin's hash tag if the proxy enforces hash slots.
  *
  * Keys in the envoyproxy/ratelimit format cannot use bins, because that service routes each counter by its own key. So
  * each counter gets its own call.
@@ -69,7 +69,9 @@ export class BinRoutes implements PartRoutes {
   }
 }
 
-/** Returns a bin's routing key, which is never written. */
+/**
+ * Returns a bin's routing key: the first key of its calls, by which the proxy selects the server. It is never written.
+ */
 export function buildRoutingKey(keyPrefix: string, tag: string): string {
   return `${keyPrefix}${tag}weir:bin`;
 }

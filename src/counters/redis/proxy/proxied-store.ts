@@ -1,6 +1,6 @@
 /**
- * The store for a single Redis address. If that is a proxy for several servers (endpoint.ts), groups are split by
- * server and merged again, as in a cluster. Otherwise they pass through unchanged.
+ * The store for a single Redis address. If the address is a proxy for several servers (endpoint.ts), groups are split
+ * by server and merged again, as in a cluster. Otherwise they pass through unchanged.
  *
  * All parts share one connection. A proxy replies in order, so one hung server delays the others until the proxy times
  * it out.
@@ -95,7 +95,7 @@ export class ProxiedStore extends CounterStoreDecorator {
 /**
  * Completes a group whose charges depend on each other, on a server without scripting. All charges were applied
  * unconditionally, so they are refunded if a limit was exceeded. No limit is overrun, but other requests may be
- * rejected until the refund lands.
+ * rejected until the refund is applied.
  */
 function mergeWithDeferredPolicy(
   group: ChargeGroup,

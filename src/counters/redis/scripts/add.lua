@@ -1,6 +1,7 @@
--- The most common call: it only adds hits to epoch-aligned fixed windows. The script takes the keys and arguments of
--- charge.lua and has the same effect, at half the cost per call, because it creates no closures and matches no
--- patterns. The call must have a deadline and a number, exact windows, and no vectors.
+-- The fast path for the most common call, which only adds hits to epoch-aligned fixed windows. The script takes the
+-- keys and arguments of charge.lua and has the same effect, at half the cost per call, because it creates no closures
+-- and matches no patterns. The call must have a deadline and a call number, use the exact key format, and have no
+-- vectors. charge.lua and charge-batch.ts explain these terms.
 --
 -- Reply  Two MessagePack values in one string: the previous text of the sequence key, and an array of the Redis time,
 --        the status and the count before each run. If a counter failed, the reply is an array of that string and the

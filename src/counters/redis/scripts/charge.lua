@@ -1,4 +1,6 @@
--- Applies one batch of charges atomically: first the runs, then the vectors (see charge-batch.ts).
+-- Applies one batch of charges atomically: first the runs, then the vectors (see charge-batch.ts). A run is the merged
+-- charges of one counter. A vector is the charges of one request that must be evaluated together. A metered counter is
+-- a token bucket, sliding window or concurrency limit.
 --
 -- KEYS   The client's sequence key, unless ARGV[2] is ''.
 --        The counter of each run, grouped by window.
@@ -35,13 +37,14 @@
 -- missing, the run ID distinguishes an eviction from a restart.
 --
 -- A stored number that ends in 1 marks a node call that may have skipped counters. The script clears the mark after
--- every counter has succeeded. Setting the mark after a failure would be cheaper, but that write can be refused too.
+-- every counter has succeeded. Setting the mark only after a failure would be cheaper, but if the slot has moved, that
+-- write could fail too.
 --
 -- Exact windows. A counter expires with its window, so an existing counter belongs to the current window. Redis still
 -- returns a key in the millisecond in which it expires, but immediately deletes a key whose new expiry is not in the
--- future. So the only expiry that loses no hits is the first millisecond of the next window. A leftover counter then
--- has a TTL of 0 and is deleted explicitly. That check lasts a few milliseconds, because Redis 7.0 reads its clock
--- before the script does.
+-- future. So the only expiry that loses no hits is the first millisecond of the next window. In that millisecond, a
+-- counter left over from the previous window has a TTL of 0, and the script deletes it. The script checks for leftovers
+-- during the first LEFTOVER_MS of a window, because Redis 7.0 reads its clock before the script does.
 --
 -- A counter with no TTL or too long a TTL was written by something else, such as a manual SET or a restored dump. Each
 -- call checks and repairs at most one counter, chosen by the clock's microseconds.
@@ -254,7 +257,7 @@ local function writeValue(key, value, bytes, position, ms)
   return status.err and status
 end
 
--- Returns the hits per charge, the number of charges, and the kind (meters.lua) if there is one.
+-- Returns the hits per charge, the number of charges, and the suffix '+', '!' or '?' if there is one (see ARGV above).
 local function parseHits(text)
   local hits = tonumber(text)
   if hits then return hits, 1 end
@@ -433,7 +436,7 @@ local function refundRequest(base, charges, appliedAt)
   return readings
 end
 
--- Stores nothing if a charge failed, because a retry would get a count that never existed.
+-- Stores nothing if a charge failed, because a retry would get the failed charge's error index as its count.
 local function storeRequest(key, readings)
   local texts = { string.format('%.0f', now) }
   for index = 1, #readings do

@@ -59,7 +59,8 @@ return function(value, meter, hits, times, now)
   elseif times > 0 and hits < 0 then
     after = before - release(current, meter.requests, -hits)
   end
-  -- If the clock was set far back, write the shifted list anyway, or the slots would stay taken until it catches up.
+  -- If the clock was set far back, write the shifted list anyway, or the slots would stay taken until the clock catches
+  -- up.
   if (isOver or after == before) and (stored[1] or 0) <= current[1] then return before, after, 0 end
   while current[#current] == 0 do current[#current] = nil end
   return before, after, slot, #current > 1 and cmsgpack.pack(current) or '', nil, meter.length + sliceMs + TTL_MARGIN_MS

@@ -30,7 +30,7 @@ local TTL_MS_MAX = 315360000000
 local floor, ceil, min, max = math.floor, math.ceil, math.min, math.max
 local read, write, sub, rep = struct.unpack, struct.pack, string.sub, string.rep
 
--- The TTL gets this share of the limit's length as slack, so that few charges have to extend it.
+-- The TTL gets this fraction of the window length as slack, so that few charges have to extend it.
 local TTL_SLACK = 1 / 4
 -- Added to every TTL, because Redis measures it from its own clock reading, which is earlier than the script's.
 local TTL_MARGIN_MS = 1000
@@ -51,8 +51,8 @@ local function countFitting(before, hits, times, capacity)
   return max(0, floor((capacity - before) / hits))
 end
 
--- Both algorithms also write an uncharged counter if its stored time is in the future. Otherwise, setting the clock
--- back by an hour would keep a full counter full for an hour.
+-- If a counter's stored time is in the future, both algorithms rewrite the counter even when they charge nothing.
+-- Otherwise, setting the clock back by an hour would keep a full counter full for an hour.
 
 -- A bucket stores its level and the time of that level. OVERDRAWN is added to the expiry time to flag a level that a
 -- payment has raised above the burst.

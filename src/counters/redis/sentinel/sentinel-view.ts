@@ -6,8 +6,8 @@
  *
  * Two Sentinels can each promote a replica, in different epochs. The higher epoch wins, but the loser claims to be the
  * primary for up to 8 s more. So the evidence ranks as follows: the configuration with the highest epoch, a failover
- * that started from it, and last a server's own claim. A claim is stale, and ignored, if another primary has been
- * reported since it was made.
+ * that started from it, and last a server's own claim. A server's claim is stale, and ignored, if the Sentinels have
+ * since reported another primary.
  */
 import type { MonotonicMs } from '../../../core/time.ts';
 import { formatRedisAddress, type HostPort } from '../redis-options.ts';
@@ -187,9 +187,9 @@ export class SentinelView {
   }
 
   /**
-   * Returns the reported primary if it differs from the current one and has a newer epoch, or null. Replacing the
-   * Sentinels resets epochs. So the reported primary also qualifies if it claims the role and `isDisputed` has been
-   * true for DISPUTED_MS.
+   * Returns the reported primary if it differs from the current one and has a newer epoch, or null. Epochs start over
+   * when the Sentinels are replaced, so an older epoch is accepted too if the reported primary claims the role and
+   * `isDisputed` has been true for DISPUTED_MS.
    */
   findSuccessor(now: MonotonicMs): HostPort | null {
     const { newest } = this;
@@ -216,8 +216,8 @@ export class SentinelView {
   }
 
   /**
-   * Returns the current primary if it was promoted and the Sentinels have yet to report it. The old primary may respond
-   * again if it was only frozen.
+   * Returns the current primary if it was promoted and the Sentinels have yet to report it. Weir must stay with it,
+   * although the old primary may respond again if it was only frozen.
    */
   #findUnreportedPrimary({ primary, epoch }: SentinelReport): HostPort | null {
     if (this.#chosenPrimary === null || isSameAddress(this.#chosenPrimary, primary)) return null;
