@@ -1,7 +1,7 @@
 -- Atomically appends events to a stream, in order.
 --
--- KEYS  the stream, and the fence: a key that holds the highest Raft term in which a leader has written. ARGV  1
--- the approximate maximum length of the stream
+-- KEYS  the stream, and the fence: a key that holds the highest Raft term in which a leader has written.
+-- ARGV  1        the approximate maximum length of the stream
 --       2        the number of entries
 --       then     per entry: the leader's term or '', a count V, and V alternating names and values
 -- Reply the number of entries dropped because a leader of a later term has written.
