@@ -177,10 +177,7 @@ export class GuardedCounterStore extends CounterStoreDecorator {
     this.degradedCounts.set(name, (this.degradedCounts.get(name) ?? 0) + 1);
   }
 
-  /**
-   * A timed-out call may still take concurrency slots in Redis. The client never gets those slots, so they are released
-   * here.
-   */
+  /** A timed-out call may still take concurrency slots in Redis. No client will release them, so this method does. */
   #releaseLateSlots(outcome: PendingOutcome | undefined): void {
     outcome?.onKnown((_, lateCharges = []) => {
       const groups = lateCharges.map((lateCharge) => {

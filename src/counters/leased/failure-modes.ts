@@ -89,8 +89,7 @@ function decideLocally(
   for (const [index, { charge }] of undecided.entries()) {
     const localCharge = localCharges[index] as Charge;
     scaleLocalReading(charge, localCharge, local.replicas);
-    // The counter has counted the rejected hits. They are subtracted, so that they don't use up quota that arrives
-    // later.
+    // The counter includes the rejected hits. Subtract them, or they would use up quota that arrives later.
     if (!isAtomic && !isRepeat && isOver(localCharge)) {
       changeCount(local.store, charge, charge.limit, -charge.hits);
     }

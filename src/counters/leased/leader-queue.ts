@@ -47,7 +47,9 @@ interface Rejection {
 }
 
 interface ShareWindow {
+  /** Identifies the window. */
   readonly window: WallMs;
+  /** When the window ends. */
   readonly until: MonotonicMs;
   /** Hits granted for this window can be spent until this time. */
   readonly usableUntil: MonotonicMs;

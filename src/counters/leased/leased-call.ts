@@ -35,6 +35,7 @@ export class LeasedCall implements ChargeListener {
   /** When the call began. `decider.moment()` returns the current time, and `at` is its monotonic reading. */
   readonly #startedAt: MonotonicMs;
   readonly #splits: SplitGroup[] = [];
+  /** Starts at 1, so that results that arrive synchronously cannot bring it to 0 before all work has started. */
   #pendingCount = 1;
 
   constructor(deps: LeasedCallDependencies) {

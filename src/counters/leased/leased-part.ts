@@ -58,6 +58,7 @@ export class LeasedPart extends PartGroup {
   /** The deduplication key, or '' if the request has no ID. */
   readonly #requestKey: string;
   #requestState: RequestState = 'new';
+  /** Starts at 1, so that results that arrive synchronously cannot bring it to 0 before all work has started. */
   #pendingCount = 1;
   #onDone: () => void = () => {};
 

@@ -24,8 +24,8 @@ export interface LeasedShares {
   ): HeldResource['share'] | null;
   spendHeld(held: HeldResource, hits: number, now: MonotonicMs, wall: WallMs): SpendResult;
   /**
-   * Like `spendHeld`, but does not add the hits to the demand reported to the quota leader: the first attempt already
-   * did.
+   * Like `spendHeld`, but does not add the hits to the demand reported to the quota leader, which already includes
+   * them.
    */
   retrySpendHeld(held: HeldResource, hits: number, now: MonotonicMs, wall: WallMs): SpendResult;
   /**

@@ -1,9 +1,9 @@
 /**
  * Writes a charge's reading from a share. The exact global count is unknown, so readings are estimates:
  *
- * - For a count quota (a window longer than a second), the count is the limit minus the available hits. Available are
- *   this replica's unspent hits, and the hits that no replica held at the last lease renewal. The count resets with the
- *   window on this host's clock.
+ * - For a count quota (a window longer than a second), the count is the limit minus the available hits: this replica's
+ *   unspent hits, plus the hits that no replica held at the last lease renewal. The count resets with the window on
+ *   this host's clock.
  * - For a rate quota (per second), the share is a token bucket, and a half-empty bucket reads as half the limit. `left`
  *   is the available burst.
  * - A rejected charge reads as the limit plus its hits (at least 1).

@@ -5,8 +5,8 @@
  *
  * The leader never reports that the ledger is full. This replica infers it from missing grants, but only while it has a
  * lease:
- * - A count quota (a window longer than a second) that is in the ledger always gets a grant, if only an empty one. If
- *   several responses bring no grant, the quota is not in the ledger.
+ * - A count quota (a window longer than a second) that is in the ledger always gets a grant, even if it is exhausted.
+ *   If several responses bring no grant, the quota is not in the ledger.
  * - A rate quota (per second) may also lack a grant because other replicas, possibly dead ones, hold all of it. This
  *   replica therefore first waits until their leases have expired.
  *
@@ -41,7 +41,7 @@ const WAITS_MAX = SHARES_PER_SESSION_MAX;
 const REMEMBERED_MAX = RESOURCES_MAX;
 
 /** `countCharged` includes a resource for this long after its last charge in the store. */
-const CHARGED_MS: DurationMs = 60_000;
+const RECENT_CHARGE_MS: DurationMs = 60_000;
 
 interface GrantWait {
   /** Start of the uninterrupted period with a lease and regular responses. */
@@ -90,7 +90,7 @@ export class UntrackedLimits {
   countCharged(now: MonotonicMs): number {
     for (const [resource, chargedAt] of this.#chargedAt) {
       const share = this.#deps.shares.find(resource)?.share;
-      if (now - chargedAt > CHARGED_MS || (share !== undefined && isGranted(share)))
+      if (now - chargedAt > RECENT_CHARGE_MS || (share !== undefined && isGranted(share)))
         this.#chargedAt.delete(resource);
     }
     return this.#chargedAt.size;

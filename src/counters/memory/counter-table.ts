@@ -87,15 +87,15 @@ export class CounterTable {
 
 function evictFrom(shard: Counters): number {
   const evictionCount = Math.ceil(shard.size / EVICTION_DIVISOR);
-  const sizes = new Uint32Array(SIZE_CLASSES);
+  const countersByClass = new Uint32Array(SIZE_CLASSES);
   for (const { count } of shard.values()) {
     const countClass = computeBitLength(count);
-    sizes[countClass] = (sizes[countClass] as number) + 1;
+    countersByClass[countClass] = (countersByClass[countClass] as number) + 1;
   }
   let lastClass = 0;
   let remaining = evictionCount;
-  while ((sizes[lastClass] as number) < remaining) {
-    remaining -= sizes[lastClass] as number;
+  while ((countersByClass[lastClass] as number) < remaining) {
+    remaining -= countersByClass[lastClass] as number;
     lastClass += 1;
   }
   // Evicts every counter below `lastClass`, and `remaining` counters of that class.

@@ -363,18 +363,18 @@ export class MemoryCounterStore implements CounterStore {
   }
 
   #evict(): void {
-    let [largest, largestSize, size]: [CounterTable | null, number, number] = [null, 0, 0];
+    let [largest, largestSize, counterSize]: [CounterTable | null, number, number] = [null, 0, 0];
     for (const windowTable of this.#tables.values()) {
       for (const table of windowTable.tables()) {
         const used = table.keyCount * windowTable.counterSize;
         if (used > largestSize)
-          [largest, largestSize, size] = [table, used, windowTable.counterSize];
+          [largest, largestSize, counterSize] = [table, used, windowTable.counterSize];
       }
     }
     const freed = (largest as CounterTable).evict();
     this.#evictions += freed;
     this.#keyCount -= freed;
-    this.#usedSize -= freed * size;
+    this.#usedSize -= freed * counterSize;
   }
 
   /** Returns the table of the current window, or null for NO_WINDOW. */

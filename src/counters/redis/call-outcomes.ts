@@ -83,15 +83,15 @@ export class CallOutcomes {
 
   /** For each bin whose server may have lost data, the last call number issued before the loss was suspected. */
   readonly #suspectBins = new Map<number, number>();
-  readonly #onOpen: () => void;
+  readonly #onAuditNeeded: () => void;
 
-  /** `onOpen` is called when a bin is added to `listOpenBins`. */
-  constructor(onOpen: () => void = () => {}) {
-    this.#onOpen = onOpen;
+  /** `onAuditNeeded` is called when a bin is added to `listBinsToAudit`. */
+  constructor(onAuditNeeded: () => void = () => {}) {
+    this.#onAuditNeeded = onAuditNeeded;
   }
 
   /** Returns the bins that need a numbered call, to resolve a lost call or to detect lost data. */
-  listOpenBins(): number[] {
+  listBinsToAudit(): number[] {
     return [...new Set([...this.#calls.keys(), ...this.#suspectBins.keys()])];
   }
 
@@ -99,7 +99,7 @@ export class CallOutcomes {
   suspectLoss(bin: number, now: MonotonicMs): void {
     if (!this.acknowledged.isRecent(bin, now)) return;
     this.#suspectBins.set(bin, this.#lastNumber);
-    this.#onOpen();
+    this.#onAuditNeeded();
   }
 
   nextNumber(): number {
@@ -123,7 +123,7 @@ export class CallOutcomes {
     calls.push({ number, groups, lostAt: now });
     this.#calls.set(bin, calls);
     if (calls.length > CALLS_MAX) resolveGroups(calls.shift() as UnresolvedCall, 'unknown');
-    this.#onOpen();
+    this.#onAuditNeeded();
   }
 
   recordReply(bin: number, reply: CallReply, now: MonotonicMs): void {

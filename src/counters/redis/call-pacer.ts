@@ -21,7 +21,7 @@ const IDLE_HOLDS = 4;
 /** A request is held only if this many hold times remain until its deadline. */
 const DEADLINE_HOLDS_MIN = 3;
 /** If the average hold collects fewer requests than this, pacing is suspended for SUSPEND_MS. */
-const GATHERED_MIN = 1.25;
+const REQUESTS_PER_HOLD_MIN = 1.25;
 const SUSPEND_MS: DurationMs = 2000;
 
 export class CallPacer {
@@ -57,7 +57,8 @@ export class CallPacer {
   }
 
   #endSample(now: MonotonicMs): void {
-    if (this.#requests < GATHERED_MIN * this.#holds) this.#suspendedUntil = now + SUSPEND_MS;
+    if (this.#requests < REQUESTS_PER_HOLD_MIN * this.#holds)
+      this.#suspendedUntil = now + SUSPEND_MS;
     const requestsPerHold = (this.#requests * this.#holdMs) / (now - this.#sampleStartedAt);
     this.#isBusy = requestsPerHold >= PACED_REQUESTS_MIN && now >= this.#suspendedUntil;
     this.#sampleStartedAt = now;

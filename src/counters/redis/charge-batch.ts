@@ -89,7 +89,7 @@ export const CALLS_REPORTED = 8;
 const OUTCOME_KINDS = ['applied', 'late', 'overtaken', 'unrecorded'] as const;
 
 /** Redis stores a call's number with one more decimal digit: a flag that is 1 if the call may have skipped counters. */
-const MARK_BASE = 10;
+const FLAG_BASE = 10;
 
 export class ChargeBatch {
   readonly #keys: KeyPlan;
@@ -174,9 +174,9 @@ export class ChargeBatch {
       joinRun(openRun, operation, hits);
       return openRun;
     }
-    const isShortened = this.#keys.format === 'exact' || scope !== '';
+    const keepsSuffix = this.#keys.format === 'exact' || scope !== '';
     const run = createRun(
-      { scope, suffix: isShortened ? suffix : applyKeyPlan(charge.key, this.#keys), tag },
+      { scope, suffix: keepsSuffix ? suffix : applyKeyPlan(charge.key, this.#keys), tag },
       operation,
       hits,
       isMetered,
@@ -291,9 +291,9 @@ export class ChargeBatch {
     const partialCalls: number[] = [];
     for (let call = 0; call < CALLS_REPORTED; call += 1) {
       const stored = this.#usesAddScript ? (reader.storedCalls[call] ?? 0) : reader.readCount();
-      const number = Math.floor(stored / MARK_BASE);
+      const number = Math.floor(stored / FLAG_BASE);
       appliedCalls.push(number);
-      if (stored > number * MARK_BASE) partialCalls.push(number);
+      if (stored > number * FLAG_BASE) partialCalls.push(number);
     }
     const runId = this.#usesAddScript ? 0 : reader.readCount();
     const { errors } = reader;

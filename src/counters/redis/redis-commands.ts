@@ -37,6 +37,7 @@ export class RedisCommands {
   #redis: Redis | null = null;
   #connecting: Promise<Redis> | null = null;
   #node: string;
+  /** The socket or discovery error behind the next failure, if any. */
   #cause: Error | null = null;
 
   constructor(options: ResolvedRedisOptions) {

@@ -44,8 +44,8 @@ export class ScriptReply {
   #errorsReferenced = 0;
 
   constructor(reply: unknown, isFromAddScript = false) {
-    const bare = isFromAddScript ? [reply] : [];
-    const [list, ...texts]: readonly unknown[] = Array.isArray(reply) ? reply : bare;
+    const wrapped = isFromAddScript ? [reply] : [];
+    const [list, ...texts]: readonly unknown[] = Array.isArray(reply) ? reply : wrapped;
     this.#bytes = list instanceof Uint8Array ? list : NO_BYTES;
     if (isFromAddScript) this.#readStoredCalls();
     this.#remaining = this.#readArrayLength();
@@ -90,7 +90,7 @@ export class ScriptReply {
     const end = this.#offset + length;
     for (; this.#offset < end; this.#offset += 1) {
       let number = 0;
-      for (let place = 0; place < CALL_DIGITS; place += 1) {
+      for (let position = 0; position < CALL_DIGITS; position += 1) {
         const digit = this.#readByte() - ZERO;
         if (digit < 0 || digit > 9) this.#isValid = false;
         number = number * 10 + digit;

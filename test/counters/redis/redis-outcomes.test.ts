@@ -232,9 +232,9 @@ describe('CallOutcomes', () => {
     const reply = { appliedCalls: [0], isFenced: true };
     outcomes.recordReply(3, { ...reply, number: outcomes.nextNumber(), hits: 5, runId: 1 }, 0);
     for (const bin of [3, 4]) outcomes.suspectLoss(bin, 0);
-    expect(outcomes.listOpenBins()).toEqual([3]);
+    expect(outcomes.listBinsToAudit()).toEqual([3]);
     outcomes.recordReply(3, { ...reply, number: outcomes.nextNumber(), hits: 0, runId }, 0);
-    expect([outcomes.acknowledged.lostHits, outcomes.listOpenBins()]).toEqual([lostHits, []]);
+    expect([outcomes.acknowledged.lostHits, outcomes.listBinsToAudit()]).toEqual([lostHits, []]);
   });
 
   const cases: [string, number[], readonly number[], string[]][] = [

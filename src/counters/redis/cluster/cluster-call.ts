@@ -192,7 +192,7 @@ export class ClusterCall {
     const ended: ClusterPart[] = [];
     for (const part of parts) {
       const { failure } = part;
-      const wasSkipped = part.canJoinNodeCall && failure !== null && isSkip(failure);
+      const wasSkipped = part.canJoinNodeCall && failure !== null && isSkippedByNodeCall(failure);
       const redirection = failure === null ? null : parseRedirection(failure, node.host);
       part.canJoinNodeCall = false;
       if (wasSkipped) retryNow.push(part);
@@ -305,7 +305,7 @@ function isServed({ failure }: ClusterPart): boolean {
 }
 
 /** Returns true if a node call left the counter unchanged because a slot has moved. */
-function isSkip(failure: StoreFailure): boolean {
+function isSkippedByNodeCall(failure: StoreFailure): boolean {
   if (failure === ANCHOR_MOVED_FAILURE) return true;
   return failure.outcome === undefined && isSlotRefusal(failure.text);
 }

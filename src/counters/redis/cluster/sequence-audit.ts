@@ -46,10 +46,10 @@ export class SequenceAudit {
 
   #query(): void {
     const { store, keyPrefix, isReachable } = this.#options;
-    const openBins = this.outcomes.listOpenBins();
-    if (openBins.length === 0) this.#poller.stop();
+    const bins = this.outcomes.listBinsToAudit();
+    if (bins.length === 0) this.#poller.stop();
     const query = createOutcomeQuery({ key: `${keyPrefix}weir:probe` }, HOURLY_LIMIT);
-    for (const bin of openBins) {
+    for (const bin of bins) {
       if (!isReachable(bin) || this.#querying.has(bin)) continue;
       this.#querying.add(bin);
       const group: BinQuery = { ...query, bin };

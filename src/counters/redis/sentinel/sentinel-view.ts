@@ -57,7 +57,7 @@ export class SentinelView {
     if (!this.isDisputed) this.#agreedAt = now;
     const { newest } = this;
     if (newest === null) return;
-    this.#supersede(newest);
+    this.#updateStaleClaims(newest);
     if (isSameAddress(this.#chosenPrimary, newest.primary)) {
       this.#chosenEpoch = Math.max(this.#chosenEpoch, newest.epoch);
     }
@@ -68,7 +68,7 @@ export class SentinelView {
    * When the reported primary changes, the other servers' claims to be the primary become stale. A claim stays stale
    * until its server reports that it is a replica.
    */
-  #supersede({ primary }: SentinelReport): void {
+  #updateStaleClaims({ primary }: SentinelReport): void {
     const previous = this.#lastReport?.primary;
     if (previous !== undefined && !isSameAddress(previous, primary)) {
       for (const server of this.#claims) this.#staleClaims.add(server);
@@ -150,11 +150,11 @@ export class SentinelView {
     const role = this.#roles.get(formatRedisAddress(reported));
     const promoted = this.#findPromoted(reported);
     const isLate = now - this.#searchStartedAt >= PRIMARY_REPLY_TIMEOUT_MS;
-    const retained = this.#findUnreportedPrimary(report);
-    if (retained !== null) {
-      const retainedRole = this.#roles.get(formatRedisAddress(retained));
-      if (retainedRole === 'primary') return retained;
-      if (retainedRole === undefined && !isLate) return null;
+    const unreported = this.#findUnreportedPrimary(report);
+    if (unreported !== null) {
+      const unreportedRole = this.#roles.get(formatRedisAddress(unreported));
+      if (unreportedRole === 'primary') return unreported;
+      if (unreportedRole === undefined && !isLate) return null;
     }
     if (this.isFailingOver) {
       if (promoted !== null) return promoted;
