@@ -39,16 +39,6 @@ export function printJson(value: unknown, output: Output): void {
 
 export const NOTHING_CHANGED = 'nothing was changed';
 
-/** Formats as `1,521`. */
-export function formatInteger(value: number): string {
-  return value.toLocaleString('en-US');
-}
-
-/** Formats as `1,521 customers`. */
-export function formatCount(count: number, noun: string): string {
-  return `${formatInteger(count)} ${noun}${count === 1 ? '' : 's'}`;
-}
-
 export function pluralize(count: number, noun: string): string {
   return `${count} ${noun}${count === 1 ? '' : 's'}`;
 }

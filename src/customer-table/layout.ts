@@ -1,6 +1,7 @@
 /** Finds the header row of a table, and the meaning of each column. */
 import { findClosestName } from '../core/edit-distance.ts';
 import { cleanCell, TableError } from './cell-values.ts';
+import type { ColumnRename } from './column-rename.ts';
 
 export interface TableRow {
   /** Starts at 1 and counts empty rows, as a spreadsheet does. */
@@ -16,7 +17,7 @@ export interface TableOptions {
   /** The file's cell separator. */
   readonly separator: string;
   /** Gives columns other titles. The new title '' ignores a column. */
-  readonly renames?: readonly (readonly [title: string, newTitle: string])[];
+  readonly renames?: readonly ColumnRename[];
   /** As in `weir override import`: the second column is the limit if no title says otherwise. */
   readonly isPositional?: boolean;
 }

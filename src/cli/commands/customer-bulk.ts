@@ -1,5 +1,8 @@
 /** The `weir customer` commands that read or change many records. */
+
 import type { JsonValue } from '@bufbuild/protobuf';
+import { formatCount } from '../../core/format-count.ts';
+import { parseRename } from '../../customer-table/column-rename.ts';
 import { EXPORT_TITLES, toExportRow } from '../../customer-table/export-row.ts';
 import type { Customer, ListCustomersResponse } from '../../gen/weir/admin/v1/customer_pb.ts';
 import { getReceivedJson } from '../admin-client.ts';
@@ -16,7 +19,7 @@ import {
   IMPORT_EXIT_CODES,
   parseInteger,
 } from '../options.ts';
-import { formatCount, NOTHING_CHANGED, printJson, printLines, printPage } from '../output.ts';
+import { NOTHING_CHANGED, printJson, printLines, printPage } from '../output.ts';
 import { withProgress } from '../progress.ts';
 import { formatTable } from '../table.ts';
 
@@ -88,7 +91,8 @@ const importCommand = defineCommand({
   },
   exitCodes: IMPORT_EXIT_CODES,
   async run({ column = [], ...values }, context) {
-    const options = { ...values, renames: column.map(parseRename) };
+    const renames = column.map((text) => parseRename(text, createColumnError));
+    const options = { ...values, renames };
     // The import is lazy, so that other commands do not load the CSV parser.
     const { importTable } = await import('../customers/import-table.ts');
     const result = await importTable(options, context);
@@ -171,10 +175,8 @@ function formatCustomers(customers: readonly Customer[], width: number): string[
   return formatTable(['CUSTOMER', 'PLAN', 'OWN LIMITS', 'BILLING DAY', 'BLOCKED'], rows, width);
 }
 
-function parseRename(text: string): [title: string, newTitle: string] {
-  const separator = text.lastIndexOf('=');
-  if (separator > 0) return [text.slice(0, separator), text.slice(separator + 1)];
-  throw new UsageError(`invalid --column '${text}': expected TITLE=NEW, such as 'Tier=plan'`);
+function createColumnError(text: string): UsageError {
+  return new UsageError(`invalid --column '${text}': expected TITLE=NEW, such as 'Tier=plan'`);
 }
 
 function formatImport({ rows, response }: ImportResult, { dryRun }: ImportOptions): string[] {

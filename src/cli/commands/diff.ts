@@ -1,6 +1,7 @@
 import type { LimitsFile } from '../../config/files/read-limits-file.ts';
 import { parseLimits } from '../../config/parse-limits.ts';
 import { formatProblem, isError, type Problem, sortByPosition } from '../../config/problem.ts';
+import { formatCount } from '../../core/format-count.ts';
 import {
   type Comparison,
   compareLimits,
@@ -15,7 +16,7 @@ import { type CustomerComparison, compareCustomers } from '../customers/compare-
 import { CommandError, ExitCode, InterruptedError, UsageError } from '../errors.ts';
 import { withLimitsInput } from '../limits-input.ts';
 import { ADMIN_OPTIONS, FILE_OPTIONS } from '../options.ts';
-import { formatCount, type Output, pluralize, printJson, printLines } from '../output.ts';
+import { type Output, pluralize, printJson, printLines } from '../output.ts';
 import { readLimits } from './check.ts';
 
 const CHANGE_SYMBOLS: Readonly<Record<LimitsChange['change'], string>> = {

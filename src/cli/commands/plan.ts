@@ -1,7 +1,8 @@
+import { formatCount, formatInteger } from '../../core/format-count.ts';
 import { defineCommand } from '../command.ts';
 import { ExitCode, UsageError } from '../errors.ts';
 import { JSON_OPTION, parseInteger } from '../options.ts';
-import { formatCount, formatInteger, type Output, printJson, printLines } from '../output.ts';
+import { type Output, printJson, printLines } from '../output.ts';
 import {
   CLUSTER_MAX,
   computeLeasedCountersMax,

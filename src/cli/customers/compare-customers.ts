@@ -2,15 +2,16 @@
  * Checks every customer of the edited domains against new limits, for `weir diff`. Customers are checked one by one,
  * because a new rule may match only some of the customers that an old rule matched.
  */
+
 import { toCustomerRecord } from '../../core/customers/customer-change.ts';
 import { type CustomerRecord, EMPTY_RECORD } from '../../core/customers/customer-record.ts';
+import { formatCount } from '../../core/format-count.ts';
 import type { LimitsChange } from '../../limit-tests/compare-limits.ts';
 import { CustomerImpact, type VoidedCustomerLimit } from '../../limit-tests/customer-impact.ts';
 import type { Connection } from '../admin-client.ts';
 import type { RuleSets } from '../affected-clients.ts';
 import type { Context } from '../command.ts';
 import { ApiError, UnsupportedMethodError } from '../errors.ts';
-import { formatCount } from '../output.ts';
 import { withProgress } from '../progress.ts';
 import { CUSTOMER_PAGE_SIZE, connectCustomers, fetchPages } from './connect.ts';
 

@@ -1,7 +1,8 @@
 /** Formats customer records and their history for people. */
+
 import { timestampDate } from '@bufbuild/protobuf/wkt';
+import { formatCount, formatInteger } from '../../core/format-count.ts';
 import type { Customer, HistoryEntry, ImportCounts } from '../../gen/weir/admin/v1/customer_pb.ts';
-import { formatCount, formatInteger } from '../output.ts';
 import { formatTable } from '../table.ts';
 
 export function formatRecord(customer: Customer | undefined): string {

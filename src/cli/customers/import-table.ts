@@ -1,4 +1,6 @@
 /** Streams a CSV table of customers to the server, which applies all of the rows or none. */
+
+import { formatCount } from '../../core/format-count.ts';
 import { EncodingError, TableError } from '../../customer-table/cell-values.ts';
 import { BATCH_ROWS, splitByLimits } from '../../customer-table/import-batches.ts';
 import type { TableOptions, TableRow } from '../../customer-table/layout.ts';
@@ -10,7 +12,7 @@ import type {
 import type { Context, OptionValues } from '../command.ts';
 import { CommandError, ConfigurationError, InterruptedError } from '../errors.ts';
 import type { CHANGE_OPTIONS } from '../options.ts';
-import { formatCount, NOTHING_CHANGED } from '../output.ts';
+import { NOTHING_CHANGED } from '../output.ts';
 import { withProgress } from '../progress.ts';
 import { type CustomerClient, connectCustomers } from './connect.ts';
 import { openTableFile, type TableFile } from './table-file.ts';

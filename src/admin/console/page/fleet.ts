@@ -1,5 +1,7 @@
 /** Polls the state of all replicas, whichever view is open, and derives their health. */
+
 import { useEffect, useRef, useState } from 'preact/hooks';
+import { formatCount } from '../../../core/format-count.ts';
 import type {
   GetStatusResponse,
   GetTopResponse,
@@ -7,7 +9,7 @@ import type {
   Replica,
 } from '../../../gen/weir/admin/v1/admin_pb.ts';
 import { adminApi, describeError } from './api.ts';
-import { formatClock, formatCount } from './format.ts';
+import { formatClock } from './format.ts';
 import { REFRESH_MS, usePoll } from './polling.ts';
 import { useSession } from './session.ts';
 

@@ -21,10 +21,6 @@ export function formatNumber(value: number): string {
   return INTEGER.format(value);
 }
 
-export function formatCount(count: number, noun: string): string {
-  return `${formatNumber(count)} ${noun}${count === 1 ? '' : 's'}`;
-}
-
 /** Shows one decimal below 10. */
 export function formatRate(rate: number): string {
   return rate < 10 ? String(Math.round(10 * rate) / 10) : formatNumber(rate);

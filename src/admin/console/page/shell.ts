@@ -1,12 +1,14 @@
 /** The frame around every view: navigation, search, health and the banner. */
+
 import { type FunctionComponent, h, type JSX } from 'preact';
 import { useEffect, useLayoutEffect, useRef } from 'preact/hooks';
+import { formatCount } from '../../../core/format-count.ts';
 import { renderBrand, renderIcon } from './components/icons.ts';
 import { renderEmpty, renderHeading, type ViewProps } from './components/layout.ts';
 import { SearchBox } from './components/search-box.ts';
 import { el } from './element.ts';
 import { type Health, useFleet } from './fleet.ts';
-import { formatCount, toSentence } from './format.ts';
+import { toSentence } from './format.ts';
 import { formatLink, useRoute, type ViewName } from './route.ts';
 import { useSession } from './session.ts';
 import { CustomerView } from './views/customer.ts';

@@ -1,13 +1,16 @@
 /** The dialog for `weir customer import`. It uploads the file, shows the changes, and commits them on confirmation. */
+
 import { h, type JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
+import { formatCount } from '../../../../core/format-count.ts';
 import { createInvalidError } from '../../../../core/operation-error.ts';
+import { parseRename } from '../../../../customer-table/column-rename.ts';
 import type { CommitImportResponse } from '../../../../gen/weir/admin/v1/customer_pb.ts';
 import { customerApi, describeChangeError, describeError } from '../api.ts';
 import { renderNote } from '../components/layout.ts';
 import { renderTable } from '../components/table.ts';
 import { type Content, el } from '../element.ts';
-import { formatCount, formatImportCounts, formatNumber } from '../format.ts';
+import { formatImportCounts, formatNumber } from '../format.ts';
 import { useSession } from '../session.ts';
 import { formatCommand } from './change.ts';
 import { describeRecord } from './customer-changes.ts';
@@ -157,7 +160,7 @@ function useImport(): {
     const { signal } = closed;
     report(0);
     try {
-      const renames = columns.map(parseRename);
+      const renames = columns.map((text) => parseRename(text, createColumnError));
       const begun = await customerApi.beginImport(request);
       const { importId } = begun;
       openImportId.current = importId;
@@ -190,13 +193,10 @@ function useImport(): {
   return { stage, preview, commit };
 }
 
-function parseRename(text: string): [title: string, newTitle: string] {
-  const separator = text.lastIndexOf('=');
-  if (separator < 1)
-    throw createInvalidError(
-      `Invalid column '${text}': expected a title and its meaning, such as Tier=plan.`,
-    );
-  return [text.slice(0, separator), text.slice(separator + 1)];
+function createColumnError(text: string): Error {
+  return createInvalidError(
+    `Invalid column '${text}': expected a title and its meaning, such as Tier=plan.`,
+  );
 }
 
 function renderStage(stage: Stage): Content {

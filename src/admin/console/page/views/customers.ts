@@ -1,5 +1,6 @@
 import { h, type JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
+import { formatCount } from '../../../../core/format-count.ts';
 import type {
   Customer,
   GetCustomerSummaryResponse,
@@ -25,7 +26,7 @@ import {
 } from '../components/layout.ts';
 import { renderTable } from '../components/table.ts';
 import { type Content, el } from '../element.ts';
-import { formatCount, formatNumber, groupDigits } from '../format.ts';
+import { formatNumber, groupDigits } from '../format.ts';
 import { useDebounced, usePages, usePoll } from '../polling.ts';
 import { type Params, replaceRoute } from '../route.ts';
 import { useSession } from '../session.ts';

@@ -1,4 +1,5 @@
 import type { JSX } from 'preact';
+import { formatCount } from '../../../../core/format-count.ts';
 import type { BusyLimit, Override } from '../../../../gen/weir/admin/v1/admin_pb.ts';
 import type { Rule } from '../../../../gen/weir/admin/v1/rule_pb.ts';
 import { adminApi, ruleApi } from '../api.ts';
@@ -18,7 +19,7 @@ import {
 } from '../components/layout.ts';
 import { renderTable } from '../components/table.ts';
 import { type Content, el } from '../element.ts';
-import { formatCount, formatEffect, formatRate, groupDigits } from '../format.ts';
+import { formatEffect, formatRate, groupDigits } from '../format.ts';
 import { REFRESH_MS, SLOW_REFRESH_MS, useDebounced, usePages, usePoll } from '../polling.ts';
 import { replaceRoute } from '../route.ts';
 import { useSession } from '../session.ts';

@@ -1,4 +1,5 @@
 import type { JSX } from 'preact';
+import { formatCount } from '../../../../core/format-count.ts';
 import { formatDescriptor } from '../../../../core/rules/parse-descriptor.ts';
 import type { Override } from '../../../../gen/weir/admin/v1/admin_pb.ts';
 import { adminApi } from '../api.ts';
@@ -17,7 +18,7 @@ import {
 } from '../components/layout.ts';
 import { renderTable } from '../components/table.ts';
 import { type Content, el } from '../element.ts';
-import { formatCount, formatEffect, isBlockingOverride } from '../format.ts';
+import { formatEffect, isBlockingOverride } from '../format.ts';
 import { REFRESH_MS, usePages } from '../polling.ts';
 import { replaceRoute } from '../route.ts';
 import { useSession } from '../session.ts';

@@ -1,5 +1,6 @@
 import type { Duration } from '@bufbuild/protobuf/wkt';
 import { h, type JSX } from 'preact';
+import { formatCount } from '../../../../core/format-count.ts';
 import { formatDescriptor } from '../../../../core/rules/parse-descriptor.ts';
 import type { BusyLimit, RefusedKey, Replica } from '../../../../gen/weir/admin/v1/admin_pb.ts';
 import { RateChart } from '../components/chart.ts';
@@ -18,7 +19,7 @@ import {
 import { renderTable } from '../components/table.ts';
 import { type Content, el } from '../element.ts';
 import { type Snapshot, sumRates } from '../fleet.ts';
-import { formatCount, formatPercent, formatRate, formatTarget, groupDigits } from '../format.ts';
+import { formatPercent, formatRate, formatTarget, groupDigits } from '../format.ts';
 import { formatLink } from '../route.ts';
 
 const TOP_ROWS = 8;
