@@ -267,6 +267,38 @@ describeWithChromium('the console', (executablePath) => {
     await awaitStatus(EVIL, 429);
   });
 
+  test('refreshes the preview of "Clear all" when overrides change', async () => {
+    const setOverride = async (...args: string[]) => {
+      const [code] = await weir(
+        'override',
+        'set',
+        'api',
+        ...args,
+        '--for',
+        '1h',
+        '--reason',
+        'load test',
+      );
+      expect(code).toBe(0);
+    };
+    await setOverride('customer=early', '--scale', '2');
+    await row('customer=early').waitFor();
+    await click('Clear all');
+    await dialog().getByText('customer=early').waitFor();
+    await setOverride('customer=late', '--scale', '3');
+    await confirm('Clear all overrides', 'customer=late', 'customer=late');
+    await see('No overrides');
+  });
+
+  test('reports that the domain in the address does not exist', async () => {
+    for (const view of ['overrides', 'history', 'live']) {
+      await page.goto(`http://${server}/#/${view}?domain=no-${view}`);
+      await see(`The domain 'no-${view}' does not exist`);
+    }
+    await page.goto(`http://${server}/#/overrides?domain=api`);
+    await see('No overrides');
+  });
+
   test('imports customers after a preview, finds them, and exports them', async () => {
     const upload = async (text: string) => {
       await dialog()

@@ -5,7 +5,7 @@ import { describeChangeError, describeError } from '../api.ts';
 import { renderNote } from '../components/layout.ts';
 import { type Content, el } from '../element.ts';
 import { groupDigits } from '../format.ts';
-import { type Polled, useDebounced, usePoll } from '../polling.ts';
+import { type Polled, REFRESH_MS, useDebounced, usePoll } from '../polling.ts';
 import { useSession } from '../session.ts';
 import { type Change, type Field, formatCommand, type Values } from './change.ts';
 import { Modal, renderField, useAuthorship } from './modal.ts';
@@ -62,7 +62,7 @@ function ChangeDialog({ change }: { change: Change }): JSX.Element {
   const preview = usePoll(
     async () => (isReady ? change.send(entered, PREVIEW) : undefined),
     [previewed, isReady, failure?.count],
-    null,
+    change.refreshesPreview === true ? REFRESH_MS : null,
   );
   const apply = async (): Promise<void> => {
     if (isSent.current) return;
@@ -102,7 +102,7 @@ function ChangeDialog({ change }: { change: Change }): JSX.Element {
     command: formatCommand(change.toCommand(entered), reason),
     submitLabel: change.title,
     isDangerous: change.isDangerous === true,
-    canSubmit: preview.data !== undefined && preview.data.length > 0,
+    canSubmit: preview.error === undefined && preview.data !== undefined && preview.data.length > 0,
     isApplying,
     submit: () => void apply(),
   });

@@ -31,6 +31,8 @@ export interface Change {
   readonly subject: string;
   readonly confirmation: string;
   readonly isDangerous?: boolean;
+  /** Repeats the dry run while the dialog is open. Set it if the change affects whatever exists when it is applied. */
+  readonly refreshesPreview?: boolean;
   readonly fields: readonly Field[];
   /** Returns the arguments of `weir`, without `--reason`. */
   readonly toCommand: (values: Values) => readonly string[];

@@ -165,6 +165,7 @@ export function buildClearAll(domains: readonly string[]): Change {
     subject: 'Every override of a domain',
     confirmation: 'Overrides cleared',
     isDangerous: true,
+    refreshesPreview: true,
     fields: [
       {
         name: 'domain',

@@ -173,6 +173,22 @@ export function renderNoDomains(title: string): JSX.Element {
   );
 }
 
+/**
+ * Returns the message to show instead of an empty list, or null if `domain` exists or is '' (all domains). A list with
+ * rows is always shown, because a domain without a limits file can still have overrides, history and traffic.
+ */
+export function renderUnknownDomain(
+  domains: readonly string[],
+  domain: string,
+  rows: readonly unknown[],
+): JSX.Element | null {
+  if (rows.length > 0 || domain === '' || domains.includes(domain)) return null;
+  return renderEmpty(
+    `The domain '${domain}' does not exist`,
+    'No active limits file defines it. Choose another domain.',
+  );
+}
+
 function renderPagerButton(title: string, show: (() => void) | null) {
   return el(
     'button.small',

@@ -9,6 +9,7 @@ import {
   renderPager,
   renderPolled,
   renderTime,
+  renderUnknownDomain,
   type ViewProps,
 } from '../components/layout.ts';
 import { renderTable } from '../components/table.ts';
@@ -63,7 +64,11 @@ export function HistoryView({ params: { domain = '', descriptor = '' } }: ViewPr
           el('a', { href: formatLink('history', { domain }) }, 'Show all'),
         ],
       ),
-      renderPolled(pages, ({ items }) => renderHistory(items, true)),
+      renderPolled(
+        pages,
+        ({ items }) =>
+          renderUnknownDomain(caller.domains, domain, items) ?? renderHistory(items, true),
+      ),
       renderPager(pages),
     ),
   );

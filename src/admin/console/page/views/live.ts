@@ -19,6 +19,7 @@ import {
   renderNote,
   renderPolled,
   renderSelect,
+  renderUnknownDomain,
   type Tone,
   type ViewProps,
 } from '../components/layout.ts';
@@ -95,7 +96,10 @@ export function LiveView({ params }: ViewProps): JSX.Element {
         leftOut > 0 && el('span.muted.total', `${formatNumber(leftOut)} skipped by sampling`),
       ),
       gap !== null && renderNote('warning', toSentence(`Decisions may be missing: ${gap}`)),
-      renderPolled(tail, ({ rows }) => renderDecisions(rows)),
+      renderPolled(
+        tail,
+        ({ rows }) => renderUnknownDomain(caller.domains, domain, rows) ?? renderDecisions(rows),
+      ),
     ),
   );
 }

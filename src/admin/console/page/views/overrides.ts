@@ -14,6 +14,7 @@ import {
   renderPager,
   renderPolled,
   renderTime,
+  renderUnknownDomain,
   type ViewProps,
 } from '../components/layout.ts';
 import { renderTable } from '../components/table.ts';
@@ -64,7 +65,11 @@ export function OverridesView({ params: { domain = '' } }: ViewProps): JSX.Eleme
         pages.data !== undefined &&
           el('span.muted.total', formatCount(pages.data.overridesTotal, 'override')),
       ),
-      renderPolled(pages, ({ items }) => renderOverrides(items, canChange)),
+      renderPolled(
+        pages,
+        ({ items }) =>
+          renderUnknownDomain(caller.domains, domain, items) ?? renderOverrides(items, canChange),
+      ),
       renderPager(pages),
     ),
   );
