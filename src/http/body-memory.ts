@@ -29,9 +29,10 @@ export interface BodyLimits {
 
 export class BodyMemory {
   readonly #limits: BodyLimits;
-  /** Budgeted blocks per address. The connection limit bounds this map. */
+  /** The blocks of the shared budget that each client address uses. The connection limit bounds this map. */
   readonly #blocksByAddress = new Map<string, number>();
   #blocks = 0;
+  /** The number of bodies that were rejected because the budget was exhausted. */
   rejected = 0;
 
   constructor(limits: BodyLimits) {

@@ -58,7 +58,7 @@ export interface RejectedKey {
 }
 
 /**
- * The active tails by ID. Sampling stops after a few seconds unless this query is sent again, which is called a poll.
+ * The active tails by ID. Sending this query is called a poll. Sampling stops a few seconds after the last poll.
  */
 export interface LiveQuery {
   readonly tails: Readonly<Record<string, TailFilter>>;
@@ -95,7 +95,7 @@ export interface ReplicaReport {
   readonly startedMs: WallMs;
   /** A hash of the active limits. */
   readonly ruleSet: string;
-  /** Why the latest limits were rejected, or ''. */
+  /** Why the latest limits files could not be loaded, or ''. */
   readonly limitsProblem: string;
   /** Problems with the replication of customer limits and overrides. Release 0.3.0 omits this. */
   readonly replicationProblems?: readonly string[];

@@ -45,7 +45,7 @@ export interface CounterReading {
   readonly after: number;
   /** The time until some quota is available again. */
   readonly resetMs: DurationMs;
-  /** How long the counter's `block_for` block lasted before the credit. Absent if there was none. */
+  /** The time that the counter's `block_for` block had left before the credit. Absent if there was no block. */
   readonly blockedMs?: DurationMs;
   /** The reset lifted that block. */
   readonly isBlockLifted?: boolean;

@@ -1,6 +1,7 @@
 /**
- * Finds the billing day that a customer's requests supply (`starts_on: KEY`). Each day has its own counter and nothing
- * stores the day, so a lookup without that entry would otherwise read the unused counter of the 1st.
+ * Finds the billing day that a customer's requests supply (`starts_on: KEY`). Each billing day has its own counter, and
+ * Weir does not store the day. If an operator omits the day, a lookup would read the unused counter for the 1st of the
+ * month, so the day is inferred from the counters that have usage.
  */
 import { daysInMonth } from '../core/rules/civil-month.ts';
 import type { DomainRules } from '../core/rules/domain-rules.ts';
@@ -21,14 +22,14 @@ export interface DayInUse {
 }
 
 export interface ResolvedDescriptor {
-  /** With the customer's billing day, or else the first day of each `inferred`. */
+  /** Includes the billing day from the customer's record, or else the most used day of each item in `inferred`. */
   readonly descriptor: Descriptor;
   readonly inferred: readonly DayInUse[];
 }
 
 const LEAP_YEAR = 2024;
 
-/** Reads one counter per possible day, but only for limits whose day neither the record nor `requested` gives. */
+/** Reads one counter per possible day, unless the customer's record or `requested` already specifies the day. */
 export async function resolveBillingDays(
   rules: DomainRules,
   requested: Descriptor,
@@ -49,7 +50,7 @@ export async function resolveBillingDays(
           const check = rules.matchEach(addDay(base, key, day))[index] as Check;
           override?.applyLimits(check, rules, base.entries);
           liftCustomerBlock(check);
-          // The caller's own read reports a failure of the store.
+          // A store failure counts as no usage here. The caller reads the counter again and reports the failure.
           return { day, used: (await chargeCheck(check, store)) === null ? check.after : 0 };
         }),
       );

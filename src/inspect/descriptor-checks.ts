@@ -11,14 +11,15 @@ import { applyOverrides, type RequestLimitLog } from '../limiter/request-limits.
 import { awaitWithin } from '../runtime/waits.ts';
 
 /**
- * How long to wait for Redis to return the limits that recent requests supplied. After that, only the limits file's
- * limits are returned.
+ * How long to wait for Redis to return the limits that recent requests supplied. After that, only the configured limits
+ * are returned.
  */
 const LOOKUP_MS_MAX: DurationMs = 3000;
 
 export interface DescriptorChecks {
   /**
-   * The file's limits, with customer limits and overrides applied. If none matches, this is one check without a rule.
+   * One check for each matching limit in the limits file, with customer limits and overrides applied. If no limit
+   * matches, the list holds one check without a rule.
    */
   readonly fromFile: readonly Check[];
   /** The name of the customer's plan, for each check in `fromFile` whose limit the plan sets. */
@@ -76,8 +77,8 @@ export async function findDescriptorChecks(
 }
 
 /**
- * Charges a single check and writes its reading. With 0 hits it only reads. Resolves to an error message, or to null on
- * success.
+ * Sends one check to the store, which writes the counter's state into it. A check with 0 hits only reads. Resolves to
+ * an error message, or to null on success.
  */
 export function chargeCheck(
   check: Check,

@@ -76,7 +76,7 @@ export async function explainDescriptor(
   ];
   for (const { check, failure, blockedSeconds } of counts.filter((count) => count !== null)) {
     const label = counts.length === 1 ? '' : ` of ${check.rule?.path}`;
-    lines.push(`count${label}: ${formatCount(check, failure)}`);
+    lines.push(`count${label}: ${formatUsage(check, failure)}`);
     lines.push(...describeBlock(label, check, blockedSeconds));
     const changed = describeOverride(check, explanation);
     const plan = found.plans.get(check);
@@ -95,8 +95,7 @@ export async function explainDescriptor(
 }
 
 /**
- * Request-supplied limits come first, because a request that supplies a limit is not subject to the limits file's
- * limits.
+ * Request-supplied limits come first, because a request that supplies a limit is not subject to the configured limits.
  */
 function buildJson(
   explanation: Explanation,
@@ -141,7 +140,7 @@ function describeRequestLimits(
     return [
       `${limit}, replaces the above for requests that supply it`,
       `counter: ${check.key}`,
-      `count of the request-supplied limit: ${formatCount(check, requestLimitCounts[index]?.failure ?? null)}`,
+      `count of the request-supplied limit: ${formatUsage(check, requestLimitCounts[index]?.failure ?? null)}`,
       ...describeBlock('', check, requestLimitCounts[index]?.blockedSeconds),
     ];
   });
@@ -154,7 +153,7 @@ function describeBlock(label: string, { rule }: Check, seconds = 0): string[] {
   return [`block${label}: ends in ${formatRoughDuration(seconds)}${effect}`];
 }
 
-/** Leads the explanation if the limits that apply are not those of the file, which the rest describes. */
+/** Returns a first line if overrides or the customer's record change the limits. The other lines describe the file. */
 function describeEffectiveLimits(
   { fromFile, isCustomerBlocked }: DescriptorChecks,
   explanation: Explanation,
@@ -218,7 +217,7 @@ function computeRemaining({ after, left, limit }: Check): number {
   return Math.max(0, left < 0 ? limit.capacity - after : left);
 }
 
-function formatCount(check: Check, failure: string | null): string {
+function formatUsage(check: Check, failure: string | null): string {
   if (failure !== null) return failure;
   const { after, resetSeconds, limit } = check;
   const exhausted = computeRemaining(check) > 0 ? '' : formatExhausted(check);

@@ -117,7 +117,7 @@ function checkUnambiguous(inferred: readonly DayInUse[]): void {
   );
 }
 
-/** Returns the day that the customer's record or an entry gives the check's limit. */
+/** Returns the billing day of the check's limit, from the customer's record or else from a descriptor entry. */
 function findBillingDay(
   { rule }: Check,
   rules: DomainRules,

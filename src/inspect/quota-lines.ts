@@ -1,7 +1,8 @@
 /**
  * Serves `/leases` on the debug port: the Raft leader, the sessions (one for each replica that holds a lease) and their
- * shares. A voter shows the ledger as far as it has applied the log. Any other replica shows only its own session.
- * Counter keys contain request values, so they are printed as JSON strings.
+ * shares. A share is the part of a limit that one replica may spend. A voter (a Raft member) shows the ledger of all
+ * shares, as far as it has applied the Raft log. Any other replica shows only its own session. Counter keys contain
+ * request values, so they are printed as JSON strings.
  */
 import type { Account } from '../core/quota/ledger.ts';
 import { isRevoking } from '../core/quota/share.ts';

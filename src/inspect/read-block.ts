@@ -1,4 +1,7 @@
-/** Reads and lifts the `block_for` block of a counter, for `weir explain` and `weir counter`. */
+/**
+ * Reads and lifts the `block_for` block of a counter, for `weir explain` and `weir counter`. A block is stored as a
+ * marker: an extra counter that is nonzero while the block lasts.
+ */
 import type { DurationMs } from '../core/time.ts';
 import type { Check } from '../core/verdict/check.ts';
 import {

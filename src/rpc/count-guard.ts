@@ -1,7 +1,7 @@
 /**
  * Counts a request's descriptors and entries before they are decoded, and fails the request if there are too many. A
- * message within the size limit can contain two million empty descriptors. Decoding those blocked the process for 0.4 s
- * to 3 s and used 230 MB.
+ * message within the size limit can contain two million empty descriptors. Decoding them would block the process for
+ * 0.4 s to 3 s and use 230 MB.
  */
 import type { JsonValue } from '@bufbuild/protobuf';
 import type { RequestBounds } from '../core/rules/request-bounds.ts';

@@ -9,7 +9,7 @@
  *   because a restart would not load any.
  *
  * By default, all three ignore a store outage, because the failure modes still enforce limits. Draining makes all three
- * false for good.
+ * false permanently.
  */
 import { RULES_MISSING } from '../limiter/rule-source.ts';
 

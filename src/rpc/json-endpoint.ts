@@ -37,7 +37,7 @@ export interface JsonEndpointOptions extends RateLimitHandlerOptions {
   readonly allowsRefundsAndLimits?: boolean;
 }
 
-/** The handler's timer is disabled. `observer.jsonFinished` reports the latency, which includes unparsable bodies. */
+/** The handler's timer is disabled. `observer.jsonFinished` reports the latency, even for unparsable bodies. */
 const NOOP_TIMER: CallTimer = { onStart: () => {}, onFinish: () => {} };
 
 export function createJsonEndpoint(

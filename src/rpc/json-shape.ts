@@ -1,5 +1,5 @@
 /**
- * Rejects `/json` bodies that cannot be valid and are slow to parse. Within the default size limit, deep nesting or 90,000
+ * Rejects invalid `/json` bodies that would be slow to parse. Within the default size limit, deep nesting or 90,000
  * distinct keys keep JSON.parse busy for about 200 ms, and so does a 64-bit field with a million digits. 340,000 empty
  * objects take about 60 ms.
  */

@@ -32,7 +32,7 @@ export interface RateLimitHandlerOptions {
   readonly decider: Decider;
   readonly bounds: RequestBounds;
   readonly observer: RpcObserver;
-  /** Logs a request that no rule decided, because it failed or was too large. Called for every such request. */
+  /** Logs a request that failed, or that was too large to evaluate. Called for every such request. */
   readonly logFailure: (message: string, reason: string) => void;
   /** SHADOW_MODE: no request is rejected, not even an oversized one. */
   readonly isGlobalShadowMode: boolean;

@@ -1,4 +1,4 @@
-/** The interface through which a usage listing finds and reads counters, apart from the request path. */
+/** The interface through which a usage listing finds and reads counters. The request path does not use it. */
 import type { WallMs } from '../core/time.ts';
 
 export interface ScannedKey {
@@ -14,6 +14,7 @@ export interface ScanPage {
 }
 
 export interface CounterAddress {
+  /** The start of the counter's key, which all customers of the limit share. `suffix` holds the descriptor's values. */
   readonly scope: string;
   readonly suffix: string;
   /** Whether a window with this ID can hold the counter. */
@@ -28,8 +29,8 @@ export interface CounterSource {
   /** Returns the time by the clock that determines the windows. */
   now(): Promise<WallMs>;
   /**
-   * Continues a scan, or starts one if `cursor` is ''. A scan returns at least once every key that exists throughout it
-   * and starts with one of `stems`. It may also return other keys.
+   * Continues a scan, or starts one if `cursor` is ''. `stems` are key prefixes. Every key that has one of them and
+   * exists during the whole scan is returned at least once. Other keys may be returned too.
    */
   scan(stems: readonly string[], cursor: string): Promise<ScanPage>;
   /** Returns the counts in order, with 0 for a missing counter. */

@@ -4,9 +4,9 @@ export function escapeGlob(text: string): string {
   return text.replace(/[*?[\]\\]/g, '\\$&');
 }
 
-/** Returns one pattern that matches every text that starts with one of `stems`, which must not be empty. */
+/** Returns one pattern for all keys that start with any of the prefixes in `stems`. The list must not be empty. */
 export function buildKeyPattern(stems: readonly string[]): string {
-  // Comparing code points keeps surrogate pairs whole.
+  // Comparing code points avoids splitting a surrogate pair.
   const texts = stems.map((stem) => Array.from(stem));
   const head = findCommonStart(texts);
   const tail = findCommonStart(texts.map((text) => text.slice(head.length).toReversed()));

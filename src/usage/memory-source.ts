@@ -52,7 +52,7 @@ export class MemorySource implements CounterSource {
     return { keys, cursor: nextCursor };
   }
 
-  /** Changing `keep_periods` puts a period's further hits into another table, so the tables are added up. */
+  /** Sums over tables, because after a change of `keep_periods`, the same period is counted in a second table. */
   async read(counters: readonly CounterAddress[]): Promise<number[]> {
     const all = this.#store.listTables();
     const tablesByScope = new Map<string, WindowTable[]>();

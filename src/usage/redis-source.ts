@@ -1,5 +1,6 @@
 /**
- * Lists the counters in Redis with SCAN, one primary after another, on connections that requests do not use.
+ * Lists the counters in Redis with SCAN, one primary after another, on connections that requests do not use. In a
+ * cluster, Weir spreads its keys over bins: groups of keys that share a hash tag, and so a slot (bins.ts).
  *
  * A SCAN cursor is meaningless on another server, and a slot migration can move keys to a primary that was already
  * scanned. Both would lose keys silently, so both are detected and end the listing.
@@ -35,7 +36,7 @@ const CONNECT_MS_MAX = 2000;
 /** Connections are closed after this time without a call. It is longer than any call. */
 const IDLE_MS = 60_000;
 
-/** A script, so that the run ID is certain to be that of the server that interpreted the cursor. */
+/** The run ID reveals a restart or failover. One script ensures that SCAN and INFO run on the same server. */
 const SCAN_SCRIPT = `
 local page = redis.call('SCAN', ARGV[1], 'MATCH', ARGV[2], 'COUNT', ${SCAN_COUNT})
 return { string.match(redis.call('INFO', 'server'), 'run_id:(%x+)') or '', page[1], page[2] }`;
@@ -43,7 +44,7 @@ return { string.match(redis.call('INFO', 'server'), 'run_id:(%x+)') or '', page[
 /** The layout's hash, the index of the primary, its run ID and its SCAN cursor. */
 const CURSOR = /^(\w+):(\d{1,4}):(\w*):(\d{1,20})$/;
 
-/** The bins of each primary, ordered by their first bin, so that a failover does not change the layout. */
+/** The bins of each primary. Primaries are ordered by their first bin, so a failover does not change the layout. */
 type Layout = readonly (readonly number[])[];
 
 export class RedisSource implements CounterSource {
@@ -161,7 +162,7 @@ export class RedisSource implements CounterSource {
     return [...binsByPrimary.values()];
   }
 
-  /** A primary redirects the read of a missing key if the slot is leaving it. */
+  /** Throws if a slot is migrating away from the primary, which then redirects a GET of a missing key with ASK. */
   async #rejectMigration(bins: readonly number[]): Promise<void> {
     if (this.#bins === null) return;
     const probe = (bin: number) =>
@@ -170,8 +171,8 @@ export class RedisSource implements CounterSource {
   }
 
   /**
-   * A proxy that the settings do not declare might scan only one of its servers. As in endpoint.ts, a proxy answers PING,
-   * but fails a script without keys or with keys in two slots.
+   * Throws if the Redis address is a proxy, which might scan only one of its servers. Detection works as in
+   * endpoint.ts: a proxy responds to PING, but fails a script without keys or with keys in two slots.
    */
   async #rejectProxy(): Promise<void> {
     if (this.#bins !== null) return;

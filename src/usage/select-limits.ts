@@ -10,11 +10,13 @@ import type { RuleNode } from '../core/rules/rule-node.ts';
 import { nextTurn } from '../http/text-stream.ts';
 import { formatLimitPath, listLimitNames } from '../overrides/overridden-limits.ts';
 
-/** A domain can have 100,000 rules, so the walk lets requests run in between. */
+/** A domain can have 100,000 rules, so the search yields to the event loop after this many nodes. */
 const NODES_PER_TURN = 2000;
 const SUGGESTIONS_MAX = 20;
 
-/** Maps each descriptor's node to the node of its selected limit. The two differ for all but its first limit. */
+/**
+ * Maps each descriptor's node to the node of its selected limit. They are the same node for a descriptor's first limit.
+ */
 export type SelectedLimits = ReadonlyMap<RuleNode, RuleNode>;
 
 /** One name can select the limits of several descriptors. Throws an OperationError unless all can be listed. */
@@ -38,11 +40,11 @@ export async function selectLimits(
         `limit: '${name}' selects several limits of one descriptor; choose one of: ${names}`,
       );
     }
-    const obstacle = findObstacle(limit, periodsAgo);
-    if (obstacle !== null) {
+    const reason = explainUnlistable(limit, periodsAgo);
+    if (reason !== null) {
       const { path } = limit.rule as Rule;
       const subject = path === name ? `'${name}'` : `'${name}' (${path})`;
-      throw new OperationError('unsupported', `cannot list the usage of ${subject}: ${obstacle}`);
+      throw new OperationError('unsupported', `cannot list the usage of ${subject}: ${reason}`);
     }
     selected.set(node, limit);
   }
@@ -52,7 +54,7 @@ export async function selectLimits(
   );
 }
 
-function findObstacle({ rule, hasDynamicKey }: RuleNode, periodsAgo: number): string | null {
+function explainUnlistable({ rule, hasDynamicKey }: RuleNode, periodsAgo: number): string | null {
   const { unlimited, limit, options } = rule as Rule;
   const { keptPeriods } = options;
   if (unlimited) return 'it is unlimited, so nothing is counted';

@@ -1,6 +1,7 @@
 /**
- * Translates counter keys back into descriptors. A key is a scope followed by the descriptor's values (key-format.ts). The
- * scope contains the window, so a limit with `starts_on` has one scope, and one period, for each billing day.
+ * Translates counter keys back into descriptors. A key is a scope (a prefix that all customers of a limit share)
+ * followed by the descriptor's values (key-format.ts). The scope contains the window, so a limit with `starts_on` has
+ * one scope, and one period, for each billing day.
  */
 import { daysInMonth } from '../core/rules/civil-month.ts';
 import type { DomainRules } from '../core/rules/domain-rules.ts';
@@ -24,7 +25,7 @@ const YEAR_START_DAYS: readonly StartDay[] = listDays(12).flatMap((month) =>
   listDays(daysInMonth(2000 * 12 + month - 1)).map((day) => month * 100 + day),
 );
 
-/** `used` is the limit's own counter. */
+/** `used` is the counter that enforces the limit. The other kinds exist only with `keep_periods`. */
 export type CounterKind = UsageKind | 'used';
 
 /** The counters that share a scope, in the listed period. */
@@ -56,7 +57,7 @@ export interface UsageKeysOptions {
 
 export class UsageKeys {
   readonly #options: UsageKeysOptions;
-  /** By the scopes whose keys reveal a customer. */
+  /** The scopes that are scanned to discover customers, each with its period and kind of counter. */
   readonly #scanned = new Map<string, { readonly period: Period; readonly kind: CounterKind }>();
   readonly #scopeLengths = new Set<number>();
   /** When the first of the listed counters expires. */
@@ -84,7 +85,10 @@ export class UsageKeys {
     return keys;
   }
 
-  /** The scanned scopes without their final `=`, which follows flags if a value is not UTF-8. */
+  /**
+   * Returns the key prefixes to scan for: the scopes without their final `=`. If a value is not UTF-8, its key has
+   * flags before the `=`.
+   */
   listStems(): string[] {
     return [...this.#scanned.keys()].map((scope) => scope.slice(0, -1));
   }
@@ -117,10 +121,10 @@ export class UsageKeys {
     const keptPeriods = periodsAgo === 0 ? 0 : (options.keptPeriods as number);
     for (let step = 0; step < keptPeriods; step += 1) expiresAt = window.findEnd(expiresAt);
     this.expiresAt = Math.min(this.expiresAt, expiresAt);
-    const mark = formatRetentionMark(window, start);
+    const periodId = formatRetentionMark(window, start);
     const address = (kind: UsageKind) => ({
       scope: formatUsageScope(keyPrefix, kind, start, node.keyScope),
-      isInWindow: (id: string) => id.includes(mark),
+      isInWindow: (id: string) => id.includes(periodId),
     });
     const counters = {
       used: { scope: node.keyScope, isInWindow: (id: string) => id === window.id },
@@ -134,13 +138,14 @@ export class UsageKeys {
     if (periodsAgo === 0) kinds.push('used');
     for (const kind of kinds) {
       const { scope } = counters[kind];
-      // A calendar month shares its scope with the billing day 1. Only that day suits both limits.
+      // A limit without `starts_on` (day 0) has the same scope as billing day 1 of a limit with `starts_on`. The period
+      // of day 1 is kept, because it can decode the keys of both limits.
       if (day !== 0 || !this.#scanned.has(scope)) this.#scanned.set(scope, { period, kind });
       this.#scopeLengths.add(scope.length);
     }
   }
 
-  /** Sibling rules share scopes, so only matching tells which rule a counter belongs to. */
+  /** Sibling rules share scopes, so the entries must be matched against the rules to find the counter's rule. */
   #findRule(entries: readonly Entry[], { day, counters }: Period): Rule | null {
     const { rules, limits } = this.#options;
     let node: RuleNode | null = rules.root;
@@ -158,7 +163,10 @@ export class UsageKeys {
   }
 }
 
-/** With `share_threshold`, the key of a `cidr` rule holds a network, which matches no rule as a request's value. */
+/**
+ * With `share_threshold`, the counter key of a `cidr` rule holds the network instead of an address. Normal matching
+ * expects an address, so it would not find the rule.
+ */
 function findSharedNetwork(parent: RuleNode, { key, value }: Entry): RuleNode | undefined {
   if (!value.includes('/')) return undefined;
   for (const node of parent.listNetworks(key)) if (findSharedValue(node) === value) return node;

@@ -168,17 +168,21 @@ export class UsageLister {
       const { refunded = 0, ...hits } = values;
       const { allowed = 0 } = hits;
       if (Object.values(hits).every((count) => count === 0)) continue;
-      // The scan also finds the `allowed` key of an ended period. In the current period, that key may be too new for it.
+      // Avoids a duplicate row: in an ended period, the scan also finds this customer's `allowed` key. In the current
+      // period, the scan may miss an `allowed` key that was created after it began.
       if (!isCurrent && key.kind === 'rejected' && allowed > 0) continue;
       if (allowed > 0) hits.allowed = Math.max(0, allowed - refunded);
       const { entries, period, suffix } = key;
       const row = { entries, periodStart: period.start, periodEnd: period.end, ...hits };
-      rows.set(period.counters.used.scope + suffix, { ...row, ...this.#findTerms(rules, key) });
+      rows.set(period.counters.used.scope + suffix, {
+        ...row,
+        ...this.#findLimitAndPlan(rules, key),
+      });
     }
     return [...rows.values()];
   }
 
-  #findTerms(
+  #findLimitAndPlan(
     rules: DomainRules,
     { rule, entries, period, suffix }: DecodedKey,
   ): Pick<UsageRow, 'limit' | 'plan'> {

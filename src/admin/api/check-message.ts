@@ -1,7 +1,7 @@
 /**
  * Checks the bytes of an admin API request before Connect decodes them. Decoding time depends on the number of values:
  * 4 MiB of empty entries would block the event loop for seconds. The decoder also skips unknown binary fields and
- * replaces invalid UTF-8 in JSON. Either could change what a request does.
+ * replaces invalid UTF-8 in JSON. Both could silently change what a request does, so such requests are rejected.
  */
 import { type DescField, type DescMessage, type DescOneof, ScalarType } from '@bufbuild/protobuf';
 import { BinaryReader, WireType } from '@bufbuild/protobuf/wire';

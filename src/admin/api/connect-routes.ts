@@ -56,7 +56,7 @@ export function createConnectRoutes(
 ): Routes {
   const history = dependencies.customerLimits ?? new MemoryHistory(dependencies.wallNow);
   const context: AdminContext = { ...dependencies, history };
-  // Node loads its fetch classes on first use, which takes 30 ms. This triggers the load before traffic arrives.
+  // Node loads its fetch classes on first use, which takes 30 ms. Loading them now keeps that pause away from traffic.
   void new Headers();
   const router = createConnectRouter({
     grpc: false,
@@ -173,7 +173,7 @@ async function invoke(
   const { httpVersion, headers } = response.req;
   const header = new Headers();
   for (const [name, value] of Object.entries(headers)) {
-    // Connect would allocate the announced length before the size limit is checked.
+    // Given a content-length, Connect would allocate that many bytes before the size limit is checked.
     if (name !== 'content-length') header.set(name, String(value));
   }
   const closed = new AbortController();
@@ -196,7 +196,7 @@ async function invoke(
   };
 }
 
-/** A Connect error. gRPC-web clients derive their code from the HTTP status. */
+/** Uses Connect's error format for every client. gRPC-web clients derive their code from the HTTP status. */
 function buildErrorReply(error: ConnectError): Reply {
   return {
     status: codeToHttpStatus(error.code),

@@ -24,7 +24,7 @@ export interface AdminContext {
   /** Null without Redis, and behind a Redis proxy. */
   readonly customerLimits: CustomerStore | null;
   readonly history: History;
-  /** Null without Redis. */
+  /** Lists the other replicas. Null without Redis. */
   readonly registry: Pick<ReplicaRegistry, 'list'> | null;
   readonly live: Pick<LiveMonitor, 'collectReports' | 'tail'>;
   readonly listUsage: UsageLister['list'];

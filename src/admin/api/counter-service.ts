@@ -54,7 +54,7 @@ export function createCounterService(
       const text = formatDescriptor(entries);
       if (parseDescriptor(text) === null)
         throw createInvalidError(describeInvalidDescriptor(escapeInvisible(text)));
-      // The explanation of an unknown domain lists the other domains.
+      // The explanation of an unknown domain lists the other domains, which a restricted token must not see.
       if (getCallerDomains(call) !== null) requireDomain(context.ruleSource, domain);
       const { status, lines } = await replica.explain(domain, text, 'text');
       if (status >= 500) throw new OperationError('unavailable', lines.join('\n'));
@@ -101,7 +101,10 @@ export function createCounterService(
   };
 }
 
-/** Returns a sentence for the caller if the history could not be written. */
+/**
+ * Logs the credit, adds it to the history and clears the over-limit caches. Returns a warning for the caller if the
+ * history could not be written.
+ */
 async function recordCredit(
   context: AdminContext,
   target: Target,

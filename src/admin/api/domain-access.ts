@@ -1,4 +1,7 @@
-/** Confines tokens with `domains=` to their domains. A method that names no domain is denied unless its policy says otherwise. */
+/**
+ * Confines tokens with `domains=` to their domains. A request that names no domain is denied, unless its method has
+ * `checksDomains` (method-policies.ts).
+ */
 import {
   Code,
   ConnectError,
@@ -9,12 +12,12 @@ import {
 import type { AdminCaller } from './admin-tokens.ts';
 import { METHOD_POLICIES, type MethodName } from './method-policies.ts';
 
-/** Null on a port without tokens. */
+/** The authenticated caller of a request. Null if ADMIN_TOKEN_FILE is not set. */
 export const CALLER = createContextKey<AdminCaller | null>(null);
 
 type Call = Pick<HandlerContext, 'values'>;
 
-/** The places in which a request can name its domain. */
+/** The fields in which a request can name its domain. */
 interface DomainRequest {
   readonly domain?: string;
   readonly target?: DomainRequest;
@@ -42,7 +45,7 @@ export function mayUseDomain(call: Call, domain: string): boolean {
   return getCallerDomains(call)?.includes(domain) ?? true;
 }
 
-/** Returns the filter of a listing whose `domain` field is `requested`, where '' selects all of the caller's domains. */
+/** Returns a filter that accepts the `requested` domain, or all of the caller's domains if `requested` is ''. */
 export function selectDomains(call: Call, requested: string): (domain: string) => boolean {
   return (domain) => (requested === '' ? mayUseDomain(call, domain) : domain === requested);
 }

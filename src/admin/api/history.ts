@@ -21,7 +21,7 @@ const MEMORY_ENTRIES_MAX = 1000;
 /** Longer texts are cut, so that an entry always fits the store's maximum size. */
 const TEXT_LENGTH_MAX = 1000;
 
-/** The stored JSON. Fields are only ever added. */
+/** Stored as JSON that other releases read, so fields may be added but never renamed or removed. */
 export interface ChangeDetails extends OverrideAuthor {
   readonly action:
     | 'customer-set'
@@ -35,7 +35,7 @@ export interface ChangeDetails extends OverrideAuthor {
   readonly before?: string;
   readonly after?: string;
   readonly counts?: ChangeCounts;
-  /** Every change of an import, with the stored texts of the records. Absent if the import changed too much. */
+  /** Every change of an import, with the stored texts of the records. Absent if the list would be too long. */
   readonly changes?: readonly (readonly [descriptor: string, before: string, after: string])[];
 }
 
@@ -65,7 +65,7 @@ function shorten(text: string): string {
   return text.length > TEXT_LENGTH_MAX ? `${text.slice(0, TEXT_LENGTH_MAX)}…` : text;
 }
 
-/** Records changes that have already been applied, so it never rejects. Returns a sentence for the caller if it fails. */
+/** Never rejects, because the changes have already been applied. On failure, returns a warning for the caller. */
 export async function recordChanges(
   { history, logger }: { readonly history: History; readonly logger: Pick<Logger, 'announce'> },
   changes: readonly Change[],

@@ -82,7 +82,7 @@ export function createLiveService(context: AdminContext): Methods<'getStatus' | 
         );
       }
       const filter = parseFilter(request);
-      // A filter has room for one domain, so a token with several must choose.
+      // A filter holds only one domain, so a caller that is restricted to several domains must name one.
       const ownDomains = getCallerDomains(call);
       const domain = filter.domain || (ownDomains?.length === 1 ? (ownDomains[0] as string) : '');
       checkDomainAccess(call, domain);

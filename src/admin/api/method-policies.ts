@@ -10,8 +10,8 @@ export interface MethodPolicy {
   readonly role: AdminCaller['role'];
   readonly bodyBytesMax: number;
   /**
-   * The method itself confines a restricted token to its domains if the request names no domain. Otherwise such a
-   * request is denied (see domain-access.ts).
+   * True if the method itself confines a restricted token to the token's domains. Without this flag, a restricted token
+   * is denied whenever its request names no domain (see domain-access.ts).
    */
   readonly checksDomains?: boolean;
 }
@@ -24,7 +24,7 @@ export const BULK_BODY_BYTES_MAX = 4_194_304;
 const READ: MethodPolicy = { role: 'read', bodyBytesMax: BODY_BYTES_MAX };
 const CHANGE: MethodPolicy = { role: 'change', bodyBytesMax: BODY_BYTES_MAX };
 const READ_OWN_DOMAINS: MethodPolicy = { ...READ, checksDomains: true };
-/** The import's ID names the domain. */
+/** These requests have no `domain` field. The method checks the domain that the import's ID contains. */
 const CONTINUE_IMPORT: MethodPolicy = { ...CHANGE, checksDomains: true };
 
 /** Method names are unique across the services. */

@@ -58,7 +58,7 @@ export function describeSetOverride(
   const { by, reason } = override;
   const before = replaced === undefined ? '' : formatOverride(replaced, rules);
   return {
-    ...locate(override),
+    ...toHistoryTarget(override),
     by,
     reason,
     action: 'override-set',
@@ -67,7 +67,7 @@ export function describeSetOverride(
   };
 }
 
-/** `cleared` has the overrides of one domain. */
+/** All overrides in `cleared` must belong to the same domain. */
 export function describeClearedOverrides(
   cleared: readonly Override[],
   author: OverrideAuthor,
@@ -80,12 +80,12 @@ export function describeClearedOverrides(
     ];
   return cleared.map((override) => ({
     ...common,
-    ...locate(override),
+    ...toHistoryTarget(override),
     before: formatOverride(override, rules),
   }));
 }
 
-function locate({
+function toHistoryTarget({
   domain,
   what: effect,
 }: Override): Pick<Change, 'domain' | 'descriptor' | 'rule'> {

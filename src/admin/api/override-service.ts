@@ -47,15 +47,16 @@ import {
 } from './override-messages.ts';
 import { pageOverrides, resolvePageSize } from './override-pages.ts';
 
+/** Overrides converted to API messages per event loop turn. */
 const MESSAGES_PER_TURN = 200;
 const MODE_DESCRIPTIONS: Readonly<Record<ForcedMode, string>> = {
   open: 'all requests are allowed and none are counted',
   closed: 'all requests that match a limit are rejected',
   local: 'each replica enforces its share of the limits locally',
 };
-/** The most changed limits that a response describes. One limit name can match many rules. */
+/** A response describes at most this many changed limits. One limit name can match many rules. */
 const EFFECTS_MAX = 10;
-/** The lookup of request-supplied limits only adds text to the response, so it must not hold up the override. */
+/** The lookup of request-supplied limits only adds text to the response, so it must not delay the override. */
 const REQUEST_LIMIT_LOOKUP_MS_MAX = 500;
 
 type OverrideContext = Pick<

@@ -17,6 +17,7 @@ import type { AdminContext } from './context.ts';
 
 const PAGE_SIZE_DEFAULT = 50;
 const PAGE_SIZE_MAX = 200;
+/** A client key is a top-level descriptor key whose rule matches any value, such as `user`. */
 const CLIENT_KEYS_MAX = 20;
 /** Searching this many rules blocks the event loop for about 1 ms. */
 const RULES_PER_TURN = 1000;

@@ -52,7 +52,7 @@ function createFileRoute(name: string): RouteHandler {
   };
 }
 
-/** Shared by all requests, so that slow clients cannot each hold a copy of a file. */
+/** Shared by all requests, so that slow clients do not each keep a copy of a file in memory. */
 const assets = new Map<string, Promise<Buffer>>();
 
 async function readAsset(name: string, moduleId: string | null): Promise<Buffer | undefined> {

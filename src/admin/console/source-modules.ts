@@ -10,10 +10,10 @@ const ENTRY = new URL('./page/main.ts', import.meta.url).href;
 /** A static import or re-export at the start of a line. The console has no dynamic imports. */
 const IMPORT =
   /^((?:import|export)\s*(?:\{[^}]*\}|\*(?:\s*as\s+\w+)?|\w+)\s*from\s*|import\s*)['"]([^'"]+)['"]/gm;
-/** Packages that Node resolves to CommonJS. */
+/** Node resolves these packages to CommonJS, which browsers cannot load. */
 const ES_MODULE_BUILDS = new Map([['uplot', 'uplot/dist/uPlot.esm.js']]);
 
-/** Every Node that runs TypeScript has this function. */
+/** Every Node version that runs TypeScript has this function. */
 const stripper = nodeModule as unknown as { stripTypeScriptTypes(code: string): string };
 
 let modules: Promise<ReadonlyMap<string, Buffer>> | null = null;

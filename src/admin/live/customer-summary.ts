@@ -1,4 +1,7 @@
-/** Groups a domain's customers by rule and record, and finds the records that an edit of the limits files left without effect. */
+/**
+ * Groups a domain's customers by rule and record, and finds orphaned records: those with a plan or limit that the
+ * limits files no longer define.
+ */
 import { findCustomerRules, findIneffectiveParts } from '../../core/customers/customer-change.ts';
 import { type CustomerRecord, formatCustomerRecord } from '../../core/customers/customer-record.ts';
 import type { DomainRules } from '../../core/rules/domain-rules.ts';
@@ -14,13 +17,15 @@ import {
 import { monotonicNow } from '../../runtime/clocks.ts';
 
 export const GROUPS_MAX = 10_000;
-/** A turn takes about 1 ms. A record that is not cached costs more, because it is compared with the rules. */
+/** The work per event loop turn, about 1 ms. Each customer costs 1, and an uncached record adds UNCACHED_COST. */
 const COST_PER_TURN = 2000;
 const UNCACHED_COST = 10;
 
 /** How far a summary may lag behind changes to the records. A change to the rules always causes a new scan. */
 interface LagPolicy {
+  /** The summary of a domain with at most this many customers never lags. */
   readonly alwaysCurrentSizeMax: number;
+  /** A larger domain's summary may lag by 1 ms for every this many customers. */
   readonly customersPerMs: number;
 }
 
@@ -67,7 +72,7 @@ export function summarizeCustomers(
   const { revision, size } = customers;
   const cached = CACHE.get(customers);
   if (cached !== undefined && cached.rules === rules) {
-    // With the smaller size, an import into a small domain shows immediately.
+    // Using the smaller of the old and new sizes makes a large import into a small domain visible immediately.
     const smaller = Math.min(size, cached.size);
     const mayLag =
       smaller > alwaysCurrentSizeMax && now - cached.startedAt < smaller / customersPerMs;
@@ -140,14 +145,15 @@ function ensureGroup(
   entries: Entries,
   record: CustomerRecord,
 ): CustomerGroup {
-  // A day of the month and a date stay apart, because only a date affects a yearly limit.
+  // Records with a day of the month and records with a date get separate groups, because only a date affects a yearly
+  // limit.
   const dayKind = record.billingDay.includes('-') ? 'date' : 'day';
   const key = formatCustomerRecord({ ...record, billingDay: record.billingDay && dayKind });
   const existing = byGroupKey.get(key);
   if (existing !== undefined) return existing;
   const group = { entries, record, warnings: findIneffectiveParts(record, rules), customers: 0 };
   if (all.length < GROUPS_MAX) {
-    // The entries are substrings that would keep the store's replaced buckets in memory.
+    // Copied, because the entries are substrings of the store's large strings, and would keep those in memory.
     group.entries = structuredClone(entries);
     all.push(group);
     byGroupKey.set(key, group);

@@ -28,9 +28,9 @@ import { wallNow } from '../../runtime/clocks.ts';
 /** Sampling stops after this long without a poll. */
 const IDLE_TIMEOUT_MS: DurationMs = 3000;
 const TAILS_MAX = 16;
-/** Per second, across all tails. This costs about 2% of a core. */
+/** Across all tails. Sampling at this rate costs about 2% of a core. */
 const DECISIONS_PER_SECOND_MAX = 1000;
-/** The most distinct rejected counter keys that are tracked between two polls. */
+/** At most this many rejected counter keys are tracked between two polls. */
 const REJECTED_KEYS_MAX = 1024;
 const REJECTED_KEYS_REPORTED_MAX = 20;
 /**
@@ -255,7 +255,7 @@ function toSampledCounter(
 function computeUsage({ isKnownOver, limit, hits, before, after }: Check): number {
   // The over-limit cache made the decision, so the counter is full.
   if (isKnownOver) return limit.capacity;
-  // A rejected zero-hit check reads as if one hit had been counted, although it added nothing.
+  // For a rejected zero-hit check, `after` is one too high, although nothing was added to the counter.
   return hits === 0 && after === before + 1 ? before : after;
 }
 

@@ -27,7 +27,7 @@ export interface LiveMessage {
 
 export interface LiveChannel {
   /**
-   * Renews this replica's subscription, if `ownTails` is not null. Returns the other replicas' tails, or null if no
+   * Renews this replica's subscription, unless `ownTails` is null. Returns the other replicas' tails, or null if no
    * other replica subscribes. Throws while Redis is unavailable.
    */
   syncSubscriptions(ownTails: Tails | null): Promise<Tails | null>;
@@ -108,8 +108,8 @@ export function createLiveChannel({
         const value = JSON.stringify(renewed);
         await redis.call('SET', [subscriptionsKey, value, 'PX', SUBSCRIPTION_TTL_MS]);
       } else lastReadId = '';
-      // Remembered subscriptions count too: a concurrent write may have erased one from Redis, and its tails would lose
-      // decisions.
+      // Subscriptions from earlier reads are included. A concurrent write may have erased one from Redis, and ignoring
+      // it would make its tails lose decisions.
       const active = [...subscriptions.values()].filter(
         ({ renewedAt }) => now - renewedAt < SUBSCRIPTION_TTL_MS,
       );
@@ -152,7 +152,10 @@ export function createLiveChannel({
   };
 }
 
-/** Drops some decisions and rejected keys if the message is too long. Their descriptor values come from requests. */
+/**
+ * Drops some decisions and rejected keys if the message is too long. They contain descriptor values from requests,
+ * which can be long.
+ */
 function encodeMessage(id: string, message: LiveMessage): string {
   const text = JSON.stringify({ id, ...message });
   if (text.length <= MESSAGE_LENGTH_MAX) return text;

@@ -60,7 +60,8 @@ export class LiveMonitor {
     { readonly report: ReplicaReport; readonly receivedAt: MonotonicMs }
   >();
   #reportsRequestedAt: MonotonicMs = -Infinity;
-  #hasClientSince: MonotonicMs = Infinity;
+  /** When the first of the current clients arrived. Infinity while this replica has no client. */
+  #watchedSince: MonotonicMs = Infinity;
   #reportedAt: MonotonicMs = -Infinity;
   #rejectedKeys: RejectedKey[] = [];
   #timer: NodeJS.Timeout | undefined;
@@ -90,7 +91,7 @@ export class LiveMonitor {
     const { monotonicNow, reporter } = this.#deps;
     this.#reportsRequestedAt = monotonicNow();
     this.#startWatching();
-    const waitMs = this.#hasClientSince + FIRST_REPORT_MS - monotonicNow();
+    const waitMs = this.#watchedSince + FIRST_REPORT_MS - monotonicNow();
     if (waitMs > 0) {
       await sleep(waitMs);
       // An unresponsive Redis can delay this replica's own report, so wait for two more polls.
@@ -125,8 +126,8 @@ export class LiveMonitor {
   }
 
   #startWatching(): void {
-    if (this.#hasClientSince !== Infinity) return;
-    this.#hasClientSince = this.#deps.monotonicNow();
+    if (this.#watchedSince !== Infinity) return;
+    this.#watchedSince = this.#deps.monotonicNow();
     clearTimeout(this.#timer);
     void this.#pollAndReschedule();
   }
@@ -147,7 +148,7 @@ export class LiveMonitor {
     const { channel, replica, reporter, monotonicNow } = this.#deps;
     const ownTails = this.#collectOwnTails(monotonicNow());
     if (ownTails === null) {
-      this.#hasClientSince = Infinity;
+      this.#watchedSince = Infinity;
       this.#reports.clear();
     }
     const remoteTails = await this.#fetchRemoteTails(ownTails);

@@ -41,7 +41,7 @@ export async function buildNotices(
   domains: readonly string[] | null,
 ): Promise<readonly Notice[]> {
   const hasDomain: DomainFilter = (domain) => domains?.includes(domain) ?? true;
-  // The errors quote limits files, which may be those of any domain.
+  // `limitsProblem` can quote the limits file of any domain, so a restricted token must not see it.
   const hideProblem = (report: ReplicaReport): ReplicaReport =>
     domains === null || report.limitsProblem === ''
       ? report

@@ -11,7 +11,7 @@ export interface Notice {
   readonly runbook: string;
 }
 
-/** A replica is missing if it has sent no heartbeat for this long and no report to `weir status`. */
+/** A replica is missing if its last heartbeat is older than this, and `weir status` has no report from it. */
 const MISSING_AFTER_MS: DurationMs = 2000;
 /** `weir override set` sees only heartbeats and no reports, so it waits longer before it warns about a replica. */
 const UNCONFIRMED_AFTER_MS: DurationMs = 3000;
@@ -28,7 +28,7 @@ export function buildReplicaNotices(
     return [{ text: `cannot check for missing replicas: ${listing.error}`, runbook: 'redis' }];
   }
   const reporting = new Set(reports.map(({ id }) => id));
-  // `buildReplicationNotices` reports these.
+  // `buildReplicationNotices` already reports these problems, so they are not repeated here.
   const problems = reports.flatMap((report) => report.replicationProblems ?? []);
   const notices = listing.replicas.flatMap(({ id, name, silentMs, overridesError }) => {
     if (silentMs > MISSING_AFTER_MS && !reporting.has(id)) {

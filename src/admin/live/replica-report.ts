@@ -32,6 +32,7 @@ export interface ReporterDependencies {
 }
 
 const DEFAULT_GRPC_PORT = 8081;
+/** Limits examined per event loop turn. */
 const LIMITS_PER_TURN = 2000;
 
 /** A limit's cumulative hits and rejected requests, including those in shadow mode. */

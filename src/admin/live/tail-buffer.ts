@@ -6,7 +6,7 @@ import type { LiveMessage } from './live-channel.ts';
 
 const DECISIONS_MAX = 5000;
 const GAPS_MAX = 10;
-/** The most sending replicas that are tracked. The one that has been silent the longest is evicted first. */
+/** At most this many sending replicas are tracked. The one that has been silent the longest is evicted first. */
 const SENDERS_MAX = 2000;
 /**
  * A replica that was silent for this long may have stopped counting matches, so the number of lost decisions is

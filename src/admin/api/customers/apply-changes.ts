@@ -19,7 +19,7 @@ export interface TargetedChange {
   readonly change: CustomerChange;
 }
 
-/** Returns one result for each of `requested`. Changes to the same customer apply in order. */
+/** Returns one result for each requested change. Changes to the same customer apply in order. */
 export async function applyChanges(
   context: Pick<AdminContext, 'customerLimits' | 'logger' | 'audit'>,
   origin: ChangeOrigin,

@@ -1,4 +1,4 @@
-/** Resolves the customer that a request names, and computes the record that a change leaves. */
+/** Resolves the customer that a request names, and computes the customer's record after a change. */
 import {
   applyCustomerChange,
   type CustomerChange,
@@ -33,12 +33,12 @@ export const RECORD_LENGTH_MAX = 1000;
 const DOMAIN_LENGTH_MAX = 1024;
 
 export interface CustomerTarget {
-  /** Canonical, and without a billing day entry. */
+  /** In canonical form, and without the entry that supplies the billing day (`starts_on`). */
   readonly descriptor: string;
   readonly entries: Entries;
   /** The descriptor as the request gave it, which may include a billing day entry. */
   readonly requestedEntries: Entries;
-  /** The limits that the files give the descriptor. */
+  /** The limits that apply to the descriptor according to the limits files. */
   readonly rules: readonly Rule[];
 }
 
@@ -79,8 +79,8 @@ export function resolveCustomer(domain: DomainRules | undefined, text: string): 
 }
 
 /**
- * Resolves the target of a change. A change that only removes fields takes the descriptor literally, so that it reaches
- * records that an edit of the limits files has left without a rule.
+ * Resolves the target of a change. A change that only removes fields takes the descriptor literally, so that a record
+ * can still be removed after its rule has been deleted from the limits files.
  */
 export function resolveChangedCustomer(
   domain: { readonly name: string; readonly rules: DomainRules | undefined },
@@ -114,7 +114,7 @@ export function changeRecordText(
   const changed = formatCustomerRecord(applyCustomerChange(readRecord(text), change, rules));
   if (changed.length > RECORD_LENGTH_MAX)
     throw createInvalidError(`the record is longer than ${RECORD_LENGTH_MAX} characters`);
-  // Version 0.3.0 stored texts as they were typed, and another spelling of a record is not a change.
+  // Release 0.3.0 stored records as they were typed. If only the spelling would change, the stored text is kept.
   return changed !== '' && changed === formatCustomerRecord(readRecord(text)) ? text : changed;
 }
 

@@ -25,7 +25,7 @@ import type { AdminContext } from '../context.ts';
 import { ENTRIES_PER_REQUEST_MAX, toHistoryNote } from '../history.ts';
 import { type CustomerTarget, readRecord } from './customer-target.ts';
 
-/** Keeps an import's history entry no larger than other entries can be. It has room for about 100 changes. */
+/** Enough for about 100 changes. It keeps an import's history entry within the maximum size of other entries. */
 const LISTED_CHANGES_LENGTH_MAX = 4000;
 
 /** Who changes which domain, and why. */
@@ -50,7 +50,7 @@ export function toCustomerMessage(
   });
 }
 
-/** A side without a record is absent. */
+/** Omits `before` if the change creates the record, and `after` if it deletes the record. */
 export function toBeforeAndAfter(
   domain: string,
   { descriptor, before, after }: RecordChange,
@@ -70,7 +70,7 @@ export function describeEffects(
   const [before, after] = [readRecord(change.before), readRecord(change.after)];
   const effects = rules.flatMap((rule) => [
     ...describeLimitEffect(rule, before, after),
-    ...(movesCounter(rule, before, after) ? [describeNewCounter(rule, before, after)] : []),
+    ...(switchesCounter(rule, before, after) ? [describeNewCounter(rule, before, after)] : []),
   ]);
   if (after.isBlocked)
     effects.push(
@@ -81,7 +81,7 @@ export function describeEffects(
   return [...effects, ...findIneffectiveParts(after, rules)];
 }
 
-/** Version 0.3.0 had no blocks, so operators used a number of 0, which unblocking does not remove. */
+/** Release 0.3.0 could not block customers, so operators set a limit of 0 instead. Unblocking keeps that limit. */
 export function warnOfZeroLimits({ rules }: CustomerTarget, { after }: RecordChange): string[] {
   const record = readRecord(after);
   return rules
@@ -100,21 +100,24 @@ function describeLimitEffect(rule: Rule, before: CustomerRecord, after: Customer
   if (from !== to) return [`${name}: ${to} instead of ${from}`];
   const planRequests = findPlanRequests(after.plan, rule);
   if (before.plan === after.plan || planRequests === null) return [];
-  const ofPlan = formatRuleLimit(rule, planRequests);
-  return ofPlan === to
+  const planLimit = formatRuleLimit(rule, planRequests);
+  return planLimit === to
     ? []
-    : [`${name}: the customer's own ${to} applies, not the plan's ${ofPlan}`];
+    : [`${name}: the customer's own ${to} applies, not the plan's ${planLimit}`];
 }
 
 export function startsNewCounter(rules: readonly Rule[], change: RecordChange): boolean {
   if (change.before === change.after || rules.every(({ startsOn }) => startsOn === null))
     return false;
   const [before, after] = [readRecord(change.before), readRecord(change.after)];
-  return rules.some((rule) => movesCounter(rule, before, after));
+  return rules.some((rule) => switchesCounter(rule, before, after));
 }
 
-/** If requests supply the day that applies without a record, the day is unknown, and the counter is assumed to move. */
-function movesCounter(rule: Rule, before: CustomerRecord, after: CustomerRecord): boolean {
+/**
+ * Whether a change of the billing day switches the customer to another counter. If requests can supply the day, Weir
+ * does not know which day they send, and assumes a switch.
+ */
+function switchesCounter(rule: Rule, before: CustomerRecord, after: CustomerRecord): boolean {
   const { startsOn, limit } = rule;
   const days = [resolveBillingDay(before, rule), resolveBillingDay(after, rule)];
   if (startsOn === null || days[0] === days[1]) return false;
@@ -166,7 +169,10 @@ export function buildHistoryNotes(
   );
 }
 
-/** `sample` holds some or all of the changes. The entry lists them only if they are complete and fit. */
+/**
+ * `sample` holds some or all of the changes. The history entry lists them only if `sample` is complete and short
+ * enough.
+ */
 export function buildImportNote(
   origin: ChangeOrigin,
   counts: ChangeCounts,
@@ -187,7 +193,7 @@ export function buildImportNote(
   });
 }
 
-/** `change` is given if the request concerned one customer. */
+/** Logs the change and emits its audit event. Pass `change` if the request concerned only one customer. */
 export function announceChange(
   { logger, audit }: Pick<AdminContext, 'logger' | 'audit'>,
   { domain, by, reason }: ChangeOrigin,

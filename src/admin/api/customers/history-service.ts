@@ -43,7 +43,10 @@ export function createHistoryService({
   };
 }
 
-/** An import that is too large to list its changes is included with its counts, because it may have changed the customer. */
+/**
+ * Returns one customer's history. A large import records only its totals, so it appears in the history of every
+ * customer of the domain.
+ */
 export async function readCustomerHistory(
   history: History,
   { domain, descriptor }: Pick<HistoryEntry, 'domain' | 'descriptor'>,

@@ -87,7 +87,8 @@ export async function stageRows(
     const { row, target } = rows[index] as MergedRow;
     errors.push({ row, text: `'${target.descriptor}' is listed more than once: combine its rows` });
   }
-  // The store has staged none of the rows. The others are staged so that their later duplicates are reported too.
+  // One duplicate makes the store reject the whole batch. The remaining rows are sent again, so that the store can also
+  // detect duplicates of them in later batches.
   return stageRows(
     store,
     open,

@@ -32,12 +32,12 @@ import { mergeRows, stageRows } from './import-rows.ts';
 
 const ROWS_PER_REQUEST_MAX = 1000;
 const SAMPLE_MAX = 20;
-/** Beyond this many imports, the progress of the oldest is forgotten. The store allows fewer to be open. */
+/** Beyond this many imports, the progress of the oldest is forgotten. The store's own cap on open imports is lower. */
 const TRACKED_IMPORTS_MAX = 16;
 const COLUMN_NAMES_MAX = 1000;
 
 interface OpenImport extends ChangeOrigin {
-  /** The store's ID. */
+  /** The ID that the store assigned to the import. The API's `importId` encodes this whole object. */
   readonly id: string;
   readonly isReplace: boolean;
 }
@@ -46,7 +46,7 @@ interface OpenImport extends ChangeOrigin {
 class ImportProgress {
   rows = 0;
   invalidRows = 0;
-  /** Rows that neither find nor leave a record. The store counts them as unchanged. */
+  /** Rows whose customer has no record before or after the import. The store counts them as unchanged. */
   emptyRows = 0;
   newCounters = 0;
 
@@ -63,7 +63,10 @@ class ImportProgress {
   }
 }
 
-/** The key includes the domain, so that a caller cannot reach another domain's import by relabeling its ID. */
+/**
+ * The key includes the domain, so that a caller cannot reach another domain's import by editing the domain in
+ * `importId`.
+ */
 function formatProgressKey({ id, domain }: OpenImport): string {
   return JSON.stringify([domain, id]);
 }
@@ -172,7 +175,7 @@ function selectSample(changes: readonly RecordChange[]): RecordChange[] {
     .slice(0, SAMPLE_MAX);
 }
 
-/** A caller can write any ID, so its fields are checked like those of BeginImport. */
+/** A caller can forge an ID, so its fields are checked like those of BeginImport. */
 function parseImportId(importId: string, call: HandlerContext): OpenImport {
   let fields: Partial<Record<keyof OpenImport, unknown>> | null = null;
   try {

@@ -29,10 +29,11 @@ import { toCustomerMessage } from './describe-change.ts';
 import { type CustomerFilter, searchCustomers } from './search-customers.ts';
 
 const PAGE_SIZE_DEFAULT = 100;
-/** From this page size, the store's pages are returned whole. */
+/** A client that requests this many gets the store's pages unsplit, so a response can hold more. */
 const PAGE_SIZE_MAX = 1000;
 /** Bounds the duration of a call whose filter selects few records. */
 const STORE_PAGES_PER_CALL_MAX = 50;
+/** Records handled per event loop turn. */
 const RECORDS_PER_TURN = 200;
 const GROUPS_PER_PAGE = 200;
 const PLANS_MAX = 1000;
@@ -58,7 +59,7 @@ export function createListService(
     listCustomers: async (request, call) => {
       const { domain, search, pageToken } = request;
       const requiredStore = requireStore(context);
-      // This brings the replica's copy up to date, and fails if the replica cannot have all records.
+      // Reading no descriptors brings this replica's copy of the records up to date, or fails if it is incomplete.
       await requiredStore.read(domain, []);
       if (domain !== '') checkDomain(domain);
       const filter = buildFilter(request, selectDomains(call, domain), context);

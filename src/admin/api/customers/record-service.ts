@@ -89,7 +89,7 @@ export function createRecordService(
       const rules = findRules(domain);
       const target = resolveCustomer(rules, requested);
       const { descriptor } = target;
-      // Reading the record first brings this replica's copy up to date, which the counters' limits come from.
+      // The record is read first: that updates this replica's copy, from which the counters get their limits.
       const [text = ''] = (await customerLimits?.read(domain, [descriptor])) ?? [];
       const entries = target.requestedEntries.map(({ key, value }) => ({ key, value }));
       const [readings, changes] = await Promise.all([

@@ -1,4 +1,7 @@
-/** Searches the records that this replica holds in memory. It needs no index, because a million take about a second. */
+/**
+ * Searches the records that this replica holds in memory. There is no index, because scanning a million records takes
+ * about a second.
+ */
 import { Code, ConnectError } from '@connectrpc/connect';
 import type { CustomerRecord } from '../../../core/customers/customer-record.ts';
 import { formatDescriptor, parseDescriptor } from '../../../core/rules/parse-descriptor.ts';
@@ -8,7 +11,7 @@ import type {
   Entries,
 } from '../../../overrides/customer-limits/customer-limits.ts';
 
-/** A turn takes about 1 ms. A match costs more than a mismatch, because it goes through the filter. */
+/** The work per event loop turn, about 1 ms. Each record costs 1, and filtering a match adds MATCH_COST. */
 const COST_PER_TURN = 2000;
 const MATCH_COST = 8;
 
@@ -35,7 +38,7 @@ interface SearchOptions {
   readonly signal: AbortSignal;
 }
 
-/** Returns a slice of all matches, in which the exact ones come first. */
+/** Returns up to `countMax` matches, starting at `offset`. Exact matches come first. */
 export async function searchCustomers(
   domains: ReadonlyMap<string, CustomerLimits>,
   search: string,

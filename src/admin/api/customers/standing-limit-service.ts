@@ -1,4 +1,4 @@
-/** The admin API methods that read and write customer records as one text each, which the API calls standing limits. */
+/** The admin API methods for standing limits: customer records that are read and written as one string each. */
 import { create } from '@bufbuild/protobuf';
 import { parseStandingLimit } from '../../../core/customers/customer-change.ts';
 import { createInvalidError, OperationError } from '../../../core/operation-error.ts';

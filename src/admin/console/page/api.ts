@@ -7,14 +7,14 @@ import { RuleService } from '../../../gen/weir/admin/v1/rule_pb.ts';
 
 /** A relative address also works below a proxy's path prefix. */
 const BASE_URL = new URL('.', location.href);
-/** Session storage is private to the tab, but fleets below one proxy share it and must not get each other's tokens. */
+/** Includes the path, because Weir deployments behind one proxy share an origin, and so the tab's session storage. */
 const TOKEN_STORAGE_KEY = `weir-token:${BASE_URL.pathname}`;
 const TIMEOUT_MS = 20_000;
 
 /** Dispatched on `window` when the API rejects the token. */
 export const UNAUTHENTICATED_EVENT = 'weir-unauthenticated';
 
-/** Views can poll once more before they are removed. Those calls must not reach the replica. */
+/** After a sign-out, views can poll once more before they unmount. Those calls must not reach the replica. */
 let isSignedOut = false;
 
 export function hasToken(): boolean {

@@ -39,6 +39,7 @@ export interface Health {
   readonly notices: readonly Pick<Notice, 'text' | 'runbook'>[];
 }
 
+/** The fleet is all replicas of this Weir deployment. */
 export interface Fleet {
   readonly snapshot: Snapshot | undefined;
   readonly health: Health;

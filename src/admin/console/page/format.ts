@@ -48,7 +48,7 @@ export function capitalize(text: string): string {
   return text.charAt(0).toUpperCase() + text.slice(1);
 }
 
-/** The API's messages are fragments. One that starts with a name, such as `weir-0:`, keeps its letter case. */
+/** Capitalizes an API message and adds a period. A leading name, such as `weir-0:`, keeps its letter case. */
 export function toSentence(text: string): string {
   return (/^(?:the|other|cannot|replicas|with) /.test(text) ? capitalize(text) : text).replace(
     /(?<![.?])$/,
@@ -76,7 +76,7 @@ export function formatDateTime(time: Timestamp): string {
   return DATE_TIME.format(timestampMs(time));
 }
 
-/** Returns the distance from now, in either direction. */
+/** Formats how far `time` is in the past or the future, such as `90 minutes`. */
 export function formatDistance(time: Timestamp): string {
   return formatRoughDuration(Math.ceil(Math.abs(timestampMs(time) - Date.now()) / 1000));
 }

@@ -20,7 +20,8 @@ export interface Polled<T> {
 
 /**
  * Calls `load` when `inputs` change, after each change by the operator, and then every `intervalMs`. A hidden or paused
- * tab does not repeat calls, so the replicas can stop sampling. With a null interval, only transient failures repeat.
+ * tab does not repeat calls, so the replicas can stop sampling. With a null interval, a call is repeated only after a
+ * transient failure.
  */
 export function usePoll<T>(
   load: (signal: AbortSignal) => Promise<T>,
@@ -77,7 +78,7 @@ export interface Page<T> {
 
 export interface Paged<P> extends Polled<P> {
   readonly pageNumber: number;
-  /** Null on the first and on the last page. */
+  /** `showPrevious` is null on the first page, and `showNext` on the last. */
   readonly showPrevious: (() => void) | null;
   readonly showNext: (() => void) | null;
 }
@@ -89,8 +90,8 @@ export function usePages<P extends Page<unknown>>(
   intervalMs: number | null,
 ): Paged<P> {
   const key = JSON.stringify(inputs);
-  const [trail, setTrail] = useState({ key, tokens: [] as readonly string[] });
-  const tokens = trail.key === key ? trail.tokens : [];
+  const [visited, setVisited] = useState({ key, tokens: [] as readonly string[] });
+  const tokens = visited.key === key ? visited.tokens : [];
   const token = tokens.at(-1) ?? '';
   const fillPage = async (signal: AbortSignal): Promise<P> => {
     let page = await load(token, signal);
@@ -106,8 +107,9 @@ export function usePages<P extends Page<unknown>>(
   return {
     ...polled,
     pageNumber: tokens.length + 1,
-    showPrevious: tokens.length === 0 ? null : () => setTrail({ key, tokens: tokens.slice(0, -1) }),
-    showNext: next === '' ? null : () => setTrail({ key, tokens: [...tokens, next] }),
+    showPrevious:
+      tokens.length === 0 ? null : () => setVisited({ key, tokens: tokens.slice(0, -1) }),
+    showNext: next === '' ? null : () => setVisited({ key, tokens: [...tokens, next] }),
   };
 }
 

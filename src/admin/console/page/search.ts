@@ -1,4 +1,7 @@
-/** Turns loose text, such as `acme`, `api acme` or `customer=acme`, into pages that the operator may mean. */
+/**
+ * Turns loose text, such as `acme`, `api acme` or `customer=acme`, into links to the pages that the operator may be
+ * looking for.
+ */
 import { formatDescriptor, parseDescriptor } from '../../../core/rules/parse-descriptor.ts';
 import type { GetCallerResponse, RefusedKey } from '../../../gen/weir/admin/v1/admin_pb.ts';
 import { adminApi, customerApi, describeError, ruleApi } from './api.ts';
@@ -105,7 +108,7 @@ async function findCustomers(
   ];
 }
 
-/** Finds matching rules, and tries the text as a descriptor or as the value of each client key. */
+/** Finds matching rules, and tries the text as a descriptor or as the value of each top-level key, such as `user`. */
 async function findInRules(
   domain: string,
   text: string,
@@ -116,12 +119,12 @@ async function findInRules(
     { domain, search: text, pageSize: MATCHES_PER_SOURCE },
     { signal },
   );
-  const written = text.includes('=') ? parseDescriptor(text)?.entries : undefined;
+  const typedEntries = text.includes('=') ? parseDescriptor(text)?.entries : undefined;
   const guesses = [
-    ...(written ? [written] : []),
+    ...(typedEntries ? [typedEntries] : []),
     ...clientKeys
       .map((key) => [{ key, value: text }])
-      .filter(([entry]) => entry?.key !== written?.[0]?.key),
+      .filter(([entry]) => entry?.key !== typedEntries?.[0]?.key),
   ];
   const probes = guesses
     .slice(0, Math.ceil(GUESSES_MAX / domainCount))
@@ -136,13 +139,13 @@ async function findInRules(
       if (counters.some(({ used = 0 }) => used > 0))
         return [suggestClient(domain, descriptor, 'Has usage', text)];
       const detail = counters.length === 0 ? 'No limit applies' : 'Look up';
-      const isWritten = entries === written && counters.length > 0;
-      // Text with `=` is rarely a value, so it is offered as one only if it has usage.
-      if (written !== undefined && entries !== written) return [];
+      const isTypedDescriptor = entries === typedEntries && counters.length > 0;
+      // Text with `=` is rarely a value, so it is suggested as a value only if that counter has usage.
+      if (typedEntries !== undefined && entries !== typedEntries) return [];
       return [
         {
           ...suggestClient(domain, descriptor, detail, text),
-          rank: isWritten ? Rank.EXACT : Rank.GUESS,
+          rank: isTypedDescriptor ? Rank.EXACT : Rank.GUESS,
         },
       ];
     });

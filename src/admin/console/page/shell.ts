@@ -66,11 +66,11 @@ export function Shell({
   useEffect(() => {
     document.title = `${title} · ${fleetName} · Weir`;
   }, [title, fleetName]);
-  // The view retries and reports a failure.
+  // Prefetches the runbooks. If this fails, the Runbooks view retries and shows the error.
   useEffect(() => void loadRunbooks().catch(() => {}), []);
   const page = view === 'customer' ? `${params.domain} ${params.descriptor}` : view;
   const firstPage = useRef<string | null>(page);
-  // An effect after the paint could take the focus from a field that the operator has entered since.
+  // Moves the focus to a new page before the paint. Later, it could take the focus from a field that is in use.
   useLayoutEffect(() => {
     if (firstPage.current === page) return;
     firstPage.current = null;
@@ -168,7 +168,7 @@ function renderBanner({ level, title, notices }: Health): JSX.Element | null {
   const hidden = notices.length - items.length;
   if (hidden > 0)
     items.push(el('li', `${formatCount(hidden, 'more notice')}: run weir status to see all.`));
-  // Only the title is announced, because the figures in the notices change with every poll.
+  // Screen readers announce only the title, because the figures in the notices change with every poll.
   return el(
     `div.banner.${level}`,
     renderIcon(level === 'paused' ? 'pause' : 'alert'),

@@ -10,7 +10,7 @@ import { useSession } from '../session.ts';
 import { type Change, type Field, formatCommand, type Values } from './change.ts';
 import { Modal, renderField, useAuthorship } from './modal.ts';
 
-/** The preview runs before the author and the reason are entered. */
+/** The API requires an author and a reason, but the preview runs before they are entered. */
 const PREVIEW = { by: '?', reason: '?', validateOnly: true };
 /** Every dry run ends with this sentence. */
 const DRY_RUN_EFFECT = 'nothing was changed';
@@ -71,7 +71,7 @@ function ChangeDialog({ change }: { change: Change }): JSX.Element {
     try {
       const effects = await change.send(entered, { by, reason, validateOnly: false });
       showDialog(null);
-      // The confirmation stays while the operator opens another customer, so it names its subject.
+      // The confirmation stays visible if the operator opens another page, so it names what was changed.
       const title = `${change.confirmation}: ${entered['domain'] ?? change.subject}`;
       if (effects.length > 0) confirmChange(title, effects);
       else confirmChange('Nothing changed', ['The preview was out of date. Check the history.']);

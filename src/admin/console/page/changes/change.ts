@@ -50,6 +50,6 @@ export function formatCommand(args: readonly string[], reason: string): string {
 function quoteForShell(argument: string): string {
   if (/^[\w=.,/:+@-]+$/.test(argument)) return argument;
   if (escapeInvisible(argument) === argument) return `'${argument.replaceAll("'", "'\\''")}'`;
-  // The shell turns the visible escapes back into the characters.
+  // Inside $'…', the shell turns the escapes back into the invisible characters.
   return `$'${escapeInvisible(argument.replace(/[\\']/g, '\\$&'))}'`;
 }

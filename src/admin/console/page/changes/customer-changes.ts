@@ -7,6 +7,7 @@ import { formatRecord, getLimitName, groupDigits } from '../format.ts';
 import type { Change, ChangeMetadata, Field, Values } from './change.ts';
 import { removeSeparators } from './override-changes.ts';
 
+/** The descriptor that a customer page shows. It need not have a customer record. */
 export interface Client {
   readonly domain: string;
   readonly descriptor: string;
@@ -126,18 +127,18 @@ export function buildRecordChange(
       ...limits.map(({ name }) => name),
     ]),
   ];
-  // A record can hold several unnamed numbers, one for each unit.
-  const numbers = names.flatMap((name) => {
+  // A record can hold several unnamed limits, one for each unit.
+  const ownLimits = names.flatMap((name) => {
     const own = limits.filter((limit) => limit.name === name);
     return own.length > 0 ? own : [{ name, amount: '' }];
   });
   const diff = (values: Values): RecordChange => {
-    const entered = numbers.map(({ name }, index) => ({
+    const entered = ownLimits.map(({ name }, index) => ({
       name,
       amount: removeSeparators(values[`limit${index}`] ?? ''),
     }));
-    const edited = entered.filter(({ amount }, index) => amount !== numbers[index]?.amount);
-    // An unnamed number cannot be selected for removal, so editing one rewrites all numbers.
+    const edited = entered.filter(({ amount }, index) => amount !== ownLimits[index]?.amount);
+    // The API removes a limit by name, so editing an unnamed limit clears all limits and sets them again.
     const clearLimits = edited.some(({ name }) => name === '');
     return {
       ...(values['plan'] !== plan && { plan: values['plan'] ?? '' }),
@@ -155,12 +156,12 @@ export function buildRecordChange(
     confirmation: 'Customer updated',
     fields: [
       { name: 'plan', label: 'Plan', initial: plan, choices: planChoices },
-      ...numbers.map(({ name, amount }, index) => ({
+      ...ownLimits.map(({ name, amount }, index) => ({
         name: `limit${index}`,
         label: name === '' ? 'Own limit' : `Own limit for ${name}`,
         initial: amount,
         isOptional: true,
-        ...(index === numbers.length - 1 && {
+        ...(index === ownLimits.length - 1 && {
           hint: 'An own limit takes precedence over the plan. Leave it empty to use the plan.',
         }),
       })),

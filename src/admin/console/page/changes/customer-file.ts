@@ -25,7 +25,7 @@ const EXPORT_PAGE_SIZE = 1000;
 
 export interface Upload {
   readonly rows: number;
-  /** If there are any, the import cannot be committed. */
+  /** An upload with errors cannot be committed. */
   readonly errors: readonly string[];
   readonly notices: readonly string[];
 }
@@ -130,10 +130,10 @@ export async function downloadCustomers(
       { domain, pageSize: EXPORT_PAGE_SIZE, pageToken },
       { signal },
     );
-    const fresh = page.customers.filter(
+    const unseen = page.customers.filter(
       ({ descriptor }) => !seen.has(descriptor) && seen.add(descriptor),
     );
-    parts.push(new Blob(fresh.map((customer) => `${formatCsvRow(toExportRow(customer))}\n`)));
+    parts.push(new Blob(unseen.map((customer) => `${formatCsvRow(toExportRow(customer))}\n`)));
     report(seen.size);
     pageToken = page.nextPageToken;
   } while (pageToken !== '');

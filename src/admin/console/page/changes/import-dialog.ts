@@ -17,7 +17,7 @@ import { describeRecord } from './customer-changes.ts';
 import { type Upload, uploadTable } from './customer-file.ts';
 import { Modal, renderField, useAuthorship } from './modal.ts';
 
-/** The replica compares up to a million rows with the active records. */
+/** Long, because the replica compares up to a million rows with the active records. */
 const COMMIT_TIMEOUT_MS = 600_000;
 const SAMPLE_ROWS_MAX = 8;
 
@@ -115,7 +115,7 @@ function renderFileField(isLocked: boolean, setFile: (file: File | undefined) =>
       required: true,
       disabled: isLocked,
       accept: '.csv,.tsv,.txt',
-      // Otherwise, choosing the same file after correcting it causes no change event.
+      // Without this reset, choosing the same file again after correcting it would fire no change event.
       onClick: (event) => {
         event.currentTarget.value = '';
       },
@@ -135,7 +135,7 @@ function useImport(): {
 } {
   const { showDialog, confirmChange } = useSession();
   const [stage, setStage] = useState<Stage>({ kind: 'editing', errors: [] });
-  const [closed] = useState(() => new AbortController());
+  const [closeController] = useState(() => new AbortController());
   const openImportId = useRef<string | null>(null);
   // If this call fails, the replica discards the import after a while.
   const discard = async (): Promise<void> => {
@@ -145,7 +145,7 @@ function useImport(): {
   };
   useEffect(
     () => () => {
-      closed.abort();
+      closeController.abort();
       void discard();
     },
     [],
@@ -157,7 +157,7 @@ function useImport(): {
   };
   const preview = async ({ file, columns, ...request }: Draft): Promise<void> => {
     if (file === undefined) return;
-    const { signal } = closed;
+    const { signal } = closeController;
     report(0);
     try {
       const renames = columns.map((text) => parseRename(text, createColumnError));

@@ -94,7 +94,7 @@ export function renderField(id: string, label: string, ...content: Content[]): J
   return el('div.field', el('label', { for: id }, label), ...content);
 }
 
-/** The reason and the author for the history. With a token, its name is the author. */
+/** The reason and the author for the history. If the operator signed in, the token's name is the author. */
 export function useAuthorship(isLocked: boolean): { by: string; reason: string; fields: Content } {
   const { caller } = useSession();
   const [reason, setReason] = useState('');

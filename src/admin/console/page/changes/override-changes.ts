@@ -82,7 +82,7 @@ export function buildLimitOverride(
   };
 }
 
-/** Blocks a client without a customer record, which needs Redis. */
+/** Blocks a client with an override. Used without Redis, where a customer record cannot store the block. */
 export function buildTemporaryBlock(base: Omit<ChangeTarget, 'rule'>): Change {
   const target = { ...base, rule: '' };
   return {
@@ -180,7 +180,7 @@ export function buildClearAll(domains: readonly string[]): Change {
   };
 }
 
-/** The CLI reads a target without `=` as a rule. */
+/** Appends `=` to a descriptor that is only a key, because the CLI reads a target without `=` as a rule. */
 function toArguments({ domain, rule, entries }: ChangeTarget): string[] {
   const target = entries.length === 0 ? rule : formatDescriptor(entries).replace(/^[^=]+$/, '$&=');
   return target === '' ? [domain] : [domain, target];

@@ -8,7 +8,7 @@ import { formatClock, formatRate } from '../format.ts';
 
 const HEIGHT_PX = 170;
 const SPAN_SECONDS_MIN = 60;
-/** With fewer samples, the chart looks empty. */
+/** With fewer samples than this, the chart looks empty, so it shows a hint. */
 const HINT_SAMPLES = 5;
 const FONT = '11px system-ui, sans-serif';
 const COMPACT = new Intl.NumberFormat('en-US', {

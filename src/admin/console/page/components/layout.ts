@@ -16,7 +16,7 @@ export interface ViewProps {
 export type Tone = 'neutral' | 'good' | 'warning' | 'bad' | 'accent';
 export type Choices = readonly (readonly [value: string, title: string])[];
 
-/** A counter is shown as nearly exhausted from this utilization. */
+/** At or above this utilization, a counter is shown as nearly exhausted. */
 const NEAR_LIMIT_RATIO = 0.8;
 
 export function renderHeading(
@@ -78,7 +78,7 @@ export function renderPager({ pageNumber, showPrevious, showNext }: Paged<unknow
   );
 }
 
-/** `fraction` can exceed 1, because rejected hits may count. It is shown as 100%. */
+/** A `fraction` above 1 is shown as 100%. It occurs because counters may include rejected hits. */
 export function renderMeter(fraction: number): JSX.Element {
   const tone = fraction >= 1 ? 'bad' : fraction >= NEAR_LIMIT_RATIO ? 'warning' : 'accent';
   const bar = el(`span.${tone}`, { style: { width: `${100 * Math.min(1, fraction)}%` } });
@@ -89,7 +89,7 @@ export function renderMeter(fraction: number): JSX.Element {
   );
 }
 
-/** `pattern` has `%` in place of the distance, as in `in %`. */
+/** Shows a relative time. The `%` in `pattern` is replaced with the time from now, as in `in %` or `% ago`. */
 export function renderTime(time: Timestamp | undefined, pattern: string): Content {
   if (time === undefined) return '–';
   const props = { dateTime: timestampDate(time).toISOString(), title: formatDateTime(time) };
@@ -150,7 +150,7 @@ export function keepFlagsWhole(text: string): Content {
     .map((part, index) => (index % 2 === 0 ? part : el('span.flag', part)));
 }
 
-/** Includes `domain` even if it is not active, so that the list shows what the address selects. */
+/** Includes `domain` even if it is not active, so that the list shows what the URL selects. */
 export function renderDomainSelect(
   domains: readonly string[],
   domain: string,

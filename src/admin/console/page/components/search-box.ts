@@ -14,7 +14,7 @@ export function SearchBox({ rejected }: { rejected: readonly RefusedKey[] }): JS
   const [text, setText] = useState('');
   const [isFocused, setFocused] = useState(false);
   const [activeIndex, setActiveIndex] = useState(0);
-  // Enter can come before the suggestions do.
+  // Remembers that Enter was pressed, because the suggestions may not have arrived yet.
   const [isSubmitted, setSubmitted] = useState(false);
   const query = useDebounced(text.trim());
   const { data } = usePoll(

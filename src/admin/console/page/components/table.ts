@@ -13,7 +13,9 @@ interface TableProps<T> {
   readonly columns: readonly (Column<T> | false)[];
   readonly rows: readonly T[];
   readonly empty: Content;
-  /** Set for rows that reorder by themselves. They then hold still under the pointer and the keyboard focus. */
+  /**
+   * Set for rows that reorder by themselves. Their order is then frozen while the table is hovered or has the focus.
+   */
   readonly getKey?: (row: T) => string;
 }
 

@@ -32,7 +32,7 @@ import { type Params, replaceRoute } from '../route.ts';
 import { useSession } from '../session.ts';
 
 const PAGE_SIZE = 50;
-/** After any change to a record, the replica scans the whole domain for the summary. */
+/** Long, because the replica rescans the whole domain for the summary if any record has changed. */
 const SUMMARY_REFRESH_MS = 200_000;
 const PLAN_FILTER_PREFIX = 'plan:';
 const SUBTITLE = 'Permanent plans, own limits and blocks.';
@@ -128,13 +128,16 @@ function useDownload(domain: string): {
   const { confirmChange } = useSession();
   const [rows, setRows] = useState<number | null>(null);
   const [failure, setFailure] = useState<string | null>(null);
-  const [left] = useState(() => new AbortController());
-  useEffect(() => () => left.abort(), []);
+  const [leaveController] = useState(() => new AbortController());
+  useEffect(() => () => leaveController.abort(), []);
   const download = async (): Promise<void> => {
     setRows(0);
     setFailure(null);
     try {
-      const count = await downloadCustomers(domain, { signal: left.signal, report: setRows });
+      const count = await downloadCustomers(domain, {
+        signal: leaveController.signal,
+        report: setRows,
+      });
       confirmChange(`Exported ${formatCount(count, 'customer')}`, []);
     } catch (error) {
       setFailure(describeError(error));

@@ -46,7 +46,7 @@ export function HistoryView({ params: { domain = '', descriptor = '' } }: ViewPr
       return { items: entries, nextPageToken };
     },
     [domain, descriptor],
-    // A filtered listing can read the whole history.
+    // A filtered listing is not polled, because each call may scan the whole history.
     domain === '' && !caller.isRestricted ? SLOW_REFRESH_MS : null,
   );
   return el(

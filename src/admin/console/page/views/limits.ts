@@ -46,7 +46,7 @@ export function LimitsView({ params }: ViewProps): JSX.Element {
     SLOW_REFRESH_MS,
   );
   const top = usePoll((signal) => adminApi.getTop({ domain }, { signal }), [domain], REFRESH_MS);
-  // Modes and the overrides of rules come first in the listing.
+  // One page is enough, because the API lists domain modes and rule overrides before descriptor overrides.
   const listed = usePoll(
     (signal) => adminApi.listOverrides({ domain, pageSize: OVERRIDES_PER_PAGE }, { signal }),
     [domain],

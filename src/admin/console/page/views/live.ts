@@ -39,7 +39,10 @@ import { useSession } from '../session.ts';
 
 const POLL_MS = 500;
 const ROWS_MAX = 100;
-/** Each filter takes one of the replica's few listeners for 5 seconds, so typing must not create many. */
+/**
+ * Each new filter occupies one of the replica's few listeners (subscriptions to decisions) for 5 seconds, so a filter
+ * is applied only after this pause in typing.
+ */
 const FILTER_PAUSE_MS = 700;
 const OUTCOMES = [
   ['', 'All results'],
