@@ -109,7 +109,10 @@ export class Player {
       last = await this.#httpOnce(step);
       return last;
     };
-    if (!this.#isUnsettled) return read();
+    // A case that suspends Redis has a short REDIS_TIMEOUT, so a stall can fail a health check even before that.
+    const suspendsRedis = this.#case.steps.some(({ redisSignal }) => redisSignal !== undefined);
+    const mayLag = this.#isUnsettled || (suspendsRedis && step.method === 'GET');
+    if (!mayLag) return read();
     await until(read, (got) => isDeepStrictEqual(got, expected), HEALTH_MS_MAX).catch(() => {});
     return last;
   }

@@ -12,6 +12,7 @@ import { type RedisServer, startRedis } from '../support/redis/redis-server.ts';
 import { ControlPlane } from '../support/servers/control-plane.ts';
 import { Envoy } from '../support/servers/envoy.ts';
 import { Upstream } from '../support/servers/upstream.ts';
+import { until } from '../support/waiting.ts';
 import { ensureTimeInWindow } from '../support/window.ts';
 import { gatewayBootstrap, gatewayLimits } from './gateway-envoy.ts';
 
@@ -54,6 +55,10 @@ describeWithControlPlane('go-control-plane', (program) => {
       pod = await Pod.start(ENVOY_GATEWAY, addresses, FILES);
       application = await Upstream.start({ headers: { 'x-tokens-used': String(TOKENS) } });
       envoy = await Envoy.start(envoyPath, gatewayBootstrap(pod.ports.grpc, application.port));
+      await until(
+        () => plane?.readEvents(),
+        (events) => events?.includes('accepted 1') === true,
+      );
     }, START_MS_MAX);
     afterAll(async () => {
       for (const resource of [envoy, application, pod, redis, plane]) {
@@ -86,7 +91,7 @@ describeWithControlPlane('go-control-plane', (program) => {
     describe('with the limits of three policies', () => {
       test('responds like envoyproxy/ratelimit', async () => {
         // An hour also ends on a minute boundary.
-        await ensureTimeInWindow(60, 20);
+        await ensureTimeInWindow(60, 10);
         const paid = [];
         for (let time = 0; time < 4; time += 1) paid.push(await checkOut('ada'));
         expect(paid).toEqual(['200 2', '200 1', '200 0', '429 0']);

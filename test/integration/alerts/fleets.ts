@@ -1,11 +1,10 @@
 /** Fleets of real services, each with at most one incident. */
 import { Fleet } from '../../faults/quota/fleet.ts';
-import { pause, until } from '../../support/child.ts';
+import { until } from '../../support/child.ts';
 import { RlsClient } from '../../support/clients/rls-client.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { type Service, spawnService, startService } from '../../support/service.ts';
 import { ControlPlane } from '../../xds/control-plane.ts';
-import { MINUTE_MS } from './faster.ts';
 
 const LIMIT = 'unit: hour, requests_per_unit: 1000000';
 const file = (limit: string): string =>
@@ -17,7 +16,7 @@ const REQUEST_INTERVAL_MS = 50;
 export interface AlertScenario {
   /** `host:port` of each /metrics. */
   readonly targets: readonly string[];
-  /** Starts the incident and ends it after a delay or an alert. */
+  /** Starts the incident and ends it after an alert. */
   readonly runIncident?: (waitForAlert: (alert: string) => Promise<void>) => Promise<void>;
 }
 
@@ -26,7 +25,7 @@ export type StartFleet = (resources: AsyncDisposableStack) => Promise<AlertScena
 
 const getTarget = ({ ports }: Service): string => `127.0.0.1:${ports.metrics}`;
 
-/** Redis hangs for 10 simulated minutes under load. */
+/** Redis hangs under load until both of its alerts arrive. */
 export const startRedisOutage: StartFleet = async (resources) => {
   const redis = resources.use(await startRedis());
   // Shorter than the hang and longer than a busy machine's delays.
@@ -35,9 +34,10 @@ export const startRedisOutage: StartFleet = async (resources) => {
   const client = resources.use(new RlsClient(service.ports.grpc));
   const timer = setInterval(() => void client.shouldRateLimit(REQUEST), REQUEST_INTERVAL_MS);
   resources.defer(() => clearInterval(timer));
-  const runIncident = async (): Promise<void> => {
+  const runIncident: AlertScenario['runIncident'] = async (waitForAlert) => {
     redis.freeze();
-    await pause(10 * MINUTE_MS);
+    await waitForAlert('WeirAnswersDegraded');
+    await waitForAlert('WeirRedisAvoided');
     redis.thaw();
   };
   return { targets: [getTarget(service)], runIncident };

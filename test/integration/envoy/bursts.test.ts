@@ -4,7 +4,6 @@ import { connect, type IncomingHttpHeaders } from 'node:http2';
 import { expect, test } from 'vitest';
 import { describeWithEnvoy } from '../../support/parts.ts';
 import type { Bootstrap } from '../../support/servers/envoy-bootstrap.ts';
-import { listHttpFilters } from '../../support/servers/envoy-bootstrap.ts';
 import { Upstream } from '../../support/servers/upstream.ts';
 import { startEnvoyFixture } from './fixture.ts';
 
@@ -21,13 +20,9 @@ const SMALL_WINDOWS = {
   initial_connection_window_size: 1_048_576,
 };
 
-/** Sets the HTTP/2 windows, removes the keepalive and extends the timeout for a busy machine. */
+/** Sets the HTTP/2 windows and removes the keepalive. */
 function adapt(bootstrap: Bootstrap, windows: object): void {
-  const { clusters, listeners } = bootstrap.static_resources;
-  for (const filter of listeners.flatMap(listHttpFilters)) {
-    if (filter.name === 'envoy.filters.http.ratelimit') filter.typed_config['timeout'] = '60s';
-  }
-  for (const cluster of clusters) {
+  for (const cluster of bootstrap.static_resources.clusters) {
     const { typed_extension_protocol_options: options } = cluster as unknown as {
       typed_extension_protocol_options?: Record<
         string,

@@ -20,12 +20,11 @@ descriptors:
       - { unit: year, requests_per_unit: 1000, algorithm: sliding_window }
 `;
 
-/** Adds Envoy's own headers, and a timeout that a busy test machine meets. */
+/** Adds Envoy's own headers. */
 function adaptFilter(bootstrap: Bootstrap): Bootstrap {
-  const settings = '"enable_x_ratelimit_headers":"DRAFT_VERSION_03","timeout":"5s"';
-  return JSON.parse(
-    JSON.stringify(bootstrap).replace(/(?<="domain":"token-quota",)"timeout":"[^"]+"/, settings),
-  ) as Bootstrap;
+  const domain = '"domain":"token-quota",';
+  const setting = '"enable_x_ratelimit_headers":"DRAFT_VERSION_03",';
+  return JSON.parse(JSON.stringify(bootstrap).replace(domain, domain + setting)) as Bootstrap;
 }
 
 describeWithEnvoy('client headers through Envoy', (envoyPath) => {

@@ -9,6 +9,7 @@ import {
   type ClusterPorts,
   createTestBootstrap,
   ENVOY_DIR,
+  type TestBootstrapOptions,
 } from '../../support/servers/envoy-bootstrap.ts';
 import type { Upstream } from '../../support/servers/upstream.ts';
 import { type Service, type ServiceOptions, startService } from '../../support/service.ts';
@@ -53,7 +54,7 @@ export class EnvoyFixture {
   }
 }
 
-export interface EnvoyFixtureOptions {
+export interface EnvoyFixtureOptions extends TestBootstrapOptions {
   readonly envoyPath: string;
   /** A file of `envoy/`. */
   readonly bootstrap: string;
@@ -80,7 +81,7 @@ export async function startEnvoyFixture(options: EnvoyFixtureOptions): Promise<E
     weir: [service.ports.grpc],
     ...Object.fromEntries(upstreams.map(([name, upstream]) => [name, [upstream.port]])),
   };
-  const bootstrap = createTestBootstrap(options.bootstrap, ports);
+  const bootstrap = createTestBootstrap(options.bootstrap, ports, options);
   options.adapt?.(bootstrap);
   const envoy = await Envoy.start(options.envoyPath, bootstrap);
   // Envoy fails open until its first health check succeeds.

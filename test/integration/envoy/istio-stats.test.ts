@@ -5,8 +5,7 @@ import { parse } from 'yaml';
 import { until } from '../../support/child.ts';
 import { describeWithEnvoy } from '../../support/parts.ts';
 import { Upstream } from '../../support/servers/upstream.ts';
-import { ensureTimeInWindow } from '../../support/window.ts';
-import { startEnvoyFixture } from './fixture.ts';
+import { startEnvoyFixture, YEARLY_LIMITS } from './fixture.ts';
 
 const read = (path: string): string =>
   readFileSync(new URL(`../../../${path}`, import.meta.url), 'utf8');
@@ -49,6 +48,7 @@ describeWithEnvoy('Istio statistics', (envoyPath) => {
       envoyPath,
       bootstrap: 'basic.yaml',
       upstreams: { application },
+      files: YEARLY_LIMITS,
       weirStatName: STAT_NAMES['weir'],
       adapt: (bootstrap) => {
         Object.assign(bootstrap, { stats_config: buildStatsConfig(), stats_flush_on_admin: true });
@@ -58,7 +58,6 @@ describeWithEnvoy('Istio statistics', (envoyPath) => {
       },
     });
     const { envoy, service } = fixture;
-    await ensureTimeInWindow(60, 5);
     const user = { 'x-user-id': 'ann' };
     expect(await envoy.statuses(4, '/', user)).toEqual([200, 200, 200, 429]);
     await service.child.stop('SIGKILL');

@@ -1,8 +1,9 @@
 /** Checks that Envoy keeps calling a single replica after timeouts or errors. */
 import { expect, test } from 'vitest';
+import { freePort } from '../../support/free-ports.ts';
 import { describeWithEnvoy } from '../../support/parts.ts';
 import { Envoy } from '../../support/servers/envoy.ts';
-import { createTestBootstrap } from '../../support/servers/envoy-bootstrap.ts';
+import { createTestBootstrap, setCallTimeout } from '../../support/servers/envoy-bootstrap.ts';
 import { Upstream } from '../../support/servers/upstream.ts';
 import { type Service, startService } from '../../support/service.ts';
 import { YEARLY_LIMITS } from './fixture.ts';
@@ -28,6 +29,8 @@ async function sendWhileFrozen(
       ? await Promise.all(sendConcurrently())
       : await envoy.statuses(count, '/', bob);
   service.child.signal('SIGCONT');
+  // Weir must answer a pending keepalive PING first, or Envoy may close the connection during the next call.
+  await service.get('http', '/healthcheck');
   expect(statuses).toEqual(statuses.map(() => 200));
 }
 
@@ -42,7 +45,9 @@ describeWithEnvoy('late responses behind Envoy', (envoyPath) => {
       await using application = await Upstream.start();
       await using service = await startService({ files: YEARLY_LIMITS });
       const ports = { weir: [service.ports.grpc], application: [application.port] };
-      await using envoy = await Envoy.start(envoyPath, createTestBootstrap('basic.yaml', ports));
+      const bootstrap = createTestBootstrap('basic.yaml', ports, { keepsTimeouts: true });
+      setCallTimeout(bootstrap, '3s');
+      await using envoy = await Envoy.start(envoyPath, bootstrap);
       await envoy.waitForStat(HEALTHY, (hosts) => hosts === 1);
 
       await sendWhileFrozen(envoy, service, calls, how);
@@ -55,7 +60,7 @@ describeWithEnvoy('late responses behind Envoy', (envoyPath) => {
 
   test('does not eject a replica that returns errors', async () => {
     await using application = await Upstream.start();
-    const withoutRedis = { redisPort: 1, env: { STORE_FAILURE_MODE: 'error' } };
+    const withoutRedis = { redisPort: await freePort(), env: { STORE_FAILURE_MODE: 'error' } };
     await using service = await startService({ files: YEARLY_LIMITS, ...withoutRedis });
     const ports = { weir: [service.ports.grpc], application: [application.port] };
     await using envoy = await Envoy.start(envoyPath, createTestBootstrap('basic.yaml', ports));

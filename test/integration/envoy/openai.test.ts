@@ -9,7 +9,7 @@ import { listRecipes } from '../../support/docs/limits-page.ts';
 import { describeWithEnvoy } from '../../support/parts.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import type { Envoy } from '../../support/servers/envoy.ts';
-import { type Bootstrap, lengthenTimeouts } from '../../support/servers/envoy-bootstrap.ts';
+import type { Bootstrap } from '../../support/servers/envoy-bootstrap.ts';
 import {
   applyRecipe,
   cloneListener,
@@ -54,9 +54,7 @@ async function startModel(): Promise<Server> {
   return model;
 }
 
-function adapt(bootstrap: Bootstrap): void {
-  lengthenTimeouts(bootstrap);
-  const { static_resources } = bootstrap;
+function adapt({ static_resources }: Bootstrap): void {
   const template = static_resources.listeners[0] as Listener;
   static_resources.listeners = RECIPES.map(({ title, envoy }) => {
     const listener = cloneListener(toDomain(title), template);

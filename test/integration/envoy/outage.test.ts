@@ -1,5 +1,6 @@
 /** Stops and restarts the service behind Envoy. */
 import { expect, test } from 'vitest';
+import { freePort } from '../../support/free-ports.ts';
 import { describeWithEnvoy } from '../../support/parts.ts';
 import { Envoy } from '../../support/servers/envoy.ts';
 import { createTestBootstrap } from '../../support/servers/envoy-bootstrap.ts';
@@ -36,7 +37,7 @@ describeWithEnvoy('an outage behind Envoy', (envoyPath) => {
 
   test('rejects requests with failure_mode_deny while the service is down', async () => {
     await using application = await Upstream.start();
-    const ports = { weir: [1], application: [application.port] };
+    const ports = { weir: [await freePort()], application: [application.port] };
     const bootstrap = createTestBootstrap('basic.yaml', ports);
     const text = JSON.stringify(bootstrap).replace(
       '"failure_mode_deny":false',

@@ -9,7 +9,7 @@ import type { AddressInfo } from 'node:net';
 import { expect, test } from 'vitest';
 import { until } from '../../support/child.ts';
 import { describeWithEnvoy } from '../../support/parts.ts';
-import { listHttpFilters } from '../../support/servers/envoy-bootstrap.ts';
+import { setCallTimeout } from '../../support/servers/envoy-bootstrap.ts';
 import { KEEP_IDLE_CONNECTIONS } from '../../support/servers/upstream.ts';
 import { startEnvoyFixture } from './fixture.ts';
 
@@ -21,6 +21,7 @@ descriptors:
 /** These requests stay in flight throughout. */
 const UPLOADS = 10;
 const EXPLAIN = '/explain?domain=uploads&descriptor=tenant%3Dacme';
+const FAILED_OPEN = 'cluster.application.ratelimit.failure_mode_allowed';
 const TIMEOUTS = 'cluster.weir.upstream_rq_timeout';
 
 /** Responds immediately, except to uploads, which the test ends. */
@@ -59,12 +60,8 @@ describeWithEnvoy('a pause behind Envoy', (envoyPath) => {
       bootstrap: 'uploads.yaml',
       upstreams: { application },
       files: { 'uploads.yaml': LIMITS },
-      adapt: ({ static_resources: { listeners } }) => {
-        for (const filter of listeners.flatMap(listHttpFilters)) {
-          if (filter.name === 'envoy.filters.http.ratelimit')
-            filter.typed_config['timeout'] = '0.5s';
-        }
-      },
+      keepsTimeouts: true,
+      adapt: (bootstrap) => setCallTimeout(bootstrap, '0.5s'),
     });
     const { envoy, service } = fixture;
     const session = connect(envoy.url);
@@ -77,11 +74,24 @@ describeWithEnvoy('a pause behind Envoy', (envoyPath) => {
         () => service.get('debug', EXPLAIN),
         (text) => text.includes(`count: ${count} in flight`),
       );
-    const uploads = Array.from({ length: UPLOADS }, () => send('/upload'));
-    await until(
-      () => Promise.resolve(application.uploads.length),
-      (length) => length === UPLOADS,
-    );
+    const endUploads = async (started: readonly Promise<void>[]): Promise<void> => {
+      for (const upload of application.uploads.splice(0)) upload.end();
+      await Promise.all(started);
+      expect(await waitForInFlight(0)).toBeDefined();
+    };
+    // An upload whose call fails on a busy machine holds no slot, so the uploads then start over.
+    const startUploads = async (): Promise<Promise<void>[]> => {
+      const failedBefore = await envoy.stat(FAILED_OPEN);
+      const started = Array.from({ length: UPLOADS }, () => send('/upload'));
+      await until(
+        () => application.uploads.length,
+        (length) => length === UPLOADS,
+      );
+      if ((await envoy.stat(FAILED_OPEN)) === failedBefore) return started;
+      await endUploads(started);
+      return startUploads();
+    };
+    const uploads = await startUploads();
     expect(await waitForInFlight(UPLOADS)).toBeDefined();
     const over = new AbortController();
     const clientsDone = Array.from({ length: clients }, async () => {
@@ -97,9 +107,7 @@ describeWithEnvoy('a pause behind Envoy', (envoyPath) => {
     over.abort();
     await Promise.all(clientsDone);
     expect(await waitForInFlight(UPLOADS)).toBeDefined();
-    for (const upload of application.uploads) upload.end();
-    await Promise.all(uploads);
-    expect(await waitForInFlight(0)).toBeDefined();
+    await endUploads(uploads);
     session.destroy();
   });
 });

@@ -4,11 +4,7 @@ import { parseAssignments, readCodeBlock } from '../../support/docs/code-blocks.
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { DistantLink } from '../../support/servers/distant-link.ts';
 import { Envoy } from '../../support/servers/envoy.ts';
-import {
-  type ClusterPorts,
-  createTestBootstrap,
-  lengthenTimeouts,
-} from '../../support/servers/envoy-bootstrap.ts';
+import { type ClusterPorts, createTestBootstrap } from '../../support/servers/envoy-bootstrap.ts';
 import { type Service, startService } from '../../support/service.ts';
 
 const REGIONS = 3;
@@ -31,7 +27,6 @@ export interface RegionsOptions {
 
 function startEnvoy(envoyPath: string, ports: ClusterPorts): Promise<Envoy> {
   const bootstrap = createTestBootstrap('multi-region.yaml', ports);
-  lengthenTimeouts(bootstrap);
   return Envoy.start(envoyPath, JSON.parse(useTestCertificates(JSON.stringify(bootstrap))));
 }
 

@@ -4,6 +4,7 @@ import { expect, test } from 'vitest';
 import { describeWithEnvoy } from '../../support/parts.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { Upstream } from '../../support/servers/upstream.ts';
+import { ensureTimeInWindow } from '../../support/window.ts';
 import { startEnvoyFixture } from './fixture.ts';
 
 const LIMITS = `domain: basic
@@ -44,6 +45,7 @@ describeWithEnvoy('rejections through Envoy', (envoyPath) => {
       env: { LIMIT_RETRY_AFTER: 'true', LIMIT_POLICY_HEADERS: 'draft-10', WORKERS: '2' },
       files: { 'basic.yaml': LIMITS },
     });
+    await ensureTimeInWindow(3600, 15);
     const seen: unknown[] = [];
     for (const user of ['ann', '192.0.2.7', 'eve']) {
       const { status, headers, body } = await fixture.envoy.get('/', { 'x-user-id': user });

@@ -6,7 +6,7 @@ import { expect, test } from 'vitest';
 import { until } from '../../support/child.ts';
 import { describeWithEnvoy } from '../../support/parts.ts';
 import { Envoy } from '../../support/servers/envoy.ts';
-import { createTestBootstrap, listHttpFilters } from '../../support/servers/envoy-bootstrap.ts';
+import { createTestBootstrap } from '../../support/servers/envoy-bootstrap.ts';
 import { Upstream } from '../../support/servers/upstream.ts';
 import { startService } from '../../support/service.ts';
 
@@ -50,22 +50,15 @@ describeWithEnvoy('a replica that never responds', (envoyPath) => {
     using silent = await startSilent();
     const weir = [service.ports.grpc, silent.port];
     const bootstrap = createTestBootstrap('basic.yaml', { weir, application: [application.port] });
-    const { clusters, listeners } = bootstrap.static_resources;
+    const { clusters } = bootstrap.static_resources;
     // Health checks and PINGs are disabled, so Envoy never detects the silent replica.
     const http2 = { explicit_http_config: { http2_protocol_options: {} } };
     const protocol = {
       [HTTP_OPTIONS]: { '@type': `type.googleapis.com/${HTTP_OPTIONS}`, ...http2 },
     };
     for (const cluster of clusters) {
-      Object.assign(cluster, {
-        health_checks: [],
-        outlier_detection: null,
-        connect_timeout: '60s',
-      });
+      Object.assign(cluster, { health_checks: [], outlier_detection: null });
       if (cluster.name === 'weir') Object.assign(cluster, { [PROTOCOL]: protocol });
-    }
-    for (const filter of listeners.flatMap(listHttpFilters)) {
-      if ('timeout' in filter.typed_config) filter.typed_config['timeout'] = '120s';
     }
     await using envoy = await Envoy.start(envoyPath, bootstrap);
     const clients: ClientHttp2Session[] = [];

@@ -87,7 +87,6 @@ function createListener(template: Listener, domain: string, routes: string): Lis
 
 describeWithEnvoy('two replicas behind Envoy', (envoyPath) => {
   test('payments, required keys, request-supplied limits and blocks', async () => {
-    await ensureTimeInWindow(3600, 60);
     await using redis = await startRedis();
     await using upstream = await Upstream.start({ headers: { 'x-tokens-used': '1000' } });
     const files = Object.fromEntries(
@@ -115,6 +114,8 @@ describeWithEnvoy('two replicas behind Envoy', (envoyPath) => {
     );
     await using envoy = await Envoy.start(envoyPath, bootstrap);
     await envoy.waitForStat('cluster.weir.membership_healthy', (healthy) => healthy === 2);
+    // The shortest window is that of the failed logins.
+    await ensureTimeInWindow(600, 40);
 
     const HEADERS = { 'x-api-key': 'k', 'x-user-id': 'ann', 'x-tenant-id': 'acme' };
     const countAllowed = async (

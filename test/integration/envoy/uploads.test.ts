@@ -152,8 +152,12 @@ describeWithEnvoy('requests in flight through Envoy', (envoyPath) => {
       const counted = redis === null ? {} : { redisPort: redis.port, env: { WORKERS: '2' } };
       await using fixture = await startUploads(application, counted);
       const port = Number(new URL(fixture.envoy.url).port);
-      for (let client = 0; client < 5 * SLOTS; client += 1) await leaveAfter(port, client % 4);
-      expect(await fixture.service.metric(HITS)).toBeGreaterThan(0);
+      const abandonRequests = async (): Promise<number> => {
+        for (let client = 0; client < 5 * SLOTS; client += 1) await leaveAfter(port, client % 4);
+        return fixture.service.metric(HITS);
+      };
+      // On a busy machine, all clients of a round may disconnect before Envoy calls Weir.
+      expect(await until(abandonRequests, (hits) => hits > 0)).toBeGreaterThan(0);
       const count = () => fixture.service.get('debug', EXPLAIN);
       expect(await until(count, (text) => text.includes('count: 0 in flight'))).toBeDefined();
     },

@@ -18,6 +18,8 @@ import {
 const START_MS_MAX = 240_000;
 /** Longer than the load, so that queries still return data afterward. */
 const RANGE = '2m';
+/** Results change only once per scrape. */
+const POLLING = { interval: 1000 };
 
 /** An extra replica covers workers, TLS and an unavailable xDS control plane. */
 const pem = (name: string): string =>
@@ -79,7 +81,7 @@ describeWithEnvoy('with a real Envoy', (envoy) => {
         expression: expression.replaceAll(' offset 1w', ''),
       }));
       expect(queries.length).toBeGreaterThan(50);
-      await expect.poll(() => findEmptyQueries(queries)).toEqual([]);
+      await expect.poll(() => findEmptyQueries(queries), POLLING).toEqual([]);
     });
 
     test('each series used by rules, annotations and variables exists', async () => {
@@ -92,7 +94,7 @@ describeWithEnvoy('with a real Envoy', (envoy) => {
         source: 'rules',
         expression: `last_over_time(${selector}[${RANGE}])`,
       }));
-      await expect.poll(() => findEmptyQueries(queries)).toEqual([]);
+      await expect.poll(() => findEmptyQueries(queries), POLLING).toEqual([]);
     });
   });
 });

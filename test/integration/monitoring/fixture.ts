@@ -5,7 +5,7 @@ import { pause } from '../../support/child.ts';
 import { RlsClient } from '../../support/clients/rls-client.ts';
 import { type RedisServer, startRedis } from '../../support/redis/redis-server.ts';
 import { Envoy } from '../../support/servers/envoy.ts';
-import { createTestBootstrap, listHttpFilters } from '../../support/servers/envoy-bootstrap.ts';
+import { createTestBootstrap, setCallTimeout } from '../../support/servers/envoy-bootstrap.ts';
 import { Prometheus } from '../../support/servers/prometheus.ts';
 import { Upstream } from '../../support/servers/upstream.ts';
 
@@ -96,10 +96,7 @@ export async function startMonitoringFixture(
     weir: fleet.targets.map(({ port }) => port),
     application: [application.port],
   });
-  const { listeners } = bootstrap.static_resources;
-  for (const { typed_config: filter } of listeners.flatMap(listHttpFilters)) {
-    if ('timeout' in filter) filter['timeout'] = `${ENVOY_TIMEOUT_MS / 1000}s`;
-  }
+  setCallTimeout(bootstrap, `${ENVOY_TIMEOUT_MS / 1000}s`);
   const envoy = started.use(await Envoy.start(options.envoy, bootstrap));
   const targets = {
     weir: [

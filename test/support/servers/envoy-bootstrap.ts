@@ -1,5 +1,5 @@
 /**
- * Adapts the bootstrap files in `envoy/` for tests. Only the addresses and the rate limit timeout change, so the tests
+ * Adapts the bootstrap files in `envoy/` for tests. Only the addresses and the timeouts change, so the tests
  * cover the files that users copy.
  */
 import { readFileSync } from 'node:fs';
@@ -11,9 +11,6 @@ export const ENVOY_DIR = fileURLToPath(new URL('../../../envoy/', import.meta.ur
 
 /** Maps each cluster name to its loopback ports. Every cluster in the file must be listed. */
 export type ClusterPorts = Readonly<Record<string, readonly number[]>>;
-
-const RATE_LIMIT_FILTER = 'envoy.filters.http.ratelimit';
-const TEST_TIMEOUT = '3s';
 
 interface Named {
   name: string;
@@ -49,8 +46,17 @@ function loopback(port: number): SocketAddress {
   return { socket_address: { address: '127.0.0.1', port_value: port } };
 }
 
+export interface TestBootstrapOptions {
+  /** Keeps the shipped timeouts, for tests in which Envoy must detect a frozen replica. */
+  readonly keepsTimeouts?: boolean | undefined;
+}
+
 /** Reads a file from `envoy/` and adapts it for a test. */
-export function createTestBootstrap(file: string, ports: ClusterPorts): Bootstrap {
+export function createTestBootstrap(
+  file: string,
+  ports: ClusterPorts,
+  { keepsTimeouts = false }: TestBootstrapOptions = {},
+): Bootstrap {
   const bootstrap = readBootstrap(file);
   bootstrap.admin.address = loopback(0);
   const { listeners, clusters } = bootstrap.static_resources;
@@ -61,19 +67,24 @@ export function createTestBootstrap(file: string, ports: ClusterPorts): Bootstra
     const endpoints = clusterPorts.map((port) => ({ endpoint: { address: loopback(port) } }));
     cluster.load_assignment.endpoints = [{ lb_endpoints: endpoints }];
   }
-  for (const listener of listeners) {
-    listener.address = loopback(0);
-    for (const filter of listHttpFilters(listener)) {
-      if (filter.name === RATE_LIMIT_FILTER) filter.typed_config['timeout'] = TEST_TIMEOUT;
-    }
-  }
-  return bootstrap;
+  for (const listener of listeners) listener.address = loopback(0);
+  return keepsTimeouts ? bootstrap : lengthenTimeouts(bootstrap);
 }
 
-/** Sets every timeout in the bootstrap to two minutes, so that a stalled machine loses no call. */
-export function lengthenTimeouts(bootstrap: Bootstrap): void {
+/**
+ * Sets every timeout to two minutes. With the shipped values, a 1 s stall of Weir fails the HTTP/2 keepalive, so Envoy
+ * closes the connection and fails open for the calls in flight.
+ */
+function lengthenTimeouts(bootstrap: Bootstrap): Bootstrap {
   const text = JSON.stringify(bootstrap).replaceAll(/timeout":"[\d.]+s"/g, 'timeout":"120s"');
-  Object.assign(bootstrap, JSON.parse(text));
+  return JSON.parse(text) as Bootstrap;
+}
+
+/** Sets how long Envoy waits for a rate limit response, such as `0.5s`. */
+export function setCallTimeout({ static_resources }: Bootstrap, timeout: string): void {
+  for (const { name, typed_config } of static_resources.listeners.flatMap(listHttpFilters)) {
+    if (name === 'envoy.filters.http.ratelimit') typed_config['timeout'] = timeout;
+  }
 }
 
 export function listHttpFilters(listener: Listener): HttpFilter[] {

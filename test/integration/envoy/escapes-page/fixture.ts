@@ -26,8 +26,11 @@ export function buildLimitsFile(
 /** The connection limit of `lonely`, which is more than Envoy needs. */
 const CONNECTIONS_MAX = 8;
 
-/** Prevents degraded responses on a busy machine. */
-const LONG_TIMEOUTS = { REDIS_TIMEOUT: '1s', QUOTA_TIMEOUT: '1s' };
+/**
+ * Prevents degraded responses on a busy machine. Each Redis outage waits for REDIS_TIMEOUT, and 1s is the
+ * maximum QUOTA_TIMEOUT.
+ */
+const LONG_TIMEOUTS = { REDIS_TIMEOUT: '3s', QUOTA_TIMEOUT: '1s' };
 
 const LEASED = 'leased.yaml';
 const FILES = {

@@ -90,6 +90,7 @@ const ENVOY_SCENARIOS: Readonly<Record<string, Scenario>> = {
   },
   "Weir exceeds Envoy's `timeout`": {
     edge: 'late',
+    usedUpAt: 'shop',
     begin: async ({ services }) => services.weir.child.signal('SIGSTOP'),
     answered: async ({ services }) => services.weir.child.signal('SIGCONT'),
     end: waitForRedis,
