@@ -10,6 +10,7 @@ import {
   renameSync,
   rmSync,
   statSync,
+  utimesSync,
   writeFileSync,
 } from 'node:fs';
 import { dirname } from 'node:path';
@@ -61,6 +62,9 @@ async function acquire(path) {
 }
 
 function tryLink(pidFile, path) {
+  // A hard link shares its file's modification time. Without this update, the wait would count toward the lock's age.
+  const now = new Date();
+  utimesSync(pidFile, now, now);
   try {
     linkSync(pidFile, path);
     return true;

@@ -6,6 +6,7 @@ import {
   readdirSync,
   readFileSync,
   rmSync,
+  statSync,
   utimesSync,
   writeFileSync,
 } from 'node:fs';
@@ -75,4 +76,14 @@ test('takes over a lock that is older than any install', async () => {
   const hourAgo = Date.now() / 1000 - 3600;
   utimesSync(lock, hourAgo, hourAgo);
   await expect(withFileLock(lock, () => 'mine')).resolves.toBe('mine');
+});
+
+test('the time spent waiting does not count toward the age of a lock', async () => {
+  writeFileSync(lock, String(process.pid));
+  const ageMs = withFileLock(lock, () => Date.now() - statSync(lock).mtimeMs);
+  // Backdating the waiter's PID file simulates a wait of an hour.
+  const hourAgo = Date.now() / 1000 - 3600;
+  utimesSync(`${lock}.${process.pid}`, hourAgo, hourAgo);
+  rmSync(lock);
+  expect(await ageMs).toBeLessThan(60_000);
 });
