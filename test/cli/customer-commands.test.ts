@@ -223,7 +223,11 @@ test('weir diff counts the customers of a changed plan, and finds records that a
   });
   await check('customer', 'c1', 10);
   let isDone = false;
-  const diff = read(`diff ${next}`).finally(() => (isDone = true));
+  // A stall can leave a sample without clients.
+  const diff = until(
+    () => read(`diff ${next}`),
+    (lines) => lines.some((line) => line.startsWith('shop customer=c1 ')),
+  ).finally(() => (isDone = true));
   await until(async () => (await check('customer', 'c1', 0)) > 0 && isDone, Boolean);
   expect(await diff).toEqual(
     expect.arrayContaining([

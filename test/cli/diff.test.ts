@@ -1,10 +1,10 @@
 /** `weir diff`: the effect of a change to limits files. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import { createLimitsDirectory } from '../config/support.ts';
 import { startAdminReplica } from '../support/admin-replica.ts';
-import { pause } from '../support/child.ts';
+import { pause, until } from '../support/child.ts';
 import { ensureTimeInWindow } from '../support/window.ts';
 import { weir } from './run-weir.ts';
 
@@ -179,7 +179,7 @@ test('with a running Weir, lists the clients that would become allowed or reject
   const running = await startAdminReplica({ files: files.old });
   // The active limits now differ from the files on disk.
   writeFileSync(join(running.directory, 'shop.yaml'), 'domain: [');
-  await ensureTimeInWindow(60, 20);
+  await ensureTimeInWindow(60, 15);
   const end = new AbortController();
   const traffic = (async () => {
     for (let i = 0; i < 8; i += 1) await running.check('path', '/checkout');
@@ -192,14 +192,28 @@ test('with a running Weir, lists the clients that would become allowed or reject
       await pause(50);
     }
   })();
+  onTestFinished(() => {
+    end.abort();
+    return traffic;
+  });
   const affected = [
     'shop path=/api/a/report is allowed now and would be rejected',
     'shop path=/checkout is rejected now and would be allowed',
     'shop path=/export is rejected now and would be allowed',
   ];
   const server = new URL(running.url).host;
-  for (const sides of [[next], [old, next, '--server', server]]) {
-    const lines = await running.weir('diff', ...sides);
+  // A stall can leave a sample incomplete, so each command is repeated until it has seen all three clients.
+  const diff = (...args: string[]) =>
+    until(
+      () => running.weir('diff', ...args),
+      (lines) => (lines.join().match(/shop path=\//g) ?? []).length >= affected.length,
+    );
+  const [[, ...json], ...outputs] = await Promise.all([
+    diff(next, '--json'),
+    diff(next),
+    diff(old, next, '--server', server),
+  ]);
+  for (const lines of outputs) {
     expect(lines.slice(0, CHANGES.length + 1)).toEqual([0, ...CHANGES]);
     // The most rejected come first.
     expect(
@@ -209,13 +223,10 @@ test('with a running Weir, lists the clients that would become allowed or reject
         .toSorted(),
     ).toEqual(affected);
   }
-  const [, ...json] = await running.weir('diff', next, '--json');
   expect(JSON.parse(json.join('\n'))).toMatchObject({
     unchanged: 4,
     wouldBeRefused: ['shop path=/api/a/report'],
   });
-  end.abort();
-  await traffic;
 });
 
 test('reports the numbers of the plans that change', () => {

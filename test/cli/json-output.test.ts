@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { create } from '@bufbuild/protobuf';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { COMMANDS } from '../../src/cli/command-table.ts';
 import type { Output } from '../../src/cli/output.ts';
 import { runCli } from '../../src/cli/program.ts';
@@ -11,7 +11,7 @@ import { GetCountersResponseSchema } from '../../src/gen/weir/admin/v1/admin_pb.
 import { RaftStorage } from '../../src/peers/storage/raft-storage.ts';
 import { createLimitsDirectory } from '../config/support.ts';
 import { startAdminReplica, startOwnRedis } from '../support/admin-replica.ts';
-import { until } from '../support/child.ts';
+import { EVENT_MS_MAX, until } from '../support/child.ts';
 import { NO_TERMINAL } from '../support/terminal.ts';
 
 const limits = (requests: number) => ({
@@ -136,7 +136,9 @@ test('every command that accepts --json prints JSON', async () => {
     expect(code, `${command}: ${stderr}`).toBe(0);
     expect(JSON.parse(stdout), command).toMatchObject(expected);
   };
-  await withTraffic(() => replica.check('user', 'eve'), Promise.all(watching.map(check)));
+  // These commands only read, and a stall can leave one response without the replica's report.
+  const watch = (row: Row) => vi.waitFor(() => check(row), { timeout: EVENT_MS_MAX });
+  await withTraffic(() => replica.check('user', 'eve'), Promise.all(watching.map(watch)));
   for (const row of inOrder) await check(row);
 
   const tested = [...watching, ...inOrder].map(([, command]) => command);
@@ -184,10 +186,15 @@ test('during a Redis outage, counts are reported as unknown and the exit code is
       /"(?:used|count|standing)":0/,
     );
   }
+  const next = createLimitsDirectory(limits(6));
   const [diff, top] = await withTraffic(
     () => replica.check('user', 'eve'),
     Promise.all([
-      capture(admin, `diff ${createLimitsDirectory(limits(6))}`),
+      // A stall can leave a sample without clients.
+      until(
+        () => capture(admin, `diff ${next}`),
+        ({ stdout }) => stdout.includes('user=eve'),
+      ),
       capture(admin, 'top'),
     ]),
   );

@@ -58,6 +58,8 @@ describe('a profile', () => {
     const first = fetch(`${base}/debug/pprof/profile`, { signal: abort.signal }).catch(
       () => 'gone',
     );
+    // Otherwise the second request could overtake the first.
+    await expect.poll(() => taken).toHaveLength(1);
     await untilStatus('/debug/pprof/heap?seconds=1', 409);
     expect(await getText('/debug/pprof/heap?seconds=1')).toContain('another profile');
     abort.abort();
@@ -78,10 +80,10 @@ it('does not serve profiles when they are disabled', async () => {
 
 /** Polls until the path returns the status. */
 async function untilStatus(path: string, status: number): Promise<void> {
-  for (let attempt = 0; attempt < 200; attempt += 1) {
+  const readStatus = async (): Promise<number> => {
     const response = await fetch(base + path);
     await response.text();
-    if (response.status === status) return;
-  }
-  throw new Error(`${path} never returned ${status}`);
+    return response.status;
+  };
+  await expect.poll(readStatus).toBe(status);
 }

@@ -1,6 +1,7 @@
 /** What clients learn about limits from the standard headers and from problem details. */
 import { expect, test } from 'vitest';
 import { startAdminReplica } from '../support/admin-replica.ts';
+import { ensureTimeInWindow } from '../support/window.ts';
 
 const FILES = {
   'shop.yaml': `domain: shop
@@ -70,6 +71,7 @@ test('lists exactly the enforced, visible limits in the policy headers', async (
 
 test('names the rejecting limit and the retry delay', async () => {
   const { getClientResponse, weir } = await startAdminReplica({ files: FILES });
+  await ensureTimeInWindow(60, 4);
   const rejection = async (key: string) => {
     await getClientResponse(descriptor(key));
     return maskTimes(await getClientResponse(descriptor(key)));

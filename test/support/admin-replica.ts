@@ -10,6 +10,12 @@ import { freePort } from './free-ports.ts';
 import { startRedis } from './redis/redis-server.ts';
 import { parseTestSettings } from './settings.ts';
 import { NO_TERMINAL } from './terminal.ts';
+import { ensureTimeInWindow } from './window.ts';
+
+/** The time that a test with these replicas may need to finish counting. */
+const TEST_SECONDS_MAX = 30;
+
+let runningReplicas = 0;
 
 /** Runs the CLI with the given environment, and returns the exit code followed by the output lines. */
 export async function runAdminCli(
@@ -28,10 +34,15 @@ export interface AdminReplicaOptions {
   readonly files: Readonly<Record<string, string>>;
   readonly redisPort?: number | undefined;
   readonly env?: Readonly<Record<string, string>>;
+  /** The shortest window that must not end during the test. Defaults to a day, which also covers months and years. */
+  readonly windowSeconds?: number;
 }
 
 /** The replica stops when the test finishes. */
-export async function startAdminReplica({ files, redisPort, env = {} }: AdminReplicaOptions) {
+export async function startAdminReplica(options: AdminReplicaOptions) {
+  const { files, redisPort, env = {}, windowSeconds = 86_400 } = options;
+  // Only a test's first replica waits for the next window. A later wait would reset the counters of the running ones.
+  if (runningReplicas === 0) await ensureTimeInWindow(windowSeconds, TEST_SECONDS_MAX);
   const directory = mkdtempSync(join(tmpdir(), 'weir-'));
   for (const [name, text] of Object.entries(files)) writeFileSync(join(directory, name), text);
   const ports = await Promise.all(Array.from({ length: 4 }, freePort));
@@ -52,7 +63,9 @@ export async function startAdminReplica({ files, redisPort, env = {} }: AdminRep
     }),
   );
   await service.start();
+  runningReplicas += 1;
   onTestFinished(async () => {
+    runningReplicas -= 1;
     await service.stop();
     rmSync(directory, { recursive: true, force: true });
   });

@@ -1,9 +1,5 @@
 /** In-process replicas that share a Redis, and a short notation for their requests. */
 import { type AdminReplicaOptions, startAdminReplica, startOwnRedis } from './admin-replica.ts';
-import { ensureTimeInWindow } from './window.ts';
-
-/** No test with these replicas takes longer, so none spans the end of an hourly window. */
-const TEST_SECONDS_MAX = 30;
 
 /**
  * Builds the body of `/json`. `a=b,c=d` is a descriptor, and ` + ` joins descriptors. `@5` is a cost of 5, `@-5` a refund,
@@ -29,9 +25,12 @@ export async function startReplica(
   limits: string,
   options: Omit<AdminReplicaOptions, 'files'> = {},
 ) {
-  await ensureTimeInWindow(3600, TEST_SECONDS_MAX);
   const domain = /^domain: (\S+)/m.exec(limits)?.[1] ?? '';
-  const replica = await startAdminReplica({ files: { 'limits.yaml': limits }, ...options });
+  const replica = await startAdminReplica({
+    files: { 'limits.yaml': limits },
+    windowSeconds: 3600,
+    ...options,
+  });
   const send = async (text: string) => {
     const { status, body } = await replica.json(formatRequest(domain, text));
     const response = JSON.parse(body.split('\n')[0] ?? '');

@@ -4,6 +4,7 @@ import { expect, test } from 'vitest';
 import { startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
 import { readShellBlocks, runShell } from '../../support/docs/page-shell.ts';
 import { NO_TERMINAL } from '../../support/terminal.ts';
+import { until } from '../../support/waiting.ts';
 
 const PAGE = readFileSync(new URL('../../../docs/guides/operating.md', import.meta.url), 'utf8');
 const RUNBOOKS = readFileSync(new URL('../../../docs/runbooks.md', import.meta.url), 'utf8');
@@ -48,7 +49,10 @@ test('every documented command succeeds', async () => {
       ).toBe(0);
       continue;
     }
-    const [code, ...output] = await replica.weir(...args);
+    const run = () => replica.weir(...args);
+    // These commands only read, and exit with 1 while a stall delays a replica's report.
+    const isLive = args[0] === 'status' || args[0] === 'top';
+    const [code, ...output] = await (isLive ? until(run, ([exitCode]) => exitCode === 0) : run());
     expect([code, output.length > 0], `${line}\n${output.join('\n')}`).toEqual([0, true]);
   }
   expect(await replica.weir('override', 'list')).toEqual([

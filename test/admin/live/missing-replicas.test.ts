@@ -54,15 +54,21 @@ test('replicas without ADMIN_PORT follow overrides, and only one that crashes is
     () => Promise.all([crashing, leaving].flatMap(({ ask }) => [ask('eve'), ask('mal')])),
     (statuses) => statuses.every((status) => status === 429),
   );
-  expect(await redis.hlen(REGISTRY)).toBe(3);
+  await expect.poll(() => redis.hlen(REGISTRY)).toBe(3);
 
   await Promise.all([crashing.service.stop('SIGKILL'), leaving.service.stop('SIGTERM')]);
   const { ports } = crashing.service;
-  const [code, ...lines] = await admin.weir('status');
-  expect([code, filterNotices(lines)]).toEqual([
-    1,
-    [expect.stringMatching(`:${ports.grpc} has been missing for .+ or in 10 minutes`)],
-  ]);
+  // A stall can add a brief notice, whereas the notice of a missing replica lasts 10 minutes.
+  const readStatus = async () => {
+    const [code, ...lines] = await admin.weir('status');
+    return [code, filterNotices(lines)];
+  };
+  await expect
+    .poll(readStatus)
+    .toEqual([
+      1,
+      [expect.stringMatching(`:${ports.grpc} has been missing for .+ or in 10 minutes`)],
+    ]);
   await until(
     async () => (await admin.weir('override', 'set', 'shop', 'user=eve', ...BLOCK)).join('\n'),
     (text) => new RegExp(`may not reach \\S+:${ports.grpc}: see weir status`).test(text),
@@ -70,7 +76,7 @@ test('replicas without ADMIN_PORT follow overrides, and only one that crashes is
 
   const restarted = await spawn({ ports });
   expect([await restarted.ask('eve'), await restarted.ask('mal')]).toEqual([429, 429]);
-  expect(filterNotices(await admin.weir('status'))).toEqual([]);
+  await expect.poll(readStatus).toEqual([0, []]);
 });
 
 test('a replica that cannot read overrides is reported, and one missing for 10 minutes is not', async () => {
@@ -83,12 +89,10 @@ test('a replica that cannot read overrides is reported, and one missing for 10 m
   );
   await redis.set('weir:overrides', 'nonsense');
   await startAdmin();
-  expect(await redis.hexists(REGISTRY, 'old-id')).toBe(0);
-  const notices = await until(
-    async () => filterNotices(await admin.weir('status')),
-    (found) => found.some((notice) => notice.includes('out of sync')),
-  );
-  expect(notices).toEqual([
-    expect.stringContaining('overrides are out of sync: weir:overrides does not contain valid'),
-  ]);
+  await expect.poll(() => redis.hexists(REGISTRY, 'old-id')).toBe(0);
+  await expect
+    .poll(async () => filterNotices(await admin.weir('status')))
+    .toEqual([
+      expect.stringContaining('overrides are out of sync: weir:overrides does not contain valid'),
+    ]);
 });

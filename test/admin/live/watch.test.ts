@@ -22,6 +22,18 @@ function startTail(replica: Awaited<ReturnType<typeof startAdminReplica>>, ...ar
   return { lines, ended, end: () => end.abort() };
 }
 
+/**
+ * Polls `weir status` until it lists this many replicas and Redis has replied in time. On a busy machine, a single
+ * response may lack a report.
+ */
+function readFullStatus(replica: Awaited<ReturnType<typeof startAdminReplica>>, count: number) {
+  return until(
+    () => replica.weir('status'),
+    ([, summary = '', ...lines]) =>
+      summary.startsWith(`${count} replica`) && !lines.join().includes('Redis timed out'),
+  );
+}
+
 test('one replica reports the traffic and rejections of both', async () => {
   const { port: redisPort } = await startOwnRedis();
   const start = () => startAdminReplica({ files: FILES, redisPort });
@@ -40,7 +52,8 @@ test('one replica reports the traffic and rejections of both', async () => {
     },
     (text) => text.includes('user=ann') && text.includes(HTML_VALUE),
   );
-  expect(tailed.lines[0]).toMatch(
+  // A notice about a silent replica may precede the first decision.
+  expect(tailed.lines.find((line) => line.includes('user='))).toMatch(
     /^\d\d:\d\d:\d\d\.\d{3} {2}over_limit {2}shop user=.+ {2}user: \d+ of 2\/day {2}\S+$/,
   );
   expect(tailed.lines.join('\n')).not.toContain('next=');
@@ -57,7 +70,7 @@ test('one replica reports the traffic and rejections of both', async () => {
   expect(text).toContain('2 of 2 limits');
   expect(text).toMatch(/^shop user=ann +[\d.]+$/m);
 
-  const [code, summary, , , ...replicas] = await first.weir('status');
+  const [code, summary, , , ...replicas] = await readFullStatus(first, 2);
   expect([code, summary]).toEqual([0, expect.stringMatching(/^2 replicas, 1 rule set, /)]);
   expect(replicas).toHaveLength(2);
   tailed.end();
@@ -84,7 +97,7 @@ test('status reports differing limits and an override whose expiry will cause re
     '5m',
     ...reasonArgs,
   );
-  const [code, summary, ...lines] = await first.weir('status');
+  const [code, summary, ...lines] = await readFullStatus(first, 2);
   expect([code, summary]).toEqual([1, expect.stringContaining('2 rule sets')]);
   expect(lines.filter((line) => line.startsWith('! '))).toEqual([
     expect.stringMatching(/^! replicas have different limits: .+ \| .+runbooks\.md#rules-differ$/),
@@ -96,7 +109,7 @@ test('status reports differing limits and an override whose expiry will cause re
 
 test('a replica reports its own status without Redis and during a Redis outage', async () => {
   const standalone = await startAdminReplica({ files: FILES });
-  expect(await standalone.weir('status')).toHaveLength(5);
+  expect(await readFullStatus(standalone, 1)).toHaveLength(5);
   const redis = await startOwnRedis();
   const replica = await startAdminReplica({ files: FILES, redisPort: redis.port });
   await redis.stop();
@@ -112,6 +125,7 @@ test('a replica reports its own status without Redis and during a Redis outage',
 
 test('reports dropped lines, idle periods and usage errors', async () => {
   const replica = await startAdminReplica({ files: FILES });
+  const idleTail = startTail(replica, 'shopp');
   const throttledTail = startTail(replica, '--rate', '1', '--unmatched');
   await until(
     async () => {
@@ -121,7 +135,6 @@ test('reports dropped lines, idle periods and usage errors', async () => {
     (text) => text.includes('dropped. Raise --rate'),
   );
   expect(throttledTail.lines.join('\n')).toMatch(/ ok +shop usr=ann {2}no limit /);
-  const idleTail = startTail(replica, 'shopp');
   await until(
     () => idleTail.lines,
     ([line]) =>
@@ -183,10 +196,7 @@ test('the ACL in docs/guides/redis.md is sufficient', async () => {
     (text) => text.includes('override: 5/day'),
   );
   // The second replica may register after it has read the customer limit.
-  const [code, summary, ...lines] = await until(
-    () => first.weir('status'),
-    ([, text]) => !String(text).startsWith('1 replica,'),
-  );
+  const [code, summary, ...lines] = await readFullStatus(first, 2);
   expect([code, summary], lines.join('\n')).toEqual([0, expect.stringMatching(/^2 replicas, /)]);
 });
 

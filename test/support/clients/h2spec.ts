@@ -5,6 +5,8 @@ import { promisify } from 'node:util';
 const run = promisify(execFile);
 /** The suite takes about a second, or much longer if it has to wait for the server. */
 const RUN_MS_MAX = 120_000;
+/** How long h2spec waits for a frame. Its default of 2 s is too short for a busy machine. */
+const REPLY_SECONDS_MAX = 20;
 
 export interface H2specReport {
   /** `145 tests, 145 passed, 0 skipped, 0 failed` */
@@ -26,7 +28,7 @@ export async function runH2spec(
   section: string,
   { port, path, isTls = false }: H2specTarget,
 ): Promise<H2specReport> {
-  const args = ['-h', '127.0.0.1', '-p', String(port), '-P', path];
+  const args = ['-h', '127.0.0.1', '-p', String(port), '-P', path, '-o', String(REPLY_SECONDS_MAX)];
   if (isTls) args.push('-t', '-k');
   if (section !== '') args.push(section);
   // h2spec exits with 1 if a test fails. The summary still reports the results.

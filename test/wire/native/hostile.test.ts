@@ -10,6 +10,7 @@ import {
   settings,
   windowUpdate,
 } from '../../support/clients/http2-frames.ts';
+import { until } from '../../support/waiting.ts';
 import { bytes, echo, PATH, unary, useListeners } from '../listener-fixture.ts';
 import { openRaw, startNative } from './native-fixture.ts';
 
@@ -74,7 +75,7 @@ describe('a hostile peer', () => {
       const large = await openWithCalls(400);
       while (http2.streamsOpened < 420) await new Promise(setImmediate);
       expect(http2.overflows).toBe(0);
-      while (http2.overflows === 0) await new Promise(setImmediate);
+      await until(() => http2.overflows > 0, Boolean);
       expect(performance.now() - sinceMs).toBeGreaterThanOrEqual(1000);
       large.resume();
       await once(large, 'close');
