@@ -20,7 +20,7 @@ descriptors:
 test(
   'counts in one window and reports the skew when one replica is an hour ahead',
   async () => {
-    await ensureTimeInWindow(24 * HOUR_SECONDS, 10);
+    await ensureTimeInWindow(24 * HOUR_SECONDS, 60);
     await using redis = await startRedis();
     const options = { redisPort: redis.port, files: { 'shop.yaml': SHOP } };
     const long = { REDIS_TIMEOUT: '5s' };

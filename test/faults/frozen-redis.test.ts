@@ -10,6 +10,7 @@ import {
   readCounts,
   runUnderLoad,
   startShop,
+  waitForAllUsersDegraded,
   waitForDegraded,
   waitForPing,
   waitForRecovery,
@@ -28,6 +29,7 @@ test(
       frozenMs = performance.now();
       redis.freeze();
       await waitOnePhase();
+      await waitForAllUsersDegraded(service);
       redis.thaw();
       thawedMs = await waitForPing(redis.port);
       await waitForRecovery(service);

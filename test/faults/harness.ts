@@ -4,7 +4,7 @@
  */
 import type { JsonObject } from '@bufbuild/protobuf';
 import { Redis } from 'ioredis';
-import { pause, until } from '../support/child.ts';
+import { EVENT_MS_MAX, pause, until } from '../support/child.ts';
 import type { CallResult, LoadReport } from '../support/clients/load-report.ts';
 import { LoadThread } from '../support/clients/load-thread.ts';
 import { pingRedis } from '../support/redis/redis-server.ts';
@@ -54,6 +54,8 @@ export function buildRequests(buildRequest: (user: number) => JsonObject): JsonO
 export const LONG_REDIS_TIMEOUT = { REDIS_TIMEOUT: '5s' };
 
 const RECONNECTED_MS = 1_000;
+/** A /metrics scrape costs as much as 100 calls. */
+const POLL_MS = 100;
 
 /** Requires a running store. The long profile warms the service up with separate users. */
 export async function startShop(options: ServiceOptions): Promise<Service> {
@@ -154,8 +156,20 @@ export async function waitForDegraded(service: Service, ...reasons: string[]): P
     await until(
       () => service.metricSum('weir_degraded_charges_total', `reason="${reason}"`),
       (count) => count > 0,
+      EVENT_MS_MAX,
+      POLL_MS,
     );
   }
+}
+
+/** Waits until the service has made enough degraded decisions to include every user. */
+export async function waitForAllUsersDegraded(service: Service): Promise<void> {
+  await until(
+    () => service.metricSum('weir_degraded_charges_total'),
+    (count) => count >= 3 * USERS,
+    EVENT_MS_MAX,
+    POLL_MS,
+  );
 }
 
 /** Resolves when all breakers are closed and the load has run a little longer. */
@@ -181,7 +195,7 @@ export async function waitForClosedBreakers(service: Service): Promise<void> {
     (await service.get('metrics', '/metrics'))
       .split('\n')
       .filter((line) => line.startsWith('weir_breaker_closed') && line.endsWith(' 0'));
-  await until(open, (lines) => lines.length === 0);
+  await until(open, (lines) => lines.length === 0, EVENT_MS_MAX, POLL_MS);
 }
 
 /** Runs `body` with a temporary Redis connection. */

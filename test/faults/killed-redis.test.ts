@@ -14,6 +14,7 @@ import {
   startShop,
   sum,
   userRequest,
+  waitForDegraded,
   waitForRecovery,
   waitOnePhase,
   withRedis,
@@ -47,6 +48,7 @@ test(
       killedMs = performance.now();
       await redis.kill();
       await waitOnePhase();
+      await waitForDegraded(service, 'breaker');
       startedMs = performance.now();
       backMs = await redis.start();
       await waitForRecovery(service);
@@ -67,9 +69,13 @@ test(
       expect(count, `user-${user}`).toBeLessThanOrEqual(minimum + (unsure[user] as number));
     }
     expectAccountedFor(result);
-    expect(result.monitor.computeRedisShares(backMs).some((share) => share > 0 && share < 1)).toBe(
-      true,
+    // Traffic returns gradually: the breaker still holds calls back after Redis has made a decision.
+    const resumedMs = startedMs + measureRecoveryMs(result.report, killedMs, startedMs);
+    const heldBack = countAnswersByUser(
+      result.report,
+      ({ degraded, sentMs }) => degraded === 'breaker' && sentMs > resumedMs,
     );
+    expect(sum(heldBack)).toBeGreaterThan(0);
   },
   PROFILE.testMsMax,
 );
@@ -110,7 +116,12 @@ test(
       );
       // Later hits exist only in memory.
       await withRedis(redis.port, (client) => client.save());
+      const saved = sum(await readCounts(redis.port));
       await waitOnePhase();
+      await until(
+        () => readCounts(redis.port),
+        (counts) => sum(counts) > saved,
+      );
       await redis.kill();
       await waitOnePhase();
       await redis.start();

@@ -95,20 +95,6 @@ export class MetricsMonitor {
     return this.last.sum(name) - (this.scrapes[0] as Scrape).metrics.sum(name);
   }
 
-  /** Returns the fraction of charges sent to Redis in each scrape interval since `sinceMs`. */
-  computeRedisShares(sinceMs: number): number[] {
-    const scrapes = this.scrapes.filter(({ atMs }) => atMs >= sinceMs);
-    return scrapes.slice(1).map(({ metrics }, index) => {
-      const before = (scrapes[index] as Scrape).metrics;
-      const added = (name: string, ...labels: string[]): number =>
-        metrics.sum(name, ...labels) - before.sum(name, ...labels);
-      const redisCharges = added('weir_redis_charges_total');
-      return (
-        redisCharges / (redisCharges + added('weir_degraded_charges_total', 'reason="breaker"'))
-      );
-    });
-  }
-
   beginFault(): void {
     this.#faultMs = performance.now();
   }

@@ -34,7 +34,7 @@ const SHORT: FaultProfile = {
   beforeMs: 400,
   phaseMs: 900,
   afterMs: 300,
-  pollIntervalMs: 100,
+  pollIntervalMs: 300,
   deadlineMs: 100,
   late: [
     { overMs: 50, shareMax: 0.05 },

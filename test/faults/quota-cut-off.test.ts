@@ -65,6 +65,12 @@ test(
     network.heal(index);
     const healedMs = performance.now();
     await waitForFullUse(watched);
+    // The other replicas can use the whole limit before this one has reconnected.
+    await until(
+      () => measureReplicaRate(watched, index),
+      (perSecond) => perSecond > 0,
+      SHARE_MS_MAX,
+    );
     await pause(calmMs);
     const report = await load.stop();
 

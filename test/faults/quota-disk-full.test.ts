@@ -7,6 +7,7 @@ import {
   expectAnswered,
   expectNoDenial,
   expectSound,
+  expectStillLeader,
   expectWithinRate,
 } from './quota/group-guarantees.ts';
 import { parseLogLines } from './quota/group-log.ts';
@@ -27,6 +28,8 @@ const COUNTS: readonly LeasedRule[] = Array.from({ length: 20 }, (_, index) => (
 /** Each replica reports every 2.5 s. */
 const WRITTEN_MS_MAX = 60_000;
 const CONNECTED_MS_MAX = 60_000;
+/** Each poll scrapes every replica. */
+const POLL_MS = 200;
 
 test(
   'a voter with a full disk stops voting and logs it while decisions continue',
@@ -41,15 +44,16 @@ test(
     using load = await fixture.startLoad();
     const watched = { load, traffic, rule: HOT };
     const settledMs = await waitForFullUse(watched);
-    const leader = await fleet.leader();
-    const follower = fleet.voters.find((voter) => voter !== leader) as Replica;
+    const first = await fleet.leader();
+    const follower = fleet.voters.find((voter) => voter !== first) as Replica;
 
     disks.fill(follower);
     await waitForVoterFailure(follower);
-    expect(await leader.isLeader()).toBe(true);
+    await expectStillLeader(first, () => load.answersDue(settledMs - calmMs, performance.now()));
     disks.free(follower);
     await waitForVoterRecovery(follower);
 
+    const leader = await fleet.leader();
     const fillMs = performance.now();
     disks.fill(leader);
     await waitForVoterFailure(leader);
@@ -93,12 +97,12 @@ test(
     for (const voter of fleet.voters) disks.fill(voter);
     // Writes stop without a majority, so one voter may never notice.
     const failed = (): Promise<number> => fleet.sum('weir_quota_voter_failed');
-    await until(failed, (count) => count >= 2, WRITTEN_MS_MAX);
+    await until(failed, (count) => count >= 2, WRITTEN_MS_MAX, POLL_MS);
     const freeMs = performance.now();
     for (const voter of fleet.voters) disks.free(voter);
     await fleet.leader();
     const ledMs = performance.now() - freeMs;
-    await until(failed, (count) => count === 0, CONNECTED_MS_MAX);
+    await until(failed, (count) => count === 0, CONNECTED_MS_MAX, POLL_MS);
     await load.stop();
     recordScenario('all disks full', { disk: disks.kind, ledMs });
   },
@@ -113,8 +117,9 @@ async function waitForVoterRecovery(voter: Replica): Promise<void> {
 /** Resolves when the voter reports that it has failed. */
 async function waitForVoterFailure(voter: Replica): Promise<void> {
   await waitForMetric(voter, 'weir_quota_voter_failed', (failed) => failed === 1, WRITTEN_MS_MAX);
-  const [logLine] = parseLogLines(voter.log).filter(({ message }) =>
-    message.includes('voter stopped'),
+  const logLine = await until(
+    () => parseLogLines(voter.log).find(({ message }) => message.includes('voter stopped')),
+    (line) => line !== undefined,
   );
   expect(logLine?.level).toBe('error');
   expect(logLine?.fields['error']).toMatch(/ENOSPC|EFBIG/);

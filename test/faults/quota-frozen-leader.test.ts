@@ -4,7 +4,12 @@ import { pause, until } from '../support/child.ts';
 import { expectFasterThan } from '../support/timing.ts';
 import { GroupFixture, HOT } from './quota/fixture.ts';
 import { getReplicaIndex, type Replica } from './quota/fleet.ts';
-import { expectAnswered, expectSound, expectWithinRate } from './quota/group-guarantees.ts';
+import {
+  expectAnswered,
+  expectSound,
+  expectStillLeader,
+  expectWithinRate,
+} from './quota/group-guarantees.ts';
 import { parseLogLines } from './quota/group-log.ts';
 import { GROUP_PROFILE } from './quota/profile.ts';
 import { recordScenario } from './quota/record.ts';
@@ -28,11 +33,13 @@ test(
     const term = await readTerm(stale);
     stale.freeze();
     const frozenMs = performance.now();
-    const leader = await fleet.leader(fleet.voters.filter((voter) => voter !== stale));
+    const others = fleet.voters.filter((voter) => voter !== stale);
+    await fleet.leader(others);
     const electedMs = performance.now();
     await pause(frozenMs + FROZEN_MS - performance.now());
     // The frozen leader's share has expired, so the others now hold the whole limit.
     await waitForFullUse(watched);
+    const leader = await fleet.leader(others);
     const before = stale.log.length;
     const thawedMs = performance.now();
     stale.thaw();
@@ -48,10 +55,14 @@ test(
 
     expectAnswered(load.answers());
     const excess = expectWithinRate(traffic.filterAnswers(load, HOT), HOT);
-    expect(await leader.isLeader()).toBe(true);
-    expect(await stale.isLeader()).toBe(false);
-    expect(await readTerm(leader)).toBeGreaterThan(term);
     const index = getReplicaIndex(fleet, stale);
+    await expectStillLeader(leader, () =>
+      [...load.answersDue(thawedMs - calmMs, Infinity)].filter(
+        ({ target, dueMs }) => target !== index || dueMs > thawedMs,
+      ),
+    );
+    await expect.poll(() => fleet.sum('weir_quota_leader')).toBe(1);
+    expect(await readTerm(await fleet.leader())).toBeGreaterThan(term);
     const woken = [...load.answers()].filter(
       ({ target, sentMs, answeredMs }) =>
         target === index && sentMs < thawedMs && answeredMs > thawedMs,

@@ -135,8 +135,10 @@ export class FleetLoad {
     return { ...this.report.getResult(call), target, attempts };
   }
 
+  /** While the load runs, this omits the calls that have not been sent. */
   *answers(): Generator<FleetAnswer> {
-    for (let call = 0; call < this.report.due; call += 1) yield this.answer(call);
+    const end = this.#isOver ? this.report.due : this.#next;
+    for (let call = 0; call < end; call += 1) yield this.answer(call);
   }
 
   /** Yields the calls due in an interval, including unfinished ones. */

@@ -33,8 +33,8 @@ const READY_MS_MAX = 180_000;
 const LEADER_MS_MAX = 120_000;
 /** A /metrics scrape costs as much as 100 calls. */
 const POLL_MS = 200;
-/** Frozen or dead replicas never respond. */
-const SCRAPE_MS_MAX = 1000;
+/** A frozen replica never responds, but a stalled one must not be mistaken for a follower. */
+const SCRAPE_MS_MAX = 10_000;
 
 export interface FleetOptions {
   readonly voters: number;

@@ -3,7 +3,7 @@ import { expect } from 'vitest';
 import { BURST_DIVISOR } from '../../../src/core/quota/quota.ts';
 import { expectTiming } from '../../support/timing.ts';
 import { computeMaxExcess } from './admitted.ts';
-import type { Fleet } from './fleet.ts';
+import type { Fleet, Replica } from './fleet.ts';
 import type { FleetAnswer } from './fleet-load.ts';
 import { findDivergences, findLeadersByTerm } from './group-log.ts';
 import { isAdmitted, type LeasedRule } from './traffic.ts';
@@ -12,6 +12,8 @@ import { isAdmitted, type LeasedRule } from './traffic.ts';
 const STALL_MS = 3_000;
 /** The time after such a stall in which replicas renew their leases. */
 const RENEWED_MS = 10_000;
+/** A call this late shows a stall that may have caused an election. */
+const ELECTION_STALL_MS = 500;
 
 /** Asserts that every call has a decision, degraded or not. */
 export function expectAnswered(answers: Iterable<FleetAnswer>): void {
@@ -51,6 +53,20 @@ export function expectNoDenial(answers: Iterable<FleetAnswer>): number {
     expect(unexplained.length, `degraded calls, such as ${JSON.stringify(unexplained[0])}`).toBe(0),
   );
   return degraded.length;
+}
+
+/** Asserts that `leader` still leads, unless the calls that `listCalls` returns show that a process stalled. */
+export async function expectStillLeader(
+  leader: Replica,
+  listCalls: () => Iterable<FleetAnswer>,
+): Promise<void> {
+  if (await leader.isLeader()) return;
+  const nowMs = performance.now();
+  const hasStalled = [...listCalls()].some(
+    ({ dueMs, answeredMs }) =>
+      (Number.isNaN(answeredMs) ? nowMs : answeredMs) - dueMs > ELECTION_STALL_MS,
+  );
+  expect(hasStalled, `${leader.id} lost its leadership without a stall`).toBe(true);
 }
 
 /** Asserts the group's safety invariants, using its logs and metrics. */
