@@ -11,13 +11,13 @@ const FILES = {
   'shop.yaml': `domain: shop
 charge: all_or_nothing
 descriptors:
-  - { key: path, rate_limit: { unit: day, requests_per_unit: 2 } }
-  - { key: user, rate_limit: { unit: day, requests_per_unit: 100 } }
+  - { key: path, rate_limit: { unit: year, requests_per_unit: 2 } }
+  - { key: user, rate_limit: { unit: year, requests_per_unit: 100 } }
 `,
   'plain.yaml': `domain: plain
 descriptors:
-  - { key: path, rate_limit: { unit: day, requests_per_unit: 2 } }
-  - { key: user, rate_limit: { unit: day, requests_per_unit: 100 } }
+  - { key: path, rate_limit: { unit: year, requests_per_unit: 2 } }
+  - { key: user, rate_limit: { unit: year, requests_per_unit: 100 } }
 `,
 };
 const ID_BYTES_MAX = 128;

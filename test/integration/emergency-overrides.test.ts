@@ -13,7 +13,7 @@ import { freeServicePorts } from '../support/service.ts';
 
 const LIMITS = `domain: shop
 descriptors:
-  - { key: user, rate_limit: { unit: day, requests_per_unit: 2, name: daily } }
+  - { key: user, rate_limit: { unit: year, requests_per_unit: 2, name: daily } }
   - { key: free, rate_limit: { unlimited: true } }
 `;
 
@@ -117,8 +117,10 @@ test('applies open, closed, local and scale overrides with Redis', async () => {
 
 test('expires an in-memory override and logs it without traffic', async () => {
   const { overrides, ask: check, degradedCharges, audit, terms } = await startFixture(null);
-  overrides.force('shop', 'closed', terms(300));
+  overrides.force('shop', 'closed', terms());
   expect(await check('ann')).toBe('OVER_LIMIT 0 override');
+  // The override is shortened only now, so that it cannot expire before the first check.
+  expect(overrides.force('shop', 'closed', terms(300))).toBeNull();
   await until(
     () => Promise.resolve(audit().at(-1) ?? ''),
     (line) => line.includes('emergency override expired'),

@@ -15,7 +15,7 @@ const STREAM = 'weir:events';
 const LIMITS = `
 domain: shop
 descriptors:
-  - { key: user, rate_limit: { unit: day, requests_per_unit: 2 } }
+  - { key: user, rate_limit: { unit: year, requests_per_unit: 2 } }
 `;
 /** An event is normally written within 100 ms. This allows for a busy machine. */
 const EVENT_MS_MAX = 60_000;
@@ -74,7 +74,8 @@ test('records lifecycle, rule and over-limit events', async () => {
   await waitForEvents(redis, has('over-limit'));
   service.write('bad.yaml', 'domain: bad\nfoo: 1\nbar: 2\n');
   await waitForEvents(redis, has('rules-refused'));
-  expect(await service.metricSum('weir_events_written_total')).toBeGreaterThanOrEqual(4);
+  // The service counts an event after Redis has stored it.
+  await expect.poll(() => service.metricSum('weir_events_written_total')).toBeGreaterThanOrEqual(4);
   expect(await service.metricSum('weir_events_dropped_total')).toBe(0);
   await service.stop();
   const events = await readStoredEvents(redis, STREAM);
@@ -147,7 +148,7 @@ test('records request events in workers and rule events in the supervisor', asyn
   const { redis, service } = await startRig(startService, { WORKERS: '2' });
   await sendChecks(service, 4);
   await waitForEvents(redis, has('over-limit'));
-  expect(await service.metricSum('weir_events_written_total')).toBeGreaterThan(0);
+  await expect.poll(() => service.metricSum('weir_events_written_total')).toBeGreaterThan(0);
   await service.stop();
   const events = await readStoredEvents(redis, STREAM);
   const sources = (name: string): string[] =>

@@ -12,7 +12,7 @@ const FILES = {
   'shop.yaml': `
 domain: shop
 descriptors:
-  - { key: user, rate_limit: { unit: hour, requests_per_unit: 100 } }
+  - { key: user, rate_limit: { unit: year, requests_per_unit: 100 } }
 `,
 };
 const REQUEST = {

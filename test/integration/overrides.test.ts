@@ -90,8 +90,9 @@ test('applies an override on all replicas, including new ones and during a Redis
   expect((await first.override('set', 'shop', '--mode', 'closed', ...AUDIT_ARGS))[0]).toBe(0);
   const third = await AdminReplica.start(options);
   expect(await third.check('new')).toBe(429);
+  await expect.poll(async () => (await listed()).join()).toContain('closed');
   await redis.kill();
-  await expect.poll(() => second.check('another')).toBe(429);
+  expect(await second.check('another')).toBe(429);
   const [code, message] = await second.override('clear', 'shop', ...AUDIT_ARGS);
   expect([code, message]).toEqual([
     1,

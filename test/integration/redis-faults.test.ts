@@ -11,7 +11,7 @@ const FILES = {
   'shop.yaml': `
 domain: shop
 descriptors:
-  - { key: user, rate_limit: { unit: day, requests_per_unit: 100 } }
+  - { key: user, rate_limit: { unit: year, requests_per_unit: 100 } }
 `,
 };
 /** For the test with a frozen Redis. A healthy Redis must respond within it, even on a busy machine. */

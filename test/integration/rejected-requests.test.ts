@@ -41,7 +41,8 @@ test('rejections and payments are summed over all workers', async () => {
     'weir_limited_key_hits_total{rule="user",key="user=ann"}': 300,
   };
   for (const [name, count] of Object.entries(expected)) {
-    expect(await service.metric(name), name).toBe(count);
+    // A scrape waits at most 2 s for a worker's counts.
+    await expect.poll(() => service.metric(name), { message: name }).toBe(count);
   }
 
   // Rates exist only while an operator is watching, so requests must keep arriving. The workers report limits and

@@ -4,13 +4,15 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { brokenBy } from '../faults/quota/broken-by.ts';
-import { until } from '../support/child.ts';
+import { EVENT_MS_MAX, until } from '../support/child.ts';
 import { spawnService } from '../support/service.ts';
 
 const LIMIT = '{ unit: day, requests_per_unit: 1000000, quota: leased }';
 /** The leader knows fully specified limits before their first request, but no replica has a share yet. */
 const NAMED = Array.from({ length: 10 }, (_, index) => `named${index}`);
 const OTHERS = Array.from({ length: 20 }, (_, index) => `other${index}`);
+/** A /metrics scrape costs as much as 100 calls. */
+const POLL_MS = 200;
 const file = (mode: string): string =>
   [
     'domain: shop',
@@ -29,40 +31,36 @@ test.each([
   ['open', 'OK'],
   ['local', 'OK'],
   ['closed', 'OVER_LIMIT'],
-])(
-  'applies failure mode %s to the first requests of unused limits: %s',
-  async (mode, code) => {
-    const directory = mkdtempSync(join(tmpdir(), 'weir-slow-'));
-    await using service = await spawnService({
-      files: { 'shop.yaml': file(mode) },
-      env: { QUOTA_DATA_DIR: join(directory, 'quota'), ...brokenBy('a disk takes long') },
+])('applies failure mode %s to the first requests of unused limits: %s', async (mode, code) => {
+  const directory = mkdtempSync(join(tmpdir(), 'weir-slow-'));
+  await using service = await spawnService({
+    files: { 'shop.yaml': file(mode) },
+    env: { QUOTA_DATA_DIR: join(directory, 'quota'), ...brokenBy('a disk takes long') },
+  });
+  await service.child.ready(async () => service.child.output.includes('weir serves'));
+  const check = async (tenant: string): Promise<string> => {
+    const response = await fetch(`http://127.0.0.1:${service.ports.http}/json`, {
+      method: 'POST',
+      body: JSON.stringify({
+        domain: 'shop',
+        descriptors: [{ entries: [{ key: 'tenant', value: tenant }] }],
+      }),
     });
-    await service.child.ready(async () => service.child.output.includes('weir serves'));
-    const check = async (tenant: string): Promise<string> => {
-      const response = await fetch(`http://127.0.0.1:${service.ports.http}/json`, {
-        method: 'POST',
-        body: JSON.stringify({
-          domain: 'shop',
-          descriptors: [{ entries: [{ key: 'tenant', value: tenant }] }],
-        }),
-      });
-      return ((await response.json()) as Answer).overallCode;
-    };
-    const metrics = async (): Promise<string> =>
-      (await fetch(`http://127.0.0.1:${service.ports.debug}/metrics`)).text();
-    const codes: string[] = [];
-    // The first batch arrives while the session opens, and the second with a lease.
-    for (const tenant of OTHERS) codes.push(await check(tenant));
-    await until(metrics, (text) => /^weir_quota_leased 1$/m.test(text), 20_000);
-    for (const tenant of NAMED) codes.push(await check(tenant));
-    expect(codes).toEqual(Array(30).fill(code));
-    // Hits allowed by the failure mode are later charged to the share.
-    if (mode !== 'closed') {
-      const paid = /^weir_quota_local_hits_total\{outcome="paid"\} 30$/m;
-      await until(metrics, (text) => paid.test(text), 20_000);
-    }
-    await service.child.stop('SIGKILL');
-    rmSync(directory, { recursive: true, force: true });
-  },
-  60_000,
-);
+    return ((await response.json()) as Answer).overallCode;
+  };
+  const metrics = async (): Promise<string> =>
+    (await fetch(`http://127.0.0.1:${service.ports.debug}/metrics`)).text();
+  const codes: string[] = [];
+  // The first batch arrives while the session opens, and the second with a lease.
+  for (const tenant of OTHERS) codes.push(await check(tenant));
+  await until(metrics, (text) => /^weir_quota_leased 1$/m.test(text), EVENT_MS_MAX, POLL_MS);
+  for (const tenant of NAMED) codes.push(await check(tenant));
+  expect(codes).toEqual(Array(30).fill(code));
+  // Hits allowed by the failure mode are later charged to the share.
+  if (mode !== 'closed') {
+    const paid = /^weir_quota_local_hits_total\{outcome="paid"\} 30$/m;
+    await until(metrics, (text) => paid.test(text), EVENT_MS_MAX, POLL_MS);
+  }
+  await service.child.stop('SIGKILL');
+  rmSync(directory, { recursive: true, force: true });
+});

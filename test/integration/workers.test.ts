@@ -13,10 +13,10 @@ import { Gate } from '../support/gate.ts';
 import { type RedisServer, startRedis } from '../support/redis/redis-server.ts';
 import { freeServicePorts, type Service, spawnService, startService } from '../support/service.ts';
 
-const limits = (perHour: number): string => `
+const limits = (perYear: number): string => `
 domain: shop
 descriptors:
-  - { key: user, rate_limit: { unit: hour, requests_per_unit: ${perHour} } }
+  - { key: user, rate_limit: { unit: year, requests_per_unit: ${perYear} } }
 `;
 const FILES = { 'shop.yaml': limits(1_000_000) };
 const REQUEST = { domain: 'shop', descriptors: [{ entries: [{ key: 'user', value: 'ann' }] }] };
@@ -94,7 +94,7 @@ describe('several workers', () => {
   });
 
   test('balance connections and aggregate metrics, even when one is killed and replaced', async () => {
-    const RULE = 'domain="shop",rule="user",limit="1000000/hour"';
+    const RULE = 'domain="shop",rule="user",limit="1000000/year"';
     const counts = [
       HITS,
       'ratelimit_service_response_time_seconds_count{grpc_method="ShouldRateLimit"}',
@@ -109,7 +109,8 @@ describe('several workers', () => {
     for (const [index, client] of clients.entries()) {
       for (let call = 0; call <= index; call += 1) await client.call(REQUEST);
     }
-    expect(await read()).toEqual(before.map((count) => count + 21));
+    // A scrape waits at most 2 s for a worker's counts.
+    await expect.poll(read).toEqual(before.map((count) => count + 21));
     const [hits] = (await read()) as [number];
     expect(await getService().metric(`weir_rule_fullest_ratio{${RULE}}`)).toBe(hits / 1_000_000);
     expect(await getService().metric('weir_grpc_connections')).toBe(6);
@@ -123,7 +124,8 @@ describe('several workers', () => {
     expect(JSON.parse(profile)).toHaveProperty('nodes');
 
     // A killed worker is replaced and counted, and no counter decreases.
-    const [hitsBefore, calls] = [await getService().metric(HITS), await getService().metric(CALLS)];
+    const readTotals = () => Promise.all([getService().metric(HITS), getService().metric(CALLS)]);
+    const [hitsBefore, calls] = await until(readTotals, ([total]) => total > hits);
     const [crashed, served] = [await restarts('crashed'), workerPids(getService()).length];
     process.kill(workerPids(getService()).at(-1) as number, 'SIGKILL');
     await until(
@@ -134,19 +136,13 @@ describe('several workers', () => {
       () => restarts('crashed'),
       (now) => now === crashed + 1,
     );
-    expect([await getService().metric(HITS), await getService().metric(CALLS)]).toEqual([
-      hitsBefore,
-      calls,
-    ]);
+    expect(await readTotals()).toEqual([hitsBefore, calls]);
     await waitForHealthy(getService());
     // The others were not disturbed.
     expect(clients.filter(({ isOpen }) => isOpen)).toHaveLength(4);
     for (const client of clients) if (client.isOpen) await client.call(REQUEST);
     for (const client of await openCallers(getService().ports.grpc, 3)) await client.call(REQUEST);
-    expect([await getService().metric(HITS), await getService().metric(CALLS)]).toEqual([
-      hitsBefore + 7,
-      calls + 7,
-    ]);
+    await expect.poll(readTotals).toEqual([hitsBefore + 7, calls + 7]);
     expect(workerPids(getService())).toHaveLength(served + 1);
   });
 
@@ -156,7 +152,7 @@ describe('several workers', () => {
     await weir('override', 'set', '--standing', ...target, '--limit', '5000');
     await until(
       () => weir('override', 'set', ...target, '--scale', '2', '--dry-run'),
-      (lines) => lines.join().includes('10000/hour'),
+      (lines) => lines.join().includes('10000/year'),
     );
     await weir('override', 'clear', '--standing', ...target);
   });

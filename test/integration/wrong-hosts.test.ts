@@ -74,7 +74,8 @@ function waitForAdmitted(replica: Replica): Promise<number> {
   );
 }
 
-test(
+// Both tests wait up to a minute for a window to end, so they run concurrently.
+test.concurrent(
   'a single replica allows hits again within two minutes after its clock was an hour ahead',
   async () => {
     await using fleet = await Fleet.start({
@@ -91,7 +92,7 @@ test(
   TEST_MS_MAX,
 );
 
-test(
+test.concurrent(
   'a group of three survives a wrong clock, a lost disk, a changed voter list and being recreated',
   async () => {
     const root = mkdtempSync(join(tmpdir(), 'weir-hosts-'));
@@ -115,7 +116,12 @@ test(
     // `c` restarts empty and `a` dies, so no running voter knows what they granted.
     const [b, c] = fleet.voters.filter((voter) => voter !== a) as [Replica, Replica];
     await b.stop();
-    let admitted = await spend(lessee, 'year', LIMIT / 2);
+    // A check that times out is rejected, so one pass may not spend half of the limit.
+    let admitted = 0;
+    await until(
+      async () => (admitted += await spend(lessee, 'year', LIMIT / 2 - admitted)),
+      (hits) => hits === LIMIT / 2,
+    );
     await c.stop();
     wipe(c);
     await c.start();

@@ -72,12 +72,15 @@ if (behavior !== 'silent') {
   process.on('message', (command, socket) => handleCommand(command as WorkerCommand, socket));
   process.on('message', (command) => reportOverrides(command as WorkerCommand));
   process.once('disconnect', () => process.exit(0));
-  // The first two workers serve until the second exits. All later workers fail to start.
-  if (behavior === 'broken-later') {
+  // A supervisor kills a worker that is silent for 5 s.
+  if (argument === 'worker') {
     setInterval(
       () => send({ kind: 'heartbeat', isHealthy: true, connections }),
       HEARTBEAT_INTERVAL_MS,
     );
+  }
+  // The first two workers serve until the second exits. All later workers fail to start.
+  if (behavior === 'broken-later') {
     process.on('message', ({ kind }: WorkerCommand) => {
       if (kind === 'connection' && process.argv[3] === '2') process.exit(9);
     });

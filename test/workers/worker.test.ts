@@ -1,7 +1,7 @@
 /** The test plays the supervisor: it sends commands and checks the reports. */
 import { EventEmitter } from 'node:events';
 import { Socket } from 'node:net';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { createNotFoundError } from '../../src/core/operation-error.ts';
 import { recordProfile } from '../../src/http/profile.ts';
 import type { HttpResult } from '../../src/http/replica.ts';
@@ -157,6 +157,9 @@ test('applies full and incremental override updates', async () => {
 });
 
 test('replies to queries, and to a counts query only after sending the counts', async () => {
+  // The periodic report would send the counts a second time.
+  vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
+  onTestFinished(() => void vi.useRealTimers());
   const { channel, worker } = startWorker();
   await worker.start();
   channel.deliver({ kind: 'query', id: 1, method: 'json', args: ['{}'] });

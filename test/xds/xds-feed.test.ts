@@ -2,6 +2,7 @@
 import { createServer } from 'node:net';
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { XdsFeed } from '../../src/xds/xds-feed.ts';
+import { EVENT_MS_MAX } from '../support/waiting.ts';
 import { ControlPlane } from './control-plane.ts';
 
 /** Sockets still run in real time. */
@@ -77,11 +78,11 @@ test('keeps the rules for as long as the control plane is unavailable', async ()
   await server.listen();
   server.set([{ name: 'shop', domain: 'shop' }]);
   const { feed, onDisconnected, changed } = await startFeed(server.port);
-  await vi.waitFor(() => expect(changed).toHaveBeenCalledOnce());
+  await vi.waitFor(() => expect(changed).toHaveBeenCalledOnce(), EVENT_MS_MAX);
   const job = feed.next();
   expect(job?.kind).toBe('xds');
   server[Symbol.dispose]();
-  await vi.waitFor(() => expect(onDisconnected).toHaveBeenCalled());
+  await vi.waitFor(() => expect(onDisconnected).toHaveBeenCalled(), EVENT_MS_MAX);
   // The registry reloads only on `onChange`, and no timer calls it within an hour.
   await vi.advanceTimersByTimeAsync(3_600_000);
   expect(onDisconnected.mock.calls.length).toBeGreaterThan(10);

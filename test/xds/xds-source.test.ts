@@ -1,5 +1,5 @@
 /** The service with a state-of-the-world xDS control plane. */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
@@ -97,9 +97,10 @@ test('adds, changes and removes rules, and isolates invalid ones', async () => {
   expect(await fetchLimit(service, 'other', 'ip')).toBe(8);
   expect(await fetchLimit(service, 'other', 'path')).toBe(9);
   // The content is NACKed once. Its repetition is ACKed, or the control plane would resend it forever.
+  const listNacks = () => server.requests.filter(({ errorDetail }) => errorDetail !== undefined);
+  await expect.poll(listNacks).not.toEqual([]);
   await expect.poll(() => server.requests.at(-1)?.errorDetail).toBeUndefined();
-  const nacks = server.requests.filter(({ errorDetail }) => errorDetail !== undefined);
-  expect(nacks.map(({ errorDetail }) => errorDetail?.message)).toEqual([
+  expect(listNacks().map(({ errorDetail }) => errorDetail?.message)).toEqual([
     expect.stringContaining("other: ip.rate_limit.unit invalid rate limit unit 'UNKNOWN'"),
   ]);
   expect(server.requests.length).toBeLessThan(8);
@@ -145,6 +146,7 @@ test('starts from the snapshot if the control plane is unavailable', async () =>
   server.set([domain('shop', rule('user', 3))]);
   const first = await startInProcessService(createOptions(server, env));
   await expect.poll(() => fetchLimit(first, 'shop', 'user')).toBe(3);
+  await expect.poll(() => existsSync(env.XDS_SNAPSHOT_FILE)).toBe(true);
   server[Symbol.dispose]();
   await first[Symbol.asyncDispose]();
   await using second = await startInProcessService(createOptions(server, env));
