@@ -47,6 +47,7 @@ const CALENDAR_WINDOWS = [
   CALENDAR.getLocalWindow(Unit.MONTH, { timeZone: 'Europe/Berlin' }, 31),
   CALENDAR.getLocalWindow(Unit.YEAR, {}, 229),
 ];
+const SECOND = CALENDAR.getWindow(Unit.SECOND);
 /** Two-second windows that are offset by 500 ms, so a store cannot compute them from the epoch. */
 const SHIFTED = new LimitWindow(Unit.SECOND, 1, {
   keySuffix: 'shifted',
@@ -76,11 +77,24 @@ export function counterStoreContract(name: string, createRig: () => Promise<Cont
     });
     afterAll(() => rig.close());
 
-    /** Waits until at least `ms` remain in the current second. */
-    const withinSecond = async (ms: number) => {
-      const now = await rig.now();
-      if (1000 - (now % 1000) < ms) await rig.reach(now + 1000 - (now % 1000));
+    /**
+     * Runs `send` on a new key, after `prepare`. If the clock shows that the window ended during `send`, the readings
+     * say nothing about one window, so the run starts over.
+     */
+    const runInOneWindow = async <T>(
+      window: LimitWindow,
+      send: (key: string) => Promise<T>,
+      prepare?: (key: string) => Promise<void>,
+    ) => {
+      for (;;) {
+        const key = uniqueKey();
+        await prepare?.(key);
+        const end = window.findEnd(await rig.now());
+        const result = await send(key);
+        if ((await rig.now()) < end) return { key, end, result };
+      }
     };
+    const reachNextSecond = async () => rig.reach(SECOND.findEnd(await rig.now()));
 
     test('counts from 0 and reports the count before and after', async () => {
       const key = uniqueKey();
@@ -105,13 +119,12 @@ export function counterStoreContract(name: string, createRig: () => Promise<Cont
     });
 
     test('keeps a count exactly until its window ends', async () => {
-      const key = uniqueKey();
       const unit = Unit.SECOND;
-      await withinSecond(400);
-      const start = await rig.now();
-      const end = start - (start % 1000) + 1000;
-      expect(await sendCharge(store, { key, unit, hits: 3 })).toBe('0>3');
-      expect(await sendCharge(store, { key, unit })).toBe('3>4');
+      const { key, end, result } = await runInOneWindow(SECOND, async (newKey) => [
+        await sendCharge(store, { key: newKey, unit, hits: 3 }),
+        await sendCharge(store, { key: newKey, unit }),
+      ]);
+      expect(result).toEqual(['0>3', '3>4']);
       await rig.reach(end);
       expect(await sendCharge(store, { key, unit, hits: 0 })).toBe('0>0');
       expect(await sendCharge(store, { key, unit })).toBe('0>1');
@@ -148,17 +161,17 @@ export function counterStoreContract(name: string, createRig: () => Promise<Cont
     });
 
     test('ends an offset window at its own boundary', async () => {
-      const key = uniqueKey();
-      const now = await rig.now();
-      if (SHIFTED.computeRemainingMs(now) < 1500) await rig.reach(SHIFTED.findEnd(now));
-      const end = SHIFTED.findEnd(await rig.now());
+      const { key, end, result } = await runInOneWindow(SHIFTED, async (newKey) => {
+        const counter = { key: newKey, window: SHIFTED };
+        const atomic = allOrNothingGroup({ ...counter, hits: 2 }, { key: `${newKey}o` });
+        return [
+          await sendCharge(store, { ...counter, hits: 3 }),
+          await sendCharge(store, counter),
+          readings(await sendGroups(store, [atomic])),
+        ];
+      });
+      expect(result).toEqual(['0>3', '3>4', [['4>6', '0>1']]]);
       const input = { key, window: SHIFTED };
-      expect(await sendCharge(store, { ...input, hits: 3 })).toBe('0>3');
-      expect(await sendCharge(store, input)).toBe('3>4');
-      const atomic = await sendGroups(store, [
-        allOrNothingGroup({ ...input, hits: 2 }, { key: `${key}o` }),
-      ]);
-      expect(readings(atomic)).toEqual([['4>6', '0>1']]);
       await rig.reach(end);
       expect(await sendCharge(store, { ...input, hits: 0 })).toBe('0>0');
       expect(await sendCharge(store, input)).toBe('0>1');
@@ -166,10 +179,8 @@ export function counterStoreContract(name: string, createRig: () => Promise<Cont
 
     test('ends the window of each unit independently', async () => {
       const key = uniqueKey();
-      await withinSecond(400);
-      const end = (await rig.now()) + 1000;
       await sendGroups(store, [group({ key: `${key}s`, unit: Unit.SECOND }, { key: `${key}h` })]);
-      await rig.reach(end);
+      await reachNextSecond();
       const second = await sendGroups(store, [
         group({ key: `${key}s`, unit: Unit.SECOND }, { key: `${key}h` }),
       ]);
@@ -235,16 +246,25 @@ export function counterStoreContract(name: string, createRig: () => Promise<Cont
     inFlightContract(() => store, uniqueKey);
 
     test('does not roll a request back in the next window', async () => {
-      const [key, requestId] = [uniqueKey(), uniqueKey('id')];
       const unit = Unit.SECOND;
-      await withinSecond(400);
-      const start = await rig.now();
-      await sendGroups(store, [buildGroup(group({ key, unit, hits: 3 }).charges, { requestId })]);
-      await rig.reach(start - (start % 1000) + 1000);
-      expect(await sendCharge(store, { key, unit, hits: 2 })).toBe('0>2');
-      const { charges } = group({ key, unit, hits: 3, isRefund: true });
-      const rollback = buildGroup(charges, { requestId, policy: ChargePolicy.ROLLBACK });
-      expect(readings(await sendGroups(store, [rollback]))).toEqual([['2>2']]);
+      const chargeInEarlierWindow = async (key: string) => {
+        const { charges } = group({ key, unit, hits: 3 });
+        await sendGroups(store, [buildGroup(charges, { requestId: `${key}id` })]);
+        await reachNextSecond();
+      };
+      const chargeAndRollBack = async (key: string) => {
+        const { charges } = group({ key, unit, hits: 3, isRefund: true });
+        const rollback = buildGroup(charges, {
+          requestId: `${key}id`,
+          policy: ChargePolicy.ROLLBACK,
+        });
+        return [
+          await sendCharge(store, { key, unit, hits: 2 }),
+          readings(await sendGroups(store, [rollback])),
+        ];
+      };
+      const { result } = await runInOneWindow(SECOND, chargeAndRollBack, chargeInEarlierWindow);
+      expect(result).toEqual(['0>2', [['2>2']]]);
     });
 
     test.each(Object.entries(HOSTILE_KEYS))('counts under an unusual key: %s', async (_, rest) => {

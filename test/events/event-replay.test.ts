@@ -26,7 +26,7 @@ function follow({ target }: Rig, from: string | EntryReader = '0-0') {
   const controller = new AbortController();
   const reader =
     typeof from === 'string' ? new StreamReader(createCommands(target), listStreams(), from) : from;
-  const isShared = typeof from !== 'string';
+  const isShared = reader instanceof GroupReader;
   const run = output.run(reader, { signal: controller.signal, isShared });
   const stop = async (): Promise<void> => {
     controller.abort();
@@ -67,8 +67,9 @@ test('orders events causally across replicas with skewed clocks', async () => {
 
 test('orders events by clock if the replicas exchanged no message', async () => {
   const rig = await startRig();
-  const behind = rig.replica({ instance: 'behind', wall: () => Date.now() - 300 });
-  const ahead = rig.replica({ instance: 'ahead', wall: () => Date.now() + 150 });
+  const now = Date.now();
+  const behind = rig.replica({ instance: 'behind', wall: () => now - 300 });
+  const ahead = rig.replica({ instance: 'ahead', wall: () => now + 150 });
   ahead.audit(1);
   behind.audit(2);
   await Promise.all([ahead.waitForWritten(1), behind.waitForWritten(1)]);
@@ -158,7 +159,10 @@ describe('follow mode', () => {
     const source = rig.replica();
     source.audit(1);
     await source.waitForWritten(1);
-    const [all, latest] = [follow(rig), follow(rig, FROM_NOW)];
+    // The first read determines where the end is, so it must precede the next event.
+    const fromNow = new StreamReader(createCommands(rig.target), listStreams(), FROM_NOW);
+    expect(await fromNow.read()).toEqual([]);
+    const [all, latest] = [follow(rig), follow(rig, fromNow)];
     await waitForLines(all.output, 1);
     source.audit(2);
     await Promise.all([waitForLines(all.output, 2), waitForLines(latest.output, 1)]);

@@ -32,6 +32,7 @@ const listVersions = ({ events }: ReplayOutput): unknown[] =>
 
 test('writes to the Sentinel primary and follows a failover', async () => {
   await using rig = await startSentinelRig();
+  await rig.tolerateDelays();
   const sentinels = rig.sentinels.map(({ port }) => ({ host: '127.0.0.1', port }));
   const target: RedisTarget = { address: { primary: SENTINEL_PRIMARY, sentinels } };
   const source = new Replica(target);

@@ -48,7 +48,7 @@ export class Replica {
     const { isCluster = false, stream = STREAM } = options;
     this.wall = wall;
     this.writer = new StreamWriter({
-      redis: { keyFormat: 'exact', errors: this.errors, ...target },
+      redis: { keyFormat: 'exact', errors: this.errors, connectTimeoutMs: 5000, ...target },
       keys: buildEventKeys(stream, 'group', isCluster),
       maxLength,
       onReady: () => this.log.flushNow(),
@@ -127,7 +127,12 @@ export async function readStoredEvents(redis: Redis, stream = STREAM): Promise<R
 
 export function createCommands(target: RedisTarget): RedisCommands {
   const commands = new RedisCommands(
-    resolveRedisOptions({ keyFormat: 'exact', startMaxMs: 5000, ...target }),
+    resolveRedisOptions({
+      keyFormat: 'exact',
+      startMaxMs: 5000,
+      connectTimeoutMs: 5000,
+      ...target,
+    }),
   );
   onTestFinished(() => commands.close());
   return commands;

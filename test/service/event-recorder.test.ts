@@ -144,7 +144,7 @@ test('records overrides with their author and reason', async () => {
 test('records a breaker opening and closing, but not each probe', async () => {
   const { server, redis, settings, recorder, logger } = await setUp({ REDIS_TIMEOUT: '100ms' });
   recorder.start();
-  const { guard } = createRedisStore(settings, { logger, audit: recorder.audit });
+  const { guard, backends } = createRedisStore(settings, { logger, audit: recorder.audit });
   onTestFinished(() => guard.close());
   await guard.start();
   const charge = () => sendGroups(guard, [group({ key: 'k', hits: 1 })]);
@@ -155,14 +155,22 @@ test('records a breaker opening and closing, but not each probe', async () => {
     );
   // Long enough for several probes.
   const frozenUntil = performance.now() + 2500;
-  await until(charge, () => performance.now() > frozenUntil);
+  const breakerStore = backends[0]?.nodes()[0]?.breakerStore;
+  await until(
+    charge,
+    () => performance.now() > frozenUntil && breakerStore?.getBreakerState('check').kind === 'open',
+  );
   server.thaw();
   await until(
     async () => [await charge(), await readEventNames()] as const,
     ([, found]) => found.includes('breaker-closed check'),
   );
-  const found = (await readEventNames()).filter((name) => name.startsWith('breaker'));
-  expect(found.filter((name) => name === 'breaker-opened check')).toHaveLength(1);
+  // A stall during the ramp-up reopens the breaker, which is a separate outage.
+  const openings = (await readStoredEvents(redis, STREAM)).filter(
+    ({ name, details }) =>
+      name === 'breaker-opened' && details['class'] === 'check' && details['from'] !== 'ramping',
+  );
+  expect(openings).toHaveLength(1);
 });
 
 test('exposes metrics for written, dropped and queued events', async () => {

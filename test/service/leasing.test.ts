@@ -45,8 +45,8 @@ const LEASED = compileDomain('shop', [{ key: 'path', value: '/a', limit }]);
 
 const leased = { key: 'a', isLeased: true, unit: Unit.HOUR, limit: 100 };
 
-test('a replica with default settings decides leased limits alone and exposes metrics', async () => {
-  const { stores, telemetry, lines } = await createStores(false);
+test('a replica without peers decides leased limits alone and exposes metrics', async () => {
+  const { stores, telemetry, lines } = await createStores(false, { QUOTA_TIMEOUT: '1s' });
   const { store, leasing, leased: leasedStore } = stores;
   if (leasing === null || leasedStore === null)
     throw new Error('expected leasing and a leased store');

@@ -13,7 +13,7 @@ import { registerQuotaGroupMetrics } from '../../src/service/monitoring/peer-met
 import { RecentErrors } from '../../src/service/monitoring/recent-errors.ts';
 import { createQuotaGroup } from '../../src/service/quota-group.ts';
 import { describeSettings } from '../../src/settings/describe-settings.ts';
-import { until } from '../support/child.ts';
+import { EVENT_MS_MAX, until } from '../support/child.ts';
 import { freePort } from '../support/free-ports.ts';
 import { compileDomain } from '../support/rules.ts';
 import { parseTestSettings } from '../support/settings.ts';
@@ -88,7 +88,13 @@ describe('a service without peers', () => {
       () => group.lessee.spend('a', 2, performance.now(), Date.now()),
       (result) => result === 0,
     );
-    const page = await lines('weir_quota');
+    // The health score is below 1 for a while after the event loop has lagged.
+    const page = await until(
+      () => lines('weir_quota'),
+      (current) => current.includes('weir_quota_health 1'),
+      EVENT_MS_MAX,
+      100,
+    );
     expect(page).toEqual(
       expect.arrayContaining([
         'weir_quota_leader 1',

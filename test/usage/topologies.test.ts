@@ -51,9 +51,7 @@ test('lists all primaries of a cluster, and fails instead of missing the keys of
 test('lists the primary that the Sentinels name', async () => {
   const rig = await startSentinelRig();
   onTestFinished(() => rig[Symbol.asyncDispose]());
-  // A stalled machine must not cause a failover.
-  for (const sentinel of rig.sentinels)
-    await sentinel.call('SENTINEL', 'SET', SENTINEL_PRIMARY, 'down-after-milliseconds', '600000');
+  await rig.tolerateDelays();
   const env = {
     REDIS_TYPE: 'SENTINEL',
     REDIS_URL: `${SENTINEL_PRIMARY},${rig.sentinelAddresses()}`,

@@ -5,7 +5,7 @@ import { PrepaidCounterStore } from '../../../src/counters/prepaid/prepaid-count
 import { RedisCounterStore } from '../../../src/counters/redis/redis-counter-store.ts';
 import type { Charge, ChargeGroup, CounterStore } from '../../../src/limiter/counter-store.ts';
 import { group, sendCharge, sendGroups } from '../../contract/charges.ts';
-import { startRig } from '../redis/rig.ts';
+import { BUSY_TIMEOUTS, startRig } from '../redis/rig.ts';
 
 const LIMIT = 30_000;
 const HOT = { key: 'hot', unit: Unit.WEEK, limit: LIMIT } as const;
@@ -54,7 +54,7 @@ test('two replicas allow nearly the whole limit and never more, partly from memo
   const other = new RedisCounterStore({
     address: { host: '127.0.0.1', port: rig.server.port },
     keyFormat: 'exact',
-    timeoutMs: 5000,
+    ...BUSY_TIMEOUTS,
     onEvent: () => {},
   });
   await other.start();
@@ -87,7 +87,7 @@ test('closing refunds the unspent hits and leaves the exact count', async () => 
   const observer = new RedisCounterStore({
     address: { host: '127.0.0.1', port: rig.server.port },
     keyFormat: 'exact',
-    timeoutMs: 5000,
+    ...BUSY_TIMEOUTS,
     onEvent: () => {},
   });
   await observer.start();

@@ -5,7 +5,7 @@ import { ChargeCall } from '../../../src/counters/redis/charge-call.ts';
 import type { ChargeGroup, ChargeOutcome } from '../../../src/limiter/counter-store.ts';
 import { group, readings, sendCharge, sendGroups } from '../../contract/charges.ts';
 import { until } from '../../support/child.ts';
-import { type Rig, startRig, waitForHealth } from './rig.ts';
+import { type Rig, startManualClockRig, startRig, waitForHealth } from './rig.ts';
 
 const FAILURE = { code: 'timeout', text: '' } as const;
 
@@ -48,7 +48,7 @@ describe('the next call may start', () => {
 });
 
 /** Freezes Redis and charges the groups one by one, each after the previous call has been sent. */
-async function chargeWhileFrozen({ store, server }: Rig, groups: number) {
+async function chargeWhileFrozen({ store, server }: Rig, groups: number, onSent = () => {}) {
   const { calls } = store;
   server.freeze();
   const pending: Promise<readonly ChargeGroup[]>[] = [];
@@ -58,6 +58,7 @@ async function chargeWhileFrozen({ store, server }: Rig, groups: number) {
       () => store.calls,
       (count) => count === calls + number,
     );
+    onSent();
   }
   return pending;
 }
@@ -90,13 +91,17 @@ describe('while a reply is slow', () => {
   });
 
   test('at most four calls are sent, and the next reply resolves them if all are lost', async () => {
-    await using rig = await startRig({ timeoutMs: 2000, silenceMaxMs: 2500 });
+    await using rig = await startManualClockRig({ timeoutMs: 2000, silenceMaxMs: 2500 });
     expect(await sendCharge(rig.store, { key: 'k' })).toBe('0>1');
     const lost = waitForHealth(rig.store, false);
-    const pending = await chargeWhileFrozen(rig, 4);
+    const pending = await chargeWhileFrozen(rig, 4, () => {
+      rig.clock.now += 400;
+    });
     const fifth = sendGroups(rig.store, [group({ key: 'k' })]);
+    rig.clock.now = 2000;
     await pending[0];
     expect([rig.store.calls, rig.store.groupsQueued]).toEqual([5, 1]);
+    rig.clock.now = 2500;
     const groups = (await Promise.all([...pending, fifth])).flat();
     const areSent = groups.map(({ failure }) => failure?.outcome !== undefined);
     expect(areSent).toEqual([true, true, true, true, false]);

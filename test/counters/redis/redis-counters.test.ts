@@ -10,11 +10,15 @@ import {
   sendGroups,
   stopGroup,
 } from '../../contract/charges.ts';
+import { pause } from '../../support/waiting.ts';
+import { ensureTimeInWindow } from '../../support/window.ts';
 import { listCounterKeys, startRig } from './rig.ts';
 
 test('stores a counter under its exact key, which expires with the window', async () => {
   await using rig = await startRig();
   const units = Object.values(Unit).filter((unit) => unit !== Unit.UNKNOWN);
+  await ensureTimeInWindow(60, 3);
+  const startedAt = Date.now();
   const groups = await sendGroups(
     rig.store,
     units.map((unit) => group({ key: `k\0${unit}`, unit })),
@@ -23,7 +27,7 @@ test('stores a counter under its exact key, which expires with the window', asyn
     const { key, limit, resetMs } = result.charges[0] as (typeof result.charges)[number];
     if (limit.window.unit === Unit.SECOND) continue;
     const ttl = await rig.redis.pttl(key);
-    expect(ttl).toBeGreaterThan(resetMs - 1000);
+    expect(ttl).toBeGreaterThan(resetMs - (Date.now() - startedAt) - 100);
     expect(ttl).toBeLessThanOrEqual(resetMs);
   }
   expect(await rig.redis.dbsize()).toBeGreaterThanOrEqual(6);
@@ -51,22 +55,29 @@ test('creates no key for a peek or refund of a missing counter', async () => {
   expect(await listCounterKeys(rig.redis)).toEqual([]);
 });
 
+/** Sleeps until shortly before the next second, to save CPU time. */
+async function approachBoundary(): Promise<void> {
+  const idleMs = 950 - (Date.now() % 1000);
+  if (idleMs > 0) await pause(idleMs);
+}
+
 test('resets the count exactly at the window boundary', async () => {
   await using rig = await startRig();
   const unit = Unit.SECOND;
-  let last = { after: 0, resetMs: 0 };
+  let last = { after: 0, resetMs: 0, sentAt: Date.now() };
   let boundaries = 0;
-  const endsAt = performance.now() + 2300;
-  while (performance.now() < endsAt) {
+  while (boundaries < 3) {
+    const sentAt = Date.now();
     const [result] = await sendGroups(rig.store, [group({ key: 'k', unit })]);
-    const { before, after, resetMs } = result?.charges[0] ?? { before: -1, ...last };
-    // A longer time to reset means that a new window has started.
+    const { before, after, resetMs } = result?.charges[0] ?? expect.unreachable();
+    // A longer time to reset means that a new window has started, unless a stall lasted for a whole window.
     const isNew = resetMs > last.resetMs;
+    if (isNew || Date.now() - last.sentAt < 1000)
+      expect([before, after]).toEqual(isNew ? [0, 1] : [last.after, last.after + 1]);
     if (isNew) boundaries += 1;
-    expect([before, after]).toEqual(isNew ? [0, 1] : [last.after, last.after + 1]);
-    last = { after, resetMs };
+    last = { after, resetMs, sentAt };
+    if (resetMs < 950) await approachBoundary();
   }
-  expect(boundaries).toBeGreaterThanOrEqual(3);
 });
 
 test('keeps a new counter whichever millisecond of the window it is created in', async () => {
@@ -75,8 +86,11 @@ test('keeps a new counter whichever millisecond of the window it is created in',
   const lost: string[] = [];
   const endsAt = performance.now() + 2100;
   for (let id = 0; performance.now() < endsAt; id += 1) {
+    const sentAt = Date.now();
     const [first] = await sendGroups(rig.store, [group({ key: `k${id}`, unit })]);
     const [second] = await sendGroups(rig.store, [group({ key: `k${id}`, unit })]);
+    // After a stall of a whole window, the reset times don't show whether the window has changed.
+    if (Date.now() - sentAt >= 1000) continue;
     const [firstCharge, secondCharge] = [first?.charges[0], second?.charges[0]];
     const isSameWindow = (secondCharge?.resetMs as number) <= (firstCharge?.resetMs as number);
     const expected = isSameWindow ? '1>2' : '0>1';
@@ -96,7 +110,8 @@ test("ignores the previous window's counter in the first millisecond of a window
     const end = (Number(seconds) + 1) * 1000;
     // Set the expiry as the store does. Redis still returns the key at `end`.
     await rig.redis.set('k', 100, 'PXAT', end);
-    for (let resetMs = 1000, before = 1000; resetMs <= before; ) {
+    await approachBoundary();
+    for (let resetMs = 1000, before = 1000; firstMs === '' && resetMs <= before; ) {
       before = resetMs;
       const [result] = await sendGroups(rig.store, [group({ key: 'k', unit: Unit.SECOND })]);
       resetMs = result?.charges[0]?.resetMs as number;
@@ -115,6 +130,7 @@ test.each(foreignCounters)(
   'continues a counter with %s and repairs its TTL',
   async (_, setCommand, createGroup) => {
     await using rig = await startRig();
+    await ensureTimeInWindow(3600, 10);
     if (setCommand === 'SET') await rig.redis.set('k', 7);
     else await rig.redis.setex('k', 10 * (UNIT_SECONDS[Unit.HOUR] as number), 7);
     const first = await sendGroups(rig.store, [createGroup({ key: 'k', unit: Unit.HOUR })]);

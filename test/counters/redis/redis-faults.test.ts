@@ -5,7 +5,7 @@ import { group, readings, sendCharge, sendGroups } from '../../contract/charges.
 import { until } from '../../support/child.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { expectFasterThan } from '../../support/timing.ts';
-import { startRig, waitForHealth } from './rig.ts';
+import { startManualClockRig, startRig, waitForHealth } from './rig.ts';
 
 const TIMEOUT_MS = 100;
 /** For tests that expect no timeouts, because a busy machine can stall for over 100 ms. */
@@ -94,11 +94,14 @@ test('times out and reconnects when Redis hangs, then resumes', async () => {
   const outcomes = await loading;
   expect(listCodes(outcomes)).toEqual(['ok', 'timeout', 'unavailable']);
   expectFasterThan(findSlowestMs(outcomes), TIMEOUT_MS + MARGIN_MS);
-  expect(await sendCharge(rig.store, { key: 'after' })).toBe('0>1');
+  // A stall can exceed the short timeout, so each attempt uses a new key.
+  let attempts = 0;
+  const chargeNewKey = () => sendCharge(rig.store, { key: `after${(attempts += 1)}` });
+  expect(await until(chargeNewKey, (reading) => reading.includes('>'))).toBe('0>1');
 });
 
 test('applies only the call that was in flight when Redis hung', async () => {
-  await using rig = await startRig({ timeoutMs: TIMEOUT_MS, silenceMaxMs: 60_000 });
+  await using rig = await startManualClockRig({ timeoutMs: TIMEOUT_MS, silenceMaxMs: 60_000 });
   rig.server.freeze();
   const first = sendGroups(rig.store, [group({ key: 'k', hits: 1 }, { key: 'k', hits: 2 })]);
   await until(
@@ -106,6 +109,8 @@ test('applies only the call that was in flight when Redis hung', async () => {
     (calls) => calls === 1,
   );
   const queued = sendGroups(rig.store, [group({ key: 'k', hits: 100 })]);
+  // The long round trip also makes the Redis clock uncertain, so Redis never considers the last call late.
+  rig.clock.now = 30_000;
   expect(readings(await first)).toEqual([['timeout']]);
   expect(readings(await queued)).toEqual([['timeout']]);
   expect(rig.store.groupsQueued).toBe(0);

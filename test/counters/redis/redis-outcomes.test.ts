@@ -17,7 +17,14 @@ import {
 } from '../../contract/charges.ts';
 import { pause, until } from '../../support/child.ts';
 import { startFakeRedis } from './fake-redis.ts';
-import { listCounterKeys, startRig, waitForHealth } from './rig.ts';
+import {
+  BUSY_TIMEOUTS,
+  listCounterKeys,
+  startManualClockRig,
+  startRig,
+  waitForCalls,
+  waitForHealth,
+} from './rig.ts';
 
 /** Resolves with the first group's outcome once it is known. */
 function waitForOutcome([first]: readonly ChargeGroup[]): Promise<ChargeOutcome> {
@@ -27,14 +34,17 @@ function waitForOutcome([first]: readonly ChargeGroup[]): Promise<ChargeOutcome>
 }
 
 test('reports a call that arrives after first deadline as not applied', async () => {
-  await using rig = await startRig({ timeoutMs: 300, silenceMaxMs: 60_000 });
+  await using rig = await startManualClockRig({ timeoutMs: 300, silenceMaxMs: 60_000 });
   expect(await sendCharge(rig.store, { key: 'k' })).toBe('0>1');
   rig.server.freeze();
-  const late = await sendGroups(rig.store, [group({ key: 'k', hits: 100 })]);
+  const pending = sendGroups(rig.store, [group({ key: 'k', hits: 100 })]);
+  await waitForCalls(rig.store, 2);
+  rig.clock.now = 300;
+  const late = await pending;
   expect(readings(late)).toEqual([['timeout']]);
   const outcome = waitForOutcome(late);
-  // Wait out the uncertainty of the Redis clock, which is the first call's round trip.
-  await pause(200);
+  // The deadline must also pass on the Redis clock.
+  await pause(350);
   rig.server.thaw();
   expect(await outcome).toBe('not-applied');
   expect(rig.store.lateCalls).toBe(1);
@@ -92,12 +102,17 @@ test('fails a group immediately if first deadline has passed', async () => {
 });
 
 test('blames a short deadline on Redis only after Redis has been silent for the full timeout', async () => {
-  await using rig = await startRig({ timeoutMs: 400, silenceMaxMs: 60_000 });
+  await using rig = await startManualClockRig({ timeoutMs: 400, silenceMaxMs: 60_000 });
   expect(await sendCharge(rig.store, { key: 'k' })).toBe('0>1');
-  const chargeWithin = (ms: number) =>
-    sendGroups(rig.store, [
-      buildGroup(group({ key: 'k' }).charges, { deadlineMs: performance.now() + ms }),
+  const chargeWithin = async (ms: number) => {
+    const deadlineMs = rig.clock.now + ms;
+    const pending = sendGroups(rig.store, [
+      buildGroup(group({ key: 'k' }).charges, { deadlineMs }),
     ]);
+    await waitForCalls(rig.store, 2);
+    rig.clock.now = deadlineMs;
+    return pending;
+  };
   const summarize = ([first]: readonly ChargeGroup[]) => [
     first?.failure?.code,
     first?.failure?.isCallerDeadline === true,
@@ -105,21 +120,22 @@ test('blames a short deadline on Redis only after Redis has been silent for the 
   rig.server.freeze();
   expect(summarize(await chargeWithin(50))).toEqual(['timeout', true]);
   expect(summarize(await chargeWithin(300))).toEqual(['timeout', false]);
-  await pause(100);
+  rig.clock.now += 100;
   expect(summarize(await chargeWithin(50))).toEqual(['timeout', false]);
   rig.server.thaw();
 });
 
 test('resolves a call lost with first connection from the next reply', async () => {
-  await using rig = await startRig({ timeoutMs: 5000, silenceMaxMs: 100 });
+  await using rig = await startManualClockRig({ timeoutMs: 5000, silenceMaxMs: 100 });
   let count = 0;
   for (let round = 0; round < 4; round += 1) {
     const lost = waitForHealth(rig.store, false);
     rig.server.freeze();
-    const lostGroups = await sendGroups(rig.store, [
-      group({ key: 'k' }),
-      group({ key: 'k', hits: 0 }),
-    ]);
+    const { calls } = rig.store;
+    const pending = sendGroups(rig.store, [group({ key: 'k' }), group({ key: 'k', hits: 0 })]);
+    await waitForCalls(rig.store, calls + 1);
+    rig.clock.now += 100;
+    const lostGroups = await pending;
     expect(readings(lostGroups)).toEqual([['unavailable'], ['unavailable']]);
     await lost;
     const recovered = waitForHealth(rig.store, true);
@@ -135,7 +151,7 @@ test('resolves a call lost with first connection from the next reply', async () 
 });
 
 test('reports no pending outcome for a group that was never sent', async () => {
-  await using rig = await startRig({ timeoutMs: 5000, silenceMaxMs: 100 });
+  await using rig = await startManualClockRig({ timeoutMs: 5000, silenceMaxMs: 100 });
   expect(await sendCharge(rig.store, { key: 'k' })).toBe('0>1');
   rig.server.freeze();
   const calls = rig.store.calls;
@@ -145,6 +161,7 @@ test('reports no pending outcome for a group that was never sent', async () => {
     (count) => count > calls,
   );
   const waiting = sendGroups(rig.store, [group({ key: 'k' })]);
+  rig.clock.now += 100;
   expect(readings([...(await sent), ...(await waiting)])).toEqual([
     ['unavailable'],
     ['unavailable'],
@@ -189,7 +206,7 @@ test.each([
 ])('for a script that %s, the outcome is %s', async (_, error, expectedOutcome) => {
   await using fake = await startFakeRedis(`-${error}\r\n`);
   const address = { host: '127.0.0.1', port: fake.port };
-  const store = new RedisCounterStore({ address, keyFormat: 'exact', timeoutMs: 5000 });
+  const store = new RedisCounterStore({ address, keyFormat: 'exact', ...BUSY_TIMEOUTS });
   await store.start();
   const [first] = (await sendGroups(store, [group({ key: 'k' })])) as [ChargeGroup];
   expect(first.failure?.code).toBe('refused');

@@ -7,6 +7,7 @@ import { ScriptReply } from '../../../src/counters/redis/script-reply.ts';
 import type { ChargeOutcome } from '../../../src/limiter/counter-store.ts';
 import { group, readings, sendGroups, stopGroup } from '../../contract/charges.ts';
 import { encodeScriptReply, packIntegers, startFakeRedis } from './fake-redis.ts';
+import { BUSY_TIMEOUTS } from './rig.ts';
 
 const UNEXPECTED = { code: 'refused', text: 'redis: unexpected reply' };
 
@@ -90,7 +91,7 @@ const replies: [string, string][] = [
 async function chargeFake(reply: string, keyFormat: 'exact' | 'reference') {
   await using fake = await startFakeRedis(reply);
   const address = { host: '127.0.0.1', port: fake.port };
-  const store = new RedisCounterStore({ address, keyFormat, timeoutMs: 5000 });
+  const store = new RedisCounterStore({ address, keyFormat, ...BUSY_TIMEOUTS });
   await store.start();
   const first = sendGroups(store, [group({ key: 'a' })]);
   const second = sendGroups(store, [stopGroup({ key: 'b' }, { key: 'c' })]);
@@ -130,7 +131,7 @@ test('counts every malformed reply, and throttles its log lines', async () => {
   const store = new RedisCounterStore({
     address,
     keyFormat: 'exact',
-    timeoutMs: 5000,
+    ...BUSY_TIMEOUTS,
     errors,
     onEvent,
     monotonic,

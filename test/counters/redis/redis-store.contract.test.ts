@@ -4,6 +4,7 @@ import { type ContractRig, counterStoreContract } from '../../contract/counter-s
 import { pause } from '../../support/child.ts';
 import { describeWithRedis, findRedisProgram } from '../../support/parts.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
+import { BUSY_TIMEOUTS } from './rig.ts';
 
 async function createRig(
   keyFormat: 'exact' | 'reference',
@@ -11,7 +12,7 @@ async function createRig(
 ): Promise<ContractRig> {
   const server = await startRedis({ program });
   const address = { host: '127.0.0.1', port: server.port };
-  const store = new RedisCounterStore({ address, keyFormat, timeoutMs: 5000 });
+  const store = new RedisCounterStore({ address, keyFormat, ...BUSY_TIMEOUTS });
   const redis = new Redis(server.port);
   await store.start();
   const now = async () => {

@@ -12,16 +12,17 @@ import {
   startSentinelRig,
 } from '../../support/redis/sentinel-rig.ts';
 import { startToxiproxy, type Toxiproxy } from '../../support/servers/toxiproxy.ts';
+import { BUSY_TIMEOUTS } from './rig.ts';
 
-/** A failover takes about 1 s, but much longer on a busy machine. */
-const FAILOVER_MS_MAX = 15_000;
+/** A failover takes about 1 s, but a Sentinel that stalls for 2 s enters TILT mode for 30 s. */
+const FAILOVER_MS_MAX = 60_000;
 
 function startStore(rig: SentinelRig): RedisCounterStore {
   const sentinels = rig.sentinels.map(({ port }) => ({ host: '127.0.0.1', port }));
   return new RedisCounterStore({
     address: { primary: SENTINEL_PRIMARY, sentinels },
     keyFormat: 'exact',
-    timeoutMs: 5000,
+    ...BUSY_TIMEOUTS,
   });
 }
 
@@ -39,9 +40,7 @@ describeWithToxiproxy('a replica that is behind', () => {
   });
   afterAll(() => toxiproxy[Symbol.asyncDispose]());
 
-  test('is promoted, and exactly its missing hits are counted as lost', {
-    timeout: 60_000,
-  }, async () => {
+  test('is promoted, and exactly its missing hits are counted as lost', async () => {
     await using rig = await startSentinelRig();
     const store = startStore(rig);
     await store.start();
@@ -77,7 +76,7 @@ describeWithToxiproxy('a replica that is behind', () => {
 test('counts a history loss when Redis restarts without its data', async () => {
   const first = await startRedis();
   const address = { host: '127.0.0.1', port: first.port };
-  const store = new RedisCounterStore({ address, keyFormat: 'exact', timeoutMs: 5000 });
+  const store = new RedisCounterStore({ address, keyFormat: 'exact', ...BUSY_TIMEOUTS });
   await store.start();
   expect(await sendCharge(store, { key: 'k', hits: 3 })).toBe('0>3');
   await first.kill();

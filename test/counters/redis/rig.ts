@@ -1,5 +1,6 @@
 /** A dedicated Redis server, a store connected to it, and a plain client to inspect its keys. */
 import { Redis } from 'ioredis';
+import { vi } from 'vitest';
 import { ErrorCounts } from '../../../src/counters/redis/error-counts.ts';
 import { RedisCounterStore } from '../../../src/counters/redis/redis-counter-store.ts';
 import type { RedisEvent, RedisStoreOptions } from '../../../src/counters/redis/redis-options.ts';
@@ -8,6 +9,17 @@ import {
   type RedisServerOptions,
   startRedis,
 } from '../../support/redis/redis-server.ts';
+import { until } from '../../support/waiting.ts';
+
+/**
+ * Timeouts that outlast a stall. `timeoutMs` alone is not enough, because the store drops a connection that is silent
+ * for `silenceMaxMs`, which is 500 ms by default.
+ */
+export const BUSY_TIMEOUTS = {
+  timeoutMs: 5000,
+  silenceMaxMs: 5000,
+  connectTimeoutMs: 5000,
+} as const;
 
 export interface Rig extends AsyncDisposable {
   readonly server: RedisServer;
@@ -16,7 +28,6 @@ export interface Rig extends AsyncDisposable {
   readonly events: RedisEvent[];
 }
 
-/** The default `timeoutMs` is long because the machine may be busy. */
 export async function startRig(
   options: Partial<RedisStoreOptions> = {},
   serverOptions: RedisServerOptions = {},
@@ -26,7 +37,7 @@ export async function startRig(
   const store = new RedisCounterStore({
     address: { host: '127.0.0.1', port: server.port },
     keyFormat: 'exact',
-    timeoutMs: 5000,
+    ...BUSY_TIMEOUTS,
     onEvent: (event) => events.push(event),
     ...options,
   });
@@ -47,6 +58,26 @@ export async function startRig(
       await server.stop();
     },
   };
+}
+
+export interface ManualClockRig extends Rig {
+  readonly clock: { now: number };
+}
+
+/** Starts a store whose calls time out only when the test advances `clock.now`, and never because of a stall. */
+export async function startManualClockRig(
+  options: Partial<RedisStoreOptions>,
+): Promise<ManualClockRig> {
+  const clock = { now: 0 };
+  return { ...(await startRig({ ...options, monotonic: () => clock.now })), clock };
+}
+
+/** Resolves once the store has sent `count` calls in total. */
+export async function waitForCalls(store: RedisCounterStore, count: number): Promise<void> {
+  await until(
+    () => store.calls,
+    (calls) => calls >= count,
+  );
 }
 
 export interface OpenOptions extends Partial<RedisStoreOptions> {
@@ -73,8 +104,7 @@ export async function openStore(options: OpenOptions): Promise<OpenedStore> {
   const store = new RedisCounterStore({
     address: { host: '127.0.0.1', port },
     keyFormat: 'exact',
-    timeoutMs: 5000,
-    silenceMaxMs: 5000,
+    ...BUSY_TIMEOUTS,
     startMaxMs: 15_000,
     errors,
     onEvent: (event) => {
@@ -86,6 +116,30 @@ export async function openStore(options: OpenOptions): Promise<OpenedStore> {
   const started = store.start().then(() => null, String);
   const failure = await Promise.race([started, firstError.promise]);
   return { store, events, errors, failure, [Symbol.asyncDispose]: () => store.close() };
+}
+
+/**
+ * Starts the store, and fires its `startMaxMs` timer once `events` contains an error. With the real timer, a stall could
+ * end the start before the error arrives.
+ */
+export async function expireStartAfterError(
+  store: { start(): Promise<void> },
+  startMaxMs: number,
+  events: readonly RedisEvent[],
+): Promise<void> {
+  const spy = vi.spyOn(globalThis, 'setTimeout');
+  const started = store.start();
+  const index = spy.mock.calls.findIndex(([, delayMs]) => delayMs === startMaxMs);
+  const expire = spy.mock.calls[index]?.[0];
+  clearTimeout(spy.mock.results[index]?.value);
+  spy.mockRestore();
+  if (expire === undefined) throw new Error(`the store set no timer of ${startMaxMs} ms`);
+  await until(
+    () => events,
+    (seen) => seen.some(({ kind }) => kind === 'error'),
+  );
+  expire();
+  return started;
 }
 
 /** Resolves as soon as the store's health equals `isHealthy`. */

@@ -6,6 +6,7 @@ import type { Charge, CounterStore } from '../../../src/limiter/counter-store.ts
 import { type ContractRig, counterStoreContract } from '../../contract/counter-store.ts';
 import { pause } from '../../support/child.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
+import { BUSY_TIMEOUTS } from '../redis/rig.ts';
 
 /** Shards by the last character, so that most groups of the contract span both stores. */
 function selectShard({ key }: Charge): number {
@@ -43,7 +44,7 @@ async function createRedisRig(): Promise<ContractRig> {
       new RedisCounterStore({
         address: { host: '127.0.0.1', port },
         keyFormat: 'exact',
-        timeoutMs: 5000,
+        ...BUSY_TIMEOUTS,
       }),
   );
   const store = createSplitStore(stores);

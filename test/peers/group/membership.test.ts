@@ -130,7 +130,8 @@ describe('a temporarily unusable directory', () => {
     await storage.close();
     await until(
       () => restarted.group.status.raft?.leader ?? null,
-      (id) => id === leader.id,
+      // A stall can cause another election.
+      (id) => rig.members.some((member) => member.isLeader && member.id === id),
       WAIT_TIMEOUT_MS,
     );
     expect(restarted.group.status.failure).toBeNull();

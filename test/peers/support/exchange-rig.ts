@@ -80,6 +80,9 @@ export interface TestLinkOptions {
   readonly overrides?: Partial<PeerLinkOptions>;
 }
 
+/** For tests that wait for a probe to time out. */
+export const SHORT_PROBE_TIMEOUT: TestLinkOptions = { overrides: { probeTimeoutMs: 300 } };
+
 /** A link that is ticked on a timer, as in a quota group. */
 export class TestLink {
   readonly counts = new PeerCounts();
@@ -101,7 +104,8 @@ export class TestLink {
       clocks: CLOCKS,
       counts: this.counts,
       time: new PeerTime(this.hybrid, CLOCKS.wall, this.counts),
-      probeTimeoutMs: 300,
+      // A stall must not make the link reconnect.
+      probeTimeoutMs: 5000,
       checkpoint: () => null,
       onConnected: () => undefined,
       onProbeResponse: (_sentAt, { wallMs }) => this.peerWallTimes.push(wallMs),

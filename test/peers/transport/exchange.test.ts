@@ -21,6 +21,7 @@ import { until } from '../../support/child.ts';
 import {
   createMessage,
   HEARTBEAT,
+  SHORT_PROBE_TIMEOUT,
   TestLink,
   type TestLinkOptions,
   TestServer,
@@ -185,7 +186,7 @@ describe('a peer that never reads', () => {
   });
 
   it('is reported as disconnected if it responded before', async () => {
-    const client = openLink(await openStalledServer(true));
+    const client = openLink(await openStalledServer(true), SHORT_PROBE_TIMEOUT);
     await waitForConnection(client);
     expect((await waitForDisconnect(client))[0]).toBe(
       `${status.DEADLINE_EXCEEDED} the peer did not respond to a probe in time`,

@@ -10,7 +10,7 @@ import { LEASE } from '../../../src/peers/transport/peer-rpc.ts';
 import { createClientCredentials } from '../../../src/peers/transport/peer-tls.ts';
 import { type ExchangeStream, VoterChannel } from '../../../src/peers/transport/voter-channel.ts';
 import { pause, until } from '../../support/child.ts';
-import { TestLink, TestServer } from '../support/exchange-rig.ts';
+import { SHORT_PROBE_TIMEOUT, TestLink, TestServer } from '../support/exchange-rig.ts';
 
 const WAIT_TIMEOUT_MS = 60_000;
 const cleanups: (() => unknown)[] = [];
@@ -71,7 +71,7 @@ describe('VoterChannel', () => {
     const peer = await TestServer.open();
     cleanups.push(() => peer.server.close(100));
     const [proxy, targetPort] = await TcpProxy.open(peer.port);
-    const client = new TestLink(targetPort);
+    const client = new TestLink(targetPort, SHORT_PROBE_TIMEOUT);
     cleanups.push(() => client.close());
     await waitForConnection(client);
     proxy.freeze();
@@ -92,7 +92,7 @@ describe('VoterChannel', () => {
     cleanups.push(() => peer.server.close(100));
     const [proxy, targetPort] = await TcpProxy.open(peer.port);
     proxy.shouldFreezeNext = true;
-    const client = new TestLink(targetPort, { tls, host: 'localhost' });
+    const client = new TestLink(targetPort, { tls, host: 'localhost', ...SHORT_PROBE_TIMEOUT });
     cleanups.push(() => client.close());
     await waitForConnection(client);
     expect(proxy.connections).toBeGreaterThan(1);
@@ -100,12 +100,14 @@ describe('VoterChannel', () => {
 
   it('does not switch address family after a call times out', async () => {
     const late = Promise.withResolvers<typeof RESPONSE>();
-    const responses = [late.promise, Promise.resolve(RESPONSE)];
-    const peer = await openLeaseServer(() => responses.shift() ?? late.promise);
+    // On a busy machine, the first call can time out before it reaches the server.
+    let response = late.promise;
+    const peer = await openLeaseServer(() => response);
     const channel = createChannel(await createEndpoint(['127.0.0.1', '::1'], () => peer.port));
     await expect(channel.call(LEASE, REQUEST, 200)).rejects.toMatchObject({
       code: status.DEADLINE_EXCEEDED,
     });
+    response = Promise.resolve(RESPONSE);
     await expect(requestLease(channel)).resolves.toMatchObject({ wallMs: 1 });
     late.resolve(RESPONSE);
   });

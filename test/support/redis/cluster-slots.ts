@@ -4,7 +4,8 @@ import type { RedisNode } from './redis-node.ts';
 export const SLOTS = 16_384;
 /** The batch is small so that a slot stays half migrated for a while. */
 const MIGRATE_KEYS = 10;
-const MIGRATE_MS_MAX = 400;
+/** Below the command timeout of RedisNode. */
+const MIGRATE_MS_MAX = 1800;
 /** Enough for a slot with 100,000 keys. */
 const BATCHES_MAX = 10_000;
 

@@ -53,6 +53,12 @@ export class SentinelRig {
     return this.sentinels.map(({ address }) => address).join(',');
   }
 
+  /** Keeps a stalled primary from being reported as down. Manual failovers still work. */
+  async tolerateDelays(): Promise<void> {
+    const setting = [SENTINEL_PRIMARY, 'down-after-milliseconds', 600_000];
+    await Promise.all(this.sentinels.map((node) => node.call('SENTINEL', 'SET', ...setting)));
+  }
+
   async killPrimary(): Promise<void> {
     await this.#primary.kill();
   }

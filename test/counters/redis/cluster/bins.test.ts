@@ -47,7 +47,7 @@ function encodeKey(tag: string): string {
 describe('bins', () => {
   test('inserts a hash tag after the key prefix that maps each bin to one slot', async () => {
     const bins = new Bins(64, 'weir:é:');
-    await using servers = await startClusterRig();
+    await using servers = await startClusterRig({ primaries: 1, hasReplicas: false });
     const [node] = servers.nodes();
     for (const { bin, tag } of bins.routes) {
       const sent = encodeKey(tag);

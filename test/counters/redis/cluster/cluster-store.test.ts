@@ -3,6 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { createConcurrencyWindow } from '../../../../src/core/rules/window.ts';
 import type { ClusterOptions } from '../../../../src/counters/redis/cluster/cluster-options.ts';
 import { RedisClusterStore } from '../../../../src/counters/redis/cluster/redis-cluster-store.ts';
+import { type RedisEvent } from '../../../../src/counters/redis/redis-options.ts';
 import { charge, group, readings, sendCharge, sendGroups } from '../../../contract/charges.ts';
 import { until } from '../../../support/child.ts';
 import { freePort } from '../../../support/free-ports.ts';
@@ -10,9 +11,12 @@ import { type ClusterRig, startClusterRig } from '../../../support/redis/cluster
 import type { RedisNode } from '../../../support/redis/redis-node.ts';
 import { startRedis } from '../../../support/redis/redis-server.ts';
 import { encodeScriptReply, type FakeRedis, packIntegers, startFakeRedis } from '../fake-redis.ts';
+import { expireStartAfterError } from '../rig.ts';
 import { type StoreRig, startStore } from './rig.ts';
 
 const HOST = '127.0.0.1';
+/** A replica would replace a frozen or stalled primary after 1 s. */
+const WITHOUT_FAILOVER = { hasReplicas: false };
 
 /** Returns keys that the node owns or, if `isOwned` is false, keys that it doesn't own. */
 function findKeys({ cluster }: StoreRig, node: RedisNode, isOwned = true): string[] {
@@ -46,8 +50,15 @@ describe('startup', () => {
   });
 
   test('fails if no seed is reachable, and charges fail as unavailable', async () => {
-    const store = createCluster([{ host: HOST, port: await freePort() }], { startMaxMs: 200 });
-    await expect(store.start()).rejects.toThrow(/redis cluster .* not ready in 200 ms: .*REFUSED/);
+    const events: RedisEvent[] = [];
+    const onEvent = (event: RedisEvent) => events.push(event);
+    const store = createCluster([{ host: HOST, port: await freePort() }], {
+      startMaxMs: 200,
+      onEvent,
+    });
+    await expect(expireStartAfterError(store, 200, events)).rejects.toThrow(
+      /redis cluster .* not ready in 200 ms: .*REFUSED/,
+    );
     expect(store.isHealthy).toBe(false);
     const groups = [group({ key: 'a' }), group()];
     expect(readings(await sendGroups(store, groups))).toEqual([['unavailable'], []]);
@@ -90,8 +101,9 @@ function createCluster(
 
 describe('with an unresponsive node', () => {
   test('degrades only the charges for that node', async () => {
-    await using servers = await startClusterRig();
-    await using rig = await startStore(servers, { timeoutMs: 200, silenceMaxMs: 60_000 });
+    await using servers = await startClusterRig(WITHOUT_FAILOVER);
+    // The healthy nodes must reply within the timeout, even on a busy machine.
+    await using rig = await startStore(servers, { timeoutMs: 2500, silenceMaxMs: 60_000 });
     const [node] = await getPrimaries(servers);
     const local = { failureMode: 'local' } as const;
     const affected = findKeys(rig, node).slice(0, 3);
@@ -117,7 +129,7 @@ describe('with an unresponsive node', () => {
   });
 
   test('releases a concurrency slot that was granted after the deadline', async () => {
-    await using servers = await startClusterRig();
+    await using servers = await startClusterRig(WITHOUT_FAILOVER);
     await using rig = await startStore(servers, { timeoutMs: 20_000, silenceMaxMs: 60_000 });
     const [node] = await getPrimaries(servers);
     const key = findKeys(rig, node)[1] as string;
@@ -134,7 +146,7 @@ describe('with an unresponsive node', () => {
   });
 
   test("closes the node's breaker when the node recovers", async () => {
-    await using servers = await startClusterRig();
+    await using servers = await startClusterRig(WITHOUT_FAILOVER);
     await using rig = await startStore(servers, { timeoutMs: 20, silenceMaxMs: 60_000 });
     const [node] = await getPrimaries(servers);
     const [key] = findKeys(rig, node) as [string];
@@ -171,7 +183,7 @@ describe('with an unresponsive node', () => {
   });
 
   test('opens the cluster breaker only while every node is unresponsive', async () => {
-    await using servers = await startClusterRig();
+    await using servers = await startClusterRig(WITHOUT_FAILOVER);
     await using rig = await startStore(servers, { timeoutMs: 20, silenceMaxMs: 60_000 });
     // Use one key per node, because a node that gets no calls is assumed healthy.
     const keys = (await getPrimaries(servers)).map((node) => findKeys(rig, node)[0] as string);
@@ -180,19 +192,17 @@ describe('with an unresponsive node', () => {
     await until(
       () => sendGroups(rig.breakerStore, groupsForAllNodes()),
       () => rig.breakerStore.getBreakerState('check').kind === 'open',
-      20_000,
     );
     expect(rig.transitions).toContain('cluster: check closed > open (failure-ratio)');
     servers.thaw();
     await until(
       () => sendGroups(rig.breakerStore, groupsForAllNodes()),
       (groups) => groups.every(({ failure }) => failure === null),
-      20_000,
     );
   });
 
   test('fails only the charges for a slot without an owner', async () => {
-    await using servers = await startClusterRig();
+    await using servers = await startClusterRig(WITHOUT_FAILOVER);
     await using rig = await startStore(servers);
     const [node] = await getPrimaries(servers);
     const [key] = findKeys(rig, node) as [string];

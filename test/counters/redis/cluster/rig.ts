@@ -10,6 +10,7 @@ import type { HostPort, RedisEvent } from '../../../../src/counters/redis/redis-
 import type { CounterStore } from '../../../../src/limiter/counter-store.ts';
 import { until } from '../../../support/child.ts';
 import type { ClusterRig } from '../../../support/redis/cluster-rig.ts';
+import { BUSY_TIMEOUTS } from '../rig.ts';
 
 const BREAKER_DEPS = {
   monotonic: () => performance.now(),
@@ -27,9 +28,6 @@ export interface StoreRig extends AsyncDisposable {
   readonly transitions: string[];
 }
 
-/** The default is long because the machine may be busy. */
-const TIMEOUT_MS = 5000;
-
 export async function startStore(
   servers: ClusterRig | readonly HostPort[],
   options: Partial<ClusterOptions> = {},
@@ -42,7 +40,7 @@ export async function startStore(
       transitions.push(`${scope}: ${name} ${from} > ${to} (${reason})`);
       guard.replay.schedule();
     };
-  const slow = { slowMs: (options.timeoutMs ?? TIMEOUT_MS) * 0.8 };
+  const slow = { slowMs: (options.timeoutMs ?? BUSY_TIMEOUTS.timeoutMs) * 0.8 };
   const breakers = { check: slow, refund: slow, peek: slow };
   const createBreakerStore = (inner: CounterStore, address: string) =>
     new CircuitBreakerStore({
@@ -55,7 +53,7 @@ export async function startStore(
     {
       seeds: toSeeds(servers),
       keyFormat: 'exact',
-      timeoutMs: TIMEOUT_MS,
+      ...BUSY_TIMEOUTS,
       onEvent: (event) => events.push(event),
       createBreakerStore,
       ...options,

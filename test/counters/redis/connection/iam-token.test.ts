@@ -9,6 +9,7 @@ import { RedisCounterStore } from '../../../../src/counters/redis/redis-counter-
 import type { RedisEvent } from '../../../../src/counters/redis/redis-options.ts';
 import { sendCharge } from '../../../contract/charges.ts';
 import { startRedis } from '../../../support/redis/redis-server.ts';
+import { BUSY_TIMEOUTS } from '../rig.ts';
 
 interface Recorded {
   readonly now: string;
@@ -113,7 +114,7 @@ test('logs in with the token as the password, and renews the login within 6 hour
   const address = { host: '127.0.0.1', port: server.port };
   const events: RedisEvent[] = [];
   const onEvent = (event: RedisEvent) => events.push(event);
-  const options = { keyFormat: 'exact', iam: login, timeoutMs: 5000, onEvent } as const;
+  const options = { keyFormat: 'exact', iam: login, ...BUSY_TIMEOUTS, onEvent } as const;
   const store = new RedisCounterStore({ address, ...options });
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
   onTestFinished(() => void vi.useRealTimers());

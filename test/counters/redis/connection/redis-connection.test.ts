@@ -13,9 +13,9 @@ import { freePort } from '../../../support/free-ports.ts';
 import { startRedis } from '../../../support/redis/redis-server.ts';
 import { expectFasterThan } from '../../../support/timing.ts';
 import { startFakeRedis } from '../fake-redis.ts';
-import { startRig, waitForHealth } from '../rig.ts';
+import { BUSY_TIMEOUTS, expireStartAfterError, startRig, waitForHealth } from '../rig.ts';
 
-const EXACT = { keyFormat: 'exact', timeoutMs: 5000 } as const;
+const EXACT = { keyFormat: 'exact', ...BUSY_TIMEOUTS } as const;
 
 test('is unavailable before start and after close', async () => {
   const address = { host: '127.0.0.1', port: await freePort() };
@@ -32,8 +32,16 @@ test('is unavailable before start and after close', async () => {
 test('rejects start after startMaxMs, and connects once Redis is up', async () => {
   const port = await freePort();
   const address = { host: '127.0.0.1', port };
-  const store = new RedisCounterStore({ ...EXACT, address, startMaxMs: 200, retryMaxMs: 50 });
-  await expect(store.start()).rejects.toThrow(
+  const events: RedisEvent[] = [];
+  const onEvent = (event: RedisEvent) => events.push(event);
+  const store = new RedisCounterStore({
+    ...EXACT,
+    address,
+    startMaxMs: 200,
+    retryMaxMs: 50,
+    onEvent,
+  });
+  await expect(expireStartAfterError(store, 200, events)).rejects.toThrow(
     new RegExp(`^redis 127.0.0.1:${port} was not ready in 200 ms: .*ECONNREFUSED`),
   );
   const ready = waitForHealth(store, true);
@@ -72,12 +80,13 @@ test('rejects start if the store is closed first', async () => {
 test('reports a wrong password at start without revealing it', async () => {
   await using server = await startRedis({ args: ['--requirepass', 'right'], password: 'right' });
   const address = { host: '127.0.0.1', port: server.port };
-  const texts: string[] = [];
-  const onEvent = ({ text }: { text: string }) => texts.push(text);
+  const events: RedisEvent[] = [];
+  const onEvent = (event: RedisEvent) => events.push(event);
   const wrong = { ...EXACT, address, startMaxMs: 2000, password: 's3cret', onEvent };
   const store = new RedisCounterStore(wrong);
-  await expect(store.start()).rejects.toThrow(/WRONGPASS/);
+  await expect(expireStartAfterError(store, 2000, events)).rejects.toThrow(/WRONGPASS/);
   await store.close();
+  const texts = events.map(({ text }) => text);
   expect(texts.length).toBeGreaterThan(0);
   expect(texts.join()).not.toContain('s3cret');
   const right = new RedisCounterStore({ ...wrong, startMaxMs: 5000, password: 'right' });
@@ -214,7 +223,7 @@ test('reports a server that is not Redis as a protocol error', async () => {
   const onEvent = (event: RedisEvent) => events.push(event);
   const address = { host: '127.0.0.1', port };
   const store = new RedisCounterStore({ ...EXACT, address, onEvent, startMaxMs: 2000 });
-  await expect(store.start()).rejects.toThrow(/Unknown RESP type/);
+  await expect(expireStartAfterError(store, 2000, events)).rejects.toThrow(/Unknown RESP type/);
   expect(events[0]).toMatchObject({
     kind: 'error',
     address: `127.0.0.1:${port}`,

@@ -19,7 +19,7 @@ import {
   stopGroup,
 } from '../../../contract/charges.ts';
 import { type RedisServer, startRedis } from '../../../support/redis/redis-server.ts';
-import { listCounterKeys } from '../rig.ts';
+import { BUSY_TIMEOUTS, expireStartAfterError, listCounterKeys } from '../rig.ts';
 
 const page = readFileSync(new URL('../../../../docs/guides/redis.md', import.meta.url), 'utf8');
 const [line = ''] = /^ACL SETUSER .*\+evalsha.*$/m.exec(page) ?? [];
@@ -43,7 +43,7 @@ async function open(server: RedisServer, options: Partial<RedisStoreOptions> = {
     address: { host: '127.0.0.1', port: server.port },
     keyFormat: 'exact',
     keyPrefix: PREFIX,
-    timeoutMs: 5000,
+    ...BUSY_TIMEOUTS,
     username: userName,
     password: 'password',
     ...options,
@@ -164,15 +164,18 @@ test('callRejectedAt is set by a denied charge and cleared by a successful one',
 test('selecting a database requires +select', async () => {
   await using server = await startRedis();
   const admin = await grant(server, rules);
+  const events: RedisEvent[] = [];
   const deniedStore = new RedisCounterStore({
     address: { host: '127.0.0.1', port: server.port },
     keyFormat: 'exact',
     username: userName,
     password: 'password',
     db: 2,
+    ...BUSY_TIMEOUTS,
     startMaxMs: 2000,
+    onEvent: (event) => events.push(event),
   });
-  await expect(deniedStore.start()).rejects.toThrow(/NOPERM .*select/);
+  await expect(expireStartAfterError(deniedStore, 2000, events)).rejects.toThrow(/NOPERM .*select/);
   await deniedStore.close();
   await admin.acl('SETUSER', userName, '+select');
   const store = await open(server, { db: 2 });
@@ -185,13 +188,18 @@ test('selecting a database requires +select', async () => {
 
 test('a missing database fails the start instead of falling back to database 0', async () => {
   await using server = await startRedis({ args: ['--databases', '1'] });
+  const events: RedisEvent[] = [];
   const store = new RedisCounterStore({
     address: { host: '127.0.0.1', port: server.port },
     keyFormat: 'exact',
     db: 5,
+    ...BUSY_TIMEOUTS,
     startMaxMs: 2000,
+    onEvent: (event) => events.push(event),
   });
-  await expect(store.start()).rejects.toThrow(/DB index is out of range/);
+  await expect(expireStartAfterError(store, 2000, events)).rejects.toThrow(
+    /DB index is out of range/,
+  );
   expect(store.isHealthy).toBe(false);
   await store.close();
 });

@@ -137,7 +137,9 @@ describe('TLS to Redis', { skip }, () => {
 
   test('classifies the error if only one side uses TLS', async () => {
     await using redis = await startTlsRedis();
-    await using tls = await openStore({ port: redis.server.port, tls: CA, ...REFUSED });
+    // A plain server may never reply to the TLS handshake.
+    const impatient = { ...REFUSED, connectTimeoutMs: 1000 };
+    await using tls = await openStore({ port: redis.server.port, tls: CA, ...impatient });
     expect(tls.failure).not.toBeNull();
     await using plain = await openStore({ port: redis.tlsPort, ...REFUSED });
     expect(plain.failure).not.toBeNull();

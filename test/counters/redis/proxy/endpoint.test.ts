@@ -4,6 +4,7 @@ import { expect, test } from 'vitest';
 import { createProxiedStore } from '../../../../src/counters/redis/proxy/proxied-store.ts';
 import { startRedis } from '../../../support/redis/redis-server.ts';
 import { type Responder, startFakeRedis } from '../fake-redis.ts';
+import { BUSY_TIMEOUTS } from '../rig.ts';
 
 /** Starts a store with detection, and returns its events up to `ready`. */
 async function collectStartEvents(port: number): Promise<string[]> {
@@ -12,6 +13,7 @@ async function collectStartEvents(port: number): Promise<string[]> {
     {
       address: { host: '127.0.0.1', port },
       keyFormat: 'exact',
+      ...BUSY_TIMEOUTS,
       onEvent: ({ kind, text }) => kinds.push(kind === 'error' ? text : kind),
     },
     false,

@@ -207,7 +207,7 @@ describe('a single endpoint for all hash slots', () => {
   });
 
   test('does not mistake a cluster node for such an endpoint', async () => {
-    await using cluster = await startClusterRig();
+    await using cluster = await startClusterRig({ hasReplicas: false });
     const [node] = cluster.nodes();
     const events: string[] = [];
     const { store } = createProxiedStore(
@@ -215,6 +215,7 @@ describe('a single endpoint for all hash slots', () => {
         address: { host: '127.0.0.1', port: node?.port ?? 0 },
         keyFormat: 'exact',
         timeoutMs: 20_000,
+        silenceMaxMs: 20_000,
         onEvent: ({ kind, row }) => events.push(row?.name ?? kind),
       },
       false,

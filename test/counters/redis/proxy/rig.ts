@@ -81,6 +81,7 @@ function createRig(servers: readonly RedisServer[], proxy: RedisProxy): ProxyRig
           keyFormat: 'exact',
           timeoutMs: 20_000,
           silenceMaxMs: 60_000,
+          connectTimeoutMs: 20_000,
           onEvent: (event) => events.push(event),
           ...options,
         },

@@ -17,6 +17,7 @@ import {
 } from '../../../contract/charges.ts';
 import { until } from '../../../support/child.ts';
 import { startRedis } from '../../../support/redis/redis-server.ts';
+import { BUSY_TIMEOUTS } from '../rig.ts';
 
 const NO_SCRIPTS = ['EVAL', 'EVALSHA', 'SCRIPT'].flatMap((name) => ['--rename-command', name, '']);
 const DAY_S = 86_400;
@@ -30,7 +31,7 @@ async function startRig(options: Partial<RedisStoreOptions> & { readonly isProxy
       {
         address: { host: '127.0.0.1', port: server.port },
         keyFormat: 'exact',
-        timeoutMs: 5000,
+        ...BUSY_TIMEOUTS,
         expirationJitterMaxSeconds: 0,
         onEvent: ({ kind, row }) => events.push(row?.name ?? kind),
         ...storeOptions,

@@ -17,9 +17,10 @@ import {
   type SentinelRig,
   startSentinelRig,
 } from '../../../support/redis/sentinel-rig.ts';
+import { BUSY_TIMEOUTS } from '../rig.ts';
 
-/** A failover takes about 1 s, but much longer on a busy machine. */
-const FAILOVER_MS_MAX = 15_000;
+/** A failover takes about 1 s, but a Sentinel that stalls for 2 s enters TILT mode for 30 s. */
+const FAILOVER_MS_MAX = 60_000;
 
 interface StartedStore extends AsyncDisposable {
   readonly store: RedisCounterStore;
@@ -35,8 +36,7 @@ function startStore(
   const store = new RedisCounterStore({
     address,
     keyFormat: 'exact',
-    timeoutMs: 500,
-    silenceMaxMs: 500,
+    ...BUSY_TIMEOUTS,
     onEvent: (event) => events.push(event),
     ...options,
   });
@@ -101,10 +101,9 @@ describe.concurrent('failover', () => {
     expect(listReadyAddresses(client.events)[1]).toBe(node.address);
   });
 
-  test('leaves a working primary in a planned failover', {
-    timeout: 60_000,
-  }, async () => {
+  test('leaves a working primary in a planned failover', async () => {
     await using rig = await startSentinelRig();
+    await rig.tolerateDelays();
     await using client = startStore(getAddress(rig));
     await client.started;
     const old = rig.primary();
@@ -125,6 +124,7 @@ describe.concurrent('the Sentinel list', () => {
   let rig: SentinelRig;
   beforeAll(async () => {
     rig = await startSentinelRig();
+    await rig.tolerateDelays();
     return () => rig[Symbol.asyncDispose]();
   });
 
@@ -230,7 +230,7 @@ describe.concurrent('the Sentinel list', () => {
 
   test('reports unreachable Sentinels while the search continues', async () => {
     const sentinels = [{ host: '127.0.0.1', port: await freePort() }];
-    await using client = startStore({ primary: 'rl', sentinels }, { startMaxMs: 100 });
+    await using client = startStore({ primary: 'rl', sentinels }, { startMaxMs: 2500 });
     await expect(client.started).rejects.toThrow(/ms: sentinel .*ECONNREFUSED/);
     const searchEvent = await until(
       () => client.events.find(({ row }) => row?.name === 'no_primary'),
