@@ -119,8 +119,12 @@ export const BUGS: Readonly<Record<string, SourceBug>> = {
     'weight: demand * (claims[index] as ResourceClaim).weight,',
     'weight: 1, wants: Math.ceil(demand * options.headroom),',
   ),
-  'slow-rebalancing': bug(`${QUOTA}grantor`, 'if (sessions.size === 1) return 0;', 'return 0;'),
-  'change-sent-once': bug(`${QUOTA}grants`, ' || sent.serial > base', ''),
+  'slow-rebalancing': bug(
+    `${QUOTA}response-builder`,
+    'if (sessions.size === 1) return 0;',
+    'return 0;',
+  ),
+  'change-sent-once': bug(`${QUOTA}sent-grants`, ' || sent.serial > base', ''),
   'time-never-goes-back': bug(
     `${QUOTA}grantor`,
     "return isDue ? [{ kind: 'set-time', ts }] : [];",

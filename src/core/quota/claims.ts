@@ -71,8 +71,8 @@ export class Claims {
     return (this.#bySession.get(session)?.requestId ?? -1) >= requestId;
   }
 
-  getResources(session: SessionId): Iterable<string> {
-    return this.#bySession.get(session)?.resources ?? [];
+  getResources(session: SessionId): ReadonlySet<string> {
+    return this.#bySession.get(session)?.resources ?? new Set();
   }
 
   drop(session: SessionId): void {

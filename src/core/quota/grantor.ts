@@ -13,20 +13,21 @@
  *   carries the lower share and the extension together, so a holder cannot get one without the other.
  */
 
-import type { DurationMs, MonotonicMs, WallMs } from '../time.ts';
+import type { MonotonicMs, WallMs } from '../time.ts';
 import { isValidName, REPORT_ITEMS_MAX } from './bounds.ts';
 import { Claims } from './claims.ts';
 import type { Allocate, Command, SessionId } from './command.ts';
 import type { CountAccount } from './count-account.ts';
 import { FreshRates } from './fresh-rates.ts';
-import { buildGrant, computeChunk, isDecidedAtLeader, SentGrants } from './grants.ts';
+import { computeChunk, isDecidedAtLeader } from './grants.ts';
 import type { Moment } from './lease-clock.ts';
 import { LeaseDeadlines } from './lease-deadlines.ts';
 import { type Account, createAccount, type Ledger } from './ledger.ts';
-import type { Grant, GrantedLease, LeaseRejection, LeaseRequest, Want } from './message.ts';
+import type { GrantedLease, LeaseRejection, LeaseRequest, Want } from './message.ts';
 import type { QuotaOptions } from './options.ts';
 import { findQuotaProblem, hasSameKindAndUnit, isSameQuota } from './quota.ts';
 import { RatePlanner } from './rate-planner.ts';
+import { ResponseBuilder } from './response-builder.ts';
 import { isRevoking, type Session } from './share.ts';
 
 export interface LeaderMoment extends Moment {
@@ -55,15 +56,6 @@ const REPROPOSE_MS = 250;
 const PLANNED_PER_TICK_MAX = 32;
 /** Removing idle resources is not urgent, so the log entries are spread over several ticks. */
 const REMOVED_PER_TICK_MAX = 16;
-/**
- * The interval between lease requests while rate shares may have to move. Moving a share from one holder to another
- * takes three intervals.
- */
-const POLL_MS = 400;
-/** The shorter interval between lease requests while freed capacity is about to be granted to another holder. */
-const RAISE_POLL_MS = 100;
-/** The polling interval is at least this long per session, so that the leader receives at most 200 polls per second. */
-const POLL_MS_PER_SESSION = 5;
 
 export class Grantor {
   readonly #options: QuotaOptions;
@@ -77,7 +69,7 @@ export class Grantor {
   #revocationDeadlines = new Map<number, MonotonicMs>();
   readonly #freshRates: FreshRates;
   readonly #rates: RatePlanner;
-  readonly #sentGrants = new Map<SessionId, SentGrants>();
+  readonly #responses: ResponseBuilder;
   /** Resources still to be planned in the current pass over the ledger. */
   #unplanned: string[] = [];
   #planningStartedAt: MonotonicMs = -Infinity;
@@ -101,6 +93,13 @@ export class Grantor {
     this.#roundsTrustedFrom = at;
     this.#freshRates = new FreshRates(options);
     this.#rates = new RatePlanner(options, ledger, this.#claims);
+    this.#responses = new ResponseBuilder({
+      term: leadership.term,
+      ledger,
+      claims: this.#claims,
+      rates: this.#rates,
+      freshRates: this.#freshRates,
+    });
     this.#deadlines = new LeaseDeadlines(options, ledger.sessions.keys(), leadership.electedAt);
   }
 
@@ -161,7 +160,8 @@ export class Grantor {
     const grantedMs = this.#deadlines.computeGrantableMs(at, isTrusted ? confirmedAt : null);
     this.#deadlines.extend(session.id, at, grantedMs);
     const { id, sequence } = session;
-    const shares = this.#describeShares(id, request, Math.floor(time));
+    const context = { session: id, leaderSession: this.#ownSession, at, ts: Math.floor(time) };
+    const shares = this.#responses.describeShares(request, context);
     return { kind: 'granted', ...header, session: id, grantedMs, sequence, ...shares };
   }
 
@@ -179,9 +179,7 @@ export class Grantor {
     for (const session of this.#endingSessions.keys()) {
       if (!sessions.has(session)) this.#endingSessions.delete(session);
     }
-    for (const session of this.#sentGrants.keys()) {
-      if (!sessions.has(session)) this.#sentGrants.delete(session);
-    }
+    this.#responses.prune();
     const commands = [
       ...this.#planRewind(at, ts),
       ...this.#planExpirations(at, ts),
@@ -248,14 +246,16 @@ export class Grantor {
 
   /** Acknowledges the revocations that the holder has seen. */
   #planAcks(session: Session, { seen }: LeaseRequest, ts: WallMs): Command[] {
-    return [...this.#ledger.getResources(session.id)].flatMap((resource): Command[] => {
+    const commands: Command[] = [];
+    for (const resource of this.#ledger.getResources(session.id)) {
       const account = this.#ledger.accounts.get(resource);
       const share = account?.kind === 'rate' ? account.shares.get(session.id) : undefined;
-      if (share === undefined || !isRevoking(share)) return [];
+      if (share === undefined || !isRevoking(share)) continue;
       const { generation } = share;
-      if (seen.generation < generation) return [];
-      return [{ kind: 'ack', ts, resource, session: session.id, generation }];
-    });
+      if (seen.generation < generation) continue;
+      commands.push({ kind: 'ack', ts, resource, session: session.id, generation });
+    }
+    return commands;
   }
 
   /** Proposes more of the resource for the session, if any is available. */
@@ -327,82 +327,6 @@ export class Grantor {
       !isSameQuota(quota, account.quota);
     if (!isNew || findQuotaProblem(quota) !== null || !this.#hasAllClaims) return [];
     return [{ kind: 'set-quota', ts, resource, quota }];
-  }
-
-  #describeShares(
-    session: SessionId,
-    request: LeaseRequest,
-    ts: WallMs,
-  ): Pick<GrantedLease, 'serial' | 'pollMs' | 'isPartial' | 'grants'> {
-    const wanted = new Set(request.wants.map(({ resource }) => resource));
-    const all = this.#buildGrants(session, request, ts);
-    const isApplied = this.#claims.hasApplied(session, request.id);
-    const isPartial = isApplied && request.base > 0 && request.seen.term === this.#leadership.term;
-    const sent = this.#sentGrants.get(session) ?? new SentGrants();
-    this.#sentGrants.set(session, sent);
-    const changes = sent.selectChanges(all, wanted, isPartial ? request.base : 0);
-    return {
-      serial: isApplied ? sent.serial : 0,
-      pollMs: this.#choosePollMs(session, request),
-      isPartial,
-      grants: isPartial ? changes : [...all.values()],
-    };
-  }
-
-  /**
-   * The leader cannot call a holder, so the holder polls while it competes with other holders for a rate quota, or one
-   * of its rate shares has just changed.
-   */
-  #choosePollMs(session: SessionId, { seen }: LeaseRequest): DurationMs {
-    const { sessions, accounts } = this.#ledger;
-    if (sessions.size === 1) return 0;
-    const pollMsMin = sessions.size * POLL_MS_PER_SESSION;
-    let pollMs = 0;
-    for (const resource of this.#claims.getResources(session)) {
-      const account = accounts.get(resource);
-      if (account?.kind !== 'rate') continue;
-      const isContended = this.#rates.isContended(resource);
-      if (isContended && this.#rates.isRaiseDue(resource, account))
-        return Math.max(RAISE_POLL_MS, pollMsMin);
-      if (isContended || (account.shares.get(session)?.generation ?? 0) > seen.generation)
-        pollMs = Math.max(POLL_MS, pollMsMin);
-    }
-    return pollMs;
-  }
-
-  #buildGrants(session: SessionId, { id, wants }: LeaseRequest, ts: WallMs): Map<string, Grant> {
-    const resources = [
-      ...this.#ledger.getResources(session),
-      ...this.#claims.getResources(session),
-      ...wants.map(({ resource }) => resource),
-    ];
-    const time = Math.max(ts, this.#ledger.time);
-    const leaderSession = this.#ownSession;
-    const grants = new Map<string, Grant>();
-    for (const resource of resources) {
-      if (grants.has(resource)) continue;
-      const account = this.#ledger.accounts.get(resource);
-      if (account === undefined) continue;
-      const claimants =
-        account.kind === 'count'
-          ? this.#claims.countActiveClaimants(resource)
-          : this.#claims.countClaimants(resource);
-      const isFresh = account.kind === 'rate' && this.#freshRates.take(resource, session, id);
-      const hasSpare = this.#rates.hasSpare(resource);
-      grants.set(
-        resource,
-        buildGrant(account, {
-          resource,
-          session,
-          time,
-          claimants,
-          leaderSession,
-          hasSpare,
-          isFresh,
-        }),
-      );
-    }
-    return grants;
   }
 
   #planExpirations(now: MonotonicMs, ts: WallMs): Command[] {

@@ -12,14 +12,6 @@ import type { RateAccount } from './rate-account.ts';
 import { isRateDecidedAtLeader } from './rate-plan.ts';
 import { computeOutstanding } from './share.ts';
 
-const NO_RATE_SHARE = {
-  kind: 'rate',
-  rate: 0,
-  burst: 0,
-  tokens: 0,
-  beyond: 'request-more',
-} as const;
-
 export interface GrantContext {
   readonly resource: string;
   readonly session: SessionId;
@@ -122,76 +114,4 @@ export function computeChunk({ remaining, holders, wanted, min, isLeader }: Chun
 /** Whether too few hits remain to give each holder one. */
 export function isDecidedAtLeader(remaining: number, holders: number): boolean {
   return remaining < holders;
-}
-
-interface SentGrant {
-  readonly grant: Grant;
-  /** The serial number of the first response that carried the grant. */
-  readonly serial: number;
-}
-
-/**
- * The grants that the leader has sent to one session. A changed grant is repeated in every response until a request
- * shows that the holder has accepted one of those responses. A partial response (changes only) that extends a lease
- * thus always includes every lowered share.
- */
-export class SentGrants {
-  readonly #sent = new Map<string, SentGrant>();
-  #serial = 0;
-
-  /** The serial number of the latest response. */
-  get serial(): number {
-    return this.#serial;
-  }
-
-  /**
-   * Starts a new response. Returns the grants whose resource is in `wanted`, and the grants that changed after the
-   * response with serial number `base`.
-   */
-  selectChanges(
-    grants: ReadonlyMap<string, Grant>,
-    wanted: ReadonlySet<string>,
-    base: number,
-  ): Grant[] {
-    const serial = ++this.#serial;
-    const changes: Grant[] = [];
-    for (const [resource, grant] of grants) {
-      const sent = this.#sent.get(resource);
-      const isChanged = sent === undefined || !isEquivalent(sent.grant, grant);
-      if (isChanged) this.#sent.set(resource, { grant, serial });
-      if (isChanged || sent.serial > base || wanted.has(resource)) changes.push(grant);
-    }
-    if (this.#sent.size === grants.size) return changes;
-    for (const [resource, sent] of this.#sent) {
-      if (grants.has(resource)) continue;
-      // A holder keeps a rate share that a partial response omits. To remove the share, send an empty one until the
-      // holder has accepted it.
-      const grant: RateGrant = { ...NO_RATE_SHARE, resource };
-      const isSent = isEquivalent(sent.grant, grant);
-      if (sent.grant.kind === 'count' || (isSent && sent.serial <= base))
-        this.#sent.delete(resource);
-      else {
-        if (!isSent) this.#sent.set(resource, { grant, serial });
-        changes.push(grant);
-      }
-    }
-    return changes;
-  }
-}
-
-/** Whether a holder that has applied `sent` would gain nothing from `next`. */
-function isEquivalent(sent: Grant, next: Grant): boolean {
-  if (sent.beyond !== next.beyond) return false;
-  if (sent.kind === 'rate')
-    return next.kind === 'rate' && sent.rate === next.rate && sent.burst === next.burst;
-  return (
-    next.kind === 'count' &&
-    sent.window === next.window &&
-    sent.granted === next.granted &&
-    sent.free === next.free &&
-    sent.isRevoked === next.isRevoked &&
-    // To allow for clock drift, the holder stops spending early by a fraction of `endsInMs`. Resending the grant
-    // whenever `endsInMs` has halved keeps that margin small.
-    next.endsInMs * 2 > sent.endsInMs
-  );
 }

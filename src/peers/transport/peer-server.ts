@@ -116,7 +116,9 @@ export class PeerServer {
     const exchange = (stream: Stream): void => this.#serveExchange(stream);
     const { path, request, response } = EXCHANGE;
     this.#server.register(path, exchange, response.toBytes, request.fromBytes, 'bidi');
-    this.#addUnary(LEASE, (leaseRequest, call) => this.#handleLease(leaseRequest, call));
+    this.#addUnary(LEASE, (leaseRequest, certificate) =>
+      this.#handleLease(leaseRequest, certificate),
+    );
     this.#addUnary(SPEND, options.handlers.spend);
     this.#identities = new PeerIdentities(options);
     // The credentials are insecure because PeerListener has already terminated TLS.
@@ -155,16 +157,15 @@ export class PeerServer {
     });
   }
 
-  async #handleLease(leaseRequest: LeaseRequest, call: Call): Promise<LeaseResponse> {
+  async #handleLease(
+    leaseRequest: LeaseRequest,
+    certificate: PeerCertificate | undefined,
+  ): Promise<LeaseResponse> {
     const { handlers, wall } = this.#options;
     const response = await handlers.lease(leaseRequest, wall());
     const hasLease = response.outcome.case === 'granted';
     if (hasLease || leaseRequest.isLeaving) {
-      this.#identities.recordLease(
-        leaseRequest.caller?.nodeId ?? '',
-        getCertificate(call),
-        hasLease,
-      );
+      this.#identities.recordLease(leaseRequest.caller?.nodeId ?? '', certificate, hasLease);
     }
     return response;
   }
@@ -287,14 +288,14 @@ export class PeerServer {
     B extends Timestamped,
   >(
     { path, request, response }: Method<A, B>,
-    handle: (request: A, call: Call) => Promise<B>,
+    handle: (request: A, certificate: PeerCertificate | undefined) => Promise<B>,
   ): void {
     const serve = (call: ServerUnaryCall<A, B>, callback: sendUnaryData<B>): void => {
       const { caller } = call.request;
       const id = caller?.nodeId ?? '';
+      const certificate = getCertificate(call);
       const rejection =
-        this.#checkCluster(caller) ??
-        toRejection(this.#identities.checkLessee(id, getCertificate(call)));
+        this.#checkCluster(caller) ?? toRejection(this.#identities.checkLessee(id, certificate));
       if (rejection !== null) {
         this.#reportCall(call, caller, rejection.cause, rejection.details);
         callback(rejection);
@@ -302,7 +303,7 @@ export class PeerServer {
       }
       const { time } = this.#options;
       time.observe(call.request);
-      void respond(handle(call.request, call), time, callback);
+      void respond(handle(call.request, certificate), time, callback);
     };
     this.#server.register(path, serve, response.toBytes, request.fromBytes, 'unary');
   }

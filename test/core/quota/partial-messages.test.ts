@@ -31,6 +31,20 @@ function createSettledFleet(): Fleet {
   return fleet;
 }
 
+/** Replica `a` also holds the count `c`, and the leader has just checked all of its grants. */
+function createFleetWithCount(): Fleet {
+  const fleet = createSettledFleet();
+  fleet.track('c', COUNT, 'a');
+  fleet.spend('a', 'c', 1);
+  fleet.advance(11_000);
+  fleet.now += 250;
+  exchange(fleet, 'a');
+  return fleet;
+}
+
+const listGranted = (fleet: Fleet): string[] =>
+  exchange(fleet, 'a').response.grants.map(({ resource }) => resource);
+
 describe.each([COUNT, RATE])('with 1,000 keys of a $kind quota', (quota) => {
   test('messages carry only the key that changed, and every key stays spendable', () => {
     const fleet = new Fleet('lead', 'a');
@@ -73,6 +87,36 @@ describe('a lost message', () => {
     expect(getRate(fleet, 'a')).toBeGreaterThan(10);
     fleet.renew('a');
     expect(getRate(fleet, 'a')).toBeLessThanOrEqual(10);
+  });
+
+  test('does not lose a change of a count, although the next request follows immediately', () => {
+    const fleet = createFleetWithCount();
+    fleet.apply([{ kind: 'set-quota', ts: 0, resource: 'c', quota: { ...COUNT, limit: 500 } }]);
+    fleet.now += 250;
+    fleet.respond(fleet.request('a'));
+    expect(listGranted(fleet)).toEqual(['c']);
+  });
+});
+
+describe('a response that follows another one immediately', () => {
+  test('leaves a changed count for later, unless the request names it', () => {
+    const fleet = createFleetWithCount();
+    fleet.apply([{ kind: 'set-quota', ts: 0, resource: 'c', quota: { ...COUNT, limit: 500 } }]);
+    fleet.track('new', COUNT, 'a');
+    expect(listGranted(fleet)).toEqual(['new']);
+    fleet.now += 250;
+    expect(listGranted(fleet)).toEqual(['c']);
+  });
+
+  test('includes a lowered share of a rate', () => {
+    const fleet = createFleetWithCount();
+    const { session } = fleet.holder('a');
+    const generation = fleet.ledger.accounts.get('r')?.shares.get(session)?.generation ?? 0;
+    fleet.apply([
+      { kind: 'revoke', ts: 0, resource: 'r', session, generation, amount: 1, burst: 1 },
+    ]);
+    exchange(fleet, 'a');
+    expect(getRate(fleet, 'a')).toBe(1);
   });
 });
 
