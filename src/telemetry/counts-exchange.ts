@@ -48,7 +48,7 @@ export interface CountsReport {
 /** In TALLY_FIELDS order: deltas for SUMS and current values for PEAKS. */
 type TallyReport = readonly [pathIndex: number, limit: string, numbers: readonly number[]];
 
-const SUMS = ['within', 'over', 'shadowed', 'rejections', 'shadowRejections'] as const;
+const SUMS = ['within', 'over', 'shadowed', 'rejections', 'shadowRejections', 'blocks'] as const;
 const PEAKS = ['peakUtilization', 'previousPeakUtilization'] as const;
 const TALLY_FIELDS = [...SUMS, ...PEAKS] as const;
 

@@ -149,7 +149,7 @@ export const WEIR_METRICS = [
   }),
   gauge('weir_replication_problem', ['problem'], {
     workerAggregation: 'max',
-    help: '1 while customer limits or overrides differ from those in Redis (out_of_sync), are known to be incomplete (lost), or have no usable snapshot (snapshot), otherwise 0.',
+    help: '1 while customer limits or overrides differ from those in Redis (customers_out_of_sync, overrides_out_of_sync), are known to be incomplete (customers_lost), or have no usable snapshot (customers_snapshot, overrides_snapshot), otherwise 0.',
   }),
   counter('weir_degraded_charges_total', ['mode', 'reason'], {
     help: 'Charges that a failure mode decided instead of the store. The labels give the mode and the reason.',

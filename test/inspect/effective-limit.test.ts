@@ -33,7 +33,7 @@ test("explain leads with a customer's block", async () => {
   expect(lead).toBe('effective limit: the customer is blocked');
 });
 
-test("explain names the customer's plan that sets a limit, and its JSON keeps the released label", async () => {
+test("explain names the customer's plan that sets a limit", async () => {
   const { port: redisPort } = await startOwnRedis();
   const files = { 'shop.yaml': LIMITS.replace('5 }', '5, plans: { pro: 50 } }') };
   const { weir } = await startAdminReplica({ files, redisPort });
@@ -43,7 +43,7 @@ test("explain names the customer's plan that sets a limit, and its JSON keeps th
   await change('customer', 'set', 'shop', 'user=ann', '--plan', 'pro');
   expect(await explain()).toContain("customer's plan 'pro': 50/day");
   const [, ...json] = await explain('--json');
-  expect(JSON.parse(json.join('')).explanation).toContain('override: 50/day');
+  expect(JSON.parse(json.join('')).explanation).toContain("customer's plan 'pro': 50/day");
 
   // A `--limit` override of the whole rule skips customers with a plan.
   await change('override', 'set', 'shop', 'user', '--limit', '7');

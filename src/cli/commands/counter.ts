@@ -3,7 +3,6 @@ import { formatRoughDuration } from '../../core/rough-duration.ts';
 import type { Counter, GetCountersResponse } from '../../gen/weir/admin/v1/admin_pb.ts';
 import { connectAdmin, getReceivedJson } from '../admin-client.ts';
 import { type Context, defineCommand, type OptionValues } from '../command.ts';
-import { getCountersJson } from '../counters-json.ts';
 import { ExitCode } from '../errors.ts';
 import {
   ADMIN_OPTIONS,
@@ -37,7 +36,7 @@ export const counterCommands = [
     async run(values, context) {
       const target = buildTarget(values);
       const response = await (await connectAdmin(values, context)).getCounters({ target });
-      if (values.json) printJson(getCountersJson(response), context.output);
+      if (values.json) printJson(getReceivedJson(response), context.output);
       else printLines(formatCounters(response), context.output);
       return toExitCode(response.counters);
     },

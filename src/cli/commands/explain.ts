@@ -10,9 +10,13 @@ import {
 import { createExactKeyFormat, createReferenceKeyFormat } from '../../core/rules/key-format.ts';
 import type { Rule } from '../../core/rules/rule.ts';
 import { compileChecked } from '../../limit-tests/compile-checked.ts';
-import { connectAdmin, describeFetchError, validateAddress } from '../admin-client.ts';
+import {
+  connectAdmin,
+  describeFetchError,
+  getReceivedJson,
+  validateAddress,
+} from '../admin-client.ts';
 import { type Context, defineCommand, type OptionValues } from '../command.ts';
-import { getCountersJson } from '../counters-json.ts';
 import { CommandError, ExitCode, NoResponseError } from '../errors.ts';
 import {
   ADMIN_OPTIONS,
@@ -120,7 +124,7 @@ async function explainViaAdminPort(query: Query, context: Context): Promise<Exit
     entries: [...requireDescriptor(query.descriptor).entries],
   };
   const response = await (await connectAdmin(query, context)).getCounters({ target });
-  if (query.json) printJson(getCountersJson(response), context.output);
+  if (query.json) printJson(getReceivedJson(response), context.output);
   else printLines(response.explanation, context.output);
   return hasUnreadCounter(response) || mentionsUnreadCount(response.explanation)
     ? ExitCode.FAILED
