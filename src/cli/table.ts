@@ -21,7 +21,9 @@ export function formatTable(
   const gaps = GAP.length * (widths.length - 1);
   for (;;) {
     const excess = widths.reduce((sum, columnWidth) => sum + columnWidth, gaps) - width;
-    const textWidths = widths.map((columnWidth, column) => (isRightAligned[column] ? 0 : columnWidth));
+    const textWidths = widths.map((columnWidth, column) =>
+      isRightAligned[column] ? 0 : columnWidth,
+    );
     const widest = Math.max(...textWidths);
     const widestColumn = textWidths.indexOf(widest);
     if (excess <= 0 || widest <= TEXT_WIDTH_MIN) break;

@@ -7,7 +7,7 @@
  */
 import { hash } from 'node:crypto';
 import {
-  createInvalidError,
+  createPageTokenError,
   OperationError,
   rethrowAsUnavailable,
 } from '../core/operation-error.ts';
@@ -78,7 +78,7 @@ export class RedisSource implements CounterSource {
     const layout = this.#layout;
     const layoutHash = hash('sha256', JSON.stringify(layout)).slice(0, 16);
     const position = CURSOR.exec(cursor || `${layoutHash}:0::0`);
-    if (position === null) throw createInvalidError('page_token: is not from this method');
+    if (position === null) throw createPageTokenError();
     const [, expectedHash, indexText, expectedRunId, startCursor = ''] = position;
     const index = Number(indexText);
     const bins = layout[index];

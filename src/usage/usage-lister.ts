@@ -6,6 +6,7 @@ import { hash } from 'node:crypto';
 import {
   createInvalidError,
   createNotFoundError,
+  createPageTokenError,
   OperationError,
 } from '../core/operation-error.ts';
 import type { DomainRules } from '../core/rules/domain-rules.ts';
@@ -79,8 +80,7 @@ export class UsageLister {
   /** Rejects with an OperationError. */
   async list(query: UsageQuery): Promise<UsagePage> {
     const token = PAGE_TOKEN.exec(query.pageToken);
-    if (token === null && query.pageToken !== '')
-      throw createInvalidError('page_token: is not from this method');
+    if (token === null && query.pageToken !== '') throw createPageTokenError();
     const listing = await this.#prepare(query, token === null ? null : Number(token[1]));
     const { source, keys, startedAt, fingerprint } = listing;
     if (token !== null && token[2] !== fingerprint)

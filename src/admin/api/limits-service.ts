@@ -3,7 +3,7 @@
  */
 import { createHash } from 'node:crypto';
 import { create } from '@bufbuild/protobuf';
-import { createInvalidError, OperationError } from '../../core/operation-error.ts';
+import { createPageTokenError, OperationError } from '../../core/operation-error.ts';
 import type { LimitsText } from '../../core/rules/rule-set.ts';
 import {
   type LimitsFile,
@@ -45,10 +45,7 @@ export function createLimitsService({
           : buildListing(texts.filter(({ domain }) => mayUseDomain(call, domain)));
       const [, tokenDigest, index, offset] =
         /^([\w-]+)\.(\d+)\.(\d+)$/.exec(pageToken || `${digest}.0.0`) ?? [];
-      if (tokenDigest === undefined)
-        throw createInvalidError(
-          'pageToken: invalid token; use nextPageToken of the previous response',
-        );
+      if (tokenDigest === undefined) throw createPageTokenError();
       if (tokenDigest !== digest) {
         throw new OperationError(
           'conflict',

@@ -1,6 +1,6 @@
 /** Splits long lists of overrides into pages, because encoding thousands would block the event loop. */
 
-import { createInvalidError } from '../../core/operation-error.ts';
+import { createPageTokenError } from '../../core/operation-error.ts';
 import { formatOverrideTarget, type Override } from '../../overrides/override-set.ts';
 
 /** Encoding this many overrides takes a few milliseconds. */
@@ -59,10 +59,6 @@ function compare(a: Position, b: Position): number {
 
 function parseToken(token: string): Position {
   const [, rank, untilMs, targetKey] = /^([012]):(\d{1,16}):(.+)$/s.exec(token) ?? [];
-  if (targetKey === undefined) {
-    throw createInvalidError(
-      'page_token: invalid token; use next_page_token of the previous response',
-    );
-  }
+  if (targetKey === undefined) throw createPageTokenError();
   return [Number(rank), Number(untilMs), targetKey];
 }

@@ -149,11 +149,14 @@ export function createOverrideService(
       const limitTarget = resolveTarget(target, rules);
       const change = { kind: 'clear', domain, target: limitTarget, all, by, reason } as const;
       const cleared = await apply(change, validateOnly);
-      if (!validateOnly)
-        await recordChanges(context, describeClearedOverrides(cleared, { by, reason }, rules));
+      const warnings = await recordChanges(
+        context,
+        validateOnly ? [] : describeClearedOverrides(cleared, { by, reason }, rules),
+      );
       return create(ClearOverridesResponseSchema, {
         cleared: await buildMessages(cleared.slice(0, resolvePageSize(maxListed)), context),
         clearedTotal: cleared.length,
+        warnings,
       });
     },
   };

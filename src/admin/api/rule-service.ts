@@ -1,7 +1,7 @@
 /** The admin API method that lists a domain's compiled rules. It keeps no index, so it costs no memory between calls. */
 import { create } from '@bufbuild/protobuf';
 import type { ServiceImpl } from '@connectrpc/connect';
-import { createInvalidError, createNotFoundError } from '../../core/operation-error.ts';
+import { createNotFoundError, createPageTokenError } from '../../core/operation-error.ts';
 import { formatRuleLimit } from '../../core/rules/format-rule-limit.ts';
 import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
 import type { Rule } from '../../core/rules/rule.ts';
@@ -30,10 +30,7 @@ export function createRuleService({
       const rules = findDomain(ruleSource, domain);
       if (rules === undefined)
         throw createNotFoundError(`no active limits file defines the domain '${domain}'`);
-      if (!/^\d{0,9}$/.test(pageToken))
-        throw createInvalidError(
-          'pageToken: invalid token; use nextPageToken of the previous response',
-        );
+      if (!/^\d{0,9}$/.test(pageToken)) throw createPageTokenError();
       const start = Number(pageToken);
       const end = start + Math.min(pageSize || PAGE_SIZE_DEFAULT, PAGE_SIZE_MAX);
       const needle = search.toLowerCase();

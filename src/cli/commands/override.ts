@@ -131,6 +131,7 @@ const clearCommand = defineCommand({
     const prefix = validateOnly ? 'would be cleared' : 'cleared';
     if (options.json) printJson(getReceivedJson(response), context.output);
     else for (const line of lines) context.output.print(`${prefix}: ${line}`);
+    for (const warning of response.warnings) context.output.printError(`weir: ${warning}`);
     return ExitCode.OK;
   },
 });

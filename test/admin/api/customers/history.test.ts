@@ -1,5 +1,6 @@
 /** The history of overrides and counters, which needs no Redis. */
-import { expect, test } from 'vitest';
+import { Redis } from 'ioredis';
+import { expect, onTestFinished, test } from 'vitest';
 import { MemoryHistory, recordChanges } from '../../../../src/admin/api/history.ts';
 import { startOwnRedis } from '../../../support/admin-replica.ts';
 import { AUTHOR, startShop } from './support.ts';
@@ -56,6 +57,20 @@ test.each(['memory', 'Redis'])(
       expect(await call('ListHistory', request)).toMatchObject({ code: 'invalid_argument' });
   },
 );
+
+test('clearing an override warns if Redis rejects the history entry', async () => {
+  const { port: redisPort } = await startOwnRedis();
+  const { weir } = await startShop({ redisPort });
+  await weir('override', 'set', 'shop', 'all', '--limit', '5', '--reason', 'test');
+  const redis = new Redis(redisPort);
+  onTestFinished(() => redis.disconnect());
+  const [key] = await redis.keys('*-history*');
+  await redis.set(key as string, 'not a stream');
+  const output = await weir('override', 'clear', 'shop', 'all', '--reason', 'test');
+  expect(output.join('\n')).toMatch(
+    /^0\ncleared: .*\nweir: the change was applied, but not recorded/,
+  );
+});
 
 const CHANGE = { domain: 'shop', action: 'counter-reset', ...AUTHOR } as const;
 

@@ -23,6 +23,7 @@ interface Recorded {
 const path = new URL('../recordings/iam-tokens.json', import.meta.url);
 const { now, keys, cases } = JSON.parse(readFileSync(path, 'utf8')) as Recorded;
 const NOW = Date.parse(now);
+const HOUR_MS = 3_600_000;
 const home = mkdtempSync(join(tmpdir(), 'weir-iam-'));
 afterAll(() => rmSync(home, { recursive: true, force: true }));
 const credentials = join(home, 'credentials');
@@ -116,8 +117,17 @@ test('logs in with the token as the password, and renews the login within 6 hour
   const onEvent = (event: RedisEvent) => events.push(event);
   const options = { keyFormat: 'exact', iam: login, ...BUSY_TIMEOUTS, onEvent } as const;
   const store = new RedisCounterStore({ address, ...options });
-  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
-  onTestFinished(() => void vi.useRealTimers());
+  // Fake timers would also drive the store's call deadlines, which follow the real clock, through millions of rounds.
+  const timers = vi.spyOn(globalThis, 'setTimeout');
+  onTestFinished(() => timers.mockRestore());
+  const fireRenewalTimers = (): void => {
+    const renewals = timers.mock.calls.filter(([, delayMs = 0]) => delayMs >= HOUR_MS);
+    timers.mockClear();
+    for (const [renew, delayMs] of renewals) {
+      expect(delayMs).toBeLessThanOrEqual(6 * HOUR_MS);
+      renew();
+    }
+  };
   await store.start();
   expect(await sendCharge(store, { key: 'k' })).toBe('0>1');
   const admin = new Redis(server.port, { username: 'admin', password: 'a' });
@@ -127,13 +137,13 @@ test('logs in with the token as the password, and renews the login within 6 hour
     return Number(/^cmdstat_auth:calls=(\d+)/m.exec(log)?.[1]);
   };
   const before = await countLogins();
-  vi.advanceTimersByTime(6 * 3_600_000);
+  fireRenewalTimers();
   await expect.poll(countLogins).toBe(before + 1);
   // The login was renewed on the same connection.
   expect(store.reconnects).toBe(0);
   // If renewal fails, the existing login stays valid and the error is reported.
   await admin.acl('SETUSER', 'weir', 'resetpass', '>other');
-  vi.advanceTimersByTime(6 * 3_600_000);
+  fireRenewalTimers();
   await expect.poll(() => events.filter(({ kind }) => kind === 'error')).toHaveLength(1);
   expect(await sendCharge(store, { key: 'k' })).toBe('1>2');
   await store.close();

@@ -223,7 +223,7 @@ async function clearOverrides(
   all: boolean,
   metadata: ChangeMetadata,
 ): Promise<string[]> {
-  const { cleared, clearedTotal } = await adminApi.clearOverrides({
+  const { cleared, clearedTotal, warnings } = await adminApi.clearOverrides({
     target,
     all,
     maxListed: CLEARED_LISTED_MAX,
@@ -232,7 +232,6 @@ async function clearOverrides(
   const texts = cleared.map(
     (override) => `${formatTarget(override.target ?? target)}: removes “${formatEffect(override)}”`,
   );
-  return clearedTotal > texts.length
-    ? [...texts, `and ${clearedTotal - texts.length} more`]
-    : texts;
+  if (clearedTotal > texts.length) texts.push(`and ${clearedTotal - texts.length} more`);
+  return [...texts, ...warnings];
 }
