@@ -6,6 +6,7 @@ import type { JsonObject } from '@bufbuild/protobuf';
 import { Fleet } from '../faults/quota/fleet.ts';
 import { type FleetAnswer, FleetLoad, type Target } from '../faults/quota/fleet-load.ts';
 import { buildLimitsFiles, isAdmitted } from '../faults/quota/traffic.ts';
+import { pause } from '../support/child.ts';
 import { median } from './median.ts';
 import { readCpuMs } from './process-usage.ts';
 import { decimal, markdown } from './tables.ts';
@@ -79,23 +80,33 @@ async function measureRates(main: string): Promise<Figures> {
   return Object.assign(figures, ...(await Promise.all(RATE_CASES.map(measure))));
 }
 
-/** Every request has a new key. */
+/** Sends each key once, which needs a Raft commit, and then once more, which its share should cover. */
 async function measureManyKeys(main: string): Promise<Figures> {
   await using fleet = await startFleet(main);
   const readCpu = (): number => fleet.replicas.reduce((sum, { pid }) => sum + readCpuMs(pid), 0);
-  const cpuBeforeMs = readCpu();
-  const loads = fleet.targets.map((target, replica) => {
+  const { targets } = fleet;
+  const intervalMs = KEYS_MS / KEYS_PER_REPLICA;
+  const sendKeys = async (target: Target, replica: number): Promise<FleetAnswer[]> => {
     const requests = Array.from({ length: KEYS_PER_REPLICA }, (_, index) =>
       buildRequest('user', `${replica}-${index}`),
     );
-    return send(target, requests, (KEYS_PER_REPLICA * 1000) / KEYS_MS, KEYS_MS);
-  });
-  const answers = (await Promise.all(loads)).flat();
-  const degraded = answers.filter((answer) => answer.degraded !== null);
+    // The replicas take turns, as they do behind a round-robin load balancer.
+    await pause((replica * intervalMs) / targets.length);
+    return send(target, requests, 1000 / intervalMs, KEYS_MS);
+  };
+  const measure = async (name: string): Promise<Figures> => {
+    const cpuBeforeMs = readCpu();
+    const answers = (await Promise.all(targets.map(sendKeys))).flat();
+    const degraded = answers.filter((answer) => answer.degraded !== null);
+    return {
+      [`${name}: CPU, s`]: (readCpu() - cpuBeforeMs) / 1000,
+      [`${name}: failure mode, %`]: (100 * degraded.length) / answers.length,
+    };
+  };
   return {
-    'many keys: CPU, s': (readCpu() - cpuBeforeMs) / 1000,
-    'many keys: failure mode, %': (100 * degraded.length) / answers.length,
-    'many keys: untracked': await fleet.sum('weir_quota_decisions_total', 'result="untracked"'),
+    ...(await measure('new keys')),
+    ...(await measure('known keys')),
+    'untracked decisions': await fleet.sum('weir_quota_decisions_total', 'result="untracked"'),
   };
 }
 

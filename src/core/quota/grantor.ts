@@ -245,9 +245,13 @@ export class Grantor {
   }
 
   /** Acknowledges the revocations that the holder has seen. */
-  #planAcks(session: Session, { seen }: LeaseRequest, ts: WallMs): Command[] {
+  #planAcks(session: Session, { seen, base }: LeaseRequest, ts: WallMs): Command[] {
+    const hasResponded = base > 0 && seen.term === this.#leadership.term;
+    const resources = hasResponded
+      ? this.#responses.listSentRates(session.id)
+      : this.#ledger.getResources(session.id);
     const commands: Command[] = [];
-    for (const resource of this.#ledger.getResources(session.id)) {
+    for (const resource of resources) {
       const account = this.#ledger.accounts.get(resource);
       const share = account?.kind === 'rate' ? account.shares.get(session.id) : undefined;
       if (share === undefined || !isRevoking(share)) continue;

@@ -76,6 +76,11 @@ export class ResponseBuilder {
     };
   }
 
+  /** Returns the rate quotas of which this leader has sent the session a share. */
+  listSentRates(session: SessionId): Iterable<string> {
+    return this.#sentGrants.get(session)?.rates ?? [];
+  }
+
   /** Forgets the sessions that are no longer in the ledger. */
   prune(): void {
     for (const session of this.#sentGrants.keys()) {

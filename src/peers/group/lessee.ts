@@ -82,6 +82,7 @@ export class Lessee {
   readonly #route: LeaderRoute;
   readonly #listeners = new Set<(outcome: ResponseOutcome) => void>();
   #timer: NodeJS.Timeout | undefined;
+  #immediate: NodeJS.Immediate | undefined;
   /** When the next lease request is due, or Infinity if the timer is not set. */
   #scheduledAt: MonotonicMs = Infinity;
   /**
@@ -254,7 +255,7 @@ export class Lessee {
 
   stop(): void {
     this.#isRunning = false;
-    clearTimeout(this.#timer);
+    this.#cancelSchedule();
     this.#onLeaveComplete?.();
   }
 
@@ -264,7 +265,7 @@ export class Lessee {
   }
 
   #schedule(): void {
-    clearTimeout(this.#timer);
+    this.#cancelSchedule();
     this.#scheduledAt = Infinity;
     if (!this.#isRunning || !this.#needsSession || this.#holder.hasLeft) return;
     const { clocks, options } = this.#deps;
@@ -273,7 +274,14 @@ export class Lessee {
     const soonest = this.#inFlight < IN_FLIGHT_MAX ? now : now + options.urgentMs;
     this.#scheduledAt = this.#holder.nextRequestAt;
     const ms = Math.ceil(Math.max(soonest, this.#scheduledAt) - now);
-    this.#timer = setTimeout(() => this.#onTimer(), ms).unref();
+    // A timer takes at least 1 ms, which is a tenth of the time that a client request may wait for its grant.
+    if (ms === 0) this.#immediate = setImmediate(() => this.#onTimer());
+    else this.#timer = setTimeout(() => this.#onTimer(), ms).unref();
+  }
+
+  #cancelSchedule(): void {
+    clearTimeout(this.#timer);
+    clearImmediate(this.#immediate);
   }
 
   #onTimer(): void {
