@@ -59,5 +59,5 @@ export class CustomerSnapshot {
 }
 
 function* listPacked({ buckets }: RecordSet): Generator<string> {
-  for (const { packed, count } of buckets) if (count > 0) yield packed;
+  for (const { packed, count } of buckets) if (count > 0) yield packed.slice();
 }

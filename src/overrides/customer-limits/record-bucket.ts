@@ -1,10 +1,11 @@
 /**
- * A bucket is a group of customer records packed into one string. A million records then cost the garbage collector a
+ * A bucket is a group of customer records packed into one text. A million records then cost the garbage collector a
  * few thousand objects. Snapshot files store the packed text, and Redis stores the sum of the buckets' digests, so the
  * text format and the hash function must not change.
  */
 
 import type { WriteId } from '../version-vector.ts';
+import { OffHeapText } from './off-heap-text.ts';
 
 export interface StoredRecord {
   /** See `formatRecordName`. */
@@ -16,15 +17,17 @@ export interface StoredRecord {
 
 export interface Bucket {
   /** Each record is `\rNAME\tTEXT\tWRITE_ID`, in ascending order. Names are unique. */
-  readonly packed: string;
+  readonly packed: OffHeapText;
   readonly count: number;
   /** The sum of the records' hashes, which does not depend on their order. */
   readonly digest: number;
 }
 
-export const EMPTY_BUCKET: Bucket = { packed: '', count: 0, digest: 0 };
+export const EMPTY_BUCKET: Bucket = { packed: new OffHeapText(''), count: 0, digest: 0 };
 export const BUCKET_COUNT = 4096;
 const DIGEST_MODULUS = 2 ** 48;
+const RECORD_START = '\r'.charCodeAt(0);
+const FIELD_END = '\t'.charCodeAt(0);
 
 /** The field name in Redis. Domains contain no line break. */
 export function formatRecordName(domain: string, descriptor: string): string {
@@ -54,14 +57,14 @@ export function createBucket(packed: string): Bucket {
   const all = splitLines(packed);
   const lines = [...new Map(all.map((line) => [line.slice(0, line.indexOf('\t')), line])).values()];
   return {
-    packed: ['', ...lines.sort()].join('\r'),
+    packed: new OffHeapText(['', ...lines.sort()].join('\r')),
     count: lines.length,
     digest: lines.reduce((sum, line) => addDigests(sum, hashText(line)), 0),
   };
 }
 
 export function listRecords({ packed }: Bucket): StoredRecord[] {
-  return splitLines(packed).map(unpackLine);
+  return splitLines(packed.slice()).map(unpackLine);
 }
 
 export function listDomainRecords({ packed }: Bucket, domain: string): StoredRecord[] {
@@ -72,7 +75,7 @@ export function listDomainRecords({ packed }: Bucket, domain: string): StoredRec
 }
 
 export function readFirstName({ packed }: Bucket): string {
-  return unescapeField(packed.slice(1, packed.indexOf('\t')));
+  return unescapeField(packed.slice(1, packed.findNext(FIELD_END, 0)));
 }
 
 export function findRecord({ packed }: Bucket, name: string): StoredRecord | undefined {
@@ -85,8 +88,7 @@ export function changeRecord({ packed, count, digest }: Bucket, change: StoredRe
   const before = packed.slice(start, end);
   const after = change.text === '' ? '' : packRecord(change);
   return {
-    // Unlike `+`, `join` copies, so the new string does not keep the old one alive.
-    packed: [packed.slice(0, start), after, packed.slice(end)].join(''),
+    packed: new OffHeapText(packed.slice(0, start) + after + packed.slice(end)),
     count: count + Math.sign(after.length) - Math.sign(before.length),
     digest: addDigests(digest, hashPacked(after) - hashPacked(before)),
   };
@@ -97,27 +99,26 @@ function hashPacked(record: string): number {
 }
 
 /** If the name is absent, returns an empty range at the offset where it belongs. */
-function findLine(packed: string, name: string): readonly [start: number, end: number] {
+function findLine(packed: OffHeapText, name: string): readonly [start: number, end: number] {
   const prefix = `\r${escapeField(name)}\t`;
   const start = seekLine(packed, prefix);
-  return [start, packed.startsWith(prefix, start) ? findLineEnd(packed, start) : start];
+  return [start, packed.compareAt(start, prefix) === 0 ? findLineEnd(packed, start) : start];
 }
 
 /** Returns the offset of the first line that does not sort before `prefix`, by binary search. */
-function seekLine(packed: string, prefix: string): number {
+function seekLine(packed: OffHeapText, prefix: string): number {
   let low = 0;
   let high = packed.length;
   while (low < high) {
-    const start = packed.lastIndexOf('\r', (low + high) >>> 1);
-    if (packed.slice(start, start + prefix.length) < prefix) low = findLineEnd(packed, start);
+    const start = packed.findPrevious(RECORD_START, (low + high) >>> 1);
+    if (packed.compareAt(start, prefix) < 0) low = findLineEnd(packed, start);
     else high = start;
   }
   return low;
 }
 
-function findLineEnd(packed: string, start: number): number {
-  const end = packed.indexOf('\r', start + 1);
-  return end === -1 ? packed.length : end;
+function findLineEnd(packed: OffHeapText, start: number): number {
+  return packed.findNext(RECORD_START, start + 1);
 }
 
 function splitLines(packed: string): string[] {

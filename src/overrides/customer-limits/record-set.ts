@@ -5,6 +5,7 @@
  */
 
 import { pace } from '../../runtime/pacer.ts';
+import { CompressingTextBuilder } from './compression.ts';
 import {
   addDigests,
   BUCKET_COUNT,
@@ -134,22 +135,15 @@ function* pairRecords(a: Bucket, b: Bucket): Generator<RecordPair> {
   for (const record of others.values()) yield [undefined, record];
 }
 
-/**
- * The builder joins a bucket's pending lines into one string whenever it has this many, so that few small objects
- * survive a garbage collection.
- */
-const LINES_PER_CHUNK = 12;
-
 /** Builds a large set faster than `apply`. If a name is added twice, the last record wins. */
 export class RecordSetBuilder {
-  readonly #pending = new Map<number, { readonly chunks: string[]; readonly lines: string[] }>();
+  readonly #pending = new Map<number, CompressingTextBuilder>();
 
   add(record: StoredRecord): void {
     const index = findBucketIndex(record.name);
-    const pending = this.#pending.get(index) ?? { chunks: [], lines: [] };
+    const pending = this.#pending.get(index) ?? new CompressingTextBuilder();
     this.#pending.set(index, pending);
-    if (pending.lines.push(packRecord(record)) === LINES_PER_CHUNK)
-      pending.chunks.push(pending.lines.splice(0).join(''));
+    pending.append(packRecord(record));
   }
 
   /**
@@ -161,7 +155,7 @@ export class RecordSetBuilder {
     for (let index = 0; index < BUCKET_COUNT; index += 1) {
       const pending = this.#pending.get(index);
       this.#pending.delete(index);
-      const added = pending && createBucket([...pending.chunks, ...pending.lines].join(''));
+      const added = pending && createBucket(pending.toString());
       buckets.push(finish(added ?? EMPTY_BUCKET, index));
       if (added !== undefined) await pace();
     }

@@ -8,7 +8,7 @@ import { randomUUID } from 'node:crypto';
 import { createNotFoundError, OperationError } from '../../core/operation-error.ts';
 import type { DurationMs, WallMs } from '../../core/time.ts';
 import type { VersionVector } from '../version-vector.ts';
-import { compressBucket } from './compressed-bucket.ts';
+import { compressBucket } from './compression.ts';
 import type { ImportRow, ImportTarget } from './customer-store.ts';
 import { formatRecordName } from './record-bucket.ts';
 import { type RecordSet, RecordSetBuilder } from './record-set.ts';

@@ -5,7 +5,7 @@
 
 import { toLegacyText } from '../../core/customers/customer-record.ts';
 import { addWrite, type VersionVector, type WriteId } from '../version-vector.ts';
-import { compressBucket } from './compressed-bucket.ts';
+import { compressBucket } from './compression.ts';
 import type { Copy } from './copy.ts';
 import type { Bucket, StoredRecord } from './record-bucket.ts';
 import { combineBuckets, type RecordSet, RecordSetBuilder } from './record-set.ts';

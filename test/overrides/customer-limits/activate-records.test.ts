@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { formatDescriptor, parseDescriptor } from '../../../src/core/rules/parse-descriptor.ts';
 import { ActiveOverrides } from '../../../src/overrides/active-overrides.ts';
 import { activateRecords } from '../../../src/overrides/customer-limits/activate-records.ts';
-import { compressBucket } from '../../../src/overrides/customer-limits/compressed-bucket.ts';
+import { compressBucket } from '../../../src/overrides/customer-limits/compression.ts';
 import {
   type Entries,
   PARSED_RECORDS_MAX,
