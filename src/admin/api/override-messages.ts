@@ -17,15 +17,15 @@ import type { Override, OverrideAuthor } from '../../overrides/override-set.ts';
 import { type Change, ENTRIES_PER_REQUEST_MAX } from './history.ts';
 
 export function toOverrideMessage(
-  { domain, what: action, untilMs, by, reason }: Override,
+  { domain, what: effect, untilMs, by, reason }: Override,
   rules: DomainRules | undefined,
 ): OverrideMessage {
-  const limitTarget = action.kind === 'force' ? {} : action;
+  const limitTarget = effect.kind === 'force' ? {} : effect;
   const { rule = '', descriptor = [] } = limitTarget as Partial<LimitTarget>;
   const target = { domain, rule, entries: [...descriptor] };
   return create(OverrideSchema, {
     target,
-    effect: toEffectMessage(action, rules),
+    effect: toEffectMessage(effect, rules),
     until: timestampFromMs(untilMs),
     by,
     reason,
@@ -33,13 +33,13 @@ export function toOverrideMessage(
 }
 
 function toEffectMessage(
-  action: Override['what'],
+  effect: Override['what'],
   rules: DomainRules | undefined,
 ): NonNullable<MessageInitShape<typeof OverrideSchema>['effect']> {
-  if (action.kind === 'force') return { case: 'mode', value: action.mode };
-  if (action.kind === 'scale') return { case: 'scale', value: action.factor };
-  const first = rules === undefined ? undefined : findFiniteLimits(rules, action)[0];
-  const { requests } = action;
+  if (effect.kind === 'force') return { case: 'mode', value: effect.mode };
+  if (effect.kind === 'scale') return { case: 'scale', value: effect.factor };
+  const first = rules === undefined ? undefined : findFiniteLimits(rules, effect)[0];
+  const { requests } = effect;
   return { case: 'limit', value: first ? formatRuleLimit(first.rule, requests) : String(requests) };
 }
 
@@ -95,9 +95,9 @@ function toHistoryTarget({
 
 /** Such as `limit 5000/hour until 2026-03-15T10:00:00Z`. */
 function formatOverride(
-  { what: action, untilMs }: Override,
+  { what: effect, untilMs }: Override,
   rules: DomainRules | undefined,
 ): string {
-  const effect = toEffectMessage(action, rules);
-  return `${effect.case} ${effect.value} until ${new Date(untilMs).toISOString().replace(/\.\d+Z$/, 'Z')}`;
+  const effectMessage = toEffectMessage(effect, rules);
+  return `${effectMessage.case} ${effectMessage.value} until ${new Date(untilMs).toISOString().replace(/\.\d+Z$/, 'Z')}`;
 }

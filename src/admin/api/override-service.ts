@@ -109,14 +109,14 @@ export function createOverrideService(
         throw createInvalidError('lasts: is required; give a duration of at most 24 hours');
       const { domain } = override.target;
       const rules = findDomain(ruleSource, domain);
-      const action = parseEffect(override, rules);
+      const effect = parseEffect(override, rules);
       const { reason } = override;
       const by = resolveAuthor(call, override.by);
       // Request-supplied limits are read first, because they are no longer reported once a `--limit` override replaces
       // them.
-      const requestLimitTexts = await describeRequestLimits(domain, action, context);
+      const requestLimitTexts = await describeRequestLimits(domain, effect, context);
       const untilMs = wallNow() + Math.round(durationMs(lasts));
-      const added: Override = { domain, what: action, untilMs, by, reason };
+      const added: Override = { domain, what: effect, untilMs, by, reason };
       const target = formatOverrideTarget(added);
       const replaced = overrides.set.overrides.find(
         (other) => formatOverrideTarget(other) === target,
@@ -129,14 +129,17 @@ export function createOverrideService(
       const texts =
         rules === undefined
           ? []
-          : describeEffects(action, rules, overrides.active.customerLimits.get(domain));
-      const effects = [
+          : describeImpact(effect, rules, overrides.active.customerLimits.get(domain));
+      const summary = [
         ...texts,
         ...requestLimitTexts,
         ...historyTexts,
         validateOnly ? 'nothing was changed' : await describePropagation(context),
       ];
-      return create(SetOverrideResponseSchema, { effects, until: timestampFromMs(untilMs) });
+      return create(SetOverrideResponseSchema, {
+        effects: summary,
+        until: timestampFromMs(untilMs),
+      });
     },
 
     clearOverrides: async (
@@ -267,26 +270,26 @@ function parseLimit(
 }
 
 /** Returns one sentence per limit that the override changes. */
-function describeEffects(
-  action: Override['what'],
+function describeImpact(
+  effect: Override['what'],
   rules: DomainRules,
   customerLimits: CustomerLimits | undefined,
 ): string[] {
-  if (action.kind === 'force') return [MODE_DESCRIPTIONS[action.mode]];
-  const finiteLimits = findFiniteLimits(rules, action);
-  const { descriptor } = action;
+  if (effect.kind === 'force') return [MODE_DESCRIPTIONS[effect.mode]];
+  const finiteLimits = findFiniteLimits(rules, effect);
+  const { descriptor } = effect;
   const texts = finiteLimits.slice(0, EFFECTS_MAX).map((check) => {
     const rule = (descriptor && customerLimits?.apply(descriptor, check.rule)) ?? check.rule;
     const { path, name, requestsPerUnit } = rule;
     const newLimit = formatRuleLimit(
       rule,
-      computeChangedLimit(action, requestsPerUnit, getCapacityMax(rule.limit)),
+      computeChangedLimit(effect, requestsPerUnit, getCapacityMax(rule.limit)),
     );
     return `${name || path}: ${newLimit} instead of ${formatRuleLimit(rule)}`;
   });
   const others = finiteLimits.length - texts.length;
   if (others > 0) texts.push(`and ${others} more`);
-  if (descriptor === undefined && action.kind === 'limit' && customerLimits !== undefined) {
+  if (descriptor === undefined && effect.kind === 'limit' && customerLimits !== undefined) {
     texts.push('customer limits are not affected: use --scale to change them too');
   }
   return texts;
@@ -295,20 +298,20 @@ function describeEffects(
 /** Returns one sentence per limit that recent rate limit requests supplied for the descriptor. Never throws. */
 async function describeRequestLimits(
   domain: string,
-  action: Override['what'],
+  effect: Override['what'],
   { replica }: OverrideContext,
 ): Promise<string[]> {
-  if (action.kind === 'force' || action.descriptor === undefined) return [];
-  const query = { domain, entries: action.descriptor, limit: '', credit: 0 };
+  if (effect.kind === 'force' || effect.descriptor === undefined) return [];
+  const query = { domain, entries: effect.descriptor, limit: '', credit: 0 };
   const lookup = replica.counters(query).catch(() => []);
   const readings = (await awaitWithin(lookup, REQUEST_LIMIT_LOOKUP_MS_MAX)) ?? [];
-  const effect =
-    action.kind === 'limit'
+  const outcome =
+    effect.kind === 'limit'
       ? 'the override replaces it'
       : "that limit replaces the file's limits, and is scaled like the matching limit in the file";
   return readings
     .filter(({ isFromRequest, allows }) => isFromRequest && allows !== '')
-    .map(({ allows }) => `requests supply their own limit of ${allows}: ${effect}`);
+    .map(({ allows }) => `requests supply their own limit of ${allows}: ${outcome}`);
 }
 
 function formatRuleUnit({ limit: { window } }: Rule): string {

@@ -219,8 +219,8 @@ export class Grantor {
    * waits for the clocks to catch up.
    */
   #planRewind(now: MonotonicMs, ts: WallMs): Command[] {
-    const isAhead = ts < this.#ledger.time;
-    this.#aheadSince = isAhead ? (this.#aheadSince ?? now) : null;
+    const isLedgerAhead = ts < this.#ledger.time;
+    this.#aheadSince = isLedgerAhead ? (this.#aheadSince ?? now) : null;
     const isDue = this.#aheadSince !== null && now - this.#aheadSince >= this.#options.ttlMs;
     return isDue ? [{ kind: 'set-time', ts }] : [];
   }

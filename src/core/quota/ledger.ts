@@ -82,8 +82,8 @@ export class Ledger {
 
   /** Applies a command committed by the leader of `term`. Rejects an invalid command instead of throwing. */
   apply(command: Command, term: number): CommandOutcome {
-    const isAhead = command.ts < this.#time;
-    if (command.kind === 'set-time' && isAhead) this.#rewind(command.ts);
+    const isLedgerAhead = command.ts < this.#time;
+    if (command.kind === 'set-time' && isLedgerAhead) this.#rewind(command.ts);
     this.#time = Math.max(this.#time, command.ts);
     switch (command.kind) {
       case 'set-time':
@@ -139,9 +139,9 @@ export class Ledger {
   }
 
   /**
-   * Moves the ledger's time back. A session must never return to an earlier window, so each session gets a new ID. Each
-   * replica learns its new ID by reopening its session. Shares of rate quotas carry over. Shares of count quotas are
-   * treated as spent instead of freed, because the replica may still spend them.
+   * Moves the ledger's time back. Within one session, a replica ignores grants for an earlier window, so each session
+   * gets a new ID, which the replica learns by reopening the session. Shares of rate quotas carry over. Shares of count
+   * quotas are treated as spent instead of freed, because the replica may still spend them.
    */
   #rewind(ts: WallMs): void {
     this.#time = ts;
