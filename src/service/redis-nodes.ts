@@ -9,7 +9,7 @@ import type { RollbackSender } from '../counters/split/rollback.ts';
 import type { CounterStore } from '../limiter/counter-store.ts';
 import type { DurationHistogram } from '../telemetry/duration-histogram.ts';
 
-/** One Redis endpoint and its circuit breakers. */
+/** One Redis endpoint. `breakerStore` wraps `store` in three circuit breakers: for checks, refunds and reads. */
 export interface RedisNode {
   readonly address: string;
   readonly store: RedisCounterStore;

@@ -30,7 +30,7 @@ export interface ReloadPlan {
   readonly unchanged: ReadonlySet<string>;
   /** Domains that keep their last valid rules because a file has errors. */
   readonly kept: ReadonlySet<string>;
-  /** Domains that have rules, but lack the current content of at least one invalid file. */
+  /** Domains that have rules, although at least one of their files is invalid and its latest edits are not applied. */
   readonly degraded: ReadonlySet<string>;
   readonly broken: ReadonlySet<string>;
 }

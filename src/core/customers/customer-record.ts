@@ -27,7 +27,7 @@ export interface CustomerRecord {
   readonly isBlocked: boolean;
 }
 
-/** The record of a customer who has none. Its text is ''. */
+/** The default for a customer without a stored record. Its text is ''. */
 export const EMPTY_RECORD: CustomerRecord = Object.freeze({
   plan: '',
   numbers: [],
@@ -86,9 +86,9 @@ export function formatCustomerRecord(record: CustomerRecord): string {
 }
 
 /**
- * Returns the closest text that version 0.3.0 parses. That syntax holds one amount, which is the first of these that
- * exists: 0 if the customer is blocked, a number that is 0, a number for all limits, the plan, the first number. The
- * billing day is always kept, so both versions use the same counters.
+ * Converts a record to the closest text that version 0.3.0 can parse. That syntax holds only one amount, so a blocked
+ * customer becomes a limit of 0. For other customers, the order of preference is: a request count of 0, a count for all
+ * limits, the plan, the first count. The billing day is always kept, so both versions use the same counters.
  */
 export function toLegacyText(text: string): string {
   const record = isJsonRecord(text) ? parseJsonRecord(text) : null;

@@ -29,8 +29,8 @@ export interface CountShare extends ShareVersion {
 }
 
 /**
- * A share of a rate quota. The replica may be spending `held`. While the share is being lowered (revoked), `target` is
- * smaller.
+ * A share of a rate quota. `held` is the size that the replica may still be using. While the share is being lowered
+ * (revoked), `target` is smaller than `held`.
  */
 export interface RateShare extends ShareVersion {
   readonly held: RateShareSize;

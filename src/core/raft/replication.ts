@@ -96,8 +96,8 @@ export function advanceCommit(node: RaftNode, leader: Leader): void {
 
 /**
  * Applies entries that are both committed and durable on this node, so the state machine is never ahead of the log on
- * disk. Entries that follow a received snapshot become durable no earlier than the snapshot, so they are applied after
- * the snapshot is installed.
+ * disk. A snapshot from the leader is written to disk before or with the entries that follow it, so those entries are
+ * never applied before the snapshot is installed.
  */
 export function applyCommitted(node: RaftNode): void {
   const { log, durability } = node;

@@ -1,8 +1,12 @@
 /**
- * The format of counter keys. A key is a scope, which all counters of a rule share, followed by a suffix. The suffix
- * consists of a head (empty except in the envoyproxy/ratelimit format), followed by a key part and a value part for
+ * The format of counter keys. A key is a scope followed by a suffix.
+ *
+ * The scope encodes the domain, the descriptor's keys, the window and `Rule.keyTag`. All counters of a rule therefore
+ * have the same scope, and several rules can share a scope.
+ *
+ * The suffix is a head (empty except in the envoyproxy/ratelimit format), followed by a key part and a value part for
  * each descriptor entry. The compiler joins the constant parts in advance, so a rule whose values are all literal has a
- * constant key. The scope depends only on the descriptor and the window, not on the rule.
+ * constant key.
  */
 import type { Rule } from './rule.ts';
 import type { LimitWindow } from './window.ts';

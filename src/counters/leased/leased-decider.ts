@@ -1,7 +1,7 @@
 /**
- * Decides one leased charge from this replica's share, or by querying the quota leader. A resource is a leased counter,
- * and `held` is a resource with this replica's share of it. Per-second limits are rate quotas, and limits with longer
- * windows are count quotas.
+ * Decides one leased charge from this replica's share, or by querying the quota leader. A resource is a leased counter.
+ * A `HeldResource` pairs the resource's quota with this replica's share. Per-second limits are rate quotas, and limits
+ * with longer windows are count quotas.
  */
 import type { HeldResource } from '../../core/quota/holder.ts';
 import type { Moment } from '../../core/quota/lease-clock.ts';

@@ -23,8 +23,8 @@ export class RedisClock {
   #maxOffset = Infinity;
   #observedAt: MonotonicMs = 0;
   /**
-   * The server's run ID, which changes on restart, or 0 if it is unknown. Redis reports the run ID only to calls
-   * without a deadline, which are those sent before its clock is known.
+   * The server's run ID, which changes on restart, or 0 if it is unknown. Until the server's clock is known, calls have
+   * no deadline, and charge.lua returns the run ID only to those calls.
    */
   runId = 0;
 

@@ -1,6 +1,6 @@
 /**
- * Decides when Weir stops reporting that Redis has lost customer limits. It is unknown which domains lost changes, so
- * every record from before the loss may be outdated until it is written again.
+ * Decides when Weir stops reporting that Redis has lost customer limits. Weir cannot tell which domains the lost writes
+ * belonged to, so it treats every record from before the loss as possibly outdated until the record is written again.
  */
 
 import { pace } from '../../runtime/pacer.ts';

@@ -48,7 +48,7 @@ export function addDigests(a: number, b: number): number {
 }
 
 export function packRecord({ name, text, writeId }: StoredRecord): string {
-  // A template literal would leave a tree of seven strings for the garbage collector.
+  // `join` creates one flat string. V8 would keep a template literal as linked pieces, which costs more to collect.
   return ['\r', escapeField(name), '\t', escapeField(text), '\t', writeId].join('');
 }
 

@@ -188,8 +188,8 @@ export class Http2Connection implements FrameListener {
   }
 
   /**
-   * Returns true if a handler needs to know whether the peer read a response that was sent at or after the time `ms`
-   * (see `UnaryCall.onUnread`).
+   * Whether any response sent at or after the time `ms` has an `onUnread` listener. Such a listener lets the handler
+   * undo its work if the peer never reads the response.
    */
   hasUnreadListenerSince(ms: MonotonicMs): boolean {
     return this.#state.streams.recent.hasUnreadListenerSince(ms);

@@ -83,6 +83,7 @@ export class RecentStreams {
     }
   }
 
+  /** Whether any response sent at or after the time `ms` has an `onUnread` listener. */
   hasUnreadListenerSince(ms: MonotonicMs): boolean {
     return this.#listeners.some((listener) => listener !== null && listener.sentMs >= ms);
   }

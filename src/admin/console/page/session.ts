@@ -6,11 +6,13 @@ import type { GetCallerResponse } from '../../../gen/weir/admin/v1/admin_pb.ts';
 export interface Session {
   readonly caller: GetCallerResponse;
   readonly canChange: boolean;
+  /** The operator has paused the automatic updates of the views. */
   readonly isPaused: boolean;
   /** Increases after each change, which makes every view reload. */
   readonly revision: number;
   /** Null closes the dialog. */
   readonly showDialog: (dialog: JSX.Element | null) => void;
+  /** Shows the result of a completed change, and reloads every view. */
   readonly confirmChange: (title: string, effects: readonly string[]) => void;
 }
 

@@ -1,4 +1,4 @@
-/** One primary of a cluster, with its own store and circuit breakers. */
+/** One primary of a cluster, with its own store and its own circuit breakers for checks, refunds and reads. */
 import type { MonotonicMs } from '../../../core/time.ts';
 import type { CircuitBreakerStore } from '../../guarded/circuit-breaker-store.ts';
 import type { RedisCounterStore } from '../redis-counter-store.ts';

@@ -1,13 +1,15 @@
 -- The fast path for the most common call, which only adds hits to epoch-aligned fixed windows. The script takes the
 -- keys and arguments of charge.lua and has the same effect, at half the cost per call, because it creates no closures
--- and matches no patterns. The call must have a deadline and a call number, use the exact key format, and have no
--- vectors. charge.lua and charge-batch.ts explain these terms.
+-- and matches no patterns. The call must have a deadline and a call number, and use the exact key format. It may
+-- contain runs (the merged charges of one counter), but no vectors (charges that must be evaluated together).
 --
 -- Reply  Two MessagePack values in one string: the previous text of the sequence key, and an array of the Redis time,
 --        the status and the count before each run. If a counter failed, the reply is an array of that string and the
 --        error texts.
 
 local ARGV, keys, pcall, type, sub = ARGV, KEYS, redis.pcall, type, string.sub
+-- In the first LEFTOVER_MS of a window, the script deletes counters left over from the previous window. Each call also
+-- repairs the TTL of at most one counter, chosen from at least REPAIR_SAMPLE_MIN positions. charge.lua explains why.
 local COUNT_MAX, LEFTOVER_MS, REPAIR_SAMPLE_MIN, SEQUENCE_SECONDS = 9007199254740991, 3, 16, '600'
 -- A call number and its separator take 16 characters, and the key keeps 7 earlier numbers.
 local NUMBER_LENGTH, OLDER_LENGTH = 15, 111
@@ -27,6 +29,7 @@ local stored = pcall('SET', sequenceKey, sequence .. older, 'EX', SEQUENCE_SECON
 local sequenceError = stored.err and stored
 
 local keyIndex, runs = 1, #keys - 1
+-- A call for a whole Redis Cluster node declares only the sequence key. Its counter keys are at the end of ARGV.
 local isNodeCall = runs == 0
 if isNodeCall then
   runs = ARGV[#ARGV] + 0
@@ -42,7 +45,7 @@ for section = 5, argIndex, 2 do
     keyIndex, argIndex, replyIndex = keyIndex + 1, argIndex + 1, replyIndex + 1
     local key, text = keys[keyIndex], ARGV[argIndex]
     local hits = text == '1' and 1 or text + 0
-    -- `result` is the reply to the last command that matters, and a table if that command failed.
+    -- If a command fails, `result` holds its error (a table), and the counter's remaining steps are skipped.
     local result, before = sequenceError, nil
     if not result and elapsed < LEFTOVER_MS then
       result = pcall('PTTL', key)
