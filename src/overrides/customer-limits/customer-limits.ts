@@ -203,10 +203,7 @@ function selectKey(entries: Entries): string {
   return entries.length === 1 ? (entries[0] as Entry).key : MULTI_ENTRY_KEY;
 }
 
-/**
- * Detaches a substring from its parent string. Otherwise, the substring would keep its whole bucket in memory after the
- * bucket is replaced.
- */
+/** Detaches a substring from its parent string, such as the text of a whole bucket, which it would keep in memory. */
 function copyText(text: string): string {
   return Buffer.from(text).toString();
 }
