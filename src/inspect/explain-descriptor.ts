@@ -79,8 +79,7 @@ export async function explainDescriptor(
     lines.push(`count${label}: ${formatUsage(check, failure)}`);
     lines.push(...describeBlock(label, check, blockedSeconds));
     const changed = describeOverride(check, explanation);
-    const plan = found.plans.get(check);
-    const source = plan === undefined ? 'override' : `customer's plan '${plan}'`;
+    const source = formatChangeSource(found.plans.get(check));
     if (changed !== null) lines.push(`${source}${label}: ${changed}`);
   }
   lines.push(...describeRequestLimits(found, requestLimitCounts, counts));
@@ -92,6 +91,10 @@ export async function explainDescriptor(
   if (isGlobalShadowMode && counts.length > 0)
     lines.push('SHADOW_MODE is on: no request is rejected');
   return { status: 200, lines: lines.map(escapeInvisible) };
+}
+
+function formatChangeSource(plan: string | undefined): string {
+  return plan === undefined ? 'override' : `customer's plan '${plan}'`;
 }
 
 /**
