@@ -1,10 +1,10 @@
 /**
- * Measures call latency. Calls that finish after the same socket read or store reply form a batch. They share one end
- * time, because reading the clock costs half as much as encoding a response.
+ * Measures call latency. One socket read or Redis reply can complete many calls, which form a batch. A batch has one
+ * end time, because reading the clock costs half as much as encoding a response.
  */
 import type { RpcObserver } from './rpc-observer.ts';
 
-/** Is notified when a ShouldRateLimit call starts and when it finishes. */
+/** The handler notifies this timer when a ShouldRateLimit call starts and when it finishes. */
 export interface CallTimer {
   onStart(): void;
   onFinish(arrivedMs: number): void;

@@ -32,7 +32,7 @@ export function checkMessageCounts(bytes: Uint8Array, bounds: RequestBounds): Gr
   }
 }
 
-/** Like {@link checkMessageCounts}, for a JSON body. Values that are not arrays are left to the protobuf parser. */
+/** Like {@link checkMessageCounts}, for a JSON body. The protobuf parser checks later that the fields are arrays. */
 export function checkJsonCounts(json: JsonValue, bounds: RequestBounds): GrpcError | null {
   const descriptors = getArrayField(json, 'descriptors');
   const error = checkDescriptorCount(descriptors.length, bounds);

@@ -2,8 +2,8 @@
  * The gRPC errors that Weir returns instead of a decision.
  *
  * EMPTY_DOMAIN and EMPTY_DESCRIPTORS match envoyproxy/ratelimit, and clients may compare their messages.
- * envoyproxy/ratelimit returns UNKNOWN for every error, including store errors. Weir returns INVALID_ARGUMENT only for
- * requests that crash envoyproxy/ratelimit or exceed a size limit that only Weir has.
+ * envoyproxy/ratelimit returns UNKNOWN for every error, including store errors. Weir returns INVALID_ARGUMENT only if a
+ * request would crash envoyproxy/ratelimit, or exceeds one of Weir's own size limits.
  */
 import type { DecisionFailure } from '../limiter/decide.ts';
 import { GrpcStatus } from '../wire/rpc-server.ts';

@@ -1,8 +1,8 @@
 /**
  * The three health signals of this replica.
  *
- * - `isReady` (GET /ready): the replica should receive new traffic. It is false without rules, because the
- *   replica would allow requests that other replicas limit.
+ * - `isReady` (GET /ready): the replica should receive new traffic. It is false until rules are loaded, because the
+ *   replica would allow requests that other replicas reject.
  * - `isServing` (gRPC health, which Envoy checks): like `isReady`, but also true if there are no limits files
  *   at all, which is not an error.
  * - `isHealthy` (GET /healthcheck, usually the liveness probe): by default, it stays true without rules,
@@ -22,7 +22,7 @@ export interface InitialHealth {
 
 export type HealthListener = (isServing: boolean) => void;
 
-/** Only a few components listen. More listeners indicate a leak, so `onChange` throws. */
+/** Only a few components listen, so exceeding this number indicates a leak and makes `onChange` throw. */
 const LISTENERS_MAX = 16;
 
 export class HealthState {
@@ -58,7 +58,7 @@ export class HealthState {
     return this.#isStoreHealthy ? '' : 'no connection to Redis';
   }
 
-  /** Records whether any domain has active rules. `isUnconfigured` means no rules and no invalid limits file. */
+  /** Records whether any domain has active rules. `isUnconfigured` means that no domain exists, valid or invalid. */
   setRules(hasRules: boolean, isUnconfigured = false): void {
     const wasServing = this.isServing;
     this.#hasRules = hasRules;

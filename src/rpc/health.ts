@@ -1,6 +1,6 @@
 /**
  * Implements grpc.health.v1. Both service names, "" and "ratelimit", report the real state. envoyproxy/ratelimit always
- * reports SERVING for "", which keeps a dead replica in rotation.
+ * reports SERVING for "", so a load balancer keeps using an unhealthy replica.
  */
 import { create, fromBinary, toBinary } from '@bufbuild/protobuf';
 import {

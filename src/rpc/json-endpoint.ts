@@ -1,8 +1,8 @@
 /**
  * `/json`: ShouldRateLimit in the protobuf JSON format.
  *
- * The body is converted to binary protobuf and passed to the gRPC handler, so the two cannot disagree. Like
- * envoyproxy/ratelimit, the endpoint returns 429 for OVER_LIMIT and 400 for errors, including store failures.
+ * The body is converted to binary protobuf and passed to the gRPC handler, so `/json` and gRPC always decide alike.
+ * Like envoyproxy/ratelimit, the endpoint returns 429 for OVER_LIMIT and 400 for errors, including store failures.
  */
 import { fromBinary, fromJsonString, toBinary, toJsonString } from '@bufbuild/protobuf';
 import { Code } from '../core/verdict/response.ts';
@@ -37,13 +37,13 @@ export interface JsonEndpointOptions extends RateLimitHandlerOptions {
   readonly allowsRefundsAndLimits?: boolean;
 }
 
-/** The handler's timer is disabled. `observer.jsonFinished` reports the latency, even for unparsable bodies. */
+/** Replaces the gRPC handler's timer. `observer.jsonFinished` reports the latency, even for unparsable bodies. */
 const NOOP_TIMER: CallTimer = { onStart: () => {}, onFinish: () => {} };
 
 export function createJsonEndpoint(
   options: JsonEndpointOptions,
 ): (body: string) => Promise<JsonResponse> {
-  // Failures are not logged, because a `/json` client sees the error itself, whereas Envoy silently fails open.
+  // A `/json` client sees its errors, so they are not logged. gRPC errors are logged because Envoy fails open silently.
   const handler = createRateLimitHandler({ ...options, logFailure: () => {} }, NOOP_TIMER);
   return async (body) => {
     const startMs = performance.now();
@@ -101,7 +101,7 @@ const FORBIDDEN: JsonResponse = {
 
 function toJsonResponse(bytes: Uint8Array): JsonResponse {
   const message = fromBinary(RateLimitResponseSchema, bytes);
-  // envoyproxy/ratelimit does not have this field, and the JSON must match.
+  // The JSON must match envoyproxy/ratelimit, which lacks this field. A false value is omitted from the JSON.
   for (const status of message.statuses) status.shadowOverLimit = false;
   return {
     status: toHttpStatus(message.overallCode),

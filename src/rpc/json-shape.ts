@@ -1,7 +1,6 @@
 /**
- * Rejects invalid `/json` bodies that would be slow to parse. Within the default size limit, deep nesting or 90,000
- * distinct keys keep JSON.parse busy for about 200 ms, and so does a 64-bit field with a million digits. 340,000 empty
- * objects take about 60 ms.
+ * Rejects invalid `/json` bodies that would be slow to parse. Within the default size limit, deep nesting, 90,000
+ * distinct keys or a million-digit number each take about 200 ms to parse. 340,000 empty objects take about 60 ms.
  */
 import type { JsonValue } from '@bufbuild/protobuf';
 import type { RequestBounds } from '../core/rules/request-bounds.ts';
@@ -16,10 +15,7 @@ const NUMBER_LENGTH_MAX = 100;
 /** An entry is 3 JSON values: an object and its 2 fields. The rest of a descriptor has fewer than 12. */
 const VALUES_PER_ENTRY = 3;
 const VALUES_PER_DESCRIPTOR = 12;
-/**
- * Extra JSON values allowed, so that a body with slightly too many descriptors or entries is still parsed and gets a
- * more precise error.
- */
+/** With this margin, a body with slightly too many descriptors or entries is parsed and gets a more precise error. */
 const SPARE_VALUES = 5000;
 
 const [QUOTE, BACKSLASH, COLON, COMMA] = [0x22, 0x5c, 0x3a, 0x2c];

@@ -1,10 +1,10 @@
 /**
  * Checks the size of a decoded request, to cap the memory, Redis key space and time that it can use.
  *
- * Envoy fails open when the rate limit service returns an error. So only the parts that an operator configures can
- * cause an error: domains, entry keys, and the number of descriptors and entries. Entry values come from Envoy's
- * clients and may have any length and content. An oversized message gets OVER_LIMIT, not an error (see
- * should-rate-limit.ts).
+ * Envoy fails open when the rate limit service returns an error. A client must not be able to cause one, so this file
+ * checks only what an operator configures: domains, entry keys, and the number of descriptors and entries. Entry values
+ * come from Envoy's clients and may have any length and content. An oversized message gets OVER_LIMIT, not an error
+ * (see should-rate-limit.ts).
  */
 import type { Descriptor, RateLimitRequest } from '../core/rules/request.ts';
 import type { RequestBounds } from '../core/rules/request-bounds.ts';
@@ -24,7 +24,7 @@ export function computeResponseBytesMax(bounds: RequestBounds): number {
   return bounds.messageBytesMax + RESPONSE_MARGIN_BYTES;
 }
 
-/** Returns the first error, or null if the request is valid. The checks of envoyproxy/ratelimit come first. */
+/** Returns the first error, or null if the request is valid. The checks shared with envoyproxy/ratelimit run first. */
 export function validateRequest(
   request: RateLimitRequest,
   bounds: RequestBounds,

@@ -10,7 +10,7 @@ import type { ConnectionEndpoints, GrpcStatus, UnaryCall } from '../wire/rpc-ser
 
 /** Why a request is traced. */
 export interface TraceOrigin {
-  /** The gRPC call, if its headers name a sampled parent span. Null if the request starts a new trace. */
+  /** The gRPC call whose headers identify a sampled parent span. Null if the request starts a new trace. */
   readonly caller: UnaryCall | null;
   /** The random number from 0 to 1 that was compared with the sampling rate. */
   readonly random: number;
@@ -36,9 +36,9 @@ export class RequestTrace implements Decider, DecisionListener {
   readonly origin: TraceOrigin;
   /** When the handler received the message. */
   readonly startMs: MonotonicMs = performance.now();
-  /** When the limiter was called (`chargedMs`) and when it returned its result (`readMs`); 0 if that never happened. */
-  chargedMs: MonotonicMs = 0;
-  readMs: MonotonicMs = 0;
+  /** When the limiter was called and when it returned its result. Each is 0 until then. */
+  limiterStartMs: MonotonicMs = 0;
+  limiterEndMs: MonotonicMs = 0;
   respondedMs: MonotonicMs = 0;
   /** Null if the request was invalid. */
   request: RateLimitRequest | null = null;
@@ -67,18 +67,18 @@ export class RequestTrace implements Decider, DecisionListener {
   decide(request: RateLimitRequest, listener: DecisionListener): void {
     this.request = request;
     this.#listener = listener;
-    this.chargedMs = performance.now();
+    this.limiterStartMs = performance.now();
     this.#decider.decide(request, this);
   }
 
   decided(response: RateLimitResponse): void {
-    this.readMs = performance.now();
+    this.limiterEndMs = performance.now();
     this.response = response;
     this.#listener?.decided(response);
   }
 
   failed(failure: DecisionFailure): void {
-    this.readMs = performance.now();
+    this.limiterEndMs = performance.now();
     this.failure = failure;
     this.response = failure.response ?? null;
     this.#listener?.failed(failure);

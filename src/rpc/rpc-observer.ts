@@ -24,12 +24,12 @@ export type ResponseKind = (typeof RESPONSE_KINDS)[number];
 export interface RpcObserver {
   /**
    * Called once per gRPC or JSON response, or once for `times` identical responses. `isDegraded` means that a failure
-   * mode decided at least one descriptor. An operator's override does not count as degraded.
+   * mode decided at least one descriptor. A decision forced by an operator's override is not degraded.
    */
   responseSent(kind: ResponseKind, isDegraded: boolean, times?: number): void;
   /** Reports the latency of a `/json` request. gRPC calls use `requestFinished`. */
   jsonFinished(durationMs: number): void;
-  /** Counts a request that was invalid or that the service failed to decide: `call.should_rate_limit.service_error`. */
+  /** Counts an invalid request or an internal failure in the metric `call.should_rate_limit.service_error`. */
   serviceError(): void;
   /** Counts a request that got OVER_LIMIT because it was too large to read. */
   requestTooLarge(): void;

@@ -43,8 +43,8 @@ export interface RateLimitHandlerOptions {
 }
 
 /**
- * The response to a request that is too large to read. Envoy builds the request from client input and fails open on an
- * error, so an error would let a client bypass its limits.
+ * The response to a request that is too large to read. If Weir returned an error, Envoy would fail open, and a client
+ * could bypass its limits by sending oversized input.
  */
 const TOO_LARGE: RateLimitResponse = {
   overallCode: Code.OVER_LIMIT,
@@ -67,7 +67,7 @@ const RESPONSE_KIND_BY_FAILURE: Readonly<Record<DecisionFailure['kind'], Respons
   invalid: 'refused',
 };
 
-/** Creates the handler, which never throws. Pass `timer` to measure the calls separately from gRPC calls. */
+/** Creates the handler, which never throws. `/json` passes its own `timer` to stay out of the gRPC latency metrics. */
 export function createRateLimitHandler(
   options: RateLimitHandlerOptions,
   timer: CallTimer = new BatchedCallTimer(options.observer),
@@ -155,7 +155,7 @@ class PendingDecision implements DecisionListener {
     let bytes: Uint8Array;
     try {
       bytes = encodeRateLimitResponse(response);
-      // The metadata echoes the request, and its size must not make the call fail.
+      // The metadata echoes the request, so it can make the response too large to send.
       if (bytes.length > computeResponseBytesMax(this.#options.bounds)) {
         bytes = encodeRateLimitResponse(dropEchoedMetadata(response));
       }

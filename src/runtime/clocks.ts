@@ -4,7 +4,7 @@ import type { DurationMs, MonotonicMs, WallMs } from '../core/time.ts';
 export const wallNow = (): WallMs => Date.now();
 export const monotonicNow = (): MonotonicMs => performance.now();
 
-/** Runs `task` once unless the returned function is called first. Does not keep the process alive. */
+/** Runs `task` after `ms`, and returns a function that cancels it. Does not keep the process alive. */
 export function scheduleOnce(ms: DurationMs, task: () => void): () => void {
   const timer = setTimeout(task, ms);
   timer.unref();
@@ -13,8 +13,8 @@ export function scheduleOnce(ms: DurationMs, task: () => void): () => void {
 
 /**
  * Caches the time until the current event loop callback ends. One socket read or Redis reply can carry 100 calls, and
- * reading the system clock for each call costs 2% of the CPU time. Use this clock only where those calls may share a
- * timestamp.
+ * reading the system clock for each call costs 2% of the CPU time. Use this clock only if it is acceptable for all
+ * those calls to get the same timestamp.
  */
 export class TurnClock<Time = number> {
   readonly #read: () => Time;

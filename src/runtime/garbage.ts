@@ -3,10 +3,10 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 
 /**
- * Disables V8's allocation-site pretenuring. Requests that are waiting for Redis survive young-generation collections,
- * so V8 starts allocating requests in the old generation. There they live for seconds and retain young objects, which
- * makes each young collection take 25 ms instead of 2 ms. This affected about half of all processes after a few seconds
- * of load.
+ * Disables pretenuring, by which V8 allocates objects directly in the old generation if it expects them to live long.
+ * Requests that wait for Redis look long-lived. In the old generation, finished requests stay uncollected for seconds
+ * and keep young objects alive. Each young-generation collection then takes 25 ms instead of 2 ms. This affected about
+ * half of all processes after a few seconds of load.
  *
  * Call this function first at startup, because the flag does not affect code that has already run.
  */
@@ -17,15 +17,15 @@ export function disablePretenuring(): void {
 /**
  * Runs one full collection (20 to 30 ms) before requests arrive. Until its first full collection, V8 keeps lowering the
  * heap size that triggers one. Without this call, that collection came after about 17 s of load and stalled up to 100
- * requests for 20 ms. The next full collection comes only when the heap has grown to a multiple of its live size, which
- * takes minutes.
+ * requests for 20 ms. After this call, the heap must grow severalfold before the next full collection, which is minutes
+ * away.
  */
 export function collectStartupGarbage(): void {
-  if (isStartupCollected) return;
-  isStartupCollected = true;
+  if (hasCollectedStartupGarbage) return;
+  hasCollectedStartupGarbage = true;
   exposeGc()();
 }
-let isStartupCollected = false;
+let hasCollectedStartupGarbage = false;
 
 /**
  * Collects only the young generation, which takes a few milliseconds if done often. Call it repeatedly while allocating
@@ -38,9 +38,9 @@ export function runMinorGc(): void {
 }
 
 /**
- * Keeps the heap small for CLI commands that stream a million rows and share the service's container. V8 would
- * otherwise let their garbage take more than 50 MiB. Collections become more frequent, so the service must not call
- * this.
+ * Keeps the heap small for CLI commands, which may share the service's container and its memory limit. Streaming a
+ * million rows would otherwise accumulate more than 50 MiB of garbage. The service must not call this function, because
+ * collections become more frequent.
  */
 export function preferSmallHeap(): void {
   setFlagsFromString('--semi-space-growth-factor=1');

@@ -1,15 +1,13 @@
 /**
- * Detects event loop stalls, so that a delay in this process is not blamed on the counter store (Redis). If a periodic
- * timer fires late, no socket was read in the meantime. The timer only runs around store calls, so an idle process can
- * sleep.
+ * Detects event loop stalls, so that a delay in this process is not blamed on the counter store (Redis). A late tick of
+ * a periodic timer shows that the loop was blocked and could not read replies. The timer runs only during and shortly
+ * after store calls, so an idle process can sleep.
  */
 import type { DurationMs, MonotonicMs } from '../core/time.ts';
 import { Poller } from './poller.ts';
 
 const TICK_MS = 5;
-/**
- * The timer runs this much longer than the longest possible store call, so that it does not restart for every call.
- */
+/** The timer outlasts the longest possible store call by this much, so that it does not restart for every call. */
 const IDLE_AFTER_MS = 1000;
 
 export class LoopStallMonitor {
@@ -49,8 +47,8 @@ export class LoopStallMonitor {
   }
 
   /**
-   * Whether the loop stalled after `since`, which must be the start time of a store call: the timer may not run at
-   * other times.
+   * Whether the loop stalled after `since`. Pass the start time of a store call, because the timer may be stopped
+   * between calls.
    */
   wasStalledSince(since: MonotonicMs): boolean {
     // After a stall, this method may run before the overdue tick, so it also checks the time since the last tick.

@@ -6,7 +6,7 @@ const SLICE_MS: DurationMs = 2;
 
 let sliceEnd = 0;
 
-/** Await this between the steps of long work. It lets pending requests run once the work has used up its time slice. */
+/** Await this between the steps of a long task. After every SLICE_MS, it yields so that pending requests can run. */
 export async function pace(): Promise<void> {
   if (monotonicNow() < sliceEnd) return;
   await setImmediate();

@@ -1,6 +1,6 @@
 /**
- * A file that is replaced atomically and read as a whole or not at all. Every line is JSON: a header, any number of
- * strings, and a SHA-256 of the preceding lines.
+ * A file that is replaced atomically and verified when it is read. Every line is JSON: a header, any number of strings,
+ * and a SHA-256 of the preceding lines.
  */
 
 import { createHash, randomUUID } from 'node:crypto';
@@ -10,8 +10,8 @@ import type { DurationMs } from '../core/time.ts';
 import { wallNow } from './clocks.ts';
 
 /** The file is written in chunks of about this many characters. */
-const WRITE_LENGTH = 131_072;
-/** An older temporary file was left by a crash. A newer one may belong to another replica. */
+const CHUNK_LENGTH = 131_072;
+/** A temporary file older than this was left by a crash. Another replica may still be writing a newer one. */
 const ABANDONED_AFTER_MS: DurationMs = 600_000;
 
 export class SnapshotFile {
@@ -108,7 +108,7 @@ function* formatChunks(header: object, texts: Iterable<string>): Generator<strin
     const line = JSON.stringify(text);
     hash.update(line);
     chunk += `${line}\n`;
-    if (chunk.length < WRITE_LENGTH) continue;
+    if (chunk.length < CHUNK_LENGTH) continue;
     yield chunk;
     chunk = '';
   }

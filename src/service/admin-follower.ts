@@ -1,8 +1,8 @@
 /**
  * A replica without ADMIN_PORT still applies the overrides and customer limits (permanent limits for one descriptor)
- * that operators set through other replicas. A follower is a background task that reads them from Redis. Until Redis
- * shows that some replica has an admin port, this replica only polls for a few keys. If no replica has an admin port,
- * Weir therefore needs no extra Redis writes or permissions.
+ * that operators set through other replicas. A follower is a background task that reads them from Redis. Followers
+ * normally start once Redis shows that some replica has an admin port. Until then, this replica only polls a few keys,
+ * so a deployment without an admin port needs no extra Redis writes or permissions.
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -20,8 +20,8 @@ import type { SideListener } from './service.ts';
 import type { SharedRedis } from './shared-redis.ts';
 
 const PROBE_INTERVAL_MS: DurationMs = 500;
-/** How long startup waits for the first probe. */
-const FIRST_PROBE_MS: DurationMs = 1000;
+/** How long startup waits for the first poll of Redis. */
+const FIRST_PROBE_TIMEOUT_MS: DurationMs = 1000;
 /** The reply of PTTL for a key that does not exist. */
 const NO_KEY = -2;
 
@@ -116,11 +116,11 @@ class AdminProbe implements SideListener {
     this.#followers = followers;
   }
 
-  /** Waits until existing overrides are active, unless Redis is unavailable. */
+  /** If the first poll finds an admin port in time, waits until the followers have started. */
   async listen(): Promise<number> {
     const { openSharedRedis } = await import('./shared-redis.ts');
     this.#shared = openSharedRedis(this.#redis, this.#settings);
-    await awaitWithin(this.#probe(this.#shared), FIRST_PROBE_MS);
+    await awaitWithin(this.#probe(this.#shared), FIRST_PROBE_TIMEOUT_MS);
     await this.#started;
     return 0;
   }
@@ -137,8 +137,8 @@ class AdminProbe implements SideListener {
   async #probe(shared: SharedRedis): Promise<void> {
     const { key, redis } = shared;
     const tag = formatHashTag(key);
-    // Any of these keys shows that some replica has an admin port: the replica registry, the overrides and the customer
-    // limits. The registry alone is not enough, because Weir 0.3.0 does not write it.
+    // The keys hold the replica registry, the overrides and the customer limits. If any key exists, some replica has an
+    // admin port. The registry alone is not enough, because Weir 0.3.0 does not write it.
     const keys = [`${key}:replicas${tag}`, key, `${key}:standing${tag}`];
     // Errors are ignored, because the counter store already logs when Redis is unavailable.
     const ttls = await Promise.all(

@@ -11,8 +11,8 @@ import type { ReplicaContext, ReplicaSync } from './replica-sync.ts';
 import type { SideListener } from './service.ts';
 
 /**
- * The connection is idle while Weir commits an import of customer limits, which can take minutes on a replica that is
- * short of CPU.
+ * The timeout is long because a connection is idle while Weir commits an import of customer limits. That can take
+ * minutes on a replica that is short of CPU.
  */
 const IDLE_TIMEOUT_MS = 600_000;
 

@@ -1,7 +1,7 @@
 /**
- * Builds the counter store, which has these layers from the outside in. The leased store decides `quota: leased` limits
- * from this replica's share of each limit. The optional prepaid store charges hot counters in advance and spends those
- * hits from memory. The innermost store counts in Redis or in memory.
+ * Builds the counter store from up to three layers. The outermost, the leased store, decides `quota: leased` limits
+ * from this replica's share of each limit. Next, the optional prepaid store charges hot counters in advance and spends
+ * those hits from memory. The innermost store counts in Redis or in memory.
  *
  * A worker process has no leased store, and counts leased limits like any others.
  */
@@ -42,12 +42,13 @@ export async function createCounterStores(
   const memory = redis?.memory ?? new MemoryCounterStore({ now: wallNow, keysMax });
   const backingStore = redis?.guard ?? memory;
   const prepaid = await createPrepaidStore(settings, backingStore);
-  const baseStore = prepaid ?? backingStore;
-  const leased = isWorker ? null : new LeasedCounterStore(baseStore);
-  const leasing = leased && new Leasing(settings, { leased, store: baseStore, memory, ...deps });
+  const unleasedStore = prepaid ?? backingStore;
+  const leased = isWorker ? null : new LeasedCounterStore(unleasedStore);
+  const leasing =
+    leased && new Leasing(settings, { leased, store: unleasedStore, memory, ...deps });
   if (settings.quota.peers.length > 0) await leasing?.load();
   const requestLimits = createRequestLimitLog(settings);
-  const store = leased ?? baseStore;
+  const store = leased ?? unleasedStore;
   return { memory, redis, backingStore, prepaid, leasing, leased, requestLimits, store };
 }
 

@@ -16,7 +16,7 @@ import type { Telemetry } from '../telemetry/telemetry.ts';
 import { createEventStreamLog } from './monitoring/event-logs.ts';
 import { registerEventMetrics } from './monitoring/event-metrics.ts';
 
-/** How often the abuse monitor checks whether an event that summarizes a counter's rejections is due. */
+/** The abuse monitor summarizes each counter's rejections in events. This is how often it checks for due events. */
 const SWEEP_MS: DurationMs = 1000;
 /** The deadline for the final flush, which normally takes a few milliseconds. */
 const STOP_MS_MAX: DurationMs = 500;

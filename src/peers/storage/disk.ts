@@ -1,6 +1,6 @@
 /**
- * The file system interface for Raft storage: one flat directory. It guarantees only what POSIX does on ext4 and XFS,
- * so a simulated disk can fail in the same ways:
+ * The file system interface for Raft storage: one flat directory. It guarantees no more than ext4 and XFS do. A real or
+ * simulated disk can fail in these ways:
  *
  * - Until a file's `sync`, any of its written sectors may be lost.
  * - Until `syncDirectory`, each create, rename or remove may be lost independently. A rename is
@@ -25,7 +25,7 @@ export interface Disk {
   /** Makes creates, renames and removes durable. */
   syncDirectory(): Promise<void>;
   /**
-   * Locks the directory, taking over stale locks, and resolves to a release function. Rejects with a `locked`
+   * Locks the directory and resolves to a function that unlocks it. Takes over a stale lock. Rejects with a `locked`
    * StorageError if another process holds the lock.
    */
   lock(): Promise<() => Promise<void>>;

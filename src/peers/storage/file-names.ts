@@ -11,12 +11,12 @@ const DIGITS = 16;
 const SEGMENT_PATTERN = /^log-(\d{16})$/;
 const SNAPSHOT_PATTERN = /^snapshot-(\d{16})$/;
 
-/** `number` is the number of the segment's first record. */
+/** A segment is one file of the Raft log. It is named after the sequence number of its first record. */
 export function formatSegmentName(number: number): string {
   return `log-${String(number).padStart(DIGITS, '0')}`;
 }
 
-/** `index` is the last index that the snapshot covers. */
+/** `index` is the last log index that the snapshot covers. */
 export function formatSnapshotName(index: LogIndex): string {
   return `snapshot-${String(index).padStart(DIGITS, '0')}`;
 }

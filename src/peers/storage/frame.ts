@@ -3,10 +3,9 @@
  *
  *   magic 4 · payload length 4 · record number 8 · payload CRC 4 · CRC of these 20 bytes 4 · payload
  *
- * An invalid record is either torn (a crash interrupted the write, so it was never acknowledged and can be discarded)
- * or corrupt (acknowledged data is lost). Each record is appended and synced before the next one starts. So only the
- * last record can be torn, and its missing parts are either past the end of the file or whole sectors of zeros.
- * Anything else is corruption. etcd's WAL uses the same reasoning.
+ * A record is torn if a crash interrupted its write. It was never acknowledged, so it can be discarded. Each record is
+ * synced before the next one starts, so only the last record can be torn. A torn record is cut short or has sectors of
+ * zeros. Any other damage is corruption, which loses acknowledged data. etcd's WAL uses the same reasoning.
  */
 import { crc32 } from 'node:zlib';
 
@@ -79,7 +78,7 @@ function hasValidHeader(bytes: Uint8Array, offset: number): boolean {
   return view.getUint32(0) === MAGIC && crc32(checked) === view.getUint32(20);
 }
 
-/** Searches for a valid header after `offset`, because a damaged header does not give the record's length. */
+/** Searches all bytes after `offset` for a valid header. A damaged header does not say where the next frame starts. */
 export function hasFrameAfter(bytes: Uint8Array, offset: number): boolean {
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const last = bytes.length - RECORD_HEADER_BYTES;

@@ -1,7 +1,7 @@
 /**
- * The identity file records which voter owns a Raft data directory. It is written after the log when the directory is
- * created, so an identity file without a log proves that the log was lost. It is human-readable but must not be edited:
- * a voter that takes another's ID could vote twice.
+ * The identity file records which voter owns a Raft data directory. A new directory gets its log first, so an identity
+ * file without a log proves that the log was lost. Do not edit the file: if two voters share an ID, that ID could vote
+ * twice in one term.
  */
 import { crc32 } from 'node:zlib';
 import { getErrorMessage, type Invalid } from '../../core/error-text.ts';
@@ -14,9 +14,9 @@ export interface Identity {
   readonly format: number;
   readonly clusterId: string;
   readonly nodeId: NodeId;
-  /** The number of times the directory was opened. It is the voter's incarnation, which distinguishes its restarts. */
+  /** The number of times the directory was opened. Raft uses it as `incarnation`, to tell a voter's runs apart. */
   readonly starts: number;
-  /** The sorted IDs of all voters. Null if an older version wrote the file. */
+  /** The sorted IDs of all voters. Null if an older version of Weir wrote the file. */
   readonly voters: readonly NodeId[] | null;
 }
 

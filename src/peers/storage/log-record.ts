@@ -1,6 +1,6 @@
 /**
  * A log record holds the data of one `RaftStorage.persist` call, and is written atomically. Every record repeats the
- * term, vote and snapshot position, so earlier records can be deleted as soon as their entries are compacted.
+ * term, vote and snapshot position, so an earlier record can be deleted once a snapshot covers its entries.
  */
 import { ByteReader, ByteWriter } from '../../core/quota/bytes.ts';
 import type { LogIndex, NodeId, Position, RaftEntry, Term } from '../../core/raft/log-entry.ts';
@@ -13,7 +13,7 @@ export interface LogRecord {
   readonly snapshot: Position;
   /** Entries from this index on are deleted before `entries` are appended. Null deletes nothing. */
   readonly truncateFrom: LogIndex | null;
-  /** Must be contiguous. */
+  /** The indexes must be consecutive. */
   readonly entries: readonly RaftEntry[];
 }
 
@@ -26,7 +26,7 @@ export function encodeRecord(record: LogRecord, number: number): Uint8Array {
   writer.number(truncateFrom ?? 0).number(entries[0]?.index ?? 0);
   writer.number(entries.length);
   for (const entry of entries) {
-    // The length is stored plus 1, so that 0 means a no-op entry (null payload), not an empty payload.
+    // The stored size is the payload length plus 1. Size 0 is reserved for a no-op entry, whose payload is null.
     writer.number(entry.term).number(entry.payload === null ? 0 : entry.payload.length + 1);
     if (entry.payload !== null) writer.raw(entry.payload);
   }

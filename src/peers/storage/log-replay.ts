@@ -43,7 +43,7 @@ export class LogReplay {
 
 /**
  * Decides how a record's entries join the log. `lastIndex` is the log's last index after truncation, or 0 if it is
- * empty. Entries that start after a gap replace the log, provided that the record's snapshot covers the gap.
+ * empty. If the entries leave a gap after `lastIndex`, they replace the log. The record's snapshot must cover that gap.
  */
 export function findPlacement(
   { entries: [first], snapshot }: LogRecord,

@@ -44,7 +44,7 @@ export class LogWriter {
 
   /**
    * Resolves once the record is durable. `availableBytes` is how much the directory may still grow. Do not append after
-   * a failure, because the end of the file is unknown.
+   * a failure, because the file may end in a partial record.
    */
   async append(record: LogRecord, availableBytes: number): Promise<void> {
     const lastIndex = this.#validateRecord(record);
@@ -80,13 +80,13 @@ export class LogWriter {
     this.#segmentSpans.addSegment(name);
   }
 
-  /** Returns the last index after this record. Throws if replay would reject the record. */
+  /** Returns the log's last index once the record is applied. Throws if LogReplay would reject the record. */
   #validateRecord(record: LogRecord): LogIndex {
     const { truncateFrom, entries } = record;
     const last = Math.min(this.#lastIndex, (truncateFrom ?? Infinity) - 1);
     const first = entries[0]?.index ?? 0;
     const isContiguous = entries.every(({ index }, i) => index === first + i);
-    // An empty log must start right after the snapshot, although replay would not check that.
+    // If the log is empty, the entries must not leave a gap after the snapshot. LogReplay does not check this.
     const isValidStart = last > 0 || first <= record.snapshot.index + 1;
     if (!isContiguous || !isValidStart || findPlacement(record, last) === 'invalid') {
       const message = `cannot append entries at index ${first}: they are not contiguous with the log, which ends at ${last}`;

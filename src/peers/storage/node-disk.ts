@@ -11,7 +11,7 @@ import { dirname, join, resolve } from 'node:path';
 import { lockDirectory } from './directory-lock.ts';
 import type { Disk, DiskFile } from './disk.ts';
 
-/** Owner only, because entries may contain customer names. */
+/** Only the owner has access, because Raft log entries may contain customer names. */
 const DIRECTORY_MODE = 0o700;
 const FILE_MODE = 0o600;
 

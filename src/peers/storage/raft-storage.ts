@@ -1,9 +1,9 @@
 /**
  * A voter's persistent Raft state: log segments, snapshots and an identity file in one locked directory.
  *
- * The storage is fail-stop. After the first failure, every call rejects with that error, because only reopening the
- * directory can determine what the disk holds after a failed sync. A full disk also stops the storage. Acknowledged
- * data stays intact, and the voter resumes from that data once there is free space.
+ * After the first failure, every call rejects with that error. A failed sync leaves the disk's contents unknown until
+ * the directory is reopened. A full disk also stops the storage. Acknowledged data stays intact, and the voter resumes
+ * from that data once there is free space.
  */
 import type { Persist } from '../../core/raft/effect.ts';
 import type { LogIndex, NodeId } from '../../core/raft/log-entry.ts';
@@ -32,7 +32,7 @@ import { resolveStorageLimits, type StorageLimits } from './storage-limits.ts';
 export interface StorageOptions {
   readonly clusterId: string;
   readonly nodeId: NodeId;
-  /** The IDs of all voters, including this one. Stored if the directory has no voter list yet. */
+  /** The IDs of all voters, including this one. Must match the directory's voter list, if it has one. */
   readonly voters: readonly NodeId[];
   readonly limits?: Partial<StorageLimits>;
   /** Replaces the real file system. */
@@ -63,7 +63,7 @@ export class RaftStorage {
   readonly #deps: RaftStorageDependencies;
   #failure: StorageError | null = null;
   #isClosed = false;
-  #persist: Promise<void> | null = null;
+  #pendingPersist: Promise<void> | null = null;
   /** Compactions run one at a time. */
   #compaction: Promise<void> = Promise.resolve();
 
@@ -99,21 +99,21 @@ export class RaftStorage {
    */
   async persist(effect: Persist): Promise<void> {
     this.#assertUsable();
-    if (this.#persist !== null)
+    if (this.#pendingPersist !== null)
       throw new StorageError('misuse', 'cannot persist: another persist is in progress');
-    this.#persist = this.#write(effect);
+    this.#pendingPersist = this.#write(effect);
     try {
-      await this.#persist;
+      await this.#pendingPersist;
     } catch (error) {
       throw this.#fail(error, 'cannot write the Raft log');
     } finally {
-      this.#persist = null;
+      this.#pendingPersist = null;
     }
   }
 
   /**
-   * Deletes old snapshots, and segments with no entries after `through`. A durable snapshot must cover `through`. May
-   * run concurrently with a persist, because it touches different files.
+   * Deletes old snapshots, and the log segments that end at or before index `through`. A durable snapshot must cover
+   * that index. May run concurrently with `persist`, which touches different files.
    */
   async compact(through: LogIndex): Promise<void> {
     this.#assertUsable();
@@ -134,7 +134,7 @@ export class RaftStorage {
   async close(): Promise<void> {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    await Promise.allSettled([this.#persist, this.#compaction]);
+    await Promise.allSettled([this.#pendingPersist, this.#compaction]);
     await Promise.allSettled([this.#deps.log.close()]);
     await Promise.allSettled([this.#deps.release()]);
   }

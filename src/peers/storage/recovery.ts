@@ -1,8 +1,7 @@
 /**
  * Recovers the Raft log at startup. After a killed process or a failed sync, readable data may exist only in the page
- * cache. So the last segment (log file) is rewritten without any incomplete final record, and synced before its
- * contents are used. The contents of earlier segments and of snapshots are already durable, so only the directory needs
- * a sync.
+ * cache. Recovery therefore rewrites and syncs the last segment (log file), and drops its final record if that is
+ * incomplete. Earlier segments and snapshots were already synced, but their directory entries still need a sync.
  */
 import { LOG_START, type NodeId } from '../../core/raft/log-entry.ts';
 import { selectEntriesAfter } from '../../core/raft/restored-state.ts';
@@ -36,7 +35,7 @@ export async function readFiles(disk: Disk): Promise<Map<string, Uint8Array>> {
     if (isTemporaryFile(name)) await disk.remove(name);
     else if (isDataFile(name)) files.set(name, await disk.read(name));
   }
-  // A snapshot's directory entry may exist only in the page cache, and the next record will refer to the file.
+  // A snapshot's directory entry may exist only in the page cache, and the next log record will depend on it.
   await disk.syncDirectory();
   const unexpected = names.find((name) => !isStorageFile(name) && !IGNORED_NAMES.includes(name));
   if (files.size === 0 && unexpected !== undefined) {
@@ -78,7 +77,7 @@ export function assertUsable(
   if (!isSameVoterList(storedVoters, voters)) {
     throw new StorageError(
       'other-identity',
-      `the stored group has the voters ${formatVoterList(storedVoters)}, but QUOTA_PEERS names ${formatVoterList(voters)}. The list cannot be ` +
+      `the Raft group in this directory has the voters ${formatVoterList(storedVoters)}, but QUOTA_PEERS names ${formatVoterList(voters)}. The list cannot be ` +
         'changed, because that could create two separate majorities. Restore QUOTA_PEERS. To change the ' +
         'voters, start a new group with a different QUOTA_CLUSTER_ID and empty directories on all voters.',
     );
@@ -94,7 +93,7 @@ export function assertUsable(
     : new StorageError('corrupt', `${description}. ${LOST_DISK_ADVICE}`);
 }
 
-/** Creates an empty log. Writing the identity afterward completes the directory. */
+/** Creates an empty log. The directory is initialized only after `writeIdentity` has also run. */
 export async function createLog(disk: Disk, limits: StorageLimits): Promise<LogTail> {
   const spans = new SegmentSpans();
   const name = formatSegmentName(1);
@@ -103,7 +102,7 @@ export async function createLog(disk: Disk, limits: StorageLimits): Promise<LogT
   return { disk, limits, spans, file, nextNumber: 1, lastIndex: 0 };
 }
 
-/** Opens the log for appending. The scan must have no problems. */
+/** Opens the log for appending. `scan.problems` must be empty. */
 export async function resumeLog(
   { disk, limits }: Pick<LogTail, 'disk' | 'limits'>,
   scan: DirectoryScan,
@@ -113,24 +112,25 @@ export async function resumeLog(
   // `soundBytes` is the length of the segment's undamaged prefix.
   const { name = '', soundBytes = 0 } = scan.segments.at(-1) ?? {};
   const repair = buildRepairRecord(scan, limits);
-  const added = repair === null ? new Uint8Array() : encodeRecord(repair, nextNumber);
+  const repairBytes = repair === null ? new Uint8Array() : encodeRecord(repair, nextNumber);
   const header = encodeSegmentHeader(parseSegmentNumber(name) ?? nextNumber);
   const records = files.get(name)?.subarray(header.length, Math.max(soundBytes, header.length));
   const file = await writeFileAtomically(
     disk,
     name,
-    Buffer.concat([header, records ?? new Uint8Array(), added]),
+    Buffer.concat([header, records ?? new Uint8Array(), repairBytes]),
   );
   const lastIndex = (repair?.entries ?? entries).at(-1)?.index ?? 0;
   if (repair === null) return { disk, limits, spans, file, nextNumber, lastIndex };
-  spans.addRecord(repair, added.length);
+  spans.addRecord(repair, repairBytes.length);
   return { disk, limits, spans, file, nextNumber: nextNumber + 1, lastIndex };
 }
 
 /**
- * Returns a record that replaces all log entries, or null if none is needed. There are two cases. First, a log that
- * conflicts with the snapshot or ends before it must be emptied, or replay would append new entries to the outdated
- * ones. Second, a large log is reduced to the entries after the snapshot, so that older segments can be deleted.
+ * Returns a record that replaces all log entries, or null if none is needed. If the log conflicts with the snapshot or
+ * ends before it, the record empties the log. Otherwise the next startup would append newer entries to the outdated
+ * ones. If the log is large, the record keeps only the entries after the snapshot, so that older segments can be
+ * deleted.
  */
 function buildRepairRecord(
   scan: DirectoryScan,
@@ -144,7 +144,7 @@ function buildRepairRecord(
   return { term, vote, snapshot, truncateFrom: 1, entries: liveEntries };
 }
 
-/** Increments the start count and returns it. */
+/** Writes the identity file with an incremented start count, and returns that count. */
 export async function writeIdentity(
   disk: Disk,
   { clusterId, nodeId, voters }: DirectoryOwner,

@@ -42,8 +42,8 @@ export class SegmentSpans {
   }
 
   /**
-   * Returns the oldest segment if it has no entries after `through`. The next segment must contain a record, so that
-   * the term and vote stay on disk. After a crash, the next segment may have no record.
+   * Returns the oldest segment if it has no entries after `through`. Returns null if a crash left the next segment
+   * empty, because the oldest then has the only copy of the term and vote.
    */
   findRemovable(through: LogIndex): SegmentSpan | null {
     const [oldest, next] = this.#spans;

@@ -65,13 +65,12 @@ export function decodeSnapshot(file: Uint8Array): Snapshot | Invalid {
 /** Manages a voter's snapshot files: the latest, and the previous one as a fallback. */
 export class SnapshotFiles {
   readonly #disk: Disk;
-  /** In deletion order. */
+  /** In deletion order: corrupt files, then oldest first. */
   #files: readonly SnapshotFile[];
   #latest: Position;
 
   constructor(disk: Disk, summaries: readonly SnapshotSummary[], latest: Position | null) {
     this.#disk = disk;
-    // Corrupt files are deleted first.
     this.#files = summaries.toSorted((a, b) => Number(a.meta !== null) - Number(b.meta !== null));
     this.#latest = latest ?? LOG_START;
   }

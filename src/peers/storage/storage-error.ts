@@ -8,7 +8,7 @@ export const LOST_DISK_ADVICE =
 export type StorageErrorCode =
   /** Another process is using the directory. */
   | 'locked'
-  /** The directory has a different voter, cluster or format, or is not a voter's directory. */
+  /** The directory belongs to another voter or cluster, has an unsupported format, or holds unrelated files. */
   | 'other-identity'
   /** Acknowledged data is missing or damaged. */
   | 'corrupt'
@@ -19,7 +19,7 @@ export type StorageErrorCode =
   | 'io'
   /** A record or the directory would exceed its size limit. */
   | 'too-large'
-  /** A bug in the caller, such as noncontiguous entries or concurrent persists. */
+  /** A bug in the caller, such as noncontiguous entries or concurrent `persist` calls. */
   | 'misuse'
   | 'closed';
 

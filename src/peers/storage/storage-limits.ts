@@ -1,7 +1,7 @@
 import { StorageError } from './storage-error.ts';
 
 export interface StorageLimits {
-  /** The maximum size of one log file. A larger record gets a file of its own. */
+  /** The maximum size of one log file. A record that exceeds this size gets a file of its own. */
   readonly segmentBytesMax: number;
   /** The most that one `persist` call may write to the log. */
   readonly recordBytesMax: number;
@@ -16,8 +16,8 @@ export const STORAGE_LIMITS: StorageLimits = {
   segmentBytesMax: 16 * MIB,
   // One write cannot exceed the in-memory Raft log, which holds 64 MiB plus uncommitted entries.
   recordBytesMax: 96 * MIB,
-  // Leaves space for overwritten entries, 3 snapshots, and twice the size of the in-memory log. Old entries stay on
-  // disk until a snapshot covers them.
+  // Fits twice the in-memory log, 3 snapshots, and entries that a later leader replaced. Entries stay on disk until a
+  // snapshot covers them.
   directoryBytesMax: 512 * MIB,
 };
 

@@ -2,10 +2,10 @@
  * Authorizes peers by their TLS certificates:
  *
  * - A voter needs a certificate for that voter's host.
- * - Any other replica needs a name from QUOTA_PEER_NAMES, if that is set. A name containing `{id}`
+ * - If QUOTA_PEER_NAMES is set, any other replica needs a certificate with one of those names. A name containing `{id}`
  *   ties the certificate to one replica.
- * - While a replica holds a lease, its certificate must share a name with the certificate that
- *   obtained the lease. Only the leader tracks this, and a new leader trusts the first certificate it sees.
+ * - A lessee (a replica with a lease) may change its certificate only if the old and new ones share a name. Only the
+ *   leader tracks this, and a new leader trusts the first certificate it sees.
  */
 import { checkServerIdentity, type PeerCertificate } from 'node:tls';
 import type { NodeId } from '../../core/raft/log-entry.ts';
@@ -18,7 +18,7 @@ import type { PeerRejectionCause } from './peer-rejection.ts';
  * lease four times in this period.
  */
 const BINDING_TTL_MS: DurationMs = 10_000;
-/** Enough for the maximum number of lessees (replicas with a lease), plus an equal number that recently left. */
+/** Twice the maximum number of lessees, to leave space for replicas that recently left. */
 const LESSEES_MAX = 2048;
 
 export interface PeerIdentitiesOptions {
@@ -62,7 +62,7 @@ export class PeerIdentities {
     }
     if (certificate === undefined) return null;
     if (host === '') {
-      // The peer retries soon, and the SRV record is resolved in the meantime.
+      // The voter's host comes from a DNS SRV record, which should be resolved by the time the peer retries.
       return {
         cause: 'identity',
         reason: `the SRV record for '${id}' is not resolved yet`,

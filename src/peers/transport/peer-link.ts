@@ -28,16 +28,13 @@ export const LINK_QUEUE_MAX = 64;
 /** Matches the maximum bytes of log entries that Raft keeps in flight. */
 const QUEUE_BYTES_MAX = 4 * 1024 * 1024;
 const PROBE_INTERVAL_MS = 500;
-/**
- * The reconnect delay doubles from the minimum to the maximum. If the peer rejected this voter, the delay is
- * REJECTED_RETRY_MS.
- */
+/** The reconnect delay doubles after each failure. If the peer rejected this voter, it is REJECTED_RETRY_MS. */
 const RETRY_MS_MIN = 100;
 const RETRY_MS_MAX = 1000;
 const REJECTED_RETRY_MS = 5000;
 /**
- * A probe fails only after it is overdue on two ticks. If this process was paused, the response may still be unread at
- * the first tick.
+ * A probe fails only if two `tick` calls find it overdue. After a pause of this process, the first call may run before
+ * the response is read from the socket.
  */
 const OVERDUE_TICKS_MAX = 2;
 
@@ -53,7 +50,7 @@ export interface PeerLinkOptions {
   /** Called on a stream's first response. */
   readonly onConnected: () => void;
   readonly onProbeResponse: (sentAt: MonotonicMs, response: ExchangeResponse) => void;
-  /** Called when an established or rejected stream ends. `code` is a gRPC status. */
+  /** Called when a stream ends, but only if the peer had responded on it or rejected it. `code` is a gRPC status. */
   readonly onDisconnected: (code: status, details: string) => void;
 }
 
@@ -74,7 +71,7 @@ export class PeerLink {
   #queue: QueuedMessage[] = [];
   #queueBytes = 0;
   #probeId = 0;
-  #probedAt: MonotonicMs = -Infinity;
+  #lastProbeAt: MonotonicMs = -Infinity;
   /** At most one probe is outstanding. */
   #pendingProbe: { readonly probe: number; readonly sentAt: MonotonicMs } | null = null;
   #overdueTicks = 0;
@@ -91,7 +88,7 @@ export class PeerLink {
     return this.#stream !== null && this.#hasResponded;
   }
 
-  /** The number of ledger command kinds that the peer last reported it can apply. Older versions know fewer. */
+  /** How many kinds of ledger command the peer supports, as it last reported. Older versions support fewer. */
   get commandKinds(): number {
     return this.#commandKinds;
   }
@@ -125,7 +122,7 @@ export class PeerLink {
       this.#overdueTicks += 1;
       if (this.#overdueTicks >= OVERDUE_TICKS_MAX)
         this.#end(status.DEADLINE_EXCEEDED, 'the peer did not respond to a probe in time');
-    } else if (this.#pendingProbe === null && now - this.#probedAt >= PROBE_INTERVAL_MS)
+    } else if (this.#pendingProbe === null && now - this.#lastProbeAt >= PROBE_INTERVAL_MS)
       this.#sendProbe();
   }
 
@@ -184,7 +181,7 @@ export class PeerLink {
     const { caller, clocks, checkpoint, time } = this.#options;
     const sentAt = clocks.monotonic();
     this.#probeId += 1;
-    this.#probedAt = sentAt;
+    this.#lastProbeAt = sentAt;
     this.#pendingProbe = { probe: this.#probeId, sentAt };
     const latest = checkpoint();
     this.#write(
@@ -236,7 +233,7 @@ export class PeerLink {
     this.#reset();
     stream?.cancel();
     this.#backOff(code);
-    // The voter may have moved, and another process may now have its address.
+    // The peer's address may have changed, and another process may now have the old one.
     void this.#options.channel.endpoint.refresh(true);
     if (shouldReport) this.#options.onDisconnected(code, details);
   }

@@ -1,6 +1,6 @@
 /**
  * Accepts peer connections, in plaintext or with mutual TLS. Connections with a certificate from the group's CA go to
- * `onConnection`. The others are rejected and reported, whereas grpc-js would drop them silently.
+ * `onConnection`. Other TLS connections are rejected and reported. The listener in grpc-js would drop them silently.
  *
  * Certificates can be reloaded. Existing connections stay open unless the CA changed. In that case all are closed, and
  * peers that are still trusted reconnect.
@@ -20,7 +20,7 @@ import type { PeerTls } from './peer-tls.ts';
 const CONNECTIONS_MAX = 4096;
 /** Ample for a peer's TLS handshake, and short enough that an idle client does not occupy a connection for long. */
 const HANDSHAKE_MS_MAX = 5000;
-/** AEAD ciphers with forward secrecy. TLS 1.3 has no others. */
+/** Limits TLS 1.2 to AEAD ciphers with forward secrecy. All TLS 1.3 ciphers already qualify. */
 const CIPHERS =
   'ECDHE-ECDSA-AES128-GCM-SHA256:ECDHE-RSA-AES128-GCM-SHA256:ECDHE-ECDSA-AES256-GCM-SHA384:' +
   'ECDHE-RSA-AES256-GCM-SHA384:ECDHE-ECDSA-CHACHA20-POLY1305:ECDHE-RSA-CHACHA20-POLY1305';
@@ -78,7 +78,7 @@ export class PeerListener {
     for (const server of this.#servers.splice(0)) server.close();
   }
 
-  /** A name such as localhost may resolve to both IPv4 and IPv6, while the host supports only one. */
+  /** Skips addresses that this machine lacks. For example, localhost may resolve to ::1 where IPv6 is disabled. */
   async #bindAll(
     addresses: readonly { readonly address: string }[],
     port: number,

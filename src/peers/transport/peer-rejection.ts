@@ -3,7 +3,7 @@
  *
  * - `handshake`: TLS failed. The peer may have rejected this replica's certificate.
  * - `certificate`: the certificate is missing or not signed by the group's CA.
- * - `name`: the certificate has no allowed name.
+ * - `name`: the certificate matches no name in QUOTA_PEER_NAMES.
  * - `identity`: the peer claims another peer's ID.
  * - `cluster`: the cluster ID differs.
  * - `voters`: the voter list differs.
@@ -27,6 +27,6 @@ export interface PeerRejection {
   readonly address: string;
   /** The certificate's subject, which may be unverified. Empty without a certificate. */
   readonly subject: string;
-  /** Human-readable. */
+  /** The explanation for the operator. */
   readonly reason: string;
 }

@@ -60,7 +60,7 @@ export interface PeerServerOptions {
   readonly tls: PeerTls | null;
   readonly clusterId: string;
   readonly ownId: NodeId;
-  /** Returns this voter's bootstrap phase. See ClusterBootstrap. */
+  /** Returns how far this voter is in joining the Raft group. See ClusterBootstrap. */
   readonly standing: () => Standing;
   /** The other voters. */
   readonly endpoints: ReadonlyMap<NodeId, Pick<VoterEndpoint, 'serverName'>>;
@@ -73,7 +73,7 @@ export interface PeerServerOptions {
   readonly handlers: PeerHandlers;
 }
 
-/** A PeerCallError is returned to the caller with its status. Unexpected errors become INTERNAL. */
+/** If `lease` or `spend` rejects with a PeerCallError, the peer gets its status. Unexpected errors become INTERNAL. */
 export interface PeerHandlers {
   readonly onMessage: (message: Message) => void;
   readonly onCheckpoint: (from: NodeId, checkpoint: Checkpoint) => void;
@@ -273,7 +273,7 @@ export class PeerServer {
     return toRejection({ cause: 'identity', reason: "the caller's ID changed during the stream" });
   }
 
-  /** Different voter lists could form disjoint majorities. */
+  /** Voters with different lists could form two separate majorities and elect two leaders. */
   #checkVoterList(caller: Caller | undefined): Rejection | null {
     const { ownId, endpoints } = this.#options;
     const remoteVoters = caller?.voters ?? [];

@@ -29,15 +29,15 @@ export class PeerCallError extends Error {
   }
 }
 
-/** A restarted voter must be reached within an election timeout, and connections are cheap. */
+/** The reconnect delays are short, because a restarted voter must be reached within an election timeout. */
 const RECONNECT_MS_MIN = 100;
 const RECONNECT_MS_MAX = 1000;
 /**
- * A connection attempt that takes longer than this is restarted. Otherwise TCP would keep backing off after packet
- * loss, and a handshake with a vanished peer would never end.
+ * A connection attempt that takes longer than this is restarted. Otherwise TCP would wait ever longer between
+ * retransmissions, and a handshake with a dead peer would never end.
  */
 const CONNECT_MS_MAX = 3000;
-/** Keepalive pings detect a vanished peer well before a lease expires. */
+/** Keepalive pings detect a dead peer well before a lease expires. */
 const KEEPALIVE_MS = 1000;
 const KEEPALIVE_TIMEOUT_MS = 2000;
 
@@ -45,12 +45,12 @@ export class VoterChannel {
   readonly endpoint: VoterEndpoint;
   #credentials: ChannelCredentials;
   #client: Client | null = null;
-  /** The current client's target. */
+  /** The addresses that the current client connects to, as a grpc-js target string. */
   #target = '';
   /** Incremented for each failed client, to alternate between IPv4 and IPv6. */
   #attempt = 0;
   /** Whether the current client failed. Several failed calls count as one failure. */
-  #hasFailed = false;
+  #hasClientFailed = false;
   /** The timeout of the current connection attempt (see CONNECT_MS_MAX). */
   #connectTimer: NodeJS.Timeout | null = null;
   #isClosed = false;
@@ -119,14 +119,14 @@ export class VoterChannel {
     void this.endpoint.refresh(true);
     // A timeout does not mark the client as failed, because a slow voter is still reachable. Failures of a replaced
     // client are ignored.
-    if (code === status.UNAVAILABLE && client === this.#client) this.#hasFailed = true;
+    if (code === status.UNAVAILABLE && client === this.#client) this.#hasClientFailed = true;
   }
 
   #getClient(): Client | null {
     if (this.#isClosed) return null;
     void this.endpoint.refresh(false);
-    if (this.#hasFailed) this.#attempt += 1;
-    this.#hasFailed = false;
+    if (this.#hasClientFailed) this.#attempt += 1;
+    this.#hasClientFailed = false;
     const target = formatTarget(this.endpoint.targets, this.#attempt);
     if (target === '') return null;
     if (target !== this.#target) this.#closeClient();
@@ -136,7 +136,7 @@ export class VoterChannel {
     return this.#client;
   }
 
-  /** Uses its own timer, because `waitForReady` in grpc-js revives a client that was closed meanwhile. */
+  /** Avoids `waitForReady` in grpc-js, which reconnects a client even if the client was closed during the wait. */
   #startConnectTimer(client: Client): void {
     const isReady = () =>
       client.getChannel().getConnectivityState(false) === connectivityState.READY;
@@ -144,7 +144,7 @@ export class VoterChannel {
     this.#connectTimer = setTimeout(() => {
       this.#connectTimer = null;
       if (isReady()) return;
-      this.#hasFailed = true;
+      this.#hasClientFailed = true;
       this.#closeClient();
     }, CONNECT_MS_MAX);
   }

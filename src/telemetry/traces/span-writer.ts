@@ -115,7 +115,7 @@ export class SpanWriter {
    * if `context` has no span.
    */
   #writeDecision(trace: RequestTrace, endMs: number, context: Context): Context {
-    const { request, response, failure, chargedMs, readMs, startMs } = trace;
+    const { request, response, failure, limiterStartMs, limiterEndMs, startMs } = trace;
     if (request === null) return context;
     const decisionContext = this.#writeSpan(this.#decisionTracer, context, {
       name: 'ShouldRateLimit Execution',
@@ -130,8 +130,8 @@ export class SpanWriter {
       const name = 'Redis Pipeline Execution';
       this.#writeSpan(this.#redisTracer, parent, {
         name,
-        startMs: chargedMs,
-        endMs: readMs,
+        startMs: limiterStartMs,
+        endMs: limiterEndMs,
         attributes,
       });
     }
@@ -139,11 +139,11 @@ export class SpanWriter {
   }
 
   #writeJson(trace: RequestTrace, context: Context): void {
-    const { readMs, respondedMs, json } = trace;
-    if (readMs === 0) return;
-    this.#writeSpan(this.#jsonTracer, this.#writeDecision(trace, readMs, context), {
+    const { limiterEndMs, respondedMs, json } = trace;
+    if (limiterEndMs === 0) return;
+    this.#writeSpan(this.#jsonTracer, this.#writeDecision(trace, limiterEndMs, context), {
       name: 'NewJsonHandler Remaining Execution',
-      startMs: readMs,
+      startMs: limiterEndMs,
       endMs: respondedMs,
       attributes: this.#options.includesRequestText ? { response: json } : {},
     });
