@@ -1,8 +1,7 @@
 /**
  * The listen address of the gRPC server, and the error messages for a failed bind.
  *
- * The file of a Unix socket survives a killed process. It is removed if nothing listens on it. A socket in use, or a
- * file that is not a socket, is reported as an error.
+ * A killed process leaves its Unix socket file behind. `clearStaleSocket` removes the file if nothing listens on it.
  */
 import { lstat, unlink } from 'node:fs/promises';
 import { connect } from 'node:net';
@@ -33,7 +32,10 @@ export function formatListenAddress(address: ListenAddress): string {
  */
 const REMEDIES: readonly (readonly [code: string, text: string])[] = [
   ['EADDRINUSE', 'is already in use: stop the other listener or change GRPC_PORT'],
-  ['EACCES', 'may not be opened by this user: change GRPC_PORT (or GRPC_UDS), or its permissions'],
+  [
+    'EACCES',
+    'may not be opened by this user: change GRPC_PORT or GRPC_UDS, or grant the user access',
+  ],
   ['EADDRNOTAVAIL', 'is not an address of this machine: change GRPC_HOST'],
   ['ENOTFOUND', 'has a host name that does not resolve: change GRPC_HOST'],
 ];
@@ -46,7 +48,7 @@ export function formatBindError(address: ListenAddress, cause: string): string {
   return `gRPC: cannot listen on ${formatListenAddress(address)}: ${cause}`;
 }
 
-/** Removes a stale socket file. Rejects if the path is in use. */
+/** Removes a stale socket file. Rejects if the socket is in use or the file is not a socket. */
 export async function clearStaleSocket(socketPath: string): Promise<void> {
   const stats = await lstat(socketPath).catch(() => null);
   if (stats === null) return;

@@ -4,8 +4,8 @@ import type { NonGrpcPlan } from './call-plan.ts';
 import { encodePlainHeaders } from './response-blocks.ts';
 
 /**
- * A gRPC call that cannot be served. It fails immediately, because the client may wait for the response before it sends
- * more.
+ * A gRPC call that cannot be served. The error is sent without waiting for the body, because the client may be waiting
+ * for a response before it sends the body.
  */
 export class FailedRequest implements StreamOwner {
   constructor(stream: Http2Stream, block: Uint8Array) {

@@ -38,8 +38,7 @@ export interface MessageReaderOptions {
 
 export const PREFIX_BYTES = 5;
 
-/** Scratch space for `encodeMessagePrefix`. */
-const prefix = new Uint8Array(PREFIX_BYTES);
+const sharedPrefix = new Uint8Array(PREFIX_BYTES);
 const ASSEMBLY_BYTES_MIN = 1024;
 const NO_BYTES = new Uint8Array(0);
 
@@ -125,7 +124,7 @@ export class MessageReader {
     );
   }
 
-  #checkLength(length: number, hasMore: boolean): MessageFailure | null {
+  #checkLength(length: number, hasExtraBytes: boolean): MessageFailure | null {
     const { receiveBytesMax } = this.#options;
     if (length > receiveBytesMax) {
       return new MessageFailure(
@@ -133,7 +132,7 @@ export class MessageReader {
         `the message is too large: ${length} bytes, the maximum is ${receiveBytesMax}`,
       );
     }
-    return hasMore
+    return hasExtraBytes
       ? new MessageFailure(GrpcStatus.INTERNAL, 'the request contains more than one message')
       : null;
   }
@@ -186,9 +185,9 @@ export function gunzipMessage(bytes: Uint8Array, bytesMax: number): Uint8Array |
 
 /** Returns a shared buffer, which is valid until this function is called again. */
 export function encodeMessagePrefix(length: number): Uint8Array {
-  prefix[1] = length >>> 24;
-  prefix[2] = length >>> 16;
-  prefix[3] = length >>> 8;
-  prefix[4] = length;
-  return prefix;
+  sharedPrefix[1] = length >>> 24;
+  sharedPrefix[2] = length >>> 16;
+  sharedPrefix[3] = length >>> 8;
+  sharedPrefix[4] = length;
+  return sharedPrefix;
 }

@@ -5,10 +5,8 @@
  * out. No response arrives in time, and the proxies fail open for every request.
  *
  * Overload means that the event loop is never idle. Each connection then gets a budget of calls per turn (one iteration
- * of the event loop). The budget adapts to keep each turn and the counter store's backlog to a few milliseconds. Calls
- * above the budget fail immediately, and clients that send little are unaffected.
- *
- * Without overload, the cost is one check per 1,024 calls.
+ * of the event loop). The budget shrinks when turns take too long or calls queue up for the counter store. Calls above
+ * the budget fail immediately. Clients that send few calls stay within the budget.
  */
 import { Http2Counters } from '../http2/counters.ts';
 import type { PreparedResponse } from '../http2/frame-sender.ts';
@@ -19,27 +17,22 @@ import { isRefund, ResponseCache } from './response-cache.ts';
 
 /** The target latency of a call: one turn plus the wait for the counter store. */
 const TARGET_LATENCY_MS = 12;
-/**
- * The target duration of a turn, even if the store has no backlog. A long turn also delays clients that send little.
- */
+/** The target duration of a turn. A long turn delays every client, even if the counter store has no backlog. */
 const TARGET_TURN_MS = 6;
 /**
- * The call budget does not apply for this long at the start of a turn, so that a few busy connections can use the time
- * that other connections leave unused.
+ * The call budget is not enforced for this long at the start of a turn. A few busy connections can then use the time
+ * that the other connections do not need.
  */
 const BUDGET_EXEMPT_MS = 3;
 /** Overload starts after this long without idle time. Anything shorter is a burst. */
 const ENTER_AFTER_MS = 60;
-/**
- * Overload ends once the event loop has had idle time in every sample for this long. After a shorter lull, the load may
- * return.
- */
+/** Overload ends after every sample has shown idle time for this long. A shorter lull may be temporary. */
 const EXIT_AFTER_MS = 200;
-/** A smaller fraction of idle time counts as none. */
+/** The event loop counts as busy if it is idle for less than this fraction of the time. */
 const IDLE_FRACTION_MIN = 0.03;
 /**
- * A cached response saves at least this much CPU time. The saved time does not count as idle time, so that overload
- * does not end merely because the cache is working.
+ * A cached response saves at least this much CPU time, which is subtracted from the measured idle time. Otherwise the
+ * cache would create idle time and end the overload while the load is still high.
  */
 const SAVED_PER_CACHE_HIT_MS = 0.001;
 /** Without overload, idle time is sampled after this many calls, and at most once per interval. */
@@ -49,13 +42,13 @@ const SAMPLE_INTERVAL_MS = 20;
 const CALLS_PER_TURN_INITIAL = 64;
 const CALLS_PER_TURN_MIN = 4;
 const CALLS_PER_TURN_MAX = 1000;
-/** The largest factors by which the budget changes between turns. */
+/** After each turn, the budget is multiplied by a factor between these two values. */
 const GROWTH_FACTOR_MAX = 1.2;
 const SHRINK_FACTOR_MIN = 0.5;
 
 /**
- * A client whose timeout is at least this long is assumed not to be a proxy with a waiting user. Such a client prefers
- * a late response to an error.
+ * Calls with at least this timeout are never shed. They probably do not come from a proxy with a waiting user, so a
+ * late response is better than an error.
  */
 const LONG_TIMEOUT_MS = 1000;
 
@@ -98,8 +91,8 @@ export class OverloadController {
   #idleSinceMs = 0;
   #isInTurn = false;
   #turnStartMs = 0;
-  #shedAtTurnStart = 0;
-  #closedAtTurnStart = 0;
+  #shedCountAtTurnStart = 0;
+  #streamsClosedAtTurnStart = 0;
   /** Completed calls per millisecond, as a moving average. */
   #callsPerMs = 1;
   /** The estimated time that the store needs for the calls in flight. */
@@ -116,16 +109,16 @@ export class OverloadController {
   }
 
   /**
-   * Returns the cached response to an identical request, null if the request has priority and must not be shed, or
-   * undefined on a cache miss.
+   * Returns the cached response to an identical request. Returns null if the request has priority and must not be shed.
+   * Returns undefined on a cache miss.
    */
   lookUp(bytes: Uint8Array, start: number, end: number): PreparedResponse | null | undefined {
     return this.#cache.lookUp(bytes, start, end, this.#turnStartMs);
   }
 
   /**
-   * Applies the handler's policy to later identical requests. Depending on the policy, they either get this response
-   * from the cache or are never shed.
+   * Records how to treat later identical requests: either they get this response from the cache, or they are never
+   * shed.
    */
   applyRepeatPolicy(request: Uint8Array, response: Uint8Array, policy: RepeatPolicy): void {
     if (policy === 'priority') {
@@ -186,13 +179,16 @@ export class OverloadController {
     this.#beginTurn(nowMs);
   }
 
-  /** Only `poll` and `begin` start turns. If each turn started the next, the event loop would never be idle. */
+  /**
+   * Starts measuring a turn. `#endTurn` must not call this: a chain of `setImmediate` callbacks never lets the event
+   * loop idle.
+   */
   #beginTurn(nowMs: number): void {
     if (this.#isInTurn) return;
     this.#isInTurn = true;
     this.#turnStartMs = nowMs;
-    this.#shedAtTurnStart = this.shedCount;
-    this.#closedAtTurnStart = this.#counters.streamsClosed;
+    this.#shedCountAtTurnStart = this.shedCount;
+    this.#streamsClosedAtTurnStart = this.#counters.streamsClosed;
     setImmediate(this.#endTurn);
   }
 
@@ -200,10 +196,12 @@ export class OverloadController {
     const nowMs = performance.now();
     const turnMs = Math.max(nowMs - this.#turnStartMs, 0.01);
     const { streamsClosed, streamsOpened } = this.#counters;
-    const hasShed = this.shedCount > this.#shedAtTurnStart;
-    if (hasShed) this.onShed(this.shedCount - this.#shedAtTurnStart);
+    const hasShed = this.shedCount > this.#shedCountAtTurnStart;
+    if (hasShed) this.onShed(this.shedCount - this.#shedCountAtTurnStart);
     const completed =
-      streamsClosed - this.#closedAtTurnStart - (this.shedCount - this.#shedAtTurnStart);
+      streamsClosed -
+      this.#streamsClosedAtTurnStart -
+      (this.shedCount - this.#shedCountAtTurnStart);
     this.#callsPerMs += (completed / turnMs - this.#callsPerMs) / 8;
     this.#backlogMs = (streamsOpened - streamsClosed) / Math.max(this.#callsPerMs, 1);
     this.#isInTurn = false;

@@ -28,7 +28,7 @@ export function failInvalidMessage(
   stream.sender.sendHeadersOnly(stream, encodeTrailersOnly(status, text));
 }
 
-/** The failure of a call whose partly received message was discarded to free memory for another connection. */
+/** A call fails with this error if its incomplete message is discarded to free memory for another connection. */
 export const EVICTED = new MessageFailure(
   GrpcStatus.RESOURCE_EXHAUSTED,
   'too many incomplete requests',

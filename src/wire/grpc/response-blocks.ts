@@ -52,10 +52,7 @@ function buildStatusFields(status: number, message: string): (readonly [string, 
 const STATUS_MESSAGE_LENGTH_MAX = 2048;
 const utf8 = new TextEncoder();
 
-/**
- * Percent-encodes the UTF-8 of a `grpc-message` value. Every gRPC client decodes the result to the original text,
- * except that lone surrogates are lost.
- */
+/** Encodes a `grpc-message` value as percent-encoded UTF-8, which every gRPC client decodes. */
 function encodeGrpcMessage(text: string): string {
   let encoded = '';
   for (const byte of utf8.encode(text.slice(0, STATUS_MESSAGE_LENGTH_MAX))) {

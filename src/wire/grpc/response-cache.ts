@@ -1,9 +1,9 @@
 /**
- * Caches responses by request bytes during overload, for example for a client that keeps sending after it exceeds its
- * limit. A cache hit costs a tenth of the CPU time of a decision, so such a client cannot starve others. The cache also
- * marks the requests that have priority, which are never shed. In this file, "hit" means a cache hit.
+ * Caches responses by request bytes during overload. A typical case is a client that keeps sending after it exceeds its
+ * limit. A cached response needs a tenth of the CPU time of a decision, so that client cannot starve others. The cache
+ * also marks priority requests, which are never shed. In this file, "hit" means a cache hit.
  *
- * The cache is direct-mapped, with one request per slot. Long requests are not cached.
+ * Each request hashes to one slot and replaces the entry in that slot. Long requests are not cached.
  */
 import type { MonotonicMs } from '../../core/time.ts';
 import type { PreparedResponse } from '../http2/frame-sender.ts';
@@ -33,8 +33,8 @@ export class ResponseCache {
   readonly #slots: (CacheEntry | null)[] = new Array<CacheEntry | null>(SLOTS).fill(null);
   /** The total number of hits that `flushHits` has reported. */
   hitCount = 0;
-  /** The counters with unflushed hits, each listed once. */
-  #pending: HitCounter[] = [];
+  /** Each counter is listed at most once. */
+  #unflushedCounters: HitCounter[] = [];
 
   /** Caches the response under a copy of the request. */
   remember(
@@ -79,15 +79,15 @@ export class ResponseCache {
   }
 
   #countHit(counter: HitCounter): void {
-    if (counter.times === 0) this.#pending.push(counter);
+    if (counter.times === 0) this.#unflushedCounters.push(counter);
     counter.times++;
   }
 
   /** Reports each response's hits since the last flush. */
   flushHits(): void {
-    const pending = this.#pending;
+    const pending = this.#unflushedCounters;
     if (pending.length === 0) return;
-    this.#pending = [];
+    this.#unflushedCounters = [];
     for (const counter of pending) {
       const { times } = counter;
       counter.times = 0;
@@ -103,20 +103,21 @@ export class ResponseCache {
 }
 
 /** The encoding of `is_negative_hits: true`, field 4 of a descriptor. */
-const REFUND = [0x20, 1] as const;
+const REFUND_FIELD_BYTES = [0x20, 1] as const;
 
 /**
  * Returns true if the request's last descriptor is a refund (it subtracts from a counter). The request ends at `end`.
- * Only the last 4 bytes are inspected: proxies write fields in order, so `is_negative_hits` ends the descriptor, and
- * only the request's `hits_addend` (tag 0x18) can follow. The refund goes undetected if `hits_addend` exceeds 127.
+ *
+ * Proxies write fields in order, so `is_negative_hits` is the descriptor's last field. Only the request's `hits_addend`
+ * (tag 0x18) can follow. This function reads just the last 4 bytes, so it misses a refund if `hits_addend` exceeds 127.
  */
 export function isRefund(bytes: Uint8Array, end: number): boolean {
-  const [tag, value] = REFUND;
+  const [tag, value] = REFUND_FIELD_BYTES;
   if (bytes[end - 2] === tag && bytes[end - 1] === value) return true;
   return bytes[end - 2] === 0x18 && bytes[end - 4] === tag && bytes[end - 3] === value;
 }
 
-/** Hashes the last 8 bytes, because requests for one rule differ in their last entry value. */
+/** Hashes the length and the last 8 bytes. Requests for one rule usually differ in their last entry value. */
 function computeSlot(bytes: Uint8Array, start: number, end: number): number {
   let hash = end - start;
   for (let offset = end - 1; offset >= start && offset > end - 9; offset--) {

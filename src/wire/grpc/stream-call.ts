@@ -22,15 +22,12 @@ import {
 import { encodeTrailers, encodeTrailersOnly, OK_BLOCKS } from './response-blocks.ts';
 
 /**
- * As `incompleteSinceMs`, this value disables the request timeout, because a client may pause indefinitely between
- * messages.
+ * Setting `stream.incompleteSinceMs` to this value disables the request timeout. The client of a bidirectional call may
+ * pause indefinitely between messages.
  */
-const NEVER = Number.POSITIVE_INFINITY;
-/**
- * The maximum size of one message of a bidirectional call. The limit is small because these calls serve gRPC server
- * reflection, whose requests contain only names.
- */
-const MESSAGE_BYTES_MAX = 4096;
+const BETWEEN_MESSAGES = Number.POSITIVE_INFINITY;
+/** This limit is small because bidirectional calls serve gRPC server reflection, whose requests contain only names. */
+const BIDI_MESSAGE_BYTES_MAX = 4096;
 
 export class StreamGrpcCall implements StreamCall, StreamOwner, PartialCall {
   /** On the monotonic clock; 0 if the client set no deadline. */
@@ -142,7 +139,7 @@ export class BidiGrpcCall extends StreamGrpcCall {
     super(connection, stream, plan);
     this.#isTracked = connection.service.trackStream(this);
     this.#http2Stream = stream;
-    stream.incompleteSinceMs = NEVER;
+    stream.incompleteSinceMs = BETWEEN_MESSAGES;
   }
 
   override onBody(bytes: Uint8Array, start: number, end: number, isLast: boolean): void {
@@ -151,8 +148,8 @@ export class BidiGrpcCall extends StreamGrpcCall {
     let offset = 0;
     while (body.length - offset >= PREFIX_BYTES) {
       const length = body.readUInt32BE(offset + 1);
-      if (body[offset] !== 0 || length > MESSAGE_BYTES_MAX) {
-        const text = `each message must be uncompressed and at most ${MESSAGE_BYTES_MAX} bytes`;
+      if (body[offset] !== 0 || length > BIDI_MESSAGE_BYTES_MAX) {
+        const text = `each message must be uncompressed and at most ${BIDI_MESSAGE_BYTES_MAX} bytes`;
         this.end(GrpcStatus.RESOURCE_EXHAUSTED, text);
         return;
       }
@@ -162,8 +159,8 @@ export class BidiGrpcCall extends StreamGrpcCall {
       offset = messageEnd;
     }
     const { sender, incompleteSinceMs } = this.#http2Stream;
-    const isNewMessage = offset > 0 || incompleteSinceMs === NEVER;
-    if (offset === body.length) this.#http2Stream.incompleteSinceMs = NEVER;
+    const isNewMessage = offset > 0 || incompleteSinceMs === BETWEEN_MESSAGES;
+    if (offset === body.length) this.#http2Stream.incompleteSinceMs = BETWEEN_MESSAGES;
     else if (isNewMessage) this.#http2Stream.incompleteSinceMs = sender.nowMs;
     // Copies the remainder, so that it does not keep the handled messages in memory.
     this.#remainder = Buffer.from(body.subarray(offset));

@@ -2,8 +2,8 @@
  * A unary call. One object both receives the HTTP/2 stream's events (StreamOwner) and is passed to the handler
  * (UnaryCall), which saves an allocation.
  *
- * A response to a canceled call is dropped. Until the handler responds, the call still counts against the connection's
- * maximum number of calls, so that canceling does not let a client start unlimited work.
+ * A response to a canceled call is dropped. The call still counts against the connection's maximum number of calls
+ * until the handler responds. Otherwise a client could start unlimited work by canceling its calls.
  */
 
 import type { Http2Stream, StreamOwner } from '../http2/stream.ts';
@@ -41,11 +41,11 @@ export class UnaryGrpcCall implements UnaryCall, StreamOwner, PartialCall {
   readonly #connection: CallContext;
   readonly #stream: Http2Stream;
   readonly #plan: UnaryPlan;
-  /** The request bytes, set while the response may be cached. */
+  /** The request bytes. Set only during overload, and only until the handler function returns. */
   #cacheableRequest: Uint8Array | null = null;
   /** Created only if the message is fragmented, compressed or invalid. */
   #reader: MessageReader | null = null;
-  /** True while the handler has the call and has not responded. */
+  /** True from the time the handler is called until it responds. */
   #isHandling = false;
 
   constructor(connection: CallContext, stream: Http2Stream, plan: UnaryPlan) {
@@ -105,7 +105,7 @@ export class UnaryGrpcCall implements UnaryCall, StreamOwner, PartialCall {
   }
 
   reply(message: Uint8Array): void {
-    if (!this.#finish()) return;
+    if (!this.#tryBeginResponse()) return;
     const { sendBytesMax } = this.#connection.service.options;
     const stream = this.#stream;
     if (message.length > sendBytesMax) {
@@ -127,7 +127,7 @@ export class UnaryGrpcCall implements UnaryCall, StreamOwner, PartialCall {
   }
 
   fail(status: GrpcStatus, message: string): void {
-    if (this.#finish())
+    if (this.#tryBeginResponse())
       this.#stream.sender.sendHeadersOnly(this.#stream, encodeTrailersOnly(status, message));
   }
 
@@ -183,7 +183,7 @@ export class UnaryGrpcCall implements UnaryCall, StreamOwner, PartialCall {
   }
 
   /** Returns false if the call already has a response, was canceled or missed its deadline. */
-  #finish(): boolean {
+  #tryBeginResponse(): boolean {
     if (!this.#isHandling) return false;
     this.#isHandling = false;
     const stream = this.#stream;

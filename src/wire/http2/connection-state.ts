@@ -1,4 +1,4 @@
-/** The state that the components of one connection share, and the handling of stream errors and connection errors. */
+/** Holds the state that the parts of one connection share. Also handles stream errors and connection errors. */
 import type { Http2Counters } from './counters.ts';
 import { Flood, FloodGuard } from './flood-guard.ts';
 import { FrameSender, type SenderListener, type SenderOptions } from './frame-sender.ts';
@@ -23,13 +23,13 @@ export type ReportRejection = (
 ) => void;
 
 /**
- * The peer learns `concurrentStreamsMax` from the server's SETTINGS. Until it acknowledges them, it may open that
- * maximum times this factor. Envoy opens up to 1,024 streams if many requests were waiting for the connection.
+ * The peer does not know `concurrentStreamsMax` until it receives the server's SETTINGS. By then, Envoy may have opened
+ * 1,024 streams. The maximum is therefore multiplied by this factor until the peer acknowledges the SETTINGS.
  */
 const BEFORE_SETTINGS_FACTOR = 4;
 /**
- * An orphaned call is a canceled call whose handler is still running. A connection may have up to
- * `concurrentStreamsMax` × this factor orphaned calls.
+ * An orphaned call is a canceled call whose handler is still running. The maximum number per connection is
+ * `concurrentStreamsMax` multiplied by this factor.
  */
 const ORPHANED_FACTOR = 4;
 
@@ -42,9 +42,9 @@ export class ConnectionState implements SenderListener {
   readonly report: ReportRejection;
   readonly exposedHeaders: ReadonlySet<string> | undefined;
   areSettingsAcknowledged = false;
-  /** Once true, nothing more is read, and the transport may close after it has sent the output. */
+  /** Once this is true, input is ignored. The socket may be closed after the buffered output is sent. */
   isFinished = false;
-  /** The last stream ID in the final GOAWAY of a graceful shutdown; INT31_MAX until then. Higher IDs are ignored. */
+  /** Streams with a higher ID are ignored. The value is INT31_MAX until a graceful shutdown sends its final GOAWAY. */
   lastIdAccepted = INT31_MAX;
 
   constructor(options: ConnectionStateOptions) {
@@ -122,7 +122,7 @@ export class ConnectionState implements SenderListener {
 
   onResponseSent(stream: Http2Stream): void {
     this.counters.streamsClosed++;
-    if (stream.isRemoteDone) {
+    if (stream.isRequestComplete) {
       this.streams.complete(stream, CloseReason.COMPLETE);
     } else {
       // RFC 9113, 8.1: asks the peer to stop sending the request.

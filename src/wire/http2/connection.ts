@@ -8,9 +8,9 @@
  * The transport (the socket's owner) writes `output` when notified, and closes the socket once `isFinished` is true and
  * the output is sent. It calls `tick` about once a second.
  *
- * Graceful shutdown has two steps (RFC 9113, 6.8). The server sends a GOAWAY that still accepts all streams, and a
- * PING. After the PING is acknowledged, the server sends a GOAWAY with the last accepted stream ID and finishes the
- * calls up to that ID.
+ * Graceful shutdown has two steps (RFC 9113, 6.8). The server sends a first GOAWAY that still accepts all streams,
+ * then a PING. After the PING is acknowledged, the server sends the final GOAWAY with the last accepted stream ID. It
+ * then finishes the calls up to that ID.
  */
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
 import { ConnectionState, type ConnectionStateOptions } from './connection-state.ts';
@@ -49,8 +49,8 @@ export class Http2Connection implements FrameListener {
   readonly #control: ControlFrames;
   readonly #listener: RequestListener;
   readonly #roundTrip: RoundTripMonitor;
-  #prefaceBytes = 0;
-  #hasSettings = false;
+  #prefaceBytesRead = 0;
+  #hasPeerSettings = false;
   /** When the current incomplete frame started to arrive. */
   #partialFrameSinceMs: number;
   #lastReceivedMs: number;
@@ -125,7 +125,7 @@ export class Http2Connection implements FrameListener {
     const { splitFrameCount } = this.#reader;
     const usesFastPath = chunk.length > SMALL_CHUNK_BYTES && this.#listener.isOverloaded === true;
     this.#reader.fastPath = usesFastPath ? this.#requests.readFastPath : null;
-    const offset = this.#prefaceBytes < CLIENT_PREFACE.length ? this.#readPreface(chunk) : 0;
+    const offset = this.#prefaceBytesRead < CLIENT_PREFACE.length ? this.#readPreface(chunk) : 0;
     const end = offset < 0 ? chunk.length : this.#reader.read(chunk, offset);
     state.counters.bytesReceived += end;
     if (splitFrameCount !== this.#reader.splitFrameCount) this.#partialFrameSinceMs = nowMs;
@@ -188,11 +188,11 @@ export class Http2Connection implements FrameListener {
   }
 
   /**
-   * Whether any response sent at or after the time `ms` has an `onUnread` listener. Such a listener lets the handler
-   * undo its work if the peer never reads the response.
+   * Whether a response sent at or after `sinceMs` has an `onUnread` listener. The listener lets the handler undo its
+   * work if the peer never reads the response.
    */
-  hasUnreadListenerSince(ms: MonotonicMs): boolean {
-    return this.#state.streams.recent.hasUnreadListenerSince(ms);
+  hasUnreadListenerSince(sinceMs: MonotonicMs): boolean {
+    return this.#state.streams.recent.hasUnreadListenerSince(sinceMs);
   }
 
   /** Sends a PING to find out whether the peer is still connected. */
@@ -209,7 +209,7 @@ export class Http2Connection implements FrameListener {
   onFrame(frame: Frame): boolean {
     const state = this.#state;
     const continuationStreamId = this.#requests.blocks.streamId;
-    if (!this.#hasSettings && frame.type !== FrameType.SETTINGS) {
+    if (!this.#hasPeerSettings && frame.type !== FrameType.SETTINGS) {
       state.fail(ErrorCode.PROTOCOL_ERROR, 'the first frame is not SETTINGS (RFC 9113, 3.4)');
     } else if ((frame.type === FrameType.CONTINUATION) !== continuationStreamId > 0) {
       state.fail(ErrorCode.PROTOCOL_ERROR, 'missing or unexpected CONTINUATION (RFC 9113, 6.10)');
@@ -240,7 +240,7 @@ export class Http2Connection implements FrameListener {
       case FrameType.PING:
         return this.#control.onPing(frame);
       case FrameType.SETTINGS:
-        this.#hasSettings = true;
+        this.#hasPeerSettings = true;
         this.#control.onSettings(frame);
         if (this.#state.areSettingsAcknowledged) this.#roundTrip.onSettingsAck(this.#state.nowMs);
         return;
@@ -275,14 +275,14 @@ export class Http2Connection implements FrameListener {
 
   /** Returns the offset of the first frame in the chunk, or -1 if the preface is incomplete or invalid. */
   #readPreface(chunk: Uint8Array): number {
-    const missingBytes = CLIENT_PREFACE.length - this.#prefaceBytes;
+    const missingBytes = CLIENT_PREFACE.length - this.#prefaceBytesRead;
     const length = Math.min(missingBytes, chunk.length);
     for (let i = 0; i < length; i++) {
-      if (chunk[i] === CLIENT_PREFACE[this.#prefaceBytes + i]) continue;
+      if (chunk[i] === CLIENT_PREFACE[this.#prefaceBytesRead + i]) continue;
       this.#state.fail(ErrorCode.PROTOCOL_ERROR, 'not HTTP/2 (RFC 9113, 3.4)');
       return -1;
     }
-    this.#prefaceBytes += length;
+    this.#prefaceBytesRead += length;
     return length < missingBytes ? -1 : length;
   }
 
@@ -304,7 +304,7 @@ export class Http2Connection implements FrameListener {
   #checkFrameTimeout(nowMs: number): void {
     const { limits } = this.#state;
     const { blocks } = this.#requests;
-    const isIncomplete = !this.#hasSettings || this.#reader.isInsideFrame;
+    const isIncomplete = !this.#hasPeerSettings || this.#reader.isInsideFrame;
     const isLate =
       (isIncomplete && nowMs - this.#partialFrameSinceMs >= limits.requestMsMax) ||
       (blocks.streamId > 0 && nowMs - blocks.startMs >= limits.requestMsMax);
@@ -316,7 +316,7 @@ export class Http2Connection implements FrameListener {
     const state = this.#state;
     const { requestMsMax, stallMsMax } = state.limits;
     for (const stream of state.streams.openStreams()) {
-      const isLate = !stream.isRemoteDone && nowMs - stream.incompleteSinceMs >= requestMsMax;
+      const isLate = !stream.isRequestComplete && nowMs - stream.incompleteSinceMs >= requestMsMax;
       const isStuck = stream.outbox !== null && nowMs - stream.outbox.lastProgressMs >= stallMsMax;
       if (!isLate && !isStuck) continue;
       state.counters.stalls++;

@@ -75,8 +75,8 @@ export class ControlFrames {
   }
 
   /**
-   * Open streams still get their responses. A GOAWAY with an error code is reported, because the server may be at
-   * fault.
+   * Handles a GOAWAY from the client. Open streams still get their responses. An error code is reported, because it may
+   * reveal a bug in this server.
    */
   onGoAway(frame: Frame): void {
     const state = this.#state;
@@ -121,9 +121,7 @@ export class ControlFrames {
     else state.failStream(id, code, 'invalid PRIORITY frame (RFC 9113, 6.3)');
   }
 
-  /**
-   * Sends the ACK before resizing the windows, because peers expect the ACK before any DATA that the new size unblocks.
-   */
+  /** Sends the ACK first. A larger window can unblock DATA frames, and peers expect the ACK before those frames. */
   #applySettings(frame: Frame): void {
     const state = this.#state;
     let window = state.sender.initialWindow;
@@ -161,7 +159,7 @@ export class ControlFrames {
     }
   }
 
-  /** RFC 9113, 6.9.2: the windows of open streams change by the difference and may become negative. */
+  /** Applies a new INITIAL_WINDOW_SIZE to the open streams. Their windows may become negative (RFC 9113, 6.9.2). */
   #resizeWindows(value: number): void {
     const { sender, streams } = this.#state;
     const change = value - sender.initialWindow;

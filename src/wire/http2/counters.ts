@@ -14,7 +14,7 @@ export class Http2Counters {
   streamsReset = 0;
   /** Streams that the server reset because the peer violated the protocol or a limit. */
   streamsFailed = 0;
-  /** Requests, responses and socket writes that made no progress for too long. */
+  /** Timeouts: a request, a response or a socket write made no progress for too long. */
   stalls = 0;
   /** Header blocks that exceeded `headerBlockBytesMax` or `continuationFramesMax`. */
   headersTooLarge = 0;

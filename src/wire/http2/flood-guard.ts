@@ -1,7 +1,5 @@
 /**
- * Caps the rate of HTTP/2 frames that cost work but carry no request. `Flood` lists the kinds, which are counted
- * separately. Ordinary peers send some kinds in proportion to their calls, so each call raises the caps for those
- * kinds.
+ * Caps the rate of HTTP/2 frames that cost work but carry no request. Each kind of frame in `Flood` has its own cap.
  */
 import type { Http2Counters } from './counters.ts';
 import type { Http2Limits } from './limits.ts';
@@ -33,7 +31,8 @@ const PROPORTIONAL_KINDS: readonly Flood[] = [Flood.PING, Flood.WINDOW_UPDATE, F
 
 const PERIOD_MS = 1000;
 /**
- * Each call raises the caps of PROPORTIONAL_KINDS by this much. One PING and two WINDOW_UPDATEs per call are normal.
+ * A client that makes more calls also sends more PROPORTIONAL_KINDS frames. One PING and two WINDOW_UPDATEs per call
+ * are normal. Each request therefore raises those caps by this much for the current second.
  */
 const ALLOWANCE_PER_REQUEST = 4;
 
@@ -41,7 +40,7 @@ export class FloodGuard {
   readonly #limits: readonly number[];
   readonly #counters: Http2Counters;
   readonly #counts = COUNTERS.map(() => 0);
-  #requests = 0;
+  #requestCount = 0;
   #periodEndMs = 0;
 
   constructor(limits: Http2Limits, counters: Http2Counters) {
@@ -61,16 +60,16 @@ export class FloodGuard {
   advance(nowMs: number): void {
     if (nowMs < this.#periodEndMs) return;
     this.#periodEndMs = nowMs + PERIOD_MS;
-    this.#requests = 0;
+    this.#requestCount = 0;
     this.#counts.fill(0);
   }
 
   countRequest(): void {
-    this.#requests++;
+    this.#requestCount++;
   }
 
   countRequests(count: number): void {
-    this.#requests += count;
+    this.#requestCount += count;
   }
 
   /** Counts one frame. Returns true if the peer has exceeded its limit. */
@@ -78,7 +77,7 @@ export class FloodGuard {
     const count = (this.#counts[kind] as number) + 1;
     this.#counts[kind] = count;
     const allowance = PROPORTIONAL_KINDS.includes(kind)
-      ? this.#requests * ALLOWANCE_PER_REQUEST
+      ? this.#requestCount * ALLOWANCE_PER_REQUEST
       : 0;
     if (count <= (this.#limits[kind] as number) + allowance) return false;
     this.#counters[COUNTERS[kind]]++;

@@ -29,9 +29,7 @@ export interface FrameListener {
 const NO_BYTES = new Uint8Array(0);
 
 export class FrameReader {
-  /**
-   * Set only during overload. It is tried before each frame, and the frames that it consumes never reach `onFrame`.
-   */
+  /** Set only during overload. The reader tries it before each frame. Frames that it consumes skip `onFrame`. */
   fastPath: FastPath | null = null;
   readonly #listener: FrameListener;
   readonly #frame = new Frame();
@@ -39,7 +37,7 @@ export class FrameReader {
   #partial: Uint8Array = NO_BYTES;
   #bufferedBytes = 0;
   #splitFrameCount = 0;
-  #isPaused = false;
+  #isPauseRequested = false;
 
   constructor(listener: FrameListener) {
     this.#listener = listener;
@@ -57,7 +55,7 @@ export class FrameReader {
 
   /** Stops reading after the current frame. The caller passes the rest of the chunk again later. */
   pause(): void {
-    this.#isPaused = true;
+    this.#isPauseRequested = true;
   }
 
   /** Returns the offset at which reading stopped: the end of the chunk, unless paused. */
@@ -68,7 +66,7 @@ export class FrameReader {
       offset = this.#completePartial(chunk, offset);
       if (offset < 0) return end;
     }
-    while (end - offset >= FRAME_HEADER_BYTES && !this.#isPaused) {
+    while (end - offset >= FRAME_HEADER_BYTES && !this.#isPauseRequested) {
       if (this.fastPath !== null) {
         const next = this.fastPath(chunk, offset);
         if (next > offset) {
@@ -83,8 +81,8 @@ export class FrameReader {
       if (!this.#deliver(chunk, offset + FRAME_HEADER_BYTES, next)) return end;
       offset = next;
     }
-    if (this.#isPaused) {
-      this.#isPaused = false;
+    if (this.#isPauseRequested) {
+      this.#isPauseRequested = false;
       return offset;
     }
     if (offset < end) this.#bufferRemainder(chunk, offset);

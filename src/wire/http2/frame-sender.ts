@@ -40,7 +40,7 @@ export interface PreparedResponse extends ResponseBlocks {
   readonly onSent?: () => void;
 }
 
-/** A marker that means "send nothing", for a client that has timed out or is about to. */
+/** A placeholder that sends nothing. It is used when the client would time out before a response arrived. */
 export const NO_RESPONSE: PreparedResponse = {
   headers: new Uint8Array(0),
   message: new Uint8Array(0),
@@ -56,7 +56,7 @@ export interface SenderListener {
 
 export interface SenderOptions {
   readonly output: OutputBuffer;
-  /** Reads the monotonic clock. Called for each response to a call with a deadline. */
+  /** Reads the monotonic clock. */
   readonly now: () => MonotonicMs;
 }
 
@@ -71,12 +71,12 @@ export class FrameSender implements StreamSender {
   /** Response bytes that are blocked by flow control, across all streams. */
   blockedBytes = 0;
   readonly #listener: SenderListener;
-  #window = INITIAL_WINDOW_BYTES;
+  #connectionWindow = INITIAL_WINDOW_BYTES;
   /** The peer set an HPACK table size, so the next header block must start with a size update (RFC 7541, 4.2). */
   #needsSizeUpdate = false;
   /**
-   * Streams that are blocked only by the connection window, oldest first. Bounded by `concurrentStreamsMax`. Streams
-   * blocked by their own window are excluded. Otherwise each 1-byte WINDOW_UPDATE could cost a scan of 1,000 streams.
+   * Streams that wait only for the connection window, oldest first. Each connection WINDOW_UPDATE scans this set.
+   * Streams that wait for their own window are left out, so that a 1-byte update cannot cause a scan of 1,000 streams.
    */
   readonly #blockedStreams = new Set<Http2Stream>();
 
@@ -160,8 +160,8 @@ export class FrameSender implements StreamSender {
   }
 
   /**
-   * Resets the stream of a call that missed its deadline, and sends no response. Some clients close the connection if
-   * they receive many header blocks for finished calls.
+   * Resets the stream of a call that missed its deadline. No response is sent, because some clients close the
+   * connection if they receive many responses to calls that they have abandoned.
    */
   cancel(stream: Http2Stream): void {
     if (!stream.isClosed) this.#listener.onCanceled(stream);
@@ -224,8 +224,8 @@ export class FrameSender implements StreamSender {
 
   /** Returns false if the window overflows. */
   increaseConnectionWindow(bytes: number): boolean {
-    this.#window += bytes;
-    if (this.#window > INT31_MAX) return false;
+    this.#connectionWindow += bytes;
+    if (this.#connectionWindow > INT31_MAX) return false;
     this.#drainAll();
     return true;
   }
@@ -241,14 +241,14 @@ export class FrameSender implements StreamSender {
   /** Sends what the windows allow, in the order in which the streams were blocked. */
   #drainAll(): void {
     for (const stream of this.#blockedStreams) {
-      if (this.#window <= 0) return;
+      if (this.#connectionWindow <= 0) return;
       if (stream.outbox !== null) this.#drainOutbox(stream, stream.outbox);
     }
   }
 
   /** Returns true if a body of this length can be sent now, in one frame. */
   #fitsWindows(length: number, streamWindow: number): boolean {
-    return length <= FRAME_BYTES_MAX && length <= this.#window && length <= streamWindow;
+    return length <= FRAME_BYTES_MAX && length <= this.#connectionWindow && length <= streamWindow;
   }
 
   /** Writes the three frames of a response that fits the windows. */
@@ -267,7 +267,7 @@ export class FrameSender implements StreamSender {
     output.put(body);
     output.putFrameHeader(trailers.length, LAST_HEADERS, id);
     output.put(trailers);
-    this.#window -= length;
+    this.#connectionWindow -= length;
   }
 
   #writeHeaders(streamId: number, typeAndFlags: number, block: Uint8Array): void {
@@ -300,7 +300,12 @@ export class FrameSender implements StreamSender {
   #drainOutbox(stream: Http2Stream, outbox: Outbox): void {
     for (let part = outbox.parts[0]; part !== undefined; part = outbox.parts[0]) {
       const remaining = part.length - outbox.offset;
-      const length = Math.min(remaining, FRAME_BYTES_MAX, this.#window, stream.sendWindow);
+      const length = Math.min(
+        remaining,
+        FRAME_BYTES_MAX,
+        this.#connectionWindow,
+        stream.sendWindow,
+      );
       if (length <= 0 && remaining > 0) {
         // A stream that is blocked by its own window resumes in `increaseStreamWindow`.
         if (stream.sendWindow > 0) this.#blockedStreams.add(stream);
@@ -324,7 +329,7 @@ export class FrameSender implements StreamSender {
     this.output.reserve(FRAME_HEADER_BYTES + length);
     this.output.putFrameHeader(length, DATA, stream.id);
     this.output.put(bytes);
-    this.#window -= length;
+    this.#connectionWindow -= length;
     stream.sendWindow -= length;
     outbox.offset += length;
     outbox.bytes -= length;

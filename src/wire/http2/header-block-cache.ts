@@ -1,12 +1,11 @@
 /**
  * Caches the decoded form (RequestHead) of a connection's header blocks.
  *
- * A client usually sends the same block for every call, so one lookup replaces decoding about 10 fields. Blocks refer
- * to the HPACK dynamic table, whose generation number increases with every change. A cache entry is therefore valid for
- * one generation only. Blocks that change the table are not cached.
+ * A client usually sends the same block for every call, so one lookup replaces decoding about 10 fields. The meaning of
+ * a block depends on the HPACK dynamic table. Each change to that table starts a new generation, and a cache entry is
+ * valid for one generation only. Blocks that change the table are not cached.
  *
- * A new generation clears all cache slots. Otherwise each slot could keep up to a whole table of evicted fields in
- * memory.
+ * A new generation clears all slots. Otherwise old entries would keep fields in memory that the table has evicted.
  */
 import type { RequestHead } from './request-head.ts';
 

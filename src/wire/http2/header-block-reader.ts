@@ -2,8 +2,8 @@
  * Reads header blocks that span one or more frames. Even the block of an ignored stream must be decoded, to keep the
  * HPACK tables in sync.
  *
- * Proxies forward their clients' headers, so blocks can be very long. They are decoded incrementally and only an
- * incomplete field is buffered, so even a very long block needs only a few KiB of memory.
+ * Proxies forward their clients' headers, so blocks can be very long. The reader decodes each frame as it arrives and
+ * buffers at most one incomplete field. A block therefore needs only a few KiB of memory.
  */
 import type { ConnectionState } from './connection-state.ts';
 import type { Frame } from './frame-reader.ts';
@@ -19,10 +19,10 @@ const BYTES_PER_EXTRA_CONTINUATION = FRAME_BYTES_MAX / 2;
 export class HeaderBlockReader {
   readonly #state: ConnectionState;
   readonly #decoder: HpackDecoder;
-  readonly #head: HeadBuilder;
+  readonly #headBuilder: HeadBuilder;
   readonly #trailers = new TrailerValidator();
   readonly #cache = new HeaderBlockCache();
-  /** The incomplete field that the next CONTINUATION frame continues. */
+  /** The start of a field whose remaining bytes are in the next CONTINUATION frame. */
   #partialField: Uint8Array = NO_BYTES;
   #blockBytes = 0;
   #continuations = 0;
@@ -34,20 +34,18 @@ export class HeaderBlockReader {
   constructor(state: ConnectionState) {
     this.#state = state;
     this.#decoder = new HpackDecoder(state.limits.hpackTableBytesMax);
-    this.#head = new HeadBuilder(state.exposedHeaders);
-    this.#sink = this.#head;
+    this.#headBuilder = new HeadBuilder(state.exposedHeaders);
+    this.#sink = this.#headBuilder;
   }
 
-  /**
-   * Starts a block from a HEADERS frame without END_HEADERS. `isHead` is true for request headers, false for trailers.
-   */
-  begin(frame: Frame, isHead: boolean): void {
+  /** Starts a block from a HEADERS frame without END_HEADERS. `isRequestHead` is false for trailers. */
+  begin(frame: Frame, isRequestHead: boolean): void {
     this.streamId = frame.streamId;
     this.startMs = this.#state.nowMs;
     this.#continuations = 0;
     this.#blockBytes = 0;
     this.#decoder.begin();
-    this.#sink = this.#selectSink(isHead);
+    this.#sink = this.#selectSink(isRequestHead);
     this.#read(frame.bytes, frame.start, frame.end);
   }
 
@@ -85,7 +83,7 @@ export class HeaderBlockReader {
 
   /** Returns the request headers of the completed block, or null if the request is malformed. */
   takeHead(): RequestHead | null {
-    return this.#head.finish();
+    return this.#headBuilder.finish();
   }
 
   get areTrailersValid(): boolean {
@@ -103,7 +101,7 @@ export class HeaderBlockReader {
     const cached = this.#cache.find(bytes, start, end, generation);
     if (cached !== null) return cached;
     if (!this.#decodeBlock(bytes, start, end, this.#selectSink(true))) return undefined;
-    const head = this.#head.finish();
+    const head = this.#headBuilder.finish();
     if (head !== null && generation === this.#decoder.generation) {
       this.#cache.add(bytes.subarray(start, end), generation, head);
     }
@@ -115,8 +113,8 @@ export class HeaderBlockReader {
     return this.#decodeBlock(bytes, start, end, this.#selectSink(false));
   }
 
-  #selectSink(isHead: boolean): FieldSink {
-    if (isHead) return this.#head;
+  #selectSink(isRequestHead: boolean): FieldSink {
+    if (isRequestHead) return this.#headBuilder;
     this.#trailers.isValid = true;
     return this.#trailers;
   }

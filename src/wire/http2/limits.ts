@@ -20,7 +20,7 @@ export interface Http2Limits {
   readonly concurrentStreamsMax: number;
   /** The maximum encoded size of a request's header block. Only one field at a time is buffered. */
   readonly headerBlockBytesMax: number;
-  /** CONTINUATION frames per header block, not counting those that are at least half full. */
+  /** The maximum number of CONTINUATION frames per header block. Every 8 KiB received allows one more frame. */
   readonly continuationFramesMax: number;
   /** SETTINGS_HEADER_TABLE_SIZE. */
   readonly hpackTableBytesMax: number;
@@ -29,13 +29,13 @@ export interface Http2Limits {
   /** The receive window of each stream: SETTINGS_INITIAL_WINDOW_SIZE. */
   readonly streamWindowBytes: number;
   /**
-   * The maximum size of the responses that flow control or the socket has blocked for at least a second. Newer
-   * responses are limited only by the number of open calls, because the peer has had no time to read them.
+   * The maximum total size of responses that flow control or the socket has blocked for at least a second. Newer
+   * responses do not count, because the peer has had no time to read them.
    */
   readonly unsentBytesMax: number;
   /**
-   * Streams that the peer resets before the request is complete, or that the server resets because of an error. Resets
-   * of closed streams are counted separately, against the same value.
+   * Counts streams that the peer resets before the request is complete, and streams that the server resets because of
+   * an error. Resets of streams that are already closed have a separate count with the same maximum.
    */
   readonly resetsPerSecondMax: number;
   readonly pingsPerSecondMax: number;
@@ -48,8 +48,8 @@ export interface Http2Limits {
   /** The time for the preface, a frame, a header block or a request to arrive completely. */
   readonly requestMsMax: number;
   /**
-   * How long a response may be blocked by flow control without progress. Also how long a whole socket write may take,
-   * because Node does not report partial writes.
+   * How long flow control may block a response without progress. This is also the timeout for a whole socket write,
+   * because Node does not report the progress of a write.
    */
   readonly stallMsMax: number;
   /** A connection that has received nothing for this long is pinged. 0 disables keepalive. */
@@ -68,13 +68,15 @@ export const HTTP2_LIMITS: Http2Limits = {
   continuationFramesMax: 8,
   // The protocol default.
   hpackTableBytesMax: 4096,
-  // Fits 16 requests of the default maximum size. Input is read immediately and its memory is limited separately.
+  // Fits 16 requests of the default maximum size. A large window is safe, because input is read immediately and the
+  // gRPC layer caps the memory for request bodies.
   connectionWindowBytes: 16_777_216,
   streamWindowBytes: INITIAL_WINDOW_BYTES,
   // 1,000 responses of 32 KiB. A busy Envoy with small windows needs more than a second to read them.
   unsentBytesMax: 33_554_432,
   // When the counter store or this process is slow, clients with short timeouts reset many calls, sometimes before
-  // sending the request message. This limit only stops floods that cost several percent of a core.
+  // sending the request message. The limit is high enough to allow that. A flood at this rate uses several percent of a
+  // core.
   resetsPerSecondMax: 50_000,
   // gRPC clients send consecutive PINGs to measure the round trip. Each request raises this limit by 4 for the current
   // second.

@@ -2,9 +2,9 @@
  * Maps stream IDs to open streams. IDs are sequential, so their low bits index an array. A long-lived stream moves to a
  * Map when a newer stream needs its slot.
  *
- * A Map alone makes garbage collection slower, because V8 links each outgrown hash table to its successor. Once one
- * table reaches the old generation, it keeps its successors and their closed streams alive until a major collection.
- * With one counter store call per request, a sixth of all allocated memory was kept alive in this way.
+ * Using only a Map would slow down garbage collection. As entries come and go, V8 replaces a Map's hash table and links
+ * the old table to the new one. One long-lived old table then keeps all later tables, and the closed streams in them,
+ * alive until a full collection. In measurements, this kept a sixth of all allocated memory alive.
  */
 interface HasStreamId {
   /** Always odd, as for all client-initiated streams. */

@@ -1,8 +1,8 @@
 /**
  * Collects the frames that a connection produces in one event loop callback, so that they are sent in one socket write.
  *
- * The memory is acquired for the first frame and handed over by `take`, so an idle connection holds none. The maximum
- * number of concurrent streams caps one callback's output, and the socket layer caps what the peer leaves unread.
+ * The buffer acquires memory for the first frame and gives it up in `take`, so an idle connection holds none. It needs
+ * no size limit: the number of streams is capped, and NativeConnection caps the output that the peer has not read.
  */
 import { FRAME_HEADER_BYTES } from './protocol.ts';
 

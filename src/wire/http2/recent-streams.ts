@@ -1,9 +1,10 @@
 /**
- * Remembers how a connection's recent streams closed, and whom to notify if the peer did not read a response.
+ * Remembers how a connection's recent streams closed. Also stores `onUnread` listeners, which let a handler undo its
+ * work if the peer did not read the response.
  *
  * The peer learns only after a delay that a stream has closed, so late frames are not always errors. A late RST_STREAM
- * means that the peer canceled the call before it received the response. The history covers as many streams as the peer
- * may have open.
+ * means that the peer canceled the call before it received the response. The history has one slot for each stream that
+ * the peer may have open.
  */
 import type { MonotonicMs } from '../../core/time.ts';
 
@@ -23,8 +24,7 @@ const SLOTS_MIN = 64;
 /** Before it receives the server's SETTINGS, a peer such as Envoy opens up to 1,024 streams. */
 const STREAMS_BEFORE_SETTINGS = 1024;
 /**
- * Caps the history at 32 KiB even if `concurrentStreamsMax` is high, because every long-lived connection fills its
- * history.
+ * Caps the history at 32 KiB even if `concurrentStreamsMax` is high. Every long-lived connection uses all its slots.
  */
 const SLOTS_MAX = 8192;
 /**
@@ -83,15 +83,15 @@ export class RecentStreams {
     }
   }
 
-  /** Whether any response sent at or after the time `ms` has an `onUnread` listener. */
-  hasUnreadListenerSince(ms: MonotonicMs): boolean {
-    return this.#listeners.some((listener) => listener !== null && listener.sentMs >= ms);
+  /** Whether a response sent at or after `sinceMs` has an `onUnread` listener. */
+  hasUnreadListenerSince(sinceMs: MonotonicMs): boolean {
+    return this.#listeners.some((listener) => listener !== null && listener.sentMs >= sinceMs);
   }
 
-  /** Call when the peer has disconnected without reading the responses sent since `ms`. */
-  markUnreadSince(ms: MonotonicMs): void {
+  /** Call when the peer has disconnected without reading the responses sent at or after `sinceMs`. */
+  markUnreadSince(sinceMs: MonotonicMs): void {
     for (let index = 0; index < this.#listeners.length; index++) {
-      if ((this.#listeners[index]?.sentMs ?? -1) >= ms) this.#notify(index);
+      if ((this.#listeners[index]?.sentMs ?? -1) >= sinceMs) this.#notify(index);
     }
   }
 

@@ -45,7 +45,7 @@ export class RequestFrames {
   readonly #state: ConnectionState;
   readonly #listener: RequestListener;
   #receiveWindow: number = INITIAL_WINDOW_BYTES;
-  /** The END_STREAM flag of the HEADERS frame that is being continued. */
+  /** Whether the HEADERS frame that began the incomplete header block had END_STREAM. */
   #endsStream = false;
 
   constructor(state: ConnectionState, listener: RequestListener) {
@@ -63,8 +63,8 @@ export class RequestFrames {
   }
 
   /**
-   * The overload fast path. Handles consecutive calls that consist of one HEADERS and one DATA frame, as long as the
-   * listener has a prepared response. It creates no Http2Stream objects and costs a third of the normal path.
+   * The overload fast path. It handles consecutive calls that each consist of one HEADERS and one DATA frame. It stops
+   * at the first call without a prepared response. It creates no Http2Stream and needs a third of the usual CPU time.
    */
   readonly readFastPath: FastPath = (bytes, start) => {
     const { streams, sender, counters, guard, lastIdAccepted } = this.#state;
@@ -167,8 +167,8 @@ export class RequestFrames {
       if (state.isFinished) return;
     }
     const stream = state.streams.get(id);
-    if (stream === undefined) this.#onLateFrame(id);
-    else if (stream.isRemoteDone)
+    if (stream === undefined) this.#onDataWithoutStream(id);
+    else if (stream.isRequestComplete)
       state.failStream(id, ErrorCode.STREAM_CLOSED, AFTER_END_STREAM_MESSAGE);
     else this.#onBody(stream, frame, length);
   }
@@ -186,8 +186,8 @@ export class RequestFrames {
   }
 
   /**
-   * Clients with short timeouts reset every late call, thousands at a time after this process or the counter store
-   * stalls. Resetting an open stream whose request is complete is therefore not treated as a flood.
+   * Resets of open streams with a complete request do not count as a flood. Clients with short timeouts send thousands
+   * of such resets after this process or the counter store stalls.
    */
   #handleReset(stream: Http2Stream | undefined, id: number): void {
     const state = this.#state;
@@ -196,7 +196,7 @@ export class RequestFrames {
       state.countFlood(Flood.LATE_RESET);
       return;
     }
-    const isComplete = stream.isRemoteDone;
+    const isComplete = stream.isRequestComplete;
     state.onPeerReset(stream);
     if (!isComplete) state.countFlood(Flood.RESET);
   }
@@ -225,7 +225,7 @@ export class RequestFrames {
     const { streams, limits, sender, counters, guard } = this.#state;
     const stream = new Http2Stream(id, sender, limits.streamWindowBytes);
     stream.remainingBodyBytes = head.contentLength;
-    stream.isRemoteDone = endsStream;
+    stream.isRequestComplete = endsStream;
     streams.add(stream);
     counters.streamsOpened++;
     guard.countRequest();
@@ -244,14 +244,14 @@ export class RequestFrames {
       const code =
         reason === CloseReason.UNKNOWN ? ErrorCode.PROTOCOL_ERROR : ErrorCode.STREAM_CLOSED;
       state.fail(code, 'HEADERS on a closed stream (RFC 9113, 5.1)');
-    } else if (stream.isRemoteDone) {
+    } else if (stream.isRequestComplete) {
       state.failStream(id, ErrorCode.STREAM_CLOSED, AFTER_END_STREAM_MESSAGE);
     } else if (!endsStream || !this.blocks.areTrailersValid) {
       state.failStream(id, ErrorCode.PROTOCOL_ERROR, 'malformed trailers (RFC 9113, 8.1)');
     } else if (stream.remainingBodyBytes > 0) {
       state.failStream(id, ErrorCode.PROTOCOL_ERROR, WRONG_LENGTH_MESSAGE);
     } else {
-      stream.isRemoteDone = true;
+      stream.isRequestComplete = true;
       stream.owner?.onBody(NO_BYTES, 0, 0, true);
     }
   }
@@ -276,7 +276,7 @@ export class RequestFrames {
         return;
       }
     }
-    stream.isRemoteDone = isLast;
+    stream.isRequestComplete = isLast;
     stream.owner?.onBody(frame.bytes, start, end, isLast);
     if (!isLast && !stream.isClosed) this.#replenishWindow(stream);
   }
@@ -313,7 +313,7 @@ export class RequestFrames {
   }
 
   /** Handles DATA on a stream that is not open. The frame is not an error if the server reset the stream. */
-  #onLateFrame(id: number): void {
+  #onDataWithoutStream(id: number): void {
     const state = this.#state;
     if (id > state.streams.lastId) {
       if (id <= state.lastIdAccepted)
@@ -330,7 +330,7 @@ export class RequestFrames {
     if (frame.end - frame.start < PRIORITY_BYTES) {
       this.#state.fail(
         ErrorCode.FRAME_SIZE_ERROR,
-        'HEADERS too short for its priority (RFC 9113, 6.2)',
+        'HEADERS too short for its priority fields (RFC 9113, 6.2)',
       );
       return false;
     }

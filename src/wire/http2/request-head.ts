@@ -1,6 +1,6 @@
 /**
- * The header fields of a request, validated together (RFC 9113, 8.3.1): each required pseudo-header appears once,
- * before all regular fields. HeaderField validates individual fields.
+ * A request's head is its decoded header block. Each required pseudo-header must appear once, before all regular fields
+ * (RFC 9113, 8.3.1). HeaderField validates individual fields.
  *
  * Only fields that control the call or that handlers read are retained. The others, such as `tracestate`, come from the
  * proxy's clients and may be numerous or long.
@@ -21,7 +21,7 @@ export class RequestHead {
   memo: unknown = null;
 }
 
-/** 15 digits exceed every size limit and still fit exactly in a double. */
+/** 15 digits are enough for any allowed size, and a JavaScript number represents them exactly. */
 const CONTENT_LENGTH = /^[0-9]{1,15}$/;
 /**
  * The maximum number of retained gRPC fields; a normal call has at most four. HPACK can repeat a field with one byte,
@@ -32,8 +32,8 @@ const FIELDS_MAX = 16;
 /** Builds a RequestHead from decoded fields. */
 export class HeadBuilder implements FieldSink {
   #head = new RequestHead();
-  /** One bit per pseudo-header received. */
-  #seen = 0;
+  /** A bit set, indexed by HeaderFieldKind. */
+  #seenPseudoHeaders = 0;
   #hasRegularField = false;
   #isMalformed = false;
   readonly #exposedHeaders: ReadonlySet<string> | undefined;
@@ -51,7 +51,7 @@ export class HeadBuilder implements FieldSink {
     if (kind === HeaderFieldKind.REGULAR) {
       this.#hasRegularField = true;
       if (this.#exposedHeaders !== undefined && this.#exposedHeaders.has(field.name))
-        keepFirst(head.fields, field);
+        addIfNameIsNew(head.fields, field);
     } else if (kind === HeaderFieldKind.GRPC) {
       this.#hasRegularField = true;
       if (head.fields.length < this.#fieldsMax) head.fields.push(field);
@@ -67,7 +67,7 @@ export class HeadBuilder implements FieldSink {
     const head = this.#head;
     const isMalformed = this.#isMalformed;
     this.#head = new RequestHead();
-    this.#seen = 0;
+    this.#seenPseudoHeaders = 0;
     this.#hasRegularField = false;
     this.#isMalformed = false;
     const isComplete = head.method !== '' && head.scheme !== '' && head.path !== '';
@@ -76,11 +76,15 @@ export class HeadBuilder implements FieldSink {
 
   #addPseudo(kind: HeaderFieldKind, value: string): void {
     const bit = 1 << kind;
-    if (kind === HeaderFieldKind.MALFORMED || (this.#seen & bit) !== 0 || this.#hasRegularField) {
+    if (
+      kind === HeaderFieldKind.MALFORMED ||
+      (this.#seenPseudoHeaders & bit) !== 0 ||
+      this.#hasRegularField
+    ) {
       this.#isMalformed = true;
       return;
     }
-    this.#seen |= bit;
+    this.#seenPseudoHeaders |= bit;
     const head = this.#head;
     if (kind === HeaderFieldKind.METHOD) head.method = value;
     else if (kind === HeaderFieldKind.SCHEME) head.scheme = value;
@@ -102,7 +106,7 @@ export class TrailerValidator implements FieldSink {
   }
 }
 
-function keepFirst(fields: HeaderField[], field: HeaderField): void {
+function addIfNameIsNew(fields: HeaderField[], field: HeaderField): void {
   if (!fields.some(({ name }) => name === field.name)) fields.push(field);
 }
 

@@ -1,8 +1,8 @@
 /**
  * Estimates how long data is queued in the sockets on both sides, which the operating system does not report.
  *
- * A PING is occasionally sent with a response and waits in the same queues. The shortest round trip is the base RTT,
- * and anything above it is queuing delay.
+ * The server occasionally sends a PING with a response, so both wait in the same queues. The shortest round-trip time
+ * (RTT) is the base RTT. Any time above the base RTT is queuing delay.
  */
 import type { MonotonicMs } from '../../core/time.ts';
 import type { FrameSender } from './frame-sender.ts';
@@ -37,8 +37,8 @@ export class RoundTripMonitor {
   }
 
   /**
-   * Returns the last measured queuing delay, or 0 if it is unknown. If the pending PING has already been delayed
-   * longer, returns that delay. Also sets `isDue` when it is time for the next PING.
+   * Returns the last measured queuing delay or the pending PING's delay so far, whichever is longer. Returns 0 if the
+   * delay is unknown. Also sets `isDue` when it is time for the next PING.
    */
   estimateQueueDelayMs(nowMs: MonotonicMs): number {
     if (this.#measuredMs === 0) return 0;

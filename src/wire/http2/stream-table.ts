@@ -28,8 +28,8 @@ export class StreamTable {
   /** True if a complete request is waiting for its response. */
   get hasActiveCall(): boolean {
     if (this.orphanedCount > 0) return true;
-    for (const { isRemoteDone, outbox } of this.openStreams()) {
-      if (isRemoteDone && outbox === null) return true;
+    for (const { isRequestComplete, outbox } of this.openStreams()) {
+      if (isRequestComplete && outbox === null) return true;
     }
     return false;
   }

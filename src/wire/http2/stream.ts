@@ -1,9 +1,9 @@
 /**
  * One request and its response.
  *
- * In the terms of RFC 9113, a stream is open, then half-closed (remote) once `isRemoteDone`, then closed once
- * `isClosed`. It never stays half-closed (local): if the response completes before the request, the server resets the
- * stream.
+ * A stream passes through three states of RFC 9113: open, half-closed (remote) when `isRequestComplete`, and closed
+ * when `isClosed`. If the response completes before the request, the server resets the stream. A stream therefore never
+ * stays half-closed (local).
  */
 import type { MonotonicMs } from '../../core/time.ts';
 
@@ -64,12 +64,12 @@ export class Http2Stream {
   incompleteSinceMs: MonotonicMs;
   owner: StreamOwner | null = null;
   /** True once the peer has sent the whole request (END_STREAM). */
-  isRemoteDone = false;
+  isRequestComplete = false;
   isClosed = false;
   /** Can become negative if the peer lowers its initial window size. */
   sendWindow: number;
   receiveWindow: number;
-  /** Body bytes that `content-length` still promises; -1 without that header. */
+  /** Body bytes that are still expected according to `content-length`; -1 without that header. */
   remainingBodyBytes = -1;
   outbox: Outbox | null = null;
   /** Called if the peer turns out not to have read the response. */
@@ -85,7 +85,7 @@ export class Http2Stream {
     this.incompleteSinceMs = sender.nowMs;
   }
 
-  /** Registers the callback for `release`. Until then, the closed stream still counts as a call in flight. */
+  /** Registers the callback that `release` runs. The closed stream counts as a call in flight until `release`. */
   holdUntilReleased(onRelease: () => void): void {
     this.#onRelease = onRelease;
   }

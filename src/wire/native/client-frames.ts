@@ -1,4 +1,4 @@
-/** HTTP/2 frames for the warm-up clients, which call this process at startup so that V8 compiles the request path. */
+/** HTTP/2 frames for the warm-up clients. They call this process at startup, so that V8 optimizes the request path. */
 import { FRAME_HEADER_BYTES, FrameType } from '../http2/protocol.ts';
 
 export const STREAM_ID_OFFSET = 5;

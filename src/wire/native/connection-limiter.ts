@@ -2,8 +2,8 @@
  * Enforces GRPC_CONNECTIONS_MAX. At the maximum, an idle connection is evicted to admit a new one, because rejecting
  * the new connection could lock out a proxy or fail a health probe.
  *
- * The oldest silent connection (one that never made a call) is evicted first, otherwise the connection that has been
- * idle longest. Silent connections therefore cannot lock out or evict real clients.
+ * Silent connections (those that never made a call) are evicted first, oldest first, so they cannot displace real
+ * clients. If there are none, the connection that has been idle longest is evicted.
  */
 import type { Socket } from 'node:net';
 import type { MonotonicMs } from '../../core/time.ts';
@@ -33,18 +33,18 @@ interface Entry {
 }
 
 /**
- * The minimum time between scans for idle connections. A scan takes 1 to 2 ms. The minimum does not apply if the last
- * scan found at least half of the connections idle.
+ * A scan for idle connections takes 1 to 2 ms, so scans are this far apart. If a scan finds at least half of the
+ * connections idle, the next scan need not wait.
  */
 const SCAN_INTERVAL_MS = 1000;
-/** A real client makes its first call within this time. */
+/** A new connection has this long to make its first call before it can be evicted as silent. */
 const FIRST_CALL_GRACE_MS = 1000;
 
 export class ConnectionLimiter {
   readonly #connectionsMax: number;
   /**
-   * Keyed by peer address, because `tryAdd` receives the TCP socket and `attach` may receive the TLS socket on top of
-   * it.
+   * The key is the peer address, not the socket. With TLS, `tryAdd` and `attach` receive different socket objects for
+   * one connection.
    */
   readonly #entries = new Map<string | Socket, Entry>();
   /** Connections without an observed call, oldest first. */

@@ -1,6 +1,6 @@
 /**
- * A warm-up client that floods the server, so that the overload code (../grpc/overload.ts) is compiled before it is
- * needed.
+ * A warm-up client that floods this process at startup. V8 then optimizes the overload code (../grpc/overload.ts)
+ * before real traffic needs it.
  */
 import { connect } from 'node:net';
 import { encodeHeaders } from '../http2/hpack/encoder.ts';
@@ -9,7 +9,7 @@ import { EMPTY_SETTINGS, encodeFrame, STREAM_ID_OFFSET } from './client-frames.t
 
 const CALLS_PER_BATCH = 400;
 const BATCHES = 20;
-const PING = Buffer.from('weir-end');
+const FINAL_PING_PAYLOAD = Buffer.from('weir-end');
 
 /** Resolves when the server has read all calls or the connection has closed. Never rejects. */
 export function sendFlood(
@@ -26,9 +26,9 @@ export function sendFlood(
     const settingsFrames = [EMPTY_SETTINGS, encodeFrame(FrameType.SETTINGS, Flag.ACK, 0)];
     socket.write(Buffer.concat([CLIENT_PREFACE, ...settingsFrames]));
     for (let batch = 0; batch < BATCHES; batch += 1) socket.write(batches.next());
-    socket.write(encodeFrame(FrameType.PING, 0, 0, PING));
+    socket.write(encodeFrame(FrameType.PING, 0, 0, FINAL_PING_PAYLOAD));
     socket.on('data', (bytes) => {
-      if (bytes.includes(PING)) socket.destroy();
+      if (bytes.includes(FINAL_PING_PAYLOAD)) socket.destroy();
     });
   });
 }

@@ -43,14 +43,13 @@ export interface SharedConnectionState {
 }
 
 /**
- * Smaller chunks do not count against the read budget: after a read that does not fill its buffer, Node does not read
- * the socket again in the same turn. With TLS, every chunk counts, because one large read yields a small chunk per TLS
- * record.
+ * Smaller chunks do not count against the read budget. A small chunk means that the socket is empty, so Node does not
+ * read it again in this turn. With TLS, every chunk counts, because TLS splits one large read into small chunks.
  */
 const LARGE_CHUNK_BYTES = 16_384;
 /** Responses count against `unsentBytesMax` once they have been blocked for this long. */
 const UNSENT_GRACE_MS = 1000;
-/** A peer that has closed the connection responds to further data with a TCP reset, which arrives within this time. */
+/** A peer that has closed the connection responds to more data with a TCP reset, which arrives within this time. */
 const TCP_RESET_WAIT_MS = 100;
 
 export class NativeConnection implements ConnectionTransport, ResponseHolder, EvictableConnection {
@@ -59,7 +58,7 @@ export class NativeConnection implements ConnectionTransport, ResponseHolder, Ev
   readonly #timeouts: ConnectionTimeouts;
   readonly #output: OutputBuffer;
   readonly #http2: Http2Connection;
-  readonly #isSecure: boolean;
+  readonly #isTls: boolean;
   readonly #openedMs: number;
   /** When the socket last had no pending writes. */
   #drainedMs: number;
@@ -67,12 +66,11 @@ export class NativeConnection implements ConnectionTransport, ResponseHolder, Ev
   #lastWriteMs: MonotonicMs = 0;
   #previousWriteMs: MonotonicMs = 0;
   /**
-   * The time of the last write before a TCP reset; Infinity without a reset. The peer did not read that write or any
-   * later one. Earlier responses count as read, so the peer remains responsible for releasing any concurrency slots
-   * that those responses granted.
+   * After a TCP reset, the time of the first write that the peer did not read; otherwise Infinity. Earlier responses
+   * count as read, so the peer must release any concurrency slots that they granted.
    */
   #unreadSinceMs: MonotonicMs = Number.POSITIVE_INFINITY;
-  /** The value last reported to `shared.unsent`. */
+  /** The value of `unsentBytes` that was last reported to `shared.unsent`. */
   #reportedUnsentBytes = 0;
   /** When `retire` was called; 0 if it has not been. */
   #retiredMs = 0;
@@ -83,7 +81,7 @@ export class NativeConnection implements ConnectionTransport, ResponseHolder, Ev
   /** The unread part of a chunk, left over when the read budget ran out. */
   #remainder: Buffer | null = null;
   #isWaitingForTurn = false;
-  #isPaused = false;
+  #isReadingPaused = false;
   #isFlushDue = false;
 
   /** If `denial` is set, every call on this connection fails with UNAUTHENTICATED and that message. */
@@ -95,7 +93,7 @@ export class NativeConnection implements ConnectionTransport, ResponseHolder, Ev
   ) {
     const nowMs = performance.now();
     this.#socket = socket;
-    this.#isSecure = socket instanceof TLSSocket;
+    this.#isTls = socket instanceof TLSSocket;
     this.#shared = shared;
     this.#timeouts = timeouts;
     this.#openedMs = nowMs;
@@ -177,7 +175,7 @@ export class NativeConnection implements ConnectionTransport, ResponseHolder, Ev
       if (socket.writableLength === 0) this.#shared.memory.release(bytes);
       else if (socket.writableLength === length) this.#drainedMs = nowMs;
       this.#updateBackpressure();
-      if (this.#http2.isFinished) this.#finish();
+      if (this.#http2.isFinished) this.#closeWriteSide();
     }
     this.#reportUnsentBytes();
   }
@@ -218,7 +216,7 @@ export class NativeConnection implements ConnectionTransport, ResponseHolder, Ev
   }
 
   evict(): void {
-    this.report('idle', 'GRPC_CONNECTIONS_MAX is reached, and a new connection needs the slot');
+    this.report('idle', 'GRPC_CONNECTIONS_MAX is reached, and a new connection replaces this one');
     this.#http2.abort();
     this.flush(performance.now());
     this.#socket.destroySoon();
@@ -246,8 +244,8 @@ export class NativeConnection implements ConnectionTransport, ResponseHolder, Ev
     this.#shared.overload.poll(nowMs);
     const end = this.#http2.receive(chunk, nowMs);
     if (end < chunk.length) this.#remainder = chunk.subarray(end);
-    if (this.#http2.isFinished) this.#finish();
-    if (this.#isSecure || end >= LARGE_CHUNK_BYTES) this.#chargeReadBudget(end);
+    if (this.#http2.isFinished) this.#closeWriteSide();
+    if (this.#isTls || end >= LARGE_CHUNK_BYTES) this.#chargeReadBudget(end);
     this.#updateBackpressure();
   }
 
@@ -267,13 +265,13 @@ export class NativeConnection implements ConnectionTransport, ResponseHolder, Ev
   /** Pauses reading while the connection is over its read budget or the peer is not reading its responses. */
   #updateBackpressure(): void {
     const { writableLength, writableNeedDrain } = this.#socket;
-    // Only a 'drain' event resumes reading, so reading pauses for a slow peer only if the socket will emit that event.
-    const isBehind =
+    // Reading resumes on 'drain', which the socket emits only if `writableNeedDrain` is true.
+    const isPeerSlow =
       writableNeedDrain && writableLength + this.#output.length > this.#shared.backlogBytesMax;
-    const isPaused = (this.#isWaitingForTurn || isBehind) && this.#writeClosedMs === 0;
-    if (isPaused === this.#isPaused) return;
-    this.#isPaused = isPaused;
-    if (isPaused) this.#socket.pause();
+    const shouldPause = (this.#isWaitingForTurn || isPeerSlow) && this.#writeClosedMs === 0;
+    if (shouldPause === this.#isReadingPaused) return;
+    this.#isReadingPaused = shouldPause;
+    if (shouldPause) this.#socket.pause();
     else this.#socket.resume();
   }
 
@@ -297,8 +295,8 @@ export class NativeConnection implements ConnectionTransport, ResponseHolder, Ev
   }
 
   #countBytesUnsentAtLeast(ms: DurationMs, nowMs: MonotonicMs): number {
-    const isBehind = this.#socket.writableLength > 0 && nowMs - this.#drainedMs >= ms;
-    const socketBytes = isBehind ? this.#socket.writableLength + this.#output.length : 0;
+    const isWriteBlocked = this.#socket.writableLength > 0 && nowMs - this.#drainedMs >= ms;
+    const socketBytes = isWriteBlocked ? this.#socket.writableLength + this.#output.length : 0;
     return socketBytes + this.#http2.countBytesBlockedAtLeast(ms, nowMs);
   }
 
@@ -324,8 +322,8 @@ export class NativeConnection implements ConnectionTransport, ResponseHolder, Ev
   }
 
   /**
-   * The peer has closed the connection, perhaps before it received the last responses. In that case those responses
-   * trigger a TCP reset, which the server detects by writing once more (`probe`).
+   * The peer has closed the connection, perhaps before it received the last responses. If so, those responses
+   * trigger a TCP reset. The server notices that reset only when it writes again, so it sends a PING (`probe`).
    */
   #onEnd(): void {
     // A socket emits 'end' even while it is paused. `resume` calls this method again once the remaining input is read.
@@ -348,7 +346,7 @@ export class NativeConnection implements ConnectionTransport, ResponseHolder, Ev
   }
 
   /** Closes the server's side once all output is written, and waits for the peer to close. */
-  #finish(): void {
+  #closeWriteSide(): void {
     if (this.#writeClosedMs > 0 || this.#output.length > 0) return;
     this.#writeClosedMs = Math.max(performance.now(), 1);
     this.#socket.end();

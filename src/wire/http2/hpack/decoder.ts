@@ -4,8 +4,8 @@
  * Any failure leaves the dynamic table out of sync with the peer's. All failures are therefore the same connection
  * error, COMPRESSION_ERROR.
  *
- * A proxy's clients can send values of any length. A value that is too long for the table is skipped, and its field
- * gets an empty value. A field whose name is that long gets an empty name, which makes the request malformed.
+ * A proxy's clients can send values of any length. The decoder skips an oversized value and reports it as empty.
+ * An oversized name is also reported as empty, which makes the request malformed.
  */
 import { HeaderField } from './header-field.ts';
 import { decodeHuffman } from './huffman.ts';
@@ -25,17 +25,17 @@ const INVALID = -1;
 const NO_BYTES = new Uint8Array(0);
 /** The longest encoded string that is decoded. Every field that Weir uses is much shorter. */
 const STRING_BYTES_MAX = 4096;
-/** The longest Huffman code has 30 bits, so this many encoded bytes yield at least one character. */
+/** The longest Huffman code has 30 bits, so one character takes at most 4 bytes. */
 const HUFFMAN_BYTES_PER_CHAR_MAX = 4;
 
 export class HpackDecoder {
   readonly #table: DynamicTable;
-  /** The longest encoded string that is decoded for the dynamic table. A longer one cannot fit in the table. */
+  /** Replaces STRING_BYTES_MAX for fields that enter the dynamic table. A longer string cannot fit in the table. */
   readonly #tableStringBytesMax: number;
   #bytes: Uint8Array = NO_BYTES;
   #offset = 0;
   #end = 0;
-  /** The last read ran past the end of the fragment, and may succeed with the next one. */
+  /** True if the last read reached the end of the fragment in the middle of a field. */
   #needsMoreInput = false;
   #sizeUpdates = 0;
   #hasFields = false;

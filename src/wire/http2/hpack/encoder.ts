@@ -8,7 +8,7 @@ import { STATIC_FIELDS } from './tables.ts';
 /** The maximum encoded size of a length or static index: a prefix byte and five continuation bytes. */
 const INTEGER_BYTES_MAX = 6;
 
-/** The static index of each name's first entry, and of each `name=value`. */
+/** These maps give the static table index for a name (its first entry) and for a `name=value` pair. */
 const NAME_INDEXES = new Map<string, number>();
 const FIELD_INDEXES = new Map<string, number>();
 for (const [i, field] of STATIC_FIELDS.entries()) {

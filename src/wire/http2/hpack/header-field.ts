@@ -1,6 +1,6 @@
 /**
- * A header field, classified once on creation (RFC 9113, 8.2 and 8.3). A field in an HPACK table is reused for many
- * requests, which then skip the validation.
+ * A header field. The constructor validates and classifies it (RFC 9113, 8.2 and 8.3). Requests that reuse the field
+ * from an HPACK table do not repeat that work.
  */
 import { REQUEST_ID_HEADER } from '../../rpc-server.ts';
 

@@ -1,9 +1,9 @@
 /**
  * The Huffman code of RFC 7541, appendix B.
  *
- * The code is canonical: codes of equal length increase in symbol order, and each length continues where the shorter
- * one ended. The lengths alone therefore define all codes. The decoder walks the tree 4 bits at a time through a
- * precomputed table. Every code has at least 5 bits, so a step yields at most one byte.
+ * This is a canonical Huffman code, so `assignCodes` can derive every code from the code lengths. The decoder walks the
+ * tree in steps of 4 bits, using a precomputed table. Every code has at least 5 bits, so a step yields at most one
+ * byte.
  */
 
 /** The code length of each byte value, followed by that of the end-of-string symbol. */
@@ -109,7 +109,7 @@ function findAcceptingStates(): Uint8Array {
 
 /** Returns the Latin-1 string, or null if the input is invalid. */
 export function decodeHuffman(bytes: Uint8Array, start: number, end: number): string | null {
-  // A step yields at most one byte, and a byte is two steps.
+  // Each input byte takes two steps, and each step yields at most one output byte.
   if ((end - start) * 2 > decoded.length) decoded = Buffer.allocUnsafeSlow((end - start) * 2);
   const out = decoded;
   let length = 0;

@@ -24,7 +24,7 @@ export const STATIC_FIELDS: readonly HeaderField[] = STATIC_ENTRIES.split('|').m
 const INITIAL_SLOTS = 16;
 
 export class DynamicTable {
-  /** The maximum size that the peer may choose: SETTINGS_HEADER_TABLE_SIZE. */
+  /** The server's SETTINGS_HEADER_TABLE_SIZE. The peer chooses `#bytesMax`, which may not exceed this value. */
   readonly bytesAllowed: number;
   #bytesMax: number;
   #bytes = 0;
