@@ -22,15 +22,15 @@ import { formatNotices } from './third-party-notices.mjs';
 const ROOT = join(dirname(fileURLToPath(import.meta.url)), '..');
 const SOURCE = join(ROOT, 'src');
 const DIST = join(ROOT, 'dist');
-/** Modules that are started by path: the service, the CLI and the limits parser thread. */
+/** The entry points: the service, the CLI and the thread that parses limits files. */
 const ENTRIES = ['main', 'cli/weir', 'config/reload/parse-thread'];
 /** The Redis scripts and the console's static files. */
 const ASSET_EXTENSIONS = ['.lua', '.html', '.css', '.svg'];
-const CONSOLE = 'admin/console/page';
+const CONSOLE_FOLDER = 'admin/console/page';
 
 /**
- * The module that a `test` pattern matches is bundled with its imports into one chunk. The service loads all three
- * chunks. The parser thread loads the first two, and a health check loads only the first.
+ * Each chunk contains the module that `test` matches, and that module's imports. The service loads all three chunks.
+ * The parser thread loads `settings` and `limits`. A health check loads only `settings`.
  */
 const CHUNK_GROUPS = [
   { name: 'settings', test: /settings\/read-settings\.ts$/, priority: 3 },
@@ -57,7 +57,7 @@ const moduleUrlPlugin = {
  * Throws on build errors, but does not check types. Each changed file is replaced atomically, because services may be
  * running from dist/ and builds may run concurrently.
  *
- * A custom `dist` needs `config` and `package.json` next to it.
+ * The parent folder of `dist` must contain `config/` and `package.json`.
  */
 export async function build({ withPackages = false, dist = DIST } = {}) {
   const staging = join(ROOT, `.cache/dist-${process.pid}`);
@@ -100,12 +100,10 @@ async function writeBundle(dist, withPackages) {
   });
   const { output } = await bundle.write({
     dir: dist,
-    // Chunks sit one folder below dist/, just as modules sit below src/, so relative paths to config/ and package.json
-    // still work.
+    // A chunk is as deep in dist/ as a module in src/<folder>/, so relative paths to config/ and package.json work.
     chunkFileNames: 'chunks/[name].js',
     codeSplitting: { groups: CHUNK_GROUPS },
-    // The output is not minified, so stack traces are readable without source maps, which would be larger than the
-    // code.
+    // The output is not minified, so stack traces need no source maps. The maps would be larger than the code.
     comments: false,
   });
   const bundled = listBundledFiles([...output, ...(await writeConsole(dist))]);
@@ -121,14 +119,14 @@ async function writeConsole(dist) {
   const { rolldown } = await import('rolldown');
   const bundle = await rolldown({
     cwd: ROOT,
-    input: join(SOURCE, CONSOLE, 'main.ts'),
+    input: join(SOURCE, CONSOLE_FOLDER, 'main.ts'),
     platform: 'browser',
     transform: { target: 'es2023' },
     onLog: failOnWarning,
   });
-  const file = join(dist, CONSOLE, 'page.js');
+  const file = join(dist, CONSOLE_FOLDER, 'page.js');
   const { output } = await bundle.write({ file, minify: true });
-  cpSync(join(ROOT, 'docs/runbooks.md'), join(dist, CONSOLE, 'runbooks.md'));
+  cpSync(join(ROOT, 'docs/runbooks.md'), join(dist, CONSOLE_FOLDER, 'runbooks.md'));
   return output;
 }
 

@@ -1,7 +1,7 @@
 /**
- * Installs rolldown's native binding where npm skipped it. The bindings are optional dependencies that declare Node 20.19
- * or newer, and npm silently omits an optional dependency whose `engines` does not match. Weir supports Node 20.15, and
- * the pinned rolldown builds it there (test/shipped/package.test.ts checks this).
+ * Installs the native binding of rolldown, the bundler, if npm skipped it. The binding is an optional dependency whose
+ * `engines` requires Node 20.19, so npm silently omits it on older versions. Weir supports Node 20.15, where the pinned
+ * binding still works (test/shipped/package.test.ts checks this).
  *
  * This file must run on Node 20 before `npm ci`, so it is JavaScript and imports no packages.
  */
@@ -21,7 +21,7 @@ import { fileURLToPath, pathToFileURL } from 'node:url';
 import { buildNpmCommand } from './npm-command.mjs';
 
 const ROOT = join(dirname(fileURLToPath(import.meta.url)), '..');
-const SCOPE = 'node_modules/@rolldown';
+const ROLLDOWN_SCOPE = 'node_modules/@rolldown';
 
 export function lacksBundlerBinding() {
   return existsSync(join(ROOT, 'node_modules/rolldown')) && listBindings(ROOT).length === 0;
@@ -42,7 +42,7 @@ export function installBundlerBinding() {
       '--no-audit',
       '--no-fund',
       '--loglevel=error',
-      // An outer `npm install --global` or `npm pack --dry-run` exports its flags to this process.
+      // These two would otherwise be inherited from a parent `npm install --global` or `npm pack --dry-run`.
       '--global=false',
       '--dry-run=false',
     ]);
@@ -54,21 +54,22 @@ export function installBundlerBinding() {
           'registry is reachable, or run `npm pack` on another machine and install that file.',
       );
     }
-    mkdirSync(join(ROOT, SCOPE), { recursive: true });
-    for (const name of bindings) renameSync(join(project, SCOPE, name), join(ROOT, SCOPE, name));
+    mkdirSync(join(ROOT, ROLLDOWN_SCOPE), { recursive: true });
+    for (const name of bindings)
+      renameSync(join(project, ROLLDOWN_SCOPE, name), join(ROOT, ROLLDOWN_SCOPE, name));
   } finally {
     rmSync(project, { recursive: true, force: true });
   }
 }
 
 function listBindings(project) {
-  const scope = join(project, SCOPE);
+  const scope = join(project, ROLLDOWN_SCOPE);
   return existsSync(scope) ? readdirSync(scope).filter((name) => name.startsWith('binding-')) : [];
 }
 
 /**
- * Writes an npm project that depends only on the bindings, with their lock entries but without `engines`. npm still
- * selects the platform and verifies the hash.
+ * Writes an npm project that depends only on the bindings. Its lock file omits `engines`, so npm accepts any Node
+ * version. npm still selects the platform and verifies the hash.
  */
 function writeBindingsProject(project) {
   const lock = JSON.parse(readFileSync(join(ROOT, 'package-lock.json'), 'utf8'));
@@ -76,7 +77,8 @@ function writeBindingsProject(project) {
   const packages = { '': manifest };
   for (const [path, entry] of Object.entries(lock.packages)) {
     // The WebAssembly fallback has dependencies of its own, and npm never selects it.
-    if (!path.startsWith(`${SCOPE}/binding-`) || entry.dependencies !== undefined) continue;
+    if (!path.startsWith(`${ROLLDOWN_SCOPE}/binding-`) || entry.dependencies !== undefined)
+      continue;
     const { version, integrity, os, cpu, libc } = entry;
     manifest.optionalDependencies[path.slice('node_modules/'.length)] = version;
     packages[path] = { version, integrity, os, cpu, libc, optional: true };

@@ -8,11 +8,8 @@ import { fromConda } from './part-sources.mjs';
 import { installTools, ROOT, runTool } from './tools.mjs';
 
 /** The smallest supported machine has two cores. */
-const PARALLEL_MAX = 2;
-/**
- * Limits tsc to one checker thread. Parallel checkers repeat each other's work, which doubles the CPU time, and another
- * stage is using the other core.
- */
+const PARALLEL_STAGES_MAX = 2;
+/** A second tsc checker thread would double the CPU time, and would compete with the stage on the other core. */
 const ONE_CHECKER = ['--checkers', '1'];
 
 const ACTIONLINT = {
@@ -65,7 +62,7 @@ async function runAll(stages) {
       results.push(await runStage(stage));
     }
   };
-  await Promise.all(Array.from({ length: PARALLEL_MAX }, worker));
+  await Promise.all(Array.from({ length: PARALLEL_STAGES_MAX }, worker));
   return results;
 }
 

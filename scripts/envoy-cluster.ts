@@ -1,4 +1,4 @@
-/** Generates the Helm template of Weir's Envoy cluster settings from their one source, envoy/basic.yaml. */
+/** Copies the settings of the `weir` cluster in envoy/basic.yaml into a Helm template. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { parse, stringify } from 'yaml';
 

@@ -1,6 +1,6 @@
 /**
- * A cross-process lock file. It is created with `link`, which is atomic, so the file always contains its owner's
- * process ID. A lock that is too old, or whose owner has exited, is taken over.
+ * A cross-process lock file. A process writes its ID to a file and hard-links that file to the lock's path, so the lock
+ * is never empty. A lock is stale if it is too old or its owner has exited, and another process may then take it.
  * This file must run on Node 20 before `npm ci`, so it is JavaScript and imports no packages.
  */
 import {
@@ -62,7 +62,7 @@ async function acquire(path) {
 }
 
 function tryLink(pidFile, path) {
-  // A hard link shares its file's modification time. Without this update, the wait would count toward the lock's age.
+  // The lock inherits the modification time of `pidFile`. Reset that time, so that waiting does not age the new lock.
   const now = new Date();
   utimesSync(pidFile, now, now);
   try {
@@ -94,8 +94,8 @@ function isAlive(pid) {
 }
 
 /**
- * Another process may have just replaced the stale lock with its own. The file is therefore moved aside, checked again,
- * and moved back if it is no longer stale.
+ * Another process may have just replaced the stale lock with its own. This function therefore renames the file and
+ * checks it again. If the lock is not stale, the function restores it.
  */
 function removeStaleLock(path) {
   const movedPath = `${path}.stale.${process.pid}`;

@@ -1,5 +1,5 @@
 /**
- * Writes and checks the generated files that are committed: the protobuf code and the output of
+ * Writes and checks the generated files in the repository: the protobuf code and the output of
  * scripts/generate-docs.ts. `npm run generate` writes them, and `npm run check` regenerates and compares them.
  */
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -56,7 +56,7 @@ function readDocs() {
   return new Map(files);
 }
 
-/** Returns the text of each file by its path relative to `folder`. */
+/** Maps each file's path, relative to `folder`, to its text. */
 function readTree(folder) {
   if (!existsSync(folder)) return new Map();
   const entries = readdirSync(folder, { withFileTypes: true, recursive: true });

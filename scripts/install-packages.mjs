@@ -1,10 +1,10 @@
 /**
- * Installs missing packages, and ensures that `npm run` finds a Node that runs TypeScript. The npm scripts run this
- * file first, so that each of them works on a fresh clone.
+ * Installs missing packages, and a newer Node if the current one cannot run TypeScript. The npm scripts run this file
+ * first, so that each of them works on a fresh clone.
  * This file must run on Node 20 before `npm ci`, so it is JavaScript and imports no packages.
  *
- * The installed state comes from node_modules/.package-lock.json, which npm writes last. A manual install is therefore
- * recognized, and an interrupted install is repeated. `--runtime` requires only the production dependencies.
+ * npm writes node_modules/.package-lock.json last, so that file lists only completed installs, including manual ones.
+ * An interrupted install is repeated. With `--runtime`, only a missing production dependency triggers an install.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
@@ -18,7 +18,7 @@ import { buildNpmCommand } from './npm-command.mjs';
 const ROOT = join(dirname(fileURLToPath(import.meta.url)), '..');
 
 /**
- * Returns the paths of locked packages that are missing or installed in another version.
+ * Returns the paths of the packages in `lock` that are missing or have the wrong version.
  *
  * @param {object} lock package-lock.json
  * @param {object | null} installed node_modules/.package-lock.json, or null if it is missing

@@ -11,10 +11,10 @@ import { fileURLToPath } from 'node:url';
 import { buildNpmCommand } from './npm-command.mjs';
 
 const ROOT = join(dirname(fileURLToPath(import.meta.url)), '..');
-const PINNED = join(ROOT, 'tools/node');
+const PINNED_NODE_PROJECT = join(ROOT, 'tools/node');
 const PACKAGE = `node-${process.platform}-${process.arch}`;
-const FOLDER = join(ROOT, 'node_modules', PACKAGE);
-const BIN = join(ROOT, 'node_modules/.bin/node');
+const NODE_FOLDER = join(ROOT, 'node_modules', PACKAGE);
+const NODE_LINK = join(ROOT, 'node_modules/.bin/node');
 
 /** Whether this Node version runs TypeScript files without a flag. */
 export function runsTypeScript(version) {
@@ -27,34 +27,42 @@ export function runsTypeScript(version) {
  *
  * @param {{ version: string, execPath: string }} node
  */
-export function hasTypeScriptNode({ version, execPath } = process, isInstalled = existsSync(BIN)) {
+export function hasTypeScriptNode(
+  { version, execPath } = process,
+  isInstalled = existsSync(NODE_LINK),
+) {
   // The running Node does not count if it came from node_modules, because `npm ci` may have removed it.
   const isFromNodeModules = execPath.startsWith(join(ROOT, 'node_modules'));
   return isInstalled || (runsTypeScript(version) && !isFromNodeModules);
 }
 
 /**
- * Returns the Node that `npm run` finds. That is not the running Node if this process started before `fetchNode`
- * downloaded a newer one.
+ * Returns the path of the Node that `npm run` uses. After `fetchNode`, that Node can be newer than the one that runs
+ * this process.
  */
 export function findProjectNode() {
-  return existsSync(BIN) ? BIN : process.execPath;
+  return existsSync(NODE_LINK) ? NODE_LINK : process.execPath;
 }
 
-/** Throws if no pinned Node runs on this machine. */
+/** Installs the pinned Node. Throws if the download fails or the binary does not run on this machine. */
 export function fetchNode() {
   console.error('weir: fetching Node 24 for this clone');
   const flags = ['ci', '--no-audit', '--no-fund', '--ignore-scripts', '--loglevel=error'];
-  const [command, args] = buildNpmCommand([...flags, '--include=optional', '--prefix', PINNED]);
-  spawnSync(command, args, { cwd: PINNED, stdio: ['ignore', 2, 2] });
-  const fetched = join(PINNED, 'node_modules', PACKAGE);
+  const [command, args] = buildNpmCommand([
+    ...flags,
+    '--include=optional',
+    '--prefix',
+    PINNED_NODE_PROJECT,
+  ]);
+  spawnSync(command, args, { cwd: PINNED_NODE_PROJECT, stdio: ['ignore', 2, 2] });
+  const fetched = join(PINNED_NODE_PROJECT, 'node_modules', PACKAGE);
   if (existsSync(fetched)) {
-    rmSync(FOLDER, { recursive: true, force: true });
-    renameSync(fetched, FOLDER);
-    // A binary built for another C library installs but does not run.
-    if (spawnSync(join(FOLDER, 'bin/node'), ['--version']).status === 0) {
-      rmSync(BIN, { force: true });
-      symlinkSync(`../${PACKAGE}/bin/node`, BIN);
+    rmSync(NODE_FOLDER, { recursive: true, force: true });
+    renameSync(fetched, NODE_FOLDER);
+    // npm installs the binary even if it needs another C library (glibc or musl), so check that it runs.
+    if (spawnSync(join(NODE_FOLDER, 'bin/node'), ['--version']).status === 0) {
+      rmSync(NODE_LINK, { force: true });
+      symlinkSync(`../${PACKAGE}/bin/node`, NODE_LINK);
       return;
     }
   }

@@ -5,7 +5,7 @@
 import { existsSync } from 'node:fs';
 
 /**
- * Returns the program and its arguments. Under npm, it reuses the running npm and Node instead of those on the PATH.
+ * Returns the program and its arguments. Inside an npm script, reuses that script's npm and Node, ignoring the PATH.
  *
  * @param {string[]} args
  * @returns {[string, string[]]}
@@ -13,7 +13,7 @@ import { existsSync } from 'node:fs';
 export function buildNpmCommand(args) {
   const npmScript = process.env.npm_execpath;
   if (npmScript === undefined || !/npm-cli\.[cm]?js$/.test(npmScript)) return ['npm', args];
-  // `npm ci` removes the Node in node_modules, even while it is running.
+  // The running Node's binary may be gone: if it was in node_modules, `npm ci` deletes it.
   const node = existsSync(process.execPath) ? process.execPath : 'node';
   return [node, [npmScript, ...args]];
 }

@@ -1,8 +1,8 @@
 /**
  * Builds dist/, which is not in the repository. npm runs this script before packing Weir or installing it from a Git
- * URL, and after `npm ci` in a clone. With `--omit=dev`, the bundler is missing and the build is skipped. After `npm
- * ci`, the script also fetches a newer Node if needed, because the npm registry may be unreachable when Weir first
- * starts.
+ * URL, and after `npm ci` in a clone. With `--omit=dev`, the bundler is missing and the build is skipped.
+ * After `npm ci`, the script also fetches a newer Node if needed. Fetching it when Weir first starts could fail,
+ * because the npm registry may be unreachable by then.
  */
 import { build, hasBundler } from './build.mjs';
 import { installBundlerBinding } from './bundler-binding.mjs';

@@ -1,6 +1,6 @@
 /**
- * `npm run -s sbom` prints the package's bill of materials as CycloneDX. `npm run -s sbom -- IMAGE` adds the Node and
- * Debian packages of an image built from this commit. Reading the image needs Docker or Podman.
+ * `npm run -s sbom` prints the package's bill of materials as CycloneDX. `npm run -s sbom -- IMAGE` also lists the Node
+ * version and Debian packages of an image built from this commit. That needs Docker or Podman.
  */
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -11,7 +11,7 @@ import { buildNpmCommand } from './npm-command.mjs';
 import { fromPath } from './part-sources.mjs';
 
 const ROOT = join(dirname(fileURLToPath(import.meta.url)), '..');
-/** The output is a few hundred KB. */
+/** The commands that this script runs print a few hundred KB. */
 const OUTPUT_BYTES_MAX = 64 * 2 ** 20;
 
 /** A script that lists the installed packages. It runs inside the image, where Node is always available. */
@@ -34,8 +34,8 @@ function runForOutput(command, args, cwd = ROOT) {
 }
 
 /**
- * Lists the production packages with their licenses, hashes and dependencies. npm gets a filtered lock file, because
- * `--omit=dev` would also omit the packages that both production and development use.
+ * Lists the production packages with their licenses, hashes and dependencies. This code filters the lock file, because
+ * `npm sbom --omit=dev` would also omit production packages that a development dependency uses.
  */
 function buildPackageBom() {
   const { devDependencies: _, ...manifest } = readJson('package.json');

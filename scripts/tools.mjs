@@ -24,7 +24,7 @@ function areInstalled(folder) {
   );
 }
 
-/** Installs the tools if any is missing or differs from the version in the folder's package.json. */
+/** Installs the tools in `folder`'s package.json, if any of them is missing or has the wrong version. */
 export async function installTools(folder = TOOLS) {
   if (areInstalled(folder)) return;
   const name = relative(ROOT, folder);

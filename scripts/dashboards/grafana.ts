@@ -27,8 +27,8 @@ const DATA_SOURCE = { type: 'prometheus', uid: '${datasource}' } as const;
 interface VariableQuery {
   readonly label: string;
   readonly query: string;
-  /** The pattern that "All" expands to. Defaults to the discovered values. */
-  readonly all?: string;
+  /** The regex that the "All" option selects. By default, "All" selects the values that `query` returns. */
+  readonly allPattern?: string;
 }
 
 const VARIABLES: Record<Variable, VariableQuery> = {
@@ -37,12 +37,12 @@ const VARIABLES: Record<Variable, VariableQuery> = {
   domain: {
     label: 'Domain',
     query: 'label_values(weir_rules_loaded{job=~"$job"}, domain)',
-    all: '.*',
+    allPattern: '.*',
   },
   instance: {
     label: 'Replica',
     query: 'label_values(weir_build_info{job=~"$job"}, instance)',
-    all: '.*',
+    allPattern: '.*',
   },
 };
 
@@ -117,7 +117,7 @@ function buildPanel(panel: Panel): VisualBuilder {
     .span(width)
     .height(height)
     .thresholds(buildThresholds(thresholds));
-  // A default unit would make Grafana format a table's label columns as numbers.
+  // In a table, a panel-wide unit would also apply to the label columns and format them as numbers.
   if (panel.kind !== 'table') builder.unit(unit);
   if (decimals !== undefined) builder.decimals(decimals);
   if (min !== undefined) builder.min(min);
@@ -131,7 +131,7 @@ function buildPanel(panel: Panel): VisualBuilder {
 }
 
 function buildVariable(name: Variable): QueryVariableBuilder {
-  const { label, query, all } = VARIABLES[name];
+  const { label, query, allPattern } = VARIABLES[name];
   const builder = new QueryVariableBuilder(name)
     .label(label)
     .query(query)
@@ -141,5 +141,5 @@ function buildVariable(name: Variable): QueryVariableBuilder {
     .multi(true)
     .includeAll(true)
     .current({ selected: true, text: ['All'], value: ['$__all'] });
-  return all === undefined ? builder : builder.allValue(all);
+  return allPattern === undefined ? builder : builder.allValue(allPattern);
 }

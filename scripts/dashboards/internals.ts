@@ -10,19 +10,19 @@ import {
 } from './panel.ts';
 
 const JOB = 'job=~"$job"';
-const REPLICA = `${JOB},instance=~"$instance"`;
+const REPLICA_SELECTOR = `${JOB},instance=~"$instance"`;
 const RATE_INTERVAL = '[$__rate_interval]';
 const DAY_S = 86_400;
 const THIRD_WIDTH = { width: 8, height: 8 } as const;
 const QUARTER_WIDTH = { width: 6, height: 8 } as const;
 
 function buildRateQuery(metric: string, by: string, legend: string): Query {
-  return { expr: `sum by (${by}) (rate(${metric}{${REPLICA}}${RATE_INTERVAL}))`, legend };
+  return { expr: `sum by (${by}) (rate(${metric}{${REPLICA_SELECTOR}}${RATE_INTERVAL}))`, legend };
 }
 
 /** CPU time per response, over all selected replicas. */
 function buildCpuPerRequestExpr(offset = ''): string {
-  const sum = (metric: string): string => `sum(rate(${metric}{${REPLICA}}[5m]${offset}))`;
+  const sum = (metric: string): string => `sum(rate(${metric}{${REPLICA_SELECTOR}}[5m]${offset}))`;
   return `${sum('process_cpu_seconds_total')} / (${sum('weir_answers_total')} > 0)`;
 }
 
@@ -55,7 +55,7 @@ const REDIS: Row = {
         buildRateQuery('weir_redis_overloads_total', 'redis', '{{redis}} overloads'),
         buildRateQuery('weir_redis_reconnects_total', 'redis', '{{redis}} reconnects'),
         {
-          expr: `sum by (node, class) (rate(weir_redis_errors_total{${REPLICA}}${RATE_INTERVAL})) > 0`,
+          expr: `sum by (node, class) (rate(weir_redis_errors_total{${REPLICA_SELECTOR}}${RATE_INTERVAL})) > 0`,
           legend: '{{node}} {{class}}',
         },
       ],
@@ -63,14 +63,15 @@ const REDIS: Row = {
     {
       kind: 'timeseries',
       title: 'Circuit breaker openings',
-      question: 'Do circuit breakers open too briefly to appear on the overview?',
+      question:
+        'How often do circuit breakers open? The Overview dashboard can miss brief openings.',
       ...THIRD_WIDTH,
       unit: 'none',
       min: 0,
       thresholds: neutral('redis'),
       queries: [
         {
-          expr: `sum by (redis, node, class) (increase(weir_breaker_openings_total{${REPLICA}}[5m]))`,
+          expr: `sum by (redis, node, class) (increase(weir_breaker_openings_total{${REPLICA_SELECTOR}}[5m]))`,
           legend: '{{redis}} {{node}} {{class}}',
         },
       ],
@@ -85,7 +86,7 @@ const REDIS: Row = {
       thresholds: lowIsGood(0.05, 0.5, 'clock'),
       queries: [
         {
-          expr: `max by (node) (abs(weir_redis_clock_ahead_seconds{${REPLICA}}))`,
+          expr: `max by (node) (abs(weir_redis_clock_ahead_seconds{${REPLICA_SELECTOR}}))`,
           legend: '{{node}}',
         },
       ],
@@ -93,7 +94,7 @@ const REDIS: Row = {
     {
       kind: 'timeseries',
       title: 'Hits during outages',
-      question: 'Were hits that were allowed during a Redis outage charged afterward?',
+      question: 'After a Redis outage, how many allowed hits were charged late or lost?',
       ...THIRD_WIDTH,
       unit: 'ops',
       min: 0,
@@ -114,7 +115,7 @@ const REDIS: Row = {
       thresholds: neutral('redis'),
       queries: [
         {
-          expr: `sum by (node) (weir_redis_queued_requests{${REPLICA}})`,
+          expr: `sum by (node) (weir_redis_queued_requests{${REPLICA_SELECTOR}})`,
           legend: '{{node}}',
         },
       ],
@@ -139,7 +140,7 @@ const QUOTAS: Row = {
     {
       kind: 'timeseries',
       title: 'Voters',
-      question: 'Can the voters reach each other? Grants require a majority.',
+      question: 'Can the voters reach each other? The leader needs a majority to grant shares.',
       ...QUARTER_WIDTH,
       unit: 'none',
       min: 0,
@@ -157,7 +158,7 @@ const QUOTAS: Row = {
       kind: 'timeseries',
       title: 'Leased limit decisions',
       question:
-        'How are leased limits decided? Requests that a replica decides from its own share do not wait for the leader.',
+        'How are leased limits decided? A replica that spends its own share does not wait for the leader.',
       ...QUARTER_WIDTH,
       unit: 'ops',
       thresholds: neutral('quota-lapsed'),
@@ -173,7 +174,7 @@ const QUOTAS: Row = {
       thresholds: lowIsGood(0.05, 0.25, 'clock'),
       queries: [
         {
-          expr: `max by (instance) (abs(weir_quota_peer_skew_seconds{${REPLICA}}))`,
+          expr: `max by (instance) (abs(weir_quota_peer_skew_seconds{${REPLICA_SELECTOR}}))`,
           legend: '{{instance}}',
         },
       ],
@@ -188,7 +189,8 @@ const PROCESS: Row = {
     {
       kind: 'timeseries',
       title: 'Memory',
-      question: 'Is memory usage growing without bound? At 100%, the process is killed.',
+      question:
+        'Is memory usage growing without bound? At 100% of its memory limit, the process is killed.',
       ...THIRD_WIDTH,
       unit: 'percentunit',
       min: 0,
@@ -196,8 +198,8 @@ const PROCESS: Row = {
       queries: [
         {
           expr:
-            `sum by (instance) (process_resident_memory_bytes{${REPLICA}}) / ` +
-            `sum by (instance) (weir_memory_limit_bytes{${REPLICA}})`,
+            `sum by (instance) (process_resident_memory_bytes{${REPLICA_SELECTOR}}) / ` +
+            `sum by (instance) (weir_memory_limit_bytes{${REPLICA_SELECTOR}})`,
           legend: '{{instance}}',
         },
       ],
@@ -212,7 +214,7 @@ const PROCESS: Row = {
       thresholds: lowIsGood(0.02, 0.05, 'saturated'),
       queries: [
         {
-          expr: `max by (instance) (nodejs_eventloop_lag_p99_seconds{${REPLICA}})`,
+          expr: `max by (instance) (nodejs_eventloop_lag_p99_seconds{${REPLICA_SELECTOR}})`,
           legend: '{{instance}}',
         },
       ],
@@ -240,7 +242,7 @@ const PROCESS: Row = {
       thresholds: neutral(),
       queries: [
         {
-          expr: `sum by (instance) (weir_grpc_connections{${REPLICA}})`,
+          expr: `sum by (instance) (weir_grpc_connections{${REPLICA_SELECTOR}})`,
           legend: '{{instance}}',
         },
       ],
@@ -255,7 +257,7 @@ const PROCESS: Row = {
       thresholds: neutral('answers-slow'),
       queries: [
         {
-          expr: `sum by (instance) (rate(weir_grpc_streams_total{${REPLICA},event="reset_by_peer"}${RATE_INTERVAL}))`,
+          expr: `sum by (instance) (rate(weir_grpc_streams_total{${REPLICA_SELECTOR},event="reset_by_peer"}${RATE_INTERVAL}))`,
           legend: '{{instance}}',
         },
       ],
@@ -270,7 +272,7 @@ const PROCESS: Row = {
       thresholds: neutral('cardinality'),
       queries: [
         {
-          expr: `max by (instance) (scrape_samples_scraped{${REPLICA}})`,
+          expr: `max by (instance) (scrape_samples_scraped{${REPLICA_SELECTOR}})`,
           legend: '{{instance}}',
         },
       ],

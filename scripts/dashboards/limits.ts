@@ -2,17 +2,17 @@
 import { type Dashboard, lowIsGood, neutral, type Row } from './panel.ts';
 
 const JOB = 'job=~"$job"';
-const RULES = `${JOB},domain=~"$domain"`;
+const DOMAIN_SELECTOR = `${JOB},domain=~"$domain"`;
 /** Per-minute limits reject in bursts, so a shorter range would draw a sawtooth. */
 const SMOOTHING_RANGE = '[5m]';
 const LIMIT_LABELS = 'domain, rule, limit';
 const LIMIT_LEGEND = '{{domain}} {{rule}} {{limit}}';
 
-const buildHitsExpr = (outcome = ''): string =>
-  `sum by (${LIMIT_LABELS}) (rate(weir_rule_hits_total{${RULES}${outcome}}${SMOOTHING_RANGE}))`;
+const buildHitsExpr = (extraSelector = ''): string =>
+  `sum by (${LIMIT_LABELS}) (rate(weir_rule_hits_total{${DOMAIN_SELECTOR}${extraSelector}}${SMOOTHING_RANGE}))`;
 const buildRejectionsExpr = (outcome: 'rejected' | 'shadowed'): string =>
-  `sum by (${LIMIT_LABELS}) (rate(weir_rule_rejections_total{${RULES},outcome="${outcome}"}${SMOOTHING_RANGE}))`;
-const PEAK_UTILIZATION = `max by (${LIMIT_LABELS}) (weir_rule_fullest_ratio{${RULES}})`;
+  `sum by (${LIMIT_LABELS}) (rate(weir_rule_rejections_total{${DOMAIN_SELECTOR},outcome="${outcome}"}${SMOOTHING_RANGE}))`;
+const PEAK_UTILIZATION = `max by (${LIMIT_LABELS}) (weir_rule_fullest_ratio{${DOMAIN_SELECTOR}})`;
 /** 80% is the default NEAR_LIMIT_RATIO. Above 100%, requests are rejected. */
 const utilizationThresholds = lowIsGood(0.8, 1, 'rule-exhausted');
 
@@ -40,7 +40,7 @@ const UTILIZATION: Row = {
         },
         {
           name: 'Limit',
-          expr: `max by (${LIMIT_LABELS}, mode) (weir_rule_limit{${RULES}})`,
+          expr: `max by (${LIMIT_LABELS}, mode) (weir_rule_limit{${DOMAIN_SELECTOR}})`,
           unit: 'none',
           isHidden: true,
         },
@@ -69,7 +69,7 @@ const UTILIZATION: Row = {
       kind: 'timeseries',
       title: 'Rejections by limit',
       question:
-        'Which limits reject the most requests? A request that exceeds several limits counts for each.',
+        'Which limits reject the most requests? A request that exceeds several limits is counted under each limit.',
       width: 12,
       height: 8,
       unit: 'reqps',
@@ -88,7 +88,7 @@ const REJECTIONS: Row = {
       kind: 'timeseries',
       title: 'Shadow mode hits over limit',
       question:
-        'What share of each shadow mode limit’s hits would be rejected if it were enforced?',
+        'If a limit in shadow mode were enforced, what percentage of its hits would it reject?',
       width: 8,
       height: 8,
       unit: 'percentunit',
@@ -98,7 +98,7 @@ const REJECTIONS: Row = {
         {
           expr:
             `${buildHitsExpr(',outcome="shadowed"')} / (${buildHitsExpr()} > 0) ` +
-            `and on (${LIMIT_LABELS}) weir_rule_limit{${RULES},mode="shadow"}`,
+            `and on (${LIMIT_LABELS}) weir_rule_limit{${DOMAIN_SELECTOR},mode="shadow"}`,
           legend: LIMIT_LEGEND,
         },
       ],
@@ -114,7 +114,7 @@ const REJECTIONS: Row = {
       thresholds: neutral(),
       queries: [
         {
-          expr: `${buildRejectionsExpr('shadowed')} and on (${LIMIT_LABELS}) weir_rule_limit{${RULES},mode="shadow"}`,
+          expr: `${buildRejectionsExpr('shadowed')} and on (${LIMIT_LABELS}) weir_rule_limit{${DOMAIN_SELECTOR},mode="shadow"}`,
           legend: LIMIT_LEGEND,
         },
       ],
@@ -144,7 +144,8 @@ const CONFIGURATION: Row = {
     {
       kind: 'stat',
       title: 'Errors in last load',
-      question: 'Did the last edit contain errors? If so, the previous rules are still active.',
+      question:
+        'Did the last edit to the limits files contain errors? If so, the previous rules are still active.',
       width: 5,
       height: 4,
       unit: 'none',
@@ -165,7 +166,7 @@ const CONFIGURATION: Row = {
       kind: 'stat',
       title: 'Unknown domains',
       question:
-        'Does Envoy send a domain that no limits file defines? Its requests are not rate limited.',
+        'Does Envoy send a domain that no limits file defines? Requests for such a domain are not rate limited.',
       width: 5,
       height: 4,
       unit: 'ops',
@@ -180,7 +181,7 @@ const CONFIGURATION: Row = {
       height: 4,
       unit: 'none',
       thresholds: neutral(),
-      expr: `sum(max by (domain) (weir_rules_loaded{${RULES}}))`,
+      expr: `sum(max by (domain) (weir_rules_loaded{${DOMAIN_SELECTOR}}))`,
     },
     {
       kind: 'stat',
@@ -216,7 +217,7 @@ const CUSTOMERS: Row = {
       kind: 'timeseries',
       title: 'Replication problems',
       question:
-        'How many replicas are out of sync with Redis, report a loss, or have no usable snapshot?',
+        'How many replicas are out of sync with Redis, have lost customer limits, or have no usable snapshot?',
       width: 12,
       height: 6,
       unit: 'none',

@@ -8,11 +8,11 @@ const SMOOTHING_RANGE = '[5m]';
 /** Excludes invalid requests, which are the caller's error. */
 const VALID_REQUESTS = `(sum(rate(weir_answers_total{${JOB},answer!="refused"}${RATE_INTERVAL})) > 0)`;
 /** Matches the usual names of Envoy's rate limit cluster. */
-const WEIR_CLUSTER = '"(?i).*(weir|rate.?limit).*"';
+const WEIR_CLUSTER_REGEX = '"(?i).*(weir|rate.?limit).*"';
 /** Istio names the label `cluster_name` instead of `envoy_cluster_name`. */
-const CALL_TIME_BUCKETS =
-  `rate(envoy_cluster_upstream_rq_time_bucket{envoy_cluster_name=~${WEIR_CLUSTER}}${RATE_INTERVAL}) or ` +
-  `label_replace(rate(envoy_cluster_upstream_rq_time_bucket{cluster_name=~${WEIR_CLUSTER}}${RATE_INTERVAL}), ` +
+const ENVOY_LATENCY_BUCKETS =
+  `rate(envoy_cluster_upstream_rq_time_bucket{envoy_cluster_name=~${WEIR_CLUSTER_REGEX}}${RATE_INTERVAL}) or ` +
+  `label_replace(rate(envoy_cluster_upstream_rq_time_bucket{cluster_name=~${WEIR_CLUSTER_REGEX}}${RATE_INTERVAL}), ` +
   '"envoy_cluster_name", "$1", "cluster_name", "(.*)")';
 
 /** The default timeout of Envoy's rate limit filter. */
@@ -21,12 +21,12 @@ const ENVOY_TIMEOUT_S = 0.02;
 function buildQuantileQueries(
   bucket: string,
   by: string,
-  name: string,
+  legendPrefix: string,
   quantiles: readonly number[],
 ) {
   return quantiles.map((quantile) => ({
     expr: `histogram_quantile(${quantile}, sum by (${by}) (rate(${bucket}{${JOB}}${RATE_INTERVAL})))`,
-    legend: `${name}p${quantile * 100}`,
+    legend: `${legendPrefix}p${quantile * 100}`,
   }));
 }
 
@@ -51,7 +51,7 @@ const HEALTH: Row = {
     {
       kind: 'stat',
       title: 'Availability',
-      question: 'What share of valid requests gets a decision instead of an error?',
+      question: 'What percentage of valid requests gets a decision instead of an error?',
       width: 4,
       height: 4,
       unit: 'percentunit',
@@ -62,7 +62,7 @@ const HEALTH: Row = {
     {
       kind: 'stat',
       title: 'Within 20 ms',
-      question: 'What share of responses is faster than Envoy’s default timeout?',
+      question: 'What percentage of responses is faster than Envoy’s default timeout?',
       width: 4,
       height: 4,
       unit: 'percentunit',
@@ -75,7 +75,7 @@ const HEALTH: Row = {
     {
       kind: 'stat',
       title: 'Exact decisions',
-      question: 'What share of decisions uses the shared counters instead of a failure mode?',
+      question: 'What percentage of decisions uses the shared counters instead of a failure mode?',
       width: 4,
       height: 4,
       unit: 'percentunit',
@@ -87,7 +87,7 @@ const HEALTH: Row = {
       kind: 'stat',
       title: 'Rejected',
       question:
-        'What share of all calls rejects a request with 429? Payments are not counted as rejections.',
+        'What percentage of calls results in a 429? Costs charged after the response never count as rejections.',
       width: 4,
       height: 4,
       unit: 'percentunit',
@@ -112,7 +112,7 @@ const HEALTH: Row = {
       kind: 'timeseries',
       title: 'Responses',
       question:
-        'How does Weir respond? over_limit is a 429; refused is an invalid request, which Envoy allows by default.',
+        'How does Weir respond? “over_limit” means a 429. “refused” means an invalid request, which Envoy allows by default.',
       width: 12,
       height: 8,
       unit: 'reqps',
@@ -151,7 +151,7 @@ const SEEN_BY_ENVOY: Row = {
       kind: 'timeseries',
       title: 'Failed open',
       question:
-        'What share of requests did Envoy allow after an error or a timeout? Only Envoy can count these.',
+        'What percentage of requests did Envoy allow after an error or a timeout? Only Envoy can count these.',
       width: 12,
       height: 6,
       unit: 'percentunit',
@@ -175,7 +175,7 @@ const SEEN_BY_ENVOY: Row = {
       thresholds: lowIsGood(10, 20, 'answers-slow'),
       queries: [
         {
-          expr: `histogram_quantile(0.99, sum by (le, envoy_cluster_name) (${CALL_TIME_BUCKETS}))`,
+          expr: `histogram_quantile(0.99, sum by (le, envoy_cluster_name) (${ENVOY_LATENCY_BUCKETS}))`,
           legend: '{{envoy_cluster_name}} p99',
         },
       ],
@@ -312,7 +312,7 @@ const SLOS: Row = {
       kind: 'timeseries',
       title: 'Burn rate (1h)',
       question:
-        'How fast is the error budget being spent? It lasts 30 days at a rate of 1, and 2 days at 14.4.',
+        'How fast is the error budget being spent? A burn rate of 1 spends it in 30 days, and 14.4 spends it in 2 days.',
       width: 12,
       height: 6,
       unit: 'none',

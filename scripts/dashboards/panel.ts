@@ -5,7 +5,7 @@ export type Unit = 'none' | 'reqps' | 'ops' | 'percentunit' | 's' | 'ms' | 'byte
 
 type Color = 'green' | 'orange' | 'red' | 'blue';
 
-/** The color of values at or above `from`. The first step is the base and has no `from`. */
+/** The color of values at or above `from`. In the first step, `from` is null: it has no lower bound. */
 export interface Step {
   readonly from: number | null;
   readonly color: Color;
@@ -25,7 +25,7 @@ export function neutral(runbook: string | null = null): Thresholds {
   return { steps: [{ from: null, color: 'blue' }], runbook };
 }
 
-/** For success ratios: green from `good`, orange from `fair`, else red. */
+/** For success ratios: green at or above `good`, orange at or above `fair`, otherwise red. */
 export function highIsGood(good: number, fair: number, runbook: string): Thresholds {
   return {
     steps: [
@@ -37,7 +37,7 @@ export function highIsGood(good: number, fair: number, runbook: string): Thresho
   };
 }
 
-/** For latencies and errors: green, orange from `warning`, red from `critical`. */
+/** For latencies and errors: red at or above `critical`, orange at or above `warning`, otherwise green. */
 export function lowIsGood(warning: number, critical: number, runbook: string): Thresholds {
   return {
     steps: [
@@ -115,7 +115,7 @@ export interface Column {
   readonly decimals?: number;
   /** Colors the cells. */
   readonly thresholds?: Thresholds;
-  /** The column is queried only for its labels. */
+  /** Hides the column's values. The labels that its query returns still appear in the table. */
   readonly isHidden?: true;
 }
 

@@ -57,7 +57,7 @@ export function buildThresholds({ steps }: Thresholds): ThresholdsConfigBuilder 
     .steps(steps.map(toThresholdStep));
 }
 
-/** Without this mapping, "No data" takes the color of the base threshold and looks healthy or failed. */
+/** Without this mapping, "No data" takes the color of the lowest threshold step, such as green or red. */
 const NO_VALUE_MAPPING: ValueMapping = {
   type: MappingType.SpecialValue,
   options: {
@@ -72,7 +72,7 @@ const PERCENT_SOFT_MAX = 0.01;
 
 const toThresholdStep = ({ from, color }: Step) => ({ value: from, color });
 const reduceToLast = () => new common.ReduceDataOptionsBuilder().calcs(['last']);
-const byThresholds = () => new FieldColorBuilder().mode(FieldColorModeId.Thresholds);
+const colorByThresholds = () => new FieldColorBuilder().mode(FieldColorModeId.Thresholds);
 /** Grafana identifies the queries of a panel by the letters A, B, C and so on. */
 const refId = (index: number): string => String.fromCharCode(65 + index);
 
@@ -86,13 +86,13 @@ function buildStat({ expr }: StatPanel): StatBuilder {
     .graphMode(common.BigValueGraphMode.None)
     .colorMode(common.BigValueColorMode.Value)
     .reduceOptions(reduceToLast())
-    .colorScheme(byThresholds())
+    .colorScheme(colorByThresholds())
     .mappings([NO_VALUE_MAPPING])
     .withTarget(buildInstantQuery({ expr, legend: '' }));
 }
 
 function buildBarGauge({ query }: BarGaugePanel): BarGaugeBuilder {
-  // If there is only one bar, Grafana hides its legend but shows its display name, so the legend becomes that name.
+  // Grafana hides the legend of a single bar, but shows a display name. This converts the legend to a display name.
   const name = query.legend.replaceAll(
     /\{\{(\w+)\}\}/g,
     (_, label) => `\${__field.labels.${label}}`,
@@ -101,7 +101,7 @@ function buildBarGauge({ query }: BarGaugePanel): BarGaugeBuilder {
     .displayMode(common.BarGaugeDisplayMode.Basic)
     .orientation(common.VizOrientation.Horizontal)
     .reduceOptions(reduceToLast())
-    .colorScheme(byThresholds())
+    .colorScheme(colorByThresholds())
     .mappings([NO_VALUE_MAPPING])
     .displayName(name)
     .withTarget(buildInstantQuery(query));
@@ -143,7 +143,7 @@ function buildTimeSeries({
     return unit === 'percentunit' ? builder.axisSoftMax(PERCENT_SOFT_MAX) : builder;
   if (!isLogarithmic)
     return builder.axisSoftMax(Number((threshold * THRESHOLD_HEADROOM).toPrecision(3)));
-  // A logarithmic axis ignores a soft maximum, so a constant series at the threshold extends the axis instead.
+  // A logarithmic axis ignores `axisSoftMax`. Drawing the threshold as a constant series keeps it in view.
   return builder
     .withTarget(
       buildRangeQuery({ expr: `vector(${threshold})`, legend: 'threshold' }, queries.length),
@@ -163,7 +163,7 @@ function buildStateTimeline({
     0: { text: zeroLabel, color: 'red', index: 0 },
     1: { text: oneLabel, color: 'green', index: 1 },
   };
-  // When colored by thresholds, a state timeline shows threshold labels and ignores its value mappings.
+  // The color scheme is fixed, because coloring by thresholds would make Grafana ignore the labels in `options`.
   return new StateTimelineBuilder()
     .colorScheme(new FieldColorBuilder().mode(FieldColorModeId.Fixed).fixedColor('gray'))
     .mappings([{ type: MappingType.ValueToText, options }])

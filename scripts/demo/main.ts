@@ -7,23 +7,24 @@ import { freePort } from '../../test/support/free-ports.ts';
 import { isListening, startService } from '../../test/support/service.ts';
 import { FILES, SOURCES, seed, sendRequest } from './scenario.ts';
 
-const PARTS = new URL('../../.cache/parts.json', import.meta.url);
+const PROGRAM_PATHS_FILE = new URL('../../.cache/parts.json', import.meta.url);
 const TICK_MS = 100;
 
 /** Returns undefined if fetch-parts.mjs found no Redis. */
 async function startRedis(): Promise<number | undefined> {
-  const program: unknown = existsSync(PARTS) && JSON.parse(readFileSync(PARTS, 'utf8')).redis;
+  const program: unknown =
+    existsSync(PROGRAM_PATHS_FILE) && JSON.parse(readFileSync(PROGRAM_PATHS_FILE, 'utf8')).redis;
   if (typeof program !== 'string') return undefined;
   const port = await freePort();
   const command = [program, '--port', String(port), '--bind', '127.0.0.1', '--save', ''];
-  // Redis would load a dump.rdb from its working directory.
+  // Redis starts in an empty directory, so that it cannot load an existing dump.rdb.
   const cwd = mkdtempSync(join(tmpdir(), 'weir-demo-'));
   process.once('exit', () => rmSync(cwd, { recursive: true, force: true }));
   await new Child({ command, env: process.env, cwd }).ready(() => isListening(port));
   return port;
 }
 
-/** Each source's rate rises and falls with its own period. Awaiting the responses bounds the requests in flight. */
+/** Sends TICK_MS of traffic, at rates that rise and fall. Waits for the responses, so requests cannot pile up. */
 async function sendTick(httpUrl: string): Promise<void> {
   const requests = SOURCES.flatMap(([domain, key, value, rate], index) => {
     const wave = 1 + 0.4 * Math.sin(Date.now() / (6000 + 1700 * index));

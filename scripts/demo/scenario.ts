@@ -1,4 +1,4 @@
-/** The limits, customers and traffic of the demo. Addresses are from the ranges reserved for documentation. */
+/** The limits, customers and traffic of the demo. The IP addresses are from ranges reserved for documentation. */
 import { createClient } from '@connectrpc/connect';
 import { createConnectTransport } from '@connectrpc/connect-web';
 import { AdminService } from '../../src/gen/weir/admin/v1/admin_pb.ts';
@@ -39,7 +39,7 @@ const CUSTOMERS = [
   { id: 'fabrikam', plan: '', billingDay: '', used: 12_400, rate: 2 },
 ];
 
-/** Each source sends about `rate` requests per second. */
+/** The simulated clients. Each sends about `rate` requests per second. */
 export const SOURCES: readonly (readonly [
   domain: string,
   key: string,

@@ -7,8 +7,8 @@ import {
   type MethodName,
 } from '../../src/admin/api/method-policies.ts';
 
-const FILES = [...new Set(ADMIN_SERVICES.map(({ file }) => file))];
-const MESSAGES = FILES.flatMap(({ messages }) => messages);
+const PROTO_FILES = [...new Set(ADMIN_SERVICES.map(({ file }) => file))];
+const MESSAGES = PROTO_FILES.flatMap(({ messages }) => messages);
 const KIB = 1024;
 
 const INTRODUCTION = `# Admin API
@@ -41,8 +41,8 @@ You can also generate a Connect or gRPC-Web client from the [proto files](../../
 not serve plain gRPC.
 
 - Messages use the protobuf JSON mapping. A \`Duration\` is a string such as \`"7200s"\`, and a \`Timestamp\` is an RFC 3339
-  string. Responses include zero values, except for fields described as absent.
-- The API accepts no unknown JSON fields, unknown protobuf fields or query parameters, so a misspelled \`validateOnly\` cannot
+  string. Responses include fields with zero values, unless a field's description says that it can be absent.
+- The API rejects unknown JSON or protobuf fields and all query parameters, so a misspelled \`validateOnly\` cannot
   apply a change.
 - A request can contain up to 5,000 fields and list items. Compressed requests are not supported.
 `;
@@ -54,9 +54,9 @@ An error response has the form \`{"code": "…", "message": "…"}\`. The CLI pr
 | Code | HTTP status | Cause |
 |---|---|---|
 | \`invalid_argument\` | 400 | The request is malformed, or has an unknown field or an invalid value. A wrong HTTP method gets 405, and a wrong content type gets 415 |
-| \`failed_precondition\` | 400 | The method needs Redis without a proxy |
+| \`failed_precondition\` | 400 | The method needs Redis, but Redis is not configured or is behind a proxy |
 | \`unauthenticated\` | 401 | The token is missing or invalid |
-| \`permission_denied\` | 403 | The token is read-only or restricted to other domains, or the port has no tokens and the caller is not [local](../guides/security.md#local-callers-and-sidecars) |
+| \`permission_denied\` | 403 | The token is read-only or restricted to other domains, or a [non-local](../guides/security.md#local-callers-and-sidecars) caller used a port without \`ADMIN_TOKEN_FILE\` |
 | \`not_found\` | 404 | The domain, limit or override does not exist |
 | \`aborted\` | 409 | A concurrent change interfered. Retry the request |
 | \`resource_exhausted\` | 429 | The request is too large, or the maximum number of overrides, customer limits or \`Tail\` listeners is reached |
@@ -70,7 +70,7 @@ type Comments = ReadonlyMap<string, string>;
 
 export function renderAdminApiPage(): string {
   const comments = parseComments(
-    FILES.map(({ name }) =>
+    PROTO_FILES.map(({ name }) =>
       readFileSync(new URL(`../../proto/${name}.proto`, import.meta.url), 'utf8'),
     ).join('\n'),
   );
@@ -106,7 +106,7 @@ export function renderAdminApiPage(): string {
   ].join('\n');
 }
 
-/** The generated descriptors omit comments, so they are read from the source. Nested messages are not supported. */
+/** Reads the comments from .proto text, because the generated code omits them. Does not support nested messages. */
 function parseComments(source: string): Comments {
   const comments = new Map<string, string>();
   let scope = '';
@@ -133,7 +133,7 @@ function formatFields(heading: string, message: DescMessage, comments: Comments)
     const comment = useJsonNames(comments.get(`${message.name}.${field.name}`) ?? '');
     const alternatives = (field.oneof?.fields ?? []).filter((other) => other !== field);
     const names = alternatives.map(({ jsonName }) => `\`${jsonName}\``).join(' and ');
-    const description = names === '' ? comment : `${comment} Excludes ${names}.`;
+    const description = names === '' ? comment : `${comment} Cannot be combined with ${names}.`;
     return `| \`${field.jsonName}\` | ${formatType(field)} | ${description.replaceAll('|', '\\|')} |\n`;
   });
   return `| ${heading} | Type | Description |\n|---|---|---|\n${rows.join('')}`;
@@ -153,7 +153,7 @@ function useJsonNames(comment: string): string {
 function formatType({ fieldKind, message, scalar, name }: DescField): string {
   const prefix = fieldKind === 'list' ? 'list of ' : '';
   if (message !== undefined) {
-    return prefix + (FILES.includes(message.file) ? formatLink(message.name) : message.name);
+    return prefix + (PROTO_FILES.includes(message.file) ? formatLink(message.name) : message.name);
   }
   if (scalar === undefined) throw new Error(`cannot document the type of ${name}`);
   return prefix + ScalarType[scalar].toLowerCase();

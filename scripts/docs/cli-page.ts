@@ -21,7 +21,7 @@ const ENVIRONMENT = `## Environment variables
 
 \`weir serve\`, \`weir health\` and \`weir events\` read the [service's settings](settings.md).`;
 
-const CONFIG_CHECK_SECTION = `## Config check of envoyproxy/ratelimit
+const CONFIG_CHECK_SECTION = `## envoyproxy/ratelimit config check
 
 \`\`\`text
 weir -config_dir <dir> [-merge_domain_configs]
@@ -63,7 +63,7 @@ function formatTable(headers: readonly string[], rows: readonly (readonly string
   return [formatRow(headers), '|---|---|', ...rows.map(formatRow)].join('\n');
 }
 
-/** Formats flags as code, and keeps Markdown from consuming backslashes. */
+/** Formats flags as code, and escapes backslashes for Markdown. */
 function quoteFlags(text: string): string {
   return text.replace(/(?<=^|\s)--[a-z-]+/g, '`$&`').replaceAll('\\', '\\\\');
 }

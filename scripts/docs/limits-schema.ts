@@ -8,10 +8,10 @@ type Schema = { readonly [keyword: string]: unknown };
 const WEIR_ONLY_NOTE =
   ' This is a Weir-only key: envoyproxy/ratelimit rejects a file that contains it.';
 
-/** YAML parses unquoted text such as `10` and `yes` as other types. */
+/** A text value may be unquoted, and YAML then parses `10` as an integer and `yes` as a boolean. */
 const TEXT_TYPES = ['string', 'integer', 'boolean'];
 
-const NOT_WITH_UNLIMITED = FIELD_TABLE.filter(
+const FIELDS_CONFLICTING_WITH_UNLIMITED = FIELD_TABLE.filter(
   ({ conflictsWithUnlimited }) => conflictsWithUnlimited,
 );
 
@@ -24,11 +24,13 @@ const LIMIT: Schema = {
     required: ['unlimited'],
   },
   // oxlint-disable-next-line unicorn/no-thenable -- `then` is a JSON Schema keyword
-  then: { not: { anyOf: NOT_WITH_UNLIMITED.map(({ name }) => ({ required: [name] })) } },
+  then: {
+    not: { anyOf: FIELDS_CONFLICTING_WITH_UNLIMITED.map(({ name }) => ({ required: [name] })) },
+  },
   else: { required: ['unit'] },
 };
 
-/** The schema of each level (a kind of YAML map in a limits file), apart from its properties. */
+/** A level is a kind of YAML map in a limits file. `buildMapSchema` adds the properties to these schemas. */
 const LEVELS: Readonly<Record<Exclude<Level, 'root' | 'other'>, Schema>> = {
   descriptor: {
     description: 'A rule that matches one entry of a descriptor.',

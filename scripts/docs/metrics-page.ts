@@ -18,7 +18,7 @@ Metrics whose names end in \`_total\` are counters. All others are gauges unless
 
 - A metric exists only while its component is enabled. For example, \`weir_redis_*\` requires Redis, and \`weir_grpc_*\` requires
   \`GRPC_LISTENER=native\`.
-- Domains, stats paths and causes beyond the cardinality caps are reported as \`other\`.
+- Labels for domains, rules and causes have cardinality caps. Further values are reported as \`other\`.
 - Series with known label values start at 0, so \`increase()\` includes the first event.
 - With [workers](../guides/sizing.md#workers), a value is the sum over all workers, unless the row says *max* or *min*.
 
@@ -29,10 +29,10 @@ const COMPATIBLE_SECTION = `## envoyproxy/ratelimit metrics
 Weir also exports the metrics of envoyproxy/ratelimit, so existing dashboards and alerts keep working. They are counters unless
 marked otherwise, and a counter appears after its first increment.
 
-A rule's stats path is split at its dots: the first level becomes \`key1\` and the second \`key2\`. Rules that differ only at
-deeper levels are summed, and a single-level rule has no \`key2\`. Dots in a domain shift the levels. Dots in IPv4 addresses,
-\`:\` and \`|\` become \`_\`. Names that contain \`<domain>\` or \`<path>\` have no labels, and use \`_\` for each character that is
-invalid in a metric name.
+A rule's stats path joins its descriptor levels with dots. The first level becomes the label \`key1\`, and the second, if any,
+\`key2\`. Rules that differ only at deeper levels are summed. A dot in a domain also starts a new level. Weir writes \`_\` for
+\`:\`, \`|\` and the dots in an IPv4 address. Metrics with \`<domain>\` or \`<path>\` in their name have no labels, and \`_\`
+replaces each invalid character in the name.
 
 \`/stats\` on the debug port shows these counts with all levels, for example
 \`ratelimit.service.rate_limit.<domain>.<path>.total_hits: 3\`.

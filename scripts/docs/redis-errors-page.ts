@@ -17,8 +17,8 @@ Weir assigns a class to every Redis error. The class appears in the \`class\` lo
 \`weir_redis_errors_total\`, which counts errors by class and server. While Redis fails, the
 [failure mode](../guides/high-availability.md#failure-modes) decides requests.
 
-A persistent error is logged at increasing intervals, up to one hour, and the \`leftOut\` field counts the occurrences in
-between. When Redis recovers, Weir logs the duration of the outage.
+A persistent error is logged at increasing intervals, up to one hour. The \`leftOut\` field counts the occurrences that were
+not logged. When Redis recovers, Weir logs the duration of the outage.
 
 ## Redis is unreachable or not ready
 
@@ -40,7 +40,9 @@ function formatTable(code: RedisErrorRow['code']): string {
 function formatRow(row: RedisErrorRow): string {
   const { name, advice, sentinelAdvice } = row;
   const fix =
-    sentinelAdvice === undefined ? advice : `${advice} From a Sentinel: ${sentinelAdvice}`;
+    sentinelAdvice === undefined
+      ? advice
+      : `${advice} If a Sentinel sent the error: ${sentinelAdvice}`;
   return `| \`${name}\` | ${formatMatches(row)} | ${fix} |\n`;
 }
 

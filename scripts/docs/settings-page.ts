@@ -12,8 +12,8 @@ Weir is configured with environment variables, which it reads once at startup. R
 
 - The *Values* column shows the default, followed by the other allowed values in parentheses.
 - If any value is invalid, Weir reports every invalid value and exits with status 2.
-- An empty value selects the default, except for strings and paths, where it is the empty string. An empty listen address
-  means all interfaces.
+- An empty string or path stays empty, and an empty listen address means all interfaces. Any other empty value selects the
+  default.
 - Durations need a unit: \`500ms\`, \`1m30s\`, \`24h\`. Booleans are \`true\` or \`false\`, or \`1\`, \`0\`, \`t\` or \`f\`.
 - Port 0 selects a free port, which Weir logs.
 `;
@@ -22,7 +22,7 @@ Weir is configured with environment variables, which it reads once at startup. R
  * Most settings of the second Redis (REDIS_PERSECOND) mirror those of the first, so the page lists only their names.
  */
 const SECOND_REDIS_GROUP: RowGroup = 'Second Redis';
-/** Ranges that reach these values (one year, 2^31 - 1) are effectively unlimited and are not shown. */
+/** The page omits a range whose maximum is this high (one year, 2^31 - 1), because it is effectively unlimited. */
 const RANGE_MAX = { duration: 31_536_000_000, number: 2_147_483_647 };
 
 export function renderSettingsPage(): string {

@@ -22,7 +22,7 @@ import type { Podman } from './podman.ts';
 /** Node needs these in addition to the essential packages. */
 const EXTRA_PACKAGES = ['libstdc++6'];
 const EXCLUDED_PATHS = /^\/usr\/share\/(doc|info|locale|man|zoneinfo)\//;
-/** The output lists thousands of paths. */
+/** `dpkg -L` prints thousands of paths. */
 const OUTPUT_BYTES_MAX = 64 * 2 ** 20;
 
 /** Builds the image if it does not exist, and returns its name. */
@@ -55,7 +55,7 @@ export async function ensureBaseImage(podman: Podman): Promise<string> {
 function listPackageFiles(packages: readonly string[]): string[] {
   const paths = readOutputLines('dpkg', ['-L', ...packages])
     .filter((path) => path.startsWith('/') && path !== '/.' && !EXCLUDED_PATHS.test(path))
-    // Packages may list /bin/sh even if /bin is a link to /usr/bin.
+    // Resolves folder symlinks, because a package may list /bin/sh while /bin is a link to /usr/bin.
     .map((path) => join(resolveFolder(dirname(path)), path.slice(dirname(path).length)))
     .filter((path) => existsSync(path));
   return [...new Set(['/bin', '/lib', '/lib64', '/sbin', ...paths])]

@@ -1,4 +1,4 @@
-/** Locates the local npm and its registry settings, for an npm that runs in a container or another environment. */
+/** Finds this machine's npm and registry settings, so that a container or another environment can reuse them. */
 import { execFile } from 'node:child_process';
 import { realpathSync } from 'node:fs';
 import { dirname } from 'node:path';
@@ -14,8 +14,8 @@ export function findNpmFolder(): string {
 
 /** Returns null if no CA file is configured. */
 export function findRegistryCaFile(env: NodeJS.ProcessEnv = process.env): string | null {
-  const named = env['NPM_CONFIG_CAFILE'] ?? env['npm_config_cafile'];
-  return named ?? env['NODE_EXTRA_CA_CERTS'] ?? env['SSL_CERT_FILE'] ?? null;
+  const npmCaFile = env['NPM_CONFIG_CAFILE'] ?? env['npm_config_cafile'];
+  return npmCaFile ?? env['NODE_EXTRA_CA_CERTS'] ?? env['SSL_CERT_FILE'] ?? null;
 }
 
 export async function getRegistryUrl(): Promise<string> {

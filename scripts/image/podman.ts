@@ -10,8 +10,8 @@ import { fromApt, fromPath } from '../part-sources.mjs';
 
 const DATA_DIRECTORY = fileURLToPath(new URL('../../.cache/containers', import.meta.url));
 /**
- * Podman's default ulimits fail on machines where root cannot raise its limits. The subnets are reserved for testing.
- * Network definitions live in Podman's data directory, so deleting the directory removes them too.
+ * Podman's default ulimits fail on machines where root cannot raise its limits. The subnets are in a range that is
+ * reserved for tests. Networks are defined in DATA_DIRECTORY, so deleting that directory also removes them.
  */
 const CONTAINERS_CONF_TEXT = `[containers]
 default_ulimits = ["nofile=4096:4096", "nproc=4096:4096"]
@@ -21,7 +21,7 @@ network_config_dir = "${join(DATA_DIRECTORY, 'networks')}"
 default_subnet = "198.18.0.0/24"
 default_subnet_pools = [{ base = "198.19.0.0/16", size = 24 }]
 `;
-/** The DNS server for container names. Its package also installs netavark, which creates the networks. */
+/** The DNS server for container names. Its Debian package also installs netavark, Podman's network backend. */
 const DNS_SERVER_PATH = '/usr/lib/podman/aardvark-dns';
 /** A build downloads packages, possibly over a slow connection. */
 const COMMAND_MS_MAX = 10 * 60_000;

@@ -1,5 +1,5 @@
 /**
- * Bearer tokens for the admin port, from a file with one `NAME read|change TOKEN [domains=A,B]` line per caller. The
+ * Bearer tokens for the admin port. The token file has one line per caller: `NAME read|change TOKEN [domains=A,B]`. The
  * file is reloaded when it changes. Tokens are compared in constant time and never logged.
  */
 import { createHash, timingSafeEqual } from 'node:crypto';
@@ -18,7 +18,7 @@ interface TokenEntry extends AdminCaller {
 
 /** Shorter tokens could be guessed. */
 const TOKEN_LENGTH_MIN = 16;
-/** Tokens are meant for operators, not for customers. */
+/** This is enough because only operators get tokens, not customers. */
 const TOKENS_MAX = 1000;
 const DOMAINS_PREFIX = 'domains=';
 
@@ -129,7 +129,7 @@ export class AdminTokens {
   }
 }
 
-/** The modification time alone would miss a replacement that preserves it, as `cp -p` and `rsync -t` do. */
+/** The modification time alone is not enough, because `cp -p` and `rsync -t` can replace a file and keep that time. */
 function readFileVersion(path: string): string {
   const { ino, size, mtimeMs, ctimeMs } = statSync(path);
   return `${ino} ${size} ${mtimeMs} ${ctimeMs}`;

@@ -7,12 +7,12 @@ import type { AdminCaller, AdminTokens } from './admin-tokens.ts';
 /** A local caller without a token has no name. */
 type Caller = AdminCaller | { readonly name: null; readonly role: 'change' };
 
-/** A web page that uses DNS rebinding to reach this port sends its own name as `Host`. */
+/** Checking `Host` blocks DNS rebinding: a web page that reaches this port that way sends its own hostname. */
 const LOCAL_HOST = /^(?:localhost|127(?:\.\d{1,3}){3}|\[::1\])(?::\d+)?$/i;
 
 /**
- * Returns the caller, or the error to respond with. With tokens, every caller needs one. Without tokens, local callers
- * have every permission and other callers have none.
+ * Returns the caller, or the error to respond with. If ADMIN_TOKEN_FILE is set, every caller needs a token. Otherwise
+ * `tokens` is null: callers on this machine have every permission, and other callers have none.
  */
 export function authorize(
   request: IncomingMessage,

@@ -1,7 +1,7 @@
 /**
- * Checks the bytes of an admin API request before Connect decodes them. Decoding time depends on the number of values:
- * 4 MiB of empty entries would block the event loop for seconds. The decoder also skips unknown binary fields and
- * replaces invalid UTF-8 in JSON. Both could silently change what a request does, so such requests are rejected.
+ * Checks the bytes of an admin API request before Connect decodes them. The number of values is limited, because
+ * decoding 4 MiB of empty list items would block the event loop for seconds. Unknown binary fields and invalid UTF-8
+ * in JSON are rejected. The decoder would silently skip or replace them, which could change what the request does.
  */
 import { type DescField, type DescMessage, type DescOneof, ScalarType } from '@bufbuild/protobuf';
 import { BinaryReader, WireType } from '@bufbuild/protobuf/wire';
@@ -57,7 +57,7 @@ function checkJson(text: string): void {
   }
 }
 
-/** Supports the field types that admin requests use; a test fails if admin.proto adds another type, such as an enum. */
+/** Supports only the field types now in use. A test fails if a request adds a new type, such as an enum. */
 function checkBinary(schema: DescMessage, bytes: Uint8Array, count: { values: number }): void {
   const reader = new BinaryReader(bytes);
   const fieldByOneof = new Map<DescOneof, DescField>();

@@ -36,7 +36,7 @@ import { createOverrideService } from './override-service.ts';
 import { createRuleService } from './rule-service.ts';
 import { createUsageService } from './usage-service.ts';
 
-/** Memory for all bodies that are still arriving. One client address can use half of it. */
+/** The total memory for request bodies that are still arriving. One client IP address can use at most half. */
 const BODIES_BYTES_MAX = 8 * BULK_BODY_BYTES_MAX;
 
 /** Per method, at most this many bodies over LARGE_BODY_BYTES may wait to be decoded. */
@@ -56,7 +56,7 @@ export function createConnectRoutes(
 ): Routes {
   const history = dependencies.customerLimits ?? new MemoryHistory(dependencies.wallNow);
   const context: AdminContext = { ...dependencies, history };
-  // Node loads its fetch classes on first use, which takes 30 ms. Loading them now keeps that pause away from traffic.
+  // Node loads its fetch classes on first use, which takes 30 ms. Load them now, so that no request is delayed.
   void new Headers();
   const router = createConnectRouter({
     grpc: false,
@@ -99,10 +99,10 @@ function createMethodRoute(
 ): RouteHandler {
   const { role, bodyBytesMax } = METHOD_POLICIES[handler.method.localName as MethodName];
 
-  let largeBodies = 0;
+  let waitingLargeBodies = 0;
 
-  // Connect must not read the request stream itself, because it would destroy the stream and the socket on the first
-  // error. If this generator throws, Connect reports the error in the caller's protocol.
+  // Connect gets this generator instead of the request stream. On an error, Connect would destroy the stream and its
+  // socket. If this generator throws, Connect reports the error in the caller's protocol.
   async function* readBody(request: IncomingMessage): AsyncGenerator<Uint8Array> {
     const [parameter] = parseQuery(request).keys();
     if (parameter !== undefined) {
@@ -119,17 +119,17 @@ function createMethodRoute(
     }
     const largeBodyIncrement =
       body.kind === 'complete' && body.bytes.length > LARGE_BODY_BYTES ? 1 : 0;
-    if (body.kind === 'no-capacity' || largeBodies + largeBodyIncrement > LARGE_BODIES_MAX) {
+    if (body.kind === 'no-capacity' || waitingLargeBodies + largeBodyIncrement > LARGE_BODIES_MAX) {
       throw new ConnectError('too many large requests are in progress: retry', Code.Unavailable);
     }
-    largeBodies += largeBodyIncrement;
+    waitingLargeBodies += largeBodyIncrement;
     try {
       // Yielding to the event loop lets rate limit requests run, even if many admin requests arrive together.
       await nextTurn();
       checkMessage(handler.method.input, request.headers['content-type'] ?? '', body.bytes);
       await nextTurn();
     } finally {
-      largeBodies -= largeBodyIncrement;
+      waitingLargeBodies -= largeBodyIncrement;
     }
     yield body.bytes;
   }
@@ -173,7 +173,7 @@ async function invoke(
   const { httpVersion, headers } = response.req;
   const header = new Headers();
   for (const [name, value] of Object.entries(headers)) {
-    // Given a content-length, Connect would allocate that many bytes before the size limit is checked.
+    // Omit content-length: Connect would allocate that many bytes before `readBody` checks the size limit.
     if (name !== 'content-length') header.set(name, String(value));
   }
   const closed = new AbortController();
@@ -196,7 +196,7 @@ async function invoke(
   };
 }
 
-/** Uses Connect's error format for every client. gRPC-web clients derive their code from the HTTP status. */
+/** Always uses Connect's JSON error format. A gRPC-web client derives the error code from the HTTP status instead. */
 function buildErrorReply(error: ConnectError): Reply {
   return {
     status: codeToHttpStatus(error.code),

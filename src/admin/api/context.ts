@@ -21,14 +21,14 @@ export interface AdminContext {
   /** For reading. Changes go through `overrideWriter`, so that they reach the other replicas. */
   readonly overrides: Pick<OverrideController, 'set' | 'active' | 'preview'>;
   readonly overrideWriter: OverrideWriter;
-  /** Null without Redis, and behind a Redis proxy. */
+  /** Null if Redis is not configured or is behind a proxy. */
   readonly customerLimits: CustomerStore | null;
   readonly history: History;
-  /** Lists the other replicas. Null without Redis. */
+  /** Lists the other replicas. Null if Redis is not configured. */
   readonly registry: Pick<ReplicaRegistry, 'list'> | null;
   readonly live: Pick<LiveMonitor, 'collectReports' | 'tail'>;
   readonly listUsage: UsageLister['list'];
-  /** The display name of this group of replicas. It may be empty. */
+  /** The display name of this deployment: the values of EXTRA_TAGS. It may be empty. */
   readonly fleet: string;
   readonly hasOverLimitCache: boolean;
   readonly wallNow: () => WallMs;
@@ -47,7 +47,7 @@ export type CustomerMethods<M extends keyof ServiceImpl<typeof CustomerService>>
   M
 >;
 
-/** Returns the author of a change. The name of a token takes precedence over the name in the request. */
+/** Returns the author of a change. That is the name on the caller's token, or `requested` if there is no token. */
 export function resolveAuthor({ values }: HandlerContext, requested: string): string {
   return values.get(CALLER)?.name ?? requested;
 }
