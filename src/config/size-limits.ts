@@ -18,8 +18,8 @@ export const DIRECTORY_BYTES_MAX = 128 * 1024 * 1024;
 export const FILES_MAX = 10_000;
 
 /**
- * The maximum number of files and folders, which allows one folder per file. It keeps a walk short even if a symlink
- * leads to a huge tree, such as `/`.
+ * The maximum number of files and folders together: enough for each file to have its own folder. It ends a directory
+ * scan early if a symlink leads to a huge tree, such as `/`.
  */
 export const ENTRIES_MAX = 20_000;
 
@@ -40,5 +40,5 @@ export const ALIASED_NODES_MAX = 1_000_000;
 /** File system watches are scarce and shared by the whole machine. */
 export const WATCHED_FOLDERS_MAX = 64;
 
-/** Every 429 response carries `on_limit`, and proxies reject much larger headers. */
+/** Every 429 response carries the `on_limit` content, and proxies reject headers that are much larger than this. */
 export const ON_LIMIT_BYTES_MAX = 8192;

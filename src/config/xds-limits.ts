@@ -2,8 +2,8 @@
  * Validates an xDS response, which has one resource per domain. Each resource is treated as a limits file and gets a
  * `FileOutcome`.
  *
- * A control plane puts many teams' rules into one domain, so errors are isolated per top-level descriptor: an invalid
- * one keeps its previous version or is omitted, and the others apply.
+ * A control plane puts many teams' rules into one domain, so an error affects only its own top-level descriptor. That
+ * descriptor keeps its previous version, or is omitted if it has none.
  *
  * This runs in the parser thread, because a response can be many megabytes.
  */
@@ -49,18 +49,18 @@ export class XdsLimits {
   readonly outcomes: readonly FileOutcome[];
   /** The limits that are active after this load, encoded as an xDS response. */
   readonly snapshot: Uint8Array;
-  /** The number of omitted domains that `keepsMissing` kept. */
+  /** The number of domains that the response omits but that stay active because of `keepsMissing`. */
   readonly missingDomainCount: number;
   readonly #resources = new Map<string, ParsedResource>();
 
   /** Throws if the response cannot be decoded. */
-  constructor({ encodedResponse, previous, keepsMissing }: XdsJob, merge: boolean) {
+  constructor({ encodedResponse, previous, keepsMissing }: XdsJob, mergesDomains: boolean) {
     const previousConfigs =
       previous === null ? [] : unpackResources(decodeResponse(previous)).configs;
-    const byDomain = new Map(previousConfigs.map((config) => [config.domain, config]));
+    const previousByDomain = new Map(previousConfigs.map((config) => [config.domain, config]));
     const response = decodeResponse(encodedResponse);
     const { configs, unreadable } = unpackResources(response);
-    const received = merge ? mergeByDomain(configs) : configs;
+    const received = mergesDomains ? mergeByDomain(configs) : configs;
     const domains = new Set(received.map(({ domain }) => domain));
     // An unreadable resource could belong to any domain, so no domain is removed.
     const shouldKeepMissing = keepsMissing || unreadable.length > 0;
@@ -69,7 +69,7 @@ export class XdsLimits {
       : [];
     this.missingDomainCount = keepsMissing ? missing.length : 0;
     const resources = assignUniqueNames([...received, ...missing]).map((config) =>
-      readResource(config, byDomain.get(config.domain)?.descriptors ?? []),
+      readResource(config, previousByDomain.get(config.domain)?.descriptors ?? []),
     );
     for (const resource of resources) this.#resources.set(resource.parsed.file, resource);
     const conflicts = findCrossFileProblems(
@@ -158,7 +158,7 @@ function mergeByDomain(configs: readonly RateLimitConfig[]): RateLimitConfig[] {
   return [...byDomain.values()];
 }
 
-/** Sorts the resources and makes their names unique, because the name serves as the file name from here on. */
+/** Sorts the resources and makes their names unique, because later steps use each name as a file name. */
 function assignUniqueNames(configs: readonly RateLimitConfig[]): RateLimitConfig[] {
   const taken = new Set<string>();
   return configs

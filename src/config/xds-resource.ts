@@ -26,7 +26,7 @@ import type { TreeMap } from './yaml/tree.ts';
 
 /** Problems in an xDS resource have no line numbers. */
 const NO_POSITION: Position = { line: 0, column: 0 };
-const NO_OFFSETS = { findOffset: () => 0 };
+const NO_OFFSET_LOCATOR = { findOffset: () => 0 };
 /** Descriptors may be nested as deeply as in a limits file. */
 const DEPTH_MAX = Math.floor(NESTING_MAX / 2) - 1;
 
@@ -51,13 +51,13 @@ export function readResource(
     problems.push(createWarning(name, path, message)),
   );
   for (const descriptor of merged) {
-    const result = readTopLevel(name, domain, descriptor);
+    const result = readTopLevelDescriptor(name, domain, descriptor);
     problems.push(...result.problems);
     const previousVersion = previousByKey.get(toCompositeKey(descriptor));
     const active = result.isValid ? descriptor : previousVersion;
     if (active === undefined) continue;
     activeDescriptors.push(active);
-    const activeResult = result.isValid ? result : readTopLevel(name, domain, active);
+    const activeResult = result.isValid ? result : readTopLevelDescriptor(name, domain, active);
     for (const config of activeResult.descriptors) configs.push(config);
   }
   const parsed: ParsedLimits = {
@@ -92,13 +92,13 @@ interface TopLevelResult {
   readonly descriptors: readonly DescriptorConfig[];
 }
 
-function readTopLevel(
+function readTopLevelDescriptor(
   file: string,
   domain: string,
   descriptor: RateLimitDescriptor,
 ): TopLevelResult {
   const problems = new ProblemList(file, new LineCounter());
-  const reader = new DescriptorReader(NO_OFFSETS, problems, [], null);
+  const reader = new DescriptorReader(NO_OFFSET_LOCATOR, problems, [], null);
   reader.readList([descriptorToTree(descriptor)], `${domain}.`);
   const { descriptors } = reader;
   const found = problems.problems.map((problem) => ({
@@ -115,8 +115,8 @@ function readTopLevel(
 }
 
 /**
- * Replaces the list indexes in a problem's path with descriptor names. Indexes change between responses, while names
- * identify the route and rule.
+ * Replaces the list indexes in a problem's path with descriptor names. An index can change with every response, so only
+ * a name lets the operator find the rule.
  */
 function toNamedPath(path: string, root: RateLimitDescriptor): string {
   let list: readonly RateLimitDescriptor[] = [root];

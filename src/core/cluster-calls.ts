@@ -1,8 +1,8 @@
-/** How a replica batches its calls to Redis Cluster. A bin is one of 256 groups of counters, each in one hash slot. */
+/** How a replica batches its calls to Redis Cluster. Counters are split into 256 bins, each in one hash slot. */
 export interface ClusterCalls {
-  /** One call per node, one call per bin, or some nodes of each kind. */
+  /** Whether a batch is sent as one call per node or one call per bin. `mixed` means that the nodes differ. */
   readonly mode: 'node' | 'bin' | 'mixed';
-  /** Why a node gets one call per bin. Empty in the mode `node`. */
+  /** Why a node gets one call per bin. Empty if `mode` is `node`. */
   readonly reason: string;
 }
 

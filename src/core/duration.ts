@@ -17,8 +17,8 @@ const UNIT_MS: Readonly<Record<string, DurationMs>> = {
 const TERM = /(\d+\.?\d*|\.\d+) ?(ns|us|\u00b5s|\u03bcs|ms|s|m|h|d)/g;
 
 /**
- * Adds up the terms of a duration such as `1m30s`. Returns null unless `text` matches `syntax`. That pattern must be
- * anchored, and must allow only numbers with UNIT_MS units and an optional leading sign.
+ * Adds up the terms of a duration such as `1m30s`. Returns null unless `text` matches `syntax`. `syntax` must be
+ * anchored. It may allow only a leading sign and numbers with units from UNIT_MS.
  */
 export function parseDuration(text: string, syntax: RegExp): DurationMs | null {
   if (!syntax.test(text)) return null;

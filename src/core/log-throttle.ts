@@ -10,14 +10,14 @@ const INTERVAL_MAX_MS: DurationMs = 3_600_000;
 /** A condition that has not occurred for this long has ended. */
 const QUIET_MS: DurationMs = 600_000;
 /**
- * A new text is logged before the interval ends, if the previous line is at least this old. Only a condition's first
- * TEXTS_MAX texts are logged early, so that an ever-changing text cannot flood the log.
+ * If a condition's text changes, the new text is logged early, but at least this long after the previous line. Only the
+ * first TEXTS_MAX texts are logged early, so that an ever-changing text cannot flood the log.
  */
 const NEW_TEXT_INTERVAL_MS: DurationMs = 1000;
 const TEXTS_MAX = 8;
 
 export interface DueLine {
-  /** Occurrences suppressed since the previous line. `leftOut` is a released log field. */
+  /** Occurrences suppressed since the previous line. Logs publish this field name, so it must not change. */
   readonly leftOut: number;
   /** The time since the condition started. */
   readonly elapsedMs: DurationMs;
@@ -62,13 +62,13 @@ export class LogThrottle {
       return { leftOut: condition?.leftOut ?? 0, elapsedMs: 0 };
     }
     condition.lastSeenAt = now;
-    const silentMs = now - condition.lastLoggedAt;
-    const isDue = silentMs >= condition.intervalMs;
-    const isNew =
+    const sinceLastLineMs = now - condition.lastLoggedAt;
+    const isDue = sinceLastLineMs >= condition.intervalMs;
+    const isNewText =
       !condition.texts.has(text) &&
       condition.texts.size < TEXTS_MAX &&
-      silentMs >= NEW_TEXT_INTERVAL_MS;
-    if (!isDue && !isNew) {
+      sinceLastLineMs >= NEW_TEXT_INTERVAL_MS;
+    if (!isDue && !isNewText) {
       condition.leftOut += 1;
       return null;
     }

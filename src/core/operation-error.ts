@@ -1,6 +1,6 @@
 /**
- * The codes of an OperationError, which reports that an operator's request failed. `src/admin/api/errors.ts` maps them
- * to Connect codes.
+ * An OperationError reports that an operator's request failed. `src/admin/api/errors.ts` maps its codes to Connect
+ * (gRPC) status codes.
  */
 import { getErrorMessage } from './error-text.ts';
 
@@ -41,7 +41,7 @@ export function rethrowAsUnavailable(cause: unknown): never {
   throw new OperationError('unavailable', getErrorMessage(cause), { cause });
 }
 
-/** A `catch` handler for lookups that may find nothing. */
+/** A `catch` handler that turns a `not-found` error into an empty list, and rethrows other errors. */
 export function ignoreNotFound(error: unknown): never[] {
   if (error instanceof OperationError && error.code === 'not-found') return [];
   throw error;

@@ -4,10 +4,10 @@
  */
 import { findCustomerRules, findIneffectiveParts } from '../core/customers/customer-change.ts';
 import {
+  amountAppliesTo,
   type CustomerRecord,
   describeCustomerRecord,
   EMPTY_RECORD,
-  numberAppliesTo,
   resolveRecordRequests,
 } from '../core/customers/customer-record.ts';
 import type { DomainRules } from '../core/rules/domain-rules.ts';
@@ -60,9 +60,9 @@ export class CustomerImpact {
     const old = findCustomerRules(this.#old, entries);
     const next = findCustomerRules(this.#next, entries);
     for (const [before, after] of record.plan === '' ? [] : pairLimits(old, next)) {
-      const hasOwnNumber = (rule: Rule | undefined): boolean =>
-        rule === undefined || record.numbers.some((number) => numberAppliesTo(number, rule));
-      if (hasOwnNumber(before) && hasOwnNumber(after)) continue;
+      const hasOwnAmount = (rule: Rule | undefined): boolean =>
+        rule === undefined || record.amounts.some((amount) => amountAppliesTo(amount, rule));
+      if (hasOwnAmount(before) && hasOwnAmount(after)) continue;
       const key = { plan: record.plan, path: (before ?? after)?.path ?? '' };
       this.#planCustomers.set(`${key.plan} ${key.path}`, this.countCustomers(key) + 1);
     }
@@ -98,11 +98,11 @@ export function applyRecord(record: CustomerRecord, rule: Rule): Rule {
 }
 
 /** Returns one record for each field that is set. */
-function splitRecord({ plan, numbers, billingDay, isBlocked }: CustomerRecord): CustomerRecord[] {
+function splitRecord({ plan, amounts, billingDay, isBlocked }: CustomerRecord): CustomerRecord[] {
   return [
     ...(isBlocked ? [{ isBlocked }] : []),
     ...(plan === '' ? [] : [{ plan }]),
-    ...numbers.map((number) => ({ numbers: [number] })),
+    ...amounts.map((amount) => ({ amounts: [amount] })),
     ...(billingDay === '' ? [] : [{ billingDay }]),
   ].map((part) => ({ ...EMPTY_RECORD, ...part }));
 }

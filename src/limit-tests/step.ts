@@ -1,7 +1,7 @@
 /** Parses one line of a limit test into a request and its expected result. */
 
 import type { CustomerChange } from '../core/customers/customer-change.ts';
-import { parseCustomerNumber } from '../core/customers/customer-record.ts';
+import { parseCustomerAmount } from '../core/customers/customer-record.ts';
 import { parseDuration } from '../core/duration.ts';
 import type { Invalid } from '../core/error-text.ts';
 import { parseDescriptor } from '../core/rules/parse-descriptor.ts';
@@ -91,12 +91,12 @@ function parseSet([descriptor, second]: readonly Descriptor[], text: string): St
   let change: CustomerChange = {};
   for (const field of text.split(/, */)) {
     const [, name, value] = /^(plan|billing day) (\S+)$/.exec(field) ?? [];
-    const number = parseCustomerNumber(field);
+    const amount = parseCustomerAmount(field);
     if (name !== undefined) change = { ...change, [name === 'plan' ? name : 'billingDay']: value };
     else if (/^(?:un)?blocked$/.test(field)) change = { ...change, blocked: field === 'blocked' };
-    else if (number === null) return { problem: `invalid field '${field}': use ${FIELD_EXAMPLES}` };
+    else if (amount === null) return { problem: `invalid field '${field}': use ${FIELD_EXAMPLES}` };
     else {
-      const limit = { name: number.name, amount: `${number.requests}${number.per}` };
+      const limit = { name: amount.name, amount: `${amount.requests}${amount.per}` };
       change = { ...change, limits: [...(change.limits ?? []), limit] };
     }
   }

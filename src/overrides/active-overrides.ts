@@ -5,7 +5,7 @@
  * nor extends it.
  */
 
-import { findPlanRequests, numberAppliesTo } from '../core/customers/customer-record.ts';
+import { amountAppliesTo, findPlanRequests } from '../core/customers/customer-record.ts';
 import type { DomainRules } from '../core/rules/domain-rules.ts';
 import type { Entry } from '../core/rules/request.ts';
 import type { Rule } from '../core/rules/rule.ts';
@@ -308,7 +308,7 @@ class ActiveDomain implements DomainOverride {
     const record = this.customerLimits?.find(entries)?.record;
     if (rule === null || record === undefined) return null;
     if (findPlanRequests(record.plan, rule) === null) return null;
-    if (record.numbers.some((number) => numberAppliesTo(number, rule))) return null;
+    if (record.amounts.some((amount) => amountAppliesTo(amount, rule))) return null;
     const adjuster = this.#findOverride(check, rules, entries);
     return adjuster === undefined || adjuster.skipsCustomerLimits ? record.plan : null;
   }

@@ -36,7 +36,7 @@ export class ShapeCheck {
       const value = map[field.name];
       if (value === undefined) continue;
       this.#path.push(field.name);
-      if (!hasValidType(field, value, level)) this.#report(field, value);
+      if (!isValidValue(field, value, level)) this.#report(field, value);
       else if (field.kind === 'map' && isTreeMap(value)) this.check(value, field.innerLevel);
       else if (field.kind === 'list' && Array.isArray(value))
         this.#checkList(value, field, firstIndex);
@@ -59,13 +59,13 @@ export class ShapeCheck {
     if (this.#problems.hasErrorAt(path)) return;
     const found = `${formatValue(value)}${suggestFix(field, value)}`;
     const message = `${field.name} must be ${describeExpectedValue(field)}, not ${found}`;
-    // Only Weir has keys of kind `word` (enumerations), so there is no envoyproxy/ratelimit message to match.
+    // `reference` is envoyproxy/ratelimit's wording of the error. It has none for `word` keys, which only Weir has.
     const reference = field.kind === 'word' ? message : `${YAML_ERROR_PREFIX}unmarshal errors:`;
     this.#problems.error({ offset: this.#locator.findOffset(path), path, message, reference });
   }
 }
 
-function hasValidType(field: Field, value: TreeValue, level: Level): boolean {
+function isValidValue(field: Field, value: TreeValue, level: Level): boolean {
   if (value === null) return mayBeNull(field, level);
   const { kind, words = [], min = 0, max = REQUESTS_MAX } = field;
   switch (kind) {

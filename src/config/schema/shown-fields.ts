@@ -12,7 +12,7 @@ const SHOWN_FIELDS = FIELD_TABLE.filter(({ isShownInExplain }) => isShownInExpla
 export function formatShownFields(map: TreeMap, level: Level): string[] {
   return SHOWN_FIELDS.flatMap((field) => {
     const value = map[field.name];
-    // A key without a description at this level is not valid here.
+    // The field table describes a key only at the levels where the key is valid.
     if (getDescription(field, level) === undefined || value === undefined || value === null)
       return [];
     return [`${field.name}: ${formatFlowYaml(value)}`];

@@ -25,7 +25,7 @@ export function readJsonValue(walk: NodeWalk, node: Node | null): JsonValue {
   return value;
 }
 
-/** As elsewhere in a limits file, a `<<` merge applies at its position in the map, and later entries win. */
+/** As elsewhere in a limits file, a `<<` merge overrides the keys before it, and later keys override the merge. */
 function readEntries(walk: NodeWalk, map: YAMLMap): [string, JsonValue][] {
   const pairs = map.items as Pair<Node | null, Node | null>[];
   return pairs.flatMap((pair) =>

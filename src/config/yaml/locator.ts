@@ -39,7 +39,7 @@ export class TreeLocator implements Locator {
     return isMap(node) ? this.#findField(node, step, 0) : null;
   }
 
-  /** As in TreeReader, the last duplicate key wins, and a `<<` merge applies at its position in the map. */
+  /** As in TreeReader, the last duplicate key wins, and a `<<` merge overrides the keys before it. */
   #findField(map: YAMLMap, name: string | number, mergeDepth: number): Node | null {
     const pairs = map.items as Pair<Node | null, Node | null>[];
     for (const { key, value } of [...pairs].reverse()) {
@@ -65,10 +65,10 @@ export class TreeLocator implements Locator {
   }
 }
 
-/** Beyond this depth of nested merges, a problem only gets a less precise position. */
+/** Deeper `<<` merges are not searched. A problem inside one is reported at the enclosing map. */
 const MERGE_DEPTH_MAX = 16;
 
-/** Locates nodes in a file of which only one chunk of descriptors is in memory. */
+/** Locates nodes in a large file that is parsed in chunks. Only the current chunk of descriptors is in memory. */
 export class ChunkLocator implements Locator {
   /** The offsets of all top-level descriptors read so far. */
   readonly offsets: number[] = [];

@@ -31,7 +31,7 @@ export class NodeWalk {
   readonly #problems: ProblemList;
   readonly #aliases: AliasTargets;
   /** The targets of the aliases that are currently being expanded. */
-  readonly #openTargets = new Set<Node>();
+  readonly #expandingTargets = new Set<Node>();
   #depth = 0;
   #aliasedNodes = 0;
 
@@ -65,7 +65,7 @@ export class NodeWalk {
     return target;
   }
 
-  /** A scalar that contradicts its tag is reported and resolves to null. */
+  /** If a scalar does not match its tag, as in `!!int abc`, reports an error and resolves it to null. */
   resolve(node: Scalar): ResolvedScalar {
     const text = scalarToString(node.value);
     const resolved = resolveScalar({ text, isPlain: node.type === 'PLAIN', tag: node.tag });
@@ -85,14 +85,14 @@ export class NodeWalk {
       return false;
     }
     if (isAlias(node)) {
-      if (this.#openTargets.has(target)) {
+      if (this.#expandingTargets.has(target)) {
         this.error(node, `${YAML_ERROR_PREFIX}anchor '${node.source}' value contains itself`);
         return false;
       }
-      this.#openTargets.add(target);
+      this.#expandingTargets.add(target);
     }
-    if (this.#openTargets.size > 0 && !this.#countAliased(node, target)) {
-      if (isAlias(node)) this.#openTargets.delete(target);
+    if (this.#expandingTargets.size > 0 && !this.#tryCountAliasedNodes(node, target)) {
+      if (isAlias(node)) this.#expandingTargets.delete(target);
       return false;
     }
     this.#depth++;
@@ -101,10 +101,10 @@ export class NodeWalk {
 
   leave(node: Node | null, target: Node): void {
     this.#depth--;
-    if (isAlias(node)) this.#openTargets.delete(target);
+    if (isAlias(node)) this.#expandingTargets.delete(target);
   }
 
-  #countAliased(node: Node | null, target: Node): boolean {
+  #tryCountAliasedNodes(node: Node | null, target: Node): boolean {
     const wasWithinLimit = this.#aliasedNodes <= ALIASED_NODES_MAX;
     this.#aliasedNodes += 1 + (isCollection(target) ? target.items.length : 0);
     if (this.#aliasedNodes <= ALIASED_NODES_MAX) return true;

@@ -1,4 +1,4 @@
-/** Warnings for values that YAML reads differently from how they look. The values are not changed. */
+/** Warnings for values that may not mean what their author intended. The values are not changed. */
 import type { Scalar } from 'yaml';
 
 const CURLY_QUOTE = /^[\u2018-\u201f]/;
@@ -7,11 +7,16 @@ export const INVISIBLE = /[\u00a0\u00ad\u2000-\u200b\u200e\u200f\u2028-\u202f\u2
 const COMBINING_ACCENT = /[\u0300-\u036f]/;
 /** Full-width ASCII, as typed by East Asian input methods. */
 const FULL_WIDTH = /[\uff01-\uff5e]/;
-const NULL = /^(?:~|null|Null|NULL)$/;
+const NULL_LITERAL = /^(?:~|null|Null|NULL)$/;
 const TEMPLATE = /\{\{.*\}\}|\$\{\w+\}/s;
 
 export function findStringWarning(name: string, text: string, node: Scalar): string | null {
-  if (name === 'value' && node.type === 'PLAIN' && node.tag === undefined && NULL.test(text)) {
+  if (
+    name === 'value' &&
+    node.type === 'PLAIN' &&
+    node.tag === undefined &&
+    NULL_LITERAL.test(text)
+  ) {
     return `value: ${text} is read as omitted, so the rule matches any value. To match this text, put it in quotes`;
   }
   if (text === '') return findCommentWarning(name, node);

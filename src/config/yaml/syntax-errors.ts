@@ -7,18 +7,18 @@ import { YAML_ERROR_PREFIX } from './node-walk.ts';
 import { diagnoseContext, diagnoseLine } from './yaml-advice.ts';
 import type { YamlSyntaxError } from './yaml-text.ts';
 
-/** `domain` is what the parser read before the error. */
+/** `domain` is null unless the parser read it before the first error. */
 export function reportSyntaxErrors(
   text: string,
   syntaxErrors: readonly YamlSyntaxError[],
   { problems, domain }: { readonly problems: ProblemList; readonly domain: string | null },
 ): Omit<ParsedLimits, 'file'> {
-  for (const [index, { offset, message, referenceLine }] of syntaxErrors.entries()) {
+  for (const [index, { offset, message, linePrefix }] of syntaxErrors.entries()) {
     const lineAdvice = diagnoseLine(text, offset);
     // Later errors are usually caused by the first, unless their own line shows a mistake.
     if (index > 0 && lineAdvice === null) continue;
     const advice = lineAdvice ?? diagnoseContext(text, offset);
-    const reference = `${YAML_ERROR_PREFIX}${referenceLine}${message}`;
+    const reference = `${YAML_ERROR_PREFIX}${linePrefix}${message}`;
     const detail = advice === null ? message : `${message}: ${advice.text}`;
     problems.error({ offset, path: [], message: `${YAML_ERROR_PREFIX}${detail}`, reference });
     if (advice?.explainsLaterErrors === true) break;

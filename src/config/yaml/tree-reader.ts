@@ -2,7 +2,7 @@
  * Converts YAML nodes to a plain tree, following envoyproxy/ratelimit: the last duplicate key wins, `<<` overrides the
  * keys before it, strings keep their source text, and known keys are accepted at every level.
  *
- * Reports the problems that are visible only in the nodes: unknown keys, list entries that are not maps, fractions and
+ * Reports the problems that the plain tree no longer shows: unknown keys, list entries that are not maps, fractions and
  * invalid aliases.
  */
 import {
@@ -89,8 +89,7 @@ export class TreeReader {
   #recordWeirOnlyKey(name: string, { key }: Entry): void {
     const offset = getNodeOffset(key);
     const path = [...this.#walk.path];
-    // Top-level use is tracked separately, because some keys were allowed at the top level only in a later Weir
-    // release.
+    // A key's first top-level use is recorded separately, because for some keys that use needs a newer Weir release.
     const id = path.length === 1 ? `${name} at the top` : name;
     const known = this.#weirOnlyKeys.get(id);
     if (known !== undefined && known.offset <= offset) return;
@@ -100,7 +99,7 @@ export class TreeReader {
   /** An empty file is an empty map. Reports an error and returns null if the root is not a map. */
   readRoot(root: Node | null): TreeMap | null {
     if (root === null || (isScalar(root) && this.#walk.resolve(root).kind === 'null')) return {};
-    if (isMap(root)) return this.#isManifest(root) ? null : this.#readMap(root, 'root');
+    if (isMap(root)) return this.#rejectIfManifest(root) ? null : this.#readMap(root, 'root');
     const found = isSeq(root) ? 'a list' : 'plain text';
     const message = `a limits file must be a map with a domain, not ${found}`;
     this.#walk.error(root, message, `${YAML_ERROR_PREFIX}unmarshal errors:`);
@@ -116,8 +115,8 @@ export class TreeReader {
     return descriptors;
   }
 
-  /** Reports a Kubernetes manifest with one error instead of one per key. */
-  #isManifest(root: YAMLMap): boolean {
+  /** Returns true for a Kubernetes manifest, and reports one error instead of one per key. */
+  #rejectIfManifest(root: YAMLMap): boolean {
     const kind = root.get('kind');
     if (!root.has('apiVersion') || typeof kind !== 'string') return false;
     const message =
@@ -129,7 +128,7 @@ export class TreeReader {
 
   #readMap(node: YAMLMap, level: Level): TreeMap {
     const entries: Entries = new Map();
-    this.#collect(node, entries, false);
+    this.#collectEntries(node, entries, false);
     const misindentedKeys = reportEmptyKeys(entries, level, this.#walk);
     const tree: TreeMap = {};
     for (const [name, entry] of entries) {
@@ -149,8 +148,8 @@ export class TreeReader {
         tree[name] = value;
         // envoyproxy/ratelimit and earlier Weir releases support only 32-bit values, so a larger value is listed as
         // Weir-only.
-        const isLarge = name === 'requests_per_unit' && Number(value) > COUNT_MAX;
-        if (isLarge) this.#recordWeirOnlyKey(`${name} above ${COUNT_MAX}`, entry);
+        const exceeds32Bits = name === 'requests_per_unit' && Number(value) > COUNT_MAX;
+        if (exceeds32Bits) this.#recordWeirOnlyKey(`${name} above ${COUNT_MAX}`, entry);
       }
       this.#walk.path.pop();
     }
@@ -158,7 +157,7 @@ export class TreeReader {
   }
 
   /** Fills `entries` in file order, so the last duplicate wins. */
-  #collect(map: YAMLMap, entries: Entries, isMerged: boolean): void {
+  #collectEntries(map: YAMLMap, entries: Entries, isMerged: boolean): void {
     for (const { key, value } of map.items as Pair<Node | null, Node | null>[]) {
       if (isMergeKey(key)) {
         this.#merge(value, entries);
@@ -180,7 +179,7 @@ export class TreeReader {
           `${YAML_ERROR_PREFIX}map merge requires map or sequence of maps as the value`,
         );
       } else if (this.#walk.enter(source, map)) {
-        this.#collect(map, entries, true);
+        this.#collectEntries(map, entries, true);
         this.#walk.leave(source, map);
       }
     }
@@ -209,16 +208,15 @@ export class TreeReader {
   }
 
   #checkKeyUsage(name: string, entry: Entry, field: Field, level: Level): void {
-    // The level `other` is a map where none is expected. That map gets its own error, so its keys are not reported.
+    // `level` is `other` inside an unexpected map. The map gets its own error, so its keys are not reported.
     if (level !== 'other' && getDescription(field, level) === undefined) {
       const message = `'${name}' has no effect here: it belongs in ${describeLocations(field)}`;
-      // A misplaced key means that an intended limit is not enforced, so it is an error. For compatibility, placements
-      // that Weir 0.1.0 accepted get only a warning.
+      // A misplaced key is an error, because the intended limit would not be enforced. If Weir 0.1.0 accepted the key
+      // at this level, it gets only a warning, so that old files still load.
       if (!isStrictKey(field) && !isStrictLevel(level)) this.#walk.warn(entry.key, message);
       else {
         this.#walk.error(entry.key, message);
-        // If the misplaced key should hold a map or a list, its error also explains a missing `unit` or
-        // `requests_per_unit`.
+        // A misplaced key that takes a map or a list may hold the `unit` and `requests_per_unit` that its parent lacks.
         if (field.innerLevel !== undefined)
           for (const limitKey of REQUIRED_LIMIT_KEYS) this.#walk.suppressSibling(limitKey);
       }
@@ -307,7 +305,7 @@ export class TreeReader {
 
   #readStringMap(map: YAMLMap): TreeMap {
     const entries: Entries = new Map();
-    this.#collect(map, entries, false);
+    this.#collectEntries(map, entries, false);
     const texts = [...entries].map(([name, entry]) => {
       this.#walk.path.push(name);
       this.#checkKeyUsage(name, entry, STRING_FIELD, 'other');
@@ -345,8 +343,8 @@ export class TreeReader {
     if (!isMap(target)) {
       const found = formatNode(this.#walk, item);
       const reference = `config error, yaml file contains list of type other than map: ${found}`;
-      const advice = isScalar(target) ? ENTRY_ADVICE[innerLevel] : undefined;
-      const message = advice === undefined ? reference : `${reference}: write '${advice}${found}'`;
+      const prefix = isScalar(target) ? ENTRY_PREFIXES[innerLevel] : undefined;
+      const message = prefix === undefined ? reference : `${reference}: write '${prefix}${found}'`;
       this.#walk.error(item, message, reference);
       return null;
     }
@@ -359,7 +357,7 @@ export class TreeReader {
 
 const REQUIRED_LIMIT_KEYS = ['unit', 'requests_per_unit'];
 
-/** Describes one entry in a list or map of strings. */
+/** The field definition for each string in a list or map of strings. */
 const STRING_FIELD: Field = { name: 'text', kind: 'text', docs: {} };
 
 /** Invisible characters in a key usually come from text copied from a web page. */
@@ -367,7 +365,7 @@ const INVISIBLE_ADVICE =
   ': the key contains a Unicode space or an invisible character. Retype the line';
 
 /** The prefix to suggest for a list entry that is a bare string. */
-const ENTRY_ADVICE: Partial<Record<Level, string>> = {
+const ENTRY_PREFIXES: Partial<Record<Level, string>> = {
   descriptor: '- key: ',
   replaces: '- name: ',
 };

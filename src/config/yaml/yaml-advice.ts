@@ -8,7 +8,7 @@ export interface Advice {
 }
 
 /** Each row has a pattern for the line, the advice, and whether the mistake explains later errors. */
-const CAUSES: readonly (readonly [RegExp, string, boolean])[] = [
+const LINE_MISTAKES: readonly (readonly [RegExp, string, boolean])[] = [
   [/^\s*(?:```|~~~)/, 'this is a Markdown fence: remove the opening and closing fence lines', true],
   [
     /^(?:<{7}|={7}$|>{7}|\|{7})/,
@@ -39,7 +39,7 @@ const CAUSES: readonly (readonly [RegExp, string, boolean])[] = [
 
 /** Only this many characters of a line are examined. Longer lines are not handwritten. */
 const LINE_LENGTH_MAX = 1000;
-/** A larger indentation difference is unlikely to be a typo. */
+/** In spaces. A line that is misaligned by more than this is unlikely to be a typo. */
 const MISALIGNMENT_MAX = 3;
 const LIST_ENTRY = /^ *- /;
 const LOOKBACK_LINES_MAX = 100;
@@ -47,8 +47,8 @@ const LOOKBACK_LINES_MAX = 100;
 /** Diagnoses an error from its own line. Returns null if no pattern matches. */
 export function diagnoseLine(text: string, offset: number): Advice | null {
   const line = readLine(text, text.lastIndexOf('\n', offset - 1) + 1);
-  const cause = CAUSES.find(([pattern]) => pattern.test(line));
-  return cause === undefined ? null : { text: cause[1], explainsLaterErrors: cause[2] };
+  const mistake = LINE_MISTAKES.find(([pattern]) => pattern.test(line));
+  return mistake === undefined ? null : { text: mistake[1], explainsLaterErrors: mistake[2] };
 }
 
 /**
@@ -57,7 +57,7 @@ export function diagnoseLine(text: string, offset: number): Advice | null {
  */
 export function diagnoseContext(text: string, offset: number): Advice | null {
   const advice =
-    findUnclosed(text, offset) ??
+    findUnclosedDelimiter(text, offset) ??
     findUnicodeSpace(text, offset) ??
     diagnoseIndentation(text, offset);
   return advice === null ? null : { text: advice, explainsLaterErrors: true };
@@ -66,7 +66,7 @@ export function diagnoseContext(text: string, offset: number): Advice | null {
 /** Control tokens that the lexer inserts. They are not in the text. */
 const LEXER_CONTROL_TOKEN = /^[\u0002\u0018\u001f]$/;
 
-function findUnclosed(text: string, offset: number): string | null {
+function findUnclosedDelimiter(text: string, offset: number): string | null {
   const open: { readonly delimiter: string; readonly position: number }[] = [];
   let position = 0;
   for (const lexeme of new Lexer().lex(text)) {
@@ -125,7 +125,7 @@ function findMisalignment(text: string, start: number): string | null {
     null;
   for (const above of iterateLinesAbove(text, start)) {
     const aboveColumn = getColumn(above.line);
-    // Skips lines that cannot be siblings, such as those in a block that a less indented line has already ended.
+    // Skips lines that cannot be siblings. A line is inside a finished block if a later line is indented less.
     if ((isEntry && !LIST_ENTRY.test(above.line)) || aboveColumn >= smallestColumn) continue;
     smallestColumn = aboveColumn;
     const shift = aboveColumn - column;

@@ -14,30 +14,31 @@ export interface ScalarSource {
   readonly tag: string | undefined;
 }
 
-/** `kind` distinguishes `1` from `1.0`, which envoyproxy/ratelimit does not accept as an integer. */
+/** `kind` distinguishes `1` from `1.0`, because envoyproxy/ratelimit does not accept `1.0` as an integer. */
 export interface ResolvedScalar {
   readonly kind: 'null' | 'bool' | 'int' | 'float' | 'string';
   readonly value: ScalarValue;
 }
 
-const WORDS = new Map<string, ResolvedScalar>();
+const KEYWORDS = new Map<string, ResolvedScalar>();
 for (const word of ['', '~', 'null', 'Null', 'NULL'])
-  WORDS.set(word, { kind: 'null', value: null });
+  KEYWORDS.set(word, { kind: 'null', value: null });
 for (const word of ['y', 'Y', 'yes', 'Yes', 'YES', 'true', 'True', 'TRUE', 'on', 'On', 'ON']) {
-  WORDS.set(word, { kind: 'bool', value: true });
+  KEYWORDS.set(word, { kind: 'bool', value: true });
 }
 for (const word of ['n', 'N', 'no', 'No', 'NO', 'false', 'False', 'FALSE', 'off', 'Off', 'OFF']) {
-  WORDS.set(word, { kind: 'bool', value: false });
+  KEYWORDS.set(word, { kind: 'bool', value: false });
 }
-for (const word of ['.nan', '.NaN', '.NAN']) WORDS.set(word, { kind: 'float', value: Number.NaN });
+for (const word of ['.nan', '.NaN', '.NAN'])
+  KEYWORDS.set(word, { kind: 'float', value: Number.NaN });
 for (const word of ['.inf', '.Inf', '.INF']) {
-  WORDS.set(word, { kind: 'float', value: Number.POSITIVE_INFINITY });
-  WORDS.set(`+${word}`, { kind: 'float', value: Number.POSITIVE_INFINITY });
-  WORDS.set(`-${word}`, { kind: 'float', value: Number.NEGATIVE_INFINITY });
+  KEYWORDS.set(word, { kind: 'float', value: Number.POSITIVE_INFINITY });
+  KEYWORDS.set(`+${word}`, { kind: 'float', value: Number.POSITIVE_INFINITY });
+  KEYWORDS.set(`-${word}`, { kind: 'float', value: Number.NEGATIVE_INFINITY });
 }
 
 const NUMBER_START = /^[-+.0-9]/;
-/** A fast path that avoids bigints. A leading zero would mean octal. */
+/** Decimal integers that can be parsed without a bigint. The pattern excludes a leading zero, which means octal. */
 const SMALL_INTEGER = /^(0|[1-9][0-9]{0,14})$/;
 const INTEGER = /^([-+]?)(0[xX][0-9a-fA-F]+|0[oO][0-7]+|0[bB][01]+|0[0-7]*|[1-9][0-9]*)$/;
 const FLOAT = /^[-+]?(\.[0-9]+|[0-9]+(\.[0-9]*)?)([eE][-+]?[0-9]+)?$/;
@@ -45,7 +46,7 @@ const INT64_MAX = 2n ** 63n - 1n;
 const UINT64_MAX = 2n ** 64n - 1n;
 const TAG_PREFIX = 'tag:yaml.org,2002:';
 
-/** Returns null if the text contradicts its explicit tag. */
+/** Returns null if the text does not match its tag, as in `!!int abc`. */
 export function resolveScalar(source: ScalarSource): ResolvedScalar | null {
   const { text, isPlain, tag } = source;
   const kind = tag?.startsWith(TAG_PREFIX) === true ? tag.slice(TAG_PREFIX.length) : undefined;
@@ -59,7 +60,7 @@ export function resolveScalar(source: ScalarSource): ResolvedScalar | null {
 }
 
 function resolvePlain(text: string): ResolvedScalar {
-  const word = WORDS.get(text);
+  const word = KEYWORDS.get(text);
   if (word !== undefined) return word;
   if (!NUMBER_START.test(text)) return { kind: 'string', value: text };
   const digits = text.replaceAll('_', '');
@@ -70,7 +71,7 @@ function resolvePlain(text: string): ResolvedScalar {
   return { kind: 'string', value: text };
 }
 
-/** Returns null for non-integers and for integers beyond 64 bits, which resolve as floats. */
+/** Returns null if the text is not an integer or needs more than 64 bits. The caller then tries to read a float. */
 function parseInteger(digits: string): number | bigint | null {
   const match = INTEGER.exec(digits);
   if (match === null) return null;

@@ -4,12 +4,12 @@
  */
 import { LineCounter, type Node, parseDocument, type YAMLError } from 'yaml';
 
-/** A syntax error, in envoyproxy/ratelimit's wording if it has one. */
+/** A syntax error. `message` uses envoyproxy/ratelimit's wording where an equivalent error exists. */
 export interface YamlSyntaxError {
   readonly offset: number;
   readonly message: string;
   /** The prefix that envoyproxy/ratelimit prints, such as `line 3: `. It can be empty. */
-  readonly referenceLine: string;
+  readonly linePrefix: string;
 }
 
 export interface YamlText {
@@ -39,7 +39,7 @@ export const EXTRA_DOCUMENT_WARNING =
 const SYNTAX_ERRORS_MAX = 20;
 
 /** Characters that YAML does not allow unescaped anywhere in a stream. */
-// biome-ignore lint/suspicious/noControlCharactersInRegex: they are what is looked for
+// biome-ignore lint/suspicious/noControlCharactersInRegex: the pattern exists to find control characters
 const FORBIDDEN_CHARACTER = /[\0-\x08\x0b\x0c\x0e-\x1f\x7f-\x84\x86-\x9f\ufffe\uffff]/;
 
 /**
@@ -69,8 +69,8 @@ const COMPATIBLE_MESSAGES: Partial<Record<YAMLError['code'], CompatibleMessage>>
 };
 
 /**
- * YAML 1.1 also breaks lines at a lone CR, at U+0085 and at the Unicode line and paragraph separators. Unless they are
- * replaced with `\n`, `# note\r- key: a` is one long comment. The replacement keeps all offsets.
+ * YAML 1.1 also breaks lines at a lone CR, U+0085, U+2028 and U+2029, but the `yaml` package does not. It would read `#
+ * note\r- key: a` as one comment. Replacing each of these characters with `\n` keeps all offsets.
  */
 const UNUSUAL_LINE_BREAKS = /\r(?!\n)|[\u0085\u2028\u2029]/g;
 
@@ -113,7 +113,7 @@ export function toSyntaxErrors(
     .map((error) => toSyntaxError(error, text, lines));
 }
 
-/** Matches a line that is not blank, a comment or a document marker. */
+/** Matches any line except blank lines, comments and document markers. */
 const CONTENT_LINE = /^(?!(?:---|\.\.\.)?[ \t]*(?:#.*)?$)/m;
 
 /** Returns the offset of the first line with content at or after `offset`, or null. */
@@ -126,7 +126,7 @@ function createFailure(lines: LineCounter, offset: number, message: string): Yam
   return {
     root: null,
     lines,
-    syntaxErrors: [{ offset, message, referenceLine: '' }],
+    syntaxErrors: [{ offset, message, linePrefix: '' }],
     extraDocumentOffset: null,
   };
 }
@@ -169,8 +169,8 @@ function createSyntaxError(
 ): YamlSyntaxError {
   const { line } = lines.linePos(offset);
   const reportedLine = compatible.kind === 'grammar' ? line - 1 : line === 1 ? 0 : line;
-  const referenceLine = reportedLine > 0 ? `line ${reportedLine}: ` : '';
-  return { offset, message: compatible.text, referenceLine };
+  const linePrefix = reportedLine > 0 ? `line ${reportedLine}: ` : '';
+  return { offset, message: compatible.text, linePrefix };
 }
 
 export function normalizeLineBreaks(text: string): string {

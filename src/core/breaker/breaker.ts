@@ -9,8 +9,8 @@
  * Every transition starts a new epoch. A call's result counts only in the epoch in which the call was permitted, so
  * late results from an earlier state are ignored.
  *
- * The backoff is decorrelated jitter (Brooker, AWS Architecture Blog, 2015): wait = min(max, random between base and 3
- * × last wait).
+ * The backoff uses decorrelated jitter (Brooker, AWS Architecture Blog, 2015): each wait is random, between
+ * `backoffBaseMs` and 3 × the previous wait, and at most `backoffMaxMs`.
  */
 import type { DurationMs, MonotonicMs } from '../time.ts';
 import { CallWindow } from './call-window.ts';
@@ -55,7 +55,7 @@ export interface Transition {
   readonly at: MonotonicMs;
 }
 
-/** `ignored` is for results that say nothing about the store, such as one delayed by Weir's own event loop. */
+/** `ignored` means that the result does not show the store's health, such as a delay in Weir's own event loop. */
 export type CallOutcome = 'success' | 'failure' | 'ignored';
 
 export class Breaker {
@@ -156,7 +156,7 @@ export class Breaker {
     const options = this.#options;
     if (!isFailure) this.#consecutiveFailures = 0;
     else if (permit.startedAt >= this.#lastFailureAt) {
-      // Concurrent calls fail together, so only a call that started after the last counted failure is counted.
+      // One outage fails all calls in flight, so a failure counts only if its call started after the last counted one.
       this.#consecutiveFailures += 1;
       this.#lastFailureAt = now;
     }

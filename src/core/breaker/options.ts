@@ -1,4 +1,4 @@
-/** The thresholds and timing of one circuit breaker. Each class of Redis command has its own options. */
+/** The thresholds and timing of one circuit breaker. */
 import type { DurationMs } from '../time.ts';
 
 export interface BreakerOptions {
@@ -15,7 +15,7 @@ export interface BreakerOptions {
    * call started after the previous failure, so one brief outage counts once.
    */
   readonly failuresInRow: number;
-  /** A call that takes longer is slow, whether or not it succeeded. */
+  /** A call that takes longer than this is slow, whether or not it succeeded. */
   readonly slowMs: DurationMs;
   /** The fraction of slow calls that opens the breaker. A value above 1 disables the check. */
   readonly slowRatio: number;

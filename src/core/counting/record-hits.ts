@@ -1,6 +1,6 @@
 /**
- * Records charges in the statistics of their rule. As in envoyproxy/ratelimit, the hits of one request may be split
- * between within, near and over the limit.
+ * Records charges in their rule's statistics. As in envoyproxy/ratelimit, one request can have some hits within the
+ * limit, some near it and some over it.
  */
 import type { Rule } from '../rules/rule.ts';
 import { isOver, type LimitReading } from '../verdict/reading.ts';
@@ -37,8 +37,8 @@ export function recordCachedOverLimit(stats: RuleStats, rule: Rule, hits: number
 }
 
 /**
- * Records all hits of a request rejected under `charge: all_or_nothing` as over the limit. `after` is the count that
- * they would have produced.
+ * Records a request that was rejected under `charge: all_or_nothing`. All of its hits count as over the limit. `after`
+ * is the value that the counter would have reached.
  */
 export function recordRejected(stats: RuleStats, rule: Rule, hits: number, after: number): void {
   stats.overLimit += hits;
@@ -88,7 +88,7 @@ function recordUtilization(rule: Rule, count: number): void {
   const { tally } = rule;
   if (tally === null) return;
   const { capacity } = rule.limit;
-  // A new peak is rare, and multiplication is faster than division.
+  // Most counts are not a new peak, so this test multiplies instead of dividing, which is faster.
   if (count <= tally.peakUtilization * capacity) return;
   if (capacity > 0 && rule.isKeyOverride !== true) tally.peakUtilization = count / capacity;
 }

@@ -7,7 +7,7 @@ export class RuleStats {
   totalHits = 0;
   /** Hits over the limit, including those in shadow mode. */
   overLimit = 0;
-  /** Hits within the limit but above NEAR_LIMIT_RATIO of it. */
+  /** Hits within the limit but above NEAR_LIMIT_RATIO × the limit. */
   nearLimit = 0;
   withinLimit = 0;
   /** The part of `overLimit` that the over-limit cache rejected. */
@@ -30,7 +30,7 @@ export class RuleTally {
   over = 0;
   shadowed = 0;
   /**
-   * Requests that the limit rejected, and requests that only shadow mode kept it from rejecting. Payments (costs
+   * Requests that the limit rejected, and requests that it would have rejected without shadow mode. Payments (costs
    * charged after the response) are excluded.
    */
   rejections = 0;
@@ -40,9 +40,7 @@ export class RuleTally {
   /** Peak utilization (count ÷ limit) of any counter in this minute and the previous one. */
   peakUtilization = 0;
   previousPeakUtilization = 0;
-  /**
-   * The generation of the last rule set that included this limit. The tally is dropped once that rule set is outdated.
-   */
+  /** The sequence number of the last rule set that had this limit. RuleStatsRegistry uses it to drop old tallies. */
   lastGeneration = 0;
 
   constructor(limit: string) {

@@ -1,6 +1,6 @@
 /**
- * Validates partial updates of a customer's record against the descriptor's limits, and applies them. In this file, a
- * number is a request count that replaces the one in the limits file (see `CustomerNumber`).
+ * Validates partial updates of a customer's record against the descriptor's limits, and applies them. An amount is a
+ * customer's own request count, which replaces the count in the limits file.
  */
 import { createInvalidError } from '../operation-error.ts';
 import type { DomainRules } from '../rules/domain-rules.ts';
@@ -10,24 +10,24 @@ import { createDescriptor, type Entry } from '../rules/request.ts';
 import type { Rule } from '../rules/rule.ts';
 import { normalizeStartDay, parseStartDay } from '../rules/start-day.ts';
 import {
-  type CustomerNumber,
+  amountAppliesTo,
+  type CustomerAmount,
   type CustomerRecord,
   findPlanRequests,
-  formatCustomerNumber,
+  formatCustomerAmount,
   formatCustomerRecord,
   isJsonRecord,
-  numberAppliesTo,
   parseBillingDay,
-  parseCustomerNumber,
+  parseCustomerAmount,
   parseCustomerRecord,
-  sortNumbers,
+  sortAmounts,
 } from './customer-record.ts';
 
-/** Absent fields keep their values, and '' removes a value. This type has the shape of the API's `CustomerChange`. */
+/** A partial update, shaped like the API's `CustomerChange`. An absent field keeps its value, and '' removes it. */
 export interface CustomerChange {
   readonly plan?: string | undefined;
   readonly limits?: readonly { readonly name: string; readonly amount: string }[] | undefined;
-  /** Removes all numbers before `limits` is applied. */
+  /** Removes all amounts before `limits` is applied. */
   readonly clearLimits?: boolean | undefined;
   readonly billingDay?: string | undefined;
   readonly blocked?: boolean | undefined;
@@ -40,9 +40,9 @@ export const REMOVE_ALL_FIELDS: CustomerChange = {
   blocked: false,
 };
 
-/** The maximum length of a record's `numbers`. */
-const NUMBERS_MAX = 32;
-const NO_LIMIT_TEXT = 'the descriptor matches no limit';
+/** The maximum number of amounts in one record. */
+const AMOUNTS_MAX = 32;
+const NO_MATCHING_LIMIT_TEXT = 'the descriptor matches no limit';
 
 /** Returns the limits that the limits files define for a descriptor, without `unlimited` ones. */
 export function findCustomerRules(
@@ -65,30 +65,30 @@ export function applyCustomerChange(
   const { limits = [] } = change;
   const requested: CustomerRecord = {
     plan: change.plan ?? '',
-    numbers: limits.filter(({ amount }) => amount !== '').map(parseNumber),
+    amounts: limits.filter(({ amount }) => amount !== '').map(parseAmount),
     billingDay: change.billingDay ? parseDay(change.billingDay) : '',
     isBlocked: change.blocked === true,
   };
-  checkRequested(requested, rules);
+  validateRequestedFields(requested, rules);
   const removedNames = limits.filter(({ amount }) => amount === '').map(({ name }) => name);
-  for (const name of removedNames) checkRemovedName(name, record, rules);
-  const kept = (change.clearLimits === true ? [] : record.numbers).filter(
-    (number) =>
-      !removedNames.some((name) => isRemovedByName(number, name, rules)) &&
-      !isSuperseded(number, requested.numbers, rules),
+  for (const name of removedNames) validateRemovedName(name, record, rules);
+  const kept = (change.clearLimits === true ? [] : record.amounts).filter(
+    (amount) =>
+      !removedNames.some((name) => isRemovedByName(amount, name, rules)) &&
+      !isSuperseded(amount, requested.amounts, rules),
   );
-  const numbers = sortNumbers([...kept, ...requested.numbers]);
-  if (numbers.length > NUMBERS_MAX)
-    throw createInvalidError(`too many limits: a customer can have at most ${NUMBERS_MAX}`);
+  const amounts = sortAmounts([...kept, ...requested.amounts]);
+  if (amounts.length > AMOUNTS_MAX)
+    throw createInvalidError(`too many limits: a customer can have at most ${AMOUNTS_MAX}`);
   return {
     plan: change.plan ?? record.plan,
-    numbers,
+    amounts,
     billingDay: change.billingDay === undefined ? record.billingDay : requested.billingDay,
     isBlocked: change.blocked ?? record.isBlocked,
   };
 }
 
-/** Converts the API's `Customer` message. Throws an OperationError if a number is invalid. */
+/** Converts the API's `Customer` message. Throws an OperationError if an amount is invalid. */
 export function toCustomerRecord(customer: {
   readonly plan: string;
   readonly limits: NonNullable<CustomerChange['limits']>;
@@ -96,13 +96,13 @@ export function toCustomerRecord(customer: {
   readonly blocked: boolean;
 }): CustomerRecord {
   const { plan, limits, billingDay, blocked } = customer;
-  return { plan, numbers: sortNumbers(limits.map(parseNumber)), billingDay, isBlocked: blocked };
+  return { plan, amounts: sortAmounts(limits.map(parseAmount)), billingDay, isBlocked: blocked };
 }
 
 /**
- * Converts the `limit` text of `SetStandingLimits` to a change. Setting a plan also removes the numbers that name no
- * limit. Numbers take precedence over the plan, so callers of that method could not otherwise undo a number such as 0
- * by setting the plan again. Throws an OperationError if the text is invalid.
+ * Converts the `limit` text of `SetStandingLimits` to a change. Throws an OperationError if the text is invalid.
+ * Setting a plan also removes the unnamed amounts, because they would take precedence over the plan. A caller can
+ * therefore undo a limit of 0 by setting the plan again.
  */
 export function parseStandingLimit(text: string): CustomerChange {
   const record = parseCustomerRecord(text);
@@ -115,7 +115,7 @@ export function parseStandingLimit(text: string): CustomerChange {
     );
   }
   const { plan, billingDay, isBlocked } = record;
-  const limits = record.numbers.map(({ name, requests, per }) => ({
+  const limits = record.amounts.map(({ name, requests, per }) => ({
     name,
     amount: `${requests}${per}`,
   }));
@@ -130,10 +130,10 @@ export function parseStandingLimit(text: string): CustomerChange {
 
 /** Returns one sentence for each part of the record that has no effect on `rules`. */
 export function findIneffectiveParts(record: CustomerRecord, rules: readonly Rule[]): string[] {
-  const { plan, numbers, billingDay, isBlocked } = record;
+  const { plan, amounts, billingDay, isBlocked } = record;
   if (rules.length === 0)
-    return plan !== '' || numbers.length > 0 || billingDay !== '' || isBlocked
-      ? [NO_LIMIT_TEXT]
+    return plan !== '' || amounts.length > 0 || billingDay !== '' || isBlocked
+      ? [NO_MATCHING_LIMIT_TEXT]
       : [];
   const problems: string[] = [];
   if (plan !== '' && rules.every((rule) => findPlanRequests(plan, rule) === null)) {
@@ -142,10 +142,10 @@ export function findIneffectiveParts(record: CustomerRecord, rules: readonly Rul
       plans.length === 0 ? 'the limit has no plans' : `expected one of ${plans.join(', ')}`;
     problems.push(`unknown plan '${plan}': ${advice}`);
   }
-  for (const number of numbers) {
-    if (rules.some((rule) => numberAppliesTo(number, rule))) continue;
+  for (const amount of amounts) {
+    if (rules.some((rule) => amountAppliesTo(amount, rule))) continue;
     problems.push(
-      `'${formatCustomerNumber(number)}' matches none of the limits of this descriptor: ${listLimits(rules)}`,
+      `'${formatCustomerAmount(amount)}' matches none of the limits of this descriptor: ${listLimits(rules)}`,
     );
   }
   if (billingDay !== '' && rules.every((rule) => resolveBillingDay(record, rule) === 0)) {
@@ -161,7 +161,7 @@ export function listPlans(rules: readonly Rule[]): string[] {
   return [...new Set(rules.flatMap((rule) => Object.keys(rule.plans ?? {})))];
 }
 
-/** Returns the start day that the record gives the rule, or 0 if it gives none. */
+/** Returns the day on which the rule's window starts for this customer, or 0 if the billing day has no effect. */
 export function resolveBillingDay({ billingDay }: CustomerRecord, rule: Rule): number {
   if (rule.startsOn === null) return 0;
   return normalizeStartDay(rule.limit.window.unit, parseStartDay(billingDay));
@@ -173,9 +173,9 @@ function listLimits(rules: readonly Rule[]): string {
     .join(', ');
 }
 
-function parseNumber({ name, amount }: { name: string; amount: string }): CustomerNumber {
-  const number = parseCustomerNumber(name === '' ? amount : `${name}=${amount}`);
-  if (number?.name === name) return number;
+function parseAmount({ name, amount }: { name: string; amount: string }): CustomerAmount {
+  const parsed = parseCustomerAmount(name === '' ? amount : `${name}=${amount}`);
+  if (parsed?.name === name) return parsed;
   throw createInvalidError(
     `invalid limit '${amount}': expected a whole number such as 5000, or a rate such as 5000/hour`,
   );
@@ -189,58 +189,59 @@ function parseDay(text: string): string {
   );
 }
 
-function checkRequested(requested: CustomerRecord, rules: readonly Rule[]): void {
-  const { numbers } = requested;
+function validateRequestedFields(requested: CustomerRecord, rules: readonly Rule[]): void {
+  const { amounts } = requested;
   const [problem] = findIneffectiveParts(requested, rules);
   if (problem !== undefined) throw createInvalidError(problem);
-  for (const [index, number] of numbers.entries()) {
-    const targets = rules.filter((rule) => numberAppliesTo(number, rule));
+  for (const [index, amount] of amounts.entries()) {
+    const targets = rules.filter((rule) => amountAppliesTo(amount, rule));
     for (const { limit } of targets) {
-      const capacityProblem = findCapacityProblem(limit, number.requests);
+      const capacityProblem = findCapacityProblem(limit, amount.requests);
       if (capacityProblem !== null) throw createInvalidError(capacityProblem);
     }
-    const others = numbers.filter((_, otherIndex) => otherIndex !== index);
+    const others = amounts.filter((_, otherIndex) => otherIndex !== index);
     const duplicate = others.find(
-      (other) => isSuperseded(number, [other], rules) && isSuperseded(other, [number], rules),
+      (other) => isSuperseded(amount, [other], rules) && isSuperseded(other, [amount], rules),
     );
     if (duplicate === undefined) continue;
     throw createInvalidError(
-      `'${formatCustomerNumber(number)}' and '${formatCustomerNumber(duplicate)}' set the same limit: keep one`,
+      `'${formatCustomerAmount(amount)}' and '${formatCustomerAmount(duplicate)}' set the same limit: keep one`,
     );
   }
 }
 
 /** Throws if `name` is unknown. A misspelled name would otherwise remove nothing and report success. */
-function checkRemovedName(name: string, record: CustomerRecord, rules: readonly Rule[]): void {
+function validateRemovedName(name: string, record: CustomerRecord, rules: readonly Rule[]): void {
   const isKnown =
     name === '' ||
-    record.numbers.some((number) => number.name === name) ||
+    record.amounts.some((amount) => amount.name === name) ||
     rules.some((rule) => rule.name === name || rule.path === name);
   if (isKnown) return;
-  const advice = rules.length === 0 ? NO_LIMIT_TEXT : `the descriptor has ${listLimits(rules)}`;
+  const advice =
+    rules.length === 0 ? NO_MATCHING_LIMIT_TEXT : `the descriptor has ${listLimits(rules)}`;
   throw createInvalidError(`unknown limit '${name}': ${advice}`);
 }
 
-/** Removing a limit by name also removes an unnamed number, such as `5000/hour`, that applies only to that limit. */
-function isRemovedByName(number: CustomerNumber, name: string, rules: readonly Rule[]): boolean {
-  if (name === '') return number.name === '';
-  return isSuperseded(number, [{ name, requests: 0, per: '' }], rules);
+/** Removing a limit by name also removes an unnamed amount, such as `5000/hour`, that applies only to that limit. */
+function isRemovedByName(amount: CustomerAmount, name: string, rules: readonly Rule[]): boolean {
+  if (name === '') return amount.name === '';
+  return isSuperseded(amount, [{ name, requests: 0, per: '' }], rules);
 }
 
 /**
- * Whether `newer` covers every limit that `number` applies to. Such a number must be removed: if it is more specific
- * than the new ones, it would take precedence over them.
+ * Whether `newer` covers every limit that `amount` applies to. The caller then removes `amount`, which could otherwise
+ * take precedence over the newer amounts.
  */
 function isSuperseded(
-  number: CustomerNumber,
-  newer: readonly CustomerNumber[],
+  amount: CustomerAmount,
+  newer: readonly CustomerAmount[],
   rules: readonly Rule[],
 ): boolean {
-  const { name, per } = number;
+  const { name, per } = amount;
   if (newer.some((other) => other.name === name && (name !== '' || other.per === per))) return true;
-  const targets = rules.filter((rule) => numberAppliesTo(number, rule));
-  // The number matches no limit, for example because the limit's unit has changed. If it is unnamed, any new unnamed
-  // number replaces it.
+  const targets = rules.filter((rule) => amountAppliesTo(amount, rule));
+  // The amount matches no limit, for example because the limit's unit has changed. If it is unnamed, any new unnamed
+  // amount replaces it.
   if (targets.length === 0) return name === '' && newer.some((other) => other.name === '');
-  return targets.every((rule) => newer.some((other) => numberAppliesTo(other, rule)));
+  return targets.every((rule) => newer.some((other) => amountAppliesTo(other, rule)));
 }

@@ -1,7 +1,7 @@
 /**
- * A customer's permanent record, and the text in which it is stored. If the customer is not blocked and has at most one
- * plan or request count, the record is stored in the syntax of version 0.3.0 (see rules/customer-limit.ts). Any other
- * record is a JSON object.
+ * A customer's permanent record, and its stored text. The text uses the syntax of version 0.3.0 (see
+ * rules/customer-limit.ts) if the record is simple: not blocked, and with at most one plan or one amount. Any other
+ * record is stored as a JSON object.
  */
 import { parseCustomerLimitSpec } from '../rules/customer-limit.ts';
 import { formatRuleLimit } from '../rules/format-rule-limit.ts';
@@ -9,28 +9,30 @@ import type { Rule } from '../rules/rule.ts';
 import { parseStartDay } from '../rules/start-day.ts';
 
 /** A request count that replaces the one in the limits file, for some or all of a customer's limits. */
-export interface CustomerNumber {
+export interface CustomerAmount {
   /** The name or path of a limit, or '' for all limits. */
   readonly name: string;
   readonly requests: number;
-  /** Restricts the number to limits with this suffix, such as `/hour` or ` at once`. '' does not restrict it. */
+  /**
+   * A unit suffix, such as `/hour` or ` at once`. The amount applies only to limits with that unit, or to any if ''.
+   */
   readonly per: string;
 }
 
 export interface CustomerRecord {
   /** '' if the customer has no plan. */
   readonly plan: string;
-  /** In the order of `sortNumbers`. They take precedence over the plan. */
-  readonly numbers: readonly CustomerNumber[];
+  /** Sorted by `sortAmounts`. Amounts take precedence over the plan. */
+  readonly amounts: readonly CustomerAmount[];
   /** `15`, `2026-03-15`, or '' if the customer has none. */
   readonly billingDay: string;
   readonly isBlocked: boolean;
 }
 
-/** The default for a customer without a stored record. Its text is ''. */
+/** The default for a customer without a stored record. `formatCustomerRecord` returns '' for it. */
 export const EMPTY_RECORD: CustomerRecord = Object.freeze({
   plan: '',
-  numbers: [],
+  amounts: [],
   billingDay: '',
   isBlocked: false,
 });
@@ -43,7 +45,7 @@ export function parseCustomerRecord(text: string): CustomerRecord | null {
   if (spec === null) return null;
   return {
     plan: spec.kind === 'plan' ? spec.plan : '',
-    numbers:
+    amounts:
       spec.kind === 'limit' ? [{ name: spec.name, requests: spec.requests, per: spec.per }] : [],
     billingDay:
       spec.start === 0 ? '' : (parseBillingDay(text.slice(text.lastIndexOf(' ') + 1)) ?? ''),
@@ -65,16 +67,16 @@ function parseJsonRecord(text: string): CustomerRecord | null {
   const { plan = '', limits = [], billingDay = '', blocked = false } = fields;
   if (typeof plan !== 'string' || typeof billingDay !== 'string') return null;
   if (typeof blocked !== 'boolean' || !Array.isArray(limits)) return null;
-  const numbers = limits.flatMap((limit) => parseCustomerNumber(String(limit)) ?? []);
+  const amounts = limits.flatMap((limit) => parseCustomerAmount(String(limit)) ?? []);
   const day = billingDay === '' ? '' : parseBillingDay(billingDay);
-  if (numbers.length < limits.length || day === null) return null;
-  return { plan, numbers: sortNumbers(numbers), billingDay: day, isBlocked: blocked };
+  if (amounts.length < limits.length || day === null) return null;
+  return { plan, amounts: sortAmounts(amounts), billingDay: day, isBlocked: blocked };
 }
 
 /** Returns the stored text. Equal records have equal texts. */
 export function formatCustomerRecord(record: CustomerRecord): string {
-  const { plan, numbers, billingDay, isBlocked } = record;
-  const limits = numbers.map(formatCustomerNumber);
+  const { plan, amounts, billingDay, isBlocked } = record;
+  const limits = amounts.map(formatCustomerAmount);
   if (!isBlocked && limits.length + (plan === '' ? 0 : 1) <= 1)
     return formatLegacyText(limits[0] ?? plan, billingDay);
   return JSON.stringify({
@@ -86,78 +88,77 @@ export function formatCustomerRecord(record: CustomerRecord): string {
 }
 
 /**
- * Converts a record to the closest text that version 0.3.0 can parse. That syntax holds only one amount, so a blocked
- * customer becomes a limit of 0. For other customers, the order of preference is: a request count of 0, a count for all
- * limits, the plan, the first count. The billing day is always kept, so both versions use the same counters.
+ * Converts a record to the closest text that version 0.3.0 can parse. That syntax has room for one amount or plan. A
+ * blocked customer becomes a limit of 0. Otherwise the first of these is kept: an amount of 0, an amount for all
+ * limits, the plan, the first amount. The billing day is always kept, so that both versions use the same counters.
  */
 export function toLegacyText(text: string): string {
   const record = isJsonRecord(text) ? parseJsonRecord(text) : null;
   if (record === null) return text;
-  const { plan, numbers, billingDay, isBlocked } = record;
+  const { plan, amounts, billingDay, isBlocked } = record;
   if (isBlocked) return formatLegacyText('0', billingDay);
-  const number =
-    numbers.find(({ requests }) => requests === 0) ??
-    numbers.find(({ name, per }) => name === '' && per === '') ??
-    (plan === '' ? numbers[0] : undefined);
-  return formatLegacyText(number === undefined ? plan : formatCustomerNumber(number), billingDay);
+  const amount =
+    amounts.find(({ requests }) => requests === 0) ??
+    amounts.find(({ name, per }) => name === '' && per === '') ??
+    (plan === '' ? amounts[0] : undefined);
+  return formatLegacyText(amount === undefined ? plan : formatCustomerAmount(amount), billingDay);
 }
 
-function formatLegacyText(amount: string, billingDay: string): string {
-  if (billingDay === '') return amount;
-  return amount === '' ? `starts_on ${billingDay}` : `${amount} starts_on ${billingDay}`;
+function formatLegacyText(amountOrPlan: string, billingDay: string): string {
+  if (billingDay === '') return amountOrPlan;
+  return amountOrPlan === ''
+    ? `starts_on ${billingDay}`
+    : `${amountOrPlan} starts_on ${billingDay}`;
 }
 
 /** Formats a record for people, such as `plan pro, monthly=25000, billing day 15`. The empty record gives ''. */
 export function describeCustomerRecord(record: CustomerRecord): string {
-  const { plan, numbers, billingDay, isBlocked } = record;
+  const { plan, amounts, billingDay, isBlocked } = record;
   return [
     ...(isBlocked ? ['blocked'] : []),
     ...(plan === '' ? [] : [`plan ${plan}`]),
-    ...numbers.map(formatCustomerNumber),
+    ...amounts.map(formatCustomerAmount),
     ...(billingDay === '' ? [] : [`billing day ${billingDay}`]),
   ].join(', ');
 }
 
 /** Parses `5000`, `5000/hour`, `20 at once` or `steady=5000/hour`. Returns null if the text is invalid. */
-export function parseCustomerNumber(text: string): CustomerNumber | null {
+export function parseCustomerAmount(text: string): CustomerAmount | null {
   const spec = parseCustomerLimitSpec(text);
   if (spec?.kind !== 'limit' || spec.start !== 0) return null;
   return { name: spec.name, requests: spec.requests, per: spec.per };
 }
 
-export function formatCustomerNumber({ name, requests, per }: CustomerNumber): string {
+export function formatCustomerAmount({ name, requests, per }: CustomerAmount): string {
   return name === '' ? `${requests}${per}` : `${name}=${requests}${per}`;
 }
 
-/** Returns the day without leading zeros, or the date without its time. Returns null if the text is invalid. */
+/** Normalizes a day of the month (`05` to `5`) or a date (to `2026-03-15`). Returns null if the text is invalid. */
 export function parseBillingDay(text: string): string | null {
   const day = parseStartDay(text);
   if (day === 0) return null;
   return day < 100 ? String(day) : text.slice(0, 'YYYY-MM-DD'.length);
 }
 
-/** Sorts by precedence: named numbers, then those with a unit, then the number for all limits. */
-export function sortNumbers(numbers: readonly CustomerNumber[]): CustomerNumber[] {
-  const sortKey = ({ name, per }: CustomerNumber): string =>
+/** Sorts by precedence: named amounts, then those with a unit, then the amount for all limits. */
+export function sortAmounts(amounts: readonly CustomerAmount[]): CustomerAmount[] {
+  const sortKey = ({ name, per }: CustomerAmount): string =>
     `${name === '' ? 1 : 0}${per === '' && name === '' ? 1 : 0}${name}=${per}`;
-  return [...numbers].sort((a, b) => (sortKey(a) < sortKey(b) ? -1 : 1));
+  return [...amounts].sort((a, b) => (sortKey(a) < sortKey(b) ? -1 : 1));
 }
 
-export function numberAppliesTo({ name, per }: CustomerNumber, rule: Rule): boolean {
+export function amountAppliesTo({ name, per }: CustomerAmount, rule: Rule): boolean {
   if (rule.unlimited || (name !== '' && name !== rule.name && name !== rule.path)) return false;
   return per === '' || formatRuleLimit(rule, 0) === `0${per}`;
 }
 
-/** Returns the plan's number for the rule, or null if the rule does not define the plan. */
+/** Returns the plan's request count for the rule, or null if the rule does not define the plan. */
 export function findPlanRequests(plan: string, { plans, unlimited }: Rule): number | null {
   return !unlimited && plans !== null && Object.hasOwn(plans, plan) ? (plans[plan] ?? null) : null;
 }
 
-/**
- * Returns the number of requests that the record gives the rule, or null if the limits file's number applies.
- * `isBlocked` is ignored.
- */
+/** Returns the customer's request count for the rule, or null if the limits file applies. Ignores `isBlocked`. */
 export function resolveRecordRequests(record: CustomerRecord, rule: Rule): number | null {
-  const number = record.numbers.find((candidate) => numberAppliesTo(candidate, rule));
-  return number?.requests ?? findPlanRequests(record.plan, rule);
+  const amount = record.amounts.find((candidate) => amountAppliesTo(candidate, rule));
+  return amount?.requests ?? findPlanRequests(record.plan, rule);
 }

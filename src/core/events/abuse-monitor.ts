@@ -21,7 +21,7 @@ export interface AbuseMonitorOptions {
 export const ABUSE_MONITOR_DEFAULTS: AbuseMonitorOptions = {
   // Events only show the trend, so one per minute is enough. The metrics have finer resolution.
   intervalMs: 60_000,
-  // This many keys take about 1 MiB, and 0.5 ms per minute to sweep.
+  // This many keys use about 1 MiB, and sweeping them takes 0.5 ms per minute.
   keysMax: 4096,
   charactersMax: 1024 * 1024,
   // With this cap, 100 replicas under attack write 500 events/s.
@@ -98,7 +98,7 @@ export class AbuseMonitor {
       known.limit = capacity;
       return;
     }
-    // A payment alone is not abuse.
+    // A payment (a cost charged after the response) rejects no request, so it does not start tracking a key.
     if (requests === 0) return;
     const { keysMax, charactersMax, intervalMs } = this.#options;
     const characters = this.#trackedCharacters + key.length;
@@ -114,7 +114,9 @@ export class AbuseMonitor {
     this.#emitOverLimit(key, tracked, now);
   }
 
-  /** Reports a counter that is near its limit. The event is never repeated, so `perSecondMax` does not apply to it. */
+  /**
+   * Reports a counter that is near its limit. `perSecondMax` does not apply, because a dropped event is not retried.
+   */
   recordNearLimit(
     domain: string,
     { key, limit, rule }: Omit<OverLimit, 'hits' | 'requests'>,
@@ -191,7 +193,7 @@ export class AbuseMonitor {
     return true;
   }
 
-  /** If the event is dropped, its totals carry over to the counter's next event. */
+  /** If `perSecondMax` drops the event, its totals carry over to the counter's next event. */
   #emitOverLimit(key: string, tracked: TrackedKey, now: MonotonicMs): void {
     if (!this.#tryReserveEvent(now)) return;
     const { domain, rule, limit, hits, requests, since } = tracked;

@@ -17,13 +17,13 @@ import {
 const VERSION = '1';
 /** The maximum length of a string in an event's details, in UTF-16 code units. */
 export const TEXT_LENGTH_MAX = 512;
-/** An instance name is a host name. */
+/** Instances are named after their host, and a host name has at most this many characters. */
 export const INSTANCE_LENGTH_MAX = 255;
 /** The maximum number of fields in `details`. The largest event has 10. */
 export const DETAILS_MAX = 24;
 /** The maximum length of the details as JSON, including escapes. */
 const DETAILS_LENGTH_MAX = 96 * 1024;
-const NAME = /^[a-z][a-z0-9-]{0,63}$/;
+const EVENT_NAME = /^[a-z][a-z0-9-]{0,63}$/;
 const INTEGER = /^\d{1,16}$/;
 
 export type DecodedEvent = { readonly event: RecordedEvent } | Invalid;
@@ -41,8 +41,8 @@ export function encodeEvent(event: RecordedEvent): string[] {
 /** Never throws. */
 export function decodeEvent(fields: readonly string[]): DecodedEvent {
   const fieldsByName = new Map<string, string>();
-  for (let at = 0; at + 1 < fields.length; at += 2) {
-    fieldsByName.set(fields[at] as string, fields[at + 1] as string);
+  for (let index = 0; index + 1 < fields.length; index += 2) {
+    fieldsByName.set(fields[index] as string, fields[index + 1] as string);
   }
   const version = fieldsByName.get('v');
   if (version === undefined)
@@ -57,7 +57,7 @@ export function decodeEvent(fields: readonly string[]): DecodedEvent {
   if (kind === undefined) return describeInvalidField('kind', fieldsByName);
   if (at === null) return describeInvalidField('at', fieldsByName);
   if (sequence === null || sequence === 0) return describeInvalidField('seq', fieldsByName);
-  if (!NAME.test(name)) return describeInvalidField('name', fieldsByName);
+  if (!EVENT_NAME.test(name)) return describeInvalidField('name', fieldsByName);
   return decodeTermAndDetails(fieldsByName, { ...source, kind, at, sequence, name });
 }
 

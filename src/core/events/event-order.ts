@@ -1,8 +1,7 @@
 /**
- * Sorts the events of many replicas from arrival order into the order in which they happened. A Redis stream is almost
- * sorted, because a replica writes an event right after timestamping it unless the write fails. Each event is therefore
- * buffered until the stream's clock (the latest arrival time) has advanced by `windowMs`. An event that arrives later
- * than that is marked as late.
+ * Sorts the events of many replicas into the order in which they happened. A Redis stream is almost sorted already,
+ * because a replica normally writes an event right after timestamping it. Each event is therefore buffered only until
+ * another event arrives at least `windowMs` after it. An event is marked as late if a newer one was already released.
  */
 import { compareTimes, type HybridTime, NO_TIME } from '../hlc/hybrid-time.ts';
 import type { DurationMs, WallMs } from '../time.ts';
@@ -11,8 +10,8 @@ import { compareEvents, type RecordedEvent } from './event.ts';
 /** The size of the buffer. When it is full, the earliest events are released. */
 export const BUFFERED_EVENTS_MAX = 4096;
 /**
- * If an event's timestamp is later than its arrival by more than this, the writer's clock is assumed to be wrong. Such
- * an event does not cause the following ones to be marked as late.
+ * An event cannot arrive before it happens. If its timestamp is more than this far ahead of its arrival, the writer's
+ * clock is wrong. That timestamp is then not used to mark other events as late.
  */
 const AHEAD_MS_MAX = 1000;
 
@@ -59,9 +58,9 @@ export class EventOrder<T> {
   }
 
   /**
-   * Releases each event that has been buffered for `windowMs`, and all events that precede it. If the buffer is over
-   * its size, also releases the earliest events. With several streams, `until` is the time up to which all have been
-   * read, because one may be far ahead of another.
+   * Releases each event that has been buffered for `windowMs`, and all events that precede it. Also releases the
+   * earliest events if the buffer overflows. A caller that reads several streams passes the time that its slowest
+   * stream has reached as `until`.
    */
   take(until: WallMs = Infinity): OrderedEvent<T>[] {
     const due = Math.min(this.#latestArrivalMs, until) - this.#windowMs;

@@ -69,7 +69,7 @@ export interface EventSource {
   readonly incarnation: number;
 }
 
-/** (instance, incarnation, kind, sequence) identifies the event, even if it was written more than once. */
+/** Together, `instance`, `incarnation`, `kind` and `sequence` identify an event, even if it was written twice. */
 export interface RecordedEvent extends EventSource {
   readonly kind: EventKind;
   readonly sequence: number;

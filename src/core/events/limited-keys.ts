@@ -1,10 +1,10 @@
 /**
- * Tracks the counters with the most rejections in a list of fixed size, which bounds the number of metric series. A
- * slot is a position in that list. A key keeps its slot for `HOLD_MS`, because series that changed on every scrape
+ * Tracks the counters with the most rejections. Each listed key becomes a metric series, so the list has a fixed number
+ * of positions, called slots here. A key keeps its slot for `HOLD_MS`, because series that changed on every scrape
  * would be useless.
  *
- * A new key gets a free slot immediately, or else becomes a candidate. Every minute, the candidates and the keys whose
- * `HOLD_MS` has passed are ranked by that minute's rejections. The top keys get the available slots.
+ * A new key takes a free slot, or becomes a candidate if none is free. Every minute, the candidates compete with the
+ * listed keys whose `HOLD_MS` has passed. The keys with the most rejections in that minute get the available slots.
  */
 import type { ValueHasher } from '../rules/key-format.ts';
 import { type Descriptor, type Entry, getPrintableValue } from '../rules/request.ts';
@@ -15,7 +15,7 @@ import { truncateWellFormed } from './event-codec.ts';
 
 const HOLD_MS: DurationMs = 600_000;
 const RANKING_INTERVAL_MS: DurationMs = 60_000;
-/** The maximum number of candidates per minute, which take about 300 KB. Further keys are ignored. */
+/** The maximum number of candidates per minute. This many use about 300 KB. Further keys are ignored. */
 const CANDIDATES_MAX = 1024;
 /** Keys contain request values of any length, so metric labels truncate them. */
 const TEXT_LENGTH_MAX = 200;
@@ -25,9 +25,8 @@ export interface LimitedKey {
   readonly rule: string;
   /** The descriptor, such as `remote_address=198.51.100.1`. */
   readonly key: string;
-  /** Hits rejected since the key has been tracked. */
+  /** Hits and requests rejected since tracking of the key began. */
   hits: number;
-  /** Requests rejected since the key has been tracked. */
   requests: number;
   /** Requests rejected in this minute. Keys are ranked by this number. */
   recent: number;

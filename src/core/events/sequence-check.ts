@@ -1,7 +1,7 @@
 /**
- * Detects gaps and duplicates in an event stream. Each source (one run of one process) numbers its events, writes them
- * in order, and retries a write whose outcome is unknown. A sequence number at or below the highest one seen is
- * therefore a duplicate, and a skipped number never arrives.
+ * Detects gaps and duplicates in an event stream. Each source (one run of one process) numbers its events and writes
+ * them in order. It retries a write whose outcome is unknown, so a number at or below the highest one seen is a
+ * duplicate. A skipped number is a lost event, because it cannot arrive later.
  */
 import type { RecordedEvent } from './event.ts';
 
@@ -34,7 +34,7 @@ export class SequenceCheck implements EventCheck {
     const highest = this.#highest.get(source);
     if (highest !== undefined && sequence <= highest) return REPEATED;
     this.#remember(source, sequence);
-    // A source's first event implies no gap, because the stream may have been trimmed before it.
+    // The first event seen from a source is never a gap, because Redis may have trimmed the earlier ones.
     if (highest === undefined || sequence === highest + 1) return NEXT;
     return { kind: 'gap', from: highest + 1, to: sequence - 1 };
   }
@@ -66,7 +66,7 @@ export class DuplicateCheck implements EventCheck {
   }
 }
 
-/** The instance comes last because it may contain any character. */
+/** The instance name may contain spaces, so it comes last to keep the result unambiguous. */
 function formatSource({ instance, incarnation, kind }: RecordedEvent): string {
   return `${kind} ${incarnation} ${instance}`;
 }

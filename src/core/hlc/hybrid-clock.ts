@@ -17,7 +17,7 @@ import {
   WALL_MS_MAX,
 } from './hybrid-time.ts';
 
-/** Clocks synchronized by a time service differ by less than this. */
+/** Clocks that NTP keeps synchronized differ by less than this. */
 export const OFFSET_MS_MAX: DurationMs = 500;
 
 export type ReceivedTime =

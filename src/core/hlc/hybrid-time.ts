@@ -11,7 +11,7 @@ export interface HybridTime {
   readonly counter: number;
 }
 
-/** This is in the year 10889. */
+/** The latest representable time, in the year 10889. */
 export const WALL_MS_MAX = 2 ** 48 - 1;
 export const COUNTER_MAX = 2 ** 16 - 1;
 /** Earlier than every other timestamp. A new clock starts here. */

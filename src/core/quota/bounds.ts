@@ -1,7 +1,7 @@
 /**
  * Size limits of the quota ledger. A session is one run of a replica, and a resource is a leased counter. The limits
- * are not configurable, because every voter must reject the same commands. A full ledger encodes to less than 16 MiB,
- * and a full usage report to less than 64 KiB.
+ * are not configurable, because every voter must reject the same commands. At these limits, the ledger encodes to less
+ * than 16 MiB, and a usage report to less than 64 KiB.
  */
 
 /** Twice the largest supported number of replicas, because a restarted replica briefly has two sessions. */
@@ -19,7 +19,7 @@ export const NAME_BYTES_MAX = 512;
 
 const utf8 = new TextEncoder();
 
-/** Whether the text is non-empty, short enough, and survives a UTF-8 round trip. */
+/** Whether the text is non-empty, fits in NAME_BYTES_MAX, and has no lone surrogates, which UTF-8 cannot encode. */
 export function isValidName(text: string): boolean {
   if (text === '' || text.length > NAME_BYTES_MAX || !text.isWellFormed()) return false;
   return utf8.encode(text).length <= NAME_BYTES_MAX;

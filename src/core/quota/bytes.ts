@@ -21,7 +21,7 @@ export class ByteWriter {
 
   /** Writes a non-negative safe integer. */
   number(value: number): this {
-    this.#reserve(NUMBER_BYTES_MAX);
+    this.#ensureCapacity(NUMBER_BYTES_MAX);
     let rest = value;
     while (rest >= 0x80) {
       const digit = rest % 0x80;
@@ -39,7 +39,7 @@ export class ByteWriter {
   }
 
   raw(bytes: Uint8Array): this {
-    this.#reserve(bytes.length);
+    this.#ensureCapacity(bytes.length);
     this.#bytes.set(bytes, this.#length);
     this.#length += bytes.length;
     return this;
@@ -49,7 +49,7 @@ export class ByteWriter {
     return this.#bytes.slice(0, this.#length);
   }
 
-  #reserve(count: number): void {
+  #ensureCapacity(count: number): void {
     const needed = this.#length + count;
     if (needed <= this.#bytes.length) return;
     const grown = new Uint8Array(Math.max(needed, 2 * this.#bytes.length));

@@ -11,10 +11,11 @@ export interface ResourceClaim {
   readonly session: SessionId;
   /** The demand in hits/s, or 0 if the session is idle. */
   readonly perSecond: number;
+  /** The replica's health score, from 0 to 1. */
   readonly weight: number;
 }
 
-interface ResourceClaims {
+interface ClaimsOnResource {
   readonly bySession: Map<SessionId, ReportedClaim>;
   /** Number of claims with nonzero demand. It is cached because every lease request reads it. */
   activeCount: number;
@@ -34,11 +35,11 @@ interface SessionClaims {
 
 export class Claims {
   readonly #bySession = new Map<SessionId, SessionClaims>();
-  readonly #byResource = new Map<string, ResourceClaims>();
+  readonly #byResource = new Map<string, ClaimsOnResource>();
 
   /**
-   * Applies a lease request, unless a later request was applied. A partial request (changes only) is ignored until the
-   * session has sent a full request. Returns the resources whose demand changed.
+   * Applies a lease request, unless a later one was applied. A partial request (`base > 0`) lists only changes, so it
+   * is ignored until the session has sent a full request. Returns the resources whose demand changed.
    */
   update(session: SessionId, { id, base, wants, dropped, health }: LeaseRequest): string[] {
     const known = this.#bySession.get(session);
@@ -98,14 +99,14 @@ export class Claims {
     return this.#byResource.get(resource)?.bySession.size ?? 0;
   }
 
-  /** Counts sessions with nonzero demand. Returns at least 1, so that a session that requests a share always counts. */
+  /** Counts sessions with nonzero demand. Returns at least 1, because the requesting session may not have any yet. */
   countActiveClaimants(resource: string): number {
     return Math.max(1, this.#byResource.get(resource)?.activeCount ?? 0);
   }
 
   /**
-   * Returns the quota (limit, unit and burst) that more than half of the claiming sessions report, or null. While
-   * replicas reload their rules one by one, the quota therefore changes only once. A single outlier changes nothing.
+   * Returns the quota (limit, unit and burst) that more than half of the claiming sessions report, or null. Requiring a
+   * majority makes the quota change only once while replicas reload one by one, and ignores a single outlier.
    */
   findMajorityQuota(resource: string): Quota | null {
     const reported = [...(this.#byResource.get(resource)?.bySession.values() ?? [])];
@@ -141,7 +142,7 @@ export class Claims {
   }
 
   #remove(resource: string, session: SessionId): void {
-    const claims = this.#byResource.get(resource) as ResourceClaims;
+    const claims = this.#byResource.get(resource) as ClaimsOnResource;
     if ((claims.bySession.get(session) as ReportedClaim).perSecond > 0) claims.activeCount -= 1;
     claims.bySession.delete(session);
     if (claims.bySession.size === 0) this.#byResource.delete(resource);

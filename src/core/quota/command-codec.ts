@@ -11,7 +11,7 @@ import { findQuotaProblem, type Quota } from './quota.ts';
 
 const VERSION = 1;
 
-/** Each index is stored on disk. Only append to this list. */
+/** A command's kind is stored on disk as its index in this list, so only append to the list. */
 const KINDS = [
   // Index 0 is unused.
   null,
@@ -72,7 +72,7 @@ function writeFields(writer: ByteWriter, command: Command): void {
   }
 }
 
-/** Throws only MalformedBytes, if the bytes are not a command of this version. */
+/** Throws MalformedBytes if the bytes are not a command of this version. Throws no other errors. */
 export function decodeCommand(bytes: Uint8Array): Command {
   const reader = new ByteReader(bytes);
   const version = reader.number();

@@ -10,7 +10,7 @@
 import type { WallMs } from '../time.ts';
 import type { Quota } from './quota.ts';
 
-/** The ledger generation at which the session was opened. Positive and never reused. */
+/** The value of the ledger's generation counter when the session was opened. Positive and never reused. */
 export type SessionId = number;
 
 interface Timestamped {
@@ -37,16 +37,15 @@ export interface CloseSession extends Timestamped {
   readonly session: SessionId;
 }
 
-/** The holder's lease has expired on every clock. */
+/** The holder's lease has expired, even allowing for clock drift between the holder and the leader. */
 export interface ExpireSession extends Timestamped {
   readonly kind: 'expire-session';
   readonly session: SessionId;
 }
 
 /**
- * Increases a session's share by no more than the unallocated part of the quota. For a count quota (hits per window),
- * `amount` is additional hits in the current window. For a rate quota, `amount` and `burst` are the share's new rate
- * and burst.
+ * Increases a session's share, using only unallocated quota. For a count quota (hits per window), `amount` is the hits
+ * to add in the current window. For a rate quota, `amount` and `burst` are the share's new rate and burst.
  */
 export interface Allocate extends ShareCommand {
   readonly kind: 'allocate';
@@ -62,8 +61,8 @@ export interface Revoke extends ShareCommand {
 }
 
 /**
- * Completes the revocation that has this generation. Either the holder has acknowledged the revocation, or its lease
- * from before the revocation has expired.
+ * Completes the revocation that has this generation. The holder can no longer spend the old share: it has acknowledged
+ * the revocation, or the lease that covered the old share has expired.
  */
 export interface Ack extends ShareCommand {
   readonly kind: 'ack';
@@ -95,9 +94,9 @@ export interface SetQuota extends Timestamped {
 }
 
 /**
- * Moves the ledger's time back to `ts`, after clocks that were ahead had advanced it. Hits already granted from a count
- * quota still count against the limit. Sessions get new IDs, so that their holders discard their state and can accept
- * shares in the earlier window.
+ * Moves the ledger's time back to `ts`, to recover from a clock that ran ahead. Hits already granted from a count quota
+ * still count against the limit. Every session gets a new ID, which makes its holder discard its state. The holder can
+ * then accept shares in the earlier window.
  */
 export interface SetTime extends Timestamped {
   readonly kind: 'set-time';
@@ -118,7 +117,7 @@ export type Command =
 export type CommandOutcome =
   | { readonly kind: 'done' }
   | { readonly kind: 'opened'; readonly session: SessionId }
-  /** `amount` is the hits added to a share of a count quota, or the target rate of a share of a rate quota. */
+  /** For a count quota, `amount` is the hits added to the share. For a rate quota, it is the share's target rate. */
   | { readonly kind: 'shared'; readonly generation: number; readonly amount: number }
   /** `excess` is the hits reported beyond the grant. A nonzero value indicates a bug in the holder. */
   | { readonly kind: 'reported'; readonly excess: number }
@@ -143,7 +142,7 @@ export type CommandRejectionReason =
   | 'not-revoked'
   /** The command does not match the quota's kind or unit. */
   | 'other-kind'
-  /** The resource has shares, or granted and unreturned hits in the current window. */
+  /** The resource cannot be removed: it has shares, or hits that count against the current window. */
   | 'in-use'
   /** The report was already applied. */
   | 'duplicate'

@@ -1,8 +1,8 @@
 /**
  * The quota ledger's account for a count quota (hits per fixed window), with one share for each session (one run of a
- * replica). Hits are *outstanding* while they are granted but reported neither as used nor as returned. Outstanding
- * hits are *stranded* (written off, because their usage is unknown) when their session ends or gets a share in a later
- * window. These invariants hold for any order of commands:
+ * replica). Granted hits are *outstanding* until the session reports them as used or returned. If the session ends or
+ * gets a share in a later window first, the hits are *stranded*: written off, because their usage is unknown.
+ * These invariants hold for any order of commands:
  *
  * - `granted = used + returned + stranded + outstanding`, with `outstanding` summed over all shares.
  * - A grant never pushes `taken`, the window's granted and unreturned hits, above the limit. Lowering the limit can
@@ -58,7 +58,7 @@ export class CountAccount {
     return Math.max(0, this.quota.limit - this.taken);
   }
 
-  /** Whether the limit was lowered below `taken`, so that replicas must return all unspent hits. */
+  /** Whether the limit was lowered below `taken`. Replicas must then return all unspent hits. */
   isOvercommitted(time: WallMs): boolean {
     return computeWindowStart(this.quota, time) <= this.window && this.taken > this.quota.limit;
   }
@@ -138,19 +138,13 @@ export class CountAccount {
     return DONE;
   }
 
-  /**
-   * Called when a session gets a new ID. Removes its share, and returns false to report that the share was not carried
-   * over.
-   */
+  /** Called when a session gets a new ID. A count share cannot move to the new ID, so removes it and returns false. */
   reassign(session: SessionId, _newSession: SessionId): boolean {
     this.removeShare(session);
     return false;
   }
 
-  /**
-   * Moves the account back to the window of `now`. `taken` is kept, because the earlier window's own usage is no longer
-   * known.
-   */
+  /** Moves the account back to the window of `now`. That window's usage is no longer known, so `taken` is kept. */
   rewind(now: WallMs): void {
     this.window = Math.min(this.window, computeWindowStart(this.quota, now));
   }

@@ -9,9 +9,9 @@ import { parseStartDay, type StartDay } from './start-day.ts';
 export type CustomerLimitSpec = {
   /** 0 if no start day is given. */
   readonly start: StartDay;
-} & CustomerAmount;
+} & AmountOrPlan;
 
-type CustomerAmount =
+type AmountOrPlan =
   | {
       readonly kind: 'limit';
       readonly requests: number;
@@ -42,11 +42,11 @@ export function parseCustomerLimitSpec(text: string): CustomerLimitSpec | null {
   return buildSpec(amount === '' ? { kind: 'default' } : parseAmount(amount), start);
 }
 
-function buildSpec(amount: CustomerAmount | null, start: StartDay): CustomerLimitSpec | null {
+function buildSpec(amount: AmountOrPlan | null, start: StartDay): CustomerLimitSpec | null {
   return amount && { ...amount, start };
 }
 
-function parseAmount(text: string): CustomerAmount | null {
+function parseAmount(text: string): AmountOrPlan | null {
   const [, name = '', digits, per = ''] =
     /^(?:([^=]+)=)?(\d{1,16})(\/.+| at once)?$/.exec(text) ?? [];
   if (digits !== undefined) {

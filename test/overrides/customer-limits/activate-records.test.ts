@@ -120,7 +120,7 @@ test('finds every record if there are more than the caches hold', async () => {
   const indexes = Array.from({ length: PARSED_RECORDS_MAX + 10 }, (_, index) => index);
   await activate(createTexts(0, indexes.length, (index) => `${index}/day`));
   const found = indexes.map(
-    (index) => find([{ key: 'user', value: `${index}` }])?.numbers[0]?.requests,
+    (index) => find([{ key: 'user', value: `${index}` }])?.amounts[0]?.requests,
   );
   expect(found).toEqual(indexes);
 });

@@ -38,12 +38,12 @@ export function toCustomerMessage(
   descriptor: string,
   record: CustomerRecord,
 ): Customer {
-  const { plan, numbers, billingDay, isBlocked } = record;
+  const { plan, amounts, billingDay, isBlocked } = record;
   return create(CustomerSchema, {
     domain,
     descriptor,
     plan,
-    limits: numbers.map(({ name, requests, per }) => ({ name, amount: `${requests}${per}` })),
+    limits: amounts.map(({ name, requests, per }) => ({ name, amount: `${requests}${per}` })),
     billingDay,
     blocked: isBlocked,
     summary: describeCustomerRecord(record),
