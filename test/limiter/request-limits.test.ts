@@ -37,7 +37,7 @@ test('override set reports its effect on a request-supplied limit', async () => 
     (await weir('override', 'set', 'own', ...args, ...REASON)).join('\n');
   await allowed('tenant=bob~5/DAY', 1);
   expect(await set('tenant=bob', '--scale', '2', '--dry-run')).toContain(
-    "requests supply their own limit of 5/day: that limit replaces the file's limits",
+    'requests supply their own limit of 5/day: it applies instead of the limits file',
   );
   expect(await set('tenant=bob', '--limit', '10')).toContain(
     'requests supply their own limit of 5/day: the override replaces it',

@@ -40,7 +40,10 @@ export function createCounterService(
 ): Methods<'getCounters' | 'creditCounters'> {
   const { replica, wallNow } = context;
 
-  const read = async (target: Target, credit: number): Promise<readonly CounterReading[]> => {
+  const readAndCredit = async (
+    target: Target,
+    credit: number,
+  ): Promise<readonly CounterReading[]> => {
     const { domain, entries, rule: limit } = target;
     const descriptor = entries.map(({ key, value }) => ({ key, value }));
     return await replica
@@ -54,15 +57,15 @@ export function createCounterService(
       const text = formatDescriptor(entries);
       if (parseDescriptor(text) === null)
         throw createInvalidError(describeInvalidDescriptor(escapeInvisible(text)));
-      // The explanation of an unknown domain lists the other domains, which a restricted token must not see.
+      // For an unknown domain, `explain` lists all domains. A token with `domains=` must not see them.
       if (getCallerDomains(call) !== null) requireDomain(context.ruleSource, domain);
       const { status, lines } = await replica.explain(domain, text, 'text');
       if (status >= 500) throw new OperationError('unavailable', lines.join('\n'));
       if (status !== 200) throw createNotFoundError(lines.join('\n'));
-      // If the descriptor has no limit, the explanation says why.
+      // A descriptor without a limit is not an error: the explanation says why it has none.
       const readings = await (rule === ''
-        ? read(target, 0).catch(ignoreNotFound)
-        : read(target, 0));
+        ? readAndCredit(target, 0).catch(ignoreNotFound)
+        : readAndCredit(target, 0));
       const counters = readings.map((reading) => toCounterMessage(target, reading, wallNow()));
       return create(GetCountersResponseSchema, { counters, explanation: [...lines] });
     },
@@ -77,7 +80,7 @@ export function createCounterService(
       } as const;
       if (target.entries.length === 0)
         throw createInvalidError('target.entries: is required to identify the descriptor');
-      const readings = await read(target, validateOnly ? 0 : hits);
+      const readings = await readAndCredit(target, validateOnly ? 0 : hits);
       if (readings.every((reading) => reading.error !== null)) {
         if (readings.some(({ isOutcomeUnknown }) => isOutcomeUnknown))
           await recordCredit(context, target, change, readings);
@@ -126,16 +129,16 @@ async function recordCredit(
   };
   logger.announce('counters were credited', details);
   audit({ name: 'counter-credited', details });
-  const historyTexts = await recordChanges(context, [
+  const historyWarnings = await recordChanges(context, [
     { ...change, ...describeCredit(context, target, readings) },
   ]);
-  // Each replica caches which counters are over their limit, and would keep rejecting requests. The credited keys are
-  // therefore sent to all replicas, along with the overrides.
+  // Each replica caches which counters are over their limit, and would keep rejecting requests. The override writer
+  // reaches all replicas, so it also tells them which counters to drop from that cache.
   const counters = readings.flatMap((reading) => reading.creditedCounter ?? []);
-  if (counters.length === 0 || !hasOverLimitCache) return historyTexts;
+  if (counters.length === 0 || !hasOverLimitCache) return historyWarnings;
   try {
     await overrideWriter.change({ kind: 'credit', counters });
-    return historyTexts;
+    return historyWarnings;
   } catch (cause) {
     const text = `the counters were credited, but the over-limit caches could not be cleared, so replicas may reject requests until the window ends: ${getErrorMessage(cause)}`;
     throw new OperationError('unavailable', text, { cause });
@@ -149,7 +152,8 @@ function describeCredit(
 ): Omit<Change, 'action' | 'by' | 'reason'> {
   const requested = createDescriptor(entries);
   // A customer's history is listed under the descriptor without the billing day.
-  const counted = findDomain(ruleSource, domain)?.extractStartDays(requested, null) ?? requested;
+  const withoutBillingDay =
+    findDomain(ruleSource, domain)?.extractStartDays(requested, null) ?? requested;
   const credited = readings.filter(
     ({ error, isOutcomeUnknown }) => error === null || isOutcomeUnknown,
   );
@@ -157,7 +161,7 @@ function describeCredit(
     credited.map((reading) => `${formatLimitName(reading)}: ${describe(reading)}`).join('; ');
   return {
     domain,
-    descriptor: formatDescriptor(counted.entries),
+    descriptor: formatDescriptor(withoutBillingDay.entries),
     rule,
     before: list(({ before, blockedMs }) => `${before} used${blockedMs ? ', blocked' : ''}`),
     after: list(({ after, isOutcomeUnknown }) => (isOutcomeUnknown ? 'unknown' : `${after} used`)),

@@ -1,6 +1,6 @@
 /**
- * Confines tokens with `domains=` to their domains. A request that names no domain is denied, unless its method has
- * `checksDomains` (method-policies.ts).
+ * Restricts an admin token with `domains=` to those domains. Such a token must name a domain in each request, unless
+ * the method has `checksDomains` (method-policies.ts).
  */
 import {
   Code,
@@ -53,7 +53,8 @@ export function selectDomains(call: Call, requested: string): (domain: string) =
 export function checkDomainAccess(call: Call, domain: string): void {
   if (mayUseDomain(call, domain)) return;
   const { name, domains } = call.values.get(CALLER) as AdminCaller;
-  const advice = domain === '' ? 'name one of them' : `it cannot use the domain '${domain}'`;
+  const advice =
+    domain === '' ? 'specify one of these domains' : `it cannot use the domain '${domain}'`;
   throw new ConnectError(
     `permission denied: the token of ${name} is restricted to ${domains?.join(', ')}; ${advice}`,
     Code.PermissionDenied,

@@ -1,4 +1,4 @@
-/** Maps the failures of admin API methods to Connect codes. Methods throw OperationError and know nothing of these codes. */
+/** Maps the OperationErrors that admin API methods throw to Connect error codes. */
 import { Code, ConnectError, type Interceptor } from '@connectrpc/connect';
 import { OperationError, type OperationErrorCode } from '../../core/operation-error.ts';
 import type { ErrorLog } from '../../http/http-listener.ts';
@@ -15,7 +15,7 @@ const CONNECT_CODES: Readonly<Record<OperationErrorCode, Code>> = {
 
 export function mapErrors(rules: Pick<RuleSource, 'current'>, log: ErrorLog): Interceptor {
   return (next) => async (request) => {
-    const hadRules = rules.current !== null;
+    const wereRulesLoaded = rules.current !== null;
     try {
       return await next(request);
     } catch (error) {
@@ -25,7 +25,7 @@ export function mapErrors(rules: Pick<RuleSource, 'current'>, log: ErrorLog): In
         throw error;
       }
       // Until the limits files are loaded, "not found" is not final: a retry may find the domain or limit.
-      if (error.code === 'not-found' && !hadRules) {
+      if (error.code === 'not-found' && !wereRulesLoaded) {
         throw new ConnectError('the limits are not loaded yet: retry later', Code.Unavailable);
       }
       throw new ConnectError(error.message, CONNECT_CODES[error.code]);
@@ -33,7 +33,7 @@ export function mapErrors(rules: Pick<RuleSource, 'current'>, log: ErrorLog): In
   };
 }
 
-/** For requests that are rejected before they reach a method, and so before `mapErrors`. */
+/** Use this for a request that fails before it reaches a method, because `mapErrors` does not see that failure. */
 export function createMalformedRequestError(message: string): ConnectError {
   return new ConnectError(message, CONNECT_CODES.invalid);
 }

@@ -21,7 +21,7 @@ const MEMORY_ENTRIES_MAX = 1000;
 /** Longer texts are cut, so that an entry always fits the store's maximum size. */
 const TEXT_LENGTH_MAX = 1000;
 
-/** Stored as JSON that other releases read, so fields may be added but never renamed or removed. */
+/** Other Weir releases read this JSON from Redis, so never rename or remove a field. Adding one is safe. */
 export interface ChangeDetails extends OverrideAuthor {
   readonly action:
     | 'customer-set'
@@ -65,7 +65,7 @@ function shorten(text: string): string {
   return text.length > TEXT_LENGTH_MAX ? `${text.slice(0, TEXT_LENGTH_MAX)}…` : text;
 }
 
-/** Never rejects, because the changes have already been applied. On failure, returns a warning for the caller. */
+/** Never throws, because the changes have already been applied. On failure, returns a warning for the caller. */
 export async function recordChanges(
   { history, logger }: { readonly history: History; readonly logger: Pick<Logger, 'announce'> },
   changes: readonly Change[],
@@ -85,7 +85,7 @@ export async function recordChanges(
 
 export class MemoryHistory implements History {
   readonly #wallNow: () => WallMs;
-  /** Newest first. An ID is the entry's number, from 1. */
+  /** Newest first. IDs count up from 1. */
   readonly #entries: HistoryEntry[] = [];
   #count = 0;
 

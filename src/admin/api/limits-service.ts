@@ -18,13 +18,13 @@ const PAGE_BYTES = 131_072;
 /** Each file adds this many bytes to the size of a page, in addition to its text. */
 const FILE_OVERHEAD_BYTES = 1000;
 /**
- * The longest UTF-8 character. With less space left on a page, a file's chunk could be empty, and JSON would omit its
- * text.
+ * The longest UTF-8 character. A page ends when fewer bytes remain. Otherwise the next file's chunk could be empty, and
+ * the JSON response would lack its `text` field.
  */
 const CHARACTER_BYTES_MAX = 4;
 
 interface Listing {
-  readonly texts: readonly LimitsText[];
+  readonly unsortedFiles: readonly LimitsText[];
   /** Sorted by domain: replicas load files in any order, and another replica may serve the next page. */
   readonly files: readonly LimitsText[];
   /** A hash of the files, equal on all replicas that have the same files. */
@@ -38,7 +38,7 @@ export function createLimitsService({
   return {
     listLimits: ({ pageToken }, call) => {
       const texts = ruleSource.texts ?? [];
-      if (texts !== listing.texts) listing = buildListing(texts);
+      if (texts !== listing.unsortedFiles) listing = buildListing(texts);
       const { files, digest } =
         getCallerDomains(call) === null
           ? listing
@@ -63,7 +63,7 @@ function buildListing(texts: readonly LimitsText[]): Listing {
   const files = texts.toSorted((a, b) => (a.domain < b.domain ? -1 : +(a.domain > b.domain)));
   const names = files.map(({ domain, fingerprint }) => `${domain}\n${fingerprint}\n`);
   const digest = createHash('sha256').update(names.join('')).digest('base64url');
-  return { texts, files, digest };
+  return { unsortedFiles: texts, files, digest };
 }
 
 /** `next` is where the next page starts, as `FILE_INDEX.BYTE_OFFSET`, or '' on the last page. */

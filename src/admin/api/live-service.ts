@@ -1,6 +1,6 @@
 /**
- * The admin API methods behind `weir status`, `top` and `tail`. A listener is the name under which one `weir tail`
- * client polls for decisions.
+ * The admin API methods behind `weir status`, `top` and `tail`. Each `weir tail` client polls for decisions under a
+ * unique name, its `listener`.
  */
 import { create } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
@@ -60,12 +60,12 @@ export function createLiveService(context: AdminContext): Methods<'getStatus' | 
         reports,
         selectDomains(call, domain),
       );
-      const ownRuleCounts = getCallerDomains(call)?.map(
-        (own) => findDomain(context.ruleSource, own)?.ruleCount ?? 0,
+      const callerRuleCounts = getCallerDomains(call)?.map(
+        (name) => findDomain(context.ruleSource, name)?.ruleCount ?? 0,
       );
       return create(GetTopResponseSchema, {
         limits: limits.map(toBusyLimitMessage),
-        limitsTotal: ownRuleCounts?.reduce((sum, count) => sum + count, 0) ?? limitsTotal,
+        limitsTotal: callerRuleCounts?.reduce((sum, count) => sum + count, 0) ?? limitsTotal,
         notHeard: channelError ?? '',
         refused: rejectedKeys.map(({ perSecond, ...key }) => ({
           target: { ...key, entries: [...key.entries] },
@@ -83,10 +83,11 @@ export function createLiveService(context: AdminContext): Methods<'getStatus' | 
       }
       const filter = parseFilter(request);
       // A filter holds only one domain, so a caller that is restricted to several domains must name one.
-      const ownDomains = getCallerDomains(call);
-      const domain = filter.domain || (ownDomains?.length === 1 ? (ownDomains[0] as string) : '');
+      const callerDomains = getCallerDomains(call);
+      const domain =
+        filter.domain || (callerDomains?.length === 1 ? (callerDomains[0] as string) : '');
       checkDomainAccess(call, domain);
-      // The prefix keeps callers from reading each other's listeners.
+      // Prefix the listener with the caller's name, so that one caller cannot read another's decisions.
       const page = live.tail(`${call.values.get(CALLER)?.name ?? ''} ${listener}`, {
         ...filter,
         domain,
@@ -94,11 +95,11 @@ export function createLiveService(context: AdminContext): Methods<'getStatus' | 
       if (page === null) {
         throw new OperationError(
           'full',
-          'too many tails are open at this replica: close one or retry later',
+          'this replica has too many weir tail sessions: close one or retry later',
         );
       }
       return create(TailResponseSchema, {
-        // Decisions arrive in batches, one per replica.
+        // Each replica sends its own batch, so the decisions arrive out of order.
         decisions: page.decisions.toSorted((a, b) => a.atMs - b.atMs).map(toDecisionMessage),
         leftOut: page.leftOut,
         gaps: [...page.gaps],
@@ -182,7 +183,6 @@ function toCounterMessage(
   });
 }
 
-/** Keeps fractions of a millisecond. */
 function toDuration(ms: DurationMs) {
   return { seconds: BigInt(Math.floor(ms / 1000)), nanos: Math.round((ms % 1000) * 1_000_000) };
 }

@@ -10,13 +10,13 @@ export interface MethodPolicy {
   readonly role: AdminCaller['role'];
   readonly bodyBytesMax: number;
   /**
-   * True if the method itself confines a restricted token to the token's domains. Without this flag, a restricted token
-   * is denied whenever its request names no domain (see domain-access.ts).
+   * True if the method itself enforces a token's `domains=` restriction. Otherwise a restricted token must name a
+   * domain in each request (see domain-access.ts).
    */
   readonly checksDomains?: boolean;
 }
 
-/** Large enough for a descriptor that repeats all of Envoy's 60 KiB of request headers. */
+/** Large enough for a descriptor built from request headers, which Envoy limits to 60 KiB by default. */
 const BODY_BYTES_MAX = 131_072;
 /** Large enough for 1,000 customer limits with the longest descriptors. */
 export const BULK_BODY_BYTES_MAX = 4_194_304;
@@ -33,7 +33,6 @@ export const ADMIN_SERVICES = [AdminService, CustomerService, UsageService, Rule
 type MethodNames<Service> = Service extends { method: infer Methods } ? keyof Methods : never;
 export type MethodName = MethodNames<(typeof ADMIN_SERVICES)[number]>;
 
-/** A method that is added to a service does not compile until it has a row here. */
 export const METHOD_POLICIES: Readonly<Record<MethodName, MethodPolicy>> = {
   listOverrides: READ_OWN_DOMAINS,
   setOverride: CHANGE,

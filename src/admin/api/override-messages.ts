@@ -93,7 +93,7 @@ function toHistoryTarget({
   return { domain, descriptor: formatDescriptor(effect.descriptor ?? []), rule: effect.rule };
 }
 
-/** Such as `limit 5000/hour until 2026-03-15T10:00:00Z`. */
+/** Returns text such as `limit 5000/hour until 2026-03-15T10:00:00Z`. */
 function formatOverride(
   { what: effect, untilMs }: Override,
   rules: DomainRules | undefined,

@@ -18,14 +18,14 @@ export interface OverridePage {
   readonly nextPageToken: string;
 }
 
-/** Clients of release 0.3.0 send no page size and cannot detect a partial list, so 0 means the whole list. */
+/** 0 means the whole list, because clients of release 0.3.0 send no page size and do not fetch further pages. */
 export function resolvePageSize(requested: number): number {
   return requested === 0 ? Infinity : Math.min(requested, PAGE_SIZE_MAX);
 }
 
 /**
- * A list that fits on one page keeps its order. A longer list is sorted by `Position`, so that a client that reads only
- * the first page sees the overrides with the widest effect.
+ * A list that fits on one page keeps its order. A longer list is sorted by `Position`, which puts the overrides with
+ * the widest effect on the first page.
  */
 export function pageOverrides(
   all: readonly Override[],

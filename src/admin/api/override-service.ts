@@ -47,7 +47,6 @@ import {
 } from './override-messages.ts';
 import { pageOverrides, resolvePageSize } from './override-pages.ts';
 
-/** Overrides converted to API messages per event loop turn. */
 const MESSAGES_PER_TURN = 200;
 const MODE_DESCRIPTIONS: Readonly<Record<ForcedMode, string>> = {
   open: 'all requests are allowed and none are counted',
@@ -56,7 +55,7 @@ const MODE_DESCRIPTIONS: Readonly<Record<ForcedMode, string>> = {
 };
 /** A response describes at most this many changed limits. One limit name can match many rules. */
 const EFFECTS_MAX = 10;
-/** The lookup of request-supplied limits only adds text to the response, so it must not delay the override. */
+/** The timeout of `describeRequestLimits`. Its result is only informational, so it must not hold up the override. */
 const REQUEST_LIMIT_LOOKUP_MS_MAX = 500;
 
 type OverrideContext = Pick<
@@ -102,7 +101,7 @@ export function createOverrideService(
       if (override?.target === undefined) throw createInvalidError('override.target: is required');
       if (override.until !== undefined) {
         throw createInvalidError(
-          'override.until: cannot be set; remove it and give the duration in lasts',
+          'override.until: cannot be set; remove it and set the lasts field to a duration',
         );
       }
       if (lasts === undefined)
@@ -112,8 +111,7 @@ export function createOverrideService(
       const effect = parseEffect(override, rules);
       const { reason } = override;
       const by = resolveAuthor(call, override.by);
-      // Request-supplied limits are read first, because they are no longer reported once a `--limit` override replaces
-      // them.
+      // Look up request-supplied limits before setting the override, because a `--limit` override hides them.
       const requestLimitTexts = await describeRequestLimits(domain, effect, context);
       const untilMs = wallNow() + Math.round(durationMs(lasts));
       const added: Override = { domain, what: effect, untilMs, by, reason };
@@ -122,18 +120,18 @@ export function createOverrideService(
         (other) => formatOverrideTarget(other) === target,
       );
       await apply({ kind: 'set', override: added }, validateOnly);
-      const historyTexts = await recordChanges(
+      const historyWarnings = await recordChanges(
         context,
         validateOnly ? [] : [describeSetOverride(added, replaced, rules)],
       );
-      const texts =
+      const impactTexts =
         rules === undefined
           ? []
           : describeImpact(effect, rules, overrides.active.customerLimits.get(domain));
       const summary = [
-        ...texts,
+        ...impactTexts,
         ...requestLimitTexts,
-        ...historyTexts,
+        ...historyWarnings,
         validateOnly ? 'nothing was changed' : await describePropagation(context),
       ];
       return create(SetOverrideResponseSchema, {
@@ -183,7 +181,7 @@ async function describePropagation({ registry }: OverrideContext): Promise<strin
   return describeReplicaCoverage(await registry.list());
 }
 
-/** Never rejects: overrides can be listed during a Redis outage. */
+/** Never throws, so that overrides can be listed during a Redis outage. */
 async function countCustomerLimits(
   { customerLimits: store, overrides }: OverrideContext,
   domains: readonly string[] | null,
@@ -269,7 +267,6 @@ function parseLimit(
   };
 }
 
-/** Returns one sentence per limit that the override changes. */
 function describeImpact(
   effect: Override['what'],
   rules: DomainRules,
@@ -278,8 +275,8 @@ function describeImpact(
   if (effect.kind === 'force') return [MODE_DESCRIPTIONS[effect.mode]];
   const finiteLimits = findFiniteLimits(rules, effect);
   const { descriptor } = effect;
-  const texts = finiteLimits.slice(0, EFFECTS_MAX).map((check) => {
-    const rule = (descriptor && customerLimits?.apply(descriptor, check.rule)) ?? check.rule;
+  const texts = finiteLimits.slice(0, EFFECTS_MAX).map(({ rule: fileRule }) => {
+    const rule = (descriptor && customerLimits?.apply(descriptor, fileRule)) ?? fileRule;
     const { path, name, requestsPerUnit } = rule;
     const newLimit = formatRuleLimit(
       rule,
@@ -295,7 +292,7 @@ function describeImpact(
   return texts;
 }
 
-/** Returns one sentence per limit that recent rate limit requests supplied for the descriptor. Never throws. */
+/** Describes the limits that Envoy recently sent with this descriptor (request-supplied limits). Never throws. */
 async function describeRequestLimits(
   domain: string,
   effect: Override['what'],
@@ -308,7 +305,7 @@ async function describeRequestLimits(
   const outcome =
     effect.kind === 'limit'
       ? 'the override replaces it'
-      : "that limit replaces the file's limits, and is scaled like the matching limit in the file";
+      : "it applies instead of the limits file, and is multiplied by the matching rule's scale factor";
   return readings
     .filter(({ isFromRequest, allows }) => isFromRequest && allows !== '')
     .map(({ allows }) => `requests supply their own limit of ${allows}: ${outcome}`);

@@ -1,4 +1,4 @@
-/** The admin API method that lists a domain's compiled rules. It keeps no index, so it costs no memory between calls. */
+/** The admin API method that lists a domain's compiled rules. It has no search index, to save memory. */
 import { create } from '@bufbuild/protobuf';
 import type { ServiceImpl } from '@connectrpc/connect';
 import { createNotFoundError, createPageTokenError } from '../../core/operation-error.ts';

@@ -1,4 +1,4 @@
-/** The admin API method that lists the usage of all customers of a limit. */
+/** The admin API method that lists how much of a limit each customer has used. */
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
 import type { ServiceImpl } from '@connectrpc/connect';
 import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';

@@ -6,9 +6,9 @@ import { readFile } from 'node:fs/promises';
 import { extname } from 'node:path';
 import { parseQuery, type RouteHandler, type Routes, sendText } from '../../http/http-listener.ts';
 
-const FOLDER = new URL('./page/', import.meta.url);
-/** A build has a bundled `page.js` and a copy of the runbooks in FOLDER. A source checkout has neither. */
-const IS_SOURCE = import.meta.url.endsWith('.ts');
+const PAGE_FOLDER = new URL('./page/', import.meta.url);
+/** A build has a bundled `page.js` and a copy of the runbooks in PAGE_FOLDER. A source checkout has neither. */
+const IS_SOURCE_CHECKOUT = import.meta.url.endsWith('.ts');
 const SOURCE_RUNBOOKS = new URL('../../../docs/runbooks.md', import.meta.url);
 const FILES = ['index.html', 'page.js', 'page.css', 'components.css', 'icon.svg', 'runbooks.md'];
 const CONTENT_TYPES: Readonly<Record<string, string>> = {
@@ -56,13 +56,15 @@ function createFileRoute(name: string): RouteHandler {
 const assets = new Map<string, Promise<Buffer>>();
 
 async function readAsset(name: string, moduleId: string | null): Promise<Buffer | undefined> {
-  if (IS_SOURCE && name === 'page.js') {
+  if (IS_SOURCE_CHECKOUT && name === 'page.js') {
     const { readSourceModule } = await import('./source-modules.ts');
     return readSourceModule(moduleId);
   }
   let asset = assets.get(name);
   if (asset === undefined) {
-    asset = readFile(IS_SOURCE && name === 'runbooks.md' ? SOURCE_RUNBOOKS : new URL(name, FOLDER));
+    asset = readFile(
+      IS_SOURCE_CHECKOUT && name === 'runbooks.md' ? SOURCE_RUNBOOKS : new URL(name, PAGE_FOLDER),
+    );
     assets.set(name, asset);
     asset.catch(() => assets.delete(name));
   }

@@ -53,7 +53,7 @@ test('rescans a large domain for the status only after a pause, or when the rule
 
 test('stops a search that the caller has abandoned', async () => {
   const domains = new Map([['shop', createCustomers(2500)]]);
-  const filter = { hasDomain: () => true, hasRecord: () => true };
+  const filter = { matchesDomain: () => true, matchesRecord: () => true };
   const options = { offset: 0, countMax: 5, signal: AbortSignal.abort() };
   await expect(searchCustomers(domains, 'absent', filter, options)).rejects.toThrow('[canceled]');
 });

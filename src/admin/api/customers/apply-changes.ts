@@ -29,7 +29,7 @@ export async function applyChanges(
   const store = requireStore(context);
   const descriptors = [...new Set(requested.map(({ target }) => target.descriptor))];
   let results: RecordChange[] = [];
-  const plan = async (current: readonly string[]) => {
+  const computeUpdate = async (current: readonly string[]) => {
     const texts = new Map(
       descriptors.map((descriptor, index) => [descriptor, current[index] ?? '']),
     );
@@ -44,10 +44,10 @@ export async function applyChanges(
     return { texts: [...texts.values()], history: buildHistoryNotes(origin, results) };
   };
   if (isDryRun) {
-    await plan(await store.read(origin.domain, descriptors));
+    await computeUpdate(await store.read(origin.domain, descriptors));
     return results;
   }
-  await store.update(origin.domain, descriptors, plan);
+  await store.update(origin.domain, descriptors, computeUpdate);
   const onlyChange = results.length === 1 ? results[0] : undefined;
   announceChange(context, origin, countChanges(results), onlyChange);
   return results;

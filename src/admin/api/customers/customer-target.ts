@@ -29,7 +29,7 @@ import type { AdminContext } from '../context.ts';
 
 const DESCRIPTOR_LENGTH_MAX = 1000;
 export const RECORD_LENGTH_MAX = 1000;
-/** The maximum name length for a domain that has no limits file. Redis stores the name with every record. */
+/** Applies only to domains that no limits file defines. Redis stores the domain name with every record. */
 const DOMAIN_LENGTH_MAX = 1024;
 
 export interface CustomerTarget {
@@ -68,8 +68,8 @@ export function resolveCustomer(domain: DomainRules | undefined, text: string): 
     throw createInvalidError(`descriptor is longer than ${DESCRIPTOR_LENGTH_MAX} characters`);
   const parsed = parseDescriptor(text);
   if (parsed === null) throw createInvalidError(describeInvalidDescriptor(text));
-  const counted = domain?.extractStartDays(parsed, null).entries ?? [];
-  const entries = counted.length === 0 ? parsed.entries : counted;
+  const withoutBillingDay = domain?.extractStartDays(parsed, null).entries ?? [];
+  const entries = withoutBillingDay.length === 0 ? parsed.entries : withoutBillingDay;
   return {
     descriptor: formatDescriptor(entries),
     entries,
@@ -79,8 +79,8 @@ export function resolveCustomer(domain: DomainRules | undefined, text: string): 
 }
 
 /**
- * Resolves the target of a change. A change that only removes fields takes the descriptor literally, so that a record
- * can still be removed after its rule has been deleted from the limits files.
+ * Resolves the target of a change. If the change only removes fields, the descriptor is used as given and needs no
+ * rule. An operator can therefore remove a record after the limits files have changed.
  */
 export function resolveChangedCustomer(
   domain: { readonly name: string; readonly rules: DomainRules | undefined },
@@ -114,11 +114,11 @@ export function changeRecordText(
   const changed = formatCustomerRecord(applyCustomerChange(readRecord(text), change, rules));
   if (changed.length > RECORD_LENGTH_MAX)
     throw createInvalidError(`the record is longer than ${RECORD_LENGTH_MAX} characters`);
-  // Release 0.3.0 stored records as they were typed. If only the spelling would change, the stored text is kept.
+  // Release 0.3.0 stored records as they were typed. If only the formatting would change, keep the stored text.
   return changed !== '' && changed === formatCustomerRecord(readRecord(text)) ? text : changed;
 }
 
-/** The request path ignores a text that it cannot parse, so the API treats it as an empty record too. */
+/** Returns an empty record if the text is invalid, because the limiter ignores invalid records too. */
 export function readRecord(text: string): CustomerRecord {
   return parseCustomerRecord(text) ?? EMPTY_RECORD;
 }

@@ -25,7 +25,7 @@ import type { AdminContext } from '../context.ts';
 import { ENTRIES_PER_REQUEST_MAX, toHistoryNote } from '../history.ts';
 import { type CustomerTarget, readRecord } from './customer-target.ts';
 
-/** Enough for about 100 changes. It keeps an import's history entry within the maximum size of other entries. */
+/** The maximum length of the JSON list of changes in an import's history entry. About 100 changes fit. */
 const LISTED_CHANGES_LENGTH_MAX = 4000;
 
 /** Who changes which domain, and why. */
@@ -77,12 +77,12 @@ export function describeEffects(
       'the customer is blocked: requests with this descriptor are rejected and use no quota',
     );
   else if (before.isBlocked) effects.push('the customer is no longer blocked');
-  if (change.after !== '') effects.push(...warnOfPattern(entries));
+  if (change.after !== '') effects.push(...warnAboutWildcards(entries));
   return [...effects, ...findIneffectiveParts(after, rules)];
 }
 
 /** Release 0.3.0 could not block customers, so operators set a limit of 0 instead. Unblocking keeps that limit. */
-export function warnOfZeroLimits({ rules }: CustomerTarget, { after }: RecordChange): string[] {
+export function warnAboutZeroLimits({ rules }: CustomerTarget, { after }: RecordChange): string[] {
   const record = readRecord(after);
   return rules
     .filter((rule) => resolveRecordRequests(record, rule) === 0)
@@ -114,8 +114,8 @@ export function startsNewCounter(rules: readonly Rule[], change: RecordChange): 
 }
 
 /**
- * Whether a change of the billing day switches the customer to another counter. If requests can supply the day, Weir
- * does not know which day they send, and assumes a switch.
+ * Whether a change of the billing day switches the customer to another counter. If rate limit requests can supply
+ * the day, Weir cannot predict their value, so it assumes a switch.
  */
 function switchesCounter(rule: Rule, before: CustomerRecord, after: CustomerRecord): boolean {
   const { startsOn, limit } = rule;
@@ -133,8 +133,8 @@ function describeNewCounter(rule: Rule, before: CustomerRecord, after: CustomerR
   return `${text}, unless requests send ${formatStartDay(from || to)} as their ${key}`;
 }
 
-/** A `*` is a wildcard in limits files. It is not an error here, because real values can contain one. */
-export function warnOfPattern(entries: Entries): string[] {
+/** A `*` is a wildcard in limits files, but literal in a record. Real values can contain one, so this only warns. */
+export function warnAboutWildcards(entries: Entries): string[] {
   return entries
     .filter(({ value }) => value.includes('*'))
     .map(
@@ -169,10 +169,7 @@ export function buildHistoryNotes(
   );
 }
 
-/**
- * `sample` holds some or all of the changes. The history entry lists them only if `sample` is complete and short
- * enough.
- */
+/** The history entry lists the individual changes only if `sample` holds all of them and is short enough. */
 export function buildImportNote(
   origin: ChangeOrigin,
   counts: ChangeCounts,

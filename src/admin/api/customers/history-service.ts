@@ -27,7 +27,7 @@ export function createHistoryService({
   return {
     listHistory: async ({ domain, descriptor: text, pageSize, pageToken }, call) => {
       if (text !== '' && domain === '')
-        throw createInvalidError('domain: is required with descriptor');
+        throw createInvalidError('domain: is required if descriptor is set');
       const query = { countMax: Math.min(pageSize || PAGE_SIZE_DEFAULT, PAGE_SIZE_MAX), pageToken };
       if (text !== '') {
         const { descriptor } = resolveCustomer(findDomain(ruleSource, domain), text);
@@ -59,8 +59,8 @@ export async function readCustomerHistory(
     if (details?.action !== 'customers-imported') return null;
     if (details.changes === undefined) return toHistoryMessage(entry);
     // One request can change a customer more than once.
-    const own = details.changes.filter(([changed]) => changed === descriptor);
-    const [first, last] = [own.at(0), own.at(-1)];
+    const customerChanges = details.changes.filter(([changed]) => changed === descriptor);
+    const [first, last] = [customerChanges.at(0), customerChanges.at(-1)];
     if (first === undefined || last === undefined) return null;
     const { action, by, reason } = details;
     const change = summarizeChange({ descriptor, before: first[1], after: last[2] });

@@ -1,4 +1,4 @@
-/** Validates the rows of an import, merges each with the customer's current record, and stages them. */
+/** Validates import rows, merges each with the customer's record, and stages (stores) them until the commit. */
 import { OperationError } from '../../../core/operation-error.ts';
 import type { DomainRules } from '../../../core/rules/domain-rules.ts';
 import type { ImportRow } from '../../../gen/weir/admin/v1/customer_pb.ts';
@@ -72,7 +72,7 @@ async function mapRows<Row extends { readonly row: number }, Result>(
 /** Returns the staged rows, and appends duplicates to `errors`. */
 export async function stageRows(
   store: CustomerStore,
-  open: ImportTarget,
+  openImport: ImportTarget,
   rows: readonly MergedRow[],
   errors: RowError[],
 ): Promise<readonly MergedRow[]> {
@@ -81,17 +81,17 @@ export async function stageRows(
     text: change.after,
     isMerged: change.before !== '',
   }));
-  const duplicates = rows.length === 0 ? [] : await store.addImportRows(open, texts);
+  const duplicates = rows.length === 0 ? [] : await store.addImportRows(openImport, texts);
   if (duplicates.length === 0) return rows;
   for (const index of duplicates) {
     const { row, target } = rows[index] as MergedRow;
     errors.push({ row, text: `'${target.descriptor}' is listed more than once: combine its rows` });
   }
-  // One duplicate makes the store reject the whole batch. The remaining rows are sent again, so that the store can also
-  // detect duplicates of them in later batches.
+  // One duplicate makes the store reject the whole batch. Stage the other rows anyway, so that the store notices if a
+  // later batch repeats one of them.
   return stageRows(
     store,
-    open,
+    openImport,
     rows.filter((_, index) => !duplicates.includes(index)),
     errors,
   );

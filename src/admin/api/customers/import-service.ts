@@ -1,6 +1,6 @@
 /**
- * The admin API methods for imports. Each row is merged with the customer's current record and staged in the store. The
- * import's ID carries its settings, so any replica can continue it.
+ * The admin API methods for imports. Each row is merged with the customer's current record and staged until the commit.
+ * `importId` encodes the import's settings, so any replica can continue the import.
  */
 import { create } from '@bufbuild/protobuf';
 import type { HandlerContext } from '@connectrpc/connect';
@@ -26,13 +26,13 @@ import {
   type ChangeOrigin,
   startsNewCounter,
   toBeforeAndAfter,
-  warnOfPattern,
+  warnAboutWildcards,
 } from './describe-change.ts';
 import { mergeRows, stageRows } from './import-rows.ts';
 
 const ROWS_PER_REQUEST_MAX = 1000;
 const SAMPLE_MAX = 20;
-/** Beyond this many imports, the progress of the oldest is forgotten. The store's own cap on open imports is lower. */
+/** A replica tracks the progress of this many imports, and drops the oldest. The store allows fewer open imports. */
 const TRACKED_IMPORTS_MAX = 16;
 const COLUMN_NAMES_MAX = 1000;
 
@@ -42,7 +42,7 @@ interface OpenImport extends ChangeOrigin {
   readonly isReplace: boolean;
 }
 
-/** Describes the rows that this replica has received. */
+/** Counts the rows of one import that this replica has received. */
 class ImportProgress {
   rows = 0;
   invalidRows = 0;
@@ -55,24 +55,20 @@ class ImportProgress {
     if (startsNewCounter(target.rules, change)) this.newCounters += 1;
   }
 
-  /** Returns how many of the domain's current records the import does not list. */
-  countKept(records: number, counts: ChangeCounts, isDryRun: boolean): number {
+  countUnlistedRecords(recordCount: number, counts: ChangeCounts, isDryRun: boolean): number {
     const { added, changed, unchanged, removed } = counts;
     const listed = changed + unchanged - this.emptyRows + (isDryRun ? removed : added);
-    return Math.max(0, records - listed);
+    return Math.max(0, recordCount - listed);
   }
 }
 
-/**
- * The key includes the domain, so that a caller cannot reach another domain's import by editing the domain in
- * `importId`.
- */
+/** A caller can edit `importId`. With the domain in the key, an edited ID cannot reach another domain's import. */
 function formatProgressKey({ id, domain }: OpenImport): string {
   return JSON.stringify([domain, id]);
 }
 
-function ensureProgress(byId: Map<string, ImportProgress>, open: OpenImport): ImportProgress {
-  const id = formatProgressKey(open);
+function ensureProgress(byId: Map<string, ImportProgress>, openImport: OpenImport): ImportProgress {
+  const id = formatProgressKey(openImport);
   const progress = byId.get(id) ?? new ImportProgress();
   byId.set(id, progress);
   const [oldest = ''] = byId.keys();
@@ -94,30 +90,32 @@ export function createImportService(
       const rules = requireDomain(ruleSource, domain);
       const origin = { domain, by: resolveAuthor(call, by), reason };
       checkAuthor(origin);
-      const open: OpenImport = {
+      const openImport: OpenImport = {
         ...origin,
         isReplace: replace,
         id: await store.beginImport(domain),
       };
-      const importId = Buffer.from(JSON.stringify(open)).toString('base64url');
+      const importId = Buffer.from(JSON.stringify(openImport)).toString('base64url');
       return create(BeginImportResponseSchema, { importId, ...listColumnNames(rules) });
     },
 
     addImportRows: async ({ importId, rows }, call) => {
-      const [store, open] = [requireStore(context), parseImportId(importId, call)];
+      const [store, openImport] = [requireStore(context), parseImportId(importId, call)];
       if (rows.length > ROWS_PER_REQUEST_MAX)
         throw createInvalidError(
           `rows: too many; send at most ${ROWS_PER_REQUEST_MAX} per request`,
         );
-      const rules = requireDomain(ruleSource, open.domain);
+      const rules = requireDomain(ruleSource, openImport.domain);
       const { merged, errors } = await mergeRows(store, rules, rows);
-      const staged = await stageRows(store, open, merged, errors);
-      const progress = ensureProgress(progressById, open);
+      const staged = await stageRows(store, openImport, merged, errors);
+      const progress = ensureProgress(progressById, openImport);
       progress.rows += rows.length;
       progress.invalidRows += errors.length;
       for (const { target, change } of staged) progress.add(target, change);
       const warnings = staged.flatMap(({ row, target, change }) =>
-        change.after === '' ? [] : warnOfPattern(target.entries).map((text) => ({ row, text })),
+        change.after === ''
+          ? []
+          : warnAboutWildcards(target.entries).map((text) => ({ row, text })),
       );
       return create(AddImportRowsResponseSchema, {
         errors: errors.sort((a, b) => a.row - b.row),
@@ -126,15 +124,15 @@ export function createImportService(
     },
 
     commitImport: async ({ importId, validateOnly, rowCount }, call) => {
-      const [store, open] = [requireStore(context), parseImportId(importId, call)];
-      const { domain, by, reason, isReplace } = open;
-      const progress = ensureProgress(progressById, open);
+      const [store, openImport] = [requireStore(context), parseImportId(importId, call)];
+      const { domain, by, reason, isReplace } = openImport;
+      const progress = ensureProgress(progressById, openImport);
       if (progress.invalidRows > 0)
         throw createInvalidError(
           'the import has invalid rows, so nothing was changed: correct them and start again',
         );
       let sample: readonly RecordChange[] = [];
-      const counts = await store.commitImport(open, {
+      const counts = await store.commitImport(openImport, {
         rowCount: rowCount || progress.rows,
         isReplace,
         isRestricted: getCallerDomains(call) !== null,
@@ -145,27 +143,29 @@ export function createImportService(
         describe: (total) => buildImportNote({ domain, by, reason }, total, sample),
       });
       if (!validateOnly) {
-        progressById.delete(formatProgressKey(open));
-        announceChange(context, open, counts);
+        progressById.delete(formatProgressKey(openImport));
+        announceChange(context, openImport, counts);
       }
       return create(CommitImportResponseSchema, {
         counts,
         sample: selectSample(sample).map((change) => toBeforeAndAfter(domain, change)),
         newCounters: progress.newCounters,
-        kept: isReplace ? 0 : progress.countKept(countRecords(domain), counts, validateOnly),
+        kept: isReplace
+          ? 0
+          : progress.countUnlistedRecords(countRecords(domain), counts, validateOnly),
       });
     },
 
     abortImport: async ({ importId }, call) => {
-      const [store, open] = [requireStore(context), parseImportId(importId, call)];
-      await store.abortImport(open);
-      progressById.delete(formatProgressKey(open));
+      const [store, openImport] = [requireStore(context), parseImportId(importId, call)];
+      await store.abortImport(openImport);
+      progressById.delete(formatProgressKey(openImport));
       return create(AbortImportResponseSchema);
     },
   };
 }
 
-/** Removals come first, because the imported file does not show them. */
+/** Lists removals first, because the operator cannot see them in the imported file. */
 function selectSample(changes: readonly RecordChange[]): RecordChange[] {
   return changes
     .toSorted(
@@ -175,7 +175,7 @@ function selectSample(changes: readonly RecordChange[]): RecordChange[] {
     .slice(0, SAMPLE_MAX);
 }
 
-/** A caller can forge an ID, so its fields are checked like those of BeginImport. */
+/** A caller can forge an ID, so this repeats the domain access and author checks of BeginImport. */
 function parseImportId(importId: string, call: HandlerContext): OpenImport {
   let fields: Partial<Record<keyof OpenImport, unknown>> | null = null;
   try {
@@ -185,14 +185,13 @@ function parseImportId(importId: string, call: HandlerContext): OpenImport {
   }
   const { id, domain, by, reason, isReplace } = fields ?? {};
   if (typeof id !== 'string' || typeof domain !== 'string')
-    throw createInvalidError('importId: invalid ID; use importId of BeginImport');
+    throw createInvalidError('importId: invalid ID; use the importId that BeginImport returned');
   checkDomainAccess(call, domain);
   const author = { by: resolveAuthor(call, by as string), reason: reason as string };
   checkAuthor(author);
   return { id, domain, ...author, isReplace: isReplace === true };
 }
 
-/** Returns the names that a table's column titles can have. */
 function listColumnNames({ root, rules }: DomainRules): { keys: string[]; limitNames: string[] } {
   const keys = new Set<string>();
   const nodes = [root];

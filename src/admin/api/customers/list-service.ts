@@ -29,13 +29,12 @@ import { toCustomerMessage } from './describe-change.ts';
 import { type CustomerFilter, searchCustomers } from './search-customers.ts';
 
 const PAGE_SIZE_DEFAULT = 100;
-/** A client that requests this many gets the store's pages unsplit, so a response can hold more. */
+/** At this page size, the store's pages are returned whole, so a response can exceed the requested size. */
 const PAGE_SIZE_MAX = 1000;
-/** Bounds the duration of a call whose filter selects few records. */
+/** Keeps a call short even if its filter matches few records. */
 const STORE_PAGES_PER_CALL_MAX = 50;
-/** Records handled per event loop turn. */
 const RECORDS_PER_TURN = 200;
-const GROUPS_PER_PAGE = 200;
+const SUMMARY_GROUPS_PER_PAGE = 200;
 const PLANS_MAX = 1000;
 
 type ListContext = Pick<AdminContext, 'customerLimits' | 'ruleSource' | 'overrides'>;
@@ -50,7 +49,7 @@ export function createListService(
 ): CustomerMethods<'listCustomers' | 'getCustomerSummary'> {
   const { ruleSource, overrides, customerLimits: store } = context;
 
-  /** A misspelled domain must not look like a domain without customers. */
+  /** Throws for an unknown domain, so that a typo does not look like a domain without customers. */
   const checkDomain = (domain: string): void => {
     if (!overrides.active.customerLimits.has(domain)) requireDomain(ruleSource, domain);
   };
@@ -59,7 +58,7 @@ export function createListService(
     listCustomers: async (request, call) => {
       const { domain, search, pageToken } = request;
       const requiredStore = requireStore(context);
-      // Reading no descriptors brings this replica's copy of the records up to date, or fails if it is incomplete.
+      // This empty read refreshes the replica's copy of the records. It throws if the copy is incomplete.
       await requiredStore.read(domain, []);
       if (domain !== '') checkDomain(domain);
       const filter = buildFilter(request, selectDomains(call, domain), context);
@@ -96,7 +95,7 @@ export function createListService(
         customers,
         findDomain(ruleSource, domain),
       );
-      const end = offset + GROUPS_PER_PAGE;
+      const end = offset + SUMMARY_GROUPS_PER_PAGE;
       return create(GetCustomerSummaryResponseSchema, {
         ...counts,
         plans: plans.slice(0, PLANS_MAX),
@@ -117,22 +116,22 @@ function parseOffset(token: string): number {
 
 function buildFilter(
   { plan, blocked, orphaned }: ListCustomersRequest,
-  hasDomain: (domain: string) => boolean,
+  matchesDomain: (domain: string) => boolean,
   { ruleSource }: ListContext,
 ): CustomerFilter {
   const isOrphaned = (domain: string, entries: Entries, record: CustomerRecord): boolean =>
     findIneffectiveParts(record, findCustomerRules(findDomain(ruleSource, domain), entries))
       .length > 0;
   return {
-    hasDomain,
-    hasRecord: (domain, record, getEntries) =>
+    matchesDomain,
+    matchesRecord: (domain, record, getEntries) =>
       (plan ?? record.plan) === record.plan &&
       (blocked ?? record.isBlocked) === record.isBlocked &&
       (!orphaned || isOrphaned(domain, getEntries(), record)),
   };
 }
 
-/** The page token is `SKIPPED.STORE_TOKEN`: a page of the store, and the number of its records that were already seen. */
+/** The page token is `SKIPPED.STORE_TOKEN`. The listing resumes in that store page, after SKIPPED records. */
 async function readPage(
   store: CustomerStore,
   { domain, pageToken }: ListCustomersRequest,
@@ -146,17 +145,17 @@ async function readPage(
   for (let pages = 1; ; pages += 1) {
     const { records, next } = await store.readPage(domain, token);
     for (const [index, stored] of records.entries()) {
-      if (index < start || !filter.hasDomain(stored.domain)) continue;
+      if (index < start || !filter.matchesDomain(stored.domain)) continue;
       if (index % RECORDS_PER_TURN === 0) await nextTurn();
       const record = readRecord(stored.text);
       const getEntries = (): Entries => parseDescriptor(stored.descriptor)?.entries ?? [];
-      if (!filter.hasRecord(stored.domain, record, getEntries)) continue;
+      if (!filter.matchesRecord(stored.domain, record, getEntries)) continue;
       if (customers.length >= pageSize && pageSize < PAGE_SIZE_MAX)
         return { customers, nextPageToken: `${index}.${token}` };
       customers.push(toCustomerMessage(stored.domain, stored.descriptor, record));
     }
     if (next === '') return { customers, nextPageToken: '' };
-    // Another whole page of the store could double the size of the response.
+    // Stop at half the maximum, because one more store page could double the size of the response.
     const isFull = customers.length >= Math.min(pageSize, PAGE_SIZE_MAX / 2);
     if (isFull || pages === STORE_PAGES_PER_CALL_MAX)
       return { customers, nextPageToken: `0.${next}` };

@@ -43,8 +43,8 @@ import {
   startsNewCounter,
   toBeforeAndAfter,
   toCustomerMessage,
-  warnOfPattern,
-  warnOfZeroLimits,
+  warnAboutWildcards,
+  warnAboutZeroLimits,
 } from './describe-change.ts';
 import { readCustomerHistory } from './history-service.ts';
 
@@ -78,7 +78,7 @@ export function createRecordService(
       ...toBeforeAndAfter(domain, result),
       effects: [
         ...describeEffects(target, result),
-        ...(change.blocked === false ? warnOfZeroLimits(target, result) : []),
+        ...(change.blocked === false ? warnAboutZeroLimits(target, result) : []),
       ],
       startsNewCounter: startsNewCounter(target.rules, result),
     };
@@ -89,7 +89,7 @@ export function createRecordService(
       const rules = findRules(domain);
       const target = resolveCustomer(rules, requested);
       const { descriptor } = target;
-      // The record is read first: that updates this replica's copy, from which the counters get their limits.
+      // Read the record first. The read refreshes this replica's records, so the counters report current limits.
       const [text = ''] = (await customerLimits?.read(domain, [descriptor])) ?? [];
       const entries = target.requestedEntries.map(({ key, value }) => ({ key, value }));
       const [readings, changes] = await Promise.all([
@@ -113,19 +113,19 @@ export function createRecordService(
         hasRecord: text !== '',
         counters: readings.map((reading) => toCounterMessage(counterTarget, reading, wallNow())),
         overrides: overrides.set.overrides
-          .filter((override) => override.domain === domain && affects(override, target))
+          .filter((override) => override.domain === domain && affectsCustomer(override, target))
           .map((override) => toOverrideMessage(override, rules)),
         history: changes.entries,
         plans: listPlans(target.rules),
         warnings: [
           ...findIneffectiveParts(record, target.rules),
-          ...(text === '' ? [] : warnOfPattern(target.entries)),
+          ...(text === '' ? [] : warnAboutWildcards(target.entries)),
         ],
       });
     },
 
     updateCustomer: async ({ change, ...request }, call) => {
-      if (change === undefined || !namesAnyField(change))
+      if (change === undefined || !specifiesAnyField(change))
         throw createInvalidError('change: names no field; set plan, limits, billingDay or blocked');
       return create(UpdateCustomerResponseSchema, await apply(request, change, call));
     },
@@ -135,7 +135,7 @@ export function createRecordService(
   };
 }
 
-function namesAnyField({
+function specifiesAnyField({
   plan,
   limits = [],
   clearLimits,
@@ -145,7 +145,10 @@ function namesAnyField({
   return (plan ?? billingDay ?? blocked) !== undefined || limits.length > 0 || clearLimits === true;
 }
 
-function affects({ what: effect }: Override, { descriptor, rules }: CustomerTarget): boolean {
+function affectsCustomer(
+  { what: effect }: Override,
+  { descriptor, rules }: CustomerTarget,
+): boolean {
   if (effect.kind === 'force') return true;
   if (effect.descriptor !== undefined) return formatDescriptor(effect.descriptor) === descriptor;
   return rules.some((rule) => listLimitNames(rule).includes(effect.rule));

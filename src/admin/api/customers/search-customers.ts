@@ -11,14 +11,14 @@ import type {
   Entries,
 } from '../../../overrides/customer-limits/customer-limits.ts';
 
-/** The work per event loop turn, about 1 ms. Each record costs 1, and filtering a match adds MATCH_COST. */
+/** Units of work per event loop turn, about 1 ms. Each record costs 1 unit, plus MATCH_COST if it matches. */
 const COST_PER_TURN = 2000;
 const MATCH_COST = 8;
 
 export interface CustomerFilter {
-  readonly hasDomain: (domain: string) => boolean;
+  readonly matchesDomain: (domain: string) => boolean;
   /** `getEntries` is called only if the filter needs the descriptor. */
-  readonly hasRecord: (
+  readonly matchesRecord: (
     domain: string,
     record: CustomerRecord,
     getEntries: () => Entries,
@@ -46,12 +46,12 @@ export async function searchCustomers(
   { offset, countMax, signal }: SearchOptions,
 ): Promise<CustomerMatch[]> {
   const text = search.trim();
-  const selected = [...domains].filter(([domain]) => filter.hasDomain(domain));
+  const selected = [...domains].filter(([domain]) => filter.matchesDomain(domain));
   const found: CustomerMatch[] = [];
   let skipped = 0;
-  /** Returns true when the slice is complete. */
+  /** Returns true once `found` has `countMax` matches. */
   const add = (match: CustomerMatch): boolean => {
-    if (!filter.hasRecord(match.domain, match.record, () => match.entries)) return false;
+    if (!filter.matchesRecord(match.domain, match.record, () => match.entries)) return false;
     if (skipped < offset) skipped += 1;
     else found.push(match);
     return found.length === countMax;
@@ -82,7 +82,7 @@ function formatMatch({ domain, entries }: CustomerMatch): string {
   return `${domain} ${formatDescriptor(entries)}`;
 }
 
-/** Tries the text as a descriptor and as the value of each key, as typed and in lowercase. */
+/** Looks up the text as a whole descriptor and as a value of each key. Tries it both as typed and in lowercase. */
 function findExact(domain: string, customers: CustomerLimits, text: string): CustomerMatch[] {
   return [...new Set([text, text.toLowerCase()])]
     .flatMap((value) => [
@@ -95,7 +95,7 @@ function findExact(domain: string, customers: CustomerLimits, text: string): Cus
     });
 }
 
-/** A descriptor matches if a value contains the text, or if the text is `key=part,…` and an entry contains each part. */
+/** Matches descriptors in which any value contains the text. `user=al,region=eu` searches the value of each key. */
 function compileSearch(text: string): (entries: Entries) => boolean {
   const whole = compileSubstring(text);
   const parts = (text.includes('=') ? (parseDescriptor(text)?.entries ?? []) : []).map(

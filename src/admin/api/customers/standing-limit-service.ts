@@ -1,4 +1,4 @@
-/** The admin API methods for standing limits: customer records that are read and written as one string each. */
+/** The admin API methods that read and write each customer limit as one string. The API calls these standing limits. */
 import { create } from '@bufbuild/protobuf';
 import { parseStandingLimit } from '../../../core/customers/customer-change.ts';
 import { createInvalidError, OperationError } from '../../../core/operation-error.ts';
@@ -63,7 +63,7 @@ export function createStandingLimitService(
           .map((record) => ({ descriptor: record.descriptor, limit: record.text }));
         return create(ListStandingLimitsResponseSchema, { limits, nextPageToken: next });
       }
-      if (domain === '') throw createInvalidError('domain: is required with descriptor');
+      if (domain === '') throw createInvalidError('domain: is required if descriptor is set');
       if (pageToken !== '')
         throw createInvalidError('pageToken: cannot be combined with descriptor');
       const { descriptor } = resolveCustomer(findDomain(ruleSource, domain), text);

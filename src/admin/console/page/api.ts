@@ -5,9 +5,9 @@ import { AdminService } from '../../../gen/weir/admin/v1/admin_pb.ts';
 import { CustomerService } from '../../../gen/weir/admin/v1/customer_pb.ts';
 import { RuleService } from '../../../gen/weir/admin/v1/rule_pb.ts';
 
-/** A relative address also works below a proxy's path prefix. */
+/** Relative to the page, so that the console also works behind a proxy that adds a path prefix. */
 const BASE_URL = new URL('.', location.href);
-/** Includes the path, because Weir deployments behind one proxy share an origin, and so the tab's session storage. */
+/** Deployments behind one proxy share an origin and its session storage. The path keeps their tokens apart. */
 const TOKEN_STORAGE_KEY = `weir-token:${BASE_URL.pathname}`;
 const TIMEOUT_MS = 20_000;
 
@@ -21,7 +21,7 @@ export function hasToken(): boolean {
   return sessionStorage.getItem(TOKEN_STORAGE_KEY) !== null;
 }
 
-/** Null signs out. */
+/** Pass null to sign out. */
 export function storeToken(token: string | null): void {
   isSignedOut = token === null;
   if (token === null) sessionStorage.removeItem(TOKEN_STORAGE_KEY);
@@ -55,19 +55,19 @@ export const customerApi = createClient(CustomerService, transport);
 export const ruleApi = createClient(RuleService, transport);
 
 /** True if no response came from Weir, so a change may or may not have been applied. */
-export function isUnanswered({ code, cause, rawMessage }: ConnectError): boolean {
+export function isMissingResponse({ code, cause, rawMessage }: ConnectError): boolean {
   const isFromProxy = /^HTTP 5\d\d$/.test(rawMessage);
   return code === Code.DeadlineExceeded || cause instanceof TypeError || isFromProxy;
 }
 
 export function describeError(error: unknown): string {
   const failure = ConnectError.from(error);
-  return isUnanswered(failure) ? 'Weir did not respond.' : failure.rawMessage;
+  return isMissingResponse(failure) ? 'Weir did not respond.' : failure.rawMessage;
 }
 
 /** Describes the failure of a call that changes something. */
 export function describeChangeError(error: unknown): string {
-  return isUnanswered(ConnectError.from(error))
+  return isMissingResponse(ConnectError.from(error))
     ? 'Weir did not respond, so the change may or may not have been applied. Check the history before you retry.'
     : describeError(error);
 }

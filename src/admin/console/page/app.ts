@@ -1,4 +1,4 @@
-/** Signs the operator in, and owns the session, the dialog and the confirmation of changes. */
+/** Signs the operator in, and holds the session, the open dialog and the toast that reports a change's result. */
 import { Code, ConnectError } from '@connectrpc/connect';
 import { h, type JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
@@ -12,7 +12,7 @@ import { type Session, SessionContext } from './session.ts';
 import { Shell } from './shell.ts';
 import { ConnectionFailure, SignIn } from './views/sign-in.ts';
 
-const CONFIRMATION_MS = 15_000;
+const TOAST_DURATION_MS = 15_000;
 
 type Access =
   | { readonly kind: 'connecting' }
@@ -29,26 +29,26 @@ export function App(): JSX.Element | null {
   const connect = async (): Promise<void> => {
     try {
       const caller = await adminApi.getCaller({});
-      // The operator may have signed out during the call.
+      // The name is '' if Weir requires no token. Otherwise, check that the operator did not sign out meanwhile.
       if (caller.name === '' || hasToken()) setAccess({ kind: 'signed-in', caller });
     } catch (error) {
       if (ConnectError.from(error).code === Code.Unauthenticated) return;
       const failed = { kind: 'failed', problem: describeError(error) } as const;
-      // A signed-in console reports a lost connection in its banner.
+      // Stay signed in: the console's banner reports the lost connection.
       setAccess((current) => (current.kind === 'signed-in' ? current : failed));
     }
   };
   useEffect(() => {
-    const onRejected = (): void => {
+    const onUnauthenticated = (): void => {
       if (hasToken()) signOut('The token is invalid or has been revoked.');
       else
         setAccess((current) =>
           current.kind === 'signed-out' ? current : { kind: 'signed-out', problem: null },
         );
     };
-    window.addEventListener(UNAUTHENTICATED_EVENT, onRejected);
+    window.addEventListener(UNAUTHENTICATED_EVENT, onUnauthenticated);
     void connect();
-    return () => window.removeEventListener(UNAUTHENTICATED_EVENT, onRejected);
+    return () => window.removeEventListener(UNAUTHENTICATED_EVENT, onUnauthenticated);
   }, []);
   // Domains and permissions can change while the console is open.
   useEffect(() => {
@@ -67,7 +67,7 @@ export function App(): JSX.Element | null {
   return h(SignedIn, { caller: access.caller, signOut: () => signOut(null) });
 }
 
-interface Confirmation {
+interface Toast {
   readonly title: string;
   readonly effects: readonly string[];
 }
@@ -82,19 +82,19 @@ function SignedIn({
   const [isPaused, setPaused] = useState(false);
   const [revision, setRevision] = useState(0);
   const [dialog, showDialog] = useState<JSX.Element | null>(null);
-  const [confirmation, setConfirmation] = useState<Confirmation | null>(null);
+  const [toast, setToast] = useState<Toast | null>(null);
   useEffect(() => {
-    const timer = window.setTimeout(() => setConfirmation(null), CONFIRMATION_MS);
+    const timer = window.setTimeout(() => setToast(null), TOAST_DURATION_MS);
     return () => clearTimeout(timer);
-  }, [confirmation]);
+  }, [toast]);
   const session: Session = {
     caller,
     canChange: caller.role === 'change',
     isPaused,
     revision,
     showDialog,
-    confirmChange: (title, effects) => {
-      setConfirmation({ title, effects });
+    showChangeResult: (title, effects) => {
+      setToast({ title, effects });
       setRevision((current) => current + 1);
     },
   };
@@ -103,15 +103,11 @@ function SignedIn({
     { value: session },
     h(Shell, { signOut, togglePause: () => setPaused(!isPaused) }),
     dialog,
-    el(
-      'div.toasts',
-      { role: 'status' },
-      confirmation && renderToast(confirmation, () => setConfirmation(null)),
-    ),
+    el('div.toasts', { role: 'status' }, toast && renderToast(toast, () => setToast(null))),
   );
 }
 
-function renderToast({ title, effects }: Confirmation, dismiss: () => void): JSX.Element {
+function renderToast({ title, effects }: Toast, dismiss: () => void): JSX.Element {
   return el(
     'div.toast',
     renderIcon('check'),

@@ -1,7 +1,7 @@
 /** Hooks that load data from the admin API and keep it current. */
 import { Code, ConnectError } from '@connectrpc/connect';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { isUnanswered } from './api.ts';
+import { isMissingResponse } from './api.ts';
 import { useSession } from './session.ts';
 
 export const REFRESH_MS = 2000;
@@ -68,7 +68,7 @@ export function usePoll<T>(
 }
 
 function isTransient(error: ConnectError): boolean {
-  return error.code === Code.Unavailable || isUnanswered(error);
+  return error.code === Code.Unavailable || isMissingResponse(error);
 }
 
 export interface Page<T> {

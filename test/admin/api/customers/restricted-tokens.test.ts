@@ -88,7 +88,7 @@ test('every method confines a restricted token to its domains', async () => {
       .message,
   ).toBe("domain: no active limits file defines 'gone'");
   expect((await call('Tail', { listener: 'a' }, TWO)).message).toContain(
-    'restricted to gone, shop; name one of them',
+    'restricted to gone, shop; specify one of these domains',
   );
 
   // An import's ID is not a secret, so a caller could relabel it with a domain of its own.

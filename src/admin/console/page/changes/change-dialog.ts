@@ -10,8 +10,8 @@ import { useSession } from '../session.ts';
 import { type Change, type Field, formatCommand, type Values } from './change.ts';
 import { Modal, renderField, useAuthorship } from './modal.ts';
 
-/** The API requires an author and a reason, but the preview runs before they are entered. */
-const PREVIEW = { by: '?', reason: '?', validateOnly: true };
+/** The API requires an author and a reason. The preview runs before they are entered, so it sends placeholders. */
+const PREVIEW_METADATA = { by: '?', reason: '?', validateOnly: true };
 /** Every dry run ends with this sentence. */
 const DRY_RUN_EFFECT = 'nothing was changed';
 
@@ -21,7 +21,6 @@ interface ButtonProps {
   readonly build: () => Change;
 }
 
-/** Read-only tokens see no button. */
 export function renderChangeButton(label: string, build: () => Change, kind = ''): JSX.Element {
   return h(ChangeButton, { label, build, kind });
 }
@@ -41,13 +40,13 @@ function ChangeButton({ label, kind, build }: ButtonProps): JSX.Element | null {
 }
 
 function ChangeDialog({ change }: { change: Change }): JSX.Element {
-  const { showDialog, confirmChange } = useSession();
+  const { showDialog, showChangeResult } = useSession();
   const [values, setValues] = useState<Values>(
     Object.fromEntries(change.fields.map(({ name, initial }) => [name, initial])),
   );
   const [isApplying, setApplying] = useState(false);
   const [failure, setFailure] = useState<{ text: string; count: number } | null>(null);
-  // State changes only at the next render, which is too late to stop a double click.
+  // `isApplying` updates only at the next render, which is too late to stop a double click.
   const isSent = useRef(false);
   const { by, reason, fields: authorFields } = useAuthorship(isApplying);
   const entered = trimTypedValues(change.fields, values);
@@ -55,13 +54,13 @@ function ChangeDialog({ change }: { change: Change }): JSX.Element {
     ({ name, choices, isOptional }) =>
       isOptional === true || choices !== undefined || entered[name] !== '',
   );
-  const previewed = useDebounced(JSON.stringify(entered));
-  const isCurrent = previewed === JSON.stringify(entered);
-  const isReady = isComplete && isCurrent;
+  const debouncedValues = useDebounced(JSON.stringify(entered));
+  const hasStoppedTyping = debouncedValues === JSON.stringify(entered);
+  const isReady = isComplete && hasStoppedTyping;
   // A failed change may have been applied in part, so a retry needs a new preview.
   const preview = usePoll(
-    async () => (isReady ? change.send(entered, PREVIEW) : undefined),
-    [previewed, isReady, failure?.count],
+    async () => (isReady ? change.send(entered, PREVIEW_METADATA) : undefined),
+    [debouncedValues, isReady, failure?.count],
     change.refreshesPreview === true ? REFRESH_MS : null,
   );
   const apply = async (): Promise<void> => {
@@ -71,10 +70,10 @@ function ChangeDialog({ change }: { change: Change }): JSX.Element {
     try {
       const effects = await change.send(entered, { by, reason, validateOnly: false });
       showDialog(null);
-      // The confirmation stays visible if the operator opens another page, so it names what was changed.
-      const title = `${change.confirmation}: ${entered['domain'] ?? change.subject}`;
-      if (effects.length > 0) confirmChange(title, effects);
-      else confirmChange('Nothing changed', ['The preview was out of date. Check the history.']);
+      // The result stays visible if the operator opens another page, so its title names what was changed.
+      const title = `${change.successTitle}: ${entered['domain'] ?? change.subject}`;
+      if (effects.length > 0) showChangeResult(title, effects);
+      else showChangeResult('Nothing changed', ['The preview was out of date. Check the history.']);
     } catch (error) {
       isSent.current = false;
       setApplying(false);
@@ -108,7 +107,7 @@ function ChangeDialog({ change }: { change: Change }): JSX.Element {
   });
 }
 
-/** A choice is not trimmed, because `a ` and `a` are different rules. */
+/** Drop-down values are not trimmed, because two rule names can differ only by a trailing space. */
 function trimTypedValues(fields: readonly Field[], values: Values): Values {
   return Object.fromEntries(
     fields.map(({ name, choices }) => {

@@ -11,7 +11,7 @@ export interface Field {
   readonly initial: string;
   /** Makes the field a drop-down list. */
   readonly choices?: Choices;
-  /** Values that buttons next to the field enter. */
+  /** Each preset is shown as a button that fills in the field. */
   readonly presets?: readonly string[];
   readonly hint?: string;
   readonly isOptional?: boolean;
@@ -29,9 +29,9 @@ export interface Change {
   /** Also the label of the submit button. */
   readonly title: string;
   readonly subject: string;
-  readonly confirmation: string;
+  readonly successTitle: string;
   readonly isDangerous?: boolean;
-  /** Repeats the dry run while the dialog is open. Set it if the change affects whatever exists when it is applied. */
+  /** Repeats the dry run while the dialog is open. Set it if the preview can go stale, as with "clear all". */
   readonly refreshesPreview?: boolean;
   readonly fields: readonly Field[];
   /** Returns the arguments of `weir`, without `--reason`. */

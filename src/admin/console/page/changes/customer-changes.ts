@@ -1,4 +1,4 @@
-/** The changes behind `weir customer` and `weir counter`. */
+/** Defines the console's dialogs for the changes that `weir customer` and `weir counter` make. */
 import { createInvalidError, OperationError } from '../../../../core/operation-error.ts';
 import type { Counter } from '../../../../gen/weir/admin/v1/admin_pb.ts';
 import type { Customer, GetCustomerResponse } from '../../../../gen/weir/admin/v1/customer_pb.ts';
@@ -7,8 +7,8 @@ import { formatRecord, getLimitName, groupDigits } from '../format.ts';
 import type { Change, ChangeMetadata, Field, Values } from './change.ts';
 import { removeSeparators } from './override-changes.ts';
 
-/** The descriptor that a customer page shows. It need not have a customer record. */
-export interface Client {
+/** The descriptor that a customer page shows. It may have no customer record. */
+export interface DomainDescriptor {
   readonly domain: string;
   readonly descriptor: string;
   readonly entries: { key: string; value: string }[];
@@ -24,11 +24,11 @@ interface RecordChange {
 
 /** `counters` must not be empty, and the first one is preselected. */
 export function buildCredit(
-  client: Client,
+  target: DomainDescriptor,
   counters: readonly Counter[],
   kind: 'reset' | 'credit',
 ): Change {
-  const { domain, descriptor, entries } = client;
+  const { domain, descriptor, entries } = target;
   const choices = counters.map(
     (counter) =>
       [
@@ -46,7 +46,7 @@ export function buildCredit(
   return {
     title: isReset ? 'Reset usage' : 'Refund hits',
     subject: `${domain} ${descriptor}`,
-    confirmation: isReset ? 'Usage reset' : 'Hits refunded',
+    successTitle: isReset ? 'Usage reset' : 'Hits refunded',
     isDangerous: isReset,
     fields: isReset ? [ruleField] : [ruleField, { name: 'hits', label: 'Hits', initial: '1' }],
     toCommand: ({ rule = '', hits = '' }) => [
@@ -84,23 +84,23 @@ function parseHits(text: string): number {
   throw createInvalidError(`Invalid number of hits '${text}': expected a whole number.`);
 }
 
-export function buildBlock(client: Client, blocked: boolean): Change {
+export function buildBlock(target: DomainDescriptor, blocked: boolean): Change {
   return {
     title: blocked ? 'Block' : 'Unblock',
-    subject: `${client.domain} ${client.descriptor}`,
-    confirmation: blocked ? 'Customer blocked' : 'Customer unblocked',
+    subject: `${target.domain} ${target.descriptor}`,
+    successTitle: blocked ? 'Customer blocked' : 'Customer unblocked',
     isDangerous: blocked,
     fields: [],
-    toCommand: () => ['customer', blocked ? 'block' : 'unblock', client.domain, client.descriptor],
-    send: (_values, metadata) => updateCustomer(client, { blocked }, metadata),
+    toCommand: () => ['customer', blocked ? 'block' : 'unblock', target.domain, target.descriptor],
+    send: (_values, metadata) => updateCustomer(target, { blocked }, metadata),
   };
 }
 
-export function buildDelete({ domain, descriptor }: Client): Change {
+export function buildDelete({ domain, descriptor }: DomainDescriptor): Change {
   return {
     title: 'Delete record',
     subject: `${domain} ${descriptor}`,
-    confirmation: 'Record deleted',
+    successTitle: 'Record deleted',
     isDangerous: true,
     fields: [],
     toCommand: () => ['customer', 'delete', domain, descriptor],
@@ -115,9 +115,9 @@ export function buildDelete({ domain, descriptor }: Client): Change {
   };
 }
 
-/** Sends only the fields that the operator edits, so concurrent changes to the others are kept. */
+/** Sends only the fields that the operator edits, so concurrent changes to other fields are kept. */
 export function buildRecordChange(
-  client: Client,
+  target: DomainDescriptor,
   { customer, counters, plans }: GetCustomerResponse,
 ): Change {
   const { plan = '', billingDay = '', limits = [] } = customer ?? {};
@@ -138,7 +138,7 @@ export function buildRecordChange(
       amount: removeSeparators(values[`limit${index}`] ?? ''),
     }));
     const edited = entered.filter(({ amount }, index) => amount !== ownLimits[index]?.amount);
-    // The API removes a limit by name, so editing an unnamed limit clears all limits and sets them again.
+    // The API can remove a single limit only by name. To edit an unnamed limit, clear all limits and set them again.
     const clearLimits = edited.some(({ name }) => name === '');
     return {
       ...(values['plan'] !== plan && { plan: values['plan'] ?? '' }),
@@ -152,8 +152,8 @@ export function buildRecordChange(
   );
   return {
     title: 'Change plan',
-    subject: `${client.domain} ${client.descriptor}`,
-    confirmation: 'Customer updated',
+    subject: `${target.domain} ${target.descriptor}`,
+    successTitle: 'Customer updated',
     fields: [
       { name: 'plan', label: 'Plan', initial: plan, choices: planChoices },
       ...ownLimits.map(({ name, amount }, index) => ({
@@ -162,7 +162,7 @@ export function buildRecordChange(
         initial: amount,
         isOptional: true,
         ...(index === ownLimits.length - 1 && {
-          hint: 'An own limit takes precedence over the plan. Leave it empty to use the plan.',
+          hint: "The customer's own limit takes precedence over the plan. Leave it empty to use the plan.",
         }),
       })),
       {
@@ -176,19 +176,19 @@ export function buildRecordChange(
     toCommand: (values) => [
       'customer',
       'set',
-      client.domain,
-      client.descriptor,
-      ...toOptions(diff(values)),
+      target.domain,
+      target.descriptor,
+      ...toCliOptions(diff(values)),
     ],
     send: async (values, metadata) =>
-      toOptions(diff(values)).length === 0 ? [] : updateCustomer(client, diff(values), metadata),
+      toCliOptions(diff(values)).length === 0 ? [] : updateCustomer(target, diff(values), metadata),
   };
 }
 
-function toOptions({ plan, billingDay, clearLimits, limits = [] }: RecordChange): string[] {
+function toCliOptions({ plan, billingDay, clearLimits, limits = [] }: RecordChange): string[] {
   return [
-    ...toOption('plan', plan),
-    ...toOption('billing-day', billingDay),
+    ...toCliOption('plan', plan),
+    ...toCliOption('billing-day', billingDay),
     ...(clearLimits === true ? ['--unset', 'limits'] : []),
     ...limits.flatMap(({ name, amount }) =>
       amount === '' ? ['--unset', name] : ['--limit', name === '' ? amount : `${name}=${amount}`],
@@ -197,7 +197,7 @@ function toOptions({ plan, billingDay, clearLimits, limits = [] }: RecordChange)
 }
 
 async function updateCustomer(
-  { domain, descriptor }: Client,
+  { domain, descriptor }: DomainDescriptor,
   change: RecordChange,
   metadata: ChangeMetadata,
 ): Promise<string[]> {
@@ -223,7 +223,7 @@ function describeUpdate(
   return from === to ? effects : [`${from} → ${to}`, ...effects];
 }
 
-function toOption(flag: string, value: string | undefined): string[] {
+function toCliOption(flag: string, value: string | undefined): string[] {
   if (value === undefined) return [];
   return value === '' ? ['--unset', flag] : [`--${flag}`, value];
 }

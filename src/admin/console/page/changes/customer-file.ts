@@ -18,7 +18,7 @@ import { TableReader } from '../../../../customer-table/table-reader.ts';
 import type { BeginImportResponse } from '../../../../gen/weir/admin/v1/customer_pb.ts';
 import { customerApi } from '../api.ts';
 
-/** Reading stops after this many errors, and later warnings are only counted. */
+/** The maximum number of errors, and of warnings, to show. More errors stop the upload. */
 const MESSAGES_MAX = 20;
 const CHUNK_BYTES = 65_536;
 const EXPORT_PAGE_SIZE = 1000;
@@ -35,7 +35,7 @@ export interface Progress {
   readonly report: (rows: number) => void;
 }
 
-/** Throws a TableError if the file is not a table, or if its columns are unclear. */
+/** Throws a TableError if the file is not a valid table, or if its columns cannot be identified. */
 export async function uploadTable(
   file: File,
   { importId, keys, limitNames }: BeginImportResponse,
@@ -73,7 +73,7 @@ export async function uploadTable(
     .slice(0, MESSAGES_MAX)
     .map(formatRowMessage);
   if (errors.length > MESSAGES_MAX) messages.push(`Stopped after ${MESSAGES_MAX} errors.`);
-  // An empty file from a failed export must not replace every customer.
+  // A failed export can leave a file without rows. Importing it with `replace` would delete every customer.
   if (rows === 0 && errors.length === 0) messages.push(`${file.name} contains no customers.`);
   return { rows, errors: messages, notices: [...(reader?.notices ?? []), ...warnings] };
 }
@@ -83,7 +83,7 @@ async function readBytes(file: File, offset: number, length: number): Promise<Ui
   try {
     return new Uint8Array(await file.slice(offset, offset + length).arrayBuffer());
   } catch {
-    throw new TableError(`Cannot read ${file.name}, which may have changed: choose it again.`);
+    throw new TableError(`Cannot read ${file.name}. The file may have changed: choose it again.`);
   }
 }
 
@@ -122,7 +122,7 @@ export async function downloadCustomers(
   { signal, report }: Progress,
 ): Promise<number> {
   const parts = [new Blob([`${formatCsvRow(EXPORT_TITLES)}\n`])];
-  // A concurrent change can make the listing repeat a customer, which an import would reject.
+  // A concurrent change can make the listing repeat a customer. Skip repeats, because an import rejects them.
   const seen = new Set<string>();
   let pageToken = '';
   do {

@@ -25,7 +25,7 @@ interface Draft {
   readonly domain: string;
   readonly file: File | undefined;
   readonly replace: boolean;
-  /** `Title=new` for each renamed column. */
+  /** One entry for each renamed column, such as `Tier=plan`. */
   readonly columns: readonly string[];
   readonly by: string;
   readonly reason: string;
@@ -133,11 +133,11 @@ function useImport(): {
   preview: (draft: Draft) => Promise<void>;
   commit: () => Promise<void>;
 } {
-  const { showDialog, confirmChange } = useSession();
+  const { showDialog, showChangeResult } = useSession();
   const [stage, setStage] = useState<Stage>({ kind: 'editing', errors: [] });
   const [closeController] = useState(() => new AbortController());
   const openImportId = useRef<string | null>(null);
-  // If this call fails, the replica discards the import after a while.
+  // A failure to abort is harmless, because an abandoned import expires.
   const discard = async (): Promise<void> => {
     const importId = openImportId.current;
     openImportId.current = null;
@@ -185,7 +185,7 @@ function useImport(): {
       const { counts } = await customerApi.commitImport(request, { timeoutMs: COMMIT_TIMEOUT_MS });
       openImportId.current = null;
       showDialog(null);
-      confirmChange('Customers imported', [formatImportCounts(counts)]);
+      showChangeResult('Customers imported', [formatImportCounts(counts)]);
     } catch (error) {
       await fail([describeChangeError(error)]);
     }
@@ -195,7 +195,7 @@ function useImport(): {
 
 function createColumnError(text: string): Error {
   return createInvalidError(
-    `Invalid column '${text}': expected a title and its meaning, such as Tier=plan.`,
+    `Invalid column '${text}': expected TITLE=NEW_TITLE, such as Tier=plan.`,
   );
 }
 
@@ -210,13 +210,17 @@ function renderStage(stage: Stage): Content {
   const warnings = [...stage.upload.notices];
   if (newCounters > 0)
     warnings.push(
-      `The billing day of ${formatCount(newCounters, 'customer')} moves, which starts a new counter.`,
+      `The import changes the billing day of ${formatCount(newCounters, 'customer')}. Each change starts a new counter.`,
     );
   return [
     renderNote(
       'accent',
       el('p', el('strong', formatImportCounts(counts))),
-      kept > 0 && el('p', `Not in the file, and kept: ${formatNumber(kept)}`),
+      kept > 0 &&
+        el(
+          'p',
+          `Existing customers that are not in the file and will be kept: ${formatNumber(kept)}`,
+        ),
     ),
     warnings.length > 0 && renderNote('warning', renderLines(warnings)),
     renderTable({

@@ -15,7 +15,7 @@ interface ModalProps {
   readonly submitLabel: string;
   readonly isDangerous: boolean;
   readonly canSubmit: boolean;
-  /** While a change is in flight, the dialog stays open so that its outcome is seen. */
+  /** While a change is in flight, the dialog stays open so that the operator sees the outcome. */
   readonly isApplying: boolean;
   readonly submit: () => void;
 }
@@ -28,7 +28,7 @@ export function Modal(props: ModalProps): JSX.Element {
   useLayoutEffect(() => {
     const element = dialog.current;
     element?.showModal();
-    // After the browser's Back button, the dialog would cover a page that it does not change.
+    // Close on navigation, such as the Back button. Otherwise the dialog would cover an unrelated page.
     const close = (): void => element?.close();
     window.addEventListener('hashchange', close);
     return () => {
@@ -94,7 +94,7 @@ export function renderField(id: string, label: string, ...content: Content[]): J
   return el('div.field', el('label', { for: id }, label), ...content);
 }
 
-/** The reason and the author for the history. If the operator signed in, the token's name is the author. */
+/** Asks for the reason and author that the history records. With a token, the author is the token's name. */
 export function useAuthorship(isLocked: boolean): { by: string; reason: string; fields: Content } {
   const { caller } = useSession();
   const [reason, setReason] = useState('');

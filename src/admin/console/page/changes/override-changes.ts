@@ -1,4 +1,4 @@
-/** The changes behind `weir override set` and `weir override clear`. */
+/** Defines the console's dialogs for the changes that `weir override set` and `weir override clear` make. */
 import { durationFromMs } from '@bufbuild/protobuf/wkt';
 import { createInvalidError } from '../../../../core/operation-error.ts';
 import { formatDescriptor } from '../../../../core/rules/parse-descriptor.ts';
@@ -62,7 +62,7 @@ export function buildLimitOverride(
   return {
     title: 'Override limit',
     subject: formatTarget(base),
-    confirmation: 'Override set',
+    successTitle: 'Override set',
     fields: [ruleField, amountField, DURATION],
     toCommand: ({ rule = '', amount = '', duration = '' }) => {
       const effect = parseAmount(amount);
@@ -88,7 +88,7 @@ export function buildTemporaryBlock(base: Omit<ChangeTarget, 'rule'>): Change {
   return {
     title: 'Block',
     subject: formatTarget(target),
-    confirmation: 'Client blocked',
+    successTitle: 'Client blocked',
     isDangerous: true,
     fields: [DURATION],
     toCommand: ({ duration = '' }) => [
@@ -108,13 +108,13 @@ export function buildTemporaryBlock(base: Omit<ChangeTarget, 'rule'>): Change {
 export function buildModeOverride(domains: readonly string[], initialDomain: string): Change {
   const modes = [
     ['open', 'Open: allow all requests'],
-    ['closed', 'Closed: reject all limited requests'],
+    ['closed', 'Closed: reject all requests that match a limit'],
     ['local', 'Local: count on each replica, without Redis'],
   ] as const;
   return {
     title: 'Set domain mode',
     subject: 'All traffic of a domain',
-    confirmation: 'Domain mode set',
+    successTitle: 'Domain mode set',
     isDangerous: true,
     fields: [
       {
@@ -152,7 +152,7 @@ export function buildClear(override: Override): Change {
   return {
     title: isBlockingOverride(override) ? 'Unblock' : 'Clear override',
     subject: formatTarget(target),
-    confirmation: 'Override cleared',
+    successTitle: 'Override cleared',
     fields: [],
     toCommand: () => ['override', 'clear', ...toArguments(target), ...limitArguments],
     send: (_values, metadata) => clearOverrides(target, false, metadata),
@@ -163,7 +163,7 @@ export function buildClearAll(domains: readonly string[]): Change {
   return {
     title: 'Clear all overrides',
     subject: 'Every override of a domain',
-    confirmation: 'Overrides cleared',
+    successTitle: 'Overrides cleared',
     isDangerous: true,
     refreshesPreview: true,
     fields: [
@@ -180,13 +180,12 @@ export function buildClearAll(domains: readonly string[]): Change {
   };
 }
 
-/** Appends `=` to a descriptor that is only a key, because the CLI reads a target without `=` as a rule. */
+/** Writes a descriptor without a value as `key=`, because the CLI would read a bare `key` as a rule name. */
 function toArguments({ domain, rule, entries }: ChangeTarget): string[] {
   const target = entries.length === 0 ? rule : formatDescriptor(entries).replace(/^[^=]+$/, '$&=');
   return target === '' ? [domain] : [domain, target];
 }
 
-/** Removes the thousands separators that the console itself shows. */
 export function removeSeparators(amount: string): string {
   return amount.replace(/^\d{1,3}(?:,\d{3})+(?![\d,])/, (digits) => digits.replaceAll(',', ''));
 }

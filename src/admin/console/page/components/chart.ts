@@ -1,4 +1,4 @@
-/** A live chart of one rate. The figure above it shows the latest sample, or the one under the pointer. */
+/** A live chart of one rate. The number above the chart shows the latest sample, or the one under the pointer. */
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import UPlot from 'uplot';
@@ -9,9 +9,9 @@ import { formatClock, formatRate } from '../format.ts';
 const HEIGHT_PX = 170;
 const SPAN_SECONDS_MIN = 60;
 /** With fewer samples than this, the chart looks empty, so it shows a hint. */
-const HINT_SAMPLES = 5;
+const SAMPLES_TO_HIDE_HINT = 5;
 const FONT = '11px system-ui, sans-serif';
-const COMPACT = new Intl.NumberFormat('en-US', {
+const COMPACT_NUMBER_FORMAT = new Intl.NumberFormat('en-US', {
   notation: 'compact',
   maximumSignificantDigits: 3,
 });
@@ -71,7 +71,7 @@ export function RateChart({ title, series, samples }: ChartProps): JSX.Element {
     ),
     el('div.chart', {
       ref: container,
-      ...(samples.length < HINT_SAMPLES && { 'data-hint': 'Collecting data…' }),
+      ...(samples.length < SAMPLES_TO_HIDE_HINT && { 'data-hint': 'Collecting data…' }),
       role: 'img',
       'aria-label': `${title} per second since the console was opened`,
     }),
@@ -113,7 +113,7 @@ function buildOptions(
         ...axis,
         size: 44,
         grid: { stroke: readColor('line'), width: 1 },
-        values: (_chart, ticks) => ticks.map((tick) => COMPACT.format(tick)),
+        values: (_chart, ticks) => ticks.map((tick) => COMPACT_NUMBER_FORMAT.format(tick)),
       },
     ],
     series: [

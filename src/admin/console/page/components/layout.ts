@@ -55,7 +55,7 @@ export function renderNote(tone: Tone, ...content: Content[]): JSX.Element {
   return el(`div.note.${tone}`, ...content);
 }
 
-/** Shows the data, a placeholder while it loads, and any error. Data that an error has made stale is marked. */
+/** Shows the data, or a placeholder while it loads. If a refresh fails, shows the error above the old data. */
 export function renderPolled<T>({ data, error }: Polled<T>, render: (data: T) => Content): Content {
   const prefix = data === undefined ? 'Cannot load this data: ' : 'This data is out of date: ';
   return [
@@ -78,7 +78,7 @@ export function renderPager({ pageNumber, showPrevious, showNext }: Paged<unknow
   );
 }
 
-/** A `fraction` above 1 is shown as 100%. It occurs because counters may include rejected hits. */
+/** `fraction` can exceed 1, because counters may include rejected hits. The meter then shows 100%. */
 export function renderMeter(fraction: number): JSX.Element {
   const tone = fraction >= 1 ? 'bad' : fraction >= NEAR_LIMIT_RATIO ? 'warning' : 'accent';
   const bar = el(`span.${tone}`, { style: { width: `${100 * Math.min(1, fraction)}%` } });
@@ -150,7 +150,7 @@ export function keepFlagsWhole(text: string): Content {
     .map((part, index) => (index % 2 === 0 ? part : el('span.flag', part)));
 }
 
-/** Includes `domain` even if it is not active, so that the list shows what the URL selects. */
+/** Lists `domain` even if no limits file defines it, so that the selection always matches the URL. */
 export function renderDomainSelect(
   domains: readonly string[],
   domain: string,
@@ -174,8 +174,8 @@ export function renderNoDomains(title: string): JSX.Element {
 }
 
 /**
- * Returns the message to show instead of an empty list, or null if `domain` exists or is '' (all domains). A list with
- * rows is always shown, because a domain without a limits file can still have overrides, history and traffic.
+ * Returns a message if `domain` is unknown and has no rows, and null otherwise. '' means all domains. An unknown domain
+ * can have rows, because overrides, history and traffic do not need a limits file.
  */
 export function renderUnknownDomain(
   domains: readonly string[],

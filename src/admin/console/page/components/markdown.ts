@@ -1,4 +1,4 @@
-/** Renders the Markdown that docs/runbooks.md uses. It builds elements, because the security policy forbids HTML strings. */
+/** Renders the Markdown in docs/runbooks.md as elements, because the Content Security Policy forbids `innerHTML`. */
 import type { JSX } from 'preact';
 import { type Content, el } from '../element.ts';
 import { formatLink } from '../route.ts';
@@ -6,7 +6,7 @@ import { keepFlagsWhole, renderCode } from './layout.ts';
 
 export interface Section {
   readonly title: string;
-  /** The anchors of the section and its subsections, the section's own first. */
+  /** The anchors of the section and its subsections. The first one links to the section itself. */
   readonly anchors: readonly string[];
   readonly body: string;
 }
@@ -87,7 +87,7 @@ function renderInline(text: string): Content {
           { href: formatLink('runbooks', { section: target.slice(1) }) },
           renderInline(title),
         );
-      // Weir does not serve the other pages, so the text says where they are in the repository.
+      // Weir serves no other documentation page, so show the page's repository path instead of a link.
       return [
         renderInline(title),
         el('span.muted', ` (${`docs/${target}`.replace(/^docs\/(?:\.\.\/|(?=https?:))/, '')})`),

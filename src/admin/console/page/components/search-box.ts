@@ -24,13 +24,13 @@ export function SearchBox({ rejected }: { rejected: readonly RefusedKey[] }): JS
   );
   const result = query === text.trim() ? data : undefined;
   const suggestions = result?.suggestions ?? [];
-  const type = (value: string): void => {
+  const changeText = (value: string): void => {
     setText(value);
     setActiveIndex(0);
     setSubmitted(false);
   };
   const open = ({ href }: Suggestion): void => {
-    type('');
+    changeText('');
     location.hash = href;
   };
   const active = suggestions[activeIndex];
@@ -41,7 +41,7 @@ export function SearchBox({ rejected }: { rejected: readonly RefusedKey[] }): JS
   const onKeyDown = (event: KeyboardEvent): void => {
     const step = { ArrowDown: 1, ArrowUp: suggestions.length - 1 }[event.key];
     if (event.key === 'Enter') setSubmitted(true);
-    else if (event.key === 'Escape') type('');
+    else if (event.key === 'Escape') changeText('');
     else if (step !== undefined && suggestions.length > 0)
       setActiveIndex((activeIndex + step) % suggestions.length);
     else return;
@@ -69,7 +69,7 @@ export function SearchBox({ rejected }: { rejected: readonly RefusedKey[] }): JS
       'aria-expanded': hasList,
       'aria-controls': hasList ? 'suggestions' : undefined,
       'aria-activedescendant': hasList ? `suggestion-${activeIndex}` : undefined,
-      onInput: (event) => type(event.currentTarget.value),
+      onInput: (event) => changeText(event.currentTarget.value),
       onFocus: () => setFocused(true),
       onBlur: () => setFocused(false),
       onKeyDown,

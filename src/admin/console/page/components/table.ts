@@ -4,7 +4,7 @@ import { type Content, el } from '../element.ts';
 
 export interface Column<T> {
   readonly title: string;
-  /** Classes: `number` aligns right, `short` does not wrap, `secondary` hides on phones, `buttons` hides the title. */
+  /** CSS classes: `number` (right-aligned), `short` (no wrap), `secondary` (hidden on phones), `buttons` (no title). */
   readonly kind?: string;
   readonly render: (row: T) => Content;
 }
@@ -13,9 +13,7 @@ interface TableProps<T> {
   readonly columns: readonly (Column<T> | false)[];
   readonly rows: readonly T[];
   readonly empty: Content;
-  /**
-   * Set for rows that reorder by themselves. Their order is then frozen while the table is hovered or has the focus.
-   */
+  /** Set this if a refresh can reorder the rows. The table then keeps their order while it is hovered or focused. */
   readonly getKey?: (row: T) => string;
 }
 
@@ -26,10 +24,10 @@ export function renderTable<T>(props: TableProps<T>): JSX.Element {
 function Table<T>({ columns, rows, empty, getKey }: TableProps<T>): JSX.Element {
   const body = useRef<HTMLTableSectionElement>(null);
   const shown = useRef(rows);
-  const isInUse = body.current?.matches(
+  const isHoveredOrFocused = body.current?.matches(
     matchMedia('(hover: hover)').matches ? ':hover, :has(:focus-visible)' : ':has(:focus-visible)',
   );
-  if (getKey === undefined || isInUse !== true) shown.current = rows;
+  if (getKey === undefined || isHoveredOrFocused !== true) shown.current = rows;
   else {
     const latest = new Map(rows.map((row) => [getKey(row), row]));
     shown.current = shown.current.map((row) => latest.get(getKey(row)) ?? row);

@@ -13,7 +13,7 @@ import {
   buildCredit,
   buildDelete,
   buildRecordChange,
-  type Client,
+  type DomainDescriptor,
 } from '../changes/customer-changes.ts';
 import {
   buildClear,
@@ -55,7 +55,7 @@ export function CustomerView({ params: { domain = '', descriptor = '' } }: ViewP
     key,
     value,
   }));
-  const client = { domain, descriptor, entries };
+  const shownDescriptor = { domain, descriptor, entries };
   const usage = usePoll(
     (signal) => adminApi.getCounters({ target: { domain, entries } }, { signal }),
     [domain, descriptor],
@@ -75,7 +75,7 @@ export function CustomerView({ params: { domain = '', descriptor = '' } }: ViewP
       ' · ',
       el('a', { href: formatLink('live', { domain, descriptor }) }, 'Watch live'),
     ],
-    renderActions(client, usage.data?.counters ?? [], record, hasRecords),
+    renderActions(shownDescriptor, usage.data?.counters ?? [], record, hasRecords),
   );
   if (entries.length === 0)
     return el('div.stack', heading, renderNote('bad', describeInvalidDescriptor(descriptor)));
@@ -88,13 +88,13 @@ export function CustomerView({ params: { domain = '', descriptor = '' } }: ViewP
       renderCard(
         'Usage',
         null,
-        renderPolled(usage, ({ counters }) => renderCounters(client, counters, canChange)),
+        renderPolled(usage, ({ counters }) => renderCounters(shownDescriptor, counters, canChange)),
       ),
       hasRecords &&
         renderCard(
           'Record',
           record?.hasRecord === true &&
-            renderChangeButton('Delete record', () => buildDelete(client), 'small'),
+            renderChangeButton('Delete record', () => buildDelete(shownDescriptor), 'small'),
           renderPolled(polled, renderRecord),
         ),
     ),
@@ -126,7 +126,7 @@ function sortExhaustedFirst(counters: readonly Counter[]): Counter[] {
 }
 
 function renderActions(
-  client: Client,
+  shownDescriptor: DomainDescriptor,
   counters: readonly Counter[],
   record: GetCustomerResponse | undefined,
   hasRecords: boolean,
@@ -141,13 +141,14 @@ function renderActions(
   );
   const isBlocked = record?.customer?.blocked === true;
   const renderBlockButton = (): Content => {
-    if (isBlocked) return renderChangeButton('Unblock', () => buildBlock(client, false), 'primary');
+    if (isBlocked)
+      return renderChangeButton('Unblock', () => buildBlock(shownDescriptor, false), 'primary');
     if (blockingOverride !== undefined)
       return renderChangeButton('Unblock', () => buildClear(blockingOverride));
     if (limits.length === 0) return null;
     return renderChangeButton(
       'Block',
-      () => (hasRecords ? buildBlock(client, true) : buildTemporaryBlock(client)),
+      () => (hasRecords ? buildBlock(shownDescriptor, true) : buildTemporaryBlock(shownDescriptor)),
       'caution',
     );
   };
@@ -155,19 +156,19 @@ function renderActions(
     limits.length > 0 &&
       renderChangeButton(
         'Override limit',
-        () => buildLimitOverride(client, limits),
+        () => buildLimitOverride(shownDescriptor, limits),
         isBlocked ? '' : 'primary',
       ),
     limits.length > 0 &&
       record !== undefined &&
       hasRecords &&
-      renderChangeButton('Change plan', () => buildRecordChange(client, record)),
+      renderChangeButton('Change plan', () => buildRecordChange(shownDescriptor, record)),
     renderBlockButton(),
   ];
 }
 
 function renderCounters(
-  client: Client,
+  shownDescriptor: DomainDescriptor,
   counters: readonly Counter[],
   canChange: boolean,
 ): JSX.Element {
@@ -175,8 +176,8 @@ function renderCounters(
     const ordered = [counter, ...counters.filter((other) => other !== counter)];
     return el(
       'div.actions.end',
-      renderChangeButton('Refund', () => buildCredit(client, ordered, 'credit'), 'small'),
-      renderChangeButton('Reset', () => buildCredit(client, ordered, 'reset'), 'small'),
+      renderChangeButton('Refund', () => buildCredit(shownDescriptor, ordered, 'credit'), 'small'),
+      renderChangeButton('Reset', () => buildCredit(shownDescriptor, ordered, 'reset'), 'small'),
     );
   };
   return renderTable({

@@ -125,7 +125,7 @@ function useDownload(domain: string): {
   failure: string | null;
   start: () => void;
 } {
-  const { confirmChange } = useSession();
+  const { showChangeResult } = useSession();
   const [rows, setRows] = useState<number | null>(null);
   const [failure, setFailure] = useState<string | null>(null);
   const [leaveController] = useState(() => new AbortController());
@@ -138,7 +138,7 @@ function useDownload(domain: string): {
         signal: leaveController.signal,
         report: setRows,
       });
-      confirmChange(`Exported ${formatCount(count, 'customer')}`, []);
+      showChangeResult(`Exported ${formatCount(count, 'customer')}`, []);
     } catch (error) {
       setFailure(describeError(error));
     }
