@@ -1,12 +1,9 @@
-/**
- * Key handling for the memory store. It depends on how V8 lays out strings, and bytes-per-key.test.ts fails if that
- * changes.
- */
+/** Hashes, shortens and copies keys for the memory store. bytes-per-key.test.ts checks the memory that keys use. */
 import { hash } from 'node:crypto';
 
 /**
- * Hashes every character, because keys may differ anywhere. This takes about 2 ns per character. V8 has several string
- * types, so calling `key.charCodeAt` directly would add 10 ns for the method lookup.
+ * Hashes every character, because keys may differ anywhere. This takes about 2 ns per character. Writing
+ * `key.charCodeAt` instead would add 10 ns for a method lookup.
  */
 export function hashKey(key: string): number {
   const { length } = key;
@@ -14,7 +11,7 @@ export function hashKey(key: string): number {
   for (let index = 0; index < length; index += 1) {
     sum = (Math.imul(sum, 31) + String.prototype.charCodeAt.call(key, index)) | 0;
   }
-  // The low bits select the shard, so the high bits are folded in.
+  // Mixes the high bits into the low bits, which select one of a table's Maps (counter-table.ts).
   return (sum ^ (sum >>> 15) ^ (sum >>> 7)) >>> 0;
 }
 
@@ -37,8 +34,8 @@ export function isShortenedKey(stored: string): boolean {
 }
 
 /**
- * Copies a string. Keys are built from slices of a request, and storing one as it is would keep the whole request in
- * memory.
+ * Copies a string. Keys are substrings of a request, and V8 keeps the whole request in memory while a substring is in
+ * use.
  */
 export function detachString(key: string): string {
   return key.length < 2 ? key : [key.slice(0, 1), key.slice(1)].join('');

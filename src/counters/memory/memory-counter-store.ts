@@ -1,6 +1,6 @@
 /**
- * In-process counters that use the host's clock, for a single replica, for tests, and as the local fallback. Expiry
- * needs no scan: when a window ends, the next charge or periodic sweep drops all its counters together.
+ * In-process counters that use the host's clock. They serve a single replica, tests, and the failure mode `local`.
+ * Expiry needs no scan: when a window ends, the next charge or periodic sweep drops all its counters together.
  *
  * If the clock goes back into the previous window, the current window is kept and lasts longer. If the clock goes back
  * further, a new window starts, because the old counts would otherwise last until the clock catches up. A client may
@@ -32,10 +32,7 @@ import { WindowTable } from './window-table.ts';
 
 /** About 130 MB with keys of 40 characters. */
 export const MEMORY_KEYS_MAX_DEFAULT = 1_000_000;
-/**
- * Ended windows are dropped within this time. A shorter interval would not help, because garbage collection takes
- * longer.
- */
+/** Sweeping ended windows more often would not free memory sooner, because garbage collection runs less often. */
 const SWEEP_INTERVAL_MS = 500;
 
 export interface MemoryStoreOptions {
@@ -44,8 +41,8 @@ export interface MemoryStoreOptions {
   /** At least 1. Defaults to MEMORY_KEYS_MAX_DEFAULT. */
   readonly keysMax?: number;
   /**
-   * Beyond this many counters, `adopt` (which copies a count from another store) adds only counters that have reached
-   * their limit. Defaults to `keysMax`.
+   * `adopt` copies counts from another store. Once this store has this many keys, `adopt` adds only counters that have
+   * reached their limit. Defaults to `keysMax`.
    */
   readonly adoptedMax?: number;
   /** Schedules the sweep. The default timer does not keep the process alive. */
@@ -66,11 +63,11 @@ export class MemoryCounterStore implements CounterStore {
   readonly #keysMax: number;
   readonly #adoptedMax: number;
   readonly #repeat: Repeat;
-  /** By window ID. */
+  /** Keyed by window ID. */
   readonly #tables = new Map<string, WindowTable>();
-  readonly #requests = new RecentRequests();
+  readonly #recentRequests = new RecentRequests();
   #keyCount = 0;
-  /** The number of counters, weighted by their size. */
+  /** The number of counters, each weighted by its `getCounterSize`. */
   #usedSize = 0;
   #evictions = 0;
   #droppedReadings = 0;
@@ -109,7 +106,7 @@ export class MemoryCounterStore implements CounterStore {
     return [...this.#tables].filter(([, { end }]) => now < end);
   }
 
-  /** Frees the windows that have ended, at no cost per counter. */
+  /** Drops the windows that have ended, without visiting their counters. */
   sweep(): void {
     const now = this.#now();
     for (const [id, table] of this.#tables) {
@@ -144,15 +141,15 @@ export class MemoryCounterStore implements CounterStore {
     for (const charge of group.charges)
       if (!this.#charge(charge, now, false)) return NO_UNIT_FAILURE;
     if (group.policy === ChargePolicy.ROLLBACK) {
-      this.#rollBack(group.charges, this.#requests.forget(key), now);
+      this.#rollBack(group.charges, this.#recentRequests.forget(key), now);
       return null;
     }
-    if (this.#requests.recall(key, group.charges, now)) {
+    if (this.#recentRequests.recall(key, group.charges, now)) {
       group.isRepeat = true;
       return null;
     }
     const failure = this.#chargeGroup(group, now);
-    if (failure === null) this.#requests.remember(key, group.charges, now);
+    if (failure === null) this.#recentRequests.remember(key, group.charges, now);
     return failure;
   }
 
@@ -171,7 +168,7 @@ export class MemoryCounterStore implements CounterStore {
   async close(): Promise<void> {
     this.#stopSweep?.();
     this.#stopSweep = null;
-    this.#requests.clear();
+    this.#recentRequests.clear();
     for (const table of this.#tables.values()) this.#drop(table);
     this.#tables.clear();
   }
@@ -212,9 +209,7 @@ export class MemoryCounterStore implements CounterStore {
     return null;
   }
 
-  /**
-   * Sets the charge's counter to `count`, as read from another store. The charge's `resetMs` is by that store's clock.
-   */
+  /** Sets the charge's counter to a `count` from another store. `charge.resetMs` follows that store's clock. */
   adopt(charge: Charge, count: number, { shouldCreate, isLowerBound }: AdoptOptions): void {
     if (!shouldCreate && this.#keyCount === 0) return;
     const { resetMs, limit } = charge;
@@ -284,10 +279,7 @@ export class MemoryCounterStore implements CounterStore {
     if (metered.count > meter.capacity) this.#retainOverdrawn(charge, metered, now);
   }
 
-  /**
-   * Looks in the previous generation (see `#ensureGeneration`), and in the tables of token buckets that are filled
-   * beyond their burst.
-   */
+  /** Looks in the previous generation (see `#ensureGeneration`), then in the tables that `#retainOverdrawn` fills. */
   #findInOlderTables(charge: Charge): MeteredCount | undefined {
     const { id } = charge.limit.window;
     return (
@@ -317,8 +309,8 @@ export class MemoryCounterStore implements CounterStore {
 
   /**
    * Returns the current table of sliding window, token bucket or concurrency counters. Such counters have no common
-   * window end, so they expire by generation: a new table is started every `ttlMs`, the time in which an idle counter
-   * drains. Counters that are charged again move to the new table, and the rest are dropped with the old one.
+   * window end, so they expire by generation: a new table starts every `ttlMs`. An idle counter is empty after that
+   * time. Counters that are charged again move to the new table, and the rest are dropped with the old one.
    */
   #ensureGeneration(
     window: LimitWindow,
@@ -384,7 +376,7 @@ export class MemoryCounterStore implements CounterStore {
     return window === NO_WINDOW ? null : this.#startWindow(window, now, table);
   }
 
-  /** Starts a new window, unless the clock went back by less than one window. */
+  /** Starts a new window. If the clock went back into the previous window, keeps the current one instead. */
   #startWindow(window: LimitWindow, now: WallMs, existing = new WindowTable()): WindowTable {
     const end = window.findEnd(now);
     if (end === existing.start) return existing;

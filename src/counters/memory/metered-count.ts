@@ -7,15 +7,15 @@ export interface MeteredCount {
   /** The count as of the last charge. */
   readonly count: number;
   /**
-   * Applies the charge if it fits within the limit or is a payment (a cost charged after the response), and writes its
-   * reading. If `shouldApply` is false, the counter is only read.
+   * Applies the charge if it fits within the limit or is a payment, and writes the charge's reading. If `shouldApply`
+   * is false, the counter is only read.
    *
-   * A charge that does not fit reads as if it had been applied, and `resetMs` is the time until it fits. Otherwise
-   * `resetMs` is the time until the counter is empty. A concurrency counter cannot predict either time, and reports a
-   * constant.
+   * If the charge does not fit, `after` still includes its hits, and `resetMs` is the time until it would fit.
+   * Otherwise `resetMs` is the time until the counter is empty. A concurrency counter cannot predict either time, and
+   * reports a constant.
    */
   charge(charge: Charge, now: WallMs, shouldApply: boolean): void;
-  /** Sets the count to one that was read from another store. Additional hits are treated as having arrived now. */
+  /** Copies a count from another store. Any increase is treated as hits that arrived now. */
   adopt(count: number, context: ReadingContext): void;
 }
 

@@ -11,7 +11,7 @@ export function createMeteredCount({ algorithm }: Meter): MeteredCount {
   return algorithm === 'token_bucket' ? new TokenBucket() : new SlidingWindow();
 }
 
-/** The memory of one counter relative to a fixed window counter, rounded down for short keys. */
+/** The memory that one counter uses, as a multiple of a fixed window counter's. Rounded down; assumes short keys. */
 const RELATIVE_SIZES: Readonly<Record<Meter['algorithm'], number>> = {
   token_bucket: 2,
   sliding_window: 2,

@@ -8,7 +8,7 @@ import { hash } from 'node:crypto';
 import type { WallMs } from '../../core/time.ts';
 import { type Charge, IDEMPOTENCY_MS } from '../../limiter/counter-store.ts';
 
-/** The capacity of one generation, about 20 MB. A request uses one unit per reading, plus one. */
+/** The capacity of one generation, about 20 MB. Each request counts as one extra reading. */
 const READINGS_MAX = 100_000;
 
 interface RecentRequest {
@@ -19,7 +19,7 @@ interface RecentRequest {
 export class RecentRequests {
   #current = new Map<string, RecentRequest>();
   #previous = new Map<string, RecentRequest>();
-  /** The size of the current generation, in the units of READINGS_MAX. */
+  /** The readings in the current generation, plus one per request. */
   #readingCount = 0;
   #rotatedAt: WallMs = 0;
 

@@ -1,7 +1,7 @@
 /**
- * A concurrency counter. Slots are counted per time slice, which is 1/SLICES of the time after which a slot expires, so
- * an unreleased slot expires at most one slice late and never early. A charge's `slot` is its slice number, so
- * releasing an expired slot cannot free another request's slot. in-flight.lua implements the same algorithm.
+ * A concurrency counter. A slot's lifetime is divided into SLICES time slices, and slots are counted per slice. An
+ * unreleased slot expires at most one slice late, and never early. A charge's `slot` is its slice number, so releasing
+ * an expired slot cannot free another request's slot. in-flight.lua implements the same algorithm.
  */
 import { CONCURRENCY_RETRY_MS, type LimitWindow, type Meter } from '../../core/rules/window.ts';
 import type { WallMs } from '../../core/time.ts';
@@ -20,30 +20,29 @@ export function computeSlotExpiry({ lengthMs }: LimitWindow, slice: number): Wal
 }
 
 export class RequestsInFlight implements MeteredCount {
-  readonly #local = new SliceCounts();
-  /** The slots that another store last reported. They exclude those that were granted locally. */
+  readonly #grantedHere = new SliceCounts();
+  /** The slots that another store, such as Redis, last reported. */
   #adopted: SliceCounts | null = null;
 
   get count(): number {
-    return this.#local.count + (this.#adopted?.count ?? 0);
+    return this.#grantedHere.count + (this.#adopted?.count ?? 0);
   }
 
   charge(charge: Charge, now: WallMs, shouldApply: boolean): void {
     const { limit, hits, isRefund, slot = 0 } = charge;
     const { window } = limit;
     const { capacity } = window.meter as Meter;
-    this.#local.moveTo(computeSlice(window, now));
+    this.#grantedHere.moveTo(computeSlice(window, now));
     this.#adopted?.moveTo(computeSlice(window, now));
     const before = this.count;
     const isOver = !isRefund && hits > 0 && before + hits > capacity;
     if (shouldApply && isRefund) {
-      // The local fallback passes -1 for a slot that the shared store granted (guarded/degrade.ts), so it is in
-      // `#adopted`.
+      // guarded/degrade.ts passes -1 to release a slot that the other store granted.
       if (slot < 0) this.#adopted?.release(hits, 0);
-      else this.#local.release(hits, slot);
+      else this.#grantedHere.release(hits, slot);
     } else if (shouldApply && !isOver && hits > 0) {
-      this.#local.add(hits);
-      charge.slot = this.#local.newestSlice;
+      this.#grantedHere.add(hits);
+      charge.slot = this.#grantedHere.newestSlice;
     }
     charge.before = before;
     charge.after = shouldApply && isOver ? addHits(before, hits) : this.count;
@@ -61,13 +60,13 @@ export class RequestsInFlight implements MeteredCount {
 
 class SliceCounts {
   /** The slots taken in each slice, newest first. */
-  readonly #hits: number[] = new Array<number>(SLICES + 1).fill(0);
+  readonly #slots: number[] = new Array<number>(SLICES + 1).fill(0);
   /** The number of slices since the Unix epoch. */
   newestSlice = 0;
   count = 0;
 
   add(hits: number): void {
-    this.#hits[0] = (this.#hits[0] as number) + hits;
+    this.#slots[0] = (this.#slots[0] as number) + hits;
     this.count += hits;
   }
 
@@ -82,11 +81,11 @@ class SliceCounts {
     if (elapsed < 0 || this.count === 0) return;
     const expired = Math.min(elapsed, SLICES + 1);
     for (let index = SLICES + 1 - expired; index <= SLICES; index += 1) this.#take(index, Infinity);
-    this.#hits.copyWithin(expired, 0);
-    this.#hits.fill(0, 0, expired);
+    this.#slots.copyWithin(expired, 0);
+    this.#slots.fill(0, 0, expired);
   }
 
-  /** If `slice` is 0, releases the oldest slots, so that the others expire late rather than early. */
+  /** A `slice` of 0 means unknown. The oldest slots are then released, so that no remaining slot expires early. */
   release(hits: number, slice: number): void {
     if (slice !== 0) {
       this.#take(this.newestSlice - slice, hits);
@@ -99,9 +98,9 @@ class SliceCounts {
 
   /** Removes up to `hits` from a slice, and returns how many it removed. `index` may be out of range. */
   #take(index: number, hits: number): number {
-    const taken = Math.min(hits, this.#hits[index] ?? 0);
+    const taken = Math.min(hits, this.#slots[index] ?? 0);
     if (taken === 0) return 0;
-    this.#hits[index] = (this.#hits[index] as number) - taken;
+    this.#slots[index] = (this.#slots[index] as number) - taken;
     this.count -= taken;
     return taken;
   }

@@ -1,7 +1,7 @@
 /**
- * A sliding window, counted in time slices. Any interval of the window's length lies within SLICES + 1 consecutive
- * slices, whose total never exceeds the limit. The limit is therefore strict, and about 95% (20/21) of it is usable
- * under steady demand.
+ * A sliding window, counted in time slices. The limit applies to the total of SLICES + 1 consecutive slices, which is
+ * enough to cover a full window that starts mid-slice. The limit is therefore strict, and about 95% (20/21) of it is
+ * usable under steady demand.
  *
  * Rejected hits are not counted. Payments (costs charged after the response) are always counted, and expire like other
  * hits. meters.lua implements the same algorithm.
@@ -81,7 +81,7 @@ export class SlidingWindow implements MeteredCount {
     }
   }
 
-  /** Returns the time until this many of the oldest hits have expired. */
+  /** Returns the time until the count has dropped by `hits` through expiry. */
   #computeExpiryMs(hits: number, now: WallMs, sliceMs: DurationMs): DurationMs {
     let remaining = hits;
     let index = 0;

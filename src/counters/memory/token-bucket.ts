@@ -1,6 +1,7 @@
 /**
- * A token bucket, stored as its level: the hits in it, which drain at a constant rate. Rejected hits are not counted.
- * The level is in hits × window length in ms, so that all arithmetic is on integers and matches meters.lua exactly.
+ * A token bucket that tracks used tokens: hits raise its level, and the level drains at a constant rate. Rejected hits
+ * are not counted. One hit adds the window's length in ms to the level, so that all arithmetic is on integers and
+ * matches meters.lua exactly.
  */
 import { COUNT_MAX } from '../../core/rules/limit.ts';
 import type { LimitWindow, Meter } from '../../core/rules/window.ts';

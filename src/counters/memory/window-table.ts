@@ -1,8 +1,8 @@
 /**
  * The counters of one window. Dropping them takes constant time.
  *
- * A key consists of a scope, which is a prefix that many counters share, and a suffix. Each scope has its own table,
- * indexed by suffix. A lookup then takes 0.1 µs instead of 0.3 µs, because V8 need not flatten and hash the full key.
+ * A key is a scope followed by a suffix. The scope is a prefix that many counters share. Each scope has its own table,
+ * indexed by suffix. A lookup then takes 0.1 µs instead of 0.3 µs, because only the suffix must be hashed.
  */
 import { intern } from '../../core/intern.ts';
 import type { WallMs } from '../../core/time.ts';
@@ -11,18 +11,18 @@ import { type Counter, CounterTable } from './counter-table.ts';
 import { detachString, isShortenedKey, shortenKey } from './key.ts';
 
 /**
- * Rules have few scopes, but clients can create more where a rule accepts any key. Eviction searches all tables for the
- * largest, so their number is capped, and further scopes share one table.
+ * Clients can create scopes if a rule accepts any entry key. The number is capped, because eviction visits every
+ * scope's table. Further scopes share one table.
  */
 const SCOPES_MAX = 256;
 
 export class WindowTable {
-  /** The memory of one counter relative to a fixed window counter. */
+  /** The memory that one counter uses, as a multiple of a fixed window counter's. */
   readonly counterSize: number;
   /** The window is [`start`, `end`). */
   start: WallMs = 0;
   end: WallMs = 0;
-  /** When a new generation replaces this table. Unused for fixed windows. */
+  /** When the store starts a new table to succeed this one. Unused for fixed windows. */
   rotatesAt: WallMs = 0;
   #scopes = new Map<string, CounterTable>();
   /** Counters without a scope, and those beyond SCOPES_MAX, by full key. */

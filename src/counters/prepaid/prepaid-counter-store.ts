@@ -1,8 +1,8 @@
 /**
  * A CounterStore decorator that charges hot counters in advance, in chunks of many hits, and then decides most requests
- * in memory (see PrepaidKey). Only single-charge requests without an ID qualify. Everything else, including charges
- * that exceed the prepaid hits, goes to the inner store, whose counter includes the prepaid hits and so stays correct
- * for other replicas.
+ * in memory (see PrepaidKey). Only single-charge requests without an ID qualify. Other requests go to the inner store,
+ * as do charges that exceed the prepaid hits. The inner store's count includes the prepaid hits, so other replicas
+ * cannot spend them.
  */
 
 import { HotKeySketch } from '../../core/quota/hot-key-sketch.ts';
@@ -25,8 +25,7 @@ import { PrepaidKey } from './prepaid-key.ts';
 const REVIEW_INTERVAL_MS: DurationMs = 1000;
 /** A key is demoted below this fraction of the promotion rate. */
 const DEMOTION_RATIO = 0.5;
-/** Deadline for charging a chunk. */
-const CHUNK_MS_MAX: DurationMs = 1000;
+const CHUNK_TIMEOUT_MS: DurationMs = 1000;
 
 export interface PrepaidOptions {
   readonly inner: CounterStore;
@@ -39,11 +38,11 @@ export interface PrepaidOptions {
   readonly repeat?: Repeat;
 }
 
-/** The size of the heavy-hitter sketch, which finds every key with more than 1/2048 of all hits. */
+/** How many keys HotKeySketch tracks. It finds every key with more than 1/2048 of all hits. */
 const SKETCH_KEYS = 2048;
 /**
  * A key is hot when its count in the sketch reaches this multiple of the promotion rate. The counts are halved every
- * second. A key at exactly the promotion rate therefore reaches 1.5× after about 2 s, and converges to 2×.
+ * second. At exactly the promotion rate, a count is therefore 1× the rate after 1 s, 1.5× after 2 s, and approaches 2×.
  */
 const HOT_COUNT_FACTOR = 1.5;
 
@@ -65,7 +64,7 @@ export class PrepaidCounterStore extends CounterStoreDecorator {
   #candidates: Set<string> = new Set();
   #stopReviews: (() => void) | null = null;
   /** Number of chunk and refund calls in flight. */
-  #inFlight = 0;
+  #callsInFlight = 0;
   #onIdle: (() => void) | null = null;
 
   constructor(options: PrepaidOptions) {
@@ -96,7 +95,7 @@ export class PrepaidCounterStore extends CounterStoreDecorator {
 
   /** Resolves when no chunk or refund is in flight. The inner store's timeout bounds the wait. */
   #waitUntilIdle(): Promise<void> {
-    if (this.#inFlight === 0) return Promise.resolve();
+    if (this.#callsInFlight === 0) return Promise.resolve();
     return new Promise((resolve) => {
       this.#onIdle = resolve;
     });
@@ -127,7 +126,7 @@ export class PrepaidCounterStore extends CounterStoreDecorator {
     return isSpent;
   }
 
-  /** Returns null unless the key was hot in the last second. */
+  /** Makes the key prepaid if it was hot in the last second. Otherwise returns null. */
   #promote(charge: Charge): PrepaidKey | null {
     const { key, limit, hits } = charge;
     if (!this.#candidates.delete(key)) {
@@ -144,11 +143,11 @@ export class PrepaidCounterStore extends CounterStoreDecorator {
     const group: ChargeGroup = {
       ...createInternalGroup([charge]),
       policy: ChargePolicy.ALL_OR_NOTHING,
-      deadlineMs: sentAt + CHUNK_MS_MAX,
+      deadlineMs: sentAt + CHUNK_TIMEOUT_MS,
     };
-    prepaid.isCharging = true;
+    prepaid.isChunkInFlight = true;
     this.#send(group, () => {
-      prepaid.isCharging = false;
+      prepaid.isChunkInFlight = false;
       const now = this.#options.monotonic();
       if (group.failure === null) this.#onChunkCharged(prepaid, charge, sentAt);
       else {
@@ -180,13 +179,13 @@ export class PrepaidCounterStore extends CounterStoreDecorator {
       if (prepaid.getHitsPerSecond(now) < hitsPerSecond * DEMOTION_RATIO) this.#demote(prepaid);
     }
     const freeCapacity = Math.max(0, keysMax - this.#keys.size);
-    this.#candidates = new Set(this.#hotKeys.endSecond().slice(0, freeCapacity));
+    this.#candidates = new Set(this.#hotKeys.rankAndDecay().slice(0, freeCapacity));
   }
 
   #demote(prepaid: PrepaidKey): void {
     this.#keys.delete(prepaid.name.key);
     // If a chunk is in flight, its callback issues the refund.
-    if (!prepaid.isCharging) this.#refundUnspent(prepaid);
+    if (!prepaid.isChunkInFlight) this.#refundUnspent(prepaid);
   }
 
   #refundUnspent(prepaid: PrepaidKey): void {
@@ -205,12 +204,12 @@ export class PrepaidCounterStore extends CounterStoreDecorator {
   }
 
   #send(group: ChargeGroup, onDone: () => void): void {
-    this.#inFlight += 1;
+    this.#callsInFlight += 1;
     this.inner.charge([group], {
       onComplete: () => {
         onDone();
-        this.#inFlight -= 1;
-        if (this.#inFlight === 0) this.#onIdle?.();
+        this.#callsInFlight -= 1;
+        if (this.#callsInFlight === 0) this.#onIdle?.();
       },
     });
   }
@@ -220,8 +219,8 @@ export class PrepaidCounterStore extends CounterStoreDecorator {
 function findPrepayableCharge({ charges, requestId, isLocal }: ChargeGroup): Charge | null {
   if (charges.length !== 1 || requestId !== '' || isLocal === true) return null;
   const charge = charges[0] as Charge;
-  const isPlain = !charge.isRefund && charge.hits > 0 && !charge.limit.window.isMetered;
-  return isPlain ? charge : null;
+  const isPrepayable = !charge.isRefund && charge.hits > 0 && !charge.limit.window.isMetered;
+  return isPrepayable ? charge : null;
 }
 
 /** Finds this replica's hot counters in bounded memory. */
@@ -229,9 +228,8 @@ class HotKeys {
   readonly #sketch = new HotKeySketch(SKETCH_KEYS);
   readonly #countMin: number;
 
-  /** `perSecond` is the rate at which a key counts as hot. */
-  constructor(perSecond: number) {
-    this.#countMin = perSecond * HOT_COUNT_FACTOR;
+  constructor(hotHitsPerSecond: number) {
+    this.#countMin = hotHitsPerSecond * HOT_COUNT_FACTOR;
   }
 
   record(key: string, hits: number): void {
@@ -239,7 +237,7 @@ class HotKeys {
   }
 
   /** Returns the hot keys, hottest first, and decays the counts. Call it once per second. */
-  endSecond(): string[] {
+  rankAndDecay(): string[] {
     const hot = this.#sketch.findHotKeys(this.#countMin).map(({ key }) => key);
     this.#sketch.decay();
     return hot;

@@ -1,7 +1,8 @@
 /**
  * A hot counter for which this replica has charged hits in advance, to spend them in memory. The store counts prepaid
- * hits immediately, so they are never allowed twice. Prepaid hits expire when the counter's window ends. To be safe,
- * the time until then is measured from when the charge was *sent*, and shortened by 1% for clock drift.
+ * hits immediately, so they are never allowed twice. Prepaid hits expire when the counter's window ends. To avoid
+ * spending them too late, the replica measures the window's remaining time from when it *sent* the charge, and
+ * subtracts 1% for clock drift.
  *
  * Each advance charge is called a chunk. It covers the expected demand, but at most an eighth of the remaining quota.
  * Chunks therefore shrink near the limit, and the last hits are charged individually. Unspent hits are lost when the
@@ -13,8 +14,8 @@ import type { DurationMs, MonotonicMs } from '../../core/time.ts';
 import { isOver } from '../../core/verdict/reading.ts';
 import { type Charge, COUNT_MAX, type CounterName } from '../../limiter/counter-store.ts';
 
-/** A chunk covers the demand of this period, so about 10 store calls/s replace thousands of calls/s. */
-const REFRESH_MS: DurationMs = 100;
+/** A chunk covers the hits expected in this period, so about 10 store calls/s replace thousands of calls/s. */
+const CHUNK_PERIOD_MS: DurationMs = 100;
 /** Chunks are this multiple of the expected demand. */
 const HEADROOM = 1.5;
 /** A chunk is at most the remaining quota divided by this. */
@@ -35,7 +36,7 @@ export class PrepaidKey {
    * spent.
    */
   #countAfterChunk = 0;
-  /** The counter's last observed value. */
+  /** The counter's value in the last reply, even if that chunk was rejected. */
   #count = 0;
   #spendableUntil: MonotonicMs = -Infinity;
   /** The latest time at which the window of the prepaid hits can end. */
@@ -45,7 +46,7 @@ export class PrepaidKey {
   /** No chunk is charged before this time. */
   #pausedUntil: MonotonicMs = -Infinity;
   #lostHits = 0;
-  isCharging = false;
+  isChunkInFlight = false;
 
   constructor({ key, scope, suffix }: CounterName, limit: Limit, now: MonotonicMs) {
     this.name = { key, scope, suffix };
@@ -73,16 +74,18 @@ export class PrepaidKey {
 
   /** Returns the number of hits to prepay now, or 0. */
   computeChunk(limit: number, now: MonotonicMs): number {
-    const hasEnded = now >= this.#spendableUntil;
-    if (this.isCharging || now < this.#pausedUntil) return 0;
-    if (!hasEnded && this.#unspentHits > this.#lowWatermark) return 0;
-    const remaining = limit - (hasEnded ? 0 : this.#count);
-    const expectedHits = Math.ceil(this.getHitsPerSecond(now) * (REFRESH_MS / 1000) * HEADROOM);
+    const haveHitsExpired = now >= this.#spendableUntil;
+    if (this.isChunkInFlight || now < this.#pausedUntil) return 0;
+    if (!haveHitsExpired && this.#unspentHits > this.#lowWatermark) return 0;
+    const remaining = limit - (haveHitsExpired ? 0 : this.#count);
+    const expectedHits = Math.ceil(
+      this.getHitsPerSecond(now) * (CHUNK_PERIOD_MS / 1000) * HEADROOM,
+    );
     const chunk = Math.min(expectedHits, Math.floor(remaining / REMAINING_DIVISOR));
     return chunk < CHUNK_MIN ? 0 : chunk;
   }
 
-  /** Applies the store's response to a chunk sent at `sentAt`. A chunk over the limit was not charged. */
+  /** Records the store's response to a chunk. If the chunk would exceed the limit, the store has not charged it. */
   applyChunk(chunk: Charge, sentAt: MonotonicMs, now: MonotonicMs): void {
     const { hits, before, after, resetMs } = chunk;
     const isApplied = !isOver(chunk);
@@ -100,7 +103,7 @@ export class PrepaidKey {
 
   /** Backs off after a failed or rejected chunk. */
   pause(now: MonotonicMs): void {
-    this.#pausedUntil = now + REFRESH_MS;
+    this.#pausedUntil = now + CHUNK_PERIOD_MS;
   }
 
   /** Gives up the unspent hits. Returns how many to refund, and the deadline for the refund. */
@@ -118,7 +121,7 @@ export class PrepaidKey {
     return lost;
   }
 
-  /** `earliest` and `latest` bound the end of a reading's window. In a new window, the unspent hits are lost. */
+  /** The reading's window ends between `earliest` and `latest`. If it is a new window, the unspent hits are lost. */
   #updateWindow(earliest: MonotonicMs, latest: MonotonicMs): void {
     if (earliest - this.#windowEnd > this.limit.window.lengthMs / 2) {
       this.#lostHits += this.#unspentHits;

@@ -2,16 +2,16 @@
  * Detects acknowledged calls that Redis has since lost, in a failover before they were replicated or in a restart
  * before they were persisted.
  *
- * Each Redis client numbers its calls. charge.lua stores the last numbers in a sequence key, one per bin (a set of
- * counters that are on one server). One script writes both, so a call's number is replicated and persisted together
- * with its hits. Every reply lists the stored numbers. If an acknowledged call is newer than all of them, Redis has
+ * Each Redis client numbers its calls. For each bin (a set of counters on one server), charge.lua stores the latest
+ * numbers in a Redis key, the sequence key. The script writes a call's number and hits atomically, so they survive or
+ * are lost together. Every reply lists the stored numbers. If an acknowledged call is newer than all of them, Redis has
  * lost that call and its hits.
  *
- * The count of lost hits is exact for the last HISTORY_MAX calls, with one exception: two Redis replicas are promoted
- * in turn, and the second has calls that the first lacked.
+ * The count of lost hits is exact for the last HISTORY_MAX calls. It can be wrong after two failovers, if the second
+ * new primary has calls that the first lacked.
  *
  * A server that lists no calls has lost its data or evicted the sequence key. The number of lost hits is then unknown,
- * so only the occurrence is counted, unless the caller knows that the server was replaced (`countAllAsLost`).
+ * so only `historyLosses` increases. If the caller knows that the server was replaced, it calls `countAllAsLost`.
  */
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
 
@@ -51,8 +51,7 @@ export class AcknowledgedCalls implements LossCounts {
   #bins = new Uint16Array(HISTORY_INITIAL);
   #numbers = new Float64Array(HISTORY_INITIAL);
   #hits = new Float64Array(HISTORY_INITIAL);
-  /** The total number of calls written to the ring buffer. */
-  #count = 0;
+  #appendedCallCount = 0;
 
   /** Records a reply. `call.hits` is 0 if the call added nothing or missed its deadline. */
   record(bin: number, call: AcknowledgedCall, now: MonotonicMs): void {
@@ -75,15 +74,15 @@ export class AcknowledgedCalls implements LossCounts {
   }
 
   /** Returns true if the bin's sequence key cannot have expired yet. */
-  isRecent(bin: number, now: MonotonicMs): boolean {
+  hasRecentCall(bin: number, now: MonotonicMs): boolean {
     const last = this.#lastCallByBin.get(bin);
     return last !== undefined && now - last.acknowledgedAt < SEQUENCE_TTL_MS;
   }
 
-  /** Counts the remembered hits under the bin's sequence key as lost. */
+  /** Counts the hits of the bin's remembered calls as lost, back to the call that created its sequence key. */
   countAllAsLost(bin: number, now: MonotonicMs): void {
     const last = this.#lastCallByBin.get(bin);
-    if (last !== undefined && this.isRecent(bin, now))
+    if (last !== undefined && this.hasRecentCall(bin, now))
       this.lostHits += this.#takeHitsAfter(last.firstNumber - 1, bin);
   }
 
@@ -101,12 +100,13 @@ export class AcknowledgedCalls implements LossCounts {
   }
 
   #append(bin: number, { number, hits }: AcknowledgedCall): void {
-    if (this.#count === this.#bins.length && this.#count < HISTORY_MAX) this.#grow();
-    const index = this.#count % this.#bins.length;
+    if (this.#appendedCallCount === this.#bins.length && this.#appendedCallCount < HISTORY_MAX)
+      this.#grow();
+    const index = this.#appendedCallCount % this.#bins.length;
     this.#bins[index] = bin;
     this.#numbers[index] = number;
     this.#hits[index] = hits;
-    this.#count += 1;
+    this.#appendedCallCount += 1;
   }
 
   #grow(): void {
@@ -124,7 +124,11 @@ export class AcknowledgedCalls implements LossCounts {
   #takeHitsAfter(number: number, bin: number): number {
     const size = this.#bins.length;
     let sum = 0;
-    for (let call = this.#count - 1; call >= Math.max(0, this.#count - size); call -= 1) {
+    for (
+      let call = this.#appendedCallCount - 1;
+      call >= Math.max(0, this.#appendedCallCount - size);
+      call -= 1
+    ) {
       const index = call % size;
       if (this.#bins[index] !== bin) continue;
       if ((this.#numbers[index] as number) <= number) break;

@@ -1,13 +1,14 @@
 /**
  * Finds out whether Redis applied a call whose connection was lost before the reply.
  *
- * Each call has a number that charge.lua stores in a sequence key in Redis (see "Sequence" there). The reply to a later
- * call lists the last numbers that were applied. If it lists none, the key is missing, and the server's run ID (which
- * changes on restart) shows why. A restarted server has lost its data, so the calls must be repeated. A server with the
- * same run ID has evicted only the sequence key, so the outcome of the calls stays unknown.
+ * Each call has a number, which charge.lua stores in a Redis key called the sequence key (see "Sequence" there). The
+ * reply to a later call lists the last numbers that were applied. If it lists none, the key is missing, and the
+ * server's run ID (which changes on restart) shows why. A restarted server has lost its data, so the calls must be
+ * repeated. A server with the same run ID has evicted only the sequence key, so the outcome of the calls stays unknown.
  *
- * All connections of a topology share one instance, because counters can move between servers. The instance tracks at
- * most CALLS_MAX calls per bin (a set of counters that are on one server), and resolves older calls as `unknown`.
+ * Connections to different servers share one instance, because counters can move between the servers. The instance
+ * tracks at most CALLS_MAX calls per bin (a set of counters that are on one server), and resolves older calls as
+ * `unknown`.
  */
 import { randomBytes } from 'node:crypto';
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
@@ -23,7 +24,7 @@ import { type AcknowledgedCall, AcknowledgedCalls } from './acknowledged-calls.t
 const CALLS_MAX = 8;
 /** Slightly less than SEQUENCE_SECONDS in charge.lua, after which the sequence key expires. */
 const SEQUENCE_TTL_MS: DurationMs = 590_000;
-const CLIENT_BYTES = 16;
+const CLIENT_ID_BYTES = 16;
 
 /** The outcome of a group, which notifies its listeners once it is known. */
 export class DeferredOutcome implements PendingOutcome {
@@ -51,7 +52,7 @@ export class DeferredOutcome implements PendingOutcome {
 export interface SequenceReport {
   /** The numbers of the last applied calls, newest first, padded with 0. */
   readonly appliedCalls: readonly number[];
-  /** The applied calls that may have skipped counters whose cluster slot had moved. */
+  /** The calls that may be only partly applied, because a counter's hash slot had moved. */
   readonly partialCalls?: readonly number[];
   /** The server rejects calls with a lower number from now on. */
   readonly fencedBefore: number;
@@ -60,7 +61,7 @@ export interface SequenceReport {
 }
 
 export interface CallReply extends AcknowledgedCall, Pick<SequenceReport, 'partialCalls'> {
-  /** True if the server stored this call's number or a later one, so that it will never apply an older call. */
+  /** True if the server will never apply an older call, because it has stored this call's number or a later one. */
   readonly isFenced: boolean;
   readonly runId: number;
 }
@@ -73,7 +74,7 @@ interface UnresolvedCall {
 
 export class CallOutcomes {
   /** Identifies this client in Redis, so it must be unique. */
-  readonly clientId = randomBytes(CLIENT_BYTES).toString('hex');
+  readonly clientId = randomBytes(CLIENT_ID_BYTES).toString('hex');
   readonly acknowledged = new AcknowledgedCalls();
   #lastNumber = 0;
   /** The unresolved calls of each bin, oldest first. */
@@ -81,7 +82,7 @@ export class CallOutcomes {
   /** The run ID of the server that last served each bin. */
   readonly #runIds = new Map<number, number>();
 
-  /** For each bin whose server may have lost data, the last call number issued before the loss was suspected. */
+  /** The bins whose server may have lost data. The value is `#lastNumber` at the time of `suspectLoss`. */
   readonly #suspectBins = new Map<number, number>();
   readonly #onAuditNeeded: () => void;
 
@@ -90,14 +91,16 @@ export class CallOutcomes {
     this.#onAuditNeeded = onAuditNeeded;
   }
 
-  /** Returns the bins that need a numbered call, to resolve a lost call or to detect lost data. */
+  /**
+   * Returns the bins with an unresolved call or suspected data loss. Only another call to the bin can resolve either.
+   */
   listBinsToAudit(): number[] {
     return [...new Set([...this.#calls.keys(), ...this.#suspectBins.keys()])];
   }
 
   /** Reports that the bin has a new server or connection, which may lack acknowledged calls. */
   suspectLoss(bin: number, now: MonotonicMs): void {
-    if (!this.acknowledged.isRecent(bin, now)) return;
+    if (!this.acknowledged.hasRecentCall(bin, now)) return;
     this.#suspectBins.set(bin, this.#lastNumber);
     this.#onAuditNeeded();
   }
@@ -130,7 +133,7 @@ export class CallOutcomes {
     const { appliedCalls, partialCalls = [], runId, isFenced, number } = reply;
     if (number > (this.#suspectBins.get(bin) ?? Infinity)) {
       this.#suspectBins.delete(bin);
-      // A different server without the sequence key has received none of the bin's calls, so all their hits are lost.
+      // The server has changed and lacks the sequence key, so it has none of the bin's earlier hits.
       if (appliedCalls[0] === 0 && runId !== this.#runIds.get(bin))
         this.acknowledged.countAllAsLost(bin, now);
     }
@@ -151,12 +154,17 @@ export class CallOutcomes {
     if (calls === undefined) return;
     const oldest = appliedCalls.at(-1) ?? 0;
     const isSameRun = runId > 0 && runId === lastRunId;
-    const isEvicted = appliedCalls[0] === 0 && isSameRun && this.acknowledged.isRecent(bin, now);
+    const isSequenceKeyEvicted =
+      appliedCalls[0] === 0 && isSameRun && this.acknowledged.hasRecentCall(bin, now);
     const unresolved: UnresolvedCall[] = [];
     for (const call of calls) {
       if (partialCalls?.includes(call.number) === true) resolveGroups(call, 'unknown');
       else if (appliedCalls.includes(call.number)) resolveGroups(call, 'applied');
-      else if (isEvicted || call.number < oldest || now - call.lostAt > SEQUENCE_TTL_MS) {
+      else if (
+        isSequenceKeyEvicted ||
+        call.number < oldest ||
+        now - call.lostAt > SEQUENCE_TTL_MS
+      ) {
         resolveGroups(call, 'unknown');
       } else if (call.number < fencedBefore) resolveGroups(call, 'not-applied');
       else unresolved.push(call);

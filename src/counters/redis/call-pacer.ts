@@ -1,12 +1,12 @@
 /**
- * Delays small Redis calls on a busy replica, so that each call carries more counters. The fixed cost of a call equals
- * that of five counters. Requests are also batched while a call is in flight, but a fast Redis replies before the next
- * request arrives.
+ * Delays small Redis calls on a busy replica, so that each call carries more counters. Each call has an overhead equal
+ * to charging five counters. Without a delay, requests are batched only while a call is in flight, and a fast Redis
+ * replies before the next request arrives.
  *
  * Such a delay is called a hold. A request is held only while all of these conditions are true:
  * - Requests arrive fast enough that others will join it. An idle replica therefore sends every request immediately.
- * - Recent holds have collected several requests each. They don't if the caller waits for each response before it sends
- *   the next request.
+ * - Recent holds have collected several requests each. A caller that sends one request at a time gains nothing from a
+ *   hold.
  * - The call is still small, and the request's deadline is not close.
  *
  * The nodes of a cluster share one pacer, so that the process wakes up once for all of them.
@@ -14,11 +14,11 @@
 import { computeHoldMs, FULL_CALL_CHARGES, PACED_REQUESTS_MIN } from '../../core/call-pacing.ts';
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
 
-/** The request rate is measured over this many hold times. */
+/** The length of one sample of the request rate. This and the next two constants are multiples of `#holdMs`. */
 const SAMPLE_HOLDS = 32;
-/** The replica counts as idle if no request has arrived for this many hold times. */
+/** The replica counts as idle after this long without a request. */
 const IDLE_HOLDS = 4;
-/** A request is held only if this many hold times remain until its deadline. */
+/** A request is held only if its deadline is at least this far away. */
 const DEADLINE_HOLDS_MIN = 3;
 /** If the average hold collects fewer requests than this, pacing is suspended for SUSPEND_MS. */
 const REQUESTS_PER_HOLD_MIN = 1.25;
@@ -66,13 +66,13 @@ export class CallPacer {
     this.#holds = 0;
   }
 
-  /** `charges` is the size of the call, including the latest request, whose deadline is in `remainingMs`. */
+  /** `charges` counts the queued charges, including the latest request's. `remainingMs` is that request's time left. */
   shouldHold(charges: number, remainingMs: DurationMs): boolean {
     if (!this.#isBusy || this.#wasIdle) return false;
     return charges < FULL_CALL_CHARGES && remainingMs >= DEADLINE_HOLDS_MIN * this.#holdMs;
   }
 
-  /** Calls `release` within one hold time. */
+  /** Calls `release` within `#holdMs`. */
   hold(release: () => void): void {
     if (this.#waiters.push(release) === 1) setTimeout(this.#releaseAll, this.#holdMs);
   }
@@ -89,7 +89,7 @@ export class CallPacer {
 export class CallHold {
   readonly #pacer: CallPacer;
   readonly #onRelease: () => void;
-  #isWaiting = false;
+  #isReleaseScheduled = false;
   /** True while the store must not send its queue. */
   isActive = false;
 
@@ -99,18 +99,18 @@ export class CallHold {
   }
 
   /**
-   * Call this after queueing a request. Only the first request of a call starts a hold. The hold then runs while the
-   * previous call is still in flight, instead of adding to that wait. A later request can end the hold.
+   * Call this after queueing a request. Only the first request of a call starts a hold, and a later request can end it.
+   * The hold overlaps the wait for the previous call, so the two delays don't add up.
    */
   update(isFirst: boolean, charges: number, remainingMs: DurationMs): void {
     this.isActive = (isFirst || this.isActive) && this.#pacer.shouldHold(charges, remainingMs);
-    if (!this.isActive || this.#isWaiting) return;
-    this.#isWaiting = true;
+    if (!this.isActive || this.#isReleaseScheduled) return;
+    this.#isReleaseScheduled = true;
     this.#pacer.hold(this.#release);
   }
 
   readonly #release = (): void => {
-    this.#isWaiting = false;
+    this.#isReleaseScheduled = false;
     if (!this.isActive) return;
     this.isActive = false;
     this.#onRelease();

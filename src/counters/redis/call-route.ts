@@ -1,8 +1,8 @@
 /**
  * Decides which script call carries a group's charges: groups with the same route share a call. A single Redis has one
  * route. All keys of a call must be on one server. So with several servers, counters are hashed into bins (sets of
- * counters that are always on one server), and each bin has a route. In a cluster, a node call can carry the groups of
- * several routes (cluster/node-calls.ts).
+ * counters that are always on one server), and each bin has a route. In a cluster, one call can also carry several bins
+ * of a node. This is a node call (cluster/node-calls.ts).
  */
 import type { ChargeGroup } from '../../limiter/counter-store.ts';
 
@@ -13,10 +13,7 @@ export interface CallRoute {
   readonly tag: string;
   /** A key to send before all others, for proxies that route by the first key, or '' for none. */
   readonly routingKey: string;
-  /**
-   * Identifies the server behind a proxy: calls with the same shard reach the same server. The shard is 0 for a single
-   * server, and null if the server cannot be determined.
-   */
+  /** Identifies the server behind a proxy: 0 for a single server, and null if the server cannot be determined. */
   readonly shard: number | null;
   /** True if the bin's hash slot is migrating to the node, which then requires ASKING before the call. */
   readonly isAsking: boolean;

@@ -1,9 +1,9 @@
 /**
  * Tracks the Redis calls that await a reply, oldest first.
  *
- * Normally one call is in flight, and new groups queue for the next. When replies are slow, a group queued just after a
- * call was sent has no time for two round trips. So another call may start once the last one has been in flight for
- * CALL_INTERVAL_RATIO × the timeout.
+ * Normally one call is in flight, and new groups queue for the next. A queued group can then wait for two round trips:
+ * the current call's and its own. If Redis is slow, that exceeds the timeout. So another call may start once the last
+ * one has been in flight for CALL_INTERVAL_RATIO × the timeout.
  *
  * CALLS_MAX is reached when each call takes 80% of the timeout, which the circuit breakers count as slow. More calls
  * would only pile up at an unresponsive server.
@@ -14,8 +14,8 @@ import type { ChargeCall } from './charge-call.ts';
 import type { QueuedCharges } from './charge-queue.ts';
 
 /**
- * Half as many calls as charge.lua remembers. Weir can then find out which calls Redis applied, even if two connections
- * in a row are lost with all their calls.
+ * charge.lua remembers the last 8 calls that it applied. That covers all calls in flight on two connections that are
+ * lost in a row.
  */
 const CALLS_MAX = 4;
 const CALL_INTERVAL_RATIO = 0.2;

@@ -3,9 +3,9 @@
  * of items:
  *
  * A **run** merges several charges of one counter that all add or all refund. A zero-hit read can join either kind. The
- * script gets their sum and returns the count before the run, from which each charge derives the reading it would have
- * had alone. Runs of one counter keep their order. For a token bucket or sliding window, all charges of a run have
- * equal hits (metered-run.ts).
+ * script gets their sum and returns the count before the run. The batch computes each charge's reading from that count.
+ * Runs of one counter keep their order. For a token bucket or sliding window, all charges of a run have equal hits
+ * (metered-run.ts).
  *
  * A **vector** is a group that the script must evaluate as a unit: its charges depend on each other, it has a request
  * ID, or it takes a concurrency slot.
@@ -53,10 +53,7 @@ import {
 import { CALL_DIGITS, ScriptReply } from './script-reply.ts';
 
 export interface CallHeader {
-  /**
-   * A first key that only selects the server behind a proxy, or ''. If set, the script must be the variant that removes
-   * this key.
-   */
+  /** A first key that only selects the server behind a proxy, or ''. Only the routed script variants accept it. */
   readonly routingKey: string;
   /** In Redis time. If null, the call has no deadline, and the reply includes the server's run ID. */
   readonly deadline: WallMs | null;
@@ -70,7 +67,7 @@ export interface BatchOutcome {
   /** The Redis time. */
   readonly clock: WallMs;
   readonly appliedCalls: readonly number[];
-  /** The applied calls that may have skipped counters whose cluster slot had moved. */
+  /** The calls that may be only partly applied, because a counter's hash slot had moved. */
   readonly partialCalls: readonly number[];
   /** The server's run ID if the call requested it, otherwise 0. */
   readonly runId: number;
@@ -89,10 +86,10 @@ export const CALLS_REPORTED = 8;
 const OUTCOME_KINDS = ['applied', 'late', 'overtaken', 'unrecorded'] as const;
 
 /** Redis stores a call's number with one more decimal digit: a flag that is 1 if the call may have skipped counters. */
-const FLAG_BASE = 10;
+const PARTIAL_FLAG_BASE = 10;
 
 export class ChargeBatch {
-  readonly #keys: KeyPlan;
+  readonly #keyPlan: KeyPlan;
   readonly #isNodeCall: boolean;
   #usesAddScript = false;
   /** The run of each charge, in the order in which the charges were added. */
@@ -106,7 +103,7 @@ export class ChargeBatch {
   readonly #sections = new Map<string, Section>();
   readonly #vectors: ChargeGroup[] = [];
   readonly #vectorRuns: Run[] = [];
-  /** The time of the reply, by the clock that determines the windows. */
+  /** The time that selects the windows: the Redis clock, or Weir's clock with the envoyproxy/ratelimit key format. */
   #windowTime: WallMs = 0;
   #redisTime: WallMs = 0;
 
@@ -117,15 +114,15 @@ export class ChargeBatch {
   /** The hits that the call added, according to the reply. Includes the hits of retried requests. */
   hitsAdded = 0;
   /**
-   * The charges of the last distributed group that took a concurrency slot. Empty unless that group was abandoned (it
-   * timed out before the reply).
+   * Set by each `distribute`. If the group timed out before the reply, lists its charges that still took a concurrency
+   * slot. Otherwise empty.
    */
   abandonedSlots: readonly Charge[] = [];
 
   constructor(keys: KeyPlan, isNodeCall = false) {
-    this.#keys = keys;
+    this.#keyPlan = keys;
     this.#isNodeCall = isNodeCall;
-    // A node call (cluster/node-calls.ts) declares no key but its sequence key, so it needs that key even to read.
+    // A node call (cluster/node-calls.ts) needs a number even to read: the key that stores it is the only one in KEYS.
     this.isNumbered = isNodeCall;
   }
 
@@ -148,7 +145,7 @@ export class ChargeBatch {
     if (group.requestId !== '') this.isPeek = false;
     for (const { key, hits, limit } of group.charges) {
       if (hits > 0) this.isPeek = false;
-      const parts = { scope: '', suffix: applyKeyPlan(key, this.#keys), tag };
+      const parts = { scope: '', suffix: applyKeyPlan(key, this.#keyPlan), tag };
       const run = createRun(parts, Operation.VECTOR, 0, limit.window.isMetered);
       this.#runs.push(run);
       if (hasWindows) this.#vectorRuns.push(run);
@@ -174,9 +171,9 @@ export class ChargeBatch {
       joinRun(openRun, operation, hits);
       return openRun;
     }
-    const keepsSuffix = this.#keys.format === 'exact' || scope !== '';
+    const keepsSuffix = this.#keyPlan.format === 'exact' || scope !== '';
     const run = createRun(
-      { scope, suffix: keepsSuffix ? suffix : applyKeyPlan(charge.key, this.#keys), tag },
+      { scope, suffix: keepsSuffix ? suffix : applyKeyPlan(charge.key, this.#keyPlan), tag },
       operation,
       hits,
       isMetered,
@@ -202,7 +199,7 @@ export class ChargeBatch {
   /** Returns true if add.lua can apply the batch. If so, `read` then expects the reply format of add.lua. */
   selectAddScript({ deadline, sequence }: CallHeader): boolean {
     if (deadline === null || sequence === null) return false;
-    if (this.#keys.format !== 'exact' || this.#vectors.length > 0) return false;
+    if (this.#keyPlan.format !== 'exact' || this.#vectors.length > 0) return false;
     for (const { window, runs } of this.#sections.values()) {
       if (window.epochSeconds === 0 || window.isMetered || !runs.every(isAddition)) return false;
     }
@@ -213,8 +210,8 @@ export class ChargeBatch {
   /** Writes the number of keys, then the script's KEYS and ARGV. */
   encode(writer: ArgumentWriter, { routingKey, deadline, sequence }: CallHeader): void {
     const isNodeCall = this.#isNodeCall;
-    const declared = isNodeCall ? 0 : this.#keyCount;
-    writer.integer(declared + (sequence === null ? 0 : 1) + (routingKey === '' ? 0 : 1));
+    const declaredKeyCount = isNodeCall ? 0 : this.#keyCount;
+    writer.integer(declaredKeyCount + (sequence === null ? 0 : 1) + (routingKey === '' ? 0 : 1));
     if (routingKey !== '') writer.text(routingKey);
     if (sequence !== null) writer.text(sequence.key);
     if (!isNodeCall) this.#encodeKeys(writer);
@@ -238,23 +235,23 @@ export class ChargeBatch {
 
   #encodeKeys(writer: ArgumentWriter): void {
     for (const { window, runs } of this.#sections.values()) {
-      for (const run of runs) writeKey(writer, run, window, this.#keys);
+      for (const run of runs) writeKey(writer, run, window, this.#keyPlan);
     }
     let offset = 0;
     for (const group of this.#vectors) {
       for (const { limit } of group.charges) {
-        writeKey(writer, this.#vectorRuns[offset] as Run, limit.window, this.#keys);
+        writeKey(writer, this.#vectorRuns[offset] as Run, limit.window, this.#keyPlan);
         offset += 1;
       }
-      if (group.requestId !== '') writer.text(buildRequestKey(group, this.#keys));
+      if (group.requestId !== '') writer.text(buildRequestKey(group, this.#keyPlan));
     }
   }
 
   #encodeRuns(writer: ArgumentWriter): void {
-    writer.text(this.#keys.format === 'exact' ? '' : String(this.#keys.jitterSeconds));
+    writer.text(this.#keyPlan.format === 'exact' ? '' : String(this.#keyPlan.jitterSeconds));
     writer.integer(this.#sections.size);
     for (const { window, runs } of this.#sections.values()) {
-      writeWindow(writer, window, this.#keys);
+      writeWindow(writer, window, this.#keyPlan);
       writer.integer(runs.length);
     }
     for (const { runs } of this.#sections.values()) {
@@ -271,7 +268,7 @@ export class ChargeBatch {
       for (const charge of charges) {
         const { isRefund, isBinding, limit, slot } = charge;
         const isUnbounded = isRefund || (policy === ChargePolicy.ALL_OR_NOTHING && !isBinding);
-        writeWindow(writer, limit.window, this.#keys, isRefund ? slot : 0);
+        writeWindow(writer, limit.window, this.#keyPlan, isRefund ? slot : 0);
         writeChargeHits(writer, charge);
         // A check for remaining quota must fail when the count is exactly at the limit.
         const maxCount = charge.requiresQuota === true ? limit.capacity - 1 : limit.capacity;
@@ -291,9 +288,9 @@ export class ChargeBatch {
     const partialCalls: number[] = [];
     for (let call = 0; call < CALLS_REPORTED; call += 1) {
       const stored = this.#usesAddScript ? (reader.storedCalls[call] ?? 0) : reader.readCount();
-      const number = Math.floor(stored / FLAG_BASE);
+      const number = Math.floor(stored / PARTIAL_FLAG_BASE);
       appliedCalls.push(number);
-      if (stored > number * FLAG_BASE) partialCalls.push(number);
+      if (stored > number * PARTIAL_FLAG_BASE) partialCalls.push(number);
     }
     const runId = this.#usesAddScript ? 0 : reader.readCount();
     const { errors } = reader;
@@ -304,7 +301,7 @@ export class ChargeBatch {
   }
 
   #readCounts(reader: ScriptReply, clock: WallMs): void {
-    this.#windowTime = this.#keys.format === 'exact' ? clock : this.#keys.now;
+    this.#windowTime = this.#keyPlan.format === 'exact' ? clock : this.#keyPlan.now;
     this.#redisTime = clock;
     for (const { window, runs } of this.#sections.values()) {
       for (const run of runs) {
@@ -336,7 +333,7 @@ export class ChargeBatch {
         const { isBinding, isRefund, limit } = charges[index] as Charge;
         return isBinding && isOver({ isRefund, after, limit });
       };
-      // The whole group was rejected, although its over-limit charges read as if they were applied.
+      // A rejected group added nothing, although `after` includes the hits of its over-limit charges.
       if (policy === ChargePolicy.ALL_OR_NOTHING && runs.some(isRejected)) continue;
       for (const [index, run] of runs.entries()) {
         // An over-limit charge to a sliding window, token bucket or concurrency limit adds nothing, unless it is a

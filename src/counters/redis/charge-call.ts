@@ -1,7 +1,7 @@
 /**
- * One flush of the ChargeQueue. Each entry holds the groups of one `charge` call. The flush makes one script call (a
- * part) for each route, because all keys of a script call must be on one server. The parts are sent in one write, and
- * the entries complete together once every part has ended.
+ * The entries that are sent together from the ChargeQueue. Each entry holds the groups of one `CounterStore.charge`. A
+ * ChargeCall makes one script call (a part) for each route (call-route.ts), because all keys of a script call must be
+ * on one server. The parts are sent in one write, and the entries complete together once every part has ended.
  *
  * If an entry's deadline passes first, the entry is abandoned: it fails with a timeout. Its caller may reuse the
  * groups, so the late reply is not written into them. The reply only resolves the entry's `deferredOutcomes`, which
@@ -18,21 +18,19 @@ import type { KeyPlan } from './counter-key.ts';
 import { type CallFailure, isFromScript } from './redis-errors.ts';
 import { UNEXPECTED_REPLY } from './script-reply.ts';
 
-/**
- * The failure after a bug interrupted writing a reply into the groups. Redis may have applied the remaining charges.
- */
+/** Used if a bug throws while a reply is being processed. Redis may have applied the unprocessed charges. */
 export const INTERRUPTED_FAILURE: StoreFailure = {
   ...UNEXPECTED_REPLY,
   outcome: { onKnown: (listener) => listener('unknown') },
 };
 
 /**
- * The failure of every group in a node call (cluster/node-calls.ts) that was redirected. Only the slot of the call's
- * sequence key, its anchor, has moved, so the groups must not follow the redirection.
+ * Replaces a redirection of a node call, which carries counters of many hash slots (cluster/node-calls.ts). The
+ * redirection concerns only one of those slots, the anchor, so the groups must not follow it.
  */
 export const ANCHOR_MOVED_FAILURE: StoreFailure = {
   code: 'refused',
-  text: 'redis cluster: the slot of the sequence key has moved',
+  text: 'redis cluster: the hits were not counted, because a hash slot is migrating or has moved',
 };
 
 /** What all calls of a store share. */
@@ -106,7 +104,7 @@ export class CallPart {
       failure = this.batch.distribute(group, deferred !== null);
       if (failure === null) outcome = 'applied';
       else if (result.kind === 'applied' && this.batch.wasAnyApplied(group)) {
-        // An abandoned group has a single outcome, so it cannot fail partially.
+        // An abandoned group has only one outcome, so it cannot report which of its charges failed.
         if (deferred !== null || !areChargesIndependent(group))
           return toPartialFailure(failure, deferred);
         return { ...failure, parts: this.batch.getFailedParts(group) };
@@ -233,8 +231,8 @@ export class ChargeCall {
   }
 
   /**
-   * Creates a part for each bin (a set of counters with one hash tag) that has a group that cannot join the node call.
-   * All groups of such a bin use that part, which keeps the charges of each counter in order.
+   * If a group cannot join the node call, its bin (the counters with the same hash tag) gets a separate part. The bin's
+   * other groups use that part too, which keeps the charges of each counter in order.
    */
   #createBinParts(nodeCalls: NodeCallRouter): void {
     for (const { groups } of this.#entries) {

@@ -21,12 +21,11 @@ export interface QueuedCharges {
   /** True if the callers allow less than SHORT_DEADLINE_RATIO of the store's timeout. */
   readonly hasShortDeadline: boolean;
   /**
-   * Null unless the deadline passed while the call was in flight. Then it has one outcome per group, which reports
-   * later whether Redis applied the group.
+   * Set if the deadline passes while the call is in flight. Each element later reports whether Redis applied one group.
    */
   deferredOutcomes: DeferredOutcome[] | null;
   readonly charges: number;
-  /** The UTF-16 length of the keys, plus the overhead of each charge. */
+  /** The UTF-16 length of the keys, plus CHARGE_OVERHEAD_CHARACTERS per charge. */
   readonly characters: number;
 }
 
@@ -35,11 +34,11 @@ export interface CallBounds {
   readonly charactersPerCallMax: number;
 }
 
-/** Added to each key's length, to account for the memory of the charge and of its numbers in the call and the reply. */
+/** Estimates the memory that a charge needs besides its key: the object, its script arguments and its reply. */
 const CHARGE_OVERHEAD_CHARACTERS = 128;
 /** Reserved from a caller's deadline for delivering the response. Timers alone can be 1 ms late. */
 export const RESPONSE_MARGIN_MS: DurationMs = 2;
-/** A timeout does not indicate a slow server if the caller allowed less than this fraction of the timeout. */
+/** If a caller's deadline is below this fraction of the store's timeout, missing it does not mean Redis is slow. */
 const SHORT_DEADLINE_RATIO = 0.5;
 /** The array is compacted only after this many entries have been dequeued. */
 const COMPACT_THRESHOLD = 1024;
@@ -232,7 +231,7 @@ export class QueueBounds {
     if (queued > this.#unreservedMax && (queued > this.#groupsMax || !hasPriority(groups))) {
       return 'overloaded';
     }
-    // An empty queue accepts a request of any length, because the server already caps request size.
+    // An empty queue accepts a request of any length, because Weir's listeners already cap request size.
     const isTooLong = queue.characters + characters > this.charactersMax;
     return isTooLong && queue.groups > 0 ? 'tooLong' : null;
   }

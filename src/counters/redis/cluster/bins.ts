@@ -1,7 +1,7 @@
 /**
- * Hashes each counter key into one of a fixed number of bins. All keys of a bin carry its hash tag, so counters spread
- * over the slots while those of one bin can share a call. All Weir replicas must use the same number of bins, or they
- * would count separately.
+ * Hashes each counter key into one of a fixed number of bins. Each bin has its own hash tag. Counters therefore spread
+ * over the hash slots, and the counters of one bin can share a call. All Weir replicas must use the same number of
+ * bins, or they would count separately.
  */
 import type { CounterName } from '../../../limiter/counter-store.ts';
 import { type CallRoute, DEFAULT_ROUTE } from '../call-route.ts';
@@ -19,7 +19,7 @@ function extendHash(start: number, text: string): number {
   const length = Math.min(text.length, KEY_CHARACTERS_MAX);
   let hash = start | 0;
   for (let index = 0; index < length; index += 1) {
-    // This is faster than `text.charCodeAt`, which V8 looks up again for each string representation.
+    // This is faster than `text.charCodeAt`, because it avoids a method lookup.
     hash = Math.imul(hash ^ String.prototype.charCodeAt.call(text, index), FNV_PRIME);
   }
   return hash;
@@ -30,9 +30,7 @@ export class Bins {
   /** The routes are indexed by bin. `askingRoutes` are for a node that is importing the bin's slot. */
   readonly routes: readonly CallRoute[];
   readonly askingRoutes: readonly CallRoute[];
-  /**
-   * The routes of calls that carry all bins of a node (node-calls.ts), indexed by the bin whose sequence key they use.
-   */
+  /** The routes of calls that carry all bins of a node, indexed by the node's anchor bin (see node-calls.ts). */
   readonly nodeRoutes: readonly CallRoute[];
   /** The hash slot of each bin. */
   readonly slots: readonly number[];
@@ -57,7 +55,7 @@ export class Bins {
 
   /** Uses FNV-1a over the first KEY_CHARACTERS_MAX UTF-16 units of the key. */
   hashKey({ key, scope = '', suffix = '' }: CounterName): number {
-    // Reading the characters of `key` would make V8 copy `scope` and `suffix` into a new flat string.
+    // `key` is `scope + suffix`. V8 delays that concatenation until `key` is read, so reading the parts saves a copy.
     const hash =
       scope === '' || key.length > KEY_CHARACTERS_MAX
         ? extendHash(FNV_BASIS, key)
@@ -66,7 +64,7 @@ export class Bins {
     return (hash ^ (hash >>> 15)) >>> 0;
   }
 
-  /** Returns a route for a call that may carry only one counter's keys, and so no sequence key. */
+  /** Returns the route for a single-key call, which a node accepts even while the slot migrates. */
   createSingleCounterRoute(bin: number, isAsking: boolean): CallRoute {
     return { ...(this.routes[bin] as CallRoute), isAsking, isSequenced: false };
   }

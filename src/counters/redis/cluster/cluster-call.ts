@@ -1,15 +1,16 @@
 /**
  * Sends a batch through a cluster: splits its groups into parts by bin (a set of counters with the same hash tag), and
  * sends each part to its node. A redirected part was not applied, so it follows the redirection until its deadline. Any
- * other failure is final, because the part may have been applied. A node call, which carries many bins (node-calls.ts),
- * skips the parts whose slot has moved. Each skipped part is resent in a call for its own bin, which the node can
- * redirect.
+ * other failure is final, because the part may have been applied.
+ *
+ * A node call carries many bins (node-calls.ts), and skips the parts whose slot has moved. Each skipped part is resent
+ * in a single-bin call, which the node can redirect.
  *
  * While a hash slot migrates, both nodes reject multi-key calls with TRYAGAIN. The part is then split by counter,
- * because one of the two nodes always accepts a single key. These single-key calls omit the sequence key that records
+ * because one of the two nodes always accepts a single key. These single-key calls omit the key in which Redis records
  * applied calls. If their charges depend on each other, as in an all-or-nothing group, merge-parts.ts combines the
- * results. A request ID needs a second key, so a part with an ID waits for the migration to end. Halfway to its
- * deadline, the part drops the ID and is split too.
+ * results. A request ID needs a second key, so a part with an ID first waits for the migration to end. Halfway to its
+ * deadline, it drops the ID and is split too.
  */
 import { NO_WINDOW } from '../../../core/rules/window.ts';
 import type { MonotonicMs } from '../../../core/time.ts';
@@ -45,7 +46,7 @@ const SPLIT_CHARGES_MAX = 64;
 
 const NO_OWNER: StoreFailure = {
   code: 'unavailable',
-  text: 'redis cluster: the slot has no known owner',
+  text: "redis cluster: no node is known to serve the counter's hash slot",
 };
 const TOO_MANY_REDIRECTIONS: StoreFailure = {
   code: 'unavailable',
@@ -88,7 +89,8 @@ export class ClusterCall {
   readonly #parts: ClusterPart[] = [];
   #pendingCount = 0;
   /**
-   * True if a group was split by bin. Its parts must be merged even if all succeed, because one may reject the others.
+   * True if a group was split by bin. Its parts must be merged even if none fails: one over-limit part can reject the
+   * whole group.
    */
   #needsMerge = false;
 
@@ -122,7 +124,7 @@ export class ClusterCall {
     const parent: ParentGroup = { policy, requestId, deadlineMs: partDeadline };
     if ('bin' in group) {
       this.#addPart(index, charges, group.bin, parent).canJoinNodeCall = false;
-    } else if (isSplitByCharge(group)) {
+    } else if (canSplitByCharge(group)) {
       group.failure = null;
       for (const charge of charges) this.#addPart(index, [charge], bins.getBin(charge), parent);
     } else {
@@ -290,7 +292,7 @@ interface PartsByAction {
 }
 
 /** Returns true if each charge of the group can be sent, and resent, by itself. */
-function isSplitByCharge(group: ChargeGroup): boolean {
+function canSplitByCharge(group: ChargeGroup): boolean {
   const { requestId, charges } = group;
   if (requestId !== '' || isDependent(group) || charges.length > SPLIT_CHARGES_MAX) return false;
   return charges.every(hasWindow);

@@ -13,10 +13,10 @@ import { type ClusterView, parseClusterView } from './cluster-view.ts';
 
 const IDLE_INTERVAL_MS = 10_000;
 const FAST_INTERVAL_MS = 100;
-/** The interval once a problem (a series of refresh requests) has lasted longer than FAST_POLL_DURATION_MS. */
+/** The interval once a problem has lasted longer than FAST_POLL_DURATION_MS. */
 const DEGRADED_INTERVAL_MS = 250;
 const FAST_POLL_DURATION_MS = 10_000;
-/** A problem counts as resolved after this long without another refresh request. */
+/** A problem starts with a call to `requestRefresh`, and ends after this long without another call. */
 const PROBLEM_TTL_MS = 1000;
 /** A healthy node responds within milliseconds, and there are other nodes to try. */
 const QUERY_TIMEOUT_MS = 250;
@@ -27,10 +27,7 @@ export interface ClusterMonitorOptions {
   readonly seeds: readonly HostPort[];
   readonly peer: RedisLogin & Pick<PeerOptions, 'tls'>;
   readonly monotonic: () => MonotonicMs;
-  /**
-   * Receives one node's view of the topology. Returns false to reject the view. Its list of nodes is then not used for
-   * polling.
-   */
+  /** Receives one node's view of the topology. Returns false if the monitor must ignore the view's node list. */
   readonly onView: (view: ClusterView) => boolean;
   readonly onError: (error: Error, node: string) => void;
 }
@@ -39,7 +36,7 @@ export class ClusterMonitor {
   readonly #options: ClusterMonitorOptions;
   /** The nodes of the last accepted view. */
   #knownNodes: readonly HostPort[] = [];
-  /** Both maps hold poll numbers (see `pollCount`), by node address. */
+  /** By node address: the `pollCount` when the node last failed, and when it was last queried. */
   readonly #lastFailedPoll = new Map<string, number>();
   readonly #lastQueriedPoll = new Map<string, number>();
   #pollCount = 0;
@@ -66,10 +63,10 @@ export class ClusterMonitor {
   /** Polls sooner, because the current view may be stale. */
   requestRefresh(): void {
     const now = this.#options.monotonic();
-    const isNew = now - this.#problemSeenAt > PROBLEM_TTL_MS;
-    if (isNew) this.#problemStartedAt = now;
+    const isNewProblem = now - this.#problemSeenAt > PROBLEM_TTL_MS;
+    if (isNewProblem) this.#problemStartedAt = now;
     this.#problemSeenAt = now;
-    if (isNew) this.#wake();
+    if (isNewProblem) this.#wake();
   }
 
   close(): void {
@@ -118,7 +115,7 @@ export class ClusterMonitor {
     }
   }
 
-  /** Orders healthy nodes first, least recently queried first, then failed nodes, then seeds. */
+  /** Lists healthy nodes, then failed nodes, then seeds. Of the healthy nodes, the least recently queried is first. */
   #selectCandidates(): HostPort[] {
     const rank = (address: HostPort): number => {
       const node = formatRedisAddress(address);
@@ -152,11 +149,11 @@ export class ClusterMonitor {
     try {
       await redis.connect();
       await logIn(redis, this.#options.peer);
-      const [state, slots] = await Promise.all([
+      const [clusterInfo, slots] = await Promise.all([
         redis.call('cluster', ['INFO']).catch(ignoreReplyError),
         redis.call('cluster', ['SLOTS']),
       ]);
-      return parseClusterView(state, slots, address);
+      return parseClusterView(clusterInfo, slots, address);
     } catch (error) {
       // The socket error is more informative than "connection closed".
       throw cause ?? error;

@@ -57,9 +57,9 @@ export function resolveClusterOptions(options: ClusterOptions): ResolvedClusterO
   if (seeds.length < 1 || seeds.length > SEEDS_MAX) {
     throw new RangeError(`a cluster needs 1 to ${SEEDS_MAX} seed nodes, got ${seeds.length}`);
   }
-  // Keys in the envoyproxy/ratelimit format have no hash tag, so their slot changes with every window.
+  // Keys in the envoyproxy/ratelimit format contain the window start and no hash tag, so their slot keeps changing.
   if (keyFormat === 'reference') {
-    throw new RangeError('the reference key format cannot be used with Redis Cluster');
+    throw new RangeError('KEY_FORMAT=reference cannot be used with Redis Cluster');
   }
   return { ...DEFAULTS, ...options };
 }

@@ -14,7 +14,7 @@ export class ClusterPart extends PartGroup {
   /** True if the part may share a call with other bins of its node (node-calls.ts). Always false once it is resent. */
   canJoinNodeCall = false;
 
-  /** `parent.deadlineMs` is always set, even if the group has no deadline. */
+  /** `parent.deadlineMs` must not be 0, even if the group has no deadline. */
   constructor(
     groupIndex: number,
     charges: readonly Charge[],

@@ -44,7 +44,7 @@ export function createClusterStore(
     probeTimeoutMs: computeProbeTimeout(options.timeoutMs ?? 0),
   };
   const breakers = Object.fromEntries(COMMAND_CLASSES.map((name) => [name, thresholds]));
-  // Keeps the cluster-wide breakers closed if every call fails only because all traffic goes to one unavailable node.
+  // If all traffic goes to one unavailable node, every call fails. The cluster-wide breakers must still stay closed.
   const isAnyServing = (): boolean => inner.isAnyServing;
   return {
     cluster: inner,

@@ -20,7 +20,7 @@ export interface ClusterView {
   readonly nodes: readonly HostPort[];
 }
 
-/** After this long without an accepted view, a lower epoch is assumed to mean a recreated cluster. */
+/** After this long without an accepted view, a lower epoch is accepted, because the cluster may have been recreated. */
 const EPOCH_TTL_MS: DurationMs = 30_000;
 
 export type Redirection =
@@ -51,8 +51,14 @@ export class ViewFilter {
  * Throws if the replies from `reporter` are malformed. Only CLUSTER SLOTS is required, because some managed services
  * reject CLUSTER INFO or omit fields.
  */
-export function parseClusterView(state: unknown, slots: unknown, reporter: HostPort): ClusterView {
-  const epoch = Number(/^cluster_current_epoch:(\d{1,15})\r?$/m.exec(String(state))?.[1] ?? 0);
+export function parseClusterView(
+  clusterInfo: unknown,
+  slots: unknown,
+  reporter: HostPort,
+): ClusterView {
+  const epoch = Number(
+    /^cluster_current_epoch:(\d{1,15})\r?$/m.exec(String(clusterInfo))?.[1] ?? 0,
+  );
   if (!Array.isArray(slots)) throw new Error('invalid CLUSTER SLOTS reply: not a list');
   if (slots.length === 0)
     throw new Error('the node reports no assigned slots: check that the cluster has been created');

@@ -2,13 +2,14 @@
  * Decides whether one script call may carry all counters of a node, instead of one call per bin (a set of counters with
  * the same hash tag).
  *
- * Redis rejects a call that declares keys of several slots. A **node call** therefore declares only the sequence key of
- * one bin, the node's **anchor**, and passes the counters as arguments. The node checks the slot of each command, so if
- * a counter has moved, only that counter fails, and its count stays unchanged. Its charge is resent in a call for its
- * bin (cluster-call.ts).
+ * Redis rejects a call that declares keys of several slots. A **node call** therefore passes the counters as arguments.
+ * It declares only one bin's sequence key, in which Redis records applied calls. That bin is the node's **anchor**.
  *
- * A server without that check, such as a proxy, would silently store the counters of other servers. Each connection
- * must therefore pass a probe first.
+ * The node still checks the slot of each command in the script. If a counter has moved, only that counter fails, and
+ * its count stays unchanged. Its charge is resent in a call for its bin (cluster-call.ts).
+ *
+ * Without that check, as behind a proxy, a server would silently store other servers' counters. So each connection must
+ * first pass a probe.
  */
 import type { ClusterCalls } from '../../../core/cluster-calls.ts';
 import type { ChargeGroup } from '../../../limiter/counter-store.ts';
@@ -20,11 +21,11 @@ import type { Bins } from './bins.ts';
 /** Why a node gets one call per bin. `weir status` shows these texts. */
 const OBSTACLES = {
   disabled: 'REDIS_CLUSTER_CALL_PER_NODE is false',
-  unprobed: 'the probe has not completed',
+  unprobed: 'Weir has not yet checked whether the node accepts per-node calls',
   onePrimary: 'the cluster has only one primary',
-  oneSlot: 'the node has only one bin',
+  oneBin: 'the node has only one bin',
   unknownVersion: 'the INFO command is not permitted',
-  unsafeVersion: 'Valkey 9.0.0 and 9.0.1 cannot reload such calls from an append-only file',
+  unsafeVersion: 'Valkey 9.0.0 and 9.0.1 cannot reload per-node calls from an append-only file',
   undeclaredKeys: 'the server does not let scripts use undeclared keys',
   foreignKeys: 'the server accepts keys of other nodes',
 } as const;
@@ -104,7 +105,7 @@ export class NodeCalls implements NodeCallRouter {
     const anchor = this.#anchor ?? 0;
     const otherBin = this.#ownBins.find((bin) => bins.slots[bin] !== bins.slots[anchor]);
     if (foreignBin < 0 || otherBin === undefined) {
-      this.#obstacle = foreignBin < 0 ? 'onePrimary' : 'oneSlot';
+      this.#obstacle = foreignBin < 0 ? 'onePrimary' : 'oneBin';
       return;
     }
     const buildKey = (bin: number): string => `${keyPrefix}${bins.routes[bin]?.tag}weir:probe`;

@@ -63,8 +63,8 @@ export class RedisClusterStore implements CounterStore, ClusterRouter {
   readonly #outcomes: CallOutcomes;
   readonly #pacer: CallPacer;
   readonly #monitor: ClusterMonitor;
-  readonly #name: string;
-  readonly #unavailable: StoreFailure;
+  readonly #displayName: string;
+  readonly #unavailableFailure: StoreFailure;
   readonly #nodes = new Map<string, ClusterNode>();
   /** The owner of each bin. */
   readonly #owners: (ClusterNode | null)[];
@@ -96,10 +96,10 @@ export class RedisClusterStore implements CounterStore, ClusterRouter {
     this.#outcomes = this.#audit.outcomes;
     this.#errors = options.errors ?? new ErrorCounts();
     this.#reporter = new ConnectionReporter({ errors: this.#errors, monotonic, onEvent });
-    this.#name = `redis cluster ${seeds.map(formatRedisAddress).join(',')}`;
-    this.#unavailable = {
+    this.#displayName = `redis cluster ${seeds.map(formatRedisAddress).join(',')}`;
+    this.#unavailableFailure = {
       code: 'unavailable',
-      text: `${this.#name}: the slot owners have not been discovered yet`,
+      text: `${this.#displayName}: the slot owners have not been discovered yet`,
     };
     this.#monitor = new ClusterMonitor({
       seeds,
@@ -110,7 +110,7 @@ export class RedisClusterStore implements CounterStore, ClusterRouter {
     });
   }
 
-  /** True while any primary is connected. Counters on the others use their failure modes. */
+  /** True while any primary is connected. Counters on disconnected primaries use their failure modes. */
   get isHealthy(): boolean {
     if (this.#closing !== null) return false;
     return this.#owners.some((node) => node?.store.isHealthy === true);
@@ -130,7 +130,7 @@ export class RedisClusterStore implements CounterStore, ClusterRouter {
     return this.#outcomes.acknowledged;
   }
 
-  /** Whether the connected slot owners get one call per node or per bin, and why. Undefined if none is connected. */
+  /** Whether calls are batched per node or per bin, and why. Undefined if no primary is connected. */
   get calls(): ClusterCalls | undefined {
     const owners = this.nodes().filter(
       (node) => node.store.isHealthy && this.#owners.includes(node),
@@ -161,7 +161,9 @@ export class RedisClusterStore implements CounterStore, ClusterRouter {
     const { startMaxMs } = this.#options;
     const started = new Promise<void>((resolve, reject) => {
       const timer = setTimeout(() => {
-        this.#finishStart(`${this.#name} was not ready in ${startMaxMs} ms: ${this.#lastError}`);
+        this.#finishStart(
+          `${this.#displayName} was not ready in ${startMaxMs} ms: ${this.#lastError}`,
+        );
       }, startMaxMs);
       this.#finishStart = (failure) => {
         clearTimeout(timer);
@@ -176,7 +178,7 @@ export class RedisClusterStore implements CounterStore, ClusterRouter {
   charge(groups: readonly ChargeGroup[], listener: ChargeListener): void {
     if (this.#closing !== null || this.#viewCount === 0) {
       for (const group of groups) {
-        group.failure = group.charges.length === 0 ? null : this.#unavailable;
+        group.failure = group.charges.length === 0 ? null : this.#unavailableFailure;
       }
       listener.onComplete(groups);
       return;
@@ -195,7 +197,7 @@ export class RedisClusterStore implements CounterStore, ClusterRouter {
   }
 
   async #shutDown(): Promise<void> {
-    this.#finishStart(`${this.#name}: closed before it was ready`);
+    this.#finishStart(`${this.#displayName}: closed before it was ready`);
     this.#monitor.close();
     this.#audit.stop();
     if (this.#activeCallCount > 0) {
@@ -246,7 +248,7 @@ export class RedisClusterStore implements CounterStore, ClusterRouter {
       nodeCalls,
       isClusterNode: true,
       getRoute: (part) =>
-        part instanceof ClusterPart ? part.route : this.#findProbeRoute(formattedAddress),
+        part instanceof ClusterPart ? part.route : this.#findBreakerProbeRoute(formattedAddress),
     });
     const breakerStore = createBreakerStore(store, formattedAddress);
     const node = new ClusterNode({ address, store, breakerStore, nodeCalls, now: this.now() });
@@ -266,10 +268,10 @@ export class RedisClusterStore implements CounterStore, ClusterRouter {
     for (const [bin, owner] of this.#owners.entries()) {
       if (owner === node) this.#outcomes.suspectLoss(bin, now);
     }
-    this.#probe(node);
+    this.#probeNodeCalls(node);
   }
 
-  #probe(node: ClusterNode): void {
+  #probeNodeCalls(node: ClusterNode): void {
     node.nodeCalls.probe(this.#owners.findIndex((owner) => owner !== null && owner !== node));
   }
 
@@ -288,12 +290,12 @@ export class RedisClusterStore implements CounterStore, ClusterRouter {
     this.#pacer.setServers(binsByNode.size);
     for (const [node, bins] of binsByNode) {
       node.nodeCalls.assign(bins);
-      if (node.store.isHealthy) this.#probe(node);
+      if (node.store.isHealthy) this.#probeNodeCalls(node);
     }
   }
 
   /** Returns a route for breaker probes: a bin that the node owns, or bin 0 if it owns none. */
-  #findProbeRoute(address: string): CallRoute {
+  #findBreakerProbeRoute(address: string): CallRoute {
     const bin = this.#owners.findIndex((node) => node?.address === address);
     return this.bins.routes[Math.max(0, bin)] as CallRoute;
   }

@@ -2,10 +2,9 @@
  * Reads the sequence keys that ordinary traffic may not reach. Each bin (a set of counters with the same hash tag) has
  * a sequence key, in which Redis records the calls that it applied.
  *
- * Only a call with the same sequence key reveals whether an earlier call was applied (call-outcomes.ts) or lost
- * (acknowledged-calls.ts). A node call (node-calls.ts) uses the sequence key of only one of the node's bins, and that
- * choice can change. Most sequence keys are therefore rarely read. For each bin with a call in doubt, the audit sends
- * zero-hit calls until one gets a reply.
+ * Reading that key reveals whether an earlier call was applied (call-outcomes.ts) or lost (acknowledged-calls.ts). But
+ * a call for a whole node (node-calls.ts) reads only one bin's key, and that bin can change. So if an earlier call
+ * needs checking, the audit sends zero-hit calls to its bin until one gets a reply.
  */
 import type { ChargeGroup, CounterStore } from '../../../limiter/counter-store.ts';
 import { Poller } from '../../../runtime/poller.ts';
@@ -30,9 +29,9 @@ export class SequenceAudit {
   readonly #poller = new Poller(() => this.#query());
   /** The bins whose query is in flight. */
   readonly #querying = new Set<number>();
-  #isClosed = false;
+  #isStopped = false;
   readonly outcomes = new CallOutcomes(() => {
-    if (!this.#isClosed) this.#poller.start(INTERVAL_MS);
+    if (!this.#isStopped) this.#poller.start(INTERVAL_MS);
   });
 
   constructor(options: SequenceAuditOptions) {
@@ -40,7 +39,7 @@ export class SequenceAudit {
   }
 
   stop(): void {
-    this.#isClosed = true;
+    this.#isStopped = true;
     this.#poller.stop();
   }
 

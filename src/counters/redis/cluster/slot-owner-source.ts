@@ -17,7 +17,10 @@ export interface SlotOwnerOptions {
 }
 
 export class SlotOwnerSource implements PrimarySource {
-  /** No ROLE check is needed, because a node that doesn't own the slot redirects every call. */
+  /**
+   * The connection need not verify the primary with the ROLE command, because a node that doesn't own the slot
+   * redirects every call.
+   */
   readonly isRoleChecked = false;
   readonly #slot: number;
   readonly #monotonic: () => MonotonicMs;

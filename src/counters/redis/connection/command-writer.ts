@@ -9,8 +9,8 @@
 /** The size of the reused buffer. 100 charges take 6 KiB. */
 const BUFFER_BYTES = 64 * 1024;
 /**
- * The maximum size of a command. It leaves a fivefold margin over both the maximum key length of a call
- * (redis-options.ts) and the maximum size of a request.
+ * The maximum size of a command. This is at least 5× the largest request, and 5× the total key length that one call may
+ * carry (redis-options.ts).
  */
 const BYTES_MAX = 64 * 1024 * 1024;
 /** An upper bound on an argument's framing: `$`, 10 digits and two CRLFs. */
@@ -22,7 +22,7 @@ const SHORT_TEXT_MAX = 128;
 /** Reserved for the argument count: `*`, 10 digits and CRLF. */
 const HEADER_BYTES = 13;
 const LINE_END_BYTES = 2;
-const RETURN = 13;
+const CARRIAGE_RETURN = 13;
 const NEWLINE = 10;
 const DOLLAR = 36;
 const STAR = 42;
@@ -120,7 +120,7 @@ export class CommandWriter {
 
   #endLine(): void {
     const offset = this.#offset;
-    this.#buffer[offset] = RETURN;
+    this.#buffer[offset] = CARRIAGE_RETURN;
     this.#buffer[offset + 1] = NEWLINE;
     this.#offset = offset + LINE_END_BYTES;
   }
@@ -130,8 +130,7 @@ export class CommandWriter {
     const buffer = this.#buffer;
     const offset = this.#offset;
     for (let i = 0; i < text.length; i += 1) {
-      // Calling `text.charCodeAt` directly is 10× slower, because V8 looks the method up for each string
-      // representation.
+      // This is 10× faster than `text.charCodeAt`, because it avoids a method lookup.
       const unit = String.prototype.charCodeAt.call(text, i);
       if (unit > 0x7f) return false;
       buffer[offset + i] = unit;

@@ -75,7 +75,7 @@ export class ConnectionReporter {
     this.#emit({ kind: 'error', address: node, text, row, command, ...line });
   }
 
-  /** Reports an exception from Weir's own code or from a listener, which no caller can catch. */
+  /** Reports an exception that no caller can catch. It comes from Weir's own code or from a listener. */
   reportBug(error: unknown, node: string): void {
     const text = error instanceof Error ? (error.stack ?? error.message) : String(error);
     this.#emit({ kind: 'error', address: node, text: `internal error: ${text}` });
@@ -90,9 +90,7 @@ export class ConnectionReporter {
   }
 }
 
-/**
- * Matches the hint that Node.js appends to an unknown-CA error. The hint is removed, because it doesn't apply to Weir.
- */
+/** Node.js appends this hint to an unknown-CA error. It doesn't apply to Weir, so it is removed. */
 const NODEJS_CA_HINT = /; if the root CA is installed locally, .*$/;
 
 /** A host with several addresses fails with an AggregateError that has no message of its own. */
