@@ -1,18 +1,17 @@
 /**
  * Finds conflicts between limits files.
  *
- * If two files declare one domain, both get an error and the domain keeps its rules. If the domain has no rules yet,
- * the first valid file is used, because some limits are better than none.
+ * By default, two files conflict if they declare the same domain. Both get an error, and the domain keeps its active
+ * rules. If it has none yet, Weir loads the first file that has no other error.
  *
- * With MERGE_DOMAIN_CONFIG, files conflict if they repeat a descriptor, disagree on `charge`, or use one key both for a
- * descriptor and in `starts_on`. The later file gets the error.
+ * With MERGE_DOMAIN_CONFIG, files may share a domain. They conflict if they repeat a descriptor, disagree on `charge`,
+ * or use one key both for a descriptor and in `starts_on`. The later file gets the error.
  */
 import { listCompositeKeys } from './descriptors/matchers.ts';
 import { MergedStartKeys } from './descriptors/starts-on.ts';
 import type { ChargeMode, ParsedLimits } from './parsed-limits.ts';
 import type { Position, Problem } from './problem.ts';
 
-/** A file's declaration of a domain. */
 export interface DomainDeclaration {
   readonly file: string;
   readonly domain: string;
@@ -20,7 +19,7 @@ export interface DomainDeclaration {
   readonly parse: (() => ParsedLimits) | null;
 }
 
-const LISTED_FILES_MAX = 3;
+const FILES_IN_MESSAGE_MAX = 3;
 const NO_POSITION: Position = { line: 0, column: 0 };
 
 /** Returns the problems by file name. Earlier declarations take precedence over later ones. */
@@ -64,12 +63,11 @@ function createDuplicateDomainProblem(
   const duplicate = `duplicate domain '${domain}' in config file`;
   const others = group.filter((other) => other !== declaration).map(({ file }) => file);
   const suffix =
-    others.length > LISTED_FILES_MAX ? ` and ${others.length - LISTED_FILES_MAX} more` : '';
+    others.length > FILES_IN_MESSAGE_MAX ? ` and ${others.length - FILES_IN_MESSAGE_MAX} more` : '';
   const message =
-    `${duplicate}: also defined in ${others.slice(0, LISTED_FILES_MAX).join(', ')}${suffix}. Remove one file, or merge them with ` +
+    `${duplicate}: also defined in ${others.slice(0, FILES_IN_MESSAGE_MAX).join(', ')}${suffix}. Remove one file, or merge them with ` +
     'MERGE_DOMAIN_CONFIG=true. Until then, Weir keeps the active rules, or uses only the first valid file at startup';
-  // envoyproxy/ratelimit reports only the later file. An empty `reference` makes Weir's compatible check command omit
-  // the first file too.
+  // `reference` is the envoyproxy/ratelimit message. That project reports only the later file, so the first gets none.
   const reference = declaration === group[0] ? '' : duplicate;
   const position = declaration.parse?.().domainPosition ?? NO_POSITION;
   return createConflictProblem(declaration.file, position, { path: 'domain', message, reference });
@@ -80,14 +78,14 @@ function checkMergedFiles(
   group: readonly DomainDeclaration[],
   problemsByFile: Map<string, readonly Problem[]>,
 ): void {
-  const owners = new Map<string, string>();
-  const keys = new MergedStartKeys();
+  const fileByCompositeKey = new Map<string, string>();
+  const startKeys = new MergedStartKeys();
   let firstCharge: ChargeSetting | null = null;
   for (const { file, domain, parse } of group) {
     if (parse === null) continue;
     const { config, topLevelPositions, charge, domainPosition } = parse();
     const problems: Problem[] = [];
-    const conflictingKey = keys.addOrFindConflict(config?.descriptors ?? []);
+    const conflictingKey = startKeys.addOrFindConflict(config?.descriptors ?? []);
     if (conflictingKey !== undefined)
       problems.push(createStartsOnProblem(file, domainPosition, conflictingKey));
     if (charge !== null) {
@@ -99,13 +97,13 @@ function checkMergedFiles(
     for (const [index, descriptor] of topLevel.entries()) {
       const compositeKeys = listCompositeKeys(descriptor);
       const duplicateKey = compositeKeys.find(
-        (compositeKey) => (owners.get(compositeKey) ?? file) !== file,
+        (compositeKey) => (fileByCompositeKey.get(compositeKey) ?? file) !== file,
       );
       if (duplicateKey === undefined) {
-        for (const compositeKey of compositeKeys) owners.set(compositeKey, file);
+        for (const compositeKey of compositeKeys) fileByCompositeKey.set(compositeKey, file);
         continue;
       }
-      const owner = owners.get(duplicateKey);
+      const owner = fileByCompositeKey.get(duplicateKey);
       const reference = `duplicate descriptor composite key '${domain}.${duplicateKey}'`;
       const message = `${reference}: already defined in ${owner}`;
       const path = `descriptors[${index}]`;

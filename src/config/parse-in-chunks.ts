@@ -2,9 +2,9 @@
  * Parses a large limits file a few hundred descriptors at a time. For 100,000 rules, all YAML nodes would take 0.8 GB,
  * while the resulting descriptors take 40 MB.
  *
- * Finished items are removed from the top-level `descriptors` list while the parser is still building it, and are
- * validated separately. If chunks could depend on each other (anchors, a top-level `<<`, a repeated list), the result
- * is null and the caller must parse the whole file in one pass.
+ * While the YAML parser builds the top-level `descriptors` list, this module removes each chunk of finished items and
+ * validates it. Anchors, a top-level `<<` or a second `descriptors` key could make chunks depend on each other. The
+ * caller must then parse the file in one pass.
  */
 import {
   Composer,
@@ -39,9 +39,7 @@ import {
 } from './yaml/yaml-text.ts';
 
 const CHUNK_ITEMS = 256;
-/**
- * This many items stay in the list, because the parser may still modify the last items of a list that it is building.
- */
+/** The YAML parser may still modify the last items of the list, so this many stay in it. */
 const RETAINED_ITEMS = 2;
 
 /** Matches a possible anchor: `&` where a node can start. */
@@ -74,7 +72,7 @@ class ChunkParser {
   readonly #shape: ShapeCheck;
   readonly #descriptorReader: DescriptorReader;
   /** The file's domain if the `domain` key precedes `descriptors`, and otherwise null. */
-  #domain: string | null = null;
+  #precedingDomain: string | null = null;
 
   constructor(file: string, text: string, calendarUnits: readonly Unit[], chunkItems: number) {
     this.#file = file;
@@ -91,16 +89,18 @@ class ChunkParser {
     if (document === null) return null;
     if (document.errors.length > 0) return this.#toSyntaxFailure(document);
     const root = document.contents;
-    if (!isMap(root) || !isPlainRoot(root)) return null;
+    if (!isMap(root) || !isChunkableRoot(root)) return null;
     const list = root.get('descriptors', true);
     this.#locator.enter(root, isSeq(list) ? list : null);
     this.#treeReader.firstIndex = this.#locator.firstIndex;
     const tree = this.#treeReader.readRoot(root);
     if (tree === null) return null;
     const domain = getDomain(tree);
-    // Falls back to one pass if there is no domain, or if errors in earlier chunks may quote the wrong domain.
-    if (domain === null || (this.#problems.hasErrors && domain !== this.#domain)) return null;
-    this.#read(tree, domain);
+    // Errors quote the domain. If it was unknown when earlier chunks were read, their errors are wrong, so use one
+    // pass.
+    if (domain === null || (this.#problems.hasErrors && domain !== this.#precedingDomain))
+      return null;
+    this.#validate(tree, domain);
     this.#descriptorReader.applyDefaults(tree);
     return toParsedLimits(this.#file, {
       tree,
@@ -112,9 +112,8 @@ class ChunkParser {
   }
 
   /**
-   * Parses the text and validates each full chunk along the way. Returns the first YAML document, minus the chunks
-   * already validated. If a chunk has syntax errors, returns that chunk instead. Returns null if chunking is
-   * impossible.
+   * Parses the text and validates each full chunk. Returns the rest of the first YAML document, or the first chunk with
+   * syntax errors. Returns null if chunking is impossible.
    */
   #readStream(): Document | null {
     const parser = new Parser(this.#lines.addNewLine);
@@ -133,7 +132,7 @@ class ChunkParser {
         continue;
       const root = parser.stack[1];
       if (root?.type !== 'block-map' || getCurrentKey(root) !== 'descriptors') return null;
-      if (this.#locator.firstIndex === 0) this.#domain = findPrecedingDomain(root);
+      if (this.#locator.firstIndex === 0) this.#precedingDomain = findPrecedingDomain(root);
       const chunk = this.#readChunk(list, list.items.splice(0, this.#chunkItems));
       if (chunk === null || chunk.errors.length > 0) return chunk;
     }
@@ -152,11 +151,11 @@ class ChunkParser {
     this.#locator.enter(root, nodes);
     this.#treeReader.firstIndex = this.#locator.firstIndex;
     const descriptors = this.#treeReader.readDescriptors(nodes);
-    this.#read({ domain: '-', descriptors }, this.#domain ?? '');
+    this.#validate({ domain: '-', descriptors }, this.#precedingDomain ?? '');
     return document;
   }
 
-  #read(tree: TreeMap, domain: string): void {
+  #validate(tree: TreeMap, domain: string): void {
     const { firstIndex } = this.#locator;
     this.#shape.check(tree, 'root', firstIndex);
     this.#descriptorReader.readList(tree['descriptors'], `${domain}.`, firstIndex);
@@ -179,11 +178,11 @@ class ChunkParser {
     // The lines are indexed again, because the parser may have stopped well before the error's position.
     const lines = indexLines(this.#text);
     const syntaxErrors = toSyntaxErrors(errors, this.#text, lines);
-    // Only syntax errors are reported for invalid YAML.
+    // A new list discards the problems of earlier chunks: invalid YAML gets only syntax errors.
     const problems = new ProblemList(this.#file, lines);
     return {
       file: this.#file,
-      ...reportSyntaxErrors(this.#text, syntaxErrors, { problems, domain: this.#domain }),
+      ...reportSyntaxErrors(this.#text, syntaxErrors, { problems, domain: this.#precedingDomain }),
     };
   }
 }
@@ -207,7 +206,7 @@ function findPrecedingDomain(map: CST.BlockMap): string | null {
 }
 
 /** False if a merge key or a second `descriptors` key could change the top-level list. */
-function isPlainRoot(root: YAMLMap): boolean {
+function isChunkableRoot(root: YAMLMap): boolean {
   const keys = root.items.map(({ key }) => key as Scalar | null);
   return !keys.some(isMergeKey) && keys.filter((key) => key?.value === 'descriptors').length <= 1;
 }

@@ -1,9 +1,9 @@
 /**
- * Parses the text of one limits file into its problems and, if it has no errors, its configuration. Does no I/O and
- * never throws.
+ * Parses the text of one limits file. Returns its problems, and its configuration if it is valid. Does no I/O and never
+ * throws.
  *
- * The stages are YAML syntax, keys, value types and rules. A syntax error ends parsing, because later findings would be
- * spurious. The other stages always run.
+ * The stages are YAML syntax, keys, value types and rules. A syntax error ends parsing, because later problems would be
+ * spurious. Other errors do not.
  */
 import { isMap, type Node } from 'yaml';
 import type { Unit } from '../core/rules/unit.ts';
@@ -28,7 +28,7 @@ import {
 /** Shorter files are not chunked. Their YAML nodes take at most about 5 MB. */
 const CHUNKED_LENGTH_MIN = 64 * 1024;
 
-/** `file` only labels problems. `calendarUnits` are the units that are configured to have calendar-aligned windows. */
+/** `file` is used only in messages. `calendarUnits` are the units that settings align to the calendar. */
 export function parseLimits(
   file: string,
   text: string,

@@ -7,7 +7,7 @@ import type { Locator } from './yaml/locator.ts';
 import { getDomain, type TreeMap } from './yaml/tree.ts';
 import type { TreeReader, WeirOnlyKey } from './yaml/tree-reader.ts';
 
-/** The top-level `charge` key. */
+/** The value of the top-level `charge` key. */
 export type ChargeMode = 'all' | 'all_or_nothing';
 
 export interface ParsedLimits {
@@ -25,7 +25,7 @@ export interface ParsedLimits {
   readonly domainPosition: Position;
   /** The position of each top-level descriptor, for reporting duplicates across files. */
   readonly topLevelPositions: readonly Position[];
-  /** The ascending indexes of the descriptors that set `on_store_failure` themselves. */
+  /** The ascending indexes of the descriptors that set `on_store_failure` instead of inheriting it. */
   readonly explicitFailureModeIndexes: readonly number[];
   /** Null if the file has no valid top-level `charge`. */
   readonly charge: { readonly mode: ChargeMode; readonly position: Position } | null;
@@ -69,8 +69,7 @@ export function mergeDomainSettings(files: readonly ParsedLimits[]): DomainSetti
     if (!requiredKey.isOpen || !required.has(requiredKey.key))
       required.set(requiredKey.key, requiredKey);
   }
-  // The domain's `on_limit` is the response to a request that lacks a required key, so a file with `required_keys`
-  // takes precedence.
+  // A request that lacks a required key gets the domain's `on_limit`. Prefer a file that has `required_keys`.
   const candidates = files.flatMap(({ config }) => (config?.onLimit ? [config] : []));
   const source = candidates.find(({ requiredKeys }) => requiredKeys.length > 0) ?? candidates[0];
   return {

@@ -27,7 +27,7 @@ export class ProblemList {
   readonly #file: string;
   readonly #lines: LineCounter;
   readonly #problems: Problem[] = [];
-  readonly #failedPaths = new Set<string>();
+  readonly #errorPaths = new Set<string>();
   #errorCount = 0;
 
   constructor(file: string, lines: LineCounter) {
@@ -47,7 +47,7 @@ export class ProblemList {
   error(finding: Finding, stage: Stage = 'text'): void {
     this.#errorCount++;
     const added = this.#add(finding, 'error', stage);
-    if (added !== null) this.#failedPaths.add(added.path);
+    if (added !== null) this.#errorPaths.add(added.path);
   }
 
   warn(finding: Finding): void {
@@ -55,12 +55,12 @@ export class ProblemList {
   }
 
   hasErrorAt(path: Path): boolean {
-    return this.#failedPaths.size > 0 && this.#failedPaths.has(formatPath(path));
+    return this.#errorPaths.size > 0 && this.#errorPaths.has(formatPath(path));
   }
 
-  /** Suppresses further problems at this path, because their cause was reported elsewhere. */
+  /** Makes `hasErrorAt` true without adding an error. Use it if the cause was reported at another path. */
   suppress(path: Path): void {
-    this.#failedPaths.add(formatPath(path));
+    this.#errorPaths.add(formatPath(path));
   }
 
   toPosition(offset: number): { line: number; column: number } {

@@ -1,12 +1,11 @@
-/** A finding in a limits file. Problems are values instead of exceptions so that one run can report all of them. */
+/** An error or warning in a limits file. Problems are returned, not thrown, so that one run can report all of them. */
 
 /** An error prevents the file from loading. A warning marks a line that has no effect or a surprising one. */
 export type Severity = 'error' | 'warning';
 
 /**
  * The validation stage that found a problem. `text` covers syntax, keys and types. `rules` covers the meaning of the
- * descriptors and limits. envoyproxy/ratelimit reports all `text` problems first, and the output of its check command
- * depends on that order.
+ * descriptors and limits. To match envoyproxy/ratelimit, `text` problems are reported first.
  */
 export type Stage = 'text' | 'rules';
 
@@ -21,7 +20,7 @@ export interface Problem {
   readonly path: string;
   /** Starts with envoyproxy/ratelimit's wording, if it has one for this problem. */
   readonly message: string;
-  /** What the envoyproxy/ratelimit-compatible check command prints. If empty, that command omits the problem. */
+  /** What `weir check` prints when it imitates envoyproxy/ratelimit's `config_check_cmd`. Empty to print nothing. */
   readonly reference: string;
   readonly severity: Severity;
   readonly stage: Stage;

@@ -24,10 +24,10 @@ export function findAlgorithmProblem(
   const algorithm = readAlgorithm(tree);
   const hasBurst = typeof tree['burst'] === 'number';
   if (requestsPerUnit > getRequestsMax(tree)) {
-    const method = algorithm === undefined ? 'quota: leased' : `algorithm: ${algorithm}`;
+    const setting = algorithm === undefined ? 'quota: leased' : `algorithm: ${algorithm}`;
     return [
       'requests_per_unit',
-      `requests_per_unit cannot exceed ${COUNT_MAX} with ${method}. Remove that setting, or use a smaller limit with a shorter unit`,
+      `requests_per_unit cannot exceed ${COUNT_MAX} with ${setting}. Remove that setting, or use a smaller limit with a shorter unit`,
     ];
   }
   if (unlimited && (algorithm !== undefined || hasBurst)) {
@@ -55,10 +55,7 @@ export function findAlgorithmProblem(
   return null;
 }
 
-/**
- * Returns why the limit cannot have its `keep_periods`, or null. Periods exist only for fixed windows that are neither
- * unlimited nor leased.
- */
+/** Returns an error message if `keep_periods` conflicts with another key of the limit, and otherwise null. */
 export function findKeepPeriodsProblem(tree: TreeMap, limit: LimitConfig): string | null {
   const { unlimited, isLeased, algorithm } = limit;
   if (typeof tree['keep_periods'] !== 'number' || !(unlimited || isLeased || algorithm))
@@ -67,10 +64,7 @@ export function findKeepPeriodsProblem(tree: TreeMap, limit: LimitConfig): strin
   return `keep_periods cannot be combined with ${other}. Remove one of them`;
 }
 
-/**
- * Returns the time an empty token bucket takes to refill. That time must have a maximum, because it becomes the
- * counter's TTL in Redis.
- */
+/** Returns the time an empty token bucket takes to refill. This is also the counter's TTL in Redis, so it is capped. */
 function computeRefillSeconds(
   { burst, unit_multiplier: multiplier }: TreeMap,
   { unit, requestsPerUnit }: LimitConfig,

@@ -5,13 +5,13 @@ import type { TreeMap } from '../yaml/tree.ts';
 import { asString, type DescriptorProblems } from './matchers.ts';
 
 const KEY = 'block_for';
-const SYNTAX = /^(?:\d{1,9} ?[smhd] ?){1,4}$/;
+const DURATION_SYNTAX = /^(?:\d{1,9} ?[smhd] ?){1,4}$/;
 const BLOCK_MS_MAX = 365 * 86_400_000;
 
 export function readBlockFor(tree: TreeMap, problems: DescriptorProblems): LimitOptions {
   if (tree[KEY] === undefined) return {};
   const text = asString(tree[KEY]);
-  const blockMs = parseDuration(text, SYNTAX);
+  const blockMs = parseDuration(text, DURATION_SYNTAX);
   if (tree['unlimited'] === true) {
     problems.error([KEY], `${KEY} cannot be combined with unlimited: remove one of them`);
   } else if (tree['quota'] === 'leased') {

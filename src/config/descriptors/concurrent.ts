@@ -1,6 +1,4 @@
-/**
- * Reads a descriptor's `concurrent` key: the maximum number of requests in flight, and when an unreleased slot expires.
- */
+/** Reads a descriptor's `concurrent` key, which limits the number of requests in flight. */
 
 import { parseDuration } from '../../core/duration.ts';
 import type { LimitConfig } from '../../core/rules/limits-file.ts';
@@ -10,8 +8,8 @@ import { formatShownFields } from '../schema/shown-fields.ts';
 import { isTreeMap, type TreeMap } from '../yaml/tree.ts';
 import { asString, type DescriptorProblems } from './matchers.ts';
 
-/** The key in the limits file, which is also the suffix of the limit's metric name. */
-const LABEL = 'concurrent';
+/** Also the suffix of the limit's metric name. */
+const KEY = 'concurrent';
 
 const EXPIRES_SYNTAX = /^\d{1,9} ?[smhd]$/;
 
@@ -32,9 +30,9 @@ export function readConcurrent(
   const { concurrent: tree } = item;
   if (!isTreeMap(tree)) return undefined;
   const requests = typeof tree['requests'] === 'number' ? tree['requests'] : null;
-  if (requests === null) problems.error([LABEL, 'requests'], ERRORS.requests);
+  if (requests === null) problems.error([KEY, 'requests'], ERRORS.requests);
   const expiresMs = readExpires(asString(tree['expires']), problems);
-  if (rateLimits.some(({ label }) => label === LABEL)) problems.error([LABEL], ERRORS.name);
+  if (rateLimits.some(({ label }) => label === KEY)) problems.error([KEY], ERRORS.name);
   checkRateLimitCompatibility(item, problems);
   return {
     requestsPerUnit: requests ?? 0,
@@ -43,9 +41,9 @@ export function readConcurrent(
     name: '',
     replaces: [],
     expiresMs,
-    label: LABEL,
+    label: KEY,
     displayLines: [
-      `${LABEL}: {requests: ${requests}, expires: ${asString(tree['expires'])}}`,
+      `${KEY}: {requests: ${requests}, expires: ${asString(tree['expires'])}}`,
       ...formatShownFields(item, 'descriptor'),
     ],
   };
@@ -53,7 +51,7 @@ export function readConcurrent(
 
 /** Returns the duration in milliseconds. If the text is invalid, reports an error and returns a placeholder. */
 function readExpires(text: string, problems: DescriptorProblems): number {
-  const path = [LABEL, 'expires'];
+  const path = [KEY, 'expires'];
   const ms = parseDuration(text, EXPIRES_SYNTAX);
   if (text === '') problems.error(path, ERRORS.expires);
   else if (ms === null) {
@@ -64,10 +62,7 @@ function readExpires(text: string, problems: DescriptorProblems): number {
   return ms ?? 1000;
 }
 
-/**
- * If the descriptor has exactly one rate limit, checks that it can be combined with `concurrent`. DescriptorReader
- * checks longer lists.
- */
+/** Checks that a lone rate limit can be combined with `concurrent`. DescriptorReader checks lists of several limits. */
 function checkRateLimitCompatibility(
   { rate_limit: single, rate_limits: list }: TreeMap,
   problems: DescriptorProblems,

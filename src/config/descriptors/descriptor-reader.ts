@@ -1,8 +1,8 @@
 /**
- * Validates the rules of a limits file and flattens its descriptors into a pre-order list for the compiler.
+ * Validates the rules of a limits file and flattens its descriptor tree into a list, parents before children.
  *
- * Each descriptor's checks run in envoyproxy/ratelimit's order: key, duplicates, unit, replaces, share_threshold,
- * children. An error does not stop the later checks.
+ * Validation follows envoyproxy/ratelimit's order: key, duplicates, unit, replaces, share_threshold, children. An error
+ * does not stop the later steps.
  */
 import type {
   DescriptorConfig,
@@ -55,7 +55,7 @@ import { readStartsOn, StartKeys } from './starts-on.ts';
 const LIMITS_MAX = 8;
 const EMPTY_LIST_ERROR =
   'rate_limits is empty, so nothing would be limited: add a limit or remove the key';
-const BOTH_KEYS_ERROR =
+const RATE_LIMIT_AND_LIST_ERROR =
   'rate_limits cannot be combined with rate_limit: move that limit into the list';
 const UNLIMITED_IN_LIST_ERROR =
   'unlimited cannot be combined with other limits, which would still apply: remove it or the others';
@@ -72,18 +72,23 @@ interface Scope {
   /** The sibling descriptors read so far, by composite key (`key` or `key_value`). */
   readonly siblings: Map<string, Sibling>;
   readonly inherited: InheritedSettings;
-  /** The name of the nearest ancestor that has a counter per value, or '' if there is none. */
-  readonly perValueName: string;
+  /** The name of the nearest ancestor that counts each matching value separately, or '' if there is none. */
+  readonly perValueDescriptorName: string;
 }
 
-const ROOT_SCOPE = { parentKey: '', depth: 0, inherited: NOTHING_INHERITED, perValueName: '' };
+const ROOT_SCOPE = {
+  parentKey: '',
+  depth: 0,
+  inherited: NOTHING_INHERITED,
+  perValueDescriptorName: '',
+};
 
 export class DescriptorReader {
-  /** In pre-order. */
+  /** Each descriptor is followed by its descendants. */
   readonly descriptors: DescriptorConfig[] = [];
   /** The index of each top-level descriptor in the file's `descriptors` list. */
   readonly topLevelIndexes: number[] = [];
-  /** The indexes of the descriptors that set `on_store_failure` themselves. */
+  /** The indexes in `descriptors` of those that set `on_store_failure` instead of inheriting it. */
   readonly explicitFailureModeIndexes: number[] = [];
   readonly #locator: Locator;
   readonly #problems: ProblemList;
@@ -94,14 +99,14 @@ export class DescriptorReader {
     error: (path, message) => this.#error(path, message),
     warn: (path, message) => this.#warn(path, message),
   };
-  /** Persists between calls, because the top-level list may arrive in chunks. */
+  /** Kept between `readList` calls, because the top-level list may arrive in chunks. */
   readonly #topLevelSiblings = new Map<string, Sibling>();
   readonly #startKeys = new StartKeys();
   readonly #hints: RuleHints | null;
 
   /**
-   * `calendarUnits` are the units with calendar-aligned windows, as set by USE_CALENDAR_MONTH_RATE_LIMIT and similar
-   * settings. Pass null as `hints` to skip the warnings about likely authoring mistakes, as xDS does.
+   * `calendarUnits` are the units that settings such as USE_CALENDAR_MONTH_RATE_LIMIT align to the calendar. If `hints`
+   * is null, likely authoring mistakes get no warnings.
    */
   constructor(
     locator: Locator,
@@ -141,12 +146,9 @@ export class DescriptorReader {
     this.#path.pop();
   }
 
-  /**
-   * Applies the file's top-level defaults. Call it last, because in a chunked file those keys may follow the
-   * descriptors.
-   */
+  /** Applies the file's top-level defaults. Call it last, because those keys may follow `descriptors` in the file. */
   applyDefaults(root: TreeMap): void {
-    this.#checkCalendar(root, 0);
+    this.#checkTimeZoneAndWeekStart(root, 0);
     for (const conflict of this.#startKeys.findConflicts(this.descriptors))
       this.#error(...conflict);
     const defaults = readInherited(root, NOTHING_INHERITED);
@@ -178,14 +180,14 @@ export class DescriptorReader {
     else this.#checkDuplicate(item, matcher, scope);
     const shareThreshold = item['share_threshold'] === true;
     const isList = matcher.values !== undefined || matcher.cidr !== undefined;
-    const canShare = isList || isWildcard(compositeKey);
-    const hasOneCounter = !matchesManyValues(matcher) || (canShare && shareThreshold);
-    const perValueName = hasOneCounter ? scope.perValueName : compositeKey;
-    const rateLimits = this.#readLimits(item, perValueName);
+    const canShareCounter = isList || isWildcard(compositeKey);
+    const hasOneCounter = !matchesManyValues(matcher) || (canShareCounter && shareThreshold);
+    const perValueDescriptorName = hasOneCounter ? scope.perValueDescriptorName : compositeKey;
+    const rateLimits = this.#readLimits(item, perValueDescriptorName);
     const concurrent = readConcurrent(item, rateLimits, this.#reporter);
     const limits = concurrent === undefined ? rateLimits : [...rateLimits, concurrent];
     const [limit = null, ...additionalLimits] = limits;
-    if (shareThreshold && !canShare) this.#reportMissingWildcard(compositeKey);
+    if (shareThreshold && !canShareCounter) this.#reportMissingWildcard(compositeKey);
     const onLimit = readOnLimit(item['on_limit'], this.#reporter);
     if (limit === null && isTreeMap(item['on_limit']))
       this.#warn('on_limit', UNUSED_ON_LIMIT_WARNING);
@@ -216,11 +218,11 @@ export class DescriptorReader {
       const depth = scope.depth + 1;
       this.#readList(
         children,
-        { parentKey, depth, siblings: new Map(), inherited, perValueName },
+        { parentKey, depth, siblings: new Map(), inherited, perValueDescriptorName },
         0,
       );
     }
-    this.#checkCalendar(item, ownIndex);
+    this.#checkTimeZoneAndWeekStart(item, ownIndex);
     this.#reportHints(item, { prefix: scope.parentKey, name: compositeKey }, limits);
   }
 
@@ -233,8 +235,8 @@ export class DescriptorReader {
     if (!this.#problems.hasErrors) for (const [field, text] of hints) this.#warn(field, text);
   }
 
-  /** Checks a map's `timezone` and `week_starts`, which apply to the descriptors from `firstIndex` on. */
-  #checkCalendar(map: TreeMap, firstIndex: number): void {
+  /** The keys in `map` apply to the descriptors from `firstIndex` on. */
+  #checkTimeZoneAndWeekStart(map: TreeMap, firstIndex: number): void {
     const problem = findTimeZoneProblem(map);
     if (problem !== null) this.#error('timezone', problem);
     const specifiedKeys = ['timezone', 'week_starts'].filter((name) => asString(map[name]) !== '');
@@ -252,10 +254,7 @@ export class DescriptorReader {
     }
   }
 
-  /**
-   * Reports an error if an earlier sibling matches one of this descriptor's values. Only the first such value is
-   * reported.
-   */
+  /** Reports the first value of this descriptor that an earlier sibling also lists. */
   #checkDuplicate(item: TreeMap, matcher: Matcher, { siblings, parentKey }: Scope): void {
     const compositeKeys = listCompositeKeys(matcher);
     const sibling = describeSibling(item, this.#path.at(-1) as number, compositeKeys.length);
@@ -272,18 +271,18 @@ export class DescriptorReader {
     }
   }
 
-  #readLimits(item: TreeMap, perValueName: string): readonly LimitConfig[] {
+  #readLimits(item: TreeMap, perValueDescriptorName: string): readonly LimitConfig[] {
     const { rate_limit: single, rate_limits: list } = item;
     const isEmpty = list === null || (Array.isArray(list) && list.length === 0);
     if (isEmpty) this.#error('rate_limits', EMPTY_LIST_ERROR);
     if (!Array.isArray(list)) {
       if (!isTreeMap(single)) return [];
       this.#path.push('rate_limit');
-      const limit = this.#readLimit(single, item, perValueName);
+      const limit = this.#readLimit(single, item, perValueDescriptorName);
       this.#path.pop();
       return [limit];
     }
-    if (isTreeMap(single)) this.#error('rate_limits', BOTH_KEYS_ERROR);
+    if (isTreeMap(single)) this.#error('rate_limits', RATE_LIMIT_AND_LIST_ERROR);
     if (list.length > LIMITS_MAX) {
       this.#error(
         'rate_limits',
@@ -295,7 +294,7 @@ export class DescriptorReader {
     for (const [index, tree] of list.entries()) {
       if (!isTreeMap(tree)) continue;
       this.#path.push(index);
-      const limit = this.#readLimit(tree, item, perValueName);
+      const limit = this.#readLimit(tree, item, perValueDescriptorName);
       limits.push(list.length === 1 ? limit : this.#labelListEntry(limits, limit));
       this.#path.pop();
     }
@@ -306,8 +305,7 @@ export class DescriptorReader {
   }
 
   /**
-   * Gives an entry of `rate_limits` a unique label, and rejects unlimited and leased limits, which cannot be combined
-   * with others.
+   * Labels an entry of `rate_limits`. Reports an error if the limit is unlimited or leased, or if its label is taken.
    */
   #labelListEntry(others: readonly LimitConfig[], limit: LimitConfig): LimitConfig {
     const label = limit.name === '' ? formatRate(limit) : limit.name;
@@ -322,7 +320,7 @@ export class DescriptorReader {
     return { ...limit, label };
   }
 
-  #readLimit(tree: TreeMap, item: TreeMap, perValueName: string): LimitConfig {
+  #readLimit(tree: TreeMap, item: TreeMap, perValueDescriptorName: string): LimitConfig {
     const unlimited = tree['unlimited'] === true;
     const unitName = asString(tree['unit']);
     const unit = parseUnit(unitName);
@@ -345,7 +343,7 @@ export class DescriptorReader {
     const unitMultiplier = typeof specifiedMultiplier === 'number' ? specifiedMultiplier : 1;
     if (typeof specifiedMultiplier === 'number') this.#checkMultiplier(limit, specifiedMultiplier);
     const isLeased = tree['quota'] === 'leased';
-    if (isLeased) this.#checkLeased(limit, unitMultiplier, perValueName);
+    if (isLeased) this.#checkLeased(limit, unitMultiplier, perValueDescriptorName);
     const algorithm = readAlgorithm(tree);
     const candidateLimit = { ...limit, unitMultiplier, ...(algorithm && { algorithm }) };
     this.#checkCompatibility(tree, { ...candidateLimit, ...(isLeased && { isLeased }) });
@@ -354,7 +352,9 @@ export class DescriptorReader {
       ...formatShownFields(tree, 'rate_limits'),
       ...formatShownFields(item, 'descriptor'),
     ];
-    const isShadowMode = this.#path.at(-1) !== 'rate_limit' && tree['shadow_mode'] === true;
+    const isListEntry = this.#path.at(-1) !== 'rate_limit';
+    const isShadowMode = isListEntry && tree['shadow_mode'] === true;
+    // Every key below except `shadow_mode` adds a display line, so no lines means that none of them is set.
     if (displayLines.length === 0 && !isShadowMode) return limit;
     return {
       ...limit,
@@ -375,8 +375,8 @@ export class DescriptorReader {
     if (problem !== null) this.#error(...problem);
     const conflict = findCalendarProblem(tree, limit);
     if (conflict !== null) this.#error(...conflict);
-    const keepProblem = findKeepPeriodsProblem(tree, limit);
-    if (keepProblem !== null) this.#error('keep_periods', keepProblem);
+    const keepPeriodsProblem = findKeepPeriodsProblem(tree, limit);
+    if (keepPeriodsProblem !== null) this.#error('keep_periods', keepPeriodsProblem);
     for (const warning of findIgnoredKeys(tree)) this.#warn(...warning);
     this.#startKeys.add(tree, this.#pathTo('starts_on'));
   }
@@ -390,12 +390,17 @@ export class DescriptorReader {
     }
   }
 
-  #checkLeased({ unlimited, unit }: LimitConfig, multiplier: number, perValueName: string): void {
+  #checkLeased(
+    { unlimited, unit }: LimitConfig,
+    multiplier: number,
+    perValueDescriptorName: string,
+  ): void {
     if (unlimited) this.#error('quota', 'should not specify quota when unlimited');
     else if (multiplier > 1) this.#error('quota', LEASED_MULTIPLIER_ERROR);
     else if (this.#calendarUnits.includes(unit))
       this.#error('quota', formatLeasedCalendarError(unit));
-    else if (perValueName !== '') this.#warn('quota', formatLeasedPerValueWarning(perValueName));
+    else if (perValueDescriptorName !== '')
+      this.#warn('quota', formatLeasedPerValueWarning(perValueDescriptorName));
   }
 
   #checkUnit(name: string, isKnown: boolean, unlimited: boolean): void {

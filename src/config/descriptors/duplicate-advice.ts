@@ -1,18 +1,15 @@
-/**
- * Builds the advice for two sibling descriptors that match the same entry, and finds the limits in one list that have
- * the same window.
- */
+/** Suggests fixes for duplicates: sibling descriptors that match the same entry, and limits with the same window. */
 
 import { findUntaggedLimits } from '../../core/rules/key-tags.ts';
 import type { LimitConfig } from '../../core/rules/limits-file.ts';
 import { isTreeMap, type TreeMap } from '../yaml/tree.ts';
 
-/** What the advice needs to know about a descriptor. The parsed tree itself is too large to keep. */
+/** A summary of a descriptor, kept for later duplicate errors. The parsed YAML is too large to keep. */
 export interface Sibling {
   /** The index in its `descriptors` list. */
   readonly index: number;
   /** Whether `values` or `cidr` has more than one entry. */
-  readonly isList: boolean;
+  readonly hasSeveralValues: boolean;
   readonly hasChildren: boolean;
   readonly hasRateLimit: boolean;
   readonly isUnlimited: boolean;
@@ -26,7 +23,7 @@ export function describeSibling(item: TreeMap, index: number, valueCount: number
   const { rate_limit: limit } = item;
   return {
     index,
-    isList: valueCount > 1,
+    hasSeveralValues: valueCount > 1,
     hasChildren: Array.isArray(item['descriptors']),
     hasRateLimit: isTreeMap(limit) || Array.isArray(item['rate_limits']),
     isUnlimited: isTreeMap(limit) && limit['unlimited'] === true,
@@ -35,7 +32,8 @@ export function describeSibling(item: TreeMap, index: number, valueCount: number
 }
 
 export function adviseOnDuplicate(key: string, first: Sibling, second: Sibling): string {
-  if (first.isList || second.isList) return 'Remove that value from one of the two descriptors';
+  if (first.hasSeveralValues || second.hasSeveralValues)
+    return 'Remove that value from one of the two descriptors';
   const steps: string[] = [];
   if (first.hasChildren && second.hasChildren) steps.push('combine their nested descriptors');
   if (isIncompatible(first, second) || isIncompatible(second, first))
@@ -51,16 +49,15 @@ function isIncompatible(sibling: Sibling, other: Sibling): boolean {
 }
 
 /**
- * Returns the indexes of the limits that need a name to identify their counter. If several limits have the same window,
- * one uses the plain counter key. The key of each other limit includes its name or, if it has none, its position, which
- * changes when the list is edited.
+ * Returns the indexes of the limits that could lose their count when the list is edited. Limits with the same window
+ * need different counter keys, so all but one add their name to the key. An unnamed limit adds its position instead.
  */
 export function findUnnamedSameWindowLimits(limits: readonly LimitConfig[]): number[] {
   const windows = limits.map(({ unit, unitMultiplier, algorithm, usesCalendar }) =>
     [unit, unitMultiplier, algorithm, usesCalendar].join(),
   );
-  const plainKeyOwners = findUntaggedLimits(limits, windows);
+  const untaggedIndexes = findUntaggedLimits(limits, windows);
   return [...limits.keys()].filter(
-    (index) => limits[index]?.name === '' && !plainKeyOwners.has(index),
+    (index) => limits[index]?.name === '' && !untaggedIndexes.has(index),
   );
 }

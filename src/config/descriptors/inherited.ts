@@ -10,7 +10,7 @@ export const NOTHING_INHERITED: InheritedSettings = Object.freeze({});
 
 const WEEK_STARTS = new Map(WEEKDAYS.map((day) => [day.toLowerCase(), day]));
 
-/** Returns the values that apply at `map`. Returns `parent` itself if `map` sets none. */
+/** Returns `parent` overridden by the keys in `map`. Returns the same object if `map` sets none. */
 export function readInherited(map: TreeMap, parent: InheritedSettings): InheritedSettings {
   const { critical, charge } = map;
   const failureMode = FAILURE_MODES.find((mode) => mode === map['on_store_failure']);

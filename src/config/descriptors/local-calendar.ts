@@ -29,7 +29,7 @@ export function findTimeZoneProblem({ timezone }: TreeMap): string | null {
   return `unknown time zone '${name}'. ${advice}`;
 }
 
-/** Suggests a time zone for a misspelled name, which is compared with each zone's full name and with its city. */
+/** Suggests the time zone whose full name or city is closest to `name`. */
 function findNearestZone(name: string): string | null {
   const zones = ['UTC', ...Intl.supportedValuesOf('timeZone')];
   return findClosestName(normalize(name), zones, (zone) => [
@@ -59,14 +59,11 @@ export function findCalendarProblem(
   return conflict === null ? null : ['calendar', conflict];
 }
 
-/**
- * Returns why the limit cannot use calendar windows, or null. `setting` is how messages refer to the key, such as
- * `calendar: true`.
- */
+/** Returns why the limit cannot use calendar windows, or null. `keyAsWritten` is, for example, `calendar: true`. */
 function findConflict(
   { unit, unlimited, unitMultiplier = 1, algorithm, isLeased }: LimitConfig,
   key: string,
-  setting: string,
+  keyAsWritten: string,
   units: readonly Unit[],
 ): string | null {
   if (unlimited) return `${key} cannot be combined with unlimited: remove one of them`;
@@ -75,12 +72,12 @@ function findConflict(
       .map((supported) => formatUnit(supported))
       .join(', ')
       .replace(/, (?=\w+$)/, ' or ');
-    return `${setting} requires the unit ${names}, not ${formatUnit(unit)}`;
+    return `${keyAsWritten} requires the unit ${names}, not ${formatUnit(unit)}`;
   }
   if (unitMultiplier > 1)
-    return `${setting} cannot be combined with unit_multiplier: remove one of them`;
+    return `${keyAsWritten} cannot be combined with unit_multiplier: remove one of them`;
   if (algorithm !== undefined) {
-    return `${setting} requires fixed windows: remove ${key} or 'algorithm: ${algorithm}'`;
+    return `${keyAsWritten} requires fixed windows: remove ${key} or 'algorithm: ${algorithm}'`;
   }
   if (isLeased === true) return `${key} cannot be combined with quota: leased. Remove one of them`;
   return null;

@@ -1,4 +1,4 @@
-/** The part of a descriptor that selects entries: `key` with one of `value`, `values` and `cidr`. */
+/** Reads a matcher, the part of a descriptor that selects entries: `key`, plus `value`, `values` or `cidr`. */
 import type { DescriptorConfig } from '../../core/rules/limits-file.ts';
 import { formatNetwork, parseNetwork } from '../../core/rules/networks.ts';
 import { buildCompositeKey, formatListName } from '../../core/rules/rule-node.ts';
@@ -94,7 +94,7 @@ export function formatMatcherName({ key, value, cidr, values = cidr }: Matcher):
   return buildCompositeKey({ key, value: values === undefined ? value : formatListName(values) });
 }
 
-/** Whether the matcher accepts an open-ended set of values. */
+/** Whether the matcher accepts values that it does not list: it has a wildcard, a network or no value. */
 export function matchesManyValues({ key, value, values, cidr }: Matcher): boolean {
   const patterns = values ?? [value];
   return (

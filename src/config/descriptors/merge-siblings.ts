@@ -9,7 +9,7 @@ export function toCompositeKey({ key, value }: RateLimitDescriptor): string {
   return buildCompositeKey({ key, value });
 }
 
-/** Envoy Gateway puts the name of a route or rule into both key and value, so the name is shown once. */
+/** Returns the name for messages. Envoy Gateway often repeats the key as the value, so a repeat is omitted. */
 export function formatDescriptorName(descriptor: RateLimitDescriptor): string {
   return descriptor.key === descriptor.value ? descriptor.key : toCompositeKey(descriptor);
 }
@@ -28,14 +28,14 @@ export function mergeSiblings(
     else group.push(descriptor);
   }
   return [...byName.values()].map((group) => {
-    const limited = group.filter(({ rateLimit }) => rateLimit !== undefined);
-    // Settings such as shadow mode belong to the descriptor that has the limit.
-    const winner = limited[0] ?? group[0];
+    const withLimit = group.filter(({ rateLimit }) => rateLimit !== undefined);
+    // The merged descriptor takes its settings, such as shadow mode, from the first one that has a limit.
+    const winner = withLimit[0] ?? group[0];
     const path = prefix + formatDescriptorName(winner);
-    if (limited.length > 1) {
+    if (withLimit.length > 1) {
       warn(
         path,
-        `${limited.length} descriptors with this key and value have a limit: only the first limit applies`,
+        `${withLimit.length} descriptors with this key and value have a limit: only the first limit applies`,
       );
     }
     const children = group.flatMap((sibling) => sibling.descriptors);

@@ -1,6 +1,6 @@
 /**
- * Reads `on_limit`: the headers and body of a 429 response. The text goes to every rejected client, so it is restricted
- * to what no proxy or client can misinterpret.
+ * Reads `on_limit`: the headers and body of a 429 response. Characters that a proxy or client could misinterpret are
+ * not allowed.
  */
 import type { OnLimit } from '../../core/rules/limits-file.ts';
 import { ON_LIMIT_BYTES_MAX } from '../size-limits.ts';
@@ -79,8 +79,7 @@ const CONTENT_TYPE = 'content-type';
 export function inheritOnLimit(defaults: OnLimit, own: OnLimit | undefined): OnLimit {
   if (own === undefined) return defaults;
   const names = new Set(own.headers.map(({ key }) => key));
-  // `problem: true` sends application/problem+json, so a descriptor that sets its own content type does not inherit
-  // `problem`.
+  // `problem: true` would replace the content type, so a descriptor that sets one does not inherit `problem`.
   const isProblem = own.isProblem ?? (names.has(CONTENT_TYPE) ? false : defaults.isProblem);
   const inheritedHeaders = defaults.headers.filter(
     ({ key }) => !names.has(key) && !(isProblem && key === CONTENT_TYPE),

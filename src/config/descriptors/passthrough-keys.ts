@@ -14,7 +14,7 @@ const CONDITIONS = {
   'quota: leased': (tree: TreeMap) => tree['quota'] === 'leased',
   'this algorithm': (tree: TreeMap) => readAlgorithm(tree) !== undefined,
 };
-/** Each flag has no effect if any of its conditions is true for the limit. */
+/** Each key is ignored if the limit meets any of the listed conditions. */
 const IGNORED_WHEN: readonly (readonly [
   key: string,
   conditions: readonly (keyof typeof CONDITIONS)[],

@@ -6,7 +6,7 @@ import { isTreeMap, type TreeMap } from '../yaml/tree.ts';
 import { getRequestsMax } from './algorithm.ts';
 import { asString, type DescriptorProblems } from './matchers.ts';
 
-/** Each plan is compiled into its own limit. */
+/** Caps memory use, because each plan is compiled into a separate limit. */
 const PLANS_MAX = 100;
 
 export function readPlans(

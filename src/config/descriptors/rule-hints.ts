@@ -18,8 +18,7 @@ const LOOKS_LIKE_REGEX = /^\^|(?:^|[/)])\.[*+]|\\[dwsDWS.]|\(\?:/;
 export const UNIT_CHOICES = 'second, minute, hour, day, week, month or year';
 
 /**
- * Only singular forms are listed, because a trailing `s` is removed first. `m` is omitted because it could mean minute
- * or month.
+ * Lists only singulars, because the lookup removes a trailing `s`. `m` could mean minute or month, so it is omitted.
  */
 const UNIT_ABBREVIATIONS: ReadonlyMap<string, string> = new Map([
   ['s', 'second'],
@@ -51,13 +50,14 @@ function findValueHint(value: string, name: string): string | null {
   if (LOOKS_LIKE_REGEX.test(value)) {
     return `'${value}' looks like a regular expression, which is not supported: * is the only wildcard`;
   }
+  // Envoy's `masked_remote_address` action sends networks as literal values.
   const isNetwork = value.includes('/') && !name.includes('masked') && parseNetwork(value) !== null;
   return isNetwork
     ? `'${value}' is matched as a literal string. To match the addresses in this network, use cidr: [${value}]`
     : null;
 }
 
-/** `prefix` is the ancestors' names, each followed by a dot. */
+/** `prefix` is the domain and the ancestors' names, each followed by a dot. */
 interface DescriptorName {
   readonly prefix: string;
   readonly name: string;
@@ -78,7 +78,7 @@ export class RuleHints {
   ): [string, string][] {
     const hints: [string, string][] = [];
     if (name.startsWith('weir_')) hints.push(['key', RESERVED_KEY_WARNING]);
-    // A descriptor with a value and no limit exempts that value, but one with only a key has no effect.
+    // A descriptor with a value and no limit gets no warning, because it exempts that value from limits.
     if (Object.keys(item).every((field) => field === 'key')) hints.push(['', KEY_ONLY_WARNING]);
     const { value } = item;
     const hint = typeof value === 'string' ? findValueHint(value, name) : null;

@@ -1,4 +1,4 @@
-/** Readers for the keys that need only a few checks: `replaces`, `required_keys` and `quota`. */
+/** Reads `replaces` and `required_keys`, and formats the messages about `quota`. */
 
 import { SHARES_PER_SESSION_MAX } from '../../core/quota/bounds.ts';
 import type { RequiredKey } from '../../core/rules/limits-file.ts';
@@ -6,7 +6,7 @@ import { UNIT_NAMES, Unit } from '../../core/rules/unit.ts';
 import { isTreeMap, type TreeMap } from '../yaml/tree.ts';
 import { asString, type DescriptorProblems } from './matchers.ts';
 
-/** The settings that align each unit's windows to the calendar. */
+/** For each unit, the setting that aligns its windows to the calendar. */
 const CALENDAR_SETTINGS: Readonly<Partial<Record<Unit, string>>> = {
   [Unit.WEEK]: 'WEEK_RATE_LIMIT_RESET_DAY',
   [Unit.MONTH]: 'USE_CALENDAR_MONTH_RATE_LIMIT',
@@ -31,10 +31,7 @@ export function readReplaces(limit: TreeMap, problems: DescriptorProblems): stri
   return names;
 }
 
-/**
- * Reads the top-level `required_keys` and `on_missing_key`. `isOpen` means fail open: a request is not rejected for
- * lacking the key.
- */
+/** Reads the top-level `required_keys` and `on_missing_key`. If `isOpen` is true, a request may lack the key. */
 export function readRequiredKeys(
   root: TreeMap,
   problems: DescriptorProblems,

@@ -1,6 +1,6 @@
 /**
- * Reads `starts_on`. Its value is the day on which a monthly or yearly window starts, or the key of the request entry
- * that supplies that day.
+ * Reads `starts_on`, which sets the day on which a monthly or yearly window starts. Its value is either a day or an
+ * entry key. With a key, each request supplies the day in that entry.
  */
 import type { DescriptorConfig, LimitConfig } from '../../core/rules/limits-file.ts';
 import { normalizeStartDay, parseStartDay } from '../../core/rules/start-day.ts';
@@ -16,7 +16,7 @@ export function readStartsOn(tree: TreeMap): Pick<LimitConfig, 'usesCalendar' | 
   return { usesCalendar: true, startsOn: { key: day === 0 ? text : '', day } };
 }
 
-/** Matches values that were meant as a day or a flag, not as an entry key. */
+/** Matches numbers, ordinals, dates and booleans. These are more likely mistakes than entry keys. */
 const NOT_A_KEY = /^(?:true|false|[-+]?\d+(?:st|nd|rd|th|\W.*)?)$/is;
 
 export function findStartsOnProblem({ starts_on: value }: TreeMap, unit: Unit): string | null {
@@ -32,8 +32,8 @@ export function findStartsOnProblem({ starts_on: value }: TreeMap, unit: Unit): 
 }
 
 /**
- * Collects the entry keys that `starts_on` names. The limiter removes entries with those keys from a request before
- * matching, so a descriptor with such a key would never match.
+ * Collects the entry keys that `starts_on` names. The limiter removes those entries from a request before matching, so
+ * a descriptor cannot use the same key.
  */
 export class StartKeys {
   /** The path of each key's first use. */
@@ -56,7 +56,7 @@ export class StartKeys {
   }
 }
 
-/** Detects a key that one merged file uses in `starts_on` and another as a descriptor key. */
+/** With MERGE_DOMAIN_CONFIG, finds a key that is in `starts_on` in one file and is a descriptor key in another. */
 export class MergedStartKeys {
   readonly #descriptorKeys = new Set<string>();
   readonly #startKeys = new Set<string>();

@@ -1,9 +1,9 @@
 /**
- * Two equivalent walks of the limits directory: a blocking one that lists the files, and an asynchronous one that
- * detects changes on the main thread.
+ * Walks the limits directory. `listFiles` blocks. `computeSignature` visits the same files asynchronously, so that the
+ * main thread can detect changes.
  *
- * Symlinks are followed and can form cycles. Each folder is therefore visited once, through its shortest path, with
- * ties broken by name. A walk stops after ENTRIES_MAX entries.
+ * Symlinks can form cycles, so each folder is visited once, through its shortest path. Ties are broken by name. A walk
+ * stops after ENTRIES_MAX entries.
  *
  * Kubernetes mounts a ConfigMap as a `..data` symlink to a timestamped folder, with one symlink per file. Folders that
  * start with `..` are skipped, so that each file is read only once.
@@ -16,7 +16,7 @@ import { ENTRIES_MAX, FOLDER_DEPTH_MAX } from '../size-limits.ts';
 
 export interface LimitsDirectory {
   readonly path: string;
-  /** RUNTIME_IGNOREDOTFILES. */
+  /** Set by RUNTIME_IGNOREDOTFILES. */
   readonly ignoreDotFiles: boolean;
 }
 
@@ -84,8 +84,8 @@ function isIgnored({ ignoreDotFiles }: LimitsDirectory, name: string): boolean {
 }
 
 /**
- * Returns the paths of all entries that are not folders. Folders that are nested too deeply are included, so that the
- * attempt to read them reports an error. Throws a WalkError, or a system error if a folder cannot be opened.
+ * Returns the paths of all files. A folder that is nested too deeply is listed as a file, so that reading it reports an
+ * error. Throws a WalkError, or a system error if a folder cannot be opened.
  */
 export function listFiles(directory: LimitsDirectory, entriesMax = ENTRIES_MAX): readonly string[] {
   const files: string[] = [];
@@ -177,7 +177,7 @@ async function addFolderToSignature(
     const pending = included
       .slice(start, start + CONCURRENT_STATS_MAX)
       .map((name) => statEntry(folder, name));
-    // Results are handled in name order, so that a folder with several paths is always visited through the same one.
+    // Symlinks can give a folder several paths. Name order ensures that every walk picks the same one.
     for (const { path, line, realPath } of await Promise.all(pending)) {
       lines.push(line);
       if (realPath !== null && depth < FOLDER_DEPTH_MAX) {

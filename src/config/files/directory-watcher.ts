@@ -3,8 +3,7 @@
  * Polling works for every kind of change on every file system. File system events only make the next poll start sooner.
  *
  * Editors and ConfigMap updates write in several steps, so a change is reported once the signature has been stable for
- * DEBOUNCE_MS, or after DEBOUNCE_MS_MAX. If a file is still half-written by then, that load fails and the next load
- * recovers.
+ * DEBOUNCE_MS, or after DEBOUNCE_MS_MAX at the latest. A half-written file then fails to load until its next change.
  */
 
 import { type FSWatcher, watch } from 'node:fs';
@@ -22,8 +21,8 @@ const POLL_MS = 400;
 const DEBOUNCE_MS = 50;
 const DEBOUNCE_MS_MAX = 400;
 /**
- * Polling thousands of files is expensive. Each poll is followed by a pause 4× as long, so polling takes at most 20% of
- * the time.
+ * Polling thousands of files is slow. The pause after a poll is 4× its duration, so polling takes at most 20% of the
+ * time.
  */
 const PAUSE_FACTOR = 4;
 /** Limits the poll rate for a directory that is written continuously. */
@@ -44,8 +43,8 @@ export class DirectoryWatcher {
   #isPolling = false;
   #isClosed = false;
   #hasPendingEvent = false;
-  /** The earliest time of the next poll, on the `performance.now()` clock. */
-  #notBefore = 0;
+  /** On the `performance.now()` clock. */
+  #earliestPollAt = 0;
 
   constructor(options: WatchOptions) {
     this.#options = options;
@@ -68,7 +67,7 @@ export class DirectoryWatcher {
   #schedulePoll(delayMs: number): void {
     clearTimeout(this.#timer);
     if (this.#isClosed) return;
-    const waitMs = Math.max(delayMs, this.#notBefore - performance.now());
+    const waitMs = Math.max(delayMs, this.#earliestPollAt - performance.now());
     this.#timer = setTimeout(() => void this.#poll(), waitMs);
   }
 
@@ -83,7 +82,7 @@ export class DirectoryWatcher {
     const startedAt = performance.now();
     const signature = await computeSignature(this.#options.directory);
     const now = performance.now();
-    this.#notBefore = now + Math.max(PAUSE_MS_MIN, (now - startedAt) * PAUSE_FACTOR);
+    this.#earliestPollAt = now + Math.max(PAUSE_MS_MIN, (now - startedAt) * PAUSE_FACTOR);
     if (signature !== this.#signature) {
       this.#signature = await this.#debounce(signature);
       this.#renewWatches();

@@ -1,6 +1,6 @@
 /**
- * Reads all files in the limits directory and its folders, except editor leftovers and documentation. Paths are sorted
- * so that wildcard order and duplicate errors do not depend on the file system.
+ * Reads all files under the limits directory, except temporary editor files and documentation. Paths are sorted, so
+ * that the order of merged rules and of errors does not depend on the file system.
  */
 import { basename } from 'node:path';
 import { compareText, createFileProblem, type Problem } from '../problem.ts';
@@ -21,7 +21,7 @@ export interface DirectoryContents {
   readonly problem: Problem | null;
 }
 
-/** These files are never loaded. An editor's temporary copy would declare the same domain as its original. */
+/** These files are never loaded. An editor's temporary copy would duplicate a domain. Vim creates `4913`. */
 const IGNORED_NAMES: readonly (readonly [RegExp, string])[] = [
   [/~$|^#.*#$|^\.#|^\..*\.sw[a-p]$|^4913$/, 'it is a temporary editor file'],
   [/^\.(?:gitkeep|gitignore|gitattributes|keep|DS_Store)$/, 'it is a Git or macOS metadata file'],

@@ -1,7 +1,7 @@
 /**
- * Reads one limits file without trusting its type or reported size. Only regular files are opened. If the path is
- * replaced by a pipe or device between the type check and the open, O_NONBLOCK prevents blocking and a second check
- * prevents the read. A file that grows or reports no size is read only up to the size limit.
+ * Reads one limits file, which must be a regular file. The path could become a pipe or device just before it is opened,
+ * so it is opened with O_NONBLOCK and its type is checked again. Reading stops at the size limit, even if the file
+ * grows or reports no size.
  */
 
 import { closeSync, constants, fstatSync, openSync, readSync, type Stats, statSync } from 'node:fs';
@@ -29,7 +29,7 @@ const SLACK_BYTES = 4096;
 
 const EMPTY_BUFFER: Buffer = Buffer.alloc(0);
 
-/** How much of an oversized file is read to find its domain, which may follow a long comment. */
+/** How much of an oversized file is read to find its domain. Leaves room for a long opening comment. */
 const HEAD_BYTES = 8192;
 
 export type DecodedText =
@@ -43,10 +43,7 @@ export interface InvalidByte {
   readonly column: number;
 }
 
-/**
- * `bytesLeft` is what remains of the directory's total size limit. One extra byte is read to detect a file that exceeds
- * `bytesLeft` or FILE_BYTES_MAX. Blocks and never throws.
- */
+/** `bytesLeft` is what remains of the directory's total size limit. Blocks and never throws. */
 export function readLimitsFile(file: string, bytesLeft: number): ReadResult {
   try {
     const { content, failure } = readBounded(file, bytesLeft);
@@ -85,7 +82,7 @@ export function decodeFile(file: string, content: Buffer): LimitsFile {
 
 interface BoundedRead {
   readonly content: Buffer;
-  /** Why the file was not read in full. If null, `content` can still exceed the size limit by one byte. */
+  /** Why the file was not read in full, or null. A file that grew is read to one byte past the size limit. */
   readonly failure: string | null;
 }
 
@@ -95,8 +92,8 @@ function readBounded(file: string, bytesLeft: number): BoundedRead {
   const fd = openSync(file, constants.O_RDONLY | constants.O_NONBLOCK);
   try {
     const stats = fstatSync(fd);
-    const swappedTypeFailure = findTypeProblem(stats);
-    if (swappedTypeFailure !== null) return { content: EMPTY_BUFFER, failure: swappedTypeFailure };
+    const openedTypeFailure = findTypeProblem(stats);
+    if (openedTypeFailure !== null) return { content: EMPTY_BUFFER, failure: openedTypeFailure };
     const failure = findSizeProblem(stats.size, bytesLeft);
     const bytesMax = failure === null ? Math.min(FILE_BYTES_MAX, bytesLeft) + 1 : HEAD_BYTES;
     return { content: readUpTo(fd, stats.size, bytesMax), failure };
@@ -154,7 +151,7 @@ function createUnreadableFile(
 
 export function formatFsError(error: unknown, path: string, kind: 'file' | 'directory'): string {
   const { code, path: errorPath } = error as NodeJS.ErrnoException;
-  // The error may be about a subfolder that was deleted during the walk.
+  // The missing path could instead be a subfolder that was deleted during the walk.
   if (code === 'ENOENT' && errorPath === path) {
     return `no such ${kind}: create it or correct the path`;
   }
@@ -187,10 +184,7 @@ function detectEncoding([first, second]: Buffer): string {
   return first === 0xfe && second === 0xff ? 'utf-16be' : 'utf-8';
 }
 
-/**
- * Node decodes invalid bytes as U+FFFD. The re-encoded content therefore matches the original up to the first invalid
- * byte.
- */
+/** Decoding replaces invalid bytes with U+FFFD. Encoding the text again therefore first differs at an invalid byte. */
 function findInvalidByte(content: Buffer): InvalidByte {
   const reencoded = Buffer.from(content.toString('utf8'));
   const offset = content.findIndex((byte, index) => byte !== reencoded[index]);

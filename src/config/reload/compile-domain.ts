@@ -5,21 +5,15 @@ import { DEFAULT_DOMAIN_SETTINGS } from '../../core/rules/limits-file.ts';
 import type { CompileOptions } from '../../core/rules/node-compiler.ts';
 import { type DescriptorSlice, decodeSlice } from './descriptor-slice.ts';
 
-/**
- * The compiler yields to the event loop after this time, so it delays a request by at most this long, plus the time to
- * compile one descriptor.
- */
+/** The compiler yields to the event loop after this time, so that waiting requests can run. */
 const TURN_MS_MAX = 4;
-/**
- * A minor GC is triggered after this many descriptors. V8 then needs only a few milliseconds to promote their rules to
- * the old generation.
- */
+/** Collecting garbage this often keeps each GC pause to a few milliseconds. */
 const DESCRIPTORS_PER_GC = 500;
 
 export interface CompileDomainOptions extends CompileOptions {
   /**
-   * Triggers a minor GC. Otherwise V8 waits until the young generation is full of rules and promotes them all in one
-   * long pause.
+   * Collects V8's young generation, where new objects are allocated. Compiled rules stay alive, so the GC must copy
+   * them. Without frequent calls, it copies many rules in one long pause.
    */
   readonly runMinorGc?: () => void;
 }

@@ -1,7 +1,7 @@
 /**
- * Encodes a slice, which is a batch of one domain's descriptors, for another thread or process. Most descriptors differ
- * only in key and value, so their other fields are deduplicated. Smaller messages mean shorter GC pauses in the
- * receiver. The other fields are copied generically, so a new field needs no change here.
+ * Encodes a slice (a batch of one domain's descriptors) for another thread or process. Most descriptors differ only in
+ * key and value, so their other fields are deduplicated. Smaller messages mean shorter GC pauses in the receiver. A new
+ * descriptor field needs no change here.
  */
 import {
   DEFAULT_DOMAIN_SETTINGS,
@@ -32,7 +32,7 @@ export function encodeSlice(
   const settingsIndexes = new Uint32Array(descriptors.length);
   for (const [index, { key, value, ...rest }] of descriptors.entries()) {
     keysAndValues.push(key, value);
-    // Building a response modifies a rule's metadata object, so descriptors with metadata are never deduplicated.
+    // Responses modify a rule's metadata (see dynamic-metadata.ts), so descriptors must not share that object.
     const signature = rest.metadata === null ? JSON.stringify(rest) : '';
     const settingsIndex = signature === '' ? undefined : indexBySignature.get(signature);
     settingsIndexes[index] = settingsIndex ?? settings.length;

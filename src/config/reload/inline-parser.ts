@@ -1,6 +1,6 @@
 /**
- * Parses a small limits directory on the main thread at startup, when blocking is harmless. The parser thread would
- * take 30 MB, and starting it takes longer than parsing a few files.
+ * Parses a small limits directory on the main thread at startup, when blocking is harmless. A parser thread would use
+ * 30 MB of memory and take longer to start than the parsing takes.
  */
 import { EventEmitter } from 'node:events';
 import { readdirSync, statSync } from 'node:fs';

@@ -12,14 +12,16 @@ export interface LoadResult {
   readonly outcomes: readonly FileOutcome[];
   /** Set if the whole load failed. */
   readonly problem: Problem | null;
-  /** Null for a directory or an undecodable response. */
+  /** Null for a directory, or if the xDS response cannot be decoded. */
   readonly xds: XdsResult | null;
 }
 
 export interface LimitsFeed {
   /** Identifies the source in messages. */
   readonly name: string;
-  /** Whether the replica should stop waiting for this feed and start serving, even without limits. */
+  /**
+   * True if the replica may serve even without limits, as after an empty xDS response. Always false for a directory.
+   */
   readonly isInitialized: boolean;
   /** Resolves when the first load can start. Calls `onChange` when there is something new to load. */
   start(onChange: () => void): Promise<void>;

@@ -1,7 +1,4 @@
-/**
- * Handles the main thread's parse requests: validates the limits, and then returns the descriptors in batches called
- * slices.
- */
+/** Handles the requests in parse-protocol.ts: validates the limits, and then returns their descriptors in batches. */
 import { DEFAULT_DOMAIN_SETTINGS, type DescriptorConfig } from '../../core/rules/limits-file.ts';
 import { CheckedLimits, toSharedBytes } from '../check-limits.ts';
 import { readLimitsDirectory } from '../files/limits-directory.ts';

@@ -19,16 +19,18 @@ export type LimitsJob =
 
 export interface ParseJob {
   readonly source: LimitsJob;
+  /** MERGE_DOMAIN_CONFIG. */
   readonly merge: boolean;
+  /** The last valid version of each file. */
   readonly known: ReadonlyMap<string, KnownFile>;
-  /** The units with calendar-aligned windows, as set by USE_CALENDAR_MONTH_RATE_LIMIT and similar settings. */
+  /** The units that settings such as USE_CALENDAR_MONTH_RATE_LIMIT align to the calendar. */
   readonly calendarUnits?: readonly Unit[];
 }
 
 export interface XdsResult extends ResponseIdentity {
   /** The limits that are active after this load, encoded as an xDS response. Null if the content is unchanged. */
   readonly snapshot: Uint8Array | null;
-  /** The number of domains that the response omits but that stay active because of `XdsJob.keepsMissing`. */
+  /** The number of domains that stay active although the response omits them. See `XdsJob.keepsMissing`. */
   readonly missingDomainCount: number;
 }
 
@@ -38,7 +40,7 @@ export const SLICE_DESCRIPTORS_MAX = 500;
 export type ParseRequest =
   /** Starts a load by reading and validating the whole directory or xDS response. */
   | { readonly kind: 'check'; readonly job: ParseJob }
-  /** Requests the first slice of these valid files' descriptors. */
+  /** Starts streaming the descriptors of `files`, which must be valid. The reply is the first slice. */
   | { readonly kind: 'open'; readonly files: readonly string[] }
   /** Requests the text of a valid file. */
   | { readonly kind: 'text'; readonly file: string }

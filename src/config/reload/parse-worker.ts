@@ -13,7 +13,7 @@ import type { ParseJob, ParseReply, ParseRequest } from './parse-protocol.ts';
 /** The timeout for one load. The largest allowed directory takes about a minute on a slow core. */
 const LOAD_MS_MAX = 180_000;
 
-/** A thread that is blocked on disk I/O cannot terminate, so the wait is limited. */
+/** How long to wait for the thread to exit. It cannot exit while it is blocked on disk I/O. */
 const TERMINATE_MS_MAX = 1000;
 
 /** Parsing the largest allowed file temporarily takes 1.3 GB. */
@@ -23,10 +23,7 @@ const RESOURCE_LIMITS = {
   stackSizeMb: 4,
 };
 
-/**
- * The thread is reused only if the last load's files had at most this many characters in total. Such a thread uses
- * about 20 MB.
- */
+/** The thread is reused only if the last load had at most this many characters. It then uses about 20 MB. */
 const REUSE_TEXT_LENGTH_MAX = 256 * 1024;
 
 type CheckedReply = Extract<ParseReply, { kind: 'checked' }>;
@@ -62,8 +59,8 @@ export class ParserClient {
 
   /** If false, close this client and create a new one for the next load. */
   get isReusable(): boolean {
-    const isThread = this.#thread instanceof Worker;
-    return isThread && this.#failure === null && this.#textLength <= REUSE_TEXT_LENGTH_MAX;
+    const isWorkerThread = this.#thread instanceof Worker;
+    return isWorkerThread && this.#failure === null && this.#textLength <= REUSE_TEXT_LENGTH_MAX;
   }
 
   /**

@@ -1,17 +1,14 @@
 /**
- * Decides what a load of the limits files does to each domain. A domain is rebuilt or kept as a whole. With
- * MERGE_DOMAIN_CONFIG, each invalid file instead falls back to its last valid text, if any.
+ * Decides what a load of the limits files does to each domain.
  *
- * A domain whose files are all valid is rebuilt if any of them has changed.
+ * If all of a domain's files are valid, the domain is rebuilt when one changes. A domain without files is removed.
  *
- * An invalid file affects both the domain it last provided and the domain it now names. Those domains keep their last
- * valid rules until the file is fixed or deleted.
+ * An invalid file affects two domains, which can differ: the one it declared when it was last valid, and the one it
+ * declares now. Both keep their last valid rules until the file is fixed or deleted. With MERGE_DOMAIN_CONFIG, only the
+ * invalid file reverts to its last valid text, and the other files are still loaded.
  *
- * A domain is broken if it never had rules and all files that name it, or seem to belong to it, are invalid.
- * LIMITS_FAILURE_MODE then applies. If an invalid file could belong to any domain, the placeholder ANY_DOMAIN is marked
- * as broken.
- *
- * A domain that no file names or affects is removed.
+ * A domain is broken if it has only invalid files and no earlier rules. LIMITS_FAILURE_MODE then applies. If an invalid
+ * file's domain cannot be guessed, the placeholder ANY_DOMAIN is marked as broken.
  */
 import { ANY_DOMAIN } from '../../core/rules/rule-set.ts';
 import type { FileOutcome, KnownFile } from '../check-limits.ts';
@@ -30,7 +27,7 @@ export interface ReloadPlan {
   readonly unchanged: ReadonlySet<string>;
   /** Domains that keep their last valid rules because a file has errors. */
   readonly kept: ReadonlySet<string>;
-  /** Domains that have rules, although at least one of their files is invalid and its latest edits are not applied. */
+  /** Domains in `build` or `unchanged` that also have an invalid file, whose edits are not applied. */
   readonly degraded: ReadonlySet<string>;
   readonly broken: ReadonlySet<string>;
 }
@@ -38,10 +35,7 @@ export interface ReloadPlan {
 /** The files that declare one domain. */
 interface DomainFiles {
   readonly valid: SourceFile[];
-  /**
-   * Without MERGE_DOMAIN_CONFIG: the first of several files that declare the domain. That file is used only if the
-   * domain has no other rules.
-   */
+  /** Without MERGE_DOMAIN_CONFIG: the first of several conflicting files. Used only if the domain has no rules yet. */
   firstDuplicate: SourceFile | null;
   hasInvalid: boolean;
 }
@@ -63,8 +57,8 @@ export function planReload(
   const filesByDomain = groupFilesByDomain(active, outcomes, invalidFiles);
   for (const [domain, domainFiles] of filesByDomain) {
     const sources = active.get(domain);
-    const isRetained = !merge && sources?.some(({ file }) => invalidFiles.has(file)) === true;
-    const action = chooseAction(domainFiles, sources, isRetained);
+    const isSourceInvalid = !merge && sources?.some(({ file }) => invalidFiles.has(file)) === true;
+    const action = chooseAction(domainFiles, sources, isSourceInvalid);
     if (action === 'build') plan.build.set(domain, selectSources(domainFiles));
     else if (action !== 'removed') plan[action].add(domain);
     const hasRules = action === 'unchanged' || action === 'build';
@@ -75,14 +69,14 @@ export function planReload(
   return plan;
 }
 
-/** `isRetained` means that all of the domain's active rules came from a file that is now invalid. */
+/** `isSourceInvalid` means that the domain's active rules came from one file, which is now invalid. */
 function chooseAction(
   domainFiles: DomainFiles,
   sources: readonly SourceFile[] | undefined,
-  isRetained: boolean,
+  isSourceInvalid: boolean,
 ): 'kept' | 'broken' | 'unchanged' | 'build' | 'removed' {
   const { valid, hasInvalid } = domainFiles;
-  if (sources !== undefined && hasInvalid && (isRetained || valid.length === 0)) return 'kept';
+  if (sources !== undefined && hasInvalid && (isSourceInvalid || valid.length === 0)) return 'kept';
   if (selectSources(domainFiles).length === 0) return hasInvalid ? 'broken' : 'removed';
   return sources !== undefined && areSameSources(sources, valid) ? 'unchanged' : 'build';
 }
@@ -91,7 +85,7 @@ function selectSources({ valid, firstDuplicate }: DomainFiles): readonly SourceF
   return valid.length === 0 && firstDuplicate !== null ? [firstDuplicate] : valid;
 }
 
-/** Whether some invalid file could belong to any domain and is not the source of any active rules. */
+/** Whether an invalid file has an unknown domain and no earlier version that is still active. */
 function hasUnknownBrokenDomain(
   active: ReadonlyMap<string, readonly SourceFile[]>,
   outcomes: readonly FileOutcome[],

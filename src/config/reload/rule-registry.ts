@@ -38,7 +38,7 @@ export interface LoadStats {
 }
 
 export interface AffectedDomains {
-  /** These domains keep earlier rules, or lack the rules of an invalid file. */
+  /** These domains have an invalid file but still have rules, from an earlier load or from their other files. */
   readonly kept: readonly string[];
   /** These domains have no rules. ANY_DOMAIN stands for a file whose domain is unknown. */
   readonly broken: readonly string[];
@@ -56,9 +56,9 @@ export interface LoadListener {
   delayed?(runningMs: number): void;
 }
 
-/** Edits tend to come in bursts, so the parser thread and its 30 MB are kept this long after a load. */
+/** Edits tend to come in bursts, so the idle parser thread is kept this long after a load. */
 const PARSER_IDLE_MS = 60_000;
-/** A load that takes longer is reported as delayed. 100,000 rules load faster than this on an idle core. */
+/** A load that takes longer is reported as delayed. Even 100,000 rules normally load faster. */
 const DELAYED_MS = 10_000;
 
 type DescriptorSlices = AsyncIterable<DescriptorSlice>;
@@ -72,7 +72,7 @@ export interface RuleRegistryOptions {
   readonly keepsTexts?: boolean;
   readonly compile: CompileDomainOptions;
   readonly listener: LoadListener;
-  /** Observes a domain's descriptors on their way to the compiler, so that they can be forwarded to workers. */
+  /** Receives a domain's descriptors before the compiler does, to forward them to workers. */
   readonly tap?: DescriptorTap;
   /** Runs before a rule set is activated. If the promise rejects, the load fails. */
   readonly prepare?: (set: RuleSet) => Promise<void>;
@@ -162,14 +162,14 @@ export class RuleRegistry implements RuleSource {
       const { outcomes, problem, xds } = checked;
       const isUnchanged = xds !== null && xds.snapshot === null;
       if (problem === null) this.files = outcomes.length;
-      if (problem !== null) this.#fail(problem);
+      if (problem !== null) this.#failLoad(problem);
       else if (!isUnchanged) await this.#apply(parser, outcomes, startedAt);
       if (!this.#isClosed) feed.onLoaded(checked);
     } catch (error) {
       if (this.#isClosed) return;
       const reason = getErrorMessage(error);
       const problem = createFileProblem(feed.name, reason);
-      this.#fail(problem);
+      this.#failLoad(problem);
       feed.onLoaded({ outcomes: [], problem, xds: null });
     } finally {
       clearTimeout(delayTimer);
@@ -225,7 +225,10 @@ export class RuleRegistry implements RuleSource {
     }
     if (errors.length === 0) this.problem = null;
     else {
-      this.#reject(errors, { kept: [...plan.kept, ...plan.degraded], broken: [...plan.broken] });
+      this.#reportErrors(errors, {
+        kept: [...plan.kept, ...plan.degraded],
+        broken: [...plan.broken],
+      });
     }
   }
 
@@ -274,12 +277,12 @@ export class RuleRegistry implements RuleSource {
     return { kept: [...this.#active.keys()], broken: [...(this.#current?.brokenDomains ?? [])] };
   }
 
-  #fail(problem: Problem): void {
+  #failLoad(problem: Problem): void {
     this.failures += 1;
-    this.#reject([problem], this.#listAllAsKept());
+    this.#reportErrors([problem], this.#listAllAsKept());
   }
 
-  #reject(errors: readonly Problem[], affected: AffectedDomains): void {
+  #reportErrors(errors: readonly Problem[], affected: AffectedDomains): void {
     this.problem = errors[0] === undefined ? null : formatProblem(errors[0]);
     this.#options.listener.rejected(errors.slice(0, PROBLEMS_MAX), affected);
   }

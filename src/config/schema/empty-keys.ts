@@ -14,8 +14,8 @@ interface Entry {
 }
 
 /**
- * Returns the sibling keys that should have been indented under an empty key. The empty key's error covers them, so the
- * caller must not report them again.
+ * Reports the empty keys in `entries`. Returns the keys that should have been indented under them. The errors already
+ * name those keys, so the caller must not report them again.
  */
 export function reportEmptyKeys(
   entries: ReadonlyMap<string, Entry>,
@@ -38,7 +38,7 @@ export function reportEmptyKeys(
       const cause = `${name} is empty because ${misindented.join(' and ')} ${verb} at the same indentation`;
       walk.error(key, `${cause}: indent ${pronoun} under ${name}`);
     } else if (!isStrictKey(field)) {
-      // A strict key (one added after Weir 0.1.0) gets an error instead, when its value is validated.
+      // Keys added after Weir 0.1.0 need no warning, because a later check reports an error.
       walk.warn(key, `${name} is empty and has no effect: add its contents or remove it`);
     }
     walk.path.pop();

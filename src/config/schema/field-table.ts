@@ -2,8 +2,7 @@
  * Defines every key of a limits file: its location, type and description. Parsing, validation, the JSON Schema, `weir
  * explain` and /rlconfig are all derived from this table.
  *
- * envoyproxy/ratelimit accepts each of its keys at any level, with the same type everywhere. It rejects files that
- * contain Weir-only keys.
+ * envoyproxy/ratelimit does not check where a key appears, only its name and type. It rejects Weir-only keys.
  */
 
 import { COUNT_MAX } from '../../core/rules/limit.ts';
@@ -32,7 +31,7 @@ export const FIELD_TABLE: readonly Field[] = [
     kind: 'list',
     innerLevel: 'descriptor',
     docs: {
-      root: 'Rules for the first entry of a descriptor. Each level tries the exact value, the smallest cidr network, wildcards in file order, and then the key without a value.',
+      root: "Rules for the first entry of a request's descriptor. Weir tries rules in this order: the exact value, the smallest cidr network, wildcards in file order, and the key without a value.",
       descriptor: 'Rules for the next entry of the descriptor.',
     },
   },
@@ -42,7 +41,7 @@ export const FIELD_TABLE: readonly Field[] = [
     isWeirOnly: true,
     since: '0.3.0',
     docs: {
-      root: 'Keys that every request must have in one of its descriptors. Envoy omits a descriptor whose header is missing, which would bypass its limit. Weir logs and counts such requests, and handles them according to on_missing_key.',
+      root: 'Keys that every request must have in one of its descriptors. If a header is missing, Envoy omits the descriptor, so a client could bypass the limit. Weir logs and counts requests that lack a key, and applies on_missing_key.',
     },
   },
   {
@@ -52,7 +51,7 @@ export const FIELD_TABLE: readonly Field[] = [
     isWeirOnly: true,
     since: '0.3.0',
     docs: {
-      root: 'How to handle a request that lacks one of required_keys. closed (the default) rejects it. open applies the limits of its other descriptors.',
+      root: 'How to handle a request that lacks one of required_keys. `closed` (the default) rejects it. `open` applies the limits of its other descriptors.',
     },
   },
   {
@@ -61,7 +60,7 @@ export const FIELD_TABLE: readonly Field[] = [
     isRequired: true,
     docs: {
       descriptor:
-        "The entry's key. `*` matches zero or more characters, and the pattern is then matched against the combined string `key_value`.",
+        "The entry's key. `*` matches zero or more characters. A key that contains `*` is matched against the entry's key and value, joined as `key_value`.",
     },
   },
   {
@@ -160,7 +159,7 @@ export const FIELD_TABLE: readonly Field[] = [
     name: 'quota_mode',
     kind: 'flag',
     docs: {
-      descriptor: 'Rejects a request only when all of its quota mode limits are exhausted.',
+      descriptor: 'Rejects a request only when every matching limit with quota_mode is exhausted.',
     },
   },
   {
@@ -204,7 +203,7 @@ export const FIELD_TABLE: readonly Field[] = [
     sinceAtTop: '0.3.0',
     isShownInExplain: true,
     docs: {
-      root: 'The headers and body of 429 responses for the limits in this file. A descriptor can override each key and each header.',
+      root: "The headers and body of 429 responses for the limits in this file. A descriptor's on_limit can override body, problem and individual headers.",
       descriptor:
         'The headers and body of 429 responses for this rule: up to 8192 bytes, without line breaks.',
     },
@@ -245,7 +244,7 @@ export const FIELD_TABLE: readonly Field[] = [
     words: ['local', 'open', 'closed', 'error'],
     isWeirOnly: true,
     docs: {
-      root: "The default failure mode for this file during a Redis outage. local enforces each replica's share of the limit in memory. open allows requests (fail open). closed rejects them (fail closed). error fails the call, so Envoy's failure_mode_deny decides. Defaults to STORE_FAILURE_MODE. If files are merged, it applies only to the descriptors in this file.",
+      root: "The default failure mode for this file during a Redis outage. `local` enforces each replica's share of the limit in memory. `open` allows requests (fail open). `closed` rejects them (fail closed). `error` fails the call, so Envoy's failure_mode_deny decides. Defaults to STORE_FAILURE_MODE. If files are merged, this key applies only to the descriptors in this file.",
       descriptor:
         'The failure mode during a Redis outage: local, open, closed or error. Applies to this descriptor and nested ones, unless they override it. Defaults to the value of the parent descriptor, the file or STORE_FAILURE_MODE.',
     },
@@ -255,9 +254,9 @@ export const FIELD_TABLE: readonly Field[] = [
     kind: 'flag',
     isWeirOnly: true,
     docs: {
-      root: "After a Redis outage, this file's rules resume counting in Redis without the gradual ramp-up. A descriptor can override it. If files are merged, it applies only to the descriptors in this file.",
+      root: "After a Redis outage, this file's rules use Redis again immediately, instead of ramping up gradually. A descriptor can override this key. If files are merged, this key applies only to the descriptors in this file.",
       descriptor:
-        'After a Redis outage, the rule resumes counting in Redis without the gradual ramp-up. Applies to this descriptor and nested ones, unless they override it.',
+        'After a Redis outage, this rule uses Redis again immediately, instead of ramping up gradually. Applies to this descriptor and nested ones, unless they override it.',
     },
   },
   {
@@ -289,9 +288,9 @@ export const FIELD_TABLE: readonly Field[] = [
     words: ['all', 'all_or_nothing'],
     isWeirOnly: true,
     docs: {
-      root: 'Whether a rejected request consumes quota. By default, only fixed windows are charged, and nothing is charged if a matching rule has multiple limits or a concurrency limit. With `all`, a rejected request is charged to every limit in this file. With `all_or_nothing`, it is charged to no limit in any of its descriptors, although rules in shadow_mode or quota_mode do not prevent a charge. all_or_nothing applies to the whole domain, so merged files that set charge must agree.',
+      root: 'Whether a rejected request consumes quota. `all` charges a rejected request to every matching limit in this file. `all_or_nothing` charges it to none. The default depends on the matching rules. If one has multiple limits or a concurrency limit, nothing is charged. Otherwise, only fixed windows are charged. Exceeding a limit in shadow_mode or quota_mode does not stop other limits from being charged. `all_or_nothing` applies to the whole domain, so merged files that set charge must agree.',
       descriptor:
-        'With `all`, rejected requests are charged to the limits of this descriptor and nested ones. Use it for costs charged after the response, or to block clients until they back off.',
+        'With `all`, rejected requests are charged to the limits of this descriptor and nested ones. Use it for costs charged after the response, or to keep rejecting clients that do not back off.',
     },
   },
   {
@@ -303,7 +302,7 @@ export const FIELD_TABLE: readonly Field[] = [
     isShownInExplain: true,
     docs: {
       rate_limit:
-        'leased avoids a Redis call per request: an elected replica leases shares of the limit, and each replica decides locally. A per-second limit is a rate with a burst of 10% of the limit. A longer unit is a count per window. Cannot be combined with unlimited.',
+        '`leased` avoids a Redis call per request: an elected replica divides the limit into shares, and each replica enforces its share locally. With unit: second, quota refills evenly and allows bursts of 10% of the limit. With longer units, requests are counted per window. Cannot be combined with unlimited.',
     },
   },
 ];

@@ -22,8 +22,8 @@ export type FieldKind =
   | 'free';
 
 /**
- * The kind of map that contains a key. `rate_limits` means an entry of the `rate_limits` list, which accepts every
- * `rate_limit` key. `other` is a map where none is expected.
+ * The kind of map that contains a key. `rate_limits` is an entry of that list, and accepts every `rate_limit` key.
+ * `other` is an unexpected map.
  */
 export type Level =
   | 'root'
@@ -44,7 +44,10 @@ export interface Field {
   readonly innerLevel?: Level;
   /** The key must be present and not empty. */
   readonly isRequired?: true;
-  /** The allowed values, in lowercase. For kind `text`, only the JSON Schema uses them. */
+  /**
+   * The allowed values, in lowercase. If `kind` is `text`, they appear in the JSON Schema but the type check ignores
+   * them.
+   */
   readonly words?: readonly string[];
   readonly min?: number;
   readonly max?: number;
@@ -57,8 +60,8 @@ export interface Field {
   /** The key has no meaning in an `unlimited` limit. */
   readonly conflictsWithUnlimited?: true;
   /**
-   * The field of `LimitOptions` that the key's value is copied to, unless the value is `false`. A key with `property`
-   * must also set `isShownInExplain`.
+   * The parser copies the key's value to this field of `LimitOptions`, unless the value is `false`. Requires
+   * `isShownInExplain`.
    */
   readonly property?: keyof LimitOptions;
   /** `weir explain` and /rlconfig show the key as `name: value`. */

@@ -23,15 +23,12 @@ export function findField(name: string): Field | undefined {
   return FIELDS.get(name);
 }
 
-/**
- * Whether misusing the key is an error, as it is for keys added after 0.1.0. Older keys get warnings, for
- * compatibility.
- */
+/** Whether misusing the key is an error. Keys from Weir 0.1.0 get only a warning, so that old files still load. */
 export function isStrictKey({ since }: Field): boolean {
   return since !== undefined;
 }
 
-/** Whether this kind of map occurs only under keys added after 0.1.0, so that any misplaced key in it is an error. */
+/** Whether any misplaced key at this level is an error. True for levels added after Weir 0.1.0. */
 export function isStrictLevel(level: Level): boolean {
   const parents = FIELD_TABLE.filter(({ innerLevel }) => innerLevel === level);
   return parents.length > 0 && parents.every(isStrictKey);
@@ -71,7 +68,7 @@ export function mayBeNull(field: Field, level: Level): boolean {
   }
 }
 
-/** `name` is required only in `replaces`. */
+/** The key `name` is a special case: it is required only in `replaces`. */
 export function isRequiredAt({ name, isRequired }: Field, level: Level): boolean {
   return isRequired === true || (level === 'replaces' && name === 'name');
 }

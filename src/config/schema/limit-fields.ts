@@ -59,7 +59,7 @@ export const LIMIT_FIELDS: readonly Field[] = [
     property: 'usesCalendar',
     docs: {
       rate_limit:
-        'Aligns windows to the calendar in `timezone`: days start at midnight, weeks on Monday (or week_starts), months on the 1st and years on January 1. Cannot be combined with shorter units, unit_multiplier, another algorithm, unlimited or quota: leased.',
+        'Aligns windows to the calendar in `timezone`: days start at midnight, weeks on Monday (or week_starts), months on the 1st and years on January 1. Requires fixed windows and a unit of day or longer. Cannot be combined with unit_multiplier, unlimited or quota: leased.',
     },
   },
   {
@@ -71,7 +71,7 @@ export const LIMIT_FIELDS: readonly Field[] = [
     conflictsWithUnlimited: true,
     docs: {
       rate_limit:
-        "Starts each month or year on the customer's billing day, in `timezone`. Specify the day, such as 15 or 2026-03-15, or the key of the entry that contains it. A customer limit can override the day. Cannot be combined with other units, unit_multiplier, another algorithm, unlimited or quota: leased.",
+        "Starts each month or year on the customer's billing day, in `timezone`. Specify the day, such as 15 or 2026-03-15, or the key of the request entry that supplies the day. A customer limit can override the day. Requires fixed windows and a unit of month or year. Cannot be combined with unit_multiplier, unlimited or quota: leased.",
     },
   },
   {
@@ -84,7 +84,7 @@ export const LIMIT_FIELDS: readonly Field[] = [
     conflictsWithUnlimited: true,
     docs: {
       rate_limit:
-        'fixed_window (the default) resets the counter in each window. sliding_window enforces the limit over every interval of that length. token_bucket refills evenly and allows bursts of up to `burst`. By default, sliding windows and token buckets do not charge rejected requests. Cannot be combined with unlimited or quota: leased.',
+        'fixed_window (the default) resets the counter in each window. sliding_window enforces the limit over any window-length interval. token_bucket refills evenly and allows bursts of up to `burst`. By default, sliding windows and token buckets do not charge rejected requests. Cannot be combined with unlimited or quota: leased.',
     },
   },
   {
@@ -114,7 +114,7 @@ export const LIMIT_FIELDS: readonly Field[] = [
     kind: 'list',
     innerLevel: 'replaces',
     docs: {
-      rate_limit: 'The limits to disable, by name, for requests that match this limit.',
+      rate_limit: 'Names other limits that do not apply to requests that match this limit.',
     },
   },
   {
@@ -126,7 +126,7 @@ export const LIMIT_FIELDS: readonly Field[] = [
     conflictsWithUnlimited: true,
     docs: {
       rate_limit:
-        'After this limit rejects a request, rejects all requests of that counter for this long, such as 15m (1s to 365d). Blocked requests are not counted and do not prolong the block. Cannot be combined with unlimited or quota: leased.',
+        'How long to block a client after this limit rejects its request, such as 15m (1s to 365d). The block rejects all requests for the same counter. Blocked requests are not counted and do not prolong the block. Cannot be combined with unlimited or quota: leased.',
     },
   },
   {
@@ -139,7 +139,7 @@ export const LIMIT_FIELDS: readonly Field[] = [
     property: 'warnsNear',
     docs: {
       rate_limit:
-        'Warns once per window when a counter reaches 80% of the limit (NEAR_LIMIT_RATIO), with the x-ratelimit-near header, an event and a metric. Cannot be combined with unlimited or quota: leased.',
+        'Warns once per window when a counter reaches 80% of the limit (NEAR_LIMIT_RATIO). Weir adds the x-ratelimit-near header, records an event and increments a metric. Cannot be combined with unlimited or quota: leased.',
     },
   },
   {
@@ -152,7 +152,7 @@ export const LIMIT_FIELDS: readonly Field[] = [
     property: 'suggests',
     docs: {
       rate_limit:
-        'Records in weir_limit_beyond_total how many clients a lower or higher limit would have rejected. Cannot be combined with algorithm, unlimited or quota: leased.',
+        'Helps you choose a limit: the weir_limit_beyond_total metric counts the clients that lower and higher limits would have rejected. Cannot be combined with algorithm, unlimited or quota: leased.',
     },
   },
   {
@@ -167,7 +167,7 @@ export const LIMIT_FIELDS: readonly Field[] = [
     property: 'keptPeriods',
     docs: {
       rate_limit:
-        'Records allowed and rejected hits separately for `weir usage`, and keeps this many earlier periods, from 1 to 100. Cannot be combined with another algorithm, unlimited or quota: leased.',
+        'How many past windows to keep for `weir usage`, from 1 to 100. Also records allowed and rejected hits separately. Requires fixed windows. Cannot be combined with unlimited or quota: leased.',
     },
   },
   {
