@@ -2,13 +2,13 @@
 import { isOver } from '../core/verdict/reading.ts';
 import { type Charge, COUNT_MAX, type StoreFailure } from '../limiter/counter-store.ts';
 
-/** The failure of a group in which a limit has no time unit, and therefore no window (NO_WINDOW). */
+/** Fails a group if one of its limits has no time unit (NO_WINDOW). */
 export const NO_UNIT_FAILURE: StoreFailure = {
   code: 'refused',
   text: 'cannot charge a counter whose limit has no unit',
 };
 
-/** Saturates at COUNT_MAX. A larger sum may be inexact as a double, but it never rounds down to COUNT_MAX or below. */
+/** Saturates at COUNT_MAX. A larger sum may be rounded, but it still exceeds COUNT_MAX, so the comparison is safe. */
 export function addHits(count: number, hits: number): number {
   const sum = count + hits;
   return sum > COUNT_MAX ? COUNT_MAX : sum;
@@ -24,8 +24,8 @@ export function applyCharge(count: number, charge: Charge): number {
 }
 
 /**
- * Returns how many hits must fit within the limit for the charge to be applied. Only for sliding windows and token
- * buckets, which leave a rejected charge uncounted.
+ * Returns how much remaining quota the charge needs. Only for sliding windows and token buckets, which do not count a
+ * rejected charge.
  */
 export function computeRequiredHits(charge: Charge): number {
   const { hits, isRefund, isPayment = false, requiresQuota = false } = charge;
@@ -34,16 +34,16 @@ export function computeRequiredHits(charge: Charge): number {
 }
 
 /**
- * Returns the count that a charge reports. If the charge requires remaining quota (`requiresQuota`) and none is left,
- * the result is one hit higher, so that the charge reads as over the limit.
+ * Returns the count to write into the reading. With `requiresQuota`, an exhausted counter reports one extra hit, so
+ * that the charge is over the limit.
  */
 export function toReportedCount(count: number, { requiresQuota, limit }: Charge): number {
   return requiresQuota === true && count >= limit.capacity ? addHits(count, 1) : count;
 }
 
 /**
- * Returns how many hits must expire before `requiredHits` more fit. If the required hits already fit, or never can,
- * returns the whole `count`.
+ * Returns how many hits must expire before the limit allows `requiredHits` more. Returns `count` if the limit allows
+ * them now or never will.
  */
 export function computeExcess(count: number, requiredHits: number, capacity: number): number {
   const excess = count + requiredHits - capacity;

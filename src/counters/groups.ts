@@ -1,4 +1,4 @@
-/** Helpers for charge groups that all stores share. */
+/** Charge group helpers, shared by all stores. */
 
 import { type Limit, NO_LIMIT } from '../core/rules/limit.ts';
 import { Unit } from '../core/rules/unit.ts';
@@ -16,15 +16,15 @@ import { applyCharge, toReportedCount } from './count.ts';
 
 const IGNORE_RESULT: ChargeListener = { onComplete: () => {} };
 
-/** Creates a group that a store sends on its own behalf. It has no deadline and is never retried. */
+/** Creates a group for a store's own work, not for a request. It has no deadline and is never retried. */
 export function createInternalGroup(charges: readonly Charge[]): ChargeGroup {
   return { charges, policy: ChargePolicy.ALL, deadlineMs: 0, requestId: '', failure: null };
 }
 
 /**
- * Creates a zero-hit group that makes Redis report whether it applied earlier calls that got no response. The group is
- * all-or-nothing, because a plain read is sent without a call number, and only numbered calls get that report
- * (redis/call-outcomes.ts).
+ * Creates a zero-hit group that asks Redis whether it applied earlier, unanswered calls. Redis reports that only to
+ * calls with a sequence number (redis/call-outcomes.ts). A plain read has no number, but an all-or-nothing group gets
+ * one.
  */
 export function createOutcomeQuery(name: CounterName, limit: Limit): ChargeGroup {
   return {
@@ -33,13 +33,13 @@ export function createOutcomeQuery(name: CounterName, limit: Limit): ChargeGroup
   };
 }
 
-/** Whether some charges of the group depend on the readings of others, so that it must be charged atomically. */
+/** Whether one charge's result can cancel the others. Such a group must be charged atomically. */
 export function isDependent({ policy, charges }: ChargeGroup): boolean {
   if (policy === ChargePolicy.ALL_OR_NOTHING) return true;
   return policy === ChargePolicy.STOP_WHEN_OVER && charges.length > 1;
 }
 
-/** Whether the groups include a refund or a critical rule, which are the last to be dropped under overload. */
+/** Whether the groups include a refund or a `critical` rule. Under overload, such groups are dropped last. */
 export function hasPriority(groups: readonly ChargeGroup[]): boolean {
   return groups.some(({ charges }) =>
     charges.some((charge) => charge.isRefund || charge.limit.isCritical),
@@ -59,9 +59,7 @@ export function buildRetryKey({ requestId, charges, policy }: ChargeGroup): stri
   return key;
 }
 
-/**
- * Weir 0.1.0 names a window by its unit. Its windows keep that name, so that replicas of all versions agree on the key.
- */
+/** Windows that existed in Weir 0.1.0 are still named by their unit, so that all versions build the same retry key. */
 function formatWindowName({ id, unit, multiplier, epochSeconds }: LimitWindow): string | number {
   return multiplier === 1 && epochSeconds > 0 ? unit : id;
 }
@@ -91,8 +89,8 @@ export const HOURLY_LIMIT: Limit = Object.freeze({
 });
 
 /**
- * Creates a charge that a store makes on its own behalf. Under overload it is among the last to be dropped. If the
- * store fails it, no failure mode applies.
+ * Creates a charge for a store's own work, not for a request. Under overload it is among the last to be dropped. If it
+ * fails, no failure mode applies.
  */
 export function createInternalCharge(name: CounterName, limit: Limit, hits: number): Charge {
   const { key, scope, suffix } = name;

@@ -1,7 +1,7 @@
 /**
  * The state of one limit during a request: its rule, its charge, the store's reading and the result. To save
  * allocations, this one object is both the store's `Charge` and the response's `Status`. Those interfaces document the
- * remaining fields. Stores copy charges by spreading, so `limit` must be a field, not a getter.
+ * uncommented fields. `limit` must not be a getter, because stores copy charges with `{ ...charge }`.
  */
 import type { RuleStats } from '../counting/rule-stats.ts';
 import { type Limit, NO_LIMIT } from '../rules/limit.ts';
@@ -10,7 +10,7 @@ import type { DegradedReason } from './failure-mode.ts';
 import { Code } from './response.ts';
 
 export class Check {
-  /** Null if no rule matched, or if another rule of the request replaces it. */
+  /** Null if no rule matched, or if another matched rule lists this one in `replaces`. */
   rule: Rule | null = null;
   /** The counter key and its two parts (see KeyFormat). They are '' if nothing is charged. */
   key = '';
@@ -32,7 +32,7 @@ export class Check {
   isBlocked = false;
   /** Why the reading did not come from the store, or null if it did. */
   degraded: DegradedReason | null = null;
-  /** The check has no reading: the store failed, and the failure mode is `error`. */
+  /** The store failed, and the failure mode is `error`. */
   hasNoReading = false;
   before = 0;
   after = 0;
@@ -59,7 +59,8 @@ export class Check {
 
 /**
  * Drops every check whose rule is named in another rule's `replaces`. Two rules that replace each other are both
- * dropped. Unlimited rules and the rules of blocked customers can replace others, but are never dropped.
+ * dropped. Unlimited rules and the rules of blocked customers (`whenUnblocked` is set) can replace others, but are
+ * never dropped.
  */
 export function applyReplaces(checks: readonly Check[]): void {
   let replaced: Set<string> | null = null;

@@ -1,6 +1,6 @@
 /**
- * Builds the response's `dynamic_metadata`: the domain and descriptors, the metadata of the rules that were not
- * exceeded and, in quota mode, the Envoy AI Gateway backends with remaining quota. Envoy stores it under
+ * Builds the response's `dynamic_metadata`. It has the domain, the descriptors, and the metadata of rules that were not
+ * exceeded. In quota mode, it also lists the Envoy AI Gateway backends that have quota left. Envoy stores it under
  * `envoy.filters.http.ratelimit` for later filters and access logs.
  */
 import type { JsonObject, JsonValue } from '../rules/limits-file.ts';
@@ -90,9 +90,9 @@ function formatRequestLimit({ requestsPerUnit, unit, unitMultiplier }: LimitOver
 /**
  * Deep-merges `from` into `into`. The first value of a key wins.
  *
- * Nested objects are not copied, so merging a later rule's metadata modifies the earlier rule's, and later responses
- * show the additions. envoyproxy/ratelimit behaves the same way, and configurations may rely on it. The growth is
- * bounded by the metadata of all rules.
+ * Nested objects are not copied. A merge therefore modifies the earlier rule's own metadata, and later responses
+ * include the added keys. envoyproxy/ratelimit behaves the same way, and configurations may rely on it. A rule's
+ * metadata cannot grow beyond that of all rules combined.
  */
 function merge(into: JsonObject, from: JsonObject): void {
   for (const [key, value] of Object.entries(from)) {

@@ -2,7 +2,7 @@
 
 export type Escape = (text: string) => string;
 
-/** A literal `%` is encoded only where it could be read as an escape, so different texts stay different. */
+/** A `%` is encoded only before two hex digits, where it would look like an escape. */
 const NOT_HEADER_SAFE = /[^\x20-\x7e]+|%(?=[\da-f]{2})/gi;
 const JSON_START = /^\s*[[{][\s[{]*"/;
 const MARKUP_START = /^\s*</;

@@ -25,8 +25,8 @@ export function evaluateCheck(check: Check): void {
 }
 
 /**
- * Evaluates the checks of an all-or-nothing request. If it is rejected, the rejecting checks record all their hits as
- * over the limit, and the others record nothing.
+ * Evaluates the checks of an all-or-nothing request. If the request is rejected, each check that caused the rejection
+ * records all its hits as over the limit. The other checks record nothing.
  */
 export function evaluateAllOrNothing(checks: readonly Check[]): void {
   const isRequestRejected = checks.some(rejectsRequest);
@@ -68,7 +68,7 @@ function rejectsRequest(check: Check): boolean {
   return check.isBinding && exceedsLimit(check);
 }
 
-/** Whether the counter is over its limit, according to the store, the over-limit cache or a block. */
+/** Whether the counter is over its limit, according to the store, the over-limit cache or `block_for`. */
 export function exceedsLimit(check: Check): boolean {
   return check.isKnownOver || check.isBlocked || isOver(check);
 }
@@ -102,7 +102,7 @@ export function computeOverallCode(
   return [...groups.values()].every(Boolean) ? Code.OVER_LIMIT : Code.OK;
 }
 
-/** Whether an evaluated check has the code OVER_LIMIT, which it never has in shadow mode. */
+/** Always false in shadow mode, where an exceeded limit keeps the code OK. */
 export function isRejected({ code }: Pick<Check, 'code'>): boolean {
   return code === Code.OVER_LIMIT;
 }

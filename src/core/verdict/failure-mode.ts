@@ -1,4 +1,4 @@
-/** How a rule is decided when its counter is unavailable or bypassed. */
+/** How Weir decides a request when a rule's counter is unavailable or bypassed. */
 
 /**
  * - `local`: enforce this process's fraction of the limit in memory, and add the allowed hits to Redis when it

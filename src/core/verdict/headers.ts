@@ -1,4 +1,4 @@
-/** The RateLimit-* headers (draft-polli-ratelimit-headers-00 form: one number each). */
+/** Builds the RateLimit-* headers of draft-polli-ratelimit-headers-00, which contain one number each. */
 import type { Rule } from '../rules/rule.ts';
 import { UNIT_NAMES } from '../rules/unit.ts';
 import { isConcurrencyWindow, type LimitWindow } from '../rules/window.ts';
@@ -32,8 +32,8 @@ const UNIT_SUFFIXES = UNIT_NAMES.map(
 );
 
 /**
- * Selects the check that the headers report: the last one that is over its limit outside quota mode, or else the first
- * one with the least remaining quota. Returns null if every check is unmatched, unlimited or `hidden`.
+ * Selects the check that the headers report. The last exceeded check wins, ignoring checks in quota mode. If there is
+ * none, the check with the least remaining quota wins. Returns null if every check is unmatched, unlimited or `hidden`.
  */
 export function selectReportedCheck(
   checks: readonly Check[],
@@ -65,7 +65,7 @@ export function buildLimitHeaders(
   ];
 }
 
-/** `statuses` has the one check that represents each descriptor in the response. */
+/** A descriptor can have several checks. `statuses` has the one that the response reports. */
 export interface ReportedRequest extends EvaluatedRequest {
   readonly statuses: readonly Check[];
 }
@@ -89,7 +89,7 @@ export function buildResponseHeaders(
     : [...multiLimitHeaders, ...(singleLimitHeaders ?? [])];
 }
 
-/** For each unit, reports the first enforced limit with the least remaining quota. */
+/** For each unit, reports the enforced limit with the least remaining quota. The first wins a tie. */
 function buildUnitHeaders(checks: readonly Check[]): Header[] {
   const tightest = new Map<string, Check>();
   for (const check of checks) {

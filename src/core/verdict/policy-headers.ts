@@ -11,7 +11,7 @@ import type { Header } from './response.ts';
 import { computeNextQuotaMs, type EvaluatedRequest, findDecidingLimits } from './retry-delay.ts';
 
 /** A larger number makes the whole header invalid (RFC 9651, section 3.3.1). */
-const NUMBER_MAX = 999_999_999_999_999;
+const HEADER_INTEGER_MAX = 999_999_999_999_999;
 
 interface Policy {
   readonly check: Check;
@@ -19,7 +19,7 @@ interface Policy {
   readonly waitMs: DurationMs;
 }
 
-/** Returns an empty array unless the request matched a limit that clients may see. */
+/** Returns an empty array if no matched limit may be shown to clients. */
 export function buildPolicyHeaders(
   evaluated: EvaluatedRequest,
   isGlobalQuotaMode: boolean,
@@ -34,13 +34,13 @@ export function buildPolicyHeaders(
       waitMs: remaining === 0 && delayMs > 0 ? delayMs : computeNextQuotaMs(check),
     };
     const name = formatPolicyName(rule);
-    const known = byName.get(name);
-    if (known === undefined || isTighter(policy, known)) byName.set(name, policy);
+    const existing = byName.get(name);
+    if (existing === undefined || isTighter(policy, existing)) byName.set(name, policy);
   }
   if (byName.size === 0) return [];
   const named = [...byName].map(([name, policy]) => [quote(name), policy] as const);
   const policies = named.map(([name, { check }]) => `${name};${formatPolicy(check, now)}`);
-  const states = named.map(([name, policy]) => `${name};${formatState(policy)}`);
+  const states = named.map(([name, policy]) => `${name};${formatRemainingQuota(policy)}`);
   return [
     { key: 'ratelimit-policy', value: policies.join(', ') },
     { key: 'ratelimit', value: states.join(', ') },
@@ -58,22 +58,22 @@ function isTighter({ check, waitMs }: Policy, other: Policy): boolean {
 }
 
 function formatPolicy({ rule, limit: { window } }: Check, now: WallMs): string {
-  const quota = Math.min((rule as Rule).requestsPerUnit, NUMBER_MAX);
+  const quota = Math.min((rule as Rule).requestsPerUnit, HEADER_INTEGER_MAX);
   if (isConcurrencyWindow(window)) return `q=${quota};qu="concurrent-requests"`;
   // Calendar windows vary in length.
   const lengthMs = window.isMetered ? window.lengthMs : window.findEnd(now) - window.findStart(now);
   return `q=${quota};w=${lengthMs / 1000}`;
 }
 
-/** Concurrency limits have no `t`, because the end of a request is unpredictable. */
-function formatState({ check: { remaining, limit }, waitMs }: Policy): string {
-  const left = Math.min(remaining, NUMBER_MAX);
+/** Concurrency limits have no reset time (`t`), because a slot can be released at any moment. */
+function formatRemainingQuota({ check: { remaining, limit }, waitMs }: Policy): string {
+  const left = Math.min(remaining, HEADER_INTEGER_MAX);
   return isConcurrencyWindow(limit.window)
     ? `r=${left}`
     : `r=${left};t=${Math.ceil(waitMs / 1000)}`;
 }
 
-/** Formats an ASCII name as a structured field string. */
+/** Formats an ASCII name as an RFC 9651 string. */
 function quote(name: string): string {
   return `"${name.replaceAll(/["\\]/g, '\\$&')}"`;
 }

@@ -32,7 +32,7 @@ export function evaluateQuotaGroups<C extends Pick<Check, 'rule'>>(
   return groups;
 }
 
-/** A group is identified by its backend and model or, if it has neither, by all its entries. */
+/** A group's name is its backend and model. A descriptor with neither is named by all its entries. */
 export function getGroupName(entries: readonly Entry[]): string {
   const [backend, model] = [findLastValue(entries, BACKEND_KEY), findLastValue(entries, MODEL_KEY)];
   if (backend !== '' || model !== '') return JSON.stringify([backend, model]);

@@ -1,4 +1,4 @@
-/** Counter readings: whether one exceeds its limit, and the readings that a failure mode substitutes. */
+/** Compares a counter reading with its limit, and writes substitute readings for failure modes. */
 import type { Limit } from '../rules/limit.ts';
 import type { DurationMs, WallMs } from '../time.ts';
 import type { ForcedOutcome } from './failure-mode.ts';

@@ -17,7 +17,7 @@ const QUOTA_EXCEEDED = 'https://iana.org/assignments/http-problem-types#quota-ex
 const TITLE = 'Too many requests';
 
 export interface RejectionContext {
-  /** The limits that decide when the request is allowed again. */
+  /** The checks that determine the retry delay. */
   readonly checks: readonly Check[];
   /** The time until the request can be allowed. */
   readonly seconds: number;
@@ -55,7 +55,7 @@ export function renderRejection(rule: Rule, context: RejectionContext): Rejectio
   const fixedSeconds = Number(headers.find(({ key }) => key === RETRY_AFTER)?.value);
   const effectiveContext = fixedSeconds > 0 ? { ...context, seconds: fixedSeconds } : context;
   const values = buildPlaceholderValues(rule, effectiveContext);
-  const filled = headers.flatMap(({ key, value }) =>
+  const filledHeaders = headers.flatMap(({ key, value }) =>
     disclosesHiddenLimit(value, rule)
       ? []
       : [{ key, value: fillPlaceholders(value, values, escapeHeader) }],
@@ -64,20 +64,19 @@ export function renderRejection(rule: Rule, context: RejectionContext): Rejectio
   if (isProblem !== true) {
     const contentType = headers.find(({ key }) => key === CONTENT_TYPE)?.value;
     return {
-      headers: filled,
+      headers: filledHeaders,
       body: fillPlaceholders(template, values, chooseBodyEscape(contentType, template)),
     };
   }
   const problem = buildProblem(fillPlaceholders(template, values, String), rule, effectiveContext);
-  const names = new Set(filled.map(({ key }) => key));
+  const names = new Set(filledHeaders.map(({ key }) => key));
   return {
-    headers: [...filled, ...problem.headers.filter(({ key }) => !names.has(key))],
+    headers: [...filledHeaders, ...problem.headers.filter(({ key }) => !names.has(key))],
     body: JSON.stringify(problem.body),
     ...(problem.isFinal && { isFinal: true }),
   };
 }
 
-/** Whether the text would disclose a hidden limit. */
 function disclosesHiddenLimit(text: string, { options }: Rule): boolean {
   return options.isHidden === true && /\{(?:limit|name)\}/.test(text);
 }
@@ -98,7 +97,7 @@ function fillPlaceholders(text: string, values: PlaceholderValues, escapeValue: 
   return text.replaceAll(PLACEHOLDERS, (_, name: string) => escapeValue(values[name] as string));
 }
 
-/** Whether a text of `on_limit` contains a placeholder such as `{seconds}`. */
+/** Whether an `on_limit` body or header value contains a placeholder such as `{seconds}`. */
 function hasPlaceholder(text: string): boolean {
   return text.search(PLACEHOLDERS) >= 0;
 }
@@ -111,7 +110,7 @@ interface ProblemResponse {
   readonly isFinal: boolean;
 }
 
-function createFinalProblem(detail: string): ProblemResponse {
+function createNonRetryableProblem(detail: string): ProblemResponse {
   const body = { type: 'about:blank', title: TITLE, detail };
   return { headers: [PROBLEM_TYPE], body, isFinal: true };
 }
@@ -126,9 +125,9 @@ function buildProblem(
     code === Code.OVER_LIMIT && rule !== null && (degraded === null || isBlocked) ? [rule] : [],
   );
   if (exceededRules.some(({ limit }) => limit.capacity === 0)) {
-    return createFinalProblem(customDetail || 'Retrying does not help.');
+    return createNonRetryableProblem(customDetail || 'Retrying does not help.');
   }
-  const wait = `Retry in ${seconds} ${seconds === 1 ? 'second' : 'seconds'}.`;
+  const retrySentence = `Retry in ${seconds} ${seconds === 1 ? 'second' : 'seconds'}.`;
   const name = reportedRule.name && getPublicName(reportedRule);
   const limit = formatRuleLimit(reportedRule);
   const limitSentence =
@@ -144,7 +143,7 @@ function buildProblem(
     body: {
       type: QUOTA_EXCEEDED,
       title: TITLE,
-      detail: customDetail || `${limitSentence}${wait}`,
+      detail: customDetail || `${limitSentence}${retrySentence}`,
       'violated-policies': [...new Set(violated)],
       retry_after: seconds,
     },
@@ -154,7 +153,8 @@ function buildProblem(
 /**
  * The headers and body of a request that is rejected because it lacks one of the `required_keys`.
  *
- * No limit was exceeded and waiting never helps, so `retry-after` and all texts with placeholders are left out.
+ * No limit was exceeded and waiting never helps, so `retry-after` and any header or body with a placeholder are left
+ * out.
  */
 export function buildMissingKeyRejection(onLimit: OnLimit): Rejection {
   const headers = onLimit.headers.filter(
@@ -162,6 +162,6 @@ export function buildMissingKeyRejection(onLimit: OnLimit): Rejection {
   );
   const body = hasPlaceholder(onLimit.body) ? '' : onLimit.body;
   if (onLimit.isProblem !== true) return { headers, body };
-  const problem = createFinalProblem(body || MISSING_KEY_DETAIL);
+  const problem = createNonRetryableProblem(body || MISSING_KEY_DETAIL);
   return { headers: [...headers, ...problem.headers], body: JSON.stringify(problem.body) };
 }

@@ -35,8 +35,8 @@ export function buildRejection(
 }
 
 /**
- * Selects the last exceeded rule that has `on_limit`. Rules with `quota_mode` are used only if no other rule is
- * exceeded.
+ * Selects the last exceeded rule that has `on_limit`. A rule with `quota_mode` is selected only if all exceeded rules
+ * have `quota_mode`.
  */
 function selectOnLimitRule(checks: readonly Check[], isGlobalQuotaMode: boolean): Rule | null {
   let ordinaryRule: Rule | null = null;

@@ -15,7 +15,7 @@ export const REMAINING_UNLIMITED = 4_294_967_295;
 /** `RateLimitResponse.DescriptorStatus`. */
 export interface Status {
   readonly code: Code;
-  /** Supplies `current_limit`, unless it is null or unlimited. */
+  /** The source of `current_limit`, which is omitted if the rule is null or unlimited. */
   readonly rule: Rule | null;
   /** From 0 to REQUESTS_MAX. */
   readonly remaining: number;
@@ -27,7 +27,7 @@ export interface Status {
   readonly degraded?: DegradedReason | null;
 }
 
-/** A counter that was consulted for a response. */
+/** A counter that the request read or charged. Traces report how many there were. */
 export interface ConsultedCounter {
   readonly limit: Limit;
 }
@@ -53,9 +53,9 @@ export interface RateLimitResponse {
   /** A failure mode decided at least one descriptor. Not encoded. */
   readonly usedFailureMode?: boolean;
   /**
-   * How load shedding treats later identical requests. With `priority`, they are served in preference to others. With
-   * the object form, this response is replayed to them for up to `ttlMs`, and `onReused` then receives the number of
-   * replays. Set only under overload, and not encoded.
+   * How load shedding treats later identical requests. `priority` serves them before other requests. The object form
+   * reuses this response for up to `ttlMs`, then calls `onReused` with the number of reuses. Set only under overload,
+   * and not encoded.
    */
   readonly repeatPolicy?:
     | 'priority'

@@ -1,6 +1,6 @@
 /**
- * How long a client must wait until the same request is allowed, assuming no other traffic. Every header that states
- * a time derives it from here. Where a reading does not give the exact time, the result is an upper bound.
+ * Computes how long a client must wait until the same request is allowed, assuming no other traffic. All headers take
+ * their retry times from here. If a reading does not give the exact time, the result is an upper bound.
  */
 import { type Descriptor, type RateLimitRequest, resolveHits } from '../rules/request.ts';
 import { isConcurrencyWindow, type Meter } from '../rules/window.ts';
@@ -21,9 +21,9 @@ export interface EvaluatedRequest {
 const SLIDING_RETENTION = 21 / 20;
 
 /**
- * Returns the enforced limits that decide when the request is allowed again, each with its delay (0 if it allows the
- * request now). With `quota_mode`, the request needs only one quota group (the limits of one backend). Only the group
- * that is available first is included.
+ * Returns the checks that determine the retry delay, each with its own delay (0 if it allows the request now). With
+ * `quota_mode`, one quota group (the limits of one backend) is enough to allow the request. Of the groups, only the one
+ * with the shortest delay is included.
  */
 export function findDecidingLimits(
   evaluated: EvaluatedRequest,
@@ -64,7 +64,9 @@ export function computeRetryDelayMs(
   return longestMs;
 }
 
-/** The time until `remaining` grows. A token bucket regains one hit at a time, so this can be long before `resetMs`. */
+/**
+ * The time until `remaining` grows. A token bucket regains one hit at a time, so this can be much less than `resetMs`.
+ */
 export function computeNextQuotaMs(check: Check): DurationMs {
   const isRefilling =
     check.code === Code.OK &&
@@ -106,7 +108,7 @@ function sumCostsByCounter({
   return costs;
 }
 
-/** A limit that this request used up, but did not exceed, also delays a retry. */
+/** A limit that is not exceeded still delays a retry if its remaining quota is less than `cost`. */
 function computeLimitDelayMs(check: Check, cost: number): DurationMs {
   const { rule, limit, resetMs } = check;
   const isOver = check.code === Code.OVER_LIMIT;
@@ -125,14 +127,14 @@ export function computeCounterDelayMs(check: Check, cost: number): DurationMs {
   return after + cost <= limit.capacity ? 0 : computeRefillMs(check, cost);
 }
 
-/** The time until a counter that has too little quota left allows `cost` hits. */
+/** The time until the counter allows `cost` hits. Call it only if too little quota is left now. */
 function computeRefillMs(check: Check, cost: number): DurationMs {
   const { limit, resetMs } = check;
   const { meter, lengthMs } = limit.window;
   if (meter === null || cost > limit.capacity) return resetMs;
-  const count = limit.capacity - cost;
-  if (meter.algorithm === 'token_bucket') return computeBucketDrainMs(check, count);
-  return computeCountAtReset(check) <= count ? resetMs : lengthMs * SLIDING_RETENTION;
+  const targetCount = limit.capacity - cost;
+  if (meter.algorithm === 'token_bucket') return computeBucketDrainMs(check, targetCount);
+  return computeCountAtReset(check) <= targetCount ? resetMs : lengthMs * SLIDING_RETENTION;
 }
 
 /** The time until a token bucket's count (its used tokens) has fallen to `count`. */
@@ -144,9 +146,9 @@ function computeBucketDrainMs(check: Check, count: number): DurationMs {
 }
 
 /**
- * The count of a token bucket or sliding window when `resetMs` has passed. For a rejected charge, `resetMs` is the time
- * until the charge fits. For a payment (a cost charged after the response) that exhausts the limit, it is the time
- * until one hit fits. Otherwise, it is the time until the count is 0.
+ * Predicts the count of a token bucket or sliding window once `resetMs` has passed. Usually, `resetMs` is the time
+ * until the count is 0. For a rejected charge, it is the time until that charge would be allowed. For a payment that
+ * exhausts the limit, it is the time until one hit is allowed.
  */
 function computeCountAtReset(check: Check): number {
   const { isPayment, isRefund, requiresQuota, hits, before, after, limit } = check;
@@ -154,6 +156,6 @@ function computeCountAtReset(check: Check): number {
   if (isRefund) return 0;
   if (isPayment) return after >= capacity ? Math.max(0, capacity - 1) : 0;
   const wanted = requiresQuota ? 1 : hits;
-  // `after` does not show a charge that was withheld because another limit rejected the request.
+  // If another limit rejected the request, `after` excludes these hits, so this uses `before`.
   return before + wanted > capacity && wanted > 0 ? Math.max(0, capacity - wanted) : 0;
 }

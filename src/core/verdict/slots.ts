@@ -1,7 +1,7 @@
 /**
- * Encodes the concurrency slots that a request holds. The response carries them as dynamic metadata, and Envoy sends
- * them back as the descriptor's last entry when the request ends. Only slots that were acquired can be released: a
- * rejected request has none, and a late release cannot free another request's slot.
+ * Encodes the concurrency slots that a request holds. The response carries the slots as dynamic metadata. When the
+ * request ends, Envoy sends them back as the descriptor's last entry. A request thus releases only its own slots, even
+ * if the release is late. A rejected request has none.
  */
 import { isConcurrencyWindow } from '../rules/window.ts';
 import type { Check } from './check.ts';

@@ -1,7 +1,7 @@
 /**
  * A CounterStore that stops calling a failing inner store. Each command class has its own circuit breaker: check (adds
- * hits), refund and peek (only reads). A call that its breaker blocks fails immediately with the code `breaker`. Health
- * checks run while any breaker is not closed, so recovery needs no traffic.
+ * hits), refund and peek (only reads). A blocked call fails immediately with the code `breaker`. Health checks run
+ * until all breakers are closed again, so recovery needs no traffic.
  *
  * There are no timeouts here: the inner store must complete every group within its own deadline.
  */
@@ -43,18 +43,18 @@ export interface CircuitBreakerStoreOptions {
   /** The prefix of counter keys. Health check keys use it too, because a Redis ACL may allow only this prefix. */
   readonly keyPrefix?: string;
   /**
-   * The inner store spans several servers that have their own breakers. A call then fails only if no charge got a
-   * reading, and health checks use many keys.
+   * The inner store spans several servers that have their own breakers. A call then counts as failed only if all its
+   * charges failed, and health checks use many keys.
    */
   readonly isMultiServer?: boolean;
-  /** Whether any of those servers works. While this returns true, failed calls do not count against the breakers. */
+  /** Whether any server of the inner store works. If so, failed calls do not count against the breakers. */
   readonly isAnyServing?: () => boolean;
 }
 
 /** An open breaker's backoff may be long. Frequent health checks detect a recovery without waiting for it to end. */
 const HEALTH_CHECK_INTERVAL_MS = 250;
 
-/** Enough keys that they are unlikely to all hash to one server. */
+/** With this many keys, a health check is unlikely to reach only one server. */
 const MULTI_SERVER_HEALTH_KEYS = 16;
 
 const BREAKER_OPEN_FAILURE: StoreFailure = {
@@ -72,7 +72,7 @@ export class CircuitBreakerStore extends CounterStoreDecorator {
    */
   readonly openCounts: Record<CommandClass, number> = { check: 0, refund: 0, peek: 0 };
   #isShutDown = false;
-  /** Runs while any breaker is not closed. */
+  /** Runs until all breakers are closed. */
   readonly #healthPoller = new Poller(() => this.#checkHealth());
   /** Only one health check runs at a time, so that they cannot pile up on a slow store. */
   #isHealthCheckInFlight = false;
@@ -136,8 +136,8 @@ export class CircuitBreakerStore extends CounterStoreDecorator {
         : classifyOutcome(groups);
     if (outcome === 'failure' && this.#options.isAnyServing?.() === true) outcome = 'ignored';
     const now = monotonic();
-    const mayBeLocalDelay = outcome === 'failure' || breaker.isSlow(permit, now);
-    if (mayBeLocalDelay && wasStalledSince(permit.startedAt)) outcome = 'ignored';
+    const isFailedOrSlow = outcome === 'failure' || breaker.isSlow(permit, now);
+    if (isFailedOrSlow && wasStalledSince(permit.startedAt)) outcome = 'ignored';
     breaker.report(permit, outcome, now, random());
   }
 
@@ -178,7 +178,7 @@ export class CircuitBreakerStore extends CounterStoreDecorator {
         for (const { breaker, permit } of probes) this.report(groups, breaker, permit);
         if (groups.every(({ failure }) => failure !== null)) return;
         this.#reportHealthy();
-        // Probes are sent one after another until the breakers need no more.
+        // A half-open breaker may need several successful probes.
         const next = this.#acquireProbes();
         if (next.length > 0) this.#sendHealthCheck(next);
       },

@@ -21,8 +21,8 @@ export function classifyCommand(groups: readonly ChargeGroup[]): CommandClass {
 }
 
 /**
- * Only a failure of the whole store can open the breaker. The breaker does not count an error of one counter, overload
- * of this process, a short caller deadline, a connection that just dropped, or an open breaker in an inner store.
+ * Only a failure of the whole store can open the breaker. These cannot: an error for one counter, overload of this
+ * process, a short caller deadline, a connection that just dropped, and an open breaker in an inner store.
  */
 export function classifyOutcome(groups: readonly ChargeGroup[]): CallOutcome {
   let outcome: CallOutcome = 'success';
@@ -34,7 +34,7 @@ export function classifyOutcome(groups: readonly ChargeGroup[]): CallOutcome {
   return outcome;
 }
 
-/** A store with several servers has failed only if no charge got a reading. */
+/** A store with several servers has failed only if all charges failed. */
 export function classifyMultiServerOutcome(groups: readonly ChargeGroup[]): CallOutcome {
   let outcome: CallOutcome = 'ignored';
   for (const { charges, failure } of groups) {

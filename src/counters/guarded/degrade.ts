@@ -1,5 +1,5 @@
 /**
- * Produces readings from each limit's failure mode when the store fails a charge.
+ * Produces readings from each limit's failure mode when a charge fails in the store.
  *
  * The local fallback continues from the store's last reading (last-readings.ts). It multiplies each hit by the number
  * of replicas, assuming that all see equal traffic. With 60 of 100 hits used, each of 3 replicas allows 13 more.
@@ -30,7 +30,7 @@ export interface LocalFallback {
  * count for `local`. Returns false if a charge has the mode `error` and gets no reading. An all-or-nothing group stays
  * atomic in the fallback.
  *
- * @param isRejectedElsewhere True if the request is rejected by another charge, which the store did serve.
+ * @param isRejectedElsewhere True if the request is already rejected by a charge that did not fail.
  */
 export function degrade(
   group: ChargeGroup,
@@ -56,16 +56,15 @@ export function degrade(
   return hasAllReadings;
 }
 
-/** Counts a group locally regardless of its failure modes, for a domain that an override has forced to `local`. */
+/** Counts a group in this process, ignoring its failure modes, because an override set the domain's mode to `local`. */
 export function chargeForcedLocal(group: ChargeGroup, local: LocalFallback): void {
   for (const charge of group.charges) charge.degraded = 'override';
   chargeLocalGroup(group, local);
 }
 
 /**
- * Whether the group releases only concurrency slots that a local fallback granted (negative `slot`). The release may
- * reach a different replica than the one that granted the slot. That replica applies it anyway, which keeps the total
- * across replicas correct.
+ * Whether the group releases only concurrency slots that a local fallback granted (negative `slot`). Another replica
+ * may have granted them. This replica applies the release anyway, which keeps the total across replicas correct.
  */
 export function isLocalRelease({ charges }: ChargeGroup): boolean {
   return (

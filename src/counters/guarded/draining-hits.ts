@@ -3,8 +3,8 @@
  * bucket, hits drain (stop counting) over time. This module tracks the draining, so that only the hits that still count
  * are replayed.
  *
- * In a sliding window, a batch of hits expires together after one window length. In a token bucket, a batch drains
- * after the earlier hits, at the bucket's rate divided by the number of replicas.
+ * In a sliding window, a batch of hits expires together after one window length. In a token bucket, a batch starts
+ * draining once the earlier hits have drained. It drains at the bucket's rate divided by the number of replicas.
  */
 import type { LimitWindow, Meter } from '../../core/rules/window.ts';
 import type { WallMs } from '../../core/time.ts';
@@ -41,8 +41,8 @@ export function countUndrainedHits(batches: readonly HitBatch[], now: WallMs): n
 }
 
 /**
- * Merges two lists and drops drained batches. The result has at most one batch per sliding window slice, or one for a
- * bucket.
+ * Merges two lists and drops drained batches. For a sliding window, batches that expire together become one. For a
+ * token bucket, all batches become one.
  */
 export function mergeHitBatches(
   first: readonly HitBatch[],

@@ -2,10 +2,10 @@
  * A CounterStore that keeps serving when its inner store fails.
  *
  * 1. A group goes to the inner store, unless it is counted only locally.
- * 2. Hits that the store missed during an outage are added to its readings until step 4 has sent them
+ * 2. After an outage, the inner store lacks some hits. They are added to its readings until step 4 sends them
  *    (pending-hits.ts).
- * 3. Charges that failed get degraded readings by their failure mode (degrade.ts). The local fallback continues from
- *    the store's last reading (last-readings.ts).
+ * 3. A charge that fails gets a substitute ("degraded") reading from its failure mode (degrade.ts). The local fallback
+ *    continues from the store's last reading (last-readings.ts).
  * 4. Hits that the store missed wait in the replay ledger (ledger.ts, unrelated to the quota ledger), and are replayed
  *    (sent again) when the store recovers (replay.ts).
  */
@@ -51,9 +51,7 @@ export interface GuardedStoreOptions {
 const PENDING_COUNTERS_MAX = 100_000;
 const CALL_MS_MAX = 10;
 
-/**
- * Used when a request is over a concurrency limit only because the store has not yet accepted earlier slot releases.
- */
+/** The request exceeds a concurrency limit only because earlier slot releases still await replay. */
 const PENDING_RELEASES_FAILURE: StoreFailure = {
   code: 'refused',
   text: 'cannot check the concurrency limit: earlier slot releases are still pending',
@@ -94,7 +92,7 @@ export class GuardedCounterStore extends CounterStoreDecorator {
   /** Charges the groups that are counted only locally, and returns the others. */
   #chargeLocalGroups(groups: readonly ChargeGroup[]): readonly ChargeGroup[] {
     for (const group of groups.filter(skipsInnerStore)) {
-      // Without an override, the group is here because it releases slots that a local fallback granted.
+      // No override applies, so the group releases slots that a local fallback granted.
       if (group.isLocal !== true) {
         chargeLocalGroup(group, this.#options.local);
         continue;
@@ -106,9 +104,9 @@ export class GuardedCounterStore extends CounterStoreDecorator {
   }
 
   /**
-   * Queues a failed release of concurrency slots for replay. An inner store calls this function when it cannot roll
-   * back a request that took slots. The release is replayed only if Redis did not apply it. Returns false, and queues
-   * nothing, if the group has a request ID or contains any other kind of refund.
+   * Queues a failed release of concurrency slots for replay. An inner store calls this after it fails to roll back the
+   * slots of a request. The release is replayed only if Redis did not apply it. Returns false, and queues nothing, if
+   * the group has a request ID or contains any other kind of refund.
    */
   readonly retrySlotRelease = (failed: ChargeGroup): boolean => {
     if (failed.requestId !== '' || !failed.charges.every(isStoreRelease)) return false;
@@ -119,7 +117,6 @@ export class GuardedCounterStore extends CounterStoreDecorator {
     return true;
   };
 
-  /** Processes the inner store's results for a GuardedCall. */
   complete(groups: readonly ChargeGroup[]): void {
     let hasStoreReading = false;
     for (const group of groups) {
@@ -223,8 +220,8 @@ function coversGroup({ charges }: ChargeGroup, parts: readonly ChargeGroup[]): b
 }
 
 /**
- * Whether a charge that got a reading from the inner store rejects an all-or-nothing request. The failed charges must
- * then not be counted either.
+ * Whether an all-or-nothing request is already rejected by a charge that did not fail. If so, the local fallback must
+ * not count the failed charges.
  */
 function isRejectedByStoreReading(
   parts: readonly ChargeGroup[],

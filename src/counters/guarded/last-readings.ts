@@ -12,15 +12,15 @@ import {
 import { addHits } from '../count.ts';
 import type { MemoryCounterStore } from '../memory/memory-counter-store.ts';
 
-/** The maximum number of copied counters. That many take about 20 MB, even while the store is healthy. */
+/** The maximum number of copied counters. They take about 20 MB, even without an outage. */
 export const LAST_READINGS_MAX = 100_000;
 /**
- * Counters below 1/20 of their limit are not copied. Most counters are that low, and copying makes a charge 10% more
- * expensive. During an outage, a counter that was not copied can exceed its limit by at most 5%.
+ * Counters below 1/20 of their limit are not copied. Copying makes a charge 10% more expensive, and most counters are
+ * that low. During an outage, a counter that was not copied can exceed its limit by at most 5%.
  */
 const USAGE_THRESHOLD_DIVISOR = 20;
 
-/** `pendingHits` has each charge's hits that await replay after an outage, or is null if there are none. */
+/** `pendingHits` lists, per charge, the hits not yet sent to the store after an outage. Null means none. */
 export function copyReadings(
   { charges, policy, requestId }: ChargeGroup,
   pendingHits: readonly number[] | null,
@@ -47,9 +47,8 @@ export function copyReadings(
 }
 
 /**
- * Whether the counter is worth copying: its failure mode is `local`, or the charge is internal (`createInternalCharge`
- * marks it critical, with mode `error`). Internal charges qualify because a counter that is charged in advance
- * (../prepaid) has no other readings.
+ * A counter is copied if its failure mode is `local`, or if the charge is internal (`createInternalCharge` sets
+ * `isCritical` and mode `error`). Prepaid counters (../prepaid) get their readings only from internal charges.
  */
 function needsFallback({ limit }: Charge): boolean {
   const { failureMode, isCritical } = limit;
@@ -67,8 +66,8 @@ function computeStoredCount(charge: Charge, isAllOrNothing: boolean): number {
 }
 
 /**
- * Whether the reading may be out of date. A retry gets the reading of its first attempt, whose hits may have expired
- * since.
+ * A retry gets its first attempt's reading, which can be IDEMPOTENCY_MS old. Returns true if the hits in that reading
+ * may have expired since.
  */
 function mayBeStale({ limit: { window }, resetMs }: Charge): boolean {
   return window.lengthMs - (window.isMetered ? 0 : resetMs) < IDEMPOTENCY_MS;

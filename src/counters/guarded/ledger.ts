@@ -1,7 +1,8 @@
 /**
- * The replay ledger holds hits that the local fallback allowed and the shared store has not counted, until their window
- * ends. Hits that the store may have counted are excluded, because a replay could count them twice. Concurrency slot
- * releases that the store missed are kept too. This ledger is unrelated to the quota ledger.
+ * The replay ledger holds hits that the local fallback allowed during an outage. They stay until they are replayed
+ * (sent to the shared store) or their window ends. Hits that the store may already have are excluded, so that none
+ * counts twice. Concurrency slot releases that the store missed are kept too. This ledger is unrelated to the quota
+ * ledger.
  *
  * The ledger caps both the number of counters and the total length of their keys, which clients control. Hits beyond a
  * cap are dropped and added to `droppedHits`. The store then allows that many extra hits in their windows.
@@ -36,7 +37,9 @@ export class ReplayLedger {
   /** The entries of the replay that is in flight. */
   readonly #replaying = new Map<string, ReplayEntry>();
   #characters = 0;
-  /** Hits that will never be replayed: dropped because the ledger was full, or expired because their window ended. */
+  /**
+   * Hits that are never replayed: `droppedHits` because the ledger was full, `expiredHits` because their window ended.
+   */
   droppedHits = 0;
   expiredHits = 0;
 
@@ -75,7 +78,7 @@ export class ReplayLedger {
     return sum;
   }
 
-  /** Merges entries of the same counter and window. Hits of an older window expire. */
+  /** Merges entries of the same counter and window. If the windows differ, the older hits expire. */
   record(entry: ReplayEntry, now: WallMs): void {
     const { key, limit, hits, windowEnd, slot, batches } = entry;
     if (hits === 0) return;
@@ -107,7 +110,7 @@ export class ReplayLedger {
       if (this.#replaying.size >= max) break;
       this.#entries.delete(entryKey);
       this.#characters -= entry.key.length;
-      // Sliding window and token bucket hits that have drained are not lost: they would have drained in the store too.
+      // Hits in a sliding window or token bucket are not lost: by now they would have expired in the store too.
       const isLost = entry.windowEnd <= cutoff && entry.batches === undefined;
       if (isLost) this.expiredHits += entry.hits;
       if (entry.windowEnd <= cutoff) continue;

@@ -12,9 +12,7 @@ import { isStoreRelease, type LocalFallback } from './degrade.ts';
 import { createHitBatch } from './draining-hits.ts';
 import type { ReplayEntry } from './ledger.ts';
 
-/**
- * Returns the replay ledger entry for a charge that its failure mode decided, or null if there is nothing to replay.
- */
+/** Returns what must be replayed for a charge that failed in the store, or null if nothing. */
 export function createReplayEntry(
   charge: Charge,
   group: ChargeGroup,
@@ -25,28 +23,27 @@ export function createReplayEntry(
   // Without a replay, the concurrency slot would stay taken until it expires.
   if (isStoreRelease(charge))
     return { key, limit, hits, slot, windowEnd: computeSlotExpiry(window, slot) };
-  if (!wasConsumed(charge, group)) return null;
-  // Reads the clock once. An end derived from the reading's `resetMs` could differ by a millisecond.
+  if (!wouldStoreCount(charge, group)) return null;
+  // `windowEnd` comes from the clock, because `time + resetMs` could be off by a millisecond.
   const time = now();
   if (!window.isMetered) return { key, limit, hits, windowEnd: window.findEnd(time) };
   const batch = createHitBatch(window, charge, { now: time, replicas });
   return { key, limit, hits, windowEnd: batch.until, batches: [batch] };
 }
 
-/** Whether the hits were consumed, and the store would have counted them. */
-function wasConsumed(charge: Charge, group: ChargeGroup): boolean {
+/** Whether the store would have counted these hits, had it been available. */
+function wouldStoreCount(charge: Charge, group: ChargeGroup): boolean {
   const { isRefund, isPayment, requiresQuota, before, after, limit } = charge;
   const { window, failureMode } = limit;
   if (isRefund || window === NO_WINDOW || isConcurrencyWindow(window)) return false;
-  // A payment (a cost reported after the response) always counts, because the proxy reports it only once. With
-  // `requiresQuota`, the request may be rejected and resent, so the payment counts only if the local counter had quota
-  // left.
+  // A payment counts even over the limit, because Envoy reports it only once. The exception is `requiresQuota`: a
+  // rejected request may be resent, so its payment counts only if the local counter had quota left.
   if (isPayment === true) {
     return requiresQuota !== true || (failureMode === 'local' && before < limit.capacity);
   }
   // A read counts nothing, and neither does a group that was rejected as a whole.
   if (failureMode !== 'local' || after === before) return false;
-  // Hits that were allowed although over the limit, as in shadow mode, count only in fixed windows.
+  // Shadow mode, for example, allows hits over the limit. Only fixed windows count such hits.
   return !isOver(charge) || (!window.isMetered && group.isAllowedOverLimit?.(charge) === true);
 }
 
@@ -55,8 +52,8 @@ export function addPendingHits(
   pendingHits: readonly number[],
   { charges, policy, requestId }: ChargeGroup,
 ): void {
-  // These groups can no longer be rejected: a retry must get the result of its first attempt, and an all-or-nothing
-  // group has already been charged.
+  // Two kinds of group must keep their result. A retry must match its first attempt, and an all-or-nothing group has
+  // already been charged.
   const isAllOrNothing = policy === ChargePolicy.ALL_OR_NOTHING;
   if (requestId !== '' || (isAllOrNothing && charges.some(({ hits }) => hits > 0))) return;
   for (const [index, charge] of charges.entries()) {

@@ -1,7 +1,7 @@
 /**
  * Replays hits that the store missed during an outage: keeps them in a ReplayLedger, and charges them on recovery. If a
- * call got no reply, Redis may have applied it anyway. Its hits are replayed only if the reply to a later call shows
- * that Redis did not. This class sends such calls itself, in case there is no traffic.
+ * call got no reply, Redis may have applied it anyway. A later reply from Redis reveals whether it did, and the hits
+ * are replayed only if it did not. This class also polls for such a reply, in case there is no traffic.
  */
 import type { DurationMs, MonotonicMs, WallMs } from '../../core/time.ts';
 import type {
@@ -29,15 +29,15 @@ export interface ReplayOptions {
 /** Counters per replay call. Small batches do not delay requests. */
 const REPLAY_ENTRIES_MAX = 500;
 /**
- * The pause after a failed replay. Every successful request triggers a replay, so without the pause, a store with one
- * failed server would be retried constantly.
+ * The pause after a failed replay. Every successful request triggers a replay. Without the pause, the healthy servers'
+ * traffic would cause constant retries against a failed server.
  */
 const REPLAY_PAUSE_MS = 100;
 /**
  * A replay must start this many call timeouts before the hits' window ends. Batching may delay the replay by one
  * timeout, and the store's estimate of the Redis clock may be off by another.
  */
-const REPLAY_MARGIN_CALLS = 2;
+const REPLAY_MARGIN_TIMEOUTS = 2;
 /** Without traffic, only polling detects that the store has recovered. */
 const POLL_INTERVAL_MS = 500;
 /** The pause after Redis rejects the whole replay. A cause such as maxmemory may persist. */
@@ -46,7 +46,9 @@ const ERROR_PAUSE_MS = 1000;
 export class Replay {
   readonly #options: ReplayOptions;
   readonly #ledger: ReplayLedger;
-  /** Hits that the store may have counted. The store caps the number of its unanswered calls, which bounds this set. */
+  /**
+   * Entries of unanswered calls, which the store may have applied. The store caps such calls, which bounds this set.
+   */
   readonly #unresolved = new Set<ReplayEntry>();
   #isReplaying = false;
   /** Another replay was requested while one was in flight. */
@@ -55,7 +57,7 @@ export class Replay {
   /** Runs while any entries remain. */
   readonly #poller = new Poller(() => this.#poll());
   replayedHits = 0;
-  /** Hits that the store turned out to have counted. */
+  /** Hits of unanswered calls that the store had applied after all. */
   confirmedHits = 0;
   /** Hits whose outcome could not be determined. They are not replayed. */
   unknownHits = 0;
@@ -65,7 +67,7 @@ export class Replay {
     this.#ledger = new ReplayLedger(options.pendingCountersMax);
   }
 
-  /** The number of counters that await replay, plus the entries that the store may or may not have counted. */
+  /** The number of counters that await replay, plus the entries of unanswered calls. */
   get entries(): number {
     return this.#ledger.entries + this.#unresolved.size;
   }
@@ -125,8 +127,8 @@ export class Replay {
   }
 
   /**
-   * Sends a zero-hit query for each unresolved counter. Any reply from a Redis server reveals which earlier calls it
-   * applied. One query per server would be enough, but only the inner store knows which server has which counter.
+   * Sends a zero-hit query for each counter in `#unresolved`. Any reply from a Redis server reveals which earlier calls
+   * it applied. One query per server would be enough, but only the inner store knows which server has which counter.
    */
   #queryOutcomes(): void {
     if (this.#isQuerying) return;
@@ -164,7 +166,7 @@ export class Replay {
   #replay(): void {
     const { inner, now, monotonic, callMsMax } = this.#options;
     const time = now();
-    const cutoff = time + REPLAY_MARGIN_CALLS * callMsMax;
+    const cutoff = time + REPLAY_MARGIN_TIMEOUTS * callMsMax;
     const entries = this.#ledger.take(REPLAY_ENTRIES_MAX, time, cutoff);
     if (entries.length === 0) {
       this.#isReplaying = false;
@@ -180,8 +182,8 @@ export class Replay {
         for (const [index, { failure }] of groups.entries()) {
           this.#recordResult(entries[index] as ReplayEntry, failure);
         }
-        const isDone = groups.every(({ failure }) => failure === null);
-        if (isDone) this.#finish(true);
+        const isAllReplayed = groups.every(({ failure }) => failure === null);
+        if (isAllReplayed) this.#finish(true);
         else setTimeout(() => this.#finish(this.#isReplayRequested), choosePause(groups)).unref();
       },
     });
@@ -200,8 +202,8 @@ export class Replay {
 }
 
 function choosePause(groups: readonly ChargeGroup[]): DurationMs {
-  const isAllErrors = groups.every(({ failure }) => failure?.code === 'refused');
-  return isAllErrors ? ERROR_PAUSE_MS : REPLAY_PAUSE_MS;
+  const isAllErrorReplies = groups.every(({ failure }) => failure?.code === 'refused');
+  return isAllErrorReplies ? ERROR_PAUSE_MS : REPLAY_PAUSE_MS;
 }
 
 /** Each entry has its own group, so that one error does not fail the others. */

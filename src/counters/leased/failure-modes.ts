@@ -1,12 +1,12 @@
 /**
- * Applies failure modes to leased charges that neither this replica's share nor the quota leader decided in time. Mode
- * `local` starts from the leader's last response:
+ * Applies failure modes when this replica's share cannot decide a leased charge and the quota leader does not respond
+ * in time. Mode `local` starts from the leader's last response:
  *
- * - For a count quota (a window longer than a second), this replica allows the rest of its own share plus an equal part
- *   of the ungranted hits. The leader may have granted the same hits to other replicas since, so all replicas together
- *   can exceed the limit by that many hits.
- * - For a rate quota (per second), this replica allows an equal part of the limit. Hits that its share allowed in the
- *   same second count toward that part.
+ * - For a count quota (a window longer than a second), this replica allows the rest of its share. It also allows 1/N of
+ *   the hits that no replica held, given N replicas. The leader may have granted those hits since, so the limit can be
+ *   exceeded by that many.
+ * - For a rate quota (per second), this replica allows 1/N of the limit, minus the hits that its share already allowed
+ *   in that second.
  */
 
 import type { HeldResource } from '../../core/quota/holder.ts';
@@ -25,7 +25,7 @@ export interface UndecidedCharge {
 }
 
 export interface FailureModeResult {
-  /** Whether the failure modes gave every charge a reading. False if any charge has failure mode `error`. */
+  /** False if a charge has failure mode `error`, which writes no reading. */
   readonly hasReadings: boolean;
   /** The request ID was seen before, so the request was not counted again. */
   readonly isRepeat: boolean;
@@ -51,24 +51,25 @@ export function applyFailureModes(
     context.local,
   );
   if (localModeCharges.length === 0) return { hasReadings, isRepeat: false };
-  const isAtomic = part.policy === ChargePolicy.ALL_OR_NOTHING;
-  const isRejected = isAtomic && otherCharges.some((charge) => charge.isBinding && isOver(charge));
+  const isAllOrNothing = part.policy === ChargePolicy.ALL_OR_NOTHING;
+  const isRejected =
+    isAllOrNothing && otherCharges.some((charge) => charge.isBinding && isOver(charge));
   return {
     hasReadings,
-    isRepeat: decideLocally(localModeCharges, part, { ...context, isAtomic, isRejected }),
+    isRepeat: decideLocally(localModeCharges, part, { ...context, isAllOrNothing, isRejected }),
   };
 }
 
 /**
- * Decides from in-process counters, which contain the locally allowed hits that have not been deducted from a share
- * yet. Returns true if the request is a retry.
+ * Decides from in-process counters. They count hits that mode `local` allowed, until a share pays for them. Returns
+ * true if the request is a retry.
  */
 function decideLocally(
   undecided: readonly UndecidedCharge[],
   { requestId }: PartGroup,
-  context: FailureModeContext & { readonly isAtomic: boolean; readonly isRejected: boolean },
+  context: FailureModeContext & { readonly isAllOrNothing: boolean; readonly isRejected: boolean },
 ): boolean {
-  const { local, now, isAtomic, isRejected } = context;
+  const { local, now, isAllOrNothing, isRejected } = context;
   const allowances = undecided.map(({ charge, held }) =>
     computeAllowance(charge, held.share, now, local.replicas),
   );
@@ -77,7 +78,7 @@ function decideLocally(
     hits: isRejected && !charge.isRefund ? 0 : charge.hits,
     limit: { ...charge.limit, capacity: allowances[index] as number },
   }));
-  const policy = isAtomic ? ChargePolicy.ALL_OR_NOTHING : ChargePolicy.ALL;
+  const policy = isAllOrNothing ? ChargePolicy.ALL_OR_NOTHING : ChargePolicy.ALL;
   const localGroup: ChargeGroup = {
     ...createInternalGroup(localCharges),
     policy,
@@ -89,8 +90,8 @@ function decideLocally(
   for (const [index, { charge }] of undecided.entries()) {
     const localCharge = localCharges[index] as Charge;
     scaleLocalReading(charge, localCharge, local.replicas);
-    // The counter includes the rejected hits. Subtract them, or they would use up quota that arrives later.
-    if (!isAtomic && !isRepeat && isOver(localCharge)) {
+    // The counter includes the rejected hits. Subtract them, or they would reduce a larger allowance later.
+    if (!isAllOrNothing && !isRepeat && isOver(localCharge)) {
       changeCount(local.store, charge, charge.limit, -charge.hits);
     }
   }

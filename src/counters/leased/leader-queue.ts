@@ -1,12 +1,12 @@
 /**
- * Queues the charges of one resource (a leased counter) that exceed this replica's share, for the quota leader to
- * decide. One query is in flight at a time, and later charges are batched into the next. An exhausted limit therefore
- * costs the leader one query per round trip per replica. Rejections are cached briefly. A lease response (the leader's
- * reply to a lease renewal) clears the cache, and the waiting charges try the share again.
+ * Queues charges that exceed this replica's share, so that the quota leader can decide them. Each resource (leased
+ * counter) has its own queue. One query is in flight at a time, and later charges are batched into the next. An
+ * exhausted limit therefore costs the leader one query per round trip per replica. Rejections are cached briefly. A
+ * lease response (the leader's reply to a lease renewal) clears the cache, and the waiting charges try the share again.
  *
  * While a query is overdue, new charges time out immediately instead of waiting for it. For count quotas (windows
- * longer than a second), hits granted too late become credit for later charges in the same window, so that they are not
- * wasted.
+ * longer than a second), hits that the leader grants too late are kept as credit. Later charges in the same window
+ * spend that credit.
  */
 import type { Quota } from '../../core/quota/quota.ts';
 import { SpendResult } from '../../core/quota/spend-result.ts';
@@ -38,8 +38,8 @@ export interface WaitingCharge {
   readonly complete: (result: SpendResult) => void;
 }
 
-/** The leader's rejection of `hitsMin` or more hits under `limit`. */
-interface Rejection {
+/** The leader rejected charges of `hitsMin` or more hits while the limit was `limit`. */
+interface LeaderRejection {
   readonly hitsMin: number;
   readonly limit: number;
   /** The window's end. An exhausted count quota stays exhausted until then, unless the leader reports otherwise. */
@@ -47,8 +47,8 @@ interface Rejection {
 }
 
 interface ShareWindow {
-  /** Identifies the window. */
-  readonly window: WallMs;
+  /** The window's start. */
+  readonly start: WallMs;
   /** When the window ends. */
   readonly until: MonotonicMs;
   /** Hits granted for this window can be spent until this time. */
@@ -74,7 +74,7 @@ export class LeaderQueue {
   #pendingSince: MonotonicMs = Infinity;
   /** A share is expected in the next lease response, so the leader is not queried. */
   #isAwaitingShare = false;
-  /** A lease response arrived after the share was last tried. */
+  /** A lease response arrived since the waiters last tried to spend from the share. */
   #hasNewLease = false;
   #timer: NodeJS.Timeout | undefined;
   /** When the timer fires, or Infinity if it is not set. */
@@ -82,7 +82,7 @@ export class LeaderQueue {
   #rejectionCachedUntil: MonotonicMs = -Infinity;
   /** Charges of at least this many hits are rejected until `#rejectionCachedUntil`. */
   #rejectedHitsMin = 0;
-  #rejection: Rejection | null = null;
+  #rejection: LeaderRejection | null = null;
   #backoffUntil: MonotonicMs = -Infinity;
   /** Hits that the leader granted but no charge has used yet. */
   #credit = 0;
@@ -105,11 +105,14 @@ export class LeaderQueue {
   decideFromCache(hits: number, now: MonotonicMs): SpendResult | null {
     if (this.#takeCredit(hits, now)) return SpendResult.SPENT;
     if (now < this.#rejectionCachedUntil && hits >= this.#rejectedHitsMin) return SpendResult.OVER;
-    const isLate = now - this.#pendingSince >= this.#deps.decideMs;
-    return isLate || now < this.#backoffUntil ? SpendResult.EXPIRED : null;
+    const isQueryOverdue = now - this.#pendingSince >= this.#deps.decideMs;
+    return isQueryOverdue || now < this.#backoffUntil ? SpendResult.EXPIRED : null;
   }
 
-  /** Whether the leader rejected this many hits and nothing has changed since. */
+  /**
+   * Whether the leader rejected this many hits in this window and under this limit, with no grant or lease response
+   * since.
+   */
   isKnownOver(hits: number, limit: number, now: MonotonicMs): boolean {
     const rejection = this.#rejection;
     return (
@@ -164,8 +167,8 @@ export class LeaderQueue {
 
   /**
    * Returns true if this replica's first share of the resource is on its way. The charges then wait for that share
-   * instead of querying the leader. A query would be no faster, because both take one Raft commit. It would also make
-   * the leader take a share of its own, for every resource that any replica uses.
+   * instead of querying the leader. A query would be no faster, because both take one Raft commit. A query would also
+   * give the leader its own share of every resource that any replica uses.
    */
   #awaitFirstGrant(): boolean {
     if (!this.#deps.shares.isAwaitingGrant(this.#resource)) return false;
@@ -221,8 +224,8 @@ export class LeaderQueue {
   }
 
   /**
-   * If this replica's share of a rate quota is still pending, the charges wait for that share. The leader may have just
-   * granted its spare capacity to the share, so the rejection does not prove that the limit is reached.
+   * If this replica still expects its share of a rate quota, the charges wait for that share. The leader may have
+   * rejected them only because it just moved its spare capacity into that share.
    */
   #handleRejection(hitsMin: number): boolean {
     if (this.#hasNewLease) this.#retryWaiters();
@@ -262,7 +265,7 @@ export class LeaderQueue {
     const now = this.#deps.monotonic();
     const window = this.#findWindow(now);
     // If the window changed during the query, the hits may belong to the old window, so they cannot become credit.
-    if (queryWindow === null || window === null || queryWindow.window !== window.window) {
+    if (queryWindow === null || window === null || queryWindow.start !== window.start) {
       this.#deps.counts.wastedHits += left;
       return;
     }
@@ -288,7 +291,7 @@ export class LeaderQueue {
   #findWindow(now: MonotonicMs): ShareWindow | null {
     const share = this.#deps.shares.find(this.#resource)?.share;
     if (share?.kind !== 'count' || now >= share.windowEndsAt) return null;
-    return { window: share.window, until: share.windowEndsAt, usableUntil: share.endsAt };
+    return { start: share.window, until: share.windowEndsAt, usableUntil: share.endsAt };
   }
 
   #completeMatching(matches: (waiter: WaitingCharge) => boolean, result: SpendResult): void {

@@ -9,7 +9,9 @@ import { LeaderQueue, type LeaderQueueDependencies, type WaitingCharge } from '.
 
 /** About 20 ms of traffic at 200,000 requests/s. */
 const WAITING_MAX = 4096;
-/** Idle queues are removed only once there are this many queues. A queue is idle at most 10 s after its last use. */
+/**
+ * Idle queues are removed only when at least this many queues exist. A queue becomes idle within 10 s of its last use.
+ */
 const SWEEP_THRESHOLD_MIN = 64;
 
 export class LeaderQueues {
@@ -56,7 +58,7 @@ export class LeaderQueues {
     queue.add({ ...waiter, retry, complete }, quota);
   }
 
-  /** Whether the leader rejected this many hits and nothing has changed since. */
+  /** Whether an earlier rejection by the leader still applies to this many hits. */
   isKnownOver(resource: string, hits: number, limit: number): boolean {
     const queue = this.#queues.get(resource);
     return queue?.isKnownOver(hits, limit, this.#deps.monotonic()) === true;

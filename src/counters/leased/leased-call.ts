@@ -29,13 +29,15 @@ interface SplitGroup {
   readonly parts: readonly PartGroup[];
 }
 
-/** A batch with leased charges. It completes once the shares, the leader and the inner store have responded. */
+/**
+ * One `CounterStore.charge` call that includes leased charges. It completes once the quota leader and the inner store
+ * have responded.
+ */
 export class LeasedCall implements ChargeListener {
   readonly #deps: LeasedCallDependencies;
-  /** When the call began. `decider.moment()` returns the current time, and `at` is its monotonic reading. */
   readonly #startedAt: MonotonicMs;
   readonly #splits: SplitGroup[] = [];
-  /** Starts at 1, so that results that arrive synchronously cannot bring it to 0 before all work has started. */
+  /** Starts at 1, so that synchronous results cannot complete the call before `run` has started all parts. */
   #pendingCount = 1;
 
   constructor(deps: LeasedCallDependencies) {

@@ -1,7 +1,7 @@
 /**
  * A CounterStore decorator that decides leased limits in memory from this replica's shares, usually before `charge`
- * returns. All other charges go to the inner store unchanged. A leased limit is also counted in the inner store if this
- * replica or the quota ledger has no capacity for another counter.
+ * returns. All other charges go to the inner store unchanged. So do leased charges, if this replica or the quota ledger
+ * cannot track another counter.
  *
  * Most deployments have no leased limits, so the lease code is loaded lazily. It is passed to `enableLeases` before the
  * first leased limit becomes active.
@@ -16,8 +16,8 @@ import type { LeasedDecider } from './leased-decider.ts';
 export interface Leases {
   readonly decider: LeasedDecider;
   /**
-   * Runs a batch with leased charges. `firstResult` is the result of spending the first charge from its share, if that
-   * was already tried.
+   * Charges groups that include leased charges. `firstResult` is the result of spending the first charge from its
+   * share, if that was already tried.
    */
   readonly call: (
     groups: readonly ChargeGroup[],
@@ -57,7 +57,7 @@ export class LeasedCounterStore extends CounterStoreDecorator {
     return this.#leases?.decider.leaderQueues.waitingCount ?? 0;
   }
 
-  /** Decides the charges that wait for the leader by their failure modes, then closes the inner store. */
+  /** Applies failure modes to the charges that are waiting for the leader, then closes the inner store. */
   override close(): Promise<void> {
     this.#leases?.decider.close();
     return this.inner.close();

@@ -1,4 +1,4 @@
-/** The outcome of a leased charge, used as a metric label. */
+/** Metrics for leased charges. A `LeaseResult` is a label value. */
 import type { FailureMode } from '../../core/verdict/failure-mode.ts';
 
 export type LeaseResult =
@@ -7,10 +7,7 @@ export type LeaseResult =
   /** Allowed by the quota leader. */
   | 'leader'
   | 'over'
-  /**
-   * Rejected because the leader had already reported the limit as exhausted, and did not respond to a new query in
-   * time.
-   */
+  /** Rejected after a query timed out, because the leader had earlier reported the limit as exhausted. */
   | 'withheld'
   /** Decided by the failure mode, because no decision arrived in time. */
   | 'lapsed'

@@ -28,8 +28,8 @@ import { isGranted, UntrackedLimits } from './untracked-limits.ts';
 export interface DeciderOptions {
   readonly shares: LeasedShares;
   /**
-   * The clock for spending shares. Its reading may be cached for one event loop turn, because responses are sent only
-   * at the end of the turn.
+   * The clock for spending shares. The time may be cached for one event loop turn, because all responses are sent at
+   * the end of the turn.
    */
   readonly moment: () => Moment;
   /** The clock for callers' deadlines. */
@@ -74,8 +74,8 @@ export class LeasedDecider {
     const onMovedToStore = (resource: string): void =>
       this.debts.transfer(resource, moment(), (...hits) => changeCount(inner, ...hits));
     this.untracked = new UntrackedLimits({ shares, onMovedToStore });
-    // Registered before LeaderQueues' listener, so that debts (hits used without a share) are paid before waiting
-    // charges retry.
+    // This listener must come before that of LeaderQueues. A new share then pays debts (hits used without a share)
+    // before waiting charges can spend it.
     shares.onResponse((outcome) => {
       this.untracked.onResponse(outcome, moment().at);
       this.debts.pay(shares, moment());
@@ -127,7 +127,7 @@ export class LeasedDecider {
     }
     const result =
       hits === 0 || hits > computeMaxHits(quota)
-        ? decideWithoutShare(hits)
+        ? decideZeroOrOversized(hits)
         : this.#shares.spendHeld(held, hits, now, wall);
     if (result === SpendResult.SPENT) {
       this.counts.results.share += 1;
@@ -156,9 +156,7 @@ export class LeasedDecider {
     return SpendResult.SPENT;
   }
 
-  /**
-   * Whether the limit is known to be exhausted, or the unpaid debts would use up all the quota that was last reported.
-   */
+  /** Whether the limit is known to be exhausted. Unpaid debts count as used quota. */
   #isExhausted({ key, limit }: Charge, { share }: HeldResource, moment: Moment): boolean {
     if (share.kind === 'rate') return isGranted(share) && share.getTokens(moment.at) === 0;
     if (share.isKnownOver(moment.at)) return true;
@@ -173,7 +171,7 @@ export class LeasedDecider {
     writeRejectedReading(charge, share, wall);
   }
 
-  /** Queries the leader. The listener receives SPENT or OVER with the reading written, or EXPIRED. */
+  /** Queries the leader. The listener receives SPENT, OVER or EXPIRED. EXPIRED leaves the charge without a reading. */
   queryLeader(charge: Charge, held: HeldResource, listener: LeaderListener): void {
     const { deadlineMs } = listener;
     const latest = this.#options.monotonic() + this.#options.decideMs;
@@ -227,9 +225,7 @@ export class LeasedDecider {
     return result;
   }
 
-  /**
-   * Stops querying the leader. Failure modes decide the charges that are waiting now, and any that would wait later.
-   */
+  /** Stops querying the leader. Failure modes then decide every charge that needs the leader. */
   close(): void {
     this.leaderQueues.close();
     this.requests.clear();
@@ -247,6 +243,6 @@ function computeMaxHits(quota: Quota): number {
 }
 
 /** A zero-hit check always passes, and an oversized charge never does. */
-function decideWithoutShare(hits: number): SpendResult {
+function decideZeroOrOversized(hits: number): SpendResult {
   return hits === 0 ? SpendResult.SPENT : SpendResult.OVER;
 }

@@ -1,11 +1,11 @@
 /**
  * The leased charges of one group. This replica's share decides each charge if it can. Otherwise the quota leader
- * decides, and if the leader does not respond in time, the rule's failure mode does. If the charges depend on each
- * other and one is rejected, the others are refunded. Hits granted by the leader cannot be refunded, so they are lost
- * until the window ends.
+ * decides. If the leader does not respond in time, the rule's failure mode applies. In some groups, such as
+ * all-or-nothing ones, one rejection causes the other charges to be refunded. Hits granted by the leader cannot be
+ * refunded, so they are lost until the window ends.
  *
- * Requests are deduplicated by ID. A duplicate that arrives while the original is still waiting is not charged, and is
- * decided by failure modes.
+ * Requests are deduplicated by ID. If the original is still waiting for the leader, failure modes decide the duplicate,
+ * which is not charged.
  */
 
 import type { HeldResource } from '../../core/quota/holder.ts';
@@ -58,7 +58,7 @@ export class LeasedPart extends PartGroup {
   /** The deduplication key, or '' if the request has no ID. */
   readonly #requestKey: string;
   #requestState: RequestState = 'new';
-  /** Starts at 1, so that results that arrive synchronously cannot bring it to 0 before all work has started. */
+  /** Starts at 1, so that synchronous results cannot call `onDone` before `decide` has sent all queries. */
   #pendingCount = 1;
   #onDone: () => void = () => {};
 
@@ -82,7 +82,7 @@ export class LeasedPart extends PartGroup {
     }
     if (this.#requestKey === '' || this.#beginRequest()) {
       this.#spendAll(firstResult);
-      // If the charges depend on each other and one is already rejected, the other results do not matter.
+      // If one rejection has already canceled the group, the leader is not needed.
       if (!isDependent(this) || !this.#isGroupRejected()) this.#queryLeader();
     }
     this.#finishOne();
@@ -169,15 +169,13 @@ export class LeasedPart extends PartGroup {
 
   /** Whether a rejected charge cancels the others. */
   #isGroupRejected(): boolean {
-    const stopsOnAny = this.policy === ChargePolicy.STOP_WHEN_OVER;
+    const isStopWhenOver = this.policy === ChargePolicy.STOP_WHEN_OVER;
     return this.#entries.some(
-      (entry) => isRejected(entry) && (stopsOnAny || entry.charge.isBinding),
+      (entry) => isRejected(entry) && (isStopWhenOver || entry.charge.isBinding),
     );
   }
 
-  /**
-   * Refunds the group and rereads the charges that were not rejected. Charges that are themselves refunds stay applied.
-   */
+  /** Calls `refund`, and updates the readings of charges that were not rejected. Refund charges stay applied. */
   #undo(): void {
     this.refund();
     const moment = this.#decider.moment();
@@ -200,8 +198,7 @@ export class LeasedPart extends PartGroup {
       const { charge } = entry;
       counts.recordDegraded(charge.limit.failureMode);
       if (isCharged) entry.owed = debts.recordDegraded(charge, this.#moment);
-      // `mergeParts` detects a rejection from `before`, so `before` must be at the limit, as in other leased
-      // rejections.
+      // `mergeParts` recomputes rejections from `before`, so a rejected charge must have `before` at the limit.
       if (isOver(charge)) charge.before = charge.limit.capacity;
     }
     if (hasReadings) return;

@@ -19,8 +19,8 @@ export class LeasedRequests {
   }
 
   /**
-   * Ends a request for which `begin` returned `new`. The result is remembered if a share or the leader decided the
-   * request, and not if a failure mode did.
+   * Ends a request for which `begin` returned `new`. The result is remembered only if `isDecided`: a share or the
+   * leader decided, not a failure mode.
    */
   end(key: string, charges: readonly Charge[], wall: WallMs, isDecided: boolean): void {
     this.#waiting.delete(key);

@@ -24,8 +24,8 @@ export interface LeasedShares {
   ): HeldResource['share'] | null;
   spendHeld(held: HeldResource, hits: number, now: MonotonicMs, wall: WallMs): SpendResult;
   /**
-   * Like `spendHeld`, but does not add the hits to the demand reported to the quota leader, which already includes
-   * them.
+   * Like `spendHeld`, but for a second attempt. The first attempt already added the hits to the demand that the quota
+   * leader sees.
    */
   retrySpendHeld(held: HeldResource, hits: number, now: MonotonicMs, wall: WallMs): SpendResult;
   /**
@@ -33,7 +33,7 @@ export interface LeasedShares {
    * granted are then lost.
    */
   decide(query: LeaderQuery, timeoutMs: DurationMs): Promise<LeaderDecision | null>;
-  /** Calls `listener` after each lease response that is not stale. Returns an unsubscribe function. */
+  /** Calls `listener` after each lease response, except duplicate or outdated ones. Returns an unsubscribe function. */
   onResponse(listener: (outcome: ResponseOutcome) => void): () => void;
 }
 

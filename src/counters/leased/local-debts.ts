@@ -1,8 +1,8 @@
 /**
- * Tracks debts, which are hits of a leased limit that were used without a share: those allowed by a failure mode, and
- * usage reported after the fact. A debt is paid by deducting it from the share once one is available, so that other
- * replicas do not allow those hits again in the same window. Per-second limits carry no debt, because it would be
- * obsolete within a second.
+ * Tracks debts: hits of a leased limit that were used without a share. Either a failure mode allowed them, or they were
+ * reported after the response. Once this replica has a share, it pays the debt from that share. Other replicas then
+ * cannot allow the same hits again in that window. Per-second limits carry no debt, because it would be obsolete within
+ * a second.
  *
  * Hits allowed by mode `local` stay in the in-process counter until they are paid. From then on, the quota ledger
  * counts them.
@@ -72,7 +72,7 @@ export class LocalDebts {
     return this.#record(charge, moment, limit.failureMode === 'local' ? hits : 0);
   }
 
-  /** Records usage reported after the fact, and pays as much of it as the share covers. */
+  /** Records a cost reported after the response as a debt, and pays as much as the share covers. */
   recordUsage(payment: Charge, shares: Shares, moment: Moment): void {
     const owed = this.#record(payment, moment, 0);
     if (owed !== null) this.#pay(owed.debt, shares, moment);
@@ -112,7 +112,7 @@ export class LocalDebts {
   }
 
   #pay(debt: Debt, shares: Shares, moment: Moment): void {
-    const held = moment.wall < debt.windowEnd ? ensureTracked(shares, debt, moment) : undefined;
+    const held = moment.wall < debt.windowEnd ? findOrTrack(shares, debt, moment) : undefined;
     if (held === undefined) {
       this.#writeOff(debt);
       return;
@@ -181,7 +181,7 @@ function wasAllowed(charge: Charge): boolean {
 }
 
 /** Tracks the resource again if it was dropped for being idle. */
-function ensureTracked(
+function findOrTrack(
   shares: Shares,
   { name: { key }, limit }: Debt,
   { at: now }: Moment,
@@ -193,8 +193,8 @@ function ensureTracked(
 }
 
 /**
- * Pays what the share covers, and returns the hits paid. Requests the rest from the quota leader, up to what the leader
- * reported as available.
+ * Pays what the share covers, and returns the hits paid. If the share is too small, the attempt makes this replica
+ * request more from the quota leader.
  */
 function payFromShare(
   shares: Shares,

@@ -1,11 +1,11 @@
 /**
  * Writes a charge's reading from a share. The exact global count is unknown, so readings are estimates:
  *
- * - For a count quota (a window longer than a second), the count is the limit minus the available hits: this replica's
- *   unspent hits, plus the hits that no replica held at the last lease renewal. The count resets with the window on
- *   this host's clock.
+ * - For a count quota (a window longer than a second), the count is the limit minus the available hits. Those are this
+ *   replica's unspent hits plus the hits that no replica held at the last lease renewal. The count resets with the
+ *   window on this host's clock.
  * - For a rate quota (per second), the share is a token bucket, and a half-empty bucket reads as half the limit. `left`
- *   is the available burst.
+ *   is the number of tokens in the bucket.
  * - A rejected charge reads as the limit plus its hits (at least 1).
  */
 import type { HeldCount } from '../../core/quota/held-count.ts';
@@ -59,7 +59,7 @@ export function writeRejectedReading(charge: Charge, share: Share, wall: WallMs)
   charge.resetMs = share.kind === 'count' ? window.computeRemainingMs(wall) : RATE_RESET_MS;
 }
 
-/** Returns a value from 0 to the limit. A window that the leader has not yet reported on counts as unused. */
+/** Returns a value from 0 to the limit. The result is 0 until the leader reports on the current window. */
 function estimateSpent({ limit }: Charge, share: Share, now: MonotonicMs): number {
   const { capacity } = limit;
   if (share.kind === 'count') {

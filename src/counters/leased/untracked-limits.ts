@@ -3,8 +3,8 @@
  * store instead. The ledger cannot see hits in that store, so the move is temporary: after a minute, this replica
  * requests shares again, for a few resources at a time.
  *
- * The leader never reports that the ledger is full. This replica infers it from missing grants, but only while it has a
- * lease:
+ * The leader never reports that the ledger is full. This replica infers it from missing grants (shares in lease
+ * responses), but only while its lease is valid:
  * - A count quota (a window longer than a second) that is in the ledger always gets a grant, even if it is exhausted.
  *   If several responses bring no grant, the quota is not in the ledger.
  * - A rate quota (per second) may also lack a grant because other replicas, possibly dead ones, hold all of it. This
@@ -23,7 +23,7 @@ import type { Share } from './reading.ts';
 /** One response without a grant proves nothing: its lease request may have been sent before the resource was added. */
 const RESPONSES_MIN = 2;
 /**
- * How long a count quota may lack a grant: slightly less than the renewal interval. The wait is needed because the
+ * How long a count quota may lack a grant: slightly less than the renewal interval. Waiting is necessary because the
  * leader may respond before the grant is committed.
  */
 const COUNT_WAIT_MS: DurationMs = 2_000;
@@ -31,14 +31,14 @@ const COUNT_WAIT_MS: DurationMs = 2_000;
 const RATE_WAIT_MS: DurationMs = 20_000;
 /** A longer gap between lease responses restarts the wait for a grant, because a lease or leader may have been lost. */
 const RESPONSE_GAP_MS_MAX: DurationMs = 5_000;
-/** Delay before requesting a share again. A full ledger frees resources that have been idle for a minute. */
+/** Delay before requesting a share again. It matches the idle time after which a full ledger removes a resource. */
 const RETRY_DELAY_MS: DurationMs = 60_000;
 /** Maximum concurrent retries. Each retry makes every lease request write more Raft log entries. */
 const RETRIES_MAX = 4;
 /** Caps `#waits`, which grows while no lease responses arrive. When the map is full, its oldest entry is dropped. */
 const WAITS_MAX = SHARES_PER_SESSION_MAX;
-/** Caps the resources listed as counted in the store. Beyond it, the one with the earliest retry time is forgotten. */
-const REMEMBERED_MAX = RESOURCES_MAX;
+/** Caps the list of untracked resources. When it is full, the one with the earliest retry time is dropped. */
+const UNTRACKED_MAX = RESOURCES_MAX;
 
 /** `countCharged` includes a resource for this long after its last charge in the store. */
 const RECENT_CHARGE_MS: DurationMs = 60_000;
@@ -58,13 +58,11 @@ export class UntrackedLimits {
   readonly #deps: UntrackedLimitsDependencies;
   /** Resources that were charged but have no grant yet. */
   readonly #waits = new Map<string, GrantWait>();
-  /** Resources counted in the store for which this replica is still requesting a share. */
+  /** Untracked resources for which this replica still requests a share. */
   readonly #requested = new Set<string>();
-  /**
-   * Resources counted in the store for which no share is being requested, with their retry times in ascending order.
-   */
+  /** The remaining untracked resources, with the time of their next share request, in ascending order. */
   readonly #retryTimes = new Map<string, MonotonicMs>();
-  /** The time of each resource's last charge in the store, for whatever reason, in ascending order. */
+  /** The time of each resource's last charge in the inner store, in ascending order. */
   readonly #chargedAt = new Map<string, MonotonicMs>();
   #lastResponseAt: MonotonicMs = -Infinity;
 
@@ -79,14 +77,14 @@ export class UntrackedLimits {
 
   /** Records a charge that goes to the store because the ledger or this replica is full, or the key is too long. */
   recordCharge(resource: string, now: MonotonicMs): void {
-    if (!this.#chargedAt.delete(resource) && this.#chargedAt.size >= REMEMBERED_MAX) {
+    if (!this.#chargedAt.delete(resource) && this.#chargedAt.size >= UNTRACKED_MAX) {
       const [oldest = ''] = this.#chargedAt.keys();
       this.#chargedAt.delete(oldest);
     }
     this.#chargedAt.set(resource, now);
   }
 
-  /** Counts the resources that were recently charged in the store and have no share yet, up to REMEMBERED_MAX. */
+  /** Counts the resources that were recently charged in the store and have no share yet, up to UNTRACKED_MAX. */
   countCharged(now: MonotonicMs): number {
     for (const [resource, chargedAt] of this.#chargedAt) {
       const share = this.#deps.shares.find(resource)?.share;
@@ -96,7 +94,7 @@ export class UntrackedLimits {
     return this.#chargedAt.size;
   }
 
-  /** Whether the resource is counted in the store. Also requests it again if a retry is due. */
+  /** Whether the resource is counted in the store. Also requests a share again if a retry is due. */
   isCountedInStore(resource: string, quota: Quota, now: MonotonicMs): boolean {
     if (this.#requested.has(resource)) return true;
     const retryAt = this.#retryTimes.get(resource);
@@ -117,14 +115,14 @@ export class UntrackedLimits {
   /** Call this for each lease response, before other listeners run. */
   onResponse(outcome: ResponseOutcome, now: MonotonicMs): void {
     if (outcome === 'refused') return;
-    const isLeased = outcome === 'accepted' && now < this.#deps.shares.leasedUntil;
-    const shouldRestart = !isLeased || now - this.#lastResponseAt > RESPONSE_GAP_MS_MAX;
+    const hasLease = outcome === 'accepted' && now < this.#deps.shares.leasedUntil;
+    const shouldRestartWaits = !hasLease || now - this.#lastResponseAt > RESPONSE_GAP_MS_MAX;
     this.#lastResponseAt = now;
     for (const [resource, wait] of this.#waits) {
-      if (shouldRestart) restartWait(wait, now);
+      if (shouldRestartWaits) restartWait(wait, now);
       this.#checkWait(resource, wait, now);
     }
-    if (!isLeased) return;
+    if (!hasLease) return;
     for (const resource of this.#requested) this.#checkRequested(resource, now);
   }
 
@@ -153,10 +151,10 @@ export class UntrackedLimits {
     else this.#retryTimes.set(resource, now + RETRY_DELAY_MS);
   }
 
-  /** Evicts only resources that await a retry, because the number of requested ones is already capped. */
+  /** Evicts only resources that await a retry, because the size of `#requested` is already capped. */
   #evictOldest(): void {
     const [oldest] = this.#retryTimes.keys();
-    if (oldest !== undefined && this.size > REMEMBERED_MAX) this.#retryTimes.delete(oldest);
+    if (oldest !== undefined && this.size > UNTRACKED_MAX) this.#retryTimes.delete(oldest);
   }
 }
 

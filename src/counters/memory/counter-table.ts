@@ -1,11 +1,13 @@
 /**
  * The counters of one window and key scope (a prefix that many keys share). A small table is a single Map. At
- * SHARDING_THRESHOLD keys, the table is split into many Maps (shards), because V8 blocks the event loop while it
- * rehashes a growing Map. With a million counters, no insertion or eviction then blocks for more than about 1 ms.
+ * SHARDING_THRESHOLD keys, the table is split into many Maps (shards), because a growing Map copies all its entries in
+ * one step, which blocks the event loop. With a million counters, no insertion or eviction then blocks for more than
+ * about 1 ms.
  *
  * Eviction visits the shards in turn and removes the smallest counts first, because evicting a count near its limit
  * would give that client its whole quota again. Counts are compared only by their bit length, and among equals the
- * oldest counter goes first. One pass frees 1/16 of a shard, so an insertion visits 16 counters on average.
+ * oldest counter goes first. One eviction scans a shard and frees 1/16 of it, so the average cost is 16 counters
+ * scanned per insertion.
  */
 import { hashKey } from './key.ts';
 import type { MeteredCount } from './metered-count.ts';
@@ -26,7 +28,7 @@ const SHARDS = 64;
 /** One eviction frees 1/16 of a shard. */
 const EVICTION_DIVISOR = 16;
 /** Counts are classed by bit length: 0, 1, 2-3, 4-7, … 2^52..2^53-1. */
-const SIZE_CLASSES = 54;
+const COUNT_CLASSES = 54;
 
 export class CounterTable {
   #shards: Counters[] = [new Map()];
@@ -42,14 +44,14 @@ export class CounterTable {
     return this.#findShard(key).get(key);
   }
 
-  /** Yields every key that stays in the table, even if counters are added between steps. */
+  /** Counters may be added during iteration. Every key that is not evicted is still yielded. */
   *keys(): Generator<string> {
     for (const shard of this.#shards) yield* shard.keys();
   }
 
   /**
-   * Adds a new counter. The key must not be a slice of a longer string, which it would keep in memory (see
-   * `detachString`).
+   * Adds a new counter. The key must not come from `slice`, because V8 would keep the whole original string in memory
+   * (see `detachString`).
    */
   add(key: string, count: number): Counter {
     if (this.#keyCount === SHARDING_THRESHOLD && this.#shards.length === 1) this.#split();
@@ -87,7 +89,7 @@ export class CounterTable {
 
 function evictFrom(shard: Counters): number {
   const evictionCount = Math.ceil(shard.size / EVICTION_DIVISOR);
-  const countersByClass = new Uint32Array(SIZE_CLASSES);
+  const countersByClass = new Uint32Array(COUNT_CLASSES);
   for (const { count } of shard.values()) {
     const countClass = computeBitLength(count);
     countersByClass[countClass] = (countersByClass[countClass] as number) + 1;
