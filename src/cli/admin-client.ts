@@ -30,12 +30,11 @@ import {
 const TIMEOUT_MS = 10_000;
 const ADDRESS = /^(?:\[[\da-f:.]+\]|[\w.-]+):(\d{1,5})$/i;
 const PORT_MAX = 65_535;
-/** The methods that change no active data. Only CommitImport applies an import. */
+/** The methods that change no active data. An import changes nothing until CommitImport. */
 const READ_METHOD = /^(?:Get|List|Tail|BeginImport|AddImportRows|AbortImport)/;
-/** The errors that occur before a request is sent. */
-const CONNECT_ERROR =
+const ERROR_BEFORE_SEND =
   /^(?:ECONNREFUSED|ENOTFOUND|EAI_AGAIN|UND_ERR_CONNECT_TIMEOUT|bad port)$|CERT|TLS|SSL|VERIFY/;
-const OUTCOME_UNKNOWN = 'the change may have been applied: check before you repeat it';
+const OUTCOME_UNKNOWN_WARNING = 'the change may have been applied: check before you repeat it';
 
 export type AdminClient = Client<typeof AdminService>;
 
@@ -62,8 +61,8 @@ export async function connectAdmin(connection: Connection, context: Context): Pr
 }
 
 /**
- * Like `connectAdmin`, for any service of the admin API. A call's own `signal` replaces the interrupt signal, so that a
- * command can clean up after an interruption.
+ * Like `connectAdmin`, for any service of the admin API. SIGINT and SIGTERM abort a call, unless the call passes its
+ * own `signal`. A command can therefore still make cleanup calls after an interruption.
  */
 export async function connectService<Service extends DescService>(
   service: Service,
@@ -92,7 +91,7 @@ function createTransport(
       const request = create(method.input, input);
       const body = toJsonString(method.input, request);
       const isDryRun = 'validateOnly' in request && request.validateOnly === true;
-      const warnings = isDryRun || READ_METHOD.test(method.name) ? [] : [OUTCOME_UNKNOWN];
+      const warnings = isDryRun || READ_METHOD.test(method.name) ? [] : [OUTCOME_UNKNOWN_WARNING];
       if (signal.aborted) throw new InterruptedError();
       try {
         const response = await fetch(`${baseUrl}/${service.typeName}/${method.name}`, {
@@ -122,7 +121,7 @@ function createTransport(
           throw new InterruptedError(...warnings.map((text) => `interrupted, but ${text}`));
         const cause = describeFetchError(error);
         const mayHaveArrived = !(
-          error instanceof UnexpectedResponseError || CONNECT_ERROR.test(cause)
+          error instanceof UnexpectedResponseError || ERROR_BEFORE_SEND.test(cause)
         );
         throw new NoResponseError(
           `no response from the admin API at ${address} (${cause}). Check that this is the ADMIN_PORT of a running replica`,
@@ -137,10 +136,10 @@ function createTransport(
 /** The response is not from the admin API. */
 class UnexpectedResponseError extends Error {}
 
-/** Throws an ApiError for an error of the admin API. */
 async function readJson(response: Response, { fields }: DescMessage): Promise<JsonObject> {
   const { ok, status } = response;
-  // A gateway can return 502 or 504 after it has forwarded the request, so Weir may still have applied a change.
+  // A gateway can return 502 or 504 after it has forwarded the request. A plain Error makes the caller warn that a
+  // change may have been applied.
   const Failure = status === 502 || status === 504 ? Error : UnexpectedResponseError;
   const json = (await response.json().catch((error: Error) => {
     throw error instanceof SyntaxError ? new Failure(`status ${status}, no JSON`) : error;
@@ -171,7 +170,7 @@ function readToken(path: string): string {
   throw new ConfigurationError(`invalid token file ${path}: it must contain only the token`);
 }
 
-/** Derives the admin address from the service's settings, which a command in the service's container also sees. */
+/** Derives the admin address from the service's environment variables, for commands run in the service's container. */
 function findLocalAddress(env: Environment): string {
   const result = readSettings(env);
   if ('problems' in result && env.ADMIN_PORT) {
@@ -182,7 +181,7 @@ function findLocalAddress(env: Environment): string {
   const admin = 'problems' in result ? null : result.settings.server.admin;
   if (admin === null) {
     throw new ConfigurationError(
-      'no server specified, and ADMIN_PORT is not set in this shell: pass --server HOST:PORT or set WEIR_SERVER. The replica must run with ADMIN_PORT',
+      'no server specified, and ADMIN_PORT is not set in this shell: pass --server HOST:PORT or set WEIR_SERVER. The replica itself must have ADMIN_PORT set',
     );
   }
   const { host, port, tls } = admin;

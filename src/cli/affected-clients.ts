@@ -54,17 +54,17 @@ interface Client {
   readonly observations: Map<string, Observation>;
 }
 
-/** `ruleSets.old` must be the server's active rules. `isRestricted` is true if the token is restricted to domains. */
+/** `ruleSets.old` must be the server's active rules. */
 export async function findAffectedClients(
   ruleSets: RuleSets,
   admin: AdminClient,
   fetchRecord: (domain: string, descriptor: string) => Promise<CustomerRecord>,
-  isRestricted: boolean,
+  isTokenRestricted: boolean,
 ): Promise<AffectedClients> {
   const affected: AffectedClients = { wouldPass: [], wouldBeRefused: [], countUnknown: [] };
   const { old, next } = ruleSets;
-  // A restricted token cannot sample all domains in one request, so each changed domain is sampled separately.
-  const domains = isRestricted
+  // A token restricted to certain domains cannot sample all domains in one request, so it samples each changed one.
+  const domains = isTokenRestricted
     ? [...old.keys()].filter(
         (domain) => !isDeepStrictEqual(old.get(domain)?.descriptors, next.get(domain)?.descriptors),
       )
@@ -185,15 +185,15 @@ function assessLimit(
   observation: Observation = NOT_OBSERVED,
 ): LimitState {
   const isShortWindow = window.lengthMs <= SHORT_WINDOW_MS;
-  // The demand (hits per window) of a rejected client is the capacity plus its rejected hits. The counter would
-  // understate it, because a counter may omit rejected hits and a short window resets quickly.
+  // Demand is the hits that the client sends per window. For a rejected client, it is the capacity plus the rejected
+  // hits. The counter's value would be too low: it may omit rejected hits, and a short window resets quickly.
   const rejectedPerWindow = (observation.rejectedPerSecond * window.lengthMs) / 1000;
   const demand = rejectedPerWindow > 0 ? capacity + rejectedPerWindow : observation.used;
   return {
     // A long window may have ended since the sample, in which case the client is no longer rejected.
     isRejected: !shadowMode && observation.isRejected && (isShortWindow || isOver),
     isExhaustedAt: (newCapacity) => {
-      // A capacity that differs from the file's comes from an override, which stays in effect when the file changes.
+      // If the active capacity differs from the file's, an override applies. A new file does not change the override.
       if (activeCapacity !== capacity) return isOver;
       return isShortWindow ? demand > newCapacity : Math.max(used, observation.used) >= newCapacity;
     },

@@ -1,13 +1,10 @@
-/**
- * Colors output for a terminal. Color is added last, after the output is escaped and aligned, so commands need no
- * knowledge of it.
- */
+/** Colors terminal output after it has been escaped and aligned, so commands do not have to handle color. */
 import type { Environment } from '../settings/read-settings.ts';
 import type { Output } from './output.ts';
 
 const ANSI_CODES = { bold: 1, dim: 2, red: 31, green: 32, yellow: 33 } as const;
 
-/** The first pattern that matches a line colors the text that it matches. */
+/** For each line, only the first matching pattern applies. It colors the matched text. */
 const HIGHLIGHTS: readonly (readonly [RegExp, keyof typeof ANSI_CODES])[] = [
   [/^weir:/, 'red'],
   [/^! .*/, 'yellow'],
@@ -36,19 +33,19 @@ interface Stream {
   write(text: string): unknown;
 }
 
-/** Returns a printer for each stream that is a terminal, unless NO_COLOR is set or the output is meant for programs. */
+/** Returns a color printer for each stream that is a terminal. Machine-readable output on stdout is never colored. */
 export function createColorOutput(
   { stdout, stderr, env }: { stdout: Stream; stderr: Stream; env: Environment },
   args: readonly string[],
 ): Partial<Output> {
   if (env['NO_COLOR'] || env['TERM'] === 'dumb') return {};
-  const isForPrograms = args.some((arg) =>
+  const isMachineReadable = args.some((arg) =>
     /^(?:--json|(?:--format=)?(?:json|csv)|export)$/.test(arg),
   );
   const createPrinter = (stream: Stream) => (line: string) =>
     void stream.write(`${highlight(line)}\n`);
   return {
-    ...(stdout.isTTY === true && !isForPrograms && { print: createPrinter(stdout) }),
+    ...(stdout.isTTY === true && !isMachineReadable && { print: createPrinter(stdout) }),
     ...(stderr.isTTY === true && { printError: createPrinter(stderr) }),
   };
 }

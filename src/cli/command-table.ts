@@ -42,7 +42,7 @@ export const COMMANDS: readonly CommandSpec[] = [
   createCompletionCommand(() => COMMANDS),
 ];
 
-/** The summaries of the commands that only group subcommands. */
+/** The help text of each command group, such as `counter` in `weir counter get`. */
 export const GROUPS: Readonly<Record<string, string>> = {
   counter: 'Show, reset or credit the counters of a descriptor',
   customer: "Manage customers' plans, own limits, billing days and blocks",

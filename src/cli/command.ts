@@ -39,7 +39,7 @@ export interface OptionSpec {
   readonly value?: string;
   readonly default?: string;
   readonly required?: true;
-  /** The option may be given several times. Repeating any other option with a different value is an error. */
+  /** The option may be given several times. Without this flag, two different values are an error. */
   readonly repeatable?: true;
   readonly choices?: readonly string[];
 }
@@ -48,21 +48,21 @@ type ArgumentSpecs = Readonly<Record<string, ArgumentSpec>>;
 /** Keys are in camel case: `dryRun` defines `--dry-run`. */
 type OptionSpecs = Readonly<Record<string, OptionSpec>>;
 
-type Text<Spec> = Spec extends { choices: readonly (infer Choice)[] } ? Choice : string;
+type StringValue<Spec> = Spec extends { choices: readonly (infer Choice)[] } ? Choice : string;
 
 type ArgumentValues<Specs> = {
   readonly [Name in keyof Specs]: Specs[Name] extends { variadic: true }
     ? readonly string[]
-    : Text<Specs[Name]> | (Specs[Name] extends { optional: true } ? undefined : never);
+    : StringValue<Specs[Name]> | (Specs[Name] extends { optional: true } ? undefined : never);
 };
 
 export type OptionValues<Specs> = {
   readonly [Name in keyof Specs]: Specs[Name] extends { default: string } | { required: true }
-    ? Text<Specs[Name]>
+    ? StringValue<Specs[Name]>
     : Specs[Name] extends { repeatable: true }
       ? readonly string[] | undefined
       : Specs[Name] extends { value: string }
-        ? Text<Specs[Name]> | undefined
+        ? StringValue<Specs[Name]> | undefined
         : boolean;
 };
 
@@ -79,13 +79,13 @@ export interface CommandSpec<Arguments = ArgumentSpecs, Options = OptionSpecs, V
   readonly arguments?: Arguments;
   readonly options?: Options;
   readonly exitCodes: Readonly<Partial<Record<ExitCode, string>>>;
-  /** The exit code for failures, if the command uses 1 for a regular result. */
+  /** Replaces exit code 1 for failures. Set it if the command uses 1 for a normal result. */
   readonly failureExitCode?: ExitCode;
   /** Receives the arguments and options by name. Throws a CommandError on failure. */
   readonly run: (values: Values, context: Context) => CommandResult;
 }
 
-// oxlint-disable-next-line typescript/no-generated-empty-object-type -- a command that declares none has no keys
+// oxlint-disable-next-line typescript/no-generated-empty-object-type -- for commands without arguments or options
 type NoSpecs = Record<never, never>;
 
 /** Infers the types of the values that `run` receives from the declared arguments and options. */
@@ -98,7 +98,7 @@ export function defineCommand<
   return spec;
 }
 
-/** Runs a command with escaped output and turns its errors into an exit code. `values` must match the spec. */
+/** Runs a command, escapes its output, and turns its errors into an exit code. `values` must match `spec`. */
 export function execute(spec: CommandSpec, values: object, context: Context): CommandResult {
   const output = escapeOutput(context.output);
   const fail = (error: unknown): ExitCode => reportError(error, spec, output);

@@ -1,6 +1,6 @@
 /**
  * Serves the console's code from a source checkout, which may have no bundler. Node strips the types, and every import
- * is rewritten to `page.js?module=ID`. Only modules that the entry imports can be read.
+ * is rewritten to `page.js?module=ID`. Only the entry point and its transitive imports are served.
  */
 import { readFile } from 'node:fs/promises';
 import nodeModule from 'node:module';
@@ -13,12 +13,12 @@ const IMPORT =
 /** Node resolves these packages to CommonJS, which browsers cannot load. */
 const ES_MODULE_BUILDS = new Map([['uplot', 'uplot/dist/uPlot.esm.js']]);
 
-/** Every Node version that runs TypeScript has this function. */
+/** The cast is safe: every Node version that can run this TypeScript file has `stripTypeScriptTypes`. */
 const stripper = nodeModule as unknown as { stripTypeScriptTypes(code: string): string };
 
 let modules: Promise<ReadonlyMap<string, Buffer>> | null = null;
 
-/** A null `id` selects the entry. Returns undefined for a module that is not part of the console. */
+/** A null `id` selects the entry point. Returns undefined for a module that is not part of the console. */
 export async function readSourceModule(id: string | null): Promise<Buffer | undefined> {
   modules ??= loadModules().catch((error: unknown) => {
     modules = null;
@@ -46,7 +46,7 @@ async function loadModules(): Promise<ReadonlyMap<string, Buffer>> {
   return loaded;
 }
 
-/** An ID does not reveal where the checkout is. */
+/** Removes the checkout's absolute path, so that browsers do not see it. */
 function toModuleId(url: string): string {
   return url.replace(ROOT, '').replace(/^file:.*?\/node_modules\//, 'node_modules/');
 }

@@ -17,7 +17,7 @@ import {
 import { monotonicNow } from '../../runtime/clocks.ts';
 
 export const GROUPS_MAX = 10_000;
-/** The work per event loop turn, about 1 ms. Each customer costs 1, and an uncached record adds UNCACHED_COST. */
+/** The scan yields after this much work, about 1 ms. A customer costs 1, plus UNCACHED_COST if its record is new. */
 const COST_PER_TURN = 2000;
 const UNCACHED_COST = 10;
 
@@ -30,8 +30,8 @@ interface LagPolicy {
 }
 
 /** A million customers are scanned at most every 10 seconds. */
-const REQUESTED_LAG: LagPolicy = { alwaysCurrentSizeMax: 50_000, customersPerMs: 100 };
-/** For the status, which every open console polls. A million customers are scanned at most every 200 seconds. */
+const DEFAULT_LAG: LagPolicy = { alwaysCurrentSizeMax: 50_000, customersPerMs: 100 };
+/** For GetStatus, which every open console polls. A million customers are scanned at most every 200 seconds. */
 export const POLLED_LAG: LagPolicy = { alwaysCurrentSizeMax: 5000, customersPerMs: 5 };
 
 export interface CustomerGroup {
@@ -47,8 +47,9 @@ export interface CustomerSummary {
   customers: number;
   blocked: number;
   orphaned: number;
+  /** The customers that are in no group, because GROUPS_MAX was reached. */
   ungrouped: number;
-  /** Largest first, like `groups`. */
+  /** `plans` and `groups` are sorted by number of customers, largest first. */
   plans: { plan: string; customers: number }[];
   groups: CustomerGroup[];
 }
@@ -66,7 +67,7 @@ const CACHE = new WeakMap<CustomerLimits, CachedSummary>();
 export function summarizeCustomers(
   customers: CustomerLimits,
   rules: DomainRules | undefined,
-  { alwaysCurrentSizeMax, customersPerMs } = REQUESTED_LAG,
+  { alwaysCurrentSizeMax, customersPerMs } = DEFAULT_LAG,
   now: MonotonicMs = monotonicNow(),
 ): Promise<CustomerSummary> {
   const { revision, size } = customers;
@@ -138,22 +139,21 @@ async function scan(
   return summary;
 }
 
-/** Beyond GROUPS_MAX, the returned group is not added to `all`. */
+/** Finds or creates the record's group. A new group is added to `all` only while `all` has fewer than GROUPS_MAX. */
 function ensureGroup(
   all: CustomerGroup[],
   { rules, byGroupKey }: NodeGroups,
   entries: Entries,
   record: CustomerRecord,
 ): CustomerGroup {
-  // Records with a day of the month and records with a date get separate groups, because only a date affects a yearly
-  // limit.
+  // A billing day is a day of the month or a date. Only a date affects yearly limits, so the two are grouped apart.
   const dayKind = record.billingDay.includes('-') ? 'date' : 'day';
   const key = formatCustomerRecord({ ...record, billingDay: record.billingDay && dayKind });
   const existing = byGroupKey.get(key);
   if (existing !== undefined) return existing;
   const group = { entries, record, warnings: findIneffectiveParts(record, rules), customers: 0 };
   if (all.length < GROUPS_MAX) {
-    // Copied, because the entries are substrings of the store's large strings, and would keep those in memory.
+    // The entries are substrings of large strings. V8 keeps a whole string in memory for a substring, so copy them.
     group.entries = structuredClone(entries);
     all.push(group);
     byGroupKey.set(key, group);

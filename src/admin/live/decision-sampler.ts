@@ -28,14 +28,14 @@ import { wallNow } from '../../runtime/clocks.ts';
 /** Sampling stops after this long without a poll. */
 const IDLE_TIMEOUT_MS: DurationMs = 3000;
 const TAILS_MAX = 16;
-/** Across all tails. Sampling at this rate costs about 2% of a core. */
+/** The total for all tails. Sampling at this rate costs about 2% of a core. */
 const DECISIONS_PER_SECOND_MAX = 1000;
 /** At most this many rejected counter keys are tracked between two polls. */
 const REJECTED_KEYS_MAX = 1024;
 const REJECTED_KEYS_REPORTED_MAX = 20;
 /**
- * Longer keys and values are truncated. An override's descriptor has the same maximum, so operators can copy values
- * from `weir tail`.
+ * Longer keys and values are truncated. Overrides have the same maximum, so any value that an override can target
+ * appears in full in `weir tail`.
  */
 const VALUE_LENGTH_MAX = 1000;
 const SECOND_MS = 1000;
@@ -76,7 +76,6 @@ export class DecisionSampler implements DecisionObserver {
     const previousTails = this.#tails;
     const requestedTails = Object.entries(tails).slice(0, TAILS_MAX);
     const requestedRate = requestedTails.reduce((sum, [, { perSecond }]) => sum + perSecond, 0);
-    // If the tails together request more than DECISIONS_PER_SECOND_MAX, each is scaled down by this factor.
     const rateFactor = Math.min(1, DECISIONS_PER_SECOND_MAX / requestedRate);
     const results = requestedTails.map(([id, filter]) => {
       const sampleBudget = Math.ceil((rateFactor * filter.perSecond) / POLLS_PER_SECOND);
@@ -139,7 +138,6 @@ export class DecisionSampler implements DecisionObserver {
   };
 }
 
-/** One subscriber's filter and its undelivered decisions. */
 class Tail {
   readonly #filter: TailFilter;
   /** The number of decisions that can be sampled before the next refill. */
@@ -164,9 +162,6 @@ class Tail {
     return { decisions, leftOut: dropped };
   }
 
-  /**
-   * Returns true, and uses up one sample, if the decision matches the filter and the sample budget is not exhausted.
-   */
   tryAccept(decision: Decision): boolean {
     if (!matchesFilter(decision, this.#filter)) return false;
     if (this.#sampleBudget <= 0) {
@@ -216,8 +211,8 @@ const isShadowLimitExceeded = ({ rule, isShadowOver }: Check): boolean =>
   isShadowOver && rule?.shadowMode === true;
 
 /**
- * Returns the check (one limit applied to this request) behind the descriptor's status. If only a shadow-mode limit is
- * exceeded, returns that limit's check, which would have rejected the request.
+ * Returns the check that determined the descriptor's status. If the descriptor exceeds only a shadow-mode limit,
+ * returns that limit's check instead.
  */
 function selectReportedCheck(decision: Decision, descriptor: Descriptor, index: number): Check {
   const decidingCheck = decision.statuses[index] as Check;
@@ -251,11 +246,10 @@ function toSampledCounter(
   };
 }
 
-/** Returns the counter's current value. */
 function computeUsage({ isKnownOver, limit, hits, before, after }: Check): number {
-  // The over-limit cache made the decision, so the counter is full.
+  // The key was cached as over its limit, so the counter was not read. Report it as full.
   if (isKnownOver) return limit.capacity;
-  // For a rejected zero-hit check, `after` is one too high, although nothing was added to the counter.
+  // A rejected zero-hit check adds nothing to the counter, but its `after` is `before + 1`.
   return hits === 0 && after === before + 1 ? before : after;
 }
 

@@ -53,9 +53,9 @@ interface Subscription {
 
 /** A subscription expires unless it is renewed within this time. */
 const SUBSCRIPTION_TTL_MS: DurationMs = 5000;
-/** Subscribers read the stream twice a second. */
+/** A short retention is enough, because subscribers read the stream twice a second. */
 const STREAM_RETENTION_MS: DurationMs = 3000;
-/** With STREAM_RETENTION_MS, this keeps a replica's Redis memory under 1 MB. */
+/** Together with STREAM_RETENTION_MS, this keeps each replica's messages in Redis under 1 MB. */
 const MESSAGE_LENGTH_MAX = 100_000;
 /** Reading one page takes a few milliseconds. */
 const PAGE_SIZE = 20;
@@ -73,13 +73,13 @@ export function createLiveChannel({
   const tag = formatHashTag(key);
   const subscriptionsKey = `${key}:asked${tag}`;
   const streamKey = `${key}:said${tag}`;
-  /** The other replicas' latest subscriptions, and when each was renewed. */
   const subscriptions = new Map<string, Subscription & { renewedAt: MonotonicMs }>();
   let beat = 0;
   let lastReadId = '';
-  /** The stream ID of this replica's latest message, which is a time on the Redis clock. */
+  /** The stream ID of this replica's latest message. A stream ID starts with a time on the Redis clock. */
   let lastPublishedId = '0';
 
+  /** Records a renewal, and returns false if the subscription has expired. */
   const trackAndCheckRenewal = (
     name: string,
     subscription: Subscription,
@@ -108,8 +108,8 @@ export function createLiveChannel({
         const value = JSON.stringify(renewed);
         await redis.call('SET', [subscriptionsKey, value, 'PX', SUBSCRIPTION_TTL_MS]);
       } else lastReadId = '';
-      // Subscriptions from earlier reads are included. A concurrent write may have erased one from Redis, and ignoring
-      // it would make its tails lose decisions.
+      // A concurrent write can erase a subscription from Redis, and its tails would then lose decisions. Therefore,
+      // subscriptions from earlier reads stay active until they expire.
       const active = [...subscriptions.values()].filter(
         ({ renewedAt }) => now - renewedAt < SUBSCRIPTION_TTL_MS,
       );

@@ -2,9 +2,8 @@
  * Collects reports and sampled decisions from all replicas. Its clients are `weir status`, `top`, `tail` and the web
  * console. A listener is one `weir tail` client, and a tail is its filter.
  *
- * A replica with a client subscribes through Redis. The other replicas notice within half a second and publish until
- * the subscription expires. Without Redis, a replica reports only its own data. The idle cost is one GET every half
- * second.
+ * A replica with a client writes a subscription to Redis. Every replica checks for subscriptions with one GET every
+ * half second, and publishes its data while one is active. Without Redis, a replica reports only its own data.
  */
 
 import { createInvalidError } from '../../core/operation-error.ts';
@@ -21,8 +20,7 @@ const IDLE_TIMEOUT_MS: DurationMs = 5000;
 /** The minimum interval over which a rate is measured. */
 const REPORT_INTERVAL_MS: DurationMs = 950;
 /** The time that other replicas need to see a subscription, measure and publish. */
-const FIRST_REPORT_MS: DurationMs = 2200;
-/** A replica's report is discarded after this long. */
+const FIRST_REPORT_WAIT_MS: DurationMs = 2200;
 const REPORT_TTL_MS: DurationMs = 4000;
 const TAILS_MAX = 16;
 
@@ -68,13 +66,12 @@ export class LiveMonitor {
   #isShutDown = false;
   #pendingSync: ReturnType<LiveChannel['syncSubscriptions']> | null = null;
   #channelError: string | null = null;
-  /** The tails of other replicas as last read from Redis, and when. */
   #remoteTails: {
     readonly tails: Readonly<Record<string, TailFilter>> | null;
     readonly receivedAt: MonotonicMs;
   } = { tails: null, receivedAt: -Infinity };
   /** For each tail, the running total of matching decisions at this replica. */
-  #matched: NonNullable<LiveMessage['matched']> = {};
+  #matchedTotals: NonNullable<LiveMessage['matched']> = {};
 
   constructor(deps: LiveMonitorDependencies) {
     this.#deps = deps;
@@ -91,7 +88,7 @@ export class LiveMonitor {
     const { monotonicNow, reporter } = this.#deps;
     this.#reportsRequestedAt = monotonicNow();
     this.#startWatching();
-    const waitMs = this.#watchedSince + FIRST_REPORT_MS - monotonicNow();
+    const waitMs = this.#watchedSince + FIRST_REPORT_WAIT_MS - monotonicNow();
     if (waitMs > 0) {
       await sleep(waitMs);
       // An unresponsive Redis can delay this replica's own report, so wait for two more polls.
@@ -116,7 +113,7 @@ export class LiveMonitor {
     }
     if (JSON.stringify(existing.filter) !== JSON.stringify(filter)) {
       throw createInvalidError(
-        'listener: is in use with a different filter; use a new name for a new filter',
+        'listener: this name is in use with a different filter; use a new name for a new filter',
       );
     }
     existing.polledAt = now;
@@ -153,7 +150,7 @@ export class LiveMonitor {
     }
     const remoteTails = await this.#fetchRemoteTails(ownTails);
     if (ownTails === null && remoteTails === null) return false;
-    // Local tails come first, because only TAILS_MAX are served.
+    // Only the first TAILS_MAX tails are sampled, so this replica's own tails go first.
     const tails = { ...ownTails, ...remoteTails };
     const sample = await replica.live({ tails });
     const matched = this.#countMatched(Object.keys(tails), sample);
@@ -171,11 +168,11 @@ export class LiveMonitor {
     { decisions, leftOut }: LiveSample,
   ): NonNullable<LiveMessage['matched']> {
     const count = (id: string): number =>
-      (this.#matched[id] ?? 0) + (decisions[id]?.length ?? 0) + (leftOut[id] ?? 0);
-    this.#matched = Object.fromEntries(
+      (this.#matchedTotals[id] ?? 0) + (decisions[id]?.length ?? 0) + (leftOut[id] ?? 0);
+    this.#matchedTotals = Object.fromEntries(
       ids.map((id, index) => [id, index < TAILS_MAX ? count(id) : null]),
     );
-    return this.#matched;
+    return this.#matchedTotals;
   }
 
   /** Returns null if this replica has no client. */
@@ -224,7 +221,7 @@ export class LiveMonitor {
   }: LiveSample): Promise<ReplicaReport | null> {
     const { reporter, monotonicNow } = this.#deps;
     const now = monotonicNow();
-    // Rates are measured against the previous report's totals (the baseline), which are stale after an idle period.
+    // Rates are measured from the previous report (the baseline). After an idle period, that report is too old.
     if (now - this.#reportedAt > IDLE_TIMEOUT_MS) {
       reporter.resetBaseline();
       this.#rejectedKeys = [];

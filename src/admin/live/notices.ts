@@ -24,9 +24,8 @@ export interface NoticeDependencies {
   readonly registry: Pick<ReplicaRegistry, 'list'> | null;
 }
 
-/** A smaller fraction of degraded decisions indicates only occasional Redis timeouts, and is not reported. */
+/** Occasional Redis timeouts cause a few degraded decisions, so a fraction below this is not reported. */
 const DEGRADED_RATIO_MIN = 0.01;
-/** `reportExpiringOverrides` checks the overrides that expire within this time. */
 const EXPIRY_WARNING_MS: DurationMs = 600_000;
 /** Each checked override costs a Redis read. */
 const EXPIRING_OVERRIDES_CHECKED_MAX = 10;
@@ -34,13 +33,13 @@ const ORPHAN_GROUPS_SHOWN_MAX = 5;
 
 type DomainFilter = (domain: string) => boolean;
 
-/** Unless `domains` is null, the notices reveal nothing about other domains. */
+/** `domains` lists the domains that the caller may see, or is null for all. The notices reveal no other domain. */
 export async function buildNotices(
   { reports, channelError }: FleetReports,
   deps: NoticeDependencies,
   domains: readonly string[] | null,
 ): Promise<readonly Notice[]> {
-  const hasDomain: DomainFilter = (domain) => domains?.includes(domain) ?? true;
+  const canSeeDomain: DomainFilter = (domain) => domains?.includes(domain) ?? true;
   // `limitsProblem` can quote the limits file of any domain, so a restricted token must not see it.
   const hideProblem = (report: ReplicaReport): ReplicaReport =>
     domains === null || report.limitsProblem === ''
@@ -53,20 +52,20 @@ export async function buildNotices(
     ...(channelError === null ? [] : [unreachable]),
     ...(listing ? buildReplicaNotices(listing, reports, deps.overrides.set.overrides.length) : []),
     ...buildReplicationNotices(reports),
-    ...reportForcedModes(deps, hasDomain),
+    ...reportForcedModes(deps, canSeeDomain),
     ...reports.flatMap((report) => reportReplicaHealth(hideProblem(report), isAnyModeForced)),
     ...reportRuleSetDrift(reports),
-    ...(await reportOrphanedCustomers(deps, hasDomain)),
-    ...(await reportExpiringOverrides(deps, hasDomain)),
+    ...(await reportOrphanedCustomers(deps, canSeeDomain)),
+    ...(await reportExpiringOverrides(deps, canSeeDomain)),
   ];
 }
 
 function reportForcedModes(
   { overrides, wallNow }: NoticeDependencies,
-  hasDomain: DomainFilter,
+  canSeeDomain: DomainFilter,
 ): Notice[] {
   return overrides.set.overrides.flatMap(({ domain, what: effect, untilMs, by, reason }) => {
-    if (effect.kind !== 'force' || !hasDomain(domain)) return [];
+    if (effect.kind !== 'force' || !canSeeDomain(domain)) return [];
     const remaining = formatRoughDuration(Math.ceil((untilMs - wallNow()) / 1000));
     return [
       { text: `${domain} is ${effect.mode} for ${remaining}: ${reason} (${by})`, runbook: '' },
@@ -75,8 +74,8 @@ function reportForcedModes(
 }
 
 /**
- * Degraded decisions (made without the shared counters) are not reported while an override forces a domain's mode,
- * because the override causes them.
+ * A degraded decision is one made without the shared counters. An override that forces a domain's mode causes such
+ * decisions, so they are not reported while one is active.
  */
 function reportReplicaHealth(
   { name, whyNotReady, degraded, limitsProblem }: ReplicaReport,
@@ -117,11 +116,11 @@ function reportRuleSetDrift(reports: readonly ReplicaReport[]): Notice[] {
 /** Reports customer records that a change to the limits files made ineffective. */
 async function reportOrphanedCustomers(
   { overrides, ruleSource }: NoticeDependencies,
-  hasDomain: DomainFilter,
+  canSeeDomain: DomainFilter,
 ): Promise<Notice[]> {
   const texts: string[] = [];
   for (const [domain, customers] of overrides.active.customerLimits) {
-    if (!hasDomain(domain)) continue;
+    if (!canSeeDomain(domain)) continue;
     const rules = findDomain(ruleSource, domain);
     if (rules === undefined)
       texts.push(`${domain}: the domain has ${customers.size} customer limits but no limits file`);
@@ -147,19 +146,19 @@ function describeOrphans(domain: string, { groups, orphaned }: CustomerSummary):
   });
   const others = shown.reduce((rest, { customers }) => rest - customers, orphaned);
   if (others > 0)
-    texts.push(`${domain}: more customer records no longer match the limits: ${others}`);
+    texts.push(`${domain}: further customer records (${others}) no longer match the limits`);
   return texts;
 }
 
 /** Reports overrides whose expiry will cause rejections. */
 async function reportExpiringOverrides(
   { overrides, replica, ruleSource, wallNow }: NoticeDependencies,
-  hasDomain: DomainFilter,
+  canSeeDomain: DomainFilter,
 ): Promise<Notice[]> {
   const now = wallNow();
   const expiring = overrides.set.overrides
     .flatMap((override) => toDescriptorOverride(override) ?? [])
-    .filter(({ domain, untilMs }) => hasDomain(domain) && untilMs - now < EXPIRY_WARNING_MS)
+    .filter(({ domain, untilMs }) => canSeeDomain(domain) && untilMs - now < EXPIRY_WARNING_MS)
     .slice(0, EXPIRING_OVERRIDES_CHECKED_MAX);
   const notices = expiring.map(async ({ domain, target, untilMs }) => {
     const { descriptor: entries = [], rule } = target;

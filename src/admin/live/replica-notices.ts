@@ -13,9 +13,9 @@ export interface Notice {
 
 /** A replica is missing if its last heartbeat is older than this, and `weir status` has no report from it. */
 const MISSING_AFTER_MS: DurationMs = 2000;
-/** `weir override set` sees only heartbeats and no reports, so it waits longer before it warns about a replica. */
+/** The threshold for `weir override set`. It is higher, because that command has only heartbeats and no reports. */
 const UNCONFIRMED_AFTER_MS: DurationMs = 3000;
-/** Release 0.3.0 processes all overrides in one event loop turn, so more than this many delay requests. */
+/** Release 0.3.0 processes all overrides in one event loop turn. Above this count, that turn delays requests. */
 const OVERRIDES_MAX_FOR_0_3 = 500;
 const NAMES_SHOWN_MAX = 10;
 
@@ -41,13 +41,12 @@ export function buildReplicaNotices(
   });
   const oldReplicas = reports.filter(({ version }) => version.startsWith('0.3.'));
   if (oldReplicas.length > 0 && overrideCount > OVERRIDES_MAX_FOR_0_3) {
-    const text = `with ${overrideCount} overrides, each change delays requests at replicas of release 0.3. Upgrade ${formatNames(oldReplicas)}`;
+    const text = `with ${overrideCount} overrides, each override change delays requests on replicas that run release 0.3. Upgrade ${formatNames(oldReplicas)}`;
     notices.push({ text, runbook: '' });
   }
   return notices;
 }
 
-/** Replicas that report the same problem share one notice. */
 export function buildReplicationNotices(reports: readonly ReplicaReport[]): Notice[] {
   const problems = new Set(reports.flatMap((report) => report.replicationProblems ?? []));
   return [...problems].map((problem) => {

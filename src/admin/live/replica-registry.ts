@@ -10,14 +10,14 @@ import type { RedisCaller } from '../../overrides/customer-limits/redis-layout.t
 import { awaitWithin } from '../../runtime/waits.ts';
 
 const HEARTBEAT_INTERVAL_MS: DurationMs = 1000;
-/** A stale entry is reported for this long, unless a replica of the same name starts. */
+/** A stale entry is reported for this long, or until a replica with the same name starts. */
 export const STALE_ENTRY_RETENTION_MS: DurationMs = 600_000;
 /** How long startup, shutdown and a listing wait for Redis. */
 const REDIS_WAIT_MS: DurationMs = 1000;
 const SCAN_COUNT = 500;
 const SCAN_PAGES_MAX = 20;
 
-/** Sets `now` from the Redis clock, in ms. If Redis forbids TIME, it uses the replica's clock (ARGV[1]). */
+/** Sets `now` from the Redis clock, in ms. If Redis forbids TIME, `now` is the replica's time (ARGV[1]). */
 const SET_NOW_LUA = `local time = redis.pcall('TIME')
 local now = time.err and ARGV[1] or string.format('%.0f', time[1] * 1000 + time[2] / 1000)`;
 /** ARGV: the time, the replica's ID, its state as JSON. */
@@ -129,9 +129,9 @@ export class ReplicaRegistry {
   }
 
   /**
-   * Removes entries older than STALE_ENTRY_RETENTION_MS, and those of earlier processes with this replica's name. Only a
-   * starting replica adds an entry, so pruning at each start bounds the hash. If a running replica has the same name,
-   * its next heartbeat restores its entry.
+   * Removes expired entries, and the entries of other processes with this replica's name. If such a process is still
+   * running, its next heartbeat restores its entry. The hash grows only when a replica starts, so pruning at startup is
+   * enough to limit its size.
    */
   async #prune(): Promise<void> {
     const { redis, state } = this.#options;

@@ -114,7 +114,7 @@ export class ReplicaReporter {
   }
 
   async #findBusiestLimits(
-    set: RuleSet | null,
+    ruleSet: RuleSet | null,
     {
       previousTotals,
       currentTotals,
@@ -123,7 +123,7 @@ export class ReplicaReporter {
   ): Promise<Pick<ReplicaReport, 'limits' | 'limitsTotal'>> {
     const busy: LimitReport[] = [];
     let total = 0;
-    for (const { domain, rules } of set?.domains.values() ?? []) {
+    for (const { domain, rules } of ruleSet?.domains.values() ?? []) {
       for (const rule of rules) {
         const { tally, path, name, shadowMode } = rule;
         if (tally === null) continue;
@@ -132,8 +132,7 @@ export class ReplicaReporter {
         const utilization = Math.max(tally.peakUtilization, tally.previousPeakUtilization);
         const hits = tally.within + tally.over + tally.shadowed;
         const rejections = tally.rejections + tally.shadowRejections;
-        // A tally holds a rule's usage statistics. Rules with the same path and limit share one, which is reported
-        // once.
+        // Rules with the same path and limit share one tally (usage statistics). Report each tally only once.
         if (utilization + hits + rejections === 0 || currentTotals.tallies.has(tally)) continue;
         currentTotals.tallies.set(tally, { hits, rejections });
         const previous = previousTotals?.tallies.get(tally) ?? ZERO_TOTALS;

@@ -8,10 +8,7 @@ const DECISIONS_MAX = 5000;
 const GAPS_MAX = 10;
 /** At most this many sending replicas are tracked. The one that has been silent the longest is evicted first. */
 const SENDERS_MAX = 2000;
-/**
- * A replica that was silent for this long may have stopped counting matches, so the number of lost decisions is
- * unknown.
- */
+/** A sender that is silent this long may have stopped sampling, so the number of lost decisions is unknown. */
 const SILENCE_MAX_MS: DurationMs = 3000;
 
 export interface TailPage {
@@ -41,13 +38,13 @@ export class TailBuffer {
     const sampled = sample.decisions[tailId] ?? [];
     const buffered = sampled.slice(0, DECISIONS_MAX - this.#decisions.length);
     for (const decision of buffered) this.#decisions.push({ ...decision, replica: name });
-    const inMessage = sampled.length + (sample.leftOut[tailId] ?? 0);
+    const matchedInMessage = sampled.length + (sample.leftOut[tailId] ?? 0);
     const total = matched?.[tailId];
     if (total === null) this.addGap(`${name} serves too many tails`);
     const previous = this.#senders.get(id);
     // If earlier messages were lost, the sender's total has grown by more than this message accounts for.
-    const sincePrevious = (total ?? 0) - (previous?.matched ?? 0);
-    this.#dropped += Math.max(inMessage, sincePrevious) - buffered.length;
+    const matchedSincePrevious = (total ?? 0) - (previous?.matched ?? 0);
+    this.#dropped += Math.max(matchedInMessage, matchedSincePrevious) - buffered.length;
     if (previous !== undefined && now - previous.receivedAt > SILENCE_MAX_MS) {
       this.addGap(`${name} did not report for ${Math.round((now - previous.receivedAt) / 1000)} s`);
     }

@@ -15,19 +15,19 @@ export function computeTop(
   reports: readonly ReplicaReport[],
   hasDomain: (domain: string) => boolean,
 ): Top {
-  const isInDomain = (item: { readonly domain: string }): boolean => hasDomain(item.domain);
+  const isIncluded = (item: { readonly domain: string }): boolean => hasDomain(item.domain);
   const limits = new Map<string, LimitReport>();
   const rejectedKeys = new Map<string, RejectedKeyRate>();
   for (const report of reports) {
-    for (const limit of report.limits.filter(isInDomain)) {
+    for (const limit of report.limits.filter(isIncluded)) {
       const key = JSON.stringify([limit.domain, limit.rule, limit.name, limit.allows]);
       const existing = limits.get(key);
       limits.set(key, existing === undefined ? limit : mergeLimitReports(existing, limit));
     }
-    for (const counter of report.refused.filter(isInDomain)) {
-      const key = JSON.stringify([counter.domain, counter.rule, counter.entries]);
+    for (const rejected of report.refused.filter(isIncluded)) {
+      const key = JSON.stringify([rejected.domain, rejected.rule, rejected.entries]);
       const { perSecond = 0 } = rejectedKeys.get(key) ?? {};
-      rejectedKeys.set(key, { ...counter, perSecond: perSecond + counter.perSecond });
+      rejectedKeys.set(key, { ...rejected, perSecond: perSecond + rejected.perSecond });
     }
   }
   return {

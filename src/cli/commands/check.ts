@@ -31,7 +31,7 @@ const OPTIONS = {
   for: {
     value: 'release',
     choices: COMPATIBILITY_TARGETS,
-    help: 'also report keys that this release does not support',
+    help: 'also report keys that the given release does not support',
   },
   ...FILE_OPTIONS,
 } as const;
@@ -47,7 +47,7 @@ export const checkCommand = defineCommand({
   details: 'Prints every problem as `file:line:column path message`.',
   arguments: {
     paths: {
-      help: 'one directory, or files to check together; - is standard input',
+      help: 'one directory, or several files to check together; use - for standard input',
       variadic: true,
     },
   },
@@ -57,7 +57,11 @@ export const checkCommand = defineCommand({
     withLimitsInput([...paths, options.tests], context, (input) => {
       const result = checkLimits(paths, options, input);
       const { contents, testCount } = result;
-      if (contents.problem === null && contents.files.every(isSkipped) && testCount === null) {
+      if (
+        contents.problem === null &&
+        contents.files.every(wasSkippedWithWarning) &&
+        testCount === null
+      ) {
         const problem = createFileProblem(
           paths.join(' '),
           'no limits files found, so nothing is limited',
@@ -119,8 +123,8 @@ export function isReferenceFlag(arg: string): boolean {
 
 /**
  * Matches the flags, output and exit codes of envoyproxy/ratelimit's config_check_cmd, so that existing pipelines keep
- * working. After that output, this command prints all problems in Weir's format. Where config_check_cmd panics, this
- * command reports an error.
+ * working. Unlike config_check_cmd, this command also lists all problems in Weir's format, and it reports an error
+ * instead of panicking.
  */
 export const referenceCheckCommand = defineCommand({
   name: 'check',
@@ -134,9 +138,9 @@ export const referenceCheckCommand = defineCommand({
     const options = { mergeDomains, ignoreDotFiles: false, tests: undefined, for: undefined };
     const { contents, problems } = checkLimits([directory], options);
     for (const { file } of contents.files) output.print(`opening config file: ${file}`);
-    // envoyproxy/ratelimit parses all files before it validates any rules, so a parse error (stage `text`) comes first.
-    // `problem.reference` is envoyproxy/ratelimit's message, or empty if it has none.
+    // `problem.reference` is envoyproxy/ratelimit's message for the problem, or empty if there is no such message.
     const errors = problems.filter((problem) => isError(problem) && problem.reference !== '');
+    // envoyproxy/ratelimit parses all files before it validates any rules, so a parse error (stage `text`) comes first.
     const first = errors.find(({ stage }) => stage === 'text') ?? errors[0];
     if (first === undefined) {
       output.print('all rate limit configs ok');
@@ -189,7 +193,7 @@ interface CheckResult {
   readonly contents: DirectoryContents;
   /** Grouped by file. Within a file, they are in the order in which envoyproxy/ratelimit finds them. */
   readonly problems: readonly Problem[];
-  /** Counts only the files without errors. */
+  /** Excludes the rules in files with errors. */
   readonly ruleCount: number;
   readonly leasedCount: number;
   /** Null without `--tests`. */
@@ -274,6 +278,6 @@ function tryStat(path: string) {
   }
 }
 
-function isSkipped(file: LimitsFile): boolean {
+function wasSkippedWithWarning(file: LimitsFile): boolean {
   return 'problem' in file && !isError(file.problem);
 }

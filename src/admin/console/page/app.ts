@@ -79,7 +79,7 @@ function SignedIn({
   caller: GetCallerResponse;
   signOut: () => void;
 }): JSX.Element {
-  const [isPaused, setPaused] = useState(false);
+  const [isPollingPaused, setPollingPaused] = useState(false);
   const [revision, setRevision] = useState(0);
   const [dialog, showDialog] = useState<JSX.Element | null>(null);
   const [toast, setToast] = useState<Toast | null>(null);
@@ -90,7 +90,7 @@ function SignedIn({
   const session: Session = {
     caller,
     canChange: caller.role === 'change',
-    isPaused,
+    isPollingPaused,
     revision,
     showDialog,
     showChangeResult: (title, effects) => {
@@ -101,7 +101,7 @@ function SignedIn({
   return h(
     SessionContext.Provider,
     { value: session },
-    h(Shell, { signOut, togglePause: () => setPaused(!isPaused) }),
+    h(Shell, { signOut, togglePause: () => setPollingPaused(!isPollingPaused) }),
     dialog,
     el('div.toasts', { role: 'status' }, toast && renderToast(toast, () => setToast(null))),
   );

@@ -15,21 +15,24 @@ export type Content =
 
 /**
  * `selector` is a tag with optional classes, such as `td.number`. Invisible characters in text are escaped, so that a
- * descriptor value cannot reverse or hide its surroundings.
+ * descriptor value cannot use characters such as a right-to-left override to reorder or hide nearby text.
  */
 export function el<T extends Tag>(
   selector: T | `${T}.${string}`,
-  first?: JSX.IntrinsicElements[T] | Content,
+  propsOrChild?: JSX.IntrinsicElements[T] | Content,
   ...rest: Content[]
 ): JSX.Element {
   const [tag = '', ...classes] = selector.split('.');
   const hasProps =
-    typeof first === 'object' && first !== null && !Array.isArray(first) && !isValidElement(first);
+    typeof propsOrChild === 'object' &&
+    propsOrChild !== null &&
+    !Array.isArray(propsOrChild) &&
+    !isValidElement(propsOrChild);
   const props = {
     ...(classes.length > 0 && { class: classes.join(' ') }),
-    ...(hasProps && (first as object)),
+    ...(hasProps && (propsOrChild as object)),
   };
-  const children = hasProps ? rest : [first as Content, ...rest];
+  const children = hasProps ? rest : [propsOrChild as Content, ...rest];
   return h(tag, props, ...children.map(escapeText));
 }
 

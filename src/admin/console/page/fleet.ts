@@ -16,7 +16,7 @@ import { useSession } from './session.ts';
 /** Data is stale after this long without a response, even if no call has failed yet. */
 const STALE_AFTER_MS = 8000;
 const CHART_SPAN_MS = 15 * 60_000;
-/** Notices with these runbooks mean that limits are not enforced exactly. */
+/** A notice that links to one of these runbook sections means that limits are not enforced exactly. */
 const CRITICAL_RUNBOOKS = new Set(['redis', 'gone', 'answers-degraded']);
 
 /** Requests per second. Null marks a gap in the data. */
@@ -46,9 +46,9 @@ export interface Fleet {
 }
 
 export function useFleet(): Fleet {
-  const { isPaused } = useSession();
+  const { isPollingPaused } = useSession();
   const samples = useRef<readonly Sample[]>([]);
-  const [isLate, setLate] = useState(false);
+  const [isResponseOverdue, setResponseOverdue] = useState(false);
   const { data: snapshot, error } = usePoll(async (signal): Promise<Snapshot> => {
     const [status, top] = await Promise.all([
       adminApi.getStatus({}, { signal }),
@@ -60,23 +60,24 @@ export function useFleet(): Fleet {
   }, []);
   useEffect(() => {
     let timer = 0;
-    // A hidden or paused tab does not poll, so the wait starts when polling resumes.
-    const restart = (): void => {
+    // A hidden or paused tab does not poll, so the timer starts only when polling resumes.
+    const restartStaleTimer = (): void => {
       clearTimeout(timer);
-      setLate(false);
-      if (!isPaused && !document.hidden)
-        timer = window.setTimeout(() => setLate(true), STALE_AFTER_MS);
+      setResponseOverdue(false);
+      if (!isPollingPaused && !document.hidden)
+        timer = window.setTimeout(() => setResponseOverdue(true), STALE_AFTER_MS);
     };
-    restart();
-    document.addEventListener('visibilitychange', restart);
+    restartStaleTimer();
+    document.addEventListener('visibilitychange', restartStaleTimer);
     return () => {
       clearTimeout(timer);
-      document.removeEventListener('visibilitychange', restart);
+      document.removeEventListener('visibilitychange', restartStaleTimer);
     };
-  }, [snapshot, isPaused]);
-  const age = snapshot === undefined ? '' : `The figures are from ${formatClock(snapshot.atMs)}.`;
-  if (error !== undefined || isLate) {
-    const text = `${error === undefined ? 'Weir did not respond.' : describeError(error)} ${age} Retrying every ${REFRESH_MS / 1000} seconds.`;
+  }, [snapshot, isPollingPaused]);
+  const dataTimeText =
+    snapshot === undefined ? '' : `The figures are from ${formatClock(snapshot.atMs)}.`;
+  if (error !== undefined || isResponseOverdue) {
+    const text = `${error === undefined ? 'Weir did not respond.' : describeError(error)} ${dataTimeText} Retrying every ${REFRESH_MS / 1000} seconds.`;
     return {
       snapshot,
       health: { level: 'stale', title: 'Connection lost', notices: [{ text, runbook: 'gone' }] },
@@ -85,18 +86,19 @@ export function useFleet(): Fleet {
   if (snapshot === undefined)
     return { snapshot, health: { level: 'connecting', title: 'Measuring…', notices: [] } };
   const health = assessHealth(snapshot);
-  if (!isPaused) return { snapshot, health };
+  if (!isPollingPaused) return { snapshot, health };
   return {
     snapshot,
     health: {
       level: 'paused',
       title: 'Paused',
-      notices: [{ text: age, runbook: '' }, ...health.notices],
+      notices: [{ text: dataTimeText, runbook: '' }, ...health.notices],
     },
   };
 }
 
 function assessHealth({ status: { notices }, top }: Snapshot): Health {
+  // `notHeard` is the Redis error that keeps the other replicas' reports from arriving.
   if (top.notHeard !== '') return { level: 'critical', title: 'Redis is unavailable', notices };
   if (notices.length === 0) return { level: 'healthy', title: 'Healthy', notices };
   return notices.some(({ runbook }) => CRITICAL_RUNBOOKS.has(runbook))

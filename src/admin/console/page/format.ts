@@ -21,7 +21,6 @@ export function formatNumber(value: number): string {
   return INTEGER.format(value);
 }
 
-/** Shows one decimal below 10. */
 export function formatRate(rate: number): string {
   return rate < 10 ? String(Math.round(10 * rate) / 10) : formatNumber(rate);
 }
@@ -37,7 +36,7 @@ export function groupDigits(text: string): string {
   );
 }
 
-/** As `groupDigits`, for a customer's record, such as `plan pro, monthly=25000`. */
+/** Adds thousands separators to a customer record, such as `plan pro, monthly=25000`. */
 export function formatRecord(summary: string): string {
   return groupDigits(summary).replace(/(?<==|^|, )\d{4,}(?=$|[,/ ])/g, (digits) =>
     INTEGER.format(BigInt(digits)),
@@ -56,7 +55,7 @@ export function toSentence(text: string): string {
   );
 }
 
-/** `summary` is a record as the API displays it. */
+/** `summary` is the API's text for a customer record. */
 export function isBlockedRecord(summary: string): boolean {
   return /^blocked(?:$|,)/.test(summary);
 }

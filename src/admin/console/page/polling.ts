@@ -5,10 +5,10 @@ import { isMissingResponse } from './api.ts';
 import { useSession } from './session.ts';
 
 export const REFRESH_MS = 2000;
-/** For data that changes seldom, or that costs the replica more to compute. */
+/** For data that rarely changes or is expensive to compute. */
 export const SLOW_REFRESH_MS = 10_000;
 const TYPING_PAUSE_MS = 200;
-/** A search can return short pages. One step of the pager makes up to this many calls to fill the screen. */
+/** An API search can return few items per call. Up to this many calls are combined to reach PAGE_ITEMS_MIN items. */
 const CALLS_PER_PAGE_MAX = 50;
 const PAGE_ITEMS_MIN = 25;
 
@@ -19,27 +19,27 @@ export interface Polled<T> {
 }
 
 /**
- * Calls `load` when `inputs` change, after each change by the operator, and then every `intervalMs`. A hidden or paused
- * tab does not repeat calls, so the replicas can stop sampling. With a null interval, a call is repeated only after a
- * transient failure.
+ * Calls `load` every `intervalMs`, and immediately when `inputs` change or the operator makes a change. A null interval
+ * disables polling, but transient failures are still retried. A hidden or paused tab does not poll, so the replicas can
+ * stop sampling traffic.
  */
 export function usePoll<T>(
   load: (signal: AbortSignal) => Promise<T>,
   inputs: readonly unknown[],
   intervalMs: number | null = REFRESH_MS,
 ): Polled<T> {
-  const { isPaused, revision } = useSession();
+  const { isPollingPaused, revision } = useSession();
   const key = JSON.stringify(inputs);
   const [state, setState] = useState<Polled<T> & { readonly key?: string }>({});
-  const isPausedRef = useRef(isPaused);
-  isPausedRef.current = isPaused;
+  const isPollingPausedRef = useRef(isPollingPaused);
+  isPollingPausedRef.current = isPollingPaused;
   useEffect(() => {
     const controller = new AbortController();
     const { signal } = controller;
     let timer = 0;
     const schedule = (delayMs: number): void => {
       timer = window.setTimeout(
-        () => (document.hidden || isPausedRef.current ? schedule(delayMs) : void run()),
+        () => (document.hidden || isPollingPausedRef.current ? schedule(delayMs) : void run()),
         delayMs,
       );
     };
@@ -83,7 +83,6 @@ export interface Paged<P> extends Polled<P> {
   readonly showNext: (() => void) | null;
 }
 
-/** Polls one page of a listing at a time, so the size of the listing does not matter. */
 export function usePages<P extends Page<unknown>>(
   load: (pageToken: string, signal: AbortSignal) => Promise<P>,
   inputs: readonly unknown[],

@@ -28,7 +28,7 @@ export function formatLink(view: ViewName, params: Params = {}): string {
 /** Changes a view's filters without adding an entry to the browser's history. */
 export function replaceRoute(view: ViewName, params: Params): void {
   history.replaceState(null, '', formatLink(view, params));
-  // `replaceState` fires no event. A synchronous one updates a filter field before the next keystroke.
+  // `replaceState` fires no event. Dispatching it synchronously updates a filter field before the next keystroke.
   window.dispatchEvent(new Event('hashchange'));
 }
 
@@ -45,9 +45,9 @@ export function useRoute(): Route {
   return { view: view || 'overview', params: Object.fromEntries(new URLSearchParams(query)) };
 }
 
-/** Bookmarks of release 0.3.0: `now`, `overrides`, `live shop user=ann`, `shop` and `shop user=ann`. */
+/** Parses the URL fragments of release 0.3.0: `now`, `overrides`, `live shop user=ann`, `shop` and `shop user=ann`. */
 function parseLegacyFragment(fragment: string): Route {
-  // Unlike decodeURIComponent, this does not throw on a stray percent sign.
+  // Unlike decodeURIComponent, URLSearchParams does not throw on a stray percent sign.
   const text =
     new URLSearchParams(`text=${fragment.replace(/[+&]/g, encodeURIComponent)}`).get('text') ?? '';
   const [, name, domain = '', descriptor = ''] =

@@ -1,14 +1,11 @@
-/**
- * Turns loose text, such as `acme`, `api acme` or `customer=acme`, into links to the pages that the operator may be
- * looking for.
- */
+/** Suggests console pages for a search query, such as `acme`, `api acme` or `customer=acme`. */
 import { formatDescriptor, parseDescriptor } from '../../../core/rules/parse-descriptor.ts';
 import type { GetCallerResponse, RefusedKey } from '../../../gen/weir/admin/v1/admin_pb.ts';
 import { adminApi, customerApi, describeError, ruleApi } from './api.ts';
 import { formatRecord, groupDigits } from './format.ts';
 import { formatLink } from './route.ts';
 
-/** Each searched domain costs two calls, and each guessed descriptor one. */
+/** These limit the API calls of one search. A guess is a descriptor built from the query, such as `user=acme`. */
 const DOMAINS_SEARCHED_MAX = 8;
 const GUESSES_MAX = 8;
 const MATCHES_PER_SOURCE = 5;
@@ -43,19 +40,19 @@ export async function findSuggestions(
   const domains = hasDomain ? [first] : allDomains;
   const needle = text.toLowerCase();
   let problem: string | null = null;
-  const skipFailure = (error: unknown): never[] => {
+  const noteFailure = (error: unknown): never[] => {
     problem = describeError(error);
     return [];
   };
-  const searched = domains.slice(0, DOMAINS_SEARCHED_MAX);
+  const searchedDomains = domains.slice(0, DOMAINS_SEARCHED_MAX);
   const [customers, ...listings] = await Promise.all([
-    hasCustomerStore ? findCustomers(hasDomain ? first : '', text, signal).catch(skipFailure) : [],
-    ...searched.map((domain) =>
-      findInRules(domain, text, searched.length, signal).catch(skipFailure),
+    hasCustomerStore ? findCustomers(hasDomain ? first : '', text, signal).catch(noteFailure) : [],
+    ...searchedDomains.map((domain) =>
+      findInRules(domain, text, searchedDomains.length, signal).catch(noteFailure),
     ),
   ]);
-  if (domains.length > searched.length)
-    problem ??= 'Start with a domain to search all of its rules.';
+  if (domains.length > searchedDomains.length)
+    problem ??= 'Some domains were not searched. To search one domain, type its name first.';
   const rejectedClients = rejected.flatMap(({ target }) => {
     const descriptor = formatDescriptor(target?.entries ?? []);
     const isMatch =
@@ -108,7 +105,7 @@ async function findCustomers(
   ];
 }
 
-/** Finds matching rules, and tries the text as a descriptor or as the value of each top-level key, such as `user`. */
+/** Finds matching rules. Also guesses descriptors: the text itself, and `KEY=text` for each top-level key. */
 async function findInRules(
   domain: string,
   text: string,
@@ -140,7 +137,7 @@ async function findInRules(
         return [suggestClient(domain, descriptor, 'Has usage', text)];
       const detail = counters.length === 0 ? 'No limit applies' : 'Look up';
       const isTypedDescriptor = entries === typedEntries && counters.length > 0;
-      // Text with `=` is rarely a value, so it is suggested as a value only if that counter has usage.
+      // Text with `=` is probably a whole descriptor, so a `KEY=text` guess without usage is dropped.
       if (typedEntries !== undefined && entries !== typedEntries) return [];
       return [
         {

@@ -6,9 +6,8 @@ import type { GetCallerResponse } from '../../../gen/weir/admin/v1/admin_pb.ts';
 export interface Session {
   readonly caller: GetCallerResponse;
   readonly canChange: boolean;
-  /** The operator has paused the automatic updates of the views. */
-  readonly isPaused: boolean;
-  /** Increases after each change, which makes every view reload. */
+  readonly isPollingPaused: boolean;
+  /** Counts the operator's changes. Every view reloads when this number increases. */
   readonly revision: number;
   /** Null closes the dialog. */
   readonly showDialog: (dialog: JSX.Element | null) => void;

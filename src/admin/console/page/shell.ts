@@ -43,7 +43,7 @@ const NAVIGATION = [
 ] as const;
 /** In a large fleet, every replica can report the same problem. */
 const NOTICES_SHOWN_MAX = 6;
-/** A domain's mode has no runbook. The operator ends it by clearing the override. */
+/** Matches the notice about a domain's mode override. That notice links to the override instead of a runbook. */
 const MODE_NOTICE = / is (?:open|closed|local) for \d/;
 
 export function Shell({
@@ -53,7 +53,7 @@ export function Shell({
   signOut: () => void;
   togglePause: () => void;
 }): JSX.Element {
-  const { caller, isPaused } = useSession();
+  const { caller, isPollingPaused } = useSession();
   const { view, params } = useRoute();
   const fleet = useFleet();
   const { health } = fleet;
@@ -61,7 +61,7 @@ export function Shell({
   const [title, component] = Object.hasOwn(VIEWS, view)
     ? VIEWS[view as ViewName]
     : ['Not found', NotFoundView];
-  // The fleet's name keeps operators from changing the wrong deployment.
+  // Showing the fleet's name keeps operators from changing the wrong deployment.
   const fleetName = caller.fleet || location.host;
   useEffect(() => {
     document.title = `${title} · ${fleetName} · Weir`;
@@ -70,7 +70,7 @@ export function Shell({
   useEffect(() => void loadRunbooks().catch(() => {}), []);
   const page = view === 'customer' ? `${params.domain} ${params.descriptor}` : view;
   const firstPage = useRef<string | null>(page);
-  // Moves the focus to a new page before the paint. Later, it could take the focus from a field that is in use.
+  // Focuses the new page before the browser paints it. After the paint, the operator may already be typing in a field.
   useLayoutEffect(() => {
     if (firstPage.current === page) return;
     firstPage.current = null;
@@ -92,10 +92,10 @@ export function Shell({
           {
             type: 'button',
             onClick: togglePause,
-            'aria-label': isPaused ? 'Resume updates' : 'Pause updates',
-            title: isPaused ? 'Resume updates' : 'Pause updates',
+            'aria-label': isPollingPaused ? 'Resume updates' : 'Pause updates',
+            title: isPollingPaused ? 'Resume updates' : 'Pause updates',
           },
-          renderIcon(isPaused ? 'play' : 'pause'),
+          renderIcon(isPollingPaused ? 'play' : 'pause'),
         ),
       ),
       el(
@@ -165,9 +165,11 @@ function renderBanner({ level, title, notices }: Health): JSX.Element | null {
         ],
       ),
     );
-  const hidden = notices.length - items.length;
-  if (hidden > 0)
-    items.push(el('li', `${formatCount(hidden, 'more notice')}: run weir status to see all.`));
+  const omittedCount = notices.length - items.length;
+  if (omittedCount > 0)
+    items.push(
+      el('li', `${formatCount(omittedCount, 'more notice')}: run weir status to see all.`),
+    );
   // Screen readers announce only the title, because the figures in the notices change with every poll.
   return el(
     `div.banner.${level}`,

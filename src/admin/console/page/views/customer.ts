@@ -60,13 +60,13 @@ export function CustomerView({ params: { domain = '', descriptor = '' } }: ViewP
     (signal) => adminApi.getCounters({ target: { domain, entries } }, { signal }),
     [domain, descriptor],
   );
-  const polled = usePoll(
+  const polledRecord = usePoll(
     (signal) => customerApi.getCustomer({ domain, descriptor }, { signal }),
     [domain, descriptor],
     SLOW_REFRESH_MS,
   );
-  const record = polled.data;
-  const hasRecords = caller.hasCustomerStore;
+  const record = polledRecord.data;
+  const { hasCustomerStore } = caller;
   const heading = renderHeading(
     el('span.name', descriptor || 'Customer'),
     [
@@ -75,7 +75,7 @@ export function CustomerView({ params: { domain = '', descriptor = '' } }: ViewP
       ' · ',
       el('a', { href: formatLink('live', { domain, descriptor }) }, 'Watch live'),
     ],
-    renderActions(shownDescriptor, usage.data?.counters ?? [], record, hasRecords),
+    renderActions(shownDescriptor, usage.data?.counters ?? [], record, hasCustomerStore),
   );
   if (entries.length === 0)
     return el('div.stack', heading, renderNote('bad', describeInvalidDescriptor(descriptor)));
@@ -84,18 +84,18 @@ export function CustomerView({ params: { domain = '', descriptor = '' } }: ViewP
     heading,
     usage.data !== undefined && renderVerdict(usage.data, record),
     el(
-      `div.${hasRecords ? 'columns.wide-first' : 'stack'}`,
+      `div.${hasCustomerStore ? 'columns.wide-first' : 'stack'}`,
       renderCard(
         'Usage',
         null,
         renderPolled(usage, ({ counters }) => renderCounters(shownDescriptor, counters, canChange)),
       ),
-      hasRecords &&
+      hasCustomerStore &&
         renderCard(
           'Record',
           record?.hasRecord === true &&
             renderChangeButton('Delete record', () => buildDelete(shownDescriptor), 'small'),
-          renderPolled(polled, renderRecord),
+          renderPolled(polledRecord, renderRecord),
         ),
     ),
     record !== undefined &&
@@ -120,7 +120,7 @@ function renderVerdict(
   return el(`div.note.verdict.${tone}`, el('strong', title), el('p', text));
 }
 
-/** Dialogs preselect the first counter, which should be the one that rejects requests. */
+/** Dialogs preselect the first counter, and the operator usually wants the exhausted one. */
 function sortExhaustedFirst(counters: readonly Counter[]): Counter[] {
   return counters.toSorted((a, b) => Number(b.isOver) - Number(a.isOver));
 }
@@ -129,7 +129,7 @@ function renderActions(
   shownDescriptor: DomainDescriptor,
   counters: readonly Counter[],
   record: GetCustomerResponse | undefined,
-  hasRecords: boolean,
+  hasCustomerStore: boolean,
 ): Content {
   const limits = sortExhaustedFirst(counters).map((counter) => ({
     rule: counter.target?.rule ?? '',
@@ -148,7 +148,8 @@ function renderActions(
     if (limits.length === 0) return null;
     return renderChangeButton(
       'Block',
-      () => (hasRecords ? buildBlock(shownDescriptor, true) : buildTemporaryBlock(shownDescriptor)),
+      () =>
+        hasCustomerStore ? buildBlock(shownDescriptor, true) : buildTemporaryBlock(shownDescriptor),
       'caution',
     );
   };
@@ -161,7 +162,7 @@ function renderActions(
       ),
     limits.length > 0 &&
       record !== undefined &&
-      hasRecords &&
+      hasCustomerStore &&
       renderChangeButton('Change plan', () => buildRecordChange(shownDescriptor, record)),
     renderBlockButton(),
   ];

@@ -32,10 +32,10 @@ import { type Params, replaceRoute } from '../route.ts';
 import { useSession } from '../session.ts';
 
 const PAGE_SIZE = 50;
-/** Long, because the replica rescans the whole domain for the summary if any record has changed. */
+/** The interval is long, because any changed record makes the replica rescan the whole domain for the summary. */
 const SUMMARY_REFRESH_MS = 200_000;
 const PLAN_FILTER_PREFIX = 'plan:';
-const SUBTITLE = 'Permanent plans, own limits and blocks.';
+const SUBTITLE = 'Permanent settings for each customer: plan, own limits and block.';
 
 export function CustomersView({ params }: ViewProps): JSX.Element {
   const { caller } = useSession();
@@ -43,7 +43,7 @@ export function CustomersView({ params }: ViewProps): JSX.Element {
   if (domain === '') return renderNoDomains('Customers');
   if (caller.hasCustomerStore) return h(CustomerList, { domain, params });
   const advice =
-    'Without a direct connection to Redis, search for a client above to see its usage or to override its limit.';
+    'This replica has no direct connection to Redis. You can still search for a client above to see its usage or to override its limit.';
   return el(
     'div.stack',
     renderHeading('Customers', SUBTITLE),
@@ -65,7 +65,7 @@ function CustomerList({ domain, params }: { domain: string; params: Params }): J
     async (pageToken, signal) => {
       const request = { domain, search, pageToken, pageSize: PAGE_SIZE, ...toFilter(only) };
       const { customers, nextPageToken } = await customerApi.listCustomers(request, { signal });
-      // A search lists the best matches first, and other listings have no order.
+      // The API sorts search results by relevance, but returns other listings unsorted.
       if (search === '') customers.sort((a, b) => a.descriptor.localeCompare(b.descriptor));
       return { items: customers, nextPageToken };
     },
@@ -128,14 +128,14 @@ function useDownload(domain: string): {
   const { showChangeResult } = useSession();
   const [rows, setRows] = useState<number | null>(null);
   const [failure, setFailure] = useState<string | null>(null);
-  const [leaveController] = useState(() => new AbortController());
-  useEffect(() => () => leaveController.abort(), []);
+  const [unmountController] = useState(() => new AbortController());
+  useEffect(() => () => unmountController.abort(), []);
   const download = async (): Promise<void> => {
     setRows(0);
     setFailure(null);
     try {
       const count = await downloadCustomers(domain, {
-        signal: leaveController.signal,
+        signal: unmountController.signal,
         report: setRows,
       });
       showChangeResult(`Exported ${formatCount(count, 'customer')}`, []);

@@ -46,7 +46,7 @@ export function HistoryView({ params: { domain = '', descriptor = '' } }: ViewPr
       return { items: entries, nextPageToken };
     },
     [domain, descriptor],
-    // A filtered listing is not polled, because each call may scan the whole history.
+    // A listing filtered by domain or by the token's permissions is not polled: each call may scan the whole history.
     domain === '' && !caller.isRestricted ? SLOW_REFRESH_MS : null,
   );
   return el(

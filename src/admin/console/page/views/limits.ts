@@ -28,7 +28,7 @@ import { renderRejectionRate } from './overview.ts';
 
 interface Row {
   readonly rule: Rule;
-  /** Only the busiest limits have rates. */
+  /** The API reports traffic rates only for the busiest limits. */
   readonly busy: BusyLimit | undefined;
   readonly override: Override | undefined;
 }
@@ -46,22 +46,22 @@ export function LimitsView({ params }: ViewProps): JSX.Element {
     SLOW_REFRESH_MS,
   );
   const top = usePoll((signal) => adminApi.getTop({ domain }, { signal }), [domain], REFRESH_MS);
-  // One page is enough, because the API lists domain modes and rule overrides before descriptor overrides.
-  const listed = usePoll(
+  // This view shows only overrides without a descriptor. The API lists those first, so one page is enough.
+  const overridePage = usePoll(
     (signal) => adminApi.listOverrides({ domain, pageSize: OVERRIDES_PER_PAGE }, { signal }),
     [domain],
     SLOW_REFRESH_MS,
   );
   if (domain === '') return renderNoDomains('Limits');
   const overrides =
-    listed.data?.overrides.filter(({ target }) => target?.entries.length === 0) ?? [];
+    overridePage.data?.overrides.filter(({ target }) => target?.entries.length === 0) ?? [];
   const mode = overrides.find(({ effect }) => effect.case === 'mode');
   const toRow = (rule: Rule): Row => ({
     rule,
     busy: top.data?.limits.find(
       ({ target, allows }) => target?.rule === rule.path && allows === rule.allows,
     ),
-    override: overrides.findLast(({ target }) => isSelected(rule, target?.rule ?? '')),
+    override: overrides.findLast(({ target }) => matchesSelector(rule, target?.rule ?? '')),
   });
   return el(
     'div.stack',
@@ -94,7 +94,7 @@ export function LimitsView({ params }: ViewProps): JSX.Element {
 }
 
 /** An override selects a limit by its name, its path, or the path of its descriptor. */
-function isSelected({ name, path }: Rule, selector: string): boolean {
+function matchesSelector({ name, path }: Rule, selector: string): boolean {
   return (
     selector !== '' &&
     ([name, path, `${path}.rate_limit`].includes(selector) || path === `${selector}.${name}`)

@@ -40,17 +40,17 @@ import { useSession } from '../session.ts';
 const POLL_MS = 500;
 const ROWS_MAX = 100;
 /**
- * Each new filter occupies one of the replica's few listeners (subscriptions to decisions) for 5 seconds, so a filter
- * is applied only after this pause in typing.
+ * A filter is applied only after this pause in typing. Each new filter needs its own listener (a subscription to
+ * decisions). A replica allows few listeners, and keeps an unused one for 5 seconds.
  */
 const FILTER_PAUSE_MS = 700;
-const OUTCOMES = [
+const RESULT_FILTERS = [
   ['', 'All results'],
   ['over', 'Rejected'],
   ['unmatched', 'Without a limit'],
   ['degraded', 'Degraded'],
 ] as const;
-const ANSWERS: Readonly<Record<string, readonly [string, Tone]>> = {
+const RESULT_BADGES: Readonly<Record<string, readonly [string, Tone]>> = {
   ok: ['Allowed', 'good'],
   over_limit: ['Rejected', 'bad'],
 };
@@ -64,6 +64,7 @@ interface Tail {
   /** Newest first. */
   readonly rows: readonly Row[];
   readonly leftOut: number;
+  /** Why decisions may be missing, or null. */
   readonly gap: string | null;
 }
 
@@ -85,7 +86,7 @@ export function LiveView({ params }: ViewProps): JSX.Element {
     'div.stack',
     renderHeading(
       'Live traffic',
-      'Up to 20 decisions per second from each replica. Rows hold still under the pointer.',
+      'Up to 20 decisions per second from each replica. Hover over the table to freeze it.',
     ),
     el(
       'div.card',
@@ -95,7 +96,7 @@ export function LiveView({ params }: ViewProps): JSX.Element {
         renderFilter('Filter by key or key=value', params.descriptor ?? '', (text) =>
           update({ descriptor: text }),
         ),
-        renderSelect('Result', only, OUTCOMES, (selected) => update({ only: selected })),
+        renderSelect('Result', only, RESULT_FILTERS, (selected) => update({ only: selected })),
         leftOut > 0 && el('span.muted.total', `${formatNumber(leftOut)} skipped by sampling`),
       ),
       gap !== null && renderNote('warning', toSentence(`Decisions may be missing: ${gap}`)),
@@ -150,7 +151,7 @@ function renderDecisions(rows: readonly Row[]): JSX.Element {
         title: 'Result',
         kind: 'short',
         render: ({ decision }) => [
-          renderAnswer(decision),
+          renderResult(decision),
           el('small.phone', formatPreciseTime(decision)),
         ],
       },
@@ -186,8 +187,11 @@ function formatPreciseTime({ at }: Decision): string {
   return `${formatClock(ms)}.${String(ms % 1000).padStart(3, '0')}`;
 }
 
-function renderAnswer({ answer }: Decision): Content {
-  const [title, tone] = ANSWERS[answer] ?? [capitalize(answer.replaceAll('_', ' ')), 'warning'];
+function renderResult({ answer }: Decision): Content {
+  const [title, tone] = RESULT_BADGES[answer] ?? [
+    capitalize(answer.replaceAll('_', ' ')),
+    'warning',
+  ];
   return renderBadge(title, tone);
 }
 

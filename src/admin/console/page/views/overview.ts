@@ -23,7 +23,7 @@ import { formatPercent, formatRate, formatTarget, groupDigits } from '../format.
 import { formatLink } from '../route.ts';
 
 const TOP_ROWS = 8;
-/** A smaller fraction of degraded decisions indicates only occasional Redis timeouts. */
+/** Occasional Redis timeouts cause a few degraded decisions, so a fraction below this is not shown. */
 const DEGRADED_RATIO_MIN = 0.01;
 
 export function OverviewView({ fleet: { snapshot, health } }: ViewProps): JSX.Element {
@@ -65,8 +65,9 @@ function renderStats({ status: { replicas }, top }: Snapshot): JSX.Element {
   const latencies = replicas.flatMap(({ redisTime }) =>
     redisTime === undefined ? [] : [toMs(redisTime)],
   );
-  const isPartial = top.notHeard !== '';
-  const latency = isPartial || latencies.length === 0 ? null : Math.max(...latencies);
+  const areOtherReplicasUnreachable = top.notHeard !== '';
+  const latency =
+    areOtherReplicasUnreachable || latencies.length === 0 ? null : Math.max(...latencies);
   const ruleSetText =
     ruleSets > 1
       ? `${ruleSets} different rule sets`
@@ -76,7 +77,7 @@ function renderStats({ status: { replicas }, top }: Snapshot): JSX.Element {
     renderStat(
       'Requests',
       `${formatRate(requests)}/s`,
-      isPartial ? 'This replica only' : 'All replicas',
+      areOtherReplicasUnreachable ? 'This replica only' : 'All replicas',
     ),
     renderStat(
       'Rejection rate',
@@ -85,17 +86,17 @@ function renderStats({ status: { replicas }, top }: Snapshot): JSX.Element {
     ),
     renderStat(
       'Replicas ready',
-      isPartial ? 'Unknown' : `${ready} of ${replicas.length}`,
-      isPartial ? 'Others are unreachable' : ruleSetText,
+      areOtherReplicasUnreachable ? 'Unknown' : `${ready} of ${replicas.length}`,
+      areOtherReplicasUnreachable ? 'Others are unreachable' : ruleSetText,
     ),
     renderStat(
       'Redis latency',
       latency === null ? '–' : `${formatRate(latency)} ms`,
-      isPartial
+      areOtherReplicasUnreachable
         ? 'Unavailable'
         : latency === null
           ? 'No recent calls'
-          : 'Mean of the slowest replica',
+          : 'Mean on the slowest replica',
     ),
   );
 }
@@ -107,7 +108,7 @@ function toMs({ seconds, nanos }: Duration): number {
 export function renderRejectionRate(rate: number, isShadowMode = false): Content {
   if (rate === 0) return el('span.muted', '0');
   return isShadowMode
-    ? [el('span.muted', '0'), el('small', `${formatRate(rate)} in shadow`)]
+    ? [el('span.muted', '0'), el('small', `${formatRate(rate)} in shadow mode`)]
     : el('span.error', formatRate(rate));
 }
 

@@ -1,4 +1,4 @@
-/** Shows docs/runbooks.md of this version. Weir serves it, so it is available without internet access. */
+/** Shows this release's docs/runbooks.md. Weir serves the file itself, so no internet access is needed. */
 import type { JSX } from 'preact';
 import { renderHeading, renderPolled, renderSelect, type ViewProps } from '../components/layout.ts';
 import { renderMarkdown, type Section, splitSections } from '../components/markdown.ts';

@@ -1,4 +1,4 @@
-/** Explains in a sentence what a client's next request would get, and why. */
+/** Explains whether a client's next request would be allowed or rejected, and why. */
 import type {
   Counter,
   GetCountersResponse,
@@ -35,28 +35,32 @@ export function describeVerdict(
       title: 'No limit applies',
       text: 'Requests with exactly this descriptor are not counted. If you expected a limit, check the key and the value against live traffic.',
     };
-  // SHADOW_MODE and a domain's mode take precedence over the counters. If both apply, the later line wins.
-  const forced = explanation.findLast((line) =>
+  // SHADOW_MODE and a domain's mode take precedence over the counters. If `explanation` has both, the last wins.
+  const modeLine = explanation.findLast((line) =>
     /^(?:SHADOW_MODE is on|override: the domain is (?:open|closed))/.test(line),
   );
-  if (forced?.startsWith('SHADOW_MODE') === true)
-    return { tone: 'warning', title: 'Allowed', text: `${forced}.` };
-  if (forced?.includes('is open') === true)
+  if (modeLine?.startsWith('SHADOW_MODE') === true)
+    return { tone: 'warning', title: 'Allowed', text: `${modeLine}.` };
+  if (modeLine?.includes('is open') === true)
     return {
       tone: 'warning',
       title: 'Allowed',
       text: 'The domain is open, so no limit is enforced.',
     };
   const enforced = counters.filter(({ isTrial }) => !isTrial);
-  if (forced !== undefined && enforced.length > 0)
-    return { tone: 'bad', title: 'Rejected', text: 'The domain is closed.' };
+  if (modeLine !== undefined && enforced.length > 0)
+    return {
+      tone: 'bad',
+      title: 'Rejected',
+      text: 'The domain is closed, so its limits reject all requests.',
+    };
   if (enforced.some(({ isBlocked }) => isBlocked))
     return { tone: 'bad', title: 'Blocked', text: describeBlock(record?.history ?? []) };
   const over = enforced.find(({ isOver }) => isOver);
   if (over !== undefined) return describeRejection(over, record?.overrides ?? []);
-  const unread = counters.find(({ unknown }) => unknown !== '');
-  if (unread !== undefined)
-    return { tone: 'warning', title: 'Usage unknown', text: toSentence(unread.unknown) };
+  const unknownCounter = counters.find(({ unknown }) => unknown !== '');
+  if (unknownCounter !== undefined)
+    return { tone: 'warning', title: 'Usage unknown', text: toSentence(unknownCounter.unknown) };
   const shadowed = counters.find(({ isOver }) => isOver);
   if (shadowed !== undefined)
     return {
@@ -67,7 +71,7 @@ export function describeVerdict(
   return {
     tone: 'good',
     title: 'Allowed',
-    text: 'Every limit has quota left. If a request still gets a 429, another of its descriptors is the cause.',
+    text: 'Every limit has quota left. If a request still gets a 429, another descriptor in that request is over its limit.',
   };
 }
 
@@ -97,7 +101,8 @@ function describeRejection(counter: Counter, overrides: readonly Override[]): Ve
     };
   if (capacity === 0)
     return { tone: 'bad', title: 'Rejected', text: `${name} allows no requests.` };
-  const wait = resetsAt === undefined ? '' : ` More is available in ${formatDistance(resetsAt)}.`;
+  const wait =
+    resetsAt === undefined ? '' : ` More quota is available in ${formatDistance(resetsAt)}.`;
   return {
     tone: 'bad',
     title: 'Rejected',
