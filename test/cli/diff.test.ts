@@ -179,7 +179,7 @@ test('with a running Weir, lists the clients that would become allowed or reject
   const running = await startAdminReplica({ files: files.old });
   // The active limits now differ from the files on disk.
   writeFileSync(join(running.directory, 'shop.yaml'), 'domain: [');
-  await ensureTimeInWindow(60, 15);
+  await ensureTimeInWindow(60, 20);
   const end = new AbortController();
   const traffic = (async () => {
     for (let i = 0; i < 8; i += 1) await running.check('path', '/checkout');

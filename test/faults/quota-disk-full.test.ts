@@ -49,7 +49,7 @@ test(
 
     disks.fill(follower);
     await waitForVoterFailure(follower);
-    await expectStillLeader(first, () => load.answersDue(settledMs - calmMs, performance.now()));
+    await expectStillLeader(first);
     disks.free(follower);
     await waitForVoterRecovery(follower);
 

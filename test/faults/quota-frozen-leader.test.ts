@@ -56,11 +56,7 @@ test(
     expectAnswered(load.answers());
     const excess = expectWithinRate(traffic.filterAnswers(load, HOT), HOT);
     const index = getReplicaIndex(fleet, stale);
-    await expectStillLeader(leader, () =>
-      [...load.answersDue(thawedMs - calmMs, Infinity)].filter(
-        ({ target, dueMs }) => target !== index || dueMs > thawedMs,
-      ),
-    );
+    await expectStillLeader(leader);
     await expect.poll(() => fleet.sum('weir_quota_leader')).toBe(1);
     expect(await readTerm(await fleet.leader())).toBeGreaterThan(term);
     const woken = [...load.answers()].filter(

@@ -12,6 +12,7 @@ import { freePort } from '../support/free-ports.ts';
 import { Gate } from '../support/gate.ts';
 import { type RedisServer, startRedis } from '../support/redis/redis-server.ts';
 import { freeServicePorts, type Service, spawnService, startService } from '../support/service.ts';
+import { expectTiming } from '../support/timing.ts';
 
 const limits = (perYear: number): string => `
 domain: shop
@@ -109,8 +110,11 @@ describe('several workers', () => {
     for (const [index, client] of clients.entries()) {
       for (let call = 0; call <= index; call += 1) await client.call(REQUEST);
     }
-    // A scrape waits at most 2 s for a worker's counts.
+    const firstScrape = await read();
     await expect.poll(read).toEqual(before.map((count) => count + 21));
+    // A scrape fetches the workers' latest counts, but waits at most 2 s for them.
+    const wasCurrent = firstScrape[0] === (await read())[0];
+    expectTiming(() => expect(wasCurrent, 'the first scrape was current').toBe(true));
     const [hits] = (await read()) as [number];
     expect(await getService().metric(`weir_rule_fullest_ratio{${RULE}}`)).toBe(hits / 1_000_000);
     expect(await getService().metric('weir_grpc_connections')).toBe(6);

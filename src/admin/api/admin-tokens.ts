@@ -55,6 +55,7 @@ function parseDomains(text: string): Pick<AdminCaller, 'domains'> {
   return { domains: [...new Set(text.slice(DOMAINS_PREFIX.length).split(','))].sort() };
 }
 
+/** Errors do not quote the name, because it would be the secret if the line's fields are in the wrong order. */
 function findLineError(
   { name, role, token, extra }: Record<'name' | 'role' | 'token' | 'extra', string>,
   earlierTokens: readonly TokenEntry[],
@@ -68,11 +69,11 @@ function findLineError(
     return 'invalid format: expected NAME read TOKEN or NAME change TOKEN';
   }
   if (extra !== '' && !/^domains=[^\s,]+(?:,[^\s,]+)*$/.test(extra))
-    return `invalid domains of ${name}: expected a list without spaces, such as domains=shop,search`;
-  if (token.length < TOKEN_LENGTH_MIN) {
-    return `the token of ${name} is shorter than ${TOKEN_LENGTH_MIN} characters`;
-  }
-  if (earlierTokens.some((entry) => entry.name === name)) return `duplicate name ${name}`;
+    return 'invalid domains: expected a list without spaces, such as domains=shop,search';
+  if (token.length < TOKEN_LENGTH_MIN)
+    return `the token is shorter than ${TOKEN_LENGTH_MIN} characters`;
+  if (earlierTokens.some((entry) => entry.name === name))
+    return 'an earlier line has the same name';
   return earlierTokens.length < TOKENS_MAX ? null : `too many tokens: the maximum is ${TOKENS_MAX}`;
 }
 

@@ -7,8 +7,9 @@ import type { DurationMs, MonotonicMs } from '../time.ts';
 import type { Grant, RateGrant } from './message.ts';
 
 /**
- * The grants of count quotas that a request does not name are checked for changes at most this often, because a replica
- * sends one lease request per new key. The delay is safe: unlike a rate's share, a count's share is never lowered.
+ * A replica sends one lease request per new key, so the count quotas that a request does not name are checked for
+ * changes at most this often. A change, such as a lowered limit, may then wait for the next renewal. Until then, the
+ * holder spends only hits that the ledger has already granted to it.
  */
 const COUNT_CHECK_INTERVAL_MS: DurationMs = 250;
 

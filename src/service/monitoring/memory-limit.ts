@@ -7,7 +7,7 @@ import { getHeapStatistics } from 'node:v8';
 import { MEMORY_KEYS_MAX_DEFAULT } from '../../counters/memory/memory-counter-store.ts';
 import type { Settings } from '../../settings/settings.ts';
 
-/** Call once at startup. Assumes that resident memory outside the heap stays constant. */
+/** Adds the heap's limit to the current memory outside the heap, which grows with the customer records. */
 export function computeMemoryLimitBytes(settings: Settings): number {
   const { heap_size_limit: heapMax, total_heap_size: heapNow } = getHeapStatistics();
   const processMax = heapMax + Math.max(0, process.memoryUsage.rss() - heapNow);

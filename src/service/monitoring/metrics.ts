@@ -81,8 +81,7 @@ export async function createTelemetry(
   });
   if (withProcessMetrics) {
     registerRuleMetrics(telemetry, settings);
-    const limitBytes = computeMemoryLimitBytes(settings);
-    telemetry.register('weir_memory_limit_bytes', () => limitBytes);
+    telemetry.register('weir_memory_limit_bytes', () => computeMemoryLimitBytes(settings));
   }
   return telemetry;
 }

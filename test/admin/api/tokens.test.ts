@@ -131,8 +131,9 @@ test.each([
     `\nann write ${READER}`,
     'line 2: invalid format: expected NAME read TOKEN or NAME change TOKEN',
   ],
-  ['ann read short', 'line 1: the token of ann is shorter than 16 characters'],
-  [`ann read ${READER}\nann read ${CHANGER}`, 'line 2: duplicate name ann'],
+  ['ann read short', 'line 1: the token is shorter than 16 characters'],
+  [`${READER} read ann`, 'line 1: the token is shorter than 16 characters'],
+  [`ann read ${READER}\nann read ${CHANGER}`, 'line 2: an earlier line has the same name'],
 ])('reports an invalid token file without revealing tokens: %j', (text, message) => {
   expect(parseTokens(text).errors).toEqual([message]);
 });

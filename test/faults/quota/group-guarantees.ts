@@ -12,8 +12,6 @@ import { isAdmitted, type LeasedRule } from './traffic.ts';
 const STALL_MS = 3_000;
 /** The time after such a stall in which replicas renew their leases. */
 const RENEWED_MS = 10_000;
-/** A call this late shows a stall that may have caused an election. */
-const ELECTION_STALL_MS = 500;
 
 /** Asserts that every call has a decision, degraded or not. */
 export function expectAnswered(answers: Iterable<FleetAnswer>): void {
@@ -55,18 +53,10 @@ export function expectNoDenial(answers: Iterable<FleetAnswer>): number {
   return degraded.length;
 }
 
-/** Asserts that `leader` still leads, unless the calls that `listCalls` returns show that a process stalled. */
-export async function expectStillLeader(
-  leader: Replica,
-  listCalls: () => Iterable<FleetAnswer>,
-): Promise<void> {
-  if (await leader.isLeader()) return;
-  const nowMs = performance.now();
-  const hasStalled = [...listCalls()].some(
-    ({ dueMs, answeredMs }) =>
-      (Number.isNaN(answeredMs) ? nowMs : answeredMs) - dueMs > ELECTION_STALL_MS,
-  );
-  expect(hasStalled, `${leader.id} lost its leadership without a stall`).toBe(true);
+/** This is a timing assertion, because a stall as long as the election timeout also causes an election. */
+export async function expectStillLeader(leader: Replica): Promise<void> {
+  const isLeader = await leader.isLeader();
+  expectTiming(() => expect(isLeader, `${leader.id} still leads`).toBe(true));
 }
 
 /** Asserts the group's safety invariants, using its logs and metrics. */

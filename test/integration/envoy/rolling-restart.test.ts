@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { until } from '../../support/child.ts';
 import { describeWithEnvoy } from '../../support/parts.ts';
 import { Envoy } from '../../support/servers/envoy.ts';
-import { createTestBootstrap } from '../../support/servers/envoy-bootstrap.ts';
+import { createTestBootstrap, setCallTimeout } from '../../support/servers/envoy-bootstrap.ts';
 import { Upstream } from '../../support/servers/upstream.ts';
 import { type Service, startService } from '../../support/service.ts';
 import { SHIPPED_LIMITS } from './fixture.ts';
@@ -65,6 +65,8 @@ describeWithEnvoy('a rolling restart behind Envoy', (envoyPath) => {
     const replicas = [await start(), await start()];
     const weir = replicas.map((replica) => replica.ports.grpc);
     const bootstrap = createTestBootstrap('basic.yaml', { weir, application: [application.port] });
+    // A draining replica must not hold calls.
+    setCallTimeout(bootstrap, '5s');
     await using envoy = await Envoy.start(envoyPath, bootstrap);
     await envoy.waitForStat(HEALTHY, (hosts) => hosts === 2);
 

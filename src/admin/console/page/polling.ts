@@ -27,12 +27,13 @@ export function usePoll<T>(
   load: (signal: AbortSignal) => Promise<T>,
   inputs: readonly unknown[],
   intervalMs: number | null = REFRESH_MS,
+  { ignoresPause = false } = {},
 ): Polled<T> {
   const { isPollingPaused, revision } = useSession();
   const key = JSON.stringify(inputs);
   const [state, setState] = useState<Polled<T> & { readonly key?: string }>({});
   const isPollingPausedRef = useRef(isPollingPaused);
-  isPollingPausedRef.current = isPollingPaused;
+  isPollingPausedRef.current = isPollingPaused && !ignoresPause;
   useEffect(() => {
     const controller = new AbortController();
     const { signal } = controller;

@@ -62,6 +62,7 @@ function ChangeDialog({ change }: { change: Change }): JSX.Element {
     async () => (isReady ? change.send(entered, PREVIEW_METADATA) : undefined),
     [debouncedValues, isReady, failure?.count],
     change.refreshesPreview === true ? REFRESH_MS : null,
+    { ignoresPause: true },
   );
   const apply = async (): Promise<void> => {
     if (isSent.current) return;
