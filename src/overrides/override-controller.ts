@@ -42,7 +42,7 @@ export interface OverrideControllerOptions {
   readonly onChange?: (set: OverrideSet) => void;
 }
 
-/** Audit events per turn of the event loop. Each writes a log line. */
+/** Each audit event writes a log line, so only this many are emitted per event loop turn. */
 const AUDITS_PER_TURN = 50;
 
 /**
@@ -55,16 +55,14 @@ export interface OverrideWriter {
 }
 
 export class OverrideController implements OverrideWriter {
-  /** The view that this process's request path reads. */
+  /** The overrides that the limiter reads in this process. */
   readonly active: ActiveOverrides;
   readonly #options: OverrideControllerOptions;
   #set = NO_OVERRIDES;
   /** Only the replica that set an override audits its expiry, so the event appears once. */
-  readonly #setLocally = new WeakSet<Override>();
+  readonly #overridesSetByThisReplica = new WeakSet<Override>();
   #cancelTimer: () => void = () => {};
-  /**
-   * Audit events that wait for a later event loop turn, oldest first. Clearing many overrides adds one event for each.
-   */
+  /** Audit events that wait for a later event loop turn, oldest first. */
   #pendingAudits: readonly OverrideEvent[] = [];
 
   constructor(options: OverrideControllerOptions) {
@@ -98,7 +96,7 @@ export class OverrideController implements OverrideWriter {
     this.#activate({ ...next, overrides });
     if (change.kind === 'set') {
       const { override } = change;
-      this.#setLocally.add(override);
+      this.#overridesSetByThisReplica.add(override);
       this.#audit([{ change: 'set', override, by: override.by, reason: override.reason }]);
       return [];
     }
@@ -115,7 +113,7 @@ export class OverrideController implements OverrideWriter {
     this.#activate(set);
   }
 
-  /** Excludes expired overrides. */
+  /** The current set, without expired overrides. */
   get set(): OverrideSet {
     this.active.expire();
     return this.#set;
@@ -129,7 +127,7 @@ export class OverrideController implements OverrideWriter {
     });
     this.#audit(
       expired
-        .filter((override) => this.#setLocally.delete(override))
+        .filter((override) => this.#overridesSetByThisReplica.delete(override))
         .map((override) => ({
           change: 'expired',
           override,

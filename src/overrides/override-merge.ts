@@ -11,11 +11,10 @@ interface Item {
   readonly writeId: WriteId;
 }
 
-/** Merges two sets that each have writes which the other lacks. An override that either has cleared stays cleared. */
+/** Merges two sets after concurrent writes. If either set has cleared an override, the override stays cleared. */
 export async function mergeOverrides(a: OverrideCopy, b: OverrideCopy): Promise<OverrideSet> {
   const [older, newer] = a.version < b.version ? [a, b] : [b, a];
-  // Overrides that release 0.3.0 has set have no write ID. They are kept only if they are in the set with the higher
-  // version.
+  // Weir 0.3.0 writes overrides without a write ID. Only the newer set keeps such overrides, under a synthetic ID.
   const olderItems = await indexByTarget(older, null);
   const newerItems = await indexByTarget(newer, formatWriteId(newer.version * 1000, 'v3'));
   const overrides = [...new Set([...olderItems.keys(), ...newerItems.keys()])].flatMap(

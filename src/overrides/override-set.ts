@@ -1,7 +1,7 @@
 /**
- * Emergency overrides, which take effect without editing a limits file. An override forces a domain's mode, or changes
- * a limit for a rule or one descriptor. Every override expires. The set is plain versioned data, so it can be sent to
- * any process.
+ * Emergency overrides take effect without a change to a limits file. An override either forces a domain into a failure
+ * mode, or changes the limit of a rule or of one descriptor. Every override expires. The override set is plain
+ * versioned data, so it can be sent to any process.
  */
 
 import {
@@ -25,8 +25,8 @@ import type { WriteId } from './version-vector.ts';
 
 /**
  * - `open`: allows every request, and charges nothing.
- * - `closed`: rejects every descriptor that has a limit, except refunds, and charges nothing.
- * - `local`: each process counts on its own, against its share of each limit.
+ * - `closed`: rejects every descriptor that has a limit, and charges nothing. Refunds are not rejected.
+ * - `local`: each process counts on its own, against a fraction of each limit.
  */
 export const FORCED_MODES = ['open', 'closed', 'local'] as const;
 export type ForcedMode = (typeof FORCED_MODES)[number];
@@ -35,8 +35,8 @@ export type ForcedMode = (typeof FORCED_MODES)[number];
 export const OVERRIDE_MS_MAX: DurationMs = 24 * 3_600_000;
 export const OVERRIDE_DOMAINS_MAX = 64;
 /**
- * The maximum numbers of rule overrides and of descriptor overrides, across all domains. The two maximums are separate,
- * and forced modes count toward neither, so that blocking thousands of clients never prevents another emergency change.
+ * Rule overrides and descriptor overrides have separate maximums, each across all domains. An operator who has blocked
+ * thousands of clients can therefore still override a rule. Forced modes count toward neither maximum.
  */
 export const OVERRIDE_RULES_MAX = 1000;
 export const OVERRIDE_DESCRIPTORS_MAX = 5000;
@@ -59,15 +59,15 @@ export interface Override extends OverrideAuthor {
   readonly what: { readonly kind: 'force'; readonly mode: ForcedMode } | LimitChange;
   /** The expiry time, at most OVERRIDE_MS_MAX ahead. */
   readonly untilMs: WallMs;
-  /** The write that stored the override in Redis. Absent without Redis, and if 0.3.0 set the override. */
+  /** The write that stored the override in Redis. Absent if Redis is not configured or Weir 0.3.0 set the override. */
   readonly writeId?: WriteId;
 }
 
 export type OverrideChange =
   | { readonly kind: 'set'; readonly override: Override }
   /**
-   * Clears the overrides of `target`. If `target` is null, clears the domain's forced mode, or with `all` every
-   * override of the domain.
+   * Clears the overrides of `target`. A null `target` clears the domain's forced mode. If `all` is also true, every
+   * override of the domain is cleared.
    */
   | ({
       readonly kind: 'clear';
@@ -78,8 +78,8 @@ export type OverrideChange =
   | { readonly kind: 'credit'; readonly counters: readonly CreditedCounter[] };
 
 /**
- * A counter from which an operator has subtracted hits. It travels with the override set, so that every replica's
- * over-limit cache stops rejecting it.
+ * A counter from which an operator has subtracted hits. The override set carries it to every replica, and each replica
+ * then bypasses its over-limit cache for that counter.
  */
 export interface CreditedCounter {
   readonly key: string;
@@ -89,7 +89,7 @@ export interface CreditedCounter {
 }
 
 export interface OverrideSet {
-  /** Increases with each change. It is based on the time, so it also increases after the previous set was lost. */
+  /** Increases with each change. It is at least the current time, so it keeps increasing even if the set is lost. */
   readonly version: number;
   /** Oldest first, at most one per target. */
   readonly overrides: readonly Override[];
@@ -99,8 +99,8 @@ export interface OverrideSet {
 
 export const NO_OVERRIDES: OverrideSet = { version: 0, overrides: [], givenBack: [] };
 /**
- * An entry must stay in the set for about a second to reach all replicas, and operators credit fewer counters than this
- * in a second.
+ * A credited counter must stay in the set for about a second to reach all replicas. Operators credit fewer than 64
+ * counters per second.
  */
 const CREDITED_COUNTERS_MAX = 64;
 
@@ -207,8 +207,8 @@ function withoutOverrides(
 }
 
 /**
- * Whether a request to clear `selected` removes an existing override of `target`. The two need not be equal: a
- * descriptor selects all of its limits, and a limit has several names.
+ * Whether clearing `selected` removes the override of `target`. The two need not be equal: clearing a descriptor clears
+ * all of its limits, and one limit can be selected by several names.
  */
 function isSelectedTarget(
   target: LimitTarget,
@@ -233,7 +233,7 @@ function isSameDescriptor(a: Entries, b: Entries): boolean {
   );
 }
 
-/** Every change visits all overrides, so their texts are computed once. Overrides are immutable. */
+/** Caches each override's text, because every change formats all overrides. Overrides are immutable. */
 function memoize(format: (override: Override) => string): (override: Override) => string {
   const texts = new WeakMap<Override, string>();
   return (override) => {
@@ -306,12 +306,14 @@ function checkTarget(effect: LimitChange, rules: DomainRules): void {
   if (limited.length === 0) {
     throw createInvalidError(`${formatTarget(effect)} is unlimited and cannot be overridden`);
   }
-  // A name may select the limits of many descriptors, and the override applies to all.
-  const isSingleRule = limited.every((item) => rule === '' || item.rule.descriptorPath === rule);
+  // Rules at different descriptor paths can share a name. An override by that name applies to all of them.
+  const isSingleDescriptor = limited.every(
+    (item) => rule === '' || item.rule.descriptorPath === rule,
+  );
   const requests = effect.kind === 'limit' ? effect.requests : 0;
-  // A positive `--limit` must select exactly one of a descriptor's limits. A limit of 0 blocks the descriptor, so it
-  // may apply to all of them.
-  if (requests > 0 && isSingleRule && limited.length > 1) {
+  // If one descriptor has several limits, a positive `--limit` must select exactly one. A limit of 0 blocks the
+  // descriptor, so it may apply to all of its limits.
+  if (requests > 0 && isSingleDescriptor && limited.length > 1) {
     const names = limited.map((item) => item.rule.name || formatLimitPath(item.rule));
     throw createInvalidError(
       `${formatTarget(effect)} has several limits; specify one of: ${names.join(', ')}`,
@@ -334,8 +336,8 @@ function describeMissingLimit(domain: DomainRules, target: LimitTarget): string 
     }
   }
   const paths = [...new Set(domain.rules.map(({ descriptorPath }) => descriptorPath))];
-  const known = `${paths.slice(0, LISTED_PATHS_MAX).join(', ')}${paths.length > LISTED_PATHS_MAX ? ', …' : ''}`;
-  return `rule: the domain ${name} has no rule named ${formatValue(rule)}; available: ${known}`;
+  const pathList = `${paths.slice(0, LISTED_PATHS_MAX).join(', ')}${paths.length > LISTED_PATHS_MAX ? ', …' : ''}`;
+  return `rule: the domain ${name} has no rule named ${formatValue(rule)}; available: ${pathList}`;
 }
 
 const formatLimitNames = (limits: readonly TargetedLimit[]): string =>

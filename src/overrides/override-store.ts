@@ -1,10 +1,10 @@
 /**
  * Stores the shared overrides as one JSON text under one Redis key. The same Redis serves the counters, so a large text
  * must not block Redis:
- * - The text is staged (written in chunks to a temporary key) and then renamed, so it never passes through Lua.
- * - Only its header is read or compared: the first characters, which hold the version and a write ID.
+ * - A large text is staged: written in chunks to a temporary key, which is then renamed. It never passes through Lua.
+ * - Polls and compare-and-set read only its header: the first characters, which hold the version and a random ID.
  *
- * If an ACL or a proxy does not allow the commands for this, the slower GET and SET are used.
+ * If an ACL or a proxy forbids the commands that this needs, the store falls back to GET and SET, which are slower.
  */
 
 import { randomUUID } from 'node:crypto';
@@ -26,14 +26,15 @@ import { isVersionVector, type VersionVector } from './version-vector.ts';
 
 /** The key outlives the longest possible override by an hour. */
 const KEY_TTL_SECONDS = OVERRIDE_MS_MAX / 1000 + 3600;
-/** A staged text whose writer failed expires after this time. */
+/** If a write fails partway, its temporary key expires after this time. */
 const STAGED_TTL_MS: DurationMs = 10_000;
 const SMALL_TEXT_LENGTH_MAX = 16_384;
 
 /**
- * KEYS: the overrides key, and optionally the staged key. ARGV: the expected text ('' if the key must not exist); 1 if
- * ARGV[1] is only the header; the TTL in seconds; the new text, unless it is staged. Returns 1 if it wrote, 0 on a
- * conflict, and -1 if the staged key cannot be renamed.
+ * KEYS[1] is the overrides key. KEYS[2] is the staged key, if there is one.
+ * ARGV[1] is the expected text, or '' if the key must not exist. ARGV[2] is 1 if ARGV[1] is only the header.
+ * ARGV[3] is the TTL in seconds. ARGV[4] is the new text, unless the text is staged.
+ * Returns 1 after a write, 0 on a conflict, and -1 if the staged key cannot be renamed.
  */
 const COMPARE_AND_SET_SCRIPT = `local stored = ARGV[2] == '1' and redis.pcall('GETRANGE', KEYS[1], 0, #ARGV[1] - 1)
 if type(stored) ~= 'string' then stored = redis.call('GET', KEYS[1]) or '' end
@@ -128,15 +129,15 @@ type Shape = Readonly<Record<string, (value: unknown) => boolean>>;
 const OVERRIDES_PER_CHUNK = 200;
 
 /**
- * Formats a set in chunks, so that a large one can be built and sent over several turns of the
- * event loop. Release 0.3.0 reads the same format. `writeId` distinguishes writes of equal version.
+ * Formats a set in chunks, so that a large set can be built and sent over several event loop turns. Weir 0.3.0 reads
+ * the same format. `headerId` distinguishes two writes that have the same version.
  */
 export function* formatOverrides(
   { version, overrides, givenBack: creditedCounters }: OverrideSet,
-  writeId: string,
+  headerId: string,
   vector: VersionVector | null = null,
 ): Generator<string> {
-  yield `{"version":${version},"id":"${writeId}","overrides":[`;
+  yield `{"version":${version},"id":"${headerId}","overrides":[`;
   for (let start = 0; start < overrides.length; start += OVERRIDES_PER_CHUNK) {
     const list = overrides
       .slice(start, start + OVERRIDES_PER_CHUNK)
@@ -160,7 +161,7 @@ function findHeader(text: string): string | null {
 export interface StoredOverrides extends Omit<OverrideSet, 'overrides'> {
   /** JSON fragments for `parseOverrides`. Each usually holds one override. */
   readonly pieces: readonly string[];
-  /** The writes that the set includes. Null if 0.3.0 wrote it. */
+  /** The writes that the set includes. Null if Weir 0.3.0 wrote the set. */
   readonly vector: VersionVector | null;
 }
 
@@ -171,8 +172,8 @@ export interface StoredOverrides extends Omit<OverrideSet, 'overrides'> {
 const OVERRIDE_SEPARATOR = ',{"domain":"';
 
 /**
- * Splits a stored set without parsing its overrides, so that a reader can skip those it knows and
- * parse the others in slices. Returns null if the text is not a set.
+ * Splits a stored set without parsing its overrides. The caller can then skip the overrides that it already has, and
+ * parse the others over several event loop turns. Returns null if the text is not a set.
  */
 export function splitOverrides(text: string): StoredOverrides | null {
   const start = findHeader(text)?.length ?? Number.POSITIVE_INFINITY;
@@ -192,7 +193,7 @@ export function splitOverrides(text: string): StoredOverrides | null {
   return { ...rest, pieces, vector: isVersionVector(seen) ? seen : null };
 }
 
-/** Leaves out overrides that this release does not understand. Returns null for invalid JSON. */
+/** Parses one piece from `splitOverrides`. Skips overrides in an unknown format. Returns null for invalid JSON. */
 export function parseOverrides(piece: string): readonly Override[] | null {
   try {
     return (JSON.parse(`[${piece}]`) as unknown[]).filter(isOverride);
@@ -201,10 +202,7 @@ export function parseOverrides(piece: string): readonly Override[] | null {
   }
 }
 
-/**
- * Parses a stored set, and skips overrides that only a later release understands. Returns null if the text is not a
- * set.
- */
+/** Parses a stored set. Skips overrides in an unknown format. Returns null if the text is not a set. */
 export function parseOverrideSet(text: string): OverrideSet | null {
   let set: unknown;
   try {

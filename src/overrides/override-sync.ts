@@ -7,7 +7,7 @@
  * - While Redis is unavailable, the last known set stays active.
  * - If Redis loses the key, or fails over to an older version, a replica with the newer set writes
  *   it back. If both have writes that the other lacks, the sets are merged.
- * - A large set is processed in slices, so that requests are not delayed.
+ * - A large set is processed over several event loop turns, so that requests are not delayed.
  */
 import { randomUUID } from 'node:crypto';
 import { getErrorMessage } from '../core/error-text.ts';
@@ -85,14 +85,14 @@ export class OverrideSync implements OverrideWriter {
   /** The local set as stored in Redis. The next write expects to replace this text. */
   #syncedText: StoredText = [];
   /**
-   * The text that Redis last had. While the key does not exist, the snapshot is written from this text, so that the
-   * file does not keep overrides that were cleared.
+   * The text that the key held before it disappeared from Redis. The snapshot is still updated from this text, because
+   * the file could otherwise keep overrides that were cleared.
    */
-  #lastText: StoredText = [];
+  #textBeforeKeyLoss: StoredText = [];
   #pollTimer: NodeJS.Timeout | undefined;
   /** Why the last poll failed. Null if it succeeded. */
   #pollError: string | null = null;
-  /** Polls and changes run one at a time, because each replaces the text that the next expects. */
+  /** Polls and changes run one at a time, because each reads and updates `#syncedText`. */
   readonly #queue = new TaskQueue();
   readonly #writer = new Writer(wallNow);
   /** The writes that the local set includes. */
@@ -122,7 +122,7 @@ export class OverrideSync implements OverrideWriter {
 
   /** Brings the snapshot up to date. Never rejects. */
   async flush(): Promise<void> {
-    const captured = this.#capture();
+    const captured = this.#buildSnapshot();
     if (captured !== null) await this.#options.snapshot?.flush(captured);
   }
 
@@ -179,8 +179,8 @@ export class OverrideSync implements OverrideWriter {
       this.#writer.rename();
       // The write may have succeeded with only its reply lost. Read the key to find out.
       const text = await this.#store.read(this.#syncedText).catch(() => null);
-      // Another replica may have written again since, so a `set` change counts as written if the text contains its
-      // override.
+      // Another replica may have replaced the text since this write. For a `set` change, it is enough to find the
+      // override in the current text.
       const evidence = change.kind === 'set' ? formatOverrideJson(change.override) : next.join('');
       if (text?.join('').includes(evidence)) return true;
       const isUnchanged = text === this.#syncedText;
@@ -216,7 +216,7 @@ export class OverrideSync implements OverrideWriter {
         health?.report('overrides_out_of_sync', `overrides are out of sync: ${this.#pollError}`);
     }
     if (this.#isStopped) return;
-    const captured = this.#capture();
+    const captured = this.#buildSnapshot();
     if (captured !== null) snapshot?.offer(captured);
     this.#pollTimer = setTimeout(() => void this.#poll(), POLL_INTERVAL_MS).unref();
   }
@@ -229,7 +229,7 @@ export class OverrideSync implements OverrideWriter {
     if (text.length === 0) {
       // The key expired, or Redis lost it. Restore it only if there are overrides.
       if (local.set.overrides.length > 0) await this.#store.compareAndSet([], this.#syncedText);
-      else [this.#lastText, this.#syncedText] = [this.#syncedText, []];
+      else [this.#textBeforeKeyLoss, this.#syncedText] = [this.#syncedText, []];
       return;
     }
     await yieldToEventLoop();
@@ -242,8 +242,8 @@ export class OverrideSync implements OverrideWriter {
       this.#syncedText = text;
       return;
     }
-    // Redis has lost writes. Since then, a replica that also lacks them may have restored its own set or made a change,
-    // in which case the two sets must be merged.
+    // Redis has lost writes that this replica has. If Redis also holds writes that this replica lacks, the two sets
+    // must be merged. Otherwise, the local set replaces the stored one.
     const isLocalCurrent = version < local.set.version && includesAll(this.#vector, vector ?? {});
     if (!isLocalCurrent) await this.#merge(set);
     if (!isLocalCurrent || this.#syncedText.length === 0)
@@ -280,8 +280,8 @@ export class OverrideSync implements OverrideWriter {
     );
   }
 
-  #capture(): Snapshot<OverrideSnapshotHeader> | null {
-    const text = this.#syncedText.length > 0 ? this.#syncedText : this.#lastText;
+  #buildSnapshot(): Snapshot<OverrideSnapshotHeader> | null {
+    const text = this.#syncedText.length > 0 ? this.#syncedText : this.#textBeforeKeyLoss;
     if (text.length === 0) return null;
     const version = parseStoredVersion(text);
     return {
@@ -292,7 +292,7 @@ export class OverrideSync implements OverrideWriter {
     };
   }
 
-  /** Activates new overrides in slices, and then removes those that the stored set lacks. */
+  /** Activates new overrides over several event loop turns. Then removes the overrides that the stored set lacks. */
   async #adopt({ pieces, vector, ...rest }: StoredOverrides): Promise<void> {
     const { local, logger } = this.#options;
     await yieldToEventLoop();
@@ -315,7 +315,7 @@ export class OverrideSync implements OverrideWriter {
     await yieldToEventLoop();
     const remaining = local.set.overrides.filter((override) => stored.has(override));
     local.follow({ ...rest, overrides: remaining.concat(added) });
-    // When release 0.3.0 writes the set, it drops the version vector but keeps the write ID of each override.
+    // When Weir 0.3.0 writes the set, it drops the version vector but keeps the write ID of each override.
     this.#vector =
       vector === null ? addOverrideWrites(this.#vector, stored) : joinVectors(this.#vector, vector);
     if (addedCount === 0 && stored.size === before.length) return;
@@ -342,7 +342,7 @@ async function formatText(set: OverrideSet, vector: VersionVector): Promise<Stor
 
 function addOverrideWrites(start: VersionVector, overrides: Iterable<Override>): VersionVector {
   let vector = start;
-  // The newest come first, so that few writes need to be added.
+  // Add the newest writes first. The vector then already includes most of the older ones.
   for (const { writeId } of [...overrides].reverse())
     if (writeId !== undefined && !includesWrite(vector, writeId))
       vector = addWrite(vector, writeId);
@@ -350,8 +350,8 @@ function addOverrideWrites(start: VersionVector, overrides: Iterable<Override>):
 }
 
 /**
- * Parses the JSON pieces, reusing the objects in `known`. Returns the unexpired overrides and which of them are new, or
- * null if a piece is invalid.
+ * Parses the JSON pieces, and reuses the objects in `known`. `all` lists the unexpired overrides, and `added` lists
+ * those that were not in `known`. Returns null if a piece is invalid.
  */
 function resolvePieces(
   pieces: readonly string[],

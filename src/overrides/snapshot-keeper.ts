@@ -1,6 +1,6 @@
 /**
- * Loads a snapshot (a local file with a copy of state that is stored in Redis) at startup and keeps it up to date.
- * Failures are reported, and never stop the service.
+ * A snapshot is a local file with a copy of the overrides or customer limits in Redis. This class loads the file at
+ * startup and keeps it up to date. Failures are reported, and never stop the service.
  */
 
 import { getErrorMessage } from '../core/error-text.ts';
@@ -10,7 +10,7 @@ import { SnapshotFile } from '../runtime/snapshot-file.ts';
 import type { Logger } from '../telemetry/logger.ts';
 import { type ReplicationHealth, SNAPSHOT_NAMES } from './replication-health.ts';
 
-const FORMAT = 1;
+const FORMAT_VERSION = 1;
 /** The pause after a write is this many times as long as the write took. */
 const PAUSE_FACTOR = 10;
 const PAUSE_MS_MAX: DurationMs = 30_000;
@@ -18,7 +18,7 @@ const PAUSE_MS_MAX: DurationMs = 30_000;
 export interface SnapshotOptions {
   /** SNAPSHOT_DIR. */
   readonly directory: string;
-  /** The Redis key prefix of the state. A snapshot of another prefix belongs to another fleet. */
+  /** The Redis key prefix of the state. A snapshot with a different prefix belongs to a different fleet. */
   readonly key: string;
   /** Workers only read the file that their supervisor writes. */
   readonly isReadOnly: boolean;
@@ -32,8 +32,8 @@ export interface Snapshot<Header> {
   readonly header: Header;
   readonly texts: Iterable<string>;
   /**
-   * Whether the file with the header `stored` already includes this state. Replicas may share the directory, and one
-   * that lags must not replace a newer file.
+   * Whether the existing file already includes this state, judging by its header `stored`. Replicas may share the
+   * directory, so a lagging replica must not overwrite a newer file.
    */
   readonly isIncludedIn: (stored: Header) => boolean;
 }
@@ -43,7 +43,7 @@ export class SnapshotKeeper<Header extends object> {
   readonly #kind: keyof typeof SNAPSHOT_NAMES;
   readonly #file: SnapshotFile;
   #savedState: unknown = null;
-  #isInvalid = false;
+  #hasLoadFailed = false;
   #writing: Promise<void> | null = null;
   #pauseEnd = 0;
 
@@ -62,7 +62,7 @@ export class SnapshotKeeper<Header extends object> {
       const header = await this.#file.read(visit);
       if (header !== null) await activate(this.#checkHeader(header));
     } catch (error) {
-      this.#isInvalid = true;
+      this.#hasLoadFailed = true;
       this.#report('read', error);
     }
   }
@@ -86,13 +86,14 @@ export class SnapshotKeeper<Header extends object> {
     if (isReadOnly || state === this.#savedState) return;
     const start = monotonicNow();
     try {
-      if (this.#isInvalid) await this.#file.setAside();
-      this.#isInvalid = false;
+      if (this.#hasLoadFailed) await this.#file.setAside();
+      this.#hasLoadFailed = false;
       const isCurrent = await this.#file
         .readHeader()
         .then((stored) => isIncludedIn(this.#checkHeader(stored)))
         .catch(() => false);
-      if (!isCurrent) await this.#file.write({ weirSnapshot: FORMAT, key, ...header }, texts);
+      if (!isCurrent)
+        await this.#file.write({ weirSnapshot: FORMAT_VERSION, key, ...header }, texts);
       this.#savedState = state;
       health.report(`${this.#kind}_snapshot`, null);
     } catch (error) {
@@ -104,15 +105,16 @@ export class SnapshotKeeper<Header extends object> {
 
   #checkHeader(header: unknown): Header {
     const { weirSnapshot: format, key } = header as { weirSnapshot?: unknown; key?: unknown };
-    if (format !== FORMAT) throw new Error('the file has a format that this release cannot read');
-    if (key !== this.#options.key) throw new Error('the file belongs to another CACHE_KEY_PREFIX');
+    if (format !== FORMAT_VERSION)
+      throw new Error('the file has a format that this release cannot read');
+    if (key !== this.#options.key)
+      throw new Error('the file was written with another CACHE_KEY_PREFIX');
     return header as Header;
   }
 
   #report(action: 'read' | 'write', error: unknown): void {
     const { health, logger, isReadOnly } = this.#options;
-    // The supervisor reports the same failure, and only the supervisor writes the file, so only it can tell when the
-    // failure ends.
+    // Workers leave the report to the supervisor. A worker never writes the file, so it could not clear the problem.
     if (isReadOnly) return;
     const details = { path: this.#file.path, error: getErrorMessage(error) };
     const message = `cannot ${action} the snapshot ${details.path}: ${details.error}`;

@@ -6,16 +6,16 @@
 import { randomUUID } from 'node:crypto';
 import type { WallMs } from '../core/time.ts';
 
-/** `VERSION.WRITER`. Versions are microseconds since 1970, and increase even if clocks disagree. */
+/** Has the form `VERSION.WRITER`. The version is microseconds since 1970, raised if needed to exceed earlier writes. */
 export type WriteId = string;
 
 /** The latest version of each writer. A copy that includes a write also includes that writer's earlier ones. */
 export type VersionVector = Readonly<Record<string, number>>;
 
 /**
- * Each process is a writer. A vector lists at most this many writers, and combines the least recent ones into the entry
- * `ALL_WRITERS`. A lost write can therefore no longer be recovered by a merge once this many other processes have
- * written after it.
+ * Each process is a writer. A vector lists at most this many writers. The least recent ones are replaced by one entry,
+ * `ALL_WRITERS`, and every write up to its version counts as included. A merge therefore cannot recover a lost write
+ * after this many other processes have written.
  */
 const WRITERS_MAX = 32;
 const ALL_WRITERS = '*';
@@ -71,8 +71,9 @@ export function isVersionVector(value: unknown): value is VersionVector {
 }
 
 /**
- * Merges one item of two copies. An item that only one copy has was removed if the other copy includes the write that
- * created it, and is new otherwise. Of two concurrent writes, the later wins.
+ * Merges one item from two copies of the state. If only one copy has the item, the other copy's vector decides. If that
+ * vector includes the item's write, the item was removed. Otherwise, the item is new. Of two concurrent writes, the
+ * later wins.
  */
 export function mergeItem<T extends { readonly writeId: WriteId }>(
   [a, vectorA]: readonly [T | undefined, VersionVector],
@@ -83,8 +84,8 @@ export function mergeItem<T extends { readonly writeId: WriteId }>(
   if (isNewInA !== isNewInB) return isNewInA ? a : b;
   if (a === undefined || b === undefined) return undefined;
   const [later, earlier] = parseVersion(a.writeId) > parseVersion(b.writeId) ? [a, b] : [b, a];
-  // A copy that includes the later write, but has the earlier item, dropped the later item on purpose, so the earlier
-  // item wins.
+  // If neither item is new, the copy with the earlier item has seen the later item and discarded it. The earlier item
+  // then wins.
   return isNewInA || a.writeId === b.writeId ? later : earlier;
 }
 
@@ -103,8 +104,8 @@ export class Writer {
   }
 
   /**
-   * Call this when the outcome of a write is unknown. A vector that includes a write also includes the same writer's
-   * earlier ones, so under the old name, the next write would make the uncertain one count as applied.
+   * Gives this process a new writer name. Call this when the outcome of a write is unknown. Under the old name, the
+   * next write would mark all earlier writes as included, even the one that may have failed.
    */
   rename(): void {
     this.#name = createWriterName();

@@ -2,8 +2,8 @@
  * DNS resolution. Host names use `getaddrinfo`, so the hosts file and Kubernetes search domains apply. SRV queries go
  * directly to the name server.
  *
- * While a name server is unresponsive, `getaddrinfo` blocks a thread in the pool that also syncs the Raft log. Host
- * lookups therefore run one at a time.
+ * While a name server is unresponsive, `getaddrinfo` blocks one of Node's few I/O threads. Raft log writes need the
+ * same threads, so host lookups run one at a time.
  */
 import { lookup, resolveSrv } from 'node:dns/promises';
 

@@ -25,7 +25,7 @@ export class VoterEndpoint {
   readonly voter: VoterAddress;
   readonly #resolver: Resolver;
   readonly #monotonic: () => MonotonicMs;
-  readonly #isStatic: boolean;
+  readonly #isHostIpAddress: boolean;
   #targets: readonly string[] = [];
   #serverName: string;
   #lookedUpAt: MonotonicMs = -Infinity;
@@ -38,8 +38,8 @@ export class VoterEndpoint {
     this.#resolver = resolver;
     this.#monotonic = monotonic;
     this.#serverName = voter.port === null ? '' : voter.host;
-    this.#isStatic = voter.port !== null && isIP(voter.host) !== 0;
-    if (voter.port !== null && this.#isStatic)
+    this.#isHostIpAddress = voter.port !== null && isIP(voter.host) !== 0;
+    if (voter.port !== null && this.#isHostIpAddress)
       this.#targets = [formatSocketAddress(voter.host, voter.port)];
   }
 
@@ -53,14 +53,14 @@ export class VoterEndpoint {
     return this.#serverName;
   }
 
-  /**
-   * Resolves the addresses if they are stale. `hasFailed` reports a connection failure, which shortens the interval.
-   */
-  async refresh(hasFailed: boolean): Promise<void> {
+  /** Resolves the addresses if they are stale. After a connection failure, they become stale sooner. */
+  async refresh(hasConnectionFailed: boolean): Promise<void> {
     const age = this.#monotonic() - this.#lookedUpAt;
     const isDue =
-      hasFailed || this.#targets.length === 0 ? age >= LOOKUP_INTERVAL_MS_MIN : age >= REFRESH_MS;
-    if (this.#isStatic || this.#isLookingUp || !isDue) return;
+      hasConnectionFailed || this.#targets.length === 0
+        ? age >= LOOKUP_INTERVAL_MS_MIN
+        : age >= REFRESH_MS;
+    if (this.#isHostIpAddress || this.#isLookingUp || !isDue) return;
     this.#lookedUpAt = this.#monotonic();
     this.#isLookingUp = true;
     try {

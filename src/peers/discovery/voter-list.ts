@@ -1,4 +1,4 @@
-/** Compares voter lists by ID and in any order. Addresses are ignored, because they may change. */
+/** Compares voter lists by their IDs. Order is ignored, and so are addresses, which may change. */
 import type { NodeId } from '../../core/raft/log-entry.ts';
 
 export function isSameVoterList(a: readonly NodeId[], b: readonly NodeId[]): boolean {

@@ -1,7 +1,7 @@
 /**
  * Estimates wall clock skew from the timestamps in voters' responses. A sample's uncertainty is half its round trip, so
- * the recent sample with the shortest round trip is used. Samples are stored relative to the monotonic clock, so a step
- * (sudden jump) of the local wall clock shows immediately.
+ * the estimate uses the recent sample with the shortest round trip. Samples are stored relative to the monotonic clock.
+ * If the local wall clock steps (jumps), the estimate therefore changes immediately.
  */
 import type { NodeId } from '../../core/raft/log-entry.ts';
 import type { DurationMs, MonotonicMs, WallMs } from '../../core/time.ts';
@@ -16,8 +16,8 @@ const SAMPLES_MAX = 8;
 /** Older samples are ignored because clocks drift. */
 const SAMPLE_AGE_MS_MAX = 60_000;
 /**
- * Between samples, an offset may change by this much plus DRIFT_RATIO_MAX of the elapsed time, because NTP may be
- * slewing both clocks. A larger change is a step.
+ * NTP may be slewing both clocks, so an offset can drift between two samples. The allowed drift is DRIFT_MS_MAX plus
+ * DRIFT_RATIO_MAX of the elapsed time. A larger change counts as a clock step.
  */
 const DRIFT_MS_MAX = 500;
 const DRIFT_RATIO_MAX = 0.2;
@@ -37,7 +37,7 @@ export interface PeerSkew {
 }
 
 const RECOVERY_RATIO = 0.8;
-const LOCAL_ID = '';
+const LOCAL_CLOCK_ID = '';
 
 export class ClockSkew {
   readonly #clocks: Clocks;
@@ -47,9 +47,9 @@ export class ClockSkew {
   readonly #samples = new Map<NodeId, Sample[]>();
 
   /**
-   * `voterCount` includes this replica if it votes. `onClockStep` is called when another voter's clock jumps relative to the
-   * local monotonic clock. Either that clock was stepped or this machine was paused, and the two cases are
-   * indistinguishable.
+   * `voterCount` includes this replica if it votes. `onClockStep` is called when another voter's clock jumps relative
+   * to the local monotonic clock. Either the voter's clock was stepped or this machine was paused. Weir cannot tell
+   * which.
    */
   constructor(clocks: Clocks, voterCount: number, onClockStep: () => void = () => {}) {
     this.#clocks = clocks;
@@ -74,9 +74,9 @@ export class ClockSkew {
   }
 
   /**
-   * The latest time that a majority of the voters' clocks has reached, so a minority of fast clocks cannot advance it.
-   * Valid only on a voter, and null until a majority is known. An unreachable voter keeps its last offset, so that a
-   * wrong clock gains no influence while a correct one is unreachable.
+   * The latest time that a majority of the voters' clocks has reached. A minority of fast clocks cannot advance it.
+   * Valid only on a voter, and null until a majority of the clocks is known.
+   * Samples never expire here. Otherwise, a wrong clock could decide the time while a correct voter is unreachable.
    */
   get majorityTime(): WallMs | null {
     const wall = this.#clocks.wall();
@@ -85,8 +85,9 @@ export class ClockSkew {
   }
 
   /**
-   * A lower bound on the distance between the local clock and the median of the voters' clocks. A voter without samples
-   * counts as having no skew, so the value is nonzero only if a majority disagrees with the local clock.
+   * How far the local clock is from the median of the voters' clocks, after subtracting the measurement uncertainty. A
+   * voter without samples counts as having no skew. The value is nonzero only if a majority disagrees with the local
+   * clock.
    */
   get localSkewMs(): DurationMs {
     const clocks = this.listPeerSkews().map(computeMinimumSkew);
@@ -136,11 +137,11 @@ export class ClockMonitor {
 
   /** The state of the local clock: `off` means skewed. */
   get state(): ClockState {
-    return this.#skewedIds.has(LOCAL_ID) ? 'off' : 'good';
+    return this.#skewedIds.has(LOCAL_CLOCK_ID) ? 'off' : 'good';
   }
 
   poll(): void {
-    this.#update(LOCAL_ID, this.#skew.localSkewMs);
+    this.#update(LOCAL_CLOCK_ID, this.#skew.localSkewMs);
     for (const peer of this.#skew.listPeerSkews())
       this.#update(peer.id, Math.abs(computeMinimumSkew(peer)));
   }
@@ -152,6 +153,6 @@ export class ClockMonitor {
     if (isSkewed) this.#skewedIds.add(id);
     else this.#skewedIds.delete(id);
     const state = isSkewed ? 'off' : 'good';
-    this.#onEvent({ kind: 'clock', id: id === LOCAL_ID ? null : id, state, skewMs });
+    this.#onEvent({ kind: 'clock', id: id === LOCAL_CLOCK_ID ? null : id, state, skewMs });
   }
 }

@@ -14,7 +14,7 @@ export class DivergenceDetector {
   /** The last index reported for each voter. Bounded by the voter list. */
   readonly #reportedIndexes = new Map<NodeId, LogIndex>();
 
-  /** Returns true if the voter's ledger differs from the local one, once per index. */
+  /** Returns true if the voter's ledger differs from the local one. Each voter and index is reported only once. */
   detect(local: Checkpoint | null, from: NodeId, remote: Checkpoint): boolean {
     const { index, fingerprint } = remote;
     if (local?.index !== index || local.fingerprint === fingerprint) return false;

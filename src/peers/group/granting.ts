@@ -1,7 +1,8 @@
 /**
- * Serves lease requests on the Raft leader. In each term that this voter leads, it waits for the quota ledger to catch
- * up and then creates a Grantor, which turns lease requests into ledger commands. The response is sent once those
- * commands are applied, or after a timeout. It is built from the current ledger, so it is correct in either case.
+ * Serves lease requests on the Raft leader. After winning an election, the leader waits until the quota ledger has
+ * applied all earlier entries. It then creates a Grantor, which turns lease requests into ledger commands. The leader
+ * responds once those commands are applied, or after a timeout. The response describes the current ledger, so it is
+ * correct in either case.
  *
  * A holder is a replica that requests shares, and a session is its record in the ledger.
  */
@@ -24,7 +25,7 @@ import type { Voter } from './voter.ts';
 /** Allows one waiting lease request per replica at the maximum fleet size. */
 const WAITING_MAX = 1024;
 const TICK_MS = 200;
-/** One lease request may open a session, create its quotas and get shares, each in a separate round of proposals. */
+/** A lease request needs up to 3 rounds of proposals: open a session, create its quotas, and grant shares. */
 const ROUNDS_MAX = 3;
 
 export interface GrantingDependencies {
@@ -47,23 +48,23 @@ export interface GrantingDependencies {
 export class Granting {
   readonly #deps: GrantingDependencies;
   /** Long enough for a commit on a busy disk, but shorter than the holder's retry interval. */
-  readonly #waitMs: DurationMs;
+  readonly #commitTimeoutMs: DurationMs;
   #grantor: Grantor | null = null;
   #term = 0;
-  #waiting = 0;
+  #waitingRequests = 0;
   readonly #expiringSessions = new Set<SessionId>();
   readonly #poller = new Poller(() => this.#tick());
 
   constructor(deps: GrantingDependencies) {
     this.#deps = deps;
-    this.#waitMs = deps.options.retryMs * 0.8;
+    this.#commitTimeoutMs = deps.options.retryMs * 0.8;
   }
 
   get isGranting(): boolean {
     return this.#grantor !== null && this.#deps.time() !== null;
   }
 
-  /** Returns the time until which each session's holder may still spend its shares. Empty unless this voter leads. */
+  /** Maps each session to the time until which its holder may spend shares. Empty unless this voter leads. */
   getLeaseDeadlines(): ReadonlyMap<number, MonotonicMs> {
     const { voter, clocks } = this.#deps;
     const grantor = this.#grantor;
@@ -98,23 +99,27 @@ export class Granting {
   async serve(request: LeaseRequest): Promise<LeaseReply> {
     const grantor = this.#grantor;
     if (grantor === null || this.#readClocks() === null) return this.#buildNotLeader();
-    if (this.#waiting >= WAITING_MAX) {
+    if (this.#waitingRequests >= WAITING_MAX) {
       throw new PeerCallError(
         status.RESOURCE_EXHAUSTED,
         `too many concurrent lease requests: the limit is ${WAITING_MAX}`,
       );
     }
-    this.#waiting += 1;
+    this.#waitingRequests += 1;
     try {
       await this.#proposeForRequest(grantor, request);
     } finally {
-      this.#waiting -= 1;
+      this.#waitingRequests -= 1;
     }
     const moment = this.#readClocks();
     if (this.#grantor !== grantor || moment === null) return this.#buildNotLeader();
     const { leading } = this.#deps.voter.status;
-    const isAlone = leading?.followers.length === 0;
-    return grantor.respond(request, moment, isAlone ? Infinity : (leading?.confirmedAt ?? null));
+    const isOnlyVoter = leading?.followers.length === 0;
+    return grantor.respond(
+      request,
+      moment,
+      isOnlyVoter ? Infinity : (leading?.confirmedAt ?? null),
+    );
   }
 
   close(): void {
@@ -130,7 +135,7 @@ export class Granting {
 
   async #proposeForRequest(grantor: Grantor, request: LeaseRequest): Promise<void> {
     const { clocks } = this.#deps;
-    const giveUpAt = clocks.monotonic() + this.#waitMs;
+    const giveUpAt = clocks.monotonic() + this.#commitTimeoutMs;
     for (let round = 1; round <= ROUNDS_MAX; round++) {
       const moment = this.#readClocks();
       const commands = moment === null ? [] : grantor.receive(request, moment);

@@ -19,14 +19,14 @@ export interface GroupOptions {
   readonly nodeId: NodeId;
   /** 3 or 5 voters, identical on every replica. If empty, this replica is the only voter. */
   readonly voters: readonly VoterAddress[];
-  /** The peer listener's address, or null for a non-voter or standalone replica. The port must not be 0. */
+  /** The peer listener's address. Null for a non-voter, and if `voters` is empty. The port must not be 0. */
   readonly listen: { readonly host: string; readonly port: number } | null;
   readonly tls: PeerTls | null;
   /** Calls `renew` with each new valid set of TLS certificates. Returns a function that stops watching. */
   readonly watchTls?: ((renew: (tls: PeerTls) => void) => () => void) | null;
   /** Certificate names allowed for non-voters. If empty, any name is allowed. */
   readonly peerNames: readonly string[];
-  /** A voter's data directory. If null, a standalone voter keeps its state in memory only. */
+  /** A voter's data directory. It may be null if `voters` is empty, and the state is then kept in memory only. */
   readonly directory: string | null;
   /** Raft's election timeout. See RaftOptions. */
   readonly electionTimeoutMs: DurationMs;
@@ -54,13 +54,10 @@ export type GroupEvent =
   | ({ readonly kind: 'caller-refused' } & PeerRejection)
   /** A warning from reading the data directory at startup. */
   | { readonly kind: 'storage-note'; readonly note: string }
-  /** This voter does not participate, because its disk is empty but the group is not new. */
+  /** This voter has lost its data: its directory is empty, but the group already exists. It does not participate. */
   | { readonly kind: 'disk-lost'; readonly error: Error }
   | { readonly kind: 'storage-opened'; readonly isNew: boolean; readonly incarnation: number }
-  /**
-   * As leader of `term`, this replica ended a session (the ledger record of one replica) because its lease was not
-   * renewed.
-   */
+  /** This replica, as leader of `term`, ended the session (ledger record) of a replica that did not renew its lease. */
   | {
       readonly kind: 'session-expired';
       readonly instance: string;

@@ -19,9 +19,9 @@ export interface HealthReadings {
 const SCORE_MIN = 0.05;
 /** Event loop lag up to this value does not lower the score. */
 const HEALTHY_LAG_MS = 20;
-/** At this lag, the replica misses every deadline. */
+/** At this lag, the replica is too slow to respond to any request in time. */
 const UNHEALTHY_LAG_MS = 500;
-/** Without its counter store, a replica can still decide leased limits, so the score is only reduced. */
+/** A replica can still decide leased limits while Redis is unavailable, so an outage only halves the score. */
 const STORE_DOWN_FACTOR = 0.5;
 
 const SAMPLE_INTERVAL_MS = 100;

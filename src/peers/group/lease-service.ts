@@ -51,7 +51,7 @@ function decodeSpendQuery({ resource, quota, hits: wireHits, least }: SpendReque
   const hitsMin = decodeInteger(least) || hits;
   if (hits === 0 || hitsMin > hits)
     throw new MalformedPeerMessage(
-      `invalid spend request: cannot grant from ${hitsMin} to ${hits} hits`,
+      `invalid spend request: hits (${hits}) must be positive and not below the minimum (${hitsMin})`,
     );
   return { resource, quota: decodeQuota(quota), hits, least: hitsMin };
 }

@@ -20,9 +20,9 @@ import type { LeaseReply, NotLeader } from '../messages/lease-messages.ts';
 import { LeaderRoute } from './leader-route.ts';
 import type { PeerCounts } from './peer-counts.ts';
 
-/** Maximum concurrent lease requests. Each has a timeout, so a further request waits only briefly for its turn. */
+/** Maximum concurrent lease requests. Each has a timeout, so the next request never waits long. */
 const IN_FLIGHT_MAX = 4;
-/** A spend query (see `decide`) tries the last known leader and one other voter. */
+/** `decide` tries the last known leader and one other voter. */
 const SPEND_ATTEMPTS = 2;
 
 /** Calls to a voter. Each resolves to null on failure. */
@@ -36,8 +36,8 @@ export interface VoterClient {
 }
 
 /**
- * An incarnation identifies one run of a replica. It combines the start time with a random number below this value, so
- * that two replicas with the same name and start time do not share a session.
+ * An incarnation is a number that identifies one run of a replica: the start time plus a random part below this value.
+ * The random part keeps two replicas with the same name and start time from sharing a session.
  */
 const INCARNATIONS_PER_MS = 1024;
 /** Maximum number of callers waiting for a lease response. */
@@ -69,7 +69,7 @@ export interface LesseeDependencies {
   readonly voterClient: VoterClient;
   /** Returns the health score, from 0 to 1. */
   readonly health: () => number;
-  /** Called once when lease requests have failed for a full lease TTL, and not again until a lease has been granted. */
+  /** Called when lease requests have failed for a full lease TTL. Not called again until a lease has been granted. */
   readonly onLeaseless: (reason: LeaselessReason) => void;
 }
 
@@ -86,15 +86,15 @@ export class Lessee {
   /** When the next lease request is due, or Infinity if the timer is not set. */
   #scheduledAt: MonotonicMs = Infinity;
   /**
-   * The voter that sent the last accepted response. Only this voter gets partial requests (changes only), because
-   * another voter may run an older version that does not support them.
+   * The voter that sent the last accepted response. Only this voter receives partial lease requests, which list only
+   * changes. Another voter may run an older version that needs the full request.
    */
   #lastAcceptedVoter: NodeId | null = null;
   #inFlight = 0;
   #isRunning = false;
   #needsSession = false;
   #lastResponseAt: MonotonicMs | null = null;
-  /** When lease requests began to fail, or Infinity once that has been reported. */
+  /** When lease requests began to fail. Null while they succeed, and Infinity after `onLeaseless` was called. */
   #leaselessSince: MonotonicMs | null = null;
   #onLeaveComplete: (() => void) | null = null;
 
@@ -135,7 +135,9 @@ export class Lessee {
     return this.#lastResponseAt === null ? 0 : this.#deps.clocks.monotonic() - this.#lastResponseAt;
   }
 
-  /** Opens a session as soon as leased limits are active, before their first charge. */
+  /**
+   * Starts opening a session. Call this when leased limits become active, so that it opens before their first charge.
+   */
   begin(): void {
     if (this.#needsSession) return;
     this.#needsSession = true;
@@ -172,7 +174,7 @@ export class Lessee {
     return result;
   }
 
-  /** Like `spendHeld`, but does not add the hits again to the demand reported to the leader. */
+  /** Like `spendHeld`, for hits that were tried before. Does not count them again in the demand sent to the leader. */
   retrySpendHeld(held: HeldResource, hits: number, now: MonotonicMs, wall: WallMs): SpendResult {
     const result = this.#holder.retrySpendHeld(held, hits, now, wall);
     if (this.#holder.needsEarlyRequest) this.#rescheduleIfDueEarlier();
@@ -189,8 +191,8 @@ export class Lessee {
   }
 
   /**
-   * Calls `listener` after each lease response that is not stale, never during a `spend`. Returns an unsubscribe
-   * function.
+   * Calls `listener` after each lease response that the Holder does not discard as stale. The call never happens during
+   * a `spend`. Returns an unsubscribe function.
    */
   onResponse(listener: (outcome: ResponseOutcome) => void): () => void {
     this.#listeners.add(listener);
@@ -233,7 +235,7 @@ export class Lessee {
     this.#schedule();
   }
 
-  /** Ends the lease because the clocks may have paused, and requests a new one. */
+  /** Ends the lease and requests a new one. Call this if the machine may have been paused past the lease's expiry. */
   endLease(): void {
     this.#holder.endLease();
     this.#rescheduleIfDueEarlier();
@@ -274,7 +276,7 @@ export class Lessee {
     const soonest = this.#inFlight < IN_FLIGHT_MAX ? now : now + options.urgentMs;
     this.#scheduledAt = this.#holder.nextRequestAt;
     const ms = Math.ceil(Math.max(soonest, this.#scheduledAt) - now);
-    // A timer takes at least 1 ms, which is a tenth of the time that a client request may wait for its grant.
+    // setTimeout waits at least 1 ms. Avoid that delay, because a client request may be waiting for the grant.
     if (ms === 0) this.#immediate = setImmediate(() => this.#onTimer());
     else this.#timer = setTimeout(() => this.#onTimer(), ms).unref();
   }

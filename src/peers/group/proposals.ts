@@ -18,8 +18,8 @@ interface AppendedProposal extends PendingProposal {
 
 export class Proposals {
   readonly #counts: PeerCounts;
-  readonly #submitted = new Map<number, PendingProposal>();
-  #appended: AppendedProposal[] = [];
+  readonly #awaitingAppend = new Map<number, PendingProposal>();
+  #awaitingApply: AppendedProposal[] = [];
 
   constructor(counts: PeerCounts) {
     this.#counts = counts;
@@ -27,35 +27,35 @@ export class Proposals {
 
   /** Resolves to true if all of the proposal's `count` commands were applied. */
   add(id: number, count: number): Promise<boolean> {
-    return new Promise((resolve) => this.#submitted.set(id, { count, resolve }));
+    return new Promise((resolve) => this.#awaitingAppend.set(id, { count, resolve }));
   }
 
   onAccepted({ id, index, term }: Accepted): void {
-    const proposal = this.#submitted.get(id);
+    const proposal = this.#awaitingAppend.get(id);
     if (proposal === undefined) return;
-    this.#submitted.delete(id);
-    this.#appended.push({ ...proposal, lastIndex: index + proposal.count - 1, term });
+    this.#awaitingAppend.delete(id);
+    this.#awaitingApply.push({ ...proposal, lastIndex: index + proposal.count - 1, term });
   }
 
   onRejected(id: number): void {
-    const proposal = this.#submitted.get(id);
-    this.#submitted.delete(id);
+    const proposal = this.#awaitingAppend.get(id);
+    this.#awaitingAppend.delete(id);
     if (proposal !== undefined) this.#complete(proposal, 'refused');
   }
 
   onApplied({ index, term }: RaftEntry): void {
-    for (let first = this.#appended[0]; first !== undefined; first = this.#appended[0]) {
+    for (let first = this.#awaitingApply[0]; first !== undefined; first = this.#awaitingApply[0]) {
       if (first.lastIndex > index) return;
-      this.#appended.shift();
+      this.#awaitingApply.shift();
       this.#complete(first, first.term === term ? 'applied' : 'lost');
     }
   }
 
   /** Fails all pending proposals after this voter loses leadership. */
   failAll(): void {
-    const pending = [...this.#submitted.values(), ...this.#appended];
-    this.#submitted.clear();
-    this.#appended = [];
+    const pending = [...this.#awaitingAppend.values(), ...this.#awaitingApply];
+    this.#awaitingAppend.clear();
+    this.#awaitingApply = [];
     for (const proposal of pending) this.#complete(proposal, 'refused');
   }
 

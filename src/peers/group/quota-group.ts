@@ -2,7 +2,7 @@
  * This replica's membership in the group that divides global quotas into shares. A replica has up to two independent
  * roles:
  *
- * - Every replica is a lessee, which holds and spends shares.
+ * - Every replica is a lessee: it leases shares from the leader and spends them.
  * - A replica is also a Raft voter if it is in the voter list, or if that list is empty. After a disk failure, the
  *   voter stops and is reopened periodically, while the lessee uses another leader. With no leader, failure modes apply
  *   once the lease expires.
@@ -34,7 +34,7 @@ const TICK_MS = 250;
 const LEAVE_TIMEOUT_MS = 1500;
 const TRANSFER_TIMEOUT_MS = 2000;
 
-/** Each attempt to reopen a failed disk reads the whole directory. */
+/** The delay between attempts to reopen a failed disk. Each attempt reads the whole directory. */
 const REOPEN_DELAY_MS = 5000;
 /** Errors that may clear on their own or when an operator frees space. */
 const TRANSIENT_ERROR_CODES: ReadonlySet<StorageErrorCode> = new Set([
@@ -71,15 +71,15 @@ export class QuotaGroup {
   readonly #options: GroupOptions;
   readonly #skew: ClockSkew;
   readonly #clockMonitor: ClockMonitor;
-  readonly #time: PeerTime;
+  readonly #peerTime: PeerTime;
   readonly #lag: LoopLag;
   readonly #channels: ReadonlyMap<NodeId, VoterChannel>;
   #voterRole: VoterRole | null = null;
   /** Overrides `options.tls` after the first certificate renewal. */
   #renewedTls: PeerTls | null = null;
-  #failure: Error | null = null;
+  #voterFailure: Error | null = null;
   #reopenTimer: NodeJS.Timeout | undefined;
-  #timer: NodeJS.Timeout | undefined;
+  #tickTimer: NodeJS.Timeout | undefined;
   #stopWatchingTls: (() => void) | undefined;
   #isStopped = false;
 
@@ -92,7 +92,7 @@ export class QuotaGroup {
     this.#options = { ...options, onEvent };
     this.#skew = new ClockSkew(clocks, voters.length, () => this.lessee.endLease());
     this.#clockMonitor = new ClockMonitor(this.#skew, onEvent);
-    this.#time = new PeerTime(options.hybridClock, clocks.wall, this.counts);
+    this.#peerTime = new PeerTime(options.hybridClock, clocks.wall, this.counts);
     this.#lag = new LoopLag(clocks.monotonic);
     const credentials = createClientCredentials(tls);
     const others = voters.filter(({ id }) => id !== nodeId);
@@ -110,7 +110,7 @@ export class QuotaGroup {
       clocks,
       skew: this.#skew,
       counts: this.counts,
-      time: this.#time,
+      time: this.#peerTime,
     });
     this.lessee = new Lessee({
       options: quota,
@@ -129,7 +129,7 @@ export class QuotaGroup {
   async start(): Promise<void> {
     this.#lag.start();
     this.#stopWatchingTls = this.#options.watchTls?.((tls) => this.#renewTls(tls));
-    this.#timer = setInterval(() => this.#tick(), TICK_MS).unref();
+    this.#tickTimer = setInterval(() => this.#tick(), TICK_MS).unref();
     if (isVoter(this.#options)) this.#voterRole = await this.#openVoterRole();
     if (this.#isStopped) await this.#voterRole?.close(0);
     else this.lessee.start();
@@ -144,7 +144,7 @@ export class QuotaGroup {
     await this.lessee.leave(LEAVE_TIMEOUT_MS);
     this.lessee.stop();
     await this.#voterRole?.close(TRANSFER_TIMEOUT_MS);
-    clearInterval(this.#timer);
+    clearInterval(this.#tickTimer);
     this.#lag.stop();
     for (const channel of this.#channels.values()) channel.close();
   }
@@ -154,11 +154,11 @@ export class QuotaGroup {
     // A failed voter's status is stale.
     const raft = voter?.failure === null ? voter.status : null;
     return {
-      isStarted: this.#timer !== undefined,
+      isStarted: this.#tickTimer !== undefined,
       isVoter: isVoter(this.#options),
       voters: this.#options.voters.length,
       raft,
-      failure: this.#failure ?? this.#voterRole?.lostDisk ?? null,
+      failure: this.#voterFailure ?? this.#voterRole?.lostDisk ?? null,
       connectedPeers: this.#voterRole?.connectedPeers ?? 0,
       leader: raft?.leader ?? this.lessee.leader,
       health: this.#computeHealth(),
@@ -174,9 +174,7 @@ export class QuotaGroup {
     return this.#voterRole?.voter.ledger ?? null;
   }
 
-  /**
-   * Returns the time until which each replica may still spend its shares, by session. Empty unless this replica leads.
-   */
+  /** Maps each session (a replica's ledger record) to the end of its lease. Empty unless this replica leads. */
   getLeaseDeadlines(): ReadonlyMap<number, MonotonicMs> {
     return this.#voterRole?.granting.getLeaseDeadlines() ?? new Map();
   }
@@ -186,7 +184,7 @@ export class QuotaGroup {
       options: this.#options,
       counts: this.counts,
       skew: this.#skew,
-      time: this.#time,
+      time: this.#peerTime,
       channels: this.#channels,
       decide: (query, timeoutMs) => this.#decide(query, timeoutMs),
     });
@@ -196,8 +194,8 @@ export class QuotaGroup {
 
   /** Returns true for the first failure only, so that repeated reopen failures are logged once. */
   #recordFailure(error: Error): boolean {
-    const isFirst = this.#failure === null;
-    this.#failure = error;
+    const isFirst = this.#voterFailure === null;
+    this.#voterFailure = error;
     if (
       error instanceof StorageError &&
       TRANSIENT_ERROR_CODES.has(error.code) &&
@@ -216,7 +214,7 @@ export class QuotaGroup {
     if (this.#isStopped) return;
     try {
       this.#voterRole = await this.#openVoterRole();
-      if (this.#voterRole !== null) this.#failure = null;
+      if (this.#voterRole !== null) this.#voterFailure = null;
     } catch (error) {
       // The peer port could not be bound again.
       this.#recordFailure(new StorageError('io', (error as Error).message, error));
@@ -243,8 +241,8 @@ export class QuotaGroup {
   }
 
   /**
-   * Decides hits that another replica's share cannot cover. The leader spends those hits from its own share, which
-   * holds any remaining quota that is too small to divide.
+   * Decides hits that another replica's share cannot cover. The leader spends those hits from its own share. When the
+   * remaining quota is too small to divide among replicas, the leader's share receives all of it.
    */
   async #decide(query: SpendQuery, timeoutMs: DurationMs): Promise<SpendDecision | NotLeader> {
     const role = this.#voterRole;

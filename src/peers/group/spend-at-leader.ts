@@ -1,7 +1,7 @@
 /**
- * Decides a spend query, in which a replica asks the leader for hits that the replica's share cannot cover: at least
- * `least` and at most `hits`. The leader spends from its own share, and waits for a larger share if necessary. All of a
- * limit's remaining quota can therefore be spent, whatever the size of the charges.
+ * Decides a spend query. A replica sends one when its share cannot cover a charge, and asks for `least` to `hits` hits.
+ * The leader spends from its own share, and waits for a larger share if necessary. A charge can therefore use the
+ * remaining quota even if it is larger than any one replica's share.
  */
 import type { HeldResource } from '../../core/quota/holder.ts';
 import { isRateDecidedAtLeader } from '../../core/quota/rate-plan.ts';
@@ -29,11 +29,11 @@ export async function spendAtLeader(
 ): Promise<SpendDecision> {
   const { resource, quota, least } = query;
   const giveUpAt = clocks.monotonic() + timeoutMs;
-  for (let hasResponse = false; ; hasResponse = true) {
+  for (let hasLeaseResponse = false; ; hasLeaseResponse = true) {
     const { at, wall } = readMoment(clocks);
     if (!lessee.track(resource, quota, at, true)) return decideUntracked(query, sessions);
     const held = lessee.find(resource) as HeldResource;
-    const result = hasResponse
+    const result = hasLeaseResponse
       ? lessee.retrySpendHeld(held, least, at, wall)
       : lessee.spendHeld(held, least, at, wall);
     if (result === SpendResult.SPENT) {
@@ -44,9 +44,9 @@ export async function spendAtLeader(
       };
     }
     if (result === SpendResult.OVER) return OVER;
-    // A fresh lease response reports how many hits no replica holds. If they are too few, waiting cannot help.
+    // A lease response reports how much quota is unassigned. If that is too little, waiting cannot help.
     if (
-      hasResponse &&
+      hasLeaseResponse &&
       result === SpendResult.INSUFFICIENT &&
       exceedsAvailable(lessee, clocks, query)
     )
@@ -56,9 +56,9 @@ export async function spendAtLeader(
 }
 
 /**
- * Decides when the leader cannot track another resource. For a rate quota, the calling replica has normally exhausted
- * its share, so the hits are rejected. If the rate is too small to divide, that replica may never get a share. The
- * query then stays undecided, because rejecting it would block all of that replica's requests.
+ * Decides a query if the leader has no capacity to track its resource. For a rate quota, the calling replica has
+ * normally exhausted its share, so the hits are rejected. But if the rate is too small to divide, that replica may
+ * never get a share. The query then stays undecided, because a rejection would block all of that replica's requests.
  */
 function decideUntracked({ quota }: SpendQuery, sessions: number): SpendDecision {
   return quota.kind === 'rate' && !isRateDecidedAtLeader(quota, sessions) ? OVER : UNDECIDED;
@@ -78,8 +78,8 @@ function spendBeyondMinimum(
 }
 
 /**
- * Whether `least` exceeds the leader's share plus the hits that no replica holds. Returns false until a lease response
- * describes the current window, because a Raft commit may just be slow.
+ * Whether `least` exceeds the leader's share plus the unassigned quota. Returns false until a lease response describes
+ * the current window, because the grant for that window may still be waiting for its Raft commit.
  */
 function exceedsAvailable(
   lessee: Lessee,

@@ -1,6 +1,6 @@
 /**
  * Assembles a voter with its storage, its peer server, its links to the other voters, and the component that grants
- * leases. `standing` is a voter's phase in starting a new Raft group: new, founder or member (see ClusterBootstrap).
+ * leases. `standing` is the voter's bootstrap phase: `new`, `founder` or `member` (see ClusterBootstrap).
  */
 
 import { create } from '@bufbuild/protobuf';
@@ -133,7 +133,7 @@ export class VoterRole implements LocalVoter {
     return [...this.#links.values()].filter(({ isConnected }) => isConnected).length;
   }
 
-  /** The error to report if this voter cannot participate because its disk is empty but the group is not new. */
+  /** Set while this voter cannot participate because it has lost its data: its disk is empty, but the group exists. */
   get lostDisk(): StorageError | null {
     return this.#lostDisk;
   }
@@ -267,8 +267,9 @@ function listVoterIds({ nodeId, voters }: GroupOptions): NodeId[] {
 }
 
 /**
- * Whether proposing `set-time` is safe for this peer. Older versions cannot decode that ledger command. A disconnected
- * voter is safe, because it receives a snapshot instead of the log entry when it reconnects (see Voter).
+ * Whether this peer allows the leader to propose `set-time`, the command that moves the ledger's time back. Older
+ * versions cannot decode that command. A disconnected voter never has to, because it receives a snapshot instead of the
+ * log entry when it reconnects (see Voter).
  */
 function canSetTime({ isConnected, commandKinds }: PeerLink): boolean {
   return !isConnected || commandKinds >= COMMAND_KIND_COUNT;

@@ -39,7 +39,7 @@ import { Proposals } from './proposals.ts';
 export const CHECKPOINT_ENTRIES = 4096;
 /** Large entries trigger an earlier snapshot, because the in-memory log is limited to 64 MiB. */
 const SNAPSHOT_BYTES = 8 * 1024 * 1024;
-/** Keeps one proposal from using up Raft's limit on bytes in flight. */
+/** Raft limits the bytes in flight. This maximum keeps one proposal from using all of them. */
 const PROPOSAL_BYTES_MAX = 256 * 1024;
 
 export interface VoterDependencies {
@@ -52,7 +52,7 @@ export interface VoterDependencies {
   readonly send: (to: NodeId, message: Message) => void;
   /** While this returns false, the voter starts no election. */
   readonly mayCampaign: () => boolean;
-  /** Called after each input, which may change the role, the ledger or the last heartbeat that a majority confirmed. */
+  /** Called after each input. The input may have changed the Raft role, the ledger or the last confirmed heartbeat. */
   readonly onStep: () => void;
   readonly onEvent: (event: VoterEvent) => void;
 }
@@ -74,8 +74,8 @@ export interface VoterDisk {
 }
 
 /**
- * Storage for a standalone replica without a data directory. Its state is lost on exit, like in-memory counters. This
- * is safe, because no peer relies on that state.
+ * Storage for a single voter without a data directory. Its state is lost on exit, like in-memory counters. This is
+ * safe, because no peer relies on that state.
  */
 export const VOLATILE_DISK: VoterDisk = {
   persist: () => Promise.resolve(),
@@ -99,7 +99,7 @@ export class Voter {
   #bytesSinceSnapshot = 0;
   #transfer: { readonly id: number; readonly resolve: (isTransferred: boolean) => void } | null =
     null;
-  #lastId = 0;
+  #lastRequestId = 0;
 
   /** Throws a RangeError if the options or the restored state are invalid. */
   constructor(deps: VoterDependencies) {
@@ -148,12 +148,12 @@ export class Voter {
   }
 
   /**
-   * Resolves to true if all commands were applied, or to false if any was rejected or lost, or leadership ended. It has
-   * no timeout, so the caller needs one.
+   * Resolves to true if all commands were applied. Resolves to false if a command was rejected or overwritten, or if
+   * this voter lost leadership. The caller must add its own timeout.
    */
   async propose(commands: readonly Command[]): Promise<boolean> {
     const results = splitIntoProposals(commands.map(encodeCommand)).map((payloads) => {
-      const id = ++this.#lastId;
+      const id = ++this.#lastRequestId;
       const result = this.#proposals.add(id, payloads.length);
       this.#process({ kind: 'propose', id, payloads });
       return result;
@@ -166,7 +166,7 @@ export class Voter {
     if (this.#node.role.kind !== 'leader' || this.#transfer !== null || this.#isStopped) {
       return Promise.resolve(false);
     }
-    const id = ++this.#lastId;
+    const id = ++this.#lastRequestId;
     return new Promise((resolve) => {
       this.#transfer = { id, resolve };
       this.#process({ kind: 'transfer', id, to: null });

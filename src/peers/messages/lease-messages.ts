@@ -29,11 +29,12 @@ import { decodeAmount, decodeInteger, MalformedPeerMessage, requireField } from 
 /** The lease protocol version. A leader rejects any other version. */
 export const LEASE_VERSION = 1;
 
-/** A voter's reply to a lease request. `leader` is null if the voter knows of none. */
+/** A voter's reply to a lease request. */
 export type LeaseReply = GrantedLease | LeaseRejection | NotLeader;
 
 export interface NotLeader {
   readonly kind: 'not-leader';
+  /** Null if the voter knows of no leader. */
   readonly leader: string | null;
 }
 
@@ -44,7 +45,7 @@ const REJECTION_REASONS = [
 ] as const;
 
 /** What a replica does with hits beyond its share: request a larger share, let the leader decide, or reject them. */
-const BEYOND_VALUES = [
+const BEYOND_SHARE_ACTIONS = [
   ['request-more', Beyond.ASK],
   ['leader', Beyond.LEADER],
   ['over', Beyond.OVER],
@@ -212,7 +213,7 @@ function decodeReport({ sequence, items }: WireReport): NonNullable<LeaseRequest
 
 function encodeGrant(grant: Grant) {
   const { resource } = grant;
-  const beyond = BEYOND_VALUES.find(([name]) => name === grant.beyond)?.[1] as Beyond;
+  const beyond = BEYOND_SHARE_ACTIONS.find(([name]) => name === grant.beyond)?.[1] as Beyond;
   return {
     resource,
     beyond,
@@ -239,12 +240,10 @@ function encodeRateGrant({ rate, burst, tokens }: RateGrant) {
   return { case: 'rate' as const, value };
 }
 
-/**
- * Returns null for an unknown kind of share from a newer leader. The replica then has no share, which is always safe.
- */
+/** Returns null if a newer leader sends an unknown kind of share. The replica then has no share, which is safe. */
 function decodeGrant({ resource, beyond: wireValue, share }: WireGrant): Grant | null {
   const beyond =
-    BEYOND_VALUES.find(([, candidate]) => candidate === wireValue)?.[0] ?? 'request-more';
+    BEYOND_SHARE_ACTIONS.find(([, candidate]) => candidate === wireValue)?.[0] ?? 'request-more';
   switch (share.case) {
     case 'count': {
       const { window, endsInMs, granted, used, returned, isRevoked, free } = share.value;

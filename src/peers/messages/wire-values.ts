@@ -85,7 +85,7 @@ export function encodeStanding(standing: Standing): WireStanding {
   return WIRE_STANDINGS[standing];
 }
 
-/** Older versions send no bootstrap phase. Such voters count as members, because they may have voted. */
+/** A voter on an older version sends no bootstrap phase. It counts as a member, because it may have voted. */
 export function decodeStanding(wire: WireStanding): Standing {
   if (wire === WireStanding.NEW) return 'new';
   return wire === WireStanding.FOUNDER ? 'founder' : 'member';

@@ -3,12 +3,12 @@
  * host name and boot ID. The lock is valid while that process is alive.
  *
  * A process first creates its own lock under a unique name, then checks the other locks. It gives up if another lock is
- * valid. Otherwise, it removes the stale locks. If two processes race, at least one sees the other, so both may fail
- * but never both succeed. The file is written and synced under a temporary name and then hard-linked, so a lock is
- * never empty, even after a crash.
+ * valid. Otherwise, it removes the stale locks. If two processes race, at least one sees the other's lock, so at most
+ * one succeeds. The file is written and synced under a temporary name and then hard-linked, so a lock is never empty,
+ * even after a crash.
  *
- * A lock from another host name is always respected, because its process cannot be checked. Containers that share a
- * host name cannot see each other's processes, so the operator must mount the volume in only one at a time.
+ * A lock with another host name always counts as valid, because its process cannot be checked. Containers with the same
+ * host name treat each other's locks as stale, so the operator must mount the volume in only one container at a time.
  */
 import { constants, readFileSync } from 'node:fs';
 import { link, open, readdir, readFile, rm } from 'node:fs/promises';
@@ -104,8 +104,8 @@ function describeCurrentProcess(): LockHolder {
 }
 
 /**
- * Reads field 22 (starttime) of /proc/PID/stat. Field 2 is in parentheses and may contain spaces. Returns '' for a
- * zombie, whose state (field 3) is Z.
+ * Reads field 22 (starttime) of /proc/PID/stat. Splitting starts after field 2, the command name in parentheses,
+ * because it may contain spaces. Returns '' for a zombie, whose state (field 3) is Z.
  */
 function readStartTime(pid: number): string {
   const stat = readFileOrEmpty(`/proc/${pid}/stat`);

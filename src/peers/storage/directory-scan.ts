@@ -31,7 +31,7 @@ export interface SegmentSummary {
   readonly name: string;
   readonly bytes: number;
   readonly records: readonly ScannedRecord[];
-  /** The length of the segment's undamaged prefix. `weir raft inspect` prints this field name. */
+  /** The length of the segment's undamaged prefix. The name is part of the output of `weir raft inspect`. */
   readonly soundBytes: number;
 }
 
@@ -71,7 +71,7 @@ class Scanner {
   readonly #spans = new SegmentSpans();
   readonly #replay = new LogReplay();
   #torn: StorageFinding | null = null;
-  #nextNumber = 1;
+  #nextRecordNumber = 1;
   #snapshot: Snapshot | null = null;
 
   constructor(files: ReadonlyMap<string, Uint8Array>) {
@@ -92,8 +92,8 @@ class Scanner {
       snapshots: this.#snapshots,
       segments: this.#segments,
       spans: this.#spans,
-      nextNumber: this.#nextNumber,
-      ...this.#computeHardState(),
+      nextNumber: this.#nextRecordNumber,
+      ...this.#computeTermAndVote(),
       snapshot: this.#snapshot,
       entries: this.#replay.entries,
       torn: this.#torn,
@@ -130,8 +130,12 @@ class Scanner {
     const bytes = this.#files.get(name) as Uint8Array;
     const firstNumber = parseSegmentNumber(name) as number;
     const { records, damage } = scanSegment(bytes, firstNumber);
-    if (this.#spans.active !== null && firstNumber !== this.#nextNumber) {
-      this.#addProblem(name, 0, `records ${this.#nextNumber} to ${firstNumber - 1} are missing`);
+    if (this.#spans.active !== null && firstNumber !== this.#nextRecordNumber) {
+      this.#addProblem(
+        name,
+        0,
+        `records ${this.#nextRecordNumber} to ${firstNumber - 1} are missing`,
+      );
     }
     if (damage !== null) {
       const finding = { file: name, offset: damage.offset, what: damage.what };
@@ -142,7 +146,7 @@ class Scanner {
     for (const record of records) this.#replayRecord(name, record);
     const soundBytes = Math.min(damage?.offset ?? bytes.length, bytes.length);
     this.#segments.push({ name, bytes: bytes.length, records, soundBytes });
-    this.#nextNumber = firstNumber + records.length;
+    this.#nextRecordNumber = firstNumber + records.length;
   }
 
   #replayRecord(file: string, { offset, bytes, record }: ScannedRecord): void {
@@ -152,9 +156,9 @@ class Scanner {
   }
 
   /**
-   * Checks that no entries are missing between the snapshot and the log. The last record refers to a snapshot that was
-   * durable before the record was written. An intact snapshot or the log must therefore reach that snapshot's index.
-   * The log must also continue after the intact snapshot without a gap.
+   * Checks that no entries are missing between the snapshot and the log. The last log record names the snapshot that
+   * was on disk when the record was written. Either the latest intact snapshot or the log must reach that snapshot's
+   * index. The log must also continue from the intact snapshot without a gap.
    */
   #checkCoverage(): void {
     const { snapshot: needed, entries } = this.#replay;
@@ -176,10 +180,10 @@ class Scanner {
   }
 
   /**
-   * Returns the term and vote. A crash between writing a snapshot and its log record can leave a snapshot with a higher
-   * term than the log. This voter cannot have voted in that term, or the log would contain the vote.
+   * A crash between writing a snapshot and its log record can leave a snapshot with a higher term than the log. This
+   * voter cannot have voted in that term, or the log would contain the vote.
    */
-  #computeHardState(): { term: Term; vote: NodeId | null } {
+  #computeTermAndVote(): { term: Term; vote: NodeId | null } {
     const { term, vote } = this.#replay;
     const snapshotTerm = this.#snapshot?.meta.term ?? 0;
     return snapshotTerm > term ? { term: snapshotTerm, vote: null } : { term, vote };
