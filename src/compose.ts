@@ -62,7 +62,7 @@ export interface Composed extends ComposedWorker {
   readonly overrideController: OverrideController;
 }
 
-/** With `worker`, the limits and the connections come from the supervisor instead of files and ports. */
+/** In a worker, the supervisor supplies the limits and the connections, so `compose` opens no limits files or ports. */
 export async function compose(
   settings: Settings,
   worker: WorkerContext | null = null,
@@ -118,7 +118,7 @@ export async function compose(
     tlsReload,
   });
 
-  // The lifecycle. With workers, the supervisor reports to StatsD and logs the start.
+  // The lifecycle. A worker leaves StatsD and the startup log line to its supervisor.
   const statsd = isWorker ? null : settings.metrics.statsd;
   const service = new Service({
     events,
@@ -223,8 +223,8 @@ function createLogger(settings: Settings, worker: WorkerContext | null): Logger 
 }
 
 /**
- * Builds the listeners and background tasks that run beside gRPC. A worker only keeps its customer limits up to date,
- * because its supervisor has the HTTP ports and syncs the overrides.
+ * Builds the HTTP listeners and background tasks. A worker only keeps its customer limits up to date, because the
+ * supervisor serves HTTP and syncs the overrides.
  */
 async function createSideListeners(
   settings: Settings,
@@ -249,9 +249,9 @@ async function createRuleSource(
   { leasing, blockCode }: { readonly leasing: Leasing | null; readonly blockCode: BlockLoader },
   { telemetry, logger, health, events: { audit } }: Observability,
 ): Promise<RuleSource> {
-  // The function returns whether a rule set has leased limits, and warns about unsuitable settings. 1 is the worker
-  // count.
-  const checkLeasedLimits = createLeasedNotice(settings, 1, logger);
+  const workerCount = 1;
+  // Returns whether a rule set has leased limits, and warns if the settings do not suit them.
+  const checkLeasedLimits = createLeasedNotice(settings, workerCount, logger);
   const onLoaded = (set: RuleSet): void => {
     void telemetry.rulesLoaded(set);
     if (worker === null && checkLeasedLimits(set)) leasing?.prefetchShares(set);

@@ -14,14 +14,14 @@ export function findUnsupportedKeys(
   target: (typeof COMPATIBILITY_TARGETS)[number],
   { file, weirOnlyKeys }: ParsedLimits,
 ): Problem[] {
-  // `supported` lists the releases up to the target. It is empty for envoyproxy/ratelimit, which supports none of
-  // Weir's own keys.
+  // `supported` lists the releases up to the target. It is empty for envoyproxy/ratelimit.
   const supported: readonly string[] = RELEASES.slice(
     0,
     (RELEASES as readonly string[]).indexOf(target) + 1,
   );
   const unsupported = weirOnlyKeys.filter(({ name, path }) => {
-    // `weirOnlyKeys` also lists numbers above 32 bits. They have no field definition, and require release 0.3.0.
+    // `weirOnlyKeys` also has entries for values that exceed 32 bits. `findField` finds nothing for those entries,
+    // which require release 0.3.0.
     const { since = '0.1.0', sinceAtTop = since } = findField(name) ?? { since: '0.3.0' };
     return !supported.includes(path === name ? sinceAtTop : since);
   });

@@ -72,7 +72,7 @@ export async function importCustomerLimits(
   context: Context,
 ): Promise<ExitCode> {
   const { output } = context;
-  // The import is lazy, so that other commands do not load the CSV parser.
+  // Loaded lazily, so that other commands do not load the CSV parser.
   const { importTable } = await import('./customers/import-table.ts');
   const { rows, response } = await importTable({ ...options, isPositional: true }, context);
   const { added = 0, changed = 0, unchanged = 0, removed = 0 } = response.counts ?? {};

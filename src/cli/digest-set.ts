@@ -4,7 +4,7 @@
  */
 import { hash } from 'node:crypto';
 
-/** The digest's first byte selects a shard. Shards grow separately, so growth never holds a second copy of the set. */
+/** The digest's first byte selects a shard. Each shard grows separately, so a resize never copies the whole set. */
 const SHARDS = 256;
 const SLOTS_MIN = 16;
 const LOAD_FACTOR_MAX = 0.8;

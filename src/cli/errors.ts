@@ -4,10 +4,7 @@ import type { Output } from './output.ts';
 export const ExitCode = { OK: 0, FAILED: 1, USAGE: 2 } as const;
 export type ExitCode = (typeof ExitCode)[keyof typeof ExitCode];
 
-/**
- * The command could not do its work. The message is a list of lines, because the CLI escapes any line break inside a
- * printed line.
- */
+/** The command failed. A multiline message is passed as separate lines, because the CLI escapes line breaks. */
 export class CommandError extends Error {
   readonly lines: readonly string[];
 
@@ -40,13 +37,13 @@ export class NoResponseError extends CommandError {}
 /** The server lacks a method that the command needs. */
 export class UnsupportedMethodError extends CommandError {}
 
-/** SIGINT or SIGTERM interrupted a request. A message is printed only if a change was in progress. */
+/** SIGINT or SIGTERM interrupted a request. The error has a message only if the command was changing something. */
 export class InterruptedError extends CommandError {}
 
 export interface FailedCommand {
   /** For example `counter get`. Absent if no command was recognized. */
   readonly name?: string;
-  /** The exit code for failures, if the command uses 1 for a regular result, as `weir diff --exit-code` does. */
+  /** Replaces 1 as the exit code for failures. `weir diff --exit-code` needs it, because 1 means "limits differ". */
   readonly failureExitCode?: ExitCode;
 }
 
@@ -62,7 +59,7 @@ export function reportError(error: unknown, command: FailedCommand, output: Outp
   return command.failureExitCode ?? ExitCode.FAILED;
 }
 
-/** A rejection handler for commands that run until they are interrupted. */
+/** A `catch` handler for commands that run until they are interrupted. */
 export function ignoreInterrupt(error: unknown): null {
   if (error instanceof InterruptedError) return null;
   throw error;

@@ -17,12 +17,12 @@ const REDIS_TIMEOUT_MS = 5000;
 
 export interface EventsQuery {
   readonly kinds: readonly EventKind[];
-  /** An entry ID, or FROM_NOW. */
+  /** A stream entry ID, or FROM_NOW (`$`) for new events only. */
   readonly from: string;
   readonly follow: boolean;
   readonly countMax: number;
   readonly json: boolean;
-  /** Null without a consumer group. */
+  /** Null unless `--group` is given. */
   readonly group: { readonly name: string; readonly consumer: string } | null;
   readonly claimAfterMs: DurationMs;
 }

@@ -6,7 +6,7 @@ import { CommandError, UsageError } from './errors.ts';
 
 export const STANDARD_INPUT = '-';
 
-/** Calls `run` with standard input if one of the paths is `-`. Otherwise the command stays synchronous. */
+/** If one of the paths is `-`, reads standard input and passes it to `run`. Otherwise calls `run` synchronously. */
 export function withLimitsInput(
   paths: readonly (string | undefined)[],
   { openInput }: Context,

@@ -18,7 +18,7 @@ export const FILE_OPTIONS = {
 export const ADMIN_OPTIONS = {
   server: {
     value: 'host:port',
-    help: 'admin port of a replica, prefixed with https:// for TLS (default: WEIR_SERVER, then the local ADMIN_PORT)',
+    help: 'admin port of a replica, prefixed with https:// for TLS (default: WEIR_SERVER if set, otherwise the local ADMIN_PORT)',
   },
   tokenFile: {
     value: 'file',
@@ -51,7 +51,7 @@ export function requireDescriptor(text: string): NonNullable<ReturnType<typeof p
   return descriptor;
 }
 
-/** Throws if any of `options` was given, instead of silently ignoring it. */
+/** Throws if any of `options` was given. `condition` ends the message, as in `with --config`. */
 export function rejectOptions(options: Readonly<Record<string, unknown>>, condition: string): void {
   for (const [name, value] of Object.entries(options)) {
     if (value === undefined || value === false) continue;

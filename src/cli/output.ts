@@ -6,10 +6,7 @@ export interface Output {
   readonly print: (line: string) => void;
   /** Writes a line to stderr. */
   readonly printError: (line: string) => void;
-  /**
-   * Writes unescaped data to stdout, and waits for a slow reader. Absent if stdout is a terminal, where all text must be
-   * escaped.
-   */
+  /** Writes unescaped data to stdout, with backpressure. Absent if stdout is a terminal, which needs escaped text. */
   readonly write?: (text: string) => Promise<void>;
 }
 

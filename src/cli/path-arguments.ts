@@ -1,6 +1,6 @@
 /**
- * Decides whether command-line paths are relative to the repository, where `npm run weir` runs, or to the user's
- * directory (`callerCwd`).
+ * `npm run weir` changes the working directory to the repository. A path argument may be relative to the repository or
+ * to the user's directory (`callerCwd`).
  */
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';

@@ -26,7 +26,7 @@ export function runCli(args: readonly string[], context: Context): CommandResult
   if (
     first === 'help' ||
     isHelpFlag(first) ||
-    (path.length > 0 && takeBeforeSeparator(rest).some(isHelpFlag))
+    (path.length > 0 && takeBeforeDoubleDash(rest).some(isHelpFlag))
   ) {
     printLines(formatHelp(command, path.join(' ')), output);
     return ExitCode.OK;
@@ -35,7 +35,7 @@ export function runCli(args: readonly string[], context: Context): CommandResult
     output.print(version);
     return ExitCode.OK;
   }
-  // A "reference" flag is one of envoyproxy/ratelimit's, such as `-config_dir`. Commander cannot parse that Go syntax.
+  // "Reference" flags are those of envoyproxy/ratelimit, such as `-config_dir`. Commander cannot parse them.
   if (isReferenceFlag(first) || (first === 'check' && rest.some(isReferenceFlag))) {
     return execute(referenceCheckCommand, { flags: first === 'check' ? rest : args }, context);
   }
@@ -128,10 +128,7 @@ function findSpec(name: string): CommandSpec | undefined {
   return COMMANDS.find((spec) => spec.name === name);
 }
 
-/**
- * Returns the command's arguments and options by name. Throws if `command` is a group, because a subcommand is then
- * missing.
- */
+/** Returns the command's arguments and options by name. Throws if `command` needs a subcommand. */
 export function parseValues(command: Command, args: readonly string[]): object {
   if (command.commands.length > 0) {
     // Commander rejects an unknown command and suggests a similar one.
@@ -153,7 +150,7 @@ export function parseValues(command: Command, args: readonly string[]): object {
 
 /** In `--reason --dry-run`, commander would read `--dry-run` as the reason, and the change would really be applied. */
 function rejectMissingValues(command: Command, args: readonly string[]): void {
-  for (const [index, arg] of takeBeforeSeparator(args).entries()) {
+  for (const [index, arg] of takeBeforeDoubleDash(args).entries()) {
     const takesValue = command.options.some(({ long, required }) => required && long === arg);
     if (takesValue && /^-./s.test(args[index + 1] ?? '')) {
       throw new UsageError(
@@ -169,7 +166,7 @@ function toUsageError(error: unknown): unknown {
 }
 
 /** Returns the arguments before `--`, after which nothing is an option. */
-function takeBeforeSeparator(args: readonly string[]): readonly string[] {
+function takeBeforeDoubleDash(args: readonly string[]): readonly string[] {
   return args.includes('--') ? args.slice(0, args.indexOf('--')) : args;
 }
 

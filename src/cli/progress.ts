@@ -2,7 +2,7 @@
 import { escapeInvisible } from '../core/visible-text.ts';
 import type { Terminal } from './command.ts';
 
-/** Runs `work`, which reports its progress, and removes the line before anything else is printed. */
+/** Runs `work`, and clears the progress line when `work` ends. */
 export async function withProgress<Result>(
   { showProgress }: Terminal,
   work: (report: (text: string) => void) => Promise<Result>,

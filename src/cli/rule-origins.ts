@@ -11,14 +11,14 @@ import type { Rule } from '../core/rules/rule.ts';
 
 interface Origin {
   readonly parsed: ParsedLimits;
-  /** The index in the file's pre-order list of descriptors. */
+  /** The descriptor's position in the file, counting nested descriptors. */
   readonly index: number;
 }
 
 export class RuleOrigins {
   /**
-   * Keyed by a rule's `stats` object, because a rule is copied for each billing day (`starts_on`) and all copies share
-   * that object.
+   * The key is a rule's `stats` object, not the rule. A rule is copied for each billing day, and all copies share
+   * `stats`.
    */
   readonly #origins = new Map<RuleStats, Origin>();
 
@@ -38,7 +38,7 @@ export class RuleOrigins {
   describeFailureMode({ stats }: Rule): string {
     const { parsed, index } = this.#origins.get(stats) as Origin;
     const mode = getDescriptors(parsed)[index]?.failureMode;
-    return mode === undefined ? 'as STORE_FAILURE_MODE says' : mode + describeSource(parsed, index);
+    return mode === undefined ? 'set by STORE_FAILURE_MODE' : mode + describeSource(parsed, index);
   }
 }
 

@@ -1,6 +1,6 @@
 /**
- * The cost model behind `weir plan`, which docs/guides/sizing.md links to. `npm run bench -- --sizing` compares the
- * model with measurements of the current code, and `--cost --rows plan` checks its formula for clusters.
+ * The cost model behind `weir plan` (docs/guides/sizing.md). `npm run bench -- --sizing` compares the model with
+ * measurements. `npm run bench -- --cost --rows plan` does the same for Redis Cluster.
  *
  * The model ignores peaks, uneven arrivals, TLS, and algorithms other than the fixed window.
  */
@@ -17,11 +17,11 @@ const MEASURED_COSTS = {
   wakeUs: 80,
   /** Added to `wakeUs` if the request uses Redis, because the reply wakes the event loop again. */
   redisWakeUs: 70,
-  /** The cost of each call after the first, if a batch goes to several cluster nodes. */
+  /** The cost of each extra call when a batch goes to several cluster nodes. */
   nodeCallUs: 12,
   /** Above this many requests/s per replica, one wake-up handles several requests. */
   wakesPerSecondMax: 1500,
-  /** Measured in a busy Redis. An idle Redis takes longer, because it wakes up for each call. */
+  /** Redis CPU per call, measured under load. An idle Redis uses more, because each call wakes it up. */
   redisCallUs: 12,
   redisCounterUs: 2,
 
@@ -39,7 +39,7 @@ const MEASURED_COSTS = {
 
 /** Above this fraction of a core, requests queue and there is no headroom for peaks. */
 export const UTILIZATION_MAX = 0.6;
-/** Calls to the quota leader per lease renewal. It is above 1 because each new window also needs new shares. */
+/** Calls to the Raft leader per lease renewal. Replicas also request shares for each new window, so it exceeds 1. */
 export const LEADER_CALLS_RATIO = 1.15;
 
 const SECOND_US = 1e6;
@@ -70,8 +70,8 @@ export interface Estimate {
 }
 
 /** Redis Cluster needs 3 primaries for a failover. */
-const CLUSTER_MIN = 3;
-/** A cluster spreads its counters over this many hash slots, so additional servers would stay idle. */
+const CLUSTER_SERVERS_MIN = 3;
+/** Weir spreads its counters over this many hash slots, so additional servers would stay idle. */
 export const CLUSTER_MAX = 256;
 /** The default REDIS_TIMEOUT. */
 const REDIS_TIMEOUT_MS = 10;
@@ -102,7 +102,7 @@ export function recommendReplicas(fleet: Omit<FleetLoad, 'replicas'>): number {
   return enough + 1;
 }
 
-/** Returns how many leased counters every replica can hold a share of. */
+/** Returns the maximum number of leased counters, if every replica holds a share of each. */
 export function computeLeasedCountersMax(replicas: number): number {
   if (replicas > SESSIONS_MAX) return 0;
   return Math.min(SHARES_PER_SESSION_MAX, Math.floor(SHARES_MAX / replicas));
@@ -152,7 +152,7 @@ function countServers(fleet: Traffic): number {
     servers < CLUSTER_MAX &&
     estimateRedisLoad(fleet, servers).cores > servers * UTILIZATION_MAX
   ) {
-    servers = Math.max(servers + 1, CLUSTER_MIN);
+    servers = Math.max(servers + 1, CLUSTER_SERVERS_MIN);
   }
   return servers;
 }
@@ -175,8 +175,8 @@ function computeCallRates(fleet: Traffic, servers: number): { batches: number; c
   const requests = fleet.requestsPerSecond / fleet.replicas;
   const holdSeconds = computeHoldMs(servers, REDIS_TIMEOUT_MS) / 1000;
   const wakes = computeWakeUpRate(fleet);
-  // A busy replica holds requests for `holdSeconds` to batch them. The wait starts with the first request after the
-  // previous batch, and ends early once each call has FULL_CALL_CHARGES charges.
+  // A busy replica delays requests by up to `holdSeconds` to batch them. The first request of a batch starts the delay.
+  // The delay ends early once each call has FULL_CALL_CHARGES charges.
   const pacedBatches = Math.max(
     1 / (holdSeconds + 1 / requests),
     charges / servers / FULL_CALL_CHARGES,

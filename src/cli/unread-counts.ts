@@ -1,6 +1,6 @@
 /**
- * Detects that the store failed to return a count, which makes the CLI command fail. A leased limit has no single
- * count, so its missing count is not a failure.
+ * Detects counts that could not be read from the store. Such a count makes the command fail. Leased limits are exempt,
+ * because they have no single count.
  */
 import type { GetCountersResponse } from '../gen/weir/admin/v1/admin_pb.ts';
 
@@ -11,8 +11,7 @@ export interface JsonExplanation {
 }
 
 export function hasUnreadCounter({ counters }: Pick<GetCountersResponse, 'counters'>): boolean {
-  // `unknown` is the reason why a count is missing. The API has no flag for a leased limit, but in that case the reason
-  // mentions the /leases route.
+  // `unknown` says why a count is missing. The API does not flag leased limits, but their reason mentions /leases.
   return counters.some(({ unknown }) => unknown !== '' && !unknown.includes('/leases'));
 }
 

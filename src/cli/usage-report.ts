@@ -14,7 +14,7 @@ import { pluralize, printLines, printPage } from './output.ts';
 import { withProgress } from './progress.ts';
 import { formatTable } from './table.ts';
 
-/** A table is sorted and aligned in memory, so it shows only the rows with the most usage. */
+/** A table is built in memory, so it shows only this many rows: those with the most usage. */
 const TABLE_ROWS_MAX = 10_000;
 const COLUMNS = [
   'customer',
@@ -82,7 +82,7 @@ export async function printUsage(
     );
   if (total > 0) return;
   const hint =
-    query.periodsAgo === 0 ? '' : '. Periods are kept from the moment that keep_periods is set';
+    query.periodsAgo === 0 ? '' : '. Weir starts keeping periods when you set keep_periods';
   output.printError(`weir: no usage of '${query.limit}' is recorded in this period${hint}`);
 }
 
@@ -97,7 +97,7 @@ function createCsvPrinter({ output }: Context): Printer {
   };
 }
 
-/** Each row is printed when the next one arrives, because only the last row has no comma. */
+/** Holds back the latest row, because the last row must not end with a comma. */
 function createJsonPrinter({ output }: Context): Printer {
   let pending: string[] = [];
   return {

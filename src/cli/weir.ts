@@ -20,7 +20,7 @@ function getLoginName(): string {
   }
 }
 
-/** Handles each signal once, so that a second one terminates the process. */
+/** Handles each signal only once, so that a second Ctrl-C terminates the process. */
 function createInterruptSignal(): AbortSignal {
   const controller = new AbortController();
   for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => controller.abort());
@@ -53,7 +53,8 @@ function createContext(colors: Partial<Context['output']> = {}): Context {
       ...(process.stderr.isTTY && { showProgress }),
       width: isTTY ? columns : Number.POSITIVE_INFINITY,
       clear: isTTY ? () => process.stdout.write('\x1b[H\x1b[J') : null,
-      // Created on first use: with signal handlers installed, Ctrl-C could not stop a synchronous command.
+      // Signal handlers are installed on first use. They cannot run during a synchronous command, so Ctrl-C would not
+      // stop it.
       get signal() {
         signal ??= createInterruptSignal();
         return signal;
@@ -74,8 +75,7 @@ if (script === 'weir' && packageName === 'weir' && callerCwd !== undefined) {
   if (!arePathsRelativeToCwd(args, callerCwd)) process.chdir(callerCwd);
 }
 
-// `serve` and the frequently run `health` bypass the parser, so that they load neither commander nor the other
-// commands.
+// `serve` and `health` (which runs often) skip the parser, to avoid loading commander and the other commands.
 const [command, ...rest] = args;
 const isNpmStart =
   script === 'start' && packageName === 'weir' && !rest.includes('--help') && !rest.includes('-h');

@@ -1,6 +1,6 @@
 /**
- * Validates all files of a limits directory. A valid file that has not changed since the last load is parsed again only
- * if a cross-file check needs its content.
+ * Validates all files of a limits directory. Valid files that have not changed are not parsed again, unless a
+ * cross-file check needs them.
  */
 import type { Unit } from '../core/rules/unit.ts';
 import { type DomainDeclaration, findCrossFileProblems } from './cross-file-checks.ts';
@@ -28,7 +28,7 @@ export interface FileOutcome {
   readonly fingerprint: string;
   /** The domains that the file declares: one if it is valid, otherwise any number. */
   readonly domains: readonly string[];
-  /** For an invalid file without a domain: the domains it might belong to, or ANY_DOMAIN. */
+  /** If the file is invalid and declares no domain: its likely domains, or ANY_DOMAIN if it could define any. */
   readonly suspectedDomains: readonly string[];
   readonly isValid: boolean;
   /** The text of a valid file that will be merged. See {@link KnownFile.text}. */
@@ -36,14 +36,11 @@ export interface FileOutcome {
   /** With MERGE_DOMAIN_CONFIG: the last valid version, which is used while the file is invalid. */
   readonly fallback?: KnownFile;
   /**
-   * Set if several files declare the same domain, and this file is the first whose only error is that conflict. This
-   * file is loaded if the domain has no rules yet.
+   * If otherwise valid files declare the same domain, all are invalid, and the first one has this flag. Weir still
+   * loads that file if the domain has no rules yet.
    */
   readonly isFirstDuplicate?: true;
-  /**
-   * In the order that envoyproxy/ratelimit reports them. For an unchanged file, only conflicts with other files are
-   * listed.
-   */
+  /** The order matches envoyproxy/ratelimit. An unchanged file lists only its conflicts with other files. */
   readonly problems: readonly Problem[];
 }
 
@@ -61,7 +58,7 @@ export class CheckedLimits {
     calendarUnits: readonly Unit[] = [],
   ) {
     this.#calendarUnits = calendarUnits;
-    const individual = files.map((input): FileOutcome => {
+    const fileOutcomes = files.map((input): FileOutcome => {
       const { file } = input;
       if ('text' in input) return this.#checkFile(file, input.text, known.get(file));
       const { problem, partialText } = input;
@@ -69,14 +66,14 @@ export class CheckedLimits {
       const guess = isValid ? NO_DOMAINS : guessDomains(partialText, null, false);
       return { file, fingerprint: '', ...guess, isValid, problems: [problem] };
     });
-    const effective = ignoreBackups(individual);
+    const effective = ignoreBackups(fileOutcomes);
     this.outcomes = merge ? this.#checkMerged(effective, known) : this.#checkUnmerged(effective);
   }
 
-  #checkUnmerged(individual: readonly FileOutcome[]): FileOutcome[] {
-    const conflicts = findCrossFileProblems(this.#listDeclarations(individual), false);
+  #checkUnmerged(fileOutcomes: readonly FileOutcome[]): FileOutcome[] {
+    const conflicts = findCrossFileProblems(this.#listDeclarations(fileOutcomes), false);
     const seenDomains = new Set<string>();
-    return individual.map((outcome) => {
+    return fileOutcomes.map((outcome) => {
       const problems = conflicts.get(outcome.file);
       if (problems === undefined) return outcome;
       const [domain = ''] = outcome.domains;
@@ -87,14 +84,14 @@ export class CheckedLimits {
   }
 
   /**
-   * If two files conflict, the changed file gets the error and reverts to its last valid text, which requires another
-   * pass. The loop ends because each pass reverts at least one file.
+   * If two files conflict, the changed file gets the error and reverts to its last valid text. That text may conflict
+   * too, so the check repeats. The loop ends because each pass reverts at least one file.
    */
   #checkMerged(
-    individual: readonly FileOutcome[],
+    fileOutcomes: readonly FileOutcome[],
     known: ReadonlyMap<string, KnownFile>,
   ): FileOutcome[] {
-    let outcomes = individual.map((candidate) =>
+    let outcomes = fileOutcomes.map((candidate) =>
       candidate.isValid
         ? this.#withText(candidate, known)
         : this.#revertToLastValid(candidate, known),
@@ -167,8 +164,8 @@ export class CheckedLimits {
       };
     }
     const { domain, problems: found, isYaml, config } = this.parse(file);
-    const isEmpty = config?.descriptors.length === 0 && !EXPLICIT_EMPTY_LIST.test(text);
-    const isTruncated = isEmpty && known !== undefined && hadDescriptors(known);
+    const isImplicitlyEmpty = config?.descriptors.length === 0 && !EXPLICIT_EMPTY_LIST.test(text);
+    const isTruncated = isImplicitlyEmpty && known !== undefined && hadDescriptors(known);
     const problems = isTruncated ? [createFileProblem(file, TRUNCATED_ERROR)] : found;
     const isValid = !problems.some(isError);
     const guess =
@@ -233,8 +230,8 @@ function guessDomains(text: string, domain: string | null, isYaml: boolean): Dom
 }
 
 /**
- * Whether the file's last valid version had descriptors. `hasRules` describes the whole domain, so for merged files the
- * text is searched instead.
+ * Whether the file's last valid version had descriptors. `hasRules` covers all files of a domain, so a merged file is
+ * searched for `key`, which every descriptor has.
  */
 function hadDescriptors({ text, hasRules }: KnownFile): boolean {
   return text === undefined ? hasRules === true : Buffer.from(text).includes('key');

@@ -1,6 +1,6 @@
 /**
  * `npm run bench -- --sizing` compares the estimates of `weir plan` with measurements. If the cost of a request
- * changes, run it and update `MEASURED` in src/cli/sizing.ts.
+ * changes, run it and update `MEASURED_COSTS` in src/cli/sizing.ts.
  */
 import { build } from '../../scripts/build.mjs';
 import { type Estimate, estimate, type FleetLoad } from '../../src/cli/sizing.ts';

@@ -174,7 +174,7 @@ descriptors:
         'limit: 5 per minute, shadow mode',
         'counter: m1:x,6:tenant,4:path=1:t,/api/v1',
         'replaces: other',
-        'on store failure: as STORE_FAILURE_MODE says',
+        'on store failure: set by STORE_FAILURE_MODE',
       ],
       errors: [],
     });
@@ -184,7 +184,7 @@ descriptors:
     expect(explain('tenant=t,path=/z', '--reference-keys').printed.slice(-3)).toEqual([
       'limit: 9 per day, quota mode',
       'counter: x_tenant_t_path_/z_',
-      'on store failure: as STORE_FAILURE_MODE says',
+      'on store failure: set by STORE_FAILURE_MODE',
     ]);
   });
 
@@ -261,7 +261,7 @@ descriptors:
     ['login=web,user=u,tenant', ['on store failure: closed (from login_web)']],
     ['login=web,user=u,tenant=t', ['on store failure: closed (from login_web)', 'critical: yes']],
     ['tenant=t,user=u', ['on store failure: open (from the domain)']],
-    ['silent=1', ['on store failure: as STORE_FAILURE_MODE says', 'critical: yes']],
+    ['silent=1', ['on store failure: set by STORE_FAILURE_MODE', 'critical: yes']],
     ['free=1', []],
   ])('%s', (descriptor, lines) => {
     const args = ['explain', '--config', 'DIR', '--merge-domains', 'x', descriptor];

@@ -41,7 +41,7 @@ test('needs at most 30 Redis servers for a million requests/s', () => {
 
 test.each([[[]], [['--json']]])('warns if the largest cluster is too small, with %j', (flags) => {
   expect(weir([...withOptions('--requests', '100000000/s'), ...flags]).errors).toEqual([
-    'weir: one Redis Cluster can use at most 256 servers, which are too few: split the fleet',
+    'weir: one Redis Cluster is not enough, because Weir uses at most 256 of its servers: split the traffic between several deployments',
   ]);
 });
 

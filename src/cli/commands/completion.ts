@@ -2,13 +2,13 @@ import { type CommandSpec, defineCommand, formatFlag } from '../command.ts';
 import { ExitCode } from '../errors.ts';
 import { printLines } from '../output.ts';
 
-/** Takes a function that returns the commands, because the command table contains this command too. */
+/** `getCommands` is a function because this command is itself in the command table, which does not exist yet. */
 export function createCompletionCommand(getCommands: () => readonly CommandSpec[]): CommandSpec {
   return defineCommand({
     name: 'completion',
     summary: 'Print a shell completion script',
     details:
-      'To enable completion in bash, run `source <(weir completion bash)`. Domains come from the replica at WEIR_SERVER or the local ADMIN_PORT.',
+      'To enable completion in bash, run `source <(weir completion bash)`. To complete domain names, the script queries the replica at WEIR_SERVER or the local ADMIN_PORT.',
     arguments: { shell: { help: 'target shell', choices: ['bash', 'zsh', 'fish'] } },
     exitCodes: { 0: 'the script was printed' },
     run({ shell }, { output }) {
@@ -52,7 +52,7 @@ function formatBash(candidates: Candidates, domainCommands: readonly string[]): 
   return [
     '_weir() {',
     '  local words=\'\' domain typed="${COMP_WORDS[COMP_CWORD]}"',
-    // `compgen -W` would expand a domain's name as shell code, so the names are compared as text.
+    // Domain names are not passed to `compgen -W`, which would expand them as shell code.
     '  case "${COMP_WORDS[*]:1:$((COMP_CWORD - 1))}" in',
     `    ${domainCommands.map((path) => `'${path}'`).join(' | ')})`,
     '      if [[ $typed != -* ]]; then',

@@ -17,7 +17,7 @@ import { printJson, printLines } from '../output.ts';
 import { formatTable } from '../table.ts';
 
 const ARGUMENTS = { domain: DOMAIN, descriptor: DESCRIPTOR };
-const LIMIT = { value: 'name', help: "select one of the descriptor's limits" } as const;
+const LIMIT_OPTION = { value: 'name', help: "select one of the descriptor's limits" } as const;
 const HITS_MAX = 10 ** 15 - 1;
 
 interface Selection {
@@ -31,7 +31,7 @@ export const counterCommands = [
     name: 'counter get',
     summary: 'Show how much of each limit a descriptor has used',
     arguments: ARGUMENTS,
-    options: { limit: LIMIT, ...ADMIN_OPTIONS },
+    options: { limit: LIMIT_OPTION, ...ADMIN_OPTIONS },
     exitCodes: { 0: 'success', 1: 'the request failed, or a count is unknown' },
     async run(values, context) {
       const target = buildTarget(values);
@@ -43,12 +43,12 @@ export const counterCommands = [
   }),
   defineCommand({
     name: 'counter reset',
-    summary: 'Reset the counters of a descriptor to 0, and lift their blocks',
+    summary: 'Reset the counters of a descriptor to 0, and end any block_for block',
     details:
       'Without --limit, the command resets every limit of the descriptor, including monthly and yearly quotas. ' +
       'A reset cannot be undone, so preview it with --dry-run.',
     arguments: ARGUMENTS,
-    options: { limit: LIMIT, ...CHANGE_OPTIONS },
+    options: { limit: LIMIT_OPTION, ...CHANGE_OPTIONS },
     exitCodes: CHANGE_EXIT_CODES,
     run: (values, context) => credit({ case: 'all', value: true }, values, context),
   }),
@@ -58,7 +58,7 @@ export const counterCommands = [
     arguments: ARGUMENTS,
     options: {
       hits: { value: 'n', required: true, help: 'number of hits to refund' },
-      limit: LIMIT,
+      limit: LIMIT_OPTION,
       ...CHANGE_OPTIONS,
     },
     exitCodes: CHANGE_EXIT_CODES,
@@ -92,8 +92,7 @@ async function credit(
 }
 
 /**
- * Whether the reset included a monthly or yearly count. Such counts are often used for billing, and an operator who
- * only meant to reset a burst limit may not expect to lose them.
+ * Whether a monthly or yearly count was reset. Such counts are often used for billing, so losing one needs a warning.
  */
 function wasQuotaReset({ allows, unknown }: Counter): boolean {
   return unknown === '' && /[/ ](?:month|year)s?\b/.test(allows);

@@ -23,7 +23,7 @@ import { NOTHING_CHANGED, printJson, printLines, printPage } from '../output.ts'
 import { withProgress } from '../progress.ts';
 import { formatTable } from '../table.ts';
 
-/** The maximum of `--max`. All rows are kept in memory to align the columns. */
+/** Caps `--max`, because all rows are kept in memory to align the columns. */
 const LISTED_MAX = 10_000;
 
 const listCommand = defineCommand({
@@ -34,7 +34,7 @@ const listCommand = defineCommand({
     search: { value: 'text', help: 'list only descriptors that contain this text' },
     plan: { value: 'name', help: 'list only the customers of this plan' },
     blocked: { help: 'list only blocked customers' },
-    orphaned: { help: 'list only records of which some part has no effect' },
+    orphaned: { help: 'list only customers that have a plan or limit with no effect' },
     max: { value: 'n', default: '100', help: 'maximum number of customers' },
     ...ADMIN_OPTIONS,
   },
@@ -75,17 +75,17 @@ const importCommand = defineCommand({
   name: 'customer import',
   summary: 'Import customers from a CSV file',
   details:
-    'The import applies all rows or none. Columns are read by title, in any order and letter case: a descriptor key ' +
-    'such as customer (or descriptor, for key=value cells), plan, limit, unit, the name of a limit, limits (a list ' +
-    'that replaces all own numbers), billing_day and blocked. An empty cell removes its field. Fields without a ' +
-    'column keep their values.',
+    'The import applies all rows or none. Column titles are case-insensitive and can be in any order. To identify ' +
+    "the customer, use a descriptor key as the title, or 'descriptor' for key=value cells. The other titles are " +
+    "'plan', 'limit', 'unit', 'limits', 'billing_day', 'blocked' and the name of any limit. A 'limits' cell replaces " +
+    "all of the customer's own limits. An empty cell removes its field. Fields without a column keep their values.",
   arguments: { domain: DOMAIN, file: { help: 'CSV file, or - for standard input' } },
   options: {
     replace: { help: 'remove the customers that are not in the file' },
     column: {
       value: 'title=new',
       repeatable: true,
-      help: "read a column under another title, as in 'Tier=plan', or ignore it, as in 'Plan='; repeatable",
+      help: "rename a column ('Tier=plan') or ignore it ('Plan='); repeatable",
     },
     ...CHANGE_OPTIONS,
   },
@@ -93,7 +93,7 @@ const importCommand = defineCommand({
   async run({ column = [], ...values }, context) {
     const renames = column.map((text) => parseRename(text, createColumnError));
     const options = { ...values, renames };
-    // The import is lazy, so that other commands do not load the CSV parser.
+    // Loaded lazily, so that other commands do not load the CSV parser.
     const { importTable } = await import('../customers/import-table.ts');
     const result = await importTable(options, context);
     const { response, notices } = result;
@@ -106,7 +106,7 @@ const importCommand = defineCommand({
 const exportCommand = defineCommand({
   name: 'customer export',
   summary: 'Print all customers of a domain as CSV',
-  details: 'weir customer import reads the output back to the same records.',
+  details: 'To restore the records, pass the output to weir customer import.',
   arguments: { domain: DOMAIN },
   options: ADMIN_OPTIONS,
   exitCodes: { 0: 'success', 1: 'the request failed, and the output is incomplete' },
@@ -117,22 +117,22 @@ const exportCommand = defineCommand({
       client.listCustomers({ domain, pageSize: CUSTOMER_PAGE_SIZE, pageToken }),
     );
     let count = 0;
-    let isStarted = false;
+    let isHeaderPrinted = false;
     await withProgress(terminal, async (report) => {
       for await (const page of pages) {
-        if (options.json) await printPage(formatJsonPage(page, isStarted, count), output);
+        if (options.json) await printPage(formatJsonPage(page, isHeaderPrinted, count), output);
         else
           await printCsv(
-            [...(isStarted ? [] : [EXPORT_TITLES]), ...page.customers.map(toExportRow)],
+            [...(isHeaderPrinted ? [] : [EXPORT_TITLES]), ...page.customers.map(toExportRow)],
             output,
           );
-        isStarted = true;
+        isHeaderPrinted = true;
         count += page.customers.length;
-        // On a terminal, the progress line would run into the rows.
+        // Progress is shown only if stdout is redirected. In a terminal, it would mix with the rows.
         if (terminal.clear === null) report(`exported ${formatCount(count, 'customer')}`);
       }
     }).catch((error: unknown) => {
-      if (!isStarted || !(error instanceof CommandError)) throw error;
+      if (!isHeaderPrinted || !(error instanceof CommandError)) throw error;
       throw new CommandError(
         ...error.lines,
         `the export stopped after ${formatCount(count, 'customer')}: do not use it`,
@@ -152,14 +152,14 @@ function getCustomersJson(page: ListCustomersResponse): JsonValue[] {
 /** The pages form one JSON document, with one customer per line. */
 function formatJsonPage(
   page: ListCustomersResponse,
-  isStarted: boolean,
+  isHeaderPrinted: boolean,
   printedCount: number,
 ): string[] {
   const lines = getCustomersJson(page).map(
     (customer, index) => `${printedCount + index === 0 ? ' ' : ','} ${JSON.stringify(customer)}`,
   );
   return [
-    ...(isStarted ? [] : ['{"customers": [']),
+    ...(isHeaderPrinted ? [] : ['{"customers": [']),
     ...lines,
     ...(page.nextPageToken === '' ? [']}'] : []),
   ];

@@ -32,16 +32,16 @@ const FIELD_OPTIONS = {
   limit: {
     value: 'limit',
     repeatable: true,
-    help: "the customer's own number, such as 5000/hour or monthly=25000; repeat it for several limits",
+    help: 'limit for this customer only, such as 5000/hour or monthly=25000; repeatable',
   },
   billingDay: {
     value: 'day',
-    help: 'day on which monthly windows start, such as 15, or a date for yearly ones',
+    help: 'start of monthly and yearly windows: a day such as 15, or a date such as 2026-03-15',
   },
   unset: {
     value: 'field',
     repeatable: true,
-    help: "remove plan, billing-day, limits (all own numbers), or one limit's number by name; repeatable",
+    help: "field to remove: 'plan', 'billing-day', a limit's name, or 'limits' for all of the customer's own limits; repeatable",
   },
 } as const;
 
@@ -63,9 +63,9 @@ const getCommand = defineCommand({
 
 const setCommand = defineCommand({
   name: 'customer set',
-  summary: "Change a customer's plan, own numbers or billing day",
+  summary: "Change a customer's plan, limits or billing day",
   details:
-    "Fields that you do not name keep their values. A customer's own number takes precedence over the plan.",
+    'Fields that you omit keep their values. A limit set with --limit takes precedence over the plan.',
   arguments: ARGUMENTS,
   options: { ...FIELD_OPTIONS, ...CHANGE_OPTIONS },
   exitCodes: CHANGE_EXIT_CODES,
@@ -153,7 +153,7 @@ function parseChange(values: OptionValues<typeof FIELD_OPTIONS>): RowChange {
   const empty = given.find(({ text }) => text === '' || text.endsWith('='));
   if (empty !== undefined)
     throw new UsageError(
-      `${formatFlag(empty.name)} has an empty value: to remove a field, name it in --unset`,
+      `${formatFlag(empty.name)} has an empty value: to remove a field, use --unset`,
     );
   const change: RowChange = {
     ...(plan !== undefined && { plan }),

@@ -39,20 +39,20 @@ export const diffCommand = defineCommand({
   name: 'diff',
   summary: 'Show the effect of a change to limits files',
   details:
-    'With one path, the command compares the files with the active limits of a running replica. With one path or with ' +
-    '--server, it also lists the current clients that would become rejected or allowed, the number of customers on ' +
-    'each changed plan, and the customer limits that would lose their effect.',
+    'Given one path, the command compares it with the active limits of a running replica. Given two paths, it calls ' +
+    'a replica only if you pass --server. With a replica, the output also shows which clients would become rejected ' +
+    'or allowed, how many customers each changed plan has, and which customer limits would stop applying.',
   usage: '[options] [old] <new>',
   arguments: {
     paths: {
-      help: 'the old and the new limits, each a directory, a file, or - for standard input',
+      help: 'old and new limits; each path is a directory, a file, or - for standard input',
       variadic: true,
     },
   },
   options: OPTIONS,
   exitCodes: {
     0: 'the limits were compared',
-    1: 'with --exit-code, something changes',
+    1: 'the limits differ (only with --exit-code)',
     2: 'the comparison failed or is incomplete',
   },
   failureExitCode: ExitCode.USAGE,
@@ -105,8 +105,8 @@ async function diffWithServer(
 async function checkTokenDomains(client: AdminClient, domains: Domains): Promise<boolean> {
   const caller = await client.getCaller({}).catch((error: unknown) => {
     if (!(error instanceof CommandError) || error instanceof InterruptedError) throw error;
-    // Version 0.3.0 has neither this method nor restricted tokens. Other failures can be ignored here too, because the
-    // next request reports them.
+    // A 0.3.0 server lacks `getCaller`, but it has no restricted tokens either. Any other failure also affects the next
+    // request, which reports it.
     return null;
   });
   if (caller?.isRestricted !== true) return false;

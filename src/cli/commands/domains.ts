@@ -6,7 +6,7 @@ import { printJson, printLines } from '../output.ts';
 
 export const domainsCommand = defineCommand({
   name: 'domains',
-  summary: 'List the domains that you can use',
+  summary: 'List the domains that you have access to',
   options: ADMIN_OPTIONS,
   exitCodes: { 0: 'success', 1: 'the request failed' },
   async run(options, context) {

@@ -47,7 +47,9 @@ const OPTIONS = {
     help: 'read the limits files in this directory instead of calling a replica',
   },
   ...FILE_OPTIONS,
-  referenceKeys: { help: 'show counter keys as with KEY_FORMAT=reference' },
+  referenceKeys: {
+    help: 'show counter keys in the format of envoyproxy/ratelimit (KEY_FORMAT=reference)',
+  },
   ...ADMIN_OPTIONS,
   server: { ...ADMIN_OPTIONS.server, help: `debug port or ${ADMIN_OPTIONS.server.help}` },
   from: { value: 'host:port', help: 'former name of --server' },
@@ -131,10 +133,7 @@ async function explainViaAdminPort(query: Query, context: Context): Promise<Exit
     : ExitCode.OK;
 }
 
-/**
- * `server` may be a debug port or an admin port. This tries the debug port's /explain route, then the admin API if that
- * route returns 404.
- */
+/** Tries `server` as a debug port first. If /explain returns 404, tries it as an admin port. */
 async function explainViaEitherPort(
   server: string,
   query: Query,
@@ -142,16 +141,16 @@ async function explainViaEitherPort(
 ): Promise<ExitCode> {
   validateAddress(server);
   const { status, lines } = await fetchExplanation(server, query);
-  const wrongPort = new CommandError(
+  const wrongPortError = new CommandError(
     `unexpected response from ${server} (status ${status}). ${PORT_HINT}`,
   );
   if (status === 404) {
     return explainViaAdminPort({ ...query, server }, context).catch((error: unknown) => {
-      throw error instanceof NoResponseError ? wrongPort : error;
+      throw error instanceof NoResponseError ? wrongPortError : error;
     });
   }
   if (status === 400 || status === 503) throw new CommandError(...lines);
-  if (status !== 200) throw wrongPort;
+  if (status !== 200) throw wrongPortError;
   printLines(lines, context.output);
   const json = query.json
     ? lines

@@ -5,8 +5,8 @@ import { defineCommand, requireSettings } from '../command.ts';
 import { CommandError, ConfigurationError, ExitCode } from '../errors.ts';
 
 /**
- * Loads node:http with `require`. An `import` would also load WebSocket and fetch, which would dominate this command's
- * cost.
+ * An `import` of node:http also loads Node's WebSocket and fetch code, which would dominate this command's run time.
+ * `require` does not.
  */
 const requireModule = createRequire(import.meta.url);
 
@@ -23,7 +23,7 @@ export const healthCommand = defineCommand({
   name: 'health',
   summary: 'Check the health of the local service',
   details:
-    'Use this command as a container health check. It calls the HTTP port that PORT, HOST and HTTP_SERVER_USE_TLS specify.',
+    'Use this command as a container health check. It calls /healthcheck, using the settings HOST, PORT and HTTP_SERVER_USE_TLS.',
   options: { json: { help: 'print JSON' } },
   exitCodes: { 0: 'the service is healthy', 1: 'the service is unhealthy or did not respond' },
   async run({ json }, { env, output }) {

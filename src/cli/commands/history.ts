@@ -10,13 +10,14 @@ import { printJson, printLines } from '../output.ts';
 
 /** The most entries that the API returns in one page. */
 const PAGE_SIZE = 200;
-/** The maximum of `--max`. All rows are kept in memory to align the columns. */
+/** Caps `--max`, because all rows are kept in memory to align the columns. */
 const LISTED_MAX = 10_000;
 
 export const historyCommand = defineCommand({
   name: 'history',
   summary: 'Show who changed customers, overrides and counters, newest first',
-  details: "An import too large to list its changes appears in every customer's history.",
+  details:
+    "A large import does not record which customers it changed, so it appears in every customer's history.",
   arguments: {
     domain: { help: 'show only this domain', optional: true },
     descriptor: { help: "show only this descriptor, as 'key=value,key=value'", optional: true },

@@ -18,7 +18,7 @@ import {
 } from '../options.ts';
 import { type Output, pluralize, printJson, printLines } from '../output.ts';
 
-/** Overrides per response. Servers of release 0.3.0 ignore it and return all. */
+/** Overrides per response. A 0.3.0 server ignores the page size and returns all overrides. */
 const PAGE_SIZE = 200;
 
 const ARGUMENTS = {
@@ -59,7 +59,7 @@ const setCommand = defineCommand({
   options: {
     limit: {
       value: 'limit',
-      help: 'new limit, such as 5000/hour; with --standing, also a plan name',
+      help: 'new limit, such as 5000/hour; with --standing, it can be a plan name',
     },
     scale: { value: 'factor', help: 'multiply the limit by this factor' },
     mode: {
@@ -102,7 +102,7 @@ const clearCommand = defineCommand({
   options: {
     limit: {
       value: 'name',
-      help: "select one of the target's limits; NAME=VALUE is also accepted",
+      help: "select one of the target's limits by name; in NAME=VALUE, the value is ignored",
     },
     scale: { value: 'name', help: 'same as --limit' },
     all: { help: 'remove every override in the domain' },
@@ -140,7 +140,7 @@ const importCommand = defineCommand({
   name: 'override import',
   summary: 'Import customer limits from a CSV file',
   details:
-    'The import applies all rows or none. It is like weir customer import, but reads the second column as the limit if no title names one.',
+    'The import applies all rows or none. It accepts the same files as weir customer import. If no column title identifies a limit or plan, the second column is the limit.',
   arguments: {
     domain: DOMAIN,
     file: { help: 'CSV file with lines such as customer=acme,5000/hour, or - for standard input' },
@@ -193,7 +193,7 @@ async function listOverrides(
 }
 
 /**
- * Parses a Go duration into milliseconds. Go has no `d` or `w` unit, but `1d` is accepted and longer ones get advice.
+ * Parses a Go duration, or `1d`, into milliseconds. Other values in days or weeks get an error that states the maximum.
  */
 function parseOverrideDuration(text: string): number {
   const [, days, unit] = /^(\d+)([dw])$/.exec(text) ?? [];
@@ -230,8 +230,8 @@ function joinRulePath(rule: string, name: string): string {
 }
 
 /**
- * Extracts the limit name from `NAME` or `NAME=VALUE`, so that `override clear` accepts the syntax of `override set`.
- * Returns '' for a value alone, such as `5000/hour`.
+ * Extracts the limit name from `NAME` or `NAME=VALUE`, the syntax of `override set`. Returns '' if the text is only a
+ * value, such as `5000/hour`.
  */
 function parseLimitName(text: string): string {
   if (text.includes('=')) return text.slice(0, text.lastIndexOf('='));

@@ -26,7 +26,7 @@ export const planCommand = defineCommand({
     keys: {
       value: 'n',
       required: true,
-      help: 'live counters: the clients active in one window, summed over all limits',
+      help: 'number of counters: for each limit, count the clients that are active in one window',
     },
     descriptors: { value: 'n', default: '1', help: 'descriptors per request' },
     leased: {
@@ -102,7 +102,7 @@ function printPlan(options: PlanOptions, json: boolean, output: Output): void {
   if (json) {
     const plans = fleets.map((fleet, index) => ({ leased: fleet.leased, ...estimates[index] }));
     printJson({ replicas, recommendedReplicas: recommended, plans }, output);
-    return warnOfOverload(estimates[0], replicas, recommended, output);
+    return warnIfOverloaded(estimates[0], replicas, recommended, output);
   }
   const formatRows = (rows: readonly Row[]): string[][] =>
     rows.map(([title, read]) => [`  ${title}`, ...estimates.map(read)]);
@@ -116,7 +116,7 @@ function printPlan(options: PlanOptions, json: boolean, output: Output): void {
     formatHeading('Redis, all servers together'),
     ...formatRows(REDIS_ROWS),
     [
-      '  connections to each',
+      '  connections per server',
       ...estimates.map(({ redis }) => (redis ? formatInteger(replicas) : EMPTY_CELL)),
     ],
   ];
@@ -135,12 +135,12 @@ function printPlan(options: PlanOptions, json: boolean, output: Output): void {
   }
   if (options.replicas === null) print('The number of replicas includes one spare.');
   print(
-    'These figures are steady-state usage. See docs/guides/sizing.md for the resources to request.',
+    'These figures are steady-state usage. See docs/guides/sizing.md to choose CPU and memory requests.',
   );
-  warnOfOverload(estimates[0], replicas, recommended, output);
+  warnIfOverloaded(estimates[0], replicas, recommended, output);
 }
 
-function warnOfOverload(
+function warnIfOverloaded(
   unleasedEstimate: ReturnType<typeof estimate> | undefined,
   replicas: number,
   recommended: number,
@@ -148,7 +148,7 @@ function warnOfOverload(
 ): void {
   if ((unleasedEstimate?.redis?.cores ?? 0) > CLUSTER_MAX * UTILIZATION_MAX) {
     printError(
-      `weir: one Redis Cluster can use at most ${CLUSTER_MAX} servers, which are too few: split the fleet`,
+      `weir: one Redis Cluster is not enough, because Weir uses at most ${CLUSTER_MAX} of its servers: split the traffic between several deployments`,
     );
   }
   if ((unleasedEstimate?.replica.cores ?? 0) > UTILIZATION_MAX) {

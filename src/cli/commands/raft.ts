@@ -15,14 +15,14 @@ import { JSON_OPTION } from '../options.ts';
 import { printJson, printLines } from '../output.ts';
 
 /** Only the end of the log is shown, because a log can have 100,000 entries. */
-const ENTRIES_SHOWN = 20;
-const BYTES_SHOWN = 16;
+const ENTRIES_SHOWN_MAX = 20;
+const PAYLOAD_BYTES_SHOWN_MAX = 16;
 
 export const raftInspectCommand = defineCommand({
   name: 'raft inspect',
   summary: "Show the term, vote, snapshots, log and any damage in a voter's storage",
   details:
-    "The command only reads, so it is safe on a running voter's directory. A write in progress may appear as torn.",
+    "The command only reads, so it is safe on a running voter's directory. A write in progress may be reported as a torn (incomplete) write.",
   arguments: { directory: { help: "the voter's storage directory" } },
   options: JSON_OPTION,
   exitCodes: {
@@ -74,8 +74,8 @@ function formatScan(scan: DirectoryScan, locks: VoterFiles['locks']): string[] {
   lines.push(`term: ${term}, vote: ${vote === null ? 'none' : quote(vote)}`);
   lines.push(...scan.snapshots.map(formatSnapshot), ...scan.segments.map(formatSegment));
   lines.push(`log: ${formatRange(entries)}`);
-  if (entries.length > ENTRIES_SHOWN) lines.push('  …');
-  lines.push(...entries.slice(-ENTRIES_SHOWN).map(formatEntry));
+  if (entries.length > ENTRIES_SHOWN_MAX) lines.push('  …');
+  lines.push(...entries.slice(-ENTRIES_SHOWN_MAX).map(formatEntry));
   if (torn !== null) lines.push(`torn write, discarded at the next start: ${formatFinding(torn)}`);
   lines.push(...warnings.map((finding) => `damaged but not needed: ${formatFinding(finding)}`));
   lines.push(...problems.map((finding) => `problem: ${formatFinding(finding)}`));
@@ -125,7 +125,7 @@ function buildJson(scan: DirectoryScan, locks: VoterFiles['locks']): object {
     })),
     firstIndex: entries[0]?.index ?? null,
     lastIndex: entries.at(-1)?.index ?? null,
-    lastEntries: entries.slice(-ENTRIES_SHOWN).map(({ index, term: entryTerm, payload }) => ({
+    lastEntries: entries.slice(-ENTRIES_SHOWN_MAX).map(({ index, term: entryTerm, payload }) => ({
       index,
       term: entryTerm,
       bytes: payload?.length ?? null,
@@ -138,8 +138,8 @@ function buildJson(scan: DirectoryScan, locks: VoterFiles['locks']): object {
 }
 
 function formatHex(payload: Uint8Array): string {
-  const hex = Buffer.from(payload.subarray(0, BYTES_SHOWN)).toString('hex');
-  return payload.length > BYTES_SHOWN ? `${hex}…` : hex;
+  const hex = Buffer.from(payload.subarray(0, PAYLOAD_BYTES_SHOWN_MAX)).toString('hex');
+  return payload.length > PAYLOAD_BYTES_SHOWN_MAX ? `${hex}…` : hex;
 }
 
 /** Names are quoted because they come from a file and can contain any character. */

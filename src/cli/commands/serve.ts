@@ -1,4 +1,6 @@
-/** `weir serve`. This module has no static runtime imports, because it loads before the process re-executes itself. */
+/**
+ * `weir serve`. It restarts Node with a V8 option, so it imports only types: any other import would be loaded twice.
+ */
 import type { CommandSpec } from '../command.ts';
 import type { ExitCode } from '../errors.ts';
 

@@ -42,8 +42,8 @@ function formatStatus({ fleet, notices, replicas }: GetStatusResponse, width: nu
 }
 
 /**
- * Returns one line for each way in which replicas batch their Redis Cluster calls: per node, or per bin (a group of
- * counters that share a hash slot).
+ * Returns one line per Redis Cluster batching mode in use. A replica sends one call per node, or one call per bin
+ * (counters that share a hash slot).
  */
 function formatClusterCalls(replicas: readonly Replica[]): string[] {
   const counts = new Map<string, number>();

@@ -9,9 +9,9 @@ import { ADMIN_OPTIONS, DESCRIPTOR, requireDescriptor } from '../options.ts';
 import { type Output, pluralize, printLines } from '../output.ts';
 
 const POLL_MS = 500;
-/** After this long without a match the command prints a hint, so that a mistyped filter does not look like no traffic. */
+/** The command prints a hint after this long without a match, because the filter may have a typo. */
 const IDLE_HINT_MS = 5000;
-const LOSS_REPORT_MS = 5000;
+const LOSS_REPORT_INTERVAL_MS = 5000;
 
 export const tailCommand = defineCommand({
   name: 'tail',
@@ -23,7 +23,7 @@ export const tailCommand = defineCommand({
   options: {
     over: { help: 'show only rejected requests' },
     unmatched: { help: 'show only requests that match no limit' },
-    degraded: { help: 'show only requests decided without the shared counters' },
+    degraded: { help: 'show only requests decided by a failure mode, as during a Redis outage' },
     rate: {
       value: 'n',
       default: '20',
@@ -87,8 +87,8 @@ export async function followDecisions(
 }
 
 /**
- * Reports lost decisions on stderr: immediately the first time, then every few seconds. The server sends the number of
- * decisions that it dropped (`leftOut`) and the reasons for losses that it cannot count (`gaps`).
+ * Reports lost decisions on stderr: immediately the first time, then every few seconds. `leftOut` counts the decisions
+ * that the server dropped. `gaps` lists reasons why more may be missing.
  */
 class TailLosses {
   readonly #output: Output;
@@ -108,7 +108,10 @@ class TailLosses {
       this.#gaps.add('the output was blocked for more than 5 s, or the replica restarted');
     }
     this.#isFirstResponse = false;
-    if (this.#dropped + this.#gaps.size === 0 || nowMs - this.#reportedAtMs < LOSS_REPORT_MS)
+    if (
+      this.#dropped + this.#gaps.size === 0 ||
+      nowMs - this.#reportedAtMs < LOSS_REPORT_INTERVAL_MS
+    )
       return;
     this.#reportedAtMs = nowMs;
     this.report();

@@ -6,14 +6,14 @@ export const usageCommand = defineCommand({
   name: 'usage',
   summary: 'List the usage of all customers of a limit',
   details:
-    "Each row covers the customer's own billing period. Earlier periods, and separate counts of allowed and rejected hits, require keep_periods on the limit. The table is sorted by usage. CSV and JSON are complete and unsorted.",
+    "Each row covers the customer's own billing period. Set keep_periods on the limit to keep earlier periods and to count allowed and rejected hits separately. The table shows the rows with the most usage first. CSV and JSON output is unsorted and never truncated.",
   arguments: { domain: DOMAIN },
   options: {
     limit: { value: 'name', required: true, help: 'name or path of a fixed-window limit' },
     period: {
       value: 'period',
       default: 'current',
-      help: 'current, previous, or a number of periods before the current one',
+      help: 'current, previous, or a number of periods ago, such as 2',
     },
     format: {
       value: 'format',

@@ -1,6 +1,6 @@
 /**
- * Checks every customer of the edited domains against new limits, for `weir diff`. Customers are checked one by one,
- * because a new rule may match only some of the customers that an old rule matched.
+ * Finds the customers that new limits would affect, for `weir diff`. Each customer is checked separately, because
+ * customers that share a rule now may match different rules after the change.
  */
 
 import { toCustomerRecord } from '../../core/customers/customer-change.ts';

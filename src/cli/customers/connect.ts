@@ -13,7 +13,7 @@ export async function connectCustomers(
   connection: Connection,
   context: Context,
 ): Promise<CustomerClient> {
-  // The import is lazy, so that commands that only read files do not load the generated code.
+  // Loaded lazily, so that offline commands do not load the generated code.
   const { CustomerService: service } = await import('../../gen/weir/admin/v1/customer_pb.ts');
   return connectService(service, connection, context);
 }

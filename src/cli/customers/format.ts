@@ -1,4 +1,4 @@
-/** Formats customer records and their history for people. */
+/** Formats customer records and their history as text. */
 
 import { timestampDate } from '@bufbuild/protobuf/wkt';
 import { formatCount, formatInteger } from '../../core/format-count.ts';
@@ -17,10 +17,10 @@ export function formatCounts(counts: ImportCounts | undefined): string {
 }
 
 export function describeNewCounters(customers: number): string {
-  return `the billing day moves for ${formatCount(customers, 'customer')}, which starts new counters`;
+  return `the billing day changes for ${formatCount(customers, 'customer')}, so Weir starts new counters for them`;
 }
 
-/** The table is never truncated to the terminal's width, because the change and its reason matter most. */
+/** The table ignores the terminal's width, because truncation would cut the change and its reason. */
 export function formatHistory(entries: readonly HistoryEntry[]): string[] {
   return formatTable(
     ['TIME (UTC)', 'BY', 'ACTION', 'TARGET', 'CHANGE', 'REASON'],

@@ -38,14 +38,14 @@ export interface ImportResult {
   readonly notices: readonly string[];
 }
 
-interface Upload {
+interface UploadResult {
   rows: number;
   notices: readonly string[];
   readonly errors: { readonly row: number; readonly text: string }[];
   isEncodingInvalid: boolean;
 }
 
-interface Session {
+interface ImportSession {
   readonly client: CustomerClient;
   readonly table: TableFile;
   readonly beginResponse: BeginImportResponse;
@@ -84,32 +84,38 @@ export async function importTable(options: ImportOptions, context: Context): Pro
 }
 
 /** Prints notices and row errors. Throws a CommandError unless the import can be committed. */
-async function uploadAndReport(session: Session, { terminal, output }: Context): Promise<Upload> {
+async function uploadAndReport(
+  session: ImportSession,
+  { terminal, output }: Context,
+): Promise<UploadResult> {
   const { name } = session.table;
   const upload = await withProgress(terminal, (report) => uploadRows(session, report)).catch(
     (error: unknown) => {
       if (!(error instanceof CommandError) || error instanceof InterruptedError) throw error;
-      const Failure = error instanceof ConfigurationError ? ConfigurationError : CommandError;
-      throw new Failure(...error.lines, NOTHING_CHANGED);
+      const ErrorClass = error instanceof ConfigurationError ? ConfigurationError : CommandError;
+      throw new ErrorClass(...error.lines, NOTHING_CHANGED);
     },
   );
   for (const notice of upload.notices) output.printError(`${name}: ${notice}`);
   const errors = upload.errors.toSorted((a, b) => a.row - b.row);
   for (const { row, text } of errors.slice(0, ERRORS_SHOWN_MAX))
     output.printError(`${name}, row ${row}: ${text}`);
-  const Failure = upload.isEncodingInvalid ? ConfigurationError : CommandError;
+  const ErrorClass = upload.isEncodingInvalid ? ConfigurationError : CommandError;
   if (errors.length > ERRORS_SHOWN_MAX)
-    throw new Failure(`stopped after ${ERRORS_SHOWN_MAX} errors: ${NOTHING_CHANGED}`);
-  if (errors.length > 0) throw new Failure(NOTHING_CHANGED);
+    throw new ErrorClass(`stopped after ${ERRORS_SHOWN_MAX} errors: ${NOTHING_CHANGED}`);
+  if (errors.length > 0) throw new ErrorClass(NOTHING_CHANGED);
   // With --replace, an empty file from a failed export would remove every customer.
   if (upload.rows === 0)
     throw new CommandError(`${name} contains no customers: ${NOTHING_CHANGED}`);
   return upload;
 }
 
-async function uploadRows(session: Session, report: (text: string) => void): Promise<Upload> {
+async function uploadRows(
+  session: ImportSession,
+  report: (text: string) => void,
+): Promise<UploadResult> {
   const { client, table, beginResponse } = session;
-  const upload: Upload = { rows: 0, notices: [], errors: [], isEncodingInvalid: false };
+  const upload: UploadResult = { rows: 0, notices: [], errors: [], isEncodingInvalid: false };
   const warnings: string[] = [];
   let warningCount = 0;
   let reader: TableReader | undefined;
@@ -137,17 +143,17 @@ async function uploadRows(session: Session, report: (text: string) => void): Pro
 }
 
 function createReader(
-  head: readonly TableRow[],
-  { table, beginResponse, options }: Session,
+  firstRows: readonly TableRow[],
+  { table, beginResponse, options }: ImportSession,
 ): TableReader {
   const { keys, limitNames } = beginResponse;
   try {
-    return new TableReader(head, { ...options, keys, limitNames, separator: table.separator });
+    return new TableReader(firstRows, { ...options, keys, limitNames, separator: table.separator });
   } catch (error) {
     if (!(error instanceof TableError)) throw error;
     const advice = options.isPositional
       ? []
-      : ["to read a column under another title, use --column, as in --column 'Tier=plan'"];
+      : ["to rename a column, use --column, as in --column 'Tier=plan'"];
     throw new CommandError(`${table.name}: ${error.message}`, ...advice);
   }
 }

@@ -73,7 +73,7 @@ async function readHead(chunks: AsyncIterator<Buffer>): Promise<Buffer> {
   return head;
 }
 
-/** Invalid bytes become U+FFFD, which is an error only in the columns that the import reads. */
+/** Invalid bytes become U+FFFD. The import rejects that character, except in ignored columns. */
 async function* decode(
   head: Buffer,
   chunks: AsyncIterable<Buffer>,
@@ -91,7 +91,7 @@ async function* parseBatches(
   size: number,
 ): AsyncGenerator<TableRow[]> {
   const parser = parse(getCsvOptions(separator));
-  // An error of either stream ends the loop below.
+  // The callback ignores errors, because the loop below throws them.
   pipeline(texts, parser, () => {});
   let batch: TableRow[] = [];
   let row = 0;
