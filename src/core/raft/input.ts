@@ -6,12 +6,12 @@ export type Input =
   | { readonly kind: 'message'; readonly message: Message }
   | Tick
   | Propose
-  /** The disk write (`persist` effect) with this sequence number, and all earlier ones, are fsynced. */
+  /** All disk writes (`persist` effects) up to this sequence number are fsynced. */
   | { readonly kind: 'persisted'; readonly sequence: number }
   | Transfer
   | SnapshotCreated;
 
-/** Must arrive by the time of the last `set-timer` effect. Earlier or extra ticks are harmless. */
+/** Must arrive by the deadline in the latest `set-timer` effect. Earlier or extra ticks are harmless. */
 export interface Tick {
   readonly kind: 'tick';
   /** Uniform in [0, 1). Selects the next election timeout, from 1 to 2 times `electionTimeoutMs` (Raft thesis, 3.4). */

@@ -1,4 +1,4 @@
-/** Both sides of InstallSnapshot (Raft thesis, 5.1), for a follower that needs compacted entries. */
+/** Both sides of InstallSnapshot (Raft thesis, 5.1), for a follower that needs entries the leader has discarded. */
 
 import { sendMatchReply } from './appending.ts';
 import type { FollowerProgress } from './follower-progress.ts';
@@ -77,7 +77,7 @@ export function handleSnapshotChunk(
   sendWhenDurable(node, from, { kind: 'snapshot-reply', snapshot: meta, received, round });
 }
 
-/** If the log has the snapshot's last entry, it also has all earlier ones. */
+/** A log that has the snapshot's last entry also has all earlier entries. */
 function isCoveredByLog(
   { commit, log }: RaftNode,
   { snapshot: { index, term } }: SnapshotChunk,

@@ -17,8 +17,8 @@ import type { Leader } from './role.ts';
 const HEARTBEATS_PER_TIMEOUT = 10;
 
 /**
- * Appends a no-op, because a leader commits earlier entries only together with one from its own term (3.6.2, 6.4). Size
- * limits do not apply to the no-op.
+ * Appends a no-op, which is exempt from size limits. A leader can commit entries from earlier terms only by committing
+ * one from its own term (3.6.2, 6.4).
  */
 export function becomeLeader(node: RaftNode): void {
   const { log } = node;
@@ -68,9 +68,9 @@ export function computeLeaderDeadline(node: RaftNode, leader: Leader): Monotonic
 }
 
 /**
- * A leader steps down one election timeout after the start of the last heartbeat round that a quorum acknowledged. No
- * other leader can be elected sooner, because that quorum ignores vote requests until then (4.2.3). A leader also steps
- * down if a disk write takes an election timeout, because it cannot apply anything without its disk.
+ * A follower ignores vote requests for one election timeout after a heartbeat (4.2.3). So once a quorum acknowledges a
+ * heartbeat round, no other leader can be elected within a timeout of its start. The leader steps down when that time
+ * is up. It also steps down if a disk write takes a whole timeout, because it applies only durable entries.
  */
 function computeStepDownTime(node: RaftNode, leader: Leader): MonotonicMs {
   if (node.peers.length === 0) return Infinity;

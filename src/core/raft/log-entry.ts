@@ -9,7 +9,7 @@ export type Term = number;
 /** Entries are numbered from 1. Index 0 precedes the first entry. */
 export type LogIndex = number;
 
-/** Two logs that share a position are identical up to it (Log Matching, 3.5). */
+/** If two logs have the same term at an index, they are identical up to that index (Log Matching, 3.5). */
 export interface Position {
   readonly index: LogIndex;
   readonly term: Term;

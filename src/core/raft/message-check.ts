@@ -60,7 +60,7 @@ function isValidBody(body: MessageBody, term: number): boolean {
         isNonNegativeInteger(body.round) &&
         body.received <= body.snapshot.size
       );
-    default: // An unknown kind sent without a new version number.
+    default: // A peer added a kind without increasing MESSAGE_VERSION.
       return false;
   }
 }

@@ -5,7 +5,7 @@
 import type { LogIndex, NodeId, Position, RaftEntry, Term } from './log-entry.ts';
 import type { SnapshotMeta } from './snapshot.ts';
 
-/** Increment this when the meaning of a message changes. Nodes drop other versions. */
+/** Increment this when the meaning of a message changes. Nodes drop messages of other versions. */
 export const MESSAGE_VERSION = 1;
 
 export interface Message {
@@ -49,7 +49,7 @@ export interface PreVoteReply {
 export interface Vote {
   readonly kind: 'vote';
   readonly last: Position;
-  /** The leader requested this election, so followers vote despite having an active leader (4.2.3). */
+  /** True if the leader requested this election. Followers then vote although their leader is active (4.2.3). */
   readonly isTransfer: boolean;
 }
 
@@ -66,7 +66,7 @@ export interface Append {
   readonly entries: readonly RaftEntry[];
   /** The leader's commit index. */
   readonly commit: LogIndex;
-  /** The leader's latest heartbeat round, which the reply echoes. */
+  /** The number of the leader's latest heartbeat broadcast. The reply echoes it. */
   readonly round: number;
 }
 
@@ -82,7 +82,7 @@ export interface AppendMatch {
   readonly round: number;
 }
 
-/** The follower does not have `prev`. */
+/** The follower's log lacks the position `Append.prev`. */
 export interface AppendConflict {
   readonly kind: 'append-reply';
   readonly isMatch: false;
@@ -108,7 +108,7 @@ export interface SnapshotChunk {
   readonly round: number;
 }
 
-/** The leader continues at offset `received`. The last chunk gets an append reply instead, once it is durable. */
+/** Requests the chunk at offset `received`. The last chunk gets an `AppendReply` once the snapshot is durable. */
 export interface SnapshotReply {
   readonly kind: 'snapshot-reply';
   readonly snapshot: SnapshotMeta;
@@ -116,7 +116,7 @@ export interface SnapshotReply {
   readonly round: number;
 }
 
-/** Tells the target of a leadership transfer to campaign immediately (3.10). */
+/** Tells the target of a leadership transfer to start an election immediately (3.10). */
 export interface TimeoutNow {
   readonly kind: 'timeout-now';
 }

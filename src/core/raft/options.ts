@@ -8,12 +8,12 @@ export interface RaftOptions {
   readonly clusterId: string;
   /** A nonnegative integer that increases with every process start. Peers drop messages from earlier incarnations. */
   readonly incarnation: number;
-  /** All 1, 3 or 5 voters, including this one. Identical on every voter and never changes. */
+  /** All 1, 3 or 5 voters, including this one. The list is fixed and identical on every voter. */
   readonly voters: readonly NodeId[];
   /**
    * The election timeout T, from 10 to 60,000 ms. It must far exceed a round trip plus an fsync (Raft thesis, 3.9).
-   * Followers campaign after T to 2T (3.4). A leader sends heartbeats every T/10 and steps down after T without a
-   * quorum.
+   * Followers start an election after T to 2T (3.4). A leader sends heartbeats every T/10 and steps down after T
+   * without a quorum.
    */
   readonly electionTimeoutMs: DurationMs;
   readonly limits: RaftLimits;
@@ -30,8 +30,9 @@ export interface RaftLimits {
   /** A leader rejects proposals while its uncommitted entries would exceed this size. */
   readonly uncommittedBytesMax: number;
   /**
-   * The maximum size of the in-memory log. Beyond it, leaders reject proposals and followers accept no entries until
-   * they take a snapshot. Only uncommitted entries (`uncommittedBytesMax` plus one no-op per term) may exceed it.
+   * The maximum size of the in-memory log. A node with a full log rejects proposals and entries until it takes a
+   * snapshot. The log can exceed this size only by its uncommitted entries: `uncommittedBytesMax` plus one no-op per
+   * term.
    */
   readonly logBytesMax: number;
   readonly snapshotBytesMax: number;

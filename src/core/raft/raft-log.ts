@@ -41,7 +41,7 @@ export class RaftLog {
     return this.#entries[index - this.#base.index - 1] ?? null;
   }
 
-  /** Like `at`, but also returns the base. */
+  /** Like `at`, but also accepts the base index. */
   positionAt(index: LogIndex): Position | null {
     return index === this.#base.index ? this.#base : this.at(index);
   }
@@ -90,7 +90,7 @@ export class RaftLog {
     this.#setEntries([]);
   }
 
-  /** Builds the hint that tells the leader where to retry after its append was rejected at `prevIndex`. */
+  /** Tells the leader where to retry after this follower rejected an append at `prevIndex`. */
   buildConflictHint(prevIndex: LogIndex): ConflictHint {
     const term = this.positionAt(prevIndex)?.term ?? null;
     if (term === null) return { index: this.last.index + 1, term };
@@ -99,7 +99,7 @@ export class RaftLog {
     return { index, term };
   }
 
-  /** Returns the index after this log's last entry of the hinted term, or else the hinted index. */
+  /** Returns where the leader retries: after its last entry of `hint.term`, or at `hint.index` if it has none. */
   findNextIndex(hint: ConflictHint): LogIndex {
     if (hint.term === null) return hint.index;
     const last = this.#findLastIndex(hint.term);

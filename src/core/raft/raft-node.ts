@@ -24,7 +24,7 @@ export class RaftNode {
   term: Term;
   vote: NodeId | null;
   role: Role = { kind: 'follower', leader: null, lastContactAt: null, incoming: null };
-  /** The latest durable snapshot. The log's base may be earlier. */
+  /** The latest durable snapshot. The log may still hold entries that it covers. */
   snapshot: Snapshot | null;
   /** The index of the state machine's latest snapshot, whether or not it is durable yet. */
   createdSnapshotIndex: LogIndex = 0;
@@ -33,20 +33,17 @@ export class RaftNode {
   electionTimeoutMs: DurationMs;
   /** Unused while the node is the leader. */
   electionDeadline: MonotonicMs;
-  /**
-   * The highest incarnation (a number that grows with each restart) seen from each peer. Bounded, because the voters
-   * are fixed.
-   */
+  /** Each peer's highest known incarnation, a number that grows with each restart. */
   readonly incarnations = new Map<NodeId, number>();
   /** The actions that the current step returns to its caller. */
   effects: Effect[] = [];
-  /** The last emitted role and timer, so that only changes are emitted. */
+  /** The role and timer last returned as effects. `step` returns only changes. */
   emittedRole: RoleChanged | null = null;
   emittedTimer: MonotonicMs | null = null;
 
   /**
-   * Creates a node from its persisted state. The caller should tick it immediately. `random` is uniform in [0, 1).
-   * Throws a RangeError if the options are invalid or the state is inconsistent.
+   * Creates a node from its persisted state. The caller should send it a `tick` immediately. `random` is uniform in
+   * [0, 1). Throws a RangeError if the options are invalid or the state is inconsistent.
    */
   static restore(
     options: RaftOptions,

@@ -80,7 +80,7 @@ function dispatch(node: RaftNode, { from, body }: Message): void {
   }
 }
 
-/** A term has one leader. Messages from a second one are dropped. */
+/** A term has only one leader, so messages from a second leader are dropped. */
 function handleLeaderMessage(node: RaftNode, from: NodeId, body: Append | SnapshotChunk): void {
   if (node.leader !== null && node.leader !== from) {
     dropMessage(node, from, 'second-leader');

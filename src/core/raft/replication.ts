@@ -12,7 +12,7 @@ import { sendNow } from './sending.ts';
 import { tryFinishTransfer } from './transfer.ts';
 
 /**
- * Always sends at least one message, which resets the follower's election timer and whose reply reveals lost appends.
+ * Always sends at least one message, to reset the follower's election timer. The reply reveals any lost appends.
  * Unacknowledged entries are not resent until the follower replies, so an unreachable follower costs little.
  */
 export function sendHeartbeat(node: RaftNode, leader: Leader, progress: FollowerProgress): void {
@@ -56,7 +56,8 @@ export function handleAppendReply(
 }
 
 /**
- * Sends one append with up to `bytesMax` of entries (0 for none), or a snapshot if the previous entry was compacted.
+ * Sends one append, which is empty if `bytesMax` is 0. Sends a snapshot instead if the entry before `progress.next` was
+ * discarded.
  */
 function sendAppend(
   node: RaftNode,
@@ -96,8 +97,8 @@ export function advanceCommit(node: RaftNode, leader: Leader): void {
 
 /**
  * Applies entries that are both committed and durable on this node, so the state machine is never ahead of the log on
- * disk. A snapshot from the leader is written to disk before or with the entries that follow it, so those entries are
- * never applied before the snapshot is installed.
+ * disk. Entries never reach the disk before the snapshot that they follow, so a leader's snapshot is always installed
+ * first.
  */
 export function applyCommitted(node: RaftNode): void {
   const { log, durability } = node;

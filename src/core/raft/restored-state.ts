@@ -8,7 +8,7 @@ export interface RestoredState {
   readonly term: Term;
   readonly vote: NodeId | null;
   readonly snapshot: Snapshot | null;
-  /** May overlap the snapshot. Contiguous after the snapshot. */
+  /** May include entries that the snapshot covers. The later entries have no gaps. */
   readonly entries: readonly RaftEntry[];
 }
 
@@ -46,9 +46,8 @@ export function assertRestorable({ voters }: RaftOptions, restored: RestoredStat
 }
 
 /**
- * Returns the entries after a snapshot that ends at `base`. A crash between installing a snapshot and truncating the
- * log can leave conflicting entries. The stored entry at the base index then has a different term than the snapshot,
- * and all entries are discarded.
+ * Returns the entries after a snapshot that ends at `base`. Returns none if the entry at `base.index` has a different
+ * term than the snapshot. This happens if a node crashed after installing a snapshot but before truncating its log.
  */
 export function selectEntriesAfter(base: Position, entries: readonly RaftEntry[]): RaftEntry[] {
   const baseEntry = entries.find(({ index }) => index === base.index);

@@ -4,14 +4,14 @@ import type { NodeId } from './log-entry.ts';
 import { MESSAGE_VERSION, type MessageBody } from './message.ts';
 import type { RaftNode } from './raft-node.ts';
 
-/** For a leader's messages, which do not imply that anything is on the leader's disk (Raft thesis, 10.2.1). */
+/** Only for a leader's messages. They promise nothing about its disk, so they need not wait (Raft thesis, 10.2.1). */
 export function sendNow(node: RaftNode, to: NodeId, body: MessageBody): void {
   node.effects.push(buildSend(node, to, body));
 }
 
 /**
- * For all messages except a leader's. The message waits for the state changes recorded so far, so record them before
- * calling this (Raft thesis, 3.8).
+ * For all messages except a leader's. The message is held until all state changes recorded so far are on disk. Record
+ * changes before calling this (Raft thesis, 3.8).
  */
 export function sendWhenDurable(node: RaftNode, to: NodeId, body: MessageBody): void {
   const send = buildSend(node, to, body);

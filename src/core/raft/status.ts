@@ -26,14 +26,11 @@ export interface RaftStatus {
 export interface LeaderStatus {
   readonly electedAt: MonotonicMs;
   /**
-   * The start of this term's latest heartbeat round acknowledged by a quorum, or null. No other leader was elected
-   * before then. Leases must be measured from this time, never from now.
+   * When this leader sent the latest heartbeat that a quorum acknowledged, or null. No newer leader existed at that
+   * time. Leases must be measured from this time, never from now.
    */
   readonly confirmedAt: MonotonicMs | null;
-  /**
-   * True once the no-op entry that starts this term is applied, so the state machine has everything that earlier
-   * leaders committed.
-   */
+  /** True once this term's first entry is applied. The state machine then has all that earlier leaders committed. */
   readonly isReady: boolean;
   readonly uncommittedBytes: number;
   readonly followers: readonly FollowerStatus[];

@@ -14,10 +14,7 @@ import { receive } from './receiving.ts';
 import { advanceCommit, applyCommitted } from './replication.ts';
 import { handleTransfer } from './transfer.ts';
 
-/**
- * Mutates `node`. `now` is the node's monotonic time. If it is earlier than in the previous step, the previous time is
- * used.
- */
+/** Mutates `node`. `now` is the node's monotonic time. If it goes backward, the node keeps its previous time. */
 export function step(node: RaftNode, input: Input, now: MonotonicMs): readonly Effect[] {
   node.now = Math.max(node.now, now);
   node.effects = [];

@@ -1,6 +1,6 @@
 /**
  * Leadership transfer (Raft thesis, 3.10). The leader rejects new proposals, brings the successor up to date and tells
- * it to campaign. The transfer is aborted after one election timeout.
+ * it to start an election. The transfer is aborted after one election timeout.
  */
 
 import type { FollowerProgress } from './follower-progress.ts';

@@ -1,20 +1,21 @@
 /**
- * Gregorian calendar arithmetic in UTC, without `Date`, which `src/core` does not use. A month is a running number:
- * January 2026 is 2026 × 12. Internally, years start in March so that the leap day comes last.
+ * Gregorian calendar arithmetic in UTC, without `Date`, which `src/core` does not use. Months are counted from year 0,
+ * so January 2026 is month 2026 × 12. Internally, years start in March so that the leap day comes last.
  */
 import type { WallMs } from '../time.ts';
 
 const DAY_MS = 86_400_000;
-/** The number of days in every 400-year cycle. */
-const ERA_DAYS = 146_097;
+const DAYS_PER_400_YEARS = 146_097;
 /** The number of days from March 1 of year 0 to January 1, 1970. */
 const EPOCH_DAY = 719_468;
 
 export function getMonthStart(month: number): WallMs {
-  const sinceMarch = month - 2;
-  const year = Math.floor(sinceMarch / 12);
+  const monthsSinceMarch = month - 2;
+  const year = Math.floor(monthsSinceMarch / 12);
   const leapDays = Math.floor(year / 4) - Math.floor(year / 100) + Math.floor(year / 400);
-  return (year * 365 + leapDays + countDaysBefore(sinceMarch - year * 12) - EPOCH_DAY) * DAY_MS;
+  return (
+    (year * 365 + leapDays + countDaysBefore(monthsSinceMarch - year * 12) - EPOCH_DAY) * DAY_MS
+  );
 }
 
 export function daysInMonth(month: number): number {
@@ -25,7 +26,7 @@ export function daysInMonth(month: number): number {
 export function findMonth(now: WallMs): number {
   const day = Math.floor(now / DAY_MS) + EPOCH_DAY;
   // This estimate from the average month length may be off by one.
-  let month = Math.floor((day * 4800) / ERA_DAYS) + 2;
+  let month = Math.floor((day * 400 * 12) / DAYS_PER_400_YEARS) + 2;
   while (getMonthStart(month) > now) month -= 1;
   while (getMonthStart(month + 1) <= now) month += 1;
   return month;

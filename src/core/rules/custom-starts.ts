@@ -1,7 +1,7 @@
 /**
  * Monthly and yearly windows that start on a customer's contract day (`starts_on`). The day comes from a customer limit
- * or from a descriptor entry. That entry is removed before matching, so it affects neither the match nor the values in
- * the counter key. Each start day has its own windows and therefore its own counter.
+ * or from a descriptor entry. That entry is removed before matching, so its value never selects a rule or appears in a
+ * counter key. Each start day has its own windows and therefore its own counter.
  */
 import type { KeyFormat } from './key-format.ts';
 import { copyNodeWithStart } from './node-compiler.ts';
@@ -54,8 +54,8 @@ export class CustomStartDays {
   }
 
   /**
-   * Returns the descriptor with the default start day. Overrides are indexed by the counter key of the returned
-   * descriptor, so that they apply whatever the customer's start day is.
+   * Returns the descriptor with the default start day. Overrides use its counter key, so they apply regardless of the
+   * customer's start day.
    */
   withDefaultStartDay(descriptor: Descriptor): Descriptor {
     return { ...this.extract(descriptor, null), starts: NO_START_DAYS };

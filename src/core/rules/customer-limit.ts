@@ -1,6 +1,6 @@
 /**
- * The short syntax of a customer record, the only syntax that version 0.3.0 parses: a number of requests or a plan (a
- * named number in the rule's `plans`), and optionally the day on which monthly and yearly windows start.
+ * The short syntax of a customer limit. It gives a number of requests or a name from the rule's `plans`. It may add the
+ * day on which monthly and yearly windows start. Weir 0.3.0 parses only this syntax.
  */
 
 import { REQUESTS_MAX } from './limit.ts';
@@ -16,8 +16,8 @@ type AmountOrPlan =
       readonly kind: 'limit';
       readonly requests: number;
       /**
-       * The suffix of the number, such as `/hour` or ` at once` (a concurrency limit). Only limits of that kind are
-       * replaced, or all if this is ''.
+       * The suffix of the number, such as `/hour` or ` at once` (a concurrency limit). It selects the limits to
+       * replace, and '' selects all.
        */
       readonly per: string;
       /** The name of the limit to replace, or '' for all. */
@@ -31,8 +31,8 @@ type AmountOrPlan =
 const STARTS_ON_PATTERN = /^(?:(.*\S) +)?starts_on:? +(\S+)$/;
 
 /**
- * Parses `5000/hour`, `5000`, `20 at once`, `steady=5000/hour` or a plan name, optionally followed by `starts_on 15`,
- * which may also stand alone. Returns null if the text is invalid.
+ * Parses `5000/hour`, `5000`, `20 at once`, `steady=5000/hour` or a plan name. `starts_on 15` may follow or stand
+ * alone. Returns null if the text is invalid.
  */
 export function parseCustomerLimitSpec(text: string): CustomerLimitSpec | null {
   const [, amount = '', day] = STARTS_ON_PATTERN.exec(text) ?? [];
@@ -56,7 +56,7 @@ function parseAmount(text: string): AmountOrPlan | null {
   return isPlanName(text) ? { kind: 'plan', plan: text } : null;
 }
 
-/** A plan name must not be mistakable for a limit. */
+/** A plan name must not look like a limit. */
 export function isPlanName(text: string): boolean {
   return /^[^\s=,/\d][^\s=,/]*$/.test(text);
 }

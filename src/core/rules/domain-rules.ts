@@ -1,7 +1,4 @@
-/**
- * The compiled rules of one domain, and the compiler that builds them from a pre-order list of descriptors. A domain is
- * immutable after `finish`, so a reload builds a new one.
- */
+/** The compiled rules of one domain, and their compiler. The rules are immutable, so a reload builds new ones. */
 import type { RuleStats } from '../counting/rule-stats.ts';
 import { Check } from '../verdict/check.ts';
 import { CustomStartDays, type StartDayLookup } from './custom-starts.ts';
@@ -140,7 +137,7 @@ export class DomainRules {
     return [first, ...additional];
   }
 
-  /** Fills `check` for the descriptor that matched `found`, which must have a rule. */
+  /** Fills `check` from the node that `descriptor` matched. The node must have a rule. */
   matchNode(found: RuleNode, descriptor: Descriptor, check: Check): void {
     const node =
       this.customStartDays === null ? found : this.customStartDays.resolveNode(found, descriptor);
@@ -151,15 +148,12 @@ export class DomainRules {
     if (rule.unlimited) return;
     check.limit = rule.limit;
     const format = selectKeyFormat(rule, this.#options.keyFormat);
-    const suffix = node.hasDynamicKey ? null : joinValues(entries, node, format);
+    const suffix = node.hasDynamicKey ? null : buildKeySuffix(entries, node, format);
     if (suffix === null) this.#buildKey(check, entries, node);
     else setCounterKey(check, node.keyScope, suffix);
   }
 
-  /**
-   * Returns a descriptor's identifier, which does not depend on its limits. Values are hashed if counter keys hash
-   * them.
-   */
+  /** Returns a descriptor's ID, which is independent of its limits. Values are hashed as in counter keys. */
   identify({ entries }: Descriptor): string {
     const format = this.#options.keyFormat.extended;
     const keys = entries.map(({ key }) => key);
@@ -227,10 +221,10 @@ export class DomainRules {
       }
       level -= 1;
     }
-    const plain = selectKeyFormat(rule, this.#options.keyFormat);
+    const utf8Format = selectKeyFormat(rule, this.#options.keyFormat);
     const format = encodingFlags.includes('%')
-      ? plain.withEncodingFlags(encodingFlags.join(''))
-      : plain;
+      ? utf8Format.withEncodingFlags(encodingFlags.join(''))
+      : utf8Format;
     const keys = entries.map(({ key }) => key);
     let suffix = format.formatHead(this.domain);
     for (const [index, value] of values.entries()) {
@@ -261,12 +255,16 @@ export class DomainRules {
   }
 }
 
-/** Returns the counter key's suffix, or null if a value is not valid UTF-8. */
-function joinValues(entries: readonly Entry[], node: RuleNode, format: KeyFormat): string | null {
-  const { keyPieces, dynamicEntries } = node;
+/** Returns null if a value is not valid UTF-8. */
+function buildKeySuffix(
+  entries: readonly Entry[],
+  node: RuleNode,
+  format: KeyFormat,
+): string | null {
+  const { keyPieces, dynamicEntryIndexes } = node;
   let suffix = keyPieces[0] as string;
-  for (let i = 0; i < dynamicEntries.length; i++) {
-    const entryIndex = dynamicEntries[i] as number;
+  for (let i = 0; i < dynamicEntryIndexes.length; i++) {
+    const entryIndex = dynamicEntryIndexes[i] as number;
     const { value, bytes } = entries[entryIndex] as Entry;
     if (bytes !== undefined) return null;
     suffix +=
@@ -322,7 +320,7 @@ export class DomainCompiler {
     this.#ancestors = [this.#root];
   }
 
-  /** Adds the next descriptor in pre-order. The caller must reject duplicates, or the later one wins. */
+  /** Adds the next descriptor in pre-order. A duplicate replaces the earlier one, so the caller must reject it. */
   add(config: DescriptorConfig): void {
     const parent = this.#ancestors[config.depth];
     if (parent === undefined)
@@ -349,22 +347,22 @@ export class DomainCompiler {
     }
     const others = additionalLimits.map((limit) => compileLimit(limit, descriptor, this.#options));
     const all = [first, ...additionalLimits];
-    // With `starts_on`, a limit's window depends on the customer and may equal that of another limit. Key tags, which
-    // keep such counters apart (key-tags.ts), are therefore assigned as if every limit had the default start day.
+    // Limits with the same window need key tags to keep their counters apart (key-tags.ts). With `starts_on`, two
+    // windows may be equal for only some customers. So assign tags as if every limit had the default start day.
     const withDefaultStartDay = [compiled, ...others].map((asCompiled, index) => {
       const limit = all[index] as LimitConfig;
       if (limit.startsOn === undefined) return asCompiled;
       return compileLimit({ ...limit, startsOn: DEFAULT_START }, descriptor, this.#options);
     });
-    const [keyTag = null, ...additional] = computeKeyTags(all, withDefaultStartDay);
+    const [keyTag = null, ...additionalKeyTags] = computeKeyTags(all, withDefaultStartDay);
     this.#attach(node, { limit: first, descriptor, compiled, keyTag });
     node.additionalNodes = additionalLimits.map((limit, index) => {
       const sibling = new RuleNode(node.spec, node.parent);
-      const counted = {
+      const compiledWithTag = {
         compiled: others[index] as Limit,
-        keyTag: additional[index] as string | null,
+        keyTag: additionalKeyTags[index] as string | null,
       };
-      this.#attach(sibling, { limit, descriptor, ...counted });
+      this.#attach(sibling, { limit, descriptor, ...compiledWithTag });
       return sibling;
     });
   }

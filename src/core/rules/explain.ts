@@ -67,7 +67,7 @@ function explainLevel(node: RuleNode, next: RuleNode | null, entry: Entry): Expl
   return { entry: `${entry.key}=${getPrintableValue(entry)}`, tried, matched };
 }
 
-/** Detects `user:ann`, a common syntax elsewhere, which Weir parses as a key without a value. */
+/** Detects `user:ann` typed for `user=ann`. Weir parses it as a key without a value. */
 function suggestEqualsSign({ entries }: Descriptor): string {
   const mistyped = entries.find(({ key, value }) => value === '' && /[^:]:[^:]/.test(key));
   return mistyped === undefined ? '' : `; did you mean '${mistyped.key.replace(':', '=')}'?`;

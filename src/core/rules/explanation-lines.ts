@@ -1,7 +1,4 @@
-/**
- * Formats the explanation of how a descriptor was matched, as text or JSON, for `weir explain` and for a running
- * replica.
- */
+/** Formats how a descriptor was matched, as text or JSON, for `weir explain` and a replica's APIs. */
 import { isValidName, NAME_BYTES_MAX } from '../quota/bounds.ts';
 import { toLeasedQuota } from '../quota/quota.ts';
 import type { DomainRules } from './domain-rules.ts';
@@ -86,7 +83,7 @@ function formatLimitLines(
   return lines;
 }
 
-/** Returns a suffix for an unknown-domain message that lists the known domains. */
+/** Lists the known domains, to be appended to an "unknown domain" message. */
 export function formatKnownDomains(domains: ReadonlySet<string>): string {
   if (domains.size === 0) return '';
   const names = [...domains].slice(0, LISTED_DOMAINS_MAX).join(', ');

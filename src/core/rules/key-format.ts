@@ -4,9 +4,8 @@
  * The scope encodes the domain, the descriptor's keys, the window and `Rule.keyTag`. All counters of a rule therefore
  * have the same scope, and several rules can share a scope.
  *
- * The suffix is a head (empty except in the envoyproxy/ratelimit format), followed by a key part and a value part for
- * each descriptor entry. The compiler joins the constant parts in advance, so a rule whose values are all literal has a
- * constant key.
+ * The suffix has a key part and a value part for each descriptor entry. In the envoyproxy/ratelimit format, a head with
+ * the domain comes first. node-compiler.ts joins the constant parts in advance.
  */
 import type { Rule } from './rule.ts';
 import type { LimitWindow } from './window.ts';
@@ -14,8 +13,8 @@ import type { LimitWindow } from './window.ts';
 export interface KeyFormat {
   readonly name: 'exact' | 'reference';
   /**
-   * The format for kinds of counter that envoyproxy/ratelimit lacks, such as token buckets. It is always the exact
-   * format, which includes the window.
+   * The format for kinds of counter that envoyproxy/ratelimit lacks, such as token buckets. It is always the `exact`
+   * format (see `createExactKeyFormat`).
    */
   readonly extended: KeyFormat;
   /**
@@ -81,9 +80,9 @@ function withHashedValues(plain: KeyFormat, hashValue: ValueHasher): KeyFormat {
 }
 
 /**
- * The format of envoyproxy/ratelimit, so that it can share counters with Weir in one Redis: `domain_key_value_`, to
- * which the store appends the window's start in seconds. Parts may contain `_`, so these keys are ambiguous and have no
- * scope. If a value is not UTF-8, the encoding flags precede the domain.
+ * The format of envoyproxy/ratelimit, which lets both services share counters in one Redis. A key is
+ * `domain_key_value_`, and the store appends the window's start in seconds. Parts may contain `_`, so these keys are
+ * ambiguous and have no scope. If a value is not UTF-8, the encoding flags precede the domain.
  */
 export function createReferenceKeyFormat(prefix: string): KeyFormat {
   return createReferenceFormat(prefix, '');

@@ -7,7 +7,7 @@ import type { DomainRules } from './domain-rules.ts';
 import { createDescriptor, type Entry } from './request.ts';
 import { NodeKind, type RuleNode } from './rule-node.ts';
 
-/** Returns at most `max` uncharged checks, whose `key` and `limit` identify the counters. */
+/** Returns one check per counter, up to `max`. Its `key` and `limit` identify the counter. */
 export function listLeasedCounters(domains: Iterable<DomainRules>, max: number): Check[] {
   const counters: Check[] = [];
   for (const domain of domains) {

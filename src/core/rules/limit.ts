@@ -1,6 +1,6 @@
 /**
- * The counting parameters of a rule. A `Limit` is compiled once, frozen and referenced by every charge, so a new field
- * reaches every store, even through decorators that copy charges. Derive a changed limit by spreading the original.
+ * The counting parameters of a rule. Every charge of the rule refers to one frozen `Limit`. A new field therefore
+ * reaches every store, even if a decorator copies the charge. To change a limit, copy it with a spread.
  */
 import type { FailureMode } from '../verdict/failure-mode.ts';
 import { type LimitWindow, NO_WINDOW } from './window.ts';
@@ -11,8 +11,8 @@ import { type LimitWindow, NO_WINDOW } from './window.ts';
  */
 export const REQUESTS_MAX = 1_000_000_000_000_000;
 /**
- * The maximum for sliding windows, token buckets, concurrency limits and leased limits, and for their counts, including
- * costs charged after the response. Redis stores these numbers in 32 bits.
+ * The maximum for sliding windows, token buckets, concurrency limits and leased limits. It also caps their counts, even
+ * for costs charged after the response. Redis stores these numbers in 32 bits.
  */
 export const COUNT_MAX = 4_294_967_295;
 
@@ -27,7 +27,7 @@ export interface Limit {
   readonly window: LimitWindow;
   /** Decides requests while the store is unavailable. */
   readonly failureMode: FailureMode;
-  /** While the circuit breaker ramps up after an outage, charges of a critical limit always reach the store. */
+  /** After an outage, the circuit breaker restores traffic gradually. Critical limits skip this ramp-up. */
   readonly isCritical: boolean;
   /** `quota: leased`: replicas count against leased shares instead of the store. */
   readonly isLeased: boolean;
@@ -37,7 +37,7 @@ export interface Limit {
 export function findCapacityProblem(limit: Limit, requests: number): string | null {
   const capacityMax = getCapacityMax(limit);
   if (requests <= capacityMax) return null;
-  return `${requests} exceeds this limit's maximum of ${capacityMax}: only a fixed window without quota: leased supports more`;
+  return `${requests} exceeds this limit's maximum of ${capacityMax}: only fixed-window limits that are not leased can be larger`;
 }
 
 /** The limit of a check that is not counted. */

@@ -38,7 +38,7 @@ export interface LimitOptions {
   readonly suggests?: true;
   /** `block_for`. Absent or 0 if the limit has none. */
   readonly blockMs?: number;
-  /** `keep_periods`: usage is recorded, and each period's usage is kept for this many further periods. At least 1. */
+  /** `keep_periods`: how many past windows of usage are kept. At least 1. */
   readonly keptPeriods?: number;
 }
 
@@ -53,7 +53,7 @@ export interface LimitConfig extends LimitOptions {
   readonly unlimited: boolean;
   /** '' if the limit has no name. */
   readonly name: string;
-  /** The names of the limits that this one replaces. None is empty or the limit's own. */
+  /** The names of the other limits that this one replaces. No name is empty. */
   readonly replaces: readonly string[];
   /** The number of units in a window. Absent means 1. */
   readonly unitMultiplier?: number;
@@ -62,8 +62,8 @@ export interface LimitConfig extends LimitOptions {
   /** Absent for fixed windows. */
   readonly algorithm?: Meter['algorithm'];
   /**
-   * Set only for a concurrency limit, where `requestsPerUnit` is the number of slots. A slot expires after this time, a
-   * whole number of seconds.
+   * The lifetime of a slot, a multiple of 1,000 ms. Set only for a concurrency limit, where `requestsPerUnit` is the
+   * number of slots.
    */
   readonly expiresMs?: number;
   readonly plans?: Plans;
@@ -110,7 +110,7 @@ export interface DescriptorConfig extends InheritedSettings {
   readonly key: string;
   /** '' matches any value that no sibling matches. `*` in the value or the key is a wildcard. */
   readonly value: string;
-  /** Distinct literals and wildcards, any of which matches. If set, `value` is ''. */
+  /** Distinct literals and wildcards. An entry must match one of them. If set, `value` is ''. */
   readonly values?: readonly string[];
   /** Distinct networks in the form of `formatNetwork`. If set, `value` is ''. */
   readonly cidr?: readonly string[];
@@ -139,7 +139,7 @@ export interface DomainSettings {
   readonly isAllOrNothing: boolean;
   /** Has no duplicates. */
   readonly requiredKeys: readonly RequiredKey[];
-  /** The top-level `on_limit`, for rejections that no rule of the file causes, such as a missing required key. */
+  /** The top-level `on_limit`, for rejections without a rule, such as for a missing required key. */
   readonly onLimit: OnLimit | null;
 }
 

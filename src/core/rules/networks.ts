@@ -6,12 +6,12 @@
  */
 
 const ADDRESS_BITS = 128;
-/** The length and the value of the IPv4-mapped prefix. */
+/** The IPv4-mapped prefix is ::ffff:0:0/96. */
 const IPV4_PREFIX_BITS = 96;
 const IPV4_PREFIX = '\0\0\0\0\0\uffff';
 /** Clients can send text of any length, so text longer than this is rejected before parsing. */
 const TEXT_LENGTH_MAX = 64;
-const PREFIX_LENGTH = /^(?:0|[1-9]\d{0,2})$/;
+const PREFIX_LENGTH_PATTERN = /^(?:0|[1-9]\d{0,2})$/;
 
 export interface Network {
   readonly address: string;
@@ -28,7 +28,7 @@ export function parseNetwork(text: string): Network | null {
   if (slash < 0) return { address, bits: ADDRESS_BITS };
   const length = text.slice(slash + 1);
   const bits = Number(length) + (text.includes(':') ? 0 : IPV4_PREFIX_BITS);
-  return PREFIX_LENGTH.test(length) && bits <= ADDRESS_BITS ? { address, bits } : null;
+  return PREFIX_LENGTH_PATTERN.test(length) && bits <= ADDRESS_BITS ? { address, bits } : null;
 }
 
 /** Returns the canonical form, with the prefix length and without host bits. */
@@ -101,22 +101,22 @@ function parseAddress(text: string): string | null {
 /** Returns two 16-bit characters. Leading zeros are rejected, because some parsers read them as octal. */
 function parseIPv4(text: string): string | null {
   let value = 0;
-  let part = -1;
+  let octet = -1;
   let dots = 0;
   for (let index = 0; index < text.length; index++) {
     const digit = text.charCodeAt(index) - 48;
     if (digit >= 0 && digit <= 9) {
-      if (part === 0) return null;
-      part = part < 0 ? digit : part * 10 + digit;
-      if (part > 255) return null;
-    } else if (text[index] === '.' && part >= 0 && dots < 3) {
-      value = value * 256 + part;
-      part = -1;
+      if (octet === 0) return null;
+      octet = octet < 0 ? digit : octet * 10 + digit;
+      if (octet > 255) return null;
+    } else if (text[index] === '.' && octet >= 0 && dots < 3) {
+      value = value * 256 + octet;
+      octet = -1;
       dots += 1;
     } else return null;
   }
-  if (dots < 3 || part < 0) return null;
-  return String.fromCharCode(value >> 8, ((value & 255) << 8) | part);
+  if (dots < 3 || octet < 0) return null;
+  return String.fromCharCode(value >> 8, ((value & 255) << 8) | octet);
 }
 
 /** Ignores a zone, as in `fe80::1%eth0`. */
@@ -125,17 +125,17 @@ function parseIPv6(text: string): string | null {
   if (zone === text.length - 1) return null;
   const end = zone < 0 ? text.length : zone;
   let groups = '';
-  /** The number of groups before `::`, or -1 if there is no `::`. */
-  let gap = -1;
+  /** The gap is `::`. -1 if there is none. */
+  let groupsBeforeGap = -1;
   for (let index = 0; index < end; ) {
     if (text.startsWith('::', index)) {
-      if (gap >= 0) return null;
-      gap = groups.length;
+      if (groupsBeforeGap >= 0) return null;
+      groupsBeforeGap = groups.length;
       index += 2;
       continue;
     }
     // A colon precedes every group except the first and the one after `::`.
-    if (index > 0 && !(gap === groups.length && text[index - 1] === ':')) {
+    if (index > 0 && !(groupsBeforeGap === groups.length && text[index - 1] === ':')) {
       if (text[index] !== ':') return null;
       index += 1;
     }
@@ -146,9 +146,13 @@ function parseIPv6(text: string): string | null {
     groups += group;
     index = group.length === 2 ? end : next;
   }
-  if (gap < 0) return groups.length === 8 ? groups : null;
+  if (groupsBeforeGap < 0) return groups.length === 8 ? groups : null;
   if (groups.length > 7) return null;
-  return groups.slice(0, gap) + '\0'.repeat(8 - groups.length) + groups.slice(gap);
+  return (
+    groups.slice(0, groupsBeforeGap) +
+    '\0'.repeat(8 - groups.length) +
+    groups.slice(groupsBeforeGap)
+  );
 }
 
 function findGroupEnd(text: string, index: number, end: number): number {

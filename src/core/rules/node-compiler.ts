@@ -1,7 +1,7 @@
 /**
  * Precomputes the parts of a rule's counter key and stats path (its name in metrics) that do not depend on the request.
- * A rule with a literal value at every level gets a constant key. A rule that matches several values gets constant
- * pieces, between which the request's values are inserted.
+ * A rule with a literal value at every level gets a constant key. Other rules get constant pieces, and each request's
+ * values go between them.
  */
 import { computeNearThreshold, type RuleStats, type RuleTally } from '../counting/rule-stats.ts';
 import type { FailureMode } from '../verdict/failure-mode.ts';
@@ -43,7 +43,7 @@ export interface CompileOptions {
   readonly bindStats: (domain: string, path: string) => RuleStats;
   /**
    * Returns the totals of one limit across all descriptor values. `limit` identifies the limit within its rule. Absent
-   * if the rules serve no requests.
+   * if the rules are only inspected, as in `weir check`.
    */
   readonly bindTally?: (domain: string, path: string, limit: string) => RuleTally;
   /** Returns the statistics for a path that contains request values. */
@@ -73,8 +73,8 @@ export function attachRule(
     quotaMode: descriptor.quotaMode,
     replaces: limit.replaces,
     countsRejected: descriptor.countsRejected ?? false,
-    // Every option has a display line, so a limit without display lines has no options. The rule then does not
-    // reference the limit's config, which can be garbage collected.
+    // Every option adds a display line, so a limit without lines has no options. Using the shared empty object then
+    // lets `limit` be garbage collected.
     options: limit.displayLines === undefined ? NO_LIMIT_OPTIONS : limit,
     thresholds: buildThresholds(limit),
     plans: limit.plans ?? null,
@@ -104,9 +104,8 @@ export function attachRule(
 }
 
 /**
- * `suggest` evaluates these multiples of a limit, and counts the clients that each would have rejected. This needs
- * fixed windows. With other algorithms, the count also falls over time, so it does not show what a different limit
- * would have rejected.
+ * `suggest` evaluates these multiples of a limit, and counts the clients that each would have rejected. This works only
+ * for fixed windows, whose counts show the total demand. With other algorithms, counts also fall over time.
  */
 const SUGGEST_FACTORS = [0.1, 0.2, 0.3, 0.5, 0.7, 1, 1.5, 2, 3, 5, 10];
 
@@ -218,7 +217,7 @@ export function listPathNodes(node: RuleNode): RuleNode[] {
 export function findSharedValue(node: RuleNode): string | null {
   const { kind, key, value, values, shareThreshold } = node.spec;
   if (!shareThreshold || kind === NodeKind.LITERAL || kind === NodeKind.DEFAULT) return null;
-  // Using the first value keeps the count when values are appended to the list.
+  // The first value names the counter, so appending to the list does not reset it.
   if (values !== undefined) return values[0] as string;
   return kind === NodeKind.VALUE_WILDCARD ? value : buildCompositeKey({ key, value });
 }
@@ -230,7 +229,7 @@ function compileKey(
   { domain, format }: { readonly domain: string; readonly format: KeyFormat },
 ): void {
   const pieces: string[] = [];
-  const dynamicEntries: number[] = [];
+  const dynamicEntryIndexes: number[] = [];
   let piece = format.formatHead(domain);
   for (const [index, level] of levels.entries()) {
     const { kind, key, value } = level.spec;
@@ -241,7 +240,7 @@ function compileKey(
       piece += format.formatValuePart(constant, index === levels.length - 1);
     } else {
       pieces.push(piece);
-      dynamicEntries.push(index);
+      dynamicEntryIndexes.push(index);
       piece = '';
     }
   }
@@ -249,12 +248,12 @@ function compileKey(
   const keys = levels.map(({ spec }) => spec.key);
   node.keyScope = format.formatScope(domain, rule.limit.window, keys, rule.keyTag ?? '');
   node.keyPieces = pieces;
-  if (dynamicEntries.length > 0) node.dynamicEntries = dynamicEntries;
+  if (dynamicEntryIndexes.length > 0) node.dynamicEntryIndexes = dynamicEntryIndexes;
 }
 
 /**
- * Each level of the stats path is the first of these that applies: the pattern of a `share_threshold` node, the
- * request's value (`detailed_metric` for the whole path, `value_to_metric` for one level), or the name in the file.
+ * Names each level of the stats path. A `share_threshold` level uses its pattern. Other levels use the request's value
+ * if `detailed_metric` or their own `value_to_metric` is set, and otherwise the name in the file.
  */
 function compileStats(node: RuleNode, levels: readonly RuleNode[], isDetailed: boolean): void {
   const shared = levels.map((level) => {

@@ -10,8 +10,8 @@ const ROOT = 0;
 const NONE = -1;
 
 export class PieceSearch {
-  /** The transitions, as an open-addressing hash table from `state * 65536 + code` to the next state. */
-  readonly #transitions: Float64Array;
+  /** An open-addressing hash table. The keys are `state * 65536 + charCode`, and `#targets` has the next states. */
+  readonly #transitionKeys: Float64Array;
   readonly #targets: Int32Array;
   /** For each state, its longest proper suffix that is also a state. */
   readonly #failureLinks: Int32Array;
@@ -26,7 +26,7 @@ export class PieceSearch {
   constructor(pieces: readonly string[]) {
     const length = pieces.reduce((sum, piece) => sum + piece.length, 0);
     const size = 2 ** Math.ceil(Math.log2(length / LOAD_FACTOR_MAX + 1));
-    this.#transitions = new Float64Array(size).fill(NONE);
+    this.#transitionKeys = new Float64Array(size).fill(NONE);
     this.#targets = new Int32Array(size);
     this.#failureLinks = new Int32Array(length + 1);
     this.#pieces = new Int32Array(length + 1).fill(NONE);
@@ -37,25 +37,25 @@ export class PieceSearch {
   /** Builds the trie breadth first, because failure links point to shorter prefixes. */
   #build(pieces: readonly string[]): void {
     const states = new Int32Array(pieces.length);
-    let count = 1;
-    let growing = [...pieces.keys()];
-    for (let position = 0; growing.length > 0; position += 1) {
+    let stateCount = 1;
+    let unfinishedPieces = [...pieces.keys()];
+    for (let position = 0; unfinishedPieces.length > 0; position += 1) {
       const created: (readonly [state: number, parent: number, code: number])[] = [];
-      for (const index of growing) {
+      for (const index of unfinishedPieces) {
         const parent = states[index] as number;
         const code = (pieces[index] as string).charCodeAt(position);
         const slot = this.#findSlot(parent, code);
-        if (this.#transitions[slot] === NONE) {
-          this.#transitions[slot] = parent * 65_536 + code;
-          this.#targets[slot] = count;
+        if (this.#transitionKeys[slot] === NONE) {
+          this.#transitionKeys[slot] = parent * 65_536 + code;
+          this.#targets[slot] = stateCount;
           if (parent === ROOT && code < this.#rootTransitions.length)
-            this.#rootTransitions[code] = count;
-          created.push([count, parent, code]);
-          count += 1;
+            this.#rootTransitions[code] = stateCount;
+          created.push([stateCount, parent, code]);
+          stateCount += 1;
         }
         states[index] = this.#targets[slot] as number;
       }
-      growing = growing.filter((index) => {
+      unfinishedPieces = unfinishedPieces.filter((index) => {
         const isComplete = (pieces[index] as string).length === position + 1;
         if (isComplete) this.#pieces[states[index] as number] = index;
         return !isComplete;
@@ -74,13 +74,13 @@ export class PieceSearch {
 
   /** Returns the slot that holds the transition, or the empty slot where it belongs. */
   #findSlot(state: number, code: number): number {
-    const mask = this.#transitions.length - 1;
-    const step = state * 65_536 + code;
+    const mask = this.#transitionKeys.length - 1;
+    const key = state * 65_536 + code;
     let slot = (Math.imul(state, 0x9e37_79b1) ^ Math.imul(code, 0x85eb_ca6b)) >>> 7;
     for (;;) {
       slot &= mask;
-      const stored = this.#transitions[slot];
-      if (stored === step || stored === NONE) return slot;
+      const stored = this.#transitionKeys[slot];
+      if (stored === key || stored === NONE) return slot;
       slot += 1;
     }
   }
@@ -89,7 +89,7 @@ export class PieceSearch {
     let state = from;
     while (state !== ROOT || code >= this.#rootTransitions.length) {
       const slot = this.#findSlot(state, code);
-      if (this.#transitions[slot] !== NONE) return this.#targets[slot] as number;
+      if (this.#transitionKeys[slot] !== NONE) return this.#targets[slot] as number;
       if (state === ROOT) return ROOT;
       state = this.#failureLinks[state] as number;
     }
@@ -97,17 +97,17 @@ export class PieceSearch {
   }
 
   /**
-   * Calls `onMatch` for each occurrence of a piece, ordered by end position and then longest first. Returning true
-   * stops the search.
+   * Calls `onMatch` for each occurrence of a piece, ordered by end position and then longest first. The search stops if
+   * `onMatch` returns true.
    */
   run(text: string, onMatch: (piece: number, end: number) => boolean): void {
     let state = ROOT;
     for (let position = 0; position < text.length; position += 1) {
       state = this.#step(state, text.charCodeAt(position));
       if (state === ROOT) continue;
-      let ending = this.#pieces[state] === NONE ? (this.#outputLinks[state] as number) : state;
-      for (; ending !== ROOT; ending = this.#outputLinks[ending] as number) {
-        if (onMatch(this.#pieces[ending] as number, position + 1)) return;
+      let matchState = this.#pieces[state] === NONE ? (this.#outputLinks[state] as number) : state;
+      for (; matchState !== ROOT; matchState = this.#outputLinks[matchState] as number) {
+        if (onMatch(this.#pieces[matchState] as number, position + 1)) return;
       }
     }
   }

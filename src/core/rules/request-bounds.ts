@@ -10,7 +10,7 @@ export interface RequestBounds {
   readonly keyBytesMax: number;
   /**
    * REQUEST_MESSAGE_BYTES_MAX: the gRPC message or the body of POST /json. The default fits 10 descriptors that each
-   * repeat Envoy's full 60 KiB of headers. More would only let a hostile caller use more memory.
+   * repeat Envoy's full 60 KiB of headers. A larger maximum would only let a hostile caller use more memory.
    */
   readonly messageBytesMax: number;
 }

@@ -1,5 +1,5 @@
 /**
- * The rule for a descriptor that supplies its own limit, which replaces the limits in the limits file. As in
+ * Builds the rule for a descriptor that supplies its own limit. That limit replaces those in the limits file. As in
  * envoyproxy/ratelimit, the file's `shadow_mode`, `quota_mode`, `name` and `replaces` are ignored. Windows, `on_limit`,
  * `block_for` and the failure mode come from the *counterpart*, the file's limit for the same descriptor.
  */
@@ -46,8 +46,8 @@ interface RequestRuleSettings {
 }
 
 /**
- * Returns NO_LIMIT_OPTIONS itself if there is nothing to inherit. `usesWeirOnlyOptions` (limiter/respond.ts) compares
- * with that object to decide whether reset times must match those of envoyproxy/ratelimit.
+ * Returns NO_LIMIT_OPTIONS itself if there is nothing to inherit. `usesWeirOnlyOptions` (limiter/respond.ts) treats any
+ * other object as a Weir-only feature, and reset times may then differ from envoyproxy/ratelimit.
  */
 function inheritOptions(counterpart: Rule | null, sharesWindow: boolean): LimitOptions {
   const { isHidden, usesCalendar, keptPeriods } = counterpart?.options ?? NO_LIMIT_OPTIONS;
@@ -58,7 +58,7 @@ function inheritOptions(counterpart: Rule | null, sharesWindow: boolean): LimitO
 }
 
 /** A request-supplied limit is always enforced, so it does not inherit `block_for` from a limit in shadow mode. */
-function inheritBlock(counterpart: Rule | null, options: LimitOptions): LimitOptions {
+function inheritBlockFor(counterpart: Rule | null, options: LimitOptions): LimitOptions {
   const blockMs = counterpart?.shadowMode === false ? counterpart.options.blockMs : undefined;
   return blockMs === undefined ? options : { ...options, blockMs };
 }
@@ -85,7 +85,7 @@ export function createRequestRule(input: RequestRuleInput, settings: RequestRule
     quotaMode: false,
     replaces: [],
     countsRejected: counterpart?.countsRejected ?? false,
-    options: inheritBlock(counterpart, inheritOptions(counterpart, sharesWindow)),
+    options: inheritBlockFor(counterpart, inheritOptions(counterpart, sharesWindow)),
     thresholds: null,
     plans: null,
     startsOn: sharesWindow ? counterpart.startsOn : null,

@@ -1,6 +1,6 @@
 /**
- * The decoded `envoy.service.ratelimit.v3.RateLimitRequest` (rls.proto). Unset fields get their defaults, unless being
- * unset has its own meaning.
+ * The decoded `envoy.service.ratelimit.v3.RateLimitRequest` (rls.proto). An unset field gets its default, unless
+ * "unset" has a separate meaning (see HITS_UNSET).
  */
 import type { StartDay } from './start-day.ts';
 
@@ -10,9 +10,8 @@ export interface Entry {
   /** May be empty. */
   readonly value: string;
   /**
-   * Set only if the value is not UTF-8. It holds all bytes, each as a character from U+0000 to U+00FF. `value` then has
-   * a lone surrogate for each invalid byte and is only good for comparison. Other entries omit the property, because
-   * every request allocates entries.
+   * Set only if the value is not UTF-8. It holds the raw bytes as Latin-1. `value` then has a lone surrogate for each
+   * invalid byte, so use `value` only for comparisons. Other entries omit the property to save memory on every request.
    */
   readonly bytes?: string;
 }
@@ -55,7 +54,7 @@ export interface Descriptor {
   readonly starts?: StartDays;
 }
 
-/** Returns the hits of a descriptor: its own `hits_addend`, otherwise that of its request, which is at least 1. */
+/** Returns the descriptor's `hits_addend` if it is set. Otherwise returns the request's, where 0 means 1. */
 export function resolveHits({ hitsAddend }: Descriptor, requestHitsAddend: number): number {
   return hitsAddend === HITS_UNSET ? Math.max(1, requestHitsAddend) : hitsAddend;
 }

@@ -1,6 +1,6 @@
 /**
- * A node of the compiled rule tree. Each level costs two map lookups plus the wildcards of one key, so matching time
- * grows with depth, not with the number of rules.
+ * A node of the compiled rule tree. Each level needs two map lookups and one wildcard search, so matching time grows
+ * with depth, not with the number of rules.
  *
  * Each level tries the exact value, the most specific network, the first wildcard in file order, and then the key
  * without a value. Except for networks, this is the order of envoyproxy/ratelimit. There is no backtracking: once a
@@ -60,7 +60,7 @@ export class KeyChildren {
 
 const NO_PIECES: readonly string[] = [];
 /** Shared by all literal nodes. */
-const NO_ENTRIES: readonly number[] = [];
+const NO_INDEXES: readonly number[] = [];
 export const NO_NODES: readonly RuleNode[] = [];
 
 export class RuleNode {
@@ -75,19 +75,16 @@ export class RuleNode {
   rule: Rule | null = null;
   /** One copy of this node for each limit after the first. */
   additionalNodes: readonly RuleNode[] = NO_NODES;
-  /** The scope of the counter key (see KeyFormat). */
+  /** The start of the counter key, shared by all of the rule's counters. */
   keyScope = '';
-  /**
-   * The constant pieces of the counter key's suffix. The values of the entries at the indexes in `dynamicEntries` go
-   * between them.
-   */
+  /** The constant pieces of the counter key's suffix. `dynamicEntryIndexes` selects the values between them. */
   keyPieces: readonly string[] = NO_PIECES;
-  dynamicEntries: readonly number[] = NO_ENTRIES;
-  /** True if the counter key depends on the request in a way that `keyPieces` cannot express. */
+  dynamicEntryIndexes: readonly number[] = NO_INDEXES;
+  /** True if a descriptor key on the path has a wildcard, which `keyPieces` cannot express. */
   hasDynamicKey = false;
   /**
-   * Null if the stats path (the rule's name in metrics) is constant. Otherwise, it has one part per level, where null
-   * stands for the request's `key_value`.
+   * The stats path (the rule's name in metrics), one part per level. A null part stands for the request's `key_value`.
+   * The field is null if the path is constant.
    */
   statParts: readonly (string | null)[] | null = null;
   /** The text that follows `statParts`. */

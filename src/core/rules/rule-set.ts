@@ -5,8 +5,8 @@
 import type { DomainRules } from './domain-rules.ts';
 
 /**
- * The entry in `brokenDomains` for an invalid file whose domain cannot be read. That file could define any domain that
- * has no rules. No real domain has this name.
+ * Appears in `brokenDomains` if an invalid file's domain cannot be read. Any unknown domain might then be that file's.
+ * No real domain has this name.
  */
 export const ANY_DOMAIN = '';
 
@@ -21,7 +21,7 @@ export interface RuleSet {
   readonly brokenDomains: ReadonlySet<string>;
 }
 
-/** The text of an active limits file, which may since have changed on disk. */
+/** The text of an active limits file as it was loaded. The file on disk may be newer. */
 export interface LimitsText {
   readonly domain: string;
   readonly file: string;

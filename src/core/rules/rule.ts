@@ -31,9 +31,7 @@ export interface Rule {
   readonly unlimited: boolean;
   /** Hits are counted, but the response code is always OK. */
   readonly shadowMode: boolean;
-  /**
-   * `quota_mode`: exceeding this limit rejects a request only if no other backend has quota left (see quota-groups.ts).
-   */
+  /** `quota_mode`: a request over this limit is allowed while another backend has quota (see quota-groups.ts). */
   readonly quotaMode: boolean;
   readonly replaces: readonly string[];
   /** `charge: all`: rejected requests also consume the limit. */
@@ -50,8 +48,8 @@ export interface Rule {
   /** The headers and body of a rejection by this rule. */
   readonly onLimit: OnLimit | null;
   /**
-   * Text in the counter key that distinguishes limits of one descriptor with the same window. If null, the key follows
-   * KEY_FORMAT. Otherwise, even if '', the key has the exact format.
+   * Text in the counter key that distinguishes limits of one descriptor with the same window. Null follows KEY_FORMAT.
+   * Any string, even '', forces the `exact` format.
    */
   readonly keyTag: string | null;
   /** The count above which hits are near the limit. */
@@ -62,21 +60,21 @@ export interface Rule {
   readonly descriptorPath: string;
   readonly stats: RuleStats;
   /**
-   * The totals of this limit across all descriptor values. Null for a request-supplied limit that no rule matches, for
-   * unlimited rules, and for rules that are compiled without serving requests.
+   * The totals of this limit across all descriptor values. Null for unlimited rules, for a request-supplied limit that
+   * matches no rule, and in tools such as `weir check`.
    */
   readonly tally: RuleTally | null;
   /** True when an operator's override for a single descriptor changed the limit. */
   readonly isKeyOverride?: boolean;
-  /** Set only while an operator has blocked the customer. It is the rule that would apply otherwise. */
+  /** Set only while an operator has blocked the customer. It holds the rule that applies without the block. */
   readonly whenUnblocked?: Rule;
   /** True if the request supplied the limit. */
   readonly isFromRequest: boolean;
 }
 
 /**
- * Returns the path under which a rule is listed. A request-supplied limit is listed under the file's rule, because its
- * own path contains request values.
+ * Returns the path to show in reports. A request-supplied limit uses the path of the file's rule, because its own path
+ * contains request values.
  */
 export function getListedPath({ isFromRequest, path, descriptorPath }: Rule): string {
   return isFromRequest ? descriptorPath : path;

@@ -1,7 +1,7 @@
 /**
- * Converts between UTC and local time with the runtime's time zone data. Local time is represented as a WallMs as if it
- * were UTC, so the UTC calendar code works for every zone. A conversion takes microseconds, so do it once per window,
- * never per request.
+ * Converts between UTC and local time with the runtime's time zone data. A local time is a timestamp with the UTC
+ * offset added, so the UTC calendar code works for every zone. A conversion takes microseconds, so do it once per
+ * window, never per request.
  */
 import type { DurationMs, WallMs } from '../time.ts';
 
@@ -9,7 +9,7 @@ const SECOND_MS = 1000;
 /** Every UTC offset is smaller than this. */
 const DAY_MS = 86_400_000;
 /** Matches the end of `12/24/2026, GMT+05:30`. */
-const OFFSET = /([+-])(\d\d):(\d\d)(?::(\d\d))?$/;
+const OFFSET_PATTERN = /([+-])(\d\d):(\d\d)(?::(\d\d))?$/;
 
 export class TimeZone {
   readonly #format: Intl.DateTimeFormat;
@@ -24,15 +24,16 @@ export class TimeZone {
   }
 
   #findOffset(now: WallMs): DurationMs {
-    const [, sign, hours, minutes, seconds = 0] = OFFSET.exec(this.#format.format(now)) ?? [];
+    const [, sign, hours, minutes, seconds = 0] =
+      OFFSET_PATTERN.exec(this.#format.format(now)) ?? [];
     if (sign === undefined) return 0;
     const offset = Number(hours) * 3600 + Number(minutes) * 60 + Number(seconds);
     return (sign === '-' ? -offset : offset) * SECOND_MS;
   }
 
   /**
-   * Returns the first second at which the local time is `local` or later. A local time may be skipped: if daylight
-   * saving time starts at midnight, that day starts at 01:00.
+   * Returns the first second at which the local time is `local` or later. `local` may not exist: if daylight saving
+   * time starts at midnight, that day starts at 01:00.
    */
   toInstant(local: WallMs): WallMs {
     const [byEarlierOffset, byLaterOffset] = [

@@ -1,12 +1,12 @@
 /**
  * Finds the first wildcard pattern, in file order, that matches a text. Clients control the text, and trying patterns
- * one by one would cost text length × pattern count. The pieces (literal text between `*`s) of many patterns are
- * therefore found in one pass.
+ * one by one would cost text length × pattern count. Instead, one pass finds the pieces (literal text between `*`s) of
+ * many patterns.
  */
 import { PieceSearch } from './piece-search.ts';
-import { matchesEnds, matchesWildcard, type Wildcard } from './wildcard.ts';
+import { matchesPrefixAndSuffix, matchesWildcard, type Wildcard } from './wildcard.ts';
 
-/** Patterns are indexed in chunks, because building an index blocks the event loop. */
+/** Building an index blocks the event loop, so each index covers only this many patterns. */
 const CHUNK_SIZE = 1000;
 /** For a few patterns and a short text, trying each pattern is faster. */
 const LINEAR_PATTERNS_MAX = 7;
@@ -18,7 +18,7 @@ export class WildcardList<T> {
 
   add(wildcard: Wildcard, value: T): void {
     if (this.#values.length % CHUNK_SIZE === 0) {
-      this.#chunks.at(-1)?.prepare();
+      this.#chunks.at(-1)?.getOrBuildIndex();
       this.#chunks.push(new Chunk());
     }
     this.#chunks.at(-1)?.add(wildcard);
@@ -61,17 +61,17 @@ class Chunk {
   readonly #wildcards: Wildcard[] = [];
   /** The indexes of the patterns that have only a prefix and a suffix. */
   readonly #endsOnlyIndexes: number[] = [];
-  #pieces: PieceIndex | null = null;
+  #pieceIndex: PieceIndex | null = null;
 
   add(wildcard: Wildcard): void {
     if (wildcard.middle.length === 0) this.#endsOnlyIndexes.push(this.#wildcards.length);
     this.#wildcards.push(wildcard);
-    this.#pieces = null;
+    this.#pieceIndex = null;
   }
 
-  prepare(): PieceIndex {
-    this.#pieces ??= buildPieceIndex(this.#wildcards);
-    return this.#pieces;
+  getOrBuildIndex(): PieceIndex {
+    this.#pieceIndex ??= buildPieceIndex(this.#wildcards);
+    return this.#pieceIndex;
   }
 
   /** Returns the index of the first matching pattern, or NONE. */
@@ -87,19 +87,19 @@ class Chunk {
       }
       return NONE;
     }
-    let indexBound = wildcards.length;
+    let firstKnownMatch = wildcards.length;
     for (const index of this.#endsOnlyIndexes) {
-      if (!matchesEnds(wildcards[index] as Wildcard, text)) continue;
-      indexBound = index;
+      if (!matchesPrefixAndSuffix(wildcards[index] as Wildcard, text)) continue;
+      firstKnownMatch = index;
       break;
     }
-    const found = this.#findPieces(text, indexBound);
+    const found = this.#findEarlierMatch(text, firstKnownMatch);
     return found === wildcards.length ? NONE : found;
   }
 
-  /** Returns the lowest index below `indexBound` whose pieces occur in order in `text`, or else `indexBound`. */
-  #findPieces(text: string, indexBound: number): number {
-    const { search, ids, patternsByFirstPiece } = this.prepare();
+  /** Returns the index of the first matching pattern before `firstKnownMatch`, or else `firstKnownMatch`. */
+  #findEarlierMatch(text: string, firstKnownMatch: number): number {
+    const { search, ids, patternsByFirstPiece } = this.getOrBuildIndex();
     const waiting = new Map<number, PartialMatch[]>();
     const getWaiters = (piece: number): PartialMatch[] => {
       const existing = waiting.get(piece);
@@ -107,13 +107,13 @@ class Chunk {
       const partialMatches: PartialMatch[] = [];
       for (const index of patternsByFirstPiece[piece] as readonly number[]) {
         const wildcard = this.#wildcards[index] as Wildcard;
-        if (matchesEnds(wildcard, text))
+        if (matchesPrefixAndSuffix(wildcard, text))
           partialMatches.push({ index, wildcard, next: 0, from: wildcard.prefix.length });
       }
       waiting.set(piece, partialMatches);
       return partialMatches;
     };
-    let best = indexBound;
+    let best = firstKnownMatch;
     search.run(text, (piece, end) => {
       const waiters = getWaiters(piece);
       if (waiters.length === 0) return false;

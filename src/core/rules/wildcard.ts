@@ -28,7 +28,7 @@ export function compileWildcard(pattern: string): Wildcard {
  * never prevents a later piece from matching.
  */
 export function matchesWildcard(wildcard: Wildcard, text: string): boolean {
-  if (!matchesEnds(wildcard, text)) return false;
+  if (!matchesPrefixAndSuffix(wildcard, text)) return false;
   const { prefix, suffix, middle } = wildcard;
   const end = text.length - suffix.length;
   let from = prefix.length;
@@ -40,7 +40,7 @@ export function matchesWildcard(wildcard: Wildcard, text: string): boolean {
   return true;
 }
 
-export function matchesEnds({ prefix, suffix }: Wildcard, text: string): boolean {
+export function matchesPrefixAndSuffix({ prefix, suffix }: Wildcard, text: string): boolean {
   return (
     text.length >= prefix.length + suffix.length && text.startsWith(prefix) && text.endsWith(suffix)
   );

@@ -63,7 +63,9 @@ export class LimitWindow {
   /** Null for fixed windows. */
   readonly meter: Meter | null;
   readonly isMetered: boolean;
-  /** The meter as sent to the store: algorithm, length in ms, requests and capacity. It is '' for fixed windows. */
+  /**
+   * The meter as a Redis script argument: algorithm, length in ms, requests and capacity. It is '' for fixed windows.
+   */
   readonly meterArgument: string;
   readonly #alignment: Alignment;
   /** Caches the most recent window, which nearly every call needs again. */
@@ -163,7 +165,7 @@ const BLOCK_METER: Meter = { algorithm: 'token_bucket', requests: 1, capacity: 1
 
 /**
  * The window of the counter that stores a `block_for` block (block-marker.ts). Its ID does not depend on `lengthMs`, so
- * changing `block_for` keeps the running blocks.
+ * active blocks survive a change of `block_for`.
  */
 export function createBlockWindow(lengthMs: DurationMs): LimitWindow {
   return new LimitWindow(Unit.UNKNOWN, 1, alignEvenly(lengthMs, 'block'), BLOCK_METER);
@@ -185,8 +187,8 @@ function alignEvenly(lengthMs: DurationMs, keySuffix = '', offsetMs: DurationMs 
 }
 
 /**
- * Returns the text that appears in the ID of every retention window (see `createRetentionWindow`) of the period that
- * begins at `start`, regardless of `keep_periods`.
+ * Identifies the period that begins at `start`. `createRetentionWindow` puts this text in the window ID, so usage can
+ * be found even after `keep_periods` changes.
  */
 export function formatRetentionMark({ id }: LimitWindow, start: WallMs): string {
   return `(${id}@${start})`;
@@ -213,8 +215,8 @@ export function createRetentionWindow(
 const DAY_MS = 86_400_000;
 
 /**
- * Two day-long windows, starting at 00:00 and at 12:00 UTC, for the marker counters in payment-markers.ts. At any time,
- * one of the two lasts at least 12 more hours.
+ * Two day-long windows that start at 00:00 and 12:00 UTC (see payment-markers.ts). At any time, one of the two lasts at
+ * least 12 more hours.
  */
 export const STAGGERED_DAYS: readonly LimitWindow[] = [
   new LimitWindow(Unit.DAY, 1, alignEvenly(DAY_MS)),
@@ -222,10 +224,10 @@ export const STAGGERED_DAYS: readonly LimitWindow[] = [
 ];
 
 /**
- * Windows of 1 or 12 calendar months in UTC, one of which starts on `day` of month `first` (0 is January). In a shorter
- * month, the window starts on the last day.
+ * Windows of 1 or 12 calendar months in UTC. They start on `day`, or on the last day of a shorter month. A 12-month
+ * window starts in `firstMonth` (0 is January).
  */
-function alignToMonths(months: 1 | 12, keySuffix: string, first: number, day = 1): Alignment {
+function alignToMonths(months: 1 | 12, keySuffix: string, firstMonth: number, day = 1): Alignment {
   const computeStart = (month: number): WallMs =>
     getMonthStart(month) + (Math.min(day, daysInMonth(month)) - 1) * DAY_MS;
   return {
@@ -234,7 +236,7 @@ function alignToMonths(months: 1 | 12, keySuffix: string, first: number, day = 1
     hasVariableLength: true,
     findStart: (now) => {
       const month = findMonth(now);
-      const startMonth = month - ((month - first + 12) % months);
+      const startMonth = month - ((month - firstMonth + 12) % months);
       const start = computeStart(startMonth);
       return start <= now ? start : computeStart(startMonth - months);
     },
@@ -257,21 +259,22 @@ function alignToWeek(start: Weekday): Alignment {
 /** The largest daylight saving shift (Antarctica/Troll). A local day can be this much shorter. */
 const DST_SHIFT_MS_MAX = 2 * 3_600_000;
 
-/** Applies the UTC alignment `civil` to the local time of a zone. */
-function alignInZone(civil: Alignment, name: string, zone: TimeZone): Alignment {
+/** Shifts window boundaries from UTC to the local time of a zone. */
+function alignInZone(utcAlignment: Alignment, name: string, zone: TimeZone): Alignment {
   return {
-    keySuffix: `${civil.keySuffix}[${name.toLowerCase()}]`,
-    lengthMs: civil.lengthMs - DST_SHIFT_MS_MAX,
+    keySuffix: `${utcAlignment.keySuffix}[${name.toLowerCase()}]`,
+    lengthMs: utcAlignment.lengthMs - DST_SHIFT_MS_MAX,
     hasVariableLength: true,
     findStart: (now) => {
-      const local = civil.findStart(zone.toLocal(now));
-      // If clocks go back across midnight, the local date advances and then returns to the previous day.
-      const next = zone.toInstant(civil.computeEnd(local));
+      const local = utcAlignment.findStart(zone.toLocal(now));
+      // If clocks go back across midnight, the previous date repeats after the next window has already started.
+      const next = zone.toInstant(utcAlignment.computeEnd(local));
       if (next <= now) return next;
       const start = zone.toInstant(local);
-      return start <= now ? start : zone.toInstant(civil.findStart(local - 1));
+      return start <= now ? start : zone.toInstant(utcAlignment.findStart(local - 1));
     },
-    computeEnd: (start) => zone.toInstant(civil.computeEnd(civil.findStart(zone.toLocal(start)))),
+    computeEnd: (start) =>
+      zone.toInstant(utcAlignment.computeEnd(utcAlignment.findStart(zone.toLocal(start)))),
   };
 }
 
@@ -369,8 +372,8 @@ export class Calendar {
   }
 
   /**
-   * Returns a day, week, month or year that starts at local midnight, regardless of the calendar settings. `start`
-   * comes from `normalizeStartDay`, and 0 means the 1st or January 1.
+   * Returns a day, week, month or year that starts at local midnight, regardless of `CalendarOptions`. `start` comes
+   * from `normalizeStartDay`, and 0 means the 1st or January 1.
    */
   getLocalWindow(
     unit: Unit,
@@ -381,8 +384,9 @@ export class Calendar {
     const key = `${unit} ${weekStart} ${zone} ${start}`;
     const cached = this.#localWindows.get(key);
     if (cached !== undefined) return cached;
-    const civil = alignToCalendar(unit, weekStart, start);
-    const alignment = zone === 'utc' ? civil : alignInZone(civil, timeZone, this.#getZone(zone));
+    const utcAlignment = alignToCalendar(unit, weekStart, start);
+    const alignment =
+      zone === 'utc' ? utcAlignment : alignInZone(utcAlignment, timeZone, this.#getZone(zone));
     const window = new LimitWindow(unit, 1, alignment);
     this.#localWindows.set(key, window);
     return window;
@@ -419,8 +423,7 @@ function alignToCalendar(unit: Unit, weekStart: Weekday, start: StartDay): Align
   if (unit !== Unit.YEAR) return alignEvenly(DAY_MS);
   if (start === 0 || start === NEW_YEAR) return alignToYear('January');
   const [month, day] = [Math.floor(start / 100) - 1, start % 100];
-  // The suffix includes the day even if it is 1, so that the key differs from the key of a year whose first month is
-  // set by YEAR_RATE_LIMIT_START_MONTH.
+  // Include the day even if it is 1. Otherwise, the key would equal one from YEAR_RATE_LIMIT_START_MONTH.
   return alignToMonths(12, `${day}${abbreviate(MONTHS[month] as Month)}`, month, day);
 }
 

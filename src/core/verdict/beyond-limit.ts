@@ -13,9 +13,8 @@ export interface GlobalModes {
 }
 
 /**
- * Whether the request is allowed even though `check` is over its limit: in shadow mode, or in quota mode while another
- * quota group (the limits of one backend) has remaining quota. `checks` are all checks of the request, with their
- * readings.
+ * Whether the request is allowed although `check` is over its limit. Shadow mode always allows it. Quota mode allows it
+ * while another backend has remaining quota. `checks` are all of the request's checks, with their readings.
  */
 export function isAllowedOverLimit(
   check: Check,
@@ -29,7 +28,7 @@ export function isAllowedOverLimit(
   return [...groups.values()].includes(false);
 }
 
-/** Whether an allowed request would be rejected without shadow mode. `checks` are all its checks, already evaluated. */
+/** Whether an allowed request would be rejected without shadow mode. All `checks` must already be evaluated. */
 export function isAllowedOnlyByShadow(
   checks: readonly Check[],
   descriptors: readonly Descriptor[],
