@@ -5,9 +5,9 @@
  * Callers choose descriptor values, which can be entire access tokens. So in the exact format, a long key is truncated
  * and followed by the SHA-256 of the full key.
  *
- * Keys stay unique: a shortened key is always longer than KEY_CHARACTERS_MAX, and an unchanged key never is.
- * Reference-format keys must match those of envoyproxy/ratelimit, so they are shortened only behind a proxy. twemproxy
- * closes the connection if a key exceeds its 16 KiB buffer.
+ * A shortened key cannot collide with an unchanged one, because only shortened keys exceed KEY_CHARACTERS_MAX.
+ * Reference-format keys must match those of envoyproxy/ratelimit. They are shortened only behind a proxy, because
+ * twemproxy disconnects on keys over 16 KiB.
  */
 import { hash } from 'node:crypto';
 import { isConcurrencyWindow, type LimitWindow } from '../../core/rules/window.ts';
@@ -24,7 +24,7 @@ export type KeyPlan =
       readonly prefix: string;
       /** The hash tag that selects the cluster slot, inserted after the prefix, or '' for none. */
       readonly tag: string;
-      /** The local clock, used only to propose window bounds. The Redis clock selects the window. */
+      /** The local clock. Weir sends window boundaries around this time, and the Redis clock chooses among them. */
       readonly clock: () => WallMs;
     }
   | {
@@ -49,8 +49,8 @@ export function createKeyPlan(
   options: KeyOptions,
 ): KeyPlan {
   const { keyFormat, keyPrefix, expirationJitterMaxSeconds, now, random } = options;
-  // `shard` is null if calls may run without a script. Only a script can make a counter expire exactly with its window,
-  // so the key must then identify the window, as in the reference format.
+  // Routes without a `shard` include those to a server without scripting. Only a script can expire a counter exactly
+  // with its window, so these routes use the reference format, whose keys name the window.
   if (keyFormat === 'exact' && shard !== null) {
     return { format: 'exact', prefix: keyPrefix, tag, clock: now };
   }
@@ -62,13 +62,13 @@ export function createKeyPlan(
 /** At most 12 KiB in UTF-8, which fits twemproxy's buffer. */
 const PROXIED_CHARACTERS_MAX = 4096;
 
-/** In UTF-16 units. Descriptors of names, paths and addresses are far shorter. */
+/** In UTF-16 units. Keys built from typical descriptors are far shorter. */
 export const KEY_CHARACTERS_MAX = 1024;
 
-/** Returns the key, or if it is too long, its first KEY_CHARACTERS_MAX units, `#sha256:` and 64 hex digits. */
+/** Replaces everything after the first KEY_CHARACTERS_MAX units with `#sha256:` and 64 hex digits. */
 export function shortenKey(key: string): string {
   if (key.length <= KEY_CHARACTERS_MAX) return key;
-  // The cut can split a surrogate pair. That half is sent as U+FFFD, but the hash covers the original.
+  // The cut can split a surrogate pair. The remaining half is sent as U+FFFD, but the hash covers the original.
   return `${key.slice(0, KEY_CHARACTERS_MAX)}#sha256:${hash('sha256', key)}`;
 }
 
@@ -78,11 +78,11 @@ export function applyKeyPlan(key: string, plan: KeyPlan): string {
   return isSentUnchanged ? key : shortenKey(key);
 }
 
-/** A key in two pieces. `scope` may be empty. */
+/** The key is `scope + suffix`. `scope` may be empty. */
 export interface KeyParts {
   readonly scope: string;
   readonly suffix: string;
-  /** Overrides the plan's hash tag. In a node call (cluster/node-calls.ts), each counter can have a different tag. */
+  /** Overrides the plan's hash tag. One call can mix hash tags (cluster/node-calls.ts). */
   readonly tag?: string | undefined;
 }
 
@@ -135,19 +135,19 @@ export function writeWindow(
 }
 
 function formatConcurrencyArgument({ lengthMs, meter }: LimitWindow, slot: number): string {
-  // A negative slot was granted by the local fallback, so Redis has nothing to release. Slots are numbered by time, so
-  // slot 1 expired long ago, and releasing it has no effect.
+  // A negative slot came from the local fallback, so Redis must release nothing. Slot 1 achieves that: slots are
+  // numbered by time, so it expired long ago.
   return `concurrent ${lengthMs} ${slot < 0 ? 1 : slot} ${meter?.capacity}`;
 }
 
-/** Returns the key that stores the readings of a request ID. Hashing gives it a fixed length. */
+/** Returns the key that stores a request's readings for its retries. Hashing gives it a fixed length. */
 export function buildRequestKey(group: ChargeGroup, plan: KeyPlan): string {
   return `${getFullPrefix(plan)}weir:request:${hash('sha256', buildRetryKey(group))}`;
 }
 
 /**
- * Returns the key that stores a client's last call numbers. Each bin (see call-route.ts) has its own key, even without
- * a hash tag.
+ * Returns the key in which Redis records the calls it applied for this client. Each bin (a set of counters that stay on
+ * one server) has its own key.
  */
 export function buildSequenceKey(clientId: string, { bin, tag }: CallRoute, plan: KeyPlan): string {
   const sender = bin === 0 || tag !== '' ? clientId : `${clientId}:${bin}`;

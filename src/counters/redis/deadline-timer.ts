@@ -5,17 +5,15 @@
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
 
 /** Deadlines expire this much early, because Node's timers fire 0 to 1 ms late. */
-const SLACK_MS: DurationMs = 0.5;
-/** Caps the slack as a fraction of a very short timeout. */
-const SLACK_RATIO_MAX = 0.1;
+const EARLY_EXPIRY_MS: DurationMs = 0.5;
+/** Deadlines expire early by at most this fraction of the timeout. */
+const EARLY_EXPIRY_RATIO_MAX = 0.1;
 
 export class DeadlineTimer {
   readonly #monotonic: () => MonotonicMs;
   readonly #onExpire: (now: MonotonicMs) => void;
-  /**
-   * A deadline that is at most this far away counts as expired, because a new timer for it would fire 1 to 2 ms late.
-   */
-  readonly #slackMs: DurationMs;
+  /** A deadline this close counts as expired, because a new timer for it would fire 1 to 2 ms late. */
+  readonly #earlyExpiryMs: DurationMs;
   #timer: NodeJS.Timeout | null = null;
   /** Infinity while the timer is not armed. */
   #deadline: MonotonicMs = Infinity;
@@ -31,7 +29,7 @@ export class DeadlineTimer {
   ) {
     this.#monotonic = monotonic;
     this.#onExpire = onExpire;
-    this.#slackMs = Math.min(SLACK_MS, timeoutMs * SLACK_RATIO_MAX);
+    this.#earlyExpiryMs = Math.min(EARLY_EXPIRY_MS, timeoutMs * EARLY_EXPIRY_RATIO_MAX);
   }
 
   /** Does nothing if the timer is already armed for `deadline` or earlier, or if `deadline` is Infinity. */
@@ -41,7 +39,7 @@ export class DeadlineTimer {
     this.#deadline = deadline;
     this.#timer = setTimeout(
       this.#onTimeout,
-      Math.max(1, Math.ceil(deadline - this.#monotonic() - this.#slackMs)),
+      Math.max(1, Math.ceil(deadline - this.#monotonic() - this.#earlyExpiryMs)),
     );
   }
 
@@ -58,6 +56,6 @@ export class DeadlineTimer {
 
   readonly #expire = (): void => {
     this.#deadline = Infinity;
-    this.#onExpire(this.#monotonic() + this.#slackMs);
+    this.#onExpire(this.#monotonic() + this.#earlyExpiryMs);
   };
 }

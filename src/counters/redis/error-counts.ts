@@ -5,7 +5,7 @@
 import { type DueLine, LogThrottle } from '../../core/log-throttle.ts';
 import type { MonotonicMs } from '../../core/time.ts';
 
-/** The values of the `command` label. A batch is a `peek` only if all its charges are reads. */
+/** The values of the `command` label. `peek` is a call that only reads counters. */
 export const ERROR_COMMANDS = ['charge', 'peek', 'events', 'connect', 'sentinel', 'other'] as const;
 
 /** The maximum number of `node` label values. Further nodes share the label OTHER_NODE. */

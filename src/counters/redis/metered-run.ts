@@ -1,8 +1,8 @@
 /**
  * Derives the readings of metered counters (token buckets, sliding windows and concurrency limits) from the reply of
- * charge.lua. A run consists of `times` charges to one counter, all with equal hits. The script applies as many as fit,
- * and returns the count before the run and a detail value (meters.lua). Each charge gets the reading it would have had
- * alone.
+ * charge.lua. A run consists of `times` charges to one counter, all with equal hits. The script applies as many as fit.
+ * It returns the count before the run, and `detail`. Each charge gets the reading it would have had if the charges were
+ * sent one by one.
  */
 import { COUNT_MAX } from '../../core/rules/limit.ts';
 import { CONCURRENCY_RETRY_MS, type LimitWindow, type Meter } from '../../core/rules/window.ts';
@@ -19,9 +19,9 @@ export interface MeteredRun {
   /** The count before the next charge of the run. */
   count: number;
   /**
-   * For a token bucket, the rounding error of `count`: `count` × window length, minus the bucket's exact level. For a
-   * sliding window, the milliseconds until the last charge fits or the window is empty. For a concurrency limit, the
-   * slot.
+   * For a token bucket: the rounding error of `count`, which is `count` × window length minus the exact level. For a
+   * sliding window: the milliseconds until it has quota for the last charge, or until it is empty. For a concurrency
+   * limit: the slot.
    */
   detail: number;
 }
@@ -50,10 +50,7 @@ export function writeRunReading(run: MeteredRun, charge: Charge, now: WallMs): v
   if (isAdded) run.count = charge.after;
 }
 
-/**
- * Writes the reading of a charge in a vector (a group that the script evaluates as a unit). `after` is the resulting
- * count.
- */
+/** Writes the reading of a charge whose group the script evaluated as a unit. `after` is the resulting count. */
 export function writeVectorReading(run: MeteredRun, after: number, charge: Charge): void {
   const { window } = charge.limit;
   const { algorithm, capacity } = window.meter as Meter;

@@ -1,7 +1,7 @@
 /**
- * Estimates a Redis server's clock. Each reply has a timestamp taken between send and receive, which bounds that
- * clock's offset from the local monotonic clock. The narrowest bounds are kept until they expire, or until a reply
- * contradicts them because the clock was stepped.
+ * Estimates a Redis server's clock. Redis timestamps each reply between Weir's send and receive times. That gives a
+ * lower and an upper bound on the offset from the local monotonic clock. The narrowest bounds are kept until they
+ * expire, or until a reply shows that the clock jumped.
  */
 import type { DurationMs, MonotonicMs, WallMs } from '../../core/time.ts';
 
@@ -11,7 +11,7 @@ const BOUNDS_TTL_MS = 10_000;
 /** Positive if the Redis clock is ahead. */
 export interface ClockOffset {
   readonly ms: number;
-  /** How much of the offset the round trip could explain. */
+  /** The maximum error of `ms`, about half a round trip. */
   readonly uncertaintyMs: DurationMs;
 }
 
@@ -23,8 +23,8 @@ export class RedisClock {
   #maxOffset = Infinity;
   #observedAt: MonotonicMs = 0;
   /**
-   * The server's run ID, which changes on restart, or 0 if it is unknown. Until the server's clock is known, calls have
-   * no deadline, and charge.lua returns the run ID only to those calls.
+   * The server's run ID, which changes on restart, or 0 if it is unknown. charge.lua returns it only until the server's
+   * clock is known.
    */
   runId = 0;
 
@@ -50,14 +50,14 @@ export class RedisClock {
     return this.isKnown ? Math.ceil(time + this.#maxOffset) : null;
   }
 
-  /** Returns the offset from a wall clock that reads `wall` at `time`, or 0 before the first reply. */
+  /** `wall` and `time` are simultaneous readings of the local clocks. The offset is 0 before the first reply. */
   measureOffset(wall: WallMs, time: MonotonicMs): ClockOffset {
     if (!this.isKnown) return UNKNOWN;
     const middle = (this.#minOffset + this.#maxOffset) / 2;
     return { ms: middle + time - wall, uncertaintyMs: this.#maxOffset - middle };
   }
 
-  /** Call this when a different server may be replying. */
+  /** Call this whenever the address may lead to a different server. */
   reset(): void {
     this.#minOffset = -Infinity;
     this.#maxOffset = Infinity;

@@ -16,8 +16,8 @@ import {
   type ResolvedRedisOptions,
 } from './redis-options.ts';
 
-/** The reply timeout, long enough to read a page of stream entries over a slow link. */
-const SILENCE_MAX_MS = 5000;
+/** Long enough to read a page of stream entries over a slow link. */
+const REPLY_TIMEOUT_MS = 5000;
 
 /** The message is meant for an operator and contains no credentials. */
 export class RedisCommandError extends Error {
@@ -37,7 +37,7 @@ export class RedisCommands {
   #redis: Redis | null = null;
   #connecting: Promise<Redis> | null = null;
   #node: string;
-  /** The socket or discovery error behind the next failure, if any. */
+  /** The latest socket or discovery error. It is reported when a command fails. */
   #cause: Error | null = null;
 
   constructor(options: ResolvedRedisOptions) {
@@ -77,7 +77,7 @@ export class RedisCommands {
     this.#node = formatRedisAddress(address);
     this.#cause = null;
     const { tls, connectTimeoutMs } = this.#options;
-    const timeouts = { connectTimeoutMs, silenceMaxMs: SILENCE_MAX_MS };
+    const timeouts = { connectTimeoutMs, silenceMaxMs: REPLY_TIMEOUT_MS };
     const redis = new Redis(buildClientOptions({ address, tls, ...timeouts }));
     redis.on('error', (error: Error) => {
       this.#cause ??= error;

@@ -5,10 +5,11 @@
  * together when its reply arrives, or earlier if the reply is slow (calls-in-flight.ts). Higher load therefore means
  * larger calls and fewer calls per charge. A busy replica also delays small calls briefly (call-pacer.ts).
  *
- * Every group completes within `timeoutMs` and by its caller's deadline, whatever Redis does. A call carries the latest
- * deadline of its groups in Redis time, and charges nothing if it arrives later. An overdue call still counts as in
- * flight, so calls don't pile up at an unresponsive server. Weir later finds out whether Redis applied the timed-out
- * charges (call-outcomes.ts), so that they are neither lost nor counted twice.
+ * Every group completes within `timeoutMs` and by its caller's deadline, whatever Redis does. Each call carries a
+ * deadline in Redis time, the latest among its groups. If the call reaches Redis after that deadline, it charges
+ * nothing. An overdue call still counts as in flight, so calls don't pile up at an unresponsive server. Weir later
+ * finds out whether Redis applied the timed-out charges (call-outcomes.ts), so that they are neither lost nor counted
+ * twice.
  */
 import type { MonotonicMs } from '../../core/time.ts';
 import type {
@@ -72,7 +73,7 @@ export class RedisCounterStore implements CounterStore {
   readonly #queue = new ChargeQueue();
   readonly #inFlight: CallsInFlight;
   readonly #timer: DeadlineTimer;
-  /** Null if the pacer is shared. */
+  /** Null if the stores of a cluster share one pacer. */
   readonly #ownPacer: CallPacer | null;
   readonly #hold: CallHold;
   #isFlushScheduled = false;
@@ -207,14 +208,14 @@ export class RedisCounterStore implements CounterStore {
   }
 
   async #shutDown(): Promise<void> {
-    if (this.#hasWaiters()) {
+    if (this.#hasPendingGroups()) {
       await new Promise<void>((resolve) => {
         this.#onIdle = resolve;
       });
     }
     this.#timer.clear();
     await this.#connection.close();
-    // A CallOutcomes shared with other cluster nodes stays open, because they may still resolve its calls.
+    // Other cluster nodes may still need a shared CallOutcomes, so it stays open.
     if (this.#options.outcomes === undefined) this.#outcomes.close();
   }
 
@@ -240,8 +241,8 @@ export class RedisCounterStore implements CounterStore {
   }
 
   /**
-   * When queued groups may be sent. Until the Redis clock is known, calls have no deadline and would be applied however
-   * late, so only one is sent at a time.
+   * The earliest time to send queued groups. Until the Redis clock is known, calls have no deadline, so Redis would
+   * apply even a late call. Only one such call is sent at a time.
    */
   get #nextCallAt(): MonotonicMs {
     if (this.#connection.isReconnecting || this.#hold.isActive) return Infinity;
@@ -273,8 +274,7 @@ export class RedisCounterStore implements CounterStore {
       });
     }
     if (this.#queue.groups > 0) this.#timer.arm(this.#nextCallAt);
-    // Arms the check for a silent connection. The check is due before the groups' deadlines only if `timeoutMs` exceeds
-    // `silenceMaxMs`.
+    // Arms the check for an overdue reply. If `timeoutMs` exceeds `silenceMaxMs`, it is due before any deadline.
     this.#timer.arm(this.#inFlight.oldestSentAt + this.#options.silenceMaxMs);
   }
 
@@ -331,10 +331,10 @@ export class RedisCounterStore implements CounterStore {
     onCallEnded(now - part.sentAt);
     pool.failures += 1;
     if (failure?.code === 'refused') pool.callRejectedAt = now;
-    const hasAnchorMoved =
+    const hasSequenceKeyMoved =
       part.route.isNodeCall && failure !== null && isRedirectionFailure(failure);
-    if (hasAnchorMoved) nodeCalls?.onRedirected(part.route);
-    part.recordFailure(hasAnchorMoved ? ANCHOR_MOVED_FAILURE : failure);
+    if (hasSequenceKeyMoved) nodeCalls?.onRedirected(part.route);
+    part.recordFailure(hasSequenceKeyMoved ? ANCHOR_MOVED_FAILURE : failure);
   }
 
   #onReply(part: CallPart, reply: unknown): void {
@@ -364,26 +364,27 @@ export class RedisCounterStore implements CounterStore {
       this.#outcomes.recordReply(part.route.bin, callReply, now);
     }
     for (const text of outcome.errors) {
-      // A node call skips counters whose slot has moved. The cluster store resends their charges, so that is no error.
+      // A node call spans several hash slots, and skips counters whose slot has moved. The cluster store resends those
+      // charges, so the error is not reported.
       if (!(part.route.isNodeCall && isSlotRefusal(text)))
         this.#connection.reportReplyError(text, part.command);
     }
   }
 
   /**
-   * Sends the next call before writing this reply into its groups, so that Redis works in the meantime. The flush
-   * cannot recurse into this method, because even a call that cannot be sent ends asynchronously.
+   * Sends the next call before writing this reply into its groups, so that Redis works in the meantime. `#flush` never
+   * reenters this method, because calls always end asynchronously.
    */
   #onPartEnded(call: ChargeCall): void {
     if (!call.hasEnded) return;
     this.#inFlight.end(call);
     this.#flush();
-    this.#distribute(call);
-    if (this.#onIdle !== null && !this.#hasWaiters()) this.#onIdle();
+    this.#completeCall(call);
+    if (this.#onIdle !== null && !this.#hasPendingGroups()) this.#onIdle();
   }
 
   /** Completes the call's entries. If that throws, the remaining entries fail, so that every entry gets a response. */
-  #distribute(call: ChargeCall): void {
+  #completeCall(call: ChargeCall): void {
     try {
       call.complete(this.#completeEntry);
     } catch (error) {
@@ -424,7 +425,7 @@ export class RedisCounterStore implements CounterStore {
     this.#timer.arm(next);
     for (const entry of sent) this.#completeEntry(entry);
     for (const entry of queued) this.#completeEntry(entry);
-    if (this.#onIdle !== null && !this.#hasWaiters()) this.#onIdle();
+    if (this.#onIdle !== null && !this.#hasPendingGroups()) this.#onIdle();
   }
 
   /** Drops the connection if the oldest call's complete reply is overdue. Otherwise returns when it is due. */
@@ -436,8 +437,8 @@ export class RedisCounterStore implements CounterStore {
   }
 
   /**
-   * Counts a timeout and returns its failure. If the caller's deadline was short, the timeout is blamed on Redis only
-   * if Redis has been silent for all of `timeoutMs`.
+   * Counts a timeout and returns its failure. A caller's short deadline can pass while Redis is healthy. Such a timeout
+   * is blamed on Redis only if a reply has been pending for `timeoutMs`.
    */
   #recordTimeout({ hasShortDeadline }: QueuedCharges, now: MonotonicMs): StoreFailure {
     const isSilent = now - this.#inFlight.oldestSentAt >= this.#options.timeoutMs;
@@ -450,7 +451,7 @@ export class RedisCounterStore implements CounterStore {
     return this.#failures.timedOut;
   }
 
-  #hasWaiters(): boolean {
+  #hasPendingGroups(): boolean {
     return this.#queue.groups > 0 || this.#inFlight.hasWaiters;
   }
 

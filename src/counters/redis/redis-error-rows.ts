@@ -4,7 +4,7 @@ import type { StoreFailureCode } from '../../limiter/counter-store.ts';
 export interface RedisErrorRow {
   /** The value of the `class` label. */
   readonly name: string;
-  /** Whole-word prefixes of the error text or, for connection errors, prefixes of the error code. */
+  /** Prefixes of the error text, whose first word must match exactly. For connection errors, prefixes of the code. */
   readonly prefixes: readonly string[];
   /** `unavailable` blames the server or the network, and counts toward the circuit breaker. */
   readonly code: StoreFailureCode;
@@ -49,7 +49,7 @@ function defineOutage(
  * For errors that a former primary can return after a failover. A new connection to the address may reach the new
  * primary.
  */
-function defineReconnect(
+function defineReconnectingOutage(
   name: string,
   prefixes: readonly string[],
   options: RowOptions,
@@ -77,18 +77,18 @@ export const REPLY_ERRORS: readonly RedisErrorRow[] = [
     advice:
       'This is normal after a restart or SCRIPT FLUSH: Weir resends the script and no hits are lost.',
   }),
-  defineReconnect('loading', ['LOADING'], {
+  defineReconnectingOutage('loading', ['LOADING'], {
     advice: 'Redis is loading its data from disk after a restart: wait for it to finish.',
   }),
   defineOutage('busy', ['BUSY'], {
     advice:
       "Another client's script is blocking Redis: find the client and stop the script with SCRIPT KILL.",
   }),
-  defineReconnect('masterdown', ['MASTERDOWN'], {
+  defineReconnectingOutage('masterdown', ['MASTERDOWN'], {
     advice:
       'Weir reached a Redis replica that has lost its primary: point REDIS_URL at the primary, or use REDIS_TYPE=SENTINEL.',
   }),
-  defineReconnect('noreplicas', ['NOREPLICAS'], {
+  defineReconnectingOutage('noreplicas', ['NOREPLICAS'], {
     advice:
       'Fewer Redis replicas are connected than min-replicas-to-write requires: restore the replicas.',
   }),
@@ -98,17 +98,17 @@ export const REPLY_ERRORS: readonly RedisErrorRow[] = [
   defineOutage('clusterdown', ['CLUSTERDOWN'], {
     advice: 'The cluster is not serving this slot: check CLUSTER INFO on its nodes.',
   }),
-  defineReconnect('readonly', ['READONLY'], {
+  defineReconnectingOutage('readonly', ['READONLY'], {
     advice:
       'Weir wrote to a Redis replica, usually after a failover: Weir reconnects to find the primary.',
   }),
-  defineReconnect('moved', ['MOVED'], {
+  defineReconnectingOutage('moved', ['MOVED'], {
     advice: 'The server is a Redis Cluster node: set REDIS_TYPE=CLUSTER.',
   }),
-  defineReconnect('ask', ['ASK'], {
+  defineReconnectingOutage('ask', ['ASK'], {
     advice: 'The server is a Redis Cluster node: set REDIS_TYPE=CLUSTER.',
   }),
-  defineReconnect('unblocked', ['UNBLOCKED'], {
+  defineReconnectingOutage('unblocked', ['UNBLOCKED'], {
     advice:
       'The server changed its role, usually in a failover: Weir reconnects to find the primary.',
   }),
@@ -124,7 +124,7 @@ export const REPLY_ERRORS: readonly RedisErrorRow[] = [
     advice: 'Redis requires a password: set REDIS_AUTH.',
     sentinelAdvice: 'The Sentinel requires its own password: set REDIS_SENTINEL_AUTH.',
   }),
-  // The texts of Redis 6 and later, then of older versions. The connection stays usable.
+  // The first prefix is from Redis 6 and later, the second from older versions. The connection stays usable.
   defineErrorRow(
     'no_password',
     ['ERR AUTH <password> called without', 'ERR Client sent AUTH, but no password'],
@@ -138,7 +138,7 @@ export const REPLY_ERRORS: readonly RedisErrorRow[] = [
     advice: 'The user name or password is wrong: compare REDIS_AUTH with ACL LIST in Redis.',
     sentinelAdvice: 'The Sentinel user name or password is wrong: check REDIS_SENTINEL_AUTH.',
   }),
-  // The last two prefixes come from commands inside a script: Redis up to 7.0, then later versions and Valkey.
+  // Inside a script, Redis up to 7.0 returns the second prefix. Later versions and Valkey return the third.
   defineErrorRow(
     'noperm',
     ['NOPERM', 'ERR The user executing the script', 'ERR ACL failure in script'],
@@ -149,25 +149,25 @@ export const REPLY_ERRORS: readonly RedisErrorRow[] = [
         'The REDIS_SENTINEL_AUTH user lacks a permission: docs/guides/redis.md lists the required commands.',
     },
   ),
-  // The last two prefixes come from commands inside a script: Redis up to 7.0, then Valkey.
+  // Inside a script, Redis up to 7.0 returns the second prefix, and Valkey returns the third.
   defineErrorRow(
     'unknown_command',
     ['ERR unknown command', 'ERR Unknown Redis command', 'ERR Unknown command'],
     {
       advice:
-        'The server does not support a command: it is too old, the command was renamed, or it is a proxy and needs REDIS_TYPE=PROXY.',
+        'The server does not support a command: the server is too old, the command was renamed, or the address is a proxy and needs REDIS_TYPE=PROXY.',
       sentinelAdvice:
         'The server is not a Sentinel: list Sentinels in REDIS_URL, or set REDIS_TYPE=SINGLE.',
     },
   ),
-  defineReconnect('max_clients', ['ERR max number of clients reached'], {
+  defineReconnectingOutage('max_clients', ['ERR max number of clients reached'], {
     advice: 'Redis has reached its connection limit: raise maxclients.',
   }),
   defineErrorRow('no_database', ['ERR DB index is out of range', 'ERR SELECT'], {
     advice:
-      'The database number in REDIS_URL does not exist: raise databases in Redis, or remove the number.',
+      'The database number in REDIS_URL does not exist: increase the databases setting in Redis, or remove the number.',
   }),
-  // Envoy's texts, then twemproxy's, which returns `ERR unknown` if a server closes its connection.
+  // The first two prefixes are Envoy's, the rest twemproxy's. `ERR unknown` means that a server disconnected.
   defineOutage(
     'behind_proxy',
     [
@@ -270,7 +270,7 @@ export const CONNECTION_ERRORS: readonly RedisErrorRow[] = [
   defineOutage('is_sentinel', ['IS_SENTINEL'], {
     severity: 'ERROR',
     advice:
-      'The server is a Sentinel: set REDIS_TYPE=SENTINEL, and set REDIS_URL to the primary name, a comma and this address.',
+      'The server is a Sentinel: set REDIS_TYPE=SENTINEL, and set REDIS_URL to the primary name and this address, separated by a comma.',
   }),
   defineOutage('auth_file', ['AUTH_FILE'], {
     severity: 'ERROR',

@@ -88,8 +88,8 @@ export function isRedirectionFailure({ text }: StoreFailure): boolean {
 }
 
 /**
- * Returns true if a cluster node refused a script's command because the node does not serve the key's slot. The
- * wording around these phrases differs between servers.
+ * Returns true if a script used a key whose hash slot the cluster node does not serve. Servers word the rest of the
+ * error differently.
  */
 export function isSlotRefusal(text: string): boolean {
   return text.includes('non local key') || text.includes('slot not served');

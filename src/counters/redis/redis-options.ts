@@ -55,10 +55,7 @@ export interface RedisEvent {
   /** The error's class, and the command that failed. */
   readonly row?: RedisErrorRow;
   readonly command?: string;
-  /**
-   * How many errors of this class and server were suppressed since the last event, and how long they have been
-   * occurring.
-   */
+  /** How many similar errors went unlogged since the last event, and how long such errors have been occurring. */
   readonly leftOut?: number;
   readonly elapsedMs?: DurationMs;
   /** For `ready`: the length of the outage, or 0 if no outage was reported. */
@@ -84,7 +81,7 @@ export interface RedisStoreOptions extends RedisLogin {
   readonly keyFormat: 'exact' | 'reference';
   /** Every group completes within this time of the `charge` call. */
   readonly timeoutMs?: DurationMs;
-  /** Reference format only: the exclusive maximum of the random seconds added to each TTL. */
+  /** Reference format only: each TTL gets a random number of extra seconds, below this value. */
   readonly expirationJitterMaxSeconds?: number;
   /** Determines the windows of the reference format. The exact format uses the Redis clock. */
   readonly now?: () => WallMs;
@@ -105,14 +102,11 @@ export interface RedisStoreOptions extends RedisLogin {
   readonly retryMaxMs?: DurationMs;
   /** Bounds how long one script call blocks Redis, at about 0.5 µs per charge. */
   readonly chargesPerCallMax?: number;
-  /**
-   * The maximum number of charges in a group. A group is never split, so one above `chargesPerCallMax` gets its own
-   * call.
-   */
+  /** A group is never split, so a group that exceeds `chargesPerCallMax` gets its own call. */
   readonly chargesPerGroupMax?: number;
   /**
-   * The maximum total key length of a call, plus 128 per charge. A larger group gets its own call. This bounds the
-   * copying and hashing in one event loop turn.
+   * Caps a call's size, counted as its key lengths plus 128 per charge. A larger group gets its own call. This bounds
+   * the copying and hashing in one event loop turn.
    */
   readonly charactersPerCallMax?: number;
   /**
@@ -124,7 +118,7 @@ export interface RedisStoreOptions extends RedisLogin {
   readonly keyPrefix?: string;
   readonly getRoute?: (group: ChargeGroup) => CallRoute;
   readonly nodeCalls?: NodeCallRouter | null;
-  /** All stores of a cluster share one pacer, to which the cluster reports its requests. */
+  /** Delays small calls so that they batch. All stores of a cluster share one, which the cluster store updates. */
   readonly pacer?: CallPacer;
   /** If true, redirections (MOVED, ASK, TRYAGAIN) are returned as failures for the caller to follow. */
   readonly isClusterNode?: boolean;
@@ -140,9 +134,7 @@ export interface RedisStoreOptions extends RedisLogin {
 type OptionalKey = 'username' | 'password' | 'authFile' | 'iam' | 'outcomes' | 'pacer';
 export type ResolvedRedisOptions = Required<Omit<RedisStoreOptions, OptionalKey>> &
   Pick<RedisStoreOptions, OptionalKey> & {
-    /**
-     * The variant of `script` for calls with a routing key: a first key that only selects the server behind a proxy.
-     */
+    /** The variant of `script` for proxies. Its first key, the routing key, only selects the server. */
     readonly routedScript: Script;
     /** The cheaper script for calls that only add to fixed windows, and its variant for calls with a routing key. */
     readonly addScript: Script;

@@ -7,10 +7,11 @@ import type { KeyParts } from './counter-key.ts';
 import type { MeteredRun } from './metered-run.ts';
 
 /**
- * What a run does to its counter. A READ run can still become ADD or REFUND. VECTOR marks a charge that depends on the
- * other charges of its request, so the script evaluates them together. The last three apply only to metered counters
- * (those without fixed windows). CHECK_QUOTA tests whether any quota is left. PAY counts a cost that was reported after
- * the response, even beyond the limit. PAY_IF_QUOTA counts that cost only if quota for one hit is left.
+ * What a run does to its counter. A READ run becomes ADD or REFUND if such a charge joins it. VECTOR marks a charge
+ * that depends on the other charges of its request, so the script evaluates them together. The last three apply only to
+ * metered counters: token buckets, sliding windows and concurrency limits. CHECK_QUOTA tests whether any quota is left.
+ * PAY counts a cost that was reported after the response, even beyond the limit. PAY_IF_QUOTA counts that cost only if
+ * quota for one hit is left.
  */
 export const Operation = {
   READ: 0,
@@ -31,9 +32,9 @@ export interface Run extends KeyParts, MeteredRun {
   operation: Operation;
   /** The total hits of the run or, for a metered run, the hits of each charge. */
   hits: number;
-  /** Set from the reply. The run's charges get their readings in order, and this is the count before the next one. */
+  /** Set from the reply. The count before the next charge, which advances as each charge gets its reading. */
   count: number;
-  /** Set from the reply, for vectors only: the count after the charge. */
+  /** Set from the reply, for VECTOR only: the count after the charge. */
   after: number;
   isMetered: boolean;
   failure: StoreFailure | null;
@@ -45,8 +46,8 @@ export class Section {
   /** In the order in which the script applies them. */
   readonly runs: Run[] = [];
   /**
-   * The latest run of each counter, which further charges may join. Keyed by `scope`, then by the shortened `suffix`,
-   * because long keys are slow to compare.
+   * The latest run of each counter, which further charges may join. The maps use the two parts of the key (`scope`,
+   * then `suffix`), because long keys are slow to compare.
    */
   readonly openRuns = new Map<string, Map<string, Run>>();
 

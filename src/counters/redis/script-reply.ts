@@ -21,18 +21,18 @@ const ARRAY_32 = 0xdd;
 /** The markers fixstr and str 8. */
 const FIXSTR = 0xa0;
 const STR_8 = 0xd9;
-/** The first of the markers for 1-, 2-, 4- and 8-byte integers. The script never sends int 64. */
-const UNSIGNED = 0xcc;
-const SIGNED = 0xd0;
+/** The markers for 2-, 4- and 8-byte integers follow each of these. The script never sends int 64. */
+const UINT_8 = 0xcc;
+const INT_8 = 0xd0;
 /** Bytes from this value up encode -32 to -1 (negative fixint). */
 const NEGATIVE_FIXINT = 0xe0;
 
-/** The digits of a call number, as the scripts receive and store it. A space follows each stored number but the last. */
+/** The length of a call number. The sequence key stores the numbers of applied calls, separated by spaces. */
 export const CALL_DIGITS = 15;
-const ZERO = 48;
+const ASCII_ZERO = 48;
 
 export class ScriptReply {
-  /** For a reply from add.lua, the numbers in the sequence key, newest first. */
+  /** add.lua only: the numbers of the calls that Redis last applied, newest first. */
   readonly storedCalls: number[] = [];
   readonly #bytes: Uint8Array;
   /** The error texts of individual counters. */
@@ -91,7 +91,7 @@ export class ScriptReply {
     for (; this.#offset < end; this.#offset += 1) {
       let number = 0;
       for (let position = 0; position < CALL_DIGITS; position += 1) {
-        const digit = this.#readByte() - ZERO;
+        const digit = this.#readByte() - ASCII_ZERO;
         if (digit < 0 || digit > 9) this.#isValid = false;
         number = number * 10 + digit;
       }
@@ -115,9 +115,9 @@ export class ScriptReply {
     const marker = this.#readByte();
     if (marker < 0x80) return marker;
     if (marker >= NEGATIVE_FIXINT) return marker - 0x100;
-    if (marker >= UNSIGNED && marker < SIGNED)
+    if (marker >= UINT_8 && marker < INT_8)
       return this.#checkSafeInteger(this.#readUnsigned(1 << (marker & 3)));
-    if (marker >= SIGNED && marker < SIGNED + 3) return this.#readSigned(1 << (marker & 3));
+    if (marker >= INT_8 && marker < INT_8 + 3) return this.#readSigned(1 << (marker & 3));
     this.#isValid = false;
     return 0;
   }

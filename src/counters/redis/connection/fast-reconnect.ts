@@ -1,6 +1,6 @@
 /**
  * Decides whether to reconnect immediately. Proxies and load balancers routinely close connections to a healthy server.
- * So when the peer closes a stable connection, Weir reconnects without backoff, and calls may wait for the new
+ * So when the other side closes a stable connection, Weir reconnects without backoff, and calls may wait for the new
  * connection.
  */
 import type { DurationMs, MonotonicMs } from '../../../core/time.ts';
@@ -23,7 +23,6 @@ export class FastReconnect {
     this.isActive = false;
   }
 
-  /** Records that Weir is closing the connection itself. */
   recordLocalClose(): void {
     this.#isClosedLocally = true;
   }
@@ -36,7 +35,7 @@ export class FastReconnect {
     return true;
   }
 
-  /** Returns true if a stable connection ended too recently to indicate an outage. */
+  /** True just after a stable connection ended, when a missing connection is not yet an outage. */
   isInGracePeriod(now: MonotonicMs): boolean {
     return now - this.#endedAt < GRACE_PERIOD_MS;
   }

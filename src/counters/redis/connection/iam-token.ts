@@ -32,14 +32,14 @@ interface Credentials {
   readonly sessionToken: string;
 }
 
-/** The code selects the error's class in redis-error-rows.ts. */
+/** redis-error-rows.ts classifies this error by its `code`. */
 class IamError extends Error {
   readonly code = 'AWS_CREDENTIALS';
 }
 
-const TOKEN_SECONDS = 900;
+const TOKEN_TTL_SECONDS = 900;
 /** Leaves one minute for clock skew and a slow login. */
-const TOKEN_REUSE_MS: DurationMs = (TOKEN_SECONDS - 60) * 1000;
+const TOKEN_REUSE_MS: DurationMs = (TOKEN_TTL_SECONDS - 60) * 1000;
 
 /** All connections with the same login share one token. */
 const tokenCache = new WeakMap<IamLogin, { readonly text: string; readonly createdAt: WallMs }>();
@@ -68,7 +68,7 @@ function signToken(
     ['X-Amz-Algorithm', 'AWS4-HMAC-SHA256'],
     ['X-Amz-Credential', `${accessKeyId}/${scope}`],
     ['X-Amz-Date', time],
-    ['X-Amz-Expires', String(TOKEN_SECONDS)],
+    ['X-Amz-Expires', String(TOKEN_TTL_SECONDS)],
     ['X-Amz-SignedHeaders', 'host'],
     ...(sessionToken === '' ? [] : [['X-Amz-Security-Token', sessionToken] as const]),
   ];
@@ -131,9 +131,7 @@ function loadRegion({ region, files, profile }: IamLogin): string {
   );
 }
 
-/**
- * Reads the `[name]` or `[profile name]` section of an INI file. The result is empty if the file or section is missing.
- */
+/** Reads `[name]` or `[profile name]` from an INI file. A missing file or section gives an empty map. */
 function readSection(path: string, profile: string): ReadonlyMap<string, string> {
   const section = new Map<string, string>();
   let text: string;

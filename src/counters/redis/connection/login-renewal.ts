@@ -1,7 +1,6 @@
 /**
- * Amazon ElastiCache closes a connection 12 hours after an IAM login unless it authenticates again ("Authenticating
- * with IAM", Limitations). Weir replicas that started together would all disconnect at the same moment. So each
- * connection reauthenticates after a random delay.
+ * Amazon ElastiCache closes a connection 12 hours after its last IAM login. Weir replicas that started together would
+ * all disconnect at the same moment. So each connection reauthenticates after a random delay.
  */
 import type { Redis } from 'ioredis';
 import type { DurationMs } from '../../../core/time.ts';
@@ -10,7 +9,7 @@ import { authenticate, type RedisLogin } from './redis-login.ts';
 const HOUR_MS: DurationMs = 3_600_000;
 const DELAY_MIN_MS = 3 * HOUR_MS;
 const DELAY_MAX_MS = 6 * HOUR_MS;
-/** The delay after a failed renewal. The old login lasts for hours, and new credentials can take minutes to arrive. */
+/** The delay after a failed renewal. New credentials can take minutes to arrive, and there are hours to spare. */
 const RETRY_DELAY_MS = HOUR_MS / 4;
 
 /** Renews an IAM login periodically until the connection ends. */

@@ -58,8 +58,8 @@ export function buildClientOptions(options: PeerOptions) {
 }
 
 /**
- * Returns the TLS options that identify the server. SNI matters because one address can front many servers with
- * different certificates. RFC 6066 forbids IP addresses and a trailing dot in the name.
+ * Returns the SNI name and the certificate check. One address can front many servers, and SNI selects among them. RFC
+ * 6066 forbids IP addresses and a trailing dot in the name.
  */
 function buildIdentityOptions(
   address: NodeAddress,

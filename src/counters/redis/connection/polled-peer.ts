@@ -1,5 +1,5 @@
 /**
- * Polls one server over a persistent connection: a Sentinel for the current primary, or a Redis server for its role.
+ * Polls one server over a persistent connection, to get the primary from a Sentinel or the role of a Redis server.
  * Queries never overlap, a silent server is disconnected, and failures back off exponentially.
  */
 import { Redis } from 'ioredis';
@@ -22,10 +22,10 @@ export class PolledPeer<T> {
   readonly #options: PolledPeerOptions<T>;
   #periodMs: DurationMs;
   #redis: Redis | null = null;
-  /** The socket error, which is more informative than "connection closed". */
-  #cause: Error | null = null;
+  /** Reported instead of the query's vague "connection closed" error. */
+  #socketError: Error | null = null;
   #isClosed = false;
-  #failures = 0;
+  #consecutiveFailures = 0;
   #wake: () => void = () => {};
 
   /** Starts polling immediately. */
@@ -37,9 +37,9 @@ export class PolledPeer<T> {
 
   /** Setting a shorter period ends the current delay, unless the poller is backing off. */
   set periodMs(ms: DurationMs) {
-    const isSooner = ms < this.#periodMs;
+    const isShorter = ms < this.#periodMs;
     this.#periodMs = ms;
-    if (isSooner && this.#failures === 0) this.#wake();
+    if (isShorter && this.#consecutiveFailures === 0) this.#wake();
   }
 
   close(): void {
@@ -61,22 +61,22 @@ export class PolledPeer<T> {
   async #poll(): Promise<void> {
     try {
       const reply = await this.#options.query(this.#redis ?? (await this.#connect()));
-      this.#failures = 0;
+      this.#consecutiveFailures = 0;
       if (!this.#isClosed) this.#options.onReply(reply);
     } catch (error) {
       this.#redis?.disconnect();
       this.#redis = null;
-      this.#failures += 1;
-      if (!this.#isClosed) this.#options.onError(this.#cause ?? (error as Error));
+      this.#consecutiveFailures += 1;
+      if (!this.#isClosed) this.#options.onError(this.#socketError ?? (error as Error));
     }
   }
 
   async #connect(): Promise<Redis> {
     const redis = new Redis(buildClientOptions(this.#options.peer));
     this.#redis = redis;
-    this.#cause = null;
+    this.#socketError = null;
     redis.on('error', (error: Error) => {
-      this.#cause ??= error;
+      this.#socketError ??= error;
     });
     redis.on('end', () => {
       if (this.#redis === redis) this.#redis = null;
@@ -88,9 +88,9 @@ export class PolledPeer<T> {
 
   #pause(): Promise<void> {
     const ms =
-      this.#failures === 0
+      this.#consecutiveFailures === 0
         ? this.#periodMs
-        : Math.min(this.#periodMs * 2 ** (this.#failures - 1), BACKOFF_MAX_MS);
+        : Math.min(this.#periodMs * 2 ** (this.#consecutiveFailures - 1), BACKOFF_MAX_MS);
     return new Promise((resolve) => {
       const timer = setTimeout(resolve, ms);
       this.#wake = () => {

@@ -1,11 +1,11 @@
 /**
- * The equivalents of envoyproxy/ratelimit's connection pool statistics. All servers of a topology share one instance,
- * so that no total decreases when a server is removed.
+ * The equivalents of envoyproxy/ratelimit's connection pool statistics. The connections to all servers share one
+ * instance, so totals never decrease when a server is removed.
  */
 import type { DurationMs, MonotonicMs } from '../../../core/time.ts';
 
 export class PoolCounts {
-  /** Totals of connections that became ready, and of those that have closed since. */
+  /** How many connections became ready, and how many of those closed. */
   connected = 0;
   closed = 0;
   /** Closed connections that Weir did not intend to close. */
@@ -20,7 +20,7 @@ export class PoolCounts {
   timedOut = 0;
   shortDeadlineTimeouts = 0;
   overloaded = 0;
-  /** When Redis last returned an error for a whole charge call, or -Infinity if a call has succeeded since. */
+  /** When Redis last rejected a whole charge call. A successful call resets it to -Infinity. */
   callRejectedAt: MonotonicMs = -Infinity;
   observeLatency: (durationMs: DurationMs) => void = () => {};
 }

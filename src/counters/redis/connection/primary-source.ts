@@ -12,7 +12,7 @@ export interface PrimarySource {
   /** True if a discovered server must confirm with ROLE that it is a primary. */
   readonly isRoleChecked: boolean;
   start(listener: PrimaryListener): void;
-  /** Resolves with the address once it is known, or with null if closed first. Never rejects. */
+  /** Resolves with the address once it is known, or with null if `close` is called first. Never rejects. */
   find(): Promise<NodeAddress | null>;
   /** Describes the state of discovery for an error message. Returns '' if there is nothing to report. */
   describe(): string;

@@ -1,12 +1,12 @@
 /**
- * One connection to the Redis primary, which reconnects for as long as the store is open.
+ * One connection to the Redis primary. It keeps reconnecting until `close` is called.
  *
  * The connection queues nothing. A call fails immediately if the connection is not ready. Calls in flight fail when the
  * connection is lost, and are not resent, because that could count hits twice. If the server closes a stable
  * connection, callers may wait for the immediate reconnect (`isReconnecting`).
  *
  * Each attempt queries the `PrimarySource` and rereads the TLS files. A hung server looks healthy to TCP, so the
- * handshake times out after `silenceMaxMs`. After the handshake, the caller must detect silence and call `drop`.
+ * handshake times out after `silenceMaxMs`. After the handshake, the caller must call `drop` if a reply is overdue.
  */
 import { Redis } from 'ioredis';
 import { PlainCall } from '../proxy/plain-call.ts';
@@ -33,22 +33,21 @@ import { logIn } from './redis-login.ts';
 import { NotConnectedError, NotSentError, type RedisCall, ScriptCall } from './script-call.ts';
 import { checkRole, checkScripting, WrongServerError } from './server-checks.ts';
 
-const RETRY_FIRST_MS = 50;
-/** Keeps the backoff exponent from growing without bound. The delay has reached `retryMaxMs` long before. */
-const DOUBLINGS_MAX = 20;
+const FIRST_RETRY_DELAY_MS = 50;
+const BACKOFF_EXPONENT_MAX = 20;
 /** How often a pending search for the primary reports its state. */
 const SEARCH_REPORT_INTERVAL_MS = 10_000;
 const SEARCH_REPORT_DELAY_MS = 1000;
 const CLOSED_BEFORE_READY = 'closed before it was ready';
 
-/** Exactly one of the methods is called, once, and never before `call` has returned. */
+/** Each call invokes exactly one of these methods, always asynchronously. */
 export interface CallListener {
   onReply(reply: unknown): void;
   /** `failure` is null if the connection was lost or is not ready. */
   onFailure(failure: CallFailure | null): void;
 }
 
-/** The peer closed the connection during the handshake without an error. */
+/** The server closed the connection during the handshake and sent no error. */
 class HungUpError extends Error {
   readonly code = 'HUNG_UP';
 }
@@ -63,24 +62,24 @@ export class RedisConnection {
   /** The client of the current attempt or connection. */
   #redis: Redis | null = null;
   /** The current server's address, or the configured address before the first attempt. */
-  #node: string;
+  #nodeAddress: string;
   #isReady = false;
   /** True if the current attempt has already reported an error. */
   #hasAttemptFailed = false;
   #isClosed = false;
   #readyCount = 0;
-  #attempts = 0;
+  #retryCount = 0;
   #retryTimer: NodeJS.Timeout | null = null;
   #lastError = 'no reply yet';
-  /** Resolves or rejects the promise from `start`. Later calls have no effect. */
+  /** Resolves or rejects the promise from `start`. Only the first call has an effect. */
   #finishStart: (failure: string | null) => void = () => {};
 
   /** `onChange` is called when `isReady` changes and when `isReconnecting` turns false. */
   constructor(options: ResolvedRedisOptions, onChange: (isReady: boolean) => void) {
     this.#options = options;
     this.#onChange = onChange;
-    this.#node = formatRedisAddress(options.address);
-    this.#name = `redis ${this.#node}`;
+    this.#nodeAddress = formatRedisAddress(options.address);
+    this.#name = `redis ${this.#nodeAddress}`;
     this.#source = createPrimarySource(options);
     this.#reporter = new ConnectionReporter(options);
   }
@@ -94,7 +93,7 @@ export class RedisConnection {
     return this.#fastReconnect.isActive;
   }
 
-  /** True if a stable connection ended too recently to indicate an outage. */
+  /** True just after a stable connection ended, when a missing connection is not yet an outage. */
   get hasJustEnded(): boolean {
     return this.#fastReconnect.isInGracePeriod(this.#options.monotonic());
   }
@@ -103,7 +102,7 @@ export class RedisConnection {
     return Math.max(0, this.#readyCount - 1);
   }
 
-  /** Resolves when first ready. Rejects after `startMaxMs`, or if closed first. */
+  /** Resolves once the connection is ready. Rejects if `startMaxMs` passes or `close` is called first. */
   start(): Promise<void> {
     const started = this.#waitUntilReady();
     this.#source.start({
@@ -134,7 +133,7 @@ export class RedisConnection {
     });
   }
 
-  /** If `isCorked`, sends the commands of `send` in one write. ioredis would write each separately. */
+  /** Runs `send`. If `isCorked`, its commands go out in one socket write instead of one each. */
   withCork(isCorked: boolean, send: () => void): void {
     const socket = isCorked ? this.#redis?.stream : undefined;
     socket?.cork();
@@ -147,7 +146,7 @@ export class RedisConnection {
 
   /** Call `start` first. Never throws, even if the call cannot be encoded. */
   call(call: RedisCall, listener: CallListener): void {
-    const node = this.#node;
+    const node = this.#nodeAddress;
     const { command = 'other', script = this.#options.script } = call;
     const onFailure = (error: unknown) => {
       if (error instanceof NotSentError) {
@@ -171,7 +170,7 @@ export class RedisConnection {
     const onReply = (reply: unknown) => listener.onReply(reply);
     const isScriptless = this.#options.endpoint?.hasScripts === false;
     const sender = isScriptless ? new PlainCall(call) : new ScriptCall(script, call);
-    // Only a ready connection is used, because a server in its handshake may turn out not to be the primary.
+    // Until the handshake ends, the server may turn out not to be the primary, so nothing is sent.
     const redis = this.#isReady ? this.#redis : null;
     const done = sender.send(redis).then(onReply, (error: unknown) => {
       const replyError = getReplyErrorText(error);
@@ -192,16 +191,16 @@ export class RedisConnection {
     return this.#redis.call('eval', [script, 1, key, ...args]);
   }
 
-  /** Logs an exception from Weir's own code or from a listener, which no caller can catch. */
+  /** Logs an exception that no caller can catch, such as one from a listener. */
   reportBug(error: unknown): void {
-    this.#reporter.reportBug(error, this.#node);
+    this.#reporter.reportBug(error, this.#nodeAddress);
   }
 
   /** Counts an error reply, and reconnects if a new connection could reach a working server. Ignores null. */
   reportReplyError(replyError: string | null, command: string): void {
     if (replyError === null) return;
     const row = classifyReplyError(replyError);
-    this.#reporter.reportClassified(row, replyError, { node: this.#node, command });
+    this.#reporter.reportClassified(row, replyError, { node: this.#nodeAddress, command });
     // Behind a proxy, reconnecting cannot select a different server.
     const isProxied = (this.#options.endpoint?.routes ?? null) !== null;
     if (row.shouldReconnect && this.#isReady && !isProxied)
@@ -233,7 +232,7 @@ export class RedisConnection {
   async #attempt(): Promise<void> {
     const address = await this.#findPrimary();
     if (address === null || this.#isClosed) return;
-    this.#node = formatRedisAddress(address);
+    this.#nodeAddress = formatRedisAddress(address);
     try {
       const redis = this.#createClient(address);
       this.#redis = redis;
@@ -245,7 +244,7 @@ export class RedisConnection {
       redis.connect().catch(() => {});
     } catch (error) {
       this.#options.pool.failedAttempts += 1;
-      this.#reportError(error as Error, { node: this.#node, command: 'connect' });
+      this.#reportError(error as Error, { node: this.#nodeAddress, command: 'connect' });
       this.#scheduleRetry();
     }
   }
@@ -274,7 +273,8 @@ export class RedisConnection {
   async #handshake(redis: Redis): Promise<Error | null> {
     try {
       const warning = await logIn(redis, this.#options);
-      if (warning !== null) this.#reportError(warning, { node: this.#node, command: 'connect' });
+      if (warning !== null)
+        this.#reportError(warning, { node: this.#nodeAddress, command: 'connect' });
     } catch (error) {
       return error as Error;
     }
@@ -298,8 +298,7 @@ export class RedisConnection {
     this.#options.pool.connected += 1;
     this.#isReady = true;
     this.#fastReconnect.recordReady(this.#options.monotonic());
-    // From here on, the caller detects silence. With a socket timeout, ioredis would add a timer and a listener for
-    // every call.
+    // The caller now detects overdue replies. ioredis's socket timeout would cost a timer and a listener per call.
     Object.assign(redis.options, { socketTimeout: undefined });
     // Preloading a script only saves a round trip. If it fails, the first call falls back to EVAL.
     if (this.#options.endpoint?.needsKeys !== true) {
@@ -307,10 +306,10 @@ export class RedisConnection {
         redis.call('script', ['LOAD', text]).catch(() => {});
     }
     renewLogin(redis, this.#options, (failure) =>
-      this.#reportError(failure, { node: this.#node, command: 'auth' }),
+      this.#reportError(failure, { node: this.#nodeAddress, command: 'auth' }),
     );
     this.#finishStart(null);
-    this.#reporter.reportReady(this.#node);
+    this.#reporter.reportReady(this.#nodeAddress);
     this.#onChange(true);
   }
 
@@ -323,17 +322,17 @@ export class RedisConnection {
       isUnexpected && this.#fastReconnect.recordEnd(this.#options.monotonic());
     this.#markNotReady('lost', this.#isClosed ? 'closed by us' : 'connection lost');
     if (isFastReconnect) {
-      this.#attempts = 0;
+      this.#retryCount = 0;
       void this.#attempt();
     } else this.#scheduleRetry();
   }
 
   #onHangUp(): void {
     this.#options.pool.failedAttempts += 1;
-    // Some proxies close the connection on an unsupported command, which the next attempt omits.
+    // Some proxies close the connection on an unsupported command. The next attempt omits that command.
     if (this.#options.endpoint?.handleEarlyClose() === true) return;
     const error = new HungUpError('the peer closed the connection during the handshake');
-    this.#reportError(error, { node: this.#node, command: 'connect' });
+    this.#reportError(error, { node: this.#nodeAddress, command: 'connect' });
   }
 
   #markNotReady(kind: 'lost' | 'moved', text: string): void {
@@ -342,17 +341,17 @@ export class RedisConnection {
     const { pool } = this.#options;
     pool.closed += 1;
     if (kind === 'lost' && !this.#isClosed) pool.lost += 1;
-    if (this.#reporter.reportLost(kind, this.#node, text)) this.#attempts = 0;
+    if (this.#reporter.reportLost(kind, this.#nodeAddress, text)) this.#retryCount = 0;
     this.#onChange(false);
   }
 
   /**
-   * Any error during the handshake ends the attempt. Otherwise the connection would use database 0 after a failed
-   * SELECT. Only an attempt's first error is reported.
+   * Any error during the handshake ends the attempt. Ignoring a failed SELECT, for example, would leave the connection
+   * on database 0. Only an attempt's first error is reported.
    */
   #onError(redis: Redis, error: Error): void {
     if (redis !== this.#redis || this.#hasAttemptFailed) return;
-    this.#reportError(error, { node: this.#node, command: 'connect' });
+    this.#reportError(error, { node: this.#nodeAddress, command: 'connect' });
     if (this.#isReady) return;
     this.#hasAttemptFailed = true;
     this.#options.pool.failedAttempts += 1;
@@ -360,7 +359,7 @@ export class RedisConnection {
   }
 
   #onPrimaryMoved(to: string): void {
-    if (to !== this.#node) this.#disconnect('moved', `the primary is now ${to}`);
+    if (to !== this.#nodeAddress) this.#disconnect('moved', `the primary is now ${to}`);
   }
 
   /** Doesn't wait for the old connection to close, because it may hang. */
@@ -380,8 +379,8 @@ export class RedisConnection {
       this.#onChange(false);
     }
     if (this.#isClosed) return;
-    const delayMs = RETRY_FIRST_MS * 2 ** Math.min(this.#attempts, DOUBLINGS_MAX);
-    this.#attempts += 1;
+    const delayMs = FIRST_RETRY_DELAY_MS * 2 ** Math.min(this.#retryCount, BACKOFF_EXPONENT_MAX);
+    this.#retryCount += 1;
     this.#retryTimer = setTimeout(
       () => void this.#attempt(),
       Math.min(delayMs, this.#options.retryMaxMs),

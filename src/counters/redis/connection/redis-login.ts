@@ -12,8 +12,8 @@ export interface RedisLogin {
   /** If absent, no AUTH command is sent. */
   readonly password?: string | undefined;
   /**
-   * A file that contains `password` or `user:password`, and overrides `password`. It is reread for every connection,
-   * which supports rotation.
+   * Overrides `password`. The file contains `password` or `user:password`, and is reread for every connection so that
+   * it can be rotated.
    */
   readonly authFile?: string | undefined;
   /** ElastiCache IAM authentication, which overrides all other credentials. */
@@ -21,7 +21,7 @@ export interface RedisLogin {
   readonly db?: number | undefined;
 }
 
-/** The code selects the error's class in redis-error-rows.ts. */
+/** redis-error-rows.ts classifies this error by its `code`. */
 class AuthFileError extends Error {
   readonly code = 'AUTH_FILE';
 }

@@ -1,4 +1,4 @@
-/** TLS for Redis and its Sentinels. The PEM files are reread for every connection, which supports rotation. */
+/** TLS for Redis and its Sentinels. The PEM files are reread for every connection, so they can be rotated. */
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { createSecureContext, type SecureContext } from 'node:tls';
@@ -11,14 +11,14 @@ export interface RedisTls {
   readonly certPath: string | null;
   readonly keyPath: string | null;
   /**
-   * Verifies the chain but not the host name. If `caPath` is set, only its CAs are then trusted, because anyone can get
-   * a certificate from a public CA.
+   * If true, only the certificate chain is verified. Any certificate from a public CA would then pass, so `caPath`, if
+   * set, replaces the default CAs.
    */
   readonly skipsHostnameVerification: boolean;
   readonly system?: SystemCaPaths;
   /**
-   * The cluster's seed hosts. A cluster often announces nodes by IP address while their certificates name a seed host,
-   * so a certificate may match either.
+   * The cluster's seed hosts. A cluster often announces a node by IP address while its certificate names a seed host. A
+   * certificate may match the address or a seed host.
    */
   readonly clusterHosts?: readonly string[];
 }
@@ -29,7 +29,7 @@ export interface TlsConnectOptions {
   readonly checkServerIdentity?: () => undefined;
 }
 
-/** The code selects the `tls` error class in redis-error-rows.ts. */
+/** redis-error-rows.ts classifies this error by its `code`. */
 class TlsFilesError extends Error {
   readonly code = 'ERR_TLS_FILES';
 }
@@ -44,8 +44,8 @@ export function readRedisTls(tls: RedisTls): TlsConnectOptions {
     cert: readPemFile('REDIS_TLS_CLIENT_CERT', tls.certPath),
     key: readPemFile('REDIS_TLS_CLIENT_KEY', tls.keyPath),
   };
-  const key = JSON.stringify([files, tls.skipsHostnameVerification, tls.system]);
-  if (cached?.key !== key) cached = { key, context: createContext(tls, files) };
+  const cacheKey = JSON.stringify([files, tls.skipsHostnameVerification, tls.system]);
+  if (cached?.key !== cacheKey) cached = { key: cacheKey, context: createContext(tls, files) };
   return {
     secureContext: cached.context,
     ...(tls.skipsHostnameVerification ? { checkServerIdentity: () => undefined } : {}),

@@ -35,7 +35,7 @@ export class NotConnectedError extends Error {}
 export class ScriptCall {
   readonly #script: Script;
   readonly #call: RedisCall;
-  /** The last command sent, which ends with the script's arguments. */
+  /** The last command sent. It ends with the script's arguments. */
   #bytes: Buffer = NO_BYTES;
   #argumentCount = 0;
   #argumentBytes = 0;
@@ -56,7 +56,9 @@ export class ScriptCall {
     });
   }
 
-  /** Resends the call with EVAL. It reuses the encoded arguments, because the caller's charges may have changed. */
+  /**
+   * Resends the call with EVAL. It reuses the encoded arguments, because the caller may have modified its data since.
+   */
   sendWithSource(redis: Redis | null): Promise<unknown> {
     return this.#sendCommand(redis, 'eval', () => {
       writer.text(this.#script.text);
@@ -72,8 +74,7 @@ export class ScriptCall {
       writer.text(name);
       write();
       this.#bytes = writer.finish();
-      // ASKING applies only to the next command. Its error is ignored, because that command also reports a lost
-      // connection.
+      // ASKING applies only to the next command. If the connection is lost, that command reports the error.
       if (this.#call.isAsking === true) redis.call('asking', []).catch(() => {});
       return redis.sendCommand(new EncodedCommand(name, this.#bytes)) as Promise<unknown>;
     } catch (error) {
@@ -83,11 +84,11 @@ export class ScriptCall {
 }
 
 /**
- * A pre-encoded ioredis command (command-writer.ts) that stays in V8's young generation.
+ * A pre-encoded ioredis command (command-writer.ts) that is cheap to garbage-collect.
  *
- * ioredis assigns a function literal to each command's `reject` property, and V8 allocates such functions in the old
- * generation. That keeps the command, its arguments and its reply alive for seconds, and makes young-generation pauses
- * 5× longer. This class uses the promise's own functions instead.
+ * ioredis assigns a function literal to each command's `reject` property. V8 puts such functions in a part of the heap
+ * that it rarely collects. The function keeps the command and its reply alive for seconds, which makes minor GC pauses
+ * 5× longer. This class uses the promise's own `resolve` and `reject` instead.
  */
 export class EncodedCommand extends Command {
   readonly #bytes: Buffer;
@@ -103,8 +104,8 @@ export class EncodedCommand extends Command {
   }
 }
 
-// `initPromise` is private in ioredis's types. The original also converts arguments and replies and clears timers, none
-// of which Weir uses (peer-options.ts).
+// A subclass cannot override `initPromise`, which is private in ioredis's types. Weir needs none of the original's
+// extra work: converting arguments and replies, and clearing timers.
 Object.defineProperty(EncodedCommand.prototype, 'initPromise', {
   value: function initPromise(this: EncodedCommand): void {
     this.promise = new Promise<unknown>((resolve, reject) => {

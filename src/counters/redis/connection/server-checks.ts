@@ -5,7 +5,7 @@
 import type { Redis } from 'ioredis';
 import { classifyReplyError, isReplyError } from '../redis-errors.ts';
 
-/** The server responds, but is the wrong kind. Each `code` has a row in redis-error-rows.ts. */
+/** No primary was found, or the server is not one. Each `code` has a row in redis-error-rows.ts. */
 export class WrongServerError extends Error {
   readonly code: 'NO_PRIMARY' | 'IS_SENTINEL';
 
@@ -15,10 +15,7 @@ export class WrongServerError extends Error {
   }
 }
 
-/**
- * If the check gets one of these error classes (redis-error-rows.ts), every charge would get it too. Other errors may
- * affect only some keys.
- */
+/** The error classes (redis-error-rows.ts) that would fail every charge. Other errors may affect only some keys. */
 const FATAL_ERROR_CLASSES: readonly string[] = ['noauth', 'unknown_command'];
 
 /** Returns the reason why the server cannot run scripts, or null if it can. Never rejects. */
@@ -40,15 +37,14 @@ async function detectSentinel(redis: Redis): Promise<Error | null> {
   const reply = await fetchRole(redis).catch(() => null);
   if (reply?.role !== 'sentinel') return null;
   const [primaries] = reply.details;
-  const names = Array.isArray(primaries) ? primaries.slice(0, NAMES_MAX).join(', ') : '';
+  const names = Array.isArray(primaries) ? primaries.slice(0, LISTED_PRIMARIES_MAX).join(', ') : '';
   return new WrongServerError(
     'IS_SENTINEL',
     `the server is a Sentinel that monitors ${names || 'no primary'}`,
   );
 }
 
-/** The most primary names to list in the error message. */
-const NAMES_MAX = 8;
+const LISTED_PRIMARIES_MAX = 8;
 
 /** Returns an error if the server is not a primary, otherwise null. Never rejects. */
 export async function checkRole(redis: Redis): Promise<Error | null> {

@@ -1,13 +1,13 @@
 /**
  * Loads the CAs that are trusted by default: Node's bundle and the system's store, where companies install their own.
  * Node can read the system store too, but it prints a warning if a directory is missing, as in a minimal image, and
- * treats a list of directories as one path. This module searches the same paths as Go, in which envoyproxy/ratelimit is
- * written.
+ * treats a list of directories as one path. This module searches the same paths as envoyproxy/ratelimit (Go's
+ * defaults).
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import tls from 'node:tls';
 
-/** The first readable file is used: Debian and Alpine, Fedora, openSUSE, Red Hat, others. */
+/** The paths of Debian and Alpine, Fedora, openSUSE, Red Hat and others. The first readable file is used. */
 const BUNDLE_PATHS = [
   '/etc/ssl/certs/ca-certificates.crt',
   '/etc/pki/tls/certs/ca-bundle.crt',

@@ -3,8 +3,8 @@
  * proxy, each connection sends two probes.
  *
  * The first is a script without keys, which a proxy cannot route. Envoy returns its own error, and twemproxy closes the
- * connection. The second is a script with keys in two hash slots, which Redis Cluster rejects. If the address
- * nevertheless serves every slot, it is a proxy for a cluster rather than one node.
+ * connection. The second is a script with keys in two hash slots, which Redis Cluster rejects. If that probe is
+ * rejected but the address serves every slot, the address is a proxy for a cluster.
  *
  * Counters keep their single-Redis key names unless the proxy requires hash tags. Adding a proxy in front of one server
  * therefore preserves the counts.
@@ -18,7 +18,7 @@ export interface EndpointOptions {
   readonly keyFormat: 'exact' | 'reference';
   /** True if the settings specify a proxy, which skips detection. */
   readonly isProxy: boolean;
-  /** True for scripts other than charge.lua, which have no plain-command fallback. */
+  /** True if the caller's script cannot be replaced by plain commands. Only charge.lua can. */
   readonly needsScripts?: boolean;
   /** Called when a proxy or a server without scripting is detected. `detail` is for the log. */
   readonly onDetected?: (kind: 'proxy' | 'scriptless', detail: string) => void;
@@ -39,7 +39,7 @@ const SCRIPTLESS_DETAIL =
   'falling back to INCRBY and EXPIRE: windows use the local clock, and idempotency-key has no effect';
 
 export class Endpoint {
-  /** Splits groups by the server behind the proxy. Null if groups don't need to be split. */
+  /** Splits each group into one part per server. Null if groups don't need to be split. */
   routes: PartRoutes | null = null;
   /** If false, calls use plain commands (plain-call.ts). */
   hasScripts = true;
@@ -70,7 +70,7 @@ export class Endpoint {
     else if (previous === 'pinging') this.#state = 'direct';
     else if (previous === 'probing') {
       this.#state = 'keys-only';
-      this.#onProxyDetected(false, 'it closes the connection on commands without a key');
+      this.#onProxyDetected(false, 'the proxy closes the connection on commands without a key');
     }
     return previous === 'direct' || previous === 'probing';
   }
@@ -102,8 +102,8 @@ export class Endpoint {
   async #probeWithKeys(redis: Redis): Promise<void> {
     const error = await this.#probeTwoSlots(redis);
     if (this.tryScriptlessFallback(error)) return;
-    // If the proxy enforces hash slots, one call cannot carry both a request ID key and a key in the
-    // envoyproxy/ratelimit format.
+    // Keys in the envoyproxy/ratelimit format get no hash tag. For them, `isTagged` means that the proxy enforces hash
+    // slots, so a request ID key cannot share their call.
     const isTagged =
       this.#options.keyFormat === 'exact' ? this.#isTagged : hasErrorCode(error, 'CROSSSLOT');
     if (!this.hasScripts || isTagged !== this.#isTagged) this.#setRoutes(isTagged);
@@ -115,9 +115,9 @@ export class Endpoint {
       this.#probeTwoSlots(redis),
     ]);
     if (isProxyError(keylessError)) {
-      this.#onProxyDetected(false, 'it routes each call by its first key');
+      this.#onProxyDetected(false, 'the proxy routes each call by its first key');
     } else if (hasErrorCode(twoSlotsError, 'CROSSSLOT') && (await this.#servesAllSlots(redis))) {
-      this.#onProxyDetected(true, 'it enforces hash slots and serves all of them');
+      this.#onProxyDetected(true, 'the proxy enforces hash slots and serves all of them');
     } else if (keylessError === null) {
       this.routes = null;
       this.hasScripts = true;
@@ -132,7 +132,7 @@ export class Endpoint {
   async #probeKeyless(redis: Redis): Promise<void> {
     this.#state = 'probing';
     const error = await captureError(redis.eval(PROBE_SCRIPT, 0));
-    if (error !== null && !isErrorReply(error)) return;
+    if (error !== null && !isReplyError(error)) return;
     this.#state = 'direct';
     await this.#probeDirect(redis);
   }
@@ -176,19 +176,19 @@ async function captureError(reply: Promise<unknown>): Promise<Error | null> {
   }
 }
 
-function isErrorReply(error: Error | null): error is Error {
+function isReplyError(error: Error | null): error is Error {
   return error?.name === 'ReplyError';
 }
 
 function hasErrorCode(error: Error | null, code: string): boolean {
-  return isErrorReply(error) && error.message.startsWith(`${code} `);
+  return isReplyError(error) && error.message.startsWith(`${code} `);
 }
 
 function isUnknownCommand(error: Error | null): boolean {
-  return isErrorReply(error) && /^ERR unknown command\b/i.test(error.message);
+  return isReplyError(error) && /^ERR unknown command\b/i.test(error.message);
 }
 
 /** Whether the error reply came from a proxy. Errors from Redis itself always start with an uppercase code. */
 function isProxyError(error: Error | null): boolean {
-  return isErrorReply(error) && !/^[A-Z]+ /.test(error.message);
+  return isReplyError(error) && !/^[A-Z]+ /.test(error.message);
 }

@@ -1,10 +1,10 @@
 /**
- * Splits groups behind a proxy, so that each call has keys on one server and all Weir replicas reach the same server
- * for a counter.
+ * Splits groups into parts when Redis is behind a proxy. All keys of a call must be on one server, and all Weir
+ * replicas must reach the same server for a counter.
  *
- * Proxies route by a call's first key, and cluster endpoints require all keys in one slot. Hashing counters into a
- * fixed number of sets (bins) satisfies both: all calls of a bin start with the same routing key, and every key carries
- * the bin's hash tag if the proxy enforces hash slots.
+ * Proxies route by a call's first key, and cluster endpoints require all keys in one slot. To satisfy both, counters
+ * are hashed into a fixed number of sets, called bins. All calls of a bin start with the same routing key. If the proxy
+ * enforces hash slots, every key also carries the bin's hash tag.
  *
  * Keys in the envoyproxy/ratelimit format cannot use bins, because that service routes each counter by its own key. So
  * each counter gets its own call.
@@ -32,10 +32,7 @@ export class RoutedPart extends PartGroup {
 }
 
 export interface PartRoutes {
-  /**
-   * True if calls apply every charge, and the group's policy (such as all-or-nothing) is enforced afterward
-   * (proxied-store.ts).
-   */
+  /** True if Redis applies every charge, and proxied-store.ts enforces the group's policy afterward. */
   readonly isPolicyDeferred: boolean;
   /** Returns no parts if the group is empty or cannot be sent. In the second case, it sets `group.failure`. */
   split(group: ChargeGroup): RoutedPart[];
@@ -48,8 +45,7 @@ export class BinRoutes implements PartRoutes {
   readonly #routes: readonly CallRoute[];
 
   /**
-   * If `isTagged`, counters use their cluster key names, otherwise their single-Redis names. Throws a RangeError if the
-   * prefix would override the hash tags.
+   * If `isTagged`, keys get hash tags, as in a cluster. Throws a RangeError if the prefix would override those tags.
    */
   constructor(keyPrefix: string, isTagged: boolean) {
     this.#bins = new Bins(BINS_DEFAULT, isTagged ? keyPrefix : '');
@@ -69,19 +65,17 @@ export class BinRoutes implements PartRoutes {
   }
 }
 
-/**
- * Returns a bin's routing key: the first key of its calls, by which the proxy selects the server. It is never written.
- */
+/** Returns the first key of a bin's calls. It is never written, and only makes the proxy select the server. */
 export function buildRoutingKey(keyPrefix: string, tag: string): string {
   return `${keyPrefix}${tag}weir:bin`;
 }
 
 /**
- * Charges share a call only if they get the same route object, so routes are cached. The cache is cleared at this size.
+ * The route cache is cleared at this size. It exists because charges share a call only if they share a route object.
  */
 const CACHED_ROUTES_MAX = 1024;
 /** The route of a counter with a longer name (window ID and key) is not cached. */
-const NAME_CHARACTERS_MAX = 1024;
+const CACHED_NAME_CHARACTERS_MAX = 1024;
 const SINGLE_COUNTER_ROUTE: CallRoute = { ...DEFAULT_ROUTE, shard: null, isSequenced: false };
 
 const NEEDS_SCRIPTS: StoreFailure = {
@@ -107,7 +101,7 @@ export class CounterRoutes implements PartRoutes {
   }
 
   split(group: ChargeGroup): RoutedPart[] {
-    // The call would have no key, which makes twemproxy close the connection.
+    // A limit without a window has no key, and a call without keys makes twemproxy close the connection.
     if (group.charges.some(({ limit }) => limit.window === NO_WINDOW)) {
       group.failure = NO_UNIT_FAILURE;
       return [];
@@ -135,7 +129,7 @@ export class CounterRoutes implements PartRoutes {
     const cached = this.#routes.get(name);
     if (cached !== undefined) return cached;
     const route = { ...SINGLE_COUNTER_ROUTE };
-    if (name.length > NAME_CHARACTERS_MAX) return route;
+    if (name.length > CACHED_NAME_CHARACTERS_MAX) return route;
     if (this.#routes.size >= CACHED_ROUTES_MAX) this.#routes = new Map();
     this.#routes.set(name, route);
     return route;

@@ -1,6 +1,6 @@
 /**
- * Emulates a call of charge.lua on a server without scripting, using the same commands as envoyproxy/ratelimit. It
- * handles one counter whose key identifies its window (CounterRoutes), and returns a reply in the script's format.
+ * Emulates a call of charge.lua on a server without scripting, using the same commands as envoyproxy/ratelimit. A call
+ * has one counter, whose key names its window (CounterRoutes). The reply has the script's format.
  */
 import type { Redis } from 'ioredis';
 import { COUNT_MAX } from '../../../limiter/counter-store.ts';

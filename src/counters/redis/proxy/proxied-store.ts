@@ -2,8 +2,8 @@
  * The store for a single Redis address. If the address is a proxy for several servers (endpoint.ts), groups are split
  * by server and merged again, as in a cluster. Otherwise they pass through unchanged.
  *
- * All parts share one connection. A proxy replies in order, so one hung server delays the others until the proxy times
- * it out.
+ * All servers behind the proxy share one connection. A proxy replies in order, so one hung server delays the others
+ * until the proxy times it out.
  */
 import type { MonotonicMs } from '../../../core/time.ts';
 import {
@@ -28,10 +28,7 @@ interface ProxiedStoreOptions {
   readonly monotonic: () => MonotonicMs;
 }
 
-/**
- * Unless `isProxy` is set or Sentinels are used, a proxy is detected automatically. Throws a RangeError if an option is
- * out of range.
- */
+/** `isProxy` or a Sentinel address disables proxy detection. Throws a RangeError if an option is out of range. */
 export function createProxiedStore(
   options: RedisStoreOptions,
   isProxy: boolean,
@@ -93,9 +90,8 @@ export class ProxiedStore extends CounterStoreDecorator {
 }
 
 /**
- * Completes a group whose charges depend on each other, on a server without scripting. All charges were applied
- * unconditionally, so they are refunded if a limit was exceeded. No limit is overrun, but other requests may be
- * rejected until the refund is applied.
+ * Enforces a group's policy on a server without scripting. Redis has already applied all charges, so they are refunded
+ * if a limit was exceeded. No limit is overrun, but other requests may be rejected until the refund is applied.
  */
 function mergeWithDeferredPolicy(
   group: ChargeGroup,

@@ -9,9 +9,9 @@
 
 local ARGV, keys, pcall, type, sub = ARGV, KEYS, redis.pcall, type, string.sub
 -- In the first LEFTOVER_MS of a window, the script deletes counters left over from the previous window. Each call also
--- repairs the TTL of at most one counter, chosen from at least REPAIR_SAMPLE_MIN positions. charge.lua explains why.
+-- repairs the TTL of at most one counter. charge.lua explains these constants.
 local COUNT_MAX, LEFTOVER_MS, REPAIR_SAMPLE_MIN, SEQUENCE_SECONDS = 9007199254740991, 3, 16, '600'
--- A call number and its separator take 16 characters, and the key keeps 7 earlier numbers.
+-- The length of one call number, and of the 7 earlier numbers in the sequence key with spaces between them.
 local NUMBER_LENGTH, OLDER_LENGTH = 15, 111
 
 local time = redis.call('TIME')

@@ -7,8 +7,8 @@
 -- Reply the number of entries dropped because a leader of a later term has written.
 -- Cost  one XADD per entry. Entries with a term add one GET, and one SET per new term.
 --
--- The fence never expires, because a leader that was partitioned for a day must still be fenced.
--- Terms are integers far below 2^53. The next leader overwrites a non-numeric fence.
+-- The fence never expires, because an old leader can return after a long partition. Terms are integers far below 2^53.
+-- A non-numeric fence counts as 0.
 
 local maxLength, count = ARGV[1], tonumber(ARGV[2])
 local fence

@@ -2,15 +2,15 @@
 -- charges of one counter. A vector is the charges of one request that must be evaluated together. A metered counter is
 -- a token bucket, sliding window or concurrency limit.
 --
--- KEYS   The client's sequence key, unless ARGV[2] is ''.
+-- KEYS   The sequence key, which stores the numbers of this client's applied calls. Omitted if ARGV[2] is ''.
 --        The counter of each run, grouped by window.
 --        For each vector: the counter of each charge, then the request ID key if there is one.
---        A node call (node-calls.ts) declares only the sequence key. Its other keys follow the last vector in ARGV,
---        and are followed by their number. Any command on such a key can fail because its slot has moved.
+--        A node call spans several hash slots of one cluster node, so it declares only the sequence key. ARGV then
+--        ends with the other keys and their count. A command on such a key fails if its slot has moved.
 -- ARGV   1     The deadline in ms of Redis time, or '' until the client knows this server's clock and run ID.
---        2     The call's number, which is greater than all earlier ones, or '' for an unsequenced call. It has
---              15 digits, of which the last is 1 in a node call, and otherwise 0.
---        3     '' for exact windows, or the seconds of jitter to add to each reference-format TTL.
+--        2     The call's number, which is greater than all earlier ones, or '' if the call is not recorded. It has
+--              15 digits. The last digit is 1 in a node call, and otherwise 0.
+--        3     '' for the exact key format. For the reference format, the seconds of jitter to add to each TTL.
 --        4     The number of sections, then for each section: its window and its number of runs.
 --        next  The hits of each run: positive to add, negative to refund, 0 to read. A metered run can also have
 --              '5 3' (3 charges of 5 hits), '5+' (an unconditional payment of 5), '5!' (a payment that needs
@@ -32,26 +32,26 @@
 -- Cost   Per call: TIME, a GET and a SET of the sequence, and one PTTL. Per run: INCRBY, plus PEXPIREAT for a new
 --        counter or EXPIRE in the reference format. Per metered run: GET, plus SETRANGE or SET if it changed.
 --
--- Sequence. A client that lost its connection learns from the next reply which of its calls were applied. That next
--- call has a higher number, which fences out any call still lingering in the old connection. If the sequence key is
--- missing, the run ID distinguishes an eviction from a restart.
+-- Sequence. A client that lost its connection learns from the next reply which of its calls were applied. The new call
+-- has a higher number, so the script rejects any older call that arrives after it. If the sequence key is missing, the
+-- run ID shows whether Redis evicted the key or restarted.
 --
 -- A stored number that ends in 1 marks a node call that may have skipped counters. The script clears the mark after
--- every counter has succeeded. Setting the mark only after a failure would be cheaper, but if the slot has moved, that
--- write could fail too.
+-- every counter has succeeded. Marking only failed calls would be cheaper, but that write would fail too if the slot of
+-- the sequence key had moved.
 --
--- Exact windows. A counter expires with its window, so an existing counter belongs to the current window. Redis still
--- returns a key in the millisecond in which it expires, but immediately deletes a key whose new expiry is not in the
--- future. So the only expiry that loses no hits is the first millisecond of the next window. In that millisecond, a
--- counter left over from the previous window has a TTL of 0, and the script deletes it. The script checks for leftovers
--- during the first LEFTOVER_MS of a window, because Redis 7.0 reads its clock before the script does.
+-- Exact key format. A counter expires with its window, so an existing counter belongs to the current window. The expiry
+-- is the first millisecond of the next window. An earlier expiry would lose hits in the last millisecond, because Redis
+-- deletes a key immediately if its new expiry is not in the future. But Redis still returns a key in the millisecond in
+-- which it expires. The script recognizes such a leftover by its TTL of 0, and deletes it. It checks during the first
+-- LEFTOVER_MS of a window, because Redis 7.0 expires keys by a slightly earlier clock reading.
 --
 -- A counter with no TTL or too long a TTL was written by something else, such as a manual SET or a restored dump. Each
 -- call checks and repairs at most one counter, chosen by the clock's microseconds.
 
 local COUNT_MAX = 9007199254740991
 local LEFTOVER_MS = 3
--- The counter to repair is drawn from at least this many positions, so that small calls rarely pay for the check.
+-- Each counter has at most a 1 in 16 chance of a TTL check, so small calls usually skip the check.
 local REPAIR_SAMPLE_MIN = 16
 -- How many applied calls are stored per client, and for how long after the last one.
 local CALLS_REPORTED = 8
@@ -122,8 +122,8 @@ local function recordError(failure)
   return -#errors
 end
 
--- Returns the TTL in seconds and the two boundaries around now. If clock skew puts now outside the boundaries, the
--- window lasts until the first boundary, or for the TTL.
+-- Returns the TTL in seconds and the two boundaries around now. If clock skew puts now before all boundaries, the
+-- window ends at the first. If now is after them all, it ends after the TTL.
 local function readBounds(text)
   local seconds, start, finish = tonumber(string.match(text, '^%d+')), 0
   for bound in string.gmatch(text, ' (%d+)') do
@@ -199,7 +199,7 @@ local function repairCount(key, hits, window)
   return failure and recordError(failure) or before
 end
 
--- Undoes an INCRBY whose expiry could not be set, because that counter would stay over its limit forever.
+-- Undoes an INCRBY if the expiry could not be set. A counter without an expiry would never reset.
 local function undoAdd(key, hits, after)
   if after > hits or type(pcall('DEL', key)) == 'table' then
     pcall('DECRBY', key, string.format('%.0f', hits))
@@ -222,7 +222,7 @@ local function add(key, hits, text, window)
   return after - hits
 end
 
--- Subtracts down to 0 at most, and returns the count before. A missing counter is not created.
+-- Subtracts the hits, stopping at 0, and returns the count before. A missing counter is not created.
 local function refund(key, hits, window)
   local before = read(key)
   if before <= 0 then return before end
@@ -375,7 +375,7 @@ local function chargeVector(base, charges, policy)
     -- A refund doesn't depend on the other counters.
     if hasError and hits >= 0 then isApplied = false end
     if hasError and failures[charge] then
-      -- A second read of a migrating key could succeed, and would hide that the charge was skipped.
+      -- Report the first error. If the key is migrating, a second read could succeed and hide the skipped charge.
       before, after = failures[charge], 0
       if window.meter then details[#details + 1] = 0 end
     elseif window.meter then
@@ -473,7 +473,7 @@ if isNodeCall and #errors == 0 and not sequenceError then
   pcall('SET', KEYS[1], table.concat(appliedCalls, ' ', 1, math.min(#appliedCalls, CALLS_REPORTED)), 'KEEPTTL')
 end
 
--- `unpack` limits the number of values, so copy them in a loop.
+-- Lua's `unpack` fails on long lists, so the errors are copied in a loop.
 local result = { pack(reply) }
 for number = 1, #errors do result[1 + number] = errors[number] end
 return result

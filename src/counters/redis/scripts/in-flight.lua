@@ -1,9 +1,9 @@
--- The concurrency limit, which mirrors requests-in-flight.ts. The interface is that of meters.lua, with three
--- differences. `requests` is the slot that a refund releases, or 0 for the oldest. The detail value is the slot that
--- the hits were counted in, or 0 if they were not counted. `times` is 0 or 1.
+-- The concurrency limit, which mirrors requests-in-flight.ts. Hits are counted per time slice, and a slot is the number
+-- of a slice. The interface differs from meters.lua in three ways. `requests` is the slot that a refund releases, or 0
+-- for the oldest. The detail value is the slot of the added hits, or 0 if none were added. `times` is 0 or 1.
 
 local SLICES = 20
--- Redis measures a TTL from its own clock reading, which is earlier than the script's.
+-- Redis starts a TTL slightly before the script's `now`, so a key could expire early.
 local TTL_MARGIN_MS = 1000
 local floor, max, min = math.floor, math.max, math.min
 
@@ -59,8 +59,7 @@ return function(value, meter, hits, times, now)
   elseif times > 0 and hits < 0 then
     after = before - release(current, meter.requests, -hits)
   end
-  -- If the clock was set far back, write the shifted list anyway, or the slots would stay taken until the clock catches
-  -- up.
+  -- After the clock is set far back, even an unchanged count is written. Otherwise slots would stay taken too long.
   if (isOver or after == before) and (stored[1] or 0) <= current[1] then return before, after, 0 end
   while current[#current] == 0 do current[#current] = nil end
   return before, after, slot, #current > 1 and cmsgpack.pack(current) or '', nil, meter.length + sliceMs + TTL_MARGIN_MS

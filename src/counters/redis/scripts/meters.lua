@@ -12,8 +12,8 @@
 -- It returns nil for an unrecognized value, and otherwise:
 --   1. the count before the charges
 --   2. the count after them, as if a rejected charge had been applied
---   3. the detail value: for a bucket, the count before times the length, minus the exact level; for a window, the
---      ms until the last charge fits (one hit, after a payment) or until the window is empty
+--   3. the detail value. For a bucket: the rounding error, count before * length - level. For a window: the ms until
+--      the last charge fits, or until the window is empty. After a payment, the ms until one hit fits.
 --   4. the bytes to write, '' to delete the key, or nil for no change
 --   5. the offset of those bytes, or nil if they replace the value
 --   6. the TTL in ms, if they replace the value
@@ -30,9 +30,9 @@ local TTL_MS_MAX = 315360000000
 local floor, ceil, min, max = math.floor, math.ceil, math.min, math.max
 local read, write, sub, rep = struct.unpack, struct.pack, string.sub, string.rep
 
--- The TTL gets this fraction of the window length as slack, so that few charges have to extend it.
+-- The TTL is longer by this fraction of the window, so that few charges have to extend it.
 local TTL_SLACK = 1 / 4
--- Added to every TTL, because Redis measures it from its own clock reading, which is earlier than the script's.
+-- Added to every TTL, because Redis starts a TTL slightly before the script's `now`.
 local TTL_MARGIN_MS = 1000
 
 -- Returns the MessagePack array if it starts with `length` numbers, otherwise nil.
@@ -54,8 +54,8 @@ end
 -- If a counter's stored time is in the future, both algorithms rewrite the counter even when they charge nothing.
 -- Otherwise, setting the clock back by an hour would keep a full counter full for an hour.
 
--- A bucket stores its level and the time of that level. OVERDRAWN is added to the expiry time to flag a level that a
--- payment has raised above the burst.
+-- A bucket stores its level (tokens in use * length) and the time of that level. If a payment raised the level above
+-- the burst, OVERDRAWN is added to the expiry time as a flag.
 local OVERDRAWN = 0.5
 local BUCKET, BUCKET_BYTES, LEVEL_OFFSET = '<Bddd', 25, '9'
 
@@ -150,8 +150,7 @@ local function countExpirySlices(older, from, hits)
   return SLICES
 end
 
--- Returns how many hits must expire before `required` hits fit. Returns the whole count if they already fit or never
--- will.
+-- Returns how many hits must expire before `required` hits fit. Returns `count` if they fit now or can never fit.
 local function computeExcess(count, required, capacity)
   local excess = count + required - capacity
   return required > 0 and required <= capacity and excess > 0 and excess or count
