@@ -44,7 +44,7 @@ export async function inspectCounters(
     override,
     sources.store,
   );
-  if (credit > 0) checkUnambiguous(inferred);
+  if (credit > 0) checkBillingDayUnambiguous(inferred);
   const found = await findDescriptorChecks(rules, descriptor, override, requestLimits);
   // While an override replaces a request-supplied limit, that limit's counter is not shown. It is still credited,
   // because the limit applies again when the override ends.
@@ -74,23 +74,26 @@ export async function inspectCounters(
     distinct.map(async (check) => {
       // The counter is credited first. Otherwise a request could find it exhausted, and start a new block.
       const reading = {
-        ...(await readCounter(check, credit, sources.store)),
+        ...(await readAndCreditCounter(check, credit, sources.store)),
         ...(found.isCustomerBlocked && { isCustomerBlocked: true }),
         ...findBillingDay(check, rules, descriptor),
       };
       return addBlock(reading, check, credit === Infinity, sources);
     }),
   );
-  // A limit in shadow mode has its own block, even if it shares its counter.
-  const sharing = selected.filter((check) => !distinct.includes(check) && getBlockMs(check) > 0);
-  if (credit === Infinity) await Promise.all(sharing.map((check) => liftBlock(check, sources)));
+  // Limits that share a counter can have separate `block_for` blocks, for example if one is in shadow mode.
+  const skippedWithBlocks = selected.filter(
+    (check) => !distinct.includes(check) && getBlockMs(check) > 0,
+  );
+  if (credit === Infinity)
+    await Promise.all(skippedWithBlocks.map((check) => liftBlock(check, sources)));
   // If no counter could be read, the readings already report the outage.
   return readings.every(({ error }) => error !== null)
     ? readings
     : [...readings, ...lookupFailureReadings];
 }
 
-/** Adds the counter's block to its reading, and lifts the block if `shouldLift` is set. */
+/** Adds the counter's `block_for` block to its reading, and lifts the block if `shouldLift` is set. */
 async function addBlock(
   reading: CounterReading,
   check: Check,
@@ -108,7 +111,7 @@ async function addBlock(
   return { ...reading, blockedMs, error: message, isOutcomeUnknown: true };
 }
 
-function checkUnambiguous(inferred: readonly DayInUse[]): void {
+function checkBillingDayUnambiguous(inferred: readonly DayInUse[]): void {
   const ambiguous = inferred.find(({ days }) => days.length > 1);
   if (ambiguous === undefined) return;
   const days = ambiguous.days.map(formatStartDay).join(', ');
@@ -160,7 +163,7 @@ function buildLookupFailureReading(error: string): CounterReading {
   };
 }
 
-async function readCounter(
+async function readAndCreditCounter(
   check: Check,
   credit: number,
   store: Pick<CounterStore, 'charge'>,
@@ -199,7 +202,7 @@ async function readCounter(
     };
   const untilMs = wallNow() + Math.ceil(check.resetMs);
   const { key, after } = check;
-  // The over-limit cache holds only fixed windows.
+  // `creditedCounter` is used to update the over-limit caches, which hold only fixed windows.
   const creditedCounter = window.isMetered ? null : { key, untilMs, lengthMs: window.lengthMs };
   return {
     ...limitFields,

@@ -11,7 +11,7 @@ import type { MonotonicMs } from '../core/time.ts';
 import { escapeInvisible } from '../core/visible-text.ts';
 import type { QuotaGroup } from '../peers/group/quota-group.ts';
 
-/** A generator, so that a full ledger of 131,072 shares can be written in slices. */
+/** Yields line by line, so that the caller can pause while it writes a full ledger of 131,072 shares. */
 export function* formatQuotaLines(group: QuotaGroup | null, now: MonotonicMs): Generator<string> {
   if (group?.status.isStarted !== true) {
     yield 'not started: no limit has quota: leased, and QUOTA_PEERS is not set';

@@ -8,7 +8,7 @@ import type { RuleSet } from '../core/rules/rule-set.ts';
 import { UNIT_NAMES } from '../core/rules/unit.ts';
 import { escapeInvisible } from '../core/visible-text.ts';
 
-/** A generator, so that 100,000 rules can be written in slices. */
+/** Yields line by line, so that the caller can pause while it writes 100,000 rules. */
 export function* formatRuleLines(set: RuleSet | null): Generator<string> {
   if (set === null) return;
   for (const domain of set.domains.keys()) yield* formatDomainLines(set, domain);
@@ -20,7 +20,7 @@ export function* formatDomainLines({ domains }: RuleSet, domain: string): Genera
   yield* formatSubtree(rules.root, domain, rules.isAllOrNothing ? ALL_OR_NOTHING_SUFFIX : '');
 }
 
-/** Weir's own attributes follow those of envoyproxy/ratelimit. */
+/** Weir-only attributes go at the end of a line, after those that envoyproxy/ratelimit prints. */
 const ALL_OR_NOTHING_SUFFIX = ', charge: all_or_nothing';
 
 function* formatSubtree(node: RuleNode, domain: string, suffix: string): Generator<string> {

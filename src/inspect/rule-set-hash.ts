@@ -1,4 +1,4 @@
-/** A hash of the active rules, by which replicas can be compared. It is computed in the background after each load. */
+/** Hashes the active rules in the background after each load. Replicas with the same rules have the same hash. */
 import { createHash } from 'node:crypto';
 import type { RuleSet } from '../core/rules/rule-set.ts';
 import { yieldToEventLoop } from '../telemetry/page-text.ts';
@@ -6,7 +6,7 @@ import { formatDomainLines } from './rule-lines.ts';
 
 /** The hash is exported as a Prometheus value, which is a double and holds 48 bits exactly. */
 const HASH_BYTES = 6;
-/** Takes about 0.5 ms. */
+/** Hashing this many lines blocks the event loop for about 0.5 ms. */
 const SLICE_LINES = 500;
 
 export class RuleSetHash {

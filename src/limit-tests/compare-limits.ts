@@ -16,9 +16,7 @@ import type { CompiledDomain, Domains } from './compile-checked.ts';
 
 export interface LimitsChange {
   readonly domain: string;
-  /**
-   * The rule's name in `weir explain`. For a rule with a list of values, the sample request's descriptor (`key=value`).
-   */
+  /** The rule's name in `weir explain`. A rule with a list of values is named by its sample request (`key=value`). */
   readonly rule: string;
   readonly change: 'new' | 'changed' | 'gone';
   /** The new limits, such as `5/minute`, or '' if there are none. `before` has the old limits in the same format. */
@@ -44,7 +42,7 @@ type Entries = readonly Sample[];
 /** Sample requests by rule name. */
 type Samples = ReadonlyMap<string, Entries>;
 
-/** A sample value that only rules without a specific value should match. */
+/** The sample value for a descriptor that matches any value. No descriptor with a `value` should match it. */
 const ANY_VALUE = '…';
 
 export function compareLimits(before: Domains, after: Domains): Comparison {
@@ -91,7 +89,7 @@ interface MatchResult {
   readonly rule: string;
   /** For example, `5/minute and 100/day`. Empty if there is no limit. */
   readonly allows: string;
-  /** The same limits as `allows`, worded for people. The wording of `allows` is fixed, because it is released JSON. */
+  /** The same limits as `allows`, worded for people. `allows` is JSON output, so its wording cannot change. */
   readonly displayText: string;
   /** The matching rules, without `unlimited` ones. */
   readonly limits: readonly Rule[];
@@ -100,7 +98,7 @@ interface MatchResult {
   readonly capacity: number;
   /** The keys of the request entries that supply a billing day, as named by `starts_on`. */
   readonly dayKeys: readonly string[];
-  /** The remaining settings, by limits-file key. */
+  /** The settings other than the rate, by their key in the limits file. */
   readonly settings: Readonly<Record<string, unknown>>;
 }
 
@@ -113,7 +111,7 @@ function matchSample(domain: CompiledDomain | undefined, entries: Entries): Matc
   const limits = counted.map(({ rule }) => rule);
   return {
     rule: found[0]?.rule.descriptorPath ?? '',
-    allows: formatLimits(rules, RELEASED_TERMS),
+    allows: formatLimits(rules, JSON_OUTPUT_TERMS),
     displayText: formatLimits(rules, DISPLAY_TERMS),
     limits,
     counterKeys: counted.map(({ key }) => key),
@@ -123,7 +121,7 @@ function matchSample(domain: CompiledDomain | undefined, entries: Entries): Matc
   };
 }
 
-const RELEASED_TERMS = { replacing: 'in place of', shadowMode: 'on trial' };
+const JSON_OUTPUT_TERMS = { replacing: 'in place of', shadowMode: 'on trial' };
 const DISPLAY_TERMS = { replacing: 'replacing', shadowMode: 'in shadow mode' };
 
 function formatLimits(rules: readonly Rule[], terms: typeof DISPLAY_TERMS): string {
@@ -234,7 +232,7 @@ function describeSettingsChange(old: MatchResult, next: MatchResult): ChangeDeta
   return { change: 'changed', allows, before: old.allows, countersGoOn: true, text };
 }
 
-/** Includes the rule's name if it differs from the sampled rule. */
+/** Also names the matching rule, if the sample was generated for a different one. */
 function formatResult({ rule, displayText: text }: MatchResult, sampledRule: string): string {
   if (text === '') return 'no limit';
   return rule === sampledRule || sampledRule.includes('=') ? text : `${text} under rule ${rule}`;
@@ -253,8 +251,8 @@ function* generateSamples(
     const { depth, values, cidr } = descriptor;
     names.length = depth;
     levels.length = depth;
-    // Several lists can have the same key, so a descriptor with a list, and its children, are named by the sample's
-    // `key=value` instead of the rule path.
+    // Several `values` or `cidr` lists can have the same key, so their rule paths are ambiguous. Such a descriptor and
+    // its children are named by the sample's `key=value` instead.
     names.push((values ?? cidr) === undefined ? formatMatcherName(descriptor) : '');
     levels.push(createSamples(descriptor));
     for (const path of expandPaths(levels)) {
@@ -263,7 +261,7 @@ function* generateSamples(
   }
 }
 
-/** Returns one path per list value, using the first value at every other level. */
+/** Returns one request for each sample of each nesting level. The request's other levels use their first sample. */
 function expandPaths(levels: readonly (readonly Sample[])[]): Sample[][] {
   const first = levels.map(([entry]) => entry as Sample);
   return [
@@ -275,9 +273,9 @@ function expandPaths(levels: readonly (readonly Sample[])[]): Sample[][] {
 }
 
 /**
- * Yields sample requests for descriptors that exist in `version` but not in `other`. Such a descriptor can intercept
- * requests from a sibling that matches many values. Matching does not backtrack, so those requests never reach the
- * rules nested under the sibling.
+ * Yields sample requests for descriptors that exist in `version` but not in `other`. For example, a new `user=ann`
+ * takes Ann's requests away from its sibling `user`. Matching does not backtrack, so her requests no longer reach the
+ * rules nested under `user`.
  */
 function* generateInterceptedSamples(version: Samples, other: Samples): Generator<Entries> {
   /** The nested paths under each descriptor that matches many values, keyed by that descriptor's path. */
@@ -299,8 +297,8 @@ function* generateInterceptedSamples(version: Samples, other: Samples): Generato
 }
 
 function createSamples({ key, value, values, cidr }: DescriptorConfig): Sample[] {
-  // A network is sampled in CIDR form, because its first address may belong to a smaller network. A single address is
-  // sampled without `/32` or `/128`, because it can also match a descriptor's `value`.
+  // The sample for a network is its CIDR text, because its first address might match a smaller network instead. The
+  // sample for a single address omits `/32` or `/128`, so that it can also match a descriptor's `value`.
   if (cidr !== undefined)
     return cidr.map((network) => ({
       key,

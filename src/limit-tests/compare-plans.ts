@@ -19,7 +19,7 @@ export interface PlanChange {
   readonly customers?: number;
 }
 
-/** `old` and `next` are the limits of one descriptor. */
+/** `old` and `next` are one descriptor's limits before and after the change. */
 export function comparePlans(old: readonly Rule[], next: readonly Rule[]): PlanChange[] {
   return pairLimits(old, next).flatMap(([before, after]) => {
     const limits = [before, after].filter((rule) => rule !== undefined);

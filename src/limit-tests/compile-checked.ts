@@ -1,4 +1,4 @@
-/** Compiles validated limits files as the service does with default settings. */
+/** Compiles limits files that have passed validation. The result is what the service builds with default settings. */
 
 import { mergeDomainSettings, type ParsedLimits } from '../config/parsed-limits.ts';
 import { RuleStats } from '../core/counting/rule-stats.ts';

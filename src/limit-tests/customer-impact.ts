@@ -1,6 +1,7 @@
 /**
- * Counts the customers that a change to a domain's limits affects. Either their plan's limit changes, or a part of
- * their record (plan, own limit, billing day or block) is voided, which means that it loses its effect.
+ * Counts the customers that a change to a domain's limits affects. A customer is affected if their plan's limit
+ * changes, or if a part of their record is voided (loses its effect). The parts are the plan, the customer's own
+ * limits, the billing day and the block.
  */
 import { findCustomerRules, findIneffectiveParts } from '../core/customers/customer-change.ts';
 import {
@@ -27,8 +28,8 @@ export interface VoidedCustomerLimit {
   readonly example: string;
 }
 
-/** Each customer's own limit could produce a different finding, so findings beyond this many are combined into one. */
-const FINDINGS_MAX = 50;
+/** Every customer could produce a different `text`, so any beyond this number are reported as one entry. */
+const VOIDED_TEXTS_MAX = 50;
 
 export class CustomerImpact {
   readonly #domain: string;
@@ -36,7 +37,7 @@ export class CustomerImpact {
   readonly #next: DomainRules | undefined;
   /** The number of customers, keyed by plan and limit path. */
   readonly #planCustomers = new Map<string, number>();
-  /** Keyed by the finding's `text`. */
+  /** Keyed by `text`. */
   readonly #voided = new Map<string, VoidedCustomerLimit>();
 
   constructor(domain: string, old: DomainRules | undefined, next: DomainRules | undefined) {
@@ -73,7 +74,7 @@ export class CustomerImpact {
       return `${name} would lose its effect (${cause})`;
     });
     const isListed = (text: string): boolean =>
-      this.#voided.has(text) || this.#voided.size < FINDINGS_MAX;
+      this.#voided.has(text) || this.#voided.size < VOIDED_TEXTS_MAX;
     const texts = findings.map((text) =>
       isListed(text) ? text : 'other customer limits would lose their effect',
     );

@@ -26,7 +26,7 @@ export function runTests(files: readonly LimitsFile[], limits: CheckedLimits): T
     const tests = readTests(file.file, file.text);
     count += tests.tests.length;
     if (tests.domain === '') return tests.problems;
-    const rules = domains.get(tests.domain) ?? compile(tests.domain, limits);
+    const rules = domains.get(tests.domain) ?? compileTestedDomain(tests.domain, limits);
     domains.set(tests.domain, rules);
     if (!('problem' in rules)) return [...tests.problems, ...runFile(tests, rules)];
     return [...tests.problems, createTestProblem(tests.domainPosition, 'domain', rules.problem)];
@@ -34,7 +34,7 @@ export function runTests(files: readonly LimitsFile[], limits: CheckedLimits): T
   return { count, problems };
 }
 
-function compile(domain: string, limits: CheckedLimits): DomainRules | Invalid {
+function compileTestedDomain(domain: string, limits: CheckedLimits): DomainRules | Invalid {
   const files = limits.outcomes.filter(({ domains }) => domains.includes(domain));
   if (files.length === 0) {
     const knownDomains = limits.outcomes.flatMap(({ domains }) => domains);

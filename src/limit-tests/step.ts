@@ -12,15 +12,13 @@ import type { DurationMs, WallMs } from '../core/time.ts';
 export type Expected =
   | { readonly kind: 'passes'; readonly times: number }
   /**
-   * The first `after` requests are allowed, and the next is rejected by the limit named `by`, or by any limit if `by`
-   * is ''.
+   * The first `after` requests are allowed, and the next is rejected. `by` names the limit that must reject it, or is
+   * '' for any limit.
    */
   | { readonly kind: 'refused'; readonly after: number; readonly by: string }
   /** The request matches the limit named `by`. If `by` is '', the request matches no limit. */
   | { readonly kind: 'limited'; readonly by: string }
-  /**
-   * A cost charged after the response (`costs 5` without an expected result), or a refund. Any response is accepted.
-   */
+  /** Any response is accepted. Used for refunds, and for a `costs 5` step that states no result. */
   | { readonly kind: 'any' };
 
 export type Step =

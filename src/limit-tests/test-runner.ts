@@ -69,7 +69,7 @@ function createLimiterOptions(
 
 type Outcome =
   | { readonly kind: 'passed' }
-  | { readonly kind: 'unlimited' }
+  | { readonly kind: 'no-limit' }
   | { readonly kind: 'refused'; readonly by: readonly Rule[] }
   | { readonly kind: 'failed'; readonly text: string };
 
@@ -116,8 +116,8 @@ export class TestRunner {
     }
     const actual =
       expected.kind === 'limited'
-        ? this.#checkMatch(descriptors, expected.by)
-        : this.#checkResponses(descriptors, expected);
+        ? this.#findUnexpectedMatch(descriptors, expected.by)
+        : this.#findUnexpectedResponse(descriptors, expected);
     return actual === null ? null : `got ${actual}`;
   }
 
@@ -137,7 +137,7 @@ export class TestRunner {
     }
   }
 
-  #checkMatch(descriptors: readonly Descriptor[], by: string): string | null {
+  #findUnexpectedMatch(descriptors: readonly Descriptor[], by: string): string | null {
     const decision = new Decision(this.#buildRequest(descriptors), NOOP_LISTENER, this.#options);
     const failure = match(decision, this.#overrides.find(this.#domain), this.#options);
     if (failure !== null) return failure.text;
@@ -149,7 +149,7 @@ export class TestRunner {
     return rules.length === 0 ? 'no limit' : `limited by ${formatRules(rules)}`;
   }
 
-  #checkResponses(
+  #findUnexpectedResponse(
     descriptors: readonly Descriptor[],
     expected: Extract<Expected, { kind: 'passes' | 'refused' }>,
   ): string | null {
@@ -159,7 +159,7 @@ export class TestRunner {
       if (!expectsRejection && passed === expectedPasses) return null;
       const outcome = this.#send(descriptors);
       if (outcome.kind === 'failed') return outcome.text;
-      if (outcome.kind === 'unlimited') return 'no limit';
+      if (outcome.kind === 'no-limit') return 'no limit';
       if (outcome.kind === 'passed') continue;
       const { by } = outcome;
       const name = expectsRejection ? expected.by : '';
@@ -181,9 +181,9 @@ export class TestRunner {
         const exceeded = (isRejectedForMissingKey ? [] : checks).flatMap(({ code, rule }) =>
           code === Code.OVER_LIMIT && rule !== null ? [rule] : [],
         );
-        const isLimited = checks.some(({ rule }) => rule?.unlimited === false);
+        const hasLimit = checks.some(({ rule }) => rule?.unlimited === false);
         if (response.overallCode === Code.OVER_LIMIT) outcome = { kind: 'refused', by: exceeded };
-        else outcome = { kind: isLimited ? 'passed' : 'unlimited' };
+        else outcome = { kind: hasLimit ? 'passed' : 'no-limit' };
       },
       failed: ({ text }: DecisionFailure) => {
         outcome = { kind: 'failed', text };

@@ -25,7 +25,7 @@ export interface TestsFile {
 type ReportError = (position: TestPosition, path: string, message: string) => void;
 type MapEntry = Pair<Node, Node | null>;
 
-/** `path` is the line's text, or '' for the whole file. */
+/** `path` is the line's text before the colon, or '' if the problem concerns the whole file. */
 export function createTestProblem(position: TestPosition, path: string, message: string): Problem {
   const name = path === '' ? '' : `${path}:`;
   return { ...position, path: name, message, reference: '', severity: 'error', stage: 'rules' };

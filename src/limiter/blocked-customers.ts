@@ -1,6 +1,6 @@
 /**
- * Rejects the requests of customers whom an operator has blocked. Such a request is decided without the store, so it
- * uses no quota, and the customer continues with the earlier count when unblocked.
+ * Rejects the requests of customers whom an operator has blocked. Such a request never reaches the store, so it uses no
+ * quota. Unblocking leaves the customer's counters as they were.
  */
 import { isConcurrencyWindow } from '../core/rules/window.ts';
 import type { DurationMs, WallMs } from '../core/time.ts';
@@ -27,16 +27,16 @@ export function liftCustomerBlock(check: Check): void {
 }
 
 /**
- * Rejects a blocked customer's check without the store, unless the check is exempt from the block. If an override
- * forces the domain `closed`, that override rejects the check instead.
+ * Rejects a blocked customer's check without a store call. `forced` is the mode that an override forces on the domain.
+ * With `closed`, the override rejects the check instead.
  */
 export function applyCustomerBlock(
   check: Check,
   forced: DomainOverride['forced'],
   now: WallMs,
 ): void {
-  // Refunds and slot releases belong to requests from before the block, and a domain that is forced `open` allows all
-  // requests.
+  // The block does not apply to refunds and slot releases, which belong to earlier requests. It also does not apply in
+  // a domain that is forced `open`.
   if (check.isRefund || forced === 'open') liftCustomerBlock(check);
   else if (forced !== 'closed') {
     const { window } = check.limit;

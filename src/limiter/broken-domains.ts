@@ -1,6 +1,6 @@
 /**
- * Handles requests for a broken domain: one whose limits files are invalid and that has no rules from an earlier load.
- * Unlike an unknown domain, it is meant to be limited, so LIMITS_FAILURE_MODE decides its requests.
+ * Handles requests for broken domains. A domain is broken if its limits files are invalid and no earlier load gave it
+ * rules. Requests for an unknown domain are allowed, but LIMITS_FAILURE_MODE decides those for a broken one.
  */
 import type { Descriptor } from '../core/rules/request.ts';
 import { ANY_DOMAIN, type RuleSet } from '../core/rules/rule-set.ts';

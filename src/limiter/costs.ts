@@ -4,7 +4,8 @@
  * counted in full, even beyond the limit.
  *
  * Nothing in a request identifies it as a payment. An explicit `hits_addend` is treated as one in any of these cases:
- * - The rule is marked: it has recently received a zero-hit check at any replica (payment-markers.ts).
+ * - The rule is marked. A zero-hit check at any replica marks its rule for 12 to 24 hours, by setting a shared flag
+ *   called the payment marker (payment-markers.ts).
  * - The cost exceeds the whole limit and some quota is left. Such a cost could otherwise never be counted.
  * - The limits file specifies `charge: all`.
  *
@@ -40,24 +41,23 @@ export function getRequestedHits({ request, descriptors }: Decision, index: numb
   return resolveHits(descriptors[index] as Descriptor, request.hitsAddend);
 }
 
-/** Whether the check has a counter. */
-export function isLimited(check: Check): check is Check & { readonly rule: Rule } {
+export function hasCounter(check: Check): check is Check & { readonly rule: Rule } {
   return check.rule !== null && !check.rule.unlimited;
 }
 
-/** Always false for a limit of 0, which blocks all requests and is not a budget that a payment can exhaust. */
+/** Always false for a limit of 0. Such a limit only rejects requests, and has no quota to pay from. */
 export function exceedsWholeLimit(hits: number, { limit }: Check): boolean {
   return limit.capacity > 0 && hits > limit.capacity;
 }
 
-/** Whether a charge that exceeds the remaining quota consumes none of it, whatever the request's `ChargePolicy`. */
+/** Whether the store never counts a charge that exceeds this limit, regardless of the `ChargePolicy`. */
 export function isFreeWhenRejected({ limit }: Check): boolean {
   return limit.window.isMetered || limit.isLeased;
 }
 
 /**
- * With `keep_periods`, the rule's payment marker decides whether a cost in a rejected call is recorded as allowed or as
- * rejected.
+ * `keep_periods` records an over-limit cost as allowed if it is a payment, and otherwise as rejected. Only the payment
+ * marker can tell the two apart.
  */
 export function needsMarkerForUsage({ rule }: Check): boolean {
   return rule?.options.keptPeriods !== undefined;
@@ -77,7 +77,7 @@ export function findMarkersToReadFirst(
   let rules: MarkedRule[] | null = null;
   for (let index = 0; index < checks.length; index++) {
     const check = checks[index] as Check;
-    if (!isLimited(check) || check.isRefund || check.hits === 0) continue;
+    if (!hasCounter(check) || check.isRefund || check.hits === 0) continue;
     const isNeeded = isConcurrencyCheck(check)
       ? check.hits > 1 && !descriptors.some(isSlotRelease)
       : requestId !== '' &&
@@ -99,9 +99,9 @@ export function classifyCosts(decision: Decision, markers: PaymentMarkers): Mark
   let rulesToWrite: MarkedRule[] | null = null;
   // A payment may carry the same idempotency key as its zero-hit check. Appending the costs to the key keeps the
   // payment from looking like a retry.
-  if (decision.requestId !== '') decision.requestId += formatCosts(decision);
+  if (decision.requestId !== '') decision.requestId += formatCostSuffix(decision);
   for (const [index, check] of checks.entries()) {
-    if (!isLimited(check)) continue;
+    if (!hasCounter(check)) continue;
     const { rule, hits, isRefund } = check;
     if (hits === 0 && !isRefund && markers.set(request.domain, rule))
       (rulesToWrite ??= []).push(rule);
@@ -116,10 +116,10 @@ export function classifyCosts(decision: Decision, markers: PaymentMarkers): Mark
 }
 
 /**
- * Returns the suffix for the idempotency key. The suffix is empty for refunds and the default cost. Release 0.2.0 never
- * appends a suffix, so during an upgrade, a retry of such a request has the same key on old and new replicas.
+ * Returns the suffix for the idempotency key. Release 0.2.0 appends no suffix. The suffix is empty for refunds and the
+ * default cost, so that their retries have the same key on old and new replicas during an upgrade.
  */
-function formatCosts({ checks }: Decision): string {
+function formatCostSuffix({ checks }: Decision): string {
   if (checks.every(({ isRefund }) => isRefund)) return '';
   if (checks.every(({ hits, isRefund }) => hits === 1 && !isRefund)) return '';
   return ` ${checks.map(({ hits, isRefund }) => (isRefund ? -hits : hits)).join(' ')}`;
@@ -145,21 +145,21 @@ function classifyCost(check: Check, { policy, isExplicit, isMarked }: CostContex
 }
 
 /** A request takes one concurrency slot, whatever it costs. A payment or an end-of-stream call takes none. */
-function classifySlot(check: Check, isPayment: boolean): void {
+function classifySlot(check: Check, takesNoSlot: boolean): void {
   if (check.isRefund) check.hits = Math.min(1, check.hits);
   else {
-    check.isRefund = isPayment;
-    check.hits = isPayment ? 0 : 1;
+    check.isRefund = takesNoSlot;
+    check.hits = takesNoSlot ? 0 : 1;
   }
 }
 
 /**
- * For a request whose charges depend on each other, moves the payments into a separate group, which the store charges
- * first. If a payment can reject the request, a zero-hit check of its counter stays in the original group. That check
- * prevents the other charges if the payment has exceeded its limit.
+ * Moves the payments into a separate group, so that a rejection cannot keep them from being counted. The store charges
+ * that group first. If a payment can reject the request, a zero-hit check of its counter stays in the original group.
+ * That check prevents the other charges if the payment has exceeded its limit.
  */
 export function separatePayments(decision: Decision): void {
-  const { charges, deadlineMs, requestId, isLocal } = decision;
+  const { charges, deadlineMs, requestId, isForcedLocal } = decision;
   const payments = charges.filter(({ isPayment }) => isPayment);
   if (payments.length === charges.length) decision.policy = ChargePolicy.ALL;
   else if (payments.length > 0) {
@@ -172,10 +172,10 @@ export function separatePayments(decision: Decision): void {
       charges: payments,
       policy: ChargePolicy.ALL,
       deadlineMs,
-      // The two groups need different idempotency keys, because on one Redis Cluster node both may name the same
-      // counters.
+      // Both groups may name the same counters on one Redis Cluster node. With the same idempotency key, the second
+      // would look like a retry of the first.
       requestId: requestId === '' ? '' : `${requestId} paid`,
-      isLocal,
+      isForcedLocal,
       failure: null,
     };
   }

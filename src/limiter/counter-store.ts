@@ -5,7 +5,7 @@
  * - A counter is identified by `key`, which includes the kind of window. Windows follow the store's clock.
  * - `charge` never throws. It writes a reading into every charge that it serves, and a `failure` into every group that
  *   it cannot serve. It then calls `listener.onComplete` exactly once, with the same array.
- * - Charges to one counter in a batch get the readings that sequential calls would have returned.
+ * - If one call charges a counter several times, each charge gets the reading that it would get in separate calls.
  * - Counts saturate at COUNT_MAX.
  */
 import type { Limit } from '../core/rules/limit.ts';
@@ -19,8 +19,8 @@ export interface CounterName {
   /** Unique per domain, entries and window. Any UTF-16 string without lone surrogates. */
   readonly key: string;
   /**
-   * The key split into a prefix that many counters share, and a suffix. A counter must always be named with the same
-   * split, or always without one.
+   * `key` in two parts: `scope` is a prefix that many counters share, and `suffix` is the rest. All charges to a
+   * counter must split its key the same way, or all must omit the split.
    */
   readonly scope?: string | undefined;
   readonly suffix?: string | undefined;
@@ -28,7 +28,7 @@ export interface CounterName {
 
 /** The hits to add to one counter and, after the call, the counter's reading. */
 export interface Charge extends CounterName {
-  /** Shared by all charges of a rule. A limit without a window fails the group. */
+  /** Shared by all charges of a rule. If the limit has no window (NO_LIMIT), the store fails the whole group. */
   readonly limit: Limit;
   /**
    * False if exceeding the limit does not reject the request (shadow mode, `quota_mode`). Only the policy
@@ -46,8 +46,8 @@ export interface Charge extends CounterName {
   readonly isPayment?: boolean;
   /**
    * The charge succeeds only if quota for one hit is left, even if `hits` is 0. If none is left, the reading is the
-   * same as if one hit had been counted, and `resetMs` is the time until one hit is allowed. Only valid where rejected
-   * charges are not counted: for limits that do not use fixed windows, or with ALL_OR_NOTHING.
+   * same as if one hit had been counted, and `resetMs` is the time until one hit is allowed. Only valid with
+   * ALL_OR_NOTHING, or if the limit does not use fixed windows. In both cases, rejected charges are not counted.
    */
   readonly requiresQuota?: boolean;
   /** Set by GuardedCounterStore if the reading comes from a failure mode. */
@@ -61,9 +61,9 @@ export interface Charge extends CounterName {
   /** Reading: the time until the window ends, by the store's clock. At least 1. */
   resetMs: number;
   /**
-   * A concurrency slot, identified by the time slice in which it was taken. In a reading, this is the slot that the
-   * charge took. It is negative if the failure mode `local` granted it. In a refund, this is the slot to release; 0 or
-   * absent releases the oldest.
+   * Identifies a concurrency slot by the approximate time at which it was taken. In a reading, this is the slot that
+   * the charge took, and is negative if the failure mode `local` granted the slot. In a refund, this is the slot to
+   * release; 0 or absent releases the oldest.
    */
   slot?: number;
 }
@@ -79,17 +79,17 @@ export const ChargePolicy = {
   STOP_WHEN_OVER: 1,
   /**
    * `charge: all_or_nothing`: if any charge with `isBinding` would exceed its limit, only refunds are applied. The
-   * exceeding charges get the readings that they would have had if applied, so that they report OVER_LIMIT. Charges to
-   * the same counter add up.
+   * reading of an exceeding charge still includes its hits, so that it reports OVER_LIMIT. Charges to the same counter
+   * add up.
    *
    * This is atomic if one server has all the counters. Otherwise each server is charged separately and rolled back if
-   * necessary, which never exceeds a limit.
+   * necessary. Even then, no request is allowed beyond a limit.
    */
   ALL_OR_NOTHING: 2,
   /**
    * For sharded stores: reverts the earlier group that had this `requestId` and these counters, except in windows that
    * have ended. The store forgets the ID, so that a retry is charged again. Does nothing if the earlier group is
-   * unknown. Every charge must be a refund, of 0 hits if nothing was applied.
+   * unknown. Every charge must be a refund. Its `hits` is 0 if the earlier charge was not applied.
    */
   ROLLBACK: 3,
 } as const;
@@ -113,7 +113,7 @@ export interface ChargeGroup {
    * An override forces the domain's mode to `local`. GuardedCounterStore then counts the group in this process, and
    * marks the readings as degraded. Other stores ignore this field.
    */
-  readonly isLocal?: boolean;
+  readonly isForcedLocal?: boolean;
   /**
    * Whether the request is allowed although this charge is over its limit, as in shadow mode. GuardedCounterStore calls
    * it after the readings are written.
@@ -132,7 +132,7 @@ export const IDEMPOTENCY_MS = 60_000;
 export interface StoreFailure {
   readonly code: StoreFailureCode;
   readonly text: string;
-  /** The caller's deadline was much shorter than the store's timeout, so the timeout is not the store's fault. */
+  /** True if the call timed out at a caller's deadline far below the store's timeout. The store may be healthy. */
   readonly isCallerDeadline?: boolean;
   /** A healthy connection has just dropped, and may be restored immediately. */
   readonly isTransient?: boolean;
@@ -151,8 +151,8 @@ export interface StoreFailure {
 export type ChargeOutcome = 'applied' | 'not-applied' | 'unknown';
 
 /**
- * `lateCharges` are copies of the charges that took a concurrency slot although the call had failed. The client does
- * not know these slots and will never release them.
+ * A call that was reported as failed may still take concurrency slots. `lateCharges` are copies of the charges that
+ * did. The client does not know these slots and will never release them.
  */
 export type OutcomeListener = (outcome: ChargeOutcome, lateCharges?: readonly Charge[]) => void;
 

@@ -13,17 +13,15 @@ export interface DecisionFailure {
   readonly kind: 'service' | 'invalid' | 'store';
   /** The error message for the caller. */
   readonly text: string;
-  /** For `store`: the partial result. */
+  /** Only with the kind `store`: the response with the statuses that could be determined. */
   readonly response?: RateLimitResponse;
 }
 
-/**
- * Exactly one method is called, during `decide` or later. The exception: if `decided` throws, `crashed` is called too.
- */
+/** Exactly one method is called, during `decide` or later. But if `decided` throws, `crashed` is called too. */
 export interface DecisionListener {
   /** When the caller stops waiting, or 0 for no deadline. */
   readonly deadlineMs: MonotonicMs;
-  /** The idempotency key, which keeps a retry from being charged again, or ''. */
+  /** The idempotency key, or '' if there is none. It keeps a retry from being charged again. */
   readonly requestId: string;
   decided(response: RateLimitResponse): void;
   failed(failure: DecisionFailure): void;

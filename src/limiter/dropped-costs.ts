@@ -16,9 +16,9 @@ import { isCustomerBlocked } from './blocked-customers.ts';
 import { applyPolicy } from './charge.ts';
 import {
   getRequestedHits,
+  hasCounter,
   hasExplicitCost,
   isFreeWhenRejected,
-  isLimited,
   needsMarkerForUsage,
 } from './costs.ts';
 import { ChargePolicy } from './counter-store.ts';
@@ -26,7 +26,7 @@ import type { Decision } from './decision.ts';
 import { isConcurrencyCheck } from './in-flight.ts';
 import type { MarkedRule, PaymentMarkers } from './payment-markers.ts';
 
-/** Returns the rules whose markers must be read to confirm that the request was charged correctly, or null. */
+/** Returns the rules whose markers must be read because a cost may have been a payment, or null. */
 export function findUnconfirmedCosts(
   decision: Decision,
   markers: PaymentMarkers,
@@ -42,10 +42,10 @@ export function findUnconfirmedCosts(
   let rules: MarkedRule[] | null = null;
   for (const [index, check] of checks.entries()) {
     if (!isPossiblePayment(decision, index)) continue;
-    // `markers.has` alone is not enough: this process may have received the marker after it sent this cost to the store
-    // as an ordinary charge.
-    const isPaid = check.isPayment && !check.requiresQuota;
-    if (isPaid && markers.has(request.domain, check.rule as Rule)) continue;
+    // A marked rule does not prove that this cost was charged as a payment. This process may have learned of the marker
+    // after it sent the charge.
+    const wasChargedAsPayment = check.isPayment && !check.requiresQuota;
+    if (wasChargedAsPayment && markers.has(request.domain, check.rule as Rule)) continue;
     const isUnconfirmed = check.isKnownOver
       ? policy !== ChargePolicy.ALL
       : !wasCharged(check, decision, isRejected) || (hasSideEffects && isOver(check));
@@ -64,19 +64,19 @@ export function recoverPayments(decision: Decision, markers: PaymentMarkers): bo
   const payments: Check[] = [];
   const unchargedChecks: Check[] = [];
   let isAnyMarked = false;
-  let isRejectedByOthers = false;
+  let isRejectedByNonPayment = false;
   for (const [index, check] of checks.entries()) {
-    if (!isLimited(check)) continue;
+    if (!hasCounter(check)) continue;
     const isPayment = isPossiblePayment(decision, index) && markers.has(request.domain, check.rule);
     if (isPayment) isAnyMarked = true;
-    else if (check.isBinding && exceedsLimit(check)) isRejectedByOthers = true;
+    else if (check.isBinding && exceedsLimit(check)) isRejectedByNonPayment = true;
     if (wasCharged(check, decision, isRejected)) continue;
     if (isPayment) payments.push(check);
     else if (!check.isKnownOver && !check.isPayment) unchargedChecks.push(check);
   }
   // An all-or-nothing group can always be sent again, because its rejection charged nothing.
   const resendsGroup =
-    decision.isAllOrNothing || (policy !== ChargePolicy.ALL && !isRejectedByOthers);
+    decision.isAllOrNothing || (policy !== ChargePolicy.ALL && !isRejectedByNonPayment);
   const resent = resendsGroup ? [...payments, ...unchargedChecks] : payments;
   if (!isAnyMarked || resent.length === 0) return false;
   for (const check of payments) {
@@ -120,15 +120,15 @@ export function reportDroppedCosts(
   }
 }
 
-/** Whether the check at `index` has an explicit cost that a marker would turn into a payment. */
+/** Whether the check at `index` has an explicit cost that is a payment if its rule is marked. */
 function isPossiblePayment(decision: Decision, index: number): boolean {
   const check = decision.checks[index] as Check;
-  if (!isLimited(check) || check.isRefund || isConcurrencyCheck(check)) return false;
+  if (!hasCounter(check) || check.isRefund || isConcurrencyCheck(check)) return false;
   if (isCustomerBlocked(check)) return false;
   return hasExplicitCost(decision, index) && getRequestedHits(decision, index) > 0;
 }
 
-/** During an outage a marker cannot be read either, and trying would only delay the response. */
+/** False during an outage. Markers are not read then, because the read would fail too and only delay the response. */
 function hasStoreReadings({ failure, payments, checks }: Decision): boolean {
   if (failure !== null || (payments !== null && payments.failure !== null)) return false;
   return checks.every(({ degraded }) => degraded === null);

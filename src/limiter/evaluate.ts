@@ -40,7 +40,7 @@ export function evaluate(decision: Decision, options: EvaluateOptions): Decision
     if (!isAllOrNothing) evaluateCheck(check);
     if (check.degraded !== null) {
       decision.isDegraded = true;
-      // A mode that an operator has forced is not a failure, so it must not trigger the failure mode alerts.
+      // An operator's override is not a failure, so it must not trigger the failure mode alerts.
       if (check.degraded !== 'override') decision.usedFailureMode = true;
     }
     if (isRejected(check)) isAnyLimitExceeded = true;

@@ -36,10 +36,7 @@ export interface MatchOptions {
   readonly requestLimits?: Pick<RequestLimitLog, 'record'>;
   /** STOP_CACHE_KEY_INCREMENT_WHEN_OVERLIMIT */
   readonly stopsIncrementWhenOver: boolean;
-  /**
-   * Called if a rule's `starts_on` takes the billing day from the descriptor entry `key`, and that entry is missing or
-   * is not a valid day.
-   */
+  /** Called if a request has no valid billing day in the descriptor entry `key`, which a rule's `starts_on` names. */
   readonly onBillingDayMissing?: (domain: string, key: string) => void;
 }
 
@@ -65,8 +62,7 @@ export function match(
     const error = matchRules(decision, domain, override, options);
     if (error !== null) {
       if (!decision.isRejectedForMissingKey) return { kind: 'invalid', text: error };
-      // Reject the request for its missing required key instead of returning an error, because Envoy would allow it
-      // after an error.
+      // The request is invalid and also lacks a required key. Reject it, because Envoy would allow it after an error.
       decision.checks = createRejectedChecks(request);
       decision.statuses = decision.checks;
       return null;

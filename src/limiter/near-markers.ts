@@ -1,6 +1,6 @@
 /**
- * Records for all replicas which `warn_near` warnings were already sent. A marker is a counter in the shared store, and
- * a request claims it by adding 1 hit. The request that finds the marker at 0 sends the warning.
+ * Records which `warn_near` warnings any replica has already sent. A marker is a counter in the shared store, and a
+ * request claims it by adding 1 hit. The request that finds the marker at 0 sends the warning.
  */
 import type { Limit } from '../core/rules/limit.ts';
 import { createMeteredWindow, type LimitWindow } from '../core/rules/window.ts';
@@ -8,7 +8,7 @@ import type { WallMs } from '../core/time.ts';
 import type { Check } from '../core/verdict/check.ts';
 import { createMarkerCharge, createMarkerLimit } from './markers.ts';
 
-/** Each counter has up to three markers; near-warnings.ts says which calls claim each. */
+/** Each counter has up to three markers. The table in near-warnings.ts shows which requests claim each. */
 export type MarkerKind = 'first' | 'second' | 'check';
 
 /**
@@ -27,7 +27,7 @@ export class NearMarkers {
    */
   #current = new Map<string, WallMs>();
   #previous = new Map<string, WallMs>();
-  #characters = 0;
+  #keyCharacters = 0;
 
   /** `keyPrefix` is CACHE_KEY_PREFIX. */
   constructor(keyPrefix: string) {
@@ -41,8 +41,8 @@ export class NearMarkers {
   claim(kind: MarkerKind, counter: Check, now: WallMs): Check | null {
     const { window } = counter.limit;
     // The key contains the start of the counter's window, so a claim that arrives late cannot take the next window's
-    // marker. The start is derived from the middle of the window, which tolerates clock skew between the store and this
-    // process. For a blocked check, `resetMs` is the end of the block, so the current time is used instead.
+    // marker. `now + resetMs` is the window's end, but clock skew could put it in the next window, so the start is
+    // looked up from the middle. A blocked check uses `now`, because its `resetMs` is the end of the block.
     const middle = counter.isBlocked ? now : now + counter.resetMs - window.lengthMs / 2;
     const start = window.isMetered ? 0 : window.findStart(middle);
     const name = counter.key.slice(this.#keyPrefix.length);
@@ -63,19 +63,22 @@ export class NearMarkers {
 
   #remember(key: string, expiresAt: WallMs): void {
     if (!this.#current.has(key)) {
-      if (this.#current.size >= REMEMBERED_MAX || this.#characters >= REMEMBERED_CHARACTERS_MAX) {
+      if (
+        this.#current.size >= REMEMBERED_MAX ||
+        this.#keyCharacters >= REMEMBERED_CHARACTERS_MAX
+      ) {
         this.#previous = this.#current;
         this.#current = new Map();
-        this.#characters = 0;
+        this.#keyCharacters = 0;
       }
-      this.#characters += key.length;
+      this.#keyCharacters += key.length;
     }
     this.#current.set(key, expiresAt);
   }
 
   /**
-   * If the counter does not use fixed windows, its marker is a sliding window that allows one hit. Claims of a marker
-   * that is already taken therefore do not extend its lifetime.
+   * If the counter does not use fixed windows, its marker is a sliding window that allows one hit. A sliding window
+   * does not count rejected hits, so failed claims do not extend the marker's lifetime.
    */
   #getMarkerLimit(window: LimitWindow): Limit {
     let limit = this.#limits.get(window);

@@ -5,14 +5,14 @@
  * can set (near-markers.ts). The response waits for the result.
  *
  * A payment (a cost reported after the work is done) arrives in Envoy's end-of-stream call, whose response Envoy
- * discards. Weir cannot recognize such a call, so a header sent to it would be lost. Where payments are likely, the
- * header therefore has markers of its own. The table shows which `MarkerKind` a request must claim to send the event
- * and the header:
+ * discards. Weir cannot recognize such a call. If that call claimed the only marker, the client would never see the
+ * header. Where payments are likely, the header therefore has markers of its own. The table shows which `MarkerKind` a
+ * request must claim to send the event and the header:
  *
  *   request                       event    header
  *   zero-hit check                first    check
  *   `charge: all`, cost 1         first    second
- *   `charge: all`, larger cost    first    first, or else second, because one in two requests may be a payment
+ *   `charge: all`, larger cost    first    first, or second if first is taken (a payment may have taken it)
  *   any other charge              first    first
  */
 import type { Rule } from '../core/rules/rule.ts';
@@ -37,25 +37,25 @@ export interface NearWarningOptions {
   readonly onNear: (domain: string, check: Check) => void;
 }
 
-/** A marker to claim, and what a successful claim sends. */
-interface Step {
+/** A marker to claim, and whether a successful claim adds the header. */
+interface ClaimStep {
   readonly kind: MarkerKind;
   readonly addsHeader: boolean;
   /** Tried if the marker is already taken. */
-  readonly otherwise?: Step;
+  readonly otherwise?: ClaimStep;
 }
 
-const EVENT_ONLY: Step = { kind: 'first', addsHeader: false };
-const SECOND_MARKER_STEP: Step = { kind: 'second', addsHeader: true };
-const ZERO_HIT_STEPS: readonly Step[] = [EVENT_ONLY, { kind: 'check', addsHeader: true }];
-const SINGLE_HIT_STEPS: readonly Step[] = [EVENT_ONLY, SECOND_MARKER_STEP];
-const POSSIBLE_PAYMENT_STEPS: readonly Step[] = [
+const EVENT_ONLY: ClaimStep = { kind: 'first', addsHeader: false };
+const SECOND_MARKER_STEP: ClaimStep = { kind: 'second', addsHeader: true };
+const ZERO_HIT_STEPS: readonly ClaimStep[] = [EVENT_ONLY, { kind: 'check', addsHeader: true }];
+const SINGLE_HIT_STEPS: readonly ClaimStep[] = [EVENT_ONLY, SECOND_MARKER_STEP];
+const POSSIBLE_PAYMENT_STEPS: readonly ClaimStep[] = [
   { kind: 'first', addsHeader: true, otherwise: SECOND_MARKER_STEP },
 ];
-const CHARGE_STEPS: readonly Step[] = [{ kind: 'first', addsHeader: true }];
+const CHARGE_STEPS: readonly ClaimStep[] = [{ kind: 'first', addsHeader: true }];
 
 interface Claim {
-  readonly step: Step;
+  readonly step: ClaimStep;
   readonly counter: Check;
   readonly marker: Check;
 }
@@ -99,7 +99,7 @@ export class NearWarnings {
     return true;
   }
 
-  #claim(step: Step | undefined, counter: Check): Claim | null {
+  #claim(step: ClaimStep | undefined, counter: Check): Claim | null {
     if (step === undefined) return null;
     const marker = this.#markers.claim(step.kind, counter, this.#options.wallNow());
     return marker === null ? this.#claim(step.otherwise, counter) : { step, counter, marker };
@@ -123,7 +123,7 @@ export class NearWarnings {
 
   #complete(claims: readonly Claim[], held: HeldResponse, claimedAt: WallMs): void {
     const { decision, names } = held;
-    const further: Claim[] = [];
+    const fallbackClaims: Claim[] = [];
     for (const { step, counter, marker } of claims) {
       if (this.#markers.complete(marker, claimedAt)) {
         const rule = counter.rule as Rule;
@@ -131,11 +131,11 @@ export class NearWarnings {
         if (step.addsHeader && !rule.options.isHidden) names.add(formatPolicyName(rule));
       } else {
         const claim = this.#claim(step.otherwise, counter);
-        if (claim !== null) further.push(claim);
+        if (claim !== null) fallbackClaims.push(claim);
       }
     }
-    if (further.length > 0) {
-      this.#sendClaims(further, held);
+    if (fallbackClaims.length > 0) {
+      this.#sendClaims(fallbackClaims, held);
       return;
     }
     if (names.size > 0) {
@@ -158,7 +158,7 @@ function isNear(check: Check, { isAllOrNothing }: Decision): boolean {
 }
 
 /** Uses the cost in the request, because `Check.hits` is also 0 when the over-limit cache rejects the request. */
-function chooseSteps(decision: Decision, index: number): readonly Step[] {
+function chooseSteps(decision: Decision, index: number): readonly ClaimStep[] {
   const cost = getRequestedHits(decision, index);
   if (cost === 0) return ZERO_HIT_STEPS;
   if (decision.checks[index]?.rule?.countsRejected !== true) return CHARGE_STEPS;

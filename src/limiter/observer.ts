@@ -6,8 +6,8 @@ export interface Observer {
   /** Returns the statistics of a path from a limits file. The same path always gives the same object. */
   getRuleStats(domain: string, path: string): RuleStats;
   /**
-   * Returns the statistics of a path that contains request values (detailed metrics, request-supplied limits). Beyond a
-   * maximum, new paths share the domain's `other` statistics.
+   * Returns the statistics of a path that contains request values (detailed metrics, request-supplied limits). The
+   * number of such paths is capped, and further paths share the domain's `other` statistics.
    */
   getCallerSuppliedStats(domain: string, path: string): RuleStats;
   /** Called for each descriptor of a domain that has no limits file. */

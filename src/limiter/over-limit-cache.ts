@@ -1,7 +1,8 @@
 /**
- * Remembers counters that are over their limit until their window ends, so that an abusive key costs no store calls
- * (LOCAL_CACHE_SIZE_IN_BYTES, off by default). The cached count is compared with each request's own limit. So the cache
- * rejects only what the store would reject, except after a refund through another process.
+ * Remembers counters that are over their limit until their window ends, so that rejecting an abusive client takes no
+ * store calls (LOCAL_CACHE_SIZE_IN_BYTES, off by default). The cached count is compared with each request's own limit.
+ * So the cache rejects only what the store would reject. The exception is a refund through another process, which this
+ * cache does not see.
  *
  * Some clients send a refund even for hits that were rejected. The store never counted the hits that the cache
  * rejected, so those hits are deducted from the refund. Once a refund reaches the store, the counter bypasses the cache
@@ -17,8 +18,8 @@ import type { DurationMs, MonotonicMs } from '../core/time.ts';
 const ENTRY_OVERHEAD_BYTES = 96;
 
 interface OverLimitEntry {
-  /** The window's ID. With KEY_FORMAT=reference, the counter key does not contain it. */
-  readonly window: string;
+  /** With KEY_FORMAT=reference, limits with different windows can have the same counter key. */
+  readonly windowId: string;
   readonly count: number;
   readonly resetsAt: MonotonicMs;
   /** No later than `resetsAt`. */
@@ -72,7 +73,8 @@ export class OverLimitCache {
       this.forget(key);
       return 0;
     }
-    if (entry.window !== limit.window.id || entry.count <= limit.capacity - requiredHits) return 0;
+    if (entry.windowId !== limit.window.id || entry.count <= limit.capacity - requiredHits)
+      return 0;
     this.hitCount++;
     return entry.resetsAt - now;
   }
@@ -93,7 +95,7 @@ export class OverLimitCache {
     const bytes = estimateEntryBytes(key);
     if (bytes > this.#bytesMax) return;
     this.#entries.set(key, {
-      window: limit.window.id,
+      windowId: limit.window.id,
       count,
       resetsAt,
       expiresAt: Math.min(expiresAt, resetsAt),

@@ -10,7 +10,7 @@ import type { DomainRules } from '../core/rules/domain-rules.ts';
 import type { Descriptor, RateLimitRequest } from '../core/rules/request.ts';
 import { Check } from '../core/verdict/check.ts';
 import { Code } from '../core/verdict/response.ts';
-import { exceedsWholeLimit, getRequestedHits, hasExplicitCost, isLimited } from './costs.ts';
+import { exceedsWholeLimit, getRequestedHits, hasCounter, hasExplicitCost } from './costs.ts';
 import type { Decision, MissingKey } from './decision.ts';
 import { isConcurrencyCheck } from './in-flight.ts';
 import type { MarkedRule, PaymentMarkers } from './payment-markers.ts';
@@ -57,7 +57,7 @@ export function findUnknownMarkers(decision: Decision, markers: KnownMarkers): M
   if (!decision.isRejectedForMissingKey && !isExemptFromKeys(decision, EVERY_RULE_MARKED))
     return [];
   return decision.checks.flatMap((check, index) => {
-    const hasCost = isLimited(check) && !check.isRefund && getRequestedHits(decision, index) > 0;
+    const hasCost = hasCounter(check) && !check.isRefund && getRequestedHits(decision, index) > 0;
     return hasCost && !markers.has(decision.request.domain, check.rule) ? [check.rule] : [];
   });
 }
@@ -72,7 +72,7 @@ export function isExemptFromKeys(decision: Decision, markers: KnownMarkers): boo
   for (const [index, check] of checks.entries()) {
     const descriptor = descriptors[index] as Descriptor;
     // A descriptor without a limit has no payment marker, so its own `hits_addend` is the only sign of a payment.
-    const isPayment = isLimited(check)
+    const isPayment = hasCounter(check)
       ? isPaymentWithoutKey(decision, index, markers)
       : descriptor.hitsAddend > 0;
     if (check.isRefund || isPayment) endOfStreamDescriptors.add(descriptor);
@@ -91,7 +91,7 @@ export function keepEndOfStreamChecks(decision: Decision, markers: KnownMarkers)
   for (const [index, check] of decision.checks.entries()) {
     if (check.isRefund) continue;
     const isCharged =
-      isLimited(check) &&
+      hasCounter(check) &&
       !isConcurrencyCheck(check) &&
       (isPaymentWithoutKey(decision, index, markers) ||
         (check.rule.countsRejected && check.hits > 0));
@@ -102,7 +102,7 @@ export function keepEndOfStreamChecks(decision: Decision, markers: KnownMarkers)
 function isPaymentWithoutKey(decision: Decision, index: number, markers: KnownMarkers): boolean {
   const check = decision.checks[index] as Check;
   const hits = getRequestedHits(decision, index);
-  if (!isLimited(check) || hits === 0) return false;
+  if (!hasCounter(check) || hits === 0) return false;
   if (markers.has(decision.request.domain, check.rule)) return true;
   if (!hasExplicitCost(decision, index)) return false;
   return (

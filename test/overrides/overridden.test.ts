@@ -139,8 +139,8 @@ describe('a domain that is forced local', () => {
     const seen: unknown[] = [];
     const store: Pick<CounterStore, 'charge'> = {
       charge: (groups, listener) => {
-        for (const { isLocal, charges } of groups) {
-          seen.push(isLocal);
+        for (const { isForcedLocal, charges } of groups) {
+          seen.push(isForcedLocal);
           for (const item of charges) Object.assign(item, { degraded: 'override', after: 1 });
         }
         listener.onComplete(groups);

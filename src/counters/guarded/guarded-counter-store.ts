@@ -93,7 +93,7 @@ export class GuardedCounterStore extends CounterStoreDecorator {
   #chargeLocalGroups(groups: readonly ChargeGroup[]): readonly ChargeGroup[] {
     for (const group of groups.filter(skipsInnerStore)) {
       // No override applies, so the group releases slots that a local fallback granted.
-      if (group.isLocal !== true) {
+      if (group.isForcedLocal !== true) {
         chargeLocalGroup(group, this.#options.local);
         continue;
       }
@@ -233,9 +233,9 @@ function isRejectedByStoreReading(
 }
 
 /**
- * Whether the group skips the inner store: an override forces local counting (`group.isLocal`), or the group only
+ * Whether the group skips the inner store: an override forces local counting (`group.isForcedLocal`), or the group only
  * releases concurrency slots that a local fallback granted.
  */
 function skipsInnerStore(group: ChargeGroup): boolean {
-  return group.isLocal === true || isLocalRelease(group);
+  return group.isForcedLocal === true || isLocalRelease(group);
 }

@@ -62,7 +62,8 @@ export class LeasedCall implements ChargeListener {
   }
 
   #add(group: ChargeGroup, storeGroups: ChargeGroup[], firstResult: SpendResult | null): void {
-    const targets = group.isLocal === true ? null : partitionByShard(group, this.#chooseTarget);
+    const targets =
+      group.isForcedLocal === true ? null : partitionByShard(group, this.#chooseTarget);
     for (const [target, charges] of targets ?? [])
       if (target === STORE_TARGET) this.#countUnleasableCharges(charges);
     if (targets === null || (targets.length === 1 && targets[0]?.[0] === STORE_TARGET)) {

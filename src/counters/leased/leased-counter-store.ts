@@ -70,10 +70,10 @@ export class LeasedCounterStore extends CounterStoreDecorator {
       return;
     }
     if (groups.length === 1) {
-      const { charges, isLocal, requestId } = groups[0] as ChargeGroup;
+      const { charges, isForcedLocal, requestId } = groups[0] as ChargeGroup;
       if (charges.length === 1) {
         const charge = charges[0] as Charge;
-        if (charge.limit.isLeased && isLocal !== true && requestId === '') {
+        if (charge.limit.isLeased && isForcedLocal !== true && requestId === '') {
           this.#chargeOne(charge, groups, listener, leases);
           return;
         }

@@ -216,8 +216,8 @@ export class PrepaidCounterStore extends CounterStoreDecorator {
 }
 
 /** Returns the group's only charge if it can be prepaid, or null. */
-function findPrepayableCharge({ charges, requestId, isLocal }: ChargeGroup): Charge | null {
-  if (charges.length !== 1 || requestId !== '' || isLocal === true) return null;
+function findPrepayableCharge({ charges, requestId, isForcedLocal }: ChargeGroup): Charge | null {
+  if (charges.length !== 1 || requestId !== '' || isForcedLocal === true) return null;
   const charge = charges[0] as Charge;
   const isPrepayable = !charge.isRefund && charge.hits > 0 && !charge.limit.window.isMetered;
   return isPrepayable ? charge : null;

@@ -1,13 +1,13 @@
 /**
- * How a `block_for` block is stored. Its marker (a counter that serves as a shared flag) is a token bucket that holds
- * one hit and takes the length of the block to drain:
+ * How a `block_for` block is stored. A marker is a counter that serves as a shared flag. A block's marker is a token
+ * bucket with a capacity of one hit, and that hit expires when the block ends:
  *
  *   charge of 1 hit   starts the block, and changes nothing if a block is already running
  *   charge of 0 hits  reads the time that is left
  *   refund of 1 hit   lifts the block
  *
  * Because a block is an ordinary counter, every store supports it, updates it atomically and times it with its own
- * clock. The bucket's level is the remaining time in milliseconds, and the key does not contain the length. If a reload
+ * clock. The store saves the remaining time in milliseconds, and the key does not contain `block_for`. So if a reload
  * raises `block_for`, running blocks keep their end time. If it lowers `block_for`, they are capped at the new length.
  */
 import type { Rule } from '../../core/rules/rule.ts';
@@ -33,8 +33,8 @@ export function isShadowBlock(check: Check, { isGlobalShadowMode }: BlockKeyOpti
 
 /**
  * Blocks in shadow mode have their own keys, so that they never lock a client out when the limit becomes enforced. The
- * window is part of the key because counter keys in the envoyproxy/ratelimit format omit it, and limits with different
- * windows need separate blocks.
+ * key includes the window, because limits with different windows need separate blocks. The counter's key is not enough:
+ * with KEY_FORMAT=reference, it omits the window.
  */
 export function buildBlockKey(check: Check, options: BlockKeyOptions): string {
   const { sharedKeyPrefix: prefix = '' } = options;

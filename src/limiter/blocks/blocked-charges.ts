@@ -1,13 +1,13 @@
 /**
- * Determines which checks of a request `block_for` can block, and what a block does to the request's charges. A payment
- * is a cost that is reported after the work is done (costs.ts).
+ * Finds a request's checks that have `block_for`, and applies running blocks to the request's charges. A payment is a
+ * cost that is reported after the work is done (costs.ts).
  */
 import { HITS_UNSET } from '../../core/rules/request.ts';
 import type { Rule } from '../../core/rules/rule.ts';
 import type { DurationMs } from '../../core/time.ts';
 import type { Check } from '../../core/verdict/check.ts';
 import { isCustomerBlocked } from '../blocked-customers.ts';
-import { getRequestedHits, isLimited } from '../costs.ts';
+import { getRequestedHits, hasCounter } from '../costs.ts';
 import type { Decision } from '../decision.ts';
 import { isConcurrencyCheck, isSlotRelease } from '../in-flight.ts';
 import type { PaymentMarkers } from '../payment-markers.ts';
@@ -21,18 +21,18 @@ export interface Blockable {
   /** The key of the counter that stores the block (block-marker.ts). */
   readonly key: string;
   readonly isShadow: boolean;
-  /** How long the block lasts, or 0 if the counter is not blocked. */
+  /** The time until the block ends, or 0 if the counter is not blocked. */
   remainingMs: DurationMs;
   /**
-   * Where `remainingMs` comes from. `local` and `overload` both mean this process's memory, which is used if the store
-   * failed or the service is overloaded, respectively.
+   * Where `remainingMs` comes from. `local` is this process's memory, used if the store gave no reading. `overload` is
+   * the same memory, used to skip the store during overload.
    */
   source: 'store' | 'local' | 'overload';
 }
 
 /**
- * Returns the checks with `block_for`, or null if there are none. Blocks do not apply to refunds, to end-of-stream
- * calls, or to a request that is rejected for a missing key.
+ * Returns the checks with `block_for`, or null if there are none. Blocks do not apply to refunds, to calls that release
+ * concurrency slots, or to requests rejected by `required_keys`.
  */
 export function listBlockable(decision: Decision, options: BlockKeyOptions): Blockable[] | null {
   const { checks, descriptors, isRejectedForMissingKey } = decision;
@@ -76,9 +76,9 @@ export function isPaidAfterward(
 }
 
 /**
- * Whether the check at `index` is a zero-hit check, and the same request has a payment to the same counter. This is how
- * another region reports a request that it has already allowed (envoy/multi-region.yaml), so no client is rejected by
- * the check.
+ * Whether the check at `index` is a zero-hit check, and the same request has a payment to the same counter. Another
+ * region sends such a pair to report a request that it has already allowed (envoy/multi-region.yaml). No client is
+ * waiting for the result, so the check must not start a block.
  */
 export function isPartOfPayment(
   decision: Decision,
@@ -96,7 +96,7 @@ export function isPartOfPayment(
   );
 }
 
-/** Whether a running block rejects the request, whatever its other limits say. */
+/** Whether a running block rejects the request, regardless of its other limits. */
 export function isRejectedByBlock(
   blocks: readonly Blockable[],
   isGlobalQuotaMode: boolean,
@@ -129,9 +129,9 @@ export function withholdCharges(
   for (const [index, check] of checks.entries()) {
     const block = enforced.find((candidate) => candidate.check === check);
     if ((block === undefined && !isRejected) || check.isRefund || check.isKnownOver) continue;
-    if (!isLimited(check) || mayBePayment(decision, index, markers)) continue;
+    if (!hasCounter(check) || mayBePayment(decision, index, markers)) continue;
     if (check.hits > 0) {
-      // With `requiresQuota`, the reading tells exactly when one hit is allowed again.
+      // `requiresQuota` makes the store report the time until one hit is allowed again.
       check.requiresQuota = block !== undefined && check.hits === 1 && check.limit.window.isMetered;
       check.hits = 0;
       check.isPayment = false;
@@ -141,8 +141,7 @@ export function withholdCharges(
       decision.charges = decision.charges.filter((charge) => charge !== check);
   }
   decision.hasPayments = checks.some(({ isPayment }) => isPayment);
-  // Change the idempotency key. Otherwise, the store would return these readings to a retry after the block, and would
-  // not count that retry.
+  // Change the idempotency key, or a retry after the block would get these readings again and go uncounted.
   if (decision.hasWithheldCharges && decision.requestId !== '') decision.requestId += ' blocked';
 }
 

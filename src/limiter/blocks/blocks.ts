@@ -11,7 +11,7 @@ import type { DurationMs, MonotonicMs } from '../../core/time.ts';
 import type { Check } from '../../core/verdict/check.ts';
 import { isOver } from '../../core/verdict/reading.ts';
 import { computeCounterDelayMs } from '../../core/verdict/retry-delay.ts';
-import { getRequestedHits, isLimited } from '../costs.ts';
+import { getRequestedHits, hasCounter } from '../costs.ts';
 import type { Decision } from '../decision.ts';
 import { MarkerCall } from '../markers.ts';
 import type { DomainOverride } from '../override-source.ts';
@@ -34,14 +34,14 @@ import {
 import { type KnownBlockOptions, KnownBlocks } from './known-blocks.ts';
 
 /**
- * During overload, a block that was read this recently is not read again. So `weir counter reset` may need this long to
- * lift it.
+ * During overload, a block that was read within this time is not read again. So `weir counter reset` may take this long
+ * to lift a block.
  */
-const OVERLOAD_TRUST_MS: DurationMs = 1000;
+const OVERLOAD_REREAD_MS: DurationMs = 1000;
 
 export interface BlockOptions extends KnownBlockOptions, BlockKeyOptions {
   readonly isGlobalQuotaMode: boolean;
-  /** The failure mode `local` multiplies hits by the number of replicas, so its rejections are only estimates. */
+  /** True if the failure mode `local` multiplies hits by the number of replicas. Its counts are then only estimates. */
   readonly isFallbackScaled?: boolean;
   readonly pressure?: { readonly isActive: boolean };
   /** Called once for each block, at the replica that starts it. During an outage, each replica starts its own. */
@@ -67,14 +67,14 @@ export class Blocks {
       done();
       return;
     }
-    decision.isLocal = forced === 'local';
+    decision.isForcedLocal = forced === 'local';
     decision.blocks = {
       withhold: () =>
         withholdCharges(decision, blocks, this.#paymentMarkers, this.#options.isGlobalQuotaMode),
       enforce: (onEnforced) => this.#enforce(decision, blocks, onEnforced),
     };
-    // A blocked request's payments are still counted. Payment markers identify them (payment-markers.ts), so the
-    // markers that this process lacks are read together with the blocks.
+    // A blocked request's payments are still counted. A rule's payment marker shows that its costs are payments
+    // (payment-markers.ts). So the markers that this process does not know are read along with the blocks.
     const rules = this.#listUnknownPaymentMarkers(decision);
     let pendingReads = rules.length > 0 ? 2 : 1;
     const onRead = (): void => {
@@ -86,15 +86,15 @@ export class Blocks {
   }
 
   #listUnknownPaymentMarkers(decision: Decision): MarkedRule[] {
-    const { checks, request, isLocal } = decision;
-    if (!this.#paymentMarkers.isShared || isLocal) return [];
+    const { checks, request, isForcedLocal } = decision;
+    if (!this.#paymentMarkers.isShared || isForcedLocal) return [];
     return checks.flatMap((check, index) => {
-      if (!isLimited(check) || check.isRefund || !hasNonDefaultCost(decision, index)) return [];
+      if (!hasCounter(check) || check.isRefund || !hasNonDefaultCost(decision, index)) return [];
       return this.#paymentMarkers.has(request.domain, check.rule) ? [] : [check.rule];
     });
   }
 
-  /** Sets `remainingMs` and `source` of each entry. */
+  /** Sets `remainingMs` and `source` of each block. */
   #readBlocks(decision: Decision, blocks: readonly Blockable[], done: () => void): void {
     const { monotonicNow, pressure } = this.#options;
     const now = monotonicNow();
@@ -102,10 +102,12 @@ export class Blocks {
       const known = this.#known.find(block.key, now);
       if (known === null) continue;
       block.remainingMs = Math.min(Math.ceil(known.endsAt - now), getBlockMs(block.check));
-      if (pressure?.isActive === true && now - known.seenAt < OVERLOAD_TRUST_MS)
+      if (pressure?.isActive === true && now - known.seenAt < OVERLOAD_REREAD_MS)
         block.source = 'overload';
     }
-    const unread = decision.isLocal ? [] : blocks.filter(({ source }) => source !== 'overload');
+    const unread = decision.isForcedLocal
+      ? []
+      : blocks.filter(({ source }) => source !== 'overload');
     this.#chargeMarkers(decision, unread, 0, (markers) => {
       for (const [index, marker] of markers.entries())
         if (marker !== null) this.#applyReading(unread[index] as Blockable, marker);
@@ -128,21 +130,21 @@ export class Blocks {
     const starting = isRejectedByBlock(blocks, this.#options.isGlobalQuotaMode)
       ? []
       : blocks.filter((block) => startsBlock(decision, block, this.#paymentMarkers));
-    // After a failed call, the response does not wait for the store again.
-    const written = starting.filter(
+    // If the store has already failed this request, the response does not wait for the block to be written.
+    const toWrite = starting.filter(
       ({ source, check }) => source === 'store' && check.degraded === null,
     );
-    if (written.length > 0) shortenDeadline(decision, this.#options.monotonicNow());
-    this.#chargeMarkers(decision, written, 1, (markers) => {
+    if (toWrite.length > 0) shortenDeadline(decision, this.#options.monotonicNow());
+    this.#chargeMarkers(decision, toWrite, 1, (markers) => {
       for (const block of starting)
-        this.#start(decision, block, markers[written.indexOf(block)] ?? null);
+        this.#start(decision, block, markers[toWrite.indexOf(block)] ?? null);
       for (const block of blocks) if (block.remainingMs > 0) this.#markBlocked(decision, block);
       done();
     });
   }
 
   /** `marker` is null if the block could not be stored. */
-  #start({ request, isLocal }: Decision, block: Blockable, marker: Check | null): void {
+  #start({ request, isForcedLocal }: Decision, block: Blockable, marker: Check | null): void {
     const { check, key, isShadow } = block;
     const now = this.#options.monotonicNow();
     // A concurrent request may have started the block first.
@@ -156,7 +158,7 @@ export class Blocks {
       // An estimated count may block a client that is within its limit. Such a block is never written to the store, so
       // it does not spread to other replicas.
       const isEstimate = check.degraded !== null && this.#options.isFallbackScaled === true;
-      if (!isLocal && !isEstimate) this.#known.storeLater(key);
+      if (!isForcedLocal && !isEstimate) this.#known.storeLater(key);
     }
     if (marker === null ? known === null : marker.before === 0)
       this.#options.onBlockStarted?.(request.domain, check, isShadow);
@@ -167,8 +169,8 @@ export class Blocks {
     const now = this.#options.monotonicNow();
     const hits = getRequestedHits(decision, index);
     const cost = hits === 0 && check.requiresQuota ? 1 : hits;
-    // The retry delay also covers the counter: a client that retried while it is still exhausted would be blocked
-    // again.
+    // The client must wait for both the block and the counter. If it retried while the counter was still exhausted, it
+    // would be blocked again.
     const counterMs =
       source === 'overload'
         ? (this.#known.find(key, now)?.retryAt ?? now) - now
@@ -192,7 +194,8 @@ export class Blocks {
     const { request, deadlineMs } = decision;
     const calls = blocks.map(({ key, check }) => {
       const marker = createBlockCharge(key, getBlockMs(check), hits);
-      // While the circuit breaker ramps up, a critical limit's charges always reach the store, so its marker must too.
+      // A recovering circuit breaker passes only some calls to the store, but always those of `critical` limits. Their
+      // markers need the same treatment.
       if (check.limit.isCritical) marker.limit = { ...marker.limit, isCritical: true };
       return new MarkerCall(request.domain, [marker], deadlineMs);
     });
@@ -218,16 +221,16 @@ function runGuarded({ listener }: Decision, step: () => void): void {
 
 /**
  * Gives the next store call half of the time that is left, so that the response still arrives well before Envoy gives
- * up and allows the request. Two calls use this: the charge after a failed read, because it may time out too, and the
- * write of a new block, because it can be retried in the background.
+ * up and allows the request. This applies to the charge after a failed read, which may time out too. It also applies to
+ * the write of a new block, which can be retried in the background.
  */
 function shortenDeadline(decision: Decision, now: MonotonicMs): void {
   if (decision.deadlineMs > now) decision.deadlineMs = (now + decision.deadlineMs) / 2;
 }
 
 /**
- * Only a client that exceeds a counter is blocked. A payment rejects nothing, and neither a limit of 0 nor the failure
- * mode `closed` says anything about the client's usage.
+ * Only a rejection for the client's own usage starts a block. An over-limit payment does not, and neither does a
+ * rejection by a limit of 0 or by the failure mode `closed`.
  */
 function startsBlock(
   decision: Decision,
@@ -237,7 +240,7 @@ function startsBlock(
   if (remainingMs > 0 || !isOver(check) || check.limit.capacity === 0) return false;
   if (isPaidAfterward(decision, index, markers) || isPartOfPayment(decision, index, markers))
     return false;
-  if (check.degraded !== null) return decision.isLocal || check.limit.failureMode === 'local';
+  if (check.degraded !== null) return decision.isForcedLocal || check.limit.failureMode === 'local';
   const { failure } = decision;
   return (
     failure === null || failure.parts?.every(({ charges }) => !charges.includes(check)) === true

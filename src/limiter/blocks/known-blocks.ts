@@ -1,6 +1,6 @@
 /**
- * The blocks that this process has seen. They decide requests while the store is unavailable, and during overload. A
- * failed write of a block is retried in the background, so that it reaches the other replicas after an outage.
+ * Remembers the `block_for` blocks that this process has seen, for use during a store outage or overload. A failed
+ * write of a block is retried in the background, so that it reaches the other replicas after an outage.
  */
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
 import type { ChargeGroup, CounterStore } from '../counter-store.ts';
@@ -13,10 +13,13 @@ import { createBlockCharge } from './block-marker.ts';
  */
 export const KNOWN_BLOCKS_MAX = 50_000;
 const KEY_CHARACTERS_MAX = 4_000_000;
-/** Blocks are forgotten in batches, because finding a Map's oldest entry scans all recently deleted entries. */
+/**
+ * Eviction frees a batch, down to this fraction of the maximums. Evicting one block at a time is slow, because every
+ * search for the oldest Map entry must skip the entries deleted before it.
+ */
 const RETAINED_RATIO = 0.998;
 const RETRY_INTERVAL_MS: DurationMs = 500;
-/** Small batches do not delay requests. */
+/** Keeps each batch of retried writes small enough not to delay requests. */
 export const RETRY_BATCH_MAX = 500;
 
 export interface KnownBlock {
@@ -36,9 +39,9 @@ export class KnownBlocks {
   readonly #options: KnownBlockOptions;
   /** By marker key, the oldest first. */
   readonly #blocks = new Map<string, KnownBlock>();
-  /** The keys of `#blocks` that the store may lack. */
+  /** The keys of the blocks that have not yet been written to the store successfully. */
   readonly #unstored = new Set<string>();
-  #characters = 0;
+  #keyCharacters = 0;
   /** A retry is scheduled or in flight. */
   #isRetrying = false;
 
@@ -60,23 +63,24 @@ export class KnownBlocks {
   }
 
   remember(key: string, block: KnownBlock): void {
-    if (!this.#blocks.has(key)) this.#characters += key.length;
+    if (!this.#blocks.has(key)) this.#keyCharacters += key.length;
     this.#blocks.set(key, block);
-    if (!this.#exceeds(1)) return;
+    if (!this.#exceedsRatioOfMax(1)) return;
     for (const oldest of this.#blocks.keys()) {
-      if (!this.#exceeds(RETAINED_RATIO)) break;
+      if (!this.#exceedsRatioOfMax(RETAINED_RATIO)) break;
       this.forget(oldest);
     }
   }
 
-  #exceeds(ratio: number): boolean {
+  #exceedsRatioOfMax(ratio: number): boolean {
     return (
-      this.#blocks.size > KNOWN_BLOCKS_MAX * ratio || this.#characters > KEY_CHARACTERS_MAX * ratio
+      this.#blocks.size > KNOWN_BLOCKS_MAX * ratio ||
+      this.#keyCharacters > KEY_CHARACTERS_MAX * ratio
     );
   }
 
   forget(key: string): void {
-    if (this.#blocks.delete(key)) this.#characters -= key.length;
+    if (this.#blocks.delete(key)) this.#keyCharacters -= key.length;
     this.#unstored.delete(key);
   }
 
@@ -112,7 +116,7 @@ export class KnownBlocks {
   #completeRetry(groups: readonly ChargeGroup[]): void {
     for (const { charges, failure } of groups) {
       for (const { key } of charges) {
-        // A failed key moves to the back, so that a server that stays down cannot starve the others.
+        // A failed key moves to the back, so that the keys of an unavailable Redis server cannot fill every batch.
         if (this.#unstored.delete(key) && failure !== null) this.#unstored.add(key);
       }
     }

@@ -24,7 +24,7 @@ function createRig(replicas = 1) {
 const createCharge = (overrides: Partial<TestCharge> = {}) =>
   charge({ key: 'k', unit: Unit.HOUR, failureMode: 'closed', ...overrides });
 const localGroup = (...charges: ReturnType<typeof createCharge>[]) =>
-  buildGroup(charges, { isLocal: true });
+  buildGroup(charges, { isForcedLocal: true });
 
 test('counts local groups without the store, and marks them as degraded', async () => {
   const { inner, guard } = createRig();
@@ -50,7 +50,7 @@ test('keeps a local group all-or-nothing, whatever its failure modes', async () 
   const { guard } = createRig();
   const allOrNothing = (limit: number) => {
     const charges = [createCharge({ key: 'a' }), createCharge({ key: 'b', limit })];
-    return buildGroup(charges, { isLocal: true, policy: ChargePolicy.ALL_OR_NOTHING });
+    return buildGroup(charges, { isForcedLocal: true, policy: ChargePolicy.ALL_OR_NOTHING });
   };
   expect(readings(await sendGroups(guard, [allOrNothing(0)]))).toEqual([['0>0', '0>1']]);
   expect(readings(await sendGroups(guard, [allOrNothing(1)]))).toEqual([['0>1', '0>1']]);
@@ -70,7 +70,7 @@ test('sends the other groups of the batch to the store, and settles all together
   expect(groups.map(({ charges }) => charges[0]?.degraded)).toEqual([null, 'override', null]);
 });
 
-test('an unguarded store ignores isLocal', async () => {
+test('an unguarded store ignores isForcedLocal', async () => {
   const store = new MemoryCounterStore({ now: () => NOW });
   const group = localGroup(createCharge());
   expect(readings(await sendGroups(store, [group]))).toEqual([['0>1']]);

@@ -31,7 +31,7 @@ describe('an unleased charge', () => {
   test('includes a leased limit in a local-only group', async () => {
     const fleet = new LeasedFleet('lead');
     const lead = fleet.replica('lead');
-    const localGroup = buildGroup([charge(perMinute())], { isLocal: true });
+    const localGroup = buildGroup([charge(perMinute())], { isForcedLocal: true });
     expect(readings(await lead.charge(localGroup))).toEqual([['0>1']]);
     expect(fleet.queries).toHaveLength(0);
   });

@@ -127,7 +127,7 @@ describe('a hot counter', () => {
 describe('requests that bypass prepaid hits', () => {
   const cases: [string, Parameters<typeof buildGroup>[1], Partial<TestCharge>][] = [
     ['a request with an ID', { requestId: 'r' }, {}],
-    ['a local-only group', { isLocal: true }, {}],
+    ['a local-only group', { isForcedLocal: true }, {}],
     ['a refund', {}, { isRefund: true }],
     ['a zero-hit check', {}, { hits: 0 }],
     ['the same key with another unit', {}, { unit: Unit.HOUR }],
