@@ -21,9 +21,9 @@ const DOMAINS_LOGGED_MAX = 20;
 export interface XdsFeedDependencies {
   readonly telemetry: Telemetry;
   readonly logger: Logger;
-  /** HEALTHY_WITH_AT_LEAST_ONE_CONFIG_LOADED. */
+  /** If true, `onInitialized` is never called, so the replica is unhealthy until it has loaded a domain. */
   readonly needsDomain: boolean;
-  /** Called when the control plane has responded or has no limits to send. */
+  /** Called once, after the first response from the control plane or after a timeout. */
   readonly onInitialized: () => void;
 }
 
@@ -83,7 +83,7 @@ function formatDomains(domains: readonly string[]): string {
   return more > 0 ? `${names} and ${more} more` : names;
 }
 
-/** Returns null if there is no snapshot, as on the first start, or if it has no limits. */
+/** Returns null if the snapshot is missing, unreadable or contains no limits. */
 function readSnapshot(path: string, logger: Logger): Uint8Array | null {
   if (path === '') return null;
   try {
@@ -97,7 +97,7 @@ function readSnapshot(path: string, logger: Logger): Uint8Array | null {
   }
 }
 
-/** Writes atomically. Never rejects, because the limits are active even if they cannot be saved. */
+/** Writes atomically. A failure is only logged, because the limits apply even if they cannot be saved. */
 async function saveSnapshot(path: string, snapshot: Uint8Array, logger: Logger): Promise<void> {
   if (path === '') return;
   try {

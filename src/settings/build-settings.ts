@@ -1,7 +1,4 @@
-/**
- * Groups the parsed environment variables into `Settings`, and checks the constraints that involve several variables. A
- * problem prevents startup, while a note is only logged.
- */
+/** Groups the parsed environment variables into `Settings`, and checks constraints that involve several variables. */
 import type { RequestBounds } from '../core/rules/request-bounds.ts';
 import type { SettingsContext } from './context.ts';
 import { buildAccessSettings } from './groups/access.ts';
@@ -19,11 +16,11 @@ import { STREAMS_MAX } from './rows/server.ts';
 import type { Values } from './table.ts';
 
 /** This text matches envoyproxy/ratelimit. */
-const MULTIPLE_SINKS_PROBLEM =
+const MULTIPLE_STATS_SINKS_PROBLEM =
   'Error: unable to use more than one stats sink at the same time. ' +
   'Set one of USE_DOG_STATSD, USE_STATSD, USE_PROMETHEUS.';
 
-/** The example limits, which have the same relative path in a checkout and in the image. */
+/** The relative path is the same in a Git checkout and in the container image. */
 const EXAMPLE_LIMITS_DIRECTORY = decodeURIComponent(
   new URL('../../config/limits', import.meta.url).pathname,
 );
@@ -42,7 +39,7 @@ export function buildSettings(context: SettingsContext) {
     limits: buildLimitsSettings(context),
     counters: {
       ...buildCounterSettings(context, backend),
-      /** The number of processes that divide a limit during a Redis outage: replicas × workers. */
+      /** Replicas × workers. During a Redis outage, each process enforces the limit divided by this number. */
       localReplicas: values.LOCAL_LIMITER_REPLICAS * (workers === 'auto' ? 1 : workers),
     },
     ...buildRedisSettings(context, backend),
@@ -53,7 +50,6 @@ export function buildSettings(context: SettingsContext) {
     modes: {
       shadow: values.SHADOW_MODE,
       quota: values.QUOTA_MODE,
-      /** Requests with the same `idempotency-key` are counted once. */
       requestIds: values.IDEMPOTENCY_KEY_ENABLED,
     },
     response: buildResponseSettings(values),
@@ -78,7 +74,6 @@ export function buildSettings(context: SettingsContext) {
   return settings;
 }
 
-/** Returns the settings of the Redis pings for `/ready`, or null if they are disabled. */
 function buildPingSettings(values: Values, backend: 'redis' | 'memory') {
   const everyMs = Math.ceil(values.REDIS_HEALTH_CHECK_PING_INTERVAL);
   if (everyMs === 0 || backend === 'memory') return null;
@@ -126,8 +121,8 @@ function findSingleWorkerReason(values: Values, backend: 'redis' | 'memory'): st
 }
 
 /**
- * grpc-js uses Node's HTTP/2 server, which resets any call whose `:authority` is an Istio cluster name and logs
- * nothing. Envoy then fails open.
+ * Envoy sends its cluster name as `:authority`. Node's HTTP/2 server, which grpc-js uses, silently resets a call that
+ * has an Istio cluster name there. Envoy then fails open.
  */
 const ISTIO_NOTE =
   'GRPC_LISTENER=grpc-js resets calls from Istio clusters (outbound|8081||…): with Istio, use GRPC_LISTENER=native or ' +
@@ -151,9 +146,10 @@ function buildServerSettings(context: SettingsContext) {
     ...buildAccessSettings(context),
     concurrentStreamsMax: values.GRPC_MAX_CONCURRENT_STREAMS || STREAMS_MAX,
     connectionsMax: resolveConnectionsMax(context),
-    /** 0 disables keepalive pings. For the connection ages below, 0 means unlimited. */
+    /** 0 disables keepalive pings. */
     keepaliveMs: values.GRPC_KEEPALIVE_TIME,
     keepaliveTimeoutMs: values.GRPC_KEEPALIVE_TIMEOUT,
+    /** 0 means unlimited, as it does for the grace period. */
     maxConnectionAgeMs: values.GRPC_MAX_CONNECTION_AGE,
     maxConnectionAgeGraceMs: values.GRPC_MAX_CONNECTION_AGE_GRACE,
     drainDelayMs: values.DRAIN_DELAY,
@@ -254,7 +250,6 @@ function buildCounterSettings(
     valueHashKeyPath: values.VALUE_HASH_KEY_FILE,
     expirationJitterMaxSeconds: values.EXPIRATION_JITTER_MAX_SECONDS,
     nearLimitRatio: values.NEAR_LIMIT_RATIO,
-    /** Replaces `.` with `_` in metric names. */
     replacesMetricDots: values.SANITIZE_DESCRIPTOR_METRIC_DOTS,
     calendar: {
       months: values.USE_CALENDAR_MONTH_RATE_LIMIT,
@@ -262,7 +257,7 @@ function buildCounterSettings(
       yearStart: values.USE_CALENDAR_YEAR_RATE_LIMIT ? values.YEAR_RATE_LIMIT_START_MONTH : null,
     },
     stopIncrementWhenOver: values.STOP_CACHE_KEY_INCREMENT_WHEN_OVERLIMIT,
-    /** 0 disables the cache. */
+    /** 0 disables the over-limit cache. */
     overLimitCacheBytes: values.LOCAL_CACHE_SIZE_IN_BYTES,
     /** If null, the maximum is derived from the heap size. */
     memoryKeysMax: values.MEMORY_KEYS_MAX || null,
@@ -299,13 +294,13 @@ function buildMetricsSettings(context: SettingsContext) {
   const tags = parseExtraTags(context);
   const sinks = [values.USE_DOG_STATSD, values.USE_STATSD, values.USE_PROMETHEUS];
   if (!values.DISABLE_STATS && sinks.filter(Boolean).length > 1)
-    problems.push(MULTIPLE_SINKS_PROBLEM);
+    problems.push(MULTIPLE_STATS_SINKS_PROBLEM);
   if (!values.PROMETHEUS_PATH.startsWith('/')) {
     problems.push('PROMETHEUS_PATH must start with a slash; for example PROMETHEUS_PATH=/metrics');
   }
   return {
     isEnabled: !values.DISABLE_STATS,
-    /** A second address that serves metrics, in addition to the debug port. */
+    /** Metrics are served here as well as on the debug port. */
     address: values.USE_PROMETHEUS && !values.DISABLE_STATS ? values.PROMETHEUS_ADDR : null,
     path: values.PROMETHEUS_PATH,
     responseTimeAsMs: values.PROMETHEUS_RESPONSE_TIME_AS_MILLISECONDS,
@@ -315,9 +310,7 @@ function buildMetricsSettings(context: SettingsContext) {
     seriesPerDomainMax: values.METRICS_SERIES_PER_DOMAIN_MAX,
     domainsMax: values.METRICS_DOMAINS_MAX,
     seriesMax: values.METRICS_SERIES_MAX,
-    /** The number of limits that get their own metrics. */
     rulesMax: values.METRICS_RULES_MAX,
-    /** The number of most frequently rejected keys to list. */
     limitedKeysMax: values.METRICS_LIMITED_KEYS_MAX,
   } as const;
 }
@@ -334,13 +327,13 @@ function buildRequestBounds(values: Values): RequestBounds {
 
 /** Reports port conflicts by variable name, before any listener fails to bind. */
 function checkPorts(listeners: Readonly<Record<string, Address | null>>, problems: string[]): void {
-  const names = new Map<number, string>();
+  const variableByPort = new Map<number, string>();
   for (const [name, address] of Object.entries(listeners)) {
     const port = address?.port ?? 0;
-    const other = names.get(port);
+    const other = variableByPort.get(port);
     if (port !== 0 && other !== undefined) {
       problems.push(`${other} and ${name} are both ${port}: give each its own port`);
     }
-    names.set(port, name);
+    variableByPort.set(port, name);
   }
 }

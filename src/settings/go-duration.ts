@@ -6,8 +6,8 @@
 import { parseDuration } from '../core/duration.ts';
 import type { DurationMs } from '../core/time.ts';
 
-/** Go stores durations as int64 nanoseconds. */
-const LARGEST_MS = 9_223_372_036_854.775;
+/** The longest duration that Go can store in its int64 of nanoseconds. */
+const DURATION_MS_MAX = 9_223_372_036_854.775;
 const TEXT_LENGTH_MAX = 64;
 
 const GO_SYNTAX = /^[+-]?(?:(?:\d+\.?\d*|\.\d+)(?:ns|us|\u00b5s|\u03bcs|ms|s|m|h))+$/;
@@ -17,7 +17,7 @@ export function parseGoDuration(text: string): DurationMs | null {
   if (text.length > TEXT_LENGTH_MAX) return null;
   if (/^[+-]?0$/.test(text)) return 0;
   const ms = parseDuration(text, GO_SYNTAX);
-  return ms === null || Math.abs(ms) > LARGEST_MS ? null : ms;
+  return ms === null || Math.abs(ms) > DURATION_MS_MAX ? null : ms;
 }
 
 /** Formats 90000 as `1m30s` and 0 as `0s`. */

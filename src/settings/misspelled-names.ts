@@ -6,15 +6,15 @@ const EDIT_DISTANCE_MAX = 2;
 /** Longer names cannot be close to any setting. */
 const NAME_LENGTH_MAX = 64;
 const NAMES = SETTINGS_TABLE.map(({ name }) => name);
-/** Prefixes that many other programs use. '' is the prefix of a one-word name. */
+/** Other programs also use these prefixes. '' stands for names without an underscore, such as PORT. */
 const COMMON_PREFIXES = ['', 'EXTRA_', 'HTTP_', 'OTEL_', 'SSL_'];
 /** Only names with one of these prefixes are compared, so that other programs' variables cause no warnings. */
 const SETTING_PREFIXES = new Set(
   NAMES.map(getPrefix).filter((prefix) => !COMMON_PREFIXES.includes(prefix)),
 );
 /**
- * Prefixes specific to a rate limit service. An unknown variable with such a prefix may be a setting of another version
- * of Weir or envoyproxy/ratelimit.
+ * An unknown variable with one of these prefixes was probably meant for another version of Weir or of
+ * envoyproxy/ratelimit.
  */
 const RATE_LIMIT_PREFIXES = [
   'CONFIG_GRPC_XDS_',
@@ -30,11 +30,13 @@ const RATE_LIMIT_PREFIXES = [
   'XDS_CLIENT_',
 ];
 /** Matches the variables that Kubernetes and Docker set for each service, such as REDIS_SERVICE_HOST. */
-const SERVICE_LINK =
+const SERVICE_LINK_NAME =
   /_(?:SERVICE_HOST|SERVICE_PORT(?:_\w+)?|PORT(?:_\d+_(?:TCP|UDP|SCTP)(?:_\w+)?)?|NAME|ENV_\w+)$/;
 
 export function looksLikeSetting(name: string): boolean {
-  return RATE_LIMIT_PREFIXES.some((prefix) => name.startsWith(prefix)) && !SERVICE_LINK.test(name);
+  return (
+    RATE_LIMIT_PREFIXES.some((prefix) => name.startsWith(prefix)) && !SERVICE_LINK_NAME.test(name)
+  );
 }
 
 /** Returns the closest setting, or null if `name` has an unrelated prefix or no setting is close. */

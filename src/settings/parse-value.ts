@@ -8,9 +8,7 @@ import type { Address, Row } from './row.ts';
 
 export type Value = string | number | boolean | Address;
 
-/**
- * For an invalid value, `expected` completes the message "VARIABLE must be …", while `text` is a complete explanation.
- */
+/** An invalid value gives `expected`, which completes "VARIABLE must be …", or `text`, a full explanation. */
 export type ParseResult =
   | { readonly value: Value }
   | { readonly expected: string }
@@ -29,7 +27,7 @@ const TEXT_LENGTH_MAX = 4096;
 const QUOTED_LENGTH_MAX = 80;
 /** Control characters would break log lines and paths. */
 // oxlint-disable-next-line no-control-regex
-const CONTROL = /[\u0000-\u001f\u007f]/;
+const CONTROL_CHARACTER = /[\u0000-\u001f\u007f]/;
 
 export function parseValue(row: Row, text: string): ParseResult {
   switch (row.type) {
@@ -122,5 +120,7 @@ function parseAddress(text: string): ParseResult {
 
 function parseText(text: string): ParseResult {
   if (text.length > TEXT_LENGTH_MAX) return { expected: `at most ${TEXT_LENGTH_MAX} characters` };
-  return CONTROL.test(text) ? { expected: 'text without control characters' } : { value: text };
+  return CONTROL_CHARACTER.test(text)
+    ? { expected: 'text without control characters' }
+    : { value: text };
 }

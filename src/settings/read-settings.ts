@@ -25,11 +25,11 @@ interface Diagnostics {
 export type ReadResult = Diagnostics &
   ({ readonly settings: Settings } | { readonly problems: readonly string[] });
 
-const UNKNOWN_NAMES_MAX = 20;
-/** Kubernetes sets `NAME_PORT` to such a URL for each Service in the namespace. */
-const SERVICE_LINK = /^(?:tcp|udp|sctp):\/\//;
+const UNKNOWN_NAMES_REPORTED_MAX = 20;
+/** For each Service in the namespace, Kubernetes sets a variable such as `GRPC_PORT=tcp://10.0.0.1:8081`. */
+const SERVICE_LINK_URL = /^(?:tcp|udp|sctp):\/\//;
 /** For these types, an empty variable means the empty string. For all other types, it selects the default. */
-const MAY_BE_EMPTY: ReadonlySet<RowType> = new Set(['string', 'path']);
+const TYPES_ALLOWING_EMPTY: ReadonlySet<RowType> = new Set(['string', 'path']);
 
 /** Never throws, and reads nothing but `env`. */
 export function readSettings(env: Environment): ReadResult {
@@ -37,7 +37,9 @@ export function readSettings(env: Environment): ReadResult {
   const notes: string[] = [];
   const warnings: string[] = [];
   const values: Record<string, Value> = {};
-  const empty = SETTINGS_TABLE.filter((row) => env[row.name] === '' && !MAY_BE_EMPTY.has(row.type));
+  const empty = SETTINGS_TABLE.filter(
+    (row) => env[row.name] === '' && !TYPES_ALLOWING_EMPTY.has(row.type),
+  );
   for (const row of SETTINGS_TABLE) {
     values[row.name] = readRow(row, env[row.name], { problems, notes });
   }
@@ -72,8 +74,9 @@ interface MessageLists {
 /** Returns the default if the value is invalid, so that the remaining variables can still be checked. */
 function readRow(row: Row, text: string | undefined, { problems, notes }: MessageLists): Value {
   const defaultValue = parseDefault(row);
-  if (text === undefined || (text === '' && !MAY_BE_EMPTY.has(row.type))) return defaultValue;
-  if (row.unit === 'port' && SERVICE_LINK.test(text)) {
+  if (text === undefined || (text === '' && !TYPES_ALLOWING_EMPTY.has(row.type)))
+    return defaultValue;
+  if (row.unit === 'port' && SERVICE_LINK_URL.test(text)) {
     notes.push(
       `${formatAssignment(row, text)} is a Kubernetes service link and is ignored: ` +
         `using ${row.default}. Set enableServiceLinks: false in the pod spec to remove such variables.`,
@@ -125,7 +128,7 @@ function reportUnknownVariables(env: Environment, notes: string[], warnings: str
   const names = new Set(SETTINGS_TABLE.map((row) => row.name));
   let found = 0;
   for (const name of Object.keys(env)) {
-    if (names.has(name) || found === UNKNOWN_NAMES_MAX) continue;
+    if (names.has(name) || found === UNKNOWN_NAMES_REPORTED_MAX) continue;
     const nearest = findClosestSetting(name);
     if (nearest === null && !looksLikeSetting(name)) continue;
     found += 1;

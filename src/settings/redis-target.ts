@@ -1,8 +1,7 @@
 /**
  * Parses REDIS_URL in the forms that envoyproxy/ratelimit accepts: `host:port`, a `redis://` or `rediss://` URL, a Unix
- * socket path, a primary's name followed by Sentinels, or cluster nodes. If REDIS_SOCKET_TYPE is unset, Weir assumes
- * TCP unless the address is a path, and logs a note. (envoyproxy/ratelimit assumes `unix`, a default that operators
- * often overlook.)
+ * socket path, a primary's name followed by Sentinels, or cluster nodes. If REDIS_SOCKET_TYPE is unset, a path means a
+ * Unix socket and anything else means TCP. (envoyproxy/ratelimit always defaults to `unix`.)
  */
 import { splitHostPort } from './parse-value.ts';
 import type { Address } from './row.ts';
@@ -37,9 +36,7 @@ export interface RedisEndpoint {
   readonly isSecure: boolean;
 }
 
-/**
- * For an invalid URL, `expected` completes the message "VARIABLE must be …", while `text` is a complete explanation.
- */
+/** An invalid URL gives `expected`, which completes "VARIABLE must be …", or `text`, a full explanation. */
 export type RedisEndpointResult =
   | { readonly endpoint: RedisEndpoint; readonly isTcpAssumed: boolean }
   | { readonly expected: string }
@@ -51,13 +48,12 @@ export type SocketType = 'unix' | 'tcp' | null;
 const DEFAULT_PORT = 6379;
 /** The list is capped because all Sentinels are queried concurrently. */
 const SENTINELS_MAX = 32;
-/** The maximum number of seed nodes in the URL. The cluster itself can have more nodes. */
-const NODES_MAX = 32;
-const SINGLE_EXPECTED =
+const SEED_NODES_MAX = 32;
+const SINGLE_ADDRESS_EXPECTED =
   'host:port, redis[s]://[user:password@]host[:port][/database], or the path of a unix socket';
-const LIST_EXPECTED = 'used with socket type tcp, because it is a list of hosts';
+const TCP_SOCKET_EXPECTED = 'used with socket type tcp, because it is a list of hosts';
 /** This text matches envoyproxy/ratelimit. */
-const SENTINEL_TEXT =
+const SENTINEL_FORMAT_MESSAGE =
   'Expected master name and a list of urls for the sentinels, in the format: ' +
   '<redis master name>,<sentinel1>,...,<sentineln>';
 
@@ -93,11 +89,13 @@ export function createRedisEndpoint(target: RedisTarget): RedisEndpoint {
 }
 
 function parseSentinels(url: string, socketType: SocketType): RedisEndpointResult {
-  if (socketType === 'unix') return { expected: LIST_EXPECTED };
+  if (socketType === 'unix') return { expected: TCP_SOCKET_EXPECTED };
   const [primary = '', ...parts] = url.split(',').map((part) => part.trim());
-  if (parts.length === 0) return { text: SENTINEL_TEXT };
+  if (parts.length === 0) return { text: SENTINEL_FORMAT_MESSAGE };
   if (!/^[\w.-]{1,128}$/.test(primary)) {
-    return { text: `${SENTINEL_TEXT}; the name may contain only letters, digits and ._-` };
+    return {
+      text: `${SENTINEL_FORMAT_MESSAGE}; the name may contain only letters, digits and ._-`,
+    };
   }
   if (parts.length > SENTINELS_MAX)
     return { expected: `a list of at most ${SENTINELS_MAX} sentinels` };
@@ -106,7 +104,7 @@ function parseSentinels(url: string, socketType: SocketType): RedisEndpointResul
   for (const [index, part] of parts.entries()) {
     const result = parseSingle(part, 'tcp');
     if (!('endpoint' in result) || result.endpoint.target.kind !== 'tcp') {
-      return { text: `${SENTINEL_TEXT}; sentinel ${index + 1} is not host:port` };
+      return { text: `${SENTINEL_FORMAT_MESSAGE}; sentinel ${index + 1} is not host:port` };
     }
     const { target, database, username, password } = result.endpoint;
     if (database !== 0)
@@ -119,9 +117,10 @@ function parseSentinels(url: string, socketType: SocketType): RedisEndpointResul
 }
 
 function parseCluster(url: string, socketType: SocketType): RedisEndpointResult {
-  if (socketType === 'unix') return { expected: LIST_EXPECTED };
+  if (socketType === 'unix') return { expected: TCP_SOCKET_EXPECTED };
   const parts = url.split(',').map((part) => part.trim());
-  if (parts.length > NODES_MAX) return { expected: `a list of at most ${NODES_MAX} nodes` };
+  if (parts.length > SEED_NODES_MAX)
+    return { expected: `a list of at most ${SEED_NODES_MAX} nodes` };
   const results = parts.map((part) => parseSingle(part, 'tcp'));
   const nodes: Address[] = [];
   let first: RedisEndpoint | null = null;
@@ -155,7 +154,7 @@ function parseSingle(url: string, socketType: SocketType): RedisEndpointResult {
     return { endpoint: createRedisEndpoint({ kind: 'unix', path: url }), isTcpAssumed: false };
   }
   const address = parseConnectAddress(url);
-  if (address === null) return { expected: SINGLE_EXPECTED };
+  if (address === null) return { expected: SINGLE_ADDRESS_EXPECTED };
   if (socketType === 'unix') return { expected: 'a path, because the socket type is unix' };
   const { host, port } = address;
   return {
@@ -174,12 +173,12 @@ function parseSchemeUrl(url: string, socketType: SocketType): RedisEndpointResul
   const parsed = URL.parse(url);
   const database = /^\/?(\d{0,5})$/.exec(parsed?.pathname ?? '/x');
   if (parsed === null || parsed.hostname === '' || parsed.port === '0' || database === null) {
-    return { expected: SINGLE_EXPECTED };
+    return { expected: SINGLE_ADDRESS_EXPECTED };
   }
-  if (parsed.search !== '' || parsed.hash !== '') return { expected: SINGLE_EXPECTED };
+  if (parsed.search !== '' || parsed.hash !== '') return { expected: SINGLE_ADDRESS_EXPECTED };
   const username = tryPercentDecode(parsed.username);
   const password = tryPercentDecode(parsed.password);
-  if (username === null || password === null) return { expected: SINGLE_EXPECTED };
+  if (username === null || password === null) return { expected: SINGLE_ADDRESS_EXPECTED };
   const host = parsed.hostname.replace(/^\[|\]$/g, '');
   const port = parsed.port === '' ? DEFAULT_PORT : Number(parsed.port);
   return {

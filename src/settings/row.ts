@@ -33,9 +33,9 @@ export interface Row {
   readonly name: string;
   readonly group: RowGroup;
   readonly type: RowType;
-  /** The default as the variable's text, or '' for none. */
+  /** The default, written as it would be in the environment. It is '' if there is no default. */
   readonly default: string;
-  /** A description of one or two sentences. It is '' if `noEffectReason` says everything. */
+  /** One or two sentences for the settings reference. A row with `noEffectReason` may leave this ''. */
   readonly doc: string;
   /** `reference` marks variables that envoyproxy/ratelimit also has. */
   readonly origin: 'reference' | 'weir';
@@ -50,15 +50,15 @@ export interface Row {
   readonly word?: string;
   /** Maps enum values that only envoyproxy/ratelimit supports to an error message. */
   readonly unsupportedValues?: Readonly<Record<string, string>>;
-  /** Replaces the start of the message for an unknown enum value. `{value}` stands for the value. */
+  /** The message for an unknown enum value. The allowed values are appended, and `{value}` stands for the input. */
   readonly unknownText?: string;
   /** The entire message for an invalid value, matching envoyproxy/ratelimit. `{value}` stands for the value. */
   readonly invalidMessage?: string;
-  /** If the variable is unset, Weir does not use `default` but behaves as `doc` describes. */
+  /** Weir ignores `default`, which is envoyproxy/ratelimit's. `doc` says what Weir does if the variable is unset. */
   readonly hasInferredDefault?: true;
   /** Why the variable has no effect in Weir. A non-default value produces a note at startup. */
   readonly noEffectReason?: string;
-  /** The value, or a part of it, must never be shown. */
+  /** The value may contain a secret, so messages must never show it. */
   readonly secret?: true;
 }
 
@@ -68,7 +68,7 @@ export interface Address {
   readonly port: number;
 }
 
-/** A row without the fields that its group supplies. */
+/** A row before `defineRows` adds the shared fields, such as `group` and `origin`. */
 type PartialRow = Pick<Row, 'name' | 'type' | 'default'> & Partial<Row>;
 
 /** `parsed` exists only at compile time, to carry the type of the parsed value. */

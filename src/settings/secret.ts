@@ -1,6 +1,6 @@
-/** A string that is masked when it is printed, logged or serialized. */
 const MASK = '***';
 
+/** A string that is masked when it is printed, logged or serialized. */
 export class Secret {
   readonly #text: string;
 

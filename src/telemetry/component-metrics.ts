@@ -55,10 +55,10 @@ export const COMPONENT_METRICS = [
     help: 'Entries evicted from the over-limit cache.',
   }),
   gauge('ratelimit_localcache_expiredCount', [], {
-    help: 'Entries that were found after their window had ended.',
+    help: 'Over-limit cache lookups that found an expired entry.',
   }),
   gauge('ratelimit_localcache_overwriteCount', [], {
-    help: 'Entries that were replaced by a newer count.',
+    help: 'Over-limit cache entries that were replaced by a newer count.',
   }),
   counter('runtime_load_attempts', [], {
     help: 'Loads of the limits files, including failed ones.',

@@ -11,14 +11,14 @@ export interface ComponentStat {
   readonly value: number;
 }
 
-/** Needs no size cap, because all registered names are constants. */
+/** The maps cannot grow without bound, because all stat names are constants. */
 export class ComponentStats {
   readonly #local = new Map<
     string,
     { readonly kind: ComponentStatKind; readonly read: () => number }
   >();
-  /** The sums that worker processes have reported. Empty except in their supervisor process. */
-  readonly #remote = new Map<string, ComponentStat>();
+  /** In the supervisor process, the totals that the workers have reported. Empty in other processes. */
+  readonly #workerTotals = new Map<string, ComponentStat>();
 
   register(name: string, kind: ComponentStatKind, read: () => number): void {
     this.#local.set(name, { kind, read });
@@ -26,16 +26,19 @@ export class ComponentStats {
 
   /** Adds a delta, which may be negative, from another process. */
   add({ name, kind, value: added }: ComponentStat): void {
-    const value = (this.#remote.get(name)?.value ?? 0) + added;
-    this.#remote.set(name, { name, kind, value });
+    const value = (this.#workerTotals.get(name)?.value ?? 0) + added;
+    this.#workerTotals.set(name, { name, kind, value });
   }
 
   list(): ComponentStat[] {
     const local = [...this.#local].map(([name, { kind, read }]) => ({
       name,
       kind,
-      value: read() + (this.#remote.get(name)?.value ?? 0),
+      value: read() + (this.#workerTotals.get(name)?.value ?? 0),
     }));
-    return [...local, ...[...this.#remote.values()].filter(({ name }) => !this.#local.has(name))];
+    return [
+      ...local,
+      ...[...this.#workerTotals.values()].filter(({ name }) => !this.#local.has(name)),
+    ];
   }
 }

@@ -11,31 +11,30 @@ import { RULE_FIELDS, SERVICE_FIELDS } from './reference-stats.ts';
 import type { NamedStats, RuleStatsRegistry, StatsPath } from './rule-stats-registry.ts';
 import type { ServiceCounts } from './service-counts.ts';
 
-/** Keeps each report to about 2 ms of event loop time and a few hundred kilobytes. */
+/** With this many paths, a report takes about 2 ms to process and a few hundred kilobytes. */
 const REPORT_PATHS_MAX = 2000;
 
 export interface CountsReport {
   /**
-   * Ascending indexes of removed paths. Remove these paths first: the other indexes in the report assume that they are
-   * gone.
+   * The indexes of removed paths, in ascending order. Apply them first: all other indexes in the report refer to the
+   * list after the removal.
    */
   readonly removed: readonly number[];
   /** New paths, appended to those of earlier reports. */
   readonly paths: readonly StatsPath[];
   /** For each changed path, its index followed by the deltas of its RULE_FIELDS. */
   readonly added: readonly number[];
-  /** Deltas of the number of descriptors for each unknown domain. */
+  /** For each unknown domain, the number of descriptors received since the last report. */
   readonly notFound: readonly (readonly [domain: string, added: number])[];
   /** Deltas of the service-wide counters, in SERVICE_FIELDS order. */
   readonly service: readonly number[];
-  /** Deltas in RESPONSE_KINDS order: first normal responses, then those that a failure mode decided. */
+  /** Response count deltas in RESPONSE_KINDS order, followed by the same for responses from a failure mode. */
   readonly responses: readonly number[];
   readonly paymentsOverLimit: number;
   /** `/json` latency, as the delta of two `DurationHistogram` snapshots. */
   readonly jsonTimes: readonly number[];
   /** gRPC latencies by method, in the same form as `jsonTimes`. */
   readonly times: readonly (readonly [method: RpcMethodName, added: readonly number[]])[];
-  /** Redis call latencies, by pool. */
   readonly commandTimes: readonly (readonly [pool: string, added: readonly number[]])[];
   readonly components: readonly ComponentReport[];
   /**
@@ -45,12 +44,19 @@ export interface CountsReport {
   readonly tallies: readonly TallyReport[];
 }
 
-/** In TALLY_FIELDS order: deltas for SUMS and current values for PEAKS. */
+/** `numbers` has the deltas of SUM_FIELDS, followed by the current values of PEAK_FIELDS. */
 type TallyReport = readonly [pathIndex: number, limit: string, numbers: readonly number[]];
 
-const SUMS = ['within', 'over', 'shadowed', 'rejections', 'shadowRejections', 'blocks'] as const;
-const PEAKS = ['peakUtilization', 'previousPeakUtilization'] as const;
-const TALLY_FIELDS = [...SUMS, ...PEAKS] as const;
+const SUM_FIELDS = [
+  'within',
+  'over',
+  'shadowed',
+  'rejections',
+  'shadowRejections',
+  'blocks',
+] as const;
+const PEAK_FIELDS = ['peakUtilization', 'previousPeakUtilization'] as const;
+const TALLY_FIELDS = [...SUM_FIELDS, ...PEAK_FIELDS] as const;
 
 /** `value` is the current value and `added` is the delta. */
 export interface ComponentReport extends ComponentStat {
@@ -70,26 +76,27 @@ const NO_SERVICE_WIDE_COUNTS: ServiceWideCounts = {
   jsonTimes: [],
 };
 
-/** The counts of one process. */
 export interface ProcessCounts {
   readonly registry: RuleStatsRegistry;
   readonly service: ServiceCounts;
 }
 
-/** Produces the reports for one consumer. Each report builds on the previous ones, so a reporter cannot be replaced. */
+/**
+ * Produces the reports for one consumer. Each report builds on the earlier ones, so the consumer must keep using the
+ * same reporter.
+ */
 export class CountsReporter {
   readonly #registry: RuleStatsRegistry;
   readonly #service: ServiceCounts;
   /** The registry's list of paths at the last report. The registry replaces the list when it removes paths. */
   #namedStats: readonly NamedStats[];
-  /** The last reported RULE_FIELDS of every path, one path after another. */
+  /** The last reported RULE_FIELDS of all paths, in one flat array ordered by path index. */
   #reported: number[] = [];
   /** The last reported TALLY_FIELDS. Null if tallies are not reported. */
   readonly #reportedTallies: WeakMap<RuleTally, number[]> | null;
-  /** All other last reported values, by name. */
+  /** The last reported values of the service-wide counts, by name. */
   readonly #reportedValues = new Map<string, readonly number[]>();
 
-  /** `reportsTallies` adds the per-limit totals, for a worker's reports to the supervisor. */
   constructor({ registry, service }: ProcessCounts, { reportsTallies = false } = {}) {
     this.#registry = registry;
     this.#namedStats = registry.named;
@@ -101,7 +108,7 @@ export class CountsReporter {
   *take(): Iterable<CountsReport> {
     const removed = this.#takeRemoved();
     const end = this.#namedStats.length;
-    yield { removed, ...this.#takePaths(0, end), ...this.#takeService() };
+    yield { removed, ...this.#takePaths(0, end), ...this.#takeServiceWide() };
     for (let from = REPORT_PATHS_MAX; from < end; from += REPORT_PATHS_MAX) {
       yield { removed: [], ...this.#takePaths(from, end), ...NO_SERVICE_WIDE_COUNTS };
     }
@@ -169,7 +176,7 @@ export class CountsReporter {
     const reported = this.#reportedTallies.get(tally) ?? TALLY_FIELDS.map(() => 0);
     if (TALLY_FIELDS.every((field, index) => tally[field] === reported[index])) return;
     const numbers = TALLY_FIELDS.map((field, index) => {
-      const before = index < SUMS.length ? (reported[index] as number) : 0;
+      const before = index < SUM_FIELDS.length ? (reported[index] as number) : 0;
       reported[index] = tally[field];
       return tally[field] - before;
     });
@@ -177,7 +184,7 @@ export class CountsReporter {
     changed.push([pathIndex, tally.limit, numbers]);
   }
 
-  #takeService(): ServiceWideCounts {
+  #takeServiceWide(): ServiceWideCounts {
     const { responseTimes, commandTimes, jsonTimes, components } = this.#service;
     const methods = Object.entries(responseTimes) as [RpcMethodName, DurationHistogram][];
     const notFound = Array.from(this.#registry.notFound(), ([domain, count]) => {
@@ -202,7 +209,7 @@ export class CountsReporter {
         this.#takeDeltas(`pool ${pool}`, histogram.snapshot()),
       ]),
       components: components.list().map((stat) => {
-        const [added = 0] = this.#takeDeltas(`part ${stat.name}`, [stat.value]);
+        const [added = 0] = this.#takeDeltas(`component ${stat.name}`, [stat.value]);
         return { ...stat, added };
       }),
     };
@@ -232,7 +239,7 @@ export function removeIndexes<T>(items: T[], removed: readonly number[]): T[] {
   return items.filter((_, pathIndex) => !indexes.has(pathIndex));
 }
 
-/** Each reporting process needs its own receiver, because path indexes differ between processes. */
+/** Adds one process's reports to the totals. Path indexes differ between processes, so each needs its own receiver. */
 export class CountsReceiver {
   readonly #registry: RuleStatsRegistry;
   readonly #service: ServiceCounts;
@@ -268,9 +275,9 @@ export class CountsReceiver {
     for (const [pathIndex, limit, numbers] of report.tallies) {
       const { domain, path } = this.#paths[pathIndex] as StatsPath;
       const tally = this.#registry.getRuleTally(domain, path, limit);
-      for (const [index, field] of SUMS.entries()) tally[field] += numbers[index] as number;
-      for (const [index, field] of PEAKS.entries()) {
-        tally[field] = Math.max(tally[field], numbers[SUMS.length + index] as number);
+      for (const [index, field] of SUM_FIELDS.entries()) tally[field] += numbers[index] as number;
+      for (const [index, field] of PEAK_FIELDS.entries()) {
+        tally[field] = Math.max(tally[field], numbers[SUM_FIELDS.length + index] as number);
       }
     }
     for (const [domain, count] of notFound) this.#registry.domainNotFound(domain, count);

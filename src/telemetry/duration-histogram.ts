@@ -10,10 +10,12 @@ export const BUCKET_BOUNDS_MS: readonly DurationMs[] = [
   0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 20, 25, 50, 100, 250, 500, 1000, 2500, 5000, 10_000,
 ];
 
-/** For statsd, durations are also counted per whole millisecond, up to this value. Longer ones count as this value. */
+/**
+ * For statsd, the histogram also has a bucket for each millisecond up to this one, which takes all longer durations.
+ */
 export const PER_MS_DURATION_MAX = 1000;
 
-/** The offset of the per-millisecond counts in a snapshot. */
+/** In a snapshot, the per-millisecond counts follow the bounded buckets, the +Inf bucket and the sum. */
 const MILLISECOND_BUCKETS_OFFSET = BUCKET_BOUNDS_MS.length + 2;
 
 /** Extracts the per-millisecond counts from a snapshot or a delta of two snapshots. */
@@ -41,7 +43,7 @@ export class DurationHistogram {
       : null;
   }
 
-  /** NaN and negative durations, as after a clock step, count as 0. */
+  /** NaN and negative durations count as 0. A duration can be negative if the clock jumps backward. */
   observe(durationMs: DurationMs, count = 1): void {
     const ms = durationMs > 0 ? durationMs : 0;
     const { boundsMs } = this;

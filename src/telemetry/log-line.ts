@@ -29,8 +29,8 @@ const LEVEL_TEXT: Readonly<Record<LogLevelName, string>> = {
   PANIC: 'panic',
 };
 
-/** Built-in fields, which a message's fields must not overwrite. */
-const RESERVED = new Set(['@timestamp', '@message', 'time', 'msg', 'level']);
+/** Every line has these fields already. A custom field with one of these names gets the prefix `fields.`. */
+const RESERVED_FIELD_NAMES = new Set(['@timestamp', '@message', 'time', 'msg', 'level']);
 /** Matches a value that needs no quotes in a text line. */
 const PLAIN = /^[\w.:/@+*-]+$/;
 /** Valid in JSON but unsafe to display: C1 controls, line separators and bidirectional marks. */
@@ -67,7 +67,7 @@ function sanitizeFields(fields: LogFields): [string, string | number | boolean |
 
 function sanitizeFieldName(name: string): string {
   const safe = name.replaceAll(/[^\w.@-]/g, '_');
-  return RESERVED.has(safe) ? `fields.${safe}` : safe;
+  return RESERVED_FIELD_NAMES.has(safe) ? `fields.${safe}` : safe;
 }
 
 function quote(text: string): string {

@@ -1,6 +1,6 @@
 /**
- * A structured logger. Messages are constants, so that they can be searched for and their repeats throttled; variable
- * data goes into fields. Logging never throws, because a log failure must not fail a request.
+ * A structured logger. Messages are constants, and variable data goes into fields. Operators can then search for a
+ * message, and the logger can throttle repeats. Logging never throws, because a log failure must not fail a request.
  */
 import type { WallMs } from '../core/time.ts';
 import { formatJsonLine, formatTextLine, type LogFields, type LogLevelName } from './log-line.ts';
@@ -76,9 +76,7 @@ export class Logger {
     this.#write(level, message, suppressed === 0 ? fields : { ...fields, suppressed });
   }
 
-  /**
-   * Bypasses the log level and the throttling of repeats. For startup information and notices that operators must see.
-   */
+  /** Always writes the line, ignoring the log level and throttling. Use it for notices that operators must see. */
   announce(message: string, fields: LogFields = NO_FIELDS, level: LogLevelName = 'INFO'): void {
     this.#write(level, message, fields);
   }

@@ -9,18 +9,17 @@ type Delays = ReturnType<typeof monitorEventLoopDelay>;
 
 const BUSY_INTERVAL_MS = 10;
 const IDLE_INTERVAL_MS = 200;
-/** How often to check for new requests. */
 const POLL_INTERVAL_MS = 1000;
 /**
- * After this many polls without a request, sampling slows down, which discards the samples so far. The wait is longer
- * than a scrape interval, so that Prometheus sees the last samples of a busy period.
+ * Sampling slows down after this many polls without a request. Changing the rate discards the samples, so the wait is
+ * longer than a scrape interval. Prometheus then still sees the end of a busy period.
  */
 const IDLE_AFTER_POLLS = 60;
 const NS_PER_MS = 1e6;
 const NS_PER_SECOND = 1e9;
 
-const LAG = 'nodejs_eventloop_lag';
-/** The metric name infix, the help text and the reader of each statistic. */
+const LAG_METRIC_PREFIX = 'nodejs_eventloop_lag';
+/** For each statistic: its part of the metric name, its name in the help text, and a function that reads it. */
 const STATISTICS: readonly (readonly [string, string, (measured: Delays) => number])[] = [
   ['min', 'minimum', ({ min }) => min],
   ['max', 'maximum', ({ max }) => max],
@@ -37,20 +36,24 @@ export function registerLoopDelay(registry: Registry, requests: () => number): v
   const replaceGauge = (name: string, help: string, collect = (): void => {}): Gauge => {
     registry.removeSingleMetric(name);
     // With several processes, report the most delayed one.
-    const aggregator = name === `${LAG}_min_seconds` ? 'min' : 'max';
+    const aggregator = name === `${LAG_METRIC_PREFIX}_min_seconds` ? 'min' : 'max';
     return new Gauge({ name, help, collect, aggregator, registers: [registry] });
   };
   // This gauge is collected first and updates the others.
-  const currentLag = replaceGauge(`${LAG}_seconds`, 'Lag of event loop in seconds.', () => {
-    const collectedAt = performance.now();
-    setImmediate(() => currentLag.set((performance.now() - collectedAt) / 1000));
-    for (const [name, seconds] of monitor.take()) gauges.get(name)?.set(seconds);
-  });
+  const currentLag = replaceGauge(
+    `${LAG_METRIC_PREFIX}_seconds`,
+    'Lag of event loop in seconds.',
+    () => {
+      const collectedAt = performance.now();
+      setImmediate(() => currentLag.set((performance.now() - collectedAt) / 1000));
+      for (const [name, seconds] of monitor.take()) gauges.get(name)?.set(seconds);
+    },
+  );
   const gauges = new Map(
     STATISTICS.map(([name, description]) => [
       name,
       replaceGauge(
-        `${LAG}_${name}_seconds`,
+        `${LAG_METRIC_PREFIX}_${name}_seconds`,
         `The ${description} of the recorded event loop delays.`,
       ),
     ]),
@@ -61,7 +64,6 @@ export class LoopDelayMonitor {
   readonly #requests: () => number;
   #seenRequests = 0;
   #idlePolls = 0;
-  /** The current sampling interval. */
   intervalMs = IDLE_INTERVAL_MS;
   #delays = startHistogram(IDLE_INTERVAL_MS);
 
@@ -74,8 +76,8 @@ export class LoopDelayMonitor {
   take(): (readonly [name: string, seconds: number])[] {
     const delays = this.#delays;
     if (delays.count === 0) return [];
-    // Each sample includes the sampling interval. Subtract the part above BUSY_INTERVAL_MS, so that idle and busy
-    // values are comparable.
+    // Node measures the time between timer ticks, so each sample includes the sampling interval. Adjust the samples to
+    // the busy interval, so that idle and busy values are comparable.
     const extraNs = (this.intervalMs - BUSY_INTERVAL_MS) * NS_PER_MS;
     const statistics = STATISTICS.map(([name, , read]) => {
       const ns = read(delays) - (name === 'stddev' ? 0 : extraNs);
@@ -89,11 +91,11 @@ export class LoopDelayMonitor {
     const requests = this.#requests();
     this.#idlePolls = requests === this.#seenRequests ? this.#idlePolls + 1 : 0;
     this.#seenRequests = requests;
-    if (this.#idlePolls === 0) this.#setResolution(BUSY_INTERVAL_MS);
-    else if (this.#idlePolls >= IDLE_AFTER_POLLS) this.#setResolution(IDLE_INTERVAL_MS);
+    if (this.#idlePolls === 0) this.#setSamplingInterval(BUSY_INTERVAL_MS);
+    else if (this.#idlePolls >= IDLE_AFTER_POLLS) this.#setSamplingInterval(IDLE_INTERVAL_MS);
   }
 
-  #setResolution(intervalMs: number): void {
+  #setSamplingInterval(intervalMs: number): void {
     if (intervalMs === this.intervalMs) return;
     // Start a new histogram each time, because a re-enabled one would record its pause as a delay.
     this.#delays.disable();

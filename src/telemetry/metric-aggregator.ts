@@ -53,7 +53,7 @@ function isCumulative({ type }: MetricSnapshot): boolean {
   return type === 'counter' || type === 'histogram';
 }
 
-/** Adds matching samples and keeps those that only one snapshot has. */
+/** Sums the samples that have the same name and labels, and keeps all other samples. */
 function addSnapshots(before: RegistrySnapshot, added: RegistrySnapshot): RegistrySnapshot {
   const metrics = new Map(before.map((metric) => [metric.name, metric]));
   for (const metric of added) {

@@ -17,7 +17,7 @@ export interface LabeledValue<L extends string> {
   readonly value: number;
 }
 
-/** Returns a number, or one value per label set. A gauge may return null to be omitted. */
+/** Returns a number, or one value per label set. A gauge's reader may return null to omit the gauge. */
 export type MetricReader<N extends WeirMetricName> = [LabelName<N>] extends [never]
   ? () => number | null
   : () => Iterable<LabeledValue<LabelName<N>>>;
@@ -44,7 +44,10 @@ export function byLabel<L extends string>(
   }));
 }
 
-/** prom-client's event loop monitor cannot be disabled, so it gets this sampling interval of 24 days. */
+/**
+ * loop-delay.ts replaces prom-client's event loop monitor. That monitor cannot be disabled, so it samples every 24
+ * days.
+ */
 const NEVER_MS = 2 ** 31 - 1;
 
 /** The maximum number of label sets per metric. Further label sets are summed as `other`. */
@@ -92,7 +95,7 @@ export class MetricRegistry {
         collect() {
           this.reset();
           const values = readAny();
-          // Remove the sample, because `reset` leaves an unlabeled gauge at 0.
+          // `reset` sets a gauge without labels to 0. To omit the gauge, its sample must be removed.
           if (values === null) this.remove();
           else for (const { labels, value } of capLabelSets(row, values)) this.set(labels, value);
         },
@@ -100,7 +103,7 @@ export class MetricRegistry {
     }
   }
 
-  /** Renders the `/metrics` output, with an event loop turn between chunks. */
+  /** Renders the `/metrics` output in chunks, and lets the event loop serve requests between them. */
   render(): AsyncGenerator<string> {
     return renderRegistry(this.#registry);
   }
@@ -129,7 +132,6 @@ export class MetricRegistry {
 
 const MS_PER_SECOND = 1000;
 
-/** Uses prom-client's sample format. */
 function toHistogramSamples(name: string, { labels, times }: LabeledHistogram<string>) {
   const bucket = (le: string, value: number) => ({
     metricName: `${name}_bucket`,

@@ -1,5 +1,3 @@
-/** The row type of the metric tables, and its constructors. */
-
 export interface MetricRow<
   N extends string = string,
   L extends string = string,

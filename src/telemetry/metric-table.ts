@@ -9,7 +9,7 @@ import { QUOTA_METRICS } from './quota-metrics.ts';
 import { RESPONSE_METRICS } from './response-metrics.ts';
 import { RULE_METRICS } from './rule-metrics.ts';
 
-/** A metric is only exported while its component runs: `weir_redis_*` needs Redis. */
+/** A metric is exported only while its component runs. For example, `weir_redis_*` metrics need Redis. */
 export const WEIR_METRICS = [
   gauge('weir_build_info', ['version'], {
     workerAggregation: 'max',
@@ -44,14 +44,14 @@ export const WEIR_METRICS = [
     help: 'Descriptors that matched no limit, by cause: domain (no limits file defines the domain), rule (no rule matches), key (one of required_keys is missing).',
   }),
   counter('weir_limit_start_missing_total', ['domain'], {
-    help: 'Requests that lacked the start day required by starts_on, so their month or year was counted from the 1st.',
+    help: 'Requests that lacked the start day that starts_on requires. Their monthly or yearly window started on the 1st instead.',
   }),
   gauge('weir_store_healthy', ['store'], {
     workerAggregation: 'min',
     help: '1 while the counter store accepts charges.',
   }),
   counter('weir_store_failures_total', ['code'], {
-    help: 'Requests that neither the store nor a failure mode decided, by code: breaker, unavailable, timeout, overloaded, refused.',
+    help: 'Requests that got an error because the counter store failed and no failure mode decided them, by code: breaker, unavailable, timeout, overloaded, refused.',
   }),
   gauge('weir_over_limit_cache_entries', [], {
     help: 'Entries in the over-limit cache; see LOCAL_CACHE_SIZE_IN_BYTES.',
@@ -99,10 +99,10 @@ export const WEIR_METRICS = [
     help: 'Hits that Redis had acknowledged and then lost, as in a failover.',
   }),
   counter('weir_redis_forgotten_total', ['redis'], {
-    help: 'Times that Redis was found to have lost its data, or the state that it stores for this Weir process.',
+    help: 'Times that Redis lost its data, or evicted the key that records the calls of this Weir process.',
   }),
   counter('weir_give_back_hits_total', ['outcome'], {
-    help: 'Hits to refund because a limit on another Redis server rejected the request: made (refunded), lost (the refund failed).',
+    help: 'Hits to refund: one Redis server counted them, but a limit on another server rejected the request. Outcomes: made (refunded), lost (the refund failed).',
   }),
   gauge('weir_redis_queued_requests', ['redis', 'node'], {
     help: 'Requests queued for a Redis call.',
@@ -149,7 +149,7 @@ export const WEIR_METRICS = [
   }),
   gauge('weir_replication_problem', ['problem'], {
     workerAggregation: 'max',
-    help: '1 while customer limits or overrides differ from those in Redis (customers_out_of_sync, overrides_out_of_sync), are known to be incomplete (customers_lost), or have no usable snapshot (customers_snapshot, overrides_snapshot), otherwise 0.',
+    help: '1 while customer limits or overrides have a problem, otherwise 0: customers_out_of_sync and overrides_out_of_sync (this replica differs from Redis), customers_lost (some are missing), customers_snapshot and overrides_snapshot (no usable snapshot).',
   }),
   counter('weir_degraded_charges_total', ['mode', 'reason'], {
     help: 'Charges that a failure mode decided instead of the store. The labels give the mode and the reason.',
@@ -170,16 +170,16 @@ export const WEIR_METRICS = [
   }),
   gauge('weir_overload_turn_seconds', [], {
     workerAggregation: 'max',
-    help: 'Longest time that a call may have waited before Weir read it, while the process is overloaded.',
+    help: 'Duration of the last event loop iteration under overload, otherwise 0. A call can wait this long before Weir reads it.',
   }),
   counter('weir_calls_shed_total', ['how'], {
-    help: 'Calls handled by load shedding: no_turn (failed immediately, so Envoy may allow the request), repeated (recently over the limit, and rejected again without a check).',
+    help: 'Calls handled by load shedding: no_turn (failed immediately, so Envoy may allow the request), repeated (rejected from memory, because the same request was recently over the limit).',
   }),
   gauge('weir_local_share_counters', [], {
     help: 'Counters tracked by the local fallback.',
   }),
   counter('weir_local_share_unknown_total', [], {
-    help: 'Counters that the local fallback had no capacity to track. They start at 0 during a Redis outage.',
+    help: 'Counters that the local fallback could not track because it was full. They start at 0 during a Redis outage.',
   }),
   counter('weir_local_share_evictions_total', [], {
     help: 'Counters evicted from the local fallback; see MEMORY_KEYS_MAX.',
@@ -194,7 +194,7 @@ export const WEIR_METRICS = [
     help: 'Hits allowed during a Redis outage and never charged, because their window ended or the replay buffer was full.',
   }),
   counter('weir_local_hits_confirmed_total', [], {
-    help: 'Hits allowed by the fallback that Redis turned out to have counted.',
+    help: 'Hits allowed by the fallback and not replayed, because Redis had already counted them.',
   }),
   counter('weir_local_hits_unknown_total', [], {
     help: 'Hits allowed by the fallback and not replayed, because it is unknown whether Redis counted them.',
@@ -207,10 +207,10 @@ export const WEIR_METRICS = [
   }),
   gauge('weir_metrics_series', [], {
     workerAggregation: 'max',
-    help: 'Rule paths that have their own rate limit stats; see METRICS_SERIES_MAX.',
+    help: 'Rule paths (the dotted names in /stats) that have their own metrics; see METRICS_SERIES_MAX.',
   }),
   counter('weir_metrics_other_total', ['cause'], {
-    help: 'Times that a caller-supplied domain or rule path was counted under the label value `other`. The cause label names the cardinality cap that was reached.',
+    help: 'Times that a domain or rule path was reported as `other`, to cap metric cardinality. The cause label names the cap.',
   }),
   counter('weir_log_messages_suppressed_total', [], {
     help: 'Log messages suppressed because they repeated too often.',
@@ -239,7 +239,7 @@ export const WEIR_METRICS = [
     help: 'Events written to their Redis Stream.',
   }),
   counter('weir_events_dropped_total', ['kind', 'reason'], {
-    help: 'Events that were not written: queue (the queue was full), fenced (a newer leader has written), stopped (the process exited first).',
+    help: 'Events that were not written: queue (the queue was full), fenced (the event came from a former quota leader), stopped (the process exited first).',
   }),
   gauge('weir_events_queued', ['kind'], { help: 'Events queued for writing.' }),
   gauge('weir_events_lag_seconds', ['kind'], {
@@ -259,7 +259,7 @@ export const WEIR_METRICS = [
     help: 'Memory held by partially received large `/json` bodies.',
   }),
   counter('weir_http_bounds_met_total', ['port', 'bound'], {
-    help: 'Times that an HTTP port reached a resource cap: connections (an idle connection was closed to accept a new one), busy (a new connection was closed because none was idle), bodies (a large body was not accepted because partial bodies had filled the memory).',
+    help: 'Times that an HTTP port reached a resource cap: connections (an idle connection was closed to accept a new one), busy (a new connection was closed because none was idle), bodies (a large body was not accepted because partially received bodies had reached their memory cap).',
   }),
   counter('weir_refused_callers_total', ['cause'], {
     help: 'Failed TLS connections on the gRPC port: certificate (missing, untrusted, expired or revoked), name (does not match GRPC_CLIENT_TLS_SAN), protocol (not HTTP/2), handshake (failed, possibly because the caller distrusts the server certificate). Requests from these callers are not rate limited.',
@@ -273,7 +273,7 @@ export const WEIR_METRICS = [
   }),
   gauge('weir_certificate_end_timestamp_seconds', ['certificate'], {
     workerAggregation: 'min',
-    help: "Unix time at which a certificate expires: Weir's own (grpc, http, redis, redis_per_second, peers, xds) or the last CA in GRPC_CLIENT_TLS_CACERT (client_authority). For client_revocations, the time at which GRPC_CLIENT_TLS_CRL is due for an update.",
+    help: "Unix time at which a certificate expires: Weir's own (grpc, http, redis, redis_per_second, peers, xds) or the last CA to expire in GRPC_CLIENT_TLS_CACERT (client_authority). For client_revocations, the time at which GRPC_CLIENT_TLS_CRL is due for an update.",
   }),
   gauge('weir_workers', ['state'], {
     help: 'Worker processes by state: starting, serving, draining.',

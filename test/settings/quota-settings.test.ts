@@ -62,7 +62,7 @@ describe('peer names', () => {
 
   it('produce a note if a voter has none, or if they have no effect', () => {
     expect(readNotes(secured)).toEqual([
-      'QUOTA_PEER_NAMES is unset: any client with a certificate from QUOTA_TLS_CA can lease entire limits',
+      'QUOTA_PEER_NAMES is unset: any client with a certificate from QUOTA_TLS_CA can lease the whole quota of any limit',
     ]);
     expect(readNotes({ ...secured, QUOTA_NODE_ID: 'replica' })).toEqual([]);
     expect(readNotes({ ...VOTER, QUOTA_PEER_NAMES: 'a' })).toEqual([

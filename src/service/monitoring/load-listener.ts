@@ -87,7 +87,7 @@ function logBrokenDomains(logger: Logger, broken: readonly string[], failureMode
   }
   if (named.length < broken.length) {
     const message =
-      'cannot read the domain of an invalid limits file: the failure mode applies to every unknown domain';
+      'cannot tell which domain an invalid limits file defines: LIMITS_FAILURE_MODE applies to all domains that no other file defines';
     logger.error(message, { answer: failureMode, setting });
   }
 }

@@ -14,7 +14,6 @@ export function buildAccessSettings(context: SettingsContext) {
     debugAllowedHosts: parseAllowedHosts(context),
     grpcTls: values.GRPC_SERVER_USE_TLS ? files : null,
     httpTls: values.HTTP_SERVER_USE_TLS ? files : null,
-    /** Who can call `/json`, and whether those calls can include refunds and request-supplied limits. */
     json: {
       access: values.JSON_ENDPOINT,
       allowsRefundsAndLimits: values.JSON_REFUNDS_AND_LIMITS,
@@ -34,7 +33,7 @@ function parseAllowedHosts({ values, problems }: SettingsContext): readonly stri
   return names;
 }
 
-/** A loopback admin port never uses TLS, because its tokens do not leave the host. */
+/** On a loopback address, the admin port never uses TLS, because bearer tokens do not cross the network. */
 function buildAdminSettings<T>({ values, isSet, problems, notes }: SettingsContext, tls: T) {
   const { ADMIN_HOST: host, ADMIN_PORT: port, ADMIN_TOKEN_FILE: tokenPath } = values;
   if (port === '') {
@@ -81,7 +80,7 @@ function buildTlsFiles(context: SettingsContext) {
     keyPath: values.GRPC_SERVER_TLS_KEY,
     clientCaPath: values.GRPC_CLIENT_TLS_CACERT === '' ? null : values.GRPC_CLIENT_TLS_CACERT,
     clientCrlPath: values.GRPC_CLIENT_TLS_CRL === '' ? null : values.GRPC_CLIENT_TLS_CRL,
-    /** '' accepts any certificate from the CA. */
+    /** The subject alternative name that clients must have. If '', any certificate from the client CA is accepted. */
     clientSan: values.GRPC_CLIENT_TLS_SAN,
     minVersion: values.GRPC_SERVER_TLS_MIN_VERSION === '1.3' ? 'TLSv1.3' : 'TLSv1.2',
   } as const;
@@ -93,7 +92,7 @@ function checkTlsConstraints({ values, isSet, problems }: SettingsContext): void
     problems.push(`GRPC_CLIENT_TLS_CACERT must be set to a PEM file, because ${name} is set`);
   }
   if (!values.GRPC_SERVER_USE_TLS || values.GRPC_LISTENER !== 'grpc-js') return;
-  // grpc-js would ignore these settings and accept clients that must be rejected.
+  // grpc-js ignores these settings, so it would accept revoked certificates or older TLS versions.
   for (const name of ['GRPC_CLIENT_TLS_CRL', 'GRPC_SERVER_TLS_MIN_VERSION'] as const) {
     if (isSet(name))
       problems.push(`${name} requires GRPC_LISTENER=native: grpc-js cannot enforce it`);

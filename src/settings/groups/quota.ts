@@ -1,6 +1,6 @@
 /**
- * Builds and cross-checks the settings of the quota group: the replicas that elect a leader through Raft and lease
- * shares of global quotas from it.
+ * Builds and cross-checks the settings of the quota group. Its voters elect a leader through Raft, and its replicas
+ * lease shares of global quotas from that leader.
  */
 import type { SettingsContext } from '../context.ts';
 import { sanitizeForMessage, splitHostPort } from '../parse-value.ts';
@@ -15,7 +15,6 @@ export interface QuotaPeer {
 }
 
 const TLS_FILES = ['QUOTA_TLS_CERT', 'QUOTA_TLS_KEY', 'QUOTA_TLS_CA'] as const;
-/** These settings have no effect without QUOTA_PEERS. */
 const SETTINGS_REQUIRING_PEERS = [
   'QUOTA_LISTEN',
   ...TLS_FILES,
@@ -23,15 +22,15 @@ const SETTINGS_REQUIRING_PEERS = [
   'QUOTA_INSECURE',
 ] as const;
 const VOTER_COUNTS: readonly number[] = [1, 3, 5];
-/** A node or cluster ID. IDs appear in files, logs and metrics. Any pod name is valid. */
-const NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,252}$/;
-const NAME_EXPECTED = 'of 1 to 253 letters, digits, dots, hyphens and underscores';
+/** Matches a node ID or cluster ID. It is safe in files, logs and metrics, and accepts any pod name. */
+const ID_PATTERN = /^[A-Za-z0-9][A-Za-z0-9._-]{0,252}$/;
+const ID_REQUIREMENT = 'of 1 to 253 letters, digits, dots, hyphens and underscores';
 const HOST = /^[A-Za-z0-9_][A-Za-z0-9._-]{0,252}$/;
 /** A host name or URI, which may contain `{id}` and `*`. */
 const PEER_NAME = /^(?:[A-Za-z0-9._:/@-]|\*|\{id\}){1,253}$/;
 const LOOPBACK = /^(?:localhost|127(?:\.\d{1,3}){3}|::1)$/i;
 const STANDALONE_NODE_ID = 'alone';
-const EXAMPLE = 'QUOTA_PEERS=a=weir-0.weir:8082,b=weir-1.weir:8082,c=weir-2.weir:8082';
+const PEERS_EXAMPLE = 'QUOTA_PEERS=a=weir-0.weir:8082,b=weir-1.weir:8082,c=weir-2.weir:8082';
 
 interface QuotaGroupSettings {
   readonly nodeId: string;
@@ -45,7 +44,7 @@ interface QuotaGroupSettings {
     readonly keyPath: string;
     readonly caPath: string;
   } | null;
-  /** The certificate names accepted from replicas that are not voters. If empty, any name is accepted. */
+  /** A replica that is not a voter must have one of these names in its certificate. If empty, any name is accepted. */
   readonly peerNames: readonly string[];
   /** QUOTA_DATA_DIR, where a voter persists its Raft state. Null if unset. */
   readonly directory: string | null;
@@ -54,15 +53,14 @@ interface QuotaGroupSettings {
 export function buildQuotaSettings(context: SettingsContext, backend: 'redis' | 'memory') {
   return {
     ...buildGroupSettings(context),
-    /** How long a request waits for the group's leader before the failure mode decides. */
     timeoutMs: context.values.QUOTA_TIMEOUT,
     promote: buildPromoteSettings(context, backend),
   } as const;
 }
 
 /**
- * Returns the settings for promotion, in which a replica charges hits to a hot Redis counter in advance and spends them
- * in memory. Returns null if promotion is disabled or Redis is not configured.
+ * Returns null if promotion is disabled or Redis is not configured. To promote a hot Redis counter, a replica charges
+ * hits to it in advance and then spends them in memory.
  */
 function buildPromoteSettings(
   { values, isSet, notes }: SettingsContext,
@@ -82,40 +80,40 @@ function buildPromoteSettings(
 
 function buildGroupSettings(context: SettingsContext): QuotaGroupSettings {
   const { values, isSet, notes } = context;
-  const clusterId = readName(context, 'QUOTA_CLUSTER_ID');
+  const clusterId = readId(context, 'QUOTA_CLUSTER_ID');
   const directory = values.QUOTA_DATA_DIR || null;
   if (!isSet('QUOTA_PEERS')) {
     for (const name of SETTINGS_REQUIRING_PEERS) {
       if (isSet(name)) notes.push(`${name} has no effect while QUOTA_PEERS is unset`);
     }
-    const nodeId = isSet('QUOTA_NODE_ID') ? readName(context, 'QUOTA_NODE_ID') : STANDALONE_NODE_ID;
+    const nodeId = isSet('QUOTA_NODE_ID') ? readId(context, 'QUOTA_NODE_ID') : STANDALONE_NODE_ID;
     return { nodeId, clusterId, peers: [], listen: null, tls: null, peerNames: [], directory };
   }
   const peers = parsePeers(context);
-  const nodeId = readName(context, 'QUOTA_NODE_ID');
+  const nodeId = readId(context, 'QUOTA_NODE_ID');
   const self = peers.find(({ id }) => id === nodeId) ?? null;
   const listen = resolveListenAddress(context, self);
   const tls = buildTlsFiles(context);
   const peerNames = parsePeerNames(context, tls !== null, self !== null);
-  if (tls === null) checkPlaintext(context, peers, listen);
+  if (tls === null) checkPlaintextAllowed(context, peers, listen);
   if (self !== null && directory === null) {
     context.problems.push(
       `QUOTA_DATA_DIR must be set, because QUOTA_NODE_ID=${nodeId} is a voter and must ` +
-        'persist its grants',
+        'persist the shares that the group has leased',
     );
   }
   return { nodeId, clusterId, peers, listen, tls, peerNames, directory };
 }
 
-function readName(
+function readId(
   { values, isSet, problems }: SettingsContext,
   name: 'QUOTA_NODE_ID' | 'QUOTA_CLUSTER_ID',
 ): string {
   const value = values[name];
-  if (NAME.test(value)) return value;
+  if (ID_PATTERN.test(value)) return value;
   problems.push(
     isSet(name)
-      ? `${name}="${sanitizeForMessage(value)}" must be a name ${NAME_EXPECTED}`
+      ? `${name}="${sanitizeForMessage(value)}" must be a name ${ID_REQUIREMENT}`
       : `${name} must be set to the name of this ${name === 'QUOTA_NODE_ID' ? 'replica' : 'group'}; ` +
           `for example ${name}=weir-0`,
   );
@@ -127,7 +125,7 @@ function parsePeers({ values, problems }: SettingsContext): QuotaPeer[] {
   const entries = values.QUOTA_PEERS.split(',').map((entry) => entry.trim());
   if (!VOTER_COUNTS.includes(entries.length)) {
     problems.push(
-      `QUOTA_PEERS must list 1, 3 or 5 voters, not ${entries.length}; for example ${EXAMPLE}`,
+      `QUOTA_PEERS must list 1, 3 or 5 voters, not ${entries.length}; for example ${PEERS_EXAMPLE}`,
     );
     return peers;
   }
@@ -136,7 +134,7 @@ function parsePeers({ values, problems }: SettingsContext): QuotaPeer[] {
     if (peer === null) {
       problems.push(
         `QUOTA_PEERS: "${sanitizeForMessage(entry)}" must be id=host:port, or id=name for an SRV record; ` +
-          `for example ${EXAMPLE}`,
+          `for example ${PEERS_EXAMPLE}`,
       );
     } else if (peers.some(({ id }) => id === peer.id)) {
       problems.push(`QUOTA_PEERS lists the voter ${peer.id} twice`);
@@ -148,7 +146,7 @@ function parsePeers({ values, problems }: SettingsContext): QuotaPeer[] {
 function parsePeer(entry: string): QuotaPeer | null {
   const separator = entry.indexOf('=');
   const [id, target] = [entry.slice(0, Math.max(0, separator)), entry.slice(separator + 1)];
-  if (!NAME.test(id)) return null;
+  if (!ID_PATTERN.test(id)) return null;
   if (target.startsWith('_')) return HOST.test(target) ? { id, host: target, port: null } : null;
   const address = splitHostPort(target);
   if (address === null || address.host === '' || address.port === 0) return null;
@@ -205,7 +203,7 @@ function parsePeerNames(
   if (!isSet('QUOTA_PEER_NAMES')) {
     if (hasTls && isVoter) {
       notes.push(
-        'QUOTA_PEER_NAMES is unset: any client with a certificate from QUOTA_TLS_CA can lease entire limits',
+        'QUOTA_PEER_NAMES is unset: any client with a certificate from QUOTA_TLS_CA can lease the whole quota of any limit',
       );
     }
     return [];
@@ -225,7 +223,7 @@ function parsePeerNames(
  * Requires TLS unless all addresses are loopback or QUOTA_INSECURE is set. Without TLS, anyone on the network path
  * could read and forge leases.
  */
-function checkPlaintext(
+function checkPlaintextAllowed(
   { values, problems }: SettingsContext,
   peers: readonly QuotaPeer[],
   listen: Address | null,

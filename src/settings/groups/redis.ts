@@ -16,8 +16,7 @@ import { Secret } from '../secret.ts';
 import { SETTINGS_TABLE, type Values } from '../table.ts';
 
 const TLS_FILES = ['REDIS_TLS_CACERT', 'REDIS_TLS_CLIENT_CERT', 'REDIS_TLS_CLIENT_KEY'] as const;
-/** These settings have no effect without REDIS_PERSECOND. */
-const PER_SECOND_ONLY = [
+const SETTINGS_REQUIRING_PER_SECOND = [
   'REDIS_PERSECOND_URL',
   'REDIS_PERSECOND_TYPE',
   'REDIS_PERSECOND_SOCKET_TYPE',
@@ -36,7 +35,7 @@ const ENVOY_TIMEOUT_MS = 20;
 /** REDIS_IO_TIMEOUT=0 means no timeout in envoyproxy/ratelimit. Weir always needs a timeout, and uses this one. */
 const NO_TIMEOUT_FALLBACK_MS = 60_000;
 
-/** `redis` is null if counters are in memory. `redisPerSecond` is null if the main Redis counts all limits. */
+/** `redis` is null if counters are in memory. `redisPerSecond` is null unless a second Redis is in use. */
 export function buildRedisSettings(context: SettingsContext, backend: 'redis' | 'memory') {
   const { values, isSet, notes } = context;
   if (backend === 'memory') {
@@ -49,7 +48,7 @@ export function buildRedisSettings(context: SettingsContext, backend: 'redis' | 
     ? buildInstanceSettings(context, 'REDIS_PERSECOND', breakers)
     : null;
   if (redisPerSecond === null) {
-    for (const name of PER_SECOND_ONLY) {
+    for (const name of SETTINGS_REQUIRING_PER_SECOND) {
       if (isSet(name)) notes.push(`${name} has no effect while REDIS_PERSECOND is false`);
     }
   }
@@ -58,8 +57,8 @@ export function buildRedisSettings(context: SettingsContext, backend: 'redis' | 
 }
 
 /**
- * Adds a note for each Redis setting that is set although counters are in memory. The operator probably expects Redis,
- * but each replica allows the full limit.
+ * Counters are in memory, so each replica allows the full limit. An operator who set Redis variables probably does not
+ * expect that, so each such variable gets a note.
  */
 function noteUnusedRedis({ values, isSet, notes }: SettingsContext): void {
   const cause = values.BACKEND_TYPE === '' ? ': set REDIS_URL' : ' (BACKEND_TYPE=memory)';
@@ -87,13 +86,12 @@ function buildInstanceSettings(
   const usesTls = values[`${prefix}_TLS`] || isSecure;
   return {
     ...endpoint,
-    ...(auth === '' ? {} : withUser(parseRedisAuth(auth), endpoint.username)),
+    ...(auth === '' ? {} : withUrlUsername(parseRedisAuth(auth), endpoint.username)),
     /** A file with credentials, which is read for each new connection. It takes precedence over `password`. */
     authFile: authFile || null,
-    /** Authenticates with an AWS IAM token instead of a password. */
     iam: buildIamSettings(context, prefix, usesTls),
     target: withSentinelAuth(context, prefix, endpoint.target),
-    /** The address is a proxy for several servers. */
+    /** The address belongs to a proxy in front of several Redis servers. */
     isProxy: values[`${prefix}_TYPE`] === 'PROXY',
     tls: usesTls ? buildTlsSettings(context, endpoint.target) : null,
     timeoutMs: resolveTimeout(context, prefix),
@@ -107,8 +105,8 @@ function buildInstanceSettings(
 }
 
 /**
- * REDIS_IO_TIMEOUT takes precedence over REDIS_TIMEOUT. Adds a note unless the timeout is shorter than Envoy's default,
- * because Envoy would time out first and allow the request.
+ * REDIS_IO_TIMEOUT takes precedence over REDIS_TIMEOUT. A timeout as long as Envoy's default, or longer, gets a note:
+ * Envoy would time out first and allow the request.
  */
 function resolveTimeout(
   { values, getEnv, notes }: SettingsContext,
@@ -128,7 +126,10 @@ function resolveTimeout(
 }
 
 /** If REDIS_AUTH has only a password, the user name comes from the URL. */
-function withUser({ username, password }: ReturnType<typeof parseRedisAuth>, urlUsername: string) {
+function withUrlUsername(
+  { username, password }: ReturnType<typeof parseRedisAuth>,
+  urlUsername: string,
+) {
   return { username: username === '' ? urlUsername : username, password };
 }
 
@@ -217,7 +218,6 @@ function buildTlsSettings(
   } as const;
 }
 
-/** Returns the locations of the system CAs, if they are overridden. */
 export function getSystemCaPaths(values: Values): { file?: string; folders?: string } {
   return {
     ...(values.SSL_CERT_FILE === '' ? {} : { file: values.SSL_CERT_FILE }),
@@ -235,8 +235,8 @@ function noteUnusedTls({ values, isSet, notes }: SettingsContext): void {
 }
 
 /**
- * Returns the settings for ElastiCache IAM authentication, or null if it is disabled. Credentials come from the
- * standard AWS variables and files, in the usual order. Weir never calls STS or the instance metadata service.
+ * Returns the settings for ElastiCache IAM authentication, or null if it is disabled. Credentials come from the AWS
+ * environment variables, or else from the AWS files. Weir never calls STS or the instance metadata service.
  */
 function buildIamSettings(context: SettingsContext, prefix: RedisPrefix, usesTls: boolean) {
   const { values, problems, notes, getEnv } = context;
@@ -259,7 +259,7 @@ function buildIamSettings(context: SettingsContext, prefix: RedisPrefix, usesTls
     isServerless: values[`${name}_SERVERLESS`],
     /** If '', the region comes from the AWS config file. */
     region: values[`${name}_REGION`] || getEnv('AWS_REGION') || getEnv('AWS_DEFAULT_REGION'),
-    /** If null, the keys come from a file. */
+    /** The AWS access keys from the environment. If null, they are read from `files`. */
     keys: readAwsKeys(getEnv),
     /** The AWS credentials and config files, which are read each time a token is created. */
     files: [

@@ -14,7 +14,7 @@ interface MogrifierSettings {
 
 /** With a shorter flush interval, sending metrics would cause more traffic than serving requests. */
 const FLUSH_INTERVAL_MS_MIN = 100;
-/** Separators in the statsd protocol. */
+/** These characters have a meaning in the statsd protocol, so tags must not contain them. */
 const SEPARATORS = /[.:|]/g;
 const DATADOG_TAGS = [
   ['DD_ENTITY_ID', 'dd.internal.entity_id'],
@@ -80,7 +80,6 @@ function readDatadogTags({ getEnv }: SettingsContext): StatsdTag[] {
   );
 }
 
-/** Skips incomplete mogrifiers. */
 function readMogrifiers({ values, getEnv, notes }: SettingsContext): readonly MogrifierSettings[] {
   const names = values.USE_DOG_STATSD_MOGRIFIERS.split(',').filter((name) => name !== '');
   return names.flatMap((name) => {
@@ -111,7 +110,6 @@ export function buildTracingSettings({ values }: SettingsContext) {
     /** If '', a random ID is used. */
     serviceInstanceId: values.TRACING_SERVICE_INSTANCE_ID,
     protocol: values.TRACING_EXPORTER_PROTOCOL,
-    /** The fraction of requests to trace, among those whose trace headers contain no sampling decision. */
     samplingRate: values.TRACING_SAMPLING_RATE,
     /** Spans include the full request, and the response as JSON. */
     includesRequestText: values.TRACING_REQUEST_TEXT,
@@ -120,8 +118,8 @@ export function buildTracingSettings({ values }: SettingsContext) {
 }
 
 /**
- * OTEL_SEMCONV_STABILITY_OPT_IN lists options for all kinds of spans. The first `rpc/old` or `rpc/dup` selects the
- * attribute names.
+ * OTEL_SEMCONV_STABILITY_OPT_IN is a list of options, such as `http,rpc/dup`. Only `rpc/old` and `rpc/dup` affect the
+ * attribute names of gRPC spans. If both are listed, the first wins.
  */
 function parseConventions(text: string): 'stable' | 'old' | 'both' {
   const options = text.split(',').map((option) => option.trim());
@@ -152,7 +150,7 @@ export function buildEventSettings(
       'EVENTS_STREAM requires Redis, but counters are in memory: set REDIS_URL, or unset EVENTS_STREAM',
     );
   }
-  // `stream` is the Redis key of the audit stream, except on Redis Cluster, where a hash tag is added. `maxLength` is
-  // approximate and applies to each stream.
+  // `stream` is the audit stream's Redis key. On Redis Cluster, Weir adds a hash tag to it. Each event stream is
+  // trimmed to about `maxLength` entries.
   return { stream, maxLength: values.EVENTS_MAXLEN } as const;
 }

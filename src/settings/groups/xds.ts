@@ -10,14 +10,14 @@ import { getSystemCaPaths } from './redis.ts';
  * s, so that Weir reconnects quickly after a control plane restart.
  */
 const INITIAL_BACKOFF_MS = 250;
-/** Enough for 400,000 routes with one rule each, at about 170 bytes per route. */
+/** The default maximum. A gateway route with one rule takes about 170 bytes, so about 400,000 routes fit. */
 const MESSAGE_BYTES_MAX = 64 * 1024 * 1024;
 
 /** Returns null if limits come from files. */
 export function buildXdsSettings(context: SettingsContext) {
   const { values, isSet } = context;
   if (values.CONFIG_TYPE === 'FILE') {
-    noteUnused(context);
+    noteUnusedXds(context);
     return null;
   }
   return {
@@ -43,7 +43,7 @@ export function buildXdsSettings(context: SettingsContext) {
   } as const;
 }
 
-function noteUnused({ isSet, notes }: SettingsContext): void {
+function noteUnusedXds({ isSet, notes }: SettingsContext): void {
   for (const { name, group } of SETTINGS_TABLE) {
     if (group === 'xDS' && isSet(name as keyof Values)) {
       notes.push(`${name} has no effect with CONFIG_TYPE=FILE`);

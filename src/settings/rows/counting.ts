@@ -45,10 +45,10 @@ export const COUNTING_ROWS = [
     bool('SHADOW_MODE', 'false', { doc: 'Counts every request but rejects none.' }),
     bool('IDEMPOTENCY_KEY_ENABLED', 'true', {
       origin: 'weir',
-      doc: 'Counts repeated calls only once if they have the same `idempotency-key` gRPC metadata and the same costs. Refunds with the same key count once regardless of their size. [Disable this](../guides/security.md#hardening-checklist) unless one of your callers needs it.',
+      doc: 'Counts a retry only once. A retry has the same `idempotency-key` gRPC metadata and the same costs as an earlier call. For refunds, only the key must match. [Disable this](../guides/security.md#hardening-checklist) unless one of your callers needs it.',
     }),
     bool('QUOTA_MODE', 'false', {
-      doc: 'Enables [`quota_mode`](limits.md#quota-mode) for every rule. Quotas for the same backend and model count as one.',
+      doc: 'Enables [`quota_mode`](limits.md#quota-mode) for every rule. With Envoy AI Gateway, the quotas for one backend and model form a group. One exceeded quota exhausts its group.',
     }),
     bool('RESPONSE_DYNAMIC_METADATA', 'false', {
       doc: 'Returns the descriptors and the metadata of the matching rules to Envoy as dynamic metadata.',
@@ -57,7 +57,7 @@ export const COUNTING_ROWS = [
       doc: 'Replaces `.` with `_` in descriptor keys and values that appear in metric names.',
     }),
     bool('USE_CALENDAR_MONTH_RATE_LIMIT', 'false', {
-      doc: 'Starts monthly windows on the 1st at 00:00 UTC. Otherwise, a month is 30 days. Changing this or one of the next three settings resets the affected counters.',
+      doc: 'Starts monthly windows on the 1st at 00:00 UTC. Otherwise, a month is 30 days. Changing when weeks, months or years start resets the affected counters.',
     }),
     choice('WEEK_RATE_LIMIT_RESET_DAY', 'Thursday', WEEKDAYS, {
       invalidMessage:
@@ -74,7 +74,7 @@ export const COUNTING_ROWS = [
       doc: 'First month of the year when `USE_CALENDAR_YEAR_RATE_LIMIT` is enabled.',
     }),
     bool('LIMIT_RESPONSE_HEADERS_ENABLED', 'false', {
-      doc: 'Adds limit, remaining and reset [headers](limits.md#rate-limit-headers) to responses sent to clients.',
+      doc: 'Adds [headers](limits.md#rate-limit-headers) with the limit, remaining quota and reset time to client responses.',
     }),
     headerName('LIMIT_LIMIT_HEADER', 'RateLimit-Limit', {
       doc: 'Name of the response header for the limit.',
@@ -93,7 +93,7 @@ export const COUNTING_ROWS = [
       doc: 'Adds the `ratelimit-policy` and `ratelimit` response headers, as defined by draft-ietf-httpapi-ratelimit-headers-10. They list every limit that applies to the client.',
     }),
     bool('LIMIT_REQUEST_HEADERS_ENABLED', 'false', {
-      doc: 'Adds limit, remaining and reset headers to the request that Envoy forwards upstream.',
+      doc: 'Adds headers with the limit, remaining quota and reset time to the request that Envoy forwards upstream.',
     }),
     headerName('LIMIT_REQUEST_LIMIT_HEADER', 'RateLimit-Limit', {
       doc: 'Name of the request header for the limit.',
@@ -116,11 +116,11 @@ export const COUNTING_ROWS = [
     }),
     int('REDIS_BATCH_CHARGES_MAX', '1000', [1, 7000], {
       unit: 'charges',
-      doc: 'Maximum number of charges in one script call, which blocks Redis while it runs. A request with more limits, up to 100,000, is sent in its own call.',
+      doc: 'Maximum number of charges in one script call, which blocks Redis while it runs. A request with more charges gets its own call, which can hold up to 100,000.',
     }),
     int('REDIS_QUEUED_REQUESTS_MAX', '20000', [1, 10_000_000], {
       unit: 'requests',
-      doc: 'Maximum number of requests waiting for Redis. The failure mode decides further requests immediately.',
+      doc: 'Maximum number of requests waiting for Redis. When the queue is full, new requests get the failure mode immediately.',
     }),
     int('REQUEST_MESSAGE_BYTES_MAX', '1048576', [1, 67_108_864], {
       unit: 'bytes',

@@ -82,7 +82,7 @@ export const METRICS_ROWS = [
     int('METRICS_LIMITED_KEYS_MAX', '0', [0, 100], {
       origin: 'weir',
       unit: 'keys',
-      doc: 'Number of most frequently rejected keys (addresses, users, tokens) to list in the `weir_limited_key_…` metrics.',
+      doc: 'Number of keys (addresses, users, tokens) to list in the `weir_limited_key_…` metrics. The keys with the most rejections are listed.',
     }),
   ]),
   ...defineRows({ group: 'Tracing', origin: 'reference' }, [

@@ -1,6 +1,6 @@
 /**
- * Settings for the quota group (the replicas that divide global quotas among themselves through Raft), and for charging
- * hot Redis counters in advance. groups/quota.ts validates the settings.
+ * Settings for the quota group, whose replicas divide global quotas among themselves through Raft. The QUOTA_PROMOTE…
+ * settings instead reserve hits from hot Redis counters. groups/quota.ts validates all of them.
  */
 import { bool, defineRows, duration, int, path, text } from '../row.ts';
 
@@ -34,11 +34,11 @@ export const PEERS_ROWS = defineRows({ group: 'Global quotas', origin: 'weir' },
     doc: 'Allows plaintext connections to peers on other hosts.',
   }),
   duration('QUOTA_TIMEOUT', '10ms', [1, 1000], {
-    doc: "How long to wait for the leader before the failure mode decides. Keep it at no more than half of Envoy's `timeout`.",
+    doc: "How long a request waits for the quota group's leader. After that, the failure mode applies. Keep this at no more than half of Envoy's `timeout`.",
   }),
   int('QUOTA_PROMOTE_RATE', '0', [0, 1_000_000], {
     unit: 'hits per second',
-    doc: 'Requests/s for one counter above which a process [reserves hits in Redis](../guides/global-quotas.md#hot-counters-in-redis) and decides in memory. 0 disables this.',
+    doc: 'If a counter gets more requests per second than this, a process [reserves hits in Redis](../guides/global-quotas.md#hot-counters-in-redis) and spends them in memory. 0 disables this.',
   }),
   int('QUOTA_PROMOTED_MAX', '100', [1, 1000], {
     unit: 'counters',

@@ -51,7 +51,7 @@ function buildSecondRow(suffix: Suffix): SecondRow {
 
 export const SECOND_REDIS_ROWS = defineRows({ group: 'Second Redis', origin: 'reference' }, [
   bool('REDIS_PERSECOND', 'false', {
-    doc: 'Stores per-second limits in a second Redis.',
+    doc: 'Stores the counters of per-second limits in a separate Redis.',
   }),
   ...SUFFIXES.map(buildSecondRow),
 ]);

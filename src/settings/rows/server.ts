@@ -4,11 +4,9 @@ import { bool, choice, defineRows, duration, int, path, port, text } from '../ro
 /** Each worker is a process of about 100 MB. */
 const WORKERS_MAX = 256;
 
-/** This many streams on one connection take about 0.5 GB. */
+/** Also applies if GRPC_MAX_CONCURRENT_STREAMS is 0. One connection with this many streams takes about 0.5 GB. */
 export const STREAMS_MAX = 1_000_000;
-/** The maximum for the drain and keepalive timeouts. */
 const DAY_MS = 86_400_000;
-/** The maximum for connection ages and the keepalive interval. */
 const YEAR_MS = 31_536_000_000;
 
 export const SERVER_ROWS = defineRows({ group: 'Server', origin: 'reference' }, [
@@ -29,7 +27,7 @@ export const SERVER_ROWS = defineRows({ group: 'Server', origin: 'reference' }, 
   int('ADMIN_PORT', '', [0, 65_535], {
     origin: 'weir',
     unit: 'port',
-    doc: 'Port of the [admin API and console](../guides/operating.md), which are disabled if the port is unset. A replica without an admin port still applies overrides set through another replica that shares its Redis.',
+    doc: 'Port of the [admin API and console](../guides/operating.md). If unset, both are disabled, but the replica still applies the overrides that other replicas store in Redis.',
   }),
   text('ADMIN_HOST', '127.0.0.1', {
     origin: 'weir',
@@ -41,7 +39,7 @@ export const SERVER_ROWS = defineRows({ group: 'Server', origin: 'reference' }, 
   }),
   path('SNAPSHOT_DIR', '', {
     origin: 'weir',
-    doc: 'Directory for a copy of the customer limits and overrides, which a replica loads at startup and restores to Redis. Replicas may share the directory. Requires Redis.',
+    doc: 'Directory for a copy of the customer limits and overrides. A replica loads the copy at startup and restores whatever Redis lacks. Replicas may share the directory. Requires Redis.',
   }),
   text('GRPC_HOST', '0.0.0.0', { doc: 'Listen address of the gRPC port.' }),
   port('GRPC_PORT', '8081', {
@@ -95,7 +93,7 @@ export const SERVER_ROWS = defineRows({ group: 'Server', origin: 'reference' }, 
   }),
   duration('DRAIN_DELAY', '0s', [0, DAY_MS], {
     origin: 'weir',
-    doc: 'At shutdown, the time between failing health checks and sending GOAWAY. Weir keeps serving during this time.',
+    doc: 'How long Weir keeps serving after a shutdown signal. Health checks fail during this time, so that Envoy moves to other replicas. Weir then sends GOAWAY.',
   }),
   duration('DRAIN_TIMEOUT', '20s', [0, DAY_MS], {
     origin: 'weir',

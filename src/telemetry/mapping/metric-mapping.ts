@@ -1,6 +1,6 @@
 /**
  * Parses a statsd_exporter mapping file (PROMETHEUS_MAPPER_YAML), which maps dotted stat names to Prometheus names and
- * labels. As in statsd_exporter, globs take precedence over regular expressions, and otherwise the first match wins.
+ * labels. As in statsd_exporter, globs are tried before regular expressions, and the first match wins.
  */
 import { compileGoPattern } from '../go-pattern.ts';
 import { escapeLabelValue, toMetricName } from '../stat-name.ts';
@@ -24,7 +24,6 @@ export interface ParsedMapping {
   readonly notes: readonly string[];
 }
 
-/** The supported keys of a mapping rule. */
 interface MappingRule {
   readonly match: string;
   readonly match_type?: string;
@@ -55,7 +54,7 @@ const METRIC_TYPES = new Map<unknown, StatKind>([
   ['distribution', 'observer'],
 ]);
 
-/** Rejects with a message for the operator if the text is not a valid mapping file. */
+/** Throws an error with a message for the operator if the text is not a valid mapping file. */
 export async function parseMapping(text: string): Promise<ParsedMapping> {
   // Imported lazily: few deployments have a mapping file, and nothing else in this thread parses YAML.
   const { parse } = await import('yaml');
@@ -111,8 +110,8 @@ function createGlobMatcher(match: string): (name: string) => readonly string[] |
 }
 
 /**
- * A match must end at a segment boundary. Otherwise the default pattern for `over_limit` would also match
- * `over_limit_with_local_cache` and count its hits twice, as it does in envoyproxy/ratelimit.
+ * A match must end at a dot or at the end of the name. Otherwise, the default pattern for `over_limit` would also match
+ * `over_limit_with_local_cache`, and those hits would count twice. envoyproxy/ratelimit has that bug.
  */
 function createRegexMatcher(match: string): (name: string) => readonly string[] | null {
   const pattern = compileGoPattern(match);
