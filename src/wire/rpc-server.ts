@@ -25,8 +25,8 @@ export type GrpcStatus = (typeof GrpcStatus)[keyof typeof GrpcStatus];
 /** Identifies a request, so that a retry is not charged twice. */
 export const REQUEST_ID_HEADER = 'idempotency-key';
 /**
- * A longer ID is ignored and the call is counted normally. A long ID is not an error, because it may come from the
- * proxy's client, which must not be able to make the call fail.
+ * A longer ID is ignored, and the call is counted normally. The ID may come from Envoy's downstream client, who could
+ * otherwise bypass the limit by making the call fail.
  */
 const REQUEST_ID_BYTES_MAX = 128;
 
@@ -35,8 +35,8 @@ export interface RpcServerOptions {
   readonly listen: ListenAddress;
   readonly methods: RpcMethods;
   /**
-   * A larger request, before or after decompression, is discarded and fails with RESOURCE_EXHAUSTED. The native server
-   * calls the method's `tooLarge` handler instead, if it has one.
+   * The maximum request size, both before and after decompression. A larger request fails with RESOURCE_EXHAUSTED. If
+   * the method has a `tooLarge` handler, the native server calls that handler instead.
    */
   readonly receiveBytesMax: number;
   /** A larger response fails with RESOURCE_EXHAUSTED. */
@@ -51,7 +51,7 @@ export interface RpcServerOptions {
   readonly keepaliveMs: number;
   readonly keepaliveTimeoutMs: number;
   readonly tls: ServerTls | null;
-  /** The few headers that handlers can read with `UnaryCall.header`, in lowercase. */
+  /** The lowercase names of the headers that handlers can read with `UnaryCall.header`. */
   readonly exposedHeaders?: ReadonlySet<string>;
   /** Called for every connection or call that fails before it reaches a handler. */
   readonly onRejection?: (rejection: TlsRejection | WireRejection) => void;
@@ -72,11 +72,9 @@ export interface ConnectionEndpoints {
   readonly remotePort?: number | undefined;
 }
 
-/** How identical requests are handled during overload. */
+/** During overload, how the server treats later requests that are identical to the one it just responded to. */
 export type RepeatPolicy =
-  /**
-   * Identical requests get this response from a cache, for at most `ttlMs`. `onReused` receives the number of reuses.
-   */
+  /** Identical requests get the cached response, for at most `ttlMs`. `onReused` receives the number of reuses. */
   | { readonly ttlMs: number; readonly onReused: (times: number) => void }
   /** Identical requests are never shed. */
   | 'priority';
@@ -101,8 +99,8 @@ export interface UnaryCall {
   reply(message: Uint8Array): void;
   fail(status: GrpcStatus, message: string): void;
   /**
-   * Like `reply`. If called synchronously from the handler, also applies the policy to later identical requests. Absent
-   * if the server has no response cache.
+   * Like `reply`, but also applies `policy` to later identical requests. The policy is ignored if the handler has
+   * already returned. Absent if the server has no response cache.
    */
   replyWithPolicy?(message: Uint8Array, policy: RepeatPolicy): void;
 }
@@ -111,8 +109,8 @@ export interface UnaryCall {
 export type UnaryHandler = (request: Uint8Array, call: UnaryCall) => void;
 
 /**
- * How many messages may be queued for a slow reader. Streaming calls send a message only when a state changes, which is
- * rare, so a reader this far behind has stopped reading.
+ * How many messages may be queued for one streaming call. Streams carry only rare state changes, so a client that is
+ * this far behind has stopped reading.
  */
 export const STREAM_BACKLOG_MAX = 64;
 

@@ -1,7 +1,7 @@
 /**
- * The supervisor's gRPC port. It accepts connections without reading from them and hands each to a worker. Accepting in
- * one process gives each worker a similar number of connections, works with Unix sockets and port 0, and leaves no
- * connection queued for a dead worker.
+ * The supervisor's gRPC port. It accepts connections without reading from them and hands each to a worker. Workers do
+ * not listen themselves, for three reasons. The supervisor can balance connections evenly. Unix sockets and port 0
+ * work. A worker that dies leaves no connections stranded in its accept queue.
  */
 import { createServer, type Server, type Socket } from 'node:net';
 import { clearStaleSocket, formatBindError, type ListenAddress } from '../wire/listen-address.ts';

@@ -52,7 +52,7 @@ export async function composeSupervisor(settings: Settings, launch: WorkerLaunch
   const pool = new WorkerPool(workers, telemetry);
   const retainedRules = new RetainedRules();
   const rollout = new RuleRollout({ onCommitted: createRolloutLog(logger) });
-  const checkLeasedLimits = createLeasedNotice(settings, workers, logger);
+  const warnAboutLeasedLimits = createLeasedNotice(settings, workers, logger);
   const rules = await createLimitsSource(settings, {
     telemetry,
     logger,
@@ -61,7 +61,7 @@ export async function composeSupervisor(settings: Settings, launch: WorkerLaunch
     onLoaded: (set) => {
       void telemetry.rulesLoaded(set);
       rollout.offer(retainedRules.retain(set));
-      checkLeasedLimits(set);
+      warnAboutLeasedLimits(set);
     },
     onInitialized: () => rollout.markInitialized(),
   });
@@ -72,7 +72,7 @@ export async function composeSupervisor(settings: Settings, launch: WorkerLaunch
     { rules, nearLimitRatio, onChange },
     { logger, audit },
   );
-  const reporter = await openStatsdReporter(settings.metrics.statsd, telemetry, logger);
+  const statsdReporter = await openStatsdReporter(settings.metrics.statsd, telemetry, logger);
   const log = createErrorLog(logger);
   const { listen } = buildListenerOptions(settings);
   const replica: Replica = {
@@ -96,7 +96,7 @@ export async function composeSupervisor(settings: Settings, launch: WorkerLaunch
       telemetry,
       replica,
     }),
-    reporter,
+    reporter: statsdReporter,
     openPort: (onConnection) => new AcceptPort({ listen, onConnection, log }),
     start: (number, listener) => new WorkerChild(number, startProcess(launch, number), listener),
     monotonicNow,
@@ -128,8 +128,8 @@ function startProcess(
   number: number,
 ): ReturnType<typeof fork> {
   return fork(entry, [WORKER_ROLE, String(number)], {
-    // Replaces WORKERS=auto with the actual count, because each worker enforces 1/WORKERS of the replica's local
-    // fallback limit during a Redis outage.
+    // Replaces WORKERS=auto with the actual count. A worker needs the count during a Redis outage, when it enforces
+    // 1/WORKERS of the replica's local fallback limit.
     env: { ...env, WORKERS: String(workers) },
     // Unlike JSON, this serialization preserves typed arrays and numbers such as Infinity.
     serialization: 'advanced',

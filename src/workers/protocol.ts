@@ -22,15 +22,15 @@ export function resolveWorkerCount({ server }: Settings): number {
 /** How often a worker sends its heartbeat and its metric counts. */
 export const HEARTBEAT_INTERVAL_MS = 1000;
 
-/** One loaded version of a domain. Revision numbers are never reused. */
+/** A domain and the ID (`revision`) of one loaded version of its rules. IDs are never reused, even across domains. */
 export interface DomainRevision {
   readonly domain: string;
   readonly revision: number;
 }
 
 /**
- * A rule set is sent in three steps: the descriptors in batches (`slice`), the list of domains (`rules`), and the
- * `commit` that activates the set. `broken` lists the domains whose limits file has never been valid.
+ * A rule set is sent in three steps. `slice` messages carry the descriptors in batches, `rules` lists the domains, and
+ * `commit` activates the set. `broken` lists the domains whose limits file has never been valid.
  */
 export type RulesCommand =
   | { readonly kind: 'slice'; readonly revision: number; readonly slice: DescriptorSlice }
@@ -54,8 +54,8 @@ export type WorkerCommand =
   /** Carries a socket, unless the socket closed in transit. */
   | { readonly kind: 'connection' }
   /**
-   * Follows every `connection` message. If a worker has no free file descriptor, that message is lost, and the worker
-   * detects the loss when this one arrives alone.
+   * Follows every `connection` message. A worker that has no free file descriptor never receives `connection`. The
+   * worker detects that loss when `connection-sent` arrives alone.
    */
   | { readonly kind: 'connection-sent' }
   | {
@@ -84,12 +84,15 @@ export type WorkerReport =
   | { readonly kind: 'serving' }
   /** The worker cannot start, for a reason that the operator can fix. */
   | { readonly kind: 'failed'; readonly text: string }
-  /** Acknowledges the latest connection. `connections` is Infinity if the worker had no file descriptor for it. */
+  /**
+   * Acknowledges a connection. `connections` is the number of open connections, or Infinity if the worker had no file
+   * descriptor for the new one.
+   */
   | { readonly kind: 'connection-ack'; readonly connections: number }
   | { readonly kind: 'counts'; readonly counts: CountsReport }
   | { readonly kind: 'process-metrics'; readonly state: RegistrySnapshot }
   | { readonly kind: 'result'; readonly id: number; readonly result: unknown }
-  /** `code` is set for an OperationError, whose class and fields do not survive structured cloning. */
+  /** `code` lets the supervisor rebuild an OperationError, because structured cloning drops its class and fields. */
   | {
       readonly kind: 'query-failed';
       readonly id: number;

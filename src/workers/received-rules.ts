@@ -32,14 +32,14 @@ interface PreparedRules {
 
 export class ReceivedRuleSource implements RuleSource {
   readonly #options: ReceivedRulesOptions;
-  /** Batches (slices) of descriptors that await compilation, by revision: the ID of one loaded version of a domain. */
+  /** The descriptor batches that await compilation, keyed by `DomainRevision.revision`. */
   readonly #slices = new Map<number, DescriptorSlice[]>();
   /** The domains of the latest compiled set, by revision. */
   #compiled = new Map<number, DomainRules>();
   #prepared: PreparedRules | null = null;
   #current: RuleSet | null = null;
   #compileQueue: Promise<void> = Promise.resolve();
-  readonly #started = new Deferred<undefined>();
+  readonly #firstCommit = new Deferred<undefined>();
   isInitialized = false;
 
   constructor(options: ReceivedRulesOptions) {
@@ -50,13 +50,13 @@ export class ReceivedRuleSource implements RuleSource {
     return this.#current;
   }
 
-  /** Resolves with the first commit. */
+  /** Resolves when the first rule set is committed, or on `close`. */
   start(): Promise<void> {
-    return this.#started.promise;
+    return this.#firstCommit.promise;
   }
 
   close(): Promise<void> {
-    this.#started.resolve(undefined);
+    this.#firstCommit.resolve(undefined);
     return Promise.resolve();
   }
 
@@ -100,6 +100,6 @@ export class ReceivedRuleSource implements RuleSource {
   #commit({ set }: PreparedRules): void {
     this.#current = set;
     if (set !== null) this.#options.onCurrent(set);
-    this.#started.resolve(undefined);
+    this.#firstCommit.resolve(undefined);
   }
 }

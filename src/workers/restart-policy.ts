@@ -4,12 +4,12 @@
  */
 import type { DurationMs, MonotonicMs } from '../core/time.ts';
 
-/** The restart delay doubles with each crash in the last WINDOW_MS. */
+/** The restart delay doubles with each crash in the last CRASH_WINDOW_MS. */
 const RESTART_DELAY_MS_MIN = 100;
 export const RESTART_DELAY_MS_MAX = 2000;
-/** The crashes tolerated within WINDOW_MS across all workers, or two per worker if that is more. */
+/** The crashes tolerated within CRASH_WINDOW_MS across all workers. The constructor raises this for many workers. */
 const CRASHES_MAX = 10;
-const WINDOW_MS = 60_000;
+const CRASH_WINDOW_MS = 60_000;
 
 export class RestartPolicy {
   readonly #crashesMax: number;
@@ -22,7 +22,7 @@ export class RestartPolicy {
 
   /** Records an exit and returns the restart delay, or null to give up. */
   recordExit(now: MonotonicMs): DurationMs | null {
-    this.#exitTimes = this.#exitTimes.filter((exitedAt) => now - exitedAt < WINDOW_MS);
+    this.#exitTimes = this.#exitTimes.filter((exitedAt) => now - exitedAt < CRASH_WINDOW_MS);
     this.#exitTimes.push(now);
     const { length } = this.#exitTimes;
     if (length > this.#crashesMax) return null;
@@ -30,6 +30,6 @@ export class RestartPolicy {
   }
 
   get summary(): string {
-    return `${this.#exitTimes.length} workers exited within ${WINDOW_MS / 1000} s`;
+    return `${this.#exitTimes.length} workers exited within ${CRASH_WINDOW_MS / 1000} s`;
   }
 }

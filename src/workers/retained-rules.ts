@@ -24,12 +24,12 @@ export interface RetainedRuleSet {
 export const NO_RULES: RetainedRuleSet = { version: 0, domains: [], broken: [] };
 
 export class RetainedRules {
-  /** The descriptors of the load in progress. */
+  /** The descriptors that the current load has parsed so far, by domain. */
   readonly #loadingSlices = new Map<string, DescriptorSlice[]>();
   #domains: ReadonlyMap<string, RetainedDomain> = new Map();
-  #revision = 0;
+  #lastRevision = 0;
 
-  /** Records descriptors on their way to the compiler. */
+  /** Yields `slices` unchanged to the rule compiler, and records them for `retain`. */
   async *tap(
     domain: string,
     slices: AsyncIterable<DescriptorSlice>,
@@ -53,11 +53,11 @@ export class RetainedRules {
   #retainDomain(domain: string, rules: DomainRules): RetainedDomain {
     const previous = this.#domains.get(domain);
     if (previous?.rules === rules) return previous;
-    this.#revision += 1;
+    this.#lastRevision += 1;
     return {
       domain,
       rules,
-      revision: this.#revision,
+      revision: this.#lastRevision,
       slices: this.#loadingSlices.get(domain) ?? [],
     };
   }

@@ -1,17 +1,14 @@
 /**
  * Rolls out a rule set in two phases: every worker compiles it, then a commit message activates it in all of them.
- * The workers' rules differ only while that message is in transit. A worker that misses the deadline for compiling does
- * not block the others. That worker activates the set as soon as it has compiled it, and the rules version metric shows
- * the lag.
+ * Normally, the workers' rules differ only while that message is in transit. If a worker misses the deadline for
+ * compiling, the others activate the set without waiting. The late worker follows when it is ready, and the rules
+ * version metric shows the lag.
  */
 import type { DurationMs } from '../core/time.ts';
 import { NO_RULES, type RetainedRuleSet } from './retained-rules.ts';
 
-/**
- * The deadline for compiling. 100,000 rules compile in 1 s on an idle core, and a hung worker is killed before this
- * deadline.
- */
-const ROLLOUT_MS_MAX = 10_000;
+/** 100,000 rules compile in 1 s on an idle core. A hung worker is killed before this deadline. */
+const COMPILE_MS_MAX = 10_000;
 
 export interface RuleReceiver {
   /** Sends the parts of the set that the worker lacks. The worker replies with `ready`. */
@@ -31,9 +28,9 @@ export class RuleRollout {
   readonly #options: RuleRolloutOptions;
   /** The latest version that each worker has compiled, or -1. */
   readonly #readyVersions = new Map<RuleReceiver, number>();
-  #target: RetainedRuleSet = NO_RULES;
+  #targetSet: RetainedRuleSet = NO_RULES;
   /** The newest set that arrived during the current rollout. */
-  #next: RetainedRuleSet | null = null;
+  #queuedSet: RetainedRuleSet | null = null;
   #isCommitted = true;
   #isInitialized = false;
   #timer: NodeJS.Timeout | undefined;
@@ -45,28 +42,28 @@ export class RuleRollout {
   /** Starts rolling out the set, or queues it if a rollout is in progress. */
   offer(set: RetainedRuleSet): void {
     if (!this.#isCommitted) {
-      this.#next = set;
+      this.#queuedSet = set;
       return;
     }
-    this.#target = set;
+    this.#targetSet = set;
     this.#isCommitted = false;
-    this.#timer = setTimeout(() => this.#commitAll(), this.#options.timeoutMs ?? ROLLOUT_MS_MAX);
+    this.#timer = setTimeout(() => this.#commitAll(), this.#options.timeoutMs ?? COMPILE_MS_MAX);
     for (const worker of this.#readyVersions.keys()) worker.sendRules(set);
     this.#commitIfAllReady();
   }
 
-  /** Marks the initial load as complete. A worker is notified only once it has the current rules. */
+  /** Records that the first load of limits is complete. Each worker is notified once it has the current rules. */
   markInitialized(): void {
     this.#isInitialized = true;
     if (!this.#isCommitted) return;
     for (const [worker, version] of this.#readyVersions) {
-      if (version === this.#target.version) worker.markInitialized();
+      if (version === this.#targetSet.version) worker.markInitialized();
     }
   }
 
   join(worker: RuleReceiver): void {
     this.#readyVersions.set(worker, -1);
-    worker.sendRules(this.#target);
+    worker.sendRules(this.#targetSet);
   }
 
   leave(worker: RuleReceiver): void {
@@ -76,7 +73,7 @@ export class RuleRollout {
 
   markReady(worker: RuleReceiver, version: number): void {
     this.#readyVersions.set(worker, version);
-    if (version !== this.#target.version) return;
+    if (version !== this.#targetSet.version) return;
     if (this.#isCommitted) this.#commit(worker);
     else this.#commitIfAllReady();
   }
@@ -87,28 +84,28 @@ export class RuleRollout {
 
   #commitIfAllReady(): void {
     if (this.#isCommitted) return;
-    const { version } = this.#target;
+    const { version } = this.#targetSet;
     if ([...this.#readyVersions.values()].every((readyVersion) => readyVersion === version))
       this.#commitAll();
   }
 
   #commit(worker: RuleReceiver): void {
-    worker.commit(this.#target.version);
+    worker.commit(this.#targetSet.version);
     if (this.#isInitialized) worker.markInitialized();
   }
 
   #commitAll(): void {
     clearTimeout(this.#timer);
     this.#isCommitted = true;
-    const { version } = this.#target;
+    const { version } = this.#targetSet;
     let lateWorkers = 0;
     for (const [worker, ready] of this.#readyVersions) {
       if (ready === version) this.#commit(worker);
       else lateWorkers += 1;
     }
     this.#options.onCommitted(version, lateWorkers);
-    const next = this.#next;
-    this.#next = null;
+    const next = this.#queuedSet;
+    this.#queuedSet = null;
     if (next !== null) this.offer(next);
   }
 }

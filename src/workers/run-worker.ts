@@ -7,7 +7,7 @@ import { ReceivedRuleSource, type ReceivedRulesOptions } from './received-rules.
 import { SupervisorLink } from './supervisor-link.ts';
 import { Worker, type WorkerDependencies } from './worker.ts';
 
-/** What `compose` needs to build a worker instead of a single process. */
+/** What `compose` needs to build the service as a worker rather than as a standalone process. */
 export interface WorkerContext {
   readonly number: number;
   readonly rules: (options: Omit<ReceivedRulesOptions, 'onReady'>) => ReceivedRuleSource;
@@ -31,14 +31,15 @@ const SIGNALS = ['SIGTERM', 'SIGINT', 'SIGHUP'] as const;
 /** Never rejects: a failure is reported to the supervisor and exits the process. */
 export async function runWorker({ number, stopMsMax, compose }: RunWorkerOptions): Promise<void> {
   const link = new SupervisorLink(process);
-  // Terminals and service managers signal the whole process group, but the supervisor controls the shutdown.
+  // Terminals and service managers signal the whole process group. The supervisor controls the shutdown, so a worker
+  // ignores these signals unless the supervisor is gone.
   for (const signal of SIGNALS) {
     process.on(signal, () => {
       if (!link.isConnected) process.exit(1);
     });
   }
   try {
-    // Load the time zone data now. It takes about 16 ms and would otherwise block requests after a reload.
+    // This call loads the time zone data. Loading takes about 16 ms, which would block requests if done later.
     isTimeZone('UTC');
     let rules: ReceivedRuleSource | null = null;
     const composed = await compose({

@@ -2,8 +2,8 @@
  * The parent process when WORKERS is greater than 1. It loads the limits, owns all ports, hands gRPC connections to
  * workers and replaces workers that exit.
  *
- * Startup order: health probe endpoints, rules, HTTP ports, workers, and the gRPC port once all workers are serving. At
- * shutdown, each worker drains like a single process, and the exit code is 0 only if all exit cleanly.
+ * Startup order: health probe endpoints, rules, HTTP ports, workers. The gRPC port opens once all workers are serving.
+ * At shutdown, each worker drains as a standalone process would. The exit code is 0 only if all workers exit cleanly.
  */
 
 import type { Socket } from 'node:net';
@@ -35,7 +35,7 @@ export interface SupervisorDependencies {
   readonly restarts: RestartPolicy;
   /** The HTTP ports, and the background tasks that start and stop with them. */
   readonly sideListeners: readonly SideListener[];
-  /** Null without StatsD. */
+  /** Sends metrics to StatsD. Null if StatsD is not configured. */
   readonly reporter: MetricsPusher | null;
   readonly openPort: (onConnection: (socket: Socket) => void) => AcceptPort;
   /** Starts a worker process. */
@@ -49,10 +49,10 @@ export interface SupervisorDependencies {
 }
 
 /**
- * Remaining workers are killed this long after the drain delay and drain timeout have passed. A worker normally exits
- * on its own within the first 5 s of this period.
+ * Extra time for workers to exit after the drain delay and the drain timeout. The supervisor then kills them. A worker
+ * normally exits on its own within 5 s of the drain timeout.
  */
-const KILL_AFTER_MS = 7000;
+const KILL_GRACE_MS = 7000;
 
 export class Supervisor implements WorkerListener {
   readonly #deps: SupervisorDependencies;
@@ -93,7 +93,7 @@ export class Supervisor implements WorkerListener {
     try {
       await this.#start();
     } catch (error) {
-      this.#giveUp(getErrorMessage(error));
+      this.#stopWithError(getErrorMessage(error));
     }
     return this.#exitCode.promise;
   }
@@ -175,7 +175,7 @@ export class Supervisor implements WorkerListener {
 
   #startWorker(): void {
     const { start, pool, rollout } = this.#deps;
-    // The supervisor may have given up while starting the first workers.
+    // A fatal error may have started the shutdown while the first workers were being started.
     if (this.#isStopping) return;
     this.#lastWorkerNumber += 1;
     let worker: WorkerChild;
@@ -192,13 +192,13 @@ export class Supervisor implements WorkerListener {
 
   #scheduleRestart(reason: 'crashed' | 'hung', hasFailedToStart = false): void {
     const { restarts, pool, monotonicNow } = this.#deps;
-    // A replacement worker may fail to start because a file that it reads is temporarily invalid. While other workers
-    // are serving, that does not count as a crash, so the supervisor keeps retrying instead of exiting.
+    // A replacement worker may fail to start because a file that it reads is temporarily invalid. If other workers are
+    // serving, the failure does not count toward the crash limit, so the supervisor keeps retrying.
     const isTolerated = hasFailedToStart && pool.count('serving') > 0;
     const delayMs = isTolerated ? RESTART_DELAY_MS_MAX : restarts.recordExit(monotonicNow());
     if (delayMs === null) {
-      this.#giveUp(
-        `${restarts.summary}, so they are no longer restarted: see the earlier errors for the cause`,
+      this.#stopWithError(
+        `${restarts.summary}, so the supervisor stopped restarting workers: see the earlier errors for the cause`,
       );
       return;
     }
@@ -211,18 +211,18 @@ export class Supervisor implements WorkerListener {
   }
 
   /**
-   * A worker's failure to start is fatal while the supervisor itself is starting, because it would affect every worker.
-   * Later failures are retried.
+   * During the supervisor's startup, a worker that cannot start is fatal, because all workers would fail the same way.
+   * After startup, the worker is restarted.
    */
   #handleStartFailure(worker: WorkerChild, text: string): void {
     if (this.#isStarted) {
       this.#failedToStart.add(worker);
       this.#deps.logger.error('a worker cannot start', { worker: worker.number, error: text });
-    } else this.#giveUp(text);
+    } else this.#stopWithError(text);
   }
 
   /** Drains the remaining workers and exits with code 1. */
-  #giveUp(text: string): void {
+  #stopWithError(text: string): void {
     if (this.#isStopping) return;
     this.#pendingExitCode = 1;
     // PANIC is logged at every LOG_LEVEL.
@@ -245,7 +245,7 @@ export class Supervisor implements WorkerListener {
     const rulesClosed = rules.close();
     for (const worker of pool.workers) worker.stop();
     if ([...pool.workers].length === 0) this.#allExited.resolve(undefined);
-    const killTimer = setTimeout(() => this.kill(), drainDelayMs + drainTimeoutMs + KILL_AFTER_MS);
+    const killTimer = setTimeout(() => this.kill(), drainDelayMs + drainTimeoutMs + KILL_GRACE_MS);
     await awaitWithin(this.#allExited.promise, drainDelayMs);
     this.#port.close();
     await this.#allExited.promise;

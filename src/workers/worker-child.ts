@@ -35,7 +35,7 @@ export interface WorkerListener {
 
 /** A worker is killed if it sends no message for this many heartbeat checks, which are 1 s apart. */
 const MISSED_HEARTBEATS_MAX = 5;
-/** Replaces MISSED_HEARTBEATS_MAX until the worker's first message, because starting is slow on a busy machine. */
+/** The limit until the worker's first message. It is higher, because a process starts slowly on a busy machine. */
 const STARTUP_MISSED_HEARTBEATS_MAX = 60;
 /** Queries come from HTTP requests, so this equals the maximum number of HTTP connections. */
 const PENDING_QUERIES_MAX = 1024;
@@ -60,11 +60,11 @@ export class WorkerChild implements RuleReceiver {
   /** The worker's counter store does not respond to pings. */
   isStoreUnresponsive = false;
   /**
-   * The worker's open connections. Infinity after it runs out of file descriptors, so that other workers are preferred
-   * until its next report.
+   * The number of open connections that the worker last reported. Infinity means that the worker ran out of file
+   * descriptors. The pool then prefers other workers until the next report.
    */
   #connections = 0;
-  #isHandingOver = false;
+  #isAwaitingConnectionAck = false;
   #lastQueryId = 0;
   #missedHeartbeats = 0;
   #missedHeartbeatsMax = STARTUP_MISSED_HEARTBEATS_MAX;
@@ -75,7 +75,8 @@ export class WorkerChild implements RuleReceiver {
     this.#process = process;
     this.#listener = listener;
     process.on('message', (report) => this.#receive(report as WorkerReport));
-    // A failed send needs no handling: the worker either exits or misses its heartbeats.
+    // Without a PID, the process failed to spawn. Other errors are failed sends, which need no handling: the worker
+    // either exits or misses its heartbeats.
     process.on('error', () => {
       if (process.pid === undefined) this.#handleExit(null, null);
     });
@@ -98,9 +99,9 @@ export class WorkerChild implements RuleReceiver {
     return this.#state === 'serving' && this.#isHealthy;
   }
 
-  /** Open and queued connections. */
+  /** The number of connections that the worker has or is about to receive. */
   get load(): number {
-    return this.#connections + this.#queuedSockets.length + (this.#isHandingOver ? 1 : 0);
+    return this.#connections + this.#queuedSockets.length + (this.#isAwaitingConnectionAck ? 1 : 0);
   }
 
   sendOverrides(set: OverrideSet): void {
@@ -160,8 +161,8 @@ export class WorkerChild implements RuleReceiver {
   }
 
   /**
-   * Called every HEARTBEAT_INTERVAL_MS. It counts checks rather than elapsed time, so that a paused supervisor does not
-   * kill healthy workers.
+   * Called every HEARTBEAT_INTERVAL_MS. It counts calls rather than elapsed time, so that a stall in the supervisor
+   * does not make healthy workers look hung.
    */
   checkHeartbeat(): void {
     this.#missedHeartbeats += 1;
@@ -170,15 +171,15 @@ export class WorkerChild implements RuleReceiver {
     this.kill();
   }
 
-  /** Sends the descriptors one batch (slice) at a time, for backpressure, and then the list of domains. */
+  /** Sends the descriptors, then the list of domains. Each batch waits for the previous write, for backpressure. */
   async #sendRules({ version, domains, broken }: RetainedRuleSet): Promise<void> {
     for (const { revision, slices } of domains) {
       if (this.#sentRevisions.has(revision)) continue;
       for (const slice of slices) await this.#send({ kind: 'slice', revision, slice });
     }
     this.#sentRevisions = new Set(domains.map(({ revision }) => revision));
-    const names = domains.map(({ domain, revision }) => ({ domain, revision }));
-    await this.#send({ kind: 'rules', version, domains: names, broken });
+    const revisions = domains.map(({ domain, revision }) => ({ domain, revision }));
+    await this.#send({ kind: 'rules', version, domains: revisions, broken });
   }
 
   /** Resolves when the message is written or dropped. */
@@ -189,9 +190,9 @@ export class WorkerChild implements RuleReceiver {
     });
   }
 
-  /** Hands over one socket at a time, so that a crash loses only that one. */
+  /** Hands over one socket at a time, so that a worker crash loses at most one socket in transit. */
   #handOverNext(): void {
-    if (this.#isHandingOver || this.#state === 'ended') return;
+    if (this.#isAwaitingConnectionAck || this.#state === 'ended') return;
     let socket = this.#queuedSockets.shift();
     while (socket?.destroyed === true) socket = this.#queuedSockets.shift();
     if (socket === undefined) return;
@@ -200,7 +201,7 @@ export class WorkerChild implements RuleReceiver {
       this.#queuedSockets.unshift(socket);
       return;
     }
-    this.#isHandingOver = true;
+    this.#isAwaitingConnectionAck = true;
     void this.#send({ kind: 'connection' }, socket);
     void this.#send({ kind: 'connection-sent' });
   }
@@ -214,7 +215,7 @@ export class WorkerChild implements RuleReceiver {
       this.#connections = report.connections;
     } else if (report.kind === 'connection-ack') {
       this.#connections = report.connections;
-      this.#isHandingOver = false;
+      this.#isAwaitingConnectionAck = false;
       this.#handOverNext();
     } else if (report.kind === 'serving' && this.#state === 'starting') {
       this.#state = 'serving';

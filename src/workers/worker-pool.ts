@@ -26,17 +26,17 @@ const NO_WORKER_RESULT = {
 } satisfies HttpResult;
 
 export class WorkerPool {
-  readonly #size: number;
+  readonly #targetSize: number;
   readonly #telemetry: Telemetry;
   readonly #workerMetrics = new MetricAggregator();
-  /** The running workers, at most `#size`. */
+  /** The running workers, at most `#targetSize`. */
   readonly #workers = new Map<WorkerChild, CountsReceiver>();
   #overrides = NO_OVERRIDES;
   #refreshing: Promise<void> | null = null;
   readonly restarts = { crashed: 0, hung: 0 };
 
   constructor(size: number, telemetry: Telemetry) {
-    this.#size = size;
+    this.#targetSize = size;
     this.#telemetry = telemetry;
     telemetry.register('weir_workers', () =>
       (['starting', 'serving', 'draining'] as const).map((state) => ({
@@ -74,22 +74,19 @@ export class WorkerPool {
     return [...this.#workers.keys()].filter((worker) => worker.state === state).length;
   }
 
-  /** Lists the workers that are missing, unhealthy or not serving. Null if there are none. */
+  /** Describes the workers that are missing, unhealthy or not serving. Null if all workers are healthy. */
   get whyUnhealthy(): string | null {
     const unhealthy = [...this.#workers.keys()]
       .filter(({ isHealthy }) => !isHealthy)
       .map(({ number, state }) =>
         state === 'serving' ? `worker ${number} is unhealthy` : `worker ${number} is ${state}`,
       );
-    const missing = this.#size - this.#workers.size;
-    if (missing > 0) unhealthy.push(`${missing} of ${this.#size} workers will be replaced`);
+    const missing = this.#targetSize - this.#workers.size;
+    if (missing > 0) unhealthy.push(`${missing} of ${this.#targetSize} workers will be replaced`);
     return unhealthy.length === 0 ? null : unhealthy.join(', ');
   }
 
-  /**
-   * Why the replica should get no traffic. Null while at least one worker is serving and all serving workers are
-   * healthy.
-   */
+  /** Why the replica should get no traffic: no worker is serving, or a serving worker is unhealthy. Otherwise null. */
   get whyNotReady(): string | null {
     const serving = this.#listServing();
     const unhealthy = serving.find(({ isHealthy }) => !isHealthy);
@@ -133,7 +130,7 @@ export class WorkerPool {
   /** What the HTTP ports can query about this replica. The supervisor adds the health methods. */
   get replica(): Omit<Replica, 'isHealthy' | 'whyUnhealthy' | 'whyNotReady'> {
     return {
-      json: (body) => this.#json(body),
+      json: (body) => this.#handleJsonRequest(body),
       explain: (...args) =>
         this.queryAny('explain', ...args).catch(() => ({ status: 503, lines: [NO_WORKER_REASON] })),
       counters: (query) =>
@@ -141,7 +138,7 @@ export class WorkerPool {
           if (cause instanceof OperationError) throw cause;
           throw new OperationError('unavailable', NO_WORKER_REASON, { cause });
         }),
-      live: (query) => this.#live(query),
+      live: (query) => this.#collectLiveSamples(query),
       profile: async (kind, seconds) => await this.#findBusiest().query('profile', kind, seconds),
       role: () => null,
       isStoreUnresponsive: () => this.#listServing().some((worker) => worker.isStoreUnresponsive),
@@ -180,7 +177,7 @@ export class WorkerPool {
     return [...this.#workers.keys()].filter(({ state }) => state === 'serving');
   }
 
-  /** Returns the serving workers, or else the draining ones, since clients still connect during the drain delay. */
+  /** Returns the serving workers. If there are none, returns the draining ones, because clients still connect. */
   #listAvailable(): WorkerChild[] {
     const serving = this.#listServing();
     if (serving.length > 0) return serving;
@@ -201,12 +198,12 @@ export class WorkerPool {
     return busiest;
   }
 
-  async #live(query: LiveQuery): Promise<LiveSample> {
+  async #collectLiveSamples(query: LiveQuery): Promise<LiveSample> {
     const samples = (await this.queryAll('live', query)).filter((sample) => sample !== null);
     return mergeSamples(Object.keys(query.tails), samples);
   }
 
-  async #json(body: string): Promise<HttpResult> {
+  async #handleJsonRequest(body: string): Promise<HttpResult> {
     try {
       return await this.queryAny('json', body);
     } catch {

@@ -1,6 +1,6 @@
 /**
  * A worker is a complete service, except that the supervisor (its parent process) owns the ports and loads the limits.
- * The worker sends a heartbeat and its metric counts every second, and drains on command or when the supervisor exits.
+ * The worker sends a heartbeat and its metric counts every second. It drains on `stop` or when the supervisor exits.
  */
 import type { Socket } from 'node:net';
 import { OperationError } from '../core/operation-error.ts';
@@ -33,7 +33,7 @@ export interface WorkerDependencies {
 
 export class Worker {
   readonly #deps: WorkerDependencies;
-  readonly #reporter: CountsReporter;
+  readonly #countsReporter: CountsReporter;
   /** Makes each report of metric counts wait for the previous one. */
   #countsQueue: Promise<void> = Promise.resolve();
   #heartbeatTimer: NodeJS.Timeout | undefined;
@@ -45,7 +45,7 @@ export class Worker {
 
   constructor(deps: WorkerDependencies) {
     this.#deps = deps;
-    this.#reporter = new CountsReporter(deps.telemetry.counts, { reportsTallies: true });
+    this.#countsReporter = new CountsReporter(deps.telemetry.counts, { reportsTallies: true });
   }
 
   /** Rejects if the service cannot start. */
@@ -150,7 +150,7 @@ export class Worker {
   #sendCounts(): Promise<void> {
     this.#countsQueue = this.#countsQueue.then(async () => {
       const { link, telemetry } = this.#deps;
-      for (const counts of this.#reporter.take()) await link.send({ kind: 'counts', counts });
+      for (const counts of this.#countsReporter.take()) await link.send({ kind: 'counts', counts });
       await link.send({ kind: 'process-metrics', state: await telemetry.snapshotMetrics() });
     });
     return this.#countsQueue;

@@ -7,10 +7,7 @@ const DELAY_MS_MIN: DurationMs = 100;
 export interface BackoffOptions {
   readonly firstMs: DurationMs;
   readonly maxMs: DurationMs;
-  /**
-   * Multiplies the delay after each attempt. With a factor of 1 or less the delay would never grow, so 2 is used
-   * instead.
-   */
+  /** Multiplies the delay after each attempt. A factor of 1 or less is replaced by 2, so that the delay grows. */
   readonly factor: number;
   /** Randomizes each delay to between 50% and 100% of its value, so that replicas do not reconnect together. */
   readonly hasJitter: boolean;

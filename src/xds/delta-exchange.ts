@@ -1,7 +1,7 @@
 /**
- * Incremental xDS (CONFIG_TYPE=GRPC_XDS_DELTA). DeltaExchange accumulates the changes, so the rest of Weir sees only
- * responses with all resources. A new stream starts by listing the known resources, and the control plane replies with
- * what changed.
+ * Incremental xDS (CONFIG_TYPE=GRPC_XDS_DELTA). DeltaExchange applies each change to the resources it knows, so the
+ * rest of Weir always sees a complete response. On a new stream, Weir lists the known resources, and the control plane
+ * replies with what changed.
  */
 import { create, fromBinary, toBinary } from '@bufbuild/protobuf';
 import { type Any, anyUnpack } from '@bufbuild/protobuf/wkt';
@@ -32,7 +32,7 @@ export class DeltaExchange implements Exchange {
   readonly #node: ClientNode;
   readonly #nacks = new NackTracker();
   /** By resource name. */
-  readonly #known = new Map<string, KnownResource>();
+  readonly #knownResources = new Map<string, KnownResource>();
 
   /** `snapshot` holds the limits that were saved before this process started, encoded as an xDS response. */
   constructor(node: ClientNode, snapshot: Uint8Array | null) {
@@ -40,12 +40,14 @@ export class DeltaExchange implements Exchange {
     if (snapshot === null) return;
     for (const resource of fromBinary(DiscoveryResponseSchema, snapshot).resources) {
       const name = anyUnpack(resource, RateLimitConfigSchema)?.name ?? '';
-      this.#known.set(name, { version: PLACEHOLDER_VERSION, resource });
+      this.#knownResources.set(name, { version: PLACEHOLDER_VERSION, resource });
     }
   }
 
   buildInitialRequest(): Uint8Array {
-    const versions = [...this.#known].map(([name, { version }]) => [name, version] as const);
+    const versions = [...this.#knownResources].map(
+      ([name, { version }]) => [name, version] as const,
+    );
     const request = create(DeltaDiscoveryRequestSchema, {
       typeUrl: LIMITS_TYPE,
       node: toNodeMessage(this.#node),
@@ -56,17 +58,17 @@ export class DeltaExchange implements Exchange {
 
   toFullResponse(message: Uint8Array): Uint8Array {
     const change = fromBinary(DeltaDiscoveryResponseSchema, message);
-    for (const name of change.removedResources) this.#known.delete(name);
+    for (const name of change.removedResources) this.#knownResources.delete(name);
     for (const { name, version, resource } of change.resources) {
       if (resource === undefined) continue;
       // The bytes are copied, because `value` is a view that would keep the whole message in memory.
       const { value } = resource;
-      this.#known.set(name, { version, resource: { ...resource, value: value.slice() } });
+      this.#knownResources.set(name, { version, resource: { ...resource, value: value.slice() } });
     }
     const response = create(DiscoveryResponseSchema, {
       versionInfo: change.systemVersionInfo,
       nonce: change.nonce,
-      resources: [...this.#known.values()].map(({ resource }) => resource),
+      resources: [...this.#knownResources.values()].map(({ resource }) => resource),
     });
     return toBinary(DiscoveryResponseSchema, response);
   }

@@ -2,8 +2,8 @@
  * The client side of the xDS protocol, without timers or I/O.
  *
  * A control plane resends a NACKed response immediately, so NACKing every copy would loop thousands of times per
- * second. Invalid content is therefore NACKed once and ACKed when it is repeated, which stops the loop. The error
- * remains in the log and metrics.
+ * second. Weir therefore NACKs invalid content once and ACKs any repeat of it. The log and metrics still show the
+ * error.
  */
 import { create, fromBinary, toBinary } from '@bufbuild/protobuf';
 import type { ResponseIdentity } from '../config/xds-limits.ts';
@@ -28,14 +28,15 @@ export interface ClientNode {
 }
 
 /**
- * `partial`: the response was NACKed, but its valid parts are active. `repeated`: the same invalid content arrived
- * again. `refused`: the response could not be loaded at all.
+ * - `partial`: the response was NACKed, but its valid parts are active.
+ * - `repeated`: the same invalid content arrived again and was ACKed.
+ * - `refused`: the response could not be loaded at all.
  */
 export type ResponseOutcome = 'accepted' | 'partial' | 'repeated' | 'refused';
 
 /**
- * Returns the version of a snapshot, which is the saved limits encoded as an xDS response. Returns null if the snapshot
- * has no resources, and throws if it cannot be decoded.
+ * A snapshot is the saved limits, encoded as an xDS response. Returns its version, or null if it has no resources.
+ * Throws if the snapshot cannot be decoded.
  */
 export function readSnapshotVersion(snapshot: Uint8Array): string | null {
   const { resources, versionInfo } = fromBinary(DiscoveryResponseSchema, snapshot);
@@ -83,8 +84,8 @@ export class NackTracker {
 }
 
 /**
- * The version that a new stream reports for limits that are already active. Reporting their real version is unsafe: a
- * restarted control plane may have reused that version for different limits, and would then send nothing.
+ * On a new stream, Weir reports this version for its active limits. The real version is unsafe to report: a restarted
+ * control plane may have reused it for different limits, and would then not send those limits.
  */
 export const PLACEHOLDER_VERSION = 'kept';
 
@@ -94,18 +95,18 @@ export class SotwExchange implements Exchange {
   readonly #node: ClientNode;
   readonly #nacks = new NackTracker();
   #ackedVersion = '';
-  /** Ignores responses that remove all limits, because their version is empty. */
+  /** A response that removes all limits has an empty version, so it leaves this field unchanged. */
   #lastNonEmptyVersion: string;
 
-  /** `version` is that of the active limits, or '' if there are none. */
+  /** `version` is the version of the active limits, or '' if there are none. */
   constructor(node: ClientNode, version: string) {
     this.#node = node;
     this.#lastNonEmptyVersion = version;
   }
 
   /**
-   * Includes a version if limits are active. Without a version, the control plane would assume that Weir has no limits,
-   * and would not report that all limits were removed.
+   * The request has a version if limits are active. Without one, the control plane would assume that Weir has no
+   * limits. If all limits had been removed meanwhile, it would then send nothing, and the old limits would stay active.
    */
   buildInitialRequest(): Uint8Array {
     const initialVersion = this.#lastNonEmptyVersion === '' ? '' : PLACEHOLDER_VERSION;

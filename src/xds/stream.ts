@@ -1,4 +1,4 @@
-/** One gRPC stream to the xDS control plane. Messages stay encoded, because the parser thread decodes them. */
+/** One gRPC stream to the xDS control plane. It carries raw bytes, because another thread parses the limits. */
 
 import { readFileSync } from 'node:fs';
 import {
@@ -16,7 +16,7 @@ const SERVICE = '/envoy.service.discovery.v3.AggregatedDiscoveryService/';
 /** gRPC servers close connections that ping more often than every 5 minutes. */
 const KEEPALIVE_MS = 310_000;
 const KEEPALIVE_TIMEOUT_MS = 20_000;
-/** Without a timeout, an address that drops packets would stall an attempt for minutes. */
+/** Without a timeout, a connection attempt would hang for minutes if the network drops its packets. */
 const CONNECT_MS_MAX = 20_000;
 
 export interface XdsTls {
@@ -47,7 +47,7 @@ export interface StreamListener {
   ended(reason: string): void;
 }
 
-const asBytes = (bytes: Uint8Array): Buffer => Buffer.from(bytes);
+const copyToBuffer = (bytes: Uint8Array): Buffer => Buffer.from(bytes);
 
 export class XdsStream {
   readonly #client: Client;
@@ -63,7 +63,12 @@ export class XdsStream {
     );
     const metadata = new Metadata();
     for (const [name, value] of server.headers) metadata.add(name, value);
-    this.#stream = this.#client.makeBidiStreamRequest(SERVICE + method, asBytes, asBytes, metadata);
+    this.#stream = this.#client.makeBidiStreamRequest(
+      SERVICE + method,
+      copyToBuffer,
+      copyToBuffer,
+      metadata,
+    );
     const end = (reason: string): void => {
       if (this.#hasEnded) return;
       this.#hasEnded = true;

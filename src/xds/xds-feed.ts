@@ -1,6 +1,6 @@
 /**
- * Receives limits from an xDS control plane, over one stream at a time. Whenever the stream ends, the feed reconnects
- * and the rules stay active. A snapshot is the active limits, encoded as an xDS response.
+ * Receives limits from an xDS control plane, over one stream at a time. If the stream ends, the rules stay active and
+ * the feed reconnects. In this file, a snapshot means the active limits, encoded as an xDS response.
  */
 
 import { formatProblem, isError } from '../config/problem.ts';
@@ -20,18 +20,18 @@ import {
 import { type XdsServer, XdsStream } from './stream.ts';
 
 /**
- * The initial sync ends once the stream has been quiet for this long. Until then, domains that a response omits are
- * kept, because a control plane that just started may not know all domains yet.
+ * Each stream starts with an initial sync, which ends once the stream has been quiet for this long. During the sync,
+ * Weir keeps domains that a response omits, because a control plane that just started may not know all domains yet.
  */
 const INITIAL_SYNC_QUIET_MS = 10_000;
 /**
- * A control plane that has no limits never responds, so this much silence on an open stream counts as an empty
- * response.
+ * A control plane that has no limits never responds. After this much silence on a new stream, Weir assumes that there
+ * are no limits.
  */
 const FIRST_RESPONSE_TIMEOUT_MS = 15_000;
 /**
- * If no stream has opened after this long, the replica serves without rules. Otherwise it would never become healthy
- * and would be restarted, which would not help.
+ * If no stream has opened after this long, the replica serves without rules. Otherwise it would stay unhealthy and be
+ * restarted, and a restart cannot fix an unreachable control plane.
  */
 const STARTUP_TIMEOUT_MS = 240_000;
 
@@ -44,8 +44,8 @@ export interface XdsFeedOptions {
   readonly monotonic: () => MonotonicMs;
   readonly events: XdsEvents;
   /**
-   * HEALTHY_WITH_AT_LEAST_ONE_CONFIG_LOADED: the feed never reports itself as initialized, so the replica is healthy
-   * only once it has limits.
+   * HEALTHY_WITH_AT_LEAST_ONE_CONFIG_LOADED. If true, `isInitialized` stays false, so the replica is healthy only once
+   * it has limits.
    */
   readonly needsDomain: boolean;
   /** The limits that were active when the process last exited, encoded as a response. */
@@ -72,17 +72,17 @@ export class XdsFeed implements LimitsFeed {
   #retryTimer: NodeJS.Timeout | undefined;
   #quietTimer: NodeJS.Timeout | undefined;
   #startupTimer: NodeJS.Timeout | undefined;
-  /** The newest response. If a load is already in progress, this response is loaded next. */
-  #response: Uint8Array | null = null;
+  /** If a load is already in progress, this response is loaded next. */
+  #newestResponse: Uint8Array | null = null;
   /** The stream that delivered the newest response. Cleared when the load of that response starts. */
   #responseStream: XdsStream | null = null;
   /** The stream that awaits an ACK or NACK for the current load, if any. */
   #replyStream: XdsStream | null = null;
   #snapshot: Uint8Array | null;
-  /** The hash and the errors of the last loaded content. */
+  /** The hash of the last loaded resources. */
   #contentHash = '';
   #errors: readonly string[] = [];
-  /** The number of domains that were kept although the newest response omits them. */
+  /** The number of domains that are still active although the newest response omits them. */
   #missingDomainCount = 0;
   #domains: ReadonlySet<string> = new Set();
   #unsavedSnapshot: Uint8Array | null = null;
@@ -143,7 +143,7 @@ export class XdsFeed implements LimitsFeed {
 
   next(): LimitsJob | null {
     const previous = this.#snapshot;
-    const encodedResponse = this.#response ?? previous;
+    const encodedResponse = this.#newestResponse ?? previous;
     this.#replyStream = this.#responseStream;
     this.#responseStream = null;
     if (encodedResponse === null) return null;
@@ -161,12 +161,12 @@ export class XdsFeed implements LimitsFeed {
 
   onLoaded({ outcomes, problem, xds }: LoadResult): void {
     const stream = this.#replyStream;
-    // No ACK is due for a snapshot from disk, for a response that is loaded again, or on a stream that has ended.
+    // Only a new response on the current stream needs an ACK or NACK. A saved snapshot or a repeated load does not.
     const isReplyAwaited = stream !== null && stream === this.#stream;
     if (xds === null) {
-      this.#response = null;
-      // The load failed, so no ACK or NACK can be built, and the control plane sends nothing until it gets one. A new
-      // stream makes the control plane resend everything.
+      this.#newestResponse = null;
+      // The load failed, so Weir cannot build an ACK or NACK. The control plane would wait for one forever, so Weir
+      // opens a new stream, on which the control plane resends everything.
       if (isReplyAwaited)
         this.#abandonStream(stream, problem === null ? '' : formatProblem(problem));
       return;
@@ -209,12 +209,12 @@ export class XdsFeed implements LimitsFeed {
   #updateSnapshot(snapshot: Uint8Array): void {
     this.#snapshot = snapshot;
     this.#unsavedSnapshot = snapshot;
-    this.#saving ??= this.#savePending().finally(() => {
+    this.#saving ??= this.#savePendingSnapshots().finally(() => {
       this.#saving = null;
     });
   }
 
-  async #savePending(): Promise<void> {
+  async #savePendingSnapshots(): Promise<void> {
     while (this.#unsavedSnapshot !== null) {
       const newest = this.#unsavedSnapshot;
       this.#unsavedSnapshot = null;
@@ -247,7 +247,7 @@ export class XdsFeed implements LimitsFeed {
   #onMessage(stream: XdsStream, message: Uint8Array): void {
     this.lastResponseAt = this.#options.monotonic();
     try {
-      this.#response = this.#exchange.toFullResponse(message);
+      this.#newestResponse = this.#exchange.toFullResponse(message);
     } catch (error) {
       this.#abandonStream(stream, String(error));
       return;

@@ -23,11 +23,11 @@ export interface NativeTuning extends Omit<Http2Limits, keyof SharedLimits> {
   readonly assemblyTotalBytesMax: number;
   /** Memory for the unsent responses of all connections. */
   readonly unsentTotalBytesMax: number;
-  /** Bytes read from one connection per event loop turn. */
+  /** Bytes read from one connection per turn (one iteration of the event loop). */
   readonly turnBytesMax: number;
-  /** Reading pauses while more output than this is waiting for the peer. */
+  /** Reading from a connection pauses while its unsent output exceeds this size. */
   readonly backlogBytesMax: number;
-  /** How often connection timeouts are checked, and therefore their resolution. */
+  /** How often connection timeouts are checked. A timeout can fire late by up to this long. */
   readonly tickMs: number;
   /** How long the peer has to close the socket after the last frame. */
   readonly lingerMs: number;
@@ -46,10 +46,10 @@ export const NATIVE_TUNING: NativeTuning = {
   connectionsMax: 10_000,
   // Envoy splits calls of 16 KiB or more into several frames, and sends up to 1,000 concurrently.
   assemblyBytesMax: 33_554_432,
-  // Fits 60 requests of the maximum size. This memory is rarely used, because most requests arrive in one piece.
-  // Outgrown buffers can double the memory until they are garbage-collected.
+  // Fits 60 requests of the maximum size. Most requests arrive in one piece and need none of this memory. Actual use
+  // can be twice this, because a buffer that was replaced by a larger one stays until garbage collection.
   assemblyTotalBytesMax: 134_217_728,
-  // Fits about 500,000 typical responses, excluding the output of the current turn.
+  // Fits about 500,000 typical responses. Output counts only after the first attempt to write it.
   unsentTotalBytesMax: 134_217_728,
   // One full socket read: about 500 small calls, or 1 to 2 ms of work.
   turnBytesMax: 65_536,

@@ -36,21 +36,21 @@ import { NATIVE_TUNING, type NativeServerOptions, type NativeTuning } from './na
 import { Flusher, TurnScheduler } from './turns.ts';
 import { UnsentResponses } from './unsent-responses.ts';
 
-/** Node fires a timer with a longer delay immediately. */
+/** The longest delay that `setTimeout` supports. With a longer delay, the timer fires immediately. */
 const TIMER_MS_MAX = 2_147_483_647;
-/** Randomizes the maximum age, so that connections that opened together do not all close together. */
+/** Varies the maximum connection age by ±10%, so that connections that opened together do not close together. */
 const AGE_JITTER = 0.1;
 
 export interface NativeCounters {
   readonly http2: Http2Counters;
   readonly grpc: Readonly<GrpcCounters>;
-  /** New connections that were closed because GRPC_CONNECTIONS_MAX was reached and none could be evicted. */
+  /** New connections that were closed because GRPC_CONNECTIONS_MAX was reached and no open connection was idle. */
   connectionsRejected: number;
   /** TLS handshakes that failed or did not negotiate HTTP/2. */
   handshakesFailed: number;
   /**
-   * Rejected TLS clients by cause, excluding peers that disconnected on their own. A client without the required SAN
-   * stays connected, but its calls fail.
+   * Rejected TLS clients by cause. Peers that disconnected on their own are not counted. A client whose certificate
+   * lacks the required subject alternative name is counted. It stays connected, but its calls fail.
    */
   readonly tlsRejections: TlsRejectionCounts;
 }
@@ -73,10 +73,10 @@ export class NativeServer implements RpcServer {
    */
   readonly #ticker = new Poller(() => void setImmediate(() => this.#tick()));
   #destroyTimer: NodeJS.Timeout | undefined;
-  /** The raw sockets, including those in a TLS handshake. */
+  /** All TCP or Unix sockets, including those that are still in a TLS handshake. */
   readonly #sockets = new Set<Socket>();
-  #drained: Promise<void> | null = null;
-  /** Called when the last socket closes. Completes a drain if this server is not listening, as in a worker. */
+  #drainPromise: Promise<void> | null = null;
+  /** Completes a drain in a worker, which has no listening socket to report that all connections have closed. */
   #onLastSocketClosed: () => void = () => {};
 
   constructor(options: NativeServerOptions) {
@@ -184,14 +184,14 @@ export class NativeServer implements RpcServer {
   adoptSocket(socket: Socket): void {
     socket.setNoDelay(true);
     this.#server.emit('connection', socket);
-    // The socket was accepted paused, so that the other process read nothing.
+    // The other process paused the socket to avoid reading from it. With TLS, the handshake starts the reading.
     if (this.#options.tls === null && !socket.destroyed) socket.resume();
   }
 
   /**
    * Applies new TLS files to new connections, and gracefully closes open connections that are no longer trusted. Throws
-   * and keeps the previous files if the new ones are invalid. Also throws if the reload would enable TLS, or enable or
-   * disable client certificates.
+   * and keeps the previous files if the new ones are invalid. A reload cannot enable TLS or change whether clients need
+   * a certificate, so those attempts also throw.
    */
   reloadTls(tls: ServerTls): void {
     const context = this.#options.tls;
@@ -202,8 +202,8 @@ export class NativeServer implements RpcServer {
   }
 
   drain(graceMs: number): Promise<void> {
-    this.#drained ??= this.#drain(graceMs);
-    return this.#drained;
+    this.#drainPromise ??= this.#drain(graceMs);
+    return this.#drainPromise;
   }
 
   async #drain(graceMs: number): Promise<void> {
@@ -280,7 +280,7 @@ export class NativeServer implements RpcServer {
     this.#options.onRejection?.(rejection);
   }
 
-  #accept(socket: Socket, denial: string | null): NativeConnection {
+  #accept(socket: Socket, unauthenticatedReason: string | null): NativeConnection {
     const { connectionAgeMsMax, connectionAgeGraceMs } = this.#options;
     const jitter = 1 + AGE_JITTER * (2 * Math.random() - 1);
     const timeouts = {
@@ -288,12 +288,12 @@ export class NativeServer implements RpcServer {
       ageGraceMs: connectionAgeGraceMs,
       lingerMs: this.#tuning.lingerMs,
     };
-    const connection = new NativeConnection(socket, this.#shared, timeouts, denial);
+    const connection = new NativeConnection(socket, this.#shared, timeouts, unauthenticatedReason);
     this.#connections.add(connection);
     this.#connectionLimiter.attach(socket, connection);
     socket.once('close', () => this.#connections.delete(connection));
     // The drain started during this connection's handshake.
-    if (this.#drained !== null) connection.startShutdown(performance.now());
+    if (this.#drainPromise !== null) connection.startShutdown(performance.now());
     return connection;
   }
 
@@ -302,7 +302,7 @@ export class NativeServer implements RpcServer {
     this.#service.tick(nowMs);
     this.#connectionLimiter.tick(nowMs);
     for (const connection of this.#connections) connection.tick(nowMs);
-    // Overload must also end if traffic stops completely.
+    // Without this poll, the server would stay in the overloaded state if all traffic stopped.
     this.overload.poll(nowMs);
   }
 }
@@ -316,7 +316,7 @@ function computeLimits(options: NativeServerOptions, tuning: NativeTuning): Http
     concurrentStreamsMax,
     keepaliveMs,
     keepaliveTimeoutMs,
-    // A small window would cost a call an extra round trip, and Envoy waits only 20 ms.
+    // A request that exceeds the flow-control window needs an extra round trip, and Envoy waits only 20 ms.
     streamWindowBytes: Math.max(tuning.streamWindowBytes, requestBytesMax),
     connectionWindowBytes: Math.max(tuning.connectionWindowBytes, requestBytesMax),
     unsentBytesMax: Math.max(tuning.unsentBytesMax, 2 * sendBytesMax),

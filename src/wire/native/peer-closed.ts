@@ -1,8 +1,7 @@
 /**
- * Node destroys a socket as soon as a write fails. That discards any unread input that the peer sent before it closed
- * the connection. After this process stalls, such input can contain requests that must be counted, and calls that
- * release concurrency slots. Envoy never resends those calls. If the socket stays open, the kernel still delivers the
- * input, followed by the end of the stream.
+ * Node destroys a socket as soon as a write fails, which discards any unread input. If this process stalls and Envoy
+ * closes the connection meanwhile, that input can contain requests to count and calls that release concurrency slots.
+ * Envoy never resends them. This module keeps the socket open, so that the kernel still delivers the input.
  */
 // oxlint-disable no-underscore-dangle -- `_write` and `_writev` are Node's documented stream hooks.
 import type { Socket } from 'node:net';
@@ -10,26 +9,26 @@ import type { Socket } from 'node:net';
 type WriteCallback = (error?: NodeJS.ErrnoException | null) => void;
 
 /**
- * Keeps the socket readable when a write fails because the peer has closed the connection. Calls `onPeerClosed` and
- * drops the data instead. Other write errors still destroy the socket.
+ * If a write fails because the peer has closed the connection, drops the unwritten data, calls `onPeerClosed` and keeps
+ * the socket readable. Other write errors still destroy the socket.
  */
 export function keepReadingAfterPeerClosed(socket: Socket, onPeerClosed: () => void): void {
   const write = socket._write.bind(socket);
   const writev = socket._writev?.bind(socket);
   // A stream has at most one write in progress, so all writes can share one callback.
-  let pending: WriteCallback;
+  let pendingCallback: WriteCallback;
   const onWritten: WriteCallback = (error) => {
     const isPeerClosed = error?.code === 'EPIPE' || error?.code === 'ECONNRESET';
     if (isPeerClosed) onPeerClosed();
-    pending(isPeerClosed ? null : error);
+    pendingCallback(isPeerClosed ? null : error);
   };
   socket._write = (chunk, encoding, callback) => {
-    pending = callback;
+    pendingCallback = callback;
     write(chunk, encoding, onWritten);
   };
   if (writev === undefined) return;
   socket._writev = (chunks, callback) => {
-    pending = callback;
+    pendingCallback = callback;
     writev(chunks, onWritten);
   };
 }

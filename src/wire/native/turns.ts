@@ -1,7 +1,7 @@
 /**
- * Shares the event loop fairly between connections. One turn (an iteration of the loop) reads every readable socket,
- * and a socket may hold megabytes. Each connection may therefore read only `turnBytesMax` bytes and then waits for a
- * later turn. Short turns keep latency low for clients that send little.
+ * Shares the event loop fairly between connections. In one turn (an iteration of the loop), Node reads every readable
+ * socket, and a socket may hold megabytes. To keep turns short, a connection that has read `turnBytesMax` bytes waits
+ * for a later turn. Short turns keep latency low for clients that send little.
  */
 import type { MonotonicMs } from '../../core/time.ts';
 
@@ -55,10 +55,10 @@ export class TurnScheduler {
 export class Flusher {
   /** Lists each connection at most once, so it is bounded by `connectionsMax`. */
   #pending: Flushable[] = [];
-  /** 0 until the clock is first read in this callback. */
+  /** The cached result of `now`, or 0 after a flush. */
   #nowMs: MonotonicMs = 0;
 
-  /** Reads the clock once for all responses of a callback. */
+  /** Returns the time. While a flush is pending, it reuses the last value, which saves a clock read per response. */
   readonly now = (): MonotonicMs => {
     if (this.#nowMs === 0 || this.#pending.length === 0) this.#nowMs = performance.now();
     return this.#nowMs;

@@ -1,6 +1,6 @@
 /**
  * Caps the total memory of responses that peers have not read. Each of 10,000 connections could hold a large response
- * for every open call. Above the cap, the connections (holders) with the most unsent bytes are closed.
+ * for every open call. Above the cap, the connections with the most unsent bytes are closed.
  */
 export interface ResponseHolder {
   /** Response bytes that are blocked by flow control or by the socket. */
@@ -10,26 +10,26 @@ export interface ResponseHolder {
 }
 
 export class UnsentResponses {
-  readonly #holders: Iterable<ResponseHolder>;
+  readonly #connections: Iterable<ResponseHolder>;
   readonly #bytesMax: number;
   #bytes = 0;
 
-  constructor(holders: Iterable<ResponseHolder>, bytesMax: number) {
-    this.#holders = holders;
+  constructor(connections: Iterable<ResponseHolder>, bytesMax: number) {
+    this.#connections = connections;
     this.#bytesMax = bytesMax;
   }
 
-  /** Records a change in one holder's unsent bytes. */
+  /** Records a change in one connection's unsent bytes. */
   adjust(deltaBytes: number): void {
     this.#bytes += deltaBytes;
     if (deltaBytes > 0 && this.#bytes > this.#bytesMax) this.#evictLargest();
   }
 
-  /** Destroys the largest holders until the total fits. Each reports its freed bytes through `adjust`. */
+  /** Destroys connections, most unsent bytes first, until the total fits. `destroy` lowers the total via `adjust`. */
   #evictLargest(): void {
-    for (const holder of [...this.#holders].sort((a, b) => b.unsentBytes - a.unsentBytes)) {
+    for (const connection of [...this.#connections].sort((a, b) => b.unsentBytes - a.unsentBytes)) {
       if (this.#bytes <= this.#bytesMax) return;
-      holder.destroy();
+      connection.destroy();
     }
   }
 }

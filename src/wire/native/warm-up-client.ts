@@ -12,7 +12,7 @@ export interface WarmUpCallOptions {
   readonly port: number;
   readonly host: string;
   readonly path: string;
-  /** Sent in rotation. */
+  /** The request bodies. The calls cycle through this list. */
   readonly messages: readonly Buffer[];
   readonly calls: number;
   readonly inFlight: number;
@@ -21,7 +21,7 @@ export interface WarmUpCallOptions {
 
 /** `:method: POST` and `:scheme: http` from the HPACK static table. */
 const STATIC_HEADERS = Buffer.of(0x83, 0x86);
-/** References the four fields that the first call adds to the dynamic table. */
+/** The headers of later calls. They refer to the four fields that the first call adds to the HPACK dynamic table. */
 const INDEXED_HEADERS = Buffer.concat([STATIC_HEADERS, Buffer.of(0xc1, 0xc0, 0xbf, 0xbe)]);
 
 /** Resolves when all calls have ended, with any status, or after `timeoutMs`. Never rejects. */
@@ -41,7 +41,7 @@ export function sendWarmUpCalls(options: WarmUpCallOptions): Promise<void> {
 class WarmUpClient {
   readonly #socket: Socket;
   readonly #options: WarmUpCallOptions;
-  #unread: Buffer = Buffer.alloc(0);
+  #partialFrame: Buffer = Buffer.alloc(0);
   #startedCalls = 0;
   #endedCalls = 0;
 
@@ -71,7 +71,7 @@ class WarmUpClient {
     );
   }
 
-  /** Encodes the fields as literals with incremental indexing. */
+  /** Encodes the fields in full. The 0x40 prefix makes the server add each field to its HPACK dynamic table. */
   #encodeFirstHeaders(): Buffer {
     const fields = [
       [':path', this.#options.path],
@@ -87,14 +87,14 @@ class WarmUpClient {
   }
 
   #read(bytes: Buffer): void {
-    let rest = Buffer.concat([this.#unread, bytes]);
+    let rest = Buffer.concat([this.#partialFrame, bytes]);
     while (rest.length >= FRAME_HEADER_BYTES) {
       const end = FRAME_HEADER_BYTES + rest.readUIntBE(0, 3);
       if (rest.length < end) break;
       this.#onFrame(rest.subarray(0, end));
       rest = rest.subarray(end);
     }
-    this.#unread = rest;
+    this.#partialFrame = rest;
   }
 
   #onFrame(bytes: Buffer): void {

@@ -2,8 +2,8 @@
  * Decodes `envoy.service.ratelimit.v3.RateLimitRequest`. The decoder is handwritten because it runs for every request
  * and the generated code takes 4× as long. The tests in test/wire/rls compare the two.
  *
- * It follows proto3: the last occurrence of a scalar wins, occurrences of an embedded message are merged, and unknown
- * fields and fields with the wrong wire type are skipped.
+ * The decoder follows proto3. If a scalar field repeats, the last value wins. If an embedded message repeats, the
+ * copies are merged. Unknown fields and fields with the wrong wire type are skipped.
  */
 import {
   type Descriptor,
@@ -68,7 +68,7 @@ function decodeDescriptor(): Descriptor {
   while (!reader.isAtEnd) {
     const tag = reader.tag();
     if (tag === DESCRIPTOR_ENTRIES) entries = append(entries, decodeEntry());
-    else if (tag === DESCRIPTOR_LIMIT) limit = decodeOverride(limit);
+    else if (tag === DESCRIPTOR_LIMIT) limit = decodeLimitOverride(limit);
     else if (tag === DESCRIPTOR_HITS_ADDEND) hitsAddend = decodeHitsAddend(hitsAddend);
     else if (tag === DESCRIPTOR_IS_NEGATIVE_HITS) isNegativeHits = reader.bool();
     else reader.skip(tag);
@@ -92,8 +92,8 @@ function decodeEntry(): Entry {
   return bytes === null ? { key, value } : { key, value, bytes };
 }
 
-/** Decodes a descriptor's `limit` (Envoy's RateLimitOverride), merged into `previous` if the field occurred before. */
-function decodeOverride(previous: LimitOverride | null): LimitOverride {
+/** Decodes a descriptor's `limit` (Envoy's RateLimitOverride). If the field repeats, merges it into `previous`. */
+function decodeLimitOverride(previous: LimitOverride | null): LimitOverride {
   let requestsPerUnit = previous === null ? 0 : previous.requestsPerUnit;
   let unit = previous === null ? 0 : previous.unit;
   let unitMultiplier = previous?.unitMultiplier;
@@ -138,7 +138,7 @@ function decodeHitsAddend(previous: number): number {
   return hits;
 }
 
-/** Starts a list as an array literal, which V8 sizes exactly. Pushing to an empty array would allocate 17 elements. */
+/** Creates the list with its first item, to save memory. A push to an empty array makes V8 allocate 17 elements. */
 function append<T>(list: T[] | null, item: T): T[] {
   if (list === null) return [item];
   list.push(item);

@@ -12,7 +12,7 @@ import { WireWriter } from './wire-writer.ts';
 const RESPONSE_OVERALL_CODE = 0x08;
 const RESPONSE_STATUSES = 0x12;
 const RESPONSE_HEADERS_TO_ADD = 0x1a;
-const REQUEST_HEADERS_TO_ADD = 0x22;
+const RESPONSE_REQUEST_HEADERS_TO_ADD = 0x22;
 const RESPONSE_RAW_BODY = 0x2a;
 const RESPONSE_DYNAMIC_METADATA = 0x32;
 const STATUS_CODE = 0x08;
@@ -29,7 +29,6 @@ const DURATION_SECONDS = 0x08;
 const HEADER_KEY = 0x0a;
 const HEADER_VALUE = 0x12;
 
-/** Larger numbers are capped at this value. */
 const UINT32_MAX = 4_294_967_295;
 
 /** Encoding is synchronous, so all responses can share one writer. */
@@ -40,11 +39,11 @@ export function encodeRateLimitResponse(response: RateLimitResponse): Uint8Array
   const { statuses, responseHeaders, requestHeaders, dynamicMetadata } = response;
   writer.start();
   if (dynamicMetadata !== null) writeMetadata(dynamicMetadata);
-  if (response.rawBody !== undefined) writeText(RESPONSE_RAW_BODY, response.rawBody);
-  if (requestHeaders !== null) writeHeaders(REQUEST_HEADERS_TO_ADD, requestHeaders);
+  if (response.rawBody !== undefined) writeNonEmpty(RESPONSE_RAW_BODY, response.rawBody);
+  if (requestHeaders !== null) writeHeaders(RESPONSE_REQUEST_HEADERS_TO_ADD, requestHeaders);
   if (responseHeaders !== null) writeHeaders(RESPONSE_HEADERS_TO_ADD, responseHeaders);
   for (let i = statuses.length - 1; i >= 0; i--) writeStatus(statuses[i] as Status);
-  writeNumber(RESPONSE_OVERALL_CODE, response.overallCode);
+  writeNonZero(RESPONSE_OVERALL_CODE, response.overallCode);
   return writer.finish();
 }
 
@@ -58,8 +57,8 @@ function writeHeaders(tag: number, headers: readonly Header[]): void {
   for (let i = headers.length - 1; i >= 0; i--) {
     const { key, value } = headers[i] as Header;
     const writtenBefore = writer.written;
-    writeText(HEADER_VALUE, value);
-    writeText(HEADER_KEY, key);
+    writeNonEmpty(HEADER_VALUE, value);
+    writeNonEmpty(HEADER_KEY, key);
     writer.message(tag, writtenBefore);
   }
 }
@@ -71,9 +70,9 @@ function writeStatus(status: Status): void {
   const hasLimit = rule !== null && !rule.unlimited && !isHidden;
   if (status.isShadowOver) writer.number(STATUS_SHADOW_OVER_LIMIT, 1);
   if (hasLimit) writeDuration(status.resetSeconds);
-  if (!isHidden) writeNumber(STATUS_LIMIT_REMAINING, Math.min(status.remaining, UINT32_MAX));
+  if (!isHidden) writeNonZero(STATUS_LIMIT_REMAINING, Math.min(status.remaining, UINT32_MAX));
   if (hasLimit) writeLimit(rule);
-  writeNumber(STATUS_CODE, status.code);
+  writeNonZero(STATUS_CODE, status.code);
   writer.message(RESPONSE_STATUSES, writtenBefore);
 }
 
@@ -81,9 +80,9 @@ function writeLimit(rule: Rule): void {
   const writtenBefore = writer.written;
   const { unit, multiplier } = rule.limit.window;
   if (multiplier > 1) writeMultiplier(multiplier);
-  writeText(LIMIT_NAME, rule.name);
-  writeNumber(LIMIT_UNIT, unit);
-  writeNumber(LIMIT_REQUESTS_PER_UNIT, Math.min(rule.requestsPerUnit, UINT32_MAX));
+  writeNonEmpty(LIMIT_NAME, rule.name);
+  writeNonZero(LIMIT_UNIT, unit);
+  writeNonZero(LIMIT_REQUESTS_PER_UNIT, Math.min(rule.requestsPerUnit, UINT32_MAX));
   writer.message(STATUS_CURRENT_LIMIT, writtenBefore);
 }
 
@@ -97,17 +96,16 @@ function writeMultiplier(multiplier: number): void {
 /** Writes a Duration of whole seconds, even if it is 0. */
 function writeDuration(seconds: number): void {
   const writtenBefore = writer.written;
-  // A token bucket that refills slowly and was charged far beyond its capacity can take more than 2^32 seconds to
-  // reset.
-  writeNumber(DURATION_SECONDS, Math.min(seconds, UINT32_MAX));
+  // The reset can be more than 2^32 seconds away if a slow token bucket was charged far beyond its capacity.
+  writeNonZero(DURATION_SECONDS, Math.min(seconds, UINT32_MAX));
   writer.message(STATUS_DURATION_UNTIL_RESET, writtenBefore);
 }
 
-function writeNumber(tag: number, value: number): void {
+function writeNonZero(tag: number, value: number): void {
   if (value !== 0) writer.number(tag, value);
 }
 
-function writeText(tag: number, value: string): void {
+function writeNonEmpty(tag: number, value: string): void {
   if (value === '') return;
   writer.text(value);
   writer.byte(tag);

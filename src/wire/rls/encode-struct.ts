@@ -1,4 +1,4 @@
-/** Encodes JSON as `google.protobuf.Struct`. Like the rest of a response, it is written backward. */
+/** Encodes JSON as `google.protobuf.Struct`. The message is written backward (see wire-writer.ts). */
 import type { JsonObject, JsonValue } from '../../core/rules/limits-file.ts';
 import type { WireWriter } from './wire-writer.ts';
 
@@ -15,9 +15,8 @@ const VALUE_STRUCT = 0x2a;
 const VALUE_LIST = 0x32;
 
 /**
- * The maximum nesting of objects and arrays. Each level takes up to three nested messages, and protobuf parsers,
- * including Envoy's, reject more than 100. Deeper values become null, because Envoy would otherwise discard the whole
- * response.
+ * The maximum nesting of objects and arrays. Deeper values become null. Each level takes up to three nested protobuf
+ * messages, and Envoy's parser discards the whole response if messages nest more than 100 deep.
  */
 export const STRUCT_DEPTH_MAX = 30;
 
@@ -57,12 +56,12 @@ function writeValue(writer: WireWriter, value: JsonValue, depth: number): void {
       writer.byte(VALUE_BOOL);
       break;
     default:
-      writeNested(writer, value, depth);
+      writeNullOrContainer(writer, value, depth);
   }
   writer.length(writtenBefore);
 }
 
-function writeNested(
+function writeNullOrContainer(
   writer: WireWriter,
   value: null | JsonValue[] | JsonObject,
   depth: number,

@@ -2,7 +2,7 @@
  * Decodes invalid UTF-8 without loss. Envoy forwards header bytes unchanged, and descriptor values with arbitrary bytes
  * must be matched and counted like any others.
  *
- * Valid sequences decode normally, so that the value patterns in rules still match. Every other byte becomes a lone
+ * Valid sequences decode normally, so that the value patterns in rules still match. Each invalid byte becomes a lone
  * surrogate from U+DC80 to U+DCFF, which valid UTF-8 never produces.
  */
 

@@ -1,14 +1,14 @@
 /**
  * Caches decoded strings by their bytes. There are few distinct domains and entry keys, so nearly every lookup is a
  * cache hit, which costs a third as much as decoding. A request with 25-character names decodes in 0.24 µs instead of
- * 0.40 µs. V8 also keeps the hash of a reused string, which speeds up rule lookups.
+ * 0.40 µs. Rule lookups also get faster, because V8 hashes a reused string only once.
  *
- * The table is direct-mapped: a new string replaces the one in its slot. Memory is therefore bounded, and a hostile key
- * costs only a miss.
+ * Each string hashes to one slot of a fixed table and replaces the string in that slot. Memory is therefore bounded,
+ * and a client that sends random keys causes only cache misses.
  */
 import { intern } from '../../core/intern.ts';
 
-/** A fleet has hundreds of distinct domains and keys. */
+/** 1,024 slots are enough, because a deployment has only hundreds of distinct domains and entry keys. */
 const SLOT_BITS = 10;
 const SLOTS = 2 ** SLOT_BITS;
 /** Longer strings are not cached, which caps the cache at about 300 KiB. */
@@ -17,14 +17,11 @@ const CACHED_BYTES_MAX = 64;
 /** 2^32 divided by the golden ratio. */
 const HASH_MULTIPLIER = 0x9e3779b1;
 
-/**
- * Lookups compare `bytes`. Comparing with `text` would be slower, because V8 must check the string's internal
- * representation.
- */
+/** Lookups compare `bytes` rather than `text`, because reading a byte array is faster than reading a string. */
 interface CacheEntry {
   readonly bytes: Uint8Array;
   text: string;
-  /** A string is interned on its first hit, which keeps misses cheap. */
+  /** Interning (see core/intern.ts) is expensive, so it waits for the first cache hit. */
   isInterned: boolean;
 }
 

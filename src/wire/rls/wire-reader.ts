@@ -18,14 +18,14 @@ const WireType = {
   FIXED32: 5,
 } as const;
 
-/** The maximum nesting of skipped groups. The official protobuf parsers also stop at 100. */
+/** The maximum nesting of groups, a deprecated field type that is skipped. The official parsers also stop at 100. */
 export const GROUP_DEPTH_MAX = 100;
-/** A 64-bit value in 7-bit groups. */
+/** A varint holds 7 bits per byte, so a 64-bit value needs 10 bytes. */
 const VARINT_BYTES_MAX = 10;
 /** Protobuf messages are smaller than 2 GiB. */
 const LENGTH_MAX = 2 ** 31 - 1;
 /** Up to this length, String.fromCharCode is faster than TextDecoder. */
-const SHORT_TEXT_MAX = 20;
+const SHORT_TEXT_BYTES_MAX = 20;
 
 const NO_BYTES: Uint8Array = new Uint8Array(0);
 /** `ignoreBOM` keeps a leading U+FEFF, which is an ordinary character in a protobuf string. */
@@ -59,7 +59,7 @@ export class WireReader {
     return this.#offset >= this.#end;
   }
 
-  /** Enters an embedded message. Pass the result to `leave` at its end. */
+  /** Enters an embedded message and returns the outer message's end. Pass that value to `leave` afterward. */
   enter(): number {
     const length = this.#readLength();
     const outerEnd = this.#end;
@@ -263,40 +263,40 @@ export class WireReader {
   }
 }
 
-/** A scratch array of char codes for each short length. */
-const CODES = Array.from({ length: SHORT_TEXT_MAX + 1 }, (_, length) =>
+/** Reusable arguments for String.fromCharCode: the array at index N has N elements. */
+const CHAR_CODE_ARRAYS = Array.from({ length: SHORT_TEXT_BYTES_MAX + 1 }, (_, length) =>
   new Array<number>(length).fill(0),
 );
 
 /** Returns null if the bytes may be invalid UTF-8. `decodeLossless` then handles them. */
 function decodeText(bytes: Uint8Array, start: number, end: number): string | null {
   const length = end - start;
-  if (length > SHORT_TEXT_MAX) return decodeLong(bytes.subarray(start, end));
-  const codes = CODES[length] as number[];
+  if (length > SHORT_TEXT_BYTES_MAX) return decodeUtf8(bytes.subarray(start, end));
+  const codes = CHAR_CODE_ARRAYS[length] as number[];
   for (let i = 0; i < length; i++) {
     const byte = bytes[start + i] as number;
-    if (byte > 0x7f) return decodeLong(bytes.subarray(start, end));
+    if (byte > 0x7f) return decodeUtf8(bytes.subarray(start, end));
     codes[i] = byte;
   }
   return String.fromCharCode.apply(null, codes);
 }
 
 /**
- * The strict decoder is about 15 ns faster, but it throws on invalid UTF-8. An exception costs as much as five
- * requests, and clients can trigger one at will. The strict decoder is therefore used only until it first throws.
+ * The strict decoder is about 15 ns faster, but it throws on invalid UTF-8. An exception takes as long as five
+ * requests, and any client can trigger one. The strict decoder is therefore used only until it first throws.
  */
-let isStrict = true;
+let usesStrictDecoder = true;
 
-function decodeLong(bytes: Uint8Array): string | null {
-  if (isStrict) {
+function decodeUtf8(bytes: Uint8Array): string | null {
+  if (usesStrictDecoder) {
     try {
       return strictUtf8.decode(bytes);
     } catch {
-      isStrict = false;
+      usesStrictDecoder = false;
     }
   }
   const text = utf8.decode(bytes);
-  // U+FFFD may replace invalid bytes or be part of the input, so `decodeLossless` must decide.
+  // A U+FFFD either replaces invalid bytes or was in the input. Only `decodeLossless` can tell which.
   return text.includes('\ufffd') ? null : text;
 }
 

@@ -1,6 +1,6 @@
 /**
- * Writes the protobuf wire format backward. The length that precedes an embedded message is then known when it is
- * needed, without measuring or moving bytes. Callers write fields from last to first, and each value before its tag.
+ * Writes the protobuf wire format backward. An embedded message is thus written before its length prefix, so the length
+ * is known without measuring or moving bytes. Callers write fields from last to first, and each value before its tag.
  *
  * A writer is reusable: `start` begins a message, and `finish` returns a view of the writer's buffer. Copy the view to
  * keep it.
@@ -16,14 +16,14 @@ const UTF8_BYTES_PER_UNIT = 3;
  * `finish` caches one Uint8Array view for each message length up to this maximum. A view takes about 100 bytes, and
  * responses have few distinct lengths.
  */
-const VIEW_BYTES_MAX = 256;
+const CACHED_VIEW_BYTES_MAX = 256;
 
 const utf8 = new TextEncoder();
-const double = new DataView(new ArrayBuffer(8));
+const doubleBytes = new DataView(new ArrayBuffer(8));
 
 export class WireWriter {
   #bytes = new Uint8Array(INITIAL_BYTES);
-  /** The start of the message so far. The message ends at the end of the buffer. */
+  /** The index of the most recently written byte. The message extends from there to the end of the buffer. */
   #offset = INITIAL_BYTES;
   /** Views of the end of the buffer, indexed by length. */
   #views: (Uint8Array | undefined)[] = [];
@@ -36,7 +36,7 @@ export class WireWriter {
   /** Returns the message, which is valid until the next `start`. */
   finish(): Uint8Array {
     const length = this.written;
-    if (length > VIEW_BYTES_MAX) return this.#bytes.subarray(this.#offset);
+    if (length > CACHED_VIEW_BYTES_MAX) return this.#bytes.subarray(this.#offset);
     const view = this.#views[length] ?? this.#bytes.subarray(this.#offset);
     this.#views[length] = view;
     return view;
@@ -47,12 +47,12 @@ export class WireWriter {
     return this.#bytes.length - this.#offset;
   }
 
-  /** Writes a length prefix for the bytes that were added since `written` had the value `writtenBefore`. */
+  /** Writes the length prefix of a value. `writtenBefore` is what `written` returned before the value was written. */
   length(writtenBefore: number): void {
     this.uint32(this.written - writtenBefore);
   }
 
-  /** Writes the length and the tag of the embedded message that was added since `written` was `writtenBefore`. */
+  /** Completes an embedded message: writes its length prefix, as `length` does, and then its tag. */
   message(tag: number, writtenBefore: number): void {
     this.number(tag, this.written - writtenBefore);
   }
@@ -73,7 +73,7 @@ export class WireWriter {
     this.#offset = putVarint(this.#bytes, this.#offset, value);
   }
 
-  /** Writes a varint field and its tag. The common case is short, so that V8 inlines it at every call site. */
+  /** Writes a varint field and its tag. This method is kept small, so that V8 inlines it. */
   number(tag: number, value: number): void {
     const offset = this.#offset - 2;
     if (value >= 0x80 || offset < 0) {
@@ -98,8 +98,8 @@ export class WireWriter {
   double(value: number): void {
     this.#reserve(8);
     this.#offset -= 8;
-    double.setFloat64(0, value, true);
-    for (let i = 0; i < 8; i++) this.#bytes[this.#offset + i] = double.getUint8(i);
+    doubleBytes.setFloat64(0, value, true);
+    for (let i = 0; i < 8; i++) this.#bytes[this.#offset + i] = doubleBytes.getUint8(i);
   }
 
   /** Writes a length-prefixed string. A lone surrogate becomes U+FFFD. */

@@ -6,8 +6,8 @@ import { createTlsRejection, type TlsRejection } from './rejection.ts';
 import { Revocations } from './revocations.ts';
 import { hasSubjectAltName, SAN_DENIAL, type ServerTls } from './server-tls.ts';
 
-/** Connections rechecked per event loop turn. Each costs one or two signature checks, about 0.1 ms. */
-const RECHECKS_PER_TURN = 5;
+/** Connections rechecked per event loop iteration. Each needs one or two signature checks, about 0.1 ms. */
+const RECHECKS_PER_ITERATION = 5;
 /** Far longer than any real certificate chain. */
 const CHAIN_LENGTH_MAX = 10;
 
@@ -57,7 +57,7 @@ export class ClientTrust {
     socket.once('close', () => this.#clients.delete(client));
   }
 
-  /** Applies to new clients immediately, and to open connections over the next few turns. */
+  /** Applies the files to new clients immediately. Open connections are rechecked in the background. */
   reload(tls: ServerTls): void {
     this.#load(tls);
     const isRechecking = this.#recheckQueue.length > 0;
@@ -72,7 +72,7 @@ export class ClientTrust {
   }
 
   readonly #recheckNextClients = (): void => {
-    for (const { socket, disconnect } of this.#recheckQueue.splice(-RECHECKS_PER_TURN)) {
+    for (const { socket, disconnect } of this.#recheckQueue.splice(-RECHECKS_PER_ITERATION)) {
       const certificate = socket.getPeerX509Certificate();
       if (certificate === undefined) continue;
       if (!this.#isTrusted(certificate) || this.#isRevoked(certificate)) disconnect();
@@ -80,7 +80,7 @@ export class ClientTrust {
     if (this.#recheckQueue.length > 0) setImmediate(this.#recheckNextClients);
   };
 
-  /** Returns true if the chain, which the handshake validated, still leads to a trusted CA. */
+  /** Returns true if the certificate chain still leads to a trusted CA. The handshake did all other validation. */
   #isTrusted(certificate: X509Certificate): boolean {
     const caCertificates = this.#caCertificates ?? [];
     return buildChain(certificate).some((link) =>

@@ -15,12 +15,12 @@ export function extractPemBlocks(pem: Buffer, label: string): string[] {
 export function parseCertificates(pem: Buffer): X509Certificate[] {
   const blocks = extractPemBlocks(pem, 'CERTIFICATE');
   if (blocks.length === 0) throw new Error('contains no certificate');
-  return blocks.map((block) => parseOrExplain('certificate', () => new X509Certificate(block)));
+  return blocks.map((block) => parseOrThrow('certificate', () => new X509Certificate(block)));
 }
 
 /**
- * Throws unless the certificate and key are valid and match. OpenSSL accepts a pair of different types, such as RSA and
- * EC, although every handshake would then fail.
+ * Throws unless the certificate and key are valid and match. OpenSSL alone is not enough: it accepts an RSA certificate
+ * with an EC key, for example, although every handshake would then fail.
  */
 export function assertKeyPair(cert: Buffer, key: Buffer): void {
   try {
@@ -35,7 +35,7 @@ function isKeyPair(cert: Buffer, key: Buffer): boolean {
   try {
     return new X509Certificate(cert).checkPrivateKey(createPrivateKey(key));
   } catch {
-    // OpenSSL accepts formats that Node's crypto module cannot parse, so such a pair is assumed to match.
+    // OpenSSL accepted the files, but Node's crypto module cannot parse their format. Assume that they match.
     return true;
   }
 }
@@ -60,14 +60,14 @@ function parsePrivateKey(pem: Buffer): KeyObject {
   }
   // Called only to throw a clear error if the file is truncated.
   extractPemBlocks(pem, 'PRIVATE KEY');
-  return parseOrExplain('private key', () => createPrivateKey(pem));
+  return parseOrThrow('private key', () => createPrivateKey(pem));
 }
 
-function parseOrExplain<T>(subject: string, parse: () => T): T {
+function parseOrThrow<T>(kind: string, parse: () => T): T {
   try {
     return parse();
   } catch (error) {
     const reason = (error as Error).message;
-    throw new Error(`contains an invalid ${subject}: ${reason}`, { cause: error });
+    throw new Error(`contains an invalid ${kind}: ${reason}`, { cause: error });
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Describes connections and calls that fail before they reach a handler. Envoy fails open for their requests, so
- * operators need to know about them.
+ * Describes connections and calls that fail before they reach a handler. Operators need to know about these failures,
+ * because Envoy then allows the requests without a rate limit check.
  */
 import type { TLSSocket } from 'node:tls';
 
@@ -10,7 +10,7 @@ export type TlsSocket = TLSSocket;
  * Why a TLS client was rejected. These values are metric labels.
  *
  * - `certificate`: the certificate is missing or not trusted.
- * - `name`: the certificate lacks the required SAN.
+ * - `name`: the certificate lacks the subject alternative name that GRPC_CLIENT_TLS_SAN requires.
  * - `protocol`: the client did not negotiate HTTP/2.
  * - `handshake`: the handshake failed, perhaps because the client rejected the server's certificate.
  */
@@ -63,7 +63,7 @@ export function toHandshakeRejection(
   error: NodeJS.ErrnoException,
   socket: TLSSocket,
 ): TlsRejection | null {
-  // The code is the better reason to log, because OpenSSL's message contains a memory address.
+  // Prefer the error code, because OpenSSL's message contains a memory address that would clutter the log.
   const reason = error.code ?? error.message;
   return DISCONNECT_CODES.has(reason) ? null : createTlsRejection(socket, 'handshake', reason);
 }

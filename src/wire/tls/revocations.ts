@@ -1,9 +1,9 @@
 /**
  * Parses certificate revocation lists (CRLs; RFC 5280, section 5).
  *
- * OpenSSL could check the lists, but it rejects every client if a list has expired or if a CA in the chain has no list.
- * In Weir, a list applies until it is replaced. The operator provides the file, so its signature is not verified. Delta
- * and indirect CRLs are not supported.
+ * Weir checks the lists itself, because OpenSSL rejects every client if a list has expired or if a CA in the chain has
+ * no list. In Weir, even an expired list applies until it is replaced. The operator provides the file, so its signature
+ * is not verified. Delta and indirect CRLs are not supported.
  */
 import type { X509Certificate } from 'node:crypto';
 import { extractPemBlocks } from './pem.ts';
@@ -26,8 +26,8 @@ export class Revocations {
   /** Revoked serial numbers by issuer name. */
   readonly #serials = new Map<string, Set<string>>();
   /**
-   * `from` and `to` are the thisUpdate and nextUpdate times of the list that expires first, in Unix milliseconds. `to`
-   * is Infinity if none expires.
+   * The validity period of the list that expires first, in Unix milliseconds: `from` is its thisUpdate, and `to` is its
+   * nextUpdate. `to` is Infinity if no list expires.
    */
   from = 0;
   to: number = Number.POSITIVE_INFINITY;
@@ -57,7 +57,7 @@ export class Revocations {
     const issuer = readIssuer(fields);
     const serials = this.#serials.get(issuer) ?? new Set();
     this.#serials.set(issuer, serials);
-    // The revoked certificates follow the algorithm and the issuer. A CRL without entries omits the field.
+    // The sequences are the algorithm, the issuer and the revoked certificates. An empty CRL omits the third.
     const revoked = filterSequences(fields)[2];
     for (const { content } of revoked === undefined ? [] : parseElements(revoked.content)) {
       const [serial] = parseElements(content);
@@ -70,7 +70,7 @@ export class Revocations {
   }
 }
 
-/** Returns the fields of the signed part. Certificates and CRLs have the same layout up to the issuer. */
+/** Returns the fields that the signature covers. Certificates and CRLs both list the algorithm, then the issuer. */
 function parseSignedPart(der: Buffer): DerElement[] {
   const [signed] = parseSequence(der);
   if (signed?.tag !== SEQUENCE) throw new Error('is not a certificate or CRL');
@@ -118,7 +118,7 @@ function parseSequence(der: Buffer): DerElement[] {
   return parseElements(element.content);
 }
 
-/** Returns a key that is the same for equal names, whichever DER string type they use. */
+/** Converts an X.509 name to a map key. The key ignores the DER string type, such as UTF8String or PrintableString. */
 function toNameKey({ tag, content }: DerElement): string {
   if ((tag & CONSTRUCTED) === 0) return `${content.toString('hex')}.`;
   return parseElements(content).map(toNameKey).join('');

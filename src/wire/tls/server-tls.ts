@@ -1,6 +1,6 @@
 /**
- * The TLS configuration of a port: its certificate and key, and optionally the CAs that must have signed a client
- * certificate and the subject alternative name (SAN) that it must have.
+ * The TLS configuration of a port: its certificate and key, and optional requirements for client certificates. A client
+ * certificate can be required to come from certain CAs and to have a certain subject alternative name (SAN).
  */
 import { assertKeyPair, parseCertificates } from './pem.ts';
 import { Revocations } from './revocations.ts';
@@ -43,7 +43,7 @@ function assertUsable(settings: string, validate: () => unknown): void {
   }
 }
 
-/** The client information that both Node and grpc-js provide. */
+/** A client certificate in the shape that grpc-js reports it. The native server builds the same shape. */
 export interface PeerIdentity {
   readonly sslPeerCertificate?: { readonly subjectaltname?: string | undefined };
 }
@@ -52,8 +52,8 @@ export interface PeerIdentity {
  * Returns true if the client certificate has the name as a DNS, URI, IP or email SAN. Node lists SANs as `DNS:a, URI:b`
  * and quotes values that contain a separator.
  */
-export function hasSubjectAltName(auth: PeerIdentity, name: string): boolean {
-  const names = auth.sslPeerCertificate?.subjectaltname;
+export function hasSubjectAltName(peer: PeerIdentity, name: string): boolean {
+  const names = peer.sslPeerCertificate?.subjectaltname;
   if (names === undefined) return false;
   for (const entry of names.split(', ')) {
     if (entry.slice(entry.indexOf(':') + 1) === name) return true;

@@ -1,6 +1,6 @@
 /**
- * The TLS state of the native gRPC listener. The listener's creator builds it, so that a process without TLS never
- * loads this code.
+ * The TLS state of the native gRPC listener. The listener receives it as an option instead of importing this file, so
+ * that a process without TLS never loads the certificate code.
  */
 import type { Server } from 'node:tls';
 import { ClientTrust } from './client-trust.ts';
@@ -18,7 +18,7 @@ export class TlsContext {
     this.trust = new ClientTrust(tls);
   }
 
-  /** Throws, and changes nothing, if the files are invalid or would enable or disable client certificates. */
+  /** Throws and changes nothing if the files are invalid, or would change whether clients need a certificate. */
   reload(server: Server, tls: ServerTls): void {
     if (this.initialOptions.requestCert !== (tls.clientCa !== null)) {
       throw new Error(

@@ -14,9 +14,7 @@ const CIPHER_SUITES = [
 
 export interface ServerTlsOptions extends SecureContextOptions {
   readonly requestCert: boolean;
-  /**
-   * Node accepts every client and ClientTrust rejects the unauthorized ones, so that Weir can report who was rejected.
-   */
+  /** ClientTrust rejects unauthorized clients instead of Node, so that Weir can report who was rejected. */
   readonly rejectUnauthorized: false;
 }
 
