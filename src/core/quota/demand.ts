@@ -1,17 +1,17 @@
 /** Estimates a replica's demand: the hits per second that clients request, whether allowed or rejected. */
 import type { DurationMs, MonotonicMs } from '../time.ts';
 
-/** Lower demand counts as zero, because a decaying average would never reach exactly zero. */
+/** Demand below this value counts as zero, because a decaying average would never reach exactly zero. */
 const PER_SECOND_MIN = 0.01;
 /** Hits are batched for this long to avoid computing an exponential per hit. */
 const BATCH_MS = 20;
-/** The bias correction assumes at least this age, so that one recent hit does not look like a high rate. */
+/** An estimate averages over at least this long, so that the first hit does not look like a high rate. */
 const AGE_MS_MIN = 250;
 
 /**
  * Estimates the demand for a count quota as an exponential moving average. The average decays by elapsed time, so the
- * spacing of hits does not matter. It starts at 0, so early estimates are scaled up (bias correction). Otherwise, a
- * replica that just started would request too small a share.
+ * spacing of hits does not matter. The average starts at 0, so early estimates are scaled up (bias correction).
+ * Otherwise, a new replica would request too small a share.
  */
 export class Demand {
   readonly #timeConstantMs: DurationMs;
@@ -60,11 +60,11 @@ export class Demand {
   }
 }
 
-const SLOT_MS = 250;
+const BIN_MS = 250;
 /** The estimate covers at most 4 s. */
-const SLOTS = 16;
-/** The estimate covers at least this many full slots, so that a brief stall does not look like a change in demand. */
-const SLOTS_MIN = 3;
+const BINS = 16;
+/** The estimate covers at least this many full bins, so that a brief stall does not look like a change in demand. */
+const BINS_MIN = 3;
 /**
  * A difference of more than this many standard deviations counts as a change in demand. Steady random (Poisson) traffic
  * exceeds it in less than 1% of all estimates.
@@ -72,22 +72,21 @@ const SLOTS_MIN = 3;
 const CHANGE_DEVIATIONS = 3.5;
 
 /**
- * Estimates the demand for a rate quota as the mean since the last significant change. A moving average would either
- * follow a change slowly or report noise, and noise is costly: while capacity moves from one replica to another,
- * neither replica can use it.
+ * Estimates the demand for a rate quota as the mean since the last significant change. A moving average would be either
+ * slow or noisy. Noise makes the leader move capacity between replicas, and no replica can use capacity while it moves.
  */
 export class RateDemand {
   readonly #createdAt: MonotonicMs;
-  /** Hits per slot. Index 0 is the current slot, which is incomplete. */
-  readonly #hits = new Array<number>(SLOTS).fill(0);
-  #slotStartedAt: MonotonicMs;
+  /** Hits per time bin of BIN_MS. Index 0 is the current bin, which is incomplete. */
+  readonly #hits = new Array<number>(BINS).fill(0);
+  #binStartedAt: MonotonicMs;
   #lastHitAt: MonotonicMs;
   #perSecond = 0;
   #computedAt: MonotonicMs = -Infinity;
 
   constructor(now: MonotonicMs) {
     this.#createdAt = now;
-    this.#slotStartedAt = now;
+    this.#binStartedAt = now;
     this.#lastHitAt = now;
   }
 
@@ -106,47 +105,47 @@ export class RateDemand {
   computeRate(now: MonotonicMs): number {
     if (this.#perSecond > 0 && now - this.#computedAt < BATCH_MS) return this.#perSecond;
     this.#advance(now);
-    const currentMs = Math.max(0, now - this.#slotStartedAt);
-    const age = Math.round((this.#slotStartedAt - this.#createdAt) / SLOT_MS);
-    let oldest = Math.min(SLOTS - 1, age);
-    for (let start = oldest; start >= 0; start = this.#findChange(oldest, currentMs))
+    const currentBinMs = Math.max(0, now - this.#binStartedAt);
+    const fullBins = Math.round((this.#binStartedAt - this.#createdAt) / BIN_MS);
+    let oldest = Math.min(BINS - 1, fullBins);
+    for (let start = oldest; start >= 0; start = this.#findChange(oldest, currentBinMs))
       oldest = start;
-    const ms = Math.max(AGE_MS_MIN, currentMs + oldest * SLOT_MS);
+    const ms = Math.max(AGE_MS_MIN, currentBinMs + oldest * BIN_MS);
     this.#computedAt = now;
     this.#perSecond = (this.#sumHits(oldest) * 1000) / ms;
     return this.#perSecond;
   }
 
-  /** Returns the first slot after the most significant change since the slot `oldest`, or -1 if there is none. */
-  #findChange(oldest: number, currentMs: DurationMs): number {
+  /** Finds the largest change in demand since bin `oldest`. Returns the first bin after that change, or -1. */
+  #findChange(oldest: number, currentBinMs: DurationMs): number {
     const total = this.#sumHits(oldest);
     if (total === 0) return -1;
     let change = -1;
     let deviationsMax = CHANGE_DEVIATIONS;
-    let recent = this.#sumHits(SLOTS_MIN - 1);
-    for (let slot = SLOTS_MIN; slot < oldest; slot += 1) {
-      recent += this.#hits[slot] as number;
-      // Under steady demand, each hit falls in the recent slots with this probability, so `recent` is binomial.
-      const ratio = (currentMs + slot * SLOT_MS) / (currentMs + oldest * SLOT_MS);
+    let recent = this.#sumHits(BINS_MIN - 1);
+    for (let bin = BINS_MIN; bin < oldest; bin += 1) {
+      recent += this.#hits[bin] as number;
+      // Under steady demand, each hit falls in the recent bins with this probability, so `recent` is binomial.
+      const ratio = (currentBinMs + bin * BIN_MS) / (currentBinMs + oldest * BIN_MS);
       const deviations = Math.abs(recent - total * ratio) / Math.sqrt(total * ratio * (1 - ratio));
       if (deviations <= deviationsMax) continue;
       deviationsMax = deviations;
-      change = slot;
+      change = bin;
     }
     return change;
   }
 
   #sumHits(oldest: number): number {
     let sum = 0;
-    for (let slot = 0; slot <= oldest; slot += 1) sum += this.#hits[slot] as number;
+    for (let bin = 0; bin <= oldest; bin += 1) sum += this.#hits[bin] as number;
     return sum;
   }
 
   #advance(now: MonotonicMs): void {
-    if (now - this.#slotStartedAt < SLOT_MS) return;
-    const slots = Math.floor((now - this.#slotStartedAt) / SLOT_MS);
-    this.#slotStartedAt += slots * SLOT_MS;
-    for (let slot = SLOTS - 1; slot >= 0; slot -= 1)
-      this.#hits[slot] = slot >= slots ? (this.#hits[slot - slots] as number) : 0;
+    if (now - this.#binStartedAt < BIN_MS) return;
+    const bins = Math.floor((now - this.#binStartedAt) / BIN_MS);
+    this.#binStartedAt += bins * BIN_MS;
+    for (let bin = BINS - 1; bin >= 0; bin -= 1)
+      this.#hits[bin] = bin >= bins ? (this.#hits[bin - bins] as number) : 0;
   }
 }

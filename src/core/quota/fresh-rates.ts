@@ -1,8 +1,8 @@
 /**
  * Decides which shares of a rate quota are *fresh*, meaning that their token bucket starts full. Buckets normally start
- * empty, because another replica may just have spent the same burst. A full bucket is safe once the quota has had no
- * shares for as long as its burst takes to refill. The first share then starts full, so that the first client requests
- * are not rejected.
+ * empty, because another replica may just have spent the same burst. A full bucket is safe once the quota has been idle
+ * (without shares) long enough to refill its burst. The first new share then starts full, so that the first client
+ * requests are not rejected.
  *
  * This state is not replicated: a new leader assumes that every rate quota was in use. Only one lease response grants
  * the full bucket. If that response is lost, the share starts empty.
@@ -30,7 +30,7 @@ export class FreshRates {
     this.#options = options;
   }
 
-  /** Whether the rate quota has had no shares for at least the time that its burst takes to refill. */
+  /** Whether the rate quota has been idle long enough to refill its burst. */
   isRefilled(resource: string, { quota }: RateAccount, now: MonotonicMs): boolean {
     const since = this.#idleSince.get(resource);
     if (since === undefined || quota.limit === 0) return since !== undefined;
@@ -65,8 +65,8 @@ export class FreshRates {
       if ((accounts.get(resource)?.shares.size ?? 1) > 0) this.#idleSince.delete(resource);
     }
     for (const [resource, account] of accounts) {
-      const isHeld = account.kind === 'count' || account.shares.size > 0;
-      if (!isHeld && !this.#idleSince.has(resource)) this.#idleSince.set(resource, now);
+      const isIdleRate = account.kind === 'rate' && account.shares.size === 0;
+      if (isIdleRate && !this.#idleSince.has(resource)) this.#idleSince.set(resource, now);
     }
   }
 }

@@ -3,14 +3,14 @@
  * spend shares. A *session* is one run of a holder, a *resource* is a leased counter, and a *revocation* lowers a
  * share.
  *
- * A grantor lives for one term, starting once the ledger contains everything earlier leaders committed. Responses
- * reflect only applied commands, so a holder never sees a grant that could be lost. Lost proposals are repeated if
- * still needed.
+ * A grantor lives for one Raft term. It starts once the ledger has applied all entries from earlier terms. Responses
+ * reflect only applied commands, so a holder never sees a grant that could be lost. The grantor repeats a lost proposal
+ * if it is still needed.
  *
  * Safety rules:
  * - The leader ends an unresponsive session only after its lease deadline, and never extends that lease afterward.
- * - A revocation completes when the holder has seen it, or when every lease granted before it has expired. A response
- *   carries the lower share and the extension together, so a holder cannot get one without the other.
+ * - A revocation completes when the holder has seen it, or when all earlier leases have expired. A response that
+ *   extends the lease also carries the lowered share, so a holder cannot renew its old share.
  */
 
 import type { MonotonicMs, WallMs } from '../time.ts';
@@ -52,7 +52,7 @@ interface RequestContext {
 
 /** Interval for repeating a proposal that was not applied. It is longer than a typical commit. */
 const REPROPOSE_MS = 250;
-/** Planning (recomputing the shares of) one resource takes 0.2 ms with 100 replicas, and blocks the event loop. */
+/** Planning recomputes a resource's shares. With 100 replicas, each resource blocks the event loop for 0.2 ms. */
 const PLANNED_PER_TICK_MAX = 32;
 /** Removing idle resources is not urgent, so the log entries are spread over several ticks. */
 const REMOVED_PER_TICK_MAX = 16;
@@ -65,10 +65,10 @@ export class Grantor {
   readonly #claims = new Claims();
   /** Maps each session being ended to the time of the last proposal to end it. */
   readonly #endingSessions = new Map<SessionId, MonotonicMs>();
-  /** Maps a revocation's generation to the time it takes effect without an acknowledgment. */
+  /** When each revocation completes even without an acknowledgment. The key is the share's generation (version). */
   #revocationDeadlines = new Map<number, MonotonicMs>();
   readonly #freshRates: FreshRates;
-  readonly #rates: RatePlanner;
+  readonly #ratePlanner: RatePlanner;
   readonly #responses: ResponseBuilder;
   /** Resources still to be planned in the current pass over the ledger. */
   #unplanned: string[] = [];
@@ -77,10 +77,7 @@ export class Grantor {
   #clockOffset: number;
   /** When the ledger's time got ahead of the majority time, or null if it is not ahead. */
   #aheadSince: MonotonicMs | null = null;
-  /**
-   * Heartbeat rounds started up to this time are ignored, because the monotonic clock may have paused after they
-   * started.
-   */
+  /** Only heartbeat rounds that start after this time can extend leases. See `#detectClockJump`. */
   #roundsTrustedFrom: MonotonicMs;
 
   /** The caller applies committed entries to `ledger`. The grantor only reads it. */
@@ -92,12 +89,12 @@ export class Grantor {
     this.#clockOffset = wall - at;
     this.#roundsTrustedFrom = at;
     this.#freshRates = new FreshRates(options);
-    this.#rates = new RatePlanner(options, ledger, this.#claims);
+    this.#ratePlanner = new RatePlanner(options, ledger, this.#claims);
     this.#responses = new ResponseBuilder({
       term: leadership.term,
       ledger,
       claims: this.#claims,
-      rates: this.#rates,
+      rates: this.#ratePlanner,
       freshRates: this.#freshRates,
     });
     this.#deadlines = new LeaseDeadlines(options, ledger.sessions.keys(), leadership.electedAt);
@@ -127,7 +124,7 @@ export class Grantor {
     }
     if (request.base === 0 || request.seen.term === this.#leadership.term)
       for (const resource of this.#claims.update(session.id, request))
-        this.#rates.unsettle(resource);
+        this.#ratePlanner.unsettle(resource);
     return [
       ...this.#planReport(session, request, ts),
       ...this.#planAcks(session, request, ts),
@@ -136,9 +133,9 @@ export class Grantor {
   }
 
   /**
-   * Builds the response from the current ledger. It is correct at any time, even before the commands from `receive` are
-   * applied. `confirmedAt` is the start of the latest heartbeat round that a quorum acknowledged, or Infinity without
-   * peers.
+   * Builds the response from the current ledger. The response is safe even before the ledger applies the commands from
+   * `receive`. `confirmedAt` is the start of the latest heartbeat round that a quorum acknowledged. It is Infinity for
+   * a single voter.
    */
   respond(
     request: LeaseRequest,
@@ -192,20 +189,20 @@ export class Grantor {
       commands.push(...this.#planRemovals(at, ts));
     }
     const next = this.#unplanned.splice(0, PLANNED_PER_TICK_MAX);
-    for (const resource of new Set([...this.#rates.takeUnsettled(), ...next])) {
+    for (const resource of new Set([...this.#ratePlanner.takeUnsettled(), ...next])) {
       const account = this.#ledger.accounts.get(resource);
       if (account === undefined) continue;
       commands.push(...this.#planQuotaChange(resource, account, ts));
       if (account.kind === 'rate')
-        commands.push(...this.#rates.plan(resource, account, this.#ownSession, ts));
+        commands.push(...this.#ratePlanner.plan(resource, account, this.#ownSession, ts));
     }
     return commands;
   }
 
   /**
-   * A suspended leader may have been deposed while its monotonic clock still shows a recent heartbeat round. After a
-   * clock jump, the leader therefore extends no lease until a quorum acknowledges a new round. A false alarm costs only
-   * one heartbeat, so the jump threshold is low. Rounds from before the grantor's creation are also ignored.
+   * The monotonic clock may pause while a machine is suspended. After resuming, an old heartbeat round looks recent,
+   * although another leader may have been elected. So after a clock jump, the leader extends no lease until a quorum
+   * acknowledges a new round. A false alarm costs only one heartbeat, so the threshold is low.
    */
   #detectClockJump({ at, wall }: Moment): void {
     const offset = wall - at;
@@ -215,8 +212,8 @@ export class Grantor {
   }
 
   /**
-   * Rewinds the ledger's time once the majority time has been behind it for a full lease TTL. Until then, the ledger
-   * waits for the clocks to catch up.
+   * Rewinds the ledger's time once it has been ahead of most voters' clocks for a full lease TTL. Until then, the
+   * ledger waits for the clocks to catch up.
    */
   #planRewind(now: MonotonicMs, ts: WallMs): Command[] {
     const isLedgerAhead = ts < this.#ledger.time;
@@ -246,8 +243,8 @@ export class Grantor {
 
   /** Acknowledges the revocations that the holder has seen. */
   #planAcks(session: Session, { seen, base }: LeaseRequest, ts: WallMs): Command[] {
-    const hasResponded = base > 0 && seen.term === this.#leadership.term;
-    const resources = hasResponded
+    const hasThisLeaderResponded = base > 0 && seen.term === this.#leadership.term;
+    const resources = hasThisLeaderResponded
       ? this.#responses.listSentRates(session.id)
       : this.#ledger.getResources(session.id);
     const commands: Command[] = [];
@@ -282,13 +279,13 @@ export class Grantor {
     const { resource } = want;
     if (account.kind === 'count') return this.#planTopUp(session, want, account, ts);
     if (!account.shares.has(session)) {
-      const isKnown = this.#ledger.accounts.has(resource);
-      this.#freshRates.propose(resource, isKnown ? account : null, { session, id, at });
-    } else if (!this.#rates.isOutgrown(want, account, session)) return [];
-    return this.#rates.plan(resource, account, this.#ownSession, ts);
+      const isInLedger = this.#ledger.accounts.has(resource);
+      this.#freshRates.propose(resource, isInLedger ? account : null, { session, id, at });
+    } else if (!this.#ratePlanner.isOutgrown(want, account, session)) return [];
+    return this.#ratePlanner.plan(resource, account, this.#ownSession, ts);
   }
 
-  #planTopUp(id: SessionId, want: Want, account: CountAccount, ts: WallMs): Allocate[] {
+  #planTopUp(session: SessionId, want: Want, account: CountAccount, ts: WallMs): Allocate[] {
     const time = Math.max(ts, this.#ledger.time);
     const { resource, perSecond, left, need } = want;
     const { renewMs, headroom, chunkMin } = this.#options;
@@ -299,19 +296,19 @@ export class Grantor {
       holders,
       wanted: perSecond * (renewMs / 1000) * headroom,
       min: chunkMin,
-      isLeader: isDecidedAtLeader(remaining, holders) && id === this.#ownSession,
+      isLeader: isDecidedAtLeader(remaining, holders) && session === this.#ownSession,
     });
     const shortfall = need - left;
-    // A grant may exceed the chunk (the normal size of a share) if a client request is waiting for the hits, because
-    // they will not sit unused.
+    // The chunk is a share's normal size. A grant may exceed it for a waiting client request, which spends the hits
+    // immediately.
     const needed = chunk > 0 && shortfall <= remaining ? shortfall : 0;
     // Top up only once half of the chunk is spent. The other half lasts most of a renewal interval, so earlier top-ups
     // would only fill the Raft log.
     const refill = !(perSecond > 0) || left * 2 > chunk ? 0 : chunk - left;
     const amount = Math.max(needed, refill);
     if (amount <= 0) return [];
-    const generation = account.shares.get(id)?.generation ?? 0;
-    return [{ kind: 'allocate', ts, resource, session: id, generation, amount, burst: 0 }];
+    const generation = account.shares.get(session)?.generation ?? 0;
+    return [{ kind: 'allocate', ts, resource, session, generation, amount, burst: 0 }];
   }
 
   /** False until every session has reported its claims (its demand) to this leader. */
@@ -375,15 +372,16 @@ export class Grantor {
     for (const [resource, account] of this.#ledger.accounts) {
       if (commands.length === REMOVED_PER_TICK_MAX) break;
       if (this.#claims.countClaimants(resource) > 0 || !account.isIdle(time)) continue;
-      // A resource that is created again starts with a full bucket, so keep a rate quota until its bucket has refilled.
+      // A re-created rate quota starts with a full bucket. Removing the quota before it refills would allow an extra
+      // burst.
       if (account.kind === 'rate' && !this.#freshRates.isRefilled(resource, account, now)) continue;
-      this.#rates.forget(resource);
+      this.#ratePlanner.forget(resource);
       commands.push({ kind: 'set-quota', ts, resource, quota: null });
     }
     return commands;
   }
 
-  /** The session of this replica's latest incarnation. */
+  /** This replica's newest session. Sessions from before a restart may still be in the ledger. */
   get #ownSession(): SessionId | null {
     let latest: Session | null = null;
     for (const session of this.#ledger.sessions.values()) {

@@ -17,7 +17,7 @@ export interface GrantContext {
   readonly session: SessionId;
   /** The later of the ledger's time and the leader's time. */
   readonly time: WallMs;
-  /** Number of sessions that claim the resource. For a count quota, only those with nonzero demand. */
+  /** Number of sessions that want the resource. For a count quota, sessions with zero demand are excluded. */
   readonly claimants: number;
   readonly leaderSession: SessionId | null;
   /** Rate quotas only: total demand is below the limit. */
@@ -27,17 +27,17 @@ export interface GrantContext {
 }
 
 /**
- * Inputs for sizing a chunk: the hits of a count quota that one holder has at a time. Normally a chunk covers the
- * demand until the next renewal. Near the limit, a chunk is at most half of the remaining hits per holder. Chunks thus
- * keep shrinking, and few hits sit unused at one replica while another runs out. When fewer hits than holders remain,
- * the Raft leader takes them all and decides the other holders' client requests.
+ * A *chunk* is the number of unspent hits that a holder should have for a count quota. Normally it covers the demand
+ * until the next renewal. It is capped at `remaining / (2 × holders)`, so chunks shrink near the limit and few hits sit
+ * unused. When fewer hits than holders remain, the Raft leader takes all the hits and decides the other holders' client
+ * requests.
  */
 export interface ChunkRequest {
   /** Hits in this window that are not yet granted. */
   readonly remaining: number;
   /** Number of replicas with demand, including the requester. At least 1. */
   readonly holders: number;
-  /** Hits needed until the next renewal, including headroom. */
+  /** Hits needed until the next renewal, multiplied by the `headroom` option. */
   readonly wanted: number;
   /** The smallest chunk (the `chunkMin` option). */
   readonly min: number;

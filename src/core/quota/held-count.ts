@@ -8,12 +8,10 @@ import type { ReportItem } from './command.ts';
 import type { CountGrant, OverflowAction } from './message.ts';
 import { SpendResult } from './spend-result.ts';
 
-/** A share is running low below this fraction of the hits that it had after the last lease response. */
+/** A share is running low when only this fraction remains of what it had after the last lease response. */
 const LOW_RATIO = 0.25;
 
-/**
- * A window's remaining hits according to the last lease response: `own` in this share, `free` granted to no replica.
- */
+/** The hits left in a window: `own` are in this share, and `free` were unallocated at the last lease response. */
 export interface CountAvailability {
   readonly own: number;
   readonly free: number;
@@ -37,8 +35,8 @@ export class HeldCount {
   #lowWatermark = 0;
 
   /**
-   * Creates an empty replacement for a share that was lost with its lease session. It keeps what the leader reported
-   * about the window, which is still true.
+   * Creates an empty share to replace one whose lease session has ended. The window's end and unallocated hits carry
+   * over, because they do not depend on the session.
    */
   static replaceLost(lost: HeldCount): HeldCount {
     const share = new HeldCount();
@@ -55,8 +53,8 @@ export class HeldCount {
   }
 
   /**
-   * The part of `left` that can be returned to the ledger. Hits that were reported as spent and then refunded are
-   * excluded, because the ledger still counts them as spent.
+   * The part of `left` that can be returned to the ledger. If a client refunds hits that were already reported, the
+   * ledger still counts them as spent, so they cannot be returned.
    */
   get returnable(): number {
     return this.#granted - Math.max(this.#spent, this.#reportedSpent) - this.#returned;
@@ -98,8 +96,8 @@ export class HeldCount {
   }
 
   /**
-   * Returns null if the leader has reported nothing about the current window and limit. The `own` hits are granted to
-   * no other replica in this window, even if the lease expires.
+   * Returns null if the leader has reported nothing about the current window and limit. Even if the lease expires, no
+   * other replica gets the `own` hits in this window.
    */
   getAvailability(now: MonotonicMs): CountAvailability | null {
     if (now >= this.#windowEndsAt || this.#isOutdated) return null;
@@ -136,9 +134,9 @@ export class HeldCount {
   /** Spends up to `hits` and returns how many were spent. */
   spendUpTo(hits: number, now: MonotonicMs): number {
     if (now >= this.#endsAt || this.#isRevoked) return 0;
-    const paid = Math.min(hits, Math.max(0, this.left));
-    this.#spent += paid;
-    return paid;
+    const spentHits = Math.min(hits, Math.max(0, this.left));
+    this.#spent += spentHits;
+    return spentHits;
   }
 
   /** Applies a grant. The share is usable for `usableMs` from `sentAt`. */
@@ -175,8 +173,7 @@ export class HeldCount {
   }
 
   /**
-   * Starts a new window from the ledger's totals. They are complete, because this object has spent nothing in that
-   * window.
+   * Starts a new window from the ledger's totals. This share has spent nothing in that window, so no usage is missing.
    */
   #startWindow({ window, used, returned }: CountGrant): void {
     this.#window = window;

@@ -1,7 +1,7 @@
 /**
- * This replica's share of a rate quota: a token bucket on the monotonic clock. While a time daemon speeds up or slows
- * down that clock, the rate is off by the same factor. This inaccuracy is accepted, because allowing for the worst case
- * would leave 10% of every rate quota unused.
+ * This replica's share of a rate quota: a token bucket on the monotonic clock. A time daemon such as chrony may run
+ * that clock up to 10% fast or slow, and the rate is then off by as much. A safety margin for this error would leave
+ * 10% of every rate quota unused, so there is none.
  */
 import type { DurationMs, MonotonicMs } from '../time.ts';
 import type { OverflowAction, RateGrant } from './message.ts';
@@ -10,7 +10,7 @@ import { getQuotaUnitMs } from './quota.ts';
 import { RateBucket, type RateShareSize } from './rate-bucket.ts';
 import { SpendResult } from './spend-result.ts';
 
-/** Long enough for the smallest per-second rate to earn one token. */
+/** How long an empty bucket counts as new. Even a share of 1 hit/s earns a token in this time. */
 const INITIAL_FILL_MS: DurationMs = 1000;
 const EMPTY_SIZE: RateShareSize = { rate: 0, burst: 0 };
 
@@ -21,12 +21,10 @@ export class HeldRate {
   readonly #bucket: RateBucket;
   #whenInsufficient: OverflowAction = 'request-more';
   #isDepleted = false;
-  /**
-   * Until this time or the first spend, an empty bucket means that the share is new, not that the limit was reached.
-   */
+  /** Until this time, an empty bucket is still filling and is not over the limit. The first spend ends this period. */
   #fillingUntil = -Infinity;
   /**
-   * Hits spent in the current unit of time (such as a second), which ends at `#unitEnd`. Only these can be refunded.
+   * Hits spent in the quota's current unit (such as this second), which ends at `#unitEnd`. Only these are refundable.
    */
   #spent = 0;
   #unitEnd = 0;
@@ -128,7 +126,7 @@ export class HeldRate {
     this.#spent += hits;
   }
 
-  /** Measures from a fixed start and rounds once, so that rounding errors do not accumulate. */
+  /** The bucket needs integer times. Rounding the total elapsed time keeps rounding errors from accumulating. */
   #toElapsedMs(now: MonotonicMs): number {
     return Math.floor(now - this.#startedAt);
   }

@@ -7,9 +7,9 @@
  * Safety rules:
  * - The lease is measured from when the lease request was sent, and is checked against the monotonic and wall clocks on
  *   every use (LeaseClock).
- * - Responses are accepted only in order of their ledger version. Each lease request carries the last version seen,
- *   which acknowledges all revocations (lowered shares) up to that version.
- * - Hits returned to the ledger become unspendable when the usage report is built, even if it is never sent.
+ * - Responses are accepted only in order of their ledger version. Each lease request carries the last version seen. The
+ *   leader then knows that the holder has applied all revocations (lowered shares) up to that version.
+ * - The holder stops spending hits as soon as it decides to return them, even if its report is never sent.
  *
  * If the ledger is restored to an older state, all responses carry outdated versions. Once every earlier lease has
  * expired, the holder starts a new session with that ledger.
@@ -40,11 +40,11 @@ import {
 
 export type { HeldResource };
 
-/** Number of pending lease requests whose responses are accepted. It exceeds the retries in one renewal interval. */
+/** Responses are accepted for this many recent lease requests. One renewal interval has fewer retries than this. */
 const PENDING_REQUESTS_MAX = 8;
 /**
  * Minimum interval between lease requests while client requests are waiting for the response. It applies to a
- * resource's first grant, and to any grant on the leader, where a lease request needs no network call.
+ * resource's first grant. On the leader, lease requests need no network call, so it applies to every grant.
  */
 const BLOCKING_REQUEST_INTERVAL_MS = 5;
 
@@ -69,30 +69,28 @@ export class Holder {
   isOnLeader = false;
   #session: SessionId = 0;
   #seen: LedgerVersion = { term: 0, generation: 0 };
-  /**
-   * The serial number of the last accepted response, or 0 if the next lease request must be full (list all demand, not
-   * only changes).
-   */
+  /** The serial number of the last accepted response. If 0, the next request must list all demand, not only changes. */
   #base = 0;
   #lastId = 0;
   /** The interval between lease requests that the leader last asked for. */
   #pollMs: DurationMs = Infinity;
-  /** When a lease request last examined all resources (`#renewedAt`), and at least all rate quotas (`#polledAt`). */
+  /** When a lease request last examined all resources. */
   #renewedAt: MonotonicMs = -Infinity;
+  /** When a lease request last examined all rate quotas. */
   #polledAt: MonotonicMs = 0;
   #sentAt: MonotonicMs = -Infinity;
   #acceptedAt: MonotonicMs = -Infinity;
   #isUrgent = false;
-  /** Whether a client request has been waiting for hits since the last lease request. */
+  /** Whether a client request has failed to get its hits since the last lease request. */
   #hasWaiters = false;
-  /** Whether, since the last lease request, a spend failed on a resource for which the leader knows of no demand. */
+  /** Whether a spend failed on a resource that has no reported demand. Each lease request resets this flag. */
   #hasNewDemand = false;
   #isLeaving = false;
   #hasLeft = false;
 
   /**
-   * `incarnation` identifies this run of the replica. It must increase by more than 1 with each process start, because
-   * `#handleStale` also increments it. Throws a RangeError for invalid options.
+   * `incarnation` identifies this run of the replica. It must exceed every earlier run's value. Leave a gap between
+   * runs, because `#handleStale` also increments it. Throws a RangeError for invalid options.
    */
   constructor(options: QuotaOptions, instance: string, incarnation: number) {
     assertQuotaOptions(options);
@@ -124,7 +122,7 @@ export class Holder {
   /**
    * Starts requesting shares of a resource, or updates its quota. Returns false if too many resources are tracked or
    * the name is invalid. `isBorrowed` means that the leader tracks the resource only to decide hits for another
-   * replica. Such resources have a lower priority than the leader's own.
+   * replica. When capacity is low, borrowed resources are rejected first.
    */
   track(resource: string, quota: Quota, now: MonotonicMs, isBorrowed = false): boolean {
     const tracked = this.#tracked.get(resource);
@@ -214,9 +212,9 @@ export class Holder {
     const id = ++this.#lastId;
     const isPartial = this.#base > 0 && !this.#isLeaving;
     const scope = this.#beginReview(isPartial, now);
-    const hasCountChanged = !this.#isLeaving && this.#resources.review(scope, id, now);
-    // Each usage report is a Raft write, so a request that concerns only rate quotas starts none.
-    const shouldReport = scope === 'all' || hasCountChanged || this.#reports.hasBacklog;
+    const hasCountWantChanged = !this.#isLeaving && this.#resources.review(scope, id, now);
+    // Each usage report costs a Raft write, so a lease request that concerns only rate quotas carries no report.
+    const shouldReport = scope === 'all' || hasCountWantChanged || this.#reports.hasBacklog;
     if (shouldReport) this.#collectUsage();
     const report = this.#session !== 0 && shouldReport ? this.#reports.next() : null;
     this.#sentAt = now;
@@ -360,10 +358,7 @@ export class Holder {
       if (earlier <= id) this.#pendingRequests.delete(earlier);
   }
 
-  /**
-   * An exhausted share of a rate quota justifies an early lease request only if demand has grown since it was last
-   * reported.
-   */
+  /** An empty rate share triggers an early lease request only if demand has grown since the last request. */
   #isWorthRequesting({ share, demand, want }: TrackedResource, now: MonotonicMs): boolean {
     if (share.kind === 'count' || share.size.rate === 0) return true;
     return demand.computeRate(now) > (want?.perSecond ?? 0) * (1 + this.#options.hysteresis);
@@ -389,8 +384,8 @@ export class Holder {
       const tracked = this.#tracked.get(resource);
       const grant = byResource.get(resource);
       if (tracked?.share.kind === 'rate') {
-        const isLower = tracked.share.applyGrant(grant?.kind === 'rate' ? grant : null, now);
-        this.#isUrgent ||= isLower;
+        const wasLowered = tracked.share.applyGrant(grant?.kind === 'rate' ? grant : null, now);
+        this.#isUrgent ||= wasLowered;
       } else if (tracked?.share.kind === 'count' && grant?.kind === 'count') {
         this.#applyCountGrant(tracked.share, grant, sentAt);
         if (tracked.share.isRevoked && tracked.share.left > 0) this.#requestEarly(tracked);

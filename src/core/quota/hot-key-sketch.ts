@@ -1,8 +1,8 @@
 /**
  * Finds hot keys in bounded memory with the Space-Saving sketch (Metwally, Agrawal, El Abbadi, 2005), which has m
- * counters. A new key takes over the smallest counter and inherits its count. After n hits, no count is too low, none
- * is too high by more than n/m, and every key with more than n/m hits has a counter. `decay` halves all counts so that
- * old hits fade. These guarantees then hold with n halved too.
+ * counters. A new key takes over the smallest counter and inherits its count. After n hits, a count exceeds the true
+ * count by 0 to n/m, and every key with more than n/m hits has a counter. `decay` halves n and all counts, so that old
+ * hits fade.
  */
 export interface HotKey {
   readonly key: string;

@@ -1,11 +1,10 @@
 /**
  * Tracks when this replica's lease expires. The lease is checked on every use, because a timer would fire late in a
- * paused process. It is measured from when the lease request was *sent*, so it starts earlier here than on the leader
- * that granted it.
+ * paused process. The lease counts from when its request was *sent*, so it starts earlier on this replica than on the
+ * leader.
  *
- * The monotonic clock may pause while a machine is suspended, so if the wall clock advances further than the monotonic
- * clock, the difference also counts as elapsed time. If the *offset* (wall clock minus monotonic clock) changes by more
- * than `clockJumpMs`, the lease ends.
+ * The monotonic clock may pause while a machine is suspended. The *offset* (wall clock minus monotonic clock) then
+ * grows, so any growth counts as elapsed time. If the offset changes by more than `clockJumpMs`, the lease ends.
  */
 import type { DurationMs, MonotonicMs, WallMs } from '../time.ts';
 import { type QuotaOptions, toUsableMs } from './options.ts';
@@ -16,10 +15,7 @@ export interface Moment {
   readonly wall: WallMs;
 }
 
-/**
- * A smaller drop in the offset between two checks is rounding or gradual clock correction, not a backward step of the
- * wall clock.
- */
+/** If the offset drops by more than this between checks, the wall clock was set back. Smaller drops are noise. */
 const BACKWARD_STEP_MS = 20;
 
 export class LeaseClock {

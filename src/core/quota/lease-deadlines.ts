@@ -1,8 +1,8 @@
 /**
  * The time until which the Raft leader must assume that each session (one run of a replica) may be spending its shares.
  * A lease is measured from the start of a *confirmed* heartbeat round, one that a quorum acknowledged. No newer leader
- * can have been elected before that round. A new leader waits a full lease TTL from its election, so every earlier
- * lease has expired by then.
+ * can have been elected before that round. A new leader waits a full lease TTL after its election, which outlasts every
+ * lease from earlier leaders.
  */
 import type { DurationMs, MonotonicMs } from '../time.ts';
 import type { SessionId } from './command.ts';

@@ -23,10 +23,7 @@ import type { CountShare, RateShare, Session } from './share.ts';
 
 const VERSION = 1;
 
-/**
- * Constants of the 64-bit fingerprint: two 32-bit FNV-1a hashes (lanes) with different seeds, each with a final mixing
- * step. It is not cryptographic.
- */
+/** The 64-bit fingerprint joins two 32-bit FNV-1a hashes (lanes) with different seeds. It is not cryptographic. */
 const FNV_PRIME = 0x01000193;
 const FIRST_SEED = 0x811c9dc5;
 const SECOND_SEED = 0x9e3779b9;
@@ -53,10 +50,7 @@ export function hashLedger(ledger: Ledger): string {
   return computeFingerprint(encodeLedger(ledger));
 }
 
-/**
- * Throws MalformedBytes, and no other error, if the data is truncated, unsorted, out of range or has inconsistent
- * totals.
- */
+/** Throws only MalformedBytes: for data that is truncated, unsorted, out of range or inconsistent. */
 export function decodeLedger(bytes: Uint8Array): Ledger {
   const reader = new ByteReader(bytes);
   const version = reader.number();
@@ -75,7 +69,6 @@ export function decodeLedger(bytes: Uint8Array): Ledger {
   return ledger;
 }
 
-/** count-account.ts defines `taken` (granted and not returned) and `stranded` (written off with unknown usage). */
 function writeCounts(writer: ByteWriter, { window, taken, totals, shares }: CountAccount): void {
   writer.number(window).number(taken);
   writer.number(totals.granted).number(totals.used);

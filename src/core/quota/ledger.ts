@@ -3,8 +3,8 @@
  * one share per *session* (one run of a replica). Voters that applied the same commands have byte-identical ledgers, so
  * a new leader never grants the same hits twice.
  *
- * The ledger enforces limits itself: it grants only what is left, whatever the proposer requests. It reads no clock, so
- * the leader decides when a session has expired (ExpireSession) or a lowered share has taken effect (Ack).
+ * The ledger enforces limits itself: it grants only what is left, even if a command requests more. It reads no clock,
+ * so the leader decides when a session has expired (ExpireSession) or a lowered share has taken effect (Ack).
  */
 import type { WallMs } from '../time.ts';
 import {
@@ -139,9 +139,9 @@ export class Ledger {
   }
 
   /**
-   * Moves the ledger's time back. Within one session, a replica ignores grants for an earlier window, so each session
-   * gets a new ID, which the replica learns by reopening the session. Shares of rate quotas carry over. Shares of count
-   * quotas are treated as spent instead of freed, because the replica may still spend them.
+   * Moves the ledger's time back. A replica ignores grants for an earlier window until its session changes, so every
+   * session gets a new ID. The replica learns that ID when it reopens its session. Shares of rate quotas carry over.
+   * Shares of count quotas count as spent, because the replica may still spend them.
    */
   #rewind(ts: WallMs): void {
     this.#time = ts;
@@ -183,11 +183,11 @@ export class Ledger {
     if (command.kind === 'ack') return this.#ack(account, command);
     const isNew = share === undefined;
     if (isNew && !this.#canAddShare(session)) return rejectCommand('shares-full');
-    const next = this.#generation + 1;
+    const nextGeneration = this.#generation + 1;
     const outcome =
       command.kind === 'allocate'
-        ? account.allocate(command, term, next)
-        : account.revoke(command, term, next);
+        ? account.allocate(command, term, nextGeneration)
+        : account.revoke(command, term, nextGeneration);
     if (outcome.kind !== 'shared') return outcome;
     this.#generation = outcome.generation;
     if (isNew) this.#indexShare(session, resource);

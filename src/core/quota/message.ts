@@ -1,8 +1,8 @@
 /**
  * Lease messages between a *holder* (a replica that spends shares) and the Raft leader. A *session* is one run of a
- * holder, and a *resource* is a leased counter. A full request carries all of the holder's demand, and a full response
- * all of the session's shares. A *partial* message carries every change that the other side has not confirmed. Any
- * message may therefore be lost, delayed, duplicated or reordered.
+ * holder, and a *resource* is a leased counter. A *full* request lists all of the holder's demand, and a full response
+ * lists all of the session's shares. A *partial* message lists only changes, and repeats each one until the other side
+ * confirms it. Any message may therefore be lost, delayed, duplicated or reordered.
  */
 import type { DurationMs, WallMs } from '../time.ts';
 import type { ReportItem, SessionId } from './command.ts';
@@ -53,7 +53,7 @@ export interface Want {
   readonly perSecond: number;
   /** Count shares only: the unspent hits. */
   readonly left: number;
-  /** The cost in hits of the largest client request that is waiting for more than `left`, or 0. */
+  /** The hits of the largest waiting client request, or 0 if `left` covers that request. */
   readonly need: number;
 }
 
@@ -62,15 +62,13 @@ export interface GrantedLease {
   readonly id: number;
   readonly session: SessionId;
   readonly version: LedgerVersion;
-  /** Measured from when the request was sent. 0 if the leader cannot extend leases now. */
+  /** The lease duration, counted from when the request was sent. 0 if the leader cannot extend leases now. */
   readonly grantedMs: DurationMs;
   /** Sequence number of the last applied report. */
   readonly sequence: number;
-  /**
-   * This response's number among the responses to this session in this term. 0 if the leader needs a full request next.
-   */
+  /** Numbers the responses to this session within one term. 0 means that the next request must be full. */
   readonly serial: number;
-  /** How soon the leader wants the next request because rate shares may have to move, or 0 for a regular renewal. */
+  /** The delay until the next request while the leader may rebalance rate shares. 0 means the regular interval. */
   readonly pollMs: DurationMs;
   /** Whether `grants` omits the shares that are unchanged since the request's `base`. */
   readonly isPartial: boolean;
@@ -124,10 +122,7 @@ export interface RateGrant {
   readonly resource: string;
   readonly rate: number;
   readonly burst: number;
-  /**
-   * Tokens to add to the bucket. Nonzero only in the one response that grants a share with a full bucket (see
-   * FreshRates).
-   */
+  /** Tokens to add to the bucket. Nonzero only once, when a new share starts with a full bucket (fresh-rates.ts). */
   readonly tokens: number;
   /** What to do with hits beyond the share. */
   readonly beyond: OverflowAction;

@@ -22,12 +22,9 @@ export interface QuotaOptions {
   readonly drift: number;
   /** Extra time that the grantor waits for a lease to expire, to cover timer and rounding errors. */
   readonly marginMs: DurationMs;
-  /**
-   * If a holder's wall and monotonic clocks diverge by more than this during a lease, it assumes that the machine was
-   * suspended.
-   */
+  /** If a holder's wall and monotonic clocks diverge by more than this, its lease ends: the machine may have slept. */
   readonly clockJumpMs: DurationMs;
-  /** The fewest hits that a share of a count quota is given, if that many are left. */
+  /** The minimum size of a count share, in hits. A share is smaller only if the quota has fewer hits left. */
   readonly chunkMin: number;
   /** Shares are this multiple of the demand in one renewal interval. */
   readonly headroom: number;
@@ -102,7 +99,7 @@ export function toGrantorWaitMs(grantedMs: DurationMs, options: QuotaOptions): D
   return grantedMs * (1 + options.drift) + options.marginMs;
 }
 
-/** Returns the most real time that `elapsedMs` on the grantor's clock can represent. */
+/** Returns the maximum real time that can pass while the grantor's clock advances by `elapsedMs`. */
 export function toMaxRealMs(elapsedMs: DurationMs, options: QuotaOptions): DurationMs {
   return elapsedMs / (1 - options.drift);
 }

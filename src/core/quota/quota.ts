@@ -1,6 +1,6 @@
 /**
  * A quota is a leased limit as the ledger sees it: either a count of hits per window or a rate with a burst. The ledger
- * identifies a quota by its counter key, which includes the unit, so its kind and unit never change.
+ * identifies a quota by its counter key, which includes the unit. A quota's kind and unit therefore never change.
  */
 import { getUnitMs, isUnit, Unit } from '../rules/unit.ts';
 import type { DurationMs, WallMs } from '../time.ts';
@@ -29,7 +29,7 @@ export type Quota = CountQuota | RateQuota;
 /** The same maximum as in limits files. */
 export const LIMIT_MAX = 2 ** 32 - 1;
 
-/** A rate quota's burst is its limit divided by this, so the hits in any one second exceed the limit by at most 10%. */
+/** A rate quota's burst is a tenth of its limit, so the hits in any one second exceed the limit by at most 10%. */
 export const BURST_DIVISOR = 10;
 
 /** Returns why the quota is invalid, or null. */

@@ -1,8 +1,7 @@
 /**
  * The ledger's account for a rate quota, with one share for each session (one run of a replica). A grant never pushes
  * the total rate or burst of all shares above the quota. Lowering a share takes two steps: `revoke` records the smaller
- * target, and `ack` frees the difference. Capacity is thus granted again only once the replica that had it can no
- * longer spend it.
+ * target, and `ack` frees the difference. A replica thus stops spending capacity before another replica receives it.
  */
 import {
   type Ack,
@@ -103,8 +102,8 @@ export class RateAccount {
   }
 
   /** Moves the share to a new session ID. Returns true, because a rate share carries over. */
-  reassign(session: SessionId, id: SessionId): boolean {
-    this.shares.set(id, this.shares.get(session) as RateShare);
+  reassign(session: SessionId, newSession: SessionId): boolean {
+    this.shares.set(newSession, this.shares.get(session) as RateShare);
     return this.shares.delete(session);
   }
 

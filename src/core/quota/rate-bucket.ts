@@ -9,7 +9,7 @@ export class RateBucket {
   #rate: number;
   #burst: number;
   #tokens = 0;
-  /** Progress toward the next token, from 0 to `unitMs` - 1. */
+  /** Progress toward the next token, in units of 1/`unitMs` of a token. */
   #fraction = 0;
   #refilledAt: number;
 
@@ -83,7 +83,7 @@ export class RateBucket {
     this.#refilledAt = now;
     const partialMs = elapsed % this.#unitMs;
     const wholeUnits = (elapsed - partialMs) / this.#unitMs;
-    // Splitting the rate into perMs × unitMs + remainder keeps each product below 2^53.
+    // Split the rate into perMs × unitMs + remainder. Each product then stays below 2^53, where integers are exact.
     const rateRemainder = this.#rate % this.#unitMs;
     const perMs = (this.#rate - rateRemainder) / this.#unitMs;
     const fraction = partialMs * rateRemainder + this.#fraction;

@@ -1,8 +1,8 @@
 /**
- * Computes how to split a rate quota among its *claimants*, and the next step toward that split. A claimant is a
+ * Computes each claimant's *target* share of a rate quota, and the next step toward those targets. A *claimant* is a
  * session (one run of a replica) that reports demand. Shares are raised immediately from free capacity. A share is
- * lowered if the limit was lowered, or if another session needs the capacity and the change exceeds the hysteresis (the
- * minimum relative change). The hysteresis does not apply while the current split rejects hits that the limit allows.
+ * lowered if the limit was lowered or another session needs the capacity. Changes below a relative threshold, the
+ * *hysteresis*, are skipped unless the current shares reject hits that the limit allows.
  */
 
 import type { ResourceClaim } from './claims.ts';
@@ -20,13 +20,10 @@ export interface RateChange extends RateShareSize {
   readonly session: SessionId;
 }
 
-/** The minimum change for raising a share is this fraction of the hysteresis, so that little capacity sits idle. */
+/** Raising a share uses only this fraction of the hysteresis, so that little capacity sits idle. */
 const RAISE_HYSTERESIS_RATIO = 0.25;
 
-/**
- * The hysteresis is ignored if the current shares reject more than this fraction of the hits that the target shares
- * would allow.
- */
+/** If the current shares allow fewer hits than the targets by more than this fraction, the hysteresis is ignored. */
 const WASTE_RATIO_MAX = 0.01;
 /** Without spare capacity, the minimum shares of all claimants add up to this fraction of the limit. */
 const CONTENDED_FLOOR_RATIO = 0.005;
@@ -72,10 +69,14 @@ export function planRate(input: RatePlanInput): RatePlan {
   const raised = planRaising(input, sizes, isWasteful).filter(
     ({ session }) => !loweredSessions.has(session),
   );
-  // Half of the spare capacity stays free. While demand with headroom is at most a third of the limit, that free half
-  // could cover all demand, so traffic can shift between replicas without lowering any share.
-  const isBusy = sum(listDemands(input)) * options.headroom * 3 > account.quota.limit;
-  return { changes: [...lowered, ...raised], hasSpare, isContended: isBusy && claims.length > 1 };
+  // Half of the spare capacity stays unallocated. If demand with headroom is at most a third of the limit, that half
+  // covers all demand. Traffic can then shift between replicas without lowering any share.
+  const isDemandHigh = sum(listDemands(input)) * options.headroom * 3 > account.quota.limit;
+  return {
+    changes: [...lowered, ...raised],
+    hasSpare,
+    isContended: isDemandHigh && claims.length > 1,
+  };
 }
 
 /** Returns each claim's demand in hits per unit of the quota. */
@@ -97,8 +98,8 @@ function isWastingHits(input: RatePlanInput, targets: Targets['sizes']): boolean
 }
 
 /**
- * Whether a share is far below its target. This can happen even if each other share is only slightly above its own
- * target, because the surpluses add up.
+ * Whether a share is far below its target. The other shares may each be only slightly too large, because their
+ * surpluses add up.
  */
 function isUnfair({ account, options }: RatePlanInput, targets: Targets['sizes']): boolean {
   for (const [session, { rate }] of targets) {
@@ -134,7 +135,7 @@ function planLowering(
       (isNeededElsewhere &&
         (shouldIgnoreHysteresis || isFarAbove(share.target, target, options.hysteresis)));
     if (!isDue) continue;
-    const lowered = lower(share.target, target ?? EMPTY_SIZE);
+    const lowered = computeMinSize(share.target, target ?? EMPTY_SIZE);
     if (exceeds(share.target, lowered, 0)) changes.push({ kind: 'revoke', session, ...lowered });
   }
   return changes;
@@ -193,9 +194,9 @@ function computeTargets(input: RatePlanInput): Targets {
 }
 
 /**
- * Covers the demand first and adds headroom only from what is left, so that no replica holds unused capacity while
- * another rejects hits. If demand exceeds the limit, equally healthy replicas reject the same fraction of their hits,
- * as they would with one shared counter.
+ * Covers the demand first, then adds headroom from what is left. No replica thus gets headroom while another rejects
+ * hits. If demand exceeds the limit, equally healthy replicas reject the same fraction of their hits, as they would
+ * with one shared counter.
  */
 function divideRate(limit: number, input: RatePlanInput): number[] {
   const { claims, options } = input;
@@ -208,7 +209,7 @@ function divideRate(limit: number, input: RatePlanInput): number[] {
   }));
   const covered = divideFairly(limit, demandClaims, toFloor(CONTENDED_FLOOR_RATIO));
   const floor = toFloor(options.floorRatio);
-  // Random variation grows with the square root of the demand.
+  // Headroom absorbs random variation, which grows with the square root of the demand.
   const headroomClaims = demands.map((demand, index) => {
     const wanted = Math.min(limit, Math.max(floor, Math.ceil(demand * options.headroom)));
     return { wants: Math.max(0, wanted - (covered[index] as number)), weight: Math.sqrt(demand) };
@@ -217,10 +218,7 @@ function divideRate(limit: number, input: RatePlanInput): number[] {
   return covered.map((rate, index) => rate + (headroom[index] as number));
 }
 
-/**
- * Splits the burst in proportion to the rates, so that any unallocated rate comes with unallocated burst for a later
- * claimant.
- */
+/** Splits the burst in proportion to the rates. If some rate stays free for a new claimant, so does some burst. */
 function divideBurst(available: RateShareSize, rates: readonly number[]): number[] {
   const claims = rates.map((rate) => ({
     wants: Math.ceil((available.burst * rate) / available.rate),
@@ -289,14 +287,12 @@ function isFarAbove(current: RateShareSize, target: RateShareSize, hysteresis: n
   );
 }
 
-/**
- * Whether `to` is below `from` by more than both the hysteresis and the random variation of demand (its square root).
- */
+/** Whether the drop exceeds both the hysteresis and random noise, which is about the square root of `from`. */
 function isSignificantDrop(from: number, to: number, hysteresis: number): boolean {
   return from - to > Math.max(hysteresis * from, Math.sqrt(from));
 }
 
-function lower(a: RateShareSize, b: RateShareSize): RateShareSize {
+function computeMinSize(a: RateShareSize, b: RateShareSize): RateShareSize {
   return { rate: Math.min(a.rate, b.rate), burst: Math.min(a.burst, b.burst) };
 }
 

@@ -1,6 +1,7 @@
 /**
  * Turns the leader's plans for rate quotas into ledger commands, and remembers which quotas need attention. A quota is
- * *unsettled* from a change in its claims (the replicas' reported demand) until its shares have stopped moving.
+ * *unsettled* while it needs replanning: a claim (a replica's reported demand) has changed, or its shares are still
+ * changing.
  */
 import type { WallMs } from '../time.ts';
 import type { Claims } from './claims.ts';
@@ -15,7 +16,7 @@ import { isRevoking } from './share.ts';
 
 /** Planning this many claims blocks the event loop for about 6 ms. */
 const CLAIMS_PER_TICK_MAX = 3200;
-/** Each plan has a fixed cost, equal to that of this many claims. */
+/** The fixed cost of planning one quota, measured in claims. */
 const PLAN_OVERHEAD = 10;
 
 export class RatePlanner {
@@ -50,9 +51,7 @@ export class RatePlanner {
     return this.hasSpare(resource) && demand > (account.shares.get(session)?.target.rate ?? 0);
   }
 
-  /**
-   * Whether shares are about to be raised: much of the quota is unallocated, although the last plan needs all of it.
-   */
+  /** Whether shares are about to be raised: the last plan needs the whole quota, but part of it is unallocated. */
   isRaiseDue(resource: string, { free, quota }: RateAccount): boolean {
     return !this.hasSpare(resource) && free.rate > this.#options.hysteresis * quota.limit;
   }
@@ -93,10 +92,10 @@ export class RatePlanner {
       options: this.#options,
     });
     this.#lastPlans.set(resource, summary);
-    // Only changes to existing shares count. A full ledger keeps rejecting a new share, which would otherwise be
-    // planned again on every tick.
-    const isMoving = changes.some(({ session }) => account.shares.has(session));
-    if (isMoving || [...account.shares.values()].some(isRevoking)) this.unsettle(resource);
+    // Ignore new shares. A ledger at its share maximum rejects them, so the quota would be replanned on every tick.
+    const hasExistingShareChanged = changes.some(({ session }) => account.shares.has(session));
+    if (hasExistingShareChanged || [...account.shares.values()].some(isRevoking))
+      this.unsettle(resource);
     return changes.map(({ kind, session, rate: amount, burst }) => {
       const generation = account.shares.get(session)?.generation ?? 0;
       return { kind, ts, resource, session, generation, amount, burst };

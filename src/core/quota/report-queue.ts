@@ -8,7 +8,7 @@ import type { HolderReport } from './message.ts';
 
 /**
  * Enough for every share in two windows. Beyond that, the oldest item is dropped. This is safe, because the ledger
- * already treats that item's hits as spent.
+ * counts all granted hits against the limit until they are returned.
  */
 const WAITING_MAX = 2 * SHARES_PER_SESSION_MAX;
 

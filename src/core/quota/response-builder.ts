@@ -13,13 +13,13 @@ import type { RatePlanner } from './rate-planner.ts';
 import { SentGrants } from './sent-grants.ts';
 
 /**
- * The interval between lease requests while rate shares may have to move. Moving a share from one holder to another
- * takes three intervals.
+ * The interval between lease requests while the leader may rebalance rate shares. Moving capacity between holders takes
+ * three intervals.
  */
 const POLL_MS = 400;
 /** The shorter interval between lease requests while freed capacity is about to be granted to another holder. */
 const RAISE_POLL_MS = 100;
-/** The polling interval is at least this long per session, so that the leader receives at most 200 polls per second. */
+/** The minimum polling interval is this value × the number of sessions, which caps the leader at 200 polls/s. */
 const POLL_MS_PER_SESSION = 5;
 
 export interface ResponseSources {
@@ -54,8 +54,8 @@ export class ResponseBuilder {
   ): Pick<GrantedLease, 'serial' | 'pollMs' | 'isPartial' | 'grants'> {
     const { term, ledger, claims } = this.#sources;
     const { session, at } = context;
-    const isApplied = claims.hasApplied(session, request.id);
-    const isPartial = isApplied && request.base > 0 && request.seen.term === term;
+    const areClaimsCurrent = claims.hasApplied(session, request.id);
+    const isPartial = areClaimsCurrent && request.base > 0 && request.seen.term === term;
     const base = isPartial ? request.base : 0;
     const sent = this.#sentGrants.get(session) ?? new SentGrants();
     this.#sentGrants.set(session, sent);
@@ -69,14 +69,14 @@ export class ResponseBuilder {
     const countsCheckedAt = isCountCheckDue ? at : null;
     const changes = sent.selectChanges(grants, { wanted, base, countsCheckedAt });
     return {
-      serial: isApplied ? sent.serial : 0,
+      serial: areClaimsCurrent ? sent.serial : 0,
       pollMs: this.#choosePollMs(session, sent.rates, request),
       isPartial,
       grants: isPartial ? changes : [...grants.values()],
     };
   }
 
-  /** Returns the rate quotas of which this leader has sent the session a share. */
+  /** Returns the rate quotas for which this leader has sent a grant to the session. */
   listSentRates(session: SessionId): Iterable<string> {
     return this.#sentGrants.get(session)?.rates ?? [];
   }
@@ -89,8 +89,8 @@ export class ResponseBuilder {
   }
 
   /**
-   * The leader cannot call a holder, so the holder polls while it competes with other holders for a rate quota, or one
-   * of its rate shares has just changed.
+   * The leader cannot push changes, so a holder polls in two cases: it competes with other holders for a rate quota, or
+   * one of its rate shares has just changed.
    */
   #choosePollMs(
     session: SessionId,

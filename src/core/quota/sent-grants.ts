@@ -1,7 +1,7 @@
 /**
- * The grants that the leader has sent to one session (one run of a replica). A changed grant is repeated in every
- * response until a request shows that the holder has accepted one of those responses. A partial response (changes only)
- * that extends a lease thus always includes every lowered share.
+ * The grants that the leader has sent to one session (one run of a replica). A partial response carries only changes.
+ * Each change is repeated until the holder (the replica) confirms a response that carried it. A holder thus cannot
+ * extend its lease and miss a lowered share.
  */
 import type { DurationMs, MonotonicMs } from '../time.ts';
 import type { Grant, RateGrant } from './message.ts';
@@ -32,7 +32,7 @@ export interface ResponseScope {
   readonly wanted: ReadonlySet<string>;
   /** The serial number of the last response that the holder accepted, or 0 for a full response. */
   readonly base: number;
-  /** The current time if the grants include all of the session's count quotas, or null if only the wanted ones. */
+  /** The current time if this response checks all of the session's count quotas. Null if it checks only `wanted`. */
   readonly countsCheckedAt: MonotonicMs | null;
 }
 
@@ -93,19 +93,19 @@ export class SentGrants {
   }
 
   /**
-   * Forgets a resource that the session no longer has. A holder keeps a rate share that a partial response omits, so
-   * this returns an empty share to send instead, until the holder has accepted it.
+   * Forgets a resource that the session no longer has. Omitting a rate share from a partial response would not remove
+   * it. So for a rate quota, this method returns an empty grant until the holder has accepted one.
    */
   #remove(resource: string, base: number): RateGrant | null {
     const sent = this.#sent.get(resource) as SentGrant;
     const grant: RateGrant = { ...NO_RATE_SHARE, resource };
-    const isSent = isEquivalent(sent.grant, grant);
-    if (sent.grant.kind === 'count' || (isSent && sent.serial <= base)) {
+    const wasEmptyGrantSent = isEquivalent(sent.grant, grant);
+    if (sent.grant.kind === 'count' || (wasEmptyGrantSent && sent.serial <= base)) {
       this.#sent.delete(resource);
       this.#rates.delete(resource);
       return null;
     }
-    if (!isSent) this.#record(grant);
+    if (!wasEmptyGrantSent) this.#record(grant);
     return grant;
   }
 }

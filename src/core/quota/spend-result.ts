@@ -1,4 +1,4 @@
-/** The result of spending from a share. The values are numbers because this is on the request path. */
+/** The result of spending from a share. The values are numbers, so that a request allocates nothing. */
 export const SpendResult = {
   SPENT: 0,
   /** The limit is reached: a count quota is exhausted, or a rate quota's bucket is empty. */

@@ -1,7 +1,7 @@
 /**
  * The resources (leased counters) of one holder (a replica that spends shares), and what the Raft leader has yet to
- * learn about them. A *want* is the holder's demand for one resource. A changed want or a dropped resource is repeated
- * in every lease request until the holder accepts a response to one of those requests.
+ * learn about them. A *want* is the holder's demand for one resource. Every lease request repeats each changed want and
+ * each dropped resource until the leader confirms the change.
  */
 import type { MonotonicMs } from '../time.ts';
 import { isValidName, SHARES_PER_SESSION_MAX } from './bounds.ts';
@@ -15,9 +15,9 @@ import type { ReportQueue } from './report-queue.ts';
 
 /** A resource with no hits for this long is no longer tracked. */
 const IDLE_MS = 60_000;
-/** A smaller relative change in the demand for a rate quota is not reported. */
+/** Demand for a rate quota is reported again only if it changed by more than this fraction. */
 const DEMAND_CHANGE_MIN = 0.01;
-/** While a count quota has this many free hits, a replica keeps a minimal share between infrequent requests. */
+/** If a count quota has at least this many unallocated hits, a replica keeps a minimal share at zero demand. */
 const AMPLE_FREE_HITS = 100;
 /**
  * The leader *borrows* a resource when it tracks the resource only to decide hits for another replica. It stops
@@ -38,13 +38,13 @@ export interface TrackedResource extends HeldResource {
   share: HeldCount | HeldRate;
   /** The last want that was sent, or null before the first. */
   want: Want | null;
-  /** The most hits that one spend failed to get since the last lease request. A larger share might cover them. */
+  /** The hits of the largest spend that failed since the last lease request, or 0. */
   need: number;
   /** The next lease request must carry a new want. */
   isDue: boolean;
   /** The ID of the first lease request that carried `want`, or 0 once the leader has responded. */
-  unconfirmedSince: number;
-  /** A spend failed while the leader knew of no demand, and the leader has not yet responded to that demand. */
+  unconfirmedRequestId: number;
+  /** A spend failed on a resource with no reported demand. Stays true until the leader responds to the new demand. */
   isAwaitingGrant: boolean;
 }
 
@@ -84,7 +84,7 @@ export class TrackedResources {
       want: null,
       need: 0,
       isDue: true,
-      unconfirmedSince: 0,
+      unconfirmedRequestId: 0,
       isAwaitingGrant: false,
     });
     this.#dropped.delete(resource);
@@ -98,22 +98,22 @@ export class TrackedResources {
       if (this.#byName.size <= BORROWING_MAX) break;
       this.#drop(resource, id);
     }
-    let hasCountChanged = false;
+    let hasCountWantChanged = false;
     for (const [resource, tracked] of this.#byName) {
       const { kind } = tracked.share;
       // Rebuild a count quota's unconfirmed want. If it were resent unchanged, the leader could grant its `need` twice.
-      tracked.isDue ||= kind === 'count' && tracked.unconfirmedSince > 0;
+      tracked.isDue ||= kind === 'count' && tracked.unconfirmedRequestId > 0;
       if (!(tracked.isDue || scope === 'all' || (scope === 'rates' && kind === 'rate'))) continue;
       this.#reviewResource(resource, tracked, id, now);
-      hasCountChanged ||= kind === 'count' && tracked.unconfirmedSince === id;
+      hasCountWantChanged ||= kind === 'count' && tracked.unconfirmedRequestId === id;
     }
-    return hasCountChanged;
+    return hasCountWantChanged;
   }
 
   listWants(isPartial: boolean): Want[] {
     const wants: Want[] = [];
-    for (const { want, unconfirmedSince } of this.#byName.values())
-      if (want !== null && (!isPartial || unconfirmedSince > 0)) wants.push(want);
+    for (const { want, unconfirmedRequestId } of this.#byName.values())
+      if (want !== null && (!isPartial || unconfirmedRequestId > 0)) wants.push(want);
     return wants;
   }
 
@@ -124,8 +124,8 @@ export class TrackedResources {
   /** Records that the leader has responded to lease request `id`. */
   confirm(id: number): void {
     for (const tracked of this.#byName.values()) {
-      if (tracked.unconfirmedSince === 0 || tracked.unconfirmedSince > id) continue;
-      tracked.unconfirmedSince = 0;
+      if (tracked.unconfirmedRequestId === 0 || tracked.unconfirmedRequestId > id) continue;
+      tracked.unconfirmedRequestId = 0;
       tracked.want &&= { ...tracked.want, need: 0 };
       tracked.isAwaitingGrant &&= tracked.isDue && tracked.want?.perSecond === 0;
     }
@@ -156,7 +156,7 @@ export class TrackedResources {
     tracked.want = { resource, quota, perSecond, left, need };
     tracked.need = 0;
     tracked.isDue = false;
-    tracked.unconfirmedSince = id;
+    tracked.unconfirmedRequestId = id;
   }
 
   /**
@@ -188,8 +188,8 @@ export class TrackedResources {
 }
 
 /**
- * Whether the leader could act on a new want. A want that has had no grant is repeated, because the ledger may have
- * been full at the last attempt.
+ * Whether the leader could act on a new want. A want is repeated until its first grant, because the ledger may have
+ * been too full to add the share.
  */
 function isWorthReporting({ want, share }: TrackedResource, perSecond: number): boolean {
   const reported = want?.perSecond ?? 0;

@@ -1,6 +1,7 @@
 /**
- * Divides a quota among replicas with weighted max-min fairness, by water-filling in integers. A level rises until the
- * capacity is used up, and each claim (one replica's demand) gets level × weight, bounded by its floor and its demand.
+ * Divides a quota among replicas with weighted max-min fairness, by water-filling in integers. Each claim (one
+ * replica's demand) gets level × weight, but at least its floor and at most its demand. The common *level* rises until
+ * the capacity is used up.
  */
 
 /** An idle or unhealthy replica keeps this weight, so that it still gets what no other claim wants. */
@@ -20,9 +21,9 @@ interface BoundedClaim {
 }
 
 /**
- * Divides `capacity` into integer shares, in the order of `claims`. A claim below `floor` is raised to it. If the
- * floors exceed the capacity, they shrink to an equal split. The shares sum to exactly the capacity or the total
- * demand, whichever is smaller.
+ * Divides `capacity` into integer shares, in the order of `claims`. Every claim gets at least `floor`, even if it wants
+ * less. If the floors exceed the capacity, they shrink to an equal split. The shares sum to exactly the capacity or the
+ * total demand, whichever is smaller.
  */
 export function divideFairly(capacity: number, claims: readonly Claim[], floor = 0): number[] {
   const effectiveFloor = Math.min(floor, Math.floor(capacity / Math.max(claims.length, 1)));
@@ -42,7 +43,7 @@ function computeExactShare(level: number, { floor, cap, weight }: BoundedClaim):
 
 /** Finds the level at which the shares sum to exactly `capacity`. */
 function findLevel(capacity: number, boundedClaims: readonly BoundedClaim[]): number {
-  const edges = boundedClaims
+  const breakpoints = boundedClaims
     .flatMap(({ floor, cap, weight }) => [
       { level: floor / weight, slope: weight },
       { level: cap / weight, slope: -weight },
@@ -51,12 +52,12 @@ function findLevel(capacity: number, boundedClaims: readonly BoundedClaim[]): nu
   let allocated = boundedClaims.reduce((sum, { floor }) => sum + floor, 0);
   let level = 0;
   let slope = 0;
-  for (const edge of edges) {
-    const added = slope * (edge.level - level);
+  for (const breakpoint of breakpoints) {
+    const added = slope * (breakpoint.level - level);
     if (slope > 0 && allocated + added >= capacity) return level + (capacity - allocated) / slope;
     allocated += added;
-    level = edge.level;
-    slope += edge.slope;
+    level = breakpoint.level;
+    slope += breakpoint.slope;
   }
   return level;
 }
@@ -74,8 +75,8 @@ function roundDown(
   const shares = exact.map(Math.floor);
   let left = capacity - shares.reduce((sum, share) => sum + share, 0);
   const byFraction = exact
-    .map((exactShare, index) => ({ index, loss: exactShare - Math.floor(exactShare) }))
-    .sort((a, b) => b.loss - a.loss || a.index - b.index);
+    .map((exactShare, index) => ({ index, fraction: exactShare - Math.floor(exactShare) }))
+    .sort((a, b) => b.fraction - a.fraction || a.index - b.index);
   // Demand exceeds capacity, so each pass distributes at least one unit.
   while (left > 0) {
     for (const { index } of byFraction) {

@@ -81,8 +81,8 @@ function hasPosition(node: RaftNode, { index, term }: Position): boolean {
 }
 
 /**
- * Returns the entries that fit within `logBytesMax`. The maximum applies only while a snapshot could free space.
- * Otherwise, a log full of uncommitted entries could never accept the entry that commits them.
+ * Returns the entries that fit within `logBytesMax`. The maximum is ignored if no applied entries can be compacted.
+ * Otherwise, a log full of uncommitted entries would block the new entry that is needed to commit them.
  */
 function limitToCapacity(
   { log, options, applied }: RaftNode,
@@ -97,7 +97,7 @@ function limitToCapacity(
   return overflowIndex < 0 ? entries : entries.slice(0, overflowIndex);
 }
 
-/** Truncates the log only at a real conflict, so a delayed append cannot remove newer entries (3.5). */
+/** Truncates the log only where terms differ, so a delayed append cannot remove newer entries (3.5). */
 function appendMissing(node: RaftNode, entries: readonly RaftEntry[]): void {
   const { log, durability } = node;
   const missing = entries.slice(countMatching(node, entries));
@@ -113,10 +113,10 @@ function appendMissing(node: RaftNode, entries: readonly RaftEntry[]): void {
 
 /** Counts the leading `entries` that are already in the log. */
 function countMatching(node: RaftNode, entries: readonly RaftEntry[]): number {
-  const isEqual = ({ index, term }: RaftEntry): boolean => {
+  const isInLog = ({ index, term }: RaftEntry): boolean => {
     const local = node.log.at(index);
     return local?.term === term;
   };
-  const mismatchIndex = entries.findIndex((entry) => !isEqual(entry));
+  const mismatchIndex = entries.findIndex((entry) => !isInLog(entry));
   return mismatchIndex < 0 ? entries.length : mismatchIndex;
 }

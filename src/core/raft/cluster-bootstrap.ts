@@ -13,8 +13,8 @@ import type { NodeId } from './log-entry.ts';
 import { EMPTY_DISK, type RestoredState } from './restored-state.ts';
 
 /**
- * The bootstrap phase, named as in the peer protocol. A `new` voter does not participate. A `founder` votes but waits
- * to campaign. A `member` may have voted.
+ * The bootstrap phase, named as in the peer protocol. A `new` voter does not participate. A `founder` votes, but starts
+ * no election while a peer may still be new. A `member` may have voted.
  */
 export type Standing = 'new' | 'founder' | 'member';
 
@@ -64,8 +64,7 @@ export class ClusterBootstrap {
   }
 
   /**
-   * Returns a peer that is already a member while this voter is still new, which proves that this voter lost its disk.
-   * Otherwise returns null.
+   * If this voter is new, returns a peer that is already a member. Such a peer proves that this voter lost its disk.
    */
   get existingMember(): NodeId | null {
     if (this.#standing !== 'new') return null;

@@ -2,7 +2,7 @@
  * Enforces fsync before send (Raft thesis, 3.8). A *persist* is one numbered write and fsync. At most one is in flight,
  * and changes made in the meantime are batched into the next.
  *
- *   record… ─▶ dirty ─flush─▶ in flight (sequence n) ─acknowledge─▶ durable, messages of n released
+ *   change recorded ─▶ dirty ─flush()─▶ in flight ─acknowledge()─▶ durable, held messages released
  *
  * A message that reveals this node's term, vote or log is held until all earlier changes are durable. Only a leader's
  * appends are sent immediately (10.2.1), because they do not imply that the entries are on the leader's disk.
@@ -30,7 +30,7 @@ interface InFlightPersist {
 }
 
 /** A change to only the term and vote (Raft's hard state). Every persist includes both. */
-const HARD_STATE: DirtyState = { truncateFrom: null, appendFrom: null, snapshot: null };
+const HARD_STATE_ONLY: DirtyState = { truncateFrom: null, appendFrom: null, snapshot: null };
 
 export class Durability {
   readonly #heldMax: number;
@@ -52,7 +52,7 @@ export class Durability {
   }
 
   /** When the in-flight persist started, or null if there is none. */
-  get waitingSince(): MonotonicMs | null {
+  get persistStartedAt(): MonotonicMs | null {
     return this.#inFlight?.startedAt ?? null;
   }
 
@@ -70,34 +70,37 @@ export class Durability {
   }
 
   recordHardState(): void {
-    this.#dirty ??= HARD_STATE;
+    this.#dirty ??= HARD_STATE_ONLY;
   }
 
   recordAppend(from: LogIndex): void {
-    const dirty = this.#dirty ?? HARD_STATE;
+    const dirty = this.#dirty ?? HARD_STATE_ONLY;
     this.#dirty = { ...dirty, appendFrom: Math.min(dirty.appendFrom ?? from, from) };
   }
 
   /** Truncated entries no longer count as durable or in flight. */
   recordTruncation(from: LogIndex): void {
-    const dirty = this.#dirty ?? HARD_STATE;
+    const dirty = this.#dirty ?? HARD_STATE_ONLY;
     this.#dirty = { ...dirty, truncateFrom: Math.min(dirty.truncateFrom ?? from, from) };
     this.#durableIndex = Math.min(this.#durableIndex, from - 1);
     if (this.#inFlight) this.#inFlight.lastIndex = Math.min(this.#inFlight.lastIndex, from - 1);
   }
 
   recordSnapshot(snapshot: Snapshot): void {
-    this.#dirty = { ...(this.#dirty ?? HARD_STATE), snapshot };
+    this.#dirty = { ...(this.#dirty ?? HARD_STATE_ONLY), snapshot };
   }
 
-  /** Holds `send` until all changes so far are durable. Returns false if it can be sent now. */
+  /**
+   * Holds `send` until all changes so far are durable. Returns false if it can be sent now. If too many messages are
+   * held, drops `send`, which Raft tolerates.
+   */
   hold(send: Send): boolean {
     if (this.isDurable(this.pendingSequence)) return false;
     if (this.#held.length < this.#heldMax) this.#held.push({ after: this.pendingSequence, send });
     return true;
   }
 
-  /** Called on a new term, which can invalidate the held messages. */
+  /** Called on a new term, because a held reply may acknowledge entries that the new leader overwrites. */
   dropHeld(): void {
     this.#held = [];
   }

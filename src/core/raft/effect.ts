@@ -25,8 +25,8 @@ export type Effect =
 
 /**
  * The caller writes, fsyncs and then reports `persisted`. At most one persist is in flight (group commit). The snapshot
- * is written first, then the term, vote, truncation and entries atomically. A failed fsync must end the process,
- * because the disk state is unknown.
+ * is written first, then the term, vote, truncation and entries atomically. After a failed fsync, the caller must stop
+ * using the node, because the disk state is unknown.
  */
 export interface Persist {
   readonly kind: 'persist';
@@ -57,7 +57,7 @@ export interface Accepted {
   readonly term: Term;
 }
 
-/** A proposal, leadership transfer or snapshot that the node rejected or that timed out. */
+/** The node rejected a proposal, snapshot or leadership transfer, or a transfer timed out. */
 export interface Rejected {
   readonly kind: 'refused';
   readonly request: 'propose' | 'transfer' | 'snapshot-created';

@@ -50,10 +50,7 @@ export function handleVoteReply(node: RaftNode, from: NodeId, reply: VoteReply):
   tallyVotes(node);
 }
 
-/**
- * Called after every vote and every completed disk write, because the candidate's own vote counts only once it is
- * durable.
- */
+/** Called after every vote and every disk write, because the candidate's own vote counts only once it is durable. */
 export function tallyVotes(node: RaftNode): void {
   const { role } = node;
   if (role.kind !== 'candidate' || !node.durability.isDurable(role.voteSequence)) return;
@@ -95,7 +92,7 @@ function canVoteFor(node: RaftNode, candidate: NodeId): boolean {
   return node.vote === null || node.vote === candidate;
 }
 
-/** The higher last term wins. With equal terms, the longer log wins. */
+/** Whether the candidate's log is at least as recent as this node's: by last term, then by length. */
 function isUpToDate(node: RaftNode, { index, term }: Position): boolean {
   const local = node.log.last;
   return term > local.term || (term === local.term && index >= local.index);

@@ -33,7 +33,7 @@ export function followLeader(node: RaftNode, from: NodeId): Follower {
   return follower;
 }
 
-/** Uses the most recently randomized election timeout (3.4). */
+/** `node.electionTimeoutMs` is randomized, so that followers rarely start elections at the same time (3.4). */
 export function resetElectionTimer(node: RaftNode): void {
   node.electionDeadline = node.now + node.electionTimeoutMs;
 }

@@ -1,8 +1,8 @@
 /**
  * A leader numbers its heartbeat rounds. Every append carries the latest number and every reply echoes it. A reply for
  * round r proves that its sender followed this leader after r started. A quorum of replies therefore *confirms* the
- * round (Raft thesis, 6.2 and 6.4). This proves leadership only at the *start* of the round, not when the replies
- * arrived.
+ * round (Raft thesis, 6.2 and 6.4). Confirmation proves that this node was the leader when the round *started*, not
+ * when the replies arrived.
  */
 import type { MonotonicMs } from '../time.ts';
 import type { NodeId } from './log-entry.ts';
@@ -12,7 +12,7 @@ import type { NodeId } from './log-entry.ts';
  * is ample. Forgetting a round is safe: its replies just confirm nothing.
  */
 const ROUNDS_MAX = 256;
-/** One election timeout of heartbeats. A peer that acknowledged none of them is considered down. */
+/** The number of rounds in one election timeout. A peer that missed that many in a row is considered down. */
 const RECENT_ROUNDS = 10;
 
 export class HeartbeatRounds {

@@ -75,7 +75,7 @@ export function computeLeaderDeadline(node: RaftNode, leader: Leader): Monotonic
 function computeStepDownTime(node: RaftNode, leader: Leader): MonotonicMs {
   if (node.peers.length === 0) return Infinity;
   const quorumContactAt = Math.max(leader.electedAt, leader.rounds.confirmedAt ?? leader.electedAt);
-  const persistStartedAt = node.durability.waitingSince ?? Infinity;
+  const persistStartedAt = node.durability.persistStartedAt ?? Infinity;
   return Math.min(quorumContactAt, persistStartedAt) + node.options.electionTimeoutMs;
 }
 
