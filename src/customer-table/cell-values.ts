@@ -8,8 +8,8 @@ export class TableError extends Error {}
 export class EncodingError extends TableError {}
 
 /**
- * Removes surrounding whitespace, unless a backslash escapes it, and the markers that make a spreadsheet treat a cell
- * as text: `="…"` and a leading apostrophe.
+ * Removes the markers that make a spreadsheet treat a cell as text: `="…"` and a leading apostrophe. Also trims
+ * whitespace, unless a backslash escapes it.
  */
 export function cleanCell(cell: string): string {
   const trimmed = cell.trim();
@@ -48,13 +48,13 @@ export function readAmount(text: string, unit: string, separator: string): strin
   rejectRounded(text);
   const suffix = rest.trim();
   if (suffix !== '' && !/^(?:\/|per\s|at once$)/i.test(suffix)) return text;
-  const [ownUnit, columnUnit] = [readUnit(suffix), readUnit(unit)];
-  if (ownUnit !== '' && columnUnit !== '' && ownUnit !== columnUnit)
+  const [amountUnit, columnUnit] = [readUnit(suffix), readUnit(unit)];
+  if (amountUnit !== '' && columnUnit !== '' && amountUnit !== columnUnit)
     throw new TableError(`'${text}' contradicts the unit '${unit}': remove one of them`);
-  return readInteger(digits, separator) + (ownUnit || columnUnit);
+  return readInteger(digits, separator) + (amountUnit || columnUnit);
 }
 
-/** Returns the suffix of an amount, such as `/hour`, or ''. */
+/** Normalizes a unit such as `per Hour` or `hourly` to `/hour`. Returns '' for an empty text. */
 function readUnit(text: string): string {
   const unit = text.toLowerCase().replace(/^(?:\/|per\s)\s*/, '');
   if (unit === '') return '';

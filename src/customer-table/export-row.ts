@@ -1,4 +1,4 @@
-/** The rows of an export, which an import reads back to the same records. */
+/** Formats customer records as table rows. Importing these rows restores the same records. */
 
 export interface ExportedCustomer {
   readonly descriptor: string;

@@ -34,7 +34,7 @@ function detectEncoding([first, second]: Uint8Array): FileFormat['encoding'] {
   return (first === 0xfe && second === 0xff) || first === 0 ? 'utf-16be' : 'utf-8';
 }
 
-/** Chooses the character that occurs in the most lines, outside quotes. The one that occurs first wins a tie. */
+/** Chooses the separator that occurs in the most lines, outside quotes. In a tie, the earliest in the text wins. */
 function detectSeparator(text: string): string {
   const [, declared] = /^"?sep=([^\r\n"])/i.exec(text) ?? [];
   if (declared !== undefined) return declared;

@@ -1,7 +1,7 @@
 /**
  * A spreadsheet evaluates a cell that starts with `=`, `+`, `-` or `@`. An export puts an apostrophe in front of such a
- * cell, and an import removes it. A cell such as `'=1` also gets an extra apostrophe, so that an import restores it
- * exactly.
+ * cell, and an import removes it. An export also turns `'=1` into `''=1`, or the import would remove the cell's own
+ * apostrophe.
  */
 const FORMULA = /^'*[=+\-@\t\r]/;
 

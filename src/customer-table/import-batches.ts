@@ -3,9 +3,7 @@ import type { CustomerRow } from './table-reader.ts';
 
 /** The most rows that the API accepts in one request. */
 export const BATCH_ROWS = 250;
-/**
- * The most customer limits in one request. The API caps a request's number of JSON values, and each limit adds three.
- */
+/** Caps the customer limits in one request. Each adds three JSON values, and the API caps the values per request. */
 const REQUEST_LIMITS_MAX = 600;
 /** Without a maximum, an unclosed quote would collect the rest of the file in memory. */
 const ROW_BYTES_MAX = 1_048_576;

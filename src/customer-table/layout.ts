@@ -18,7 +18,7 @@ export interface TableOptions {
   readonly separator: string;
   /** Gives columns other titles. The new title '' ignores a column. */
   readonly renames?: readonly ColumnRename[];
-  /** As in `weir override import`: the second column is the limit if no title says otherwise. */
+  /** Selects the format of `weir override import` and release 0.3.0, where the second column defaults to the limit. */
   readonly isPositional?: boolean;
 }
 
@@ -27,10 +27,7 @@ type Field = 'descriptor' | 'plan' | 'limit' | 'limits' | 'unit' | 'billing_day'
 export interface Column {
   /** As written in the file. */
   readonly title: string;
-  /**
-   * A `key` column holds the values of a descriptor key, and a `number` column holds each customer's own value for a
-   * named limit.
-   */
+  /** A `key` column holds the values of one descriptor key. A `number` column holds the amounts of one named limit. */
   readonly role: Field | 'key' | 'number' | 'ignored';
   /** The key or the limit name. */
   readonly name?: string;
@@ -63,7 +60,7 @@ const FIELDS = new Map<string, Field>([
   ['blocked', 'blocked'],
 ]);
 const VALUE_TITLES = ['plan', 'limit', 'billing_day', 'blocked'];
-const UNTITLED: readonly Column[] = [
+const HEADERLESS_COLUMNS: readonly Column[] = [
   { title: '', role: 'descriptor' },
   { title: '', role: 'limit' },
 ];
@@ -76,15 +73,16 @@ export function findLayout(head: readonly TableRow[], options: TableOptions): La
     .map(({ row, cells }) => ({ row, cells: cells.map(cleanCell) }))
     .filter(({ cells }) => cells.some((cell) => cell !== '') && !/^sep=/i.test(cells[0] ?? ''));
   const dataIndex = rows.findIndex(({ cells }) => startsWithDescriptor(cells));
-  const above = dataIndex < 0 ? rows : rows.slice(0, dataIndex);
-  const header = findHeader(above, options, dataIndex >= 0);
+  const rowsAboveData = dataIndex < 0 ? rows : rows.slice(0, dataIndex);
+  const header = findHeader(rowsAboveData, options, dataIndex >= 0);
   checkRenames(header?.cells ?? [], options);
   const firstData = rows.find(({ cells }) => !isComment(cells) && !isCaption(cells));
   const headerRow = header?.row ?? (firstData?.row ?? Number.POSITIVE_INFINITY) - 1;
   const notices = rows
     .filter(({ row, cells }) => row <= headerRow && row !== header?.row && !isComment(cells))
     .map(({ row, cells }) => `skipped row ${row} above the table: '${cells.find(Boolean)}'`);
-  if (header === undefined) return { columns: UNTITLED, headerRow, hasTitles: false, notices };
+  if (header === undefined)
+    return { columns: HEADERLESS_COLUMNS, headerRow, hasTitles: false, notices };
   const columns = assignRoles(header.cells, options);
   const hasDescriptors = dataIndex >= 0 && columns[0]?.role === 'ignored';
   if (!columns.some(isIdentity) && hasDescriptors)
@@ -110,15 +108,14 @@ function startsWithDescriptor(cells: readonly string[]): boolean {
 }
 
 /**
- * Prefers a row that names both the customer and a value, because a caption above the table may contain one such word
- * too.
+ * Prefers a row that has both a customer title and a value title. A caption above the table may match one by chance.
  */
 function findHeader(
   rows: readonly TableRow[],
   options: TableOptions,
   areDescriptorsBelow: boolean,
 ): TableRow | undefined {
-  const complete = rows.find(({ cells }) => {
+  const fullHeader = rows.find(({ cells }) => {
     const columns = assignRoles(cells, options);
     return columns.some(isIdentity) && columns.some(isValue);
   });
@@ -127,7 +124,7 @@ function findHeader(
     assignRoles(cells, options).some(({ role }) => role !== 'ignored');
   const mayBeTitles = ({ cells }: TableRow): boolean => !/^\d/.test(cells[1] ?? '');
   const fallbackRows = areDescriptorsBelow ? candidates.slice(-1) : candidates.slice(0, 1);
-  return complete ?? candidates.find(hasKnownTitle) ?? fallbackRows.find(mayBeTitles);
+  return fullHeader ?? candidates.find(hasKnownTitle) ?? fallbackRows.find(mayBeTitles);
 }
 
 function assignRoles(titles: readonly string[], options: TableOptions): Column[] {
@@ -144,10 +141,13 @@ function assignRoles(titles: readonly string[], options: TableOptions): Column[]
     };
   });
   const hasDescriptor = meanings.some(({ field }) => field === 'descriptor');
-  // A title can be both a key and a field or limit. It is the key only if no other column identifies the customer.
-  const plainKeys = meanings.filter(({ key, field, limitName }) => key && !field && !limitName);
+  // If a title matches a key and also a field or limit, the key wins only if no other column identifies the customer.
+  const unambiguousKeys = meanings.filter(
+    ({ key, field, limitName }) => key && !field && !limitName,
+  );
   const firstKey = meanings.find(({ key }) => key !== undefined);
-  let keyColumns = plainKeys.length > 0 || firstKey === undefined ? plainKeys : [firstKey];
+  let keyColumns =
+    unambiguousKeys.length > 0 || firstKey === undefined ? unambiguousKeys : [firstKey];
   // In the format of release 0.3.0, only the first column is a key, and later ones are notes.
   if (isPositional && firstKey !== undefined && firstKey === meanings[0]) keyColumns = [firstKey];
   return meanings.map((meaning): Column => {
@@ -171,7 +171,7 @@ function assignByPosition(columns: Column[]): string[] {
     if (role === 'plan' || columns[0]?.role === 'key') columns[1] = { title, role: 'limit' };
   } else if (amounts.length === 0 && role === 'ignored') {
     columns[1] = { title, role: 'limit', isGuessed: true };
-    return [`read column '${title}' as the limit, because no column has the title limit or plan`];
+    return [`read column '${title}' as the limit, because no column is titled 'limit' or 'plan'`];
   }
   return [];
 }

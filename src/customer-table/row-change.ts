@@ -7,7 +7,7 @@ import type { Column } from './layout.ts';
 
 type Limit = NonNullable<CustomerChange['limits']>[number];
 
-/** The shape of the API's `CustomerChange`, without absent fields. */
+/** The API's `CustomerChange`, limited to the fields that a row can set. */
 export interface RowChange {
   plan?: string;
   limits: Limit[];
@@ -78,10 +78,10 @@ function readLimitCell(cell: string, unit: string, separator: string): CustomerC
 
 function merge(change: RowChange, other: CustomerChange): void {
   for (const field of ['plan', 'billingDay'] as const) {
-    const [own, value] = [change[field], other[field]];
+    const [existing, value] = [change[field], other[field]];
     if (value === undefined) continue;
-    if (own && own !== value)
-      throw new TableError(`the row has both '${own}' and '${value}': remove one of them`);
+    if (existing && existing !== value)
+      throw new TableError(`the row has both '${existing}' and '${value}': remove one of them`);
     change[field] = value;
   }
   change.limits.push(...(other.limits ?? []));

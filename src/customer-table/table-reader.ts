@@ -38,7 +38,7 @@ export class TableReader {
    * descriptor key, outermost key first.
    */
   readonly #identityColumns: readonly { readonly index: number; readonly key: string }[];
-  /** Rows that were skipped or partly read, by the notice that describes them. */
+  /** For each notice text, the number of rows that it applies to and a description of the first such row. */
   readonly #skipped = new Map<string, { count: number; readonly first: string }>();
   /** A total row is skipped only at the end of the table. Elsewhere it may be a customer. */
   #pendingTotal: { readonly row: number; readonly label: string } | null = null;
@@ -54,7 +54,7 @@ export class TableReader {
       .sort((a, b) => options.keys.indexOf(a.key) - options.keys.indexOf(b.key));
   }
 
-  /** What was not imported, in the rows read so far. */
+  /** Warnings about the columns, rows and cells that were skipped so far. */
   get notices(): string[] {
     const skipped = [...this.#skipped].map(([text, { count, first }]) =>
       count === 1 ? `${text} in ${first}` : `${text} in ${count} rows, first in ${first}`,
@@ -87,26 +87,26 @@ export class TableReader {
       return this.#noteSkipped('skipped a total', row, label);
     }
     if (this.#pendingTotal !== null) {
-      const text = `'${this.#pendingTotal.label}' looks like a total, but more rows follow: remove the row, or write a customer as key=value`;
+      const text = `'${this.#pendingTotal.label}' looks like a total, but more rows follow: remove the row, or use key=value if it is a customer`;
       result.errors.push({ row: this.#pendingTotal.row, error: new TableError(text) });
       this.#pendingTotal = null;
     }
     this.#checkCells(row, cells);
     const descriptor = this.#readDescriptor(cells);
-    const values = columns.filter(
+    const valueColumns = columns.filter(
       ({ role }) => !['key', 'descriptor', 'ignored', 'unit'].includes(role),
     );
-    const isEmpty = values.every((column) => !cells[columns.indexOf(column)]);
-    const isOnlyLimit = values.length === 1 && values[0]?.role === 'limit';
-    if (isEmpty && (isOnlyLimit || cells.length === 1))
+    const isEmpty = valueColumns.every((column) => !cells[columns.indexOf(column)]);
+    const hasOnlyLimitColumn = valueColumns.length === 1 && valueColumns[0]?.role === 'limit';
+    if (isEmpty && (hasOnlyLimitColumn || cells.length === 1))
       throw new TableError(`${descriptor} has no limit or plan: add one, or remove the row`);
     const change = readChange(columns, cells, this.#options.separator);
     result.customers.push({ row, descriptor, change });
   }
 
   /**
-   * Throws if the apparent comment may be a customer's row that starts with a name such as `#1 Plumbing`. If that row
-   * were skipped, `--replace` would remove the customer.
+   * Skips a comment row. Throws if the row may be a customer whose first cell is a name such as `#1 Plumbing`. Skipping
+   * that row would make `--replace` remove the customer.
    */
   #skipComment(row: number, cells: readonly string[]): void {
     const [first = ''] = cells;
@@ -137,7 +137,7 @@ export class TableReader {
 
   #checkDescriptor(text: string): string {
     if (/\\(?![,#\s\ufffd\u200b\p{Cc}])/u.test(text.replaceAll('\\\\', '')))
-      throw new TableError(`${text}: write a backslash inside a value twice`);
+      throw new TableError(`unescaped backslash in '${text}': double each backslash in a value`);
     rejectInvisible(text.replace(/\\./gs, ''));
     if (text.includes('=') || this.#options.keys.includes(text.split(',')[0] ?? '')) return text;
     throw new TableError(`invalid descriptor '${text}': expected key=value, such as customer=acme`);
@@ -160,13 +160,13 @@ export class TableReader {
       this.#noteSkipped('ignored a cell without a column title', row, untitled);
   }
 
-  /** Rejects a cell that the user probably expects to be imported. */
+  /** Checks a cell in an ignored column. Throws if the user probably expects the cell to be imported. */
   #checkIgnored(cell: string, index: number, title: string): void {
     const { columns, hasTitles } = this.#layout;
     if (title !== '') {
       if (columns[1]?.isGuessed !== true || !/^\d[\d,.]*(?:\/[a-z]+)?$/.test(cell)) return;
       throw new TableError(
-        `'${title}' may also be the limit: give the right column the title limit`,
+        `'${title}' may also be the limit: rename the column that holds the limit to 'limit'`,
       );
     }
     if (/^starts?_on\b|^(?:\w+=)?\d+\/(?:second|minute|hour|day|week|month|year)$/i.test(cell)) {
@@ -178,7 +178,7 @@ export class TableReader {
     // exempt, because it allows notes after the last column.
     if (hasTitles && index >= columns.length && this.#options.isPositional !== true)
       throw new TableError(
-        `'${cell}' is beyond the last title: quote cells that contain the separator`,
+        `'${cell}' is beyond the last titled column: quote cells that contain the separator`,
       );
   }
 
@@ -189,15 +189,16 @@ export class TableReader {
     if (!/(?:^|=)[1-9]\d{0,2}$/.test(cell) || !/^\d{3}(?:\/|$| starts_on)/.test(next)) return;
     const { columns } = this.#layout;
     const { title = '', role = 'ignored' } = columns[index + 1] ?? {};
-    const isPlausibleAlone = role === 'ignored' ? /^[1-9]\d\d$/.test(next) : !next.startsWith('0');
-    const isKeyValue = role === 'key' && cells.length <= columns.length;
+    const mayBeSeparateValue =
+      role === 'ignored' ? /^[1-9]\d\d$/.test(next) : !next.startsWith('0');
+    const isNextCellKey = role === 'key' && cells.length <= columns.length;
     if (
-      isKeyValue ||
-      (isPlausibleAlone && !NOTE_TITLE.test(title) && cells.length <= columns.length)
+      isNextCellKey ||
+      (mayBeSeparateValue && !NOTE_TITLE.test(title) && cells.length <= columns.length)
     )
       return;
     throw new TableError(
-      `'${cell},${next}' is two columns: write numbers without commas, as 100000`,
+      `'${cell},${next}' was read as two cells: write numbers without commas, such as 100000`,
     );
   }
 

@@ -24,14 +24,12 @@ export interface EventLogDependencies {
   readonly sink: EventSink;
 }
 
-/**
- * `incarnation` identifies one run of a process. It combines the start time with a random number below
- * INCARNATIONS_PER_MS, in case two processes start in the same millisecond.
- */
+/** The range of the random part of `incarnation`. It separates processes that start in the same millisecond. */
 const INCARNATIONS_PER_MS = 1024;
 
 export class EventLog {
   readonly instance: string;
+  /** Identifies one run of a process. */
   readonly incarnation: number;
   readonly queues: Readonly<Record<EventKind, EventQueue>>;
   readonly #deps: EventLogDependencies;

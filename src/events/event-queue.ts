@@ -5,9 +5,7 @@
 import type { EventKind } from '../core/events/event.ts';
 import type { DurationMs, MonotonicMs } from '../core/time.ts';
 
-/**
- * The capacity of each queue. It holds several minutes of events at a normal rate, and takes a few megabytes at worst.
- */
+/** A full queue holds several minutes of events at a normal rate, and takes a few megabytes at worst. */
 export const EVENT_QUEUE_MAX = 1024;
 /** A batch of this size blocks Redis for a fraction of a millisecond. */
 export const BATCH_MAX = 32;
@@ -26,10 +24,10 @@ interface QueuedEvent extends EncodedEvent {
   readonly queuedAt: MonotonicMs;
 }
 
-/** An event encoded as stream entry fields. The fields never change, so readers can detect a duplicate write. */
+/** An event as stream entry fields. A retry writes identical fields, so readers can detect the duplicate. */
 export interface EncodedEvent {
   readonly fields: readonly string[];
-  /** The Raft term if this replica recorded the event as the quota leader, otherwise null. */
+  /** The Raft term if this replica recorded the event as the leader of its quota group, otherwise null. */
   readonly term: number | null;
 }
 

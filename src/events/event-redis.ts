@@ -1,4 +1,4 @@
-/** Connection options for non-counter data in the counters' Redis, shared by the service and the CLI. */
+/** Builds the options for connections that keep other data, such as events, in the Redis that holds the counters. */
 import { computeSlot } from '../counters/redis/cluster/slots.ts';
 import type { RedisAddress, RedisStoreOptions } from '../counters/redis/redis-options.ts';
 import { toRedisAddress, toRedisLogin } from '../settings/redis-address.ts';

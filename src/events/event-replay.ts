@@ -13,17 +13,14 @@ import { getIdTimeMs } from './stream-id.ts';
 import { PAGE_ENTRIES } from './stream-reader.ts';
 
 /**
- * How long events are buffered for reordering: ten times the writers' batch interval. Events delayed for longer are
- * emitted as late.
+ * How long events are buffered for reordering: ten times the pause between a writer's batches. An event that arrives
+ * later is emitted out of order, with `isLate`.
  */
 export const ORDER_WINDOW_MS: DurationMs = 1000;
 
 export interface ReplayListener {
   readonly event: (event: RecordedEvent, id: string, isLate: boolean) => void;
-  /**
-   * The process that recorded `event` also recorded sequence numbers `from` to `to` (inclusive), but the stream lacks
-   * them.
-   */
+  /** Reports a gap before `event`: the stream lacks sequence numbers `from` to `to` (inclusive) of the same process. */
   readonly missing: (event: RecordedEvent, from: number, to: number) => void;
   readonly corrupt: (entry: EntryRef, problem: string) => void;
 }
@@ -32,6 +29,7 @@ export interface EventReplayOptions {
   readonly windowMs: DurationMs;
   /** True if other consumers read part of the stream. Sequence gaps are then not reported. */
   readonly isShared: boolean;
+  /** The replay is complete after this many events. */
   readonly countMax: number;
 }
 
@@ -40,8 +38,7 @@ export class EventReplay {
   readonly #countMax: number;
   readonly #order: EventOrder<EntryRef>;
   readonly #sequenceCheck: EventCheck;
-  /** Entries buffered for reordering. */
-  readonly #buffered = new Set<string>();
+  readonly #bufferedEntries = new Set<string>();
   #finishedEntries: EntryRef[] = [];
   #emittedCount = 0;
 
@@ -59,7 +56,7 @@ export class EventReplay {
   /** `entries` must be in stream order. */
   add(entries: readonly StreamEntry[]): void {
     for (const entry of entries)
-      if (!this.#buffered.has(formatEntryName(entry))) this.#addEntry(entry);
+      if (!this.#bufferedEntries.has(formatEntryName(entry))) this.#addEntry(entry);
     this.#emit(this.#order.take(findReadHorizon(entries)));
   }
 
@@ -98,7 +95,7 @@ export class EventReplay {
     }
     if (sequenceResult.kind === 'gap')
       this.#listener.missing(event, sequenceResult.from, sequenceResult.to);
-    this.#buffered.add(formatEntryName(entryRef));
+    this.#bufferedEntries.add(formatEntryName(entryRef));
     this.#order.add(event, getIdTimeMs(id), entryRef);
   }
 
@@ -109,7 +106,7 @@ export class EventReplay {
 
   #emit(ordered: ReturnType<EventOrder<EntryRef>['take']>): void {
     for (const { event, context, isLate } of ordered) {
-      this.#buffered.delete(formatEntryName(context));
+      this.#bufferedEntries.delete(formatEntryName(context));
       if (this.isComplete) continue;
       this.#emittedCount += 1;
       this.#listener.event(event, context.id, isLate);

@@ -1,7 +1,7 @@
 /**
  * Reads the event streams as a member of a Redis consumer group. Redis keeps delivered entries pending until they are
- * acknowledged, so a restarted consumer first receives its own pending entries. Entries that another consumer has left
- * pending for `claimAfterMs` are claimed.
+ * acknowledged, so a restarted consumer first receives its own pending entries. It also takes over (claims) entries
+ * that another consumer has left pending for `claimAfterMs`.
  */
 
 import type { DurationMs } from '../core/time.ts';
@@ -29,7 +29,7 @@ export class GroupReader implements EntryReader {
   readonly #commands: RedisCommands;
   readonly #streams: readonly NamedStream[];
   readonly #options: GroupReaderOptions;
-  #isPrepared = false;
+  #hasJoinedGroup = false;
   /** By stream key, the last ID read from this consumer's pending entries. Null once all have been read. */
   readonly #pendingCursors = new Map<string, string | null>();
   /** The XAUTOCLAIM cursor, by stream key. */
@@ -45,9 +45,9 @@ export class GroupReader implements EntryReader {
     this.#options = options;
   }
 
-  /** Reads own pending entries, then claimed ones, then new ones. Rejects with a RedisCommandError. */
+  /** Reads this consumer's pending entries, then claimed ones, then new ones. Rejects with a RedisCommandError. */
   async read(): Promise<StreamEntry[]> {
-    await this.#prepare();
+    await this.#joinGroup();
     const pending = await this.#readPending();
     if (pending.length > 0) return pending;
     const claimed = await this.#claim();
@@ -66,11 +66,11 @@ export class GroupReader implements EntryReader {
 
   /** Call after a failure, so that unacknowledged entries are delivered again. */
   rewind(): void {
-    this.#isPrepared = false;
+    this.#hasJoinedGroup = false;
   }
 
-  async #prepare(): Promise<void> {
-    if (this.#isPrepared) return;
+  async #joinGroup(): Promise<void> {
+    if (this.#hasJoinedGroup) return;
     const { group, from } = this.#options;
     const startId = from === FROM_NOW ? FROM_NOW : getPreviousId(from);
     for (const { key } of this.#streams) {
@@ -83,7 +83,7 @@ export class GroupReader implements EntryReader {
       this.#pendingCursors.set(key, FIRST_ID);
       this.#claimCursors.set(key, FIRST_ID);
     }
-    this.#isPrepared = true;
+    this.#hasJoinedGroup = true;
   }
 
   async #readPending(): Promise<StreamEntry[]> {

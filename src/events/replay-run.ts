@@ -1,6 +1,6 @@
 /**
- * The read loop of `weir events`: feeds Redis Stream entries into an EventReplay and acknowledges those that it has
- * emitted or skipped. In follow mode, Redis errors after the first successful read are retried indefinitely.
+ * The read loop of `weir events`: feeds Redis Stream entries into an EventReplay and acknowledges the emitted or
+ * skipped ones. With `isFollowing`, the loop retries Redis errors indefinitely once one read has succeeded.
  */
 
 import type { DurationMs, MonotonicMs } from '../core/time.ts';

@@ -1,6 +1,6 @@
 /**
- * The keys and entries of the Redis Streams that hold events. Replies are validated, because they may come from a Redis
- * proxy.
+ * The keys and entries of the Redis Streams that hold events. Replies are validated, because a Redis proxy may return
+ * them in another shape.
  */
 import type { EventKind } from '../core/events/event.ts';
 
@@ -28,10 +28,7 @@ export interface EntryReader {
 
 export interface EventKeys {
   readonly streams: Readonly<Record<EventKind, string>>;
-  /**
-   * The key that holds the highest Raft term in which a quota leader has written an event. Events from earlier terms
-   * are dropped.
-   */
+  /** This key holds the highest Raft term among the events written so far. Events from lower terms are dropped. */
   readonly fence: string;
 }
 

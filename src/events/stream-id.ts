@@ -14,7 +14,7 @@ export function parseId(text: string): string | null {
   return time >= 0 ? `${time}-0` : null;
 }
 
-/** Returns the preceding ID, so that an exclusive read from it includes `id`. */
+/** Returns the ID just before `id`. XREAD starts after the ID that it is given, so this makes a read include `id`. */
 export function getPreviousId(id: string): string {
   const [ms, sequence] = splitId(id);
   if (sequence > 0) return `${ms}-${sequence - 1}`;

@@ -20,7 +20,7 @@ export const PAGE_ENTRIES = 256;
 /** How far to rewind. Must exceed the clock skew between two Redis servers plus the replication lag. */
 const REWIND_MS: DurationMs = 10_000;
 
-/** Starts at the end of the streams. */
+/** A `from` value that starts reading at the end of the streams. */
 export const FROM_NOW = '$';
 
 interface Position extends NamedStream {

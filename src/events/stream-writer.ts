@@ -16,7 +16,7 @@ import type { EventKeys } from './stream-entry.ts';
 const SILENCE_MAX_MS: DurationMs = 2000;
 /** Events can wait, so reconnection backs off further than it does for counters. */
 const RETRY_MS_MAX: DurationMs = 2000;
-/** With these options, the connection detects whether its address is a proxy. */
+/** `isProxy: false` turns proxy detection on. */
 const ENDPOINT_OPTIONS = {
   keyPrefix: '',
   keyFormat: 'exact',
@@ -41,12 +41,12 @@ export class StreamWriter implements EventSink {
   constructor(options: StreamWriterOptions) {
     this.#options = options;
     const { address } = options.redis;
-    const isDiscovered = 'sentinels' in address || 'slot' in address;
+    const isSentinelOrCluster = 'sentinels' in address || 'slot' in address;
     const redis = resolveRedisOptions({
       ...options.redis,
       script: loadScript('append-events'),
-      // A fixed address may be a proxy, which can close the connection on commands that Redis accepts.
-      endpoint: isDiscovered ? null : new Endpoint(ENDPOINT_OPTIONS),
+      // A fixed address may be a proxy. `Endpoint` detects proxies, to avoid commands that make them disconnect.
+      endpoint: isSentinelOrCluster ? null : new Endpoint(ENDPOINT_OPTIONS),
       silenceMaxMs: SILENCE_MAX_MS,
       retryMaxMs: RETRY_MS_MAX,
     });

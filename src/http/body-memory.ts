@@ -1,15 +1,15 @@
 /**
- * Bounds the memory used by request bodies that are still arriving. Bodies are stored in blocks of BLOCK_BYTES. The
- * first block of each body is always available and holds a typical request. Further blocks come from a shared budget,
- * and one client address can use at most half of it. So large incomplete bodies cannot exhaust memory or starve other
+ * Bounds the memory used by request bodies that are still arriving. Bodies are stored in blocks of BLOCK_BYTES. Every
+ * body gets its first block, which is enough for a typical request. Further blocks come from a shared budget, and one
+ * client address can use at most half of that budget. So large incomplete bodies cannot exhaust memory or starve other
  * clients.
  */
 import type { IncomingMessage } from 'node:http';
 
-/** Bodies are copied into blocks, because a 1-byte chunk can retain its whole read buffer. */
+/** Chunks are copied into blocks, because even a 1-byte chunk can keep a whole socket read buffer in memory. */
 const BLOCK_BYTES = 16_384;
 
-/** Chunks of one body that are handled per event loop turn. A client can make every byte a chunk. */
+/** The most chunks of one body per event loop turn. A client could otherwise stall the loop with 1-byte chunks. */
 const CHUNKS_PER_TURN = 256;
 const DRAIN_MS_MAX = 2000;
 
@@ -158,13 +158,13 @@ function append(blocks: Buffer[], length: number, chunk: Buffer): void {
   }
 }
 
-export function discard(request: IncomingMessage): void {
+export function discardBufferedBody(request: IncomingMessage): void {
   for (let chunk = request.read(); chunk !== null; chunk = request.read()) free(chunk as Buffer);
 }
 
 /**
- * Frees a buffer immediately. V8 would let tens of MiB accumulate before it collects them, and a flood of large bodies
- * reaches that in one second. On Node 20 this does nothing.
+ * Frees a buffer's memory immediately, by transferring it to an empty ArrayBuffer. The garbage collector would let tens
+ * of MiB accumulate first, which takes one second in a flood of large bodies. On Node 20 this does nothing.
  */
 function free({ buffer, length }: Buffer): void {
   if (buffer.byteLength === length) (buffer as Transferable).transfer?.(0);

@@ -19,9 +19,9 @@ const HOST = /^(\[[\da-f:.]+(?:%[\w.%-]+)?\]|[^:[\]]+?)\.?(?::\d*)?$/;
 const IP_ADDRESS = /^(?:\[.*\]|\d{1,3}(?:\.\d{1,3}){3})$/;
 
 /**
- * Checks the `Host` header against DEBUG_ALLOWED_HOSTS. This stops DNS rebinding, in which a web page reaches the port under
- * its own domain name. IP addresses cannot be rebound, so they are always allowed: Prometheus and kubelet use the pod IP.
- * `allowed` holds lowercase names and `*.suffix` patterns. An empty list allows every host.
+ * Checks the `Host` header against `allowed` (DEBUG_ALLOWED_HOSTS), a list of lowercase names and `*.suffix` patterns.
+ * An empty list allows every host. The check stops DNS rebinding, in which a web page points its own domain name at
+ * this server. That attack needs a name, so IP addresses are always allowed. Prometheus and kubelet use the pod IP.
  */
 export function isHostAllowed(header: string | undefined, allowed: readonly string[]): boolean {
   // Only HTTP/1.0 clients, such as HAProxy's health check, omit the header. Browsers never do.

@@ -44,7 +44,7 @@ export class ConnectionLimiter {
 
   add(socket: Socket): void {
     const address = socket.remoteAddress ?? '';
-    if (!this.#tryMakeSpace(address)) {
+    if (!this.#tryEnsureCapacity(address)) {
       this.counts.refused += 1;
       socket.destroy();
       return;
@@ -70,7 +70,7 @@ export class ConnectionLimiter {
     for (const { socket } of this.#connections.values()) socket.destroy();
   }
 
-  #tryMakeSpace(address: string): boolean {
+  #tryEnsureCapacity(address: string): boolean {
     const { connectionsMax, addressConnectionsMax } = this.#limits;
     if ((this.#countByAddress.get(address) ?? 0) >= addressConnectionsMax) {
       return this.#tryEvict((connection) => connection.address === address);

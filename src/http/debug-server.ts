@@ -17,7 +17,7 @@ import { PROFILE_SECONDS_DEFAULT, PROFILE_SECONDS_MAX, type ProfileKind } from '
 import type { Replica } from './replica.ts';
 import { sendLines } from './text-stream.ts';
 
-/** Line iterators are consumed over several event loop turns. */
+/** Lines are read over several event loop turns, so their source may change in the meantime. */
 export interface DebugServerOptions
   extends Pick<Replica, 'explain' | 'profile' | 'listStatLines' | 'quotaLines'> {
   readonly address: HttpAddress;

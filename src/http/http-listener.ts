@@ -9,11 +9,11 @@ import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type * as Https from 'node:https';
 import type { Server as SecureServer, ServerOptions } from 'node:https';
 import { createRequire } from 'node:module';
-import { discard } from './body-memory.ts';
+import { discardBufferedBody } from './body-memory.ts';
 import { ConnectionLimiter, type ConnectionLimits } from './connection-limiter.ts';
 import { TEXT_TYPE } from './text-stream.ts';
 
-/** An `import` of node:http would also load its WebSocket and fetch, which take 13 MB and 60 ms of CPU. */
+/** Unlike `require`, an `import` of node:http also loads Node's WebSocket and fetch code: 13 MB and 60 ms of CPU. */
 const requireBuiltin = createRequire(import.meta.url);
 const { createServer } = requireBuiltin('node:http') as typeof Http;
 
@@ -24,7 +24,7 @@ export interface HttpAddress {
   readonly host: string;
   /** 0 lets the system choose. */
   readonly port: number;
-  /** The variable that changes the port, e.g. `PORT`. */
+  /** The environment variable that sets the port, e.g. `PORT`. */
   readonly setting: string;
 }
 
@@ -66,7 +66,7 @@ export const DEFAULT_HTTP_LIMITS: HttpLimits = {
 
 /** The buffer size for an unread body, and for a response that the client is not reading. */
 const STREAM_BUFFER_BYTES = 16_384;
-/** Pipelined requests that may wait on one connection. With more, the connection is closed. */
+/** The connection is closed if more pipelined requests than this wait on it. */
 const PIPELINED_MAX = 128;
 
 export interface HttpListenerOptions {
@@ -154,8 +154,8 @@ export class HttpListener {
   }
 
   /**
-   * Handles one request per connection at a time. Node would start every pipelined request immediately and buffer all their
-   * responses, so a single write of `GET /metrics` lines could exhaust the memory.
+   * Handles one request per connection at a time. Node would start every pipelined request immediately and buffer all
+   * the responses. A client could then exhaust the memory by sending many `GET /metrics` requests without reading.
    */
   #accept(request: IncomingMessage, response: ServerResponse): void {
     if (response.socket !== null) {
@@ -179,11 +179,11 @@ export class HttpListener {
     // Node sets `request.socket` to null when a stream consumer destroys the request.
     const { socket } = request;
     this.connections.markActive(request, response);
-    // Closes the connection during a shutdown, which keep-alive would delay. Also closes it if the request body is
-    // incomplete, to avoid reading the rest.
+    // During a shutdown, close the connection, because keep-alive would delay the shutdown. Also close it if the
+    // request body is incomplete, to avoid reading the rest.
     response.once('finish', () => {
       if (this.#closePromise === null && request.complete) return;
-      discard(request);
+      discardBufferedBody(request);
       socket.destroySoon();
     });
     const path = parsePath(request);

@@ -45,7 +45,7 @@ function handleHealthcheck(
   return Promise.resolve();
 }
 
-/** Always succeeds, because a restart only helps a process that does not respond. */
+/** Always succeeds. A failed liveness probe restarts the pod, which helps only if the process no longer responds. */
 function handleLiveness(response: ServerResponse): Promise<void> {
   sendText(response, 200, 'OK');
   return Promise.resolve();

@@ -16,7 +16,7 @@ export interface JsonRouteOptions extends Pick<Replica, 'json'> {
   readonly checkClientCertificate?: (socket: HttpSocket) => string | null;
 }
 
-/** Carries the failure reason, because response bodies must match envoyproxy/ratelimit. */
+/** The failure reason goes in this header, because response bodies must match those of envoyproxy/ratelimit. */
 export const REASON_HEADER = 'x-weir-reason';
 const REASON_LENGTH_MAX = 300;
 
@@ -44,7 +44,7 @@ export function createJsonRoute(options: JsonRouteOptions): RouteHandler {
     if (body.kind !== 'complete') response.setHeader('connection', 'close');
     if (body.kind === 'complete') sendResult(response, await options.json(body.bytes.toString()));
     else if (body.kind === 'no-capacity') {
-      sendText(response, 503, 'too many request bodies are in progress: retry\n');
+      sendText(response, 503, 'too many request bodies are being received: retry later\n');
     } else {
       const text = `request body is too large: the maximum is ${bodies.bodyBytesMax} bytes (REQUEST_MESSAGE_BYTES_MAX)\n`;
       sendText(response, 413, text);

@@ -57,9 +57,7 @@ export interface RejectedKey {
   requests: number;
 }
 
-/**
- * The active tails by ID. Sending this query is called a poll. Sampling stops a few seconds after the last poll.
- */
+/** One poll for samples. `tails` holds the active tails by ID. Sampling stops a few seconds after the last poll. */
 export interface LiveQuery {
   readonly tails: Readonly<Record<string, TailFilter>>;
 }
@@ -121,19 +119,17 @@ export function mergeSamples(
   tailIds: readonly string[],
   samples: readonly LiveSample[],
 ): LiveSample {
-  const mapTails = <T>(compute: (name: string) => T): Record<string, T> =>
-    Object.fromEntries(tailIds.map((name) => [name, compute(name)]));
+  const mapTails = <T>(compute: (id: string) => T): Record<string, T> =>
+    Object.fromEntries(tailIds.map((id) => [id, compute(id)]));
   return {
-    decisions: mapTails((name) => samples.flatMap(({ decisions }) => decisions[name] ?? [])),
-    leftOut: mapTails((name) =>
-      samples.reduce((sum, { leftOut }) => sum + (leftOut[name] ?? 0), 0),
-    ),
+    decisions: mapTails((id) => samples.flatMap(({ decisions }) => decisions[id] ?? [])),
+    leftOut: mapTails((id) => samples.reduce((sum, { leftOut }) => sum + (leftOut[id] ?? 0), 0)),
     refused: samples.flatMap(({ refused }) => refused),
     clusterCalls: mergeClusterCalls(samples.map(({ clusterCalls }) => clusterCalls)),
   };
 }
 
-/** Applies to each replica's report and to the merged table. */
+/** The most limits in one replica's report, and in the table that combines all replicas. */
 const LIMITS_REPORTED_MAX = 20;
 
 /** Ranks limits by rejection rate, then by utilization. */

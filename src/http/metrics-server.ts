@@ -1,6 +1,4 @@
-/**
- * The metrics port (PROMETHEUS_ADDR, :9090). The Prometheus text, called the page here, is rendered for each scrape.
- */
+/** The metrics port (PROMETHEUS_ADDR, :9090). It renders the page of Prometheus metrics for each scrape. */
 import {
   type ErrorLog,
   type HttpAddress,
@@ -12,9 +10,7 @@ import { sendChunks } from './text-stream.ts';
 
 export interface MetricsPage {
   readonly contentType: string;
-  /**
-   * Renders the page. If it throws, the error is logged, and the scraper gets a 500 unless a chunk was already sent.
-   */
+  /** Renders the page. An error is logged, and the scraper gets a 500 unless a chunk was already sent. */
   readonly chunks: () => AsyncIterable<string>;
 }
 

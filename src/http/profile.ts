@@ -10,7 +10,7 @@ import { pause } from '../runtime/waits.ts';
 
 export const PROFILE_SECONDS_MAX = 60;
 export const PROFILE_SECONDS_DEFAULT = 30;
-/** The longest profile has about 60,000 samples. */
+/** The sampling interval. At this interval, the longest profile has about 60,000 samples. */
 const CPU_INTERVAL_US = 1000;
 /** The inspector's default. */
 const HEAP_INTERVAL_BYTES = 32_768;

@@ -45,11 +45,11 @@ export interface CounterReading {
   readonly after: number;
   /** The time until some quota is available again. */
   readonly resetMs: DurationMs;
-  /** The time that the counter's `block_for` block had left before the credit. Absent if there was no block. */
+  /** The remaining time of the counter's `block_for` block, before the credit. Absent if there was no block. */
   readonly blockedMs?: DurationMs;
-  /** The reset lifted that block. */
+  /** True if resetting the counter lifted its `block_for` block. */
   readonly isBlockLifted?: boolean;
-  /** The counter to evict from over-limit caches, or null. */
+  /** The credited counter, which replicas must remove from their caches of over-limit counters, or null. */
   readonly creditedCounter: CreditedCounter | null;
   /** Why the counter could not be read or credited, or null. */
   readonly error: string | null;
@@ -70,7 +70,7 @@ export interface ReplicaQueries {
    * Returns a reading for each limit of a descriptor. Rejects with an OperationError if the descriptor has no limit.
    */
   counters(query: CounterQuery): Promise<readonly CounterReading[]>;
-  /** Returns what was sampled since the previous call. */
+  /** Returns the decisions that were sampled for `weir top` and `weir tail` since the previous call. */
   live(query: LiveQuery): Promise<LiveSample>;
   /** Returns JSON for DevTools. `signal` ends the recording early, but is not forwarded to workers. */
   profile(kind: ProfileKind, seconds: number, signal?: AbortSignal): Promise<string>;

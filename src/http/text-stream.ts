@@ -47,18 +47,18 @@ async function* joinLines(lines: Iterable<string>): AsyncGenerator<string> {
 }
 
 /** The resolvers of pending `nextTurn` calls: at most one per connection. */
-const waiting: (() => void)[] = [];
+const turnWaiters: (() => void)[] = [];
 
 /** Resolves in a later event loop turn. Only one caller resumes per turn, in the order of the calls. */
 export function nextTurn(): Promise<void> {
   return new Promise((resolve) => {
-    if (waiting.push(resolve) === 1) setImmediate(resumeNext);
+    if (turnWaiters.push(resolve) === 1) setImmediate(resumeNext);
   });
 }
 
 function resumeNext(): void {
-  waiting.shift()?.();
-  if (waiting.length > 0) setImmediate(resumeNext);
+  turnWaiters.shift()?.();
+  if (turnWaiters.length > 0) setImmediate(resumeNext);
 }
 
 function waitForDrain(response: ServerResponse): Promise<void> {

@@ -1,7 +1,7 @@
 /**
- * Finds the billing day that a customer's requests supply (`starts_on: KEY`). Each billing day has its own counter, and
- * Weir does not store the day. If an operator omits the day, a lookup would read the unused counter for the 1st of the
- * month, so the day is inferred from the counters that have usage.
+ * Finds a customer's billing day when requests supply it (`starts_on: KEY`). Weir does not store that day, but each day
+ * has its own counter. If an operator omits the day, a lookup would read the unused counter for the 1st of the month.
+ * So this module infers the day from the counters that have usage.
  */
 import { daysInMonth } from '../core/rules/civil-month.ts';
 import type { DomainRules } from '../core/rules/domain-rules.ts';
@@ -22,7 +22,7 @@ export interface DayInUse {
 }
 
 export interface ResolvedDescriptor {
-  /** Includes the billing day from the customer's record, or else the most used day of each item in `inferred`. */
+  /** Includes the billing day: from the customer's record if it has one, otherwise the day with the most usage. */
   readonly descriptor: Descriptor;
   readonly inferred: readonly DayInUse[];
 }

@@ -22,12 +22,12 @@ export interface DescriptorChecks {
    * matches, the list holds one check without a rule.
    */
   readonly fromFile: readonly Check[];
-  /** The name of the customer's plan, for each check in `fromFile` whose limit the plan sets. */
+  /** Maps a check in `fromFile` to the name of the customer's plan, if that plan sets the check's limit. */
   readonly plans: ReadonlyMap<Check, string>;
   /** The limits that recent requests supplied, scaled by any `--scale` override. */
   readonly fromRequests: readonly Check[];
   /** True if an override or customer limit takes precedence over `fromRequests`. */
-  readonly isRequestIgnored: boolean;
+  readonly areRequestLimitsIgnored: boolean;
   /** The customer's record blocks all requests. `fromFile` has the limits that apply without the block. */
   readonly isCustomerBlocked: boolean;
   /** Why `fromRequests` could not be read, or null. */
@@ -51,7 +51,7 @@ export async function findDescriptorChecks(
     fromFile,
     plans,
     fromRequests: [],
-    isRequestIgnored: false,
+    areRequestLimitsIgnored: false,
     isCustomerBlocked: fromFile.some(isCustomerBlocked),
     failure: null,
   };
@@ -64,16 +64,16 @@ export async function findDescriptorChecks(
   }
   if (limits === undefined)
     return { ...found, failure: `no reply from Redis in ${LOOKUP_MS_MAX} ms` };
-  let isRequestIgnored = false;
+  let areRequestLimitsIgnored = false;
   const fromRequests = limits.map((limit) => {
     const withLimit = { ...descriptor, limit };
     const [check] = rules.matchEach(withLimit) as [Check];
     if (override !== null && !applyOverrides(check, rules, withLimit, override).includes(check)) {
-      isRequestIgnored = true;
+      areRequestLimitsIgnored = true;
     }
     return check;
   });
-  return { ...found, fromRequests, isRequestIgnored };
+  return { ...found, fromRequests, areRequestLimitsIgnored };
 }
 
 /**
@@ -84,7 +84,7 @@ export function chargeCheck(
   check: Check,
   store: Pick<CounterStore, 'charge'>,
 ): Promise<string | null> {
-  // Any other failure mode would hide a store failure behind a reading that is not the real count.
+  // With any other failure mode, a store failure would produce a substitute reading instead of an error.
   check.limit = { ...check.limit, failureMode: 'error' };
   const group: ChargeGroup = {
     charges: [check],

@@ -59,11 +59,11 @@ export async function explainDescriptor(
   const { descriptor, inferred } = await resolveBillingDays(rules, parsed, override, deps.store);
   const explanation = explainMatch(rules, descriptor);
   const found = await findDescriptorChecks(rules, descriptor, override, requestLimits);
-  const read = (checks: readonly Check[]): Promise<(Count | null)[]> =>
+  const read = (checks: readonly Check[]): Promise<(CounterState | null)[]> =>
     Promise.all(checks.map((check) => readCount(check, deps)));
   const [counts, requestLimitCounts] = await Promise.all([
     read(found.fromFile),
-    read(found.isRequestIgnored ? [] : found.fromRequests),
+    read(found.areRequestLimitsIgnored ? [] : found.fromRequests),
   ]);
   if (format === 'json') {
     const object = buildJson(explanation, counts, requestLimitCounts, found);
@@ -102,8 +102,8 @@ function formatChangeSource(plan: string | undefined): string {
  */
 function buildJson(
   explanation: Explanation,
-  counts: readonly (Count | null)[],
-  requestLimitCounts: readonly (Count | null)[],
+  counts: readonly (CounterState | null)[],
+  requestLimitCounts: readonly (CounterState | null)[],
   { failure, isCustomerBlocked }: DescriptorChecks,
 ): object {
   const suppliedLimits = requestLimitCounts.flatMap((count) =>
@@ -126,9 +126,9 @@ function describeDayInUse({ key, days }: DayInUse): string {
 }
 
 function describeRequestLimits(
-  { fromRequests, isRequestIgnored, plans, failure }: DescriptorChecks,
-  requestLimitCounts: readonly (Count | null)[],
-  fileCounts: readonly (Count | null)[],
+  { fromRequests, areRequestLimitsIgnored, plans, failure }: DescriptorChecks,
+  requestLimitCounts: readonly (CounterState | null)[],
+  fileCounts: readonly (CounterState | null)[],
 ): string[] {
   if (failure !== null) {
     const isReported = fileCounts.some((count) => count?.failure?.startsWith(UNKNOWN_COUNT_PREFIX));
@@ -139,7 +139,7 @@ function describeRequestLimits(
   const enforced = plans.size > 0 ? "customer's plan" : 'override';
   return fromRequests.flatMap((check, index) => {
     const limit = `request-supplied limit: ${formatRuleLimit(check.rule as Rule)}`;
-    if (isRequestIgnored) return [`${limit}, ignored: the ${enforced} is enforced instead`];
+    if (areRequestLimitsIgnored) return [`${limit}, ignored: the ${enforced} is enforced instead`];
     return [
       `${limit}, replaces the above for requests that supply it`,
       `counter: ${check.key}`,
@@ -156,7 +156,7 @@ function describeBlock(label: string, { rule }: Check, seconds = 0): string[] {
   return [`block${label}: ends in ${formatRoughDuration(seconds)}${effect}`];
 }
 
-/** Returns a first line if overrides or the customer's record change the limits. The other lines describe the file. */
+/** Returns a summary line if overrides or the customer's record change the configured limits, and otherwise nothing. */
 function describeEffectiveLimits(
   { fromFile, isCustomerBlocked }: DescriptorChecks,
   explanation: Explanation,
@@ -188,7 +188,7 @@ function formatFailureMode({ limit }: Rule): string {
   return limit.failureMode;
 }
 
-interface Count {
+interface CounterState {
   /** The check holds the counter's reading unless `failure` is set. */
   readonly check: Check;
   readonly failure: string | null;
@@ -197,14 +197,11 @@ interface Count {
 }
 
 const UNKNOWN_COUNT_PREFIX = 'not known, ';
-/**
- * Shown instead of the count of a `quota: leased` limit, because reading it would make this replica acquire a share of
- * the quota.
- */
+/** Replaces the count of a `quota: leased` limit. Reading that count would make this replica lease a share. */
 const LEASED_NOTE = 'leased to the replicas, see /leases';
 
 /** Returns null if the check has no counter. */
-async function readCount(check: Check, sources: BlockSources): Promise<Count | null> {
+async function readCount(check: Check, sources: BlockSources): Promise<CounterState | null> {
   if (check.key === '') return null;
   if (check.limit.isLeased) return { check, failure: LEASED_NOTE };
   const [countError, block] = await Promise.all([
@@ -229,7 +226,7 @@ function formatUsage(check: Check, failure: string | null): string {
   return `${after}${exhausted}, ${resetLabel} in ${formatRoughDuration(resetSeconds)}`;
 }
 
-function toCountJson(count: Count | null, explanation: Explanation): object | null {
+function toCountJson(count: CounterState | null, explanation: Explanation): object | null {
   if (count === null) return null;
   const { check, failure, blockedSeconds = 0 } = count;
   const override = describeOverride(check, explanation);
@@ -246,7 +243,7 @@ function toCountJson(count: Count | null, explanation: Explanation): object | nu
   };
 }
 
-/** A limit in shadow mode must not be mistaken for the cause of a rejection. */
+/** Mentions shadow mode, so that the operator does not mistake such a limit for the cause of a rejection. */
 function formatExhausted({ rule }: Check): string {
   return rule?.shadowMode === true ? ', used up but in shadow mode' : ', used up';
 }

@@ -48,7 +48,7 @@ export async function inspectCounters(
   const found = await findDescriptorChecks(rules, descriptor, override, requestLimits);
   // While an override replaces a request-supplied limit, that limit's counter is not shown. It is still credited,
   // because the limit applies again when the override ends.
-  const fromRequests = found.isRequestIgnored && credit === 0 ? [] : found.fromRequests;
+  const fromRequests = found.areRequestLimitsIgnored && credit === 0 ? [] : found.fromRequests;
   const counted = [...fromRequests, ...found.fromFile].filter(({ key }) => key !== '');
   const lookupFailureReadings =
     found.failure === null ? [] : [buildLookupFailureReading(found.failure)];

@@ -133,13 +133,13 @@ describe.each([{}, POSITIONAL])('with the options %j', (options) => {
   });
 
   test.each<[string | Buffer, string]>([
-    ['customer,limit,note\nacme,5,000', "2: '5,000' is two columns"],
-    ['customer,limit,seats\nacme,5,500,3', "2: '5,500' is two columns"],
-    ['customer=a,20,000/month', "1: '20,000/month' is two columns"],
+    ['customer,limit,note\nacme,5,000', "2: '5,000' was read as two cells"],
+    ['customer,limit,seats\nacme,5,500,3', "2: '5,500' was read as two cells"],
+    ['customer=a,20,000/month', "1: '20,000/month' was read as two cells"],
     ['customer=a,80/hour,500/month', "1: '500/month' is in a column without a title"],
     ['customer=a,pro,starts_on 15', "1: 'starts_on 15' is in a column without a title"],
     ['acme,5/hour\ncustomer=a,5', "1: invalid descriptor 'acme'"],
-    ['customer=a\\b,5', '1: customer=a\\b: write a backslash inside a value twice'],
+    ['customer=a\\b,5', "1: unescaped backslash in 'customer=a\\b'"],
     ['customer=a,5 apples', "1: invalid limit '5 apples'"],
     ['customer,limit\nTotal,1\nacme,1', "2: 'Total' looks like a total"],
     ['customer,limit\n,5', '2: the row names no customer'],

@@ -13,8 +13,8 @@ interface RoundTrip {
 }
 
 /**
- * A far-future deadline, for calls whose server cannot be determined. Null is not used, because the script treats
- * a missing deadline as a request for the server's run ID, and would run INFO on every call.
+ * A far-future deadline, for calls whose server cannot be determined. Null would be slower: when a call has no
+ * deadline, charge.lua runs INFO to return the server's run ID.
  */
 const NO_DEADLINE: WallMs = 8_640_000_000_000_000;
 
@@ -44,7 +44,9 @@ export class ServerClocks {
     return shard === null ? 0 : (this.#clocks[shard]?.runId ?? 0);
   }
 
-  /** Returns the largest offset between a Redis clock and the local wall clock, which read `wall` at `time`. */
+  /**
+   * Returns the largest offset of any Redis clock from the local wall clock. `wall` and `time` are the same instant.
+   */
   measureOffset(wall: WallMs, time: MonotonicMs): ClockOffset {
     let largest = new RedisClock().measureOffset(wall, time);
     for (const clock of this.#clocks) {

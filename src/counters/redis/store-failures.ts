@@ -10,7 +10,7 @@ export interface StoreFailures {
   readonly justDisconnected: StoreFailure;
   /** Redis did not reply within the store's timeout. */
   readonly timedOut: StoreFailure;
-  /** The caller's deadline passed, but was too short to blame Redis. */
+  /** The caller's deadline passed. It was far shorter than the store's timeout, so Redis may be healthy. */
   readonly shortDeadline: StoreFailure;
   /** The call reached Redis after its deadline and charged nothing. */
   readonly late: StoreFailure;

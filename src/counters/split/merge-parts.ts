@@ -42,14 +42,14 @@ export function mergeParts<Part extends ChargeGroup>(
   const failed = parts.filter(({ failure }) => failure !== null);
   group.failure = failed.length === 0 ? null : combineFailures(failed);
   if (!isDependent(group)) return [];
-  const served = parts.filter(({ failure }) => failure === null);
+  const succeeded = parts.filter(({ failure }) => failure === null);
   const isPartOver = (part: ChargeGroup): boolean => isOver(part, group.policy);
-  const isRejected = served.some(isPartOver);
+  const isRejected = succeeded.some(isPartOver);
   const isIncomplete = failed.length > 0 && group.policy === ChargePolicy.ALL_OR_NOTHING;
   if (!isRejected && !isIncomplete) return [];
-  const rollbacks = served.filter((part) => !isPartOver(part)).map((part) => new Rollback(part));
+  const rollbacks = succeeded.filter((part) => !isPartOver(part)).map((part) => new Rollback(part));
   // If one part rejects the request, the result of the failed part would not have mattered.
-  if (isIncomplete && !isRejected) failAllParts(group, failed, served);
+  if (isIncomplete && !isRejected) failAllParts(group, failed, succeeded);
   return rollbacks.filter(({ hits }) => hits > 0);
 }
 
@@ -63,15 +63,15 @@ function combineFailures(failed: readonly ChargeGroup[]): StoreFailure {
 function failAllParts(
   group: ChargeGroup,
   failed: readonly ChargeGroup[],
-  served: readonly ChargeGroup[],
+  succeeded: readonly ChargeGroup[],
 ): void {
   const failure = combineFailures(failed);
   const { code, text } = failure;
-  for (const part of served) part.failure = { code, text };
-  group.failure = { ...failure, parts: [...(failure.parts ?? []), ...served] };
+  for (const part of succeeded) part.failure = { code, text };
+  group.failure = { ...failure, parts: [...(failure.parts ?? []), ...succeeded] };
 }
 
-/** Whether the part exceeded a limit, using the same test as its store for this charge policy. */
+/** Whether the part exceeded a limit. This repeats the test that the part's store applies under `policy`. */
 function isOver({ charges }: ChargeGroup, policy: ChargePolicy): boolean {
   const counts = collectInitialCounts(charges);
   if (policy === ChargePolicy.ALL_OR_NOTHING) {

@@ -45,9 +45,9 @@ export type ParentGroup = Pick<
 export type ShardSelector = (charge: Charge) => number;
 
 /**
- * Partitions a group's charges by shard, preserving their order. If all charges have the same shard, as most do, the
- * group's own array is reused. Returns an empty list for an empty group. If the group spans shards and one of its
- * limits has no window, sets `group.failure` and returns an empty list.
+ * Partitions a group's charges by shard, preserving their order. Usually all charges have the same shard, and the
+ * group's own array is reused. Returns an empty list if the group is empty or has failed. A group that spans shards
+ * fails (`group.failure`) if one of its limits has no window.
  */
 export function partitionByShard(
   group: ChargeGroup,

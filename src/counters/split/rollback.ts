@@ -37,10 +37,10 @@ export class Rollback<Part extends ChargeGroup> {
   }
 
   /**
-   * Returns the refunds for a part that was sent at or after `startedAt`. A refund must not be applied in the next
-   * window, so it gets a deadline. The current window lasts until at least `startedAt + resetMs`. The deadline is
-   * earlier by the round trip (`now - startedAt`), because the estimate of the store's clock may be off by that much.
-   * With an idempotency key (`requestId`), the store checks the window itself.
+   * Returns the refunds for a part that was sent at or after `startedAt`. A refund must not reach the next window. With
+   * an idempotency key (`requestId`), the store checks the window itself. Otherwise each refund gets a deadline: the
+   * earliest possible end of its window (`startedAt + resetMs`), minus a margin. The margin covers the round trip (`now
+   * - startedAt`), because the estimate of the store's clock may be off by that much.
    */
   createGroups(startedAt: MonotonicMs, now: MonotonicMs): ChargeGroup[] {
     const { requestId } = this.part;
@@ -115,8 +115,8 @@ function sumHits(charges: readonly Charge[]): number {
 function createRefund(charge: Charge): Charge {
   const { limit, hits, isRefund, before, after, resetMs, slot = 0 } = charge;
   const { window } = limit;
-  // The reading alone does not show whether hits were added. Under a limit without fixed windows (`isMetered`), a
-  // rejected charge reads as if it had been applied. A zero-hit check for remaining quota can also read one hit higher.
+  // The reading alone does not show whether hits were added. A limit without fixed windows (`isMetered`) includes
+  // rejected hits in `after`, but does not store them. A zero-hit check of an exhausted counter adds 1 to `after` too.
   const wasApplied = !isRefund && hits > 0 && (!window.isMetered || !isOver(charge));
   const refund = createInternalCharge(charge, limit, wasApplied ? after - before : 0);
   // A concurrency slot can be released until it expires.

@@ -6,8 +6,8 @@ import { REPLICAS_MAX, type SentinelReport } from './sentinel-view.ts';
 const HOST_LENGTH_MAX = 253;
 
 /**
- * The failover states in which the promoted replica has confirmed its new role. The Sentinel already uses and announces
- * the new epoch, but `SENTINEL MASTER` returns the old primary until the other replicas follow the new one.
+ * In these failover states, the promoted replica has confirmed its new role. `SENTINEL MASTER` already returns the new
+ * epoch, but keeps returning the old primary's address until the other replicas follow the new primary.
  */
 const PROMOTED_STATES = ['reconf_slaves', 'update_config'];
 
@@ -28,8 +28,8 @@ export function parseSentinelReport(master: unknown, replicas: unknown): Sentine
     : undefined;
   const promoting = promotedFields === undefined ? null : parseAddress(promotedFields);
   if (promoting !== null && PROMOTED_STATES.includes(fields.get('failover-state') ?? '')) {
-    const decided = { primary: promoting, isFailingOver: false, promoting: null };
-    return { ...decided, epoch, replicas: [primary, ...replicaAddresses] };
+    const afterFailover = { primary: promoting, isFailingOver: false, promoting: null };
+    return { ...afterFailover, epoch, replicas: [primary, ...replicaAddresses] };
   }
   return { primary, epoch, isFailingOver, promoting, replicas: replicaAddresses };
 }

@@ -14,10 +14,10 @@ import { formatRedisAddress, type HostPort, type SentinelAddress } from '../redi
 import { parseSentinelReport } from './sentinel-replies.ts';
 import { type SentinelReport, SentinelView } from './sentinel-view.ts';
 
-/** The normal interval, which detects a planned failover within 0.5 s. */
+/** The interval for polling Sentinels outside a search or failover. It detects a planned failover within 0.5 s. */
 const IDLE_PERIOD_MS = 250;
 const SEARCH_PERIOD_MS = 100;
-/** The interval for Redis servers, and for Sentinels during a failover. */
+/** The interval for polling Redis servers for their role. During a failover, Sentinels are polled this often too. */
 const ROLE_PERIOD_MS = 50;
 /** A search is reevaluated at this interval, because some decisions depend on elapsed time. */
 const DECISION_INTERVAL_MS = 50;
@@ -80,7 +80,7 @@ export class SentinelSource implements PrimarySource {
     this.#view.beginSearch(this.#options.monotonic());
     this.#setSentinelPeriod(SEARCH_PERIOD_MS);
     this.#syncRolePollers();
-    this.#decisionTimer = setInterval(() => this.#decide(), DECISION_INTERVAL_MS);
+    this.#decisionTimer = setInterval(() => this.#tryFinishFind(), DECISION_INTERVAL_MS);
     return new Promise((resolve) => {
       this.#resolveFind = resolve;
     });
@@ -129,7 +129,7 @@ export class SentinelSource implements PrimarySource {
   #reevaluate(): void {
     if (this.#resolveFind !== null) {
       this.#syncRolePollers();
-      this.#decide();
+      this.#tryFinishFind();
       return;
     }
     this.#setSentinelPeriod(this.#view.isFailingOver ? ROLE_PERIOD_MS : IDLE_PERIOD_MS);
@@ -188,7 +188,7 @@ export class SentinelSource implements PrimarySource {
   /** Completes the search, or reports a promotion. */
   #onRoleUpdate(): void {
     if (this.#resolveFind !== null) {
-      this.#decide();
+      this.#tryFinishFind();
       return;
     }
     const newPrimary = this.#view.findNewPrimary(this.#options.monotonic());
@@ -203,7 +203,7 @@ export class SentinelSource implements PrimarySource {
     this.#listener.onMoved(node);
   }
 
-  #decide(): void {
+  #tryFinishFind(): void {
     if (this.#resolveFind === null) return;
     const chosen = this.#view.choose(this.#options.monotonic());
     if (chosen === null) return;

@@ -1,13 +1,14 @@
 /**
  * Decides which server is the primary, from Sentinel reports and the servers' own roles. It does no I/O.
  *
- * Sentinels report a new primary about 0.7 s after its promotion. To switch sooner, a replica that claims to be the
- * primary is accepted in two cases: a Sentinel reports a failover, or the reported primary doesn't respond as one.
+ * Sentinels report a new primary about 0.7 s after its promotion. To switch sooner, Weir trusts a replica that claims
+ * to be the primary if a Sentinel reports a failover, or if the reported primary is down or has become a replica.
  *
  * Two Sentinels can each promote a replica, in different epochs. The higher epoch wins, but the loser claims to be the
- * primary for up to 8 s more. So the evidence ranks as follows: the configuration with the highest epoch, a failover
- * that started from it, and last a server's own claim. A server's claim is stale, and ignored, if the Sentinels have
- * since reported another primary.
+ * primary for up to 8 s more. So Weir trusts, in this order:
+ * 1. The primary that is reported with the highest epoch.
+ * 2. The replica that a failover of that primary is promoting.
+ * 3. A server's own claim. The claim is stale, and ignored, if the Sentinels have since reported another primary.
  */
 import type { MonotonicMs } from '../../../core/time.ts';
 import { formatRedisAddress, type HostPort } from '../redis-options.ts';
@@ -16,7 +17,7 @@ import { formatRedisAddress, type HostPort } from '../redis-options.ts';
 export const REPLICAS_MAX = 16;
 /** How long all Sentinels must report another primary, without a failover, before Weir switches to it. */
 export const DISPUTED_MS = 3000;
-/** How long a search waits for the reported primary to respond, before it prefers a promoted replica. */
+/** How long a search (`beginSearch`) waits for the reported primary to respond, before it uses a promoted replica. */
 export const PRIMARY_REPLY_TIMEOUT_MS = 150;
 
 export interface SentinelReport {
@@ -40,12 +41,12 @@ export class SentinelView {
   #searchStartedAt: MonotonicMs = 0;
   /** The last report, kept in case the Sentinels go down with the primary. */
   #lastReport: SentinelReport | null = null;
-  /** The servers that last claimed to be the primary. */
+  /** The servers whose latest role reply was `primary`. */
   readonly #claims = new Set<string>();
   /** The servers that another primary has superseded. They can keep claiming the role for seconds. */
   readonly #staleClaims = new Set<string>();
   #chosenPrimary: HostPort | null = null;
-  /** The newest epoch known to support the chosen primary. */
+  /** The Sentinels' epoch when the primary was chosen. It increases if they report that primary with a higher epoch. */
   #chosenEpoch = -1;
   /** The last time at which `isDisputed` was false. */
   #agreedAt: MonotonicMs = 0;
@@ -113,7 +114,7 @@ export class SentinelView {
     return this.#failovers.length > 0;
   }
 
-  /** Failovers from an older configuration are ignored, because they can no longer win votes. */
+  /** Ignores failovers of an outdated primary or epoch, because the other Sentinels no longer vote for them. */
   get #failovers(): SentinelReport[] {
     const { newest } = this;
     return [...this.#reports.values()].filter(
@@ -149,20 +150,20 @@ export class SentinelView {
     const reported = report.primary;
     const role = this.#roles.get(formatRedisAddress(reported));
     const promoted = this.#findPromoted(reported);
-    const isLate = now - this.#searchStartedAt >= PRIMARY_REPLY_TIMEOUT_MS;
+    const isWaitOver = now - this.#searchStartedAt >= PRIMARY_REPLY_TIMEOUT_MS;
     const unreported = this.#findUnreportedPrimary(report);
     if (unreported !== null) {
       const unreportedRole = this.#roles.get(formatRedisAddress(unreported));
       if (unreportedRole === 'primary') return unreported;
-      if (unreportedRole === undefined && !isLate) return null;
+      if (unreportedRole === undefined && !isWaitOver) return null;
     }
     if (this.isFailingOver) {
       if (promoted !== null) return promoted;
       const hasResponded = (server: HostPort) => this.#roles.has(formatRedisAddress(server));
-      if (!isLate && !this.candidates.every(hasResponded)) return null;
+      if (!isWaitOver && !this.candidates.every(hasResponded)) return null;
     }
     if (role === 'primary') return reported;
-    return role !== undefined || isLate ? promoted : null;
+    return role !== undefined || isWaitOver ? promoted : null;
   }
 
   /** Makes `chosen` the current primary, which only newer reports can override. */
@@ -172,7 +173,6 @@ export class SentinelView {
     this.#chosenEpoch = this.newest?.epoch ?? this.#chosenEpoch;
   }
 
-  /** Clears the current primary, regardless of epochs. */
   clearPrimary(): void {
     this.#chosenPrimary = null;
     this.#chosenEpoch = -1;
@@ -187,9 +187,9 @@ export class SentinelView {
   }
 
   /**
-   * Returns the reported primary if it differs from the current one and has a newer epoch, or null. Epochs start over
-   * when the Sentinels are replaced, so an older epoch is accepted too if the reported primary claims the role and
-   * `isDisputed` has been true for DISPUTED_MS.
+   * Returns the reported primary if it should replace the current one, or null. It normally needs a higher epoch. But
+   * epochs start over when the Sentinels are replaced. So any epoch is accepted once `isDisputed` has been true for
+   * DISPUTED_MS, provided that the reported primary claims the role.
    */
   findSuccessor(now: MonotonicMs): HostPort | null {
     const { newest } = this;
@@ -216,8 +216,8 @@ export class SentinelView {
   }
 
   /**
-   * Returns the current primary if it was promoted and the Sentinels have yet to report it. Weir must stay with it,
-   * although the old primary may respond again if it was only frozen.
+   * Returns the current primary if it was promoted and the Sentinels have yet to report it. Weir must not switch back
+   * to the old primary, which may respond again if it was only frozen.
    */
   #findUnreportedPrimary({ primary, epoch }: SentinelReport): HostPort | null {
     if (this.#chosenPrimary === null || isSameAddress(this.#chosenPrimary, primary)) return null;
