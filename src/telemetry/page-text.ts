@@ -1,4 +1,4 @@
-/** Helpers for the Prometheus text format. */
+/** Writes the Prometheus text format. */
 import type { Registry } from 'prom-client';
 import type { DurationHistogram } from './duration-histogram.ts';
 import type { MetricRow } from './metric-row.ts';
@@ -19,7 +19,7 @@ export interface HistogramTarget {
   readonly scale: number;
 }
 
-/** Values are exported as milliseconds times `scale`. */
+/** Durations are multiplied by `scale`: 0.001 exports seconds, and 1 exports milliseconds. */
 export function formatHistogram(
   { metric, labels, scale }: HistogramTarget,
   times: DurationHistogram,
@@ -56,7 +56,7 @@ export function withLabels(labels: string, extra: string): string {
   return `{${[labels.slice(1, -1), ...others.map(([label]) => label)].join()}}`;
 }
 
-/** Whole metrics are added to a chunk until it has at least this many lines, which is about 0.3 ms of work. */
+/** A chunk ends after the metric that brings it to this many lines: about 0.3 ms of work. */
 const LINES_PER_TURN = 100;
 
 /** Renders a registry, with an event loop turn between chunks. */

@@ -34,17 +34,17 @@ export const QUOTA_METRICS = [
     help: "1 for the current state of this host's clock relative to its peers: good, or off (skewed by 50 ms or more). The states passive and fenced are always 0.",
   }),
   gauge('weir_quota_health', [], {
-    help: 'Health of this replica, from 0 to 1, which weights its share when the leader divides a rate among replicas.',
+    help: 'Health of this replica, from 0 to 1. The leader uses it as a weight when it divides a rate among replicas.',
   }),
   gauge('weir_quota_leased', [], {
     help: '1 while this replica holds a lease and decides leased limits locally.',
   }),
   gauge('weir_quota_sessions', [], {
-    help: "Replica sessions in this voter's ledger.",
+    help: "Sessions in this voter's ledger. A replica needs a session to hold a lease.",
   }),
   gauge('weir_quota_resources', [], { help: "Quotas in this voter's ledger." }),
   gauge('weir_quota_window_hits', ['state'], {
-    help: "Hits in the current windows of this voter's ledger: granted, and the parts of it that are used, returned and stranded (written off because their usage is unknown).",
+    help: "Hits in the current windows of this voter's ledger, by state: granted, used, returned, stranded (written off because their usage is unknown). granted includes the other states.",
   }),
   counter('weir_quota_hybrid_times_refused_total', [], {
     help: 'Peer timestamps ignored because they were more than 500 ms ahead of the local clock.',
@@ -56,7 +56,7 @@ export const QUOTA_METRICS = [
     help: 'Charges to leased limits, by how they were decided: share (allowed locally), leader (allowed by the leader), over (over the limit), withheld (rejected based on an earlier response, because the leader was late), lapsed (decided by the failure mode), untracked (counted in the store).',
   }),
   gauge('weir_quota_untracked_counters', [], {
-    help: 'Leased counters that this replica counted in the store during the last minute, because the ledger or the replica is full or the key is too long.',
+    help: 'Leased counters that this replica counted in the store during the last minute. Causes: the ledger or the replica already tracks too many counters, or the key is too long.',
   }),
   gauge('weir_quota_waiting_charges', [], {
     help: 'Charges waiting for a response from the leader.',
@@ -74,7 +74,7 @@ export const QUOTA_METRICS = [
     help: 'Hot counters for which this process currently charges Redis in advance; see QUOTA_PROMOTE_RATE.',
   }),
   counter('weir_quota_prepaid_hits_total', ['outcome'], {
-    help: 'Hits prepaid in Redis, and the parts of them that were spent, given_back (refunded) or lost (the window ended or the call timed out).',
+    help: 'Hits charged to Redis in advance, by outcome: charged, spent, given_back (refunded), lost (the window ended or the call timed out). charged includes the other outcomes.',
   }),
   counter('weir_quota_lease_requests_total', ['outcome'], {
     help: 'Lease requests from this replica: granted, refused, no_leader, failed.',

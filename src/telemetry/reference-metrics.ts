@@ -4,8 +4,8 @@ import { COMPONENT_METRICS } from './component-metrics.ts';
 import { counter, histogram } from './metric-row.ts';
 
 /**
- * As in envoyproxy/ratelimit, a metric appears once it is nonzero. A placeholder such as `<domain>` is a value that
- * appears in the metric name instead of a label.
+ * As in envoyproxy/ratelimit, a metric is omitted while it is 0. A placeholder such as `<domain>` stands for a value
+ * that is part of the metric name, not a label.
  */
 export const REFERENCE_METRICS = [
   counter('ratelimit_service_rate_limit_total_hits', ['domain', 'key1', 'key2'], {
@@ -45,10 +45,10 @@ export const REFERENCE_METRICS = [
     help: 'Latency from request to response. In milliseconds with PROMETHEUS_RESPONSE_TIME_AS_MILLISECONDS.',
   }),
   counter('ratelimit_service_config_load_success', [], {
-    help: 'Loads of the limits files that succeeded.',
+    help: 'Times that the limits files loaded without errors.',
   }),
   counter('ratelimit_service_config_load_error', [], {
-    help: 'Loads of the limits files that found errors.',
+    help: 'Times that loading the limits files found errors.',
   }),
   ...COMPONENT_METRICS,
 ];

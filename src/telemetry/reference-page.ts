@@ -3,8 +3,8 @@
  * one, or PROMETHEUS_MAPPER_YAML) turns their dotted stat names into Prometheus names and labels. Counters at 0 are
  * omitted, as in envoyproxy/ratelimit.
  *
- * Rendering yields to the event loop, because 100,000 series would otherwise stall requests. Lines are joined rather
- * than concatenated, because V8's concatenated (rope) strings are expensive to garbage collect.
+ * Rendering yields to the event loop, because 100,000 series would otherwise stall requests. Lines are combined with
+ * `join`, because `+` keeps each piece as a separate object, which slows garbage collection.
  */
 import type { RuleStats } from '../core/counting/rule-stats.ts';
 import type { ComponentStatKind } from './component-stats.ts';
@@ -77,7 +77,7 @@ interface Family {
   readonly kind: ComponentStatKind;
   readonly labels: string;
   sum: number;
-  /** Further samples by labels. Created lazily, because most of up to 100,000 families have only one. */
+  /** The other samples, by their labels. Null until needed: there can be 100,000 families, and most have one sample. */
   others: Map<string, number> | null;
 }
 
@@ -95,8 +95,8 @@ export class ReferencePage {
   readonly #mapping: Mapping;
   readonly #hasMappingFile: boolean;
   /**
-   * Caches each rule's Prometheus names and labels in RULE_FIELDS order, because a regex match takes microseconds. An
-   * entry is released when the registry removes its rule.
+   * Caches each rule's Prometheus names and labels in RULE_FIELDS order, because a lookup in the mapping takes
+   * microseconds. An entry is released when the registry removes its rule.
    */
   readonly #targets = new WeakMap<NamedStats, (MetricTarget | null | undefined)[]>();
 
@@ -107,7 +107,7 @@ export class ReferencePage {
     this.#hasMappingFile = mapping !== null;
   }
 
-  /** Yields chunks of whole lines, with an event loop turn between them. `tags` are added to every metric. */
+  /** Yields chunks of whole lines, with an event loop turn between them. `tags` are extra labels for every metric. */
   async *render(tags: string): AsyncGenerator<string> {
     yield this.#renderHistograms(tags);
     if (!this.#hasMappingFile)
@@ -134,9 +134,9 @@ export class ReferencePage {
     const lines = listHistograms(this.#service).map(([name, times]) => {
       const target = this.#findTarget(name, 'observer');
       if (target === null || times.count === 0) return '';
-      const head = seen.has(target.metric) ? '' : formatHeader(target.metric, 'histogram');
+      const header = seen.has(target.metric) ? '' : formatHeader(target.metric, 'histogram');
       seen.add(target.metric);
-      return head + formatHistogram(target, times, tags);
+      return header + formatHistogram(target, times, tags);
     });
     return lines.join('');
   }

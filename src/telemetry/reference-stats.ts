@@ -57,7 +57,6 @@ export function formatCommandTimeName(pool: string): string {
   return `ratelimit.${pool}.cmd_time`;
 }
 
-/** Returns the service-wide and per-component stats. */
 export function listServiceStats(service: ServiceCounts): ComponentStat[] {
   const counters = [
     ...SERVICE_FIELDS.map((field) => [SERVICE_STATS[field], service[field]] as const),
@@ -93,8 +92,8 @@ export function* formatStatLines(
   for (const [domain, count] of registry.notFound()) {
     yield `${toPrintableName(formatNotFoundName(domain))}: ${count}`;
   }
-  for (const { name: raw, stats } of registry.named) {
-    const path = toPrintableName(raw);
+  for (const { name, stats } of registry.named) {
+    const path = toPrintableName(name);
     for (const field of RULE_FIELDS) {
       if (stats[field] !== 0) yield `${formatRuleStatName(path, field)}: ${stats[field]}`;
     }

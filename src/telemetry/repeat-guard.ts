@@ -6,7 +6,7 @@ export const MESSAGES_PER_SECOND_MAX = 10;
 /** How many different messages are tracked. Messages are constants, so this cap is rarely reached. */
 const DISTINCT_MESSAGES_MAX = 256;
 const WINDOW_MS = 1000;
-/** Messages beyond DISTINCT_MESSAGES_MAX share one allowance. */
+/** Messages beyond DISTINCT_MESSAGES_MAX are throttled together under this key. */
 const OVERFLOW_KEY = '';
 
 interface MessageWindow {
@@ -19,7 +19,7 @@ export class RepeatGuard {
   readonly #windows = new Map<string, MessageWindow>();
   suppressedCount = 0;
 
-  /** Returns -1 to suppress the message, otherwise how many were suppressed since it was last written. */
+  /** Returns -1 if the message must be suppressed. Otherwise, returns the repeats suppressed since its last line. */
   record(message: string, now: WallMs): number {
     const window = this.#findWindow(message, now);
     if (now - window.startMs >= WINDOW_MS || now < window.startMs) {
@@ -51,15 +51,15 @@ export class RepeatGuard {
     const known = this.#windows.get(message);
     if (known !== undefined) return known;
     if (this.#windows.size >= DISTINCT_MESSAGES_MAX) this.#evictIdle(now);
-    const text = this.#windows.size >= DISTINCT_MESSAGES_MAX ? OVERFLOW_KEY : message;
-    const shared = this.#windows.get(text);
+    const key = this.#windows.size >= DISTINCT_MESSAGES_MAX ? OVERFLOW_KEY : message;
+    const shared = this.#windows.get(key);
     if (shared !== undefined) return shared;
     const window = { startMs: now, written: 0, suppressed: 0 };
-    this.#windows.set(text, window);
+    this.#windows.set(key, window);
     return window;
   }
 
-  /** Removes expired windows, except those with a count of suppressed messages that has not been logged yet. */
+  /** Removes expired windows. A window stays until its count of suppressed messages has been logged. */
   #evictIdle(now: WallMs): void {
     for (const [message, window] of this.#windows) {
       if (now - window.startMs >= WINDOW_MS && window.suppressed === 0)

@@ -9,6 +9,6 @@ export const RESPONSE_METRICS = [
     help: 'Latency of ShouldRateLimit and `/json` from arrival to response, always in seconds.',
   }),
   counter('weir_payments_over_limit_total', [], {
-    help: 'Calls that reported a cost after the request had finished and received OVER_LIMIT. They reject no request: subtract them from `weir_answers_total{answer="over_limit"}` to count rejected requests.',
+    help: 'OVER_LIMIT responses to payments (costs reported after a request has finished). These responses reject no request, so subtract them from `weir_answers_total{answer="over_limit"}` to count rejected requests.',
   }),
 ] as const;

@@ -3,13 +3,13 @@ import { counter, gauge } from './metric-row.ts';
 
 export const RULE_METRICS = [
   counter('weir_rule_hits_total', ['domain', 'rule', 'limit', 'outcome'], {
-    help: 'Hits per limit, by outcome: within, over, shadowed (over the limit, but allowed by shadow mode). The rule label is the path that `/rlconfig` shows. Beyond METRICS_RULES_MAX limits, those with rejections take priority.',
+    help: 'Hits per limit, by outcome: within, over, shadowed (over the limit, but allowed by shadow mode). The rule label is the path that `/rlconfig` shows. At most METRICS_RULES_MAX limits are exported, and limits with rejections take priority.',
   }),
   counter('weir_rule_rejections_total', ['domain', 'rule', 'limit', 'outcome'], {
     help: 'Requests that each limit rejected, regardless of their cost. outcome: rejected, or shadowed (would be rejected without shadow mode). A request that exceeds several limits counts for each. Costs reported after a request has finished are excluded.',
   }),
   counter('weir_rule_blocks_total', ['domain', 'rule', 'limit'], {
-    help: 'Blocks that a limit with `block_for` has started, including those in shadow mode.',
+    help: 'Times that a limit with `block_for` blocked a key, including in shadow mode.',
   }),
   gauge('weir_rule_limit', ['domain', 'rule', 'limit', 'unit', 'mode'], {
     help: 'Hits that a limit allows per unit of time. mode: enforced, shadow, quota.',
@@ -39,6 +39,6 @@ export const RULE_METRICS = [
     help: 'Counters that reached NEAR_LIMIT_RATIO of a limit with `warn_near`, counted once per window.',
   }),
   counter('weir_limit_beyond_total', ['domain', 'rule', 'limit', 'number'], {
-    help: 'For a limit with `suggest`, the counters that exceeded `number` within their window. The series with number 0 counts all counters.',
+    help: 'Counters that exceeded a candidate limit (the `number` label) within their window. Only for limits with `suggest`. The series with number 0 counts all counters.',
   }),
 ] as const;

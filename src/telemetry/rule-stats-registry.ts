@@ -3,9 +3,9 @@
  * stats objects in place. Most rules refer to their stats object directly; request-supplied limits and
  * `detailed_metric` rules look theirs up by domain and path for each request.
  *
- * Callers choose the names of unknown domains, the paths of request-supplied limits and the values in `detailed_metric`
- * paths, so the number and length of those names are capped. The excess is counted under `other`. Caller-supplied paths
- * are never removed.
+ * Some names come from requests: unknown domains, the paths of request-supplied limits, and the values in
+ * `detailed_metric` paths. The number and length of these caller-supplied names are capped, and the excess is counted
+ * under `other`. Caller-supplied paths are never removed.
  *
  * Paths from limits files are not capped. They are removed once two consecutive rule sets lack them. A rule that is
  * missing for one edit therefore keeps its counts, and edits do not leak memory.
@@ -15,7 +15,7 @@ import type { RuleSet } from '../core/rules/rule-set.ts';
 import { yieldToEventLoop } from './page-text.ts';
 import { formatLabels, sanitizeStatName } from './stat-name.ts';
 
-/** The domain and path under which names beyond a cap are counted. A real domain or path `other` shares those stats. */
+/** Names beyond a cap are counted under this domain or path. A real one named `other` shares the same stats. */
 export const OTHER = 'other';
 
 /** The maximum length of a caller-supplied path or domain, in UTF-16 code units. Requests can carry megabytes. */
@@ -24,7 +24,7 @@ const PATH_LENGTH_MAX = 1024;
 export interface SeriesBounds {
   /** METRICS_SERIES_PER_DOMAIN_MAX. */
   readonly seriesPerDomainMax: number;
-  /** METRICS_DOMAINS_MAX. Applies separately to domains with and without a limits file. */
+  /** METRICS_DOMAINS_MAX. Known and unknown domains each have a cap of this size. */
   readonly domainsMax: number;
   /** METRICS_SERIES_MAX, across all domains. Excludes each domain's `other` path. */
   readonly seriesMax: number;
@@ -79,7 +79,7 @@ export class RuleStatsRegistry {
   #callerPathCount = 0;
   readonly #notFound = new Map<string, number>();
   #lists = createLists();
-  /** Incremented for each new rule set. */
+  /** Incremented per rule set. */
   #generation = 1;
   #sweeping: Promise<void> = Promise.resolve();
   /** Lookups that fell back to `other`, by cause. */
@@ -129,11 +129,13 @@ export class RuleStatsRegistry {
     return entry;
   }
 
-  /** Returns the stats of a path that another process reported. The caps apply across all processes. */
+  /**
+   * Returns the stats of a path that another process reported. The caps apply to the paths of all processes combined.
+   */
   findReportedStats(statsPath: StatsPath): RuleStats {
     const { domain, path, isCallerSupplied } = statsPath;
     if (!isCallerSupplied) return this.getRuleStats(domain, path);
-    // The other process has already counted the overflow.
+    // The other process reached a cap and counted that in its own `overflows`, so the caps are not checked again.
     if (path === OTHER)
       return (this.#domains.get(domain)?.get(path) ?? this.#addEntry(statsPath)).stats;
     return this.getCallerSuppliedStats(domain, path);
@@ -160,7 +162,6 @@ export class RuleStatsRegistry {
     return name;
   }
 
-  /** Returns the number of descriptors for each unknown domain. */
   notFound(): Iterable<readonly [domain: string, count: number]> {
     return this.#notFound;
   }
@@ -255,13 +256,13 @@ export class RuleStatsRegistry {
       const entry = named[index] as NamedStats;
       if (entry.statsPath.isCallerSupplied || entry.lastGeneration >= oldest)
         retainEntry(kept, entry, oldest);
-      else this.#drop(entry.statsPath);
+      else this.#removePath(entry.statsPath);
       if (index % ITEMS_PER_TURN === ITEMS_PER_TURN - 1) await yieldToEventLoop();
     }
     if (kept.named.length < named.length) this.#lists = kept;
   }
 
-  #drop({ domain, path }: StatsPath): void {
+  #removePath({ domain, path }: StatsPath): void {
     const paths = this.#domains.get(domain);
     paths?.delete(path);
     if (paths?.size === 0) this.#domains.delete(domain);
@@ -295,7 +296,6 @@ function retainEntry(lists: Lists, entry: NamedStats, oldest: number): void {
   lists.named.push(entry);
 }
 
-/** A plain object, because this module may import only the type of RuleStats from core, not the class. */
 function createStats(): RuleStats {
   return {
     totalHits: 0,

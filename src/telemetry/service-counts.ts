@@ -36,12 +36,12 @@ export class ServiceCounts {
   /** `/json` latency, which the metrics of envoyproxy/ratelimit exclude. */
   readonly jsonTimes = new DurationHistogram();
   readonly responseTimes: Readonly<Record<RpcMethodName, DurationHistogram>>;
-  /** Redis call latency, by pool name. */
+  /** Redis call latency, by connection pool. */
   readonly commandTimes = new Map<string, DurationHistogram>();
   readonly components = new ComponentStats();
   readonly #withMillisecondBuckets: boolean;
 
-  /** With `withMillisecondBuckets`, the histograms also count calls per whole millisecond of latency, for statsd. */
+  /** `withMillisecondBuckets` adds buckets that are 1 ms wide to each histogram, for statsd. */
   constructor(withMillisecondBuckets = false) {
     this.#withMillisecondBuckets = withMillisecondBuckets;
     this.responseTimes = {

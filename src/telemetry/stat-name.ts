@@ -12,7 +12,7 @@ const NOT_IN_METRIC_NAMES = /[^a-zA-Z0-9_:]/gu;
 /** Control characters, and line and paragraph separators. */
 const UNPRINTABLE = /[\p{Cc}\p{Zl}\p{Zp}]/gu;
 const LABEL_SYNTAX = /["\\\n]/g;
-/** A caller's value must not control the terminal of an operator who reads the `/metrics` output. */
+/** A value from a request must not inject terminal escape sequences into `/metrics`. */
 const TERMINAL_CONTROLS = /(?![\t\n])\p{Cc}/gu;
 
 /** Replaces characters that statsd would misread with underscores. */
@@ -37,8 +37,8 @@ export function formatLabels(statName: string): string {
 }
 
 /**
- * Replaces invalid characters with `_`, and puts `_` before a leading digit. The second replacement also makes V8 copy
- * the string into one piece. As a chain of fragments, the string would take 5× the memory.
+ * Replaces invalid characters with `_`, and puts `_` before a leading digit. V8 stores the result of `replaceAll` as
+ * many fragments, which take 5× the memory. The `replace` call has the side effect of merging them.
  */
 export function toMetricName(name: string): string {
   return name.replaceAll(NOT_IN_METRIC_NAMES, '_').replace(/^(?=\d)/, '_');

@@ -31,8 +31,8 @@ import { escapeLabelValue } from './stat-name.ts';
 export const PAGE_CONTENT_TYPE = 'text/plain; version=0.0.4; charset=utf-8';
 
 /**
- * The maximum number of domains for which weir_unmatched_descriptors_total exports a 0. A metric can have 1,000 series,
- * and the rest are left for nonzero counts.
+ * The maximum number of domains for which weir_unmatched_descriptors_total exports a 0. A metric is capped at 1,000
+ * series, so this leaves 500 for nonzero counts.
  */
 const ZERO_FILLED_DOMAINS_MAX = 500;
 
@@ -61,7 +61,7 @@ export interface Totals {
   readonly storeMs: DurationMs;
 }
 
-/** Yields chunks of whole lines, with an event loop turn between them. `tags` are added to every metric. */
+/** Yields chunks of whole lines, with an event loop turn between them. `tags` are extra labels for every metric. */
 export type PageSection = (tags: string) => AsyncIterable<string>;
 
 export class Telemetry implements Observer, RpcObserver {
@@ -77,9 +77,8 @@ export class Telemetry implements Observer, RpcObserver {
   readonly #metrics = new MetricRegistry();
   readonly #logger: Logger;
   readonly #tags: string;
-  readonly #pageOptions: ReferencePageOptions;
-  /** Null until the first scrape, which loads its code. */
-  #page: ReferencePage | null = null;
+  readonly #referencePageOptions: ReferencePageOptions;
+  #referencePage: ReferencePage | null = null;
   readonly #sections: PageSection[] = [];
   #rules: RuleSet | null = null;
 
@@ -93,7 +92,7 @@ export class Telemetry implements Observer, RpcObserver {
       .join(',');
     this.#metrics.addTags(tags);
     const { mapping = null, responseTimeAsMs } = options;
-    this.#pageOptions = { ...this.counts, mapping, responseTimeAsMs };
+    this.#referencePageOptions = { ...this.counts, mapping, responseTimeAsMs };
     if (options.withProcessMetrics)
       this.#metrics.addProcessMetrics(() => this.#service.startedCalls);
     this.#registerBuiltIns(options.version);
@@ -130,7 +129,7 @@ export class Telemetry implements Observer, RpcObserver {
     this.#unmatched.key.add(domain);
   }
 
-  /** Counts a request that lacks the day on which its `starts_on` window starts. */
+  /** Counts a request that lacks the customer's billing day for a `starts_on` limit. */
   startDayMissing(domain: string): void {
     this.#startDayMissing.add(domain);
   }
@@ -219,7 +218,7 @@ export class Telemetry implements Observer, RpcObserver {
     this.#metrics.register(name, read);
   }
 
-  /** Registers a per-component stat of envoyproxy/ratelimit. `read` must be fast. */
+  /** Registers one of envoyproxy/ratelimit's stats for a component, such as a Redis pool. `read` must be fast. */
   registerComponentStat(name: string, kind: ComponentStatKind, read: () => number): void {
     this.#service.components.register(name, kind, read);
   }
@@ -244,7 +243,7 @@ export class Telemetry implements Observer, RpcObserver {
     this.#metrics.registerHistogram(name, read);
   }
 
-  /** What a CountsReporter reads and a CountsReceiver adds to. */
+  /** The counts that workers send to their supervisor, and that statsd receives (counts-exchange.ts). */
   get counts(): ProcessCounts {
     return { registry: this.#ruleStats, service: this.#service };
   }
@@ -259,8 +258,8 @@ export class Telemetry implements Observer, RpcObserver {
    */
   async *renderPageChunks(renderMetrics = () => this.#metrics.render()): AsyncGenerator<string> {
     const { ReferencePage: Page } = await import('./reference-page.ts');
-    this.#page ??= new Page(this.#pageOptions);
-    yield* this.#page.render(this.#tags);
+    this.#referencePage ??= new Page(this.#referencePageOptions);
+    yield* this.#referencePage.render(this.#tags);
     yield renderResponseMetrics(this.#service, this.#tags);
     for (const section of this.#sections) yield* section(this.#tags);
     yield* renderMetrics();
@@ -278,15 +277,17 @@ export class Telemetry implements Observer, RpcObserver {
     return formatStatLines(this.#ruleStats, this.#service);
   }
 
-  /** Domains with rules are exported as 0 until they have an unmatched descriptor. */
+  /** A domain with rules is exported with `cause="rule"` even while its count is 0. */
   #listUnmatched() {
     const { domain: unknown, rule, key } = this.#unmatched;
-    const known = [...(this.#rules?.domains.keys() ?? [])].filter((domain) => !rule.has(domain));
+    const zeroFilled = [...(this.#rules?.domains.keys() ?? [])].filter(
+      (domain) => !rule.has(domain),
+    );
     return [
       ...unknown.list().map(({ domain, count }) => toUnmatchedSample(domain, 'domain', count)),
       ...rule.list().map(({ domain, count }) => toUnmatchedSample(domain, 'rule', count)),
       ...key.list().map(({ domain, count }) => toUnmatchedSample(domain, 'key', count)),
-      ...known
+      ...zeroFilled
         .slice(0, ZERO_FILLED_DOMAINS_MAX)
         .map((domain) => toUnmatchedSample(domain, 'rule', 0)),
     ];

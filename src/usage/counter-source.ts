@@ -1,4 +1,4 @@
-/** The interface through which a usage listing finds and reads counters. The request path does not use it. */
+/** Finds and reads counters for `weir usage`. The request path does not use this interface. */
 import type { WallMs } from '../core/time.ts';
 
 export interface ScannedKey {
@@ -17,7 +17,7 @@ export interface CounterAddress {
   /** The start of the counter's key, which all customers of the limit share. `suffix` holds the descriptor's values. */
   readonly scope: string;
   readonly suffix: string;
-  /** Whether a window with this ID can hold the counter. */
+  /** Whether the counter can be in the memory store's table for this window. The Redis source ignores it. */
   readonly isInWindow: (windowId: string) => boolean;
 }
 
@@ -26,13 +26,13 @@ export const PAGE_KEYS = 200;
 
 /** Methods reject with an OperationError. */
 export interface CounterSource {
-  /** Returns the time by the clock that determines the windows. */
+  /** Returns the time on the store's clock, which determines the windows. */
   now(): Promise<WallMs>;
   /**
-   * Continues a scan, or starts one if `cursor` is ''. `stems` are key prefixes. Every key that has one of them and
-   * exists during the whole scan is returned at least once. Other keys may be returned too.
+   * Continues a scan, or starts one if `cursor` is ''. A key that starts with one of `prefixes` is returned at least
+   * once, provided that it exists during the whole scan. Other keys may be returned too.
    */
-  scan(stems: readonly string[], cursor: string): Promise<ScanPage>;
+  scan(prefixes: readonly string[], cursor: string): Promise<ScanPage>;
   /** Returns the counts in order, with 0 for a missing counter. */
   read(counters: readonly CounterAddress[]): Promise<number[]>;
   close(): void;

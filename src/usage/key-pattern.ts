@@ -4,10 +4,10 @@ export function escapeGlob(text: string): string {
   return text.replace(/[*?[\]\\]/g, '\\$&');
 }
 
-/** Returns one pattern for all keys that start with any of the prefixes in `stems`. The list must not be empty. */
-export function buildKeyPattern(stems: readonly string[]): string {
+/** Returns one pattern that matches every key that starts with one of `prefixes`. The list must not be empty. */
+export function buildKeyPattern(prefixes: readonly string[]): string {
   // Comparing code points avoids splitting a surrogate pair.
-  const texts = stems.map((stem) => Array.from(stem));
+  const texts = prefixes.map((prefix) => Array.from(prefix));
   const head = findCommonStart(texts);
   const tail = findCommonStart(texts.map((text) => text.slice(head.length).toReversed()));
   const parts = [head, tail.toReversed()].map((part) => escapeGlob(part.join('')));

@@ -18,7 +18,7 @@ const SCANS_MAX = 16;
 export class MemorySource implements CounterSource {
   readonly #store: Pick<MemoryCounterStore, 'listTables'>;
   readonly #now: () => WallMs;
-  /** By cursor. Each cursor is valid once, so that a repeated request cannot skip a page. */
+  /** The unfinished scans, by cursor. A cursor works only once, because a retry would otherwise skip a page. */
   readonly #scans = new Map<string, Iterator<ScannedKey>>();
 
   constructor(store: Pick<MemoryCounterStore, 'listTables'>, now: () => WallMs) {
@@ -30,8 +30,8 @@ export class MemorySource implements CounterSource {
     return this.#now();
   }
 
-  async scan(stems: readonly string[], cursor: string): Promise<ScanPage> {
-    const scan = cursor === '' ? this.#listKeys(stems) : this.#scans.get(cursor);
+  async scan(prefixes: readonly string[], cursor: string): Promise<ScanPage> {
+    const scan = cursor === '' ? this.#listKeys(prefixes) : this.#scans.get(cursor);
     this.#scans.delete(cursor);
     if (scan === undefined) {
       throw new OperationError(
@@ -54,11 +54,12 @@ export class MemorySource implements CounterSource {
 
   /** Sums over tables, because after a change of `keep_periods`, the same period is counted in a second table. */
   async read(counters: readonly CounterAddress[]): Promise<number[]> {
-    const all = this.#store.listTables();
+    const allTables = this.#store.listTables();
     const tablesByScope = new Map<string, WindowTable[]>();
     return counters.map(({ scope, suffix, isInWindow }) => {
       const tables =
-        tablesByScope.get(scope) ?? all.filter(([id]) => isInWindow(id)).map(([, table]) => table);
+        tablesByScope.get(scope) ??
+        allTables.filter(([id]) => isInWindow(id)).map(([, table]) => table);
       tablesByScope.set(scope, tables);
       const name = { key: scope + suffix, scope, suffix };
       return tables.reduce((sum, table) => sum + (table.get(name)?.count ?? 0), 0);
@@ -69,8 +70,9 @@ export class MemorySource implements CounterSource {
     this.#scans.clear();
   }
 
-  *#listKeys(stems: readonly string[]): Generator<ScannedKey> {
-    const isWanted = (scope: string): boolean => stems.some((stem) => scope.startsWith(stem));
+  *#listKeys(prefixes: readonly string[]): Generator<ScannedKey> {
+    const isWanted = (scope: string): boolean =>
+      prefixes.some((prefix) => scope.startsWith(prefix));
     for (const [, table] of this.#store.listTables()) yield* table.keys(isWanted);
   }
 }

@@ -1,9 +1,9 @@
 /**
  * Lists the counters in Redis with SCAN, one primary after another, on connections that requests do not use. In a
- * cluster, Weir spreads its keys over bins: groups of keys that share a hash tag, and so a slot (bins.ts).
+ * cluster, Weir spreads its keys over bins (bins.ts). The keys of a bin share a hash tag, and therefore a hash slot.
  *
- * A SCAN cursor is meaningless on another server, and a slot migration can move keys to a primary that was already
- * scanned. Both would lose keys silently, so both are detected and end the listing.
+ * After a failover or restart, the SCAN cursor is meaningless. A slot migration can move keys to a primary that was
+ * already scanned. Either would silently omit keys, so the listing fails instead.
  */
 import { hash } from 'node:crypto';
 import {
@@ -41,7 +41,7 @@ const SCAN_SCRIPT = `
 local page = redis.call('SCAN', ARGV[1], 'MATCH', ARGV[2], 'COUNT', ${SCAN_COUNT})
 return { string.match(redis.call('INFO', 'server'), 'run_id:(%x+)') or '', page[1], page[2] }`;
 
-/** The layout's hash, the index of the primary, its run ID and its SCAN cursor. */
+/** A cursor holds the hash of the Layout, the primary's index in it, the primary's run ID and its SCAN cursor. */
 const CURSOR = /^(\w+):(\d{1,4}):(\w*):(\d{1,20})$/;
 
 /** The bins of each primary. Primaries are ordered by their first bin, so a failover does not change the layout. */
@@ -52,7 +52,7 @@ export class RedisSource implements CounterSource {
   readonly #keyPrefix: string;
   /** Null outside a cluster, where all keys count as bin 0. */
   readonly #bins: Bins | null;
-  /** By the first bin of the primary. */
+  /** Keyed by the first bin of each primary. */
   readonly #connections = new Map<number, RedisCommands>();
   #layout: Layout = [[0]];
   #idleTimer: NodeJS.Timeout | undefined;
@@ -65,16 +65,16 @@ export class RedisSource implements CounterSource {
 
   async now(): Promise<WallMs> {
     const reply = await this.#call(0, 'TIME', []).catch(async (error: unknown) => {
-      await this.#rejectProxy();
+      await this.#throwIfProxy();
       throw error;
     });
     const [seconds, micros] = reply as [string, string];
     return Number(seconds) * 1000 + Math.floor(Number(micros) / 1000);
   }
 
-  async scan(stems: readonly string[], cursor: string): Promise<ScanPage> {
+  async scan(prefixes: readonly string[], cursor: string): Promise<ScanPage> {
     if (this.#bins !== null) this.#layout = await this.#readLayout(this.#bins);
-    else if (cursor === '') await this.#rejectProxy();
+    else if (cursor === '') await this.#throwIfProxy();
     const layout = this.#layout;
     const layoutHash = hash('sha256', JSON.stringify(layout)).slice(0, 16);
     const position = CURSOR.exec(cursor || `${layoutHash}:0::0`);
@@ -83,7 +83,7 @@ export class RedisSource implements CounterSource {
     const index = Number(indexText);
     const bins = layout[index];
     if (expectedHash !== layoutHash || bins === undefined) throw createReshardingError();
-    const pattern = this.#buildPattern(stems);
+    const pattern = this.#buildPattern(prefixes);
     const keys: ScannedKey[] = [];
     let [runId, next] = [expectedRunId, startCursor];
     for (let scans = 0; scans < SCANS_PER_PAGE_MAX && keys.length < PAGE_KEYS; scans += 1) {
@@ -94,7 +94,7 @@ export class RedisSource implements CounterSource {
       for (const key of found) keys.push(this.#toScannedKey(key));
       [runId, next] = [replyRunId, replyCursor];
       if (next !== '0') continue;
-      await this.#rejectMigration(bins);
+      await this.#throwIfMigrating(bins);
       return { keys, cursor: index + 1 < layout.length ? `${layoutHash}:${index + 1}::0` : '' };
     }
     return { keys, cursor: `${layoutHash}:${index}:${runId}:${next}` };
@@ -128,8 +128,8 @@ export class RedisSource implements CounterSource {
     this.#connections.clear();
   }
 
-  #buildPattern(stems: readonly string[]): string {
-    const names = stems.map((stem) => stem.slice(this.#keyPrefix.length));
+  #buildPattern(prefixes: readonly string[]): string {
+    const names = prefixes.map((prefix) => prefix.slice(this.#keyPrefix.length));
     return `${escapeGlob(this.#keyPrefix)}${this.#bins === null ? '' : '{b*}'}${buildKeyPattern(names)}`;
   }
 
@@ -148,7 +148,7 @@ export class RedisSource implements CounterSource {
 
   async #readLayout({ slots }: Bins): Promise<Layout> {
     const reply = await this.#call(0, 'CLUSTER', ['SLOTS']);
-    // Addresses only tell the primaries apart here, so the reporting node's own address is not needed.
+    // The address of the queried node can be a placeholder, because addresses are only compared here.
     const { ranges } = parseClusterView('', reply, { host: '', port: 0 });
     const binsByPrimary = new Map<string, number[]>();
     for (const [bin, slot] of slots.entries()) {
@@ -162,8 +162,8 @@ export class RedisSource implements CounterSource {
     return [...binsByPrimary.values()];
   }
 
-  /** Throws if a slot is migrating away from the primary, which then redirects a GET of a missing key with ASK. */
-  async #rejectMigration(bins: readonly number[]): Promise<void> {
+  /** Throws if a slot is migrating away from the primary. During a migration, a GET of a missing key returns ASK. */
+  async #throwIfMigrating(bins: readonly number[]): Promise<void> {
     if (this.#bins === null) return;
     const probe = (bin: number) =>
       this.#call(bins[0] as number, 'GET', [this.#toRedisKey(bin, 'weir:bin')]);
@@ -171,10 +171,10 @@ export class RedisSource implements CounterSource {
   }
 
   /**
-   * Throws if the Redis address is a proxy, which might scan only one of its servers. Detection works as in
-   * endpoint.ts: a proxy responds to PING, but fails a script without keys or with keys in two slots.
+   * Throws if the Redis address is a proxy, which might scan only one of its servers. As in endpoint.ts, two test
+   * scripts detect a proxy: one has no keys, and one has keys in two slots. A proxy fails one of them but answers PING.
    */
-  async #rejectProxy(): Promise<void> {
+  async #throwIfProxy(): Promise<void> {
     if (this.#bins !== null) return;
     const keys = ['weir:a', 'weir:b'].map((name) => this.#keyPrefix + name);
     try {

@@ -1,4 +1,4 @@
-/** Finds the limits that an operator's name selects, and checks that their usage can be listed. */
+/** Finds the limits that match a name given to `weir usage`, and checks that their usage can be listed. */
 import {
   createInvalidError,
   createNotFoundError,
@@ -15,7 +15,8 @@ const NODES_PER_TURN = 2000;
 const SUGGESTIONS_MAX = 20;
 
 /**
- * Maps each descriptor's node to the node of its selected limit. They are the same node for a descriptor's first limit.
+ * Maps a descriptor's node to the node of its selected limit. A descriptor's first limit is on the descriptor's own
+ * node, and each further limit is on a copy.
  */
 export type SelectedLimits = ReadonlyMap<RuleNode, RuleNode>;
 

@@ -28,7 +28,7 @@ const YEAR_START_DAYS: readonly StartDay[] = listDays(12).flatMap((month) =>
 /** `used` is the counter that enforces the limit. The other kinds exist only with `keep_periods`. */
 export type CounterKind = UsageKind | 'used';
 
-/** The counters that share a scope, in the listed period. */
+/** The listed period for one scope, and so for one billing day. */
 export interface Period {
   readonly day: StartDay;
   readonly descriptorKeys: readonly string[];
@@ -42,7 +42,7 @@ export interface DecodedKey {
   readonly kind: CounterKind;
   readonly suffix: string;
   readonly entries: readonly Entry[];
-  /** As in the limits file, but with the window of the period's billing day. */
+  /** The rule from the limits file, with its window moved to the period's billing day. */
   readonly rule: Rule;
 }
 
@@ -58,7 +58,10 @@ export interface UsageKeysOptions {
 export class UsageKeys {
   readonly #options: UsageKeysOptions;
   /** The scopes that are scanned to discover customers, each with its period and kind of counter. */
-  readonly #scanned = new Map<string, { readonly period: Period; readonly kind: CounterKind }>();
+  readonly #scannedScopes = new Map<
+    string,
+    { readonly period: Period; readonly kind: CounterKind }
+  >();
   readonly #scopeLengths = new Set<number>();
   /** When the first of the listed counters expires. */
   expiresAt: WallMs = Infinity;
@@ -86,17 +89,17 @@ export class UsageKeys {
   }
 
   /**
-   * Returns the key prefixes to scan for: the scopes without their final `=`. If a value is not UTF-8, its key has
-   * flags before the `=`.
+   * Returns the key prefixes to scan for: the scopes without their final `=`. The `=` is left out because a key with a
+   * non-UTF-8 value has flags before it.
    */
-  listStems(): string[] {
-    return [...this.#scanned.keys()].map((scope) => scope.slice(0, -1));
+  listScanPrefixes(): string[] {
+    return [...this.#scannedScopes.keys()].map((scope) => scope.slice(0, -1));
   }
 
-  /** `unreadable` is a key of a listed scope whose values cannot be recovered. `other` belongs to no selected limit. */
+  /** Returns `unreadable` if the key's values cannot be recovered, and `other` if it belongs to no selected limit. */
   decode({ key, isShortened }: ScannedKey): DecodedKey | 'unreadable' | 'other' {
     for (const length of this.#scopeLengths) {
-      const scanned = this.#scanned.get(`${key.slice(0, length - 1)}=`);
+      const scanned = this.#scannedScopes.get(`${key.slice(0, length - 1)}=`);
       const separator = key.charAt(length - 1);
       if (scanned === undefined || !/[=.%]/.test(separator)) continue;
       if (isShortened || separator !== '=') return 'unreadable';
@@ -138,9 +141,10 @@ export class UsageKeys {
     if (periodsAgo === 0) kinds.push('used');
     for (const kind of kinds) {
       const { scope } = counters[kind];
-      // A limit without `starts_on` (day 0) has the same scope as billing day 1 of a limit with `starts_on`. The period
-      // of day 1 is kept, because it can decode the keys of both limits.
-      if (day !== 0 || !this.#scanned.has(scope)) this.#scanned.set(scope, { period, kind });
+      // A limit without `starts_on` (day 0) can share its scope with billing day 1 of a `starts_on` limit. Day 1 then
+      // takes precedence, because its period can decode the keys of both limits.
+      if (day !== 0 || !this.#scannedScopes.has(scope))
+        this.#scannedScopes.set(scope, { period, kind });
       this.#scopeLengths.add(scope.length);
     }
   }
@@ -173,7 +177,7 @@ function findSharedNetwork(parent: RuleNode, { key, value }: Entry): RuleNode | 
   return undefined;
 }
 
-/** The inverse of the exact format's `formatValuePart`. Returns null if Weir did not write the suffix. */
+/** Parses a suffix that `formatValuePart` wrote in the exact key format. Returns null for any other suffix. */
 function parseEntries(keys: readonly string[], suffix: string): Entry[] | null {
   const entries: Entry[] = [];
   let rest = suffix;

@@ -1,6 +1,6 @@
 /**
- * Lists the usage of all customers of a limit, one page at a time. A page scans for keys, decodes each into a customer, and
- * then reads all of that customer's counters, which can be on other servers.
+ * Lists the usage of all customers of a limit, one page at a time. For each page, the lister scans for keys and decodes
+ * each key into a customer. It then reads all of that customer's counters, which can be on other servers.
  */
 import { hash } from 'node:crypto';
 import {
@@ -65,12 +65,14 @@ interface Listing {
   readonly fingerprint: string;
 }
 
-/** The start time, the fingerprint and the source's cursor. */
+/** A page token holds the listing's start time, its fingerprint and the source's cursor. */
 const PAGE_TOKEN = /^(\d{1,14})\.(\w+)\.(.+)$/;
 
 export class UsageLister {
   readonly #options: UsageListerOptions;
-  /** Each domain's latest listing, with the query that it answers. Weak, so that a reload frees the old rules. */
+  /**
+   * Caches each domain's latest listing. `id` identifies its query. The map is weak, so a reload frees the old rules.
+   */
   readonly #latest = new WeakMap<DomainRules, { readonly id: string; readonly listing: Listing }>();
 
   constructor(options: UsageListerOptions) {
@@ -85,7 +87,7 @@ export class UsageLister {
     const { source, keys, startedAt, fingerprint } = listing;
     if (token !== null && token[2] !== fingerprint)
       throw new OperationError('conflict', 'the limit changed during the listing: start it again');
-    const page = await source.scan(keys.listStems(), token?.[3] ?? '');
+    const page = await source.scan(keys.listScanPrefixes(), token?.[3] ?? '');
     const decoded = page.keys.map((key) => keys.decode(key));
     const customers = decoded.filter((key) => typeof key !== 'string');
     const rows = await this.#readRows(listing, customers, query.periodsAgo === 0);
@@ -109,7 +111,7 @@ export class UsageLister {
 
   async #prepare(
     { domain, limit, periodsAgo }: UsageQuery,
-    resumedFrom: WallMs | null,
+    tokenStartedAt: WallMs | null,
   ): Promise<Listing> {
     const {
       rules: { current },
@@ -122,14 +124,14 @@ export class UsageLister {
     if (limit === '') throw createInvalidError('limit: is required');
     const id = `${periodsAgo} ${limit}`;
     const latest = this.#latest.get(rules);
-    if (latest?.id === id && latest.listing.startedAt === resumedFrom) return latest.listing;
+    if (latest?.id === id && latest.listing.startedAt === tokenStartedAt) return latest.listing;
     const limits = await selectLimits(rules, limit, periodsAgo);
     const source = this.#selectSource(
       [...limits.values()].map(({ rule }) => rule?.limit.window.unit),
     );
-    const startedAt = resumedFrom ?? (await source.now());
+    const startedAt = tokenStartedAt ?? (await source.now());
     const keys = await UsageKeys.create({ rules, limits, keyPrefix, periodsAgo, startedAt });
-    const fingerprint = hash('sha256', JSON.stringify([id, keys.listStems()])).slice(0, 16);
+    const fingerprint = hash('sha256', JSON.stringify([id, keys.listScanPrefixes()])).slice(0, 16);
     const listing = { rules, startedAt, source, keys, fingerprint };
     this.#latest.set(rules, { id, listing });
     return listing;
@@ -147,10 +149,10 @@ export class UsageLister {
   async #readRows(
     { source, rules }: Listing,
     found: readonly DecodedKey[],
-    isCurrent: boolean,
+    isCurrentPeriod: boolean,
   ): Promise<UsageRow[]> {
     const listKinds = ({ rule }: DecodedKey): CounterKind[] => [
-      ...(isCurrent ? (['used'] as const) : []),
+      ...(isCurrentPeriod ? (['used'] as const) : []),
       ...(rule.options.keptPeriods === undefined
         ? []
         : (['allowed', 'rejected', 'refunded'] as const)),
@@ -168,9 +170,9 @@ export class UsageLister {
       const { refunded = 0, ...hits } = values;
       const { allowed = 0 } = hits;
       if (Object.values(hits).every((count) => count === 0)) continue;
-      // Avoids a duplicate row: in an ended period, the scan also finds this customer's `allowed` key. In the current
-      // period, the scan may miss an `allowed` key that was created after it began.
-      if (!isCurrent && key.kind === 'rejected' && allowed > 0) continue;
+      // In an ended period, the customer's `allowed` key produces the row, so the `rejected` key would duplicate it. In
+      // the current period, the `rejected` key is needed, because the scan can miss a newly created `allowed` key.
+      if (!isCurrentPeriod && key.kind === 'rejected' && allowed > 0) continue;
       if (allowed > 0) hits.allowed = Math.max(0, allowed - refunded);
       const { entries, period, suffix } = key;
       const row = { entries, periodStart: period.start, periodEnd: period.end, ...hits };

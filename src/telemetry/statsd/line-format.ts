@@ -17,7 +17,7 @@ export interface Stat {
 /** Returns the line without a newline. */
 export type LineFormat = (stat: Stat) => string;
 
-/** `a.b.__env=prod:1|c`. `tags` must be sorted by name. */
+/** Formats lines such as `a.b.__env=prod:1|c`. `tags` must be sorted by name. */
 export function createStatsdFormat(tags: readonly Tag[]): LineFormat {
   const suffix = tags.map(([name, value]) => `.__${name}=${value}`).join('');
   return ({ name, type, value, sampleRate }) =>
@@ -27,7 +27,7 @@ export function createStatsdFormat(tags: readonly Tag[]): LineFormat {
 /** A typical deployment has a few thousand names. */
 const CACHED_NAMES_MAX = 50_000;
 
-/** `a.b:1|c|#env:prod`. `mogrify` turns parts of the name into further tags, which follow `tags`. */
+/** Formats lines such as `a.b:1|c|#env:prod`. `mogrify` turns parts of the name into more tags, placed after `tags`. */
 export function createDogStatsdFormat(tags: readonly Tag[], mogrify: Mogrifier): LineFormat {
   const cache = new Map<string, { readonly name: string; readonly suffix: string }>();
   const resolveName = (original: string): { readonly name: string; readonly suffix: string } => {

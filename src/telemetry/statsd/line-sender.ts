@@ -23,7 +23,7 @@ export class LineSender {
   #transport: StatsdTransport | null = null;
   #opening: Promise<void> | null = null;
   #retryTimer: NodeJS.Timeout | null = null;
-  #isUnavailable = false;
+  #isServerUnavailable = false;
   #isClosed = false;
   #buffer: string[] = [];
   #bufferedBytes = 0;
@@ -69,8 +69,8 @@ export class LineSender {
       this.#transport = await openTransport(this.#address, () =>
         this.#onDisconnect('the connection was closed'),
       );
-      if (this.#isUnavailable) this.#events.onRestored();
-      this.#isUnavailable = false;
+      if (this.#isServerUnavailable) this.#events.onRestored();
+      this.#isServerUnavailable = false;
       this.#transport.write(this.#buffer);
       this.#buffer = [];
       this.#bufferedBytes = 0;
@@ -84,8 +84,8 @@ export class LineSender {
   #onDisconnect(reason: string): void {
     this.#transport = null;
     if (this.#isClosed) return;
-    if (!this.#isUnavailable) this.#events.onLost(reason);
-    this.#isUnavailable = true;
+    if (!this.#isServerUnavailable) this.#events.onLost(reason);
+    this.#isServerUnavailable = true;
     this.#retryTimer = setTimeout(() => {
       this.#retryTimer = null;
       this.#opening = this.#open();

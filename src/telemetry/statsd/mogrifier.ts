@@ -1,6 +1,6 @@
 /**
- * A mogrifier turns parts of a stat name into Datadog tags. It has a pattern, a new name (`to`) and tags. In the name
- * and tags, `$1` is the pattern's first capture group.
+ * A mogrifier (the term of envoyproxy/ratelimit) turns parts of a stat name into Datadog tags. It has a pattern, a new
+ * name (`to`) and tags. In the name and tags, `$1` is the pattern's first capture group.
  */
 import { compileGoPattern } from '../go-pattern.ts';
 

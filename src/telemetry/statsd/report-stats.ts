@@ -1,6 +1,4 @@
-/**
- * Converts reports of count deltas (CountsReport) to statsd stats with the names and values of envoyproxy/ratelimit.
- */
+/** Converts the deltas in a CountsReport to statsd stats, named and counted as in envoyproxy/ratelimit. */
 import { type CountsReport, removeIndexes } from '../counts-exchange.ts';
 import { getMillisecondBuckets } from '../duration-histogram.ts';
 import {
@@ -16,12 +14,12 @@ import { sanitizeStatName, toPrintableName } from '../stat-name.ts';
 import type { Stat } from './line-format.ts';
 
 /**
- * The maximum number of timer lines per report, which is 1,000 per second at the default flush interval. With more
- * calls than that, durations are sampled.
+ * The maximum number of timer lines per report: 1,000 per second at the default flush interval. Each call normally gets
+ * one line. Above this many calls, durations are sampled.
  */
 export const DURATION_LINES_MAX = 10_000;
 
-/** Each CountsReporter needs its own converter, because its reports refer to stats paths by index. */
+/** Each CountsReporter needs its own converter, because a report refers by index to paths from earlier reports. */
 export class ReportConverter {
   #paths: string[] = [];
 
@@ -73,8 +71,8 @@ function* convertCalls({ times, commandTimes }: CountsReport): Iterable<Stat> {
   ];
   const calls = timers.reduce((sum, item) => sum + item.calls, 0);
   const linesPerCall = Math.min(1, DURATION_LINES_MAX / calls);
-  for (const { name, total, millisecondBuckets, calls: callCount } of timers) {
-    if (callCount > 0 && total !== null) yield createCounter(total, callCount);
+  for (const { name, counterName, millisecondBuckets, calls: callCount } of timers) {
+    if (callCount > 0 && counterName !== null) yield createCounter(counterName, callCount);
     for (const [ms, count] of millisecondBuckets.entries()) {
       const lines = Math.ceil(count * linesPerCall);
       const stat = { name, type: 'ms', value: ms } as const;
@@ -83,12 +81,11 @@ function* convertCalls({ times, commandTimes }: CountsReport): Iterable<Stat> {
   }
 }
 
-/** `total` is the name of the call counter, if there is one. */
-function createTimer(name: string, total: string | null, snapshot: readonly number[]) {
+function createTimer(name: string, counterName: string | null, snapshot: readonly number[]) {
   const millisecondBuckets = getMillisecondBuckets(snapshot);
   return {
     name,
-    total,
+    counterName,
     millisecondBuckets,
     calls: millisecondBuckets.reduce((sum, count) => sum + count, 0),
   };

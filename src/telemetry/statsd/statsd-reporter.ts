@@ -1,6 +1,6 @@
 /**
- * Periodically sends count deltas to a statsd server. It reads the same counts as `/metrics`, so statsd costs each
- * request only one more increment, for its duration.
+ * Periodically sends count deltas to a statsd server. The counts are the same as for `/metrics`. The only extra work
+ * per request is to increment a 1 ms latency bucket.
  */
 import type { DurationMs } from '../../core/time.ts';
 import { Poller } from '../../runtime/poller.ts';

@@ -20,9 +20,7 @@ export const TRACE_HEADERS: ReadonlySet<string> = new Set([
 /** The index of the last digit of `00-<32 digits>-<16 digits>-<flags>`. That digit's lowest bit is the sampled flag. */
 const TRACEPARENT_FLAG_INDEX = 54;
 const ODD_DIGITS = '13579bdf';
-/**
- * In the `b3` header, the sampling flag follows a trace ID of 32 or 16 digits, a dash, a 16-digit span ID and a dash.
- */
+/** The `b3` header is `<trace ID of 32 or 16 digits>-<span ID of 16 digits>-<sampling flag>`. */
 const B3_LONG_ID_LENGTH = 32;
 const B3_SHORT_ID_LENGTH = 16;
 const B3_FLAG_OFFSET_AFTER_ID = 18;

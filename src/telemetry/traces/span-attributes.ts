@@ -7,11 +7,11 @@ type TracedResponse = RequestTrace['response'];
 type Request = NonNullable<RequestTrace['request']>;
 type Descriptor = Request['descriptors'][number];
 
-const CODE_NAMES = ['UNKNOWN', 'OK', 'OVER_LIMIT'];
+const RESPONSE_CODE_NAMES = ['UNKNOWN', 'OK', 'OVER_LIMIT'];
 /** The value of `Unit.SECOND`. If REDIS_PERSECOND is set, limits with this unit are counted in a second Redis. */
 const SECOND = 1;
 
-const STATUS_NAMES = [
+const GRPC_STATUS_NAMES = [
   'OK',
   'CANCELLED',
   'UNKNOWN',
@@ -61,16 +61,17 @@ export function buildCallAttributes(
 export function buildDecisionAttributes(
   request: Request,
   { response, failure }: RequestTrace,
-  includesPayloads: boolean,
+  includesRequestText: boolean,
 ): Attributes {
   const statuses = response?.statuses ?? [];
   const rules = statuses.flatMap(({ rule }) => (rule === null ? [] : [rule.path]));
   const degraded = statuses.find((status) => (status.degraded ?? null) !== null)?.degraded;
   return {
     domain: request.domain,
-    ...(includesPayloads && { 'request string': formatRequest(request) }),
+    ...(includesRequestText && { 'request string': formatRequest(request) }),
     ...(rules.length > 0 && { 'weir.rule': rules.join(',') }),
-    ...(response !== null && failure === null && { 'weir.code': CODE_NAMES[response.overallCode] }),
+    ...(response !== null &&
+      failure === null && { 'weir.code': RESPONSE_CODE_NAMES[response.overallCode] }),
     ...(degraded && { 'weir.degraded': degraded }),
   };
 }
@@ -107,7 +108,6 @@ function formatDescriptor({ entries, limit, hitsAddend, isNegativeHits }: Descri
   ]);
 }
 
-/** Omits empty fields. */
 function formatField(name: string, text: string): string {
   return text === '' ? '' : `${name}:${JSON.stringify(text)}`;
 }
@@ -117,5 +117,5 @@ function joinFields(fields: readonly string[]): string {
 }
 
 export function getStatusName(code: number): string {
-  return STATUS_NAMES[code] ?? `CODE(${code})`;
+  return GRPC_STATUS_NAMES[code] ?? `CODE(${code})`;
 }

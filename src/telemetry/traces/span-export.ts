@@ -21,8 +21,8 @@ import { AlwaysOnSampler, BatchSpanProcessor, TracerProvider } from '@openteleme
 import { SpanWriter, TraceIdGenerator } from './span-writer.ts';
 import type { SpanCounts, TracingOptions } from './tracing-options.ts';
 
-/** The same schema as in envoyproxy/ratelimit. */
-const SCHEMA = 'https://opentelemetry.io/schemas/1.7.0';
+/** As in envoyproxy/ratelimit. */
+const SCHEMA_URL = 'https://opentelemetry.io/schemas/1.7.0';
 
 /** Encoding a batch blocks the event loop for 0.6 ms at this size, and 2.7 ms at OpenTelemetry's default of 512. */
 const BATCH_SPANS = 128;
@@ -39,7 +39,7 @@ export function createSpanWriter(
     { logLevel: DiagLogLevel.WARN, suppressOverrideMessage: true },
   );
   const ids = new TraceIdGenerator();
-  const queueSpans = readPositiveEnv('OTEL_BSP_MAX_QUEUE_SIZE', 2048);
+  const queueSize = readPositiveEnv('OTEL_BSP_MAX_QUEUE_SIZE', 2048);
   const provider = new TracerProvider({
     resource: buildResource(options),
     // `Tracing` has already made the sampling decision.
@@ -48,9 +48,9 @@ export function createSpanWriter(
     spanProcessors: [
       new BatchSpanProcessor({
         exporter: options.protocol === 'grpc' ? new GrpcExporter() : new HttpExporter(),
-        maxQueueSize: queueSpans,
+        maxQueueSize: queueSize,
         maxExportBatchSize: Math.min(
-          queueSpans,
+          queueSize,
           readPositiveEnv('OTEL_BSP_MAX_EXPORT_BATCH_SIZE', BATCH_SPANS),
         ),
         scheduledDelayMillis: readPositiveEnv('OTEL_BSP_SCHEDULE_DELAY', 5000),
@@ -71,7 +71,7 @@ function buildResource(options: TracingOptions): Resource {
       'service.namespace': serviceNamespace,
       'service.instance.id': serviceInstanceId === '' ? randomUUID() : serviceInstanceId,
     },
-    { schemaUrl: SCHEMA },
+    { schemaUrl: SCHEMA_URL },
   );
   return detectResources({ detectors: [envDetector] }).merge(configured);
 }
@@ -83,7 +83,7 @@ function readPositiveEnv(variable: string, fallback: number): number {
   return value > 0 ? value : fallback;
 }
 
-/** A minimal meter that captures the span counts that the batch processor reports. */
+/** The batch processor reports its span counts only to an OpenTelemetry meter. This meter adds them to `counts`. */
 function createCountingMeterProvider(counts: SpanCounts): MeterProvider {
   const add = (count: number, attributes: Attributes = {}): void => {
     const cause = attributes['error.type'];

@@ -7,7 +7,7 @@ import {
   SpanStatusCode,
   type TextMapGetter,
   type Tracer,
-  trace as traces,
+  trace as traceApi,
 } from '@opentelemetry/api';
 import { CompositePropagator, W3CTraceContextPropagator } from '@opentelemetry/core';
 import { B3Propagator } from '@opentelemetry/propagator-b3';
@@ -35,7 +35,7 @@ const SERVER_ERRORS: ReadonlySet<string> = new Set([
   'DATA_LOSS',
 ]);
 
-const HEADERS: TextMapGetter<Caller> = {
+const HEADER_GETTER: TextMapGetter<Caller> = {
   keys: () => [],
   get: (caller, name) => caller.header?.(name) || undefined,
 };
@@ -92,8 +92,10 @@ export class SpanWriter {
   /** Returns null if the caller's headers contain no valid span and the request is not sampled locally. */
   #extractContext({ caller, random }: TraceOrigin): Context | null {
     const context =
-      caller === null ? ROOT_CONTEXT : this.#propagator.extract(ROOT_CONTEXT, caller, HEADERS);
-    if (traces.getSpanContext(context) !== undefined) return context;
+      caller === null
+        ? ROOT_CONTEXT
+        : this.#propagator.extract(ROOT_CONTEXT, caller, HEADER_GETTER);
+    if (traceApi.getSpanContext(context) !== undefined) return context;
     this.#ids.samplingValue = random;
     return random < this.#options.samplingRate ? ROOT_CONTEXT : null;
   }
@@ -111,8 +113,8 @@ export class SpanWriter {
   }
 
   /**
-   * Writes the decision span and the Redis span. Returns the parent for further spans: `context`, or the decision span
-   * if `context` has no span.
+   * Writes the decision span and the Redis span. Returns the parent for further spans. That is `context` if it has a
+   * span, and otherwise the decision span.
    */
   #writeDecision(trace: RequestTrace, endMs: number, context: Context): Context {
     const { request, response, failure, limiterStartMs, limiterEndMs, startMs } = trace;
@@ -157,7 +159,7 @@ export class SpanWriter {
     if (errorMessage !== undefined)
       span.setStatus({ code: SpanStatusCode.ERROR, message: errorMessage });
     span.end(endMs + this.#wallOffsetMs);
-    return traces.setSpan(ROOT_CONTEXT, span);
+    return traceApi.setSpan(ROOT_CONTEXT, span);
   }
 
   /**
@@ -173,8 +175,8 @@ export class SpanWriter {
 
 export class TraceIdGenerator implements IdGenerator {
   /**
-   * The random number (0 to 1) that was compared with the sampling rate to select the trace. The next trace ID encodes
-   * this number, so that other samplers can compare it with their own rates.
+   * The random number (0 to 1) that selected this trace for sampling. The next trace ID encodes the number, so that
+   * ratio samplers, which read the trace ID, can compare it with their own rates.
    */
   samplingValue = 0;
 
@@ -188,7 +190,7 @@ export class TraceIdGenerator implements IdGenerator {
   }
 
   generateSpanId(): string {
-    // An all-zero ID is invalid.
+    // An all-zero ID is invalid, so the second half is never 0.
     return formatHex32(Math.random()) + formatHex32(Math.random() / 2 + 0.5);
   }
 }

@@ -12,7 +12,7 @@ export interface TracingOptions {
   readonly includesRequestText: boolean;
   /** The attribute naming convention, from OTEL_SEMCONV_STABILITY_OPT_IN. */
   readonly conventions: 'stable' | 'old' | 'both';
-  /** How many Redis deployments hold counters. `two` adds the per-second Redis. */
+  /** How many Redis deployments hold counters. `two` means that per-second limits have their own (REDIS_PERSECOND). */
   readonly redis: 'none' | 'one' | 'two';
 }
 

@@ -10,10 +10,7 @@ import { readSamplingDecision } from './sampling.ts';
 import type { SpanWriter } from './span-writer.ts';
 import type { SpanCounts, TracingOptions } from './tracing-options.ts';
 
-/**
- * The maximum number of requests waiting for their spans. This is somewhat more than the number of requests that one
- * event loop turn can complete.
- */
+/** The maximum number of requests whose spans are not yet created. One event loop turn completes fewer requests. */
 const PENDING_MAX = 1024;
 /** Creating one request's spans takes about 10 µs. */
 const REQUESTS_PER_TURN = 32;
@@ -58,16 +55,16 @@ export class Tracing implements RequestTracer {
 
   /** Flushes pending spans for at most `graceMs`. Never rejects. */
   async stop(graceMs: DurationMs): Promise<void> {
-    while (this.#pending.length > 0) this.#write();
+    while (this.#pending.length > 0) this.#writeBatch();
     if (this.#writer !== null) await awaitWithin(this.#writer.close(), graceMs);
   }
 
   readonly #drain = (): void => {
-    this.#write();
+    this.#writeBatch();
     if (this.#pending.length > 0) setImmediate(this.#drain);
   };
 
-  #write(): void {
+  #writeBatch(): void {
     for (const trace of this.#pending.splice(0, REQUESTS_PER_TURN)) {
       try {
         this.#writer?.write(trace);

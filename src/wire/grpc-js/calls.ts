@@ -10,7 +10,7 @@ import {
   type UnaryCall,
 } from '../rpc-server.ts';
 
-/** A status message must fit in one HTTP/2 header, so longer ones, such as store errors, are truncated. */
+/** A status message must fit in one HTTP/2 header. Longer messages, such as some store errors, are truncated. */
 const STATUS_TEXT_LENGTH_MAX = 2048;
 
 export class GrpcJsUnaryCall implements UnaryCall {
@@ -64,8 +64,8 @@ export class GrpcJsUnaryCallWithHeaders extends GrpcJsUnaryCall {
 }
 
 /**
- * Converts a grpc-js deadline from the wall clock to the monotonic clock, so that a later clock step cannot move it.
- * Returns 0 if there is no deadline.
+ * Converts a grpc-js deadline from the wall clock to the monotonic clock, so that adjusting the system time cannot move
+ * it. Returns 0 if there is no deadline.
  */
 function toMonotonicDeadline(wallDeadlineMs: number): number {
   if (!Number.isFinite(wallDeadlineMs)) return 0;
@@ -101,7 +101,7 @@ export class GrpcJsStreamCall implements StreamCall {
     if (this.#hasEnded || this.#hasClosed) return;
     this.#hasEnded = true;
     if (status === GrpcStatus.OK) this.#stream.end();
-    // grpc-js sends a status other than OK when the stream emits it as an 'error' event.
+    // To send a status other than OK, grpc-js requires an 'error' event on the stream.
     else this.#stream.emit('error', { code: status, details: sanitizeStatusMessage(message) });
   }
 

@@ -3,7 +3,7 @@
  * return raw message bytes.
  *
  * If a handler throws, only its call fails, with INTERNAL. Streaming calls never end on their own, so a drain ends them
- * immediately with UNAVAILABLE and uses the grace period for unary calls.
+ * immediately with UNAVAILABLE. Only unary calls get the grace period.
  */
 import {
   Server,
@@ -35,9 +35,9 @@ import {
 } from '../tls/server-tls.ts';
 import { GrpcJsStreamCall, GrpcJsUnaryCall, GrpcJsUnaryCallWithHeaders } from './calls.ts';
 
-/** A longer Node timer would fire immediately. The value leaves room for 10% jitter. */
+/** Node fires timers above 2^31 - 1 ms immediately. This cap leaves room for the 10% jitter that grpc-js adds. */
 const TIMER_MS_MAX = 1_900_000_000;
-/** How long a drain waits after the grace period. Only connections in a TLS handshake remain open by then. */
+/** The delay from the end of the grace period to a forced shutdown. Only TLS handshakes can still be open then. */
 const FORCE_CLOSE_DELAY_MS = 500;
 /**
  * The maximum rate of canceled calls on one connection, as in the native listener. Envoy cancels every call that times
@@ -173,7 +173,6 @@ interface Denial {
   readonly details: string;
 }
 
-/** Formats the address in the syntax of grpc-js. */
 function formatBindTarget(address: ListenAddress): string {
   const text = formatListenAddress(address);
   return 'socketPath' in address ? `unix:${text}` : text;

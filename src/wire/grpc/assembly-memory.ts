@@ -1,10 +1,10 @@
 /**
- * Caps the memory that buffers partially received gRPC messages ("assemblies"), both per connection and in total.
- * Otherwise, 1,000 peers that each send half a message could exhaust the process's memory.
+ * Caps the memory for partially received gRPC messages ("assemblies"), both per connection and in total. Otherwise,
+ * 1,000 clients that each send half a message could exhaust the process's memory.
  *
  * At the total cap, the connection that holds the most memory is evicted: all its incomplete calls fail. If that
- * connection is itself requesting more memory, only the requesting call fails. A client with one ordinary request never
- * holds the most.
+ * connection is the one that needs more memory, only the call that needs it fails. A client with one ordinary request
+ * never holds the most memory.
  */
 
 import type { AssemblyBudget } from './message-reader.ts';
@@ -26,7 +26,6 @@ export interface AssemblyLimits {
 export class AssemblyMemory {
   readonly limits: AssemblyLimits;
   readonly counters: AssemblyCounters;
-  /** Currently held by all connections. */
   bytes = 0;
   /** The connections that hold memory. Bounded by `connectionsMax`. */
   readonly holders = new Set<ConnectionAssembly>();
@@ -37,8 +36,8 @@ export class AssemblyMemory {
   }
 
   /**
-   * Makes space for `bytes` by evicting connections, largest first. Evicts only those that hold more than
-   * `requesterBytes`, which is what the requesting connection would then hold. Returns false if that frees too little.
+   * Makes space for `bytes` by evicting connections, largest first. `requesterBytes` is what the requesting connection
+   * would hold afterward, and only connections that hold more are evicted. Returns false if that frees too little.
    */
   evictToFit(bytes: number, requesterBytes: number): boolean {
     while (this.bytes + bytes > this.limits.assemblyTotalBytesMax) {
@@ -54,7 +53,7 @@ export class AssemblyMemory {
   }
 }
 
-/** One connection's part of the memory. */
+/** The memory that one connection holds for partially received messages. */
 export class ConnectionAssembly implements AssemblyBudget {
   readonly #memory: AssemblyMemory;
   /** Fails the connection's incomplete calls, which releases all its memory. */

@@ -52,8 +52,8 @@ export interface CallContext {
   readonly partialCalls: Set<PartialCall>;
   gunzip: Gunzip;
   /**
-   * Counts a call during overload. Returns false if the connection has exceeded the number of calls that it may make in
-   * this event loop iteration (see overload.ts).
+   * Counts a call during overload. Returns false if the connection has used up its call budget for this event loop turn
+   * (see overload.ts).
    */
   tryAdmit(overload: OverloadController): boolean;
   /** Counts and reports a call that failed before it reached a handler. */

@@ -1,8 +1,8 @@
 /**
  * Decides from the request headers how to serve a call. The result, a plan, is computed once per distinct header block.
  *
- * The `te` header may be missing, because envoyproxy/ratelimit does not require it either. The HTTP/2 layer already
- * rejects any value other than `trailers`.
+ * gRPC specifies `te: trailers`, but a call may omit that header, as in envoyproxy/ratelimit. The HTTP/2 layer rejects
+ * any other value of `te`.
  */
 import type { HeaderField } from '../http2/hpack/header-field.ts';
 import type { RequestHead } from '../http2/request-head.ts';

@@ -28,7 +28,7 @@ import { UnaryGrpcCall } from './unary-call.ts';
 export interface ConnectionTransport {
   readonly report: ReportRejection;
   readonly endpoints?: ConnectionEndpoints;
-  /** Counts decompressed bytes against the read budget: the bytes that the connection may read per event loop turn. */
+  /** Counts decompressed bytes against the read budget, which caps what the connection reads per event loop turn. */
   countBytes(bytes: number): void;
   /**
    * The estimated time that a call and its response wait in socket buffers. Reading this property also schedules the
@@ -68,7 +68,6 @@ export class GrpcService {
     return new GrpcConnection(this, denial, transport);
   }
 
-  /** Tracks the call until it closes. If the server is shutting down, ends the call instead and returns false. */
   trackStream(call: OpenStreamCall): boolean {
     if (this.#isStopping) {
       call.end(...SHUTDOWN_STATUS);
@@ -94,7 +93,7 @@ export class GrpcService {
   }
 }
 
-/** Calls within this many bytes of the start of a socket read (about 10 calls) are never shed for being late. */
+/** The start of each socket read (about 10 calls) is exempt from `#shedIfLate`. */
 const EXEMPT_READ_BYTES = 1024;
 
 const SHED_RESPONSE: PreparedResponse = {
@@ -106,10 +105,7 @@ const SHED_RESPONSE: PreparedResponse = {
 export class GrpcConnection implements RequestListener, CallContext {
   readonly service: GrpcService;
   readonly assembly: ConnectionAssembly;
-  /**
-   * The calls that hold memory from `assembly`, the budget for reassembling messages. Bounded by
-   * `concurrentStreamsMax`.
-   */
+  /** Bounded by `concurrentStreamsMax`. */
   readonly partialCalls = new Set<PartialCall>();
   readonly #denial: Uint8Array | null;
   readonly #transport: ConnectionTransport;
@@ -191,7 +187,7 @@ export class GrpcConnection implements RequestListener, CallContext {
     const plan = memo as CallPlan | null;
     if (plan?.kind !== 'unary' || plan.requestId !== '' || this.#denial !== null) return null;
     const cached = overload.lookUp(bytes, start + PREFIX_BYTES, end);
-    // A request with priority is always served normally.
+    // Null means that the request has priority and must not be shed. Undefined is a cache miss.
     if (cached === null) return null;
     const canShed = !isNeverShed(plan.timeoutMs, bytes, end);
     const lateResponse =
@@ -213,9 +209,9 @@ export class GrpcConnection implements RequestListener, CallContext {
   /**
    * Returns the response that sheds a call that would finish too late, or null if the call has enough time.
    *
-   * A call is shed once the queue delay exceeds half of (timeout - base RTT). The margin is needed because serving
-   * calls that barely meet their deadline would make all later calls miss theirs. A client that is still waiting gets
-   * an error, which frees one of its HTTP/2 streams. A client that has timed out gets no response.
+   * A call is shed once the queue delay exceeds half of (timeout - base RTT). Without that margin, the queue would grow
+   * until every call missed its deadline. A client that is still waiting gets an error, which frees one of its HTTP/2
+   * streams. A client that has timed out gets no response.
    */
   #shedIfLate(timeoutMs: number): PreparedResponse | null {
     if (timeoutMs === 0) return null;
