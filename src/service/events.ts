@@ -1,6 +1,6 @@
 /**
- * Audit and abuse events of this process. Without EVENTS_STREAM nothing is recorded, but the hybrid logical clock still
- * runs: the replicas in QUOTA_PEERS exchange its timestamps, so that the events of those that do record stay in order.
+ * Sets up the audit and abuse events of this process. Without EVENTS_STREAM nothing is recorded, but the hybrid logical
+ * clock still runs. Other replicas in QUOTA_PEERS may record events, and they need its timestamps to order them.
  */
 import type { AbuseMonitor } from '../core/events/abuse-monitor.ts';
 import { type Audit, NO_AUDIT } from '../core/events/event.ts';

@@ -84,7 +84,7 @@ export async function createGrpcListener(
   };
 }
 
-/** `tracer` is null if tracing is disabled. The reflection code is loaded only with GRPC_REFLECTION. */
+/** `tracer` is null if tracing is disabled. */
 async function createRpcMethods(
   rateLimit: RateLimitHandlerOptions,
   state: HealthState,

@@ -17,7 +17,7 @@ export interface LeasingDependencies extends QuotaGroupDependencies {
   readonly memory: MemoryCounterStore;
 }
 
-/** From this call on, the store decides leased limits from this replica's shares. */
+/** Makes the leased store count `quota: leased` limits against this replica's shares. */
 export function enableLeases(
   settings: Settings,
   { lessee }: QuotaGroup,
@@ -31,8 +31,8 @@ export function enableLeases(
     moment: new TurnClock(() => ({ at: monotonicNow(), wall: wallNow() })).now,
     monotonic: monotonicNow,
     decideMs: settings.quota.timeoutMs,
-    // The local fallback divides each limit by the number of replicas. Every voter (Raft member) is a replica, so the
-    // number of voters is a lower bound, even if LOCAL_LIMITER_REPLICAS is set too low.
+    // The `local` failure mode divides each limit by the number of replicas. LOCAL_LIMITER_REPLICAS may be set too low,
+    // but there are at least as many replicas as voters (Raft members).
     local: { store: memory, replicas: Math.max(localReplicas, voters), now: wallNow },
   });
 }

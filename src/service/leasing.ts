@@ -15,8 +15,8 @@ import type { LeasingDependencies } from './leased-store.ts';
 import type { QuotaLifecycle } from './service.ts';
 
 /**
- * Importing a module blocks requests until the module and all its imports have loaded. These modules are therefore
- * imported one at a time. A single import of all of them blocks 3× as long as the slowest stage, which loads grpc-js.
+ * An import blocks requests until the module and its dependencies have loaded. These modules are therefore imported one
+ * at a time, and requests run in between. Importing them together would make the longest pause 3× as long.
  */
 const LOAD_STAGES = [
   () => import('../peers/transport/peer-tls.ts'),
@@ -28,8 +28,8 @@ const LOAD_STAGES = [
 ] as const;
 
 /**
- * The maximum number of counters whose shares are requested before any traffic. A replica can lease a limited number of
- * counters, and the rest of that capacity is left for busy ones.
+ * The maximum number of counters whose shares are requested before any traffic. A replica can lease only a limited
+ * number of counters, so prefetching must leave capacity for counters that turn out to be busy.
  */
 const PREFETCHED_COUNTERS_MAX = 256;
 
@@ -37,7 +37,7 @@ export class Leasing implements QuotaLifecycle {
   readonly #settings: Settings;
   readonly #deps: LeasingDependencies;
   #group: QuotaGroup | null = null;
-  #isServing = false;
+  #isStarted = false;
 
   constructor(settings: Settings, deps: LeasingDependencies) {
     this.#settings = settings;
@@ -68,7 +68,7 @@ export class Leasing implements QuotaLifecycle {
     if (this.#group !== null) return;
     if (![...domains.values()].some(({ leased }) => leased.length > 0)) return;
     const group = await this.load();
-    if (!this.#isServing) return;
+    if (!this.#isStarted) return;
     group.start().catch((error: Error) => {
       const meanwhile = 'leased limits use their failure modes';
       const { logger } = this.#deps;
@@ -77,9 +77,9 @@ export class Leasing implements QuotaLifecycle {
   }
 
   /**
-   * Opens a session with the Raft leader and requests shares in advance, so that a replica that starts under load
-   * already has them. Only rules that specify every descriptor value qualify, because other counters are unknown until
-   * a request arrives. Call when rules with leased limits become active.
+   * Call when rules with leased limits become active. Opens a session with the Raft leader and requests shares in
+   * advance, so that the first requests find them ready. Skips rules that leave a descriptor value open, because their
+   * counters are unknown until a request arrives.
    */
   prefetchShares({ domains }: RuleSet): void {
     if (this.#group === null) return;
@@ -92,12 +92,12 @@ export class Leasing implements QuotaLifecycle {
   }
 
   async start(): Promise<void> {
-    this.#isServing = true;
+    this.#isStarted = true;
     await this.#group?.start();
   }
 
   async stop(): Promise<void> {
-    this.#isServing = false;
+    this.#isStarted = false;
     await this.#group?.stop();
   }
 }

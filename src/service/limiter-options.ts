@@ -17,7 +17,7 @@ import { createOverLimitMonitor } from './monitoring/over-limit-monitor.ts';
 import { createThrottledLog } from './monitoring/rejection-log.ts';
 import { createThresholdMonitor } from './monitoring/threshold-monitor.ts';
 
-type SettingsOptionName =
+type SharedOptionName =
   | 'stopsIncrementWhenOver'
   | 'isGlobalShadowMode'
   | 'isGlobalQuotaMode'
@@ -40,8 +40,8 @@ interface Reporters {
 }
 
 /**
- * The size of the cache that rejects over-limit clients during overload: about 8,000 counters. That is enough, because
- * a busy client whose counter is evicted calls again within a second, which adds the counter back.
+ * The size of the cache that rejects over-limit clients during overload: about 8,000 counters. An eviction does little
+ * harm, because a busy client's next request adds its counter back.
  */
 const OVERLOAD_CACHE_BYTES = 1_048_576;
 
@@ -84,7 +84,7 @@ export async function createLimiter(
 export function buildLimiterOptions(
   settings: Settings,
   { telemetry, logger, events }: Reporters,
-): Pick<LimiterOptions, SettingsOptionName> {
+): Pick<LimiterOptions, SharedOptionName> {
   const log = createThrottledLog(logger, monotonicNow);
   const { counters, modes, response } = settings;
   const thresholds = createThresholdMonitor(telemetry, events.abuse);
@@ -112,7 +112,7 @@ export function buildLimiterOptions(
     onBillingDayMissing: (domain, key) => {
       telemetry.startDayMissing(domain);
       log(
-        'a request is missing its starts_on day: counting from the 1st of the month',
+        'a request has no valid day for starts_on: counting from the 1st of the month',
         `${domain}: ${key}`,
       );
     },
@@ -131,7 +131,7 @@ function buildHeaderOptions(response: Settings['response']): HeaderOptions | nul
   return { response: headers, request, perUnit, policy };
 }
 
-/** Returns why these settings rule out usage reports (`weir usage` and `keep_periods`), or null if they do not. */
+/** Returns the reason if the settings prevent usage reports (`weir usage` and `keep_periods`), otherwise null. */
 export function findUsageObstacle({ counters, redis, redisPerSecond }: Settings): string | null {
   if (counters.keyFormat === 'reference')
     return 'with KEY_FORMAT=reference, counter keys are ambiguous';

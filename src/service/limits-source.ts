@@ -63,7 +63,7 @@ export async function createLimitsSource(
   return registry;
 }
 
-/** envoyproxy/ratelimit calls its limits directory the runtime, and reports loads of it under these stat names. */
+/** These stats count loads of the limits directory, which envoyproxy/ratelimit calls the "runtime". */
 function registerRuntimeStats(telemetry: Telemetry, registry: RuleRegistry): void {
   telemetry.registerComponentStat('runtime.load_attempts', 'counter', () => registry.attempts);
   telemetry.registerComponentStat('runtime.load_failures', 'counter', () => registry.failures);

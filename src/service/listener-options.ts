@@ -5,9 +5,9 @@ import { TRACE_HEADERS } from '../telemetry/traces/sampling.ts';
 import type { RpcServerOptions } from '../wire/rpc-server.ts';
 
 /**
- * grpc-js returns an error for a message above its receive limit, and Envoy then fails open. The receive limit is
- * therefore the highest value that REQUEST_MESSAGE_BYTES_MAX can have. Weir checks the configured value itself, and
- * responds OVER_LIMIT to a larger message.
+ * grpc-js returns an error for a message above its receive limit, and Envoy then fails open. To avoid that, the receive
+ * limit is set to the maximum of REQUEST_MESSAGE_BYTES_MAX. Weir itself responds OVER_LIMIT to a message that exceeds
+ * the configured size.
  */
 const GRPC_JS_RECEIVE_BYTES_MAX = 67_108_864;
 

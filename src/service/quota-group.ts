@@ -17,8 +17,8 @@ import { RecentErrors } from './monitoring/recent-errors.ts';
 import { readPeerTls, watchPeerTls } from './tls/quota-tls.ts';
 
 /**
- * The Raft election timeout. An election takes 1 to 2 s. A lease (a replica's right to spend its shares) lasts longer
- * than three elections.
+ * With this Raft election timeout, an election takes 1 to 2 s. A replica's lease on its shares outlasts three
+ * elections, so a leader change does not interrupt it.
  */
 const ELECTION_TIMEOUT_MS = 1000;
 /** A group of one has no follower that needs heartbeats, so its timers can run rarely. */
@@ -38,7 +38,7 @@ export function createQuotaGroup(
   { store, telemetry, logger, audit, hybridClock }: QuotaGroupDependencies,
 ): QuotaGroup {
   const { peers: voters, tls: tlsFiles, peerNames, directory, listen, nodeId, clusterId } = quota;
-  const errors = new RecentErrors(() => telemetry.requestTotals, monotonicNow);
+  const storeErrors = new RecentErrors(() => telemetry.requestTotals, monotonicNow);
   const isSingleNode = voters.length === 0;
   const isVoter = voters.some(({ id }) => id === nodeId);
   const reporter = new GroupReporter({ logger, audit, nodeId, voters: voters.length, isVoter });
@@ -57,7 +57,7 @@ export function createQuotaGroup(
     clocks: { monotonic: monotonicNow, wall: wallNow, random: Math.random },
     hybridClock,
     resolver: new SystemResolver(),
-    readHealth: () => ({ errorRatio: errors.ratio, isStoreHealthy: store.isHealthy }),
+    readHealth: () => ({ errorRatio: storeErrors.ratio, isStoreHealthy: store.isHealthy }),
     onEvent: reporter.report,
   });
   group.lessee.onResponse(() => reporter.reportSession(group.lessee.session));

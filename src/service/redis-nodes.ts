@@ -1,4 +1,4 @@
-/** The servers behind the Redis store. redis-store.ts builds them, and the metrics read them. */
+/** Types that describe the Redis servers in use. redis-store.ts creates the objects, and the metrics read them. */
 import type { CircuitBreakerStore } from '../counters/guarded/circuit-breaker-store.ts';
 import type { LossCounts } from '../counters/redis/acknowledged-calls.ts';
 import type { RedisClusterStore } from '../counters/redis/cluster/redis-cluster-store.ts';
@@ -28,7 +28,7 @@ export interface RedisBackend {
   readonly lost: LossCounts;
   /** Null unless this is a Redis Cluster. */
   readonly cluster: RedisClusterStore | null;
-  /** Refunds hits on one server when a counter on another server rejects the same request. */
+  /** A request's counters can be on several servers. If one server rejects it, this refunds the hits on the others. */
   readonly rollbacks: RollbackSender;
   /** The cluster-wide circuit breakers, or null outside a cluster. */
   readonly clusterBreaker: CircuitBreakerStore | null;

@@ -1,6 +1,6 @@
 /**
- * Builds the store for BACKEND_TYPE=redis. From the outside in: failure modes, routing between the main and the
- * per-second Redis, circuit breakers, and the Redis clients.
+ * Builds the store for BACKEND_TYPE=redis. A charge passes through its layers in this order: failure modes, routing to
+ * the main or the per-second Redis, circuit breakers, and the Redis client.
  */
 import { computeProbeTimeout } from '../core/breaker/options.ts';
 import type { Audit } from '../core/events/event.ts';
@@ -33,17 +33,20 @@ import type { Telemetry } from '../telemetry/telemetry.ts';
 import { createBreakerReporter, createRedisLog } from './monitoring/event-logs.ts';
 import { computeMemoryKeysMax } from './monitoring/memory-limit.ts';
 import { RedisClockMonitor, type RedisClockReading } from './monitoring/redis-clock-monitor.ts';
-import { CLUSTER, registerRedisMetrics } from './monitoring/redis-metrics.ts';
+import { CLUSTER_NODE_LABEL, registerRedisMetrics } from './monitoring/redis-metrics.ts';
 import { RedisPings } from './monitoring/redis-pings.ts';
 import type { RedisBackend } from './redis-nodes.ts';
 
 /** How long startup waits for Redis before it continues without it. */
-const STORE_START_MS = 2000;
-/** Added to REDIS_TIMEOUT, so that an unresponsive connection is dropped only after all its requests have timed out. */
+const STARTUP_WAIT_MS_MAX = 2000;
+/** A connection is dropped if it is silent for REDIS_TIMEOUT plus this margin. By then, its calls have timed out. */
 const UNRESPONSIVE_MARGIN_MS = 500;
 /** The circuit breaker counts a call as slow if it takes this fraction of REDIS_TIMEOUT. Its result is still used. */
 const SLOW_CALL_FRACTION = 0.8;
-/** An event loop stall longer than this fraction of the shortest Redis timeout can make a healthy Redis look slow. */
+/**
+ * A pause in the event loop makes a healthy Redis look slow. A pause counts as a stall if it lasts longer than this
+ * fraction of the shortest Redis timeout.
+ */
 const STALL_FRACTION = 0.25;
 
 /** Latency histogram buckets. They include the default REDIS_TIMEOUT (10 ms) and Envoy's default timeout (20 ms). */
@@ -154,8 +157,8 @@ function createBackend(
     pool.observeLatency(ms);
   };
   const { target, tls, database } = redis;
-  // Read the TLS files now, so that an unreadable one fails startup with its setting and path instead of causing
-  // connection errors.
+  // Read the TLS files now, so that an unreadable file fails startup with a clear error. Otherwise it would only show
+  // up later, as connection errors.
   if (tls !== null) readRedisTls(tls);
   const onEvent = createRedisLog(deps.logger, name === 'per_second');
   const options = { ...buildNodeOptions(redis, deps), errors, pool, onEvent, onCallEnded };
@@ -168,7 +171,7 @@ function createBackend(
         createBreakerStore: (node, address) =>
           new CircuitBreakerStore(buildBreakerOptions(node, address, redis, deps)),
       },
-      buildBreakerDependencies(CLUSTER, deps),
+      buildBreakerDependencies(CLUSTER_NODE_LABEL, deps),
     );
     const { lost, rollbacks } = cluster;
     const nodes = () => cluster.nodes();
@@ -220,7 +223,7 @@ function buildNodeOptions(redis: RedisSettings, { counters }: BackendDependencie
     keepAliveMs: redis.keepAliveMs,
     expirationJitterMaxSeconds: counters.expirationJitterMaxSeconds,
     now: wallNow,
-    startMaxMs: STORE_START_MS,
+    startMaxMs: STARTUP_WAIT_MS_MAX,
     chargesPerCallMax: redis.batchChargesMax,
     groupsQueuedMax: redis.queuedRequestsMax,
     keyPrefix: counters.keyPrefix,
@@ -248,7 +251,7 @@ function buildBreakerOptions(
   };
 }
 
-/** `address` is the server's address, or CLUSTER. */
+/** `address` is the server's address, or CLUSTER_NODE_LABEL for the cluster-wide breakers. */
 function buildBreakerDependencies(address: string, deps: BackendDependencies) {
   const { counters, stalls, onRecovery } = deps;
   const report = createBreakerReporter(deps, address);

@@ -1,6 +1,6 @@
 /**
- * Connects a replica to the others through Redis, with or without an admin port. The replica applies the shared
- * overrides, sends heartbeats, and reports to `weir status`, `top` and `tail`.
+ * Connects a replica to the others through Redis, even if it has no admin port. The replica applies the shared
+ * overrides, sends heartbeats, and reports to `weir status`, `weir top` and `weir tail`.
  */
 
 import { createLiveChannel } from '../admin/live/live-channel.ts';
@@ -22,7 +22,7 @@ import type { Logger } from '../telemetry/logger.ts';
 import type { Telemetry } from '../telemetry/telemetry.ts';
 import type { SharedRedis } from './shared-redis.ts';
 
-/** The state that the admin API reads from the background tasks that sync overrides and customer limits from Redis. */
+/** Background tasks sync overrides and customer limits from Redis. The admin API reads their state here. */
 export interface Replication {
   readonly health: ReplicationHealth;
   /** Null until the sync of customer limits starts. Stays null without Redis or behind a Redis proxy. */
@@ -49,8 +49,8 @@ export interface ReplicaSync {
   /** Null without Redis. */
   readonly registry: ReplicaRegistry | null;
   /**
-   * The connection for multi-key scripts. Null without Redis, and behind a proxy, which may put a script's keys on
-   * different servers.
+   * The connection for multi-key scripts. Null without Redis. Also null behind a proxy, because a proxy may put a
+   * script's keys on different servers.
    */
   readonly multiKeyRedis: SharedRedis | null;
   /** Never rejects. */

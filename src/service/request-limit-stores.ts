@@ -14,16 +14,17 @@ import { monotonicNow, wallNow } from '../runtime/clocks.ts';
 import type { RedisSettings, Settings } from '../settings/settings.ts';
 import type { SharedRedis } from './shared-redis.ts';
 
-/** This many records take about 20 MB. Beyond that, the record that was written longest ago is evicted. */
+/** This many records take about 20 MB. When the store is full, the least recently written record is evicted. */
 const MEMORY_RECORDS_MAX = 100_000;
 /** If this many writes are already waiting for Redis, further writes fail immediately. */
 const PENDING_WRITES_MAX = 2000;
-/** After a failure, writes pause for this long, so that not every request causes an attempt to reconnect. */
+/** After a failure, writes pause for this long. Otherwise every request would trigger a reconnect. */
 const WRITE_PAUSE_MS: DurationMs = 1000;
 
 export function createRequestLimitLog(settings: Settings): RequestLimitLog {
   const { redis } = settings;
-  const store = redis === null ? new MemoryRecords() : new RedisRecords(redis, settings);
+  const store =
+    redis === null ? new MemoryRequestLimitStore() : new RedisRequestLimitStore(redis, settings);
   return new RequestLimitLog({ store, monotonicNow, wallNow });
 }
 
@@ -32,7 +33,7 @@ function formatRecordKey(id: string, unit: number): string {
   return `${hash('sha256', id, 'base64url').slice(0, 22)}:${unit}`;
 }
 
-class MemoryRecords implements RequestLimitStore {
+class MemoryRequestLimitStore implements RequestLimitStore {
   readonly #records = new Map<string, { limit: LimitOverride; expiresAt: MonotonicMs }>();
 
   async put(id: string, limit: LimitOverride, ttlMs: DurationMs): Promise<void> {
@@ -54,12 +55,12 @@ class MemoryRecords implements RequestLimitStore {
 }
 
 /**
- * Each record is a Redis string, `<requestsPerUnit> <unitMultiplier>`, on the node that holds the overrides. Connects
- * on first use.
+ * Each record is a Redis string, `<requestsPerUnit> <unitMultiplier>`. All records are on the Redis node that holds the
+ * overrides. The connection opens on first use.
  */
-class RedisRecords implements RequestLimitStore {
+class RedisRequestLimitStore implements RequestLimitStore {
   readonly #open: () => Promise<SharedRedis>;
-  #shared: Promise<SharedRedis> | null = null;
+  #connection: Promise<SharedRedis> | null = null;
   #pendingWrites = 0;
   #pausedUntil: MonotonicMs = 0;
   #isClosed = false;
@@ -101,7 +102,7 @@ class RedisRecords implements RequestLimitStore {
 
   close(): void {
     this.#isClosed = true;
-    void this.#shared?.then(({ redis }) => redis.close());
+    void this.#connection?.then(({ redis }) => redis.close());
   }
 
   async #call(
@@ -111,7 +112,7 @@ class RedisRecords implements RequestLimitStore {
     args: readonly (string | number)[],
   ): Promise<unknown> {
     if (this.#isClosed) throw new Error('Weir is shutting down');
-    const { key, redis } = await (this.#shared ??= this.#open());
+    const { key, redis } = await (this.#connection ??= this.#open());
     const tag = formatHashTag(key);
     return redis.call(command, [
       `${key}:request-limit${tag}:${formatRecordKey(id, unit)}`,

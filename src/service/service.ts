@@ -25,8 +25,8 @@ import type { TlsReloader } from './tls/tls-reload.ts';
  */
 export interface SideListener {
   /**
-   * Binds the port early for health probes, because loading the limits can outlast a liveness probe. `listen` is still
-   * called later.
+   * Binds the port before the limits load, because a slow load would otherwise fail the liveness probe. `listen` is
+   * still called later.
    */
   listenForProbes?(): Promise<void>;
   listen(): Promise<number>;
@@ -66,9 +66,7 @@ export interface ServiceDependencies {
   readonly events: EventsLifecycle;
   readonly rules: RuleSource;
   readonly store: CounterStore;
-  /**
-   * Remembers the limits that requests supplied in their descriptors. It may have its own Redis connection to close.
-   */
+  /** The store of request-supplied limits. Closing it closes its Redis connection, if it has one. */
   readonly requestLimits: { close(): void };
   /** Null in a worker process. */
   readonly quota: QuotaLifecycle | null;
@@ -103,7 +101,10 @@ const QUOTA_STOP_MS_MAX = 6000;
 const START_MS_MAX = 5000;
 /** The deadline for the last StatsD flush. It is short, because the server is normally on the same network. */
 export const METRICS_FLUSH_MS_MAX = 1000;
-/** The deadline for the last export of spans. It must fit between the end of the drain and the forced exit. */
+/**
+ * The deadline for the last export of spans. It must be shorter than the time that main.ts allows after the drain
+ * before it forces the process to exit.
+ */
 const TRACES_FLUSH_MS_MAX = 4000;
 
 export class Service {
@@ -150,7 +151,7 @@ export class Service {
     logger.announce('weir serves', { grpcPort: port, domains, ...description });
   }
 
-  /** Never rejects; later calls wait for the first. */
+  /** Never rejects. Repeated calls return the same promise. */
   stop(): Promise<void> {
     this.#stopped ??= this.#stop();
     return this.#stopped;
@@ -177,7 +178,7 @@ export class Service {
   }
 
   async #warmUp(): Promise<void> {
-    // While the store is unavailable, a warm-up would exercise little code and wait for Redis again.
+    // Without the store, a warm-up would skip most of the request path and only delay startup.
     if (!this.#deps.store.isHealthy) return;
     try {
       await this.#deps.warmUp();

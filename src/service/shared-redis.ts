@@ -1,6 +1,6 @@
 /**
- * A separate connection to the counters' Redis for the state that replicas share: overrides, customer limits and status
- * reports.
+ * Opens a separate connection to the main Redis. It carries the state that replicas share besides counters: overrides,
+ * customer limits and status reports.
  */
 import { RedisCommands } from '../counters/redis/redis-commands.ts';
 import { resolveRedisOptions } from '../counters/redis/redis-options.ts';
@@ -10,7 +10,10 @@ import type { RedisSettings, Settings } from '../settings/settings.ts';
 const CONNECT_MS_MAX = 2000;
 
 export interface SharedRedis {
-  /** The key of the overrides. All other shared keys start with it and are on the same server. */
+  /**
+   * The Redis key that holds the overrides. It is also the prefix of all other shared keys, which are on the same
+   * server.
+   */
   readonly key: string;
   readonly redis: RedisCommands;
 }

@@ -64,24 +64,24 @@ export async function createHttpListeners(
     ['http', http],
     ['debug', debug],
   ]);
-  const logIfEphemeral = (listener: SideListener, name: string, port: number): SideListener =>
+  const logPortIfEphemeral = (listener: SideListener, name: string, port: number): SideListener =>
     port === 0 ? withPortLogging(listener, name, logger) : listener;
-  const listeners = [logIfEphemeral(debug, 'debug', server.debug.port)];
+  const listeners = [logPortIfEphemeral(debug, 'debug', server.debug.port)];
   if (metrics.address !== null) {
     const address = { name: 'metrics', setting: 'PROMETHEUS_ADDR', ...metrics.address };
     const listener = createMetricsServer({ address, path: metrics.path, page: metricsPage, log });
     ports.set('metrics', listener);
-    listeners.push(logIfEphemeral(listener, 'metrics', metrics.address.port));
+    listeners.push(logPortIfEphemeral(listener, 'metrics', metrics.address.port));
   }
   if (server.admin !== null) {
     const { AdminServer } = await import('./admin-server.ts');
     const admin = new AdminServer(settings, server.admin, context);
     ports.set('admin', admin);
-    listeners.push(logIfEphemeral(admin, 'admin', server.admin.port));
+    listeners.push(logPortIfEphemeral(admin, 'admin', server.admin.port));
   }
   // The HTTP listener comes last, so that `/ready` succeeds only just before the gRPC port opens.
   listeners.push(
-    logIfEphemeral(gate.wrap(tls === null ? http : tls.wrap(http)), 'HTTP', server.http.port),
+    logPortIfEphemeral(gate.wrap(tls === null ? http : tls.wrap(http)), 'HTTP', server.http.port),
   );
   registerHttpMetrics(telemetry, ports, bodies, tls);
   return [await createCertificateMonitor(settings, context), ...listeners];
@@ -100,7 +100,7 @@ function withPortLogging(listener: SideListener, name: string, logger: Logger): 
   };
 }
 
-/** The monitor has no port, but shares the listeners' lifecycle. */
+/** The certificate monitor has no port. It is wrapped as a listener so that it starts and stops with the others. */
 async function createCertificateMonitor(
   settings: Settings,
   { logger, telemetry }: Pick<ReplicaContext, 'logger' | 'telemetry'>,

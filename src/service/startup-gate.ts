@@ -6,7 +6,7 @@ import type { HttpResult, Replica } from '../http/replica.ts';
 import type { SideListener } from './service.ts';
 
 const STARTING = 'starting';
-const UNAVAILABLE: HttpResult = {
+const STILL_STARTING_RESPONSE: HttpResult = {
   status: 503,
   contentType: 'text/plain; charset=utf-8',
   body: 'Weir is starting: retry when /ready returns 200\n',
@@ -16,12 +16,12 @@ const UNAVAILABLE: HttpResult = {
 export class StartupGate {
   #isStarted = false;
 
-  /** Returns a view of `replica` that reports itself as unhealthy, and fails `/json`, until the service has started. */
+  /** Wraps `replica`. Until the service has started, the wrapper reports unhealthy and responds to `/json` with 503. */
   guard(replica: Replica): Replica {
     return {
       ...replica,
       json: (...request) =>
-        this.#isStarted ? replica.json(...request) : Promise.resolve(UNAVAILABLE),
+        this.#isStarted ? replica.json(...request) : Promise.resolve(STILL_STARTING_RESPONSE),
       isHealthy: () => this.#isStarted && replica.isHealthy(),
       whyUnhealthy: () => (this.#isStarted ? replica.whyUnhealthy() : STARTING),
       whyNotReady: () => (this.#isStarted ? replica.whyNotReady() : STARTING),

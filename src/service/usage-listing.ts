@@ -1,6 +1,6 @@
 /**
- * Builds the lister behind `weir usage`, which reports how much of a limit each customer has used. The admin port loads
- * this module for its first listing.
+ * Builds the lister behind `weir usage`, which reports how much of a limit each customer has used. The admin server
+ * imports this module when it first receives such a request.
  */
 import { OperationError } from '../core/operation-error.ts';
 import type { MemoryCounterStore } from '../counters/memory/memory-counter-store.ts';

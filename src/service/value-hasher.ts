@@ -7,7 +7,7 @@ import { readFileSync } from 'node:fs';
 import type { ValueHasher } from '../core/rules/key-format.ts';
 import type { Settings } from '../settings/settings.ts';
 
-/** In base64url characters: 132 bits, so collisions are negligible. */
+/** 22 base64url characters hold 132 bits, so collisions are negligible. */
 const HASH_LENGTH = 22;
 /** Hashes are cached because each takes a few microseconds and values recur. The full cache takes about 2 MB. */
 const CACHED_HASHES_MAX = 16_384;

@@ -29,7 +29,7 @@ import { buildListenerOptions } from './listener-options.ts';
 import { createErrorLog } from './monitoring/error-log.ts';
 import { createTelemetry } from './monitoring/metrics.ts';
 
-/** The first 20 real calls take 23 ms of CPU without a warm-up and 6 ms with it. A 6× longer warm-up gains nothing. */
+/** The warm-up cuts the CPU time of the first 20 real calls from 23 ms to 6 ms. A 6× longer one is no better. */
 const CALLS = 500;
 /** The deadline of the whole warm-up, and also the timeout of each call. */
 const WARM_UP_MS_MAX = 1000;
@@ -50,15 +50,15 @@ type WarmUpDependencies = Pick<LimiterOptions, 'overrides'> &
   Pick<StoreDependencies, 'hybridClock'>;
 
 /**
- * The warm-ups that this process has run: `true` stands for one with Redis, and `false` for one without. A second
- * service in the same process reuses the compiled code, so it skips the warm-up.
+ * A process warms up at most once with Redis and once without. A second service in the process reuses the compiled
+ * code.
  */
-const completedWarmUps = new Set<boolean>();
+const warmedBackends = new Set<'redis' | 'memory'>();
 
 export async function warmUpOnce(settings: Settings, deps: WarmUpDependencies): Promise<void> {
-  const hasRedis = settings.redis !== null;
-  if (completedWarmUps.has(hasRedis)) return;
-  completedWarmUps.add(hasRedis);
+  const backend = settings.redis === null ? 'memory' : 'redis';
+  if (warmedBackends.has(backend)) return;
+  warmedBackends.add(backend);
   await warmUp(settings, deps);
 }
 
@@ -95,8 +95,8 @@ export async function warmUp(
       overLimitCache: null,
       monotonicNow,
       ...buildLimiterOptions(settings, { ...storeDeps, events: { abuse: null } }),
-      // Keeps the warm-up from writing to Redis. With a shared prefix, a zero-hit check can store a flag there, which
-      // says that its rule receives costs after the response (see payment-markers.ts).
+      // With a shared key prefix, a zero-hit check can write a marker to Redis (see payment-markers.ts). The warm-up
+      // must write nothing.
       sharedKeyPrefix: undefined,
     });
     const handler = createRateLimitHandler({
@@ -142,7 +142,7 @@ function withRedisTimeout(settings: Settings, timeoutMs: DurationMs): Settings {
   return { ...settings, redis: { ...redis, timeoutMs }, health: { ...health, pings: null } };
 }
 
-/** Encodes a RateLimitRequest (rls.proto) with hits_addend 0 in its descriptor, including the 5-byte gRPC prefix. */
+/** Encodes a RateLimitRequest (rls.proto) and its 5-byte gRPC prefix. The descriptor has a hits_addend of 0. */
 function encodeRequest(caller: number): Buffer {
   const entry = Buffer.concat([encodeField(1, KEY), encodeField(2, `caller-${caller}`)]);
   const descriptor = Buffer.concat([encodeField(1, entry), encodeField(3, '')]);

@@ -15,7 +15,7 @@ export function createDecisionSampler(settings: Settings, logger: Logger): Decis
   const log: DecisionLog = ({ answer, domain, counters }, leftOut) => {
     const descriptors = counters.map(formatCounter).join(' + ');
     const suppressed = leftOut > 0 ? { leftOut } : {};
-    // `announce` bypasses the logger's repeat limit, which would suppress many of these lines.
+    // The logger suppresses repeated messages, and these lines all have the same one. `announce` is exempt.
     logger.announce('rate limit decision', { answer, domain, descriptors, ...suppressed }, 'DEBUG');
   };
   return new DecisionSampler(log, LOGGED_PER_SECOND, hashValue);

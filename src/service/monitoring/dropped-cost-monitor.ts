@@ -1,6 +1,6 @@
 /**
- * Counts dropped costs, and logs a hint if they recur. A cost (a hits_addend above 1) is dropped, meaning not counted,
- * when it exceeds the quota that its counter has left.
+ * Counts dropped costs, and logs a hint if they recur. A cost is a hits_addend above 1. If a cost exceeds the counter's
+ * remaining quota, it is dropped: the counter does not increase.
  */
 import type { Rule } from '../../core/rules/rule.ts';
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
@@ -15,8 +15,8 @@ const DROPS_PER_HINT_MIN = 10;
 const HINT_INTERVAL_MS: DurationMs = 3_600_000;
 
 const HINT =
-  'Costs that exceed the remaining quota are repeatedly not counted. If they are reported after the work is done, ' +
-  'such as completion tokens, set `charge: all` on the rule. If they are reservations, no action is needed.';
+  'Several costs were not counted because they exceeded the remaining quota. If clients report costs after the work ' +
+  'is done, as with LLM completion tokens, set `charge: all` on the rule. Otherwise, no action is needed.';
 
 interface Series {
   readonly labels: { readonly domain: string; readonly rule: string };
@@ -33,19 +33,19 @@ export function createDroppedCostMonitor(
   const seriesByName = new Map<string, Series>();
   telemetry.register('weir_costs_dropped_total', () => [...seriesByName.values()]);
 
-  const findSeries = (domain: string, rule: string): Series => {
+  const getOrCreateSeries = (domain: string, rule: string): Series => {
     const name = `${domain.length}:${domain}${rule}`;
     const known = seriesByName.get(name);
     if (known !== undefined) return known;
     if (seriesByName.size >= SERIES_MAX && (domain !== OTHER || rule !== OTHER))
-      return findSeries(OTHER, OTHER);
+      return getOrCreateSeries(OTHER, OTHER);
     const series = { labels: { domain, rule }, value: 0, valueAtLastHint: 0, nextHintAt: 0 };
     seriesByName.set(name, series);
     return series;
   };
 
   return (domain, { descriptorPath }) => {
-    const series = findSeries(domain, descriptorPath);
+    const series = getOrCreateSeries(domain, descriptorPath);
     series.value += 1;
     const dropped = series.value - series.valueAtLastHint;
     if (dropped < DROPS_PER_HINT_MIN || now() < series.nextHintAt) return;

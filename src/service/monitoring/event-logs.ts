@@ -8,7 +8,7 @@ import type { Logger } from '../../telemetry/logger.ts';
 
 const INTENTIONAL_CLOSE_TEXT = 'closed by us';
 
-const MESSAGES = {
+const REDIS_EVENT_MESSAGES = {
   lost: 'redis connection lost',
   moved: 'redis primary changed',
   scriptless: 'redis does not allow Lua scripts',
@@ -31,7 +31,10 @@ export function createRedisLog(logger: Logger, isPerSecond = false): (event: Red
       const advice = isPerSecond ? toPerSecondAdvice(row.advice) : row.advice;
       const fields = { class: name, address, command, text, advice, ...buildRepeatFields(event) };
       logger.log(severity, 'redis failed', fields);
-    } else logger.log(event.isRepeated ? 'DEBUG' : 'WARN', MESSAGES[kind], { address, text });
+    } else {
+      const level = event.isRepeated ? 'DEBUG' : 'WARN';
+      logger.log(level, REDIS_EVENT_MESSAGES[kind], { address, text });
+    }
   };
 }
 
@@ -60,7 +63,10 @@ function toSeconds(ms: number): number {
   return Math.round(ms / 100) / 10;
 }
 
-/** No request depends on the Redis connection for the event stream, so its state changes are logged at debug level. */
+/**
+ * Logs events of the Redis connection that writes the event stream. No request depends on that connection, so its state
+ * changes are logged at debug level.
+ */
 export function createEventStreamLog(logger: Logger): (event: RedisEvent) => void {
   return (event) => {
     const { kind, address, text, row } = event;
@@ -85,21 +91,21 @@ export function createEventStreamLog(logger: Logger): (event: RedisEvent) => voi
 export function createBreakerReporter(
   { logger, audit }: { readonly logger: Logger; readonly audit: Audit },
   address: string,
-): (name: CommandClass, transition: Transition) => void {
+): (commandClass: CommandClass, transition: Transition) => void {
   const throttle = new LogThrottle();
-  const loggedOpen = new Set<CommandClass>();
-  return (name, { from, to, reason, at }) => {
-    const fields = { address, class: name, from, to, reason };
-    const isOpened = to === 'open' && from === 'closed';
-    const line = isOpened ? throttle.record(name, reason, at) : null;
+  const classesLoggedAsOpen = new Set<CommandClass>();
+  return (commandClass, { from, to, reason, at }) => {
+    const fields = { address, class: commandClass, from, to, reason };
+    const isNewOutage = to === 'open' && from === 'closed';
+    const line = isNewOutage ? throttle.record(commandClass, reason, at) : null;
     if (line !== null) {
-      loggedOpen.add(name);
+      classesLoggedAsOpen.add(commandClass);
       logger.warn('redis breaker opened', { ...fields, ...buildRepeatFields(line) });
     } else {
-      const isRecovery = to === 'closed' && loggedOpen.delete(name);
+      const isRecovery = to === 'closed' && classesLoggedAsOpen.delete(commandClass);
       logger.log(isRecovery ? 'WARN' : 'INFO', 'redis breaker changed state', fields);
     }
-    const details = { node: address, class: name, from, reason };
+    const details = { node: address, class: commandClass, from, reason };
     if (to === 'open' && from !== 'half-open') audit({ name: 'breaker-opened', details });
     else if (to === 'closed') audit({ name: 'breaker-closed', details });
   };

@@ -1,7 +1,7 @@
 /**
- * Turns events of the quota group (the replicas that share leased limits through Raft) into log lines and audit events.
- * A voter (a Raft member) reports a split, meaning a network partition, when it can no longer reach a majority of the
- * voters.
+ * Turns events of the quota group into log lines and audit events. The quota group is the set of replicas that share
+ * leased limits through Raft. A voter (a Raft member) reports a split when it can no longer reach a majority of the
+ * voters, as in a network partition.
  */
 import { type Audit, NO_AUDIT } from '../../core/events/event.ts';
 import type { GroupEvent } from '../../peers/group/group-options.ts';
@@ -12,12 +12,12 @@ import { BoundedLogThrottle } from './rejection-log.ts';
 
 type EventOfKind<Kind> = Extract<GroupEvent, { kind: Kind }>;
 
-const CLOCK_LINES = {
+const CLOCK_SKEW_LOG_LINES = {
   good: ['INFO', 'clock skew resolved'],
   off: ['WARN', 'clock skew detected'],
 } as const;
 
-const LEASELESS_MESSAGES = {
+const NO_LEASE_MESSAGES = {
   refused:
     'lease request denied: another replica has the same QUOTA_NODE_ID, or there are more than 1024 replicas; ' +
     'leased limits use their failure modes',
@@ -40,10 +40,10 @@ export interface GroupReporterOptions {
 
 export class GroupReporter {
   readonly #options: GroupReporterOptions;
-  /** Records nothing on a standalone replica. Voter failures are audited there too, so they use `options.audit`. */
+  /** A no-op on a standalone replica. Voter failures must always be audited, so they use `options.audit` instead. */
   readonly #audit: Audit;
   readonly #rejectionThrottle = new BoundedLogThrottle();
-  readonly #connected = new Set<string>();
+  readonly #connectedVoters = new Set<string>();
   #isLeader = false;
   #isSplit = false;
   /** Until the voter has reached a majority once, it is still starting and reports no split. */
@@ -65,8 +65,8 @@ export class GroupReporter {
       case 'disk-lost': {
         const details = { error: event.error.message };
         logger.error(
-          'quota voter stopped: it cannot grant or vote until the cause is fixed; leased limits use the other ' +
-            'voters or their failure modes',
+          'quota voter stopped: it cannot vote or grant shares until the error is fixed; if too few other voters ' +
+            'remain, leased limits use their failure modes',
           details,
         );
         audit({ name: 'voter-failed', details });
@@ -99,7 +99,7 @@ export class GroupReporter {
         return;
       }
       case 'leaseless':
-        logger.error(LEASELESS_MESSAGES[event.reason], { lastFailure: event.failure });
+        logger.error(NO_LEASE_MESSAGES[event.reason], { lastFailure: event.failure });
         return;
       case 'diverged': {
         const details = { peer: event.id, index: event.index };
@@ -123,8 +123,8 @@ export class GroupReporter {
   }
 
   /**
-   * The event stream drops an event whose top-level `term` is older than the latest leader's. The term of `leader-lost`
-   * may already be that old, so that event carries its term in `details` instead.
+   * The event stream drops an event if its `term` is older than the latest leader's. A new leader may already exist
+   * when `leader-lost` is written, so that event puts its term in `details`, which the stream does not check.
    */
   #reportRole({ role, term, leader }: EventOfKind<'role-changed'>): void {
     const { logger, nodeId, voters } = this.#options;
@@ -143,16 +143,16 @@ export class GroupReporter {
     const { kind, id } = event;
     if (kind === 'peer-found') {
       logger.info('quota voter connected', { peer: id });
-      this.#connected.add(id);
+      this.#connectedVoters.add(id);
     } else {
       logger.warn('quota voter disconnected', { peer: id, text: event.details });
-      this.#connected.delete(id);
+      this.#connectedVoters.delete(id);
     }
     if (!isVoter) return;
-    const reached = this.#connected.size + 1;
-    const isMajority = reached * 2 > voters;
-    const isSplit = this.#hadMajority && !isMajority;
-    this.#hadMajority ||= isMajority;
+    const reached = this.#connectedVoters.size + 1;
+    const hasMajority = reached * 2 > voters;
+    const isSplit = this.#hadMajority && !hasMajority;
+    this.#hadMajority ||= hasMajority;
     if (isSplit === this.#isSplit) return;
     this.#isSplit = isSplit;
     this.#audit({
@@ -179,7 +179,7 @@ export class GroupReporter {
   #reportClock({ id, state, skewMs: exactMs }: EventOfKind<'clock'>): void {
     const { logger, nodeId } = this.#options;
     const skewMs = Math.round(exactMs);
-    const [level, text] = CLOCK_LINES[state];
+    const [level, text] = CLOCK_SKEW_LOG_LINES[state];
     logger.log(level, text, { host: id ?? 'this one', skewMs });
     const details = { host: id ?? nodeId, isOwn: id === null, state, skewMs };
     this.#audit({ name: 'clock-changed', details });

@@ -1,6 +1,6 @@
 /**
- * Metrics for the two stores that decide without calling Redis: the leased store, which spends this replica's share of
- * a `quota: leased` limit, and the prepaid store, which spends hits that it charged to a hot counter in advance.
+ * Metrics for the two stores that decide without calling Redis. The leased store spends this replica's share of a
+ * `quota: leased` limit. The prepaid store charges hits to a hot Redis counter in advance, and spends them locally.
  */
 
 import { FAILURE_MODES } from '../../core/verdict/failure-mode.ts';

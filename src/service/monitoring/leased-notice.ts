@@ -1,6 +1,6 @@
 /**
- * Warns when the limits files use `quota: leased`, but the settings keep the replicas from dividing those limits
- * correctly among themselves. The warning repeats only if all leased limits are removed and some are added again.
+ * Warns if the limits files use `quota: leased` but the settings do not support it properly. The warning is logged when
+ * the first leased limit appears, not on every reload.
  */
 import type { RuleSet } from '../../core/rules/rule-set.ts';
 import type { Settings } from '../../settings/settings.ts';
@@ -28,8 +28,8 @@ function findWarning({ redis, quota, counters }: Settings, workers: number): str
   }
   if (quota.peers.length > 0 && counters.localReplicas < quota.peers.length) {
     return (
-      'leased limits may be exceeded without a leader, because the local failure mode divides each limit by ' +
-      'LOCAL_LIMITER_REPLICAS, which is lower than the number of voters; set it to the number of replicas'
+      'LOCAL_LIMITER_REPLICAS is lower than the number of voters, so leased limits may be exceeded while the quota ' +
+      'group has no leader; set LOCAL_LIMITER_REPLICAS to the number of replicas'
     );
   }
   if (redis === null || quota.peers.length > 0) return null;

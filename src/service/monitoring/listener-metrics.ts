@@ -87,19 +87,19 @@ export function registerHttpMetrics(
   bodies: BodyMemory,
   tls: HttpTls | null,
 ): void {
-  const listLimiters = (): [string, ConnectionLimiter][] =>
+  const listConnectionLimiters = (): [string, ConnectionLimiter][] =>
     [...ports].flatMap(([port, { connections: limiter }]) =>
       limiter === null ? [] : [[port, limiter]],
     );
   telemetry.register('weir_http_connections', () =>
-    listLimiters().map(([port, limiter]) => ({ labels: { port }, value: limiter.size })),
+    listConnectionLimiters().map(([port, limiter]) => ({ labels: { port }, value: limiter.size })),
   );
   if (tls !== null) {
     telemetry.register('weir_http_refused_callers_total', () => byLabel('cause', tls.rejections));
   }
   telemetry.register('weir_http_bodies_bytes', () => bodies.bytes);
   telemetry.register('weir_http_bounds_met_total', () => [
-    ...listLimiters().flatMap(([port, limiter]) => [
+    ...listConnectionLimiters().flatMap(([port, limiter]) => [
       { labels: { port, bound: 'connections' }, value: limiter.counts.evicted },
       { labels: { port, bound: 'busy' }, value: limiter.counts.refused },
     ]),
@@ -111,10 +111,10 @@ export function registerCertificateMetrics(
   telemetry: Pick<Telemetry, 'register'>,
   monitor: CertificateMonitor | null,
 ): void {
-  const createReader = (side: 'from' | 'to') => () =>
+  const createReader = (bound: 'from' | 'to') => () =>
     (monitor?.validities ?? []).map(([certificate, validity]) => ({
       labels: { certificate },
-      value: validity[side] / 1000,
+      value: validity[bound] / 1000,
     }));
   telemetry.register('weir_certificate_begin_timestamp_seconds', createReader('from'));
   telemetry.register('weir_certificate_end_timestamp_seconds', createReader('to'));

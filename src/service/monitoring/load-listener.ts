@@ -25,10 +25,10 @@ export function createLoadListener(options: LoadListenerOptions): LoadListener {
   const { telemetry, logger, audit, onLoaded, failureMode } = options;
   let loadedAtSeconds = 0;
   let problemCount = 0;
-  // The number of domains in each state. `current` domains match their files. The other two states have an invalid
-  // file: `kept` domains run on old or incomplete rules, and `broken` domains have no rules.
+  // The number of domains in each state. `current`: the files are valid. `kept`: a file is invalid, so the domain uses
+  // old or incomplete rules. `broken`: a file is invalid, and the domain has no rules.
   let domains = { current: 0, kept: 0, broken: 0 };
-  let domainNames: ReadonlySet<string> = new Set();
+  let previousDomainNames: ReadonlySet<string> = new Set();
   telemetry.register('weir_rule_set_loaded_timestamp_seconds', () => loadedAtSeconds);
   telemetry.register('weir_limits_problems', () => problemCount);
   telemetry.register('weir_domains', () => byLabel('state', domains));
@@ -44,9 +44,9 @@ export function createLoadListener(options: LoadListenerOptions): LoadListener {
       logLoad(logger, set, stats);
       logRemovedDomains(
         logger,
-        [...domainNames].filter((domain) => !set.domains.has(domain)),
+        [...previousDomainNames].filter((domain) => !set.domains.has(domain)),
       );
-      domainNames = new Set(set.domains.keys());
+      previousDomainNames = new Set(set.domains.keys());
       auditLoad(audit, set, stats);
       onLoaded(set);
     },
@@ -71,10 +71,7 @@ export function createLoadListener(options: LoadListenerOptions): LoadListener {
   };
 }
 
-/**
- * A broken domain has an invalid file and no previous rules, so its requests get LIMITS_FAILURE_MODE instead of being
- * counted.
- */
+/** A broken domain has an invalid file and no previous rules. LIMITS_FAILURE_MODE decides its requests. */
 function logBrokenDomains(logger: Logger, broken: readonly string[], failureMode: string): void {
   const named = broken.filter((domain) => domain !== ANY_DOMAIN);
   const setting = 'LIMITS_FAILURE_MODE';
@@ -87,7 +84,7 @@ function logBrokenDomains(logger: Logger, broken: readonly string[], failureMode
   }
   if (named.length < broken.length) {
     const message =
-      'cannot tell which domain an invalid limits file defines: LIMITS_FAILURE_MODE applies to all domains that no other file defines';
+      'cannot read the domain name from an invalid limits file, so LIMITS_FAILURE_MODE applies to every unknown domain';
     logger.error(message, { answer: failureMode, setting });
   }
 }
@@ -96,7 +93,7 @@ function logLoad(logger: Logger, set: RuleSet, stats: LoadStats): void {
   const { files, domains, rules, errors, durationMs } = stats;
   const durationText = `${Math.round(durationMs)}ms`;
   logger.info('limits loaded', { version: set.version, files, domains, rules, took: durationText });
-  // The usual cause is a limits directory path that is one level too high or too low, which has no other symptom.
+  // This usually means that the configured limits directory is one level too high or too low.
   if (domains === 0 && errors === 0) {
     logger.warn('no limits are loaded, so all requests are allowed', { files });
   }

@@ -1,13 +1,13 @@
 /**
- * Estimates the resident memory at which the kernel or V8 kills the process. Host and container memory are divided
- * among Weir's processes, so that their estimates can be summed.
+ * Estimates the resident memory at which the kernel or V8 kills the process. With workers, each process gets an equal
+ * part of the host or container memory, so that the estimates add up to the replica's limit.
  */
 import { availableParallelism, totalmem } from 'node:os';
 import { getHeapStatistics } from 'node:v8';
 import { MEMORY_KEYS_MAX_DEFAULT } from '../../counters/memory/memory-counter-store.ts';
 import type { Settings } from '../../settings/settings.ts';
 
-/** Adds the heap's limit to the current memory outside the heap, which grows with the customer records. */
+/** A process can grow to V8's heap limit plus its memory outside the heap, which includes the customer records. */
 export function computeMemoryLimitBytes(settings: Settings): number {
   const { heap_size_limit: heapMax, total_heap_size: heapNow } = getHeapStatistics();
   const processMax = heapMax + Math.max(0, process.memoryUsage.rss() - heapNow);

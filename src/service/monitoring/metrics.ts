@@ -35,10 +35,14 @@ import { computeMemoryLimitBytes } from './memory-limit.ts';
 import { registerQuotaGroupMetrics } from './peer-metrics.ts';
 import { registerRuleMetrics } from './rule-metrics.ts';
 
-/**
- * The values of the `reason` label of weir_degraded_charges_total for Redis failures. `registerMetrics` adds others.
- */
-const STORE_REASONS = ['breaker', 'unavailable', 'timeout', 'overloaded', 'refused'] as const;
+/** The kinds of Redis failure in the `reason` label of weir_degraded_charges_total. */
+const REDIS_FAILURE_REASONS = [
+  'breaker',
+  'unavailable',
+  'timeout',
+  'overloaded',
+  'refused',
+] as const;
 
 export interface MetricSources {
   readonly rules: RuleSource;
@@ -60,7 +64,7 @@ export interface MetricSources {
   readonly prepaid: PrepaidCounterStore | null;
 }
 
-/** `withProcessMetrics` adds the process and per-rule metrics. */
+/** `withProcessMetrics` adds the process metrics and the per-rule metrics. */
 export async function createTelemetry(
   settings: Settings,
   logger: Logger,
@@ -102,11 +106,11 @@ function toLabelName(tag: string): string {
 }
 
 /** After Redis returns an error for a charge, weir_store_healthy stays 0 for this long or until a call succeeds. */
-const ERROR_REPLY_TTL_MS = 60_000;
+const UNHEALTHY_AFTER_ERROR_MS = 60_000;
 
 /** Whether a reachable Redis is failing charges with error replies, for example because it is out of memory. */
 function isFailingCharges(redis: RedisStore | null): boolean {
-  const since = monotonicNow() - ERROR_REPLY_TTL_MS;
+  const since = monotonicNow() - UNHEALTHY_AFTER_ERROR_MS;
   return redis?.backends.some(({ pool }) => pool.callRejectedAt > since) === true;
 }
 
@@ -189,7 +193,7 @@ function registerMemoryStoreMetrics(telemetry: Telemetry, store: MemoryCounterSt
 /** Includes a 0 for each combination of mode and reason that has not occurred yet. */
 function listDegradedSamples({ degradedCounts }: GuardedCounterStore) {
   const pairs = FAILURE_MODES.flatMap((mode) =>
-    STORE_REASONS.map((reason) => [`${mode} ${reason}`, 0] as const),
+    REDIS_FAILURE_REASONS.map((reason) => [`${mode} ${reason}`, 0] as const),
   );
   return [...new Map([...pairs, ['local override', 0], ...degradedCounts])].map(([name, value]) => {
     const [mode = '', reason = ''] = name.split(' ');

@@ -1,6 +1,6 @@
 /**
- * Reports over-limit counters to the abuse events and to `weir_limited_key_*`, which lists the most often rejected
- * keys.
+ * Reports each over-limit counter in two places: as an abuse event, and in the `weir_limited_key_*` metrics, which list
+ * the counter keys with the most rejections.
  */
 import type { AbuseMonitor } from '../../core/events/abuse-monitor.ts';
 import type { OverLimitMonitor } from '../../limiter/rejections.ts';
@@ -9,7 +9,7 @@ import type { Settings } from '../../settings/settings.ts';
 import type { Telemetry } from '../../telemetry/telemetry.ts';
 import { getValueHasher } from '../value-hasher.ts';
 
-/** `abuse` is null if events are disabled. Returns null if `weir_limited_key_*` is disabled too. */
+/** `abuse` is null if events are disabled. Returns null if both events and `weir_limited_key_*` are disabled. */
 export async function createOverLimitMonitor(
   settings: Settings,
   abuse: AbuseMonitor | null,

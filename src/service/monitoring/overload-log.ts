@@ -1,6 +1,6 @@
 /**
- * Logs the start and end of an overload. Near capacity, overload starts and ends several times per second. Such a
- * period is logged as a single overload.
+ * Logs the start and end of an overload. Near capacity, the overload state flaps several times per second. The whole
+ * period of flapping is logged as one overload.
  */
 import type { DurationMs } from '../../core/time.ts';
 import { scheduleOnce } from '../../runtime/clocks.ts';
@@ -19,16 +19,16 @@ export function createOverloadLog(
   logger: Pick<Logger, 'warn'>,
 ): (isOverloaded: boolean) => void {
   let shedBefore = 0;
-  let cancelEnd: (() => void) | null = null;
+  let cancelEndTimer: (() => void) | null = null;
   const logEnd = (): void => {
-    cancelEnd = null;
+    cancelEndTimer = null;
     logger.warn('overload ended', { turnedAway: overload.shedCount - shedBefore });
   };
   return (isOverloaded) => {
-    if (!isOverloaded) cancelEnd = scheduleOnce(QUIET_PERIOD_MS, logEnd);
-    else if (cancelEnd !== null) {
-      cancelEnd();
-      cancelEnd = null;
+    if (!isOverloaded) cancelEndTimer = scheduleOnce(QUIET_PERIOD_MS, logEnd);
+    else if (cancelEndTimer !== null) {
+      cancelEndTimer();
+      cancelEndTimer = null;
     } else {
       shedBefore = overload.shedCount;
       logger.warn('overloaded: this process receives more calls than it can handle');

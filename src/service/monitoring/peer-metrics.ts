@@ -125,8 +125,8 @@ function registerLedgerMetrics(telemetry: Telemetry, group: () => MeasuredGroup)
 }
 
 /**
- * Sums the hits in the current windows of the ledger, the replicated record of all shares. Skips quotas that are leased
- * as a rate instead of a number of hits. Hits are stranded if their holder never reported whether it used them.
+ * Sums the hits in the current windows of the ledger, the replicated record of all shares. Skips per-second limits,
+ * which are leased as a rate. Stranded hits were granted to a replica that never reported whether it used them.
  */
 function sumWindowHits(ledger: Ledger | null) {
   const sums = { granted: 0, used: 0, returned: 0, stranded: 0 };

@@ -7,18 +7,18 @@ export interface RequestTotals {
   readonly failures: number;
 }
 
-/** The minimum interval over which the ratio is computed. */
+/** The ratio is recomputed at most this often. It covers the requests since the previous computation. */
 const INTERVAL_MS_MIN = 1000;
 
 export class RecentErrors {
-  readonly #read: () => RequestTotals;
+  readonly #readTotals: () => RequestTotals;
   readonly #monotonic: () => MonotonicMs;
   #previous: RequestTotals = { requests: 0, failures: 0 };
   #computedAt: MonotonicMs = -Infinity;
   #ratio = 0;
 
   constructor(read: () => RequestTotals, monotonic: () => MonotonicMs) {
-    this.#read = read;
+    this.#readTotals = read;
     this.#monotonic = monotonic;
   }
 
@@ -26,7 +26,7 @@ export class RecentErrors {
   get ratio(): number {
     const now = this.#monotonic();
     if (now - this.#computedAt < INTERVAL_MS_MIN) return this.#ratio;
-    const { requests, failures } = this.#read();
+    const { requests, failures } = this.#readTotals();
     const newRequests = requests - this.#previous.requests;
     this.#ratio =
       newRequests <= 0 ? 0 : Math.min(1, (failures - this.#previous.failures) / newRequests);

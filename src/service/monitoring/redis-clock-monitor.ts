@@ -1,6 +1,6 @@
 /**
- * Warns once when a Redis clock differs from this host's clock. Rate limit windows follow the Redis clock, so limits
- * stay exact. However, window boundaries shift on a failover between servers whose clocks differ.
+ * Warns once when a Redis clock differs from this host's clock. Limits stay exact despite the skew, because windows
+ * follow the Redis clock. However, a failover to a Redis with a different clock shifts the window boundaries.
  */
 import type { Audit } from '../../core/events/event.ts';
 import type { DurationMs } from '../../core/time.ts';
@@ -10,9 +10,7 @@ import type { Logger } from '../../telemetry/logger.ts';
 const POLL_INTERVAL_MS: DurationMs = 5000;
 /** Well above normal NTP error. The quota group uses the same threshold for the clocks of its replicas. */
 export const REDIS_CLOCK_WARN_MS: DurationMs = 50;
-/**
- * A clock counts as recovered only when its skew is below this fraction of the threshold, so the warning cannot flap.
- */
+/** The skew must fall below this fraction of REDIS_CLOCK_WARN_MS to clear the warning, which prevents flapping. */
 const RECOVERY_RATIO = 0.8;
 
 export interface RedisClockReading {
@@ -24,15 +22,13 @@ export interface RedisClockReading {
 }
 
 export class RedisClockMonitor {
-  readonly #read: () => Iterable<RedisClockReading>;
+  readonly #readClocks: () => Iterable<RedisClockReading>;
   readonly #logger: Pick<Logger, 'warn' | 'info'>;
   readonly #audit: Audit;
   /** The addresses currently reported as skewed. */
   #skewed = new Set<string>();
   readonly #poller = new Poller(() => this.poll());
-  /**
-   * How far the Redis clock was ahead of this host's at the last poll. Taken from the first server that has replied.
-   */
+  /** How far the Redis clock is ahead of this host's. With several servers, the first with a measurement is used. */
   aheadMs = 0;
 
   constructor(
@@ -40,7 +36,7 @@ export class RedisClockMonitor {
     logger: Pick<Logger, 'warn' | 'info'>,
     audit: Audit,
   ) {
-    this.#read = read;
+    this.#readClocks = read;
     this.#logger = logger;
     this.#audit = audit;
   }
@@ -55,14 +51,14 @@ export class RedisClockMonitor {
 
   poll(): void {
     const skewed = new Set<string>();
-    const readings = [...this.#read()];
-    // The offset and the uncertainty are both 0 before the first reply.
+    const readings = [...this.#readClocks()];
+    // An uncertainty of 0 means that the server has not replied yet.
     const first = readings.find(({ uncertaintyMs }) => uncertaintyMs > 0);
     if (first !== undefined) this.aheadMs = Math.round(first.aheadMs);
     for (const { address, aheadMs, uncertaintyMs } of readings) {
-      const skewMsMin = Math.max(0, Math.abs(aheadMs) - uncertaintyMs);
+      const provenSkewMs = Math.max(0, Math.abs(aheadMs) - uncertaintyMs);
       const wasSkewed = this.#skewed.has(address);
-      const isSkewed = skewMsMin >= REDIS_CLOCK_WARN_MS * (wasSkewed ? RECOVERY_RATIO : 1);
+      const isSkewed = provenSkewMs >= REDIS_CLOCK_WARN_MS * (wasSkewed ? RECOVERY_RATIO : 1);
       if (isSkewed) skewed.add(address);
       if (isSkewed === wasSkewed) continue;
       const details = { address, aheadMs: Math.round(aheadMs) };

@@ -8,21 +8,21 @@ import type { Telemetry } from '../../telemetry/telemetry.ts';
 import type { RedisBackend, RedisNode } from '../redis-nodes.ts';
 
 /** The `node` label of a cluster-wide breaker. */
-export const CLUSTER = 'cluster';
+export const CLUSTER_NODE_LABEL = 'cluster';
 
 const NODES_MAX = 64;
-const OTHER = 'other';
+const OTHER_NODES_LABEL = 'other';
 
 /**
- * The error series that are exported as 0 from the start: every class in docs/reference/redis-errors.md, for the two
- * commands that fail most often.
+ * These error series are exported as 0 until the error occurs. They cover every class in
+ * docs/reference/redis-errors.md, but only the two commands that fail most often.
  */
 const ZERO_FILLED_ERRORS = REDIS_ERROR_ROWS.flatMap(({ name }) =>
   ['charge', 'connect'].map((command) => ({ class: name, command })),
 );
 /**
- * The maximum number of zero-valued error series per Redis deployment, enough for five nodes. A metric can have 1,000
- * series, and the rest are left for errors that did occur.
+ * The maximum number of zero-valued error series per Redis deployment, enough for five nodes. A metric is capped at
+ * 1,000 series, so this leaves room for errors that did occur.
  */
 const ZERO_FILLED_MAX = 440;
 
@@ -53,10 +53,10 @@ export function registerRedisMetrics(
     backends.map(({ name, callTimes }) => ({ labels: { redis: name }, times: callTimes })),
   );
   telemetry.register('weir_breaker_closed', () =>
-    listBreakerSamples(backends, createClosedReader, Math.min),
+    listBreakerSamples(backends, createBreakerClosedReader, Math.min),
   );
   telemetry.register('weir_breaker_openings_total', () =>
-    listBreakerSamples(backends, createOpeningsReader, sum),
+    listBreakerSamples(backends, createBreakerOpeningsReader, sum),
   );
   telemetry.register('weir_redis_redirections_total', () =>
     backends.flatMap(({ name, cluster }) =>
@@ -122,7 +122,7 @@ function listBreakerSamples(
   );
 }
 
-function createOpeningsReader(
+function createBreakerOpeningsReader(
   name: CommandClass,
 ): (node: Pick<RedisNode, 'breakerStore'>) => number {
   return ({ breakerStore }) => breakerStore.openCounts[name];
@@ -164,7 +164,7 @@ function listNodeSamples(
   return backends.flatMap((backend) => {
     const values = new Map<string, number>();
     for (const [index, node] of backend.nodes().entries()) {
-      const label = index < NODES_MAX ? node.address : OTHER;
+      const label = index < NODES_MAX ? node.address : OTHER_NODES_LABEL;
       const known = values.get(label);
       values.set(label, known === undefined ? read(node) : combine(known, read(node)));
     }
@@ -179,7 +179,12 @@ function listClusterSamples(
   return backends.flatMap(({ name, clusterBreaker }) =>
     clusterBreaker === null
       ? []
-      : [{ labels: { redis: name, node: CLUSTER }, value: read({ breakerStore: clusterBreaker }) }],
+      : [
+          {
+            labels: { redis: name, node: CLUSTER_NODE_LABEL },
+            value: read({ breakerStore: clusterBreaker }),
+          },
+        ],
   );
 }
 
@@ -191,6 +196,8 @@ function maxByMagnitude(a: number, b: number): number {
   return Math.abs(a) > Math.abs(b) ? a : b;
 }
 
-function createClosedReader(name: CommandClass): (node: Pick<RedisNode, 'breakerStore'>) => number {
+function createBreakerClosedReader(
+  name: CommandClass,
+): (node: Pick<RedisNode, 'breakerStore'>) => number {
   return ({ breakerStore }) => (breakerStore.getBreakerState(name).kind === 'closed' ? 1 : 0);
 }

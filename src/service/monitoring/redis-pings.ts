@@ -1,6 +1,6 @@
 /**
- * Pings each Redis through the normal charge path, for `/ready` (REDIS_HEALTH_CHECK_PING_INTERVAL). A ping is a
- * zero-hit check of a key that no rule uses, so it creates no counter.
+ * Pings each Redis every REDIS_HEALTH_CHECK_PING_INTERVAL, so that `/ready` can fail if one stops responding. A ping is
+ * not the PING command: it charges 0 hits to an unused key, which tests the request path and creates no counter.
  */
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
 import { createInternalCharge, createInternalGroup, HOURLY_LIMIT } from '../../counters/groups.ts';
@@ -47,11 +47,11 @@ export class RedisPings {
   }
 
   ping(): void {
-    for (const target of this.#targets) this.#ping(target);
+    for (const target of this.#targets) this.#pingTarget(target);
   }
 
   /** The deadline makes each ping complete before the next one starts. */
-  #ping(target: PingTarget): void {
+  #pingTarget(target: PingTarget): void {
     const { everyMs, keyPrefix, monotonic } = this.#options;
     const charge = createInternalCharge({ key: `${keyPrefix}weir:ping` }, HOURLY_LIMIT, 0);
     const group = { ...createInternalGroup([charge]), deadlineMs: monotonic() + everyMs };

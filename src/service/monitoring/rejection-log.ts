@@ -1,7 +1,7 @@
 /**
- * Throttled logs for denied connections and failed requests, both of which leave traffic without rate limiting. The
- * first line of a kind (for example, one reason and certificate subject) is logged immediately. Repeats are logged at
- * growing intervals, with the number suppressed.
+ * Throttled logs for denied connections and failed requests. Lines are grouped by kind, such as a reason plus a
+ * certificate subject. The first line of a kind is logged immediately. Repeats are logged at growing intervals, and say
+ * how many lines were suppressed.
  */
 import { LogThrottle } from '../../core/log-throttle.ts';
 import type { MonotonicMs } from '../../core/time.ts';
@@ -12,7 +12,7 @@ import type { TlsRejection, WireRejection } from '../../wire/tls/rejection.ts';
 const KINDS_MAX = 100;
 
 const DENIED_MESSAGE = 'denied a caller, so its requests are not rate limited';
-/** The messages for closed connections whose caller was not denied. */
+/** These causes close a connection without denying its caller. All other causes log DENIED_MESSAGE. */
 const MESSAGES_BY_CAUSE: Partial<Record<(TlsRejection | WireRejection)['cause'], string>> = {
   goaway: 'a caller closed its connection with an error, which aborted its calls',
   idle: 'closed an idle connection; the caller can reconnect',
@@ -37,7 +37,7 @@ export function createRejectionLog(
   };
 }
 
-/** `message` must be a constant. `reason` may contain numbers from the caller. */
+/** Throttles each combination of `message` and `reason` separately. Put variable details in `reason` only. */
 export function createThrottledLog(
   logger: Pick<Logger, 'warn'>,
   now: () => MonotonicMs,
@@ -53,7 +53,7 @@ export function createThrottledLog(
 export class BoundedLogThrottle {
   readonly #throttle = new LogThrottle();
 
-  /** Returns -1 to suppress the line, otherwise how many of its kind were suppressed since the last one. */
+  /** Returns -1 if the line must be suppressed. Otherwise returns how many were suppressed since the last line. */
   record(kind: string, now: MonotonicMs): number {
     const throttle = this.#throttle;
     if (!throttle.has(kind) && throttle.size >= KINDS_MAX) throttle.forgetQuiet(now);

@@ -10,15 +10,12 @@ import { yieldToEventLoop } from '../../telemetry/page-text.ts';
 import type { Telemetry } from '../../telemetry/telemetry.ts';
 
 const MINUTE_MS: DurationMs = 60_000;
-/**
- * Delays the timer past the minute boundary. A timer that fired just before the boundary would be set for the same
- * boundary again.
- */
-const MARGIN_MS: DurationMs = 10;
+/** A timer can fire slightly early. Without this margin, it could then rotate twice for the same minute. */
+const TIMER_MARGIN_MS: DurationMs = 10;
 /** How many rules are updated per event loop turn. */
 const RULES_PER_TURN = 2000;
 
-/** The rotation timer runs for the life of the process. */
+/** Also starts the timer for `rotatePeaks`, which runs for the life of the process. */
 export function registerRuleMetrics(telemetry: Telemetry, { metrics, modes }: Settings): void {
   const options = {
     rulesMax: metrics.rulesMax,
@@ -34,14 +31,14 @@ export function registerRuleMetrics(telemetry: Telemetry, { metrics, modes }: Se
 
 /** Aligned to the wall clock, so that all workers rotate together. */
 function scheduleRotation(telemetry: Telemetry): void {
-  const delayMs = MINUTE_MS - (wallNow() % MINUTE_MS) + MARGIN_MS;
+  const delayMs = MINUTE_MS - (wallNow() % MINUTE_MS) + TIMER_MARGIN_MS;
   setTimeout(() => {
     void rotatePeaks(telemetry.rules);
     scheduleRotation(telemetry);
   }, delayMs).unref();
 }
 
-/** Makes each rule's peak utilization the previous minute's peak, and starts the new minute at 0. */
+/** Saves each rule's peak utilization as `previousPeakUtilization`, and resets the current peak to 0. */
 export async function rotatePeaks(set: RuleSet | null): Promise<void> {
   let visited = 0;
   for (const { rules } of set?.domains.values() ?? []) {

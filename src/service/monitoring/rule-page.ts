@@ -57,9 +57,9 @@ export async function* renderRuleMetrics(
     const outcomes = { rejected: tally.rejections, shadowed: tally.shadowRejections };
     return formatOutcomes(REJECTIONS.name, labels, outcomes, tags);
   });
-  const blocking = selected.filter(({ rule }) => rule.options.blockMs !== undefined);
-  if (blocking.length > 0) {
-    yield* renderFamily(BLOCKS, blocking, ({ tally, labels }) => {
+  const seriesWithBlockFor = selected.filter(({ rule }) => rule.options.blockMs !== undefined);
+  if (seriesWithBlockFor.length > 0) {
+    yield* renderFamily(BLOCKS, seriesWithBlockFor, ({ tally, labels }) => {
       return `${BLOCKS.name}${withLabels(`{${labels}}`, tags)} ${formatSample(tally.blocks)}\n`;
     });
   }
@@ -122,8 +122,8 @@ function getMode(rule: Rule, { isGlobalShadowMode, isGlobalQuotaMode }: GlobalMo
 }
 
 /**
- * Selects all limits if there are at most `rulesMax`. Otherwise selects those with rejections, then those with hits.
- * Both groups are in file order, so the selection is stable between scrapes.
+ * Selects all limits if there are at most `rulesMax`. Otherwise selects up to `rulesMax`: first the limits with
+ * rejections, then other limits with hits. Both groups are in file order, so the selection is stable between scrapes.
  */
 async function selectLimits(
   { domains }: RuleSet,
@@ -148,8 +148,8 @@ async function selectLimits(
     }
   }
   const [rejectingCount = 0, activeCount = 0, idleCount = 0] = countsByRank;
-  const fitsAll = rejectingCount + activeCount + idleCount <= rulesMax;
-  const candidates = candidatesByRank.slice(0, fitsAll ? 3 : 2).flat();
+  const canExportAll = rejectingCount + activeCount + idleCount <= rulesMax;
+  const candidates = candidatesByRank.slice(0, canExportAll ? 3 : 2).flat();
   const selected: RuleSeries[] = [];
   for (
     let offset = 0;
@@ -198,7 +198,7 @@ function truncateLabelValue(text: string, bytesMax: number): string {
   const digest = createHash('sha256').update(text).digest('hex').slice(0, DIGEST_DIGITS);
   const marker = `...${digest}...`;
   const half = (bytesMax - marker.length) / 2;
-  // Every character takes at least one byte, so slices of `bytesMax` characters are long enough.
+  // Each half keeps fewer than `bytesMax` characters, so the rest of the text can be skipped.
   const head = Array.from(text.slice(0, bytesMax));
   const tail = Array.from(text.slice(-bytesMax)).toReversed();
   return [...takeWithinBytes(head, half), marker, ...takeWithinBytes(tail, half).toReversed()].join(

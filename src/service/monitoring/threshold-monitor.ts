@@ -8,7 +8,7 @@ import type { Rule } from '../../core/rules/rule.ts';
 import type { ThresholdMonitor } from '../../limiter/thresholds.ts';
 import type { Telemetry } from '../../telemetry/telemetry.ts';
 
-/** The maximum number of tracked limits. Each has about a dozen series. */
+/** The maximum number of limits that get these metrics. Each limit adds about a dozen series. */
 const LIMITS_MAX = 200;
 
 interface ThresholdCounts {
@@ -29,7 +29,7 @@ export function createThresholdMonitor(
   const byRule = new WeakMap<Rule, ThresholdCounts | null>();
   /** Keyed by domain, rule path and limit, so that the counts survive a reload. */
   const byName = new Map<string, ThresholdCounts>();
-  const findCounts = (domain: string, rule: Rule): ThresholdCounts | null => {
+  const getOrCreateCounts = (domain: string, rule: Rule): ThresholdCounts | null => {
     const known = byRule.get(rule);
     if (known !== undefined) return known;
     const limit = formatRuleLimit(rule);
@@ -57,12 +57,12 @@ export function createThresholdMonitor(
   );
   return {
     recordNearLimit: (domain, check) => {
-      const counts = findCounts(domain, check.rule as Rule);
+      const counts = getOrCreateCounts(domain, check.rule as Rule);
       if (counts !== null) counts.near += 1;
       abuse?.recordNearLimit(domain, check);
     },
     counted: (domain, { rule, before, after }) => {
-      const { candidates = [], exceeded = [] } = findCounts(domain, rule as Rule) ?? {};
+      const { candidates = [], exceeded = [] } = getOrCreateCounts(domain, rule as Rule) ?? {};
       for (const [index, candidate] of candidates.entries()) {
         if (before <= candidate && after > candidate) exceeded[index] = (exceeded[index] ?? 0) + 1;
       }

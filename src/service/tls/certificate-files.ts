@@ -8,7 +8,7 @@ export interface CertificateFile {
   readonly kind: 'chain' | 'ca' | 'crl';
 }
 
-/** Lists the configured files. A file that serves two ports is listed twice. */
+/** Lists the configured certificate files. If two ports use the same certificate, it is listed once for each. */
 export function listCertificateFiles(settings: Settings): CertificateFile[] {
   const { server, limits, redis, redisPerSecond, quota } = settings;
   const files: CertificateFile[] = [];
@@ -21,9 +21,9 @@ export function listCertificateFiles(settings: Settings): CertificateFile[] {
   };
   add('grpc', server.grpcTls?.certPath);
   add('http', server.httpTls?.certPath);
-  const clients = server.grpcTls ?? server.httpTls;
-  add('client_authority', clients?.clientCaPath, 'ca');
-  add('client_revocations', clients?.clientCrlPath, 'crl');
+  const listenerTls = server.grpcTls ?? server.httpTls;
+  add('client_authority', listenerTls?.clientCaPath, 'ca');
+  add('client_revocations', listenerTls?.clientCrlPath, 'crl');
   add('redis', redis?.tls?.certPath);
   add('redis_per_second', redisPerSecond?.tls?.certPath);
   add('peers', quota.tls?.certPath);

@@ -1,6 +1,6 @@
 /**
- * Monitors certificate expiry. Weir keeps using an expired certificate, but the other side rejects it. An imminent or
- * past expiry is therefore logged at startup, when the file changes, and daily.
+ * Warns about certificates that have expired or expire soon: at startup, when the file changes, and daily. Weir keeps
+ * using an expired certificate, but TLS peers reject it.
  */
 import { readFile } from 'node:fs/promises';
 import type { WallMs } from '../../core/time.ts';
@@ -13,8 +13,8 @@ import type { CertificateFile } from './certificate-files.ts';
 const POLL_INTERVAL_MS = 10_000;
 const DAY_MS = 86_400_000;
 /**
- * Certificates are usually renewed with a third of their lifetime left. If only this fraction is left, renewal has
- * failed.
+ * Warn when this fraction of the lifetime is left. Certificates are usually renewed with a third left, so by then the
+ * renewal has probably failed.
  */
 const WARNING_LIFETIME_FRACTION = 0.1;
 

@@ -1,6 +1,6 @@
 /**
- * TLS for the HTTP port, with the gRPC port's certificates and client requirements. Kubernetes probes cannot present a
- * client certificate, so the handshake accepts every client and only `/json` requires a certificate.
+ * TLS for the HTTP port, which reuses the gRPC port's certificates and client certificate settings. Kubernetes probes
+ * cannot present a client certificate, so the handshake accepts every client and only `/json` requires a certificate.
  */
 import type { HttpListener, HttpSocket } from '../../http/http-listener.ts';
 import { monotonicNow } from '../../runtime/clocks.ts';
@@ -29,7 +29,7 @@ export class HttpTls {
   readonly #logRejection: (rejection: TlsRejection) => void;
   readonly #logger: Logger;
   /** Open connections whose certificate became untrusted after a CA or CRL reload. */
-  readonly #untrusted = new WeakSet<object>();
+  readonly #untrustedSockets = new WeakSet<object>();
   readonly rejections = createTlsRejectionCounts();
 
   /** Throws if the files are unreadable or invalid. */
@@ -47,7 +47,7 @@ export class HttpTls {
 
   /** Returns why the client is rejected, or null if it is allowed. */
   checkClient(socket: HttpSocket): string | null {
-    if (this.#untrusted.has(socket)) return NO_LONGER_TRUSTED;
+    if (this.#untrustedSockets.has(socket)) return NO_LONGER_TRUSTED;
     const rejection = this.#trust.verify(socket as TlsSocket);
     if (rejection !== null) this.#recordRejection(rejection);
     return rejection?.reason ?? null;
@@ -56,7 +56,7 @@ export class HttpTls {
   /** Wraps the listener so that it reloads certificates while it runs. */
   wrap(listener: HttpListener): SideListener {
     listener.onSecure((socket) =>
-      this.#trust.track(socket as TlsSocket, () => this.#untrusted.add(socket)),
+      this.#trust.track(socket as TlsSocket, () => this.#untrustedSockets.add(socket)),
     );
     listener.onHandshakeFailed((error, socket) => {
       const rejection = toHandshakeRejection(error, socket as TlsSocket);

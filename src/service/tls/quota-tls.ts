@@ -18,9 +18,8 @@ export function readPeerTls({ certPath, keyPath, caPath }: QuotaTlsFiles): PeerT
 }
 
 /**
- * Returns a function that starts watching the files. The watcher calls `renew` with the new contents after each change,
- * and is stopped by the function that starting it returned. Invalid files are logged, and the previous ones stay
- * active.
+ * Returns a function that starts watching the files and returns a stop function. After each change, the watcher calls
+ * `renew` with the new contents. If the new files are invalid, it logs an error and keeps the previous ones.
  */
 export function watchPeerTls(
   { certPath, keyPath, caPath }: QuotaTlsFiles,

@@ -1,9 +1,9 @@
 /**
- * Checks the certificate files every second, and applies changes to new connections.
+ * Polls the certificate files every second, and applies changes to new connections.
  *
- * The files are polled rather than watched, because mounts swap symlinks, tools write in place and network file systems
- * send no events. Invalid files are logged once and the previous ones stay active. The server's key pair and the client
- * CA and CRL are reloaded independently.
+ * File system events would be unreliable: Kubernetes swaps symlinks, other tools overwrite files in place, and network
+ * file systems send no events. Invalid files are logged once, and the previous ones stay active. The server's key pair
+ * is reloaded independently of the client CA and CRL files.
  */
 import { readFile } from 'node:fs/promises';
 import { Poller } from '../../runtime/poller.ts';
@@ -27,14 +27,14 @@ export interface TlsReloaderOptions {
 /** File contents by ServerTls field name. Null if a file is not configured. */
 type FileContents = Readonly<Record<string, Buffer | null>>;
 
-/** Files that are written together. */
+/** Files that are reloaded together, such as a certificate and its key. */
 interface FileGroup {
   readonly name: string;
   readonly paths: Readonly<Record<string, string | null>>;
   /**
-   * Whether a change applies as soon as it is read. True for the key pair, where validation catches a half-finished
-   * update. False for the CA and CRL files: a partly written file can be valid and still lock clients out, so two
-   * consecutive polls must read the same contents.
+   * If false, a change applies only after two consecutive polls read the same contents. The CA and CRL files need that
+   * delay, because a partly written file can be valid and lock clients out. A partly updated key pair fails validation,
+   * so it needs no delay.
    */
   readonly appliesOnFirstRead: boolean;
   /** The contents at the previous poll. */
@@ -108,9 +108,10 @@ export class TlsReloader {
   }
 
   #applyIfChanged(group: FileGroup, contents: FileContents): void {
-    const isStable = areEqual(contents, group.lastRead);
+    const isStable = haveSameContents(contents, group.lastRead);
     group.lastRead = contents;
-    if (areEqual(contents, group.lastHandled) || !(isStable || group.appliesOnFirstRead)) return;
+    if (haveSameContents(contents, group.lastHandled) || !(isStable || group.appliesOnFirstRead))
+      return;
     const tls = { ...this.#active, ...contents };
     try {
       this.#options.apply(tls);
@@ -142,7 +143,7 @@ async function readFiles(paths: FileGroup['paths']): Promise<FileContents> {
   return Object.fromEntries(await Promise.all(contents));
 }
 
-function areEqual(first: FileContents, second: FileContents): boolean {
+function haveSameContents(first: FileContents, second: FileContents): boolean {
   return Object.entries(first).every(([name, bytes]) => {
     const otherBytes = second[name] ?? null;
     return bytes === null || otherBytes === null ? bytes === otherBytes : bytes.equals(otherBytes);
