@@ -6,9 +6,7 @@ import { resolveWorkerCount, WORKER_ROLE } from './workers/protocol.ts';
 const EXIT_INVALID_SETTINGS = 2;
 /** Startup failed, or the shutdown was forced. */
 const EXIT_FAILURE = 1;
-/**
- * The process exits this long after the drain delay and the drain timeout have passed, even if something still hangs.
- */
+/** If shutdown hangs, the process exits after the drain delay, the drain timeout and this extra time. */
 const FORCE_EXIT_AFTER_MS = 5000;
 
 // Otherwise Node opens a debugger on SIGUSR1, through which any local user could run code.
@@ -73,15 +71,15 @@ async function supervise(): Promise<void> {
  * Logs the notes about the settings and installs the signal handler: the first signal drains, and a second exits
  * immediately.
  */
-function setUpProcess(logger: Logger, running: { stop(): void; kill(): void }): void {
+function setUpProcess(logger: Logger, server: { stop(): void; kill(): void }): void {
   for (const note of warnings) logger.announce('setting', { note }, 'WARN');
   for (const note of notes) logger.announce('setting', { note });
   onSignal = () => {
     onSignal = (signal) => {
       logger.warn('received a second signal: exiting immediately', { signal });
-      running.kill();
+      server.kill();
       process.exit(EXIT_FAILURE);
     };
-    running.stop();
+    server.stop();
   };
 }

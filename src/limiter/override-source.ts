@@ -28,13 +28,13 @@ export interface DomainOverride {
   /** Whether a customer limit or a `--limit` override applies. Call it before `applyLimits`. */
   hasAbsoluteLimit(check: Check, rules: DomainRules, entries: readonly Entry[]): boolean;
   /**
-   * Returns the customer's plan if it sets the limit of `check`. Returns null if the limit comes from the file, the
-   * customer's own number or an override. Call it before `applyLimits`.
+   * Returns the customer's plan if the limit of `check` comes from that plan. Returns null if the limits file, the
+   * customer's own limit or an override applies instead. Call this before `applyLimits`.
    */
   findAppliedPlan(check: Check, rules: DomainRules, entries: readonly Entry[]): string | null;
   /**
-   * Scales the request-supplied limit in `check` if `counterpart`, the corresponding limit in the limits file, has a
-   * `--scale` override.
+   * `check` has a request-supplied limit, and `counterpart` has the corresponding limit from the limits file. If
+   * `counterpart` has a `--scale` override, this scales the limit of `check`.
    */
   scaleSuppliedLimit(
     check: Check,

@@ -3,8 +3,8 @@
  * costs.ts).
  *
  * A client that pays afterward first sends a zero-hit check, which sets a flag on the rule, called its marker. The
- * payment may reach another replica, so markers are counters in the shared store. Each is written to two daily windows
- * that end 12 hours apart, so it lasts 12 to 24 hours.
+ * payment may reach another replica, so markers are counters in the shared store. A counter expires with its window. So
+ * each marker is written to two daily windows that end 12 hours apart, and lasts 12 to 24 hours.
  */
 import { createExactKeyFormat } from '../core/rules/key-format.ts';
 import { type Limit, REQUESTS_MAX } from '../core/rules/limit.ts';
@@ -24,8 +24,7 @@ const REFRESH_MS: DurationMs = 5000;
 /** Beyond this number, the oldest marker of a domain is evicted from this process. The shared store still has it. */
 const MARKERS_PER_DOMAIN_MAX = 100_000;
 /**
- * Distinguishes marker keys from the keys of rate limit counters, whose key tags (key-tags.ts) are empty or start with
- * `#` and a digit.
+ * No rate limit counter has this tag in its key: counter tags are empty or start with `#` and a digit (key-tags.ts).
  */
 const KEY_TAG = '#payments,';
 
@@ -50,7 +49,6 @@ export interface PaymentMarkerOptions {
   readonly sharedKeyPrefix?: string | undefined;
 }
 
-/** The request that triggers a marker call. */
 interface TriggeringRequest {
   readonly request: { readonly domain: string };
   readonly deadlineMs: MonotonicMs;
@@ -58,14 +56,14 @@ interface TriggeringRequest {
 
 export class PaymentMarkers {
   readonly #options: PaymentMarkerOptions;
-  /** By domain and rule path, because paths stay the same across a reload and compiled rules do not. */
+  /** By domain and rule path. A reload replaces the compiled rules, but their paths stay the same. */
   readonly #markers = new Map<string, Map<string, Marker>>();
 
   constructor(options: PaymentMarkerOptions) {
     this.#options = options;
   }
 
-  /** Whether another process may have set a marker that this one does not know. */
+  /** Whether the shared store may have markers that this process has not seen. */
   get isShared(): boolean {
     return this.#options.sharedKeyPrefix !== undefined;
   }
@@ -84,14 +82,14 @@ export class PaymentMarkers {
   }
 
   /**
-   * Returns a call to send along with the zero-hit check, so that the markers are stored before the client can pay.
-   * Pass it to {@link complete} afterwards.
+   * Returns a store call that writes the markers. Send it with the zero-hit check, so that they are stored before the
+   * client can pay. Then pass the finished call to {@link complete}.
    */
   createWrite(trigger: TriggeringRequest, rules: readonly MarkedRule[]): MarkerCall {
     return this.#createCall(trigger, rules, 1);
   }
 
-  /** Reads markers from the shared store, after which {@link has} knows them. `done` is also called on failure. */
+  /** Reads markers from the shared store and caches them for {@link has}. `done` is also called on failure. */
   read(trigger: TriggeringRequest, rules: readonly MarkedRule[], done: () => void): void {
     const call = this.#createCall(trigger, rules, 0);
     const onComplete = (): void => {

@@ -1,7 +1,7 @@
 /**
- * Counts rejected requests per limit and per counter key. The hit statistics cannot be used for that: a rejected
- * zero-hit check has no hits, a request with `hits_addend` has many, and a payment (a cost reported after the work is
- * done) that exceeds its limit has hits but rejects nothing.
+ * Counts rejected requests per limit and per counter key. Hit statistics cannot give that number. A rejected zero-hit
+ * check has no hits, and a request with `hits_addend` has many. An over-limit payment has hits but rejects nothing,
+ * because the work is already done.
  */
 import type { RuleTally } from '../core/counting/rule-stats.ts';
 import type { OverLimit } from '../core/events/abuse-monitor.ts';
@@ -38,7 +38,7 @@ export type RejectionListener = (
 export interface RejectionOptions extends GlobalModes {
   /** Null when neither events nor per-key metrics are enabled. */
   readonly overLimitMonitor: OverLimitMonitor | null;
-  /** `onRejected` is null while no operator is watching. */
+  /** `onRejected` is null while no operator is watching live decisions. */
   readonly decisionObserver?: { readonly onRejected: RejectionListener | null };
   /** Called for each payment whose response is OVER_LIMIT. */
   readonly onPaymentOverLimit?: () => void;
@@ -60,10 +60,10 @@ export function countRejection(decision: Decision, options: RejectionOptions, ti
 }
 
 /**
- * Whether this is Envoy's end-of-stream call for a request that has finished, so that OVER_LIMIT rejects nothing. The
- * protocol does not identify such a call, so it is inferred: the call releases a concurrency slot, or all its charges
- * are payments to rules that have recently received a zero-hit check (`markers`). `Check.isPayment` alone is not
- * enough, because it is also set for ordinary requests with `charge: all` or a cost above the limit.
+ * Whether this is the call that Envoy makes after a request has finished, when OVER_LIMIT rejects nothing. The protocol
+ * does not identify that call. Weir assumes it if the call releases a concurrency slot, or if all its charges are
+ * payments to rules with a recent zero-hit check (`markers`). `Check.isPayment` alone is not enough, because it is also
+ * set for ordinary requests with `charge: all` or a cost above the limit.
  */
 function isEndOfStream(decision: Decision, { markers }: RejectionOptions): boolean {
   const { checks, descriptors, request, hasPayments } = decision;
@@ -72,7 +72,7 @@ function isEndOfStream(decision: Decision, { markers }: RejectionOptions): boole
   for (let i = 0; i < checks.length; i++) {
     const { rule, hits, isRefund, isPayment } = checks[i] as Check;
     if (rule === null || rule.unlimited || isRefund || hits === 0) continue;
-    // Many clients send the default cost of 1 explicitly with every request.
+    // A `hitsAddend` of 1 is no sign of a payment: many clients send it with every request.
     const hasCost = request.hitsAddend > 1 || descriptors[i]?.hitsAddend !== HITS_UNSET;
     if (!(isPayment && hasCost && markers.has(request.domain, rule))) return false;
   }
@@ -122,8 +122,8 @@ function countPerKey(
 }
 
 /**
- * Whether the check causes the rejection. An exhausted limit in `quota_mode` does not, if another of the request's
- * quota groups (the limits of one backend) has quota left. SHADOW_MODE is ignored here.
+ * Whether the check causes the rejection. In `quota_mode`, the request is allowed while any of its quota groups (the
+ * limits of one backend) has quota left. SHADOW_MODE is ignored here.
  */
 function isRejecting(
   check: Check,

@@ -1,9 +1,8 @@
 /**
- * Handles request-supplied limits (Envoy's `limit` field in a descriptor): how they combine with overrides, and a
- * record of the recent ones.
+ * Applies overrides to request-supplied limits (a descriptor's `limit` field), and records recent ones.
  *
- * No file contains such a limit, and its unit determines which counter is used. Without the record, `weir explain` and
- * `weir counter` could not find the counter that rejects the client.
+ * `weir explain` and `weir counter` need these records to find a client's counter. The counter depends on the limit's
+ * unit, which is in no limits file.
  */
 import type { DomainRules } from '../core/rules/domain-rules.ts';
 import type { Descriptor, LimitOverride } from '../core/rules/request.ts';
@@ -17,9 +16,9 @@ import type { DomainOverride } from './override-source.ts';
 
 /**
  * Applies overrides to `supplied`, the check of a request-supplied limit, and returns the checks to enforce. If the
- * descriptor has a customer limit or a `--limit` override, the request-supplied limit is ignored: the limits in the
- * limits file apply, as changed by that customer limit or override. Otherwise a `--scale` override multiplies the
- * request-supplied limit.
+ * descriptor has a customer limit or a `--limit` override, the request-supplied limit is ignored. The limits file then
+ * applies, with that customer limit or override on top. Otherwise a `--scale` override multiplies the request-supplied
+ * limit.
  */
 export function applyOverrides(
   supplied: Check,
@@ -47,8 +46,8 @@ export function applyOverrides(
 }
 
 /**
- * Turns off shadow mode and `quota_mode`. A rule in shadow mode also loses its `block_for`, which was never meant to
- * block clients.
+ * Turns off shadow mode and `quota_mode`. A shadow rule also loses its `block_for`, so that enforcing it does not start
+ * to block clients.
  */
 function enforce(rule: Rule): Rule {
   const dropsBlock = rule.shadowMode && rule.options.blockMs !== undefined;
@@ -72,10 +71,10 @@ const GRACE_MS: DurationMs = 60_000;
 const REFRESH_MS: DurationMs = 1000;
 /** Bounds the store writes per process. A limit that is skipped is recorded with a later request. */
 const WRITES_PER_SECOND_MAX = 2000;
-/** Unchanged records are rewritten only below this many writes per second, which leaves capacity for new records. */
+/** At this many writes per second, unchanged records are skipped, which leaves capacity for new ones. */
 const REFRESHES_PER_SECOND_MAX = 100;
 /** The cache of written records is cleared at this size: about 8 MB, or 30,000 typical descriptors. */
-const WRITTEN_CHARACTERS_MAX = 4_000_000;
+const CACHE_CHARACTERS_MAX = 4_000_000;
 const ENTRY_OVERHEAD_CHARACTERS = 100;
 
 const UNITS = UNIT_NAMES.map((_, unit) => unit).filter(isUnit);
@@ -99,8 +98,8 @@ export interface RequestLimitLogOptions {
 export class RequestLimitLog {
   readonly #options: RequestLimitLogOptions;
   /** By unit and counter key. With KEY_FORMAT=reference the key does not contain the unit. */
-  readonly #written = UNIT_NAMES.map(() => new Map<string, LastWrite>());
-  #writtenCharacters = 0;
+  readonly #lastWrites = UNIT_NAMES.map(() => new Map<string, LastWrite>());
+  #cacheCharacters = 0;
   #secondEndsAt: MonotonicMs = 0;
   #writesThisSecond = 0;
 
@@ -112,20 +111,20 @@ export class RequestLimitLog {
   record(rules: DomainRules, descriptor: Descriptor, check: Check): void {
     const limit = descriptor.limit as LimitOverride;
     const now = this.#options.monotonicNow();
-    const written = this.#written[limit.unit] as Map<string, LastWrite>;
+    const written = this.#lastWrites[limit.unit] as Map<string, LastWrite>;
     const last = written.get(check.key);
     const isCurrent = last !== undefined && now < last.expiresAt && isSameLimit(last.limit, limit);
     if (isCurrent && now < last.refreshAt) return;
     if (!this.#tryAcquireWrite(now, isCurrent ? REFRESHES_PER_SECOND_MAX : WRITES_PER_SECOND_MAX))
       return;
     if (last === undefined) this.#reserveCacheSpace(check.key);
-    const windowMs = check.limit.window.computeRemainingMs(this.#options.wallNow());
+    const remainingMs = check.limit.window.computeRemainingMs(this.#options.wallNow());
     const { key } = check;
-    const expiresAt = now + Math.max(windowMs, GRACE_MS / 2);
+    const expiresAt = now + Math.max(remainingMs, GRACE_MS / 2);
     written.set(key, { limit, refreshAt: now + REFRESH_MS, expiresAt });
     // A block can outlast the window, and `weir counter reset` needs the record to lift it.
     this.#options.store
-      .put(rules.identify(descriptor), limit, Math.ceil(windowMs) + GRACE_MS + getBlockMs(check))
+      .put(rules.identify(descriptor), limit, Math.ceil(remainingMs) + GRACE_MS + getBlockMs(check))
       .catch(() => written.delete(key));
   }
 
@@ -151,11 +150,11 @@ export class RequestLimitLog {
   }
 
   #reserveCacheSpace(key: string): void {
-    if (this.#writtenCharacters > WRITTEN_CHARACTERS_MAX) {
-      for (const written of this.#written) written.clear();
-      this.#writtenCharacters = 0;
+    if (this.#cacheCharacters > CACHE_CHARACTERS_MAX) {
+      for (const written of this.#lastWrites) written.clear();
+      this.#cacheCharacters = 0;
     }
-    this.#writtenCharacters += key.length + ENTRY_OVERHEAD_CHARACTERS;
+    this.#cacheCharacters += key.length + ENTRY_OVERHEAD_CHARACTERS;
   }
 }
 

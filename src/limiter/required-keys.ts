@@ -39,7 +39,7 @@ export function findMissingKey(
   return isOnlyRefunds ? null : missing;
 }
 
-/** The statuses of a request that is rejected for a missing key. They name no limit, and a refund is never rejected. */
+/** The statuses of a request that is rejected for a missing key. They name no limit. Refunds get OK. */
 export function createRejectedChecks({ descriptors }: RateLimitRequest): Check[] {
   return descriptors.map(({ isNegativeHits }) => {
     const check = new Check();
@@ -49,11 +49,11 @@ export function createRejectedChecks({ descriptors }: RateLimitRequest): Check[]
 }
 
 /**
- * Returns the rules whose payment markers must be read from the store before a request without a required key can be
- * handled. A marker says that the rule's costs are payments (payment-markers.ts).
+ * For a request that lacks a required key, returns the rules whose payment markers must be read from the store. A
+ * marker says that the rule's costs are payments (payment-markers.ts).
  */
 export function findUnknownMarkers(decision: Decision, markers: KnownMarkers): MarkedRule[] {
-  // With `on_missing_key: open`, markers decide only whether the missing key is reported.
+  // With `on_missing_key: open`, markers matter only if they could exempt the request from being reported.
   if (!decision.isRejectedForMissingKey && !isExemptFromKeys(decision, EVERY_RULE_MARKED))
     return [];
   return decision.checks.flatMap((check, index) => {
@@ -71,7 +71,7 @@ export function isExemptFromKeys(decision: Decision, markers: KnownMarkers): boo
   const endOfStreamDescriptors = new Set<Descriptor>();
   for (const [index, check] of checks.entries()) {
     const descriptor = descriptors[index] as Descriptor;
-    // A descriptor without a limit has no payment marker, so its own `hits_addend` is the only sign of a payment.
+    // A descriptor that matches no limit has no payment marker. Its `hits_addend` is the only sign of a payment.
     const isPayment = hasCounter(check)
       ? isPaymentWithoutKey(decision, index, markers)
       : descriptor.hitsAddend > 0;
@@ -83,10 +83,7 @@ export function isExemptFromKeys(decision: Decision, markers: KnownMarkers): boo
   );
 }
 
-/**
- * For a request that is rejected for a missing key, drops all checks except payments, refunds and those with `charge:
- * all`.
- */
+/** A request that is rejected for a missing key keeps only its payments, refunds and checks with `charge: all`. */
 export function keepEndOfStreamChecks(decision: Decision, markers: KnownMarkers): void {
   for (const [index, check] of decision.checks.entries()) {
     if (check.isRefund) continue;

@@ -1,4 +1,4 @@
-/** Step 4: adds headers, dynamic metadata and a body to the verdict. This step never changes the request's code. */
+/** The limiter's last step: adds headers, dynamic metadata and a body. It never changes the response code. */
 
 import { NO_LIMIT_OPTIONS } from '../core/rules/limits-file.ts';
 import type { WallMs } from '../core/time.ts';
@@ -33,7 +33,7 @@ export interface RespondOptions {
 /** Its value is a `DegradedReason`. */
 const DEGRADED_HEADER = 'x-ratelimit-degraded';
 
-/** Writes the response fields of `decision`. With default settings, an allowed request gets none. */
+/** Writes the response fields of `decision`. By default, an allowed request needs none. */
 export function respond(decision: Decision, options: RespondOptions): void {
   if (decision.isRejectedForMissingKey) {
     addMissingKeyRejection(decision, options);
@@ -83,8 +83,8 @@ function addLimitHeaders(
 }
 
 /**
- * Reports why the decision was made without the shared counters. The reason is added only to headers or metadata that
- * the response already has.
+ * Reports why the decision was made without the shared counters. A response without headers gets no header, and one
+ * without metadata gets no metadata.
  */
 function addDegradedReason(decision: Decision): void {
   const { checks, responseHeaders: headers, dynamicMetadata: metadata } = decision;
@@ -110,8 +110,8 @@ function addRejection(decision: Decision, options: RespondOptions): void {
 }
 
 /**
- * For each descriptor, selects a check that rejects it, or else the one with the smallest fraction of quota left. Among
- * exhausted limits, it selects the one that resets last.
+ * Selects one check to report for each descriptor. It prefers a rejecting check, then the smallest fraction of quota
+ * left, and then, among exhausted limits, the latest reset.
  */
 function selectStatuses({ checks, descriptors, statuses }: Decision): Check[] {
   const selected = [...statuses];
@@ -132,9 +132,9 @@ function selectStatuses({ checks, descriptors, statuses }: Decision): Check[] {
 function takesPrecedence(check: Check, current: Check): boolean {
   if (check.rule === null || current.rule === null) return current.rule === null;
   if (check.code !== current.code) return check.code === Code.OVER_LIMIT;
-  // Prefer a limit without `hidden`, which the response may reveal to the client.
-  const isHidden = current.rule.options.isHidden === true;
-  if ((check.rule.options.isHidden === true) !== isHidden) return isHidden;
+  // Prefer a limit that is not `hidden`, because the client may see the reported limit.
+  const isCurrentHidden = current.rule.options.isHidden === true;
+  if ((check.rule.options.isHidden === true) !== isCurrentHidden) return isCurrentHidden;
   // Prefer an enforced limit to one in shadow mode.
   if (check.rule.shadowMode !== current.rule.shadowMode) return current.rule.shadowMode;
   if (check.remaining === 0 && current.remaining === 0) return check.resetMs > current.resetMs;
@@ -166,7 +166,7 @@ function isExhausted({ remaining, rule }: Check): boolean {
   return remaining === 0 && rule !== null;
 }
 
-/** True if envoyproxy/ratelimit supports everything that the request uses. Weir must then return the same response. */
+/** Whether the request uses only features of envoyproxy/ratelimit, whose response Weir must then match. */
 function mustMatchReference(
   { isAllOrNothing, checks }: Decision,
   options: RespondOptions,

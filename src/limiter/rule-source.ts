@@ -6,7 +6,7 @@ import type { LimitsText, RuleSet } from '../core/rules/rule-set.ts';
 /** The reason that health checks report for a replica without rules. */
 export const RULES_MISSING = 'no limits are loaded: see the log, or run `weir check`';
 
-/** True if at least one valid domain is loaded, or if `isInitialized` says that having no domains is intended. */
+/** True if a valid domain is loaded, or if the configuration is empty on purpose (`isInitialized`). */
 export function hasRules({ current, isInitialized }: Omit<RuleSource, 'start' | 'close'>): boolean {
   return isInitialized === true || (current !== null && current.domains.size > 0);
 }
@@ -19,9 +19,7 @@ export function findDomain(
 }
 
 export interface RuleSource {
-  /**
-   * The files from which `current` was compiled, in order within each domain. Absent or empty if no API exposes them.
-   */
+  /** The source files of `current`, in order within each domain. They are kept only if an API serves them. */
   readonly texts?: readonly LimitsText[];
   /** Why the newest limits were rejected. Null or absent if they are active. */
   readonly problem?: string | null;

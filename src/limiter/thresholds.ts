@@ -1,6 +1,6 @@
 /**
- * Reports counter changes for rules with `suggest`. That option counts the clients that each of several hypothetical
- * limits, called candidates, would have rejected. A reading has the count before and after the charge. From those two
+ * Reports counter changes for rules with `suggest`. That option lists hypothetical limits, called candidates, and
+ * counts the clients that each would have rejected. A reading has the count before and after the charge. From those two
  * counts, the monitor sees which candidates the counter has just crossed, so it keeps no state per counter.
  */
 
@@ -25,7 +25,7 @@ export function reportThresholds(decision: Decision, monitor: ThresholdMonitor):
   }
 }
 
-/** Whether a charge or zero-hit check has read the counter that all replicas share. */
+/** Whether the check read the counter that all replicas share. False for refunds. */
 export function hasSharedReading({
   isRefund,
   isKnownOver,

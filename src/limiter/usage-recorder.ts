@@ -1,10 +1,10 @@
 /**
  * Records the allowed, rejected and refunded hits of limits with `keep_periods`, for `weir usage`.
  *
- * A limit's own counter cannot serve that purpose: it expires with its window, operators can reset it, and it may include
- * rejected hits. So each decision is also added to usage counters. These are ordinary counters whose keys name the period,
- * so they work in every store. They only grow, which makes the totals independent of the order of the writes. The response
- * does not wait for them.
+ * A limit's own counter cannot serve that purpose: it expires with its window, operators can reset it, and it may
+ * include rejected hits. So each decision is also added to usage counters. These are ordinary counters, so they work in
+ * every store. Their keys name the period. They only grow, so the order of writes does not matter. The response does
+ * not wait for them.
  */
 import type { Limit } from '../core/rules/limit.ts';
 import { type Descriptor, HITS_UNSET } from '../core/rules/request.ts';
@@ -28,7 +28,7 @@ import type { PaymentMarkers } from './payment-markers.ts';
 
 export type UsageKind = 'allowed' | 'rejected' | 'refunded';
 
-/** Returns the key scope of the usage counters that belong to the counters in `scope`, which starts with `keyPrefix`. */
+/** Converts a counter's `scope` (the first part of its key, including `keyPrefix`) to that of its usage counter. */
 export function formatUsageScope(
   keyPrefix: string,
   kind: UsageKind,
@@ -39,7 +39,7 @@ export function formatUsageScope(
 }
 
 export interface UsageRecorderOptions {
-  /** Must not charge hits in advance, as PrepaidCounterStore does. */
+  /** Must not include a PrepaidCounterStore, which charges hits in advance. */
   readonly store: Pick<CounterStore, 'charge'>;
   /** CACHE_KEY_PREFIX */
   readonly keyPrefix: string;
@@ -53,11 +53,8 @@ const IGNORE_RESULT: ChargeListener = { onComplete: () => {} };
 
 export class UsageRecorder {
   readonly #options: UsageRecorderOptions;
-  /**
-   * For each window, the start of its latest period and the limits of that period's usage counters, indexed by
-   * `keep_periods`.
-   */
-  readonly #latest = new WeakMap<LimitWindow, { start: WallMs; limits: Limit[] }>();
+  /** Caches the usage counters' limits for each window's latest period. `limits` is indexed by `keep_periods`. */
+  readonly #latestPeriods = new WeakMap<LimitWindow, { start: WallMs; limits: Limit[] }>();
 
   constructor(options: UsageRecorderOptions) {
     this.#options = options;
@@ -94,11 +91,10 @@ export class UsageRecorder {
     const { keyPrefix, wallNow } = this.#options;
     const { suffix } = check;
     const { window } = check.limit;
-    // `resetMs` locates the window only if it comes from the counter's reading. The over-limit cache has no reading,
-    // and for a blocked check `resetMs` is the end of the block.
+    // `resetMs` must be the end of the window as the store reported it. A result from the over-limit cache has no such
+    // reading, and a blocked check has the end of the block.
     const resetMs = check.isBlocked || check.isKnownOver ? 0 : check.resetMs;
-    // The store's clock selected the window. Looking up the middle of that window finds it despite clock skew in this
-    // process.
+    // The store's clock selected the window, and this process's clock may differ. So look up the window's midpoint.
     const start = window.findStart(wallNow() + (resetMs > 0 ? resetMs - window.lengthMs / 2 : 0));
     const scope = formatUsageScope(keyPrefix, kind, start, check.scope);
     const limit = this.#getLimit(window, start, (check.rule as Rule).options.keptPeriods as number);
@@ -110,10 +106,10 @@ export class UsageRecorder {
   }
 
   #getLimit(window: LimitWindow, start: WallMs, keptPeriods: number): Limit {
-    let latest = this.#latest.get(window);
+    let latest = this.#latestPeriods.get(window);
     if (latest?.start !== start) {
       latest = { start, limits: [] };
-      this.#latest.set(window, latest);
+      this.#latestPeriods.set(window, latest);
     }
     return (latest.limits[keptPeriods] ??= createMarkerLimit({
       capacity: COUNT_MAX,
@@ -134,7 +130,7 @@ function classifyHits(decision: Decision, index: number, markers: Markers): Usag
   if (overallCode === Code.OK || descriptors.some(isSlotRelease)) return 'allowed';
   // A blocked customer's costs are never counted, so they are not payments.
   if (isCustomerBlocked({ rule })) return 'rejected';
-  // Many clients send the default cost of 1 explicitly with every request.
+  // A `hitsAddend` of 1 is no sign of a payment: many clients send it with every request.
   const hasCost = request.hitsAddend > 1 || descriptors[index]?.hitsAddend !== HITS_UNSET;
   return hasCost && markers.has(request.domain, rule as Rule) ? 'allowed' : 'rejected';
 }

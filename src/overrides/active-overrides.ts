@@ -47,10 +47,7 @@ export class ActiveOverrides implements OverrideSource {
   readonly #customerLimits = new Map<string, CustomerLimits>();
   #nextExpiry: MonotonicMs = Number.POSITIVE_INFINITY;
   #version = NO_OVERRIDES.version;
-  /**
-   * For metrics: the number of charges that were allowed (`open`) or rejected (`closed`) because an override forced
-   * their domain's mode.
-   */
+  /** For metrics: the number of charges that a forced mode has allowed (`open`) or rejected (`closed`). */
   readonly forcedCharges: Record<ForcedOutcome, number> = { open: 0, closed: 0 };
 
   constructor(options: ActiveOverridesOptions) {
@@ -69,7 +66,7 @@ export class ActiveOverrides implements OverrideSource {
     return this.#expiries.has(override);
   }
 
-  /** Activates the given set by applying its difference from the active set. An older version is ignored. */
+  /** Activates the given set, unless it is older than the active set. Unchanged overrides are not touched. */
   put({ version, overrides, givenBack: creditedCounters }: OverrideSet): void {
     if (version < this.#version) return;
     this.#version = version;
@@ -138,17 +135,18 @@ export class ActiveOverrides implements OverrideSource {
   #removeWhere(matches: (override: Override, expiresAt: MonotonicMs) => boolean): Override[] {
     const removed: Override[] = [];
     let nextExpiry = Number.POSITIVE_INFINITY;
-    const remaining = new Set<string>();
+    const remainingDomains = new Set<string>();
     this.#expiries.forEach((expiresAt, override) => {
       if (matches(override, expiresAt)) removed.push(override);
       else {
-        remaining.add(override.domain);
+        remainingDomains.add(override.domain);
         nextExpiry = Math.min(nextExpiry, expiresAt);
       }
     });
     this.#nextExpiry = nextExpiry;
     // A domain that loses all of its overrides is dropped whole, which is faster than emptying it.
-    for (const name of this.#domains.keys()) if (!remaining.has(name)) this.#domains.delete(name);
+    for (const name of this.#domains.keys())
+      if (!remainingDomains.has(name)) this.#domains.delete(name);
     for (const override of removed) {
       this.#expiries.delete(override);
       this.#domains.get(override.domain)?.remove(override);
@@ -191,7 +189,7 @@ export class ActiveOverrides implements OverrideSource {
 
 /** Applies one override to a rule's limit. The counters keep their counts. */
 class LimitAdjuster {
-  /** A `--limit` override of a whole rule does not apply to descriptors with a customer limit. */
+  /** True for a `--limit` override of a whole rule, which leaves descriptors with a customer limit unchanged. */
   readonly skipsCustomerLimits: boolean;
   readonly change: LimitChange;
   readonly #nearLimitRatio: number;
@@ -215,7 +213,7 @@ class LimitAdjuster {
 
 /**
  * Returns the counter key that the check would have with the default billing day (`starts_on`). Overrides are indexed
- * by that key, because they apply to all billing days.
+ * by that key, so that they apply whatever the customer's billing day is.
  */
 function findDefaultBillingDayKey(
   { key, rule }: Check,
@@ -284,9 +282,9 @@ class ActiveDomain implements DomainOverride {
     const adjuster = this.#hasLimitOverrides
       ? this.#findOverride(check, rules, entries)
       : undefined;
-    const isUnaffected =
+    const skipsOverride =
       adjuster === undefined || (adjuster.skipsCustomerLimits && customerRule !== rule);
-    const adjusted = isUnaffected ? customerRule : adjuster.apply(customerRule);
+    const adjusted = skipsOverride ? customerRule : adjuster.apply(customerRule);
     const changed = customer?.record.isBlocked === true ? toBlockedRule(adjusted) : adjusted;
     if (changed === rule) return;
     check.rule = changed;

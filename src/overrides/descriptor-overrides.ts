@@ -1,6 +1,6 @@
 /**
- * The overrides of single descriptors in one domain, indexed by counter key. Descriptors that share a counter share its
- * override. Adding or removing an override does not touch the others.
+ * A domain's overrides that each target one descriptor, indexed by counter key. Descriptors that share a counter share
+ * its override. Adding or removing an override does not touch the others.
  *
  * Counter keys depend on the rules, so after a reload the index is refreshed over several event loop turns. Meanwhile a
  * lookup first refreshes the overrides of its own descriptor. The other overrides keep their old keys until the refresh
@@ -19,7 +19,7 @@ interface IndexedOverride<T> {
   readonly value: T;
   /** Higher for a newer override. */
   readonly sequence: number;
-  /** The counter keys under which `#byKey` lists this override, and the rules that the keys were derived from. */
+  /** This override's counter keys in `#byKey`. They were derived from `rules`. */
   keys: readonly string[];
   rules: DomainRules | null;
 }
@@ -56,7 +56,7 @@ export class DescriptorOverrides<T> {
     for (const key of entry.keys) drop(this.#byKey, key, entry);
   }
 
-  /** Returns the override of the counter `key`. `key` comes from matching the descriptor `entries` against `rules`. */
+  /** Returns the override for a counter. `key` must come from matching `entries` against `rules`. */
   find(key: string, rules: DomainRules, entries: Entries): T | undefined {
     if (this.#rules !== rules) {
       const isRefreshing = this.#stale !== null;

@@ -1,4 +1,4 @@
-/** Selects the limits that an override applies to. */
+/** Selects the limits that an override applies to, and computes their new values. */
 
 import { computeNearThreshold } from '../core/counting/rule-stats.ts';
 import type { DomainRules } from '../core/rules/domain-rules.ts';
@@ -8,8 +8,8 @@ import type { Rule } from '../core/rules/rule.ts';
 
 export interface LimitTarget {
   /**
-   * A rule's path, the path of one of its limits, or a limit name, which selects all limits with that name. With a
-   * descriptor, '' selects all of its limits.
+   * A rule path, a limit path or a limit name. A name selects all limits with that name. If `descriptor` is set, ''
+   * selects all of its limits.
    */
   readonly rule: string;
   /** Restricts the override to this descriptor's counters. */
@@ -84,7 +84,7 @@ export function applyLimitChange(rule: Rule, change: LimitChange, nearLimitRatio
   });
 }
 
-/** A bucket's burst keeps its proportion to the rate. */
+/** A token bucket's burst is scaled in proportion to the rate. */
 function computeCapacity(
   { requestsPerUnit: before, limit }: Rule,
   change: LimitChange,

@@ -22,9 +22,9 @@ export async function applyImport(
   const counts = { added: 0, changed: 0, unchanged: 0, removed: 0 };
   const sample: RecordChange[] = [];
   const prefix = formatRecordName(domain, '');
-  // A record was written during the import if the current version vector includes its write and `base` does not. A
-  // record that was recovered from damaged Redis data may be in neither vector, and is then not a conflict.
-  const isConcurrent = (record: StoredRecord): boolean =>
+  // `base` lists the writes from before the import, and `vector` lists the current ones. A record recovered from
+  // damaged Redis data may be in neither, which is not a conflict.
+  const isWrittenDuringImport = (record: StoredRecord): boolean =>
     includesWrite(vector, record.writeId) && !includesWrite(base, record.writeId);
   const resolve = (record: StoredRecord | undefined, row: StoredRecord | undefined) => {
     const { name } = (record ?? row) as StoredRecord;
@@ -35,9 +35,9 @@ export async function applyImport(
       // A record from before a data loss may be outdated. A new write ID shows that the import has confirmed it.
       return record !== undefined && predatesLoss(record, lost) ? { ...record, writeId } : record;
     }
-    // A removed record leaves no write ID to compare. Its removal is detected only if the row was merged with that
-    // record, which proves that the record existed earlier in the import.
-    if (record === undefined ? row?.writeId === MERGED_FLAG : isConcurrent(record))
+    // A record that was removed during the import has no write ID to compare. Only MERGED_FLAG reveals the removal: it
+    // means that the record still existed when the row was staged.
+    if (record === undefined ? row?.writeId === MERGED_FLAG : isWrittenDuringImport(record))
       throw createConflict(name);
     if (sample.length < SAMPLE_MAX) {
       const { descriptor } = parseRecordName(name);

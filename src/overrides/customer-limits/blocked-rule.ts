@@ -5,7 +5,7 @@ import { applyLimitChange } from '../overridden-limits.ts';
 /** Weak, so that a reload frees the old rules. */
 const BLOCKED_RULES = new WeakMap<Rule, Rule>();
 
-/** Returns the rule with a limit of 0 that shadow mode, `quota_mode` and `charge: all` do not affect. */
+/** Returns a copy of the rule with a limit of 0, and without shadow mode, `quota_mode` or `charge: all`. */
 export function toBlockedRule(rule: Rule): Rule {
   const cached = BLOCKED_RULES.get(rule);
   if (cached !== undefined) return cached;

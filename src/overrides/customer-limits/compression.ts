@@ -11,7 +11,7 @@ import type { Bucket } from './record-bucket.ts';
 /** Shorter text is not worth compressing: this many bytes in each of the 4,096 buckets add up to only 8 MiB. */
 const UNCOMPRESSED_BYTES_MAX = 2048;
 const INITIAL_BYTES = 256;
-/** Records resemble their neighbors, so a small window suffices. It makes each call to zlib much cheaper. */
+/** Neighboring records are similar, so a small compression window suffices and makes zlib calls much cheaper. */
 const DEFLATE_OPTIONS = { level: 1, windowBits: 11, memLevel: 4, chunkSize: 2048 } as const;
 
 export function compressBucket(bucket: Bucket): Bucket {
@@ -26,7 +26,7 @@ export function compressBucket(bucket: Bucket): Bucket {
   };
 }
 
-/** Collects text and compresses it in blocks. It keeps none of the appended strings, so they are cheap to collect. */
+/** Collects text and compresses it in blocks. It copies the appended strings, so they can be freed early. */
 export class CompressingTextBuilder {
   readonly #compressedBlocks: string[] = [];
   #block = Buffer.allocUnsafeSlow(INITIAL_BYTES);
@@ -55,7 +55,7 @@ export class CompressingTextBuilder {
   }
 }
 
-/** Returns the bytes as a string, because zlib's result is a view that keeps a larger buffer in memory. */
+/** Returns a string, because the Buffer that zlib returns would keep a larger allocation in memory. */
 function compress(input: string | Buffer): string {
   return deflateRawSync(input, DEFLATE_OPTIONS).toString('latin1');
 }

@@ -1,4 +1,4 @@
-/** A copy of all customer records, as a replica, a snapshot file or Redis holds it. */
+/** One copy of all customer records. Each replica, each snapshot file and Redis has its own. */
 
 import { includesAll, joinVectors, mergeItem, type VersionVector } from '../version-vector.ts';
 import { RecordSet } from './record-set.ts';
@@ -7,7 +7,7 @@ export interface Copy {
   readonly records: RecordSet;
   /** The writes that `records` includes. */
   readonly vector: VersionVector;
-  /** Writes that Redis once had, but that are missing from every copy found since. Null if there are none. */
+  /** Writes that Redis has lost and that no known copy has. Null if there are none. */
   readonly lost: VersionVector | null;
 }
 

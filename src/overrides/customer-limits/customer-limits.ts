@@ -1,7 +1,7 @@
 /**
- * The customer records of one domain, as the request path reads them. Lookups search the same buckets (packed groups of
- * records) that the customer store holds, so a record is in memory only once, and a change of any size becomes active
- * by replacing one reference.
+ * The customer records of one domain, as the request path reads them. Lookups search the customer store's buckets
+ * (packed groups of records), so each record is in memory only once. Replacing one reference activates a change of any
+ * size.
  */
 
 import {
@@ -26,15 +26,12 @@ import {
 } from './record-bucket.ts';
 
 /** The maximum number of cached lookups per descriptor key. They take about 500 KB with typical customer names. */
-const RECENT_MAX = 16_384;
-/** Longer values, which clients control, are not cached. */
-const RECENT_LENGTH_MAX = 128;
+const CACHED_LOOKUPS_MAX = 16_384;
+/** Clients control descriptor values, so longer ones are not cached. */
+const CACHED_VALUE_LENGTH_MAX = 128;
 /** The maximum number of cached parsed records. A million customers typically share far fewer distinct ones. */
 export const PARSED_RECORDS_MAX = 16_384;
-/**
- * The key under which all descriptors with several entries are counted. It cannot collide, because no stored descriptor
- * has an empty key.
- */
+/** Stands in for the key of any descriptor with several entries. No stored descriptor has an empty key. */
 const MULTI_ENTRY_KEY = '';
 
 export type Entries = readonly Pick<Entry, 'key' | 'value'>[];
@@ -64,8 +61,8 @@ export class CustomerLimits {
   #buckets: readonly (Bucket | undefined)[] = [];
   /** Keys without records are removed, so a descriptor whose key is absent needs no search. */
   readonly #counts: KeyCounts = new Map();
-  /** Recent lookups, by the keys of `#counts` and then by value. */
-  readonly #recent = new Map<string, Map<string, SharedRecord | null>>();
+  /** By descriptor key (or MULTI_ENTRY_KEY), and then by value. */
+  readonly #recentLookups = new Map<string, Map<string, SharedRecord | null>>();
   /** Parsed records, by their stored text. */
   readonly #parsed = new Map<string, SharedRecord>();
 
@@ -79,7 +76,7 @@ export class CustomerLimits {
     this.#buckets = buckets;
     if (changes === undefined) return;
     this.revision += 1;
-    this.#recent.clear();
+    this.#recentLookups.clear();
     for (const [key, change] of changes) {
       const count = (this.#counts.get(key) ?? 0) + change;
       if (count === 0) this.#counts.delete(key);
@@ -101,7 +98,7 @@ export class CustomerLimits {
     this.switchTo(buckets, changes);
   }
 
-  /** Customers with equal records usually yield the same object. Changes during the iteration are allowed. */
+  /** Yields every customer. Equal records usually share one object. Records may change during the iteration. */
   *all(): Generator<readonly [entries: Entries, record: CustomerRecord]> {
     for (let index = 0; index < this.#buckets.length; index += 1) {
       const bucket = this.#buckets[index] ?? EMPTY_BUCKET;
@@ -119,10 +116,7 @@ export class CustomerLimits {
     return [...this.#counts.keys()].filter((key) => key !== MULTI_ENTRY_KEY);
   }
 
-  /**
-   * Returns the rule with the customer's limit applied, or the same rule if the customer has none. `isBlocked` is
-   * ignored.
-   */
+  /** Returns the rule with the customer's limit, if any, applied. It does not apply a customer's block. */
   apply(entries: Entries, rule: Rule): Rule {
     return this.find(entries)?.apply(rule) ?? rule;
   }
@@ -134,19 +128,18 @@ export class CustomerLimits {
 
   find(entries: Entries): SharedRecord | null {
     const key = selectKey(entries);
-    let recent = this.#recent.get(key);
+    let recent = this.#recentLookups.get(key);
     if (recent === undefined) {
       if (!this.#counts.has(key)) return null;
       recent = new Map();
-      this.#recent.set(key, recent);
+      this.#recentLookups.set(key, recent);
     }
-    const value =
-      key === MULTI_ENTRY_KEY ? buildDescriptorKey(entries) : (entries[0] as Entry).value;
-    if (value.length > RECENT_LENGTH_MAX) return this.#search(entries);
+    const value = key === MULTI_ENTRY_KEY ? encodeEntries(entries) : (entries[0] as Entry).value;
+    if (value.length > CACHED_VALUE_LENGTH_MAX) return this.#search(entries);
     const cached = recent.get(value);
     if (cached !== undefined) return cached;
     const found = this.#search(entries);
-    if (recent.size >= RECENT_MAX) recent.clear();
+    if (recent.size >= CACHED_LOOKUPS_MAX) recent.clear();
     recent.set(value, found);
     return found;
   }
@@ -203,13 +196,13 @@ function selectKey(entries: Entries): string {
   return entries.length === 1 ? (entries[0] as Entry).key : MULTI_ENTRY_KEY;
 }
 
-/** Detaches a substring from its parent string, such as the text of a whole bucket, which it would keep in memory. */
+/** In V8, a substring keeps its parent string, such as a whole bucket, in memory. A copy does not. */
 function copyText(text: string): string {
   return Buffer.from(text).toString();
 }
 
-/** The length prefixes make the key unambiguous. */
-function buildDescriptorKey(entries: Entries): string {
+/** The length prefixes make the result unambiguous. */
+function encodeEntries(entries: Entries): string {
   let name = '';
   for (const { key, value } of entries) name += `${key.length}:${value.length}:${key}${value}`;
   return name;

@@ -44,7 +44,7 @@ export class CustomerSnapshot {
     if (snapshot !== null) await this.#keeper.flush(snapshot);
   }
 
-  /** Returns null until this process knows of any write. */
+  /** Returns null if this process has not seen a write yet. */
   #capture(): Snapshot<Header> | null {
     const { copy, position } = this.#replicator;
     const { records, vector, lost } = copy;

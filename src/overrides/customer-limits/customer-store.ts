@@ -1,7 +1,7 @@
 /**
- * The storage of customer records and the change history, as the admin API uses it. A record is an opaque, canonical
- * text. Methods fail with an OperationError. If its code is `unavailable`, the message says whether a change may have
- * been applied.
+ * The admin API's interface to customer records and the change history. The store treats a record as opaque text, and
+ * equal records have equal text. Methods fail with an OperationError. If its code is `unavailable`, the message says
+ * whether a change may have been applied.
  */
 
 import type { WallMs } from '../../core/time.ts';
@@ -18,7 +18,7 @@ export interface RecordPage {
   readonly records: readonly CustomerRecord[];
   /** The token of the next page, or '' after the last. */
   readonly next: string;
-  /** Identifies the contents of the whole set. If two pages differ here, a record changed between them. */
+  /** A hash of all records. If two pages have different digests, a record changed between the reads. */
   readonly digest: string;
 }
 
@@ -73,9 +73,7 @@ export interface ImportRow {
   readonly descriptor: string;
   /** '' removes the record. */
   readonly text: string;
-  /**
-   * The text includes fields of an existing record, so the import must fail if that record is removed in the meantime.
-   */
+  /** True if `text` keeps fields of an existing record. The import fails if that record is removed meanwhile. */
   readonly isMerged?: boolean;
 }
 
@@ -85,11 +83,11 @@ export interface ImportTarget {
 }
 
 export interface ImportOptions {
-  /** The number of rows that the client has staged. Only the client can tell that a failover lost some. */
+  /** The number of rows that the client has sent. A different number in Redis reveals rows lost in a failover. */
   readonly rowCount: number;
   /** Also removes the domain's records that the import does not list. */
   readonly isReplace: boolean;
-  /** The caller may use only some domains. */
+  /** True if the caller has access to only some domains. */
   readonly isRestricted?: boolean;
   /** Counts the changes without applying them, and leaves the import open. */
   readonly isDryRun: boolean;
@@ -125,10 +123,7 @@ export interface CustomerStore {
   /** Returns the ID of a new import, which any replica can continue. An idle import expires. */
   beginImport(domain: string): Promise<string>;
 
-  /**
-   * Stages up to 1,000 rows. Returns the indexes of rows whose descriptor the import already has. If there are any, no
-   * row of this call is staged.
-   */
+  /** Stages up to 1,000 rows. If any repeat a descriptor of this import, stages nothing and returns their indexes. */
   addImportRows(target: ImportTarget, rows: readonly ImportRow[]): Promise<number[]>;
 
   /**

@@ -19,19 +19,17 @@ import type { RedisCaller } from './redis-layout.ts';
 import { OutOfSyncError, RestoreError } from './replicator.ts';
 
 const POLL_INTERVAL_MS: DurationMs = 1000;
-/** Startup stops waiting if one Redis call gets no reply for this many intervals of CHECK_INTERVAL_MS. */
-const SILENT_CHECKS_MAX = 4;
+/** Startup stops waiting if the same Redis call is still pending after this many checks. */
+const STALLED_CHECKS_MAX = 4;
 const CHECK_INTERVAL_MS: DurationMs = 250;
-/**
- * A failed restore can use much Redis memory and bandwidth, so the pause between attempts doubles, up to this maximum.
- */
+/** Writing lost records back to Redis is expensive, so the pause after each failure doubles, up to this maximum. */
 const RESTORE_PAUSE_MS_MAX: DurationMs = 16_000;
 /**
  * Replicas repair Redis concurrently, so write conflicts are normal. They are reported only after this many failed
  * polls in a row.
  */
 const CONFLICTS_TOLERATED = 5;
-const POLLS_PER_SWEEP = 60;
+const POLLS_PER_IMPORT_CLEANUP = 60;
 
 export interface CustomerLimitFeedOptions extends ActivationTarget {
   readonly key: string;
@@ -48,8 +46,7 @@ export class CustomerLimitFeed {
   /** The latest call to Redis, or null once it has ended. */
   #pendingCall: Promise<unknown> | null = null;
   #polls = 0;
-  /** Consecutive failed polls. */
-  #failures = 0;
+  #consecutiveFailures = 0;
   #isFailureLogged = false;
   #isStopped = false;
   #timer: NodeJS.Timeout | undefined;
@@ -76,10 +73,10 @@ export class CustomerLimitFeed {
     const snapshotLoaded = this.store.runExclusively(async () => this.#snapshot?.load());
     const firstPoll = snapshotLoaded.then(() => this.#poll()).then(() => true);
     let isDone = false;
-    for (let silentChecks = 0; !isDone && silentChecks < SILENT_CHECKS_MAX; ) {
+    for (let stalledChecks = 0; !isDone && stalledChecks < STALLED_CHECKS_MAX; ) {
       const call = this.#pendingCall;
       isDone = (await awaitWithin(firstPoll, CHECK_INTERVAL_MS)) ?? false;
-      silentChecks = call !== null && call === this.#pendingCall ? silentChecks + 1 : 0;
+      stalledChecks = call !== null && call === this.#pendingCall ? stalledChecks + 1 : 0;
     }
     const limits = this.store.replicator.copy.records.count;
     if (!isDone) logger.warn('serving before all customer limits are loaded', { limits });
@@ -108,15 +105,15 @@ export class CustomerLimitFeed {
     let pauseMs = POLL_INTERVAL_MS;
     try {
       await this.store.sync();
-      this.#failures = 0;
+      this.#consecutiveFailures = 0;
       this.#isFailureLogged = false;
       this.#options.health.report('customers_out_of_sync', null);
       this.#polls += 1;
-      if (this.#polls % POLLS_PER_SWEEP === 0) await this.store.removeIdleImports();
+      if (this.#polls % POLLS_PER_IMPORT_CLEANUP === 0) await this.store.removeIdleImports();
     } catch (error) {
       if (error instanceof RestoreError)
-        pauseMs = Math.min(pauseMs * 2 ** this.#failures, RESTORE_PAUSE_MS_MAX);
-      this.#failures += 1;
+        pauseMs = Math.min(pauseMs * 2 ** this.#consecutiveFailures, RESTORE_PAUSE_MS_MAX);
+      this.#consecutiveFailures += 1;
       if (!this.#isStopped) this.#reportFailure(error);
     }
     if (this.#isStopped) return;
@@ -125,14 +122,11 @@ export class CustomerLimitFeed {
     this.#timer = setTimeout(() => void this.#poll(), pauseMs).unref();
   }
 
-  /**
-   * If Redis is unavailable, the failure is logged but not reported as a replication problem, because an outage has its
-   * own alerts.
-   */
+  /** A Redis outage has its own alerts, so it is only logged, and not reported as a replication problem. */
   #reportFailure(error: unknown): void {
     const { health, logger } = this.#options;
     const isConflict = error instanceof WriteConflict;
-    if (isConflict && this.#failures <= CONFLICTS_TOLERATED) return;
+    if (isConflict && this.#consecutiveFailures <= CONFLICTS_TOLERATED) return;
     const cause = isConflict
       ? 'waiting for another replica to finish writing'
       : getErrorMessage(error);

@@ -1,8 +1,7 @@
 /**
  * Handles writes by replicas of release 0.3.0. Their entries in the change stream have no stamp (a summary of the whole
- * set, see redis-layout.ts), so they do not say which writes the records in Redis include. If the last entry is such an
- * entry, and does not continue from the one that this process read last, this module infers those writes from the rest
- * of the stream.
+ * set, see redis-layout.ts), so they do not say which writes Redis has. That matters if this process cannot follow the
+ * stream up to such an entry. This module then infers the writes from the rest of the stream.
  */
 
 import type { DurationMs } from '../../core/time.ts';
@@ -18,8 +17,8 @@ import {
 import { applyLegacyEntry } from './table-reader.ts';
 
 /**
- * After Redis loses its data, a replica without a copy may start a new stream. Replicas of 0.3.0 then restore their own
- * copy within this time.
+ * After Redis loses its data, a replica that has no records may start a new stream. Replicas of 0.3.0 then write their
+ * records back within this time.
  */
 const RESTORE_MS_MAX: DurationMs = 120_000;
 
@@ -29,9 +28,9 @@ export type Position = Pick<EntryHeader, 'id' | 'epoch'>;
 export interface StreamSurvey {
   /** The last entry that has a stamp and belongs to the current epoch (see `EntryHeader`). */
   readonly stamped: EntryHeader | null;
-  /** The writes that the records in Redis must include if `stamped` is null. */
+  /** The writes that Redis is inferred to have. Used only if `stamped` is null. */
   readonly vector: VersionVector;
-  /** This process's copy and the stream together have every write, so the records in Redis add nothing. */
+  /** True if this process's copy and the stream together have every write, so the records need not be loaded. */
   readonly isCovered: boolean;
 }
 
@@ -64,7 +63,7 @@ export async function surveyStream(
   };
 }
 
-/** Applies the writes of 0.3.0 that are still in the stream, unless `known` includes them. */
+/** Applies the stream entries that 0.3.0 wrote, except for the writes in `known`. */
 export async function applyLegacyWrites(
   table: RecordTable,
   last: EntryHeader,

@@ -15,8 +15,7 @@ export function predatesLoss({ writeId }: StoredRecord, lost: VersionVector | nu
 
 /**
  * Returns the lost writes that must still be reported after an import, or null. Only an import with `--replace`
- * confirms that no record is missing, and a caller that is restricted to some domains cannot confirm that for the
- * others.
+ * confirms that no record is missing, and only if the caller has access to all domains.
  */
 export async function findRemainingLoss(
   lost: VersionVector | null,

@@ -3,7 +3,7 @@
  * records. As strings, they would nearly fill the heap of a 512 MiB container, and V8 would then compact the heap in
  * pauses of 50 ms or more.
  *
- * Offsets count UTF-16 code units, as those of a string do.
+ * Offsets count UTF-16 code units, like string indexes.
  */
 
 const BEYOND_LATIN1 = /[\u0100-\uffff]/;
@@ -44,8 +44,8 @@ export class OffHeapText {
   }
 
   /**
-   * Compares the text at `start` with `prefix`, in the order of `<` on strings. Returns 0 if the text continues with
-   * `prefix`, and a negative number if it sorts before `prefix`.
+   * Compares the text at `start` with `prefix`, in the order of `<` on strings. Returns 0 if `prefix` occurs at
+   * `start`, and a negative number if the text sorts before `prefix`.
    */
   compareAt(start: number, prefix: string): number {
     for (let index = 0; index < prefix.length; index += 1) {

@@ -1,7 +1,7 @@
 /**
- * A bucket is a group of customer records packed into one text. A million records then cost the garbage collector a
- * few thousand objects. Snapshot files store the packed text, and Redis stores the sum of the buckets' digests, so the
- * text format and the hash function must not change.
+ * A bucket is a group of customer records packed into one text. A million records then need only a few thousand
+ * objects, which keeps garbage collection short. Snapshot files store the packed text, and Redis stores the sum of the
+ * buckets' digests, so the text format and the hash function must not change.
  */
 
 import type { WriteId } from '../version-vector.ts';
@@ -48,7 +48,7 @@ export function addDigests(a: number, b: number): number {
 }
 
 export function packRecord({ name, text, writeId }: StoredRecord): string {
-  // `join` creates one flat string. V8 would keep a template literal as linked pieces, which costs more to collect.
+  // `join` creates one string object. A template literal would create several, which slows garbage collection.
   return ['\r', escapeField(name), '\t', escapeField(text), '\t', writeId].join('');
 }
 

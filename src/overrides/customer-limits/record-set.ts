@@ -1,7 +1,7 @@
 /**
- * An immutable set of customer records. Versions share their unchanged buckets (packed groups of records), so a change
- * is cheap, and a snapshot or a restore can read one version while later changes apply. Long operations yield to the
- * event loop, so that requests are not delayed.
+ * An immutable set of customer records. A change creates a new set, which shares the unchanged buckets (packed groups
+ * of records). So changes are cheap, and do not disturb a snapshot or restore that is reading the old set. Long
+ * operations yield to the event loop, so that requests are not delayed.
  */
 
 import { pace } from '../../runtime/pacer.ts';
@@ -21,7 +21,7 @@ import {
   type StoredRecord,
 } from './record-bucket.ts';
 
-/** The records of one name in two sets. At least one is defined. */
+/** The records that two sets have under the same name. At least one is defined. */
 type RecordPair = [own: StoredRecord | undefined, other: StoredRecord | undefined];
 
 /** Returns the record to keep. */
@@ -43,7 +43,7 @@ export class RecordSet {
     }
   }
 
-  /** Each bucket must be a non-empty bucket of another set. */
+  /** Rebuilds a set from its non-empty buckets, in any order. */
   static fromBuckets(filled: readonly Bucket[]): RecordSet {
     const buckets = RecordSet.EMPTY.buckets.slice();
     for (const bucket of filled) buckets[findBucketIndex(readFirstName(bucket))] = bucket;
@@ -74,16 +74,16 @@ export class RecordSet {
     }
   }
 
-  /** Calls `resolve` for each name in either set. Buckets for which `isKept` is true stay as they are. */
+  /** Calls `resolve` for each name in either set. Buckets for which `shouldSkip` is true stay as they are. */
   async combine(
     other: RecordSet,
     resolve: Resolve,
-    isKept: (own: Bucket, other: Bucket) => boolean,
+    shouldSkip: (own: Bucket, other: Bucket) => boolean,
   ): Promise<RecordSet> {
     const buckets = this.buckets.slice();
     for (let index = 0; index < BUCKET_COUNT; index += 1) {
       const [a, b] = [buckets[index] as Bucket, other.buckets[index] as Bucket];
-      if (a.count + b.count === 0 || isKept(a, b)) continue;
+      if (a.count + b.count === 0 || shouldSkip(a, b)) continue;
       buckets[index] = combineBuckets(a, b, resolve);
       await pace();
     }
@@ -146,10 +146,7 @@ export class RecordSetBuilder {
     pending.append(packRecord(record));
   }
 
-  /**
-   * Passes each bucket through `finish` as soon as it exists, so that the set is never fully in memory both before and
-   * after `finish`.
-   */
+  /** Calls `finish` on each bucket as soon as it is built, so that only one unfinished bucket is in memory. */
   async build(finish: (bucket: Bucket, index: number) => Bucket): Promise<RecordSet> {
     const buckets: Bucket[] = [];
     for (let index = 0; index < BUCKET_COUNT; index += 1) {

@@ -53,8 +53,8 @@ export interface Patch extends Write {
   readonly changes: readonly StoredRecord[];
   readonly defaultId: WriteId;
   /**
-   * The write restores lost changes. Replicas of 0.3.0 may be ahead of `head`, so the write starts an epoch that makes
-   * them reload from Redis instead of writing their own copy back.
+   * True if the write restores lost changes. Replicas of 0.3.0 may have newer data than `head`, and would write their
+   * own copy back. So a repair starts an epoch that makes them reload from Redis.
    */
   readonly isRepair: boolean;
 }
@@ -90,7 +90,7 @@ export class RecordTable {
     this.#wallNow = wallNow;
   }
 
-  /** Also frees the memory that a replica left behind when it died during a large write. */
+  /** Also removes the lock and the temporary hashes of an abandoned write. */
   async readHead(): Promise<Head> {
     const reply = await this.#run(READ_HEAD_SCRIPT, []);
     const [last, recordCount, detailCount, lock] = reply as [RawEntry, number, number, string];
@@ -187,7 +187,7 @@ export class RecordTable {
     script: string,
     { head, copy: { records, vector, lost }, history }: Write,
     fields: { epoch: string; number: number; news: string; details: string; defaultId: WriteId },
-    rest: readonly (string | number)[],
+    extraArgs: readonly (string | number)[],
   ): Promise<Head> {
     const { epoch, number, news, details, defaultId } = fields;
     const stamp: Stamp = { vector, lost, count: records.count, digest: records.digest, defaultId };
@@ -197,7 +197,7 @@ export class RecordTable {
     );
     const expected = [head.entry.id, head.entry.stampText];
     const values = [epoch, number, news, details, stampText, JSON.stringify(notes)];
-    const reply = await this.#run(script, [...expected, ...values, ...rest]);
+    const reply = await this.#run(script, [...expected, ...values, ...extraArgs]);
     const [id, detailCount] = reply as [string, number];
     const entry = { id, epoch, number, stamp, stampText, detailCount };
     return { entry, recordCount: records.count, detailCount };
@@ -233,8 +233,8 @@ function startReloadEpoch(): { epoch: string; number: number } {
 }
 
 /**
- * Returns the write ID that most records have, if there is one (Boyer-Moore vote). As the `defaultId`, it is stored
- * once instead of in the details hash for each record.
+ * Returns the write ID of the majority of records, if there is one (Boyer-Moore vote). It becomes the `defaultId`, so
+ * those records need not repeat it in the details hash.
  */
 async function findCommonWriteId(records: RecordSet): Promise<WriteId> {
   let candidate = UNDATED_ID;

@@ -44,7 +44,7 @@ import { CUSTOMER_LIMITS_MAX, createFullError, StagedImports } from './staged-im
 import { PATCH_SIZE_MAX } from './table-reader.ts';
 
 const PAGE_SIZE = 1000;
-/** A page of one domain ends early after passing over this many records. */
+/** A page ends early after scanning this many records, including those of other domains. */
 const PAGE_SCAN_MAX = 50_000;
 const QUEUE_WAIT_MS_MAX: DurationMs = 5000;
 const ATTEMPTS_MAX = 20;
@@ -132,7 +132,7 @@ export class RedisCustomerStore implements CustomerStore {
       const before = await findTexts(records, names);
       const { texts, history } = await plan(before);
       const after = texts.map(toWellFormed);
-      // An unchanged record also gets the new ID, so that it wins against an earlier write that Redis has lost.
+      // An unchanged record also gets the new ID. Otherwise an earlier, lost write could reappear and replace it.
       const writeId = this.replicator.writer.createId(vector);
       const changes = names.map((name, index) => ({ name, text: after[index] as string, writeId }));
       await this.#write({ records: await records.apply(changes), lost }, writeId, history);
@@ -156,15 +156,15 @@ export class RedisCustomerStore implements CustomerStore {
 
   async commitImport(target: ImportTarget, options: ImportOptions): Promise<ChangeCounts> {
     const { isDryRun, rowCount, describe } = options;
-    const staged = await this.#imports.read(target, rowCount).catch(rethrowAsUnchanged);
+    const staged = await this.#imports.read(target, rowCount).catch(rethrowAsNothingChanged);
     if (isDryRun) {
       const current = await this.#readCopy();
       const { records, counts } = await applyImport(current, staged, options, '');
       checkCapacity(current.records, records);
       return counts;
     }
-    // Closing first frees the staged rows before a large import needs the memory.
-    await this.#imports.close(target).catch(rethrowAsUnchanged);
+    // Free the staged rows first, because writing a large import needs that Redis memory.
+    await this.#imports.close(target).catch(rethrowAsNothingChanged);
     const commit = async (): Promise<ChangeCounts> => {
       const current = await this.#syncForWrite();
       const writeId = this.replicator.writer.createId(
@@ -176,7 +176,7 @@ export class RedisCustomerStore implements CustomerStore {
       return counts;
     };
     // Without the lock, a steady flow of small writes would starve a large import.
-    return this.#runWithRetries(() => this.#table.withLock(commit).catch(rethrowAsUnchanged));
+    return this.#runWithRetries(() => this.#table.withLock(commit).catch(rethrowAsNothingChanged));
   }
 
   abortImport(target: ImportTarget): Promise<void> {
@@ -203,7 +203,7 @@ export class RedisCustomerStore implements CustomerStore {
   }
 
   async #syncForWrite(): Promise<Copy> {
-    await this.replicator.sync().catch(rethrowAsUnchanged);
+    await this.replicator.sync().catch(rethrowAsNothingChanged);
     return this.replicator.copy;
   }
 
@@ -218,7 +218,7 @@ export class RedisCustomerStore implements CustomerStore {
     try {
       await replicator.write(next, writeId, history);
     } catch (cause) {
-      if (cause instanceof OperationError || hasReplyError(cause)) rethrowAsUnchanged(cause);
+      if (cause instanceof OperationError || hasReplyError(cause)) rethrowAsNothingChanged(cause);
       // The write may have succeeded with only its reply lost. Sync to find out.
       replicator.writer.rename();
       await replicator.sync().catch(() => {});
@@ -271,7 +271,7 @@ function checkCapacity(before: RecordSet, after: RecordSet): void {
   if (after.count > Math.max(before.count, CUSTOMER_LIMITS_MAX)) throw createFullError();
 }
 
-function rethrowAsUnchanged(cause: unknown): never {
+function rethrowAsNothingChanged(cause: unknown): never {
   if (cause instanceof OperationError) throw cause;
   throw new OperationError('unavailable', `nothing was changed: ${getErrorMessage(cause)}`, {
     cause,

@@ -1,7 +1,7 @@
 /**
- * How customer records are stored in Redis. The records hash has one field per record, and the details hash adds what
- * release 0.3.0 cannot parse. Each write appends its changes to a stream, which replicas follow, together with a stamp:
- * a summary of the whole set after the write.
+ * How customer records are stored in Redis. The `records` hash has one field per record, and the `details` hash adds
+ * what release 0.3.0 cannot parse. Replicas follow a stream of changes. Each stream entry has a stamp: a summary of the
+ * whole set after the write.
  *
  * Replicas of 0.3.0 read and write only the records hash and the stream, and write no stamps. No key has a TTL, so the
  * `volatile-*` policies evict none.
@@ -30,7 +30,7 @@ export function formatKeys(key: string) {
     /** The latest changes. */
     stream: format('-news'),
     history: format('-history'),
-    /** `OWNER EXPIRY`, while a replica prepares a change that is too large for one script. */
+    /** Holds `OWNER EXPIRY` while a replica prepares a change that is too large for one script. */
     lock: format('-lock'),
     nextRecords: format('-next'),
     nextDetails: format('-next-details'),
@@ -53,7 +53,7 @@ export interface Stamp {
 export interface EntryHeader {
   /** '' if the stream is empty. */
   readonly id: string;
-  /** A random ID that changes whenever `number`, the entry's sequence number, restarts at 1. */
+  /** A random ID for a run of entries. `number` counts the entries from 1 within each epoch. */
   readonly epoch: string;
   readonly number: number;
   /** Null if 0.3.0 wrote the entry. */
@@ -74,7 +74,7 @@ export interface Entry extends EntryHeader {
  */
 export type RawEntry = readonly [id: string, fields: readonly string[]];
 
-/** An epoch with this prefix makes replicas of 0.3.0 reload. Any other new epoch makes them restore their own copy. */
+/** On a new epoch, replicas of 0.3.0 write their own copy back to Redis. This prefix makes them reload instead. */
 export const RELOAD_EPOCH_PREFIX = 'again ';
 
 export function parseEntry([id, fields]: RawEntry): Entry {
@@ -109,7 +109,7 @@ export function formatLegacyWriteId(epoch: string, version: number): WriteId {
   return formatWriteId(version, `v3${epoch.slice(-6)}`);
 }
 
-/** The write ID of records that are found without a stream, so that nothing is known about their age. */
+/** The write ID of records whose age is unknown, because Redis has the records but no stream. */
 export const UNDATED_ID = formatLegacyWriteId('', 1);
 
 function formatDetail({ text, writeId }: StoredRecord, legacyText: string): string {

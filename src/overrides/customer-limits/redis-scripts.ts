@@ -4,8 +4,8 @@
  * hashes.
  *
  * KEYS: records, details, stream, history, lock, next records, next details.
- * ARGV of the writing scripts starts with: the caller's ID, the caller's time, and the ID and stamp of the stream entry
- * that must be the last one.
+ * ARGV of the writing scripts starts with: the caller's ID, the caller's time, and the expected ID and stamp of the
+ * last stream entry.
  */
 
 import type { DurationMs } from '../../core/time.ts';
@@ -35,7 +35,7 @@ ${LAST_LUA}
 if isLocked then return 'locked' end
 if last[1] ~= ARGV[3] or (last[2][10] or '') ~= ARGV[4] then return 'moved' end`;
 
-/** ARGV[5] to ARGV[10]: the epoch, number, news, details, stamp and history. */
+/** ARGV[5] to ARGV[10]: the epoch, entry number, changes (`news`), details, stamp and history. */
 const APPEND_LUA = `local function append(detailCount)
   local id = redis.call('XADD', KEYS[3], 'MAXLEN', '~', ${STREAM_ENTRIES_MAX}, '*', 'life', ARGV[5], 'number', ARGV[6],
     'news', ARGV[7], 'details', ARGV[8], 'stamp', ARGV[9], 'detailCount', detailCount)
@@ -63,8 +63,9 @@ if not isLocked then drop(KEYS[5], KEYS[6], KEYS[7]) end
 return {}`;
 
 /**
- * Changes records in place. ARGV[11] and ARGV[12]: the expected sizes of both hashes. The rest are triples of a name
- * and its two values. The entry is appended first, so that nothing changes if Redis is full or an ACL denies XADD.
+ * Changes records in place. ARGV[11] and ARGV[12]: the expected sizes of both hashes. The rest are triples: name,
+ * records value, details value. The stream entry is appended first, so that nothing changes if Redis is full or an ACL
+ * denies XADD.
  */
 export const PATCH_SCRIPT = `${GUARD_LUA}
 ${APPEND_LUA}
@@ -83,7 +84,7 @@ for at = 13, #ARGV, 3 do
 end
 return reply`;
 
-/** Adds records to the next hashes. The rest of ARGV are triples of a name and its two values. */
+/** Adds records to the temporary hashes. The rest of ARGV are triples, as in PATCH_SCRIPT. */
 export const STAGE_SCRIPT = `${GUARD_LUA}
 if owner ~= ARGV[1] then return 'moved' end
 renew()
@@ -93,7 +94,7 @@ for at = 5, #ARGV, 3 do
 end
 return {}`;
 
-/** Replaces both hashes with the next ones, if those have the sizes in ARGV[11] and ARGV[12]. */
+/** Replaces both hashes with the temporary ones, if those have the sizes in ARGV[11] and ARGV[12]. */
 export const SWAP_SCRIPT = `${GUARD_LUA}
 ${APPEND_LUA}
 if owner ~= ARGV[1] then return 'moved' end

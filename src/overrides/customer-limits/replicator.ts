@@ -1,6 +1,6 @@
 /**
- * Keeps this process's copy of the customer records and the one in Redis equal. Neither replaces the other: the two are
- * merged, and whatever Redis lacks is written back. So it does not matter which replica notices a loss first.
+ * Keeps this process's copy of the customer records in sync with the copy in Redis. Neither replaces the other: the two
+ * are merged, and whatever Redis lacks is written back. So it does not matter which replica notices a loss first.
  *
  * redis-layout.ts defines the terms stamp and details. The methods must not run concurrently.
  */
@@ -24,8 +24,8 @@ import { type EntryHeader, isSameEntry, UNDATED_ID } from './redis-layout.ts';
 import { followStream, isIntact, loadTable, PATCH_SIZE_MAX, type Stored } from './table-reader.ts';
 
 /**
- * If the records in Redis are damaged and this replica's copy is incomplete too, it waits this long for another replica
- * to restore them. It then keeps the records that are left.
+ * If both Redis and this replica lack records, the replica waits this long for another replica to restore them. It then
+ * accepts the loss and keeps the remaining records.
  */
 export const SALVAGE_AFTER_MS: DurationMs = 3000;
 const LOAD_ATTEMPTS_MAX = 3;
@@ -48,7 +48,7 @@ export interface ReplicatorOptions {
   readonly onRestored: (count: number) => void;
 }
 
-/** `stored` is null if the records in Redis are of no use and must be replaced. */
+/** `stored` is null if all records in Redis must be rewritten from this process's copy. */
 interface ReadResult {
   readonly head: Head;
   readonly stored: Stored | null;
@@ -63,10 +63,8 @@ export class Replicator {
   #stored: Stored | null = null;
   /** The last stream entry and the hash sizes as of the last `sync` or `write`. */
   #head: Head | null = null;
-  /**
-   * The writes that the stamps in Redis have listed since the last successful sync. Any that no copy includes are lost.
-   */
-  #announced: VersionVector = {};
+  /** The writes listed in stamps since the last successful sync. Such a write is lost if no copy includes it. */
+  #stampedWrites: VersionVector = {};
   #damage: { readonly entry: EntryHeader; readonly sinceMs: WallMs } | null = null;
 
   constructor(options: ReplicatorOptions) {
@@ -88,7 +86,7 @@ export class Replicator {
     await this.#adopt(copy);
   }
 
-  /** When this resolves, Redis and this process had the same verified records. */
+  /** Resolves once Redis and this process have the same verified records. */
   async sync(): Promise<void> {
     const { head, stored } = await this.#read();
     if (stored !== null) {
@@ -96,13 +94,13 @@ export class Replicator {
       await this.#adopt(await mergeCopies(this.#copy, stored.copy));
     }
     const { vector, lost } = this.#copy;
-    if (!includesAll(joinVectors(vector, lost ?? {}), this.#announced))
+    if (!includesAll(joinVectors(vector, lost ?? {}), this.#stampedWrites))
       await this.#adopt(this.#markLoss(this.#copy));
     const isRestore = stored?.copy !== this.#copy;
     const needsStamp = head.entry.stamp === null && !isEmpty(head);
     if (isRestore || needsStamp) await this.#writeBack({ head, stored }, isRestore);
-    else this.#confirm(head);
-    this.#announced = {};
+    else this.#setHead(head);
+    this.#stampedWrites = {};
     this.#damage = null;
   }
 
@@ -123,7 +121,7 @@ export class Replicator {
     for (let attempt = 0; attempt < LOAD_ATTEMPTS_MAX; attempt += 1) {
       const head = await table.readHead();
       const { entry } = head;
-      this.#announced = joinVectors(this.#announced, entry.stamp?.vector ?? {});
+      this.#stampedWrites = joinVectors(this.#stampedWrites, entry.stamp?.vector ?? {});
       const readResult = await this.#readWithoutLoading(head);
       if (readResult !== null) return readResult;
       const own = this.#copy;
@@ -131,8 +129,8 @@ export class Replicator {
         entry.stamp === null
           ? await surveyStream(table, entry, own, this.#position)
           : { stamped: null, vector: {}, isCovered: false };
-      // Skip loading, and replace the records in Redis, only if this process has read Redis before. A copy that comes
-      // from a snapshot may lack writes that only 0.3.0 has seen.
+      // This shortcut overwrites Redis without loading it. It is safe only if this process has read Redis before,
+      // because a snapshot may lack writes that only 0.3.0 has seen.
       if (survey.isCovered && this.#stored !== null) {
         await this.#adopt(await applyLegacyWrites(table, entry, own, own.vector));
         return { head, stored: null };
@@ -162,8 +160,8 @@ export class Replicator {
           stored: { entry, copy: EMPTY_COPY, defaultId: UNDATED_ID, outdatedDetails: [] },
         };
       if (!this.#stored?.entry.id) return null;
-      // Only the stream is gone. Other replicas may load the records meanwhile, with the write ID UNDATED_ID. Including
-      // that write makes this process's copy win a merge with theirs.
+      // Only the stream is gone. A replica that loads the records now gives them the write ID UNDATED_ID. Add that ID
+      // to this process's vector, so that a merge treats those records as older.
       await this.#adopt({ ...own, vector: addWrite(own.vector, UNDATED_ID) });
       return { head, stored: null };
     }
@@ -179,7 +177,9 @@ export class Replicator {
     return { head, stored: null };
   }
 
-  /** Records that 0.3.0 wrote lose any conflict in a merge, unless the stream still tells when they were written. */
+  /**
+   * A record from 0.3.0 has no write time, so it loses merge conflicts. Its stream entry, if any, supplies the time.
+   */
   async #mergeLegacyWrites({ head, stored }: { head: Head; stored: Stored }): Promise<ReadResult> {
     const own = this.#copy;
     if (head.entry.stamp === null && !includesAll(stored.copy.vector, own.vector)) {
@@ -191,7 +191,7 @@ export class Replicator {
     return { head, stored };
   }
 
-  async #salvage(head: Head, remains: RecordSet): Promise<ReadResult> {
+  async #salvage(head: Head, remainingRecords: RecordSet): Promise<ReadResult> {
     const own = this.#copy;
     const { stamp } = head.entry;
     if (stamp !== null && includesAll(own.vector, stamp.vector)) return { head, stored: null };
@@ -205,14 +205,14 @@ export class Replicator {
     }
     // The remaining records get an empty version vector. A merge with a complete copy then does not mistake the missing
     // records for removed ones.
-    const records = await mergeRecords(own, { records: remains, vector: {}, lost: null });
+    const records = await mergeRecords(own, { records: remainingRecords, vector: {}, lost: null });
     await this.#adopt(this.#markLoss({ ...own, records }));
     return { head, stored: null };
   }
 
   #markLoss(copy: Copy): Copy {
     const vector = addWrite(copy.vector, this.writer.createId(copy.vector));
-    const lost = joinVectors(copy.lost ?? {}, this.#announced);
+    const lost = joinVectors(copy.lost ?? {}, this.#stampedWrites);
     return { ...copy, vector, lost: includesAll(vector, lost) ? null : lost };
   }
 
@@ -244,10 +244,10 @@ export class Replicator {
         : await table.patch({ ...write, changes, defaultId: stored.defaultId, isRepair });
     const { entry } = written;
     this.#stored = { entry, copy, defaultId: entry.stamp?.defaultId ?? '', outdatedDetails: [] };
-    this.#confirm(written);
+    this.#setHead(written);
   }
 
-  #confirm(head: Head): void {
+  #setHead(head: Head): void {
     this.#head = head;
     this.#position = { id: head.entry.id, epoch: head.entry.epoch };
   }

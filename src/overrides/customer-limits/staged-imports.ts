@@ -21,17 +21,14 @@ export const CUSTOMER_LIMITS_MAX = 1_000_000;
 export const IMPORTS_MAX = 4;
 export const IMPORT_IDLE_MS: DurationMs = 120_000;
 
-/** Rows are stored under this prefix and their descriptor, beside the fields `id`, `base` and `expiry`. */
+/** A row's field name is this prefix plus its descriptor. The metadata fields are `id`, `base` and `expiry`. */
 const ROW_PREFIX = '=';
-const OTHER_FIELDS = 3;
+const METADATA_FIELD_COUNT = 3;
 /** A row's value starts with MERGED_FLAG if `ImportRow.isMerged` is set, and otherwise with NEW_FLAG. */
 export const MERGED_FLAG = '~';
 const NEW_FLAG = '+';
 
-/**
- * In every script, KEYS are the IMPORTS_MAX keys that can each hold one import, and ARGV starts with the time and the
- * import's ID.
- */
+/** In every script, KEYS has one key per possible import, and ARGV starts with the time and the import's ID. */
 const SWEEP_SCRIPT = `${DROP_LUA}
 local own, free
 for _, key in ipairs(KEYS) do
@@ -45,10 +42,10 @@ const BEGIN_SCRIPT = `${SWEEP_SCRIPT}
 if not free then return false end
 return redis.call('HSET', free, 'id', ARGV[2], 'base', ARGV[3], 'expiry', expiry)`;
 
-/** The rest of ARGV are fields and texts. Returns the indexes of duplicates. */
+/** The rest of ARGV are the rows, as field-value pairs. Returns the indexes of duplicate rows. */
 const ADD_SCRIPT = `${SWEEP_SCRIPT}
 if not own then return false end
-if redis.call('HLEN', own) + (#ARGV - 2) / 2 > ${CUSTOMER_LIMITS_MAX + OTHER_FIELDS} then return 'full' end
+if redis.call('HLEN', own) + (#ARGV - 2) / 2 > ${CUSTOMER_LIMITS_MAX + METADATA_FIELD_COUNT} then return 'full' end
 redis.call('HSET', own, 'expiry', expiry)
 local duplicates, seen = {}, {}
 for at = 3, #ARGV, 2 do

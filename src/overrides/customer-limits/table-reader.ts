@@ -28,8 +28,8 @@ export interface Stored {
   readonly copy: Copy;
   readonly defaultId: WriteId;
   /**
-   * The names of the records whose fields in the details hash are outdated, because 0.3.0 changed the records after the
-   * last stamp. The list stops growing once it is longer than PATCH_SIZE_MAX.
+   * The names of the records that 0.3.0 changed after the last stamp. Their fields in the details hash are outdated.
+   * The list stops growing once it is longer than PATCH_SIZE_MAX.
    */
   readonly outdatedDetails: readonly string[];
 }
@@ -54,15 +54,15 @@ export async function followStream(
   return stored !== null && matchesStamp(stored) ? stored : null;
 }
 
-/** `first` is the last entry before the scan. `legacyBase` is needed only if 0.3.0 wrote that entry. */
+/** `start` is the newest stream entry when the scan begins. `legacyBase` is needed only if 0.3.0 wrote that entry. */
 export async function loadTable(
   table: RecordTable,
-  first: EntryHeader,
+  start: EntryHeader,
   legacyBase: { readonly stamped: EntryHeader | null; readonly vector: VersionVector },
 ): Promise<LoadResult> {
-  const entry = first.stamp === null ? (legacyBase.stamped ?? first) : first;
+  const entry = start.stamp === null ? (legacyBase.stamped ?? start) : start;
   const { stamp, epoch } = entry;
-  // Version 1 loses against any concurrent write, because the age of these records is unknown.
+  // Without a stamp, the records' age is unknown. They get version 1, so that any concurrent write wins.
   const defaultId = stamp?.defaultId ?? formatLegacyWriteId(epoch, 1);
   const { records, outdated } = await scanRecords(table, defaultId);
   const vector =
@@ -80,7 +80,7 @@ export async function loadTable(
   return { kind: 'damaged', records: stored.copy.records, head };
 }
 
-/** Detects evicted and deleted keys. `stored` must be the state at `head`. */
+/** Returns false if the hash sizes show that keys were evicted or deleted. `stored` must be the state at `head`. */
 export function isIntact({ copy }: Stored, { entry, recordCount, detailCount }: Head): boolean {
   const hasAllDetails = entry.stamp === null || detailCount === entry.detailCount;
   return recordCount === copy.records.count && hasAllDetails;
@@ -125,16 +125,13 @@ async function applyEntry(stored: Stored, entry: Entry): Promise<Stored | null> 
   return { ...stored, entry, copy: await applyLegacyEntry(stored.copy, entry), outdatedDetails };
 }
 
-/**
- * `outdated` names the records that 0.3.0 has changed or removed, so that their fields in the details hash no longer
- * match.
- */
+/** `outdated` names the records that 0.3.0 has changed or removed without updating the details hash. */
 async function scanRecords(
   table: RecordTable,
   defaultId: WriteId,
 ): Promise<{ records: RecordSet; outdated: string[] }> {
   const details = await (await scanHash(table, table.keys.details, '')).build(compressBucket);
-  const plain = await scanHash(table, table.keys.records, defaultId);
+  const recordsBuilder = await scanHash(table, table.keys.records, defaultId);
   const outdated: string[] = [];
   const addDetail = (record: StoredRecord | undefined, detail: StoredRecord | undefined) => {
     if (detail === undefined) return record;
@@ -144,7 +141,7 @@ async function scanRecords(
     if (outdated.length <= PATCH_SIZE_MAX) outdated.push(detail.name);
     return record;
   };
-  const records = await plain.build((bucket, index) => {
+  const records = await recordsBuilder.build((bucket, index) => {
     const other = details.buckets[index] as Bucket;
     return other.count === 0 ? bucket : combineBuckets(bucket, other, addDetail);
   });
