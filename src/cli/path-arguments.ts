@@ -17,12 +17,13 @@ export function arePathsRelativeToCwd(args: readonly string[], callerCwd: string
 }
 
 function findPaths([command, ...rest]: readonly string[]): readonly string[] {
-  const args = command === 'check' || command === 'raft' ? rest : [command ?? '', ...rest];
+  const takesPositionalPaths = command === 'check' || command === 'raft';
+  const args = takesPositionalPaths ? rest : [command ?? '', ...rest];
   const flagValues = args.flatMap((arg, index) => {
     const match = PATH_FLAG.exec(arg);
     return match === null ? [] : [match[1] ?? args[index + 1] ?? ''];
   });
-  const arePositional = args === rest && flagValues.length === 0;
+  const arePositional = takesPositionalPaths && flagValues.length === 0;
   return (arePositional ? args.filter((arg) => !arg.startsWith('-')) : flagValues).filter(
     (path) => path !== '',
   );

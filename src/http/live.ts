@@ -41,7 +41,7 @@ export interface SampledCounter {
   readonly capacity: number;
   readonly used: number;
   readonly isOver: boolean;
-  /** The limit is in shadow mode. */
+  /** True if the limit is in shadow mode. */
   readonly isTrial: boolean;
   /** Present if the request supplied the limit. Replicas before 0.4.0 omit it. */
   readonly isFromRequest?: true;

@@ -56,7 +56,7 @@ export interface CounterReading {
   readonly isCustomerBlocked?: boolean;
   /** Such as `15` or `03-15`. Absent unless the customer's record or requests supply the day. */
   readonly billingDay?: string;
-  /** The credit may have been applied despite the error. */
+  /** True if the credit may have been applied despite the error. */
   readonly isOutcomeUnknown?: boolean;
 }
 

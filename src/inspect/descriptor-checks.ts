@@ -28,7 +28,7 @@ export interface DescriptorChecks {
   readonly fromRequests: readonly Check[];
   /** True if an override or customer limit takes precedence over `fromRequests`. */
   readonly areRequestLimitsIgnored: boolean;
-  /** The customer's record blocks all requests. `fromFile` has the limits that apply without the block. */
+  /** True if the customer's record blocks all requests. `fromFile` has the limits that apply without the block. */
   readonly isCustomerBlocked: boolean;
   /** Why `fromRequests` could not be read, or null. */
   readonly failure: string | null;

@@ -46,8 +46,8 @@ export interface Charge extends CounterName {
   readonly isPayment?: boolean;
   /**
    * The charge succeeds only if quota for one hit is left, even if `hits` is 0. If none is left, the reading is the
-   * same as if one hit had been counted, and `resetMs` is the time until one hit is allowed. Only valid with
-   * ALL_OR_NOTHING, or if the limit does not use fixed windows. In both cases, rejected charges are not counted.
+   * same as if one hit had been counted, and `resetMs` is the time until one hit is allowed. Only valid where rejected
+   * charges are not counted: with ALL_OR_NOTHING, or with an algorithm other than fixed windows.
    */
   readonly requiresQuota?: boolean;
   /** Set by GuardedCounterStore if the reading comes from a failure mode. */
@@ -110,8 +110,8 @@ export interface ChargeGroup {
    */
   readonly requestId: string;
   /**
-   * An override forces the domain's mode to `local`. GuardedCounterStore then counts the group in this process, and
-   * marks the readings as degraded. Other stores ignore this field.
+   * True if an override forces the domain's mode to `local`. GuardedCounterStore then counts the group in this process,
+   * and marks the readings as degraded. Other stores ignore this field.
    */
   readonly isForcedLocal?: boolean;
   /**
@@ -134,7 +134,7 @@ export interface StoreFailure {
   readonly text: string;
   /** True if the call timed out at a caller's deadline far below the store's timeout. The store may be healthy. */
   readonly isCallerDeadline?: boolean;
-  /** A healthy connection has just dropped, and may be restored immediately. */
+  /** True if a healthy connection has just dropped, and may be restored immediately. */
   readonly isTransient?: boolean;
   /** One of several servers behind a proxy failed. The others may be healthy. */
   readonly isSingleServer?: boolean;
@@ -152,7 +152,7 @@ export type ChargeOutcome = 'applied' | 'not-applied' | 'unknown';
 
 /**
  * A call that was reported as failed may still take concurrency slots. `lateCharges` are copies of the charges that
- * did. The client does not know these slots and will never release them.
+ * took a slot. The client does not know these slots and will never release them.
  */
 export type OutcomeListener = (outcome: ChargeOutcome, lateCharges?: readonly Charge[]) => void;
 

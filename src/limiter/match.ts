@@ -36,7 +36,10 @@ export interface MatchOptions {
   readonly requestLimits?: Pick<RequestLimitLog, 'record'>;
   /** STOP_CACHE_KEY_INCREMENT_WHEN_OVERLIMIT */
   readonly stopsIncrementWhenOver: boolean;
-  /** Called if a request has no valid billing day in the descriptor entry `key`, which a rule's `starts_on` names. */
+  /**
+   * Called if a rule's `starts_on` reads the billing day from the descriptor entry `key`, but the request has no valid
+   * day in that entry.
+   */
   readonly onBillingDayMissing?: (domain: string, key: string) => void;
 }
 

@@ -17,6 +17,7 @@ export interface InitialHealth {
   /** HEALTHY_WITH_AT_LEAST_ONE_CONFIG_LOADED: `isHealthy` also requires rules. */
   readonly needsRules: boolean;
   readonly hasRules: boolean;
+  /** Whether the counter store is healthy. */
   readonly store: boolean;
 }
 

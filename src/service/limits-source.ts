@@ -63,7 +63,7 @@ export async function createLimitsSource(
   return registry;
 }
 
-/** These stats count loads of the limits directory, which envoyproxy/ratelimit calls the "runtime". */
+/** These stats count how often the limits directory is loaded. envoyproxy/ratelimit calls it the "runtime". */
 function registerRuntimeStats(telemetry: Telemetry, registry: RuleRegistry): void {
   telemetry.registerComponentStat('runtime.load_attempts', 'counter', () => registry.attempts);
   telemetry.registerComponentStat('runtime.load_failures', 'counter', () => registry.failures);

@@ -32,7 +32,7 @@ export interface RedisEndpoint {
   readonly password: Secret | null;
   /** 0 unless the URL specifies a database. */
   readonly database: number;
-  /** The scheme is rediss://. */
+  /** True if the scheme is rediss://. */
   readonly isSecure: boolean;
 }
 

@@ -1,6 +1,6 @@
 /**
- * The per-component stats of envoyproxy/ratelimit: Redis connections, the over-limit cache and loads of limits files.
- * Components keep their own counters, which are read on demand.
+ * The per-component stats of envoyproxy/ratelimit: Redis connections, the over-limit cache and the loading of limits
+ * files. Components keep their own counters, which are read on demand.
  */
 export type ComponentStatKind = 'counter' | 'gauge';
 

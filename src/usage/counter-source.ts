@@ -3,7 +3,7 @@ import type { WallMs } from '../core/time.ts';
 
 export interface ScannedKey {
   readonly key: string;
-  /** The store replaced the end of the key with a hash. */
+  /** True if the store replaced the end of the key with a hash. */
   readonly isShortened: boolean;
 }
 

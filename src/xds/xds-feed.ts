@@ -44,8 +44,8 @@ export interface XdsFeedOptions {
   readonly monotonic: () => MonotonicMs;
   readonly events: XdsEvents;
   /**
-   * HEALTHY_WITH_AT_LEAST_ONE_CONFIG_LOADED. If true, `isInitialized` stays false, so the replica is healthy only once
-   * it has limits.
+   * HEALTHY_WITH_AT_LEAST_ONE_CONFIG_LOADED. If true, the replica is healthy only once it has a domain.
+   * `isInitialized`, which would make an empty configuration count as loaded, then stays false.
    */
   readonly needsDomain: boolean;
   /** The limits that were active when the process last exited, encoded as a response. */

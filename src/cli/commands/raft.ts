@@ -119,6 +119,7 @@ function buildJson(scan: DirectoryScan, locks: VoterFiles['locks']): object {
     segments: scan.segments.map(({ name, bytes, soundBytes, records }) => ({
       name,
       bytes,
+      // The length of the segment's undamaged prefix.
       soundBytes,
       firstRecord: parseSegmentNumber(name),
       records: records.length,

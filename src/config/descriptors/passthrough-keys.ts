@@ -9,9 +9,11 @@ export const PASSTHROUGH_KEYS = FIELD_TABLE.flatMap(({ name, property }) =>
   property === undefined ? [] : [{ name, property }],
 );
 
+/** Each name completes the warning "KEY has no effect with …". */
 const CONDITIONS = {
   unlimited: (tree: TreeMap) => tree['unlimited'] === true,
   'quota: leased': (tree: TreeMap) => tree['quota'] === 'leased',
+  // Any algorithm other than fixed windows.
   'this algorithm': (tree: TreeMap) => readAlgorithm(tree) !== undefined,
 };
 /** Each key is ignored if the limit meets any of the listed conditions. */

@@ -18,7 +18,7 @@ const AHEAD_MS_MAX = 1000;
 export interface OrderedEvent<T> {
   readonly event: RecordedEvent;
   readonly context: T;
-  /** A later event has already been released. */
+  /** True if a later event has already been released. */
   readonly isLate: boolean;
 }
 

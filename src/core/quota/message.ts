@@ -109,7 +109,7 @@ export interface CountGrant {
   readonly granted: number;
   readonly used: number;
   readonly returned: number;
-  /** The limit was lowered, so the holder must return its unspent hits. */
+  /** True if the limit was lowered, so the holder must return its unspent hits. */
   readonly isRevoked: boolean;
   /** Hits in the window that are not granted to any holder. */
   readonly free: number;

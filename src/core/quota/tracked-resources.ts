@@ -40,11 +40,14 @@ export interface TrackedResource extends HeldResource {
   want: Want | null;
   /** The hits of the largest spend that failed since the last lease request, or 0. */
   need: number;
-  /** The next lease request must carry a new want. */
+  /** True if the next lease request must carry a new want. */
   isDue: boolean;
   /** The ID of the first lease request that carried `want`, or 0 once the leader has responded. */
   unconfirmedRequestId: number;
-  /** A spend failed on a resource with no reported demand. Stays true until the leader responds to the new demand. */
+  /**
+   * True if a spend failed on a resource with no reported demand. Stays true until the leader responds to the new
+   * demand.
+   */
   isAwaitingGrant: boolean;
 }
 

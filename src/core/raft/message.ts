@@ -77,7 +77,7 @@ export interface AppendMatch {
   readonly kind: 'append-reply';
   readonly isMatch: true;
   readonly match: LogIndex;
-  /** The follower's log is full. The leader retries at the next heartbeat. */
+  /** True if the follower's log is full. The leader retries at the next heartbeat. */
   readonly isFull: boolean;
   readonly round: number;
 }

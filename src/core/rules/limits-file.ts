@@ -83,7 +83,7 @@ export interface OnLimit {
   readonly headers: readonly { readonly key: string; readonly value: string }[];
   /** '' if there is no body. */
   readonly body: string;
-  /** The body is sent as RFC 9457 problem details (application/problem+json). */
+  /** True if the body is sent as RFC 9457 problem details (application/problem+json). */
   readonly isProblem?: boolean;
   /** A header or the body contains a placeholder such as `{seconds}`. */
   readonly hasPlaceholders?: true;

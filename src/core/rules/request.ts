@@ -48,7 +48,7 @@ export interface Descriptor {
   readonly limit: LimitOverride | null;
   /** From 0 to 2^53 - 1, or HITS_UNSET. 0 reads the counter without charging it. */
   readonly hitsAddend: number;
-  /** The hits are refunded instead of charged (field 4, since Envoy 1.38). */
+  /** True if the hits are refunded instead of charged (field 4, since Envoy 1.38). */
   readonly isNegativeHits: boolean;
   /** Set once `CustomStartDays` has removed the start day entries from `entries`. */
   readonly starts?: StartDays;

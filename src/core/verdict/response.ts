@@ -21,7 +21,7 @@ export interface Status {
   readonly remaining: number;
   /** An integer. It is encoded only together with `current_limit`. */
   readonly resetSeconds: number;
-  /** The limit is exceeded, but the code is OK because the rule is in shadow mode. */
+  /** True if the limit is exceeded, but the code is OK because the rule is in shadow mode. */
   readonly isShadowOver: boolean;
   /** Why a failure mode decided instead of the counter. Not encoded. */
   readonly degraded?: DegradedReason | null;
@@ -63,7 +63,7 @@ export interface RateLimitResponse {
     | undefined;
   /** Call this if the response did not reach the caller. It releases the request's concurrency slots. */
   readonly onUndelivered?: (() => void) | undefined;
-  /** The request is allowed only because of shadow mode. */
+  /** True if the request is allowed only because of shadow mode. */
   readonly isShadowed?: boolean;
 }
 

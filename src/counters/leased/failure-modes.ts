@@ -27,7 +27,7 @@ export interface UndecidedCharge {
 export interface FailureModeResult {
   /** False if a charge has failure mode `error`, which writes no reading. */
   readonly hasReadings: boolean;
-  /** The request ID was seen before, so the request was not counted again. */
+  /** True if the request ID was seen before, so the request was not counted again. */
   readonly isRepeat: boolean;
 }
 

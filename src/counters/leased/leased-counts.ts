@@ -7,7 +7,9 @@ export type LeaseResult =
   /** Allowed by the quota leader. */
   | 'leader'
   | 'over'
-  /** Rejected after a query timed out, because the leader had earlier reported the limit as exhausted. */
+  /**
+   * Rejected without a new decision: the query timed out, but the leader had already reported the limit as exhausted.
+   */
   | 'withheld'
   /** Decided by the failure mode, because no decision arrived in time. */
   | 'lapsed'

@@ -52,7 +52,7 @@ export interface MemoryStoreOptions {
 export interface AdoptOptions {
   /** Whether to create the counter if it does not exist. */
   readonly shouldCreate: boolean;
-  /** The reading may be stale, so it must not lower the count. */
+  /** True if the reading may be stale, so it must not lower the count. */
   readonly isLowerBound: boolean;
 }
 

@@ -22,6 +22,6 @@ export interface MeteredCount {
 export interface ReadingContext {
   readonly now: WallMs;
   readonly window: LimitWindow;
-  /** The reading may be stale, so it must not lower the count. */
+  /** True if the reading may be stale, so it must not lower the count. */
   readonly isLowerBound: boolean;
 }

@@ -1,7 +1,7 @@
 /**
  * A hot counter for which this replica has charged hits in advance, to spend them in memory. The store counts prepaid
- * hits immediately, so they are never allowed twice. Prepaid hits expire when the counter's window ends. To avoid
- * spending them too late, the replica measures the window's remaining time from when it *sent* the charge, and
+ * hits immediately, so no other replica can spend the same quota. Prepaid hits expire when the counter's window ends.
+ * To avoid spending them too late, the replica measures the window's remaining time from when it *sent* the charge, and
  * subtracts 1% for clock drift.
  *
  * Each advance charge is called a chunk. It covers the expected demand, but at most an eighth of the remaining quota.

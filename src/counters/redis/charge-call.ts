@@ -25,8 +25,9 @@ export const INTERRUPTED_FAILURE: StoreFailure = {
 };
 
 /**
- * Replaces a redirection of a node call, which carries counters of many hash slots (cluster/node-calls.ts). The
- * redirection concerns only one of those slots, the anchor, so the groups must not follow it.
+ * Reported instead of a redirection (MOVED or ASK) if the call carries counters of many hash slots (a node call, see
+ * cluster/node-calls.ts). Redis redirects only the slot of the call's one declared key, the anchor. The groups may be
+ * in other slots, so they must not follow the redirection.
  */
 export const ANCHOR_MOVED_FAILURE: StoreFailure = {
   code: 'refused',
@@ -53,7 +54,10 @@ export type CompleteEntry = (entry: QueuedCharges) => void;
 export class CallPart {
   readonly route: CallRoute;
   readonly batch: ChargeBatch;
-  /** The call's sequence number, or 0 if the call is read-only or its route has no sequence key. */
+  /**
+   * The call's sequence number, which the script stores in Redis (in the sequence key) to record that the call was
+   * applied. 0 if the call is read-only or its route has no sequence key.
+   */
   number = 0;
   sentAt: MonotonicMs = 0;
   /** The outcomes to resolve later if this part's reply was lost. */

@@ -21,7 +21,9 @@ const ARRAY_32 = 0xdd;
 /** The markers fixstr and str 8. */
 const FIXSTR = 0xa0;
 const STR_8 = 0xd9;
-/** The markers for 2-, 4- and 8-byte integers follow each of these. The script never sends int 64. */
+/**
+ * The markers uint 8 and int 8. Adding 1, 2 or 3 gives the 16-, 32- or 64-bit marker. The script never sends int 64.
+ */
 const UINT_8 = 0xcc;
 const INT_8 = 0xd0;
 /** Bytes from this value up encode -32 to -1 (negative fixint). */

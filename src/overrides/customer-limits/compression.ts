@@ -8,7 +8,10 @@ import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import { OffHeapText } from './off-heap-text.ts';
 import type { Bucket } from './record-bucket.ts';
 
-/** Shorter text is not worth compressing: this many bytes in each of the 4,096 buckets add up to only 8 MiB. */
+/**
+ * Shorter text is not worth compressing. A set has 4,096 buckets (packed groups of records), so at most 8 MiB stays
+ * uncompressed.
+ */
 const UNCOMPRESSED_BYTES_MAX = 2048;
 const INITIAL_BYTES = 256;
 /** Neighboring records are similar, so a small compression window suffices and makes zlib calls much cheaper. */

@@ -42,6 +42,7 @@ export type CustomerKeys = ReturnType<typeof formatKeys>;
 /** A summary of the whole set after a stream entry. Replicas verify their copy against it. */
 export interface Stamp {
   readonly vector: VersionVector;
+  /** The writes that Redis has lost and that no known copy has. Null if there are none. */
   readonly lost: VersionVector | null;
   readonly count: number;
   readonly digest: number;
@@ -74,7 +75,10 @@ export interface Entry extends EntryHeader {
  */
 export type RawEntry = readonly [id: string, fields: readonly string[]];
 
-/** On a new epoch, replicas of 0.3.0 write their own copy back to Redis. This prefix makes them reload instead. */
+/**
+ * A replica of 0.3.0 that sees a new epoch normally writes its own copy back to Redis. If the epoch starts with this
+ * prefix, the replica reloads from Redis instead.
+ */
 export const RELOAD_EPOCH_PREFIX = 'again ';
 
 export function parseEntry([id, fields]: RawEntry): Entry {

@@ -1,4 +1,7 @@
-/** Sends this replica's lease and spend calls to voters, over the network or directly to the voter in this process. */
+/**
+ * Sends this replica's calls to voters, over the network or directly to the voter in this process. A lease call
+ * requests or renews shares. A spend call asks the leader to decide hits that this replica's share cannot cover.
+ */
 import { create } from '@bufbuild/protobuf';
 import type { LeaseRequest } from '../../core/quota/message.ts';
 import { SpendResult } from '../../core/quota/spend-result.ts';

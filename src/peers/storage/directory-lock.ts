@@ -8,7 +8,8 @@
  * even after a crash.
  *
  * A lock with another host name always counts as valid, because its process cannot be checked. Containers with the same
- * host name treat each other's locks as stale, so the operator must mount the volume in only one container at a time.
+ * host name cannot see each other's processes, so they treat each other's locks as stale. The operator must therefore
+ * mount the volume in only one container at a time.
  */
 import { constants, readFileSync } from 'node:fs';
 import { link, open, readdir, readFile, rm } from 'node:fs/promises';

@@ -44,7 +44,9 @@ export interface OpenedStorage {
   readonly restored: RestoredState;
   /** The number of times the directory was opened, including this time. */
   readonly incarnation: number;
-  /** The directory was empty. If the voter ran before, it lost its disk and must not rejoin under the same ID. */
+  /**
+   * True if the directory was empty. If the voter ran before, it lost its disk and must not rejoin under the same ID.
+   */
   readonly isNew: boolean;
   /** Warnings about discarded incomplete writes and harmless corruption, for the caller to log. */
   readonly notes: readonly string[];

@@ -1,4 +1,4 @@
-/** Reports loads of the limits files as log lines, metrics and audit events. */
+/** Reports each load of the limits files in log lines, metrics and audit events. */
 
 import { formatProblem, type Problem } from '../../config/problem.ts';
 import type { LoadListener, LoadStats } from '../../config/reload/rule-registry.ts';

@@ -119,7 +119,7 @@ export function buildTracingSettings({ values }: SettingsContext) {
 
 /**
  * OTEL_SEMCONV_STABILITY_OPT_IN is a list of options, such as `http,rpc/dup`. Only `rpc/old` and `rpc/dup` affect the
- * attribute names of gRPC spans. If both are listed, the first wins.
+ * attribute names of gRPC spans. If both are listed, the one that comes first in the variable applies.
  */
 function parseConventions(text: string): 'stable' | 'old' | 'both' {
   const options = text.split(',').map((option) => option.trim());
@@ -150,7 +150,7 @@ export function buildEventSettings(
       'EVENTS_STREAM requires Redis, but counters are in memory: set REDIS_URL, or unset EVENTS_STREAM',
     );
   }
-  // `stream` is the audit stream's Redis key. On Redis Cluster, Weir adds a hash tag to it. Each event stream is
-  // trimmed to about `maxLength` entries.
+  // There are two Redis streams: `stream` for audit events, and `<stream>:abuse` for abuse events. Each is trimmed to
+  // about `maxLength` entries. On Redis Cluster, Weir adds a hash tag to the name.
   return { stream, maxLength: values.EVENTS_MAXLEN } as const;
 }

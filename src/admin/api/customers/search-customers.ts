@@ -95,7 +95,10 @@ function findExact(domain: string, customers: CustomerLimits, text: string): Cus
     });
 }
 
-/** Matches descriptors in which any value contains the text. `user=al,region=eu` searches the value of each key. */
+/**
+ * Matches descriptors in which any value contains the text. A text such as `user=al,region=eu` also matches if the
+ * `user` value contains `al` and the `region` value contains `eu`.
+ */
 function compileSearch(text: string): (entries: Entries) => boolean {
   const whole = compileSubstring(text);
   const parts = (text.includes('=') ? (parseDescriptor(text)?.entries ?? []) : []).map(

@@ -35,7 +35,7 @@ export function describeVerdict(
       title: 'No limit applies',
       text: 'Requests with exactly this descriptor are not counted. If you expected a limit, check the key and the value against live traffic.',
     };
-  // SHADOW_MODE and a domain's mode take precedence over the counters. If `explanation` has both, the last wins.
+  // SHADOW_MODE and a domain's mode take precedence over the counters. If `explanation` has both, the later line wins.
   const modeLine = explanation.findLast((line) =>
     /^(?:SHADOW_MODE is on|override: the domain is (?:open|closed))/.test(line),
   );
