@@ -223,7 +223,7 @@ class PendingDecision implements DecisionListener {
   #reportServiceError(reason: string): void {
     this.#options.observer.serviceError();
     this.#options.logFailure(
-      'a request failed without a decision, so its proxy may fail open',
+      'a request failed without a decision, so Envoy may allow it (fail open)',
       reason,
     );
   }

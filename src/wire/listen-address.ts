@@ -34,7 +34,7 @@ const REMEDIES: readonly (readonly [code: string, text: string])[] = [
   ['EADDRINUSE', 'is already in use: stop the other listener or change GRPC_PORT'],
   [
     'EACCES',
-    'may not be opened by this user: change GRPC_PORT or GRPC_UDS, or grant the user access',
+    'cannot be opened (permission denied): change GRPC_PORT or GRPC_UDS, or grant the user access',
   ],
   ['EADDRNOTAVAIL', 'is not an address of this machine: change GRPC_HOST'],
   ['ENOTFOUND', 'has a host name that does not resolve: change GRPC_HOST'],

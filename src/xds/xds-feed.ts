@@ -164,7 +164,8 @@ export class XdsFeed implements LimitsFeed {
     // Only a new response on the current stream needs an ACK or NACK. A saved snapshot or a repeated load does not.
     const isReplyAwaited = stream !== null && stream === this.#stream;
     if (xds === null) {
-      this.#newestResponse = null;
+      // A response that arrived during the load is kept for the next load.
+      if (this.#responseStream === null) this.#newestResponse = null;
       // The load failed, so Weir cannot build an ACK or NACK. The control plane would wait for one forever, so Weir
       // opens a new stream, on which the control plane resends everything.
       if (isReplyAwaited)

@@ -20,7 +20,7 @@ describe('an address', () => {
 describe('a bind error', () => {
   it.each([
     ['listen EADDRINUSE: …', 'is already in use: stop the other listener or change GRPC_PORT'],
-    ['listen EACCES: …', 'may not be opened by this user: change GRPC_PORT'],
+    ['listen EACCES: …', 'cannot be opened (permission denied): change GRPC_PORT'],
     ['listen EADDRNOTAVAIL: …', 'is not an address of this machine: change GRPC_HOST'],
     ['getaddrinfo ENOTFOUND …', 'has a host name that does not resolve: change GRPC_HOST'],
   ])('names the setting to change for %s', (cause, text) => {

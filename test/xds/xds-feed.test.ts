@@ -89,3 +89,20 @@ test('keeps the rules for as long as the control plane is unavailable', async ()
   expect(changed).toHaveBeenCalledOnce();
   expect(feed.next()).toEqual(job);
 });
+
+test('keeps a response that arrives while the load of an earlier one is failing', async () => {
+  const server = new ControlPlane();
+  await server.listen();
+  onTestFinished(() => server[Symbol.dispose]());
+  server.set([{ name: 'shop', domain: 'shop' }]);
+  const { feed, changed } = await startFeed(server.port);
+  await vi.waitFor(() => expect(changed).toHaveBeenCalledOnce(), EVENT_MS_MAX);
+  const failing = feed.next();
+  server.endStreams();
+  server.set([{ name: 'search', domain: 'search' }]);
+  await vi.waitFor(() => expect(changed).toHaveBeenCalledTimes(2), EVENT_MS_MAX);
+  feed.onLoaded({ outcomes: [], problem: null, xds: null });
+  const next = feed.next();
+  expect(next?.kind).toBe('xds');
+  expect(next).not.toEqual(failing);
+});

@@ -73,15 +73,7 @@ type OverrideContext = Pick<
 export function createOverrideService(
   context: OverrideContext,
 ): Methods<'listOverrides' | 'setOverride' | 'clearOverrides'> {
-  const { overrides, overrideWriter, ruleSource, wallNow } = context;
-
-  /** Returns the overrides that the change clears. A dry run changes nothing. */
-  const apply = async (change: OverrideChange, isDryRun: boolean): Promise<readonly Override[]> => {
-    if (!isDryRun) return await overrideWriter.change(change);
-    const remaining = new Set(overrides.preview(change).overrides);
-    return overrides.set.overrides.filter((override) => !remaining.has(override));
-  };
-
+  const { overrides, ruleSource, wallNow } = context;
   return {
     listOverrides: async ({ domain, pageToken, pageSize }, call) => {
       const isSelected = selectDomains(call, domain);
@@ -119,7 +111,7 @@ export function createOverrideService(
       const replaced = overrides.set.overrides.find(
         (other) => formatOverrideTarget(other) === target,
       );
-      await apply({ kind: 'set', override: added }, validateOnly);
+      await applyChange(context, { kind: 'set', override: added }, validateOnly);
       const historyWarnings = await recordChanges(
         context,
         validateOnly ? [] : [describeSetOverride(added, replaced, rules)],
@@ -149,7 +141,7 @@ export function createOverrideService(
       const rules = findDomain(ruleSource, domain);
       const limitTarget = resolveTarget(target, rules);
       const change = { kind: 'clear', domain, target: limitTarget, all, by, reason } as const;
-      const cleared = await apply(change, validateOnly);
+      const cleared = await applyChange(context, change, validateOnly);
       const warnings = await recordChanges(
         context,
         validateOnly ? [] : describeClearedOverrides(cleared, { by, reason }, rules),
@@ -161,6 +153,17 @@ export function createOverrideService(
       });
     },
   };
+}
+
+/** Returns the overrides that the change clears. A dry run changes nothing. */
+async function applyChange(
+  { overrides, overrideWriter }: OverrideContext,
+  change: OverrideChange,
+  isDryRun: boolean,
+): Promise<readonly Override[]> {
+  if (!isDryRun) return await overrideWriter.change(change);
+  const remaining = new Set(overrides.preview(change).overrides);
+  return overrides.set.overrides.filter((override) => !remaining.has(override));
 }
 
 async function buildMessages(

@@ -18,7 +18,10 @@ import {
 import { deriveSeed } from '../../support/seeded.ts';
 
 // The low byte of č is a carriage return, which separates records, and 😀 sorts before ｚ only in UTF-16.
-const text = fc.string({ unit: fc.constantFrom(...'ab%\t\réčｚ😀'), maxLength: 3 });
+const text = fc.string({
+  unit: fc.constantFrom('a', 'b', '%', '\t', '\r', 'é', 'č', 'ｚ', '😀'),
+  maxLength: 3,
+});
 const record = fc.record({
   name: fc.tuple(fc.constantFrom('shop', 'shop2'), text).map((parts) => formatRecordName(...parts)),
   text,

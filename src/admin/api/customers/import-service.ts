@@ -76,6 +76,14 @@ function ensureProgress(byId: Map<string, ImportProgress>, openImport: OpenImpor
   return progress;
 }
 
+function listWarnings(
+  staged: Awaited<ReturnType<typeof stageRows>>,
+): { row: number; text: string }[] {
+  return staged.flatMap(({ row, target, change }) =>
+    change.after === '' ? [] : warnAboutWildcards(target.entries).map((text) => ({ row, text })),
+  );
+}
+
 export function createImportService(
   context: Pick<AdminContext, 'customerLimits' | 'ruleSource' | 'overrides' | 'logger' | 'audit'>,
 ): CustomerMethods<'beginImport' | 'addImportRows' | 'commitImport' | 'abortImport'> {
@@ -112,14 +120,9 @@ export function createImportService(
       progress.rows += rows.length;
       progress.invalidRows += errors.length;
       for (const { target, change } of staged) progress.add(target, change);
-      const warnings = staged.flatMap(({ row, target, change }) =>
-        change.after === ''
-          ? []
-          : warnAboutWildcards(target.entries).map((text) => ({ row, text })),
-      );
       return create(AddImportRowsResponseSchema, {
         errors: errors.sort((a, b) => a.row - b.row),
-        warnings,
+        warnings: listWarnings(staged),
       });
     },
 

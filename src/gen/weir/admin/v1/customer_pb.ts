@@ -44,7 +44,7 @@ export type Customer = Message<"weir.admin.v1.Customer"> & {
   plan: string;
 
   /**
-   * The customer's own numbers, which take precedence over the plan.
+   * Limits for this customer only. They take precedence over the plan.
    *
    * @generated from field: repeated weir.admin.v1.CustomerLimit limits = 4;
    */
@@ -91,7 +91,7 @@ export type CustomerLimit = Message<"weir.admin.v1.CustomerLimit"> & {
   name: string;
 
   /**
-   * `25000`, `25000/month` or `20 at once`. In a change, empty removes the numbers with this name.
+   * `25000`, `25000/month` or `20 at once`. In a change, empty removes the customer's own limits with this name.
    *
    * @generated from field: string amount = 2;
    */
@@ -119,14 +119,14 @@ export type CustomerChange = Message<"weir.admin.v1.CustomerChange"> & {
   plan?: string | undefined;
 
   /**
-   * Numbers to set or remove. Other limits keep theirs.
+   * The customer's own limits to set or remove. Limits that are not listed keep their values.
    *
    * @generated from field: repeated weir.admin.v1.CustomerLimit limits = 2;
    */
   limits: CustomerLimit[];
 
   /**
-   * Removes all numbers before `limits` is applied.
+   * Removes all of the customer's own limits before `limits` is applied.
    *
    * @generated from field: bool clear_limits = 3;
    */
