@@ -20,8 +20,8 @@ import { markdown } from './tables.ts';
 export type CustomerEffort = readonly { readonly size: number; readonly rounds: number }[];
 
 export const CUSTOMERS_FULL: CustomerEffort = [
-  { size: 100_000, rounds: 3 },
-  { size: 1_000_000, rounds: 1 },
+  { size: 100_000, rounds: 5 },
+  { size: 1_000_000, rounds: 5 },
 ];
 export const CUSTOMERS_QUICK: CustomerEffort = [
   { size: 2000, rounds: 1 },
@@ -81,7 +81,7 @@ const TITLES = [
   'longest turn, CPU ms',
 ];
 
-/** Prints one table per size, because a million customers take several minutes. */
+/** Prints one table per size, because a million customers take several minutes per round. */
 export async function runCustomerBench(
   effort: CustomerEffort,
   print: (text: string) => void,
@@ -229,14 +229,14 @@ function formatId(index: number): string {
   return `cus_${String(index).padStart(14, '0')}`;
 }
 
-/** One customer in ten has an own number. Another `dayShift` changes every record. */
+/** One customer in ten has its own limit. Another `dayShift` changes every record. */
 function writeTable(path: string, size: number, dayShift: number): void {
   writeFileSync(path, 'customer,plan,monthly,billing_day\n');
   for (let start = 0; start < size; start += ROWS_PER_WRITE) {
     const lines = Array.from({ length: Math.min(ROWS_PER_WRITE, size - start) }, (_, offset) => {
       const index = start + offset;
-      const ownNumber = index % 10 === 0 ? 2000 + (index % 1000) : '';
-      return `${formatId(index)},${index % 3 === 0 ? 'team' : 'pro'},${ownNumber},${1 + ((index + dayShift) % 28)}\n`;
+      const ownLimit = index % 10 === 0 ? 2000 + (index % 1000) : '';
+      return `${formatId(index)},${index % 3 === 0 ? 'team' : 'pro'},${ownLimit},${1 + ((index + dayShift) % 28)}\n`;
     });
     appendFileSync(path, lines.join(''));
   }

@@ -78,10 +78,10 @@ describe('determinism', () => {
 });
 
 describe('detects the planted bug', () => {
-  /** The seed that detects each bug early, if that is not seed 1. After a change in the code, other seeds may have to. */
+  /** The seed that detects each bug early, if that is not seed 1. If it no longer does, the test searches 30 seeds. */
   const FOUND_BY: Readonly<Record<string, number>> = {
-    'vote-twice': 21,
-    'forgotten-vote': 11,
+    'vote-twice': 3,
+    'forgotten-vote': 5,
     'vote-for-a-shorter-log': 5,
     'commit-older-terms': 7,
     'vote-after-a-lost-disk': 2,
@@ -90,7 +90,7 @@ describe('detects the planted bug', () => {
     'lease-from-receipt': 6,
     'sleep-unnoticed': 3,
     'spend-after-the-window': 2,
-    'change-sent-once': 6,
+    'change-sent-once': 11,
     'time-never-goes-back': 114,
     'failed-sync-ignored': 5,
     'changed-list-accepted': 2,

@@ -101,12 +101,11 @@ export function createOverrideService(
       const { domain } = override.target;
       const rules = findDomain(ruleSource, domain);
       const effect = parseEffect(override, rules);
-      const { reason } = override;
       const by = resolveAuthor(call, override.by);
       // Look up request-supplied limits before setting the override, because a `--limit` override hides them.
       const requestLimitTexts = await describeRequestLimits(domain, effect, context);
       const untilMs = wallNow() + Math.round(durationMs(lasts));
-      const added: Override = { domain, what: effect, untilMs, by, reason };
+      const added: Override = { domain, what: effect, untilMs, by, reason: override.reason };
       const target = formatOverrideTarget(added);
       const replaced = overrides.set.overrides.find(
         (other) => formatOverrideTarget(other) === target,

@@ -15,7 +15,7 @@ import {
   resolveChangedCustomer,
 } from './customer-target.ts';
 
-interface MergedRow {
+export interface MergedRow {
   readonly row: number;
   readonly target: CustomerTarget;
   readonly change: RecordChange;

@@ -28,7 +28,7 @@ import {
   toBeforeAndAfter,
   warnAboutWildcards,
 } from './describe-change.ts';
-import { mergeRows, stageRows } from './import-rows.ts';
+import { type MergedRow, mergeRows, stageRows } from './import-rows.ts';
 
 const ROWS_PER_REQUEST_MAX = 1000;
 const SAMPLE_MAX = 20;
@@ -76,9 +76,7 @@ function ensureProgress(byId: Map<string, ImportProgress>, openImport: OpenImpor
   return progress;
 }
 
-function listWarnings(
-  staged: Awaited<ReturnType<typeof stageRows>>,
-): { row: number; text: string }[] {
+function listWarnings(staged: readonly MergedRow[]): { row: number; text: string }[] {
   return staged.flatMap(({ row, target, change }) =>
     change.after === '' ? [] : warnAboutWildcards(target.entries).map((text) => ({ row, text })),
   );
