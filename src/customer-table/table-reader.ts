@@ -105,7 +105,7 @@ export class TableReader {
   }
 
   /**
-   * Skips a comment row. Throws if the row may be a customer whose first cell is a name such as `#1 Plumbing`. Skipping
+   * Skips a comment row. Throws if the row may be a customer whose first cell is like `#1001` or `#1 Plumbing`. Skipping
    * that row would make `--replace` remove the customer.
    */
   #skipComment(row: number, cells: readonly string[]): void {
@@ -115,6 +115,13 @@ export class TableReader {
     if (columns[0]?.role === 'ignored' && hasCustomer && cells.length === columns.length)
       throw new TableError(
         `'${first}' starts like a comment, but the row names a customer: remove the row, or move the customer column to the front`,
+      );
+    const key = this.#identityColumns.find(({ index }) => index === 0)?.key ?? '';
+    const isLikeId = key !== '' && /^#\d/.test(first) && cells.length === columns.length;
+    // `weir override import` has always skipped these rows.
+    if (isLikeId && this.#options.isPositional !== true)
+      throw new TableError(
+        `'${first}' could be an ID or a comment: write ${key}=${first} to import the row, or put a space after # to skip it`,
       );
     this.#noteSkipped('skipped a comment', row, first);
   }

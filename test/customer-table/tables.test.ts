@@ -100,9 +100,9 @@ describe.each([{}, POSITIONAL])('with the options %j', (options) => {
     ['Plans\n# old\ncustomer=acme,5000', ACME, "skipped row 1 above the table: 'Plans'"],
     ['customer,limit\nacme,5000\nTotal,5000\n', ACME, "skipped a total in row 3: 'Total'"],
     [
-      'customer,limit\n#1,1\nacme,5000\n#2,2',
+      'customer,limit\n#old,1\nacme,5000\n# 2,2',
       ACME,
-      "skipped a comment in 2 rows, first in row 2: '#1'",
+      "skipped a comment in 2 rows, first in row 2: '#old'",
     ],
     ['customer=acme,5000,15', ACME, "ignored a cell without a column title in row 1: '15'"],
     [
@@ -176,6 +176,9 @@ test.each<[string, Partial<TableOptions>, string]>([
   ['customer,plan\nAcme, Inc,pro', {}, "2: 'pro' is beyond the last title"],
   ['monthly,plan,customer\n9,pro,acme', {}, 'customer=acme plan:pro monthly=9'],
   ['company,customer,plan\n#1 Plumbing,acme,pro', {}, "2: '#1 Plumbing' starts like a comment"],
+  ['customer,plan\n#1001,pro', {}, "2: '#1001' could be an ID or a comment: write customer=#1001"],
+  ['customer,plan\ncustomer=#1001,pro', {}, 'customer=#1001 plan:pro'],
+  ['customer,limit\n#1001,5', POSITIONAL, 'skipped a comment in row 2'],
   ['company,customer,plan\n# new, unpaid', {}, 'skipped a comment in row 2'],
   ['path,customer,limit\n/a,acme,5', {}, 'customer=acme,path=/a 5'],
   [

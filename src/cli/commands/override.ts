@@ -64,7 +64,7 @@ const setCommand = defineCommand({
     scale: { value: 'factor', help: 'multiply the limit by this factor' },
     mode: {
       value: 'mode',
-      help: 'for a whole domain: open (allow all requests), closed (reject all) or local (count per replica)',
+      help: 'for a whole domain: open (allow all requests), closed (reject all requests that match a limit) or local (count per replica)',
     },
     for: { value: 'duration', help: 'time until the override expires (default: 1h)' },
     standing: { help: 'set a customer limit, which applies to one descriptor and does not expire' },
@@ -106,7 +106,9 @@ const clearCommand = defineCommand({
     },
     scale: { value: 'name', help: 'same as --limit' },
     all: { help: 'remove every override in the domain' },
-    standing: { help: 'remove the customer limit of a descriptor' },
+    standing: {
+      help: "remove a customer's whole record, including the billing day and a block; weir customer set --unset removes one field",
+    },
     ...CHANGE_OPTIONS,
   },
   exitCodes: CHANGE_EXIT_CODES,
