@@ -10,8 +10,15 @@
 
 import type { DurationMs } from '../../core/time.ts';
 
-/** The length of the change stream. A replica that falls further behind reloads all records. */
-export const STREAM_ENTRIES_MAX = 200;
+/**
+ * How long the change stream keeps its entries. A replica that falls further behind reloads all records. The time must
+ * exceed that of a reload, because the replica then needs the entries that were added in the meantime.
+ */
+export const STREAM_RETENTION_MS: DurationMs = 120_000;
+/** Caps the stream even if its entries do not age, as after the Redis clock was set back. */
+const STREAM_ENTRIES_MAX = 100_000;
+/** XADD can trim by age or by length, but not both. One in this many entries trims by length. */
+const ENTRIES_PER_LENGTH_TRIM = 100;
 export const HISTORY_ENTRIES_MAX = 10_000;
 /** A lock that is not renewed for this long can be taken over. */
 export const LOCK_MS: DurationMs = 10_000;
@@ -35,9 +42,16 @@ ${LAST_LUA}
 if isLocked then return 'locked' end
 if last[1] ~= ARGV[3] or (last[2][10] or '') ~= ARGV[4] then return 'moved' end`;
 
-/** ARGV[5] to ARGV[10]: the epoch, entry number, changes (`news`), details, stamp and history. */
+/**
+ * ARGV[5] to ARGV[10]: the epoch, entry number, changes (`news`), details, stamp and history. The newest expired entry
+ * is kept too, because it is the position of a replica that has read nothing since.
+ */
 const APPEND_LUA = `local function append(detailCount)
-  local id = redis.call('XADD', KEYS[3], 'MAXLEN', '~', ${STREAM_ENTRIES_MAX}, '*', 'life', ARGV[5], 'number', ARGV[6],
+  local expiredMs = math.max(0, tonumber(string.match(last[1], '%d+') or 0) - ${STREAM_RETENTION_MS})
+  local oldest = redis.call('XREVRANGE', KEYS[3], string.format('%.0f', expiredMs), '-', 'COUNT', 1)[1]
+  local trimBy, threshold = 'MAXLEN', ${STREAM_ENTRIES_MAX}
+  if oldest and ARGV[6] % ${ENTRIES_PER_LENGTH_TRIM} ~= 0 then trimBy, threshold = 'MINID', oldest[1] end
+  local id = redis.call('XADD', KEYS[3], trimBy, '~', threshold, '*', 'life', ARGV[5], 'number', ARGV[6],
     'news', ARGV[7], 'details', ARGV[8], 'stamp', ARGV[9], 'detailCount', detailCount)
   for _, note in ipairs(cjson.decode(ARGV[10])) do
     redis.call('XADD', KEYS[4], 'MAXLEN', '~', ${HISTORY_ENTRIES_MAX}, '*', 'domain', note[1], 'descriptor', note[2], 'text', note[3])

@@ -1,7 +1,10 @@
 /** The operations of the customer store, on two replicas and a real Redis. */
 import { describe, expect, test } from 'vitest';
 import type { RedisCaller } from '../../../src/overrides/customer-limits/redis-layout.ts';
-import { LOCK_MS } from '../../../src/overrides/customer-limits/redis-scripts.ts';
+import {
+  LOCK_MS,
+  STREAM_RETENTION_MS,
+} from '../../../src/overrides/customer-limits/redis-scripts.ts';
 import {
   IMPORT_IDLE_MS,
   IMPORTS_MAX,
@@ -262,6 +265,42 @@ describe('recovery', () => {
     await setRecords(a, { 'user=b': '2' });
     await redis.xtrim(KEYS.stream, 'MAXLEN', 1);
     expect(await listRecords(b)).toEqual({ 'user=b': '2' });
+  });
+
+  test('a load completes although a burst of changes arrives during it', async () => {
+    const { redis, a, open } = await start();
+    await setRecords(a, { 'user=u0': 'old' });
+    const burst = createTable(500, 'new');
+    let scans = 0;
+    const loading = open({
+      call: async (command, args) => {
+        const reply = await redis.call(command, ...args);
+        if (command !== 'HSCAN' || args[0] !== KEYS.records || ++scans > 1) return reply;
+        for (const [descriptor, text] of Object.entries(burst))
+          await setRecords(a, { [descriptor]: text });
+        return reply;
+      },
+    });
+    expect(await listRecords(loading)).toEqual(burst);
+    expect(scans).toBe(1);
+  });
+
+  test('the stream drops old entries, but keeps the position of a replica that is up to date', async () => {
+    const { redis, a, b } = await start();
+    // Redis otherwise trims only whole nodes of up to 100 entries.
+    await redis.config('SET', 'stream-node-max-entries', 1);
+    const writeAfter = async (laterMs: number): Promise<void> => {
+      const [[lastId = ''] = []] = await redis.xrevrange(KEYS.stream, '+', '-', 'COUNT', 1);
+      await redis.xsetid(KEYS.stream, `${Number.parseInt(lastId, 10) + laterMs}-0`);
+      await setRecords(a, { 'user=a': lastId });
+    };
+    await setRecords(a, { 'user=a': '1' });
+    for (let write = 0; write < 10; write += 1) {
+      await b.sync();
+      await writeAfter(STREAM_RETENTION_MS + 1);
+      expect(await redis.xrange(KEYS.stream, b.replicator.position.id, '+')).toHaveLength(2);
+    }
+    expect(await redis.xlen(KEYS.stream)).toBe(3);
   });
 
   test('a loss that no copy covers is reported until a complete copy turns up', async () => {
