@@ -290,7 +290,7 @@ describe('recovery', () => {
     // Redis otherwise trims only whole nodes of up to 100 entries.
     await redis.config('SET', 'stream-node-max-entries', 1);
     const writeAfter = async (laterMs: number): Promise<void> => {
-      const [[lastId = ''] = []] = await redis.xrevrange(KEYS.stream, '+', '-', 'COUNT', 1);
+      const lastId = a.replicator.position.id;
       await redis.xsetid(KEYS.stream, `${Number.parseInt(lastId, 10) + laterMs}-0`);
       await setRecords(a, { 'user=a': lastId });
     };
