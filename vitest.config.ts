@@ -17,8 +17,8 @@ const EVENT_MS_MAX = 60_000;
 /** Fault tests check response times. The long form takes measurements, so it must run alone. */
 const FAULT_WORKERS_MAX = process.env['FAULTS'] === 'long' ? 1 : 3;
 const FAULTS = 'test/faults/*.test.ts';
-/** This test saturates the machine. */
-const FLOOD = 'test/faults/flood.test.ts';
+/** These tests saturate a core and check response times, so each runs alone. */
+const FLOODS = ['test/faults/flood.test.ts', 'test/interop/hostile.test.ts'];
 const { wholeService, extraPrograms } = classifyTestFiles(ROOT);
 /** Tests that start service processes, simulations and similarly slow tests. `npm run test:system` runs them. */
 const SYSTEM = [
@@ -141,7 +141,7 @@ export default defineConfig({
         test: {
           name: 'system',
           include: SYSTEM,
-          exclude: [FAULTS, SHIPPED, KUBERNETES, FOOTPRINT],
+          exclude: [FAULTS, ...FLOODS, SHIPPED, KUBERNETES, FOOTPRINT],
           isolate: false,
           maxWorkers: SYSTEM_WORKERS_MAX,
           sequence: { groupOrder: 2 },
@@ -152,7 +152,7 @@ export default defineConfig({
         test: {
           name: 'faults',
           include: [FAULTS],
-          exclude: [FLOOD],
+          exclude: FLOODS,
           isolate: false,
           maxWorkers: FAULT_WORKERS_MAX,
           sequence: { groupOrder: 3 },
@@ -162,7 +162,7 @@ export default defineConfig({
         extends: true,
         test: {
           name: 'faults-alone',
-          include: [FLOOD],
+          include: FLOODS,
           maxWorkers: 1,
           sequence: { groupOrder: 4 },
         },

@@ -31,7 +31,7 @@ const SLOWER_BY_MAX = 20;
 const P99_MS_MIN = 60;
 /** A higher latency means that the service stalled. */
 const P99_MS_MAX = 250;
-/** More than usual, because each attempt measures p99 latency for only 1 s, beside other tests. */
+/** More than usual, because each attempt measures p99 latency for only 1 s. */
 const RETRIES = 5;
 /** Relative to the memory before all attacks. 128 MiB of partial requests may be held twice. */
 const GROWTH_BYTES_MAX = 400 * 1024 * 1024;
