@@ -150,6 +150,7 @@ async function measureRound(size: number): Promise<Measurement[]> {
   results.push(
     await measure('import, all changed', importArgs, `grep -q ' ${firstSize} changed' "$3"`),
   );
+  // The follower's longest stall also covers the import, so compare it with the control of both rows.
   const committedAt = performance.now();
   await awaitCustomers(follower, size);
   results.push(await finishStep('another replica follows', committedAt, follower, control));
