@@ -12,6 +12,11 @@ import { isAdmitted, type LeasedRule } from './traffic.ts';
 const STALL_MS = 3_000;
 /** The time after such a stall in which replicas renew their leases. */
 const RENEWED_MS = 10_000;
+/**
+ * A share's token bucket counts whole milliseconds, on a clock that is read once per event loop turn. An interval can
+ * therefore look this much longer to the replica than to its callers.
+ */
+const BUCKET_CLOCK_ERROR_MS = 5;
 
 /** Asserts that every call has a decision, degraded or not. */
 export function expectAnswered(answers: Iterable<FleetAnswer>): void {
@@ -26,7 +31,7 @@ export function expectAnswered(answers: Iterable<FleetAnswer>): void {
 export function expectWithinRate(answers: Iterable<FleetAnswer>, { limit }: LeasedRule): number {
   const excess = computeMaxExcess([...answers].filter(isAdmitted), limit / 1000);
   expect(excess, 'hits allowed beyond the rate in an interval').toBeLessThanOrEqual(
-    limit / BURST_DIVISOR,
+    limit / BURST_DIVISOR + (limit / 1000) * BUCKET_CLOCK_ERROR_MS,
   );
   return excess;
 }
