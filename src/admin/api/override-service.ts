@@ -110,7 +110,7 @@ export function createOverrideService(
       const replaced = overrides.set.overrides.find(
         (other) => formatOverrideTarget(other) === target,
       );
-      await applyChange(context, { kind: 'set', override: added }, validateOnly);
+      await applyOrPreview(context, { kind: 'set', override: added }, validateOnly);
       const historyWarnings = await recordChanges(
         context,
         validateOnly ? [] : [describeSetOverride(added, replaced, rules)],
@@ -140,7 +140,7 @@ export function createOverrideService(
       const rules = findDomain(ruleSource, domain);
       const limitTarget = resolveTarget(target, rules);
       const change = { kind: 'clear', domain, target: limitTarget, all, by, reason } as const;
-      const cleared = await applyChange(context, change, validateOnly);
+      const cleared = await applyOrPreview(context, change, validateOnly);
       const warnings = await recordChanges(
         context,
         validateOnly ? [] : describeClearedOverrides(cleared, { by, reason }, rules),
@@ -155,7 +155,7 @@ export function createOverrideService(
 }
 
 /** Returns the overrides that the change clears. A dry run changes nothing. */
-async function applyChange(
+async function applyOrPreview(
   { overrides, overrideWriter }: OverrideContext,
   change: OverrideChange,
   isDryRun: boolean,

@@ -193,7 +193,7 @@ export class RecordTable {
     const stamp: Stamp = { vector, lost, count: records.count, digest: records.digest, defaultId };
     const stampText = JSON.stringify(stamp);
     const notes = history.map(({ domain, descriptor, text }) =>
-      [domain, descriptor, text].map(toWellFormed),
+      [domain, descriptor, text].map((field) => field.toWellFormed()),
     );
     const expected = [head.entry.id, head.entry.stampText];
     const values = [epoch, number, news, details, stampText, JSON.stringify(notes)];
@@ -221,11 +221,6 @@ export class RecordTable {
       'nothing was changed: Redis evicted or lost customer limits while they were being written. Raise maxmemory, and use a volatile-* policy',
     );
   }
-}
-
-/** Replaces unpaired surrogates, as sending the text to Redis would. */
-export function toWellFormed(text: string): string {
-  return Buffer.from(text).toString();
 }
 
 function startReloadEpoch(): { epoch: string; number: number } {

@@ -37,7 +37,7 @@ import {
   parseRecordName,
 } from './record-bucket.ts';
 import type { RecordSet } from './record-set.ts';
-import { RecordTable, toWellFormed, WriteConflict } from './record-table.ts';
+import { RecordTable, WriteConflict } from './record-table.ts';
 import type { RedisCaller } from './redis-layout.ts';
 import { Replicator, type ReplicatorOptions, RestoreError } from './replicator.ts';
 import { CUSTOMER_LIMITS_MAX, createFullError, StagedImports } from './staged-imports.ts';
@@ -131,7 +131,7 @@ export class RedisCustomerStore implements CustomerStore {
       const { records, vector, lost } = await this.#syncForWrite();
       const before = await findTexts(records, names);
       const { texts, history } = await plan(before);
-      const after = texts.map(toWellFormed);
+      const after = texts.map((text) => text.toWellFormed());
       // An unchanged record also gets the new ID. Otherwise an earlier, lost write could reappear and replace it.
       const writeId = this.replicator.writer.createId(vector);
       const changes = names.map((name, index) => ({ name, text: after[index] as string, writeId }));
@@ -250,7 +250,7 @@ export class RedisCustomerStore implements CustomerStore {
 }
 
 function formatNames(domain: string, descriptors: readonly string[]): string[] {
-  return descriptors.map((descriptor) => toWellFormed(formatRecordName(domain, descriptor)));
+  return descriptors.map((descriptor) => formatRecordName(domain, descriptor).toWellFormed());
 }
 
 async function findTexts(records: RecordSet, names: readonly string[]): Promise<string[]> {

@@ -12,7 +12,7 @@ import { compressBucket } from './compression.ts';
 import type { ImportRow, ImportTarget } from './customer-store.ts';
 import { formatRecordName } from './record-bucket.ts';
 import { type RecordSet, RecordSetBuilder } from './record-set.ts';
-import { type RecordTable, toWellFormed } from './record-table.ts';
+import type { RecordTable } from './record-table.ts';
 import type { RedisCaller } from './redis-layout.ts';
 import { DROP_LUA } from './redis-scripts.ts';
 
@@ -106,7 +106,7 @@ export class StagedImports {
 
   async read(target: ImportTarget, rowCount: number): Promise<StagedImport> {
     const [key, base] = await this.#open(target);
-    const domain = toWellFormed(target.domain);
+    const domain = target.domain.toWellFormed();
     const builder = new RecordSetBuilder();
     await this.#table.scan(key, (field, value) => {
       if (!field.startsWith(ROW_PREFIX)) return;
