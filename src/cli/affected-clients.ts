@@ -4,10 +4,10 @@
  * compares their counts with the old and the new limits.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { type CustomerRecord, EMPTY_RECORD } from '../core/customers/customer-record.ts';
 import { formatDescriptor } from '../core/rules/parse-descriptor.ts';
 import { createDescriptor, type Entry } from '../core/rules/request.ts';
 import type { Rule } from '../core/rules/rule.ts';
+import { type CustomerRecord, EMPTY_RECORD } from '../customers/customer-record.ts';
 import type { Counter, Target } from '../gen/weir/admin/v1/admin_pb.ts';
 import type { Domains } from '../limit-tests/compile-checked.ts';
 import { applyRecord } from '../limit-tests/customer-impact.ts';

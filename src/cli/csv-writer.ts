@@ -1,4 +1,4 @@
-import { type CsvRow, formatCsvRow } from '../customer-table/csv-row.ts';
+import { type CsvRow, formatCsvRow } from '../customers/csv/csv-row.ts';
 import { type Output, printLines } from './output.ts';
 
 /** Prints one page of rows. Control characters are escaped only in a terminal, so redirected output is exact. */

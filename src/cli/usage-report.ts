@@ -4,7 +4,7 @@
  */
 import type { JsonValue } from '@bufbuild/protobuf';
 import type { Timestamp } from '@bufbuild/protobuf/wkt';
-import type { CsvRow } from '../customer-table/csv-row.ts';
+import type { CsvRow } from '../customers/csv/csv-row.ts';
 import { type Usage, UsageService } from '../gen/weir/admin/v1/usage_pb.ts';
 import { type Connection, connectService, getReceivedJson } from './admin-client.ts';
 import type { Context } from './command.ts';

@@ -3,6 +3,7 @@
  * operators only.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { ProfileKind, Replica } from '../replica/replica.ts';
 import { isHostAllowed } from './caller-checks.ts';
 import {
   type ErrorLog,
@@ -13,8 +14,7 @@ import {
   sendText,
 } from './http-listener.ts';
 import { createMetricsRoute, type MetricsPage } from './metrics-server.ts';
-import { PROFILE_SECONDS_DEFAULT, PROFILE_SECONDS_MAX, type ProfileKind } from './profile.ts';
-import type { Replica } from './replica.ts';
+import { PROFILE_SECONDS_DEFAULT, PROFILE_SECONDS_MAX } from './profile.ts';
 import { sendLines } from './text-stream.ts';
 
 /** Lines are read over several event loop turns, so their source may change in the meantime. */

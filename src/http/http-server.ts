@@ -2,6 +2,7 @@
  * The HTTP port (PORT, 8080). `/json` is ShouldRateLimit over HTTP. `/healthcheck`, `/livez` and `/ready` serve probes.
  */
 import type { ServerResponse } from 'node:http';
+import type { Replica } from '../replica/replica.ts';
 import {
   type ErrorLog,
   type HttpAddress,
@@ -12,7 +13,6 @@ import {
   type TlsOptions,
 } from './http-listener.ts';
 import { createJsonRoute, type JsonRouteOptions, REASON_HEADER } from './json-route.ts';
-import type { Replica } from './replica.ts';
 
 export interface HttpServerOptions
   extends JsonRouteOptions,

@@ -1,9 +1,9 @@
 /** The `/json` route: access control, the body size limit and the response. */
 import type { ServerResponse } from 'node:http';
+import type { HttpResult, Replica } from '../replica/replica.ts';
 import type { BodyMemory } from './body-memory.ts';
 import { explainNonLocal } from './caller-checks.ts';
 import { type HttpSocket, type RouteHandler, sendText } from './http-listener.ts';
-import type { HttpResult, Replica } from './replica.ts';
 
 /** JSON_ENDPOINT allows all callers, local callers only, or none. */
 export type JsonAccess = 'on' | 'loopback' | 'off';

@@ -6,6 +6,7 @@
  */
 
 import type { Session } from 'node:inspector/promises';
+import type { ProfileKind } from '../replica/replica.ts';
 import { pause } from '../runtime/waits.ts';
 
 export const PROFILE_SECONDS_MAX = 60;
@@ -14,9 +15,6 @@ export const PROFILE_SECONDS_DEFAULT = 30;
 const CPU_INTERVAL_US = 1000;
 /** The inspector's default. */
 const HEAP_INTERVAL_BYTES = 32_768;
-
-/** `cpu` produces a .cpuprofile. `heap` produces a .heapprofile of allocations that are still live. */
-export type ProfileKind = 'cpu' | 'heap';
 
 /**
  * Returns a profile as JSON for DevTools. Aborting returns the partial profile. The caller must limit `seconds` to

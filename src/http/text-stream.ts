@@ -3,6 +3,7 @@
  * renders one chunk of one response, so neither 100,000 rules nor 100 concurrent readers delay rate limit requests.
  */
 import type { ServerResponse } from 'node:http';
+import { nextTurn } from '../runtime/pacer.ts';
 
 export const TEXT_TYPE = 'text/plain; charset=utf-8';
 
@@ -44,21 +45,6 @@ async function* joinLines(lines: Iterable<string>): AsyncGenerator<string> {
     chunk = '';
   }
   if (chunk !== '') yield chunk;
-}
-
-/** The resolvers of pending `nextTurn` calls: at most one per connection. */
-const turnWaiters: (() => void)[] = [];
-
-/** Resolves in a later event loop turn. Only one caller resumes per turn, in the order of the calls. */
-export function nextTurn(): Promise<void> {
-  return new Promise((resolve) => {
-    if (turnWaiters.push(resolve) === 1) setImmediate(resumeNext);
-  });
-}
-
-function resumeNext(): void {
-  turnWaiters.shift()?.();
-  if (turnWaiters.length > 0) setImmediate(resumeNext);
 }
 
 function waitForDrain(response: ServerResponse): Promise<void> {

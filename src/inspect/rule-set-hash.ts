@@ -1,7 +1,7 @@
 /** Hashes the active rules in the background after each load. Replicas with the same rules have the same hash. */
 import { createHash } from 'node:crypto';
 import type { RuleSet } from '../core/rules/rule-set.ts';
-import { yieldToEventLoop } from '../telemetry/page-text.ts';
+import { yieldToEventLoop } from '../runtime/pacer.ts';
 import { formatDomainLines } from './rule-lines.ts';
 
 /** The hash is exported as a Prometheus value, which is a double and holds 48 bits exactly. */

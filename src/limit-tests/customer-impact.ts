@@ -3,18 +3,19 @@
  * changes, or if a part of their record is voided (loses its effect). The parts are the plan, the customer's own
  * limits, the billing day and the block.
  */
-import { findCustomerRules, findIneffectiveParts } from '../core/customers/customer-change.ts';
+
+import type { DomainRules } from '../core/rules/domain-rules.ts';
+import { applyLimitChange } from '../core/rules/overridden-limits.ts';
+import { parseDescriptor } from '../core/rules/parse-descriptor.ts';
+import type { Rule } from '../core/rules/rule.ts';
+import { findCustomerRules, findIneffectiveParts } from '../customers/customer-change.ts';
 import {
   amountAppliesTo,
   type CustomerRecord,
   describeCustomerRecord,
   EMPTY_RECORD,
   resolveRecordRequests,
-} from '../core/customers/customer-record.ts';
-import type { DomainRules } from '../core/rules/domain-rules.ts';
-import { parseDescriptor } from '../core/rules/parse-descriptor.ts';
-import type { Rule } from '../core/rules/rule.ts';
-import { applyLimitChange } from '../overrides/overridden-limits.ts';
+} from '../customers/customer-record.ts';
 import { type PlanChange, pairLimits } from './compare-plans.ts';
 import { NEAR_LIMIT_RATIO } from './compile-checked.ts';
 

@@ -1,13 +1,13 @@
 /** Parses one line of a limit test into a request and its expected result. */
 
-import type { CustomerChange } from '../core/customers/customer-change.ts';
-import { parseCustomerAmount } from '../core/customers/customer-record.ts';
 import { parseDuration } from '../core/duration.ts';
 import type { Invalid } from '../core/error-text.ts';
 import { parseDescriptor } from '../core/rules/parse-descriptor.ts';
 import type { Descriptor } from '../core/rules/request.ts';
 import { isTimeZone, TimeZone } from '../core/rules/time-zone.ts';
 import type { DurationMs, WallMs } from '../core/time.ts';
+import type { CustomerChange } from '../customers/customer-change.ts';
+import { parseCustomerAmount } from '../customers/customer-record.ts';
 
 export type Expected =
   | { readonly kind: 'passes'; readonly times: number }

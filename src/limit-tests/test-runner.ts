@@ -3,14 +3,9 @@
  * only the test advances.
  */
 import { RuleStats } from '../core/counting/rule-stats.ts';
-import { applyCustomerChange, findCustomerRules } from '../core/customers/customer-change.ts';
-import {
-  type CustomerRecord,
-  EMPTY_RECORD,
-  formatCustomerRecord,
-} from '../core/customers/customer-record.ts';
 import { OperationError } from '../core/operation-error.ts';
 import { formatRuleLimit } from '../core/rules/format-rule-limit.ts';
+import { listLimitNames } from '../core/rules/overridden-limits.ts';
 import { formatDescriptor } from '../core/rules/parse-descriptor.ts';
 import type { Descriptor, RateLimitRequest } from '../core/rules/request.ts';
 import type { Rule } from '../core/rules/rule.ts';
@@ -18,6 +13,12 @@ import type { RuleSet } from '../core/rules/rule-set.ts';
 import type { WallMs } from '../core/time.ts';
 import { Code } from '../core/verdict/response.ts';
 import { MemoryCounterStore } from '../counters/memory/memory-counter-store.ts';
+import { applyCustomerChange, findCustomerRules } from '../customers/customer-change.ts';
+import {
+  type CustomerRecord,
+  EMPTY_RECORD,
+  formatCustomerRecord,
+} from '../customers/customer-record.ts';
 import { Blocks } from '../limiter/blocks/blocks.ts';
 import { BrokenDomains } from '../limiter/broken-domains.ts';
 import type { DecisionFailure, DecisionListener } from '../limiter/decide.ts';
@@ -26,7 +27,6 @@ import { Limiter, type LimiterOptions } from '../limiter/limiter.ts';
 import { match } from '../limiter/match.ts';
 import type { Observer } from '../limiter/observer.ts';
 import { ActiveOverrides } from '../overrides/active-overrides.ts';
-import { listLimitNames } from '../overrides/overridden-limits.ts';
 import { NEAR_LIMIT_RATIO } from './compile-checked.ts';
 import { type Expected, STEP_REQUESTS_MAX, type Step } from './step.ts';
 

@@ -5,26 +5,26 @@
  * nor extends it.
  */
 
-import { amountAppliesTo, findPlanRequests } from '../core/customers/customer-record.ts';
 import type { DomainRules } from '../core/rules/domain-rules.ts';
+import {
+  applyLimitChange,
+  findTargetedLimits,
+  formatLimitPath,
+  type LimitChange,
+} from '../core/rules/overridden-limits.ts';
 import type { Entry } from '../core/rules/request.ts';
 import type { Rule } from '../core/rules/rule.ts';
 import type { MonotonicMs, WallMs } from '../core/time.ts';
 import type { Check } from '../core/verdict/check.ts';
 import type { ForcedOutcome } from '../core/verdict/failure-mode.ts';
 import { writeForcedReading } from '../core/verdict/reading.ts';
+import { amountAppliesTo, findPlanRequests } from '../customers/customer-record.ts';
+import { toBlockedRule } from '../customers/store/blocked-rule.ts';
+import { CustomerLimits, type KeyCounts } from '../customers/store/customer-limits.ts';
+import type { Bucket } from '../customers/store/record-bucket.ts';
 import type { OverLimitCache } from '../limiter/over-limit-cache.ts';
 import type { DomainOverride, OverrideSource } from '../limiter/override-source.ts';
-import { toBlockedRule } from './customer-limits/blocked-rule.ts';
-import { CustomerLimits, type KeyCounts } from './customer-limits/customer-limits.ts';
-import type { Bucket } from './customer-limits/record-bucket.ts';
 import { DescriptorOverrides } from './descriptor-overrides.ts';
-import {
-  applyLimitChange,
-  findTargetedLimits,
-  formatLimitPath,
-  type LimitChange,
-} from './overridden-limits.ts';
 import { type ForcedMode, NO_OVERRIDES, type Override, type OverrideSet } from './override-set.ts';
 
 export interface ActiveOverridesOptions {

@@ -8,7 +8,7 @@
  */
 
 import type { DomainRules } from '../core/rules/domain-rules.ts';
-import { findTargetedLimits, type LimitTarget } from './overridden-limits.ts';
+import { findTargetedLimits, type LimitTarget } from '../core/rules/overridden-limits.ts';
 
 const REFRESHED_PER_TURN = 200;
 

@@ -1,6 +1,11 @@
+import {
+  formatWriteId,
+  mergeItem,
+  type VersionVector,
+  type WriteId,
+} from '../replication/version-vector.ts';
 import { pace } from '../runtime/pacer.ts';
 import { formatOverrideTarget, type Override, type OverrideSet } from './override-set.ts';
-import { formatWriteId, mergeItem, type VersionVector, type WriteId } from './version-vector.ts';
 
 export interface OverrideCopy extends OverrideSet {
   readonly vector: VersionVector;

@@ -11,17 +11,17 @@ import {
 } from '../core/operation-error.ts';
 import type { DomainRules } from '../core/rules/domain-rules.ts';
 import { findCapacityProblem, REQUESTS_MAX } from '../core/rules/limit.ts';
-import { formatDescriptor } from '../core/rules/parse-descriptor.ts';
-import type { DurationMs, WallMs } from '../core/time.ts';
-import { truncate } from '../core/visible-text.ts';
 import {
   findTargetedLimits,
   formatLimitPath,
   type LimitChange,
   type LimitTarget,
   type TargetedLimit,
-} from './overridden-limits.ts';
-import type { WriteId } from './version-vector.ts';
+} from '../core/rules/overridden-limits.ts';
+import { formatDescriptor } from '../core/rules/parse-descriptor.ts';
+import type { DurationMs, WallMs } from '../core/time.ts';
+import { truncate } from '../core/visible-text.ts';
+import type { WriteId } from '../replication/version-vector.ts';
 
 /**
  * - `open`: allows every request, and charges nothing.

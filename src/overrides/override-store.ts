@@ -13,7 +13,8 @@ import { formatHashTag } from '../core/hash-tag.ts';
 import { REQUESTS_MAX } from '../core/rules/limit.ts';
 import type { DurationMs } from '../core/time.ts';
 import type { RedisCommands } from '../counters/redis/redis-commands.ts';
-import { yieldToEventLoop } from '../telemetry/page-text.ts';
+import { isVersionVector, type VersionVector } from '../replication/version-vector.ts';
+import { yieldToEventLoop } from '../runtime/pacer.ts';
 import {
   type CreditedCounter,
   FORCED_MODES,
@@ -22,7 +23,6 @@ import {
   type Override,
   type OverrideSet,
 } from './override-set.ts';
-import { isVersionVector, type VersionVector } from './version-vector.ts';
 
 /** The key outlives the longest possible override by an hour. */
 const KEY_TTL_SECONDS = OVERRIDE_MS_MAX / 1000 + 3600;

@@ -13,11 +13,21 @@ import { randomUUID } from 'node:crypto';
 import { getErrorMessage } from '../core/error-text.ts';
 import { OperationError } from '../core/operation-error.ts';
 import type { DurationMs } from '../core/time.ts';
+import { hasReplyError, type ReplicationHealth } from '../replication/replication-health.ts';
+import type { Snapshot, SnapshotKeeper } from '../replication/snapshot-keeper.ts';
+import { TaskQueue } from '../replication/task-queue.ts';
+import {
+  addWrite,
+  includesAll,
+  includesWrite,
+  joinVectors,
+  type VersionVector,
+  Writer,
+} from '../replication/version-vector.ts';
 import { wallNow } from '../runtime/clocks.ts';
-import { pace } from '../runtime/pacer.ts';
+import { pace, yieldToEventLoop } from '../runtime/pacer.ts';
 import { awaitWithin, pause } from '../runtime/waits.ts';
 import type { Logger } from '../telemetry/logger.ts';
-import { yieldToEventLoop } from '../telemetry/page-text.ts';
 import type { OverrideController, OverrideWriter } from './override-controller.ts';
 import { mergeOverrides } from './override-merge.ts';
 import {
@@ -36,17 +46,6 @@ import {
   type StoredText,
   splitOverrides,
 } from './override-store.ts';
-import { hasReplyError, type ReplicationHealth } from './replication-health.ts';
-import type { Snapshot, SnapshotKeeper } from './snapshot-keeper.ts';
-import { TaskQueue } from './task-queue.ts';
-import {
-  addWrite,
-  includesAll,
-  includesWrite,
-  joinVectors,
-  type VersionVector,
-  Writer,
-} from './version-vector.ts';
 
 /** A change must reach every replica within a second. */
 const POLL_INTERVAL_MS: DurationMs = 500;

@@ -12,7 +12,7 @@ import {
   REPLICATION_PROBLEMS,
   ReplicationHealth,
   SNAPSHOT_NAMES,
-} from '../overrides/replication-health.ts';
+} from '../replication/replication-health.ts';
 import { awaitWithin } from '../runtime/waits.ts';
 import type { RedisSettings, Settings } from '../settings/settings.ts';
 import type { ReplicaContext, ReplicaSync, Replication } from './replica-sync.ts';
@@ -64,7 +64,7 @@ export function createCustomerLimitFollower(
   let stop: (() => Promise<void>) | null = null;
   const listen = async (): Promise<number> => {
     const { openSharedRedis } = await import('./shared-redis.ts');
-    const { CustomerLimitFeed } = await import('../overrides/customer-limits/feed.ts');
+    const { CustomerLimitFeed } = await import('../customers/store/feed.ts');
     const shared = openSharedRedis(redis, settings);
     const feed = new CustomerLimitFeed({
       ...shared,

@@ -3,10 +3,10 @@
 import type { DecisionSampler } from '../admin/live/decision-sampler.ts';
 import { mergeClusterCalls } from '../core/cluster-calls.ts';
 import { recordProfile } from '../http/profile.ts';
-import type { Replica } from '../http/replica.ts';
 import { formatQuotaLines } from '../inspect/quota-lines.ts';
 import type { RuleSource } from '../limiter/rule-source.ts';
 import type { ActiveOverrides } from '../overrides/active-overrides.ts';
+import type { Replica } from '../replica/replica.ts';
 import type { HealthState } from '../rpc/health-state.ts';
 import { createJsonEndpoint } from '../rpc/json-endpoint.ts';
 import type { RequestTracer } from '../rpc/request-trace.ts';

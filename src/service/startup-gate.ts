@@ -2,7 +2,7 @@
  * Opens the HTTP port before the limits load, so that `/livez` responds during a long start. Until the rest of the
  * service has started, `/ready` and `/healthcheck` fail and `/json` makes no decisions.
  */
-import type { HttpResult, Replica } from '../http/replica.ts';
+import type { HttpResult, Replica } from '../replica/replica.ts';
 import type { SideListener } from './service.ts';
 
 const STARTING = 'starting';

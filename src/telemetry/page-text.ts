@@ -1,5 +1,6 @@
 /** Writes the Prometheus text format. */
 import type { Registry } from 'prom-client';
+import { yieldToEventLoop } from '../runtime/pacer.ts';
 import type { DurationHistogram } from './duration-histogram.ts';
 import type { MetricRow } from './metric-row.ts';
 
@@ -76,13 +77,6 @@ export async function* renderRegistry(
     await yieldToEventLoop();
   }
   yield texts.join('');
-}
-
-/** Lets pending requests run during long work. */
-export function yieldToEventLoop(): Promise<void> {
-  return new Promise((resolve) => {
-    setImmediate(resolve);
-  });
 }
 
 /** Formats numbers as Go does (1e+06 from a million up), so that the text matches envoyproxy/ratelimit's. */

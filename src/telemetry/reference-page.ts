@@ -7,9 +7,10 @@
  * `join`, because `+` keeps each piece as a separate object, which slows garbage collection.
  */
 import type { RuleStats } from '../core/counting/rule-stats.ts';
+import { yieldToEventLoop } from '../runtime/pacer.ts';
 import type { ComponentStatKind } from './component-stats.ts';
 import { compileMapping, type Mapping, type MetricTarget } from './mapping/metric-mapping.ts';
-import { formatHistogram, formatSample, withLabels, yieldToEventLoop } from './page-text.ts';
+import { formatHistogram, formatSample, withLabels } from './page-text.ts';
 import { REFERENCE_METRICS } from './reference-metrics.ts';
 import {
   formatNotFoundName,

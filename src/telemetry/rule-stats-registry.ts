@@ -12,7 +12,7 @@
  */
 import type { RuleStats, RuleTally } from '../core/counting/rule-stats.ts';
 import type { RuleSet } from '../core/rules/rule-set.ts';
-import { yieldToEventLoop } from './page-text.ts';
+import { yieldToEventLoop } from '../runtime/pacer.ts';
 import { formatLabels, sanitizeStatName } from './stat-name.ts';
 
 /** Names beyond a cap are counted under this domain or path. A real one named `other` shares the same stats. */

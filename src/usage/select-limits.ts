@@ -5,10 +5,10 @@ import {
   OperationError,
 } from '../core/operation-error.ts';
 import type { DomainRules } from '../core/rules/domain-rules.ts';
+import { formatLimitPath, listLimitNames } from '../core/rules/overridden-limits.ts';
 import type { Rule } from '../core/rules/rule.ts';
 import type { RuleNode } from '../core/rules/rule-node.ts';
-import { nextTurn } from '../http/text-stream.ts';
-import { formatLimitPath, listLimitNames } from '../overrides/overridden-limits.ts';
+import { nextTurn } from '../runtime/pacer.ts';
 
 /** A domain can have 100,000 rules, so the search yields to the event loop after this many nodes. */
 const NODES_PER_TURN = 2000;

@@ -13,8 +13,8 @@ import type { StartDay } from '../core/rules/start-day.ts';
 import { Unit } from '../core/rules/unit.ts';
 import { formatRetentionMark } from '../core/rules/window.ts';
 import type { WallMs } from '../core/time.ts';
-import { nextTurn } from '../http/text-stream.ts';
 import { formatUsageScope, type UsageKind } from '../limiter/usage-recorder.ts';
+import { nextTurn } from '../runtime/pacer.ts';
 import type { CounterAddress, ScannedKey } from './counter-source.ts';
 import type { SelectedLimits } from './select-limits.ts';
 

@@ -3,9 +3,9 @@
  * workers.
  */
 import { fork } from 'node:child_process';
-import type { Replica } from '../http/replica.ts';
 import { createOverrideController } from '../overrides/override-controller.ts';
 import type { OverrideSet } from '../overrides/override-set.ts';
+import type { Replica } from '../replica/replica.ts';
 import { monotonicNow, wallNow } from '../runtime/clocks.ts';
 import { version } from '../runtime/version.ts';
 import {

@@ -5,9 +5,9 @@
 import { availableParallelism } from 'node:os';
 import type { DescriptorSlice } from '../config/reload/descriptor-slice.ts';
 import type { OperationErrorCode } from '../core/operation-error.ts';
-import type { ReplicaQueries } from '../http/replica.ts';
 import type { OverrideDelta } from '../overrides/override-delta.ts';
 import type { OverrideSet } from '../overrides/override-set.ts';
+import type { ReplicaQueries } from '../replica/replica.ts';
 import type { Settings } from '../settings/settings.ts';
 import type { CountsReport } from '../telemetry/counts-exchange.ts';
 import type { RegistrySnapshot } from '../telemetry/metric-aggregator.ts';

@@ -2,10 +2,10 @@
 
 import type { Socket } from 'node:net';
 import { OperationError } from '../core/operation-error.ts';
-import { type LiveQuery, type LiveSample, mergeSamples } from '../http/live.ts';
-import type { HttpResult, Replica } from '../http/replica.ts';
 import { diffOverrides } from '../overrides/override-delta.ts';
 import { NO_OVERRIDES, type OverrideSet } from '../overrides/override-set.ts';
+import { type LiveQuery, type LiveSample, mergeSamples } from '../replica/live.ts';
+import type { HttpResult, Replica } from '../replica/replica.ts';
 import { awaitWithin } from '../runtime/waits.ts';
 import { CountsReceiver } from '../telemetry/counts-exchange.ts';
 import { MetricAggregator } from '../telemetry/metric-aggregator.ts';

@@ -5,9 +5,9 @@
 import type { Socket } from 'node:net';
 import { OperationError } from '../core/operation-error.ts';
 import type { DurationMs } from '../core/time.ts';
-import type { Replica, ReplicaQueries } from '../http/replica.ts';
 import { applyDelta } from '../overrides/override-delta.ts';
 import { NO_OVERRIDES, type OverrideSet } from '../overrides/override-set.ts';
+import type { Replica, ReplicaQueries } from '../replica/replica.ts';
 import { CountsReporter, type ProcessCounts } from '../telemetry/counts-exchange.ts';
 import type { RegistrySnapshot } from '../telemetry/metric-aggregator.ts';
 import { HEARTBEAT_INTERVAL_MS, type WorkerCommand, type WorkerQueries } from './protocol.ts';

@@ -8,15 +8,15 @@ import { type AddressInfo, connect as connectTcp, createServer } from 'node:net'
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { connect, saveRecords } from '../overrides/customer-limits/connect.ts';
-import { startCustomerReplica } from '../overrides/customer-limits/replica-process.ts';
+import { connect, saveRecords } from '../customers/store/connect.ts';
+import { startCustomerReplica } from '../customers/store/replica-process.ts';
 import {
   createStore,
   createTable,
   importRecords,
   KEYS,
   listRecords,
-} from '../overrides/customer-limits/rig.ts';
+} from '../customers/store/rig.ts';
 import { describeWithRedis } from '../support/parts.ts';
 import { startClusterRig } from '../support/redis/cluster-rig.ts';
 import { startRedis } from '../support/redis/redis-server.ts';

@@ -13,7 +13,7 @@ import {
 import { createHttpServer, type HttpServerOptions } from '../../src/http/http-server.ts';
 import { REASON_HEADER } from '../../src/http/json-route.ts';
 import { createMetricsServer } from '../../src/http/metrics-server.ts';
-import type { HttpResult } from '../../src/http/replica.ts';
+import type { HttpResult } from '../../src/replica/replica.ts';
 import { expectFasterThan } from '../support/timing.ts';
 
 const ADDRESS: HttpAddress = { name: 'HTTP', host: '127.0.0.1', port: 0, setting: 'PORT' };

@@ -1,7 +1,7 @@
 /** HTTP/1.1 pipelining cannot make one connection run or buffer many requests concurrently. */
 import { expect, onTestFinished, test } from 'vitest';
 import { HttpListener, type RouteHandler, sendText } from '../../src/http/http-listener.ts';
-import { nextTurn } from '../../src/http/text-stream.ts';
+import { nextTurn } from '../../src/runtime/pacer.ts';
 import { formatHead, sendRaw } from '../support/clients/raw-http.ts';
 
 async function pipeline(count: number) {

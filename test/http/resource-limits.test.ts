@@ -12,7 +12,7 @@ import {
 } from '../../src/http/http-listener.ts';
 import { createHttpServer } from '../../src/http/http-server.ts';
 import { type JsonRouteOptions } from '../../src/http/json-route.ts';
-import type { HttpResult } from '../../src/http/replica.ts';
+import type { HttpResult } from '../../src/replica/replica.ts';
 import { until } from '../support/child.ts';
 
 const OK_RESULT: HttpResult = {

@@ -1,12 +1,12 @@
 /** `block_for` in the limiter, with a simulated clock. The oracles cover its combinations with other features. */
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { EMPTY_RECORD, formatCustomerRecord } from '../../src/core/customers/customer-record.ts';
 import { createExactKeyFormat } from '../../src/core/rules/key-format.ts';
 import { Unit } from '../../src/core/rules/unit.ts';
 import type { Check } from '../../src/core/verdict/check.ts';
 import { Code, type RateLimitResponse } from '../../src/core/verdict/response.ts';
 import { GuardedCounterStore } from '../../src/counters/guarded/guarded-counter-store.ts';
 import { MemoryCounterStore } from '../../src/counters/memory/memory-counter-store.ts';
+import { EMPTY_RECORD, formatCustomerRecord } from '../../src/customers/customer-record.ts';
 import { buildBlockKey } from '../../src/limiter/blocks/block-marker.ts';
 import {
   KNOWN_BLOCKS_MAX,

@@ -10,13 +10,13 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { createOverrideController } from '../../src/overrides/override-controller.ts';
 import type { OverrideChange } from '../../src/overrides/override-set.ts';
 import { OverrideSync } from '../../src/overrides/override-sync.ts';
-import { ReplicationHealth } from '../../src/overrides/replication-health.ts';
-import { SnapshotKeeper } from '../../src/overrides/snapshot-keeper.ts';
+import { ReplicationHealth } from '../../src/replication/replication-health.ts';
+import { SnapshotKeeper } from '../../src/replication/snapshot-keeper.ts';
 import { Logger } from '../../src/telemetry/logger.ts';
+import { connect } from '../customers/store/connect.ts';
 import { startOwnRedis } from '../support/admin-replica.ts';
 import { compileDomain } from '../support/rules.ts';
 import { fc } from '../support/seeded.ts';
-import { connect } from './customer-limits/connect.ts';
 
 const RUNS = Number(process.env['STORE_SEEDS'] ?? 40);
 const KEY = 'weir:overrides';

@@ -15,8 +15,8 @@ import {
 } from '../../src/overrides/override-controller.ts';
 import type { Override } from '../../src/overrides/override-set.ts';
 import { OverrideSync } from '../../src/overrides/override-sync.ts';
-import { ReplicationHealth } from '../../src/overrides/replication-health.ts';
-import { SnapshotKeeper } from '../../src/overrides/snapshot-keeper.ts';
+import { ReplicationHealth } from '../../src/replication/replication-health.ts';
+import { SnapshotKeeper } from '../../src/replication/snapshot-keeper.ts';
 import { Logger } from '../../src/telemetry/logger.ts';
 import { startOwnRedis } from '../support/admin-replica.ts';
 import { compileDomain } from '../support/rules.ts';

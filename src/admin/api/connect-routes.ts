@@ -14,7 +14,7 @@ import {
   type RouteHandler,
   type Routes,
 } from '../../http/http-listener.ts';
-import { nextTurn } from '../../http/text-stream.ts';
+import { nextTurn } from '../../runtime/pacer.ts';
 import type { AdminCaller, AdminTokens } from './admin-tokens.ts';
 import { authorize } from './authorize.ts';
 import { createCallerService } from './caller-service.ts';

@@ -2,12 +2,12 @@
 import type { HandlerContext, ServiceImpl } from '@connectrpc/connect';
 import type { Audit } from '../../core/events/event.ts';
 import type { WallMs } from '../../core/time.ts';
+import type { CustomerStore } from '../../customers/store/customer-store.ts';
 import type { AdminService } from '../../gen/weir/admin/v1/admin_pb.ts';
 import type { CustomerService } from '../../gen/weir/admin/v1/customer_pb.ts';
-import type { Replica } from '../../http/replica.ts';
 import type { RuleSource } from '../../limiter/rule-source.ts';
-import type { CustomerStore } from '../../overrides/customer-limits/customer-store.ts';
 import type { OverrideController, OverrideWriter } from '../../overrides/override-controller.ts';
+import type { Replica } from '../../replica/replica.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import type { UsageLister } from '../../usage/usage-lister.ts';
 import type { LiveMonitor } from '../live/live-monitor.ts';

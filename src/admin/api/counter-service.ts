@@ -27,9 +27,9 @@ import {
   type Target,
   TargetSchema,
 } from '../../gen/weir/admin/v1/admin_pb.ts';
-import type { CounterReading } from '../../http/replica.ts';
 import { findDomain } from '../../limiter/rule-source.ts';
 import { checkAuthor } from '../../overrides/override-set.ts';
+import type { CounterReading } from '../../replica/replica.ts';
 import { type AdminContext, type Methods, resolveAuthor } from './context.ts';
 import { requireDomain } from './customers/customer-target.ts';
 import { getCallerDomains } from './domain-access.ts';

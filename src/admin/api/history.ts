@@ -9,7 +9,7 @@ import type {
   HistoryNote,
   HistoryPage,
   HistoryQuery,
-} from '../../overrides/customer-limits/customer-store.ts';
+} from '../../customers/store/customer-store.ts';
 import type { OverrideAuthor } from '../../overrides/override-set.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 

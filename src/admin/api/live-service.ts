@@ -20,14 +20,14 @@ import {
   type TailRequest,
   TailResponseSchema,
 } from '../../gen/weir/admin/v1/admin_pb.ts';
+import { findDomain } from '../../limiter/rule-source.ts';
 import {
   type LimitReport,
   type ReplicaReport,
   type SampledCounter,
   TAIL_SELECTORS,
   type TailFilter,
-} from '../../http/live.ts';
-import { findDomain } from '../../limiter/rule-source.ts';
+} from '../../replica/live.ts';
 import { buildNotices } from '../live/notices.ts';
 import type { TailPage } from '../live/tail-buffer.ts';
 import { computeTop } from '../live/top.ts';

@@ -3,16 +3,16 @@ import { create, type MessageInitShape } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
 import type { DomainRules } from '../../core/rules/domain-rules.ts';
 import { formatRuleLimit } from '../../core/rules/format-rule-limit.ts';
+import {
+  findTargetedLimits,
+  type LimitTarget,
+  type TargetedLimit,
+} from '../../core/rules/overridden-limits.ts';
 import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
 import {
   type Override as OverrideMessage,
   OverrideSchema,
 } from '../../gen/weir/admin/v1/admin_pb.ts';
-import {
-  findTargetedLimits,
-  type LimitTarget,
-  type TargetedLimit,
-} from '../../overrides/overridden-limits.ts';
 import type { Override, OverrideAuthor } from '../../overrides/override-set.ts';
 import { type Change, ENTRIES_PER_REQUEST_MAX } from './history.ts';
 

@@ -6,10 +6,18 @@ import { createInvalidError } from '../../core/operation-error.ts';
 import type { DomainRules } from '../../core/rules/domain-rules.ts';
 import { formatRuleLimit } from '../../core/rules/format-rule-limit.ts';
 import { getCapacityMax } from '../../core/rules/limit.ts';
+import {
+  computeChangedLimit,
+  formatLimitPath,
+  type LimitChange,
+  type LimitTarget,
+  type TargetedLimit,
+} from '../../core/rules/overridden-limits.ts';
 import { createDescriptor } from '../../core/rules/request.ts';
 import type { Rule } from '../../core/rules/rule.ts';
 import { formatUnit } from '../../core/rules/unit.ts';
 import { isConcurrencyWindow } from '../../core/rules/window.ts';
+import type { CustomerLimits } from '../../customers/store/customer-limits.ts';
 import {
   ClearOverridesResponseSchema,
   ListOverridesResponseSchema,
@@ -18,22 +26,14 @@ import {
   type Target,
   TargetSchema,
 } from '../../gen/weir/admin/v1/admin_pb.ts';
-import { nextTurn } from '../../http/text-stream.ts';
 import { findDomain } from '../../limiter/rule-source.ts';
-import type { CustomerLimits } from '../../overrides/customer-limits/customer-limits.ts';
-import {
-  computeChangedLimit,
-  formatLimitPath,
-  type LimitChange,
-  type LimitTarget,
-  type TargetedLimit,
-} from '../../overrides/overridden-limits.ts';
 import {
   type ForcedMode,
   formatOverrideTarget,
   type Override,
   type OverrideChange,
 } from '../../overrides/override-set.ts';
+import { nextTurn } from '../../runtime/pacer.ts';
 import { awaitWithin } from '../../runtime/waits.ts';
 import { describeReplicaCoverage } from '../live/replica-notices.ts';
 import { type AdminContext, type Methods, resolveAuthor } from './context.ts';

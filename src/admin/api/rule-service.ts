@@ -11,8 +11,8 @@ import {
   RuleSchema,
   type RuleService,
 } from '../../gen/weir/admin/v1/rule_pb.ts';
-import { nextTurn } from '../../http/text-stream.ts';
 import { findDomain } from '../../limiter/rule-source.ts';
+import { nextTurn } from '../../runtime/pacer.ts';
 import type { AdminContext } from './context.ts';
 
 const PAGE_SIZE_DEFAULT = 50;

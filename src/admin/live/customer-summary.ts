@@ -2,19 +2,20 @@
  * Groups a domain's customers by rule and record, and finds orphaned records: those with a plan or limit that the
  * limits files no longer define.
  */
-import { findCustomerRules, findIneffectiveParts } from '../../core/customers/customer-change.ts';
-import { type CustomerRecord, formatCustomerRecord } from '../../core/customers/customer-record.ts';
+
 import type { DomainRules } from '../../core/rules/domain-rules.ts';
 import type { Rule } from '../../core/rules/rule.ts';
 import type { RuleNode } from '../../core/rules/rule-node.ts';
 import type { MonotonicMs } from '../../core/time.ts';
-import { nextTurn } from '../../http/text-stream.ts';
+import { findCustomerRules, findIneffectiveParts } from '../../customers/customer-change.ts';
+import { type CustomerRecord, formatCustomerRecord } from '../../customers/customer-record.ts';
 import {
   type CustomerLimits,
   type Entries,
   PARSED_RECORDS_MAX,
-} from '../../overrides/customer-limits/customer-limits.ts';
+} from '../../customers/store/customer-limits.ts';
 import { monotonicNow } from '../../runtime/clocks.ts';
+import { nextTurn } from '../../runtime/pacer.ts';
 
 export const GROUPS_MAX = 10_000;
 /** The scan yields after this much work, about 1 ms. A customer costs 1, plus UNCACHED_COST if its record is new. */

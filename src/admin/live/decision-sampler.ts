@@ -11,6 +11,10 @@ import type { DurationMs } from '../../core/time.ts';
 import type { Check } from '../../core/verdict/check.ts';
 import { Code } from '../../core/verdict/response.ts';
 import { truncate } from '../../core/visible-text.ts';
+import type { DecisionFailure } from '../../limiter/decide.ts';
+import type { Decision } from '../../limiter/decision.ts';
+import type { DecisionObserver } from '../../limiter/limiter.ts';
+import type { RejectionListener } from '../../limiter/rejections.ts';
 import type {
   LiveQuery,
   LiveSample,
@@ -18,11 +22,7 @@ import type {
   SampledCounter,
   SampledDecision,
   TailFilter,
-} from '../../http/live.ts';
-import type { DecisionFailure } from '../../limiter/decide.ts';
-import type { Decision } from '../../limiter/decision.ts';
-import type { DecisionObserver } from '../../limiter/limiter.ts';
-import type { RejectionListener } from '../../limiter/rejections.ts';
+} from '../../replica/live.ts';
 import { wallNow } from '../../runtime/clocks.ts';
 
 /** Sampling stops after this long without a poll. */

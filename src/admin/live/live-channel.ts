@@ -7,7 +7,7 @@
 
 import { formatHashTag } from '../../core/hash-tag.ts';
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
-import type { LiveSample, ReplicaReport, TailFilter } from '../../http/live.ts';
+import type { LiveSample, ReplicaReport, TailFilter } from '../../replica/live.ts';
 
 type Tails = Readonly<Record<string, TailFilter>>;
 

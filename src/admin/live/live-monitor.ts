@@ -8,8 +8,8 @@
 
 import { createInvalidError } from '../../core/operation-error.ts';
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
-import type { LiveSample, RejectedKey, ReplicaReport, TailFilter } from '../../http/live.ts';
-import type { Replica } from '../../http/replica.ts';
+import type { LiveSample, RejectedKey, ReplicaReport, TailFilter } from '../../replica/live.ts';
+import type { Replica } from '../../replica/replica.ts';
 import { awaitWithin } from '../../runtime/waits.ts';
 import type { LiveChannel, LiveMessage } from './live-channel.ts';
 import { TailBuffer, type TailPage } from './tail-buffer.ts';

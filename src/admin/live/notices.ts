@@ -1,15 +1,15 @@
 /** Builds the notices of `weir status`, the most severe first. */
 
 import { formatRoughDuration } from '../../core/rough-duration.ts';
+import type { LimitTarget } from '../../core/rules/overridden-limits.ts';
 import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
 import { createDescriptor } from '../../core/rules/request.ts';
 import type { DurationMs, WallMs } from '../../core/time.ts';
-import type { ReplicaReport } from '../../http/live.ts';
-import type { Replica } from '../../http/replica.ts';
 import { findDomain, type RuleSource } from '../../limiter/rule-source.ts';
-import type { LimitTarget } from '../../overrides/overridden-limits.ts';
 import type { OverrideController } from '../../overrides/override-controller.ts';
 import type { Override } from '../../overrides/override-set.ts';
+import type { ReplicaReport } from '../../replica/live.ts';
+import type { Replica } from '../../replica/replica.ts';
 import { type CustomerSummary, POLLED_LAG, summarizeCustomers } from './customer-summary.ts';
 import type { FleetReports } from './live-monitor.ts';
 import { buildReplicaNotices, buildReplicationNotices, type Notice } from './replica-notices.ts';

@@ -2,7 +2,7 @@
 
 import { formatRoughDuration } from '../../core/rough-duration.ts';
 import type { DurationMs } from '../../core/time.ts';
-import type { ReplicaReport } from '../../http/live.ts';
+import type { ReplicaReport } from '../../replica/live.ts';
 import { type RegistryListing, STALE_ENTRY_RETENTION_MS } from './replica-registry.ts';
 
 export interface Notice {

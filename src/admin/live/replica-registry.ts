@@ -6,7 +6,7 @@
 import { getErrorMessage } from '../../core/error-text.ts';
 import { formatHashTag } from '../../core/hash-tag.ts';
 import type { DurationMs, WallMs } from '../../core/time.ts';
-import type { RedisCaller } from '../../overrides/customer-limits/redis-layout.ts';
+import type { RedisCaller } from '../../customers/store/redis-layout.ts';
 import { awaitWithin } from '../../runtime/waits.ts';
 
 const HEARTBEAT_INTERVAL_MS: DurationMs = 1000;

@@ -8,20 +8,20 @@ import type { RuleTally } from '../../core/counting/rule-stats.ts';
 import { formatRuleLimit } from '../../core/rules/format-rule-limit.ts';
 import type { RuleSet } from '../../core/rules/rule-set.ts';
 import type { MonotonicMs } from '../../core/time.ts';
+import { RuleSetHash } from '../../inspect/rule-set-hash.ts';
+import type { RuleSource } from '../../limiter/rule-source.ts';
 import {
   type LimitReport,
   type RejectedKey,
   type ReplicaReport,
   selectBusiest,
-} from '../../http/live.ts';
-import type { Replica } from '../../http/replica.ts';
-import { RuleSetHash } from '../../inspect/rule-set-hash.ts';
-import type { RuleSource } from '../../limiter/rule-source.ts';
-import type { ReplicationHealth } from '../../overrides/replication-health.ts';
+} from '../../replica/live.ts';
+import type { Replica } from '../../replica/replica.ts';
+import type { ReplicationHealth } from '../../replication/replication-health.ts';
 import { monotonicNow, wallNow } from '../../runtime/clocks.ts';
+import { yieldToEventLoop } from '../../runtime/pacer.ts';
 import { version } from '../../runtime/version.ts';
 import type { Settings } from '../../settings/settings.ts';
-import { yieldToEventLoop } from '../../telemetry/page-text.ts';
 import type { Telemetry, Totals } from '../../telemetry/telemetry.ts';
 
 export interface ReporterDependencies {

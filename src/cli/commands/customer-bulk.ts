@@ -2,8 +2,8 @@
 
 import type { JsonValue } from '@bufbuild/protobuf';
 import { formatCount } from '../../core/format-count.ts';
-import { parseRename } from '../../customer-table/column-rename.ts';
-import { EXPORT_TITLES, toExportRow } from '../../customer-table/export-row.ts';
+import { parseRename } from '../../customers/csv/column-rename.ts';
+import { EXPORT_TITLES, toExportRow } from '../../customers/csv/export-row.ts';
 import type { Customer, ListCustomersResponse } from '../../gen/weir/admin/v1/customer_pb.ts';
 import { getReceivedJson } from '../admin-client.ts';
 import { defineCommand } from '../command.ts';

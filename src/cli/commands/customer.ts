@@ -1,6 +1,6 @@
 /** The `weir customer` commands that read or change one customer's record. */
 
-import type { RowChange } from '../../customer-table/row-change.ts';
+import type { RowChange } from '../../customers/csv/row-change.ts';
 import type { GetCustomerResponse } from '../../gen/weir/admin/v1/customer_pb.ts';
 import { getReceivedJson } from '../admin-client.ts';
 import { type Context, defineCommand, formatFlag, type OptionValues } from '../command.ts';

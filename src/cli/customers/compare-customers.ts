@@ -3,9 +3,9 @@
  * customers that share a rule now may match different rules after the change.
  */
 
-import { toCustomerRecord } from '../../core/customers/customer-change.ts';
-import { type CustomerRecord, EMPTY_RECORD } from '../../core/customers/customer-record.ts';
 import { formatCount } from '../../core/format-count.ts';
+import { toCustomerRecord } from '../../customers/customer-change.ts';
+import { type CustomerRecord, EMPTY_RECORD } from '../../customers/customer-record.ts';
 import type { LimitsChange } from '../../limit-tests/compare-limits.ts';
 import { CustomerImpact, type VoidedCustomerLimit } from '../../limit-tests/customer-impact.ts';
 import type { Connection } from '../admin-client.ts';

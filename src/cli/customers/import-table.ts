@@ -1,10 +1,10 @@
 /** Streams a CSV table of customers to the server, which applies all of the rows or none. */
 
 import { formatCount } from '../../core/format-count.ts';
-import { EncodingError, TableError } from '../../customer-table/cell-values.ts';
-import { BATCH_ROWS, splitByLimits } from '../../customer-table/import-batches.ts';
-import type { TableOptions, TableRow } from '../../customer-table/layout.ts';
-import { TableReader } from '../../customer-table/table-reader.ts';
+import { EncodingError, TableError } from '../../customers/csv/cell-values.ts';
+import { BATCH_ROWS, splitByLimits } from '../../customers/csv/import-batches.ts';
+import type { TableOptions, TableRow } from '../../customers/csv/layout.ts';
+import { TableReader } from '../../customers/csv/table-reader.ts';
 import type {
   BeginImportResponse,
   CommitImportResponse,

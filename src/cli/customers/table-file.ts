@@ -3,9 +3,9 @@ import { createReadStream } from 'node:fs';
 import { addAbortSignal, pipeline, type Readable } from 'node:stream';
 import { CsvError, parse } from 'csv-parse';
 import { getErrorMessage } from '../../core/error-text.ts';
-import { detectFormat, type FileFormat, HEAD_BYTES } from '../../customer-table/file-format.ts';
-import { getCsvOptions } from '../../customer-table/import-batches.ts';
-import type { TableRow } from '../../customer-table/layout.ts';
+import { detectFormat, type FileFormat, HEAD_BYTES } from '../../customers/csv/file-format.ts';
+import { getCsvOptions } from '../../customers/csv/import-batches.ts';
+import type { TableRow } from '../../customers/csv/layout.ts';
 import type { Context } from '../command.ts';
 import { CommandError, ConfigurationError, InterruptedError, UsageError } from '../errors.ts';
 

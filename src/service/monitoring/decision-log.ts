@@ -2,7 +2,7 @@
 
 import { type DecisionLog, DecisionSampler } from '../../admin/live/decision-sampler.ts';
 import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
-import type { SampledCounter } from '../../http/live.ts';
+import type { SampledCounter } from '../../replica/live.ts';
 import type { Settings } from '../../settings/settings.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import { getValueHasher } from '../value-hasher.ts';

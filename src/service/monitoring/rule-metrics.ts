@@ -5,8 +5,8 @@
 import type { RuleSet } from '../../core/rules/rule-set.ts';
 import type { DurationMs } from '../../core/time.ts';
 import { wallNow } from '../../runtime/clocks.ts';
+import { yieldToEventLoop } from '../../runtime/pacer.ts';
 import type { Settings } from '../../settings/settings.ts';
-import { yieldToEventLoop } from '../../telemetry/page-text.ts';
 import type { Telemetry } from '../../telemetry/telemetry.ts';
 
 const MINUTE_MS: DurationMs = 60_000;

@@ -11,12 +11,8 @@ import { formatUnit } from '../../core/rules/unit.ts';
 import { isConcurrencyWindow } from '../../core/rules/window.ts';
 import type { GlobalModes } from '../../core/verdict/beyond-limit.ts';
 import { escapeInvisible } from '../../core/visible-text.ts';
-import {
-  formatFamilyHeader,
-  formatSample,
-  withLabels,
-  yieldToEventLoop,
-} from '../../telemetry/page-text.ts';
+import { yieldToEventLoop } from '../../runtime/pacer.ts';
+import { formatFamilyHeader, formatSample, withLabels } from '../../telemetry/page-text.ts';
 import { RULE_METRICS } from '../../telemetry/rule-metrics.ts';
 import { escapeLabelValue } from '../../telemetry/stat-name.ts';
 

@@ -3,9 +3,9 @@
  * per request is to increment a 1 ms latency bucket.
  */
 import type { DurationMs } from '../../core/time.ts';
+import { yieldToEventLoop } from '../../runtime/pacer.ts';
 import { Poller } from '../../runtime/poller.ts';
 import type { CountsReporter } from '../counts-exchange.ts';
-import { yieldToEventLoop } from '../page-text.ts';
 import type { LineFormat } from './line-format.ts';
 import type { LineSender } from './line-sender.ts';
 import { ReportConverter } from './report-stats.ts';

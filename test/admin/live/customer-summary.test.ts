@@ -6,7 +6,7 @@ import {
   POLLED_LAG,
   summarizeCustomers,
 } from '../../../src/admin/live/customer-summary.ts';
-import { CustomerLimits } from '../../../src/overrides/customer-limits/customer-limits.ts';
+import { CustomerLimits } from '../../../src/customers/store/customer-limits.ts';
 import { compileDomain } from '../../support/rules.ts';
 
 test('counts every customer, even beyond the maximum number of groups', async () => {

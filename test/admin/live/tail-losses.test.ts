@@ -7,7 +7,7 @@ import { LiveMonitor } from '../../../src/admin/live/live-monitor.ts';
 import { TailBuffer } from '../../../src/admin/live/tail-buffer.ts';
 import { followDecisions } from '../../../src/cli/commands/tail.ts';
 import { TailResponseSchema } from '../../../src/gen/weir/admin/v1/admin_pb.ts';
-import type { SampledDecision } from '../../../src/http/live.ts';
+import type { SampledDecision } from '../../../src/replica/live.ts';
 import { NO_TERMINAL } from '../../support/terminal.ts';
 
 const DECISION: SampledDecision = { atMs: 0, answer: 'ok', domain: 'shop', counters: [] };

@@ -1,7 +1,7 @@
 /** Replicas of 0.3.0 and of this version share customer limits and overrides, in both directions. */
 import { expect, test } from 'vitest';
-import { connect } from '../../overrides/customer-limits/connect.ts';
-import { startCustomerReplica } from '../../overrides/customer-limits/replica-process.ts';
+import { connect } from '../../customers/store/connect.ts';
+import { startCustomerReplica } from '../../customers/store/replica-process.ts';
 import {
   createStore,
   createTable,
@@ -9,7 +9,7 @@ import {
   KEYS,
   listRecords,
   setRecords,
-} from '../../overrides/customer-limits/rig.ts';
+} from '../../customers/store/rig.ts';
 import { startOwnRedis } from '../../support/admin-replica.ts';
 import { describeWithReleased } from '../../support/parts.ts';
 import { until } from '../../support/waiting.ts';

@@ -1,7 +1,7 @@
 /** Applies changes to customer records atomically, together with their history entries. */
-import type { CustomerChange } from '../../../core/customers/customer-change.ts';
-import { nextTurn } from '../../../http/text-stream.ts';
-import type { RecordChange } from '../../../overrides/customer-limits/customer-store.ts';
+import type { CustomerChange } from '../../../customers/customer-change.ts';
+import type { RecordChange } from '../../../customers/store/customer-store.ts';
+import { nextTurn } from '../../../runtime/pacer.ts';
 import type { AdminContext } from '../context.ts';
 import { type CustomerTarget, changeRecordText, requireStore } from './customer-target.ts';
 import {

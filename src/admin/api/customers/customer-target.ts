@@ -1,15 +1,5 @@
 /** Resolves the customer that a request names, and computes the customer's record after a change. */
-import {
-  applyCustomerChange,
-  type CustomerChange,
-  findCustomerRules,
-} from '../../../core/customers/customer-change.ts';
-import {
-  type CustomerRecord,
-  EMPTY_RECORD,
-  formatCustomerRecord,
-  parseCustomerRecord,
-} from '../../../core/customers/customer-record.ts';
+
 import {
   createInvalidError,
   createNotFoundError,
@@ -22,9 +12,20 @@ import {
   parseDescriptor,
 } from '../../../core/rules/parse-descriptor.ts';
 import type { Rule } from '../../../core/rules/rule.ts';
+import {
+  applyCustomerChange,
+  type CustomerChange,
+  findCustomerRules,
+} from '../../../customers/customer-change.ts';
+import {
+  type CustomerRecord,
+  EMPTY_RECORD,
+  formatCustomerRecord,
+  parseCustomerRecord,
+} from '../../../customers/customer-record.ts';
+import type { Entries } from '../../../customers/store/customer-limits.ts';
+import type { CustomerStore } from '../../../customers/store/customer-store.ts';
 import { findDomain } from '../../../limiter/rule-source.ts';
-import type { Entries } from '../../../overrides/customer-limits/customer-limits.ts';
-import type { CustomerStore } from '../../../overrides/customer-limits/customer-store.ts';
 import type { AdminContext } from '../context.ts';
 
 const DESCRIPTOR_LENGTH_MAX = 1000;

@@ -1,25 +1,22 @@
 /** Describes records and their changes to callers, the log, the event stream and the history. */
 import { create } from '@bufbuild/protobuf';
-import {
-  findIneffectiveParts,
-  resolveBillingDay,
-} from '../../../core/customers/customer-change.ts';
+import { formatRuleLimit } from '../../../core/rules/format-rule-limit.ts';
+import type { Rule } from '../../../core/rules/rule.ts';
+import { formatStartDay } from '../../../core/rules/start-day.ts';
+import { findIneffectiveParts, resolveBillingDay } from '../../../customers/customer-change.ts';
 import {
   type CustomerRecord,
   describeCustomerRecord,
   findPlanRequests,
   resolveRecordRequests,
-} from '../../../core/customers/customer-record.ts';
-import { formatRuleLimit } from '../../../core/rules/format-rule-limit.ts';
-import type { Rule } from '../../../core/rules/rule.ts';
-import { formatStartDay } from '../../../core/rules/start-day.ts';
-import { type Customer, CustomerSchema } from '../../../gen/weir/admin/v1/customer_pb.ts';
-import type { Entries } from '../../../overrides/customer-limits/customer-limits.ts';
+} from '../../../customers/customer-record.ts';
+import type { Entries } from '../../../customers/store/customer-limits.ts';
 import type {
   ChangeCounts,
   HistoryNote,
   RecordChange,
-} from '../../../overrides/customer-limits/customer-store.ts';
+} from '../../../customers/store/customer-store.ts';
+import { type Customer, CustomerSchema } from '../../../gen/weir/admin/v1/customer_pb.ts';
 import type { OverrideAuthor } from '../../../overrides/override-set.ts';
 import type { AdminContext } from '../context.ts';
 import { ENTRIES_PER_REQUEST_MAX, toHistoryNote } from '../history.ts';

@@ -2,15 +2,12 @@
 import { create } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
 import { createInvalidError } from '../../../core/operation-error.ts';
+import type { HistoryEntry, HistoryQuery } from '../../../customers/store/customer-store.ts';
 import {
   HistoryEntrySchema,
   type HistoryEntry as HistoryMessage,
 } from '../../../gen/weir/admin/v1/customer_pb.ts';
 import { findDomain } from '../../../limiter/rule-source.ts';
-import type {
-  HistoryEntry,
-  HistoryQuery,
-} from '../../../overrides/customer-limits/customer-store.ts';
 import type { AdminContext, CustomerMethods } from '../context.ts';
 import { selectDomains } from '../domain-access.ts';
 import { type History, parseHistoryText } from '../history.ts';

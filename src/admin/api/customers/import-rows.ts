@@ -1,13 +1,13 @@
 /** Validates import rows, merges each with the customer's record, and stages (stores) them until the commit. */
 import { OperationError } from '../../../core/operation-error.ts';
 import type { DomainRules } from '../../../core/rules/domain-rules.ts';
-import type { ImportRow } from '../../../gen/weir/admin/v1/customer_pb.ts';
-import { nextTurn } from '../../../http/text-stream.ts';
 import type {
   CustomerStore,
   ImportTarget,
   RecordChange,
-} from '../../../overrides/customer-limits/customer-store.ts';
+} from '../../../customers/store/customer-store.ts';
+import type { ImportRow } from '../../../gen/weir/admin/v1/customer_pb.ts';
+import { nextTurn } from '../../../runtime/pacer.ts';
 import { CUSTOMERS_PER_TURN } from './apply-changes.ts';
 import {
   type CustomerTarget,

@@ -6,16 +6,13 @@ import { create } from '@bufbuild/protobuf';
 import type { HandlerContext } from '@connectrpc/connect';
 import { createInvalidError } from '../../../core/operation-error.ts';
 import type { DomainRules } from '../../../core/rules/domain-rules.ts';
+import type { ChangeCounts, RecordChange } from '../../../customers/store/customer-store.ts';
 import {
   AbortImportResponseSchema,
   AddImportRowsResponseSchema,
   BeginImportResponseSchema,
   CommitImportResponseSchema,
 } from '../../../gen/weir/admin/v1/customer_pb.ts';
-import type {
-  ChangeCounts,
-  RecordChange,
-} from '../../../overrides/customer-limits/customer-store.ts';
 import { checkAuthor } from '../../../overrides/override-set.ts';
 import { type AdminContext, type CustomerMethods, resolveAuthor } from '../context.ts';
 import { checkDomainAccess, getCallerDomains } from '../domain-access.ts';

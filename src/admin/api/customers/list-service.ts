@@ -1,26 +1,20 @@
 /** The admin API methods that list, search and count customer records. */
 
 import { create } from '@bufbuild/protobuf';
-import {
-  findCustomerRules,
-  findIneffectiveParts,
-} from '../../../core/customers/customer-change.ts';
-import type { CustomerRecord } from '../../../core/customers/customer-record.ts';
 import { createPageTokenError } from '../../../core/operation-error.ts';
 import { formatDescriptor, parseDescriptor } from '../../../core/rules/parse-descriptor.ts';
+import { findCustomerRules, findIneffectiveParts } from '../../../customers/customer-change.ts';
+import type { CustomerRecord } from '../../../customers/customer-record.ts';
+import { CustomerLimits, type Entries } from '../../../customers/store/customer-limits.ts';
+import type { CustomerStore } from '../../../customers/store/customer-store.ts';
 import {
   type Customer,
   GetCustomerSummaryResponseSchema,
   type ListCustomersRequest,
   ListCustomersResponseSchema,
 } from '../../../gen/weir/admin/v1/customer_pb.ts';
-import { nextTurn } from '../../../http/text-stream.ts';
 import { findDomain } from '../../../limiter/rule-source.ts';
-import {
-  CustomerLimits,
-  type Entries,
-} from '../../../overrides/customer-limits/customer-limits.ts';
-import type { CustomerStore } from '../../../overrides/customer-limits/customer-store.ts';
+import { nextTurn } from '../../../runtime/pacer.ts';
 import { summarizeCustomers } from '../../live/customer-summary.ts';
 import type { AdminContext, CustomerMethods } from '../context.ts';
 import { selectDomains } from '../domain-access.ts';

@@ -2,18 +2,20 @@
 import { create } from '@bufbuild/protobuf';
 import type { HandlerContext } from '@connectrpc/connect';
 import {
-  type CustomerChange,
-  findIneffectiveParts,
-  listPlans,
-  REMOVE_ALL_FIELDS,
-} from '../../../core/customers/customer-change.ts';
-import {
   createInvalidError,
   ignoreNotFound,
   rethrowAsUnavailable,
 } from '../../../core/operation-error.ts';
 import type { DomainRules } from '../../../core/rules/domain-rules.ts';
+import { listLimitNames } from '../../../core/rules/overridden-limits.ts';
 import { formatDescriptor } from '../../../core/rules/parse-descriptor.ts';
+import {
+  type CustomerChange,
+  findIneffectiveParts,
+  listPlans,
+  REMOVE_ALL_FIELDS,
+} from '../../../customers/customer-change.ts';
+import type { RecordChange } from '../../../customers/store/customer-store.ts';
 import { TargetSchema } from '../../../gen/weir/admin/v1/admin_pb.ts';
 import {
   type DeleteCustomerRequest,
@@ -22,8 +24,6 @@ import {
   UpdateCustomerResponseSchema,
 } from '../../../gen/weir/admin/v1/customer_pb.ts';
 import { findDomain } from '../../../limiter/rule-source.ts';
-import type { RecordChange } from '../../../overrides/customer-limits/customer-store.ts';
-import { listLimitNames } from '../../../overrides/overridden-limits.ts';
 import { checkAuthor, type Override } from '../../../overrides/override-set.ts';
 import { type AdminContext, type CustomerMethods, resolveAuthor } from '../context.ts';
 import { toCounterMessage } from '../counter-service.ts';

@@ -3,13 +3,10 @@
  * about a second.
  */
 import { Code, ConnectError } from '@connectrpc/connect';
-import type { CustomerRecord } from '../../../core/customers/customer-record.ts';
 import { formatDescriptor, parseDescriptor } from '../../../core/rules/parse-descriptor.ts';
-import { nextTurn } from '../../../http/text-stream.ts';
-import type {
-  CustomerLimits,
-  Entries,
-} from '../../../overrides/customer-limits/customer-limits.ts';
+import type { CustomerRecord } from '../../../customers/customer-record.ts';
+import type { CustomerLimits, Entries } from '../../../customers/store/customer-limits.ts';
+import { nextTurn } from '../../../runtime/pacer.ts';
 
 /** Units of work per event loop turn, about 1 ms. Each record costs 1 unit, plus MATCH_COST if it matches. */
 const COST_PER_TURN = 2000;

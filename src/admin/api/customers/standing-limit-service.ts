@@ -1,16 +1,16 @@
 /** The admin API methods that read and write each customer limit as one string. The API calls these standing limits. */
 import { create } from '@bufbuild/protobuf';
-import { parseStandingLimit } from '../../../core/customers/customer-change.ts';
 import { createInvalidError, OperationError } from '../../../core/operation-error.ts';
 import type { DomainRules } from '../../../core/rules/domain-rules.ts';
+import { parseStandingLimit } from '../../../customers/customer-change.ts';
 import {
   ListStandingLimitsResponseSchema,
   SetStandingLimitsResponseSchema,
   type StandingLimit,
 } from '../../../gen/weir/admin/v1/admin_pb.ts';
-import { nextTurn } from '../../../http/text-stream.ts';
 import { findDomain } from '../../../limiter/rule-source.ts';
 import { checkAuthor } from '../../../overrides/override-set.ts';
+import { nextTurn } from '../../../runtime/pacer.ts';
 import { type AdminContext, type Methods, resolveAuthor } from '../context.ts';
 import { mayUseDomain } from '../domain-access.ts';
 import { applyChanges, CUSTOMERS_PER_TURN, type TargetedChange } from './apply-changes.ts';

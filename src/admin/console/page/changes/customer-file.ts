@@ -1,20 +1,20 @@
 /** Uploads and downloads customer tables in pieces, so that a million rows do not freeze the tab. */
 import { parse } from 'csv-parse/browser/esm';
-import { TableError } from '../../../../customer-table/cell-values.ts';
-import { formatCsvRow } from '../../../../customer-table/csv-row.ts';
-import { EXPORT_TITLES, toExportRow } from '../../../../customer-table/export-row.ts';
+import { TableError } from '../../../../customers/csv/cell-values.ts';
+import { formatCsvRow } from '../../../../customers/csv/csv-row.ts';
+import { EXPORT_TITLES, toExportRow } from '../../../../customers/csv/export-row.ts';
 import {
   detectFormat,
   type FileFormat,
   HEAD_BYTES,
-} from '../../../../customer-table/file-format.ts';
+} from '../../../../customers/csv/file-format.ts';
 import {
   BATCH_ROWS,
   getCsvOptions,
   splitByLimits,
-} from '../../../../customer-table/import-batches.ts';
-import type { TableOptions, TableRow } from '../../../../customer-table/layout.ts';
-import { TableReader } from '../../../../customer-table/table-reader.ts';
+} from '../../../../customers/csv/import-batches.ts';
+import type { TableOptions, TableRow } from '../../../../customers/csv/layout.ts';
+import { TableReader } from '../../../../customers/csv/table-reader.ts';
 import type { BeginImportResponse } from '../../../../gen/weir/admin/v1/customer_pb.ts';
 import { customerApi } from '../api.ts';
 

@@ -4,7 +4,7 @@ import { h, type JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { formatCount } from '../../../../core/format-count.ts';
 import { createInvalidError } from '../../../../core/operation-error.ts';
-import { parseRename } from '../../../../customer-table/column-rename.ts';
+import { parseRename } from '../../../../customers/csv/column-rename.ts';
 import type { CommitImportResponse } from '../../../../gen/weir/admin/v1/customer_pb.ts';
 import { customerApi, describeChangeError, describeError } from '../api.ts';
 import { renderNote } from '../components/layout.ts';

@@ -1,0 +1,96 @@
+/** Selects the limits that an override applies to, and computes their new values. */
+
+import { computeNearThreshold } from '../counting/rule-stats.ts';
+import type { DomainRules } from './domain-rules.ts';
+import { getCapacityMax } from './limit.ts';
+import { createDescriptor, type Entry } from './request.ts';
+import type { Rule } from './rule.ts';
+
+export interface LimitTarget {
+  /**
+   * A rule path, a limit path or a limit name. A name selects all limits with that name. If `descriptor` is set, ''
+   * selects all of its limits.
+   */
+  readonly rule: string;
+  /** Restricts the override to this descriptor's counters. */
+  readonly descriptor?: readonly Pick<Entry, 'key' | 'value'>[];
+}
+
+/** Multiplies the file's limit, or replaces it. */
+export type LimitChange =
+  | ({ readonly kind: 'scale'; readonly factor: number } & LimitTarget)
+  | ({ readonly kind: 'limit'; readonly requests: number } & LimitTarget);
+
+export interface TargetedLimit {
+  readonly rule: Rule;
+  /** The counter key, or '' if the target is a whole rule. */
+  readonly key: string;
+}
+
+export function findTargetedLimits(
+  domain: DomainRules,
+  { rule: name, descriptor }: LimitTarget,
+): readonly TargetedLimit[] {
+  const isNamed = (rule: Rule): boolean => listLimitNames(rule).includes(name);
+  if (descriptor === undefined) {
+    return name === '' ? [] : domain.rules.filter(isNamed).map((rule) => ({ rule, key: '' }));
+  }
+  const parsed = createDescriptor(descriptor);
+  return domain
+    .matchEach(domain.customStartDays?.withDefaultStartDay(parsed) ?? parsed)
+    .flatMap(({ rule, key }) =>
+      rule !== null && (name === '' || isNamed(rule)) ? [{ rule, key }] : [],
+    );
+}
+
+/** Returns the names by which an operator can address a limit, the most specific first. */
+export function listLimitNames(rule: Rule): readonly string[] {
+  return [formatLimitPath(rule), rule.name, rule.descriptorPath];
+}
+
+/**
+ * Returns a path that selects only this limit. A `rate_limit` has the same path as its descriptor, and that path also
+ * selects the descriptor's `concurrent` limit. So `.rate_limit` is appended.
+ */
+export function formatLimitPath({ path, descriptorPath }: Rule): string {
+  return path === descriptorPath ? `${path}.rate_limit` : path;
+}
+
+/** Returns the limit after the change, capped at `max`. */
+export function computeChangedLimit(change: LimitChange, requests: number, max: number): number {
+  const requested =
+    change.kind === 'limit' ? change.requests : Math.floor(requests * change.factor);
+  return Math.min(max, requested);
+}
+
+export function applyLimitChange(rule: Rule, change: LimitChange, nearLimitRatio: number): Rule {
+  const requestsPerUnit = computeChangedLimit(
+    change,
+    rule.requestsPerUnit,
+    getCapacityMax(rule.limit),
+  );
+  const capacity = computeCapacity(rule, change, requestsPerUnit);
+  const { meter } = rule.limit.window;
+  const window =
+    meter === null
+      ? rule.limit.window
+      : rule.limit.window.withMeter({ ...meter, requests: requestsPerUnit, capacity });
+  return Object.freeze({
+    ...rule,
+    requestsPerUnit,
+    limit: Object.freeze({ ...rule.limit, capacity, window }),
+    nearThreshold: computeNearThreshold(capacity, nearLimitRatio),
+    isKeyOverride: change.descriptor !== undefined,
+  });
+}
+
+/** A token bucket's burst is scaled in proportion to the rate. */
+function computeCapacity(
+  { requestsPerUnit: before, limit }: Rule,
+  change: LimitChange,
+  requests: number,
+): number {
+  const { capacity } = limit;
+  if (change.kind === 'scale') return computeChangedLimit(change, capacity, getCapacityMax(limit));
+  return capacity === before || before === 0 ? requests : Math.ceil((capacity * requests) / before);
+}

@@ -1,0 +1,91 @@
+/** Converts the value cells of a row to a customer update. An empty cell removes its field from the record. */
+
+import { OperationError } from '../../core/operation-error.ts';
+import { type CustomerChange, parseStandingLimit } from '../customer-change.ts';
+import { isJsonRecord } from '../customer-record.ts';
+import { readAmount, readBillingDay, readBlocked, TableError } from './cell-values.ts';
+import type { Column } from './layout.ts';
+
+type Limit = NonNullable<CustomerChange['limits']>[number];
+
+/** The API's `CustomerChange`, limited to the fields that a row can set. */
+export interface RowChange {
+  plan?: string;
+  limits: Limit[];
+  clearLimits?: boolean;
+  billingDay?: string;
+  blocked?: boolean;
+}
+
+/** One entry of a `limits` cell. Names may contain semicolons, so an entry ends only after an amount. */
+const LIST_ENTRY = /\s*(?:(\d[^=;]*)|([^=]+)=([^=;]+))(?:;|$)/gy;
+
+/** `cells` must have passed through `cleanCell`. Throws a TableError if a cell is invalid. */
+export function readChange(
+  columns: readonly Column[],
+  cells: readonly string[],
+  separator: string,
+): RowChange {
+  const change: RowChange = { limits: [] };
+  const unit = cells[columns.findIndex(({ role }) => role === 'unit')] ?? '';
+  const toLimit = (name: string, text: string): Limit => ({
+    name,
+    amount: readAmount(text, unit, separator),
+  });
+  let limitCell: string | null = null;
+  for (const [index, { role, name = '' }] of columns.entries()) {
+    const cell = cells[index] ?? '';
+    if (role === 'plan') change.plan = cell;
+    else if (role === 'billing_day') change.billingDay = readBillingDay(cell);
+    else if (role === 'blocked') change.blocked = readBlocked(cell);
+    else if (role === 'number') change.limits.push(toLimit(name, cell));
+    else if (role === 'limit') limitCell = cell;
+    else if (role === 'limits') {
+      change.clearLimits = true;
+      change.limits.push(...splitLimits(cell).map((entry) => toLimit(...entry)));
+    }
+  }
+  if (limitCell === '') change.limits.push({ name: '', amount: '' });
+  else if (limitCell !== null) merge(change, readLimitCell(limitCell, unit, separator));
+  return change;
+}
+
+function splitLimits(cell: string): [name: string, amount: string][] {
+  const entries = [...cell.matchAll(LIST_ENTRY)];
+  if (entries.reduce((length, [text]) => length + text.length, 0) < cell.length)
+    throw new TableError(
+      `invalid limits '${cell}': expected a list such as burst=80; monthly=5000`,
+    );
+  return entries.map(([, unnamedAmount, name = '', amount = '']) => [
+    name.trim(),
+    (unnamedAmount ?? amount).trim(),
+  ]);
+}
+
+/** A `limit` cell has the syntax of `weir override set --standing`, so it can also hold a plan and a billing day. */
+function readLimitCell(cell: string, unit: string, separator: string): CustomerChange {
+  try {
+    if (isJsonRecord(cell)) return parseStandingLimit(cell);
+    const [first = '', day] = cell.split(/(?:^| )starts_on:? +/);
+    const nameEnd = first.indexOf('=') + 1;
+    const amount =
+      first.slice(0, nameEnd) + readAmount(first.slice(nameEnd).trim(), unit, separator);
+    const text = day === undefined ? amount : `${amount} starts_on ${readBillingDay(day)}`;
+    return parseStandingLimit(text.trim() || cell);
+  } catch (error) {
+    throw error instanceof OperationError ? new TableError(error.message) : error;
+  }
+}
+
+function merge(change: RowChange, other: CustomerChange): void {
+  for (const field of ['plan', 'billingDay'] as const) {
+    const [existing, value] = [change[field], other[field]];
+    if (value === undefined) continue;
+    if (existing && existing !== value)
+      throw new TableError(`the row has both '${existing}' and '${value}': remove one of them`);
+    change[field] = value;
+  }
+  change.limits.push(...(other.limits ?? []));
+  if (other.clearLimits === true) change.clearLimits = true;
+  if (other.blocked !== undefined) change.blocked ??= other.blocked;
+}

@@ -1,0 +1,247 @@
+/**
+ * Validates partial updates of a customer's record against the descriptor's limits, and applies them. An amount is a
+ * customer's own request count, which replaces the count in the limits file.
+ */
+import { createInvalidError } from '../core/operation-error.ts';
+import type { DomainRules } from '../core/rules/domain-rules.ts';
+import { formatRuleLimit } from '../core/rules/format-rule-limit.ts';
+import { findCapacityProblem } from '../core/rules/limit.ts';
+import { createDescriptor, type Entry } from '../core/rules/request.ts';
+import type { Rule } from '../core/rules/rule.ts';
+import { normalizeStartDay, parseStartDay } from '../core/rules/start-day.ts';
+import {
+  amountAppliesTo,
+  type CustomerAmount,
+  type CustomerRecord,
+  findPlanRequests,
+  formatCustomerAmount,
+  formatCustomerRecord,
+  isJsonRecord,
+  parseBillingDay,
+  parseCustomerAmount,
+  parseCustomerRecord,
+  sortAmounts,
+} from './customer-record.ts';
+
+/** A partial update, shaped like the API's `CustomerChange`. An absent field keeps its value, and '' removes it. */
+export interface CustomerChange {
+  readonly plan?: string | undefined;
+  readonly limits?: readonly { readonly name: string; readonly amount: string }[] | undefined;
+  /** Removes all amounts before `limits` is applied. */
+  readonly clearLimits?: boolean | undefined;
+  readonly billingDay?: string | undefined;
+  readonly blocked?: boolean | undefined;
+}
+
+export const REMOVE_ALL_FIELDS: CustomerChange = {
+  plan: '',
+  clearLimits: true,
+  billingDay: '',
+  blocked: false,
+};
+
+/** The maximum number of amounts in one record. */
+const AMOUNTS_MAX = 32;
+const NO_MATCHING_LIMIT_TEXT = 'the descriptor matches no limit';
+
+/** Returns the limits that the limits files define for a descriptor, without `unlimited` ones. */
+export function findCustomerRules(
+  rules: DomainRules | undefined,
+  entries: readonly Pick<Entry, 'key' | 'value'>[],
+): Rule[] {
+  const checks = rules?.matchEach(createDescriptor(entries)) ?? [];
+  return checks.flatMap(({ rule }) => (rule === null || rule.unlimited ? [] : [rule]));
+}
+
+/**
+ * Returns the changed record. `rules` comes from `findCustomerRules`. Throws an OperationError if a value that the
+ * change sets is invalid or would have no effect. Fields that the change omits are not validated.
+ */
+export function applyCustomerChange(
+  record: CustomerRecord,
+  change: CustomerChange,
+  rules: readonly Rule[],
+): CustomerRecord {
+  const { limits = [] } = change;
+  const requested: CustomerRecord = {
+    plan: change.plan ?? '',
+    amounts: limits.filter(({ amount }) => amount !== '').map(parseAmount),
+    billingDay: change.billingDay ? parseDay(change.billingDay) : '',
+    isBlocked: change.blocked === true,
+  };
+  validateRequestedFields(requested, rules);
+  const removedNames = limits.filter(({ amount }) => amount === '').map(({ name }) => name);
+  for (const name of removedNames) validateRemovedName(name, record, rules);
+  const kept = (change.clearLimits === true ? [] : record.amounts).filter(
+    (amount) =>
+      !removedNames.some((name) => isRemovedByName(amount, name, rules)) &&
+      !isSuperseded(amount, requested.amounts, rules),
+  );
+  const amounts = sortAmounts([...kept, ...requested.amounts]);
+  if (amounts.length > AMOUNTS_MAX)
+    throw createInvalidError(`too many limits: a customer can have at most ${AMOUNTS_MAX}`);
+  return {
+    plan: change.plan ?? record.plan,
+    amounts,
+    billingDay: change.billingDay === undefined ? record.billingDay : requested.billingDay,
+    isBlocked: change.blocked ?? record.isBlocked,
+  };
+}
+
+/** Converts the API's `Customer` message. Throws an OperationError if an amount is invalid. */
+export function toCustomerRecord(customer: {
+  readonly plan: string;
+  readonly limits: NonNullable<CustomerChange['limits']>;
+  readonly billingDay: string;
+  readonly blocked: boolean;
+}): CustomerRecord {
+  const { plan, limits, billingDay, blocked } = customer;
+  return { plan, amounts: sortAmounts(limits.map(parseAmount)), billingDay, isBlocked: blocked };
+}
+
+/**
+ * Converts the `limit` text of `SetStandingLimits` to a change. Throws an OperationError if the text is invalid.
+ * Setting a plan also removes the unnamed amounts, because they would take precedence over the plan. A caller can
+ * therefore undo a limit of 0 by setting the plan again.
+ */
+export function parseStandingLimit(text: string): CustomerChange {
+  const record = parseCustomerRecord(text);
+  const isJson = isJsonRecord(text);
+  if (record === null || (isJson && formatCustomerRecord(record) !== text)) {
+    throw createInvalidError(
+      text.includes('starts_on')
+        ? `invalid start day in '${text}': expected starts_on 15 or starts_on 2026-03-15`
+        : `invalid limit '${text}': expected a rate such as 5000/hour, or the name of a plan`,
+    );
+  }
+  const { plan, billingDay, isBlocked } = record;
+  const limits = record.amounts.map(({ name, requests, per }) => ({
+    name,
+    amount: `${requests}${per}`,
+  }));
+  if (text === '') return REMOVE_ALL_FIELDS;
+  if (isJson) return { plan, limits, clearLimits: true, billingDay, blocked: isBlocked };
+  return {
+    plan: plan || undefined,
+    limits: plan === '' ? limits : [{ name: '', amount: '' }],
+    billingDay: billingDay || undefined,
+  };
+}
+
+/** Returns one sentence for each part of the record that has no effect on `rules`. */
+export function findIneffectiveParts(record: CustomerRecord, rules: readonly Rule[]): string[] {
+  const { plan, amounts, billingDay, isBlocked } = record;
+  if (rules.length === 0)
+    return plan !== '' || amounts.length > 0 || billingDay !== '' || isBlocked
+      ? [NO_MATCHING_LIMIT_TEXT]
+      : [];
+  const problems: string[] = [];
+  if (plan !== '' && rules.every((rule) => findPlanRequests(plan, rule) === null)) {
+    const plans = listPlans(rules);
+    const advice =
+      plans.length === 0 ? 'the limit has no plans' : `expected one of ${plans.join(', ')}`;
+    problems.push(`unknown plan '${plan}': ${advice}`);
+  }
+  for (const amount of amounts) {
+    if (rules.some((rule) => amountAppliesTo(amount, rule))) continue;
+    problems.push(
+      `'${formatCustomerAmount(amount)}' matches none of the limits of this descriptor: ${listLimits(rules)}`,
+    );
+  }
+  if (billingDay !== '' && rules.every((rule) => resolveBillingDay(record, rule) === 0)) {
+    const cause = rules.some(({ startsOn }) => startsOn !== null)
+      ? 'a yearly limit needs a full date, such as 2026-03-15'
+      : 'the limit has no starts_on: add starts_on: 1 next to unit: month in the limits file';
+    problems.push(`billing day ${billingDay} has no effect, because ${cause}`);
+  }
+  return problems;
+}
+
+export function listPlans(rules: readonly Rule[]): string[] {
+  return [...new Set(rules.flatMap((rule) => Object.keys(rule.plans ?? {})))];
+}
+
+/** Returns the day on which the rule's window starts for this customer, or 0 if the billing day has no effect. */
+export function resolveBillingDay({ billingDay }: CustomerRecord, rule: Rule): number {
+  if (rule.startsOn === null) return 0;
+  return normalizeStartDay(rule.limit.window.unit, parseStartDay(billingDay));
+}
+
+function listLimits(rules: readonly Rule[]): string {
+  return rules
+    .map((rule) => (rule.name === '' ? '' : `${rule.name}=`) + formatRuleLimit(rule))
+    .join(', ');
+}
+
+function parseAmount({ name, amount }: { name: string; amount: string }): CustomerAmount {
+  const parsed = parseCustomerAmount(name === '' ? amount : `${name}=${amount}`);
+  if (parsed?.name === name) return parsed;
+  throw createInvalidError(
+    `invalid limit '${amount}': expected a whole number such as 5000, or a rate such as 5000/hour`,
+  );
+}
+
+function parseDay(text: string): string {
+  const day = parseBillingDay(text);
+  if (day !== null) return day;
+  throw createInvalidError(
+    `invalid billing day '${text}': expected a day from 1 to 31, or a date such as 2026-03-15`,
+  );
+}
+
+function validateRequestedFields(requested: CustomerRecord, rules: readonly Rule[]): void {
+  const { amounts } = requested;
+  const [problem] = findIneffectiveParts(requested, rules);
+  if (problem !== undefined) throw createInvalidError(problem);
+  for (const [index, amount] of amounts.entries()) {
+    const targets = rules.filter((rule) => amountAppliesTo(amount, rule));
+    for (const { limit } of targets) {
+      const capacityProblem = findCapacityProblem(limit, amount.requests);
+      if (capacityProblem !== null) throw createInvalidError(capacityProblem);
+    }
+    const others = amounts.filter((_, otherIndex) => otherIndex !== index);
+    const duplicate = others.find(
+      (other) => isSuperseded(amount, [other], rules) && isSuperseded(other, [amount], rules),
+    );
+    if (duplicate === undefined) continue;
+    throw createInvalidError(
+      `'${formatCustomerAmount(amount)}' and '${formatCustomerAmount(duplicate)}' set the same limit: keep one`,
+    );
+  }
+}
+
+/** Throws if `name` is unknown. A misspelled name would otherwise remove nothing and report success. */
+function validateRemovedName(name: string, record: CustomerRecord, rules: readonly Rule[]): void {
+  const isKnown =
+    name === '' ||
+    record.amounts.some((amount) => amount.name === name) ||
+    rules.some((rule) => rule.name === name || rule.path === name);
+  if (isKnown) return;
+  const advice =
+    rules.length === 0 ? NO_MATCHING_LIMIT_TEXT : `the descriptor has ${listLimits(rules)}`;
+  throw createInvalidError(`unknown limit '${name}': ${advice}`);
+}
+
+/** Removing a limit by name also removes an unnamed amount, such as `5000/hour`, that applies only to that limit. */
+function isRemovedByName(amount: CustomerAmount, name: string, rules: readonly Rule[]): boolean {
+  if (name === '') return amount.name === '';
+  return isSuperseded(amount, [{ name, requests: 0, per: '' }], rules);
+}
+
+/**
+ * Whether `newer` covers every limit that `amount` applies to. The caller then removes `amount`, which could otherwise
+ * take precedence over the newer amounts.
+ */
+function isSuperseded(
+  amount: CustomerAmount,
+  newer: readonly CustomerAmount[],
+  rules: readonly Rule[],
+): boolean {
+  const { name, per } = amount;
+  if (newer.some((other) => other.name === name && (name !== '' || other.per === per))) return true;
+  const targets = rules.filter((rule) => amountAppliesTo(amount, rule));
+  // The amount matches no limit, for example because the limit's unit has changed. If it is unnamed, any new unnamed
+  // amount replaces it.
+  if (targets.length === 0) return name === '' && newer.some((other) => other.name === '');
+  return targets.every((rule) => newer.some((other) => amountAppliesTo(other, rule)));
+}

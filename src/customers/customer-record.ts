@@ -1,0 +1,164 @@
+/**
+ * A customer's permanent record, and its stored text. The text uses the syntax of version 0.3.0 (see
+ * rules/customer-limit.ts) if the record is simple: not blocked, and with at most one plan or one amount. Any other
+ * record is stored as a JSON object.
+ */
+import { parseCustomerLimitSpec } from '../core/rules/customer-limit.ts';
+import { formatRuleLimit } from '../core/rules/format-rule-limit.ts';
+import type { Rule } from '../core/rules/rule.ts';
+import { parseStartDay } from '../core/rules/start-day.ts';
+
+/** A request count that replaces the one in the limits file, for some or all of a customer's limits. */
+export interface CustomerAmount {
+  /** The name or path of a limit, or '' for all limits. */
+  readonly name: string;
+  readonly requests: number;
+  /**
+   * A unit suffix, such as `/hour` or ` at once`. The amount applies only to limits with that unit, or to any if ''.
+   */
+  readonly per: string;
+}
+
+export interface CustomerRecord {
+  /** '' if the customer has no plan. */
+  readonly plan: string;
+  /** Sorted by `sortAmounts`. Amounts take precedence over the plan. */
+  readonly amounts: readonly CustomerAmount[];
+  /** `15`, `2026-03-15`, or '' if the customer has none. */
+  readonly billingDay: string;
+  readonly isBlocked: boolean;
+}
+
+/** The default for a customer without a stored record. `formatCustomerRecord` returns '' for it. */
+export const EMPTY_RECORD: CustomerRecord = Object.freeze({
+  plan: '',
+  amounts: [],
+  billingDay: '',
+  isBlocked: false,
+});
+
+/** Returns null if the text is invalid. */
+export function parseCustomerRecord(text: string): CustomerRecord | null {
+  if (text === '') return EMPTY_RECORD;
+  if (isJsonRecord(text)) return parseJsonRecord(text);
+  const spec = parseCustomerLimitSpec(text);
+  if (spec === null) return null;
+  return {
+    plan: spec.kind === 'plan' ? spec.plan : '',
+    amounts:
+      spec.kind === 'limit' ? [{ name: spec.name, requests: spec.requests, per: spec.per }] : [],
+    billingDay:
+      spec.start === 0 ? '' : (parseBillingDay(text.slice(text.lastIndexOf(' ') + 1)) ?? ''),
+    isBlocked: false,
+  };
+}
+
+export function isJsonRecord(text: string): boolean {
+  return text.startsWith('{"');
+}
+
+function parseJsonRecord(text: string): CustomerRecord | null {
+  let fields: Record<string, unknown>;
+  try {
+    fields = JSON.parse(text) as Record<string, unknown>;
+  } catch {
+    return null;
+  }
+  const { plan = '', limits = [], billingDay = '', blocked = false } = fields;
+  if (typeof plan !== 'string' || typeof billingDay !== 'string') return null;
+  if (typeof blocked !== 'boolean' || !Array.isArray(limits)) return null;
+  const amounts = limits.flatMap((limit) => parseCustomerAmount(String(limit)) ?? []);
+  const day = billingDay === '' ? '' : parseBillingDay(billingDay);
+  if (amounts.length < limits.length || day === null) return null;
+  return { plan, amounts: sortAmounts(amounts), billingDay: day, isBlocked: blocked };
+}
+
+/** Returns the stored text. Equal records have equal texts. */
+export function formatCustomerRecord(record: CustomerRecord): string {
+  const { plan, amounts, billingDay, isBlocked } = record;
+  const limits = amounts.map(formatCustomerAmount);
+  if (!isBlocked && limits.length + (plan === '' ? 0 : 1) <= 1)
+    return formatLegacyText(limits[0] ?? plan, billingDay);
+  return JSON.stringify({
+    plan: plan || undefined,
+    limits: limits.length > 0 ? limits : undefined,
+    billingDay: billingDay || undefined,
+    blocked: isBlocked || undefined,
+  });
+}
+
+/**
+ * Converts a record to the closest text that version 0.3.0 can parse. That syntax has room for one amount or plan. A
+ * blocked customer becomes a limit of 0. Otherwise the first of these is kept: an amount of 0, an amount for all
+ * limits, the plan, the first amount. The billing day is always kept, so that both versions use the same counters.
+ */
+export function toLegacyText(text: string): string {
+  const record = isJsonRecord(text) ? parseJsonRecord(text) : null;
+  if (record === null) return text;
+  const { plan, amounts, billingDay, isBlocked } = record;
+  if (isBlocked) return formatLegacyText('0', billingDay);
+  const amount =
+    amounts.find(({ requests }) => requests === 0) ??
+    amounts.find(({ name, per }) => name === '' && per === '') ??
+    (plan === '' ? amounts[0] : undefined);
+  return formatLegacyText(amount === undefined ? plan : formatCustomerAmount(amount), billingDay);
+}
+
+function formatLegacyText(amountOrPlan: string, billingDay: string): string {
+  if (billingDay === '') return amountOrPlan;
+  return amountOrPlan === ''
+    ? `starts_on ${billingDay}`
+    : `${amountOrPlan} starts_on ${billingDay}`;
+}
+
+/** Formats a record for people, such as `plan pro, monthly=25000, billing day 15`. The empty record gives ''. */
+export function describeCustomerRecord(record: CustomerRecord): string {
+  const { plan, amounts, billingDay, isBlocked } = record;
+  return [
+    ...(isBlocked ? ['blocked'] : []),
+    ...(plan === '' ? [] : [`plan ${plan}`]),
+    ...amounts.map(formatCustomerAmount),
+    ...(billingDay === '' ? [] : [`billing day ${billingDay}`]),
+  ].join(', ');
+}
+
+/** Parses `5000`, `5000/hour`, `20 at once` or `steady=5000/hour`. Returns null if the text is invalid. */
+export function parseCustomerAmount(text: string): CustomerAmount | null {
+  const spec = parseCustomerLimitSpec(text);
+  if (spec?.kind !== 'limit' || spec.start !== 0) return null;
+  return { name: spec.name, requests: spec.requests, per: spec.per };
+}
+
+export function formatCustomerAmount({ name, requests, per }: CustomerAmount): string {
+  return name === '' ? `${requests}${per}` : `${name}=${requests}${per}`;
+}
+
+/** Normalizes a day of the month (`05` to `5`) or a date (to `2026-03-15`). Returns null if the text is invalid. */
+export function parseBillingDay(text: string): string | null {
+  const day = parseStartDay(text);
+  if (day === 0) return null;
+  return day < 100 ? String(day) : text.slice(0, 'YYYY-MM-DD'.length);
+}
+
+/** Sorts by precedence: named amounts, then those with a unit, then the amount for all limits. */
+export function sortAmounts(amounts: readonly CustomerAmount[]): CustomerAmount[] {
+  const sortKey = ({ name, per }: CustomerAmount): string =>
+    `${name === '' ? 1 : 0}${per === '' && name === '' ? 1 : 0}${name}=${per}`;
+  return [...amounts].sort((a, b) => (sortKey(a) < sortKey(b) ? -1 : 1));
+}
+
+export function amountAppliesTo({ name, per }: CustomerAmount, rule: Rule): boolean {
+  if (rule.unlimited || (name !== '' && name !== rule.name && name !== rule.path)) return false;
+  return per === '' || formatRuleLimit(rule, 0) === `0${per}`;
+}
+
+/** Returns the plan's request count for the rule, or null if the rule does not define the plan. */
+export function findPlanRequests(plan: string, { plans, unlimited }: Rule): number | null {
+  return !unlimited && plans !== null && Object.hasOwn(plans, plan) ? (plans[plan] ?? null) : null;
+}
+
+/** Returns the customer's request count for the rule, or null if the limits file applies. Ignores `isBlocked`. */
+export function resolveRecordRequests(record: CustomerRecord, rule: Rule): number | null {
+  const amount = record.amounts.find((candidate) => amountAppliesTo(candidate, rule));
+  return amount?.requests ?? findPlanRequests(record.plan, rule);
+}

@@ -1,0 +1,142 @@
+/**
+ * The admin API's interface to customer records and the change history. The store treats a record as opaque text, and
+ * equal records have equal text. Methods fail with an OperationError. If its code is `unavailable`, the message says
+ * whether a change may have been applied.
+ */
+
+import type { WallMs } from '../../core/time.ts';
+
+export interface RecordText {
+  readonly domain: string;
+  /** In the form `customer=acme`. */
+  readonly descriptor: string;
+  /** '' means that the descriptor has no record. */
+  readonly text: string;
+}
+
+export interface RecordPage {
+  readonly records: readonly RecordText[];
+  /** The token of the next page, or '' after the last. */
+  readonly next: string;
+  /** A hash of all records. If two pages have different digests, a record changed between the reads. */
+  readonly digest: string;
+}
+
+export interface RecordChange {
+  readonly descriptor: string;
+  readonly before: string;
+  readonly after: string;
+}
+
+export interface UpdatePlan {
+  /** The new text of each descriptor, in the same order. '' removes the record. */
+  readonly texts: readonly string[];
+  /** Written atomically with the records. */
+  readonly history: readonly HistoryNote[];
+}
+
+export interface ChangeCounts {
+  added: number;
+  changed: number;
+  unchanged: number;
+  removed: number;
+}
+
+export interface HistoryNote {
+  readonly domain: string;
+  /** '' if the change is not about one descriptor. */
+  readonly descriptor: string;
+  /** Opaque to the store. */
+  readonly text: string;
+}
+
+export interface HistoryEntry extends HistoryNote {
+  readonly id: string;
+  /** By the Redis clock. */
+  readonly atMs: WallMs;
+}
+
+export interface HistoryQuery {
+  readonly matches: (entry: HistoryEntry) => boolean;
+  readonly countMax: number;
+  /** '' for the newest entries. */
+  readonly pageToken: string;
+}
+
+export interface HistoryPage {
+  /** Newest first. The work per page is bounded, so a page can be short or empty although `next` is set. */
+  readonly entries: readonly HistoryEntry[];
+  readonly next: string;
+}
+
+export interface ImportRow {
+  readonly descriptor: string;
+  /** '' removes the record. */
+  readonly text: string;
+  /** True if `text` keeps fields of an existing record. The import fails if that record is removed meanwhile. */
+  readonly isMerged?: boolean;
+}
+
+export interface ImportTarget {
+  readonly id: string;
+  readonly domain: string;
+}
+
+export interface ImportOptions {
+  /** The number of rows that the client has sent. A different number in Redis reveals rows lost in a failover. */
+  readonly rowCount: number;
+  /** Also removes the domain's records that the import does not list. */
+  readonly isReplace: boolean;
+  /** True if the caller has access to only some domains. */
+  readonly isRestricted?: boolean;
+  /** Counts the changes without applying them, and leaves the import open. */
+  readonly isDryRun: boolean;
+  /** Receives up to 100 of the changes, in no particular order, before `describe` is called. A retry calls it again. */
+  readonly onSample?: (changes: readonly RecordChange[]) => void;
+  readonly describe: (counts: ChangeCounts) => HistoryNote;
+}
+
+export interface CustomerStore {
+  /** Returns the number of records in all domains. */
+  count(): Promise<number>;
+
+  /** Returns the text of each descriptor, or '' if it has no record. */
+  read(domain: string, descriptors: readonly string[]): Promise<string[]>;
+
+  /**
+   * Returns about 1,000 records of a domain, or of all domains if `domain` is ''. Pass '' for the first page. A token
+   * is valid on every replica and across failovers, and no record appears twice.
+   */
+  readPage(domain: string, pageToken: string): Promise<RecordPage>;
+
+  /**
+   * Updates up to 1,000 distinct descriptors atomically. `plan` receives their current texts, and is called again if
+   * another write intervenes. If it throws, nothing changes. When the promise resolves, the change is active on this
+   * replica.
+   */
+  update(
+    domain: string,
+    descriptors: readonly string[],
+    plan: (texts: readonly string[]) => UpdatePlan | Promise<UpdatePlan>,
+  ): Promise<RecordChange[]>;
+
+  /** Returns the ID of a new import, which any replica can continue. An idle import expires. */
+  beginImport(domain: string): Promise<string>;
+
+  /** Stages up to 1,000 rows. If any repeat a descriptor of this import, stages nothing and returns their indexes. */
+  addImportRows(target: ImportTarget, rows: readonly ImportRow[]): Promise<number[]>;
+
+  /**
+   * Activates the import as a whole and closes it. Rejects with `conflict` if that would overwrite or remove a record
+   * that was written after the import began.
+   */
+  commitImport(target: ImportTarget, options: ImportOptions): Promise<ChangeCounts>;
+
+  /** Does nothing if the import is no longer open. */
+  abortImport(target: ImportTarget): Promise<void>;
+
+  /** Records a change that is stored elsewhere, such as an override or a counter reset. */
+  appendHistory(note: HistoryNote): Promise<void>;
+
+  readHistory(query: HistoryQuery): Promise<HistoryPage>;
+}

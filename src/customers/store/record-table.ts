@@ -1,0 +1,244 @@
+/**
+ * Reads and writes the customer records in Redis. Every write appends an entry to the change stream, and succeeds only
+ * if the last entry is still the one that the writer read. redis-layout.ts describes the keys and defines the terms
+ * stamp, details and epoch.
+ */
+
+import { randomUUID } from 'node:crypto';
+import { OperationError } from '../../core/operation-error.ts';
+import type { WallMs } from '../../core/time.ts';
+import type { WriteId } from '../../replication/version-vector.ts';
+import { pace } from '../../runtime/pacer.ts';
+import type { Copy } from './copy.ts';
+import type { HistoryNote } from './customer-store.ts';
+import type { StoredRecord } from './record-bucket.ts';
+import type { RecordSet } from './record-set.ts';
+import {
+  type CustomerKeys,
+  type Entry,
+  type EntryHeader,
+  formatKeys,
+  formatValues,
+  parseEntry,
+  type RawEntry,
+  RELOAD_EPOCH_PREFIX,
+  type RedisCaller,
+  type Stamp,
+  UNDATED_ID,
+} from './redis-layout.ts';
+import {
+  LOCK_SCRIPT,
+  PATCH_SCRIPT,
+  READ_HEAD_SCRIPT,
+  STAGE_SCRIPT,
+  SWAP_SCRIPT,
+  UNLOCK_SCRIPT,
+} from './redis-scripts.ts';
+
+/** The last stream entry, and the actual sizes of the hashes. */
+export interface Head {
+  readonly entry: EntryHeader;
+  readonly recordCount: number;
+  readonly detailCount: number;
+}
+
+export interface Write {
+  readonly head: Head;
+  readonly copy: Copy;
+  readonly history: readonly HistoryNote[];
+}
+
+export interface Patch extends Write {
+  /** Turns the records at `head` into `copy`. Names are unique. */
+  readonly changes: readonly StoredRecord[];
+  readonly defaultId: WriteId;
+  /**
+   * True if the write restores lost changes. Replicas of 0.3.0 may have newer data than `head`, and would write their
+   * own copy back. So a repair starts an epoch that makes them reload from Redis.
+   */
+  readonly isRepair: boolean;
+}
+
+/** Nothing was written, because another replica holds the lock (`locked`) or has written first (`moved`). */
+export class WriteConflict extends OperationError {
+  readonly kind: 'locked' | 'moved';
+
+  constructor(kind: 'locked' | 'moved') {
+    const cause =
+      kind === 'locked'
+        ? 'another replica is importing or restoring customer limits'
+        : 'other replicas are changing customer limits';
+    super('conflict', `nothing was changed: ${cause}. Try again`);
+    this.kind = kind;
+  }
+}
+
+const RECORDS_PER_CALL = 500;
+/** This is small, because one stream entry can hold 1,000 changes. */
+const ENTRIES_PER_CALL = 8;
+
+export class RecordTable {
+  readonly keys: CustomerKeys;
+  readonly #redis: RedisCaller;
+  readonly #wallNow: () => WallMs;
+  readonly #owner = randomUUID();
+  #isLockHeld = false;
+
+  constructor(key: string, redis: RedisCaller, wallNow: () => WallMs) {
+    this.keys = formatKeys(key);
+    this.#redis = redis;
+    this.#wallNow = wallNow;
+  }
+
+  /** Also removes the lock and the temporary hashes of an abandoned write. */
+  async readHead(): Promise<Head> {
+    const reply = await this.#run(READ_HEAD_SCRIPT, []);
+    const [last, recordCount, detailCount, lock] = reply as [RawEntry, number, number, string];
+    const [owner, expiry] = lock.split(' ');
+    const isAbandoned = owner === this.#owner || Number(expiry) <= this.#wallNow();
+    if (isAbandoned && !this.#isLockHeld) await this.#run(UNLOCK_SCRIPT, []);
+    return { entry: parseEntry(last), recordCount, detailCount };
+  }
+
+  /** Yields the stream entries between two IDs, including both. */
+  async *readEntries(firstId: string, lastId: string): AsyncGenerator<Entry> {
+    if (lastId === '') return;
+    for (let from = firstId || '-'; ; ) {
+      const args = [this.keys.stream, from, lastId, 'COUNT', ENTRIES_PER_CALL];
+      const entries = ((await this.#redis.call('XRANGE', args)) as RawEntry[]).map(parseEntry);
+      yield* entries;
+      const id = entries[ENTRIES_PER_CALL - 1]?.id ?? lastId;
+      if (id === lastId) return;
+      from = `(${id}`;
+    }
+  }
+
+  /** A field can be visited twice, and a failover can skip fields, so the caller must verify the result. */
+  async scan(hash: string, visit: (name: string, value: string) => void): Promise<void> {
+    let cursor = '0';
+    do {
+      const reply = await this.#redis.call('HSCAN', [hash, cursor, 'COUNT', RECORDS_PER_CALL]);
+      const [next, texts] = reply as [string, string[]];
+      for (let index = 0; index < texts.length; index += 2)
+        visit(texts[index] as string, texts[index + 1] as string);
+      cursor = next;
+      await pace();
+    } while (cursor !== '0');
+  }
+
+  /** Keeps other replicas from writing during `task`. Calls may be nested, but not concurrent. */
+  async withLock<T>(task: () => Promise<T>): Promise<T> {
+    if (this.#isLockHeld) return task();
+    await this.#run(LOCK_SCRIPT, []);
+    this.#isLockHeld = true;
+    try {
+      return await task();
+    } finally {
+      this.#isLockHeld = false;
+      // If this fails, `readHead` releases the lock later.
+      await this.#run(UNLOCK_SCRIPT, []).catch(() => {});
+    }
+  }
+
+  /** Writes a few changes in place. Returns the new head. */
+  patch({ changes, defaultId, isRepair, ...write }: Patch): Promise<Head> {
+    const { entry, recordCount, detailCount } = write.head;
+    const rows = changes.map((change) => [change.name, ...formatValues(change, defaultId)]);
+    const news = JSON.stringify(rows.flatMap((row) => row.slice(0, 2)));
+    const details = JSON.stringify(rows.map(([, , detail]) => detail || defaultId));
+    const next = { epoch: entry.epoch || randomUUID(), number: entry.number + 1 };
+    const fields = { ...(isRepair ? startReloadEpoch() : next), news, details, defaultId };
+    return this.#append(PATCH_SCRIPT, write, fields, [recordCount, detailCount, ...rows.flat()]);
+  }
+
+  /**
+   * Writes all records to temporary hashes, which replace the current hashes once they are complete. Returns the new
+   * head.
+   */
+  rewrite(write: Write): Promise<Head> {
+    return this.withLock(async () => {
+      const { records } = write.copy;
+      const defaultId = await findCommonWriteId(records);
+      await this.#run(LOCK_SCRIPT, []);
+      const detailCount = await this.#stage(write.head.entry, records, defaultId);
+      const fields = { ...startReloadEpoch(), news: '[]', details: '[]', defaultId };
+      return this.#append(SWAP_SCRIPT, write, fields, [records.count, detailCount]);
+    });
+  }
+
+  /** Fills the temporary hashes. Returns the number of fields in the details hash. */
+  async #stage(last: EntryHeader, records: RecordSet, defaultId: WriteId): Promise<number> {
+    let detailCount = 0;
+    const batch: string[] = [];
+    const flush = () => this.#run(STAGE_SCRIPT, [last.id, last.stampText, ...batch.splice(0)]);
+    for await (const bucket of records.list()) {
+      for (const record of bucket) {
+        const [text, detail] = formatValues(record, defaultId);
+        batch.push(record.name, text, detail);
+        if (detail !== '') detailCount += 1;
+        if (batch.length >= 3 * RECORDS_PER_CALL) await flush();
+      }
+    }
+    await flush();
+    return detailCount;
+  }
+
+  async #append(
+    script: string,
+    { head, copy: { records, vector, lost }, history }: Write,
+    fields: { epoch: string; number: number; news: string; details: string; defaultId: WriteId },
+    extraArgs: readonly (string | number)[],
+  ): Promise<Head> {
+    const { epoch, number, news, details, defaultId } = fields;
+    const stamp: Stamp = { vector, lost, count: records.count, digest: records.digest, defaultId };
+    const stampText = JSON.stringify(stamp);
+    const notes = history.map(({ domain, descriptor, text }) =>
+      [domain, descriptor, text].map((field) => field.toWellFormed()),
+    );
+    const expected = [head.entry.id, head.entry.stampText];
+    const values = [epoch, number, news, details, stampText, JSON.stringify(notes)];
+    const reply = await this.#run(script, [...expected, ...values, ...extraArgs]);
+    const [id, detailCount] = reply as [string, number];
+    const entry = { id, epoch, number, stamp, stampText, detailCount };
+    return { entry, recordCount: records.count, detailCount };
+  }
+
+  async #run(script: string, args: readonly (string | number)[]): Promise<unknown> {
+    const { records, details, stream, history, lock, nextRecords, nextDetails } = this.keys;
+    const keys = [records, details, stream, history, lock, nextRecords, nextDetails];
+    const caller = [this.#owner, Math.floor(this.#wallNow())];
+    const reply = await this.#redis.call('EVAL', [
+      script,
+      keys.length,
+      ...keys,
+      ...caller,
+      ...args,
+    ]);
+    if (reply === 'locked' || reply === 'moved') throw new WriteConflict(reply);
+    if (reply !== 'incomplete') return reply;
+    throw new OperationError(
+      'unavailable',
+      'nothing was changed: Redis evicted or lost customer limits while they were being written. Raise maxmemory, and use a volatile-* policy',
+    );
+  }
+}
+
+function startReloadEpoch(): { epoch: string; number: number } {
+  return { epoch: `${RELOAD_EPOCH_PREFIX}${randomUUID()}`, number: 1 };
+}
+
+/**
+ * Returns the write ID of the majority of records, if there is one (Boyer-Moore vote). It becomes the `defaultId`, so
+ * those records need not repeat it in the details hash.
+ */
+async function findCommonWriteId(records: RecordSet): Promise<WriteId> {
+  let candidate = UNDATED_ID;
+  let lead = 0;
+  for await (const bucket of records.list()) {
+    for (const { writeId } of bucket) {
+      if (lead === 0) candidate = writeId;
+      lead += writeId === candidate ? 1 : -1;
+    }
+  }
+  return candidate;
+}

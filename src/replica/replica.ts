@@ -1,0 +1,99 @@
+/**
+ * The interface through which the HTTP ports and a supervisor query a process. To add a query, declare it here,
+ * implement it in `src/service/replica.ts` and add a route. The supervisor forwards queries to workers by method name.
+ */
+
+import type { DurationMs } from '../core/time.ts';
+import type { CreditedCounter } from '../overrides/override-set.ts';
+import type { LiveQuery, LiveSample } from './live.ts';
+
+/** `cpu` produces a .cpuprofile. `heap` produces a .heapprofile of allocations that are still live. */
+export type ProfileKind = 'cpu' | 'heap';
+
+/** A `/json` response. `reason` says why the request failed, and is null for a decision. */
+export interface HttpResult {
+  readonly status: number;
+  readonly contentType: string;
+  readonly body: string;
+  readonly reason: string | null;
+}
+
+/** The lines have no trailing newline. */
+export interface TextResult {
+  readonly status: number;
+  readonly lines: readonly string[];
+}
+
+export interface CounterQuery {
+  readonly domain: string;
+  readonly entries: readonly { readonly key: string; readonly value: string }[];
+  /** The name or path of one limit, or '' for all. */
+  readonly limit: string;
+  /** Hits to subtract from the counter: Infinity resets the counter, and 0 only reads it. */
+  readonly credit: number;
+}
+
+export interface CounterReading {
+  readonly rule: string;
+  readonly name: string;
+  /** For example, `1000/hour` or `20 at once`. */
+  readonly allows: string;
+  readonly capacity: number;
+  readonly isShadowMode: boolean;
+  /** True if the limit came from recent requests, and not from a limits file. */
+  readonly isFromRequest: boolean;
+  /** The count before and after the credit. */
+  readonly before: number;
+  readonly after: number;
+  /** The time until some quota is available again. */
+  readonly resetMs: DurationMs;
+  /** The remaining time of the counter's `block_for` block, before the credit. Absent if there was no block. */
+  readonly blockedMs?: DurationMs;
+  /** True if resetting the counter lifted its `block_for` block. */
+  readonly isBlockLifted?: boolean;
+  /** The credited counter, which replicas must remove from their caches of over-limit counters, or null. */
+  readonly creditedCounter: CreditedCounter | null;
+  /** Why the counter could not be read or credited, or null. */
+  readonly error: string | null;
+  readonly isCustomerBlocked?: boolean;
+  /** Such as `15` or `03-15`. Absent unless the customer's record or requests supply the day. */
+  readonly billingDay?: string;
+  /** True if the credit may have been applied despite the error. */
+  readonly isOutcomeUnknown?: boolean;
+}
+
+/** The queries that a supervisor can forward to a worker. Arguments and results are plain data. */
+export interface ReplicaQueries {
+  /** Handles a `/json` request body. Never rejects. */
+  json(body: string): Promise<HttpResult>;
+  /** Explains which active rule matches a descriptor, written as `key=value,key=value`, and gives its current count. */
+  explain(domain: string, descriptor: string, format: ExplainFormat): Promise<TextResult>;
+  /**
+   * Returns a reading for each limit of a descriptor. Rejects with an OperationError if the descriptor has no limit.
+   */
+  counters(query: CounterQuery): Promise<readonly CounterReading[]>;
+  /** Returns the decisions that were sampled for `weir top` and `weir tail` since the previous call. */
+  live(query: LiveQuery): Promise<LiveSample>;
+  /** Returns JSON for DevTools. `signal` ends the recording early, but is not forwarded to workers. */
+  profile(kind: ProfileKind, seconds: number, signal?: AbortSignal): Promise<string>;
+}
+
+export type ExplainFormat = 'text' | 'json';
+
+export interface Replica extends ReplicaQueries {
+  isHealthy(): boolean;
+  /** The reason that a failing /healthcheck reports. With null the body is empty, as in envoyproxy/ratelimit. */
+  whyUnhealthy(): string | null;
+  /** The Raft role in the group that grants leased limits, or null outside such a group. */
+  role(): string | null;
+  /** Why the replica should get no traffic, or null if it is ready. */
+  whyNotReady(): string | null;
+  /** Whether the counter store is failing its pings. */
+  isStoreUnresponsive(): boolean;
+  /** One `name: value` line per stat. */
+  listStatLines(): Iterable<string> | Promise<Iterable<string>>;
+  /** Renders the Prometheus metrics text in chunks. */
+  renderPageChunks(): AsyncIterable<string>;
+  /** Describes the leader and the shares of leased limits. Null if this process takes no part in leasing. */
+  readonly quotaLines: (() => Iterable<string>) | null;
+}

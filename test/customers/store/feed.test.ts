@@ -1,0 +1,212 @@
+/** The snapshot file, and how a replica reports what it cannot repair. */
+import {
+  existsSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  utimesSync,
+  writeFileSync,
+} from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { CustomerLimitFeed } from '../../../src/customers/store/feed.ts';
+import type { RedisCaller } from '../../../src/customers/store/redis-layout.ts';
+import { ActiveOverrides } from '../../../src/overrides/active-overrides.ts';
+import { ReplicationHealth } from '../../../src/replication/replication-health.ts';
+import { startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
+import { until } from '../../support/waiting.ts';
+import { connect } from './connect.ts';
+import {
+  createStore,
+  createTable,
+  importRecords,
+  KEY,
+  KEYS,
+  listRecords,
+  setRecords,
+} from './rig.ts';
+
+const UNREACHABLE: RedisCaller = { call: () => Promise.reject(new Error('connection refused')) };
+const FIXTURE = readFileSync(
+  new URL('./fixtures/customer-limits-0.4.0.jsonl', import.meta.url),
+  'utf8',
+);
+
+function createDirectory() {
+  const directory = mkdtempSync(join(tmpdir(), 'weir-snapshot-'));
+  onTestFinished(() => rmSync(directory, { recursive: true, force: true }));
+  return { directory, path: join(directory, 'customer-limits.jsonl') };
+}
+
+async function startFeed(redis: RedisCaller, directory: string | null) {
+  const overrides = new ActiveOverrides({
+    nearLimitRatio: 0.8,
+    wallNow: Date.now,
+    monotonicNow: () => 0,
+  });
+  const health = new ReplicationHealth();
+  const warnings: string[] = [];
+  const feed = new CustomerLimitFeed({
+    key: KEY,
+    redis,
+    overrides,
+    snapshot: directory === null ? null : { directory, isReadOnly: false },
+    health,
+    logger: { info: () => {}, warn: (text) => warnings.push(text) },
+  });
+  onTestFinished(() => feed.stop());
+  await feed.start();
+  return { feed, overrides, health, warnings };
+}
+
+test('a replica serves its snapshot while Redis hangs, and restores an empty Redis from it', async () => {
+  const { redis, caller } = connect((await startOwnRedis()).port);
+  const { directory } = createDirectory();
+  const first = await startFeed(caller, directory);
+  await importRecords(first.feed.store, createTable(1200, 'pro'));
+  expect(first.overrides.customerLimitCount).toBe(1200);
+  await first.feed.stop();
+  await redis.flushall();
+  const second = await startFeed({ call: () => new Promise(() => {}) }, directory);
+  expect(second.overrides.customerLimitCount).toBe(1200);
+  await startFeed(caller, directory);
+  await until(
+    () => redis.hlen(KEYS.records),
+    (count) => count === 1200,
+  );
+  expect(await listRecords(createStore(caller))).toEqual(createTable(1200, 'pro'));
+});
+
+test('a lagging replica does not replace a newer snapshot in a shared directory', async () => {
+  const { caller } = connect((await startOwnRedis()).port);
+  const { directory, path } = createDirectory();
+  await setRecords(createStore(caller), { 'user=a': 'free' });
+  let through: RedisCaller = caller;
+  const lagging = await startFeed(
+    { call: (command, args) => through.call(command, args) },
+    directory,
+  );
+  await until(() => existsSync(path), Boolean);
+  const current = await startFeed(caller, directory);
+  await setRecords(lagging.feed.store, { 'user=a': 'basic' });
+  through = UNREACHABLE;
+  await setRecords(current.feed.store, { 'user=a': 'premium' });
+  await current.feed.stop();
+  await lagging.feed.stop();
+  expect(readFileSync(path, 'utf8')).toContain('premium');
+});
+
+test.each([
+  ['as written', FIXTURE],
+  ['with a BOM, CRLF and a blank line', `\uFEFF${FIXTURE.replaceAll('\n', '\r\n')}\r\n`],
+])('a snapshot of 0.4.0 loads %s', async (_, text) => {
+  const { directory, path } = createDirectory();
+  writeFileSync(path, text);
+  const { overrides, health } = await startFeed(UNREACHABLE, directory);
+  expect([overrides.customerLimitCount, health.messages]).toEqual([3, []]);
+});
+
+test.each([
+  ['is empty', '', 'truncated'],
+  ['ends within a line', FIXTURE.slice(0, -100), 'truncated'],
+  ['ends after a line', FIXTURE.replace(/.*\n$/, ''), 'truncated'],
+  ['was edited', FIXTURE.replace('5000', '9000'), 'checksum'],
+  ['was appended to', FIXTURE + FIXTURE, 'after its checksum'],
+])('a snapshot that %s is reported, and nothing of it is loaded', async (_, text, cause) => {
+  const { directory, path } = createDirectory();
+  writeFileSync(path, text);
+  const { overrides, health } = await startFeed(UNREACHABLE, directory);
+  expect([overrides.customerLimitCount, health.messages]).toEqual([
+    0,
+    [expect.stringContaining(cause)],
+  ]);
+});
+
+test('the next write sets an invalid snapshot aside, and removes what a crash left behind', async () => {
+  const { caller } = connect((await startOwnRedis()).port);
+  const { directory, path } = createDirectory();
+  writeFileSync(path, 'garbage');
+  writeFileSync(`${path}.crashed.tmp`, '');
+  utimesSync(`${path}.crashed.tmp`, 0, 0);
+  const { feed, health } = await startFeed(caller, directory);
+  await setRecords(feed.store, { 'user=a': '1' });
+  await feed.stop();
+  expect(readdirSync(directory).sort()).toEqual([
+    'customer-limits.jsonl',
+    'customer-limits.jsonl.invalid',
+  ]);
+  expect(health.messages).toEqual([]);
+});
+
+test('a snapshot that cannot be written is reported until it can', async () => {
+  const { caller } = connect((await startOwnRedis()).port);
+  const directory = join(createDirectory().directory, 'nested');
+  const { feed, health } = await startFeed(caller, directory);
+  writeFileSync(directory, 'not a directory');
+  await setRecords(feed.store, { 'user=a': '1' });
+  await until(
+    () => health.messages.join(),
+    (text) => text.startsWith('cannot write the snapshot'),
+  );
+  rmSync(directory);
+  await feed.stop();
+  expect([health.messages, existsSync(join(directory, 'customer-limits.jsonl'))]).toEqual([
+    [],
+    true,
+  ]);
+});
+
+test('a restore that does not fit is reported, and succeeds once it does', async () => {
+  const { redis, caller } = connect((await startOwnRedis()).port);
+  const { feed, overrides, health, warnings } = await startFeed(caller, null);
+  await setRecords(feed.store, { 'user=a': '1' });
+  await redis.config('SET', 'maxmemory', 1);
+  await redis.flushall();
+  await until(
+    () => health.messages.join(),
+    (text) => /cannot restore.*OOM/.test(text),
+  );
+  expect(overrides.customerLimitCount).toBe(1);
+  expect(await listRecords(feed.store)).toEqual({ 'user=a': '1' });
+  await redis.config('SET', 'maxmemory', 0);
+  await until(
+    () => health.messages,
+    ({ length }) => length === 0,
+  );
+  expect(warnings.at(-1)).toBe('restored customer limits that Redis had lost');
+});
+
+test('a loss is reported until the next import', async () => {
+  const { redis, caller } = connect((await startOwnRedis()).port);
+  await setRecords(createStore(caller), { 'user=a': '1', 'user=b': '1' });
+  await redis.hdel(KEYS.records, 'shop\nuser=b');
+  const { feed, overrides, health } = await startFeed(caller, null);
+  await until(() => health.has('customers_lost'), Boolean);
+  expect(overrides.customerLimitCount).toBe(1);
+  await importRecords(feed.store, { 'user=a': '2', 'user=b': '2' }, true);
+  await until(
+    () => health.messages,
+    ({ length }) => length === 0,
+  );
+  expect(overrides.customerLimitCount).toBe(2);
+});
+
+test('a problem shows in weir status and in the metrics', async () => {
+  const { directory, path } = createDirectory();
+  writeFileSync(path, 'garbage');
+  const { port: redisPort } = await startOwnRedis();
+  const files = { 'shop.yaml': 'domain: shop\ndescriptors: []\n' };
+  const { weir, metrics } = await startAdminReplica({
+    files,
+    redisPort,
+    env: { SNAPSHOT_DIR: directory },
+  });
+  expect(await metrics()).toContain('weir_replication_problem{problem="customers_snapshot"} 1');
+  const status = await until(
+    () => weir('status'),
+    (lines) => lines.join().includes('snapshot'),
+  );
+  expect(status.join('\n')).toMatch(/cannot read the snapshot .*runbooks.md#replication/);
+});
