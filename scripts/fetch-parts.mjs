@@ -71,6 +71,7 @@ const FLOOD = `flood-${hashFolder(FLOOD_SOURCES)}`;
 const WEIR_0_1 = '1fe217f7f7aa538627b5d74f39cec692cb6ab8d0';
 const WEIR_0_2 = '51eaddca3934482d147c84eb05129f385900f984';
 const WEIR_0_3 = '6a2ac9e0d41a539d2188ea6ec4967020849ec71f';
+const WEIR_0_4 = '75320813da5a618373bdb8227d7dab7d114dca30';
 
 /** `pin` identifies the required version of a part. When it changes, the part is fetched again. */
 const PARTS = {
@@ -189,6 +190,7 @@ const PARTS = {
   weir01: defineReleasePart('Weir 0.1.0', WEIR_0_1),
   weir02: defineReleasePart('Weir 0.2.0', WEIR_0_2),
   weir03: defineReleasePart('Weir 0.3.0', WEIR_0_3),
+  weir04: defineReleasePart('Weir 0.4.0', WEIR_0_4),
   ghz: defineOptionalPart('ghz', GHZ),
   grpcurl: defineOptionalPart('grpcurl', GRPCURL),
 };

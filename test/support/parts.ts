@@ -43,6 +43,7 @@ const NAMES = {
   weir01: 'Weir 0.1.0',
   weir02: 'Weir 0.2.0',
   weir03: 'Weir 0.3.0',
+  weir04: 'Weir 0.4.0',
 } as const;
 type PartKey = keyof typeof NAMES;
 export type Parts = Readonly<Record<PartKey, Part>>;
@@ -104,7 +105,12 @@ export const describeWithH2spec = createDescribe('h2spec');
 export const describeWithChromium = createDescribe('chromium');
 
 /** The releases from which a rolling upgrade is supported. */
-export const RELEASES = { '0.1.0': 'weir01', '0.2.0': 'weir02', '0.3.0': 'weir03' } as const;
+export const RELEASES = {
+  '0.1.0': 'weir01',
+  '0.2.0': 'weir02',
+  '0.3.0': 'weir03',
+  '0.4.0': 'weir04',
+} as const;
 export type Release = keyof typeof RELEASES;
 
 /** `body` receives the path of the release's `main.ts`, for `startService`. */
