@@ -68,11 +68,13 @@ const FILES_SINCE: Readonly<Record<Release, Readonly<Record<string, string>>>> =
   '0.1.0': FILES,
   '0.2.0': FILES_WITH_KINDS,
   '0.3.0': FILES_WITH_KINDS,
+  '0.4.0': FILES_WITH_KINDS,
 };
 const REQUESTS_SINCE: Readonly<Record<Release, Requests>> = {
   '0.1.0': REQUESTS,
   '0.2.0': REQUESTS_WITH_KINDS,
   '0.3.0': REQUESTS_WITH_KINDS,
+  '0.4.0': REQUESTS_WITH_KINDS,
 };
 
 /** Two replicas alternate until the limit of 4 is exhausted. */
