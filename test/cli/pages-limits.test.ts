@@ -49,13 +49,15 @@ const TESTS: Readonly<Record<string, readonly Readonly<Record<string, string>>[]
   'docs/guides/global-quotas.md': [{ 'path=/search': '5000 pass, then refused' }],
   'docs/guides/customer-limits.md': [{ 'customer=acme': '60 pass, then refused' }],
 };
+const TESTED_ELSEWHERE = [
+  'docs/reference/limits.md',
+  'docs/guides/recipes.md',
+  'docs/guides/llm-tokens.md',
+];
 const OTHERS = [
   'README.md',
   ...readdirSync('docs', { recursive: true, encoding: 'utf8' }).map((name) => `docs/${name}`),
-].filter(
-  (path) =>
-    path.endsWith('.md') && !['docs/reference/limits.md', 'docs/guides/recipes.md'].includes(path),
-);
+].filter((path) => path.endsWith('.md') && !TESTED_ELSEWHERE.includes(path));
 
 test('the limits files on other pages pass their tests', () => {
   for (const page of OTHERS) {

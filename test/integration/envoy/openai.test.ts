@@ -1,11 +1,11 @@
-/** Runs the LLM recipes of docs/guides/recipes.md with OpenAI's SDK, against a stand-in for the model behind Envoy. */
+/** Runs the LLM recipes of docs/guides/llm-tokens.md with OpenAI's SDK, against a stand-in for the model behind Envoy. */
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { json } from 'node:stream/consumers';
 import OpenAI, { RateLimitError } from 'openai';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
-import { listRecipes } from '../../support/docs/limits-page.ts';
+import { listLlmRecipes } from '../../support/docs/limits-page.ts';
 import { describeWithEnvoy } from '../../support/parts.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import type { Envoy } from '../../support/servers/envoy.ts';
@@ -24,7 +24,7 @@ const BOTH_EXHAUSTED = 'OpenAI clients, with a rate limit of one request';
 /** Far more than any recipe allows without a rejection. */
 const CALLS_MAX = 200;
 
-const LLM_RECIPES = listRecipes().filter(({ envoy }) => envoy.includes('x-tokens-used'));
+const LLM_RECIPES = listLlmRecipes();
 const RECIPES = [
   ...LLM_RECIPES,
   ...LLM_RECIPES.filter(({ title }) => title === OPENAI).map((recipe) => ({

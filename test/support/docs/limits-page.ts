@@ -1,5 +1,5 @@
 /**
- * Parses the examples in docs/reference/limits.md and docs/guides/recipes.md. An example is a limits file, optionally
+ * Parses the examples in docs/reference/limits.md and in the recipe pages. An example is a limits file, optionally
  * preceded by Envoy configuration and followed by requests with their expected results.
  */
 import { readFileSync } from 'node:fs';
@@ -10,6 +10,7 @@ const read = (path: string): string =>
   readFileSync(new URL(`../../../${path}`, import.meta.url), 'utf8');
 export const LIMITS_PAGE = read('docs/reference/limits.md');
 export const RECIPES_PAGE = read('docs/guides/recipes.md');
+const LLM_PAGE = read('docs/guides/llm-tokens.md');
 
 /** One line of an example: a request, at least two spaces, and the result. */
 export interface Outcome {
@@ -50,7 +51,8 @@ function parseExamples(page: string): Example[] {
 }
 
 export const listLimitsExamples = (): Example[] => parseExamples(LIMITS_PAGE);
-export const listRecipes = (): Example[] => parseExamples(RECIPES_PAGE);
+export const listLlmRecipes = (): Example[] => parseExamples(LLM_PAGE);
+export const listRecipes = (): Example[] => [...parseExamples(RECIPES_PAGE), ...listLlmRecipes()];
 
 /** Returns the limits files on a page, ignoring its text blocks. */
 export const readLimitsFiles = (path: string): Pick<Example, 'title' | 'limits'>[] =>
