@@ -37,6 +37,12 @@ export interface ChangeDetails extends OverrideAuthor {
   readonly counts?: ChangeCounts;
   /** Every change of an import, with the stored texts of the records. Absent if the list would be too long. */
   readonly changes?: readonly (readonly [descriptor: string, before: string, after: string])[];
+  /** The ID under which the store keeps an import's changes. */
+  readonly undoId?: string;
+  /** The fields that a change to one customer named, even if their values stayed the same (see late-events.ts). */
+  readonly fields?: readonly string[];
+  /** When the change happened in the caller's system, if the caller said so. */
+  readonly eventAtMs?: WallMs;
 }
 
 export interface Change extends ChangeDetails {

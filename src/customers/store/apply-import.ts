@@ -8,6 +8,7 @@ import { predatesLoss } from './loss-repair.ts';
 import { formatRecordName, parseRecordName, type StoredRecord } from './record-bucket.ts';
 import type { RecordSet } from './record-set.ts';
 import { MERGED_FLAG, type StagedImport } from './staged-imports.ts';
+import { UndoCollector } from './undo-log.ts';
 
 const DESCRIPTOR_SHOWN_MAX = 200;
 const SAMPLE_MAX = 100;
@@ -16,21 +17,26 @@ const SAMPLE_MAX = 100;
 export async function applyImport(
   { records: current, vector, lost }: Copy,
   { domain, base, rows }: StagedImport,
-  { isReplace, onSample }: ImportOptions,
+  { isReplace, isReplaced = () => true, review }: ImportOptions,
   writeId: WriteId,
 ): Promise<{ records: RecordSet; counts: ChangeCounts }> {
   const counts = { added: 0, changed: 0, unchanged: 0, removed: 0 };
-  const sample: RecordChange[] = [];
+  const [removals, others]: [RecordChange[], RecordChange[]] = [[], []];
+  const undo = new UndoCollector();
+  let covered = 0;
   const prefix = formatRecordName(domain, '');
   // `base` lists the writes from before the import, and `vector` lists the current ones. A record recovered from
   // damaged Redis data may be in neither, which is not a conflict.
   const isWrittenDuringImport = (record: StoredRecord): boolean =>
     includesWrite(vector, record.writeId) && !includesWrite(base, record.writeId);
+  const isInScope = (name: string, text: string): boolean =>
+    isReplace && name.startsWith(prefix) && isReplaced(name.slice(prefix.length), text);
   const resolve = (record: StoredRecord | undefined, row: StoredRecord | undefined) => {
     const { name } = (record ?? row) as StoredRecord;
-    if (row === undefined && !(isReplace && name.startsWith(prefix))) return record;
-    const text = row?.text ?? '';
-    if (text === (record?.text ?? '')) {
+    const [before, text] = [record?.text ?? '', row?.text ?? ''];
+    if (row === undefined && !isInScope(name, before)) return record;
+    if (before !== '') covered += 1;
+    if (text === before) {
       counts.unchanged += 1;
       // A record from before a data loss may be outdated. A new write ID shows that the import has confirmed it.
       return record !== undefined && predatesLoss(record, lost) ? { ...record, writeId } : record;
@@ -39,10 +45,10 @@ export async function applyImport(
     // means that the record still existed when the row was staged.
     if (record === undefined ? row?.writeId === MERGED_FLAG : isWrittenDuringImport(record))
       throw createConflict(name);
-    if (sample.length < SAMPLE_MAX) {
-      const { descriptor } = parseRecordName(name);
-      sample.push({ descriptor, before: record?.text ?? '', after: text });
-    }
+    const change = { descriptor: name.slice(prefix.length), before, after: text };
+    const sample = text === '' ? removals : others;
+    if (sample.length < SAMPLE_MAX) sample.push(change);
+    undo.add(change);
     if (text === '') {
       counts.removed += 1;
       return undefined;
@@ -51,7 +57,7 @@ export async function applyImport(
     return { name, text, writeId };
   };
   const records = await current.combine(rows, resolve, (_, { count }) => count === 0 && !isReplace);
-  onSample?.(sample);
+  review?.({ counts, covered, sample: [...removals, ...others], undo });
   return { records, counts };
 }
 
@@ -59,6 +65,6 @@ function createConflict(name: string): OperationError {
   const descriptor = truncate(parseRecordName(name).descriptor, DESCRIPTOR_SHOWN_MAX);
   return new OperationError(
     'conflict',
-    `nothing was changed: '${descriptor}' was changed during the import, and the import would undo that. See weir history, and import again`,
+    `nothing was changed: '${descriptor}' was changed during the import, and the import would undo that. Export the file again before you retry, so that it includes the change`,
   );
 }

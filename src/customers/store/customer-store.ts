@@ -82,17 +82,35 @@ export interface ImportTarget {
   readonly domain: string;
 }
 
+/** Every change of an import, in the store's own encoding. */
+export interface UndoData {
+  /** Null if there are too many changes to keep. */
+  readonly lines: readonly string[] | null;
+}
+
+/** What an import changes. */
+export interface ImportOutcome {
+  readonly counts: ChangeCounts;
+  /** The number of existing records that the import lists or removes. */
+  readonly covered: number;
+  /** Up to 100 removals and 100 other changes, in no particular order. */
+  readonly sample: readonly RecordChange[];
+  readonly undo: UndoData;
+}
+
 export interface ImportOptions {
   /** The number of rows that the client has sent. A different number in Redis reveals rows lost in a failover. */
   readonly rowCount: number;
   /** Also removes the domain's records that the import does not list. */
   readonly isReplace: boolean;
+  /** Restricts `isReplace` to the unlisted records for which it returns true. */
+  readonly isReplaced?: (descriptor: string, text: string) => boolean;
   /** True if the caller has access to only some domains. */
   readonly isRestricted?: boolean;
   /** Counts the changes without applying them, and leaves the import open. */
   readonly isDryRun: boolean;
-  /** Receives up to 100 of the changes, in no particular order, before `describe` is called. A retry calls it again. */
-  readonly onSample?: (changes: readonly RecordChange[]) => void;
+  /** Called before `describe`, and again by a retry. If it throws, nothing changes. */
+  readonly review?: (outcome: ImportOutcome) => void;
   readonly describe: (counts: ChangeCounts) => HistoryNote;
 }
 
@@ -134,6 +152,12 @@ export interface CustomerStore {
 
   /** Does nothing if the import is no longer open. */
   abortImport(target: ImportTarget): Promise<void>;
+
+  /** Keeps the changes of a committed import under a new ID. Returns false if they are too many. */
+  saveUndo(target: ImportTarget, undo: UndoData): Promise<boolean>;
+
+  /** Returns the changes that `saveUndo` kept, or null if they are unknown or no longer kept. */
+  readUndo(target: ImportTarget): Promise<RecordChange[] | null>;
 
   /** Records a change that is stored elsewhere, such as an override or a counter reset. */
   appendHistory(note: HistoryNote): Promise<void>;

@@ -26,6 +26,7 @@ import type {
   RecordChange,
   RecordPage,
   RecordText,
+  UndoData,
 } from './customer-store.ts';
 import { checkNote, HistoryStream } from './history-stream.ts';
 import { findRemainingLoss } from './loss-repair.ts';
@@ -42,6 +43,7 @@ import type { RedisCaller } from './redis-layout.ts';
 import { PATCH_SIZE_MAX } from './redis-table-reader.ts';
 import { Replicator, type ReplicatorOptions, RestoreError } from './replicator.ts';
 import { CUSTOMER_LIMITS_MAX, createFullError, StagedImports } from './staged-imports.ts';
+import { UndoLog } from './undo-log.ts';
 
 const PAGE_SIZE = 1000;
 /** A page ends early after scanning this many records, including those of other domains. */
@@ -63,6 +65,7 @@ export class RedisCustomerStore implements CustomerStore {
   readonly #table: RecordTable;
   readonly #imports: StagedImports;
   readonly #history: HistoryStream;
+  readonly #undoLog: UndoLog;
   readonly #pause: (ms: DurationMs) => Promise<void>;
   readonly #queue = new TaskQueue();
 
@@ -71,6 +74,7 @@ export class RedisCustomerStore implements CustomerStore {
     this.replicator = new Replicator({ ...options, table: this.#table });
     this.#imports = new StagedImports(this.#table, redis, options.wallNow);
     this.#history = new HistoryStream(this.#table.keys.history, redis);
+    this.#undoLog = new UndoLog(this.#table.keys.undo, redis);
     this.#pause = pause;
   }
 
@@ -181,6 +185,14 @@ export class RedisCustomerStore implements CustomerStore {
 
   abortImport(target: ImportTarget): Promise<void> {
     return this.#imports.close(target).catch(rethrowAsUnavailable);
+  }
+
+  saveUndo(target: ImportTarget, undo: UndoData): Promise<boolean> {
+    return this.#undoLog.save(target, undo).catch(rethrowAsUnavailable);
+  }
+
+  readUndo(target: ImportTarget): Promise<RecordChange[] | null> {
+    return this.#undoLog.read(target).catch(rethrowAsUnavailable);
   }
 
   appendHistory(note: HistoryNote): Promise<void> {

@@ -34,6 +34,7 @@ export function formatKeys(key: string) {
     /** The latest changes. */
     stream: format('-news'),
     history: format('-history'),
+    undo: format('-undo'),
     /** Holds `OWNER EXPIRY` while a replica prepares a change that is too large for one script. */
     lock: format('-lock'),
     nextRecords: format('-next'),

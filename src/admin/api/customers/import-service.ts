@@ -135,8 +135,8 @@ export function createImportService(
         isReplace,
         isRestricted: getCallerDomains(call) !== null,
         isDryRun: validateOnly,
-        onSample: (changes) => {
-          sample = changes;
+        review: (outcome) => {
+          sample = outcome.sample;
         },
         describe: (total) => buildImportNote({ domain, by, reason }, total, sample),
       });
