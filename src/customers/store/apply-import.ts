@@ -2,6 +2,7 @@
 import { OperationError } from '../../core/operation-error.ts';
 import { truncate } from '../../core/visible-text.ts';
 import { includesWrite, type WriteId } from '../../replication/version-vector.ts';
+import { findKeepReason, WHOLE_DOMAIN } from '../replace-scope.ts';
 import type { Copy } from './copy.ts';
 import type { ChangeCounts, ImportOptions, RecordChange } from './customer-store.ts';
 import { predatesLoss } from './loss-repair.ts';
@@ -17,20 +18,25 @@ const SAMPLE_MAX = 100;
 export async function applyImport(
   { records: current, vector, lost }: Copy,
   { domain, base, rows }: StagedImport,
-  { isReplace, isReplaced = () => true, review }: ImportOptions,
+  { isReplace, scope = WHOLE_DOMAIN, review }: ImportOptions,
   writeId: WriteId,
 ): Promise<{ records: RecordSet; counts: ChangeCounts }> {
   const counts = { added: 0, changed: 0, unchanged: 0, removed: 0 };
   const [removals, others]: [RecordChange[], RecordChange[]] = [[], []];
   const undo = new UndoCollector();
+  const kept = { otherKeys: 0, blocked: 0 };
   let covered = 0;
   const prefix = formatRecordName(domain, '');
   // `base` lists the writes from before the import, and `vector` lists the current ones. A record recovered from
   // damaged Redis data may be in neither, which is not a conflict.
   const isWrittenDuringImport = (record: StoredRecord): boolean =>
     includesWrite(vector, record.writeId) && !includesWrite(base, record.writeId);
-  const isInScope = (name: string, text: string): boolean =>
-    isReplace && name.startsWith(prefix) && isReplaced(name.slice(prefix.length), text);
+  const isInScope = (name: string, text: string): boolean => {
+    if (!isReplace || !name.startsWith(prefix)) return false;
+    const reason = findKeepReason(scope, name.slice(prefix.length), text);
+    if (reason !== null) kept[reason] += 1;
+    return reason === null;
+  };
   const resolve = (record: StoredRecord | undefined, row: StoredRecord | undefined) => {
     const { name } = (record ?? row) as StoredRecord;
     const [before, text] = [record?.text ?? '', row?.text ?? ''];
@@ -57,7 +63,7 @@ export async function applyImport(
     return { name, text, writeId };
   };
   const records = await current.combine(rows, resolve, (_, { count }) => count === 0 && !isReplace);
-  review?.({ counts, covered, sample: [...removals, ...others], undo });
+  review?.({ counts, covered, kept, sample: [...removals, ...others], undo });
   return { records, counts };
 }
 

@@ -5,6 +5,7 @@
  */
 
 import type { WallMs } from '../../core/time.ts';
+import type { ReplaceScope } from '../replace-scope.ts';
 
 export interface RecordText {
   readonly domain: string;
@@ -93,6 +94,8 @@ export interface ImportOutcome {
   readonly counts: ChangeCounts;
   /** The number of existing records that the import lists or removes. */
   readonly covered: number;
+  /** The numbers of unlisted records that `ImportOptions.scope` protects. */
+  readonly kept: { readonly otherKeys: number; readonly blocked: number };
   /** Up to 100 removals and 100 other changes, in no particular order. */
   readonly sample: readonly RecordChange[];
   readonly undo: UndoData;
@@ -103,8 +106,8 @@ export interface ImportOptions {
   readonly rowCount: number;
   /** Also removes the domain's records that the import does not list. */
   readonly isReplace: boolean;
-  /** Restricts `isReplace` to the unlisted records for which it returns true. */
-  readonly isReplaced?: (descriptor: string, text: string) => boolean;
+  /** Restricts `isReplace`. The default is the whole domain. */
+  readonly scope?: ReplaceScope;
   /** True if the caller has access to only some domains. */
   readonly isRestricted?: boolean;
   /** Counts the changes without applying them, and leaves the import open. */
