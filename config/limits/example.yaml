@@ -26,6 +26,12 @@ on_store_failure: local
 #   all_or_nothing  No limit is charged, in any of the request's descriptors.
 # charge: all_or_nothing
 
+# What an explicit cost (hits_addend) means if its descriptor has no weir_cost entry.
+#   unset     Weir guesses from recent zero-hit checks.
+#   upfront   It asks for quota, and can be rejected.
+#   reported  It is for finished work, and always counts.
+# costs: upfront
+
 descriptors:
   # An exact value: 5 checkouts per minute across all clients. Clients can see the name in headers.
   - key: path

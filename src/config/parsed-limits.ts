@@ -1,6 +1,7 @@
 /** The result of parsing one limits file. */
 import type { DomainConfig, DomainSettings, RequiredKey } from '../core/rules/limits-file.ts';
 import type { DescriptorReader } from './descriptors/descriptor-reader.ts';
+import { NOTHING_INHERITED, readInherited } from './descriptors/inherited.ts';
 import type { Position, Problem } from './problem.ts';
 import type { Path, ProblemList } from './problem-list.ts';
 import type { Locator } from './yaml/locator.ts';
@@ -29,6 +30,8 @@ export interface ParsedLimits {
   readonly explicitFailureModeIndexes: readonly number[];
   /** Null if the file has no valid top-level `charge`. */
   readonly charge: { readonly mode: ChargeMode; readonly position: Position } | null;
+  /** The top-level `costs`, if the file has a valid one. */
+  readonly costs?: DomainSettings['costs'];
 }
 
 interface ParseState {
@@ -58,6 +61,7 @@ export function toParsedLimits(file: string, state: ParseState): ParsedLimits {
     explicitFailureModeIndexes: descriptorReader.explicitFailureModeIndexes,
     charge:
       mode === 'all' || mode === 'all_or_nothing' ? { mode, position: locate('charge') } : null,
+    costs: readInherited(tree, NOTHING_INHERITED).costs,
   };
 }
 
@@ -72,7 +76,9 @@ export function mergeDomainSettings(files: readonly ParsedLimits[]): DomainSetti
   // A request that lacks a required key gets the domain's `on_limit`. Prefer a file that has `required_keys`.
   const candidates = files.flatMap(({ config }) => (config?.onLimit ? [config] : []));
   const source = candidates.find(({ requiredKeys }) => requiredKeys.length > 0) ?? candidates[0];
+  const declarations = new Set(files.flatMap(({ costs }) => costs ?? []));
   return {
+    ...(declarations.size === 1 && { costs: [...declarations][0] }),
     onLimit: source?.onLimit ?? null,
     isAllOrNothing: files.some(({ charge }) => charge?.mode === 'all_or_nothing'),
     requiredKeys: [...required.values()],

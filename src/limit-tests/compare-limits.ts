@@ -167,6 +167,7 @@ function collectSettings(
     burst: collect(({ limit }) => limit.capacity),
     calendar: collect(({ limit }) => limit.window.id),
     charge: [domain?.rules.isAllOrNothing, collect(({ countsRejected }) => countsRejected)],
+    costs: collect(({ costs }) => costs),
     critical: collect(({ limit }) => limit.isCritical),
     on_limit: collect(({ onLimit }) => onLimit),
     on_store_failure: collect(({ limit }) => limit.failureMode),

@@ -1,16 +1,12 @@
 /**
- * Handles costs that are known only afterward, such as the tokens of a language model. The caller first sends a
- * zero-hit check, which asks whether quota is left, and reports the cost when the work is done. That payment must be
- * counted in full, even beyond the limit.
+ * Prepares the charges of a request with costs (explicit `hits_addend` values). An upfront cost asks for quota, and
+ * follows the charge rules. A reported cost, or payment, is for work that is already done, so it is counted in full,
+ * even beyond the limit.
  *
- * Nothing in a request identifies it as a payment. An explicit `hits_addend` is treated as one in any of these cases:
- * - The rule is marked. A zero-hit check at any replica marks its rule for 12 to 24 hours, by setting a shared flag
- *   called the payment marker (payment-markers.ts).
- * - The cost exceeds the whole limit and some quota is left. Such a cost could otherwise never be counted.
- * - The limits file specifies `charge: all`.
- *
- * Any other cost is known in advance, and is rejected if it exceeds the remaining quota.
+ * The entry `weir_cost` or the limits key `costs` declares which kind a cost is. Without either, inference/ guesses.
  */
+import { extractCostEntry } from '../core/rules/cost-entry.ts';
+import type { DomainRules } from '../core/rules/domain-rules.ts';
 import {
   type Descriptor,
   HITS_UNSET,
@@ -19,21 +15,43 @@ import {
 } from '../core/rules/request.ts';
 import type { Rule } from '../core/rules/rule.ts';
 import { Check } from '../core/verdict/check.ts';
+import { liftCustomerBlock } from './blocked-customers.ts';
 import { ChargePolicy } from './counter-store.ts';
 import type { Decision } from './decision.ts';
 import { isConcurrencyCheck, isSlotRelease } from './in-flight.ts';
-import type { MarkedRule, PaymentMarkers } from './payment-markers.ts';
 
-export function hasAnyExplicitCost({ descriptors, hitsAddend }: RateLimitRequest): boolean {
+export interface CostOptions {
+  /** Called for each `weir_cost` entry whose value is neither `reported` nor `upfront`. */
+  readonly onUnknownCost?: (domain: string, value: string) => void;
+}
+
+/** Returns the request with each `weir_cost` entry moved to its descriptor's `cost`. */
+export function extractCostEntries(
+  request: RateLimitRequest,
+  { onUnknownCost }: CostOptions,
+): RateLimitRequest {
+  const descriptors = request.descriptors.map((descriptor) =>
+    extractCostEntry(descriptor, (value) => onUnknownCost?.(request.domain, value)),
+  );
+  return { ...request, descriptors };
+}
+
+export function hasAnyCost({ descriptors, hitsAddend }: RateLimitRequest): boolean {
   if (hitsAddend > 0) return true;
   for (let i = 0; i < descriptors.length; i++) {
-    if (descriptors[i]?.hitsAddend !== HITS_UNSET) return true;
+    const descriptor = descriptors[i] as Descriptor;
+    if (descriptor.hitsAddend !== HITS_UNSET || descriptor.cost !== undefined) return true;
   }
   return false;
 }
 
-export function hasExplicitCost({ request, descriptors }: Decision, index: number): boolean {
-  return request.hitsAddend > 0 || descriptors[index]?.hitsAddend !== HITS_UNSET;
+/**
+ * Whether the check at `index` has an explicit cost that may be a payment. A request-level `hits_addend` of 1 does not
+ * count, because many clients send that default explicitly.
+ */
+export function hasNonDefaultCost({ request, descriptors }: Decision, index: number): boolean {
+  const hits = descriptors[index]?.hitsAddend;
+  return hits === HITS_UNSET ? request.hitsAddend > 1 : hits !== 0;
 }
 
 /** The hits that the request specifies for the check at `index`. Later steps may change `check.hits`. */
@@ -45,74 +63,39 @@ export function hasCounter(check: Check): check is Check & { readonly rule: Rule
   return check.rule !== null && !check.rule.unlimited;
 }
 
-/** Always false for a limit of 0. Such a limit only rejects requests, and has no quota to pay from. */
-export function exceedsWholeLimit(hits: number, { limit }: Check): boolean {
-  return limit.capacity > 0 && hits > limit.capacity;
-}
-
 /** Whether the store never counts a charge that exceeds this limit, regardless of the `ChargePolicy`. */
 export function isFreeWhenRejected({ limit }: Check): boolean {
   return limit.window.isMetered || limit.isLeased;
 }
 
-/**
- * `keep_periods` records an over-limit cost as allowed if it is a payment, and otherwise as rejected. Only the payment
- * marker can tell the two apart.
- */
-export function needsMarkerForUsage({ rule }: Check): boolean {
-  return rule?.options.keptPeriods !== undefined;
-}
-
-/**
- * Returns the rules whose payment markers must be read before the request is charged, or null. Usually a marker is read
- * only after the store has declined to count a cost (dropped-costs.ts). That is too late if the request would take a
- * concurrency slot, because a payment must not take one. It is also too late if the request has an idempotency key,
- * because a second charge could count a retry twice.
- */
-export function findMarkersToReadFirst(
-  decision: Decision,
-  markers: PaymentMarkers,
-): MarkedRule[] | null {
-  const { checks, descriptors, request, requestId, policy } = decision;
-  let rules: MarkedRule[] | null = null;
+/** Sets `cost` of each check whose descriptor or rule declares it. The descriptor's entry takes precedence. */
+export function declareCosts(decision: Decision, domain: DomainRules): void {
+  const { checks, descriptors } = decision;
   for (let index = 0; index < checks.length; index++) {
     const check = checks[index] as Check;
-    if (!hasCounter(check) || check.isRefund || check.hits === 0) continue;
-    const isNeeded = isConcurrencyCheck(check)
-      ? check.hits > 1 && !descriptors.some(isSlotRelease)
-      : requestId !== '' &&
-        (policy !== ChargePolicy.ALL || isFreeWhenRejected(check) || needsMarkerForUsage(check));
-    if (isNeeded && hasExplicitCost(decision, index) && !markers.has(request.domain, check.rule)) {
-      (rules ??= []).push(check.rule);
-    }
+    const { cost, entries } = descriptors[index] as Descriptor;
+    const costs = check.rule === null ? domain.findCosts(entries) : check.rule.costs;
+    if (cost !== undefined) check.cost = cost;
+    else if (costs !== null) check.cost = hasNonDefaultCost(decision, index) ? costs : 'upfront';
+    // The work was allowed before the customer was blocked.
+    if (check.cost === 'reported') liftCustomerBlock(check);
   }
-  return rules;
 }
 
-/**
- * Determines which checks are payments and which are zero-hit checks. Each zero-hit check marks its rule. Returns the
- * rules whose markers are due to be written to the shared store, or null.
- */
-export function classifyCosts(decision: Decision, markers: PaymentMarkers): MarkedRule[] | null {
-  const { checks, descriptors, request, policy } = decision;
+/** Tells the store how to count each check. Inference has already set `isPayment` on the payments that it found. */
+export function applyCosts(decision: Decision): void {
+  const { checks, descriptors, policy } = decision;
   const isEndOfStream = descriptors.some(isSlotRelease);
-  let rulesToWrite: MarkedRule[] | null = null;
-  // A payment may carry the same idempotency key as its zero-hit check. Appending the costs to the key keeps the
+  // A payment may carry the same idempotency key as the call before it. Appending the costs to the key keeps the
   // payment from looking like a retry.
   if (decision.requestId !== '') decision.requestId += formatCostSuffix(decision);
-  for (const [index, check] of checks.entries()) {
+  for (const check of checks) {
     if (!hasCounter(check)) continue;
-    const { rule, hits, isRefund } = check;
-    if (hits === 0 && !isRefund && markers.set(request.domain, rule))
-      (rulesToWrite ??= []).push(rule);
-    const isExplicit = hasExplicitCost(decision, index);
-    const isMarked = isExplicit && hits > 0 && markers.has(request.domain, rule);
-    // Many clients send the default cost of 1 explicitly, so it is no sign of a payment.
-    if (isConcurrencyCheck(check)) classifySlot(check, isEndOfStream || (isMarked && hits > 1));
-    else if (!isRefund) classifyCost(check, { policy, isExplicit, isMarked });
+    if (isConcurrencyCheck(check))
+      applySlot(check, isEndOfStream || check.isPayment || check.cost === 'reported');
+    else if (!check.isRefund) applyCost(check, policy);
     if (check.isPayment) decision.hasPayments = true;
   }
-  return rulesToWrite;
 }
 
 /**
@@ -121,31 +104,22 @@ export function classifyCosts(decision: Decision, markers: PaymentMarkers): Mark
  */
 function formatCostSuffix({ checks }: Decision): string {
   if (checks.every(({ isRefund }) => isRefund)) return '';
-  if (checks.every(({ hits, isRefund }) => hits === 1 && !isRefund)) return '';
-  return ` ${checks.map(({ hits, isRefund }) => (isRefund ? -hits : hits)).join(' ')}`;
+  const costs = checks.map(
+    ({ hits, isRefund, cost }) => `${isRefund ? -hits : hits}${cost === 'reported' ? 'r' : ''}`,
+  );
+  return costs.every((cost) => cost === '1') ? '' : ` ${costs.join(' ')}`;
 }
 
-interface CostContext {
-  readonly policy: ChargePolicy;
-  readonly isExplicit: boolean;
-  readonly isMarked: boolean;
-}
-
-function classifyCost(check: Check, { policy, isExplicit, isMarked }: CostContext): void {
+function applyCost(check: Check, policy: ChargePolicy): void {
   const isFree = isFreeWhenRejected(check);
-  if (check.hits === 0) check.requiresQuota = policy === ChargePolicy.ALL_OR_NOTHING || isFree;
-  else if (isMarked) check.isPayment = true;
-  else if (check.rule?.countsRejected) check.isPayment = policy !== ChargePolicy.ALL || isFree;
-  else if (isExplicit && exceedsWholeLimit(check.hits, check)) {
-    check.isPayment = true;
-    // Count this cost only if some quota is left. Otherwise a client whose requests are all rejected could keep a
-    // shared counter exhausted forever.
-    check.requiresQuota = check.limit.window.isMetered;
-  }
+  if (check.cost === 'reported') check.isPayment = check.hits > 0;
+  else if (check.hits === 0) check.requiresQuota = policy === ChargePolicy.ALL_OR_NOTHING || isFree;
+  else if (check.rule?.countsRejected) check.isPayment ||= policy !== ChargePolicy.ALL || isFree;
 }
 
 /** A request takes one concurrency slot, whatever it costs. A payment or an end-of-stream call takes none. */
-function classifySlot(check: Check, takesNoSlot: boolean): void {
+function applySlot(check: Check, takesNoSlot: boolean): void {
+  check.isPayment = false;
   if (check.isRefund) check.hits = Math.min(1, check.hits);
   else {
     check.isRefund = takesNoSlot;
@@ -182,15 +156,14 @@ export function separatePayments(decision: Decision): void {
 }
 
 /**
- * Whether exceeding this payment's limit prevents the request's other charges. An ordinary payment does not, because
- * the work is already done.
+ * Whether exceeding this payment's limit prevents the request's other charges. That is so if `charge: all` made an
+ * upfront cost a payment. A reported cost prevents nothing, because the work is already done.
  */
-function canPreventOtherCharges(payment: Check): boolean {
-  const { isBinding, rule, hits } = payment;
-  return isBinding && (rule?.countsRejected === true || exceedsWholeLimit(hits, payment));
+function canPreventOtherCharges({ isBinding, rule, cost }: Check): boolean {
+  return isBinding && rule?.countsRejected === true && cost !== 'reported';
 }
 
 function createZeroHitCheck(payment: Check): Check {
-  const requiresQuota = payment.requiresQuota || payment.limit.isLeased;
+  const requiresQuota = payment.limit.isLeased;
   return Object.assign(new Check(), payment, { hits: 0, isPayment: false, requiresQuota });
 }

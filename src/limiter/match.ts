@@ -15,7 +15,7 @@ import { findMultiplierProblem } from '../core/rules/window.ts';
 import { applyReplaces, Check } from '../core/verdict/check.ts';
 import { isBlockedCharge } from './blocked-customers.ts';
 import type { BrokenDomains } from './broken-domains.ts';
-import { hasAnyExplicitCost } from './costs.ts';
+import { declareCosts, hasAnyCost } from './costs.ts';
 import { ChargePolicy } from './counter-store.ts';
 import type { DecisionFailure } from './decide.ts';
 import type { Decision } from './decision.ts';
@@ -23,7 +23,7 @@ import { isConcurrencyCheck, resolveSlotReleases, stripSlotToken } from './in-fl
 import type { Observer } from './observer.ts';
 import type { DomainOverride } from './override-source.ts';
 import { applyOverrides, type RequestLimitLog } from './request-limits.ts';
-import { createRejectedChecks, findMissingKey } from './required-keys.ts';
+import { createRejectedChecks, findMissingKey, needsNoKeys } from './required-keys.ts';
 import type { RuleSource } from './rule-source.ts';
 
 export interface MatchOptions {
@@ -58,39 +58,50 @@ export function match(
   const { rules, brokenDomains, observer } = options;
   const set = rules.current;
   const domain = set?.domains.get(request.domain);
-  if (domain !== undefined) {
-    if (domain.requiredKeys !== null && override?.forced !== 'open') {
-      decision.missingKey = findMissingKey(request, domain);
-    }
-    const error = matchRules(decision, domain, override, options);
-    if (error !== null) {
-      if (!decision.isRejectedForMissingKey) return { kind: 'invalid', text: error };
-      // The request is invalid and also lacks a required key. Reject it, because Envoy would allow it after an error.
-      decision.checks = createRejectedChecks(request);
-      decision.statuses = decision.checks;
-      return null;
-    }
-    if (domain.customStartDays !== null && !decision.isRejectedForMissingKey) {
-      reportMissingBillingDay(decision.checks, domain, options);
-    }
-    if (domain.hasThresholds) decision.hasThresholds = true;
-    decision.keepsUsage = domain.keepsUsage;
-    if (domain.hasReplaces) applyReplaces(decision.checks);
-    if (domain.hasConcurrencyLimits) resolveSlotReleases(decision);
-    if (domain.hasBlocks) decision.hasBlocks = true;
-    decision.policy = choosePolicy(decision, domain, options.stopsIncrementWhenOver);
-    // A blocked customer's request must not charge the limits of its other descriptors either.
-    if (override !== null && override.forced !== 'open' && decision.checks.some(isBlockedCharge))
-      decision.policy = ChargePolicy.ALL_OR_NOTHING;
-    decision.hasCosts = domain.countsRejected || hasAnyExplicitCost(request);
-    return null;
-  }
+  if (domain !== undefined) return matchDomain(decision, domain, override, options);
   const checks = brokenDomains.has(request.domain, set)
     ? brokenDomains.decide(request.descriptors)
     : createUnknownDomainChecks(request, observer);
   if (checks === null) return NOT_LOADED;
   decision.checks = checks;
   decision.statuses = checks;
+  return null;
+}
+
+function matchDomain(
+  decision: Decision,
+  domain: DomainRules,
+  override: DomainOverride | null,
+  options: MatchOptions,
+): DecisionFailure | null {
+  const { request } = decision;
+  if (domain.requiredKeys !== null && override?.forced !== 'open')
+    decision.missingKey = findMissingKey(request, domain);
+  const error = matchRules(decision, domain, override, options);
+  if (error !== null) {
+    if (!decision.isRejectedForMissingKey) return { kind: 'invalid', text: error };
+    // The request is invalid and also lacks a required key. Reject it, because Envoy would allow it after an error.
+    decision.checks = createRejectedChecks(request);
+    decision.statuses = decision.checks;
+    return null;
+  }
+  decision.hasCosts = domain.countsRejected || hasAnyCost(request);
+  if (decision.hasCosts || decision.missingKey !== null) {
+    declareCosts(decision, domain);
+    // Only the matched rules show whether `costs: reported` exempts the request from `required_keys`.
+    if (needsNoKeys(decision)) decision.missingKey = null;
+  }
+  if (domain.customStartDays !== null && !decision.isRejectedForMissingKey)
+    reportMissingBillingDay(decision.checks, domain, options);
+  decision.hasThresholds = domain.hasThresholds;
+  decision.keepsUsage = domain.keepsUsage;
+  decision.hasBlocks = domain.hasBlocks;
+  if (domain.hasReplaces) applyReplaces(decision.checks);
+  if (domain.hasConcurrencyLimits) resolveSlotReleases(decision);
+  decision.policy = choosePolicy(decision, domain, options.stopsIncrementWhenOver);
+  // A blocked customer's request must not charge the limits of its other descriptors either.
+  if (override !== null && override.forced !== 'open' && decision.checks.some(isBlockedCharge))
+    decision.policy = ChargePolicy.ALL_OR_NOTHING;
   return null;
 }
 

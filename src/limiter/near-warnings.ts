@@ -5,12 +5,14 @@
  * can set (near-markers.ts). The response waits for the result.
  *
  * A payment (a cost reported after the work is done) arrives in Envoy's end-of-stream call, whose response Envoy
- * discards. Weir cannot recognize such a call. If that call claimed the only marker, the client would never see the
+ * discards. Unless its cost is declared, Weir cannot recognize such a call. If that call claimed the only marker, the client would never see the
  * header. Where payments are likely, the header therefore has markers of its own. The table shows which `MarkerKind` a
  * request must claim to send the event and the header:
  *
  *   request                       event    header
+ *   reported cost                 first    none
  *   zero-hit check                first    check
+ *   rule with `costs`             first    second
  *   `charge: all`, cost 1         first    second
  *   `charge: all`, larger cost    first    first, or second if first is taken (a payment may have taken it)
  *   any other charge              first    first
@@ -47,8 +49,9 @@ interface ClaimStep {
 
 const EVENT_ONLY: ClaimStep = { kind: 'first', addsHeader: false };
 const SECOND_MARKER_STEP: ClaimStep = { kind: 'second', addsHeader: true };
+const REPORTED_STEPS: readonly ClaimStep[] = [EVENT_ONLY];
 const ZERO_HIT_STEPS: readonly ClaimStep[] = [EVENT_ONLY, { kind: 'check', addsHeader: true }];
-const SINGLE_HIT_STEPS: readonly ClaimStep[] = [EVENT_ONLY, SECOND_MARKER_STEP];
+const UPFRONT_STEPS: readonly ClaimStep[] = [EVENT_ONLY, SECOND_MARKER_STEP];
 const POSSIBLE_PAYMENT_STEPS: readonly ClaimStep[] = [
   { kind: 'first', addsHeader: true, otherwise: SECOND_MARKER_STEP },
 ];
@@ -159,8 +162,11 @@ function isNear(check: Check, { isAllOrNothing }: Decision): boolean {
 
 /** Uses the cost in the request, because `Check.hits` is also 0 when the over-limit cache rejects the request. */
 function chooseSteps(decision: Decision, index: number): readonly ClaimStep[] {
-  const cost = getRequestedHits(decision, index);
-  if (cost === 0) return ZERO_HIT_STEPS;
-  if (decision.checks[index]?.rule?.countsRejected !== true) return CHARGE_STEPS;
-  return cost === 1 ? SINGLE_HIT_STEPS : POSSIBLE_PAYMENT_STEPS;
+  const { rule, cost } = decision.checks[index] as Check;
+  const hits = getRequestedHits(decision, index);
+  if (cost === 'reported') return REPORTED_STEPS;
+  if (hits === 0) return ZERO_HIT_STEPS;
+  if (cost === 'upfront' || rule?.costs !== null) return UPFRONT_STEPS;
+  if (!rule.countsRejected) return CHARGE_STEPS;
+  return hits === 1 ? UPFRONT_STEPS : POSSIBLE_PAYMENT_STEPS;
 }

@@ -5,7 +5,7 @@
  */
 import type { RuleTally } from '../core/counting/rule-stats.ts';
 import type { OverLimit } from '../core/events/abuse-monitor.ts';
-import { type Descriptor, HITS_UNSET } from '../core/rules/request.ts';
+import type { Descriptor } from '../core/rules/request.ts';
 import type { MonotonicMs } from '../core/time.ts';
 import { type GlobalModes, isAllowedOverLimit } from '../core/verdict/beyond-limit.ts';
 import type { Check } from '../core/verdict/check.ts';
@@ -14,7 +14,6 @@ import { isInQuotaMode } from '../core/verdict/quota-groups.ts';
 import { Code } from '../core/verdict/response.ts';
 import type { Decision } from './decision.ts';
 import { isSlotRelease } from './in-flight.ts';
-import type { PaymentMarkers } from './payment-markers.ts';
 import type { UsageRecorder } from './usage-recorder.ts';
 
 /** Receives each counter that made a response OVER_LIMIT. `counter.requests` is 0 for a payment. */
@@ -42,7 +41,6 @@ export interface RejectionOptions extends GlobalModes {
   readonly decisionObserver?: { readonly onRejected: RejectionListener | null };
   /** Called for each payment whose response is OVER_LIMIT. */
   readonly onPaymentOverLimit?: () => void;
-  readonly markers: Pick<PaymentMarkers, 'has'>;
   readonly usageRecorder?: Pick<UsageRecorder, 'record'>;
   readonly monotonicNow: () => MonotonicMs;
 }
@@ -52,7 +50,7 @@ export interface RejectionOptions extends GlobalModes {
  * received this response during an overload.
  */
 export function countRejection(decision: Decision, options: RejectionOptions, times = 1): void {
-  const isEndOfStreamCall = isEndOfStream(decision, options);
+  const isEndOfStreamCall = isEndOfStream(decision);
   if (!isEndOfStreamCall) countPerLimit(decision, options, times);
   if (decision.overallCode !== Code.OVER_LIMIT) return;
   if (isEndOfStreamCall) options.onPaymentOverLimit?.();
@@ -61,22 +59,18 @@ export function countRejection(decision: Decision, options: RejectionOptions, ti
 
 /**
  * Whether this is the call that Envoy makes after a request has finished, when OVER_LIMIT rejects nothing. The protocol
- * does not identify that call. Weir assumes it if the call releases a concurrency slot, or if all its charges are
- * payments to rules with a recent zero-hit check (`markers`). `Check.isPayment` alone is not enough, because it is also
- * set for ordinary requests with `charge: all` or a cost above the limit.
+ * does not identify that call. Weir assumes it if the call releases a concurrency slot, or if all its charges are for
+ * finished work. `Check.isPayment` alone is not enough, because it is also set for ordinary requests with `charge: all`.
  */
-function isEndOfStream(decision: Decision, { markers }: RejectionOptions): boolean {
-  const { checks, descriptors, request, hasPayments } = decision;
+function isEndOfStream({ checks, descriptors }: Decision): boolean {
   if (descriptors.some(isSlotRelease)) return true;
-  if (!hasPayments) return false;
-  for (let i = 0; i < checks.length; i++) {
-    const { rule, hits, isRefund, isPayment } = checks[i] as Check;
-    if (rule === null || rule.unlimited || isRefund || hits === 0) continue;
-    // A `hitsAddend` of 1 is no sign of a payment: many clients send it with every request.
-    const hasCost = request.hitsAddend > 1 || descriptors[i]?.hitsAddend !== HITS_UNSET;
-    if (!(isPayment && hasCost && markers.has(request.domain, rule))) return false;
+  let hasPayment = false;
+  for (const { rule, hits, isRefund, isPayment, cost } of checks) {
+    if (rule === null || rule.unlimited || isRefund) continue;
+    if (cost === 'reported' || (cost === 'inferred' && isPayment)) hasPayment = true;
+    else if (hits > 0) return false;
   }
-  return true;
+  return hasPayment;
 }
 
 /** A request counts once for every limit that rejects it, however many of its descriptors match that limit. */

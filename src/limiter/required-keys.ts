@@ -2,26 +2,34 @@
  * Implements `required_keys`, so that a client cannot bypass a limit by omitting the header that identifies the client.
  *
  * Envoy's end-of-stream call contains only the descriptors with `apply_on_stream_done`, so it usually lacks the
- * required key. Its payments (costs reported after the work is done), refunds and slot releases are applied anyway. The
- * response is still OVER_LIMIT, so a client gains nothing by imitating such a call. Envoy ignores the response to a
- * real end-of-stream call.
+ * required key. A call with only reported costs, refunds and slot releases therefore needs no key. In any other call
+ * these are applied too, and so are inferred payments. The response is then still OVER_LIMIT, so a client gains nothing
+ * by imitating such a call. Envoy ignores the response to a real end-of-stream call.
  */
 import type { DomainRules } from '../core/rules/domain-rules.ts';
-import type { Descriptor, RateLimitRequest } from '../core/rules/request.ts';
+import { type Descriptor, HITS_UNSET, type RateLimitRequest } from '../core/rules/request.ts';
+import type { Rule } from '../core/rules/rule.ts';
 import { Check } from '../core/verdict/check.ts';
 import { Code } from '../core/verdict/response.ts';
-import { exceedsWholeLimit, getRequestedHits, hasCounter, hasExplicitCost } from './costs.ts';
+import { getRequestedHits, hasCounter } from './costs.ts';
 import type { Decision, MissingKey } from './decision.ts';
 import { isConcurrencyCheck } from './in-flight.ts';
-import type { MarkedRule, PaymentMarkers } from './payment-markers.ts';
 
-type KnownMarkers = Pick<PaymentMarkers, 'has'>;
+export interface RequiredKeyOptions {
+  /** Called for each client request that lacks one of its domain's `required_keys`. */
+  readonly onKeyMissing?: (domain: string, key: string) => void;
+}
 
-const EVERY_RULE_MARKED: KnownMarkers = { has: () => true };
+/** The rules whose undeclared costs are inferred to be payments. */
+interface KnownMarkers {
+  has(domain: string, rule: Rule): boolean;
+}
+
+const NO_MARKERS: KnownMarkers = { has: () => false };
 
 /**
  * Returns the first required key that no descriptor has, preferring one with `on_missing_key: closed`. A request that
- * has only refunds needs no key.
+ * has only refunds and `weir_cost=reported` descriptors needs no key.
  */
 export function findMissingKey(
   { descriptors }: RateLimitRequest,
@@ -34,9 +42,18 @@ export function findMissingKey(
     if (!isOpen) break;
   }
   if (missing === null) return null;
-  const isOnlyRefunds =
-    descriptors.length > 0 && descriptors.every((descriptor) => descriptor.isNegativeHits);
-  return isOnlyRefunds ? null : missing;
+  const isEndOfStream =
+    descriptors.length > 0 &&
+    descriptors.every(({ isNegativeHits, cost }) => isNegativeHits || cost === 'reported');
+  return isEndOfStream ? null : missing;
+}
+
+export function needsNoKeys({ checks }: Decision): boolean {
+  return checks.length > 0 && checks.every(needsNoKey);
+}
+
+function needsNoKey({ isRefund, cost }: Check): boolean {
+  return isRefund || cost === 'reported';
 }
 
 /** The statuses of a request that is rejected for a missing key. They name no limit. Refunds get OK. */
@@ -48,18 +65,14 @@ export function createRejectedChecks({ descriptors }: RateLimitRequest): Check[]
   });
 }
 
-/**
- * For a request that lacks a required key, returns the rules whose payment markers must be read from the store. A
- * marker says that the rule's costs are payments (payment-markers.ts).
- */
-export function findUnknownMarkers(decision: Decision, markers: KnownMarkers): MarkedRule[] {
-  // With `on_missing_key: open`, markers matter only if they could exempt the request from being reported.
-  if (!decision.isRejectedForMissingKey && !isExemptFromKeys(decision, EVERY_RULE_MARKED))
-    return [];
-  return decision.checks.flatMap((check, index) => {
-    const hasCost = hasCounter(check) && !check.isRefund && getRequestedHits(decision, index) > 0;
-    return hasCost && !markers.has(decision.request.domain, check.rule) ? [check.rule] : [];
-  });
+export function reportMissingKey(
+  decision: Decision,
+  { onKeyMissing }: RequiredKeyOptions,
+  markers = NO_MARKERS,
+): void {
+  const { missingKey, request } = decision;
+  if (missingKey !== null && !isExemptFromKeys(decision, markers))
+    onKeyMissing?.(request.domain, missingKey.key);
 }
 
 /**
@@ -74,8 +87,8 @@ export function isExemptFromKeys(decision: Decision, markers: KnownMarkers): boo
     // A descriptor that matches no limit has no payment marker. Its `hits_addend` is the only sign of a payment.
     const isPayment = hasCounter(check)
       ? isPaymentWithoutKey(decision, index, markers)
-      : descriptor.hitsAddend > 0;
-    if (check.isRefund || isPayment) endOfStreamDescriptors.add(descriptor);
+      : check.cost === 'undeclared' && descriptor.hitsAddend > 0;
+    if (needsNoKey(check) || isPayment) endOfStreamDescriptors.add(descriptor);
   }
   return (
     endOfStreamDescriptors.size > 0 &&
@@ -84,9 +97,9 @@ export function isExemptFromKeys(decision: Decision, markers: KnownMarkers): boo
 }
 
 /** A request that is rejected for a missing key keeps only its payments, refunds and checks with `charge: all`. */
-export function keepEndOfStreamChecks(decision: Decision, markers: KnownMarkers): void {
+export function keepEndOfStreamChecks(decision: Decision, markers = NO_MARKERS): void {
   for (const [index, check] of decision.checks.entries()) {
-    if (check.isRefund) continue;
+    if (needsNoKey(check)) continue;
     const isCharged =
       hasCounter(check) &&
       !isConcurrencyCheck(check) &&
@@ -97,12 +110,10 @@ export function keepEndOfStreamChecks(decision: Decision, markers: KnownMarkers)
 }
 
 function isPaymentWithoutKey(decision: Decision, index: number, markers: KnownMarkers): boolean {
-  const check = decision.checks[index] as Check;
-  const hits = getRequestedHits(decision, index);
-  if (!hasCounter(check) || hits === 0) return false;
-  if (markers.has(decision.request.domain, check.rule)) return true;
-  if (!hasExplicitCost(decision, index)) return false;
-  return (
-    check.rule.countsRejected || (!isConcurrencyCheck(check) && exceedsWholeLimit(hits, check))
-  );
+  const { checks, descriptors, request } = decision;
+  const check = checks[index] as Check;
+  if (!hasCounter(check) || check.cost === 'upfront' || getRequestedHits(decision, index) === 0)
+    return false;
+  const isExplicit = request.hitsAddend > 0 || descriptors[index]?.hitsAddend !== HITS_UNSET;
+  return markers.has(request.domain, check.rule) || (isExplicit && check.rule.countsRejected);
 }

@@ -178,5 +178,6 @@ function mustMatchReference(
 function usesWeirOnlyOptions({ rule, limit }: Check): boolean {
   if (rule === null) return false;
   if (limit.window.isMetered || limit.isLeased) return true;
+  if (rule.costs !== null) return true;
   return rule.options !== NO_LIMIT_OPTIONS || rule.onLimit !== null || rule.countsRejected;
 }

@@ -7,13 +7,12 @@
  * not wait for them.
  */
 import type { Limit } from '../core/rules/limit.ts';
-import { type Descriptor, HITS_UNSET } from '../core/rules/request.ts';
+import type { Descriptor } from '../core/rules/request.ts';
 import type { Rule } from '../core/rules/rule.ts';
 import { createRetentionWindow, type LimitWindow } from '../core/rules/window.ts';
 import type { WallMs } from '../core/time.ts';
-import type { Check } from '../core/verdict/check.ts';
+import { type Check, isWorkDone } from '../core/verdict/check.ts';
 import { Code } from '../core/verdict/response.ts';
-import { isCustomerBlocked } from './blocked-customers.ts';
 import { getRequestedHits } from './costs.ts';
 import {
   type ChargeListener,
@@ -24,7 +23,6 @@ import {
 import type { Decision } from './decision.ts';
 import { isSlotRelease } from './in-flight.ts';
 import { createMarkerCharge, createMarkerLimit } from './markers.ts';
-import type { PaymentMarkers } from './payment-markers.ts';
 
 export type UsageKind = 'allowed' | 'rejected' | 'refunded';
 
@@ -46,8 +44,6 @@ export interface UsageRecorderOptions {
   readonly wallNow: () => WallMs;
 }
 
-type Markers = Pick<PaymentMarkers, 'has'>;
-
 /** During an outage, the store keeps the hits and replays them, so a failure needs no handling here. */
 const IGNORE_RESULT: ChargeListener = { onComplete: () => {} };
 
@@ -61,7 +57,7 @@ export class UsageRecorder {
   }
 
   /** `times` is the number of identical requests that received this decision. */
-  record(decision: Decision, markers: Markers, times: number): void {
+  record(decision: Decision, times: number): void {
     const { checks, requestId } = decision;
     // Allocated lazily, so that limits without `keep_periods` cause no allocation.
     let charges: Check[] | null = null;
@@ -71,9 +67,7 @@ export class UsageRecorder {
       if (check.rule?.options.keptPeriods === undefined || check.degraded === 'override') continue;
       const hits = getRequestedHits(decision, index) * times;
       if (hits === 0 || isSlotRelease(decision.descriptors[index] as Descriptor)) continue;
-      (charges ??= []).push(
-        this.#createCharge(check, classifyHits(decision, index, markers), hits),
-      );
+      (charges ??= []).push(this.#createCharge(check, classifyHits(decision, check), hits));
     }
     if (charges === null) return;
     const group = {
@@ -123,14 +117,7 @@ export class UsageRecorder {
  * A payment or an end-of-stream call reports work that is already done, so its cost is usage even if it exceeds the
  * limit.
  */
-function classifyHits(decision: Decision, index: number, markers: Markers): UsageKind {
-  const { checks, descriptors, request, overallCode } = decision;
-  const { isRefund, rule } = checks[index] as Check;
-  if (isRefund) return 'refunded';
-  if (overallCode === Code.OK || descriptors.some(isSlotRelease)) return 'allowed';
-  // A blocked customer's costs are never counted, so they are not payments.
-  if (isCustomerBlocked({ rule })) return 'rejected';
-  // A `hitsAddend` of 1 is no sign of a payment: many clients send it with every request.
-  const hasCost = request.hitsAddend > 1 || descriptors[index]?.hitsAddend !== HITS_UNSET;
-  return hasCost && markers.has(request.domain, rule as Rule) ? 'allowed' : 'rejected';
+function classifyHits({ overallCode }: Decision, check: Check): UsageKind {
+  if (check.isRefund) return 'refunded';
+  return overallCode === Code.OK || isWorkDone(check) ? 'allowed' : 'rejected';
 }

@@ -30,6 +30,7 @@ type SharedOptionName =
   | 'onKeyMissing'
   | 'onBillingDayMissing'
   | 'onCostDropped'
+  | 'onUnknownCost'
   | 'sharedKeyPrefix'
   | 'thresholds';
 
@@ -105,6 +106,11 @@ export function buildLimiterOptions(
     onPaymentOverLimit: () => telemetry.paymentOverLimit(),
     sharedKeyPrefix: getSharedKeyPrefix(settings),
     onCostDropped: createDroppedCostMonitor(telemetry, logger, monotonicNow),
+    onUnknownCost: (domain, value) =>
+      log(
+        "a request has an unknown weir_cost: counting its cost as upfront. Use 'reported' or 'upfront'",
+        `${domain}: ${value}`,
+      ),
     onKeyMissing: (domain, key) => {
       telemetry.keyMissing(domain);
       log('a request is missing a key that its domain requires', `${domain}: ${key}`);

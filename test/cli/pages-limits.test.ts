@@ -51,6 +51,7 @@ const TESTS: Readonly<Record<string, readonly Readonly<Record<string, string>>[]
 };
 const TESTED_ELSEWHERE = [
   'docs/reference/limits.md',
+  'docs/reference/costs.md',
   'docs/guides/recipes.md',
   'docs/guides/llm-tokens.md',
 ];

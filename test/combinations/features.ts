@@ -34,7 +34,11 @@ const DETECTORS: Readonly<Record<string, Detector>> = {
   'request-supplied limit': ({ call }) => call.descriptors.some(({ limit }) => limit !== undefined),
   'missing required key': ({ plan }) => plan.missingKey !== null,
   'zero-hit check': ({ call }) => call.descriptors.some(({ hits }) => hits === 0),
-  payment: ({ plan }) => plan.checks.some(({ isPaidAfterwards }) => isPaidAfterwards),
+  'inferred payment': ({ plan }) =>
+    plan.checks.some(({ isPaidAfterwards, declared }) => isPaidAfterwards && declared === null),
+  'reported cost': ({ plan }) => plan.checks.some(({ declared }) => declared === 'reported'),
+  'upfront cost': ({ plan }) =>
+    plan.checks.some(({ declared, isNamedCost }) => declared === 'upfront' && isNamedCost),
   refund: ({ call }) => call.descriptors.some(({ isRefund }) => isRefund),
   'over-limit cache': ({ mayUseCache }) => mayUseCache,
   block: ({ outcome }) => outcome.readings.some(({ block }) => block !== undefined),

@@ -3,10 +3,13 @@
 export const UNITS = ['second', 'minute', 'hour', 'day', 'week', 'month', 'year'] as const;
 export type Unit = (typeof UNITS)[number];
 
+export type Costs = 'upfront' | 'reported';
+
 /** The properties of the following five types are the keys of a limits file. */
 export interface LimitsFile {
   readonly domain: string;
   readonly charge?: 'all' | 'all_or_nothing';
+  readonly costs?: Costs;
   readonly required_keys?: readonly string[];
   readonly on_missing_key?: 'closed' | 'open';
   readonly on_limit?: OnLimit;
@@ -27,6 +30,7 @@ export interface FileRule {
   readonly shadow_mode?: true;
   readonly quota_mode?: true;
   readonly charge?: 'all';
+  readonly costs?: Costs;
   readonly on_limit?: OnLimit;
   readonly timezone?: string;
   readonly week_starts?: string;
@@ -98,6 +102,8 @@ export interface Descriptor {
   readonly entries: readonly Entry[];
   /** `hits_addend` of the descriptor. */
   readonly hits?: number;
+  /** The value of a `weir_cost` entry. */
+  readonly cost?: Costs | 'misspelled';
   readonly isRefund?: true;
   readonly limit?: RequestLimit;
   /** Makes a refund a slot release. */

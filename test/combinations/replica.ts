@@ -191,9 +191,13 @@ export class Replica {
 }
 
 function encodeCall(domain: string, call: Call): Buffer {
-  const descriptors = call.descriptors.map(({ entries, hits, isRefund, limit, slot }) =>
+  const descriptors = call.descriptors.map(({ entries, hits, cost, isRefund, limit, slot }) =>
     create(RateLimitDescriptorSchema, {
-      entries: slot ? [...entries, { key: 'weir_place', value: slot.token }] : [...entries],
+      entries: [
+        ...entries,
+        ...(cost ? [{ key: 'weir_cost', value: cost }] : []),
+        ...(slot ? [{ key: 'weir_place', value: slot.token }] : []),
+      ],
       isNegativeHits: isRefund === true,
       ...(hits !== undefined && { hitsAddend: BigInt(hits) }),
       ...(limit && {

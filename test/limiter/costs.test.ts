@@ -78,7 +78,7 @@ const CASES: readonly Case[] = [
   {
     name: 'all or nothing',
     file: `${singleLimit(HOURLY)}\ncharge: all_or_nothing`,
-    steps: 'user=ann@1200 rejected, user=ann@0 rejected',
+    steps: 'user=ann@1200 rejected, user=ann@0, user=ann@1200, user=ann@0 rejected',
   },
   {
     name: 'charge: all',
@@ -100,12 +100,12 @@ const CASES: readonly Case[] = [
     file: `${singleLimit(HOURLY)}
   - key: model
     rate_limits: [{ unit: hour, requests_per_unit: 5000 }, { unit: day, requests_per_unit: 50000 }]`,
-    steps: 'user=ann@1200;model=a@1200 rejected, user=ann@0;model=a@0 rejected',
+    steps: 'user=ann@0;model=a@0, user=ann@1200;model=a@1200, user=ann@0;model=a@0 rejected',
   },
   {
     name: 'a limit beside a concurrency limit',
     file: `${singleLimit(HOURLY)}\n  - { key: model, concurrent: { requests: 5, expires: 1h } }`,
-    steps: 'user=ann@1200;model=a@1200 rejected, user=ann@0;model=a@0 rejected',
+    steps: 'user=ann@0;model=a@0, user=ann@1200;model=a@1200, user=ann@0;model=a@0 rejected',
   },
   {
     name: 'failed logins',
@@ -115,9 +115,9 @@ const CASES: readonly Case[] = [
     steps: `${'user=ann@0, user=ann@1, '.repeat(5)}user=ann@0 rejected`,
   },
   {
-    name: 'a surcharge that is larger than the whole limit',
+    name: 'a cost above the whole limit, which is no payment without a zero-hit check',
     file: `${singleLimit('unit: hour, requests_per_unit: 2500')}\ncharge: all_or_nothing`,
-    steps: 'user=ann@1000, user=ann@3000 rejected, user=ann@1000 rejected',
+    steps: 'user=ann@1000, user=ann@3000 rejected, user=ann@1500',
   },
   {
     name: 'twenty concurrent payments',

@@ -99,8 +99,8 @@ class Bucket {
 interface Operation {
   readonly limit: ModelLimit;
   readonly counter: Window | Bucket;
-  /** `overpay` is a cost above the whole limit. A block turns a charge into a `read`. */
-  readonly action: 'charge' | 'pay' | 'overpay' | 'check' | 'refund' | 'read';
+  /** A block turns a charge into a `read`. */
+  readonly action: 'charge' | 'pay' | 'check' | 'refund' | 'read';
   readonly hits: number;
   /** `charge: all` */
   readonly countsRejected: boolean;
@@ -160,24 +160,24 @@ export class Oracle {
   }
 
   #apply(all: readonly Operation[], isAllOrNothing: boolean, now: number): LimitResult[] {
-    for (const { limit, action, counter, hits } of all) {
-      const hasQuota = counter.count(now) < limit.capacity || limit.kind === 'fixed';
-      if (action === 'pay' || (action === 'overpay' && hasQuota)) counter.add(hits, now);
+    for (const { action, counter, hits } of all) {
+      // Reading a counter removes its expired hits.
+      counter.count(now);
+      if (action === 'pay') counter.add(hits, now);
       if (action === 'refund') counter.take(hits);
     }
     const isFull = ({ limit, counter, action, hits }: Operation): boolean => {
       const count = counter.count(now);
       if (action === 'refund') return false;
-      if (action === 'overpay') return true;
       if (action === 'pay' || action === 'read') return count > limit.capacity;
       // Where rejections consume nothing, a zero-hit check tests whether any quota is left.
       const needsOneHit = action === 'check' && (isAllOrNothing || limit.kind !== 'fixed');
       return count + (needsOneHit ? 1 : hits) > limit.capacity;
     };
     const isOver = all.map(isFull);
-    // A payment blocks no other charge, unless it exceeds the whole limit or has `charge: all`.
-    const blocksOthers = ({ action, limit, hits, countsRejected }: Operation): boolean =>
-      !limit.isShadow && (action !== 'pay' || countsRejected || hits > limit.capacity);
+    // A payment blocks no other charge, unless it has `charge: all`.
+    const blocksOthers = ({ action, limit, countsRejected }: Operation): boolean =>
+      !limit.isShadow && (action !== 'pay' || countsRejected);
     const isBlocked = all.some((item, index) => isOver[index] && blocksOthers(item));
     for (const [index, { action, limit, counter, hits }] of all.entries()) {
       const fits =
@@ -217,7 +217,6 @@ export class Oracle {
     if (isRefund) return { ...item, action: 'refund', hits: cost };
     if (cost === 0) return { ...item, action: 'check', hits: 0 };
     if (isPaidLater || rule.countsRejected) return { ...item, action: 'pay', hits: cost };
-    const exceedsWholeLimit = hits !== null && cost > limit.capacity;
-    return { ...item, action: exceedsWholeLimit ? 'overpay' : 'charge', hits: cost };
+    return { ...item, action: 'charge', hits: cost };
   }
 }

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { MemoryCounterStore } from '../../src/counters/memory/memory-counter-store.ts';
-import { PaymentMarkers } from '../../src/limiter/payment-markers.ts';
+import { PaymentMarkers } from '../../src/limiter/inference/payment-markers.ts';
 
 const RULE = { descriptorPath: 'tokens' };
 const CALLER = { request: { domain: 'pay' }, deadlineMs: 0 };

@@ -125,6 +125,7 @@ export function testRule({ unit = Unit.HOUR, ...extra }: TestRule = {}): Rule {
     quotaMode: false,
     replaces: [],
     countsRejected: false,
+    costs: null,
     options: NO_LIMIT_OPTIONS,
     thresholds: null,
     plans: null,

@@ -12,7 +12,7 @@ const WEEK_STARTS = new Map(WEEKDAYS.map((day) => [day.toLowerCase(), day]));
 
 /** Returns `parent` overridden by the keys in `map`. Returns the same object if `map` sets none. */
 export function readInherited(map: TreeMap, parent: InheritedSettings): InheritedSettings {
-  const { critical, charge } = map;
+  const { critical, charge, costs } = map;
   const failureMode = FAILURE_MODES.find((mode) => mode === map['on_store_failure']);
   const timeZone = asString(map['timezone']);
   const weekStart = WEEK_STARTS.get(asString(map['week_starts']));
@@ -22,6 +22,7 @@ export function readInherited(map: TreeMap, parent: InheritedSettings): Inherite
     ...(timeZone !== '' && { timeZone }),
     ...(weekStart !== undefined && { weekStart }),
     ...(charge === 'all' && { countsRejected: true }),
+    ...((costs === 'upfront' || costs === 'reported') && { costs }),
   };
   return Object.keys(own).length === 0 ? parent : { ...parent, ...own };
 }

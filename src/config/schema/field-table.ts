@@ -290,7 +290,19 @@ export const FIELD_TABLE: readonly Field[] = [
     docs: {
       root: 'Whether a rejected request consumes quota. `all` charges a rejected request to every matching limit in this file. `all_or_nothing` charges it to none. The default depends on the matching rules. If one has multiple limits or a concurrency limit, nothing is charged. Otherwise, only fixed windows are charged. Exceeding a limit in shadow_mode or quota_mode does not stop other limits from being charged. `all_or_nothing` applies to the whole domain, so merged files that set charge must agree.',
       descriptor:
-        'With `all`, rejected requests are charged to the limits of this descriptor and nested ones. Use it for costs charged after the response, or to keep rejecting clients that do not back off.',
+        'With `all`, rejected requests are charged to the limits of this descriptor and nested ones. Use it to keep rejecting clients that do not back off.',
+    },
+  },
+  {
+    name: 'costs',
+    kind: 'word',
+    words: ['upfront', 'reported'],
+    isWeirOnly: true,
+    since: '0.5.0',
+    docs: {
+      root: 'What an explicit cost (hits_addend) means if its descriptor has no weir_cost entry. An `upfront` cost asks for quota, and is not billed if it is rejected. A `reported` cost is for finished work, and is counted and billed in full, even beyond the limit. Without this key, Weir infers the meaning from recent zero-hit checks. A descriptor can override this key.',
+      descriptor:
+        'What an explicit cost without a weir_cost entry means: upfront (a request for quota) or reported (finished work). Applies to this descriptor and nested ones, unless they override it.',
     },
   },
   {

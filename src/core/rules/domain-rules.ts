@@ -72,6 +72,7 @@ export class DomainRules {
   readonly onLimit: OnLimit | null;
   /** Null if no limit has `starts_on`. */
   readonly customStartDays: CustomStartDays | null;
+  readonly #costs: Rule['costs'];
   readonly #options: CompileOptions;
 
   constructor(domain: string, tree: CompiledTree, options: CompileOptions) {
@@ -93,6 +94,7 @@ export class DomainRules {
     this.customStartDays = hasStartDays
       ? new CustomStartDays(tree.rules, { domain, keyFormat })
       : null;
+    this.#costs = tree.costs ?? null;
     this.#options = options;
   }
 
@@ -161,6 +163,17 @@ export class DomainRules {
     return format.formatScope(this.domain, NO_WINDOW, keys, '') + values.join('');
   }
 
+  /** Returns the `costs` of the deepest descriptor in the file that matches the first entries, or else the top-level one. */
+  findCosts(entries: readonly Entry[]): Rule['costs'] {
+    let node = this.root;
+    for (const entry of entries) {
+      const next = node.step(entry);
+      if (next === null) break;
+      node = next;
+    }
+    return node === this.root ? this.#costs : (node.spec.costs ?? null);
+  }
+
   /** Returns the node of the last entry, or null if an entry does not match. */
   #findNode(entries: readonly Entry[]): RuleNode | null {
     let node: RuleNode | null = this.root;
@@ -195,7 +208,8 @@ export class DomainRules {
     const counterpart = found
       ? (this.customStartDays?.resolveNode(found, descriptor) ?? found).rule
       : null;
-    const source = { entries, limit, counterpart, onLimit: this.onLimit, path, stats };
+    const costs = counterpart === null ? this.findCosts(entries) : counterpart.costs;
+    const source = { entries, limit, counterpart, onLimit: this.onLimit, costs, path, stats };
     const rule = createRequestRule(source, this.#options);
     check.rule = rule;
     check.stats = stats;
@@ -282,7 +296,7 @@ function setCounterKey(check: Check, scope: string, suffix: string): void {
 
 function toNodeSpec(config: DescriptorConfig): NodeSpec {
   const { key, value, cidr, values = cidr, valueToMetric, shareThreshold, metadata } = config;
-  const spec = { key, value, valueToMetric, shareThreshold, metadata };
+  const spec = { key, value, valueToMetric, shareThreshold, metadata, costs: config.costs };
   if (values === undefined) return { kind: classifyNode(key, value), ...spec };
   const kind = cidr === undefined ? NodeKind.LIST : NodeKind.CIDR;
   return { kind, ...spec, value: formatListName(values), values };

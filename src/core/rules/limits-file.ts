@@ -3,6 +3,7 @@
  * passed from the parser thread by structured clone.
  */
 import type { FailureMode } from '../verdict/failure-mode.ts';
+import type { CostDeclaration } from './request.ts';
 import type { StartDay } from './start-day.ts';
 import type { Unit } from './unit.ts';
 import type { LocalCalendar, Meter } from './window.ts';
@@ -97,6 +98,7 @@ export interface InheritedSettings extends LocalCalendar {
   readonly isCritical?: boolean;
   /** `charge: all` */
   readonly countsRejected?: boolean;
+  readonly costs?: CostDeclaration;
 }
 
 /**
@@ -141,6 +143,8 @@ export interface DomainSettings {
   readonly requiredKeys: readonly RequiredKey[];
   /** The top-level `on_limit`, for rejections without a rule, such as for a missing required key. */
   readonly onLimit: OnLimit | null;
+  /** The top-level `costs`, for request-supplied limits that match no descriptor. Absent if merged files disagree. */
+  readonly costs?: CostDeclaration | undefined;
 }
 
 export const DEFAULT_DOMAIN_SETTINGS: DomainSettings = {

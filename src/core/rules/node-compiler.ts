@@ -73,6 +73,7 @@ export function attachRule(
     quotaMode: descriptor.quotaMode,
     replaces: limit.replaces,
     countsRejected: descriptor.countsRejected ?? false,
+    costs: descriptor.costs ?? null,
     // Every option adds a display line, so a limit without lines has no options. Using the shared empty object then
     // lets `limit` be garbage collected.
     options: limit.displayLines === undefined ? NO_LIMIT_OPTIONS : limit,

@@ -35,6 +35,7 @@ export interface RequestRuleInput {
   readonly counterpart: Rule | null;
   /** The top-level `on_limit` of the file. */
   readonly onLimit: OnLimit | null;
+  readonly costs: Rule['costs'];
   readonly path: string;
   readonly stats: RuleStats;
 }
@@ -85,6 +86,7 @@ export function createRequestRule(input: RequestRuleInput, settings: RequestRule
     quotaMode: false,
     replaces: [],
     countsRejected: counterpart?.countsRejected ?? false,
+    costs: input.costs,
     options: inheritBlockFor(counterpart, inheritOptions(counterpart, sharesWindow)),
     thresholds: null,
     plans: null,

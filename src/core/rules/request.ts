@@ -42,6 +42,9 @@ export interface StartDays {
   readonly entries: readonly { readonly key: string; readonly day: StartDay }[];
 }
 
+/** Whether a cost asks for quota (`upfront`) or is for work that is already done (`reported`). */
+export type CostDeclaration = 'upfront' | 'reported';
+
 /** `RateLimitDescriptor`. */
 export interface Descriptor {
   readonly entries: readonly Entry[];
@@ -52,6 +55,8 @@ export interface Descriptor {
   readonly isNegativeHits: boolean;
   /** Set once `CustomStartDays` has removed the start day entries from `entries`. */
   readonly starts?: StartDays;
+  /** Set once `extractCostEntry` has removed a `weir_cost` entry from `entries`. */
+  readonly cost?: CostDeclaration;
 }
 
 /** Returns the descriptor's `hits_addend` if it is set. Otherwise returns the request's, where 0 means 1. */

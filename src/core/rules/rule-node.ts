@@ -9,7 +9,7 @@
 import { intern } from '../intern.ts';
 import type { JsonObject } from './limits-file.ts';
 import { type Network, NetworkTable, parseNetwork } from './networks.ts';
-import type { Entry } from './request.ts';
+import type { CostDeclaration, Entry } from './request.ts';
 import type { Rule } from './rule.ts';
 import { compileWildcard, isWildcard } from './wildcard.ts';
 import { WildcardList } from './wildcard-list.ts';
@@ -42,6 +42,8 @@ export interface NodeSpec {
   readonly valueToMetric: boolean;
   readonly shareThreshold: boolean;
   readonly metadata: JsonObject | null;
+  /** The descriptor's own or inherited `costs`. */
+  readonly costs?: CostDeclaration | undefined;
 }
 
 /** The children that share one descriptor key. */

@@ -2,6 +2,7 @@
 import type { RuleStats, RuleTally } from '../counting/rule-stats.ts';
 import type { Limit } from './limit.ts';
 import type { JsonObject, LimitOptions, OnLimit, Plans } from './limits-file.ts';
+import type { CostDeclaration } from './request.ts';
 import type { StartDay } from './start-day.ts';
 import type { LimitWindow } from './window.ts';
 
@@ -36,6 +37,8 @@ export interface Rule {
   readonly replaces: readonly string[];
   /** `charge: all`: rejected requests also consume the limit. */
   readonly countsRejected: boolean;
+  /** `costs`: what an explicit cost without a `weir_cost` entry means. Null if Weir infers that. */
+  readonly costs: CostDeclaration | null;
   readonly options: LimitOptions;
   /** Null without `warn_near` and `suggest`. */
   readonly thresholds: LimitThresholds | null;

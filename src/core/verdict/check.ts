@@ -5,9 +5,20 @@
  */
 import type { RuleStats } from '../counting/rule-stats.ts';
 import { type Limit, NO_LIMIT } from '../rules/limit.ts';
+import type { CostDeclaration } from '../rules/request.ts';
 import type { Rule } from '../rules/rule.ts';
 import type { DegradedReason } from './failure-mode.ts';
 import { Code } from './response.ts';
+
+/**
+ * What a check's cost stands for:
+ *
+ * - `upfront`: declared as a request for quota
+ * - `reported`: declared as finished work
+ * - `inferred`: not declared, and inferred to be finished work
+ * - `undeclared`: not declared, and treated as a request for quota. A request without any cost always has this kind.
+ */
+type CostKind = CostDeclaration | 'inferred' | 'undeclared';
 
 export class Check {
   /** Null if no rule matched, or if another matched rule lists this one in `replaces`. */
@@ -21,6 +32,7 @@ export class Check {
   /** Differs from `rule.stats` if the stats path contains request values. */
   stats: RuleStats | null = null;
   hits = 0;
+  cost: CostKind = 'undeclared';
   isRefund = false;
   isPayment = false;
   requiresQuota = false;
@@ -55,6 +67,11 @@ export class Check {
     this.rule = null;
     this.stats = null;
   }
+}
+
+/** Whether the cost is for finished work, which is usage even if the response is OVER_LIMIT. */
+export function isWorkDone({ cost }: Pick<Check, 'cost'>): boolean {
+  return cost === 'reported' || cost === 'inferred';
 }
 
 /**

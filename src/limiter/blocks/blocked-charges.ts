@@ -2,15 +2,12 @@
  * Finds a request's checks that have `block_for`, and applies running blocks to the request's charges. A payment is a
  * cost that is reported after the work is done (costs.ts).
  */
-import { HITS_UNSET } from '../../core/rules/request.ts';
-import type { Rule } from '../../core/rules/rule.ts';
 import type { DurationMs } from '../../core/time.ts';
-import type { Check } from '../../core/verdict/check.ts';
+import { type Check, isWorkDone } from '../../core/verdict/check.ts';
 import { isCustomerBlocked } from '../blocked-customers.ts';
-import { getRequestedHits, hasCounter } from '../costs.ts';
+import { getRequestedHits, hasCounter, hasNonDefaultCost } from '../costs.ts';
 import type { Decision } from '../decision.ts';
 import { isConcurrencyCheck, isSlotRelease } from '../in-flight.ts';
-import type { PaymentMarkers } from '../payment-markers.ts';
 import { type BlockKeyOptions, buildBlockKey, getBlockMs, isShadowBlock } from './block-marker.ts';
 
 /** A check whose limit has `block_for`, and the state of its counter's block. */
@@ -31,8 +28,8 @@ export interface Blockable {
 }
 
 /**
- * Returns the checks with `block_for`, or null if there are none. Blocks do not apply to refunds, to calls that release
- * concurrency slots, or to requests rejected by `required_keys`.
+ * Returns the checks with `block_for`, or null if there are none. Blocks do not apply to refunds, to reported costs, to
+ * calls that release concurrency slots, or to requests rejected by `required_keys`.
  */
 export function listBlockable(decision: Decision, options: BlockKeyOptions): Blockable[] | null {
   const { checks, descriptors, isRejectedForMissingKey } = decision;
@@ -40,6 +37,7 @@ export function listBlockable(decision: Decision, options: BlockKeyOptions): Blo
   for (let index = 0; index < checks.length; index++) {
     const check = checks[index] as Check;
     if (getBlockMs(check) === 0 || check.isRefund || isCustomerBlocked(check)) continue;
+    if (check.cost === 'reported') continue;
     (blockable ??= []).push({
       check,
       index,
@@ -54,45 +52,19 @@ export function listBlockable(decision: Decision, options: BlockKeyOptions): Blo
 }
 
 /**
- * Whether the check at `index` has an explicit cost that may be a payment. A request-level `hits_addend` of 1 does not
- * count, because many clients send that default explicitly.
- */
-export function hasNonDefaultCost({ request, descriptors }: Decision, index: number): boolean {
-  const hits = descriptors[index]?.hitsAddend;
-  return hits === HITS_UNSET ? request.hitsAddend > 1 : hits !== 0;
-}
-
-/**
- * Whether the check at `index` has a payment: its cost is explicit, and its rule has recently received a zero-hit
- * check.
- */
-export function isPaidAfterward(
-  decision: Decision,
-  index: number,
-  markers: PaymentMarkers,
-): boolean {
-  const { rule } = decision.checks[index] as Check;
-  return hasNonDefaultCost(decision, index) && markers.has(decision.request.domain, rule as Rule);
-}
-
-/**
  * Whether the check at `index` is a zero-hit check, and the same request has a payment to the same counter. Another
  * region sends such a pair to report a request that it has already allowed (envoy/multi-region.yaml). No client is
  * waiting for the result, so the check must not start a block.
  */
-export function isPartOfPayment(
-  decision: Decision,
-  index: number,
-  markers: PaymentMarkers,
-): boolean {
+export function isPartOfPayment(decision: Decision, index: number): boolean {
   if (getRequestedHits(decision, index) > 0) return false;
   const { key, limit } = decision.checks[index] as Check;
   return decision.checks.some(
-    (other, otherIndex) =>
+    (other) =>
       other.isPayment &&
       other.key === key &&
       other.limit.window.id === limit.window.id &&
-      isPaidAfterward(decision, otherIndex, markers),
+      isWorkDone(other),
   );
 }
 
@@ -113,13 +85,12 @@ function isEnforced({ remainingMs, isShadow }: Blockable): boolean {
  * Turns the charges of a blocked request into reads, which still provide the headers and the retry delay. A block in
  * `quota_mode` does not reject the request, so it affects only its own counter.
  *
- * An explicit cost is still counted if it is a payment or its limit has `charge: all`, because the work may already
- * have been done.
+ * A payment is still counted. So is an undeclared cost of a limit with `charge: all`, because the work may already have
+ * been done.
  */
 export function withholdCharges(
   decision: Decision,
   blocks: readonly Blockable[],
-  markers: PaymentMarkers,
   isGlobalQuotaMode: boolean,
 ): void {
   const { checks } = decision;
@@ -129,7 +100,7 @@ export function withholdCharges(
   for (const [index, check] of checks.entries()) {
     const block = enforced.find((candidate) => candidate.check === check);
     if ((block === undefined && !isRejected) || check.isRefund || check.isKnownOver) continue;
-    if (!hasCounter(check) || mayBePayment(decision, index, markers)) continue;
+    if (!hasCounter(check) || mayBePayment(decision, index)) continue;
     if (check.hits > 0) {
       // `requiresQuota` makes the store report the time until one hit is allowed again.
       check.requiresQuota = block !== undefined && check.hits === 1 && check.limit.window.isMetered;
@@ -145,8 +116,9 @@ export function withholdCharges(
   if (decision.hasWithheldCharges && decision.requestId !== '') decision.requestId += ' blocked';
 }
 
-function mayBePayment(decision: Decision, index: number, markers: PaymentMarkers): boolean {
+function mayBePayment(decision: Decision, index: number): boolean {
   const check = decision.checks[index] as Check;
-  if (isConcurrencyCheck(check) || !hasNonDefaultCost(decision, index)) return false;
-  return isPaidAfterward(decision, index, markers) || check.rule?.countsRejected === true;
+  if (isConcurrencyCheck(check) || check.cost === 'upfront') return false;
+  if (isWorkDone(check)) return true;
+  return check.rule?.countsRejected === true && hasNonDefaultCost(decision, index);
 }

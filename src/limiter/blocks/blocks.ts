@@ -8,14 +8,14 @@
  * If the store fails, this process enforces the blocks that it remembers (known-blocks.ts), whatever the failure mode.
  */
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
-import type { Check } from '../../core/verdict/check.ts';
+import { type Check, isWorkDone } from '../../core/verdict/check.ts';
 import { isOver } from '../../core/verdict/reading.ts';
 import { computeCounterDelayMs } from '../../core/verdict/retry-delay.ts';
-import { getRequestedHits, hasCounter } from '../costs.ts';
+import { getRequestedHits } from '../costs.ts';
 import type { Decision } from '../decision.ts';
+import type { CostInference } from '../inference/cost-inference.ts';
 import { MarkerCall } from '../markers.ts';
 import type { DomainOverride } from '../override-source.ts';
-import type { MarkedRule, PaymentMarkers } from '../payment-markers.ts';
 import {
   type BlockKeyOptions,
   createBlockCharge,
@@ -24,8 +24,6 @@ import {
 } from './block-marker.ts';
 import {
   type Blockable,
-  hasNonDefaultCost,
-  isPaidAfterward,
   isPartOfPayment,
   isRejectedByBlock,
   listBlockable,
@@ -51,10 +49,10 @@ export interface BlockOptions extends KnownBlockOptions, BlockKeyOptions {
 export class Blocks {
   readonly #options: BlockOptions;
   readonly #known: KnownBlocks;
-  readonly #paymentMarkers: PaymentMarkers;
+  readonly #inference: Pick<CostInference, 'prefetch'>;
 
-  constructor(options: BlockOptions, paymentMarkers: PaymentMarkers) {
-    this.#paymentMarkers = paymentMarkers;
+  constructor(options: BlockOptions, inference: Pick<CostInference, 'prefetch'>) {
+    this.#inference = inference;
     this.#options = options;
     this.#known = new KnownBlocks(options);
   }
@@ -69,29 +67,16 @@ export class Blocks {
     }
     decision.isForcedLocal = forced === 'local';
     decision.blocks = {
-      withhold: () =>
-        withholdCharges(decision, blocks, this.#paymentMarkers, this.#options.isGlobalQuotaMode),
+      withhold: () => withholdCharges(decision, blocks, this.#options.isGlobalQuotaMode),
       enforce: (onEnforced) => this.#enforce(decision, blocks, onEnforced),
     };
-    // A blocked request's payments are still counted. A rule's payment marker shows that its costs are payments
-    // (payment-markers.ts). So the markers that this process does not know are read along with the blocks.
-    const rules = this.#listUnknownPaymentMarkers(decision);
-    let pendingReads = rules.length > 0 ? 2 : 1;
+    let pendingReads = 2;
     const onRead = (): void => {
       pendingReads -= 1;
       if (pendingReads === 0) runGuarded(decision, done);
     };
-    if (rules.length > 0) this.#paymentMarkers.read(decision, rules, onRead);
+    this.#inference.prefetch(decision, onRead);
     this.#readBlocks(decision, blocks, onRead);
-  }
-
-  #listUnknownPaymentMarkers(decision: Decision): MarkedRule[] {
-    const { checks, request, isForcedLocal } = decision;
-    if (!this.#paymentMarkers.isShared || isForcedLocal) return [];
-    return checks.flatMap((check, index) => {
-      if (!hasCounter(check) || check.isRefund || !hasNonDefaultCost(decision, index)) return [];
-      return this.#paymentMarkers.has(request.domain, check.rule) ? [] : [check.rule];
-    });
   }
 
   /** Sets `remainingMs` and `source` of each block. */
@@ -129,7 +114,7 @@ export class Blocks {
   #enforce(decision: Decision, blocks: readonly Blockable[], done: () => void): void {
     const starting = isRejectedByBlock(blocks, this.#options.isGlobalQuotaMode)
       ? []
-      : blocks.filter((block) => startsBlock(decision, block, this.#paymentMarkers));
+      : blocks.filter((block) => startsBlock(decision, block));
     // If the store has already failed this request, the response does not wait for the block to be written.
     const toWrite = starting.filter(
       ({ source, check }) => source === 'store' && check.degraded === null,
@@ -232,14 +217,9 @@ function shortenDeadline(decision: Decision, now: MonotonicMs): void {
  * Only a rejection for the client's own usage starts a block. An over-limit payment does not, and neither does a
  * rejection by a limit of 0 or by the failure mode `closed`.
  */
-function startsBlock(
-  decision: Decision,
-  { check, index, remainingMs }: Blockable,
-  markers: PaymentMarkers,
-): boolean {
+function startsBlock(decision: Decision, { check, index, remainingMs }: Blockable): boolean {
   if (remainingMs > 0 || !isOver(check) || check.limit.capacity === 0) return false;
-  if (isPaidAfterward(decision, index, markers) || isPartOfPayment(decision, index, markers))
-    return false;
+  if (isWorkDone(check) || isPartOfPayment(decision, index)) return false;
   if (check.degraded !== null) return decision.isForcedLocal || check.limit.failureMode === 'local';
   const { failure } = decision;
   return (

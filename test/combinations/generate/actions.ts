@@ -60,11 +60,11 @@ export function generateEntries(random: Random, { clients, rule }: Route): reado
 /** A request-supplied limit for a descriptor that matches no rule. */
 const SESSION_LIMIT: RequestLimit = { requests: 9, unit: 'minute', multiplier: 1 };
 
-type Cost = 'default' | 'named' | 'zero' | 'refund';
+type Cost = 'default' | 'named' | 'reported' | 'zero' | 'refund';
 
 const COSTS: readonly Cost[] = [
   ...(['default', 'default', 'default', 'default'] as const),
-  ...(['named', 'named', 'named', 'zero', 'zero', 'refund'] as const),
+  ...(['named', 'named', 'named', 'reported', 'zero', 'zero', 'refund'] as const),
 ];
 
 /** A call has at most one descriptor per route. Usually all of its descriptors have the same kind of cost, as with Envoy. */
@@ -95,7 +95,9 @@ export function generateRelease(
   const usedKeys = new Set(allowed.descriptors.flatMap(({ entries }) => entries[0]?.key ?? []));
   const others = routes
     .filter(({ clients }) => !usedKeys.has(clients[0]?.[0]?.key ?? '') && random.chance(0.4))
-    .map((route) => generateDescriptor(random, route, random.pick(['named', 'named', 'zero'])));
+    .map((route) =>
+      generateDescriptor(random, route, random.pick(['named', 'named', 'reported', 'zero'])),
+    );
   const releases = allowed.descriptors
     .filter((_, index) => index === 0 || random.chance(0.8))
     .map(
@@ -116,7 +118,15 @@ function generateDescriptor(random: Random, route: Route, cost: Cost): Descripto
     entries: generateEntries(random, route),
     ...(requestLimit !== null && random.maybe(0.55, { limit: requestLimit })),
   };
-  if (cost === 'named') return { ...descriptor, hits: random.pick([1, 2, 2, 3, 3, 5, 14]) };
+  const hits = random.pick([1, 2, 2, 3, 3, 5, 14]);
+  if (cost === 'named') {
+    const declared = random.maybe(0.1, { cost: random.pick(['upfront', 'misspelled'] as const) });
+    return { ...descriptor, hits, ...declared };
+  }
+  if (cost === 'reported') {
+    const reported = random.maybe(0.85, { hits: random.chance(0.1) ? 0 : hits });
+    return { ...descriptor, ...reported, cost };
+  }
   if (cost === 'refund') return { ...descriptor, hits: random.pick([1, 2, 6]), isRefund: true };
   return cost === 'zero' && paysAfterwards ? { ...descriptor, hits: 0 } : descriptor;
 }

@@ -54,6 +54,7 @@ export function generateDomain(random: Random, domain: string): Domain {
   const file: LimitsFile = {
     domain,
     ...random.maybe(0.35, { charge: random.pick(['all', 'all_or_nothing', 'all_or_nothing']) }),
+    ...generateCosts(random),
     ...random.maybe(0.45, {
       required_keys: [random.pick([RULE_KEYS[0], SESSION_KEY])],
       ...random.maybe(0.6, { on_missing_key: random.pick(['closed', 'closed', 'open']) }),
@@ -77,6 +78,7 @@ function generateRoute(
     ? {
         key: `${key}_group`,
         ...random.maybe(0.3, { charge: 'all' }),
+        ...generateCosts(random),
         ...random.maybe(0.3, { value_to_metric: true }),
         ...generateCalendar(random),
         descriptors: [rule],
@@ -138,6 +140,7 @@ function generateRuleBody(random: Random, key: string, names: string[]): Partial
     ...random.maybe(0.15, { shadow_mode: true }),
     ...random.maybe(0.25, { quota_mode: true }),
     ...random.maybe(0.15, { charge: 'all' }),
+    ...generateCosts(random),
     ...random.maybe(0.35, { on_limit: generateOnLimit(random, key) }),
     ...random.maybe(0.1, { detailed_metric: true }),
     ...generateCalendar(random),
@@ -178,6 +181,10 @@ function generateWindow(random: Random, unit: Unit): FileLimit {
       { algorithm: 'token_bucket', ...random.maybe(0.5, { burst: random.integer(1, 8) }) },
     ]),
   };
+}
+
+function generateCosts(random: Random): Pick<FileRule, 'costs'> {
+  return random.maybe(0.2, { costs: random.pick(['upfront', 'reported']) });
 }
 
 function generateCalendar(random: Random): Pick<FileRule, 'timezone' | 'week_starts'> {

@@ -59,15 +59,17 @@ export function planBlocks(
 ): readonly BlockedCheck[] {
   if (plan.isEndOfStream || plan.missingKey === 'closed') return checks;
   const found = checks.map((check): BlockedCheck => {
-    if (check.limit.blockMs === 0 || check.action === 'refund') return check;
+    if (check.limit.blockMs === 0 || check.action === 'refund' || check.declared === 'reported')
+      return check;
     const runningUntil = findBlockEnd(context, counters, check.limit);
     return { ...check, isBlockable: true, ...(runningUntil !== null && { runningUntil }) };
   });
   const isBlocked = isCallBlocked(found, context.settings);
   return found.map((check) => {
-    const { action, hits, limit, isNamedCost } = check;
+    const { action, hits, limit, isNamedCost, declared } = check;
     const isOwn = isEnforced(check, context.settings);
-    const isCounted = action === 'refund' || (action === 'payment' && isNamedCost);
+    const isCounted =
+      action === 'refund' || (action === 'payment' && isNamedCost && declared !== 'upfront');
     if (!(isBlocked || isOwn) || isCounted || hits === 0) return check;
     const hitsToFit = isOwn && hits === 1 && limit.kind !== 'fixed_window' ? 1 : 0;
     return { ...check, withheld: { hitsToFit } };

@@ -3,7 +3,7 @@ import type { Settings } from '../inputs.ts';
 import { applyBlocks, type Block, type BlockedCheck, planBlocks } from './blocks.ts';
 import { addHits, type Counter, EMPTY, mayHaveExpired, readCount, removeHits } from './counters.ts';
 import type { Limit } from './limits.ts';
-import { type Check, isAboveLimit, type Plan, type PlanContext } from './plan.ts';
+import type { Check, Plan, PlanContext } from './plan.ts';
 
 /** The counters of one domain, by `Limit.counterId`. */
 export type Counters = ReadonlyMap<string, Counter>;
@@ -73,7 +73,9 @@ export function decide(context: DecideContext, plan: Plan, counters: Counters): 
 
 /** An open or closed domain does not use Redis, so a replica may not know that a cost is a payment and needs no slot. */
 function readForced(check: Check, { operator, choose }: DecideContext): Reading {
-  const isCharge = check.action !== 'refund' || (check.isPaidAfterwards && choose(2) === 1);
+  const isCharge =
+    check.action !== 'refund' ||
+    (check.isPaidAfterwards && check.declared === null && choose(2) === 1);
   const isOver = operator.mode === 'closed' && isCharge;
   return { ...check, isOver, isCached: false, countBefore: 0, count: 0, counter: EMPTY };
 }
@@ -124,9 +126,6 @@ function chargeAll(
     if (action === 'refund') return applyRefund(context, reading);
     const isFixed = limit.kind === 'fixed_window';
     if (action === 'payment') return applyHits(reading, now);
-    if (action === 'oversized') {
-      return isFixed || count < limit.capacity ? applyHits(reading, now) : reading;
-    }
     // The other limits of a blocked call are only read, so they report whether they are already over.
     if (isBlockedByCache || (isBlocked && !isBinding(reading))) {
       return { ...reading, isOver: hits === 0 ? isOver : count > limit.capacity };
@@ -137,7 +136,8 @@ function chargeAll(
 }
 
 /** Where a rejection counts nothing, a zero-hit check asks for room for one hit. Elsewhere the count itself shows that. */
-export function hitsToFit({ action, hits, limit }: Check, isAtomic: boolean): number {
+export function hitsToFit({ action, hits, limit, declared }: Check, isAtomic: boolean): number {
+  if (declared === 'reported') return hits;
   return action === 'check' && (isAtomic || limit.kind !== 'fixed_window') ? 1 : hits;
 }
 
@@ -146,9 +146,9 @@ function fits(check: Check, count: number, isAtomic: boolean): boolean {
 }
 
 /** An ordinary payment arrives when the work is done, which is too late to block other charges. */
-function canBlock({ action, limit, hits }: Check): boolean {
+function canBlock({ action, limit, declared }: Check): boolean {
   return (
-    limit.isCustomerBlocked || action !== 'payment' || limit.chargesAll || isAboveLimit(hits, limit)
+    limit.isCustomerBlocked || action !== 'payment' || (limit.chargesAll && declared !== 'reported')
   );
 }
 
@@ -156,8 +156,8 @@ function canBlock({ action, limit, hits }: Check): boolean {
 function mayBeCached({ cache }: DecideContext, policy: Plan['policy'], check: Check): boolean {
   const { action, limit, hits } = check;
   if (limit.kind !== 'fixed_window' || action === 'refund') return false;
-  if (policy !== 'independent' && (limit.chargesAll ? hits > 0 : action === 'oversized'))
-    return false;
+  if (action === 'payment' && check.declared === 'reported') return false;
+  if (policy !== 'independent' && limit.chargesAll && hits > 0) return false;
   const count = cache.exhaustedCount(limit);
   return count >= 0 && count + (policy === 'all_or_nothing' ? hits : 0) > limit.capacity;
 }

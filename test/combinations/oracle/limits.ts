@@ -1,6 +1,7 @@
 /** Finds the limits that apply to a descriptor: the file's, as changed by operators, or the one that the request supplies. */
 import { BlockList, isIPv4 } from 'node:net';
 import {
+  type Costs,
   type CustomerLimit,
   type Entry,
   type FileLimit,
@@ -70,6 +71,8 @@ export interface Limit {
 export interface Match {
   /** Identifies what a zero-hit check marks as pay-afterwards. */
   readonly ruleId: string;
+  /** The nearest `costs` key, even if only the first entries match. */
+  readonly costs: Costs | null;
   /** The rule of the file, if it has a limit. */
   readonly rule: FileRule | null;
   readonly isUnlimited: boolean;
@@ -115,7 +118,19 @@ function matchDescriptor(
   const isUnlimited = rule?.rate_limit?.unlimited === true;
   const ruleId = rule === null ? entries.map(({ key }) => key).join('.') : formatRulePath(rules);
   const fileLimits = rule === null || isUnlimited ? [] : listLimits(context, rules, sent);
-  const match = { ruleId, rule, isUnlimited, fileLimits, limits: fileLimits, supplied: null };
+  const levels = entries.map((_, index) =>
+    findRules(context.file, entries.slice(0, index + 1)).at(-1),
+  );
+  const costs = [context.file, ...levels].findLast((level) => level?.costs)?.costs ?? null;
+  const match = {
+    ruleId,
+    costs,
+    rule,
+    isUnlimited,
+    fileLimits,
+    limits: fileLimits,
+    supplied: null,
+  };
   if (requestLimit === undefined) return match;
   const supplied = buildRequestLimit(context, { entries, rules, fileLimits }, requestLimit);
   if (fileLimits.some(hasOperatorNumber)) {

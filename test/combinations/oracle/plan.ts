@@ -1,15 +1,14 @@
-/** Determines what a call asks of each limit, before any counter is read. See "Charge" in docs/reference/limits.md. */
-import type { Call, Descriptor, Settings } from '../inputs.ts';
+/** Determines what a call asks of each limit, before any counter is read. See docs/reference/costs.md. */
+import type { Call, Costs, Descriptor, Settings } from '../inputs.ts';
 import { type Limit, type Match, type MatchContext, type Matcher } from './limits.ts';
 
 /**
  * - `charge`: a cost that is known in advance, or one concurrency slot.
  * - `check`: a zero-hit check.
  * - `payment`: counted in full, whatever quota remains.
- * - `oversized`: a named cost above the whole limit. It is counted in full if any quota remains.
  * - `refund`: also a slot release. A refund of 0 hits only reads the counter.
  */
-type Action = 'charge' | 'check' | 'payment' | 'oversized' | 'refund';
+type Action = 'charge' | 'check' | 'payment' | 'refund';
 
 export interface Check {
   /** The position of its descriptor in the call. */
@@ -17,9 +16,13 @@ export interface Check {
   readonly limit: Limit;
   readonly action: Action;
   readonly hits: number;
-  /** A named cost at a pay-afterwards rule. */
+  /** What the `weir_cost` entry or the `costs` key says. Null if Weir must infer it. */
+  readonly declared: Costs | null;
+  /** The rule has a `costs` key. */
+  readonly hasCostsKey: boolean;
+  /** A reported cost, or an undeclared named cost at a pay-afterwards rule. */
   readonly isPaidAfterwards: boolean;
-  /** A cost that the call names, other than a `hits_addend` of 1 for the whole call. */
+  /** A cost that the call names, other than a `hits_addend` of 1 for the whole call, or any reported cost. */
   readonly isNamedCost: boolean;
   /** It can be part of an end-of-stream call, so it is applied even if the call lacks a required key. */
   readonly appliesWithoutKey: boolean;
@@ -53,12 +56,17 @@ export interface PlanContext extends MatchContext {
 export function planCall(context: PlanContext, call: Call): Plan {
   const { descriptors } = call;
   const matches = descriptors.map(({ entries, limit }) => context.matcher.match(entries, limit));
+  const declarations = matches.map(({ costs }, index) => findDeclaration(call, index, costs));
   const byDescriptor = matches.map((match, index) =>
-    match.limits.map((limit) =>
-      planCustomerCheck(context, limit, (enforced) =>
-        planCheck(call, index, enforced, context.markedRules.has(match.ruleId)),
-      ),
-    ),
+    match.limits.map((limit) => {
+      const declared = declarations[index] ?? null;
+      const isMarked = declared === null && context.markedRules.has(match.ruleId);
+      const known = { index, declared, isMarked, hasCostsKey: match.costs !== null };
+      // A customer's block does not apply to reported costs.
+      if (declared === 'reported')
+        return planCheck(call, { ...limit, isCustomerBlocked: false }, known);
+      return planCustomerCheck(context, limit, (enforced) => planCheck(call, enforced, known));
+    }),
   );
   const all = [
     ...byDescriptor.flatMap((checks) => checks.slice(0, 1)),
@@ -73,8 +81,13 @@ export function planCall(context: PlanContext, call: Call): Plan {
     checks.some(
       ({ isOfBlockedCustomer, index }) => isOfBlockedCustomer && !descriptors[index]?.isRefund,
     );
-  const missingKey = findMissingKey(context, descriptors);
-  const zeroHit = checks.filter(({ index }) => descriptors[index]?.hits === 0);
+  const needsKey = descriptors.some(
+    ({ isRefund }, index) => !isRefund && declarations[index] !== 'reported',
+  );
+  const missingKey = needsKey ? findMissingKey(context, descriptors) : null;
+  const zeroHit = checks.filter(
+    ({ index, declared }) => declared === null && descriptors[index]?.hits === 0,
+  );
   return {
     matches,
     checks,
@@ -104,20 +117,37 @@ function planCustomerCheck(
   return isExempt ? { ...check, limit: { ...limit, isCustomerBlocked: false } } : check;
 }
 
-function planCheck(call: Call, index: number, limit: Limit, isMarked: boolean): Check {
+function hasNamedCost(call: Call, index: number): boolean {
+  const { hits } = call.descriptors[index] as Descriptor;
+  return hits === undefined ? (call.hits ?? 1) > 1 : hits > 0;
+}
+
+/** The entry takes precedence. The key `costs: reported` applies only to named costs. */
+function findDeclaration(call: Call, index: number, key: Costs | null): Costs | null {
+  const { cost } = call.descriptors[index] as Descriptor;
+  if (cost !== undefined) return cost === 'reported' ? cost : 'upfront';
+  return key === 'reported' && !hasNamedCost(call, index) ? 'upfront' : key;
+}
+
+type Known = Pick<Check, 'index' | 'declared' | 'hasCostsKey'> & { readonly isMarked: boolean };
+
+function planCheck(call: Call, limit: Limit, { isMarked, ...known }: Known): Check {
+  const { index, declared } = known;
+  const isReported = declared === 'reported';
   const { hits: own, isRefund, slot } = call.descriptors[index] as Descriptor;
   const named = own ?? call.hits;
   const cost = named ?? 1;
-  const isPaidAfterwards = isMarked && !isRefund && (named ?? 0) > 0;
+  const isPaidAfterwards = !isRefund && (isReported || (isMarked && (named ?? 0) > 0));
   const check = (action: Action, hits: number): Check => ({
-    index,
+    ...known,
     limit,
     action,
     hits,
     isPaidAfterwards,
-    isNamedCost: own === undefined ? cost > 1 : own > 0,
+    isNamedCost: isReported || hasNamedCost(call, index),
     appliesWithoutKey:
-      action === 'charge' ? isMarked && limit.kind !== 'concurrent' : action !== 'check',
+      isReported ||
+      (action === 'charge' ? isMarked && limit.kind !== 'concurrent' : action !== 'check'),
     takenAt: slot?.takenAt,
   });
   if (limit.kind === 'concurrent') {
@@ -125,19 +155,13 @@ function planCheck(call: Call, index: number, limit: Limit, isMarked: boolean): 
     if (isRefund)
       return check('refund', slot?.counterIds.includes(limit.counterId) === false ? 0 : 1);
     const isEndOfStream = call.descriptors.some((descriptor) => descriptor.slot !== undefined);
-    return isEndOfStream || (isPaidAfterwards && cost > 1)
+    return isEndOfStream || isReported || (isPaidAfterwards && cost > 1)
       ? check('refund', 0)
       : check('charge', 1);
   }
   if (isRefund) return check('refund', slot === undefined ? cost : 0);
   if (cost === 0) return check('check', 0);
-  if (isPaidAfterwards || limit.chargesAll) return check('payment', cost);
-  return check(named !== undefined && isAboveLimit(cost, limit) ? 'oversized' : 'charge', cost);
-}
-
-/** A limit of 0 is a block, not a budget that a cost can exceed. */
-export function isAboveLimit(hits: number, { capacity }: Limit): boolean {
-  return capacity > 0 && hits > capacity;
+  return check(isPaidAfterwards || limit.chargesAll ? 'payment' : 'charge', cost);
 }
 
 function choosePolicy({ file, settings }: PlanContext, matches: readonly Match[]): Plan['policy'] {
@@ -152,7 +176,7 @@ function findMissingKey(
   { file, operator }: PlanContext,
   descriptors: readonly Descriptor[],
 ): Plan['missingKey'] {
-  if (operator.mode === 'open' || descriptors.every(({ isRefund }) => isRefund)) return null;
+  if (operator.mode === 'open') return null;
   const keys = new Set(descriptors.flatMap(({ entries }) => entries.map(({ key }) => key)));
   const isMissing = file.required_keys?.some((key) => !keys.has(key)) === true;
   return isMissing ? (file.on_missing_key ?? 'closed') : null;

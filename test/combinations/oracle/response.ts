@@ -85,7 +85,10 @@ export function buildResponse(
 /** Such responses keep the reset times of envoyproxy/ratelimit. */
 function isReferenceCompatible(reports: readonly Report[], settings: Settings): boolean {
   if (settings.LIMIT_RETRY_AFTER || settings.LIMIT_POLICY_HEADERS) return false;
-  return !reports.some(({ limit }) => limit.hasOwnKeys || limit.chargesAll || limit.onLimit);
+  return !reports.some(
+    ({ limit, hasCostsKey }) =>
+      hasCostsKey || limit.hasOwnKeys || limit.chargesAll || limit.onLimit,
+  );
 }
 
 /** Returns the items with the lowest score. */

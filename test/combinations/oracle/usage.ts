@@ -26,17 +26,19 @@ export class UsageModel {
 
   record(call: Call, { readings, isRejected }: Outcome): void {
     const isEndOfStream = call.descriptors.some(({ slot }) => slot !== undefined);
-    for (const { limit, index, isPaidAfterwards } of readings) {
+    for (const { limit, index, declared, isNamedCost, isPaidAfterwards } of readings) {
       const { hits: own, isRefund, slot } = call.descriptors[index] as Descriptor;
       if (limit.usageName === null || slot !== undefined) continue;
       const hits = own ?? call.hits ?? 1;
       const id = `${limit.counterId} ${limit.window.start}`;
       const totals = this.#periods.get(id) ?? { limit, allowed: 0, rejected: 0, refunded: 0 };
       this.#periods.set(id, totals);
-      const isPayment =
-        isPaidAfterwards && !limit.isCustomerBlocked && (hits > 1 || own !== undefined);
+      const isPayment = isPaidAfterwards && !limit.isCustomerBlocked && isNamedCost;
       if (isRefund) totals.refunded += hits;
-      else totals[!isRejected || isEndOfStream || isPayment ? 'allowed' : 'rejected'] += hits;
+      else
+        totals[
+          !isRejected || (isEndOfStream && declared === null) || isPayment ? 'allowed' : 'rejected'
+        ] += hits;
     }
   }
 

@@ -8,7 +8,7 @@ import { ensureTimeInWindow } from '../window.ts';
 
 const read = (path: string): string =>
   readFileSync(new URL(`../../../${path}`, import.meta.url), 'utf8');
-export const LIMITS_PAGE = read('docs/reference/limits.md');
+export const LIMITS_PAGE = read('docs/reference/limits.md') + read('docs/reference/costs.md');
 export const RECIPES_PAGE = read('docs/guides/recipes.md');
 const LLM_PAGE = read('docs/guides/llm-tokens.md');
 

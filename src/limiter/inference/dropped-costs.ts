@@ -8,23 +8,35 @@
  * dropped costs. If a rule is marked, its cost is charged again as a payment. Requests within their limits never wait
  * for this read. A replica remembers that a rule is marked, but rereads the marker of an unmarked rule every time.
  */
-import type { Rule } from '../core/rules/rule.ts';
-import type { Check } from '../core/verdict/check.ts';
-import { exceedsLimit } from '../core/verdict/evaluate.ts';
-import { isOver } from '../core/verdict/reading.ts';
-import { isCustomerBlocked } from './blocked-customers.ts';
-import { applyPolicy } from './charge.ts';
-import {
-  getRequestedHits,
-  hasCounter,
-  hasExplicitCost,
-  isFreeWhenRejected,
-  needsMarkerForUsage,
-} from './costs.ts';
-import { ChargePolicy } from './counter-store.ts';
-import type { Decision } from './decision.ts';
-import { isConcurrencyCheck } from './in-flight.ts';
+import { HITS_UNSET } from '../../core/rules/request.ts';
+import type { Rule } from '../../core/rules/rule.ts';
+import type { Check } from '../../core/verdict/check.ts';
+import { exceedsLimit } from '../../core/verdict/evaluate.ts';
+import { isOver } from '../../core/verdict/reading.ts';
+import { isCustomerBlocked } from '../blocked-customers.ts';
+import { applyPolicy } from '../charge.ts';
+import { getRequestedHits, hasCounter, isFreeWhenRejected } from '../costs.ts';
+import { ChargePolicy } from '../counter-store.ts';
+import type { Decision } from '../decision.ts';
+import { isConcurrencyCheck } from '../in-flight.ts';
 import type { MarkedRule, PaymentMarkers } from './payment-markers.ts';
+
+/** Whether the check has a counter, and neither its descriptor nor its rule declares its cost. */
+export function isUndeclared(check: Check): check is Check & { readonly rule: Rule } {
+  return (check.cost === 'undeclared' || check.cost === 'inferred') && hasCounter(check);
+}
+
+export function hasExplicitCost({ request, descriptors }: Decision, index: number): boolean {
+  return request.hitsAddend > 0 || descriptors[index]?.hitsAddend !== HITS_UNSET;
+}
+
+/**
+ * `keep_periods` records an over-limit cost as allowed if it is a payment, and otherwise as rejected. Only the payment
+ * marker can tell the two apart.
+ */
+export function needsMarkerForUsage({ rule }: Check): boolean {
+  return rule?.options.keptPeriods !== undefined;
+}
 
 /** Returns the rules whose markers must be read because a cost may have been a payment, or null. */
 export function findUnconfirmedCosts(
@@ -44,8 +56,7 @@ export function findUnconfirmedCosts(
     if (!isPossiblePayment(decision, index)) continue;
     // A marked rule does not prove that this cost was charged as a payment. This process may have learned of the marker
     // after it sent the charge.
-    const wasChargedAsPayment = check.isPayment && !check.requiresQuota;
-    if (wasChargedAsPayment && markers.has(request.domain, check.rule as Rule)) continue;
+    if (check.isPayment && markers.has(request.domain, check.rule as Rule)) continue;
     const isUnconfirmed = check.isKnownOver
       ? policy !== ChargePolicy.ALL
       : !wasCharged(check, decision, isRejected) || (hasSideEffects && isOver(check));
@@ -69,7 +80,7 @@ export function recoverPayments(decision: Decision, markers: PaymentMarkers): bo
     if (!hasCounter(check)) continue;
     const isPayment = isPossiblePayment(decision, index) && markers.has(request.domain, check.rule);
     if (isPayment) isAnyMarked = true;
-    else if (check.isBinding && exceedsLimit(check)) isRejectedByNonPayment = true;
+    else if (preventsOtherCharges(check)) isRejectedByNonPayment = true;
     if (wasCharged(check, decision, isRejected)) continue;
     if (isPayment) payments.push(check);
     else if (!check.isKnownOver && !check.isPayment) unchargedChecks.push(check);
@@ -80,7 +91,7 @@ export function recoverPayments(decision: Decision, markers: PaymentMarkers): bo
   const resent = resendsGroup ? [...payments, ...unchargedChecks] : payments;
   if (!isAnyMarked || resent.length === 0) return false;
   for (const check of payments) {
-    Object.assign(check, { isPayment: true, requiresQuota: false, isKnownOver: false });
+    Object.assign(check, { isPayment: true, isKnownOver: false });
   }
   // The over-limit cache may have turned charges into reads. This restores the hits of those that are sent again.
   for (const check of resent) {
@@ -120,10 +131,14 @@ export function reportDroppedCosts(
   }
 }
 
+function preventsOtherCharges(check: Check): boolean {
+  return check.isBinding && exceedsLimit(check) && !(check.cost === 'reported' && check.isPayment);
+}
+
 /** Whether the check at `index` has an explicit cost that is a payment if its rule is marked. */
 function isPossiblePayment(decision: Decision, index: number): boolean {
   const check = decision.checks[index] as Check;
-  if (!hasCounter(check) || check.isRefund || isConcurrencyCheck(check)) return false;
+  if (!isUndeclared(check) || check.isRefund || isConcurrencyCheck(check)) return false;
   if (isCustomerBlocked(check)) return false;
   return hasExplicitCost(decision, index) && getRequestedHits(decision, index) > 0;
 }
@@ -146,7 +161,7 @@ function isGroupRejected({ policy, charges, checks }: Decision): boolean {
 function wasCharged(check: Check, decision: Decision, isRejected: boolean): boolean {
   if (check.isRefund) return true;
   if (check.isKnownOver) return false;
-  if (check.isPayment) return !check.requiresQuota || check.before < check.limit.capacity;
+  if (check.isPayment) return true;
   if (!isOver(check)) return !isRejected;
   // A fixed window counts the hits that exceed it, unless the request is all-or-nothing.
   return check.hits > 0 && !isFreeWhenRejected(check) && !(decision.isAllOrNothing && isRejected);

@@ -1,18 +1,18 @@
 /**
  * Records which rules receive costs after the work is done, so that every replica treats those costs as payments (see
- * costs.ts).
+ * cost-inference.ts).
  *
  * A client that pays afterward first sends a zero-hit check, which sets a flag on the rule, called its marker. The
  * payment may reach another replica, so markers are counters in the shared store. A counter expires with its window. So
  * each marker is written to two daily windows that end 12 hours apart, and lasts 12 to 24 hours.
  */
-import { createExactKeyFormat } from '../core/rules/key-format.ts';
-import { type Limit, REQUESTS_MAX } from '../core/rules/limit.ts';
-import type { Rule } from '../core/rules/rule.ts';
-import { STAGGERED_DAYS } from '../core/rules/window.ts';
-import type { DurationMs, MonotonicMs } from '../core/time.ts';
-import type { CounterStore } from './counter-store.ts';
-import { createMarkerCharge, createMarkerLimit, MarkerCall } from './markers.ts';
+import { createExactKeyFormat } from '../../core/rules/key-format.ts';
+import { type Limit, REQUESTS_MAX } from '../../core/rules/limit.ts';
+import type { Rule } from '../../core/rules/rule.ts';
+import { STAGGERED_DAYS } from '../../core/rules/window.ts';
+import type { DurationMs, MonotonicMs } from '../../core/time.ts';
+import type { CounterStore } from '../counter-store.ts';
+import { createMarkerCharge, createMarkerLimit, MarkerCall } from '../markers.ts';
 
 /** The minimum lifetime of a marker, which is much longer than any request. */
 const LIFETIME_MS_MIN: DurationMs = 12 * 3_600_000;
