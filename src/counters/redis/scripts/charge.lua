@@ -46,6 +46,10 @@
 -- which it expires. The script recognizes such a leftover by its TTL of 0, and deletes it. It checks during the first
 -- LEFTOVER_MS of a window, because Redis 7.0 expires keys by a slightly earlier clock reading.
 --
+-- A call can run past the end of a window. Before Redis 7.2, PEXPIREAT then deletes each new counter at once, and every
+-- later charge of the call would start from 0. The script therefore remembers the counts of the counters it creates.
+-- add.lua needs no such table, because it charges each counter once.
+--
 -- A counter with no TTL or too long a TTL was written by something else, such as a manual SET or a restored dump. Each
 -- call checks and repairs at most one counter, chosen by the clock's microseconds.
 
@@ -178,8 +182,12 @@ local function dropLeftover(key)
   if ttl == 0 then call('DEL', key) end
 end
 
+-- The count of each counter that this call created, which Redis may already have deleted.
+local created = {}
+
 -- Returns the count, 0 for a missing key, or a negative error index.
 local function read(key)
+  if created[key] then return created[key] end
   local value = pcall('GET', key)
   if not value then return 0 end
   if type(value) == 'table' then return recordError(value) end
@@ -194,7 +202,8 @@ local function repairCount(key, hits, window)
   local before = pcall('DECRBY', key, string.format('%.0f', hits))
   if type(before) == 'table' then return recordError(before) end
   before = math.max(0, math.min(before, COUNT_MAX))
-  call('SET', key, string.format('%.0f', math.min(before + hits, COUNT_MAX)))
+  created[key] = math.min(before + hits, COUNT_MAX)
+  call('SET', key, string.format('%.0f', created[key]))
   local failure = setExpiry(key, window)
   return failure and recordError(failure) or before
 end
@@ -219,7 +228,9 @@ local function add(key, hits, text, window)
       return recordError(failure)
     end
   end
-  return after - hits
+  local before = created[key] or after - hits
+  if before == 0 or created[key] then created[key] = math.min(before + hits, COUNT_MAX) end
+  return before
 end
 
 -- Subtracts the hits, stopping at 0, and returns the count before. A missing counter is not created.
@@ -229,7 +240,9 @@ local function refund(key, hits, window)
   if sequenceError then return recordError(sequenceError) end
   local left = pcall('DECRBY', key, string.format('%.0f', math.min(before, hits)))
   if type(left) == 'table' then return recordError(left) end
-  if not isExact then setExpiry(key, window) end
+  if created[key] then created[key] = math.max(0, before - hits) end
+  -- The result is negative if Redis had deleted the counter, and DECRBY created it again.
+  if not isExact or left < 0 then setExpiry(key, window) end
   return before
 end
 
