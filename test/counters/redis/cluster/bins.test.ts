@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { Unit } from '../../../../src/core/rules/unit.ts';
 import { EPOCH_CALENDAR } from '../../../../src/core/rules/window.ts';
-import { Bins } from '../../../../src/counters/redis/cluster/bins.ts';
+import { BINS_DEFAULT, Bins } from '../../../../src/counters/redis/cluster/bins.ts';
 import {
   computeSlot,
   crc16,
@@ -55,6 +55,19 @@ describe('bins', () => {
       // oxlint-disable-next-line no-await-in-loop
       expect(await node?.call('CLUSTER', 'KEYSLOT', sent)).toBe(bins.slots[bin]);
     }
+  });
+
+  // The bin is part of the Redis key. After any change, replicas of two releases would count separately.
+  test.each([
+    ['', 252, 13_070],
+    ['h4:shop,4:path=/checkout', 94, 15_569],
+    ['d4:shop,4:user=ann', 188, 15_688],
+    ['m4:shop,4:user=é😀', 99, 11_644],
+    ['x'.repeat(70_000), 125, 814],
+  ])('keeps key %# in the bin and hash slot of release 0.4.0', (key, bin, slot) => {
+    const { getBin, routes, slots } = new Bins(BINS_DEFAULT, '');
+    const found = getBin({ key });
+    expect([routes[found]?.tag, slots[found]]).toEqual([`{b${bin}}`, slot]);
   });
 
   test('spreads typical keys evenly', () => {
