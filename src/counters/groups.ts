@@ -14,7 +14,7 @@ import {
 } from '../limiter/counter-store.ts';
 import { applyCharge, toReportedCount } from './count.ts';
 
-const IGNORE_RESULT: ChargeListener = { onComplete: () => {} };
+export const IGNORE_RESULT: ChargeListener = { onComplete: () => {} };
 
 /** Creates a group for a store's own work, not for a request. It has no deadline and is never retried. */
 export function createInternalGroup(charges: readonly Charge[]): ChargeGroup {

@@ -166,7 +166,7 @@ test('during an outage, each replica gets its share of the free and released slo
   const inner = new FailingStore(now);
   const local = { store: new MemoryCounterStore({ now }), replicas: 2, now };
   const store = new GuardedCounterStore({ inner, local, monotonic: now });
-  const world = createWorld([{ key: 'tenant', limit: concurrent(4), failureMode: 'local' }], {
+  const world = createWorld([{ key: 'tenant', limit: concurrent(3), failureMode: 'local' }], {
     store,
   });
   const storeToken = getSlotToken(world.ask('tenant=a'));
@@ -181,5 +181,5 @@ test('during an outage, each replica gets its share of the free and released slo
   expect(again).toBeDefined();
   inner.failure = null;
   release(world, 'tenant=a', again);
-  expect(summarize(world.ask('tenant=a'))).toBe('OK | OK 2');
+  expect(summarize(world.ask('tenant=a'))).toBe('OK | OK 1');
 });

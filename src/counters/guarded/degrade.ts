@@ -2,20 +2,22 @@
  * Produces readings from each limit's failure mode when a charge fails in the store.
  *
  * The local fallback continues from the store's last reading (last-readings.ts). It multiplies each hit by the number
- * of replicas, assuming that all see equal traffic. With 60 of 100 hits used, each of 3 replicas allows 13 more.
+ * of replicas, assuming that all see equal traffic. A request needs room only for its own hits, so a share is rounded
+ * up and is never zero. With 60 of 100 hits used, each of 3 replicas allows 14 more.
  */
-import { isConcurrencyWindow } from '../../core/rules/window.ts';
 import type { WallMs } from '../../core/time.ts';
 import type { DegradedReason } from '../../core/verdict/failure-mode.ts';
-import { writeForcedReading } from '../../core/verdict/reading.ts';
+import { isOver, writeForcedReading } from '../../core/verdict/reading.ts';
 import {
   type Charge,
   type ChargeGroup,
   ChargePolicy,
   COUNT_MAX,
 } from '../../limiter/counter-store.ts';
-import { createInternalGroup } from '../groups.ts';
+import { addHits } from '../count.ts';
+import { createInternalGroup, IGNORE_RESULT } from '../groups.ts';
 import type { MemoryCounterStore } from '../memory/memory-counter-store.ts';
+import { computeStoredCount } from './last-readings.ts';
 
 export interface LocalFallback {
   /** In-memory counters of this process. */
@@ -96,34 +98,49 @@ function chargeFallback(
 ): void {
   const { store, replicas } = local;
   const isAllOrNothing = group.policy === ChargePolicy.ALL_OR_NOTHING;
-  const scaleHits = ({ hits, isRefund }: Charge): number =>
-    isRejected && !isRefund ? 0 : Math.min(COUNT_MAX, hits * replicas);
-  const isUnscaled =
-    replicas === 1 &&
-    !isRejected &&
-    !charges.some(({ limit }) => isConcurrencyWindow(limit.window));
-  const scaledCharges = isUnscaled
-    ? charges
-    : charges.map((charge) => ({
-        ...charge,
-        hits: scaleHits(charge),
-        slot: isStoreRelease(charge) ? -1 : 0,
-      }));
-  const policy = isAllOrNothing ? ChargePolicy.ALL_OR_NOTHING : ChargePolicy.ALL;
+  const localCharges = charges.map((charge) => ({
+    ...charge,
+    hits: isRejected && !charge.isRefund ? 0 : scaleHits(charge, charge.isRefund ? replicas : 1),
+    slot: isStoreRelease(charge) ? -1 : 0,
+  }));
   const localGroup = {
-    ...createInternalGroup(scaledCharges),
-    policy,
+    ...createInternalGroup(localCharges),
+    policy: isAllOrNothing ? ChargePolicy.ALL_OR_NOTHING : ChargePolicy.ALL,
     requestId: group.requestId,
     isRepeat: false,
   };
-  store.charge([localGroup], { onComplete: () => {} });
+  store.charge([localGroup], IGNORE_RESULT);
   if (localGroup.isRepeat) group.isRepeat = true;
-  if (isUnscaled) return;
   for (const [index, charge] of charges.entries()) {
-    const { before, after, resetMs, slot = 0 } = scaledCharges[index] as Charge;
+    const reading = localCharges[index] as Charge;
+    const isCounted = computeStoredCount(reading, isAllOrNothing) > reading.before;
+    if (replicas > 1 && isCounted) addOtherReplicas(reading, local, localGroup.isRepeat);
+    const { before, after, resetMs, slot = 0 } = reading;
     charge.before = before;
     charge.after = after;
     charge.resetMs = resetMs;
     if (slot > 0) charge.slot = -slot;
   }
+}
+
+function scaleHits({ hits }: Charge, factor: number): number {
+  return Math.min(COUNT_MAX, hits * factor);
+}
+
+/**
+ * Counts the hits that the other replicas presumably took at the same time, and adds them to the reading without
+ * changing its verdict. They count even beyond the limit, or a token bucket would refill at its full rate everywhere.
+ */
+function addOtherReplicas(
+  reading: Charge,
+  { store, replicas }: LocalFallback,
+  isRepeat: boolean,
+): void {
+  const hits = scaleHits(reading, replicas - 1);
+  const after = addHits(reading.after, hits);
+  reading.after = isOver(reading) ? after : Math.min(after, reading.limit.capacity);
+  if (isRepeat) return;
+  const payment = { ...reading, hits, isPayment: true, requiresQuota: false };
+  store.charge([createInternalGroup([payment])], IGNORE_RESULT);
+  if (isOver(reading)) reading.resetMs = payment.resetMs;
 }

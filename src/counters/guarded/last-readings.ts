@@ -58,7 +58,7 @@ function needsFallback({ limit }: Charge): boolean {
 /**
  * Returns the stored count. A rejected charge reports `after` as if it had been applied, even if it changed nothing.
  */
-function computeStoredCount(charge: Charge, isAllOrNothing: boolean): number {
+export function computeStoredCount(charge: Charge, isAllOrNothing: boolean): number {
   const { isBinding, isPayment, requiresQuota, limit, before, after } = charge;
   if (requiresQuota === true) return before < limit.capacity ? after : before;
   const changesNothing = limit.window.isMetered ? isPayment !== true : isAllOrNothing && isBinding;

@@ -119,15 +119,16 @@ function clamp(value: number, min: number, max: number): number {
 
 /** Returns how many hits this replica may allow on its own. */
 function computeAllowance(
-  { limit }: Charge,
+  { limit, hits }: Charge,
   share: Share,
   now: MonotonicMs,
   replicas: number,
 ): number {
-  const equalSplit = Math.floor(limit.capacity / replicas);
+  // A part is large enough for one request, unless the whole is too small for it.
+  const divide = (whole: number): number =>
+    Math.max(Math.floor(whole / replicas), Math.min(whole, Math.max(1, hits)));
+  const equalSplit = divide(limit.capacity);
   if (share.kind === 'rate') return Math.max(0, equalSplit - share.getSpent(now));
   const availability = share.getAvailability(now);
-  return availability === null
-    ? equalSplit
-    : availability.own + Math.floor(availability.free / replicas);
+  return availability === null ? equalSplit : availability.own + divide(availability.free);
 }

@@ -163,7 +163,7 @@ describe('while the store is unavailable', () => {
     const rig = new Rig({}, 4);
     rig.inner.setFailure(UNAVAILABLE);
     const requests = [await rig.send(), await rig.send(), await rig.send()];
-    expect(requests).toEqual(['0>4 unavailable', '4>8 unavailable', '8>12 unavailable']);
+    expect(requests).toEqual(['0>4 unavailable', '4>8 unavailable', '8>10 unavailable']);
   });
 
   test('reports the reset time by the local clock', async () => {

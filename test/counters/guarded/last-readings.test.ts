@@ -62,14 +62,14 @@ class Rig {
 
 test.each([
   [60, 1, 40],
-  [60, 3, 13],
+  [60, 3, 14],
   [99, 1, 1],
-  [99, 3, 0],
+  [99, 3, 1],
   [100, 1, 0],
   [250, 1, 0],
   // Counts below 5% of the limit are not remembered.
   [4, 1, 100],
-  [0, 3, 33],
+  [0, 3, 34],
 ])('with %i of 100 used, each of %i replicas allows %i more', async (used, replicas, more) => {
   const rig = new Rig(replicas);
   await rig.hit({ hits: used });

@@ -42,7 +42,7 @@ test('counts local groups against a share of each limit', async () => {
   expect(readings(await sendGroups(guard, [group(), group(), group()]))).toEqual([
     ['0>4'],
     ['4>8'],
-    ['8>12'],
+    ['8>10'],
   ]);
 });
 

@@ -92,6 +92,15 @@ describe('failure mode local', () => {
     expect(await countAllowed(b, local(1000), 400)).toBe(250);
   });
 
+  test.each([
+    ['a count', local(3), 1],
+    ['a rate', { ...local(3), unit: Unit.SECOND }, 1],
+    ['a cost', { ...local(1000), hits: 300 }, 1],
+    ['a cost above the limit', { ...local(1000), hits: 1001 }, 0],
+  ])('rounds a part of less than one request up, for %s', async (_, spec, allowed) => {
+    expect(await countAllowed(createPartitioned().b, spec, 5)).toBe(allowed);
+  });
+
   test('allows an equal part of the hits that were free at the last response', async () => {
     const fleet = new LeasedFleet('lead', 'b');
     fleet.now = 60_000 - (fleet.moment.wall % 60_000);
