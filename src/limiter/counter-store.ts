@@ -41,11 +41,10 @@ export interface Charge extends CounterName {
   readonly isRefund: boolean;
   /**
    * The hits were already consumed, so they are counted in full, even beyond the limit. Only valid with the policy ALL.
-   * With `requiresQuota`, they are counted only if some quota is left.
    */
   readonly isPayment?: boolean;
   /**
-   * The charge succeeds only if quota for one hit is left, even if `hits` is 0. If none is left, the reading is the
+   * For a charge of 0 hits: it succeeds only if quota for one hit is left. If none is left, the reading is the
    * same as if one hit had been counted, and `resetMs` is the time until one hit is allowed. Only valid where rejected
    * charges are not counted: with ALL_OR_NOTHING, or with an algorithm other than fixed windows.
    */

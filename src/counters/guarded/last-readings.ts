@@ -60,7 +60,7 @@ function needsFallback({ limit }: Charge): boolean {
  */
 export function computeStoredCount(charge: Charge, isAllOrNothing: boolean): number {
   const { isBinding, isPayment, requiresQuota, limit, before, after } = charge;
-  if (requiresQuota === true) return before < limit.capacity ? after : before;
+  if (requiresQuota === true) return before;
   const changesNothing = limit.window.isMetered ? isPayment !== true : isAllOrNothing && isBinding;
   return changesNothing && isOver(charge) ? before : after;
 }

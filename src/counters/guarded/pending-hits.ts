@@ -33,14 +33,11 @@ export function createReplayEntry(
 
 /** Whether the store would have counted these hits, had it been available. */
 function wouldStoreCount(charge: Charge, group: ChargeGroup): boolean {
-  const { isRefund, isPayment, requiresQuota, before, after, limit } = charge;
+  const { isRefund, isPayment, before, after, limit } = charge;
   const { window, failureMode } = limit;
   if (isRefund || window === NO_WINDOW || isConcurrencyWindow(window)) return false;
-  // A payment counts even over the limit, because Envoy reports it only once. The exception is `requiresQuota`: a
-  // rejected request may be resent, so its payment counts only if the local counter had quota left.
-  if (isPayment === true) {
-    return requiresQuota !== true || (failureMode === 'local' && before < limit.capacity);
-  }
+  // A payment counts even over the limit, because Envoy reports it only once.
+  if (isPayment === true) return true;
   // A read counts nothing, and neither does a group that was rejected as a whole.
   if (failureMode !== 'local' || after === before) return false;
   // Shadow mode, for example, allows hits over the limit. Only fixed windows count such hits.

@@ -39,8 +39,7 @@ export function writeRunReading(run: MeteredRun, charge: Charge, now: WallMs): v
   }
   charge.before = run.count;
   if (isPayment) {
-    const isApplied = charge.requiresQuota !== true || run.count < capacity;
-    charge.after = isApplied ? Math.min(COUNT_MAX, run.count + hits) : run.count + 1;
+    charge.after = Math.min(COUNT_MAX, run.count + hits);
     charge.resetMs = run.detail;
     return;
   }

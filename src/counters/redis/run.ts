@@ -8,10 +8,9 @@ import type { MeteredRun } from './metered-run.ts';
 
 /**
  * What a run does to its counter. A READ run becomes ADD or REFUND if such a charge joins it. VECTOR marks a charge
- * that depends on the other charges of its request, so the script evaluates them together. The last three apply only to
+ * that depends on the other charges of its request, so the script evaluates them together. The last two apply only to
  * metered counters: token buckets, sliding windows and concurrency limits. CHECK_QUOTA tests whether any quota is left.
- * PAY counts a cost that was reported after the response, even beyond the limit. PAY_IF_QUOTA counts that cost only if
- * quota for one hit is left.
+ * PAY counts a cost that was reported after the response, even beyond the limit.
  */
 export const Operation = {
   READ: 0,
@@ -20,7 +19,6 @@ export const Operation = {
   VECTOR: 3,
   CHECK_QUOTA: 4,
   PAY: 5,
-  PAY_IF_QUOTA: 6,
 } as const;
 export type Operation = (typeof Operation)[keyof typeof Operation];
 
@@ -80,7 +78,7 @@ export function createRun(
 export function getOperation(charge: Charge): Operation {
   const { hits, isRefund, isPayment = false, requiresQuota = false, limit } = charge;
   const isMetered = limit.window.isMetered;
-  if (isMetered && isPayment) return requiresQuota ? Operation.PAY_IF_QUOTA : Operation.PAY;
+  if (isMetered && isPayment) return Operation.PAY;
   if (isMetered && requiresQuota) return Operation.CHECK_QUOTA;
   return hits === 0 ? Operation.READ : isRefund ? Operation.REFUND : Operation.ADD;
 }
@@ -92,7 +90,6 @@ export function writeHits(
 ): void {
   if (operation === Operation.CHECK_QUOTA) writer.text('0?');
   else if (operation === Operation.PAY) writer.text(`${hits}+`);
-  else if (operation === Operation.PAY_IF_QUOTA) writer.text(`${hits}!`);
   else if (times > 1) writer.text(`${hits} ${times}`);
   else writer.integer(operation === Operation.REFUND ? -hits : hits);
 }
@@ -128,6 +125,5 @@ export function countAppliedHits(
 ): number {
   const { capacity } = window.meter as Meter;
   if (operation === Operation.PAY) return hits;
-  if (operation === Operation.PAY_IF_QUOTA) return count < capacity ? hits : 0;
   return hits * Math.max(0, Math.min(times, Math.floor((capacity - count) / hits)));
 }

@@ -152,15 +152,15 @@ test.each(ALGORITHMS)(
   },
 );
 
-describe.each(ALGORITHMS)('a cost above the whole limit of a %s', (algorithm) => {
-  const large = { hits: 100, isPayment: true, requiresQuota: true } as const;
+describe.each(ALGORITHMS)('a payment above the whole limit of a %s', (algorithm) => {
+  const large = { hits: 100, isPayment: true } as const;
 
-  test('counts once during an outage, however often it is sent', async () => {
+  test('is replayed in full after an outage', async () => {
     const rig = new Rig(hourly(algorithm));
     rig.inner.failure = UNAVAILABLE;
-    for (let sent = 0; sent < 10; sent += 1) await rig.hit(large);
+    for (let sent = 0; sent < 2; sent += 1) await rig.hit(large);
     await rig.recover();
-    expect(rig.guard.replay.replayedHits).toBe(100);
+    expect(rig.guard.replay.replayedHits).toBe(200);
   });
 
   test('is remembered in a later outage', async () => {

@@ -71,17 +71,12 @@ test('matches the memory store for 10,000 random charges', async () => {
       const isRefund = randomBelow(isConcurrencyWindow(window) ? 3 : 10) === 0;
       const isPlain = isRefund || isConcurrencyWindow(window);
       const isPayment = !isPlain && policy === ChargePolicy.ALL && randomBelow(8) === 0;
-      const requiresQuota = isPayment ? randomBelow(2) === 0 : !isPlain && randomBelow(4) === 0;
+      const requiresQuota = !isPayment && !isPlain && randomBelow(4) === 0;
       const next = charge({
         key: `k${index}`,
         window,
         limit: window.meter?.capacity ?? 0,
-        hits:
-          requiresQuota && !isPayment
-            ? 0
-            : randomBelow(2) === 0
-              ? 1
-              : randomBelow(isPayment ? 200 : 8),
+        hits: requiresQuota ? 0 : randomBelow(2) === 0 ? 1 : randomBelow(isPayment ? 200 : 8),
         isRefund,
         isPayment,
         requiresQuota,

@@ -13,8 +13,7 @@
 --        3     '' for the exact key format. For the reference format, the seconds of jitter to add to each TTL.
 --        4     The number of sections, then for each section: its window and its number of runs.
 --        next  The hits of each run: positive to add, negative to refund, 0 to read. A metered run can also have
---              '5 3' (3 charges of 5 hits), '5+' (an unconditional payment of 5), '5!' (a payment that needs
---              quota for one hit) or '0?' (a check for remaining quota).
+--              '5 3' (3 charges of 5 hits), '5+' (a payment of 5) or '0?' (a check for remaining quota).
 --        next  The number of vectors, then for each vector: its number of charges, its policy (0 all, 1 stop when
 --              over, 2 all or nothing, 3 rollback by ID), 1 if it has an ID or else 0, and the window, hits and
 --              limit of each charge.
@@ -270,11 +269,11 @@ local function writeValue(key, value, bytes, position, ms)
   return status.err and status
 end
 
--- Returns the hits per charge, the number of charges, and the suffix '+', '!' or '?' if there is one (see ARGV above).
+-- Returns the hits per charge, the number of charges, and the suffix '+' or '?' if there is one (see ARGV above).
 local function parseHits(text)
   local hits = tonumber(text)
   if hits then return hits, 1 end
-  local digits, times, kind = string.match(text, '^(%d+) ?(%d*)([+?!]?)$')
+  local digits, times, kind = string.match(text, '^(%d+) ?(%d*)([+?]?)$')
   return tonumber(digits), tonumber(times) or 1, kind
 end
 

@@ -7,7 +7,7 @@
 --   hits   the hits of one charge, negative for a refund
 --   times  how many such charges to apply, or 0 to read
 --   now    the time in ms
---   kind   '+' for an unconditional payment, '!' for a payment that needs quota for one hit, '?' for a quota check
+--   kind   '+' for a payment, '?' for a quota check
 --
 -- It returns nil for an unrecognized value, and otherwise:
 --   1. the count before the charges
@@ -80,9 +80,6 @@ local function chargeTokenBucket(value, meter, hits, times, now, kind)
   local rounding = before * length - level
   if rounding < 0 then rounding = 0 end
   local applied = countFitting(before, hits, times, capacity)
-  if kind == '!' then
-    if before < capacity then kind = '+' else hits = 0 end
-  end
   local isPayment = kind == '+' and times > 0
   if isPayment then applied, hits = 1, min(hits, COUNT_MAX - before) end
   if (hits == 0 or applied == 0) and updatedAt <= now then
@@ -172,9 +169,6 @@ local function chargeSlidingWindow(value, meter, hits, times, now, kind)
   if last ~= slice then
     older, before, newest = advance(value, slice - last, before, newest)
     from = 1
-  end
-  if kind == '!' then
-    if before < capacity then kind = '+' else kind, hits = '?', 0 end
   end
   local applied, count, isOver, required = countFitting(before, hits, times, capacity), before, false, 0
   if kind == '+' and times > 0 then
