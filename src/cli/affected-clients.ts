@@ -3,13 +3,17 @@
  * client is one descriptor in one domain. The module samples clients for 2 s, including the most rejected ones, and
  * compares their counts with the old and the new limits.
  */
-import { isDeepStrictEqual } from 'node:util';
 import { formatDescriptor } from '../core/rules/parse-descriptor.ts';
 import { createDescriptor, type Entry } from '../core/rules/request.ts';
 import type { Rule } from '../core/rules/rule.ts';
-import { type CustomerRecord, EMPTY_RECORD } from '../customers/customer-record.ts';
+import {
+  type CustomerRecord,
+  EMPTY_RECORD,
+  findCustomerEntry,
+  inheritRecord,
+} from '../customers/customer-record.ts';
 import type { Counter, Target } from '../gen/weir/admin/v1/admin_pb.ts';
-import type { Domains } from '../limit-tests/compile-checked.ts';
+import { type Domains, hasSameLimits } from '../limit-tests/compile-checked.ts';
 import { applyRecord } from '../limit-tests/customer-impact.ts';
 import type { AdminClient } from './admin-client.ts';
 import { hasUnreadCounter } from './unread-counts.ts';
@@ -48,26 +52,26 @@ const NOT_OBSERVED: Observation = { used: 0, isRejected: false, rejectedPerSecon
 interface Client {
   readonly domain: string;
   readonly entries: Entry[];
-  /** The customer's record (plan, own limits and block). Absent until it has been fetched. */
-  readonly record?: CustomerRecord;
+  /** The record that applies (plan, own limits and block) under each version. Absent until it has been fetched. */
+  readonly records?: ReadonlyMap<Domains, CustomerRecord>;
   /** Keyed by rule path. */
   readonly observations: Map<string, Observation>;
 }
+
+type FetchRecord = (domain: string, descriptor: string) => Promise<CustomerRecord>;
 
 /** `ruleSets.old` must be the server's active rules. */
 export async function findAffectedClients(
   ruleSets: RuleSets,
   admin: AdminClient,
-  fetchRecord: (domain: string, descriptor: string) => Promise<CustomerRecord>,
+  fetchRecord: FetchRecord,
   isTokenRestricted: boolean,
 ): Promise<AffectedClients> {
   const affected: AffectedClients = { wouldPass: [], wouldBeRefused: [], countUnknown: [] };
   const { old, next } = ruleSets;
   // A token restricted to certain domains cannot sample all domains in one request, so it samples each changed one.
   const domains = isTokenRestricted
-    ? [...old.keys()].filter(
-        (domain) => !isDeepStrictEqual(old.get(domain)?.descriptors, next.get(domain)?.descriptors),
-      )
+    ? [...old.keys()].filter((domain) => !hasSameLimits(old.get(domain), next.get(domain)))
     : [''];
   const clients = (await sampleClients(admin, domains)).filter((client) =>
     hasChangedLimits(client, ruleSets),
@@ -77,14 +81,29 @@ export async function findAffectedClients(
     const response = await admin.getCounters({ target: { domain, entries } });
     const group = hasUnreadCounter(response)
       ? 'countUnknown'
-      : classify(
-          { ...client, record: await fetchRecord(domain, formatDescriptor(entries)) },
-          response.counters,
-          ruleSets,
-        );
+      : classify(await addRecords(client, ruleSets, fetchRecord), response.counters, ruleSets);
     if (group !== null) affected[group].push(`${domain} ${formatDescriptor(entries)}`);
   }
   return affected;
+}
+
+async function addRecords(
+  client: Client,
+  { old, next }: RuleSets,
+  fetchRecord: FetchRecord,
+): Promise<Client> {
+  const own = await fetchRecord(client.domain, formatDescriptor(client.entries));
+  const records = new Map<Domains, CustomerRecord>();
+  for (const version of [old, next]) {
+    const entry = findInheritedEntry(version, client);
+    const customer = entry && (await fetchRecord(client.domain, formatDescriptor([entry])));
+    records.set(version, inheritRecord(own, customer ?? EMPTY_RECORD));
+  }
+  return { ...client, records };
+}
+
+function findInheritedEntry(domains: Domains, { domain, entries }: Client): Entry | null {
+  return findCustomerEntry(entries, domains.get(domain)?.rules.customerKey ?? '');
 }
 
 /** Returns the most rejected clients first, then those with the highest usage. The domain '' samples all domains. */
@@ -128,7 +147,8 @@ async function sampleClients(admin: AdminClient, domains: readonly string[]): Pr
 }
 
 /** Returns the rules that can reject the client, with their counter keys. */
-function matchLimits(domains: Domains, { domain, entries, record = EMPTY_RECORD }: Client) {
+function matchLimits(domains: Domains, { domain, entries, records }: Client) {
+  const record = records?.get(domains) ?? EMPTY_RECORD;
   const checks = domains.get(domain)?.rules.matchEach(createDescriptor(entries)) ?? [];
   return checks.flatMap(({ rule, key }) =>
     rule === null || rule.unlimited ? [] : [{ rule: applyRecord(record, rule), key }],
@@ -147,7 +167,7 @@ function hasChangedLimits(client: Client, { old, next }: RuleSets): boolean {
       ]),
     ),
   );
-  return before !== after;
+  return before !== after || findInheritedEntry(old, client) !== findInheritedEntry(next, client);
 }
 
 /** Returns null if the client's verdict stays the same. */

@@ -4,8 +4,9 @@
  * By default, two files conflict if they declare the same domain. Both get an error, and the domain keeps its active
  * rules. If it has none yet, Weir loads the first file that has no other error.
  *
- * With MERGE_DOMAIN_CONFIG, files may share a domain. They conflict if they repeat a descriptor, disagree on `charge`,
- * or use one key both for a descriptor and in `starts_on`. The later file gets the error.
+ * With MERGE_DOMAIN_CONFIG, files may share a domain. They conflict if they repeat a descriptor, disagree on `charge`
+ * or `customer_key`, or use one key both for a descriptor and in `starts_on`. The later file gets the
+ * error.
  */
 import { listCompositeKeys } from './descriptors/matchers.ts';
 import { MergedStartKeys } from './descriptors/starts-on.ts';
@@ -81,6 +82,7 @@ function checkMergedFiles(
   const fileByCompositeKey = new Map<string, string>();
   const startKeys = new MergedStartKeys();
   let firstCharge: ChargeSetting | null = null;
+  let firstCustomerKey: { readonly file: string; readonly key: string } | null = null;
   for (const { file, domain, parse } of group) {
     if (parse === null) continue;
     const { config, topLevelPositions, charge, domainPosition } = parse();
@@ -92,6 +94,13 @@ function checkMergedFiles(
       firstCharge ??= { file, mode: charge.mode };
       if (firstCharge.mode !== charge.mode)
         problems.push(createChargeProblem(file, charge.position, firstCharge));
+    }
+    if (config?.customerKey !== undefined) {
+      firstCustomerKey ??= { file, key: config.customerKey };
+      const message = `customer_key must be the same in all files of a domain: ${firstCustomerKey.file} sets '${firstCustomerKey.key}'`;
+      const details = { path: 'customer_key', message, reference: message };
+      if (firstCustomerKey.key !== config.customerKey)
+        problems.push(createConflictProblem(file, domainPosition, details));
     }
     const topLevel = config?.descriptors.filter((descriptor) => descriptor.depth === 0) ?? [];
     for (const [index, descriptor] of topLevel.entries()) {

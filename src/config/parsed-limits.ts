@@ -82,5 +82,6 @@ export function mergeDomainSettings(files: readonly ParsedLimits[]): DomainSetti
     onLimit: source?.onLimit ?? null,
     isAllOrNothing: files.some(({ charge }) => charge?.mode === 'all_or_nothing'),
     requiredKeys: [...required.values()],
+    customerKey: files.map(({ config }) => config?.customerKey).find(Boolean) ?? '',
   };
 }

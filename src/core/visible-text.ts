@@ -22,3 +22,10 @@ export function escapeInvisible(text: string): string {
 export function truncate(text: string, lengthMax: number): string {
   return text.length > lengthMax ? `${text.slice(0, lengthMax)}…` : text;
 }
+
+export function quoteForShell(argument: string): string {
+  if (/^[\w=.,/:+@-]+$/.test(argument)) return argument;
+  if (escapeInvisible(argument) === argument) return `'${argument.replaceAll("'", "'\\''")}'`;
+  // Inside $'…', the shell turns the escapes back into the invisible characters.
+  return `$'${escapeInvisible(argument.replace(/[\\']/g, '\\$&'))}'`;
+}

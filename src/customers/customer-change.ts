@@ -5,14 +5,16 @@
 import { createInvalidError } from '../core/operation-error.ts';
 import type { DomainRules } from '../core/rules/domain-rules.ts';
 import { formatRuleLimit } from '../core/rules/format-rule-limit.ts';
-import { findCapacityProblem } from '../core/rules/limit.ts';
+import { findCapacityProblem, UNLIMITED } from '../core/rules/limit.ts';
 import { createDescriptor, type Entry } from '../core/rules/request.ts';
 import type { Rule } from '../core/rules/rule.ts';
 import { normalizeStartDay, parseStartDay } from '../core/rules/start-day.ts';
+import { findCoveredRules } from './covered-rules.ts';
 import {
   amountAppliesTo,
   type CustomerAmount,
   type CustomerRecord,
+  type CustomerRule,
   findPlanRequests,
   formatCustomerAmount,
   formatCustomerRecord,
@@ -42,13 +44,18 @@ export const REMOVE_ALL_FIELDS: CustomerChange = {
 
 /** The maximum number of amounts in one record. */
 const AMOUNTS_MAX = 32;
+/** With `customer_key`, a record can cover any number of limits. Messages and responses list this many. */
+export const LIMITS_SHOWN_MAX = 50;
 const NO_MATCHING_LIMIT_TEXT = 'the descriptor matches no limit';
 
-/** Returns the limits that the limits files define for a descriptor, without `unlimited` ones. */
+/** Returns the limits that a descriptor's record applies to, without `unlimited` ones. */
 export function findCustomerRules(
   rules: DomainRules | undefined,
   entries: readonly Pick<Entry, 'key' | 'value'>[],
-): Rule[] {
+): readonly CustomerRule[] {
+  const [entry] = entries;
+  if (entries.length === 1 && entry !== undefined && entry.key === rules?.customerKey)
+    return findCoveredRules(rules, entry);
   const checks = rules?.matchEach(createDescriptor(entries)) ?? [];
   return checks.flatMap(({ rule }) => (rule === null || rule.unlimited ? [] : [rule]));
 }
@@ -129,7 +136,10 @@ export function parseStandingLimit(text: string): CustomerChange {
 }
 
 /** Returns one sentence for each part of the record that has no effect on `rules`. */
-export function findIneffectiveParts(record: CustomerRecord, rules: readonly Rule[]): string[] {
+export function findIneffectiveParts(
+  record: CustomerRecord,
+  rules: readonly CustomerRule[],
+): string[] {
   const { plan, amounts, billingDay, isBlocked } = record;
   if (rules.length === 0)
     return plan !== '' || amounts.length > 0 || billingDay !== '' || isBlocked
@@ -144,8 +154,10 @@ export function findIneffectiveParts(record: CustomerRecord, rules: readonly Rul
   }
   for (const amount of amounts) {
     if (rules.some((rule) => amountAppliesTo(amount, rule))) continue;
+    const needsName = amount.name === '' && rules.some((rule) => rule.longerDescriptor);
+    const advice = needsName ? '; to set the limit of a longer descriptor, give its name' : '';
     problems.push(
-      `'${formatCustomerAmount(amount)}' matches none of the limits of this descriptor: ${listLimits(rules)}`,
+      `'${formatCustomerAmount(amount)}' matches none of the limits of this descriptor: ${listLimits(rules)}${advice}`,
     );
   }
   if (billingDay !== '' && rules.every((rule) => resolveBillingDay(record, rule) === 0)) {
@@ -167,17 +179,19 @@ export function resolveBillingDay({ billingDay }: CustomerRecord, rule: Rule): n
   return normalizeStartDay(rule.limit.window.unit, parseStartDay(billingDay));
 }
 
-function listLimits(rules: readonly Rule[]): string {
-  return rules
-    .map((rule) => (rule.name === '' ? '' : `${rule.name}=`) + formatRuleLimit(rule))
-    .join(', ');
+function listLimits(rules: readonly CustomerRule[]): string {
+  const texts = rules.slice(0, LIMITS_SHOWN_MAX).map((rule) => {
+    const name = rule.name || (rule.longerDescriptor ? rule.path : '');
+    return (name === '' ? '' : `${name}=`) + formatRuleLimit(rule);
+  });
+  return texts.join(', ') + (rules.length > texts.length ? ' and more' : '');
 }
 
 function parseAmount({ name, amount }: { name: string; amount: string }): CustomerAmount {
   const parsed = parseCustomerAmount(name === '' ? amount : `${name}=${amount}`);
   if (parsed?.name === name) return parsed;
   throw createInvalidError(
-    `invalid limit '${amount}': expected a whole number such as 5000, or a rate such as 5000/hour`,
+    `invalid limit '${amount}': expected a whole number such as 5000, a rate such as 5000/hour, or unlimited`,
   );
 }
 
@@ -195,7 +209,7 @@ function validateRequestedFields(requested: CustomerRecord, rules: readonly Rule
   if (problem !== undefined) throw createInvalidError(problem);
   for (const [index, amount] of amounts.entries()) {
     const targets = rules.filter((rule) => amountAppliesTo(amount, rule));
-    for (const { limit } of targets) {
+    for (const { limit } of amount.requests === UNLIMITED ? [] : targets) {
       const capacityProblem = findCapacityProblem(limit, amount.requests);
       if (capacityProblem !== null) throw createInvalidError(capacityProblem);
     }

@@ -5,13 +5,17 @@
  */
 import { parseCustomerLimitSpec } from '../core/rules/customer-limit.ts';
 import { formatRuleLimit } from '../core/rules/format-rule-limit.ts';
+import { UNLIMITED } from '../core/rules/limit.ts';
+import type { Entry } from '../core/rules/request.ts';
 import type { Rule } from '../core/rules/rule.ts';
+import type { RuleNode } from '../core/rules/rule-node.ts';
 import { parseStartDay } from '../core/rules/start-day.ts';
 
 /** A request count that replaces the one in the limits file, for some or all of a customer's limits. */
 export interface CustomerAmount {
   /** The name or path of a limit, or '' for all limits. */
   readonly name: string;
+  /** May be UNLIMITED. */
   readonly requests: number;
   /**
    * A unit suffix, such as `/hour` or ` at once`. The amount applies only to limits with that unit, or to any if ''.
@@ -27,6 +31,12 @@ export interface CustomerRecord {
   /** `15`, `2026-03-15`, or '' if the customer has none. */
   readonly billingDay: string;
   readonly isBlocked: boolean;
+}
+
+/** A limit that a record applies to. */
+export interface CustomerRule extends Rule {
+  /** The limit's node, if the record reaches the limit through `customer_key`. Only a named amount applies to it. */
+  readonly longerDescriptor?: RuleNode;
 }
 
 /** The default for a customer without a stored record. `formatCustomerRecord` returns '' for it. */
@@ -76,7 +86,7 @@ function parseJsonRecord(text: string): CustomerRecord | null {
 /** Returns the stored text. Equal records have equal texts. */
 export function formatCustomerRecord(record: CustomerRecord): string {
   const { plan, amounts, billingDay, isBlocked } = record;
-  const limits = amounts.map(formatCustomerAmount);
+  const limits = amounts.map(formatStoredAmount);
   if (!isBlocked && limits.length + (plan === '' ? 0 : 1) <= 1)
     return formatLegacyText(limits[0] ?? plan, billingDay);
   return JSON.stringify({
@@ -101,7 +111,7 @@ export function toLegacyText(text: string): string {
     amounts.find(({ requests }) => requests === 0) ??
     amounts.find(({ name, per }) => name === '' && per === '') ??
     (plan === '' ? amounts[0] : undefined);
-  return formatLegacyText(amount === undefined ? plan : formatCustomerAmount(amount), billingDay);
+  return formatLegacyText(amount === undefined ? plan : formatStoredAmount(amount), billingDay);
 }
 
 function formatLegacyText(amountOrPlan: string, billingDay: string): string {
@@ -122,14 +132,26 @@ export function describeCustomerRecord(record: CustomerRecord): string {
   ].join(', ');
 }
 
-/** Parses `5000`, `5000/hour`, `20 at once` or `steady=5000/hour`. Returns null if the text is invalid. */
+const UNLIMITED_PATTERN = /(?<=^|=)unlimited(?=$|\/[^=]+$| at once$)/i;
+
+/** Parses `5000`, `5000/hour`, `20 at once`, `unlimited` or `steady=5000/hour`. Returns null if the text is invalid. */
 export function parseCustomerAmount(text: string): CustomerAmount | null {
-  const spec = parseCustomerLimitSpec(text);
+  const spec = parseCustomerLimitSpec(text.replace(UNLIMITED_PATTERN, String(UNLIMITED)));
   if (spec?.kind !== 'limit' || spec.start !== 0) return null;
   return { name: spec.name, requests: spec.requests, per: spec.per };
 }
 
-export function formatCustomerAmount({ name, requests, per }: CustomerAmount): string {
+/** Formats an amount without its name, such as `5000/hour` or `unlimited`. */
+export function formatAmountValue({ requests, per }: CustomerAmount): string {
+  return `${requests === UNLIMITED ? 'unlimited' : requests}${per}`;
+}
+
+export function formatCustomerAmount(amount: CustomerAmount): string {
+  return (amount.name === '' ? '' : `${amount.name}=`) + formatAmountValue(amount);
+}
+
+/** Writes `unlimited` as its number, because release 0.4.0 would ignore the whole record otherwise. */
+function formatStoredAmount({ name, requests, per }: CustomerAmount): string {
   return name === '' ? `${requests}${per}` : `${name}=${requests}${per}`;
 }
 
@@ -147,9 +169,31 @@ export function sortAmounts(amounts: readonly CustomerAmount[]): CustomerAmount[
   return [...amounts].sort((a, b) => (sortKey(a) < sortKey(b) ? -1 : 1));
 }
 
-export function amountAppliesTo({ name, per }: CustomerAmount, rule: Rule): boolean {
-  if (rule.unlimited || (name !== '' && name !== rule.name && name !== rule.path)) return false;
+export function amountAppliesTo({ name, per }: CustomerAmount, rule: CustomerRule): boolean {
+  const isSelected =
+    name === '' ? rule.longerDescriptor === undefined : name === rule.name || name === rule.path;
+  if (rule.unlimited || !isSelected) return false;
   return per === '' || formatRuleLimit(rule, 0) === `0${per}`;
+}
+
+/** Returns the entry whose record a longer descriptor inherits. `customerKey` is '' if the domain has none. */
+export function findCustomerEntry(entries: readonly Entry[], customerKey: string): Entry | null {
+  if (customerKey === '' || entries.length === 1) return null;
+  for (const entry of entries) if (entry.key === customerKey) return entry;
+  return null;
+}
+
+/**
+ * Fills the fields that a longer descriptor's record does not set from the customer's record. The customer's unnamed
+ * amounts are left out, because a number of requests must not become a number of tokens. The result is never stored.
+ */
+export function inheritRecord(own: CustomerRecord, customer: CustomerRecord): CustomerRecord {
+  return {
+    plan: own.plan || customer.plan,
+    amounts: [...own.amounts, ...customer.amounts.filter(({ name }) => name !== '')],
+    billingDay: own.billingDay || customer.billingDay,
+    isBlocked: own.isBlocked || customer.isBlocked,
+  };
 }
 
 /** Returns the plan's request count for the rule, or null if the rule does not define the plan. */

@@ -11,6 +11,7 @@ import { formatDescriptor } from '../core/rules/parse-descriptor.ts';
 import { createDescriptor, type Entry } from '../core/rules/request.ts';
 import type { Rule } from '../core/rules/rule.ts';
 import { isWildcard } from '../core/rules/wildcard.ts';
+import { findCustomerEntry } from '../customers/customer-record.ts';
 import { comparePlans, type PlanChange } from './compare-plans.ts';
 import type { CompiledDomain, Domains } from './compile-checked.ts';
 
@@ -117,7 +118,10 @@ function matchSample(domain: CompiledDomain | undefined, entries: Entries): Matc
     counterKeys: counted.map(({ key }) => key),
     dayKeys: counted.flatMap(({ rule }) => rule.startsOn?.key || []),
     capacity: Math.min(...counted.map(({ rule }) => rule.limit.capacity)),
-    settings: collectSettings(domain, limits),
+    settings: {
+      ...collectSettings(domain, limits),
+      customer_key: findCustomerEntry(entries, domain?.rules.customerKey ?? '')?.key,
+    },
   };
 }
 

@@ -18,6 +18,17 @@ export interface CompiledDomain {
 
 export type Domains = ReadonlyMap<string, CompiledDomain>;
 
+/** Whether both versions give every customer the same limits. */
+export function hasSameLimits(
+  a: CompiledDomain | undefined,
+  b: CompiledDomain | undefined,
+): boolean {
+  return (
+    a?.rules.customerKey === b?.rules.customerKey &&
+    JSON.stringify(a?.descriptors) === JSON.stringify(b?.descriptors)
+  );
+}
+
 /** The files must be valid. Files of one domain are merged in the order given. */
 export function compileDomains(files: readonly ParsedLimits[]): Domains {
   const byDomain = new Map<string, ParsedLimits[]>();

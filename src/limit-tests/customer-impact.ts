@@ -5,13 +5,18 @@
  */
 
 import type { DomainRules } from '../core/rules/domain-rules.ts';
-import { applyLimitChange } from '../core/rules/overridden-limits.ts';
+import { applyCustomerLimit } from '../core/rules/overridden-limits.ts';
 import { parseDescriptor } from '../core/rules/parse-descriptor.ts';
 import type { Rule } from '../core/rules/rule.ts';
-import { findCustomerRules, findIneffectiveParts } from '../customers/customer-change.ts';
+import {
+  findCustomerRules,
+  findIneffectiveParts,
+  resolveBillingDay,
+} from '../customers/customer-change.ts';
 import {
   amountAppliesTo,
   type CustomerRecord,
+  type CustomerRule,
   describeCustomerRecord,
   EMPTY_RECORD,
   resolveRecordRequests,
@@ -74,6 +79,8 @@ export class CustomerImpact {
       const name = part.isBlocked ? 'a block' : describeCustomerRecord(part);
       return `${name} would lose its effect (${cause})`;
     });
+    if (this.#old?.customerKey !== this.#next?.customerKey)
+      findings.push(...describeCoverageChange(record, old, next));
     const isListed = (text: string): boolean =>
       this.#voided.has(text) || this.#voided.size < VOIDED_TEXTS_MAX;
     const texts = findings.map((text) =>
@@ -92,11 +99,34 @@ export class CustomerImpact {
   }
 }
 
+/** Describes what a customer loses if `customer_key` is added, changed or removed. */
+function describeCoverageChange(
+  record: CustomerRecord,
+  old: readonly CustomerRule[],
+  next: readonly CustomerRule[],
+): string[] {
+  const [lost, gained] = [old, next].map((rules) => rules.filter((rule) => rule.longerDescriptor));
+  const hasBillingDay = (rule: Rule): boolean => resolveBillingDay(record, rule) > 0;
+  const isChanged = (rule: Rule): boolean =>
+    applyRecord(record, rule) !== rule || hasBillingDay(rule);
+  return [
+    ...(lost ?? [])
+      .filter(isChanged)
+      .map(({ name, path }) => `the record would no longer apply to ${name || path}`),
+    ...(gained ?? [])
+      .filter(hasBillingDay)
+      .map(
+        ({ name, path }) =>
+          `the billing day would apply to ${name || path}, which can start a new counter`,
+      ),
+  ];
+}
+
 /** Returns the rule with the limit that the customer gets, which is 0 while the customer is blocked. */
 export function applyRecord(record: CustomerRecord, rule: Rule): Rule {
   const requests = record.isBlocked ? 0 : resolveRecordRequests(record, rule);
   if (requests === null) return rule;
-  return applyLimitChange(rule, { kind: 'limit', rule: rule.path, requests }, NEAR_LIMIT_RATIO);
+  return applyCustomerLimit(rule, requests, NEAR_LIMIT_RATIO);
 }
 
 /** Returns one record for each field that is set. */

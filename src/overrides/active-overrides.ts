@@ -277,7 +277,7 @@ class ActiveDomain implements DomainOverride {
   applyLimits(check: Check, rules: DomainRules, entries: readonly Entry[]): void {
     const { rule } = check;
     if (rule === null || rule.unlimited) return;
-    const customer = this.customerLimits?.find(entries);
+    const customer = this.customerLimits?.find(entries, rules.customerKey);
     const customerRule = customer?.apply(rule) ?? rule;
     const adjuster = this.#hasLimitOverrides
       ? this.#findOverride(check, rules, entries)
@@ -294,7 +294,7 @@ class ActiveDomain implements DomainOverride {
   hasAbsoluteLimit(check: Check, rules: DomainRules, entries: readonly Entry[]): boolean {
     const { rule } = check;
     if (rule === null || rule.unlimited) return false;
-    const customer = this.customerLimits?.find(entries);
+    const customer = this.customerLimits?.find(entries, rules.customerKey);
     if (customer && (customer.record.isBlocked || customer.apply(rule) !== rule)) return true;
     return (
       this.#hasLimitOverrides && this.#findOverride(check, rules, entries)?.change.kind === 'limit'
@@ -303,7 +303,7 @@ class ActiveDomain implements DomainOverride {
 
   findAppliedPlan(check: Check, rules: DomainRules, entries: readonly Entry[]): string | null {
     const { rule } = check;
-    const record = this.customerLimits?.find(entries)?.record;
+    const record = this.customerLimits?.find(entries, rules.customerKey)?.record;
     if (rule === null || record === undefined) return null;
     if (findPlanRequests(record.plan, rule) === null) return null;
     if (record.amounts.some((amount) => amountAppliesTo(amount, rule))) return null;

@@ -5,9 +5,8 @@ import { getErrorMessage } from '../../core/error-text.ts';
 import { createInvalidError } from '../../core/operation-error.ts';
 import type { DomainRules } from '../../core/rules/domain-rules.ts';
 import { formatRuleLimit } from '../../core/rules/format-rule-limit.ts';
-import { getCapacityMax } from '../../core/rules/limit.ts';
 import {
-  computeChangedLimit,
+  applyLimitChange,
   formatLimitPath,
   type LimitChange,
   type LimitTarget,
@@ -278,12 +277,10 @@ function describeImpact(
   const finiteLimits = findFiniteLimits(rules, effect);
   const { descriptor } = effect;
   const texts = finiteLimits.slice(0, EFFECTS_MAX).map(({ rule: fileRule }) => {
-    const rule = (descriptor && customerLimits?.apply(descriptor, fileRule)) ?? fileRule;
-    const { path, name, requestsPerUnit } = rule;
-    const newLimit = formatRuleLimit(
-      rule,
-      computeChangedLimit(effect, requestsPerUnit, getCapacityMax(rule.limit)),
-    );
+    const rule =
+      (descriptor && customerLimits?.apply(descriptor, fileRule, rules.customerKey)) ?? fileRule;
+    const { path, name } = rule;
+    const newLimit = formatRuleLimit(applyLimitChange(rule, effect, 0));
     return `${name || path}: ${newLimit} instead of ${formatRuleLimit(rule)}`;
   });
   const others = finiteLimits.length - texts.length;

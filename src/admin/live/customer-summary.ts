@@ -104,10 +104,12 @@ async function scan(
     groups: [],
   };
   const plans = new Map<string, number>();
-  const nodes = new Map<RuleNode | null, NodeGroups>();
+  const nodes = new Map<RuleNode | readonly Rule[] | null, NodeGroups>();
   let [cost, cachedRecords] = [0, 0];
   for (const [entries, record] of customers.all()) {
-    const node = findNode(rules, entries);
+    // A record that covers longer descriptors has no single node, but equal sets of rules are one array.
+    const isCustomerKey = entries.length === 1 && entries[0]?.key === rules?.customerKey;
+    const node = isCustomerKey ? findCustomerRules(rules, entries) : findNode(rules, entries);
     let groups = nodes.get(node);
     if (groups === undefined) {
       const nodeRules = node === null ? [] : findCustomerRules(rules, entries);

@@ -165,7 +165,8 @@ async function reportExpiringOverrides(
     const readings = await replica
       .counters({ domain, entries, limit: rule, credit: 0 })
       .catch(() => []);
-    const fileChecks = findDomain(ruleSource, domain)?.matchEach(createDescriptor(entries)) ?? [];
+    const rules = findDomain(ruleSource, domain);
+    const fileChecks = rules?.matchEach(createDescriptor(entries)) ?? [];
     return readings.flatMap(({ rule: path, name, before, isShadowMode, error }) => {
       const fileCheck = fileChecks.find(
         (check) => check.rule?.path === path && check.rule.name === name,
@@ -173,7 +174,10 @@ async function reportExpiringOverrides(
       const fileRule = fileCheck?.rule ?? null;
       const ruleAfterExpiry =
         fileRule &&
-        (overrides.active.customerLimits.get(domain)?.apply(entries, fileRule) ?? fileRule);
+        (overrides.active.customerLimits
+          .get(domain)
+          ?.apply(entries, fileRule, rules?.customerKey) ??
+          fileRule);
       const capacity = ruleAfterExpiry?.limit.capacity ?? Infinity;
       if (isShadowMode || error !== null || before < capacity) return [];
       const subject = `${domain} ${formatDescriptor(entries)}`;

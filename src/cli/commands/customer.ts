@@ -1,6 +1,8 @@
 /** The `weir customer` commands that read or change one customer's record. */
 
+import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
 import type { RowChange } from '../../customers/csv/row-change.ts';
+import type { Counter } from '../../gen/weir/admin/v1/admin_pb.ts';
 import type { GetCustomerResponse } from '../../gen/weir/admin/v1/customer_pb.ts';
 import { getReceivedJson } from '../admin-client.ts';
 import { type Context, defineCommand, formatFlag, type OptionValues } from '../command.ts';
@@ -16,6 +18,7 @@ import {
   requireDescriptor,
 } from '../options.ts';
 import { NOTHING_CHANGED, printJson, printLines } from '../output.ts';
+import { formatTable } from '../table.ts';
 import { hasUnreadCounter } from '../unread-counts.ts';
 import { formatCounterTable } from './counter.ts';
 import { formatOverride } from './override.ts';
@@ -32,7 +35,7 @@ const FIELD_OPTIONS = {
   limit: {
     value: 'limit',
     repeatable: true,
-    help: 'limit for this customer only, such as 5000/hour or monthly=25000; repeatable',
+    help: 'limit for this customer only, such as 5000/hour, monthly=25000 or monthly=unlimited; repeatable',
   },
   billingDay: {
     value: 'day',
@@ -57,7 +60,9 @@ const getCommand = defineCommand({
     const response = await client.getCustomer({ domain, descriptor });
     if (options.json) printJson(getReceivedJson(response), context.output);
     else printLines(formatCustomer(response, descriptor), context.output);
-    return hasUnreadCounter(response) ? ExitCode.FAILED : ExitCode.OK;
+    return hasUnreadCounter({ counters: [...response.counters, ...response.coveredCounters] })
+      ? ExitCode.FAILED
+      : ExitCode.OK;
   },
 });
 
@@ -190,14 +195,33 @@ function describeNoLimit(descriptor: string): string {
   return `no limit applies to this descriptor${hint}`;
 }
 
+function formatCoveredCounters(counters: readonly Counter[]): string[] {
+  const table = formatTable(
+    ['DESCRIPTOR', 'LIMIT', 'ALLOWS', '>USED'],
+    counters.map(({ target, name, allows, isTrial, isBlocked, used, unknown }) => [
+      formatDescriptor(target?.entries ?? []),
+      name || (target?.rule ?? ''),
+      `${allows}${isTrial ? ', shadow mode' : ''}${isBlocked ? ', blocked' : ''}`,
+      unknown === '' ? String(used ?? 'per value') : `unknown: ${unknown}`,
+    ]),
+  );
+  const hasPatterns = counters.some(({ used, unknown }) => used === undefined && unknown === '');
+  return hasPatterns
+    ? [...table, 'For the usage of one value, pass its descriptor to this command.']
+    : table;
+}
+
 function formatCustomer(response: GetCustomerResponse, descriptor: string): string[] {
-  const { customer, warnings, counters, overrides, history } = response;
+  const { customer, warnings, notes, counters, coveredCounters, overrides, history } = response;
   const sections = [
     [
       `${customer?.descriptor ?? descriptor}: ${formatRecord(customer)}`,
       ...warnings.map((warning) => `! ${warning}`),
+      ...notes,
     ],
-    counters.length === 0 ? [describeNoLimit(descriptor)] : formatCounterTable(counters),
+    counters.length + coveredCounters.length === 0 ? [describeNoLimit(descriptor)] : [],
+    counters.length === 0 ? [] : formatCounterTable(counters),
+    coveredCounters.length === 0 ? [] : formatCoveredCounters(coveredCounters),
     overrides.map((override) => `override: ${formatOverride(override)}`),
     history.length === 0 ? [] : formatHistory(history),
   ];

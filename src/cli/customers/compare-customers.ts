@@ -7,6 +7,7 @@ import { formatCount } from '../../core/format-count.ts';
 import { toCustomerRecord } from '../../customers/customer-change.ts';
 import { type CustomerRecord, EMPTY_RECORD } from '../../customers/customer-record.ts';
 import type { LimitsChange } from '../../limit-tests/compare-limits.ts';
+import { hasSameLimits } from '../../limit-tests/compile-checked.ts';
 import { CustomerImpact, type VoidedCustomerLimit } from '../../limit-tests/customer-impact.ts';
 import type { Connection } from '../admin-client.ts';
 import type { RuleSets } from '../affected-clients.ts';
@@ -39,7 +40,7 @@ export async function compareCustomers(
   let count = 0;
   const compareDomain = async (domain: string, report: (text: string) => void): Promise<void> => {
     const [before, after] = [old.get(domain), next.get(domain)];
-    if (JSON.stringify(before?.descriptors) === JSON.stringify(after?.descriptors)) return;
+    if (hasSameLimits(before, after)) return;
     const impact = new CustomerImpact(domain, before?.rules, after?.rules);
     const request = { domain, pageSize: CUSTOMER_PAGE_SIZE };
     for await (const { customers } of fetchPages((pageToken) =>

@@ -20,6 +20,7 @@ import { isTreeMap, type TreeMap, type TreeValue } from '../yaml/tree.ts';
 import { findAlgorithmProblem, findKeepPeriodsProblem, readAlgorithm } from './algorithm.ts';
 import { readBlockFor } from './block-for.ts';
 import { readConcurrent } from './concurrent.ts';
+import { readCustomerKey } from './customer-key.ts';
 import {
   adviseOnDuplicate,
   describeSibling,
@@ -94,7 +95,7 @@ export class DescriptorReader {
   readonly #problems: ProblemList;
   readonly #calendarUnits: readonly Unit[];
   readonly #path: (string | number)[] = [];
-  #domainSettings: Pick<DomainConfig, 'requiredKeys' | 'onLimit'> = { requiredKeys: [] };
+  #domainSettings: Omit<DomainConfig, 'domain' | 'descriptors'> = { requiredKeys: [] };
   readonly #reporter: DescriptorProblems = {
     error: (path, message) => this.#error(path, message),
     warn: (path, message) => this.#warn(path, message),
@@ -156,6 +157,7 @@ export class DescriptorReader {
     this.#domainSettings = {
       requiredKeys: readRequiredKeys(root, this.#reporter),
       ...(onLimit && { onLimit }),
+      ...readCustomerKey(root, this.descriptors, this.#reporter),
     };
     if (defaults === NOTHING_INHERITED && onLimit === undefined) return;
     for (const [index, descriptor] of this.descriptors.entries()) {

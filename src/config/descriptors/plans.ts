@@ -1,6 +1,7 @@
 /** Reads a limit's `plans`, which maps each customer plan to its own number of requests per unit. */
 
 import { isPlanName } from '../../core/rules/customer-limit.ts';
+import { UNLIMITED } from '../../core/rules/limit.ts';
 import type { Plans } from '../../core/rules/limits-file.ts';
 import { isTreeMap, type TreeMap } from '../yaml/tree.ts';
 import { getRequestsMax } from './algorithm.ts';
@@ -19,9 +20,9 @@ export function readPlans(
   const plans: [name: string, requests: number][] = [];
   for (const [name, value] of Object.entries(tree)) {
     const text = asString(value);
-    const requests = /^\d{1,16}$/.test(text) ? Number(text) : -1;
-    if (requests < 0 || requests > requestsMax) {
-      const message = `${name} must be an integer from 0 to ${requestsMax}, not '${text}'`;
+    const requests = text === 'unlimited' ? UNLIMITED : Number(text);
+    if (text !== 'unlimited' && (!/^\d{1,16}$/.test(text) || requests > requestsMax)) {
+      const message = `${name} must be unlimited or an integer from 0 to ${requestsMax}, not '${text}'`;
       problems.error(['plans', name], message);
     }
     if (!isPlanName(name)) {

@@ -36,6 +36,15 @@ export const FIELD_TABLE: readonly Field[] = [
     },
   },
   {
+    name: 'customer_key',
+    kind: 'text',
+    isWeirOnly: true,
+    since: '0.5.0',
+    docs: {
+      root: 'The entry key that identifies a customer, such as `customer`. The record of customer=acme then applies to every descriptor of the domain that has that entry: its plan, billing day, block and named limits. Merged files that set this key must agree.',
+    },
+  },
+  {
     name: 'required_keys',
     kind: 'strings',
     isWeirOnly: true,

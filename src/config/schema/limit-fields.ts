@@ -32,7 +32,7 @@ export const LIMIT_FIELDS: readonly Field[] = [
     conflictsWithUnlimited: true,
     docs: {
       rate_limit:
-        'The limit for each plan, such as { business: 5000 }. Assign customers to plans with `weir override import`. Cannot be combined with unlimited.',
+        'The limit for each plan, such as { business: 5000, enterprise: unlimited }. An unlimited plan is still counted. Assign customers to plans with `weir customer set`. Cannot be combined with unlimited.',
     },
   },
   {

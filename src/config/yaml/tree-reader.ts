@@ -64,6 +64,9 @@ export interface WeirOnlyKey extends Position {
   readonly path: string;
 }
 
+/** The name under which a plan with the value `unlimited` is listed as a WeirOnlyKey. */
+export const UNLIMITED_PLAN = 'unlimited in plans';
+
 export class TreeReader {
   /** If a large file is parsed in chunks, the file-wide index of the current chunk's first descriptor. */
   firstIndex = 0;
@@ -150,6 +153,8 @@ export class TreeReader {
         // Weir-only.
         const exceeds32Bits = name === 'requests_per_unit' && Number(value) > COUNT_MAX;
         if (exceeds32Bits) this.#recordWeirOnlyKey(`${name} above ${COUNT_MAX}`, entry);
+        if (name === 'plans' && Object.values(value ?? {}).includes('unlimited'))
+          this.#recordWeirOnlyKey(UNLIMITED_PLAN, entry);
       }
       this.#walk.path.pop();
     }

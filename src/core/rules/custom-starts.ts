@@ -13,7 +13,7 @@ import { normalizeStartDay, parseStartDay, type StartDay } from './start-day.ts'
 /** Looks up the start days set by customer limits. */
 export interface StartDayLookup {
   /** Returns 0 if the customer has none. */
-  findStartDay(entries: readonly Entry[]): StartDay;
+  findStartDay(entries: readonly Entry[], customerKey: string): StartDay;
 }
 
 const NO_START_DAYS: StartDays = { customerDay: 0, entries: [] };
@@ -37,7 +37,7 @@ export class CustomStartDays {
   }
 
   /** Moves the entries that give a start day from `descriptor.entries` to `descriptor.starts`. */
-  extract(descriptor: Descriptor, lookup: StartDayLookup | null): Descriptor {
+  extract(descriptor: Descriptor, lookup: StartDayLookup | null, customerKey: string): Descriptor {
     if (descriptor.starts !== undefined) return descriptor;
     const entries: Entry[] = [];
     const startEntries: StartDays['entries'][number][] = [];
@@ -49,7 +49,10 @@ export class CustomStartDays {
     return {
       ...descriptor,
       entries,
-      starts: { customerDay: lookup?.findStartDay(entries) ?? 0, entries: startEntries },
+      starts: {
+        customerDay: lookup?.findStartDay(entries, customerKey) ?? 0,
+        entries: startEntries,
+      },
     };
   }
 
@@ -58,7 +61,7 @@ export class CustomStartDays {
    * customer's start day.
    */
   withDefaultStartDay(descriptor: Descriptor): Descriptor {
-    return { ...this.extract(descriptor, null), starts: NO_START_DAYS };
+    return { ...this.extract(descriptor, null, ''), starts: NO_START_DAYS };
   }
 
   /** Returns `node`, or a copy whose windows start on the descriptor's day. */

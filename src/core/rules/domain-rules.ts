@@ -70,6 +70,8 @@ export class DomainRules {
   readonly requiredKeys: readonly RequiredKey[] | null;
   /** The top-level `on_limit`. Each rule has already inherited it. */
   readonly onLimit: OnLimit | null;
+  /** `customer_key`, or '' if the domain has none. */
+  readonly customerKey: string;
   /** Null if no limit has `starts_on`. */
   readonly customStartDays: CustomStartDays | null;
   readonly #costs: Rule['costs'];
@@ -89,6 +91,7 @@ export class DomainRules {
     this.keepsUsage = tree.rules.some((rule) => rule.options.keptPeriods !== undefined);
     this.requiredKeys = tree.requiredKeys.length === 0 ? null : tree.requiredKeys;
     this.onLimit = tree.onLimit;
+    this.customerKey = tree.customerKey;
     const { keyFormat } = options;
     const hasStartDays = tree.rules.some(({ startsOn }) => startsOn !== null);
     this.customStartDays = hasStartDays
@@ -124,7 +127,7 @@ export class DomainRules {
   extractStartDays(requested: Descriptor, lookup: StartDayLookup | null): Descriptor {
     return this.customStartDays === null
       ? requested
-      : this.customStartDays.extract(requested, lookup);
+      : this.customStartDays.extract(requested, lookup, this.customerKey);
   }
 
   /** Returns a check for each limit of the descriptor, or one check without a rule if none matches. */

@@ -1,12 +1,15 @@
+import { UNLIMITED } from './limit.ts';
 import type { Rule } from './rule.ts';
 import { formatRate } from './unit.ts';
 import { isConcurrencyWindow } from './window.ts';
 
-/** Formats a rule's limit, such as `1000/hour` or `20 at once`. `requests` replaces the rule's own number. */
+/** Formats a rule's limit, such as `1000/hour`, `20 at once` or `unlimited`. `replacement` replaces the rule's own number. */
 export function formatRuleLimit(
-  { requestsPerUnit, limit }: Rule,
-  requests = requestsPerUnit,
+  { requestsPerUnit, limit, whenLimited }: Rule,
+  replacement?: number,
 ): string {
+  if (replacement === undefined ? whenLimited : replacement === UNLIMITED) return 'unlimited';
+  const requests = replacement ?? requestsPerUnit;
   const { unit, multiplier } = limit.window;
   if (isConcurrencyWindow(limit.window)) return `${requests} at once`;
   return formatRate({ requestsPerUnit: requests, unit, unitMultiplier: multiplier });

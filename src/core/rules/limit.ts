@@ -11,6 +11,11 @@ import { type LimitWindow, NO_WINDOW } from './window.ts';
  */
 export const REQUESTS_MAX = 1_000_000_000_000_000;
 /**
+ * The value of a plan or a customer's own limit that is `unlimited`. Records store this number, which earlier releases
+ * read as an ordinary limit.
+ */
+export const UNLIMITED = REQUESTS_MAX;
+/**
  * The maximum for sliding windows, token buckets, concurrency limits and leased limits. It also caps their counts, even
  * for costs charged after the response. Redis stores these numbers in 32 bits.
  */

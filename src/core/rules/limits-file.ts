@@ -13,7 +13,7 @@ export interface JsonObject {
   [key: string]: JsonValue;
 }
 
-/** The number of requests that each plan allows, by plan name. */
+/** The number of requests that each plan allows, by plan name. `unlimited` is stored as UNLIMITED. */
 export type Plans = Readonly<Record<string, number>>;
 
 /** The `starts_on` of a limit. */
@@ -145,12 +145,15 @@ export interface DomainSettings {
   readonly onLimit: OnLimit | null;
   /** The top-level `costs`, for request-supplied limits that match no descriptor. Absent if merged files disagree. */
   readonly costs?: CostDeclaration | undefined;
+  /** `customer_key`, or '' if a record covers only its exact descriptor. */
+  readonly customerKey: string;
 }
 
 export const DEFAULT_DOMAIN_SETTINGS: DomainSettings = {
   isAllOrNothing: false,
   requiredKeys: [],
   onLimit: null,
+  customerKey: '',
 };
 
 export const DEFAULT_DESCRIPTOR: DescriptorConfig = {
@@ -175,4 +178,6 @@ export interface DomainConfig {
   readonly requiredKeys: readonly RequiredKey[];
   /** The top-level `on_limit`, if the file has one. */
   readonly onLimit?: OnLimit;
+  /** Absent if the file has no `customer_key`. */
+  readonly customerKey?: string;
 }

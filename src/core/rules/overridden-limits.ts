@@ -2,7 +2,7 @@
 
 import { computeNearThreshold } from '../counting/rule-stats.ts';
 import type { DomainRules } from './domain-rules.ts';
-import { getCapacityMax } from './limit.ts';
+import { getCapacityMax, UNLIMITED } from './limit.ts';
 import { createDescriptor, type Entry } from './request.ts';
 import type { Rule } from './rule.ts';
 
@@ -57,13 +57,33 @@ export function formatLimitPath({ path, descriptorPath }: Rule): string {
 }
 
 /** Returns the limit after the change, capped at `max`. */
-export function computeChangedLimit(change: LimitChange, requests: number, max: number): number {
+function computeChangedLimit(change: LimitChange, requests: number, max: number): number {
   const requested =
     change.kind === 'limit' ? change.requests : Math.floor(requests * change.factor);
   return Math.min(max, requested);
 }
 
+/**
+ * Applies a plan or a customer's own limit. `unlimited` is the largest limit that the rule can count, and clients are
+ * not shown that number.
+ */
+export function applyCustomerLimit(rule: Rule, requests: number, nearLimitRatio: number): Rule {
+  const change = { kind: 'limit', rule: rule.path, requests } as const;
+  if (requests !== UNLIMITED) return applyLimitChange(rule, change, nearLimitRatio);
+  // Without a burst of its own, a token bucket gets the largest capacity too.
+  const withoutBurst = { ...rule, requestsPerUnit: rule.limit.capacity };
+  return Object.freeze({
+    ...applyLimitChange(withoutBurst, change, nearLimitRatio),
+    options: { ...rule.options, isHidden: true } as const,
+    whenLimited: rule,
+  });
+}
+
 export function applyLimitChange(rule: Rule, change: LimitChange, nearLimitRatio: number): Rule {
+  if (rule.whenLimited !== undefined) {
+    const staysUnlimited = change.kind === 'scale' && change.factor > 0;
+    return staysUnlimited ? rule : applyLimitChange(rule.whenLimited, change, nearLimitRatio);
+  }
   const requestsPerUnit = computeChangedLimit(
     change,
     rule.requestsPerUnit,

@@ -71,6 +71,8 @@ export interface Rule {
   readonly isKeyOverride?: boolean;
   /** Set only while an operator has blocked the customer. It holds the rule that applies without the block. */
   readonly whenUnblocked?: Rule;
+  /** Set only if the customer's plan or own limit is `unlimited`. It holds the rule of the limits file. */
+  readonly whenLimited?: Rule;
   /** True if the request supplied the limit. */
   readonly isFromRequest: boolean;
 }

@@ -18,7 +18,7 @@ export interface RowChange {
 }
 
 /** One entry of a `limits` cell. Names may contain semicolons, so an entry ends only after an amount. */
-const LIST_ENTRY = /\s*(?:(\d[^=;]*)|([^=]+)=([^=;]+))(?:;|$)/gy;
+const LIST_ENTRY = /\s*(?:((?:\d|unlimited\b)[^=;]*)|([^=]+)=([^=;]+))(?:;|$)/gy;
 
 /** `cells` must have passed through `cleanCell`. Throws a TableError if a cell is invalid. */
 export function readChange(

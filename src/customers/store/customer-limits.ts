@@ -4,13 +4,16 @@
  * size.
  */
 
-import { applyLimitChange } from '../../core/rules/overridden-limits.ts';
+import { applyCustomerLimit } from '../../core/rules/overridden-limits.ts';
 import { formatDescriptor, parseDescriptor } from '../../core/rules/parse-descriptor.ts';
 import type { Entry } from '../../core/rules/request.ts';
 import type { Rule } from '../../core/rules/rule.ts';
 import { parseStartDay, type StartDay } from '../../core/rules/start-day.ts';
 import {
   type CustomerRecord,
+  EMPTY_RECORD,
+  findCustomerEntry,
+  inheritRecord,
   parseCustomerRecord,
   resolveRecordRequests,
 } from '../customer-record.ts';
@@ -116,17 +119,30 @@ export class CustomerLimits {
     return [...this.#counts.keys()].filter((key) => key !== MULTI_ENTRY_KEY);
   }
 
+  /** Whether any record belongs to a descriptor with several entries. */
+  get hasLongerDescriptors(): boolean {
+    return this.#counts.has(MULTI_ENTRY_KEY);
+  }
+
   /** Returns the rule with the customer's limit, if any, applied. It does not apply a customer's block. */
-  apply(entries: Entries, rule: Rule): Rule {
-    return this.find(entries)?.apply(rule) ?? rule;
+  apply(entries: Entries, rule: Rule, customerKey = ''): Rule {
+    return this.find(entries, customerKey)?.apply(rule) ?? rule;
   }
 
   /** Returns the descriptor's billing day, or 0 if it has none. */
-  findStartDay(entries: Entries): StartDay {
-    return this.find(entries)?.startDay ?? 0;
+  findStartDay(entries: Entries, customerKey = ''): StartDay {
+    return this.find(entries, customerKey)?.startDay ?? 0;
   }
 
-  find(entries: Entries): SharedRecord | null {
+  /** Returns the descriptor's record, combined with the record of its entry for `customerKey` if that is not ''. */
+  find(entries: Entries, customerKey = ''): SharedRecord | null {
+    const own = this.#findExact(entries);
+    const entry = findCustomerEntry(entries, customerKey);
+    if (entry === null) return own;
+    return this.#findExact([entry])?.inheritInto(own) ?? own;
+  }
+
+  #findExact(entries: Entries): SharedRecord | null {
     const key = selectKey(entries);
     let recent = this.#recentLookups.get(key);
     if (recent === undefined) {
@@ -173,6 +189,9 @@ class SharedRecord {
   readonly #nearLimitRatio: number;
   /** Allocated on first use, because every customer may have a distinct record. */
   #changedRules: WeakMap<Rule, Rule> | null = null;
+  /** The results of `inheritInto`, without and with a record of the longer descriptor. */
+  #inherited: SharedRecord | null = null;
+  #combined: WeakMap<SharedRecord, SharedRecord> | null = null;
 
   constructor(record: CustomerRecord, nearLimitRatio: number) {
     this.record = record;
@@ -180,13 +199,32 @@ class SharedRecord {
     this.#nearLimitRatio = nearLimitRatio;
   }
 
+  /** Returns the record that applies to a longer descriptor of this customer, whose own record is `own`. */
+  inheritInto(own: SharedRecord | null): SharedRecord {
+    if (own === null) {
+      this.#inherited ??= this.record.amounts.length === 0 ? this : this.#combine(EMPTY_RECORD);
+      return this.#inherited;
+    }
+    this.#combined ??= new WeakMap();
+    let combined = this.#combined.get(own);
+    if (combined === undefined) {
+      combined = this.#combine(own.record);
+      this.#combined.set(own, combined);
+    }
+    return combined;
+  }
+
+  #combine(own: CustomerRecord): SharedRecord {
+    return new SharedRecord(inheritRecord(own, this.record), this.#nearLimitRatio);
+  }
+
   apply(rule: Rule): Rule {
     this.#changedRules ??= new WeakMap();
     const cached = this.#changedRules.get(rule);
     if (cached !== undefined) return cached;
     const requests = resolveRecordRequests(this.record, rule);
-    const change = { kind: 'limit', rule: rule.path, requests: requests ?? 0 } as const;
-    const changed = requests === null ? rule : applyLimitChange(rule, change, this.#nearLimitRatio);
+    const changed =
+      requests === null ? rule : applyCustomerLimit(rule, requests, this.#nearLimitRatio);
     this.#changedRules.set(rule, changed);
     return changed;
   }

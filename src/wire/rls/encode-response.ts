@@ -70,7 +70,8 @@ function writeStatus(status: Status): void {
   const hasLimit = rule !== null && !rule.unlimited && !isHidden;
   if (status.isShadowOver) writer.number(STATUS_SHADOW_OVER_LIMIT, 1);
   if (hasLimit) writeDuration(status.resetSeconds);
-  if (!isHidden) writeNonZero(STATUS_LIMIT_REMAINING, Math.min(status.remaining, UINT32_MAX));
+  if (rule?.whenLimited !== undefined) writeNonZero(STATUS_LIMIT_REMAINING, UINT32_MAX);
+  else if (!isHidden) writeNonZero(STATUS_LIMIT_REMAINING, Math.min(status.remaining, UINT32_MAX));
   if (hasLimit) writeLimit(rule);
   writeNonZero(STATUS_CODE, status.code);
   writer.message(RESPONSE_STATUSES, writtenBefore);

@@ -19,6 +19,7 @@ import {
 } from '../../../customers/customer-change.ts';
 import {
   type CustomerRecord,
+  type CustomerRule,
   EMPTY_RECORD,
   formatCustomerRecord,
   parseCustomerRecord,
@@ -39,8 +40,8 @@ export interface CustomerTarget {
   readonly entries: Entries;
   /** The descriptor as the request gave it, which may include a billing day entry. */
   readonly requestedEntries: Entries;
-  /** The limits that apply to the descriptor according to the limits files. */
-  readonly rules: readonly Rule[];
+  /** The limits that the descriptor's record applies to, according to the limits files. */
+  readonly rules: readonly CustomerRule[];
 }
 
 export function requireStore({

@@ -1,13 +1,21 @@
 /** Describes records and their changes to callers, the log, the event stream and the history. */
 import { create } from '@bufbuild/protobuf';
 import { formatRuleLimit } from '../../../core/rules/format-rule-limit.ts';
+import { COUNT_MAX, getCapacityMax, UNLIMITED } from '../../../core/rules/limit.ts';
 import type { Rule } from '../../../core/rules/rule.ts';
 import { formatStartDay } from '../../../core/rules/start-day.ts';
-import { findIneffectiveParts, resolveBillingDay } from '../../../customers/customer-change.ts';
+import {
+  findIneffectiveParts,
+  LIMITS_SHOWN_MAX,
+  resolveBillingDay,
+} from '../../../customers/customer-change.ts';
 import {
   type CustomerRecord,
   describeCustomerRecord,
+  EMPTY_RECORD,
   findPlanRequests,
+  formatAmountValue,
+  inheritRecord,
   resolveRecordRequests,
 } from '../../../customers/customer-record.ts';
 import type { Entries } from '../../../customers/store/customer-limits.ts';
@@ -40,7 +48,7 @@ export function toCustomerMessage(
     domain,
     descriptor,
     plan,
-    limits: amounts.map(({ name, requests, per }) => ({ name, amount: `${requests}${per}` })),
+    limits: amounts.map((amount) => ({ name: amount.name, amount: formatAmountValue(amount) })),
     billingDay,
     blocked: isBlocked,
     summary: describeCustomerRecord(record),
@@ -58,24 +66,44 @@ export function toBeforeAndAfter(
   };
 }
 
+/** The records that apply before and after a change. */
+export interface RecordPair {
+  readonly before: CustomerRecord;
+  readonly after: CustomerRecord;
+}
+
+/** `inherited` holds the fields that the descriptor inherits through `customer_key`. */
+export function readRecordPair(
+  { before, after }: RecordChange,
+  inherited = EMPTY_RECORD,
+): RecordPair {
+  return {
+    before: inheritRecord(readRecord(before), inherited),
+    after: inheritRecord(readRecord(after), inherited),
+  };
+}
+
 /** Returns one sentence per effect, or none if the record is unchanged. */
 export function describeEffects(
   { rules, entries }: CustomerTarget,
   change: RecordChange,
+  { before, after } = readRecordPair(change),
 ): string[] {
   if (change.before === change.after) return [];
-  const [before, after] = [readRecord(change.before), readRecord(change.after)];
-  const effects = rules.flatMap((rule) => [
+  const all = rules.flatMap((rule) => [
     ...describeLimitEffect(rule, before, after),
     ...(switchesCounter(rule, before, after) ? [describeNewCounter(rule, before, after)] : []),
   ]);
+  const effects = all.slice(0, LIMITS_SHOWN_MAX);
+  if (all.length > effects.length) effects.push(`and ${all.length - effects.length} more`);
+  const subject = rules.some((rule) => rule.longerDescriptor) ? 'entry' : 'descriptor';
   if (after.isBlocked)
     effects.push(
-      'the customer is blocked: requests with this descriptor are rejected and use no quota',
+      `the customer is blocked: requests with this ${subject} are rejected and use no quota`,
     );
   else if (before.isBlocked) effects.push('the customer is no longer blocked');
   if (change.after !== '') effects.push(...warnAboutWildcards(entries));
-  return [...effects, ...findIneffectiveParts(after, rules)];
+  return [...effects, ...findIneffectiveParts(readRecord(change.after), rules)];
 }
 
 /** Release 0.3.0 could not block customers, so operators set a limit of 0 instead. Unblocking keeps that limit. */
@@ -91,10 +119,13 @@ export function warnAboutZeroLimits({ rules }: CustomerTarget, { after }: Record
 
 function describeLimitEffect(rule: Rule, before: CustomerRecord, after: CustomerRecord): string[] {
   const [from, to] = [before, after].map((record) =>
-    formatRuleLimit(rule, resolveRecordRequests(record, rule) ?? rule.requestsPerUnit),
+    formatRuleLimit(rule, resolveRecordRequests(record, rule) ?? undefined),
   );
   const name = rule.name || rule.path;
-  if (from !== to) return [`${name}: ${to} instead of ${from}`];
+  const isCapped =
+    resolveRecordRequests(after, rule) === UNLIMITED && getCapacityMax(rule.limit) === COUNT_MAX;
+  const cap = isCapped ? `, up to this limit's maximum of ${formatRuleLimit(rule, COUNT_MAX)}` : '';
+  if (from !== to) return [`${name}: ${to} instead of ${from}${cap}`];
   const planRequests = findPlanRequests(after.plan, rule);
   if (before.plan === after.plan || planRequests === null) return [];
   const planLimit = formatRuleLimit(rule, planRequests);
@@ -103,10 +134,14 @@ function describeLimitEffect(rule: Rule, before: CustomerRecord, after: Customer
     : [`${name}: the customer's own ${to} applies, not the plan's ${planLimit}`];
 }
 
-export function startsNewCounter(rules: readonly Rule[], change: RecordChange): boolean {
+export function startsNewCounter(
+  rules: readonly Rule[],
+  change: RecordChange,
+  inherited = EMPTY_RECORD,
+): boolean {
   if (change.before === change.after || rules.every(({ startsOn }) => startsOn === null))
     return false;
-  const [before, after] = [readRecord(change.before), readRecord(change.after)];
+  const { before, after } = readRecordPair(change, inherited);
   return rules.some((rule) => switchesCounter(rule, before, after));
 }
 
@@ -114,7 +149,11 @@ export function startsNewCounter(rules: readonly Rule[], change: RecordChange): 
  * Whether a change of the billing day switches the customer to another counter. If rate limit requests can supply
  * the day, Weir cannot predict their value, so it assumes a switch.
  */
-function switchesCounter(rule: Rule, before: CustomerRecord, after: CustomerRecord): boolean {
+export function switchesCounter(
+  rule: Rule,
+  before: CustomerRecord,
+  after: CustomerRecord,
+): boolean {
   const { startsOn, limit } = rule;
   const days = [resolveBillingDay(before, rule), resolveBillingDay(after, rule)];
   if (startsOn === null || days[0] === days[1]) return false;

@@ -15,11 +15,14 @@ import {
   listPlans,
   REMOVE_ALL_FIELDS,
 } from '../../../customers/customer-change.ts';
+import { findCustomerEntry } from '../../../customers/customer-record.ts';
 import type { RecordChange } from '../../../customers/store/customer-store.ts';
 import { TargetSchema } from '../../../gen/weir/admin/v1/admin_pb.ts';
 import {
   type DeleteCustomerRequest,
   DeleteCustomerResponseSchema,
+  type GetCustomerRequest,
+  type GetCustomerResponse,
   GetCustomerResponseSchema,
   UpdateCustomerResponseSchema,
 } from '../../../gen/weir/admin/v1/customer_pb.ts';
@@ -40,6 +43,7 @@ import {
 } from './customer-target.ts';
 import {
   describeEffects,
+  readRecordPair,
   startsNewCounter,
   toBeforeAndAfter,
   toCustomerMessage,
@@ -47,13 +51,15 @@ import {
   warnAboutZeroLimits,
 } from './describe-change.ts';
 import { readCustomerHistory } from './history-service.ts';
+import { describeCoverage, readCoveredCounters, readInheritance } from './longer-descriptors.ts';
+import { describeRemainingQuotas } from './remaining-quota.ts';
 
 const LATEST_CHANGES_MAX = 10;
 
 export function createRecordService(
   context: AdminContext,
 ): CustomerMethods<'getCustomer' | 'updateCustomer' | 'deleteCustomer'> {
-  const { ruleSource, overrides, replica, history, customerLimits, wallNow } = context;
+  const { ruleSource, overrides } = context;
 
   /** A domain whose limits file is gone can still have records, which must stay visible and removable. */
   const findRules = (domain: string): DomainRules | undefined =>
@@ -71,58 +77,26 @@ export function createRecordService(
     const origin = { domain, by: resolveAuthor(call, by), reason };
     checkAuthor(origin);
     const target = resolveChangedCustomer({ name: domain, rules }, descriptor, change);
+    const inherited = await readInheritance(context, rules, target);
     const [result] = (await applyChanges(context, origin, [{ target, change }], validateOnly)) as [
       RecordChange,
     ];
+    const records = readRecordPair(result, inherited.record);
     return {
       ...toBeforeAndAfter(domain, result),
       effects: [
-        ...describeEffects(target, result),
+        ...describeEffects(target, result, records),
+        ...(await describeRemainingQuotas(context, rules, target, records)),
+        ...inherited.notes,
+        ...describeCoverage(context, rules, target, change),
         ...(change.blocked === false ? warnAboutZeroLimits(target, result) : []),
       ],
-      startsNewCounter: startsNewCounter(target.rules, result),
+      startsNewCounter: startsNewCounter(target.rules, result, inherited.record),
     };
   };
 
   return {
-    getCustomer: async ({ domain, descriptor: requested }) => {
-      const rules = findRules(domain);
-      const target = resolveCustomer(rules, requested);
-      const { descriptor } = target;
-      // Read the record first. The read refreshes this replica's records, so the counters report current limits.
-      const [text = ''] = (await customerLimits?.read(domain, [descriptor])) ?? [];
-      const entries = target.requestedEntries.map(({ key, value }) => ({ key, value }));
-      const [readings, changes] = await Promise.all([
-        replica
-          .counters({ domain, entries, limit: '', credit: 0 })
-          .catch(ignoreNotFound)
-          .catch(rethrowAsUnavailable),
-        readCustomerHistory(
-          history,
-          { domain, descriptor },
-          {
-            countMax: LATEST_CHANGES_MAX,
-            pageToken: '',
-          },
-        ),
-      ]);
-      const record = readRecord(text);
-      const counterTarget = create(TargetSchema, { domain, entries });
-      return create(GetCustomerResponseSchema, {
-        customer: toCustomerMessage(domain, descriptor, record),
-        hasRecord: text !== '',
-        counters: readings.map((reading) => toCounterMessage(counterTarget, reading, wallNow())),
-        overrides: overrides.set.overrides
-          .filter((override) => override.domain === domain && affectsCustomer(override, target))
-          .map((override) => toOverrideMessage(override, rules)),
-        history: changes.entries,
-        plans: listPlans(target.rules),
-        warnings: [
-          ...findIneffectiveParts(record, target.rules),
-          ...(text === '' ? [] : warnAboutWildcards(target.entries)),
-        ],
-      });
-    },
+    getCustomer: async (request) => await readCustomer(context, findRules(request.domain), request),
 
     updateCustomer: async ({ change, ...request }, call) => {
       if (change === undefined || !specifiesAnyField(change))
@@ -133,6 +107,56 @@ export function createRecordService(
     deleteCustomer: async (request, call) =>
       create(DeleteCustomerResponseSchema, await apply(request, REMOVE_ALL_FIELDS, call)),
   };
+}
+
+async function readCustomer(
+  context: AdminContext,
+  rules: DomainRules | undefined,
+  { domain, descriptor: requested }: GetCustomerRequest,
+): Promise<GetCustomerResponse> {
+  const { overrides, replica, history, customerLimits, wallNow } = context;
+  const target = resolveCustomer(rules, requested);
+  const { descriptor } = target;
+  // Read the record first. The read refreshes this replica's records, so the counters report current limits.
+  const [text = ''] = (await customerLimits?.read(domain, [descriptor])) ?? [];
+  const entries = target.requestedEntries.map(({ key, value }) => ({ key, value }));
+  const [inherited, covered, readings, changes] = await Promise.all([
+    readInheritance(context, rules, target),
+    readCoveredCounters(context, rules, target),
+    replica
+      .counters({ domain, entries, limit: '', credit: 0 })
+      .catch(ignoreNotFound)
+      .catch(rethrowAsUnavailable),
+    readCustomerHistory(
+      history,
+      { domain, descriptor },
+      {
+        countMax: LATEST_CHANGES_MAX,
+        pageToken: '',
+      },
+    ),
+  ]);
+  const record = readRecord(text);
+  const counterTarget = create(TargetSchema, { domain, entries });
+  return create(GetCustomerResponseSchema, {
+    customer: toCustomerMessage(domain, descriptor, record),
+    hasRecord: text !== '',
+    counters: readings.map((reading) => toCounterMessage(counterTarget, reading, wallNow())),
+    coveredCounters: covered.counters,
+    notes: [...inherited.notes, ...covered.notes],
+    overrides: overrides.set.overrides
+      .filter(
+        (override) =>
+          override.domain === domain && affectsCustomer(override, target, rules?.customerKey),
+      )
+      .map((override) => toOverrideMessage(override, rules)),
+    history: changes.entries,
+    plans: listPlans(target.rules),
+    warnings: [
+      ...findIneffectiveParts(record, target.rules),
+      ...(text === '' ? [] : warnAboutWildcards(target.entries)),
+    ],
+  });
 }
 
 function specifiesAnyField({
@@ -148,8 +172,13 @@ function specifiesAnyField({
 function affectsCustomer(
   { what: effect }: Override,
   { descriptor, rules }: CustomerTarget,
+  customerKey = '',
 ): boolean {
   if (effect.kind === 'force') return true;
-  if (effect.descriptor !== undefined) return formatDescriptor(effect.descriptor) === descriptor;
-  return rules.some((rule) => listLimitNames(rule).includes(effect.rule));
+  if (effect.descriptor === undefined)
+    return rules.some((rule) => listLimitNames(rule).includes(effect.rule));
+  const entry = findCustomerEntry(effect.descriptor, customerKey);
+  return [effect.descriptor, entry === null ? [] : [entry]]
+    .map(formatDescriptor)
+    .includes(descriptor);
 }

@@ -1,5 +1,5 @@
 /** The description of a change, from which the dialog builds its form, preview and equivalent command. */
-import { escapeInvisible } from '../../../../core/visible-text.ts';
+import { quoteForShell } from '../../../../core/visible-text.ts';
 import type { Choices } from '../components/layout.ts';
 
 /** The form's values by field name. */
@@ -45,11 +45,4 @@ export function formatCommand(args: readonly string[], reason: string): string {
     ? [`--reason=${reason}`]
     : ['--reason', reason || '…'];
   return ['weir', ...args, ...reasonArguments].map(quoteForShell).join(' ');
-}
-
-function quoteForShell(argument: string): string {
-  if (/^[\w=.,/:+@-]+$/.test(argument)) return argument;
-  if (escapeInvisible(argument) === argument) return `'${argument.replaceAll("'", "'\\''")}'`;
-  // Inside $'…', the shell turns the escapes back into the invisible characters.
-  return `$'${escapeInvisible(argument.replace(/[\\']/g, '\\$&'))}'`;
 }

@@ -118,12 +118,14 @@ export function buildDelete({ domain, descriptor }: DomainDescriptor): Change {
 /** Sends only the fields that the operator edits, so concurrent changes to other fields are kept. */
 export function buildRecordChange(
   target: DomainDescriptor,
-  { customer, counters, plans }: GetCustomerResponse,
+  { customer, counters, coveredCounters, plans }: GetCustomerResponse,
 ): Change {
   const { plan = '', billingDay = '', limits = [] } = customer ?? {};
   const names = [
     ...new Set([
-      ...counters.filter(({ fromRequest }) => !fromRequest).map(getLimitName),
+      ...[...counters, ...coveredCounters]
+        .filter(({ fromRequest }) => !fromRequest)
+        .map(getLimitName),
       ...limits.map(({ name }) => name),
     ]),
   ];

@@ -2,6 +2,7 @@
 import type { JSX } from 'preact';
 import {
   describeInvalidDescriptor,
+  formatDescriptor,
   parseDescriptor,
 } from '../../../../core/rules/parse-descriptor.ts';
 import type { Counter, GetCountersResponse } from '../../../../gen/weir/admin/v1/admin_pb.ts';
@@ -99,6 +100,13 @@ export function CustomerView({ params: { domain = '', descriptor = '' } }: ViewP
         ),
     ),
     record !== undefined &&
+      record.coveredCounters.length > 0 &&
+      renderCard(
+        'Other limits of this customer',
+        null,
+        renderCoveredCounters(record.coveredCounters),
+      ),
+    record !== undefined &&
       record.overrides.length > 0 &&
       renderCard('Overrides', null, renderOverrides(record.overrides, canChange)),
     record !== undefined &&
@@ -139,13 +147,14 @@ function renderActions(
   const blockingOverride = record?.overrides.find(
     (override) => isBlockingOverride(override) && override.target?.entries.length !== 0,
   );
+  const hasLimits = limits.length + (record?.coveredCounters.length ?? 0) > 0;
   const isBlocked = record?.customer?.blocked === true;
   const renderBlockButton = (): Content => {
     if (isBlocked)
       return renderChangeButton('Unblock', () => buildBlock(shownDescriptor, false), 'primary');
     if (blockingOverride !== undefined)
       return renderChangeButton('Unblock', () => buildClear(blockingOverride));
-    if (limits.length === 0) return null;
+    if (!hasLimits) return null;
     return renderChangeButton(
       'Block',
       () =>
@@ -160,7 +169,7 @@ function renderActions(
         () => buildLimitOverride(shownDescriptor, limits),
         isBlocked ? '' : 'primary',
       ),
-    limits.length > 0 &&
+    hasLimits &&
       record !== undefined &&
       hasCustomerStore &&
       renderChangeButton('Change plan', () => buildRecordChange(shownDescriptor, record)),
@@ -193,9 +202,36 @@ function renderCounters(
   });
 }
 
-function renderRecord({ customer, hasRecord, warnings }: GetCustomerResponse): Content {
+function isPattern({ used, unknown }: Counter): boolean {
+  return used === undefined && unknown === '';
+}
+
+function renderDescriptor(counter: Counter): Content {
+  const { domain = '', entries = [] } = counter.target ?? {};
+  const descriptor = formatDescriptor(entries);
+  return isPattern(counter)
+    ? descriptor
+    : el('a', { href: formatLink('customer', { domain, descriptor }) }, descriptor);
+}
+
+function renderCoveredCounters(counters: readonly Counter[]): JSX.Element {
+  return renderTable({
+    rows: counters,
+    empty: null,
+    columns: [
+      { title: 'Descriptor', render: renderDescriptor },
+      { title: 'Limit', render: renderName },
+      {
+        title: 'Used',
+        render: (counter) => (isPattern(counter) ? 'Counted per value' : renderUsage(counter)),
+      },
+    ],
+  });
+}
+
+function renderRecord({ customer, hasRecord, warnings, notes }: GetCustomerResponse): Content {
   if (!hasRecord || customer === undefined)
-    return renderEmpty('No record', 'The limits file applies to this client.');
+    return renderEmpty('No record', notes.join('; ') || 'The limits file applies to this client.');
   const facts: readonly (readonly [string, Content])[] = [
     ['Plan', customer.plan === '' ? 'None' : renderBadge(customer.plan, 'accent')],
     ['Own limits', formatOwnLimits(customer) || 'None'],
@@ -208,6 +244,7 @@ function renderRecord({ customer, hasRecord, warnings }: GetCustomerResponse): C
       facts.map(([name, value]) => [el('dt', name), el('dd', value)]),
     ),
     warnings.map((warning) => renderNote('warning', warning)),
+    notes.map((note) => renderNote('neutral', note)),
   ];
 }
 
@@ -223,9 +260,10 @@ function renderName(counter: Counter): Content {
   ];
 }
 
-function renderUsage({ used, capacity, unknown }: Counter): Content {
+function renderUsage({ used, capacity, unknown, allows }: Counter): Content {
   if (used === undefined)
     return [renderBadge('Unknown', 'warning'), el('small.secondary', unknown)];
+  if (allows === 'unlimited') return formatNumber(used);
   return [
     renderMeter(capacity === 0 ? 1 : used / capacity),
     el('small', `${formatNumber(used)} of ${formatNumber(capacity)}`),

@@ -29,12 +29,7 @@ export function describeVerdict(
   { counters, explanation }: GetCountersResponse,
   record: GetCustomerResponse | undefined,
 ): Verdict {
-  if (counters.length === 0)
-    return {
-      tone: 'neutral',
-      title: 'No limit applies',
-      text: 'Requests with exactly this descriptor are not counted. If you expected a limit, check the key and the value against live traffic.',
-    };
+  if (counters.length === 0) return describeNoCounters(record);
   // SHADOW_MODE and a domain's mode take precedence over the counters. If `explanation` has both, the later line wins.
   const modeLine = explanation.findLast((line) =>
     /^(?:SHADOW_MODE is on|override: the domain is (?:open|closed))/.test(line),
@@ -73,6 +68,22 @@ export function describeVerdict(
     title: 'Allowed',
     text: 'Every limit has quota left. If a request still gets a 429, another descriptor in that request is over its limit.',
   };
+}
+
+function describeNoCounters(record: GetCustomerResponse | undefined): Verdict {
+  if (record === undefined || record.coveredCounters.length === 0)
+    return {
+      tone: 'neutral',
+      title: 'No limit applies',
+      text: 'Requests with exactly this descriptor are not counted. If you expected a limit, check the key and the value against live traffic.',
+    };
+  return record.customer?.blocked === true
+    ? { tone: 'bad', title: 'Blocked', text: describeBlock(record.history) }
+    : {
+        tone: 'neutral',
+        title: 'Not blocked',
+        text: 'Only longer descriptors of this customer have limits.',
+      };
 }
 
 function describeBlock(history: readonly HistoryEntry[]): string {

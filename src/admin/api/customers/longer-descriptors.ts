@@ -1,0 +1,144 @@
+/** Reports how a customer's record relates to the longer descriptors that contain the customer's entry. */
+import { create } from '@bufbuild/protobuf';
+import { ignoreNotFound, rethrowAsUnavailable } from '../../../core/operation-error.ts';
+import type { DomainRules } from '../../../core/rules/domain-rules.ts';
+import { formatRuleLimit } from '../../../core/rules/format-rule-limit.ts';
+import { listPathNodes } from '../../../core/rules/node-compiler.ts';
+import { formatDescriptor } from '../../../core/rules/parse-descriptor.ts';
+import type { Entry } from '../../../core/rules/request.ts';
+import type { Rule } from '../../../core/rules/rule.ts';
+import { NodeKind } from '../../../core/rules/rule-node.ts';
+import { Check } from '../../../core/verdict/check.ts';
+import { findCoveredRules } from '../../../customers/covered-rules.ts';
+import { type CustomerChange, LIMITS_SHOWN_MAX } from '../../../customers/customer-change.ts';
+import {
+  type CustomerRecord,
+  type CustomerRule,
+  describeCustomerRecord,
+  EMPTY_RECORD,
+  findCustomerEntry,
+  findPlanRequests,
+  inheritRecord,
+} from '../../../customers/customer-record.ts';
+import { type Counter, CounterSchema, TargetSchema } from '../../../gen/weir/admin/v1/admin_pb.ts';
+import { isCustomerBlocked, liftCustomerBlock } from '../../../limiter/blocked-customers.ts';
+import type { AdminContext } from '../context.ts';
+import { toCounterMessage } from '../counter-service.ts';
+import { type CustomerTarget, readRecord } from './customer-target.ts';
+
+export type CounterContext = Pick<AdminContext, 'replica' | 'overrides' | 'wallNow'>;
+
+interface Inheritance {
+  /** The fields that the descriptor inherits through `customer_key`. */
+  readonly record: CustomerRecord;
+  /** A sentence that names those fields and their record, or none if nothing is inherited. */
+  readonly notes: readonly string[];
+}
+
+export async function readInheritance(
+  { customerLimits }: Pick<AdminContext, 'customerLimits'>,
+  rules: DomainRules | undefined,
+  { entries }: CustomerTarget,
+): Promise<Inheritance> {
+  const entry = findCustomerEntry(entries, rules?.customerKey ?? '');
+  if (rules === undefined || entry === null) return { record: EMPTY_RECORD, notes: [] };
+  const descriptor = formatDescriptor([entry]);
+  const [text = ''] = (await customerLimits?.read(rules.domain, [descriptor])) ?? [];
+  const record = inheritRecord(EMPTY_RECORD, readRecord(text));
+  const fields = describeCustomerRecord(record);
+  return { record, notes: fields === '' ? [] : [`inherits from ${descriptor}: ${fields}`] };
+}
+
+/** Names the longer descriptors that a change to a one-entry descriptor may not reach. */
+export function describeCoverage(
+  { overrides }: Pick<AdminContext, 'overrides'>,
+  rules: DomainRules | undefined,
+  { entries, descriptor }: CustomerTarget,
+  { plan = '', blocked = false }: CustomerChange,
+): string[] {
+  const [entry, second] = entries;
+  if (rules === undefined || entry === undefined || second !== undefined) return [];
+  if (entry.key === rules.customerKey) {
+    return overrides.active.customerLimits.get(rules.domain)?.hasLongerDescriptors
+      ? [
+          `if a longer descriptor of ${descriptor} has a record, its fields take precedence: weir customer list --search finds such records`,
+        ]
+      : [];
+  }
+  if (rules.customerKey !== '' || (plan === '' && !blocked)) return [];
+  const missed = findCoveredRules(rules, entry).find(
+    (rule) => rule.longerDescriptor && (blocked || findPlanRequests(plan, rule) !== null),
+  );
+  if (missed === undefined) return [];
+  return [
+    `the record does not cover longer descriptors, such as the limit ${missed.name || missed.path}: to cover them, add customer_key: ${entry.key} to the limits file`,
+  ];
+}
+
+/** Returns the limits of longer descriptors that the record covers, and a note if there are too many to list. */
+export async function readCoveredCounters(
+  context: CounterContext,
+  rules: DomainRules | undefined,
+  target: CustomerTarget,
+): Promise<{ counters: Counter[]; notes: string[] }> {
+  if (rules === undefined) return { counters: [], notes: [] };
+  const covered = target.rules.filter((rule) => rule.longerDescriptor);
+  const counters = covered
+    .slice(0, LIMITS_SHOWN_MAX)
+    .map((rule) => readCounters(context, rules, target, rule));
+  const omitted = covered.length - counters.length;
+  return {
+    counters: (await Promise.all(counters)).flat(),
+    notes: omitted === 0 ? [] : [`the record covers ${omitted} more limits, which are not shown`],
+  };
+}
+
+/**
+ * Reads one of the target's limits. A longer descriptor that matches many values has a counter for each of them, and
+ * finding those takes a scan of Redis. Such a limit is returned without usage.
+ */
+export async function readCounters(
+  context: CounterContext,
+  rules: DomainRules,
+  target: CustomerTarget,
+  rule: CustomerRule,
+): Promise<Counter[]> {
+  const { domain, customerKey } = rules;
+  let entries = target.entries.map(({ key, value }) => ({ key, value }));
+  if (rule.longerDescriptor !== undefined) {
+    const levels = listPathNodes(rule.longerDescriptor).map(({ spec }) => spec);
+    const customer = entries[0] as Entry;
+    entries = levels.map(({ key, value }) =>
+      key === customerKey ? customer : { key, value: value || '*' },
+    );
+    if (levels.some(({ key, kind }) => key !== customerKey && kind !== NodeKind.LITERAL))
+      return [describeLimit(context, rules, rule, entries)];
+  }
+  const readings = await context.replica
+    .counters({ domain, entries, limit: rule.name || rule.path, credit: 0 })
+    .catch(ignoreNotFound)
+    .catch(rethrowAsUnavailable);
+  const counterTarget = create(TargetSchema, { domain, entries });
+  return readings.map((reading) => toCounterMessage(counterTarget, reading, context.wallNow()));
+}
+
+function describeLimit(
+  { overrides }: Pick<AdminContext, 'overrides'>,
+  rules: DomainRules,
+  fileRule: Rule,
+  entries: Entry[],
+): Counter {
+  const check = Object.assign(new Check(), { rule: fileRule, limit: fileRule.limit });
+  overrides.active.find(rules.domain)?.applyLimits(check, rules, entries);
+  const isBlocked = isCustomerBlocked(check);
+  liftCustomerBlock(check);
+  return create(CounterSchema, {
+    target: { domain: rules.domain, rule: fileRule.path, entries },
+    name: fileRule.name,
+    allows: formatRuleLimit(check.rule),
+    capacity: check.limit.capacity,
+    isTrial: fileRule.shadowMode && !isBlocked,
+    isBlocked,
+    isOver: isBlocked,
+  });
+}
