@@ -75,6 +75,11 @@ static_resources:
                             retry_on: connect-failure,refused-stream,reset-before-request
                             num_retries: 3
                             retry_back_off: { base_interval: 0.005s, max_interval: 10s }
+                            retry_host_predicate:
+                              - name: envoy.retry_host_predicates.previous_hosts
+                                typed_config:
+                                  "@type": type.googleapis.com/envoy.extensions.retry.host.previous_hosts.v3.PreviousHostsPredicate
+                            host_selection_retry_max_attempts: 10
                   - name: envoy.filters.http.router
                     typed_config:
                       "@type": type.googleapis.com/envoy.extensions.filters.http.router.v3.Router
@@ -96,8 +101,10 @@ static_resources:
     - name: weir
       type: STRICT_DNS
       connect_timeout: 0.25s
-      # Avoid LEAST_REQUEST: a replica that has just stopped has the fewest requests and would attract the retries.
-      lb_policy: ROUND_ROBIN
+      # Avoid ROUND_ROBIN, Envoy's default: it can send every check to one replica and every reported cost to another,
+      # so that no budget is enforced during a Redis outage. Avoid LEAST_REQUEST too: a replica that has just stopped has
+      # the fewest requests and would attract the calls.
+      lb_policy: RANDOM
       load_assignment:
         cluster_name: weir
         endpoints:

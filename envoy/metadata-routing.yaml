@@ -9,6 +9,7 @@
 # Rules in quota mode reject a request only when all of them are exhausted. Weir returns the metadata of the first rule
 # with remaining quota, such as `metadata: {service: service_1}`, as dynamic metadata (envoy.filters.http.ratelimit),
 # which selects the route. When the response completes, Envoy charges its tokens to that service's budget.
+# Upgrade Weir to 0.5.0 before Envoy sends the weir_cost entry.
 admin:
   # Never expose Envoy's admin interface to untrusted networks.
   address: { socket_address: { address: 127.0.0.1, port_value: 9901 } }
@@ -75,6 +76,7 @@ static_resources:
                           hits_addend: { number: 0 }
                         - actions:
                             - request_headers: { header_name: x-service, descriptor_key: budget }
+                            - generic_key: { descriptor_key: weir_cost, descriptor_value: reported }
                           hits_addend: { format: "%DYNAMIC_METADATA(token.usage:total)%" }
                           apply_on_stream_done: true
                       rate_limit_service:
@@ -85,6 +87,11 @@ static_resources:
                             retry_on: connect-failure,refused-stream,reset-before-request
                             num_retries: 3
                             retry_back_off: { base_interval: 0.005s, max_interval: 10s }
+                            retry_host_predicate:
+                              - name: envoy.retry_host_predicates.previous_hosts
+                                typed_config:
+                                  "@type": type.googleapis.com/envoy.extensions.retry.host.previous_hosts.v3.PreviousHostsPredicate
+                            host_selection_retry_max_attempts: 10
                   # Copies the selected service to a header and recomputes the route. The client's own x-service header
                   # is removed, so that clients can't choose a service.
                   - name: envoy.filters.http.lua
@@ -102,6 +109,8 @@ static_resources:
                             end
                             request:clearRouteCache()
                           end
+                  # The services report each cost in a response header. For streamed responses, use the Lua filter of
+                  # token-quota.yaml instead.
                   - name: envoy.filters.http.header_to_metadata
                     typed_config:
                       "@type": type.googleapis.com/envoy.extensions.filters.http.header_to_metadata.v3.Config
@@ -140,7 +149,7 @@ static_resources:
     - name: weir
       type: STRICT_DNS
       connect_timeout: 0.25s
-      lb_policy: ROUND_ROBIN
+      lb_policy: RANDOM
       load_assignment:
         cluster_name: weir
         endpoints:

@@ -8,6 +8,7 @@
 #
 # The local Weir decides each request. When an allowed request ends, Envoy reports it to the other regions without
 # waiting for their responses. Each additional region needs a filter, a typed_per_filter_config entry and a cluster.
+# Upgrade Weir to 0.5.0 in every region before Envoy sends the weir_cost entry.
 admin:
   # Never expose Envoy's admin interface to untrusted networks.
   address: { socket_address: { address: 127.0.0.1, port_value: 9901 } }
@@ -39,9 +40,7 @@ static_resources:
                             envoy.filters.http.ratelimit:
                               "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimitPerRoute
                               rate_limits:
-                                # Don't set hits_addend here. Reports make Weir count every explicit cost of this rule in
-                                # full, so rejected requests would consume quota.
-                                - actions: &user
+                                - actions:
                                     - request_headers:
                                         { header_name: x-user-id, descriptor_key: user }
                                 # The concurrency limit applies per region (see uploads.yaml). Never report its descriptor:
@@ -62,10 +61,14 @@ static_resources:
                             report-to-us: &report
                               "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimitPerRoute
                               rate_limits:
-                                # The zero-hit check makes Weir treat the hit after it as a payment, which counts even if
-                                # the limit is exhausted. Without the check, a token bucket or sliding window drops that hit.
-                                - { actions: *user, hits_addend: { number: 0 }, apply_on_stream_done: true }
-                                - { actions: *user, hits_addend: { number: 1 }, apply_on_stream_done: true }
+                                # A reported cost counts even if the limit is exhausted.
+                                - actions:
+                                    - request_headers:
+                                        { header_name: x-user-id, descriptor_key: user }
+                                    - generic_key:
+                                        { descriptor_key: weir_cost, descriptor_value: reported }
+                                  hits_addend: { number: 1 }
+                                  apply_on_stream_done: true
                             report-to-ap: *report
                 http_filters:
                   # Keep this filter before the reporting filters, so that rejected requests are not reported.
@@ -83,10 +86,17 @@ static_resources:
                             retry_on: connect-failure,refused-stream,reset-before-request
                             num_retries: 3
                             retry_back_off: { base_interval: 0.005s, max_interval: 10s }
+                            retry_host_predicate:
+                              - name: envoy.retry_host_predicates.previous_hosts
+                                typed_config:
+                                  "@type": type.googleapis.com/envoy.extensions.retry.host.previous_hosts.v3.PreviousHostsPredicate
+                            host_selection_retry_max_attempts: 10
                   - name: report-to-us
                     typed_config:
                       "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimit
                       domain: multi-region
+                      # In the default stage 0, this filter would also apply `route.rate_limits`, and the request would wait.
+                      stage: 1
                       timeout: 2s # No request waits for a report. Allow several round trips, for a new connection.
                       rate_limit_service:
                         transport_api_version: V3
@@ -97,6 +107,7 @@ static_resources:
                     typed_config:
                       "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimit
                       domain: multi-region
+                      stage: 1
                       timeout: 2s
                       rate_limit_service:
                         transport_api_version: V3
@@ -123,7 +134,7 @@ static_resources:
     - name: weir
       type: STRICT_DNS
       connect_timeout: 0.25s
-      lb_policy: ROUND_ROBIN
+      lb_policy: RANDOM
       load_assignment:
         cluster_name: weir
         endpoints:
@@ -174,6 +185,7 @@ static_resources:
     - name: weir-us
       type: STRICT_DNS
       connect_timeout: 2s
+      lb_policy: RANDOM
       load_assignment:
         cluster_name: weir-us
         endpoints:
@@ -201,6 +213,7 @@ static_resources:
     - name: weir-ap
       type: STRICT_DNS
       connect_timeout: 2s
+      lb_policy: RANDOM
       load_assignment:
         cluster_name: weir-ap
         endpoints:

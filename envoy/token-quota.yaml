@@ -1,4 +1,5 @@
-# A token budget: each request is charged the cost that its response reports.
+# An LLM token budget: each request is charged the usage that its streamed or plain response reports
+# (docs/guides/llm-tokens.md).
 #
 #   LIMITS_DIRECTORY=envoy/limits npm start
 #   envoy -c envoy/token-quota.yaml
@@ -9,8 +10,7 @@
 # completes. Envoy doesn't wait for the second call, so the response that exceeds the budget is still delivered, and the
 # next request is rejected. Concurrent requests are all allowed and all charged.
 #
-# The response must report its cost, here in the x-tokens-used header, and clients must not be able to choose x-user-id.
-# Any algorithm and any `charge` setting work, as do multiple limits and limits in shadow mode.
+# Clients must not be able to choose x-user-id. Upgrade Weir to 0.5.0 before Envoy sends the weir_cost entry.
 admin:
   # Never expose Envoy's admin interface to untrusted networks.
   address: { socket_address: { address: 127.0.0.1, port_value: 9901 } }
@@ -33,9 +33,11 @@ static_resources:
                   virtual_hosts:
                     - name: all
                       domains: ["*"]
+                      # The Lua filter buffers each request, and Envoy responds to a larger one with 413.
+                      request_body_buffer_limit: 33554432
                       routes:
                         - match: { prefix: / }
-                          route: { cluster: application }
+                          route: { cluster: application, timeout: 600s } # The default of 15 s would cut streams.
                           # hits_addend and apply_on_stream_done work in this per-route filter configuration, but not in
                           # route.rate_limits.
                           typed_per_filter_config:
@@ -49,6 +51,8 @@ static_resources:
                                 - actions:
                                     - request_headers:
                                         { header_name: x-user-id, descriptor_key: user }
+                                    - generic_key:
+                                        { descriptor_key: weir_cost, descriptor_value: reported }
                                   hits_addend: { format: "%DYNAMIC_METADATA(token.usage:total)%" }
                                   apply_on_stream_done: true
                 http_filters:
@@ -66,15 +70,17 @@ static_resources:
                             retry_on: connect-failure,refused-stream,reset-before-request
                             num_retries: 3
                             retry_back_off: { base_interval: 0.005s, max_interval: 10s }
-                  # The application reports the cost in a response header. To read the cost from the body, use an
-                  # ext_proc filter that sets the same metadata.
-                  - name: envoy.filters.http.header_to_metadata
+                            retry_host_predicate:
+                              - name: envoy.retry_host_predicates.previous_hosts
+                                typed_config:
+                                  "@type": type.googleapis.com/envoy.extensions.retry.host.previous_hosts.v3.PreviousHostsPredicate
+                            host_selection_retry_max_attempts: 10
+                  # Reads the usage from the response body. Keep this filter after the rate limit filter, so that rejected
+                  # requests cost nothing.
+                  - name: envoy.filters.http.lua
                     typed_config:
-                      "@type": type.googleapis.com/envoy.extensions.filters.http.header_to_metadata.v3.Config
-                      response_rules:
-                        - header: x-tokens-used
-                          on_header_present:
-                            { metadata_namespace: token.usage, key: total, type: NUMBER }
+                      "@type": type.googleapis.com/envoy.extensions.filters.http.lua.v3.Lua
+                      default_source_code: { filename: envoy/llm-usage.lua }
                   - name: envoy.filters.http.router
                     typed_config:
                       "@type": type.googleapis.com/envoy.extensions.filters.http.router.v3.Router
@@ -95,7 +101,7 @@ static_resources:
     - name: weir
       type: STRICT_DNS
       connect_timeout: 0.25s
-      lb_policy: ROUND_ROBIN
+      lb_policy: RANDOM
       load_assignment:
         cluster_name: weir
         endpoints:

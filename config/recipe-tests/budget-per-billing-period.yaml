@@ -1,7 +1,7 @@
 domain: shop
 tests:
   the budget resets on the billing day, not on the 1st:
-    - customer=acme,billing_day=15: costs 6000
+    - customer=acme,billing_day=15,weir_cost=reported: costs 6000
     - customer=acme,billing_day=2025-12-15: costs 0, refused
     - wait: 13d
     - customer=acme,billing_day=15: costs 0, refused

@@ -1,7 +1,7 @@
 domain: shop
 tests:
   the response that exceeds the budget is delivered, and the next request is rejected:
-    - user=ann: costs 5000
+    - user=ann,weir_cost=reported: costs 5000
     - user=ann: costs 0, passes
-    - user=ann: costs 5000
+    - user=ann,weir_cost=reported: costs 5000
     - user=ann: costs 0, refused

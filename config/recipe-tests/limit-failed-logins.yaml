@@ -2,7 +2,7 @@ domain: shop
 tests:
   five failed logins block the address for an hour:
     - masked_remote_address=192.0.2.7/32: costs 0, 100 pass
-    - masked_remote_address=192.0.2.7/32: costs 5
+    - masked_remote_address=192.0.2.7/32,weir_cost=reported: costs 5
     - masked_remote_address=192.0.2.7/32: costs 0, refused
     - wait: 59m
     - masked_remote_address=192.0.2.7/32: costs 0, refused

@@ -4,6 +4,7 @@
 # Weir returns the `metadata` of the rules that allowed the request. If two rules set the same key,
 # the descriptor that Envoy sent first wins.
 domain: metadata-routing
+costs: upfront # Applies to costs without the weir_cost entry.
 descriptors:
   # Token budgets for two services, charged after each response. The check costs nothing and fails only
   # once the budget is exceeded, so a budget of 1,000 allows two responses of 1,000 tokens.

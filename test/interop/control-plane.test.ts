@@ -11,7 +11,7 @@ import { describeWithControlPlane, describeWithEnvoy } from '../support/parts.ts
 import { type RedisServer, startRedis } from '../support/redis/redis-server.ts';
 import { ControlPlane } from '../support/servers/control-plane.ts';
 import { Envoy } from '../support/servers/envoy.ts';
-import { Upstream } from '../support/servers/upstream.ts';
+import { buildUsageBody, Upstream } from '../support/servers/upstream.ts';
 import { until } from '../support/waiting.ts';
 import { ensureTimeInWindow } from '../support/window.ts';
 import { gatewayBootstrap, gatewayLimits } from './gateway-envoy.ts';
@@ -53,7 +53,7 @@ describeWithControlPlane('go-control-plane', (program) => {
         CONFIG_GRPC_XDS_SERVER_URL: `localhost:${plane.port}`,
       };
       pod = await Pod.start(ENVOY_GATEWAY, addresses, FILES);
-      application = await Upstream.start({ headers: { 'x-tokens-used': String(TOKENS) } });
+      application = await Upstream.start({ body: buildUsageBody(TOKENS) });
       envoy = await Envoy.start(envoyPath, gatewayBootstrap(pod.ports.grpc, application.port));
       await until(
         () => plane?.readEvents(),

@@ -2,7 +2,7 @@
 {{- define "weir.envoyClusterSettings" -}}
 type: STRICT_DNS
 connect_timeout: 0.25s
-lb_policy: ROUND_ROBIN
+lb_policy: RANDOM
 typed_extension_protocol_options:
   envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
     "@type": type.googleapis.com/envoy.extensions.upstreams.http.v3.HttpProtocolOptions

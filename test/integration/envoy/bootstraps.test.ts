@@ -11,7 +11,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
 import { SLOT_KEY } from '../../../src/core/verdict/slots.ts';
 import { useTestCertificates } from '../../support/docs/certificates.ts';
-import { RECIPES_PAGE } from '../../support/docs/limits-page.ts';
+import { listRecipes, RECIPES_PAGE } from '../../support/docs/limits-page.ts';
 import { describeWithEnvoy } from '../../support/parts.ts';
 import {
   type Bootstrap,
@@ -177,10 +177,30 @@ describe('bootstraps and limits files', () => {
     expect(filter?.typed_config['domain']).toBe(limits.domain);
     const keys = JSON.stringify(bootstrap).matchAll(/"descriptor_key":"([^"]+)"/g);
     const sentKeys = new Set(Array.from(keys, ([, key]) => key));
-    // Weir reserves this key to identify the slot to release.
+    // Weir reserves these keys.
     sentKeys.delete(SLOT_KEY);
+    sentKeys.delete('weir_cost');
     const known = new Set(limits.descriptors.map((descriptor: Resource) => descriptor.key));
     expect(sentKeys).toEqual(known);
+  });
+
+  test.each([
+    ...BOOTSTRAPS.map((title) => ({
+      title,
+      envoy: readFileSync(ENVOY_DIR + title, 'utf8'),
+      limits: readFileSync(`${ENVOY_DIR}limits/${title}`, 'utf8'),
+    })),
+    ...listRecipes(),
+  ])('$title declares its costs', ({ envoy, limits }) => {
+    const costs: Resource[] = [];
+    JSON.stringify(parse(envoy), (_, value: Resource) => {
+      if (value?.hits_addend && !value.hits_addend.is_negative_hits) costs.push(value);
+      return value;
+    });
+    for (const { actions, apply_on_stream_done = false } of costs) {
+      expect(JSON.stringify(actions).includes('weir_cost')).toBe(apply_on_stream_done);
+      expect(parse(limits).costs).toBe('upfront');
+    }
   });
 
   test.each(FILES)('%s does not forward `idempotency-key`', (file) => {

@@ -4,7 +4,7 @@ import { describeWithEnvoy } from '../../support/parts.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { Envoy } from '../../support/servers/envoy.ts';
 import { type Bootstrap, createTestBootstrap } from '../../support/servers/envoy-bootstrap.ts';
-import { Upstream } from '../../support/servers/upstream.ts';
+import { buildUsageBody, Upstream } from '../../support/servers/upstream.ts';
 import { startService } from '../../support/service.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
 
@@ -30,7 +30,7 @@ function adaptFilter(bootstrap: Bootstrap): Bootstrap {
 describeWithEnvoy('client headers through Envoy', (envoyPath) => {
   test('warns of the limit once and keeps all reset headers consistent', async () => {
     await ensureTimeInWindow(86_400, 30);
-    await using application = await Upstream.start({ headers: { 'x-tokens-used': '1000' } });
+    await using application = await Upstream.start({ body: buildUsageBody(1000) });
     await using redis = await startRedis();
     const env = {
       LIMIT_RETRY_AFTER: 'true',

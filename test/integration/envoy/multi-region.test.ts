@@ -171,6 +171,14 @@ describeWithEnvoy('three regions, 150 ms apart', (envoyPath) => {
     await expect.poll(readRejections).toBe(users.length * SMALL_LIMIT);
   });
 
+  test('a route with plain rate_limits calls only its own region', async () => {
+    const region = regions[0] as Region;
+    const calls = await readPeerStat('upstream_rq_total');
+    expect((await region.envoy.get('/local')).status).toBe(200);
+    expect(await readCounts('all')).toEqual([1, 0, 0]);
+    expect(await readPeerStat('upstream_rq_total')).toBe(calls);
+  });
+
   test('a concurrency limit applies per region, and releases its slots', async () => {
     const upload = ({ envoy }: Region): Promise<Response> =>
       fetch(`${envoy.url}/upload`, { headers: { 'x-tenant-id': 'acme' } });

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { until } from '../../support/child.ts';
 import { describeWithEnvoy } from '../../support/parts.ts';
 import { cloneListener, type Listener } from '../../support/servers/envoy-listeners.ts';
-import { Upstream } from '../../support/servers/upstream.ts';
+import { buildUsageBody, Upstream } from '../../support/servers/upstream.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
 import { startEnvoyFixture } from './fixture.ts';
 
@@ -25,7 +25,7 @@ const BUDGETS = {
 
 describeWithEnvoy('quotas through Envoy', (envoyPath) => {
   test('rejects the request after the one that exceeds the budget, for every kind of limit', async () => {
-    await using application = await Upstream.start({ headers: COST });
+    await using application = await Upstream.start({ body: buildUsageBody(1000) });
     await ensureTimeInWindow(DAY_SECONDS, ROOM_SECONDS);
     await using fixture = await startEnvoyFixture({
       envoyPath,
@@ -59,21 +59,6 @@ describeWithEnvoy('quotas through Envoy', (envoyPath) => {
     const expected = [...Object.keys(BUDGETS), 'token-quota'].map((domain) => [domain, 3]);
     expect(passed).toEqual(Object.fromEntries(expected));
     expect(application.served).toBe(3 * expected.length);
-  });
-
-  test('a response without a cost charges nothing', async () => {
-    await using application = await Upstream.start();
-    await ensureTimeInWindow(DAY_SECONDS, ROOM_SECONDS);
-    await using fixture = await startEnvoyFixture({
-      envoyPath,
-      bootstrap: 'token-quota.yaml',
-      upstreams: { application },
-    });
-    expect(await fixture.envoy.statuses(4, '/', { 'x-user-id': 'ann' })).toEqual([
-      200, 200, 200, 200,
-    ]);
-    expect(await fixture.envoy.stat('cluster.weir.upstream_rq_total')).toBe(4);
-    expect(await fixture.ruleCount('total_hits', 'token-quota', 'user')).toBe(0);
   });
 
   test('routes by metadata to the first service with tokens left, then rejects', async () => {

@@ -1,4 +1,4 @@
-/** Runs the Envoy configuration and the limits of each recipe in docs/guides/recipes.md. */
+/** Runs the Envoy configuration and the limits of each recipe in docs/guides/recipes.md and llm-tokens.md. */
 import { once } from 'node:events';
 import { Agent, type IncomingMessage, request as send } from 'node:http';
 import { fileURLToPath } from 'node:url';

@@ -5,12 +5,24 @@ import { startRedis } from '../../support/redis/redis-server.ts';
 import { DistantLink } from '../../support/servers/distant-link.ts';
 import { Envoy } from '../../support/servers/envoy.ts';
 import { type ClusterPorts, createTestBootstrap } from '../../support/servers/envoy-bootstrap.ts';
+import { getConnectionConfig, type Listener } from '../../support/servers/envoy-listeners.ts';
 import { type Service, startService } from '../../support/service.ts';
 
 const REGIONS = 3;
 export const ROUND_TRIP_MS = 150;
 /** The clusters through which an Envoy reaches the other regions. */
 export const PEER_CLUSTERS = ['weir-us', 'weir-ap'] as const;
+
+/** A route that a user adds, with a limit that is not reported. */
+const LOCAL_ROUTE = {
+  match: { prefix: '/local' },
+  route: {
+    cluster: 'application',
+    rate_limits: [
+      { actions: [{ generic_key: { descriptor_key: 'user', descriptor_value: 'all' } }] },
+    ],
+  },
+};
 
 export interface Region {
   readonly envoy: Envoy;
@@ -27,6 +39,8 @@ export interface RegionsOptions {
 
 function startEnvoy(envoyPath: string, ports: ClusterPorts): Promise<Envoy> {
   const bootstrap = createTestBootstrap('multi-region.yaml', ports);
+  const listener = bootstrap.static_resources.listeners[0] as Listener;
+  getConnectionConfig(listener).route_config.virtual_hosts[0]?.routes.unshift(LOCAL_ROUTE);
   return Envoy.start(envoyPath, JSON.parse(useTestCertificates(JSON.stringify(bootstrap))));
 }
 

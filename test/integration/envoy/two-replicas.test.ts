@@ -12,7 +12,7 @@ import {
   cloneListener,
   type Listener,
 } from '../../support/servers/envoy-listeners.ts';
-import { Upstream } from '../../support/servers/upstream.ts';
+import { buildUsageBody, Upstream } from '../../support/servers/upstream.ts';
 import { startService } from '../../support/service.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
 
@@ -24,7 +24,7 @@ const KEY_DESCRIPTOR = `
               - request_headers: { header_name: x-api-key, descriptor_key: api_key }`;
 const REQUIRED = 'required_keys: [api_key]\non_missing_key: closed\n';
 
-/** A recipe of docs/guides/recipes.md, whose requests also need a key that Envoy's end-of-stream call lacks. */
+/** A recipe whose requests also need a key that Envoy's end-of-stream call lacks. */
 function recipeWithKey(title: string, limits?: string) {
   const recipe = findRecipe(title);
   return {
@@ -35,15 +35,13 @@ function recipeWithKey(title: string, limits?: string) {
 
 function findRecipe(title: string) {
   const recipe = listRecipes().find((candidate) => candidate.title === title);
-  if (recipe === undefined) throw new Error(`docs/guides/recipes.md has no recipe '${title}'`);
-  // The marker of the zero-hit check must suffice.
-  return { envoy: recipe.envoy, limits: recipe.limits.replace('    charge: all\n', '') };
+  if (recipe === undefined) throw new Error(`the guides have no recipe '${title}'`);
+  return recipe;
 }
 
 const file = (rule: string): string => `domain: shop\ndescriptors:\n  - ${rule}\n`;
 
 const SCENARIOS = {
-  // Envoy alternates between the replicas, so a check and its payment reach different ones.
   payments: findRecipe('Charge after the response'),
   tokens: recipeWithKey(
     'Charge after the response',
@@ -68,6 +66,12 @@ routes:
   },
 };
 
+/**
+ * The most requests that docs/guides/high-availability.md promises for two replicas during a Redis outage. Random
+ * balancing exceeds this about once in a million runs.
+ */
+const outageBound = (quota: number, cost: number): number => (2 * quota) / cost + 10 * 2;
+
 const SET_LIMIT = {
   name: 'envoy.filters.http.set_metadata',
   typed_config: {
@@ -86,9 +90,9 @@ function createListener(template: Listener, domain: string, routes: string): Lis
 }
 
 describeWithEnvoy('two replicas behind Envoy', (envoyPath) => {
-  test('payments, required keys, request-supplied limits and blocks', async () => {
+  test('payments, required keys, request-supplied limits, blocks and a Redis outage', async () => {
     await using redis = await startRedis();
-    await using upstream = await Upstream.start({ headers: { 'x-tokens-used': '1000' } });
+    await using upstream = await Upstream.start({ body: buildUsageBody(1000) });
     const files = Object.fromEntries(
       Object.entries(SCENARIOS).map(([domain, { limits }]) => [
         `${domain}.yaml`,
@@ -100,7 +104,7 @@ describeWithEnvoy('two replicas behind Envoy', (envoyPath) => {
       startService({
         files,
         redisPort: redis.port,
-        env: { ADMIN_PORT, LIMIT_RETRY_AFTER: 'true' },
+        env: { ADMIN_PORT, LIMIT_RETRY_AFTER: 'true', LOCAL_LIMITER_REPLICAS: '2' },
       });
     await using first = await start(admins[0]);
     await using second = await start(admins[1]);
@@ -152,7 +156,7 @@ describeWithEnvoy('two replicas behind Envoy', (envoyPath) => {
 
     const weir = async (replica: 0 | 1, ...args: string[]) =>
       (await runAdminCli({ ADMIN_PORT: admins[replica] }, args)).join('\n');
-    // With its failures credited, only the block keeps the client out. Envoy alternates between the replicas.
+    // With its failures credited, only the block keeps the client out.
     const address = ['logins', 'masked_remote_address=127.0.0.1/32', '--reason', 'test'];
     expect(await weir(0, 'counter', 'credit', ...address, '--hits', '5')).toContain(
       'still blocked',
@@ -175,5 +179,14 @@ describeWithEnvoy('two replicas behind Envoy', (envoyPath) => {
     await weir(0, 'override', 'set', 'supplied', 'tenant=acme', '--limit', '0', '--reason', 'test');
     await expect.poll(() => explain(1)).toContain('0/hour');
     expect(await countAllowed('supplied', 4)).toBe(0);
+
+    // Round robin would allow all of these, by sending the checks to one replica and the costs to the other.
+    await weir(0, 'counter', 'reset', ...address);
+    await redis.kill();
+    const bob = { ...HEADERS, 'x-user-id': 'bob' };
+    const budgetMax = outageBound(5500, 1000);
+    expect(await countAllowed('payments', budgetMax + 1, bob)).toBeLessThanOrEqual(budgetMax);
+    const loginsMax = outageBound(5, 1);
+    expect(await countAllowed('logins', loginsMax + 1, bob)).toBeLessThanOrEqual(loginsMax);
   });
 });

@@ -1,8 +1,8 @@
 /**
- * Adds listeners to an Envoy bootstrap, and applies the Envoy configuration of the recipes in docs/guides/recipes.md.
+ * Adds listeners to an Envoy bootstrap, and applies the Envoy configuration of the recipes in docs/guides.
  */
 import { parse } from 'yaml';
-import { type Bootstrap, listHttpFilters } from './envoy-bootstrap.ts';
+import { type Bootstrap, listHttpFilters, readBootstrap } from './envoy-bootstrap.ts';
 
 const FILTER = 'envoy.filters.http.ratelimit';
 
@@ -26,11 +26,20 @@ export function cloneListener(domain: string, template: Listener): Listener {
   return listener;
 }
 
-/** Replaces the listener's `routes` or `virtual_hosts`. */
+/** Gives the listener the Lua filter of envoy/token-quota.yaml, before its router. */
+function addUsageFilter(listener: Listener): void {
+  const shipped =
+    readBootstrap('token-quota.yaml').static_resources.listeners.flatMap(listHttpFilters);
+  const lua = shipped.filter(({ name }) => name === 'envoy.filters.http.lua');
+  listener.filter_chains[0]?.filters[0]?.typed_config.http_filters.splice(-1, 0, ...lua);
+}
+
+/** Replaces the `routes` or `virtual_hosts` of a listener of envoy/basic.yaml. */
 export function applyRecipe(listener: Listener, envoyYaml: string): void {
   const { routes, virtual_hosts } = parse(envoyYaml) as Partial<
     HttpConnectionConfig['route_config'] & { routes: unknown[] }
   >;
+  if (envoyYaml.includes('token.usage')) addUsageFilter(listener);
   const { route_config } = getConnectionConfig(listener);
   if (virtual_hosts !== undefined) route_config.virtual_hosts = virtual_hosts;
   else Object.assign(route_config.virtual_hosts[0] as object, { routes });

@@ -40,6 +40,7 @@ export class Envoy {
       'admin-address-path': adminPath,
       concurrency: '2',
       'log-level': 'warning',
+      'file-flush-interval-msec': '20',
     };
     const child = new Child({
       command: [

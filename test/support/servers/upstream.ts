@@ -1,4 +1,4 @@
-/** A minimal application behind Envoy, which responds with 200, its name and the configured headers. */
+/** A minimal application behind Envoy, which responds with 200 and the configured headers and body. */
 import { createServer, type IncomingMessage, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 
@@ -10,8 +10,14 @@ const HEADER_BYTES_MAX = 4 * 1024 * 1024;
  */
 export const KEEP_IDLE_CONNECTIONS = { keepAliveTimeout: 0 } as const;
 
+/** Returns a response body whose cost envoy/llm-usage.lua reads as `total_tokens`. */
+export const buildUsageBody = (total_tokens: number): string =>
+  JSON.stringify({ usage: { total_tokens } });
+
 export interface UpstreamOptions {
   readonly name?: string;
+  /** Defaults to the name. */
+  readonly body?: string;
   /** The response headers, or a function that derives them from the request. */
   readonly headers?:
     | Record<string, string>
@@ -24,13 +30,13 @@ export class Upstream {
   served = 0;
 
   private constructor(options: UpstreamOptions) {
-    const { name = 'application', headers = {} } = options;
+    const { name = 'application', body = name, headers = {} } = options;
     const serverOptions = { ...KEEP_IDLE_CONNECTIONS, maxHeaderSize: HEADER_BYTES_MAX };
     this.#server = createServer(serverOptions, (request, response) => {
       this.served++;
       request.resume();
       const added = typeof headers === 'function' ? headers(request) : headers;
-      response.writeHead(200, { 'content-type': 'text/plain', ...added }).end(name);
+      response.writeHead(200, { 'content-type': 'text/plain', ...added }).end(body);
     });
   }
 
