@@ -63,6 +63,8 @@ const UNLIMITED_IN_LIST_ERROR =
 const LEASED_IN_LIST_ERROR =
   'quota: leased cannot be combined with other limits. Remove quota or the other limits';
 
+const LEASED_COSTS_WARNING =
+  'quota: leased does not suit reported costs, which other replicas may not see. Remove quota, or set costs: upfront if no cost is reported';
 const UNUSED_ON_LIMIT_WARNING = 'on_limit has no effect because the descriptor has no limit';
 const NESTED_CHARGE_WARNING =
   "'charge' has no effect here: it belongs in the top level of the file";
@@ -91,6 +93,8 @@ export class DescriptorReader {
   readonly topLevelIndexes: number[] = [];
   /** The indexes in `descriptors` of those that set `on_store_failure` instead of inheriting it. */
   readonly explicitFailureModeIndexes: number[] = [];
+  /** The path of each `quota: leased`, by its descriptor's index. */
+  readonly #leasedPaths = new Map<number, Path>();
   readonly #locator: Locator;
   readonly #problems: ProblemList;
   readonly #calendarUnits: readonly Unit[];
@@ -159,6 +163,11 @@ export class DescriptorReader {
       ...(onLimit && { onLimit }),
       ...readCustomerKey(root, this.descriptors, this.#reporter),
     };
+    for (const [index, path] of this.#leasedPaths) {
+      const { costs, countsRejected } = { ...defaults, ...this.descriptors[index] };
+      if (costs === 'reported' || (costs === undefined && countsRejected))
+        this.#warn(path, LEASED_COSTS_WARNING);
+    }
     if (defaults === NOTHING_INHERITED && onLimit === undefined) return;
     for (const [index, descriptor] of this.descriptors.entries()) {
       const mergedOnLimit =
@@ -397,6 +406,7 @@ export class DescriptorReader {
     multiplier: number,
     perValueDescriptorName: string,
   ): void {
+    this.#leasedPaths.set(this.descriptors.length, this.#pathTo('quota'));
     if (unlimited) this.#error('quota', 'should not specify quota when unlimited');
     else if (multiplier > 1) this.#error('quota', LEASED_MULTIPLIER_ERROR);
     else if (this.#calendarUnits.includes(unit))
