@@ -22,7 +22,7 @@ import {
   createReplication,
   deferUntilAdminSeen,
 } from './service/admin-follower.ts';
-import { createCounterStores } from './service/counter-stores.ts';
+import { type CounterStores, createCounterStores } from './service/counter-stores.ts';
 import { type Events, openEvents } from './service/events.ts';
 import { createGrpcListener, createOverloadControl } from './service/grpc-listener.ts';
 import type { Leasing } from './service/leasing.ts';
@@ -134,7 +134,7 @@ export async function compose(
     warmUp: () => warmUpOnce(settings, { overrides, hybridClock }),
     sideListeners: await createSideListeners(settings, isWorker, {
       overrides: overrideController,
-      memory: stores.memory,
+      stores,
       replica,
       rules,
       logger,
@@ -222,6 +222,21 @@ function createLogger(settings: Settings, worker: WorkerContext | null): Logger 
   return new Logger({ ...settings.log, write: writeLog, now: wallNow, fields });
 }
 
+/** Returns no task without Redis. */
+function createReplicaCounterTask(
+  { redis }: CounterStores,
+  telemetry: ReplicaContext['telemetry'],
+): SideListener[] {
+  if (redis === null) return [];
+  const { replicaCounter, guard } = redis;
+  const listen = async (): Promise<number> => {
+    const started = replicaCounter.start(() => telemetry.totals.requests > 0);
+    if (guard.isHealthy) await started;
+    return 0;
+  };
+  return [{ listen, close: () => replicaCounter.stop() }];
+}
+
 /**
  * Builds the HTTP listeners and background tasks. A worker only keeps its customer limits up to date, because the
  * supervisor serves HTTP and syncs the overrides.
@@ -229,18 +244,27 @@ function createLogger(settings: Settings, worker: WorkerContext | null): Logger 
 async function createSideListeners(
   settings: Settings,
   isWorker: boolean,
-  dependencies: Omit<ReplicaContext, 'replication'>,
+  {
+    stores,
+    ...dependencies
+  }: Omit<ReplicaContext, 'replication' | 'memory'> & { readonly stores: CounterStores },
 ): Promise<SideListener[]> {
-  const context = { ...dependencies, replication: createReplication(dependencies.telemetry) };
+  const { telemetry } = dependencies;
+  const context = {
+    ...dependencies,
+    memory: stores.memory,
+    replication: createReplication(telemetry),
+  };
+  const heartbeat = createReplicaCounterTask(stores, telemetry);
   const customerLimits = createCustomerLimitFollower(
     settings,
     context,
     isWorker ? 'worker' : 'single',
   );
-  if (isWorker) return deferUntilAdminSeen(settings, customerLimits);
+  if (isWorker) return [...heartbeat, ...deferUntilAdminSeen(settings, customerLimits)];
   const followers = [...customerLimits, ...createReplicaFollower(settings, context)];
   const listeners = await createHttpListeners(settings, context);
-  return [...deferUntilAdminSeen(settings, followers), ...listeners];
+  return [...heartbeat, ...deferUntilAdminSeen(settings, followers), ...listeners];
 }
 
 async function createRuleSource(

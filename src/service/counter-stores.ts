@@ -44,8 +44,12 @@ export async function createCounterStores(
   const prepaid = await createPrepaidStore(settings, backingStore);
   const unleasedStore = prepaid ?? backingStore;
   const leased = isWorker ? null : new LeasedCounterStore(unleasedStore);
+  const { localReplicas } = settings.counters;
+  const countReplicas = (): number =>
+    redis?.replicaCounter.processes ?? (localReplicas === 'auto' ? 1 : localReplicas);
   const leasing =
-    leased && new Leasing(settings, { leased, store: unleasedStore, memory, ...deps });
+    leased &&
+    new Leasing(settings, { leased, store: unleasedStore, memory, countReplicas, ...deps });
   if (settings.quota.peers.length > 0) await leasing?.load();
   const requestLimits = createRequestLimitLog(settings);
   const store = leased ?? unleasedStore;

@@ -15,15 +15,16 @@ export interface LeasingDependencies extends QuotaGroupDependencies {
   readonly leased: LeasedCounterStore;
   /** Holds the counters of the `local` failure mode. */
   readonly memory: MemoryCounterStore;
+  /** Returns the current value of LOCAL_LIMITER_REPLICAS. */
+  readonly countReplicas: () => number;
 }
 
 /** Makes the leased store count `quota: leased` limits against this replica's shares. */
 export function enableLeases(
   settings: Settings,
   { lessee }: QuotaGroup,
-  { leased, store, memory }: LeasingDependencies,
+  { leased, store, memory, countReplicas }: LeasingDependencies,
 ): void {
-  const { localReplicas } = settings.counters;
   const voters = settings.quota.peers.length;
   attachLeases(leased, {
     inner: store,
@@ -33,6 +34,12 @@ export function enableLeases(
     decideMs: settings.quota.timeoutMs,
     // The `local` failure mode divides each limit by the number of replicas. LOCAL_LIMITER_REPLICAS may be set too low,
     // but there are at least as many replicas as voters (Raft members).
-    local: { store: memory, replicas: Math.max(localReplicas, voters), now: wallNow },
+    local: {
+      store: memory,
+      get replicas() {
+        return Math.max(countReplicas(), voters);
+      },
+      now: wallNow,
+    },
   });
 }

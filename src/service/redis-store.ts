@@ -36,6 +36,7 @@ import { RedisClockMonitor, type RedisClockReading } from './monitoring/redis-cl
 import { CLUSTER_NODE_LABEL, registerRedisMetrics } from './monitoring/redis-metrics.ts';
 import { RedisPings } from './monitoring/redis-pings.ts';
 import type { RedisBackend } from './redis-nodes.ts';
+import { ReplicaCounter } from './replica-counter.ts';
 
 /** How long startup waits for Redis before it continues without it. */
 const STARTUP_WAIT_MS_MAX = 2000;
@@ -59,6 +60,8 @@ export interface RedisStore {
   readonly guard: GuardedCounterStore;
   /** The local fallback: last known Redis counts, plus the hits counted during an outage. */
   readonly memory: MemoryCounterStore;
+  /** Not started. */
+  readonly replicaCounter: ReplicaCounter;
   readonly backends: readonly RedisBackend[];
   /** Null without a per-second Redis. */
   readonly split: SplitCounterStore | null;
@@ -114,9 +117,16 @@ export function createRedisStore(
     keysMax: computeMemoryKeysMax(settings),
     adoptedMax: LAST_READINGS_MAX,
   });
+  const replicaCounter = new ReplicaCounter(settings, logger);
   const guard = new GuardedCounterStore({
     inner: split ?? (main as CounterStore),
-    local: { store: memory, replicas: counters.localReplicas, now },
+    local: {
+      store: memory,
+      get replicas() {
+        return replicaCounter.processes;
+      },
+      now,
+    },
     monotonic: new TurnClock(monotonicNow).now,
     callMsMax: Math.max(...timeouts),
     onUnreplayed: (pendingCounters) =>
@@ -133,7 +143,7 @@ export function createRedisStore(
     return guard.close();
   };
   const register = (telemetry: Telemetry): void => registerRedisMetrics(telemetry, backends, split);
-  return { guard, memory, backends, split, stalls, pings, register, close };
+  return { guard, memory, replicaCounter, backends, split, stalls, pings, register, close };
 }
 
 interface BackendDependencies {

@@ -39,8 +39,8 @@ export function buildSettings(context: SettingsContext) {
     limits: buildLimitsSettings(context),
     counters: {
       ...buildCounterSettings(context, backend),
-      /** Replicas × workers. During a Redis outage, each process enforces the limit divided by this number. */
-      localReplicas: values.LOCAL_LIMITER_REPLICAS * (workers === 'auto' ? 1 : workers),
+      /** During a Redis outage, each process enforces the limit divided by this number and by the workers. */
+      localReplicas: values.LOCAL_LIMITER_REPLICAS,
     },
     ...buildRedisSettings(context, backend),
     /** The directory for a local copy of the overrides and customer limits, or '' for none. */

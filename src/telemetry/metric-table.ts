@@ -175,6 +175,10 @@ export const WEIR_METRICS = [
   counter('weir_calls_shed_total', ['how'], {
     help: 'Calls handled by load shedding: no_turn (failed immediately, so Envoy may allow the request), repeated (rejected from memory, because the same request was recently over the limit).',
   }),
+  gauge('weir_local_share_replicas', [], {
+    workerAggregation: 'max',
+    help: 'Replicas among which the local fallback divides each limit: LOCAL_LIMITER_REPLICAS, or the number last seen in Redis.',
+  }),
   gauge('weir_local_share_counters', [], {
     help: 'Counters tracked by the local fallback.',
   }),

@@ -32,7 +32,7 @@ test('the example in the sizing guide recommends enough for its weir plan comman
     keys: option('--keys'),
   };
   const replicas = recommendReplicas(load);
-  expect(page).toContain(`LOCAL_LIMITER_REPLICAS=${replicas}`);
+  expect(page).toContain(`| Weir, including the spare | ${replicas} |`);
   const { replica, redis } = estimate({ ...load, replicas });
   expect(redis?.servers).toBe(1);
   expect(1.5 * Math.max(replica.bytes, redis?.bytes ?? 0)).toBeLessThanOrEqual(256 * 2 ** 20);

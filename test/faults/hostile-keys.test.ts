@@ -110,7 +110,9 @@ test('treats caller-controlled values as data in Redis, the log and the metrics'
   }
   client.close();
   const { counts, others, commands } = await withRedis(redis.port, async (connection) => {
-    const keys = (await connection.keys('*')).filter((key) => !key.startsWith('weir:sequence:'));
+    const keys = (await connection.keys('*')).filter(
+      (key) => !/^weir:(?:sequence:|serving)/.test(key),
+    );
     const found = await Promise.all(
       keys.map(async (key) => [key, await connection.get(key)] as const),
     );

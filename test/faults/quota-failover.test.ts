@@ -43,8 +43,9 @@ test(
     using load = await fixture.startLoad();
     const watched = { load, traffic, rule: HOT };
     const settledMs = await waitForFullUse(watched);
-    const scriptCalls = () => fixture.countCommandCalls('evalsha', 'eval');
-    const charges = () => fixture.countCommandCalls('incrby', 'set');
+    // Heartbeats use EVAL and SET.
+    const scriptCalls = () => fixture.countCommandCalls('evalsha');
+    const charges = () => fixture.countCommandCalls('incrby');
     const scriptsBefore = await scriptCalls();
     const chargesBefore = await charges();
     let warmUpScripts = 0;

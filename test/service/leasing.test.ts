@@ -168,6 +168,13 @@ describe('the warning about leased limits', () => {
       1,
       null,
     ],
+    [
+      'is logged when the number of replicas is too low',
+      { ...threeVoters, LOCAL_LIMITER_REPLICAS: '2' },
+      1,
+      'lower than',
+    ],
+    ['is not logged when replicas are counted in Redis', { ...REDIS, ...threeVoters }, 1, null],
     ['is not logged for a single replica', {}, 1, null],
   ])('%s', (_, env, workers, text) => {
     const { logger, lines } = createTestLogger();

@@ -19,9 +19,12 @@ async function observeStartup(env: Readonly<Record<string, string>>) {
 async function readRedisUsage(port: number): Promise<{ read: number; keys: string[] }> {
   const client = new Redis(port);
   const stats = await client.info('commandstats');
-  const keys = await client.keys('*');
+  const keys = (await client.keys('*')).filter((key) => !key.startsWith('weir:serving'));
   client.disconnect();
-  return { read: Number(/^cmdstat_get:calls=(\d+)/m.exec(stats)?.[1] ?? 0), keys };
+  const count = (command: string): number =>
+    Number(new RegExp(`^cmdstat_${command}:calls=(\\d+)`, 'm').exec(stats)?.[1] ?? 0);
+  // Each heartbeat has one GET and one SET.
+  return { read: count('get') - count('set'), keys };
 }
 
 test('reads hundreds of counters if there is enough time', async () => {

@@ -12,14 +12,9 @@ function outcome(env: Environment): unknown {
 
 describe('WORKERS', () => {
   it.each([
-    ['unset', {}, [1, 1]],
+    ['unset', {}, [1, 'auto']],
     ['unset with replicas', { LOCAL_LIMITER_REPLICAS: '3' }, [1, 3]],
-    [
-      'several workers multiply the local replica count',
-      { LOCAL_LIMITER_REPLICAS: '3', WORKERS: '4' },
-      [4, 12],
-    ],
-    ['auto is case-insensitive', { WORKERS: 'Auto' }, ['auto', 1]],
+    ['auto is case-insensitive', { WORKERS: 'Auto' }, ['auto', 'auto']],
   ])('%s', (_name, env, expected) => {
     expect(outcome({ ...REDIS, ...env })).toEqual(expected);
   });
@@ -42,7 +37,7 @@ describe('WORKERS', () => {
   });
 
   it('auto falls back to one worker with a note', () => {
-    expect(outcome({ WORKERS: 'auto' })).toEqual([1, 1]);
+    expect(outcome({ WORKERS: 'auto' })).toEqual([1, 'auto']);
     expect(readSettings({ WORKERS: 'auto' }).notes).toContainEqual(
       expect.stringMatching(/^WORKERS=auto starts only 1 worker: with counters in memory/),
     );

@@ -62,7 +62,7 @@ describe('the chart', () => {
       findManifest(manifests, 'Deployment', 'w-weir'),
     );
     expect(notes).toEqual([]);
-    expect(settings.counters.localReplicas).toBe(2);
+    expect(settings.counters.localReplicas).toBe('auto');
     expect(settings.server.drainDelayMs).toBe(40_000);
     const { data } = findManifest(manifests, 'ConfigMap', 'w-weir-limits');
     const folder = mkdtempSync(join(tmpdir(), 'weir-chart-'));
@@ -111,7 +111,7 @@ describe('the chart', () => {
     });
     expect(getPodSpec(server)['containers'][0].image).toMatch(/^registry\.example\/weir@sha256:a/);
     const { settings } = parseWorkloadSettings(server, { QUOTA_NODE_ID: 'w-weir-abc' });
-    expect(settings.counters.localReplicas).toBe(9);
+    expect(settings.counters.localReplicas).toBe('auto');
     expect(settings.quota.peers).toHaveLength(5);
     // Helm parses numbers as floats, which could produce an exponent.
     expect(getEnv(server)['LOCAL_CACHE_SIZE_IN_BYTES']).toBe('1048576');

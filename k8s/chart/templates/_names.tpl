@@ -34,7 +34,7 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 {{- end -}}
 {{- end -}}
 
-{{- /* The number of replicas that split a limit during a Redis outage. With autoscaling, this is the maximum. */ -}}
+{{- /* The number of replicas. With autoscaling, this is the maximum. */ -}}
 {{- define "weir.replicas" -}}
 {{- $replicas := .Values.replicas -}}
 {{- if .Values.autoscaling.enabled }}{{ $replicas = .Values.autoscaling.maxReplicas }}{{ end -}}

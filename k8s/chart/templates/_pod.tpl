@@ -12,7 +12,6 @@
   "LOG_FORMAT" "json"
   "DRAIN_DELAY" (printf "%ds" (int .Values.drainDelaySeconds))
   "GRPC_MAX_CONNECTION_AGE" .Values.connectionAge
-  "LOCAL_LIMITER_REPLICAS" (include "weir.replicas" .)
 -}}
 {{- if .Values.limits.mergeDomains }}{{ $_ := set $set "MERGE_DOMAIN_CONFIG" "true" }}{{ end -}}
 {{- with .Values.redis -}}
@@ -33,6 +32,8 @@
 {{- if .Values.tls.clientCertificates }}{{ $_ := set $set "GRPC_CLIENT_TLS_CACERT" "/etc/weir/tls/ca.crt" }}{{ end -}}
 {{- end -}}
 {{- if .Values.quota.voters.enabled -}}
+{{- /* With Redis, the default `auto` counts the replicas. The chart doesn't spell it out, because older images reject it. */ -}}
+{{- if not (or .Values.redis.url .Values.redis.existingSecret) }}{{ $_ := set $set "LOCAL_LIMITER_REPLICAS" (include "weir.replicas" .) }}{{ end -}}
 {{- $_ := set $set "QUOTA_PEERS" (include "weir.peers" .) -}}
 {{- $_ := set $set "QUOTA_CLUSTER_ID" (include "weir.voters" .) -}}
 {{- if include "weir.quotaTlsSecret" . -}}

@@ -43,8 +43,6 @@ spec:
             - { name: DRAIN_DELAY, value: 40s }
             # Recycles Envoy's connections, so that new replicas receive traffic.
             - { name: GRPC_MAX_CONNECTION_AGE, value: 5m }
-            # Keep this equal to the number of replicas.
-            - { name: LOCAL_LIMITER_REPLICAS, value: "2" }
           ports:
             - { name: grpc, containerPort: 8081 }
             - { name: http, containerPort: 8080 }

@@ -10,6 +10,8 @@ import type { RedisCaller } from '../../customers/store/redis-layout.ts';
 import { awaitWithin } from '../../runtime/waits.ts';
 
 const HEARTBEAT_INTERVAL_MS: DurationMs = 1000;
+/** A replica counts as running for this long after a heartbeat. */
+const RUNNING_MS: DurationMs = 5 * HEARTBEAT_INTERVAL_MS;
 /** A stale entry is reported for this long, or until a replica with the same name starts. */
 export const STALE_ENTRY_RETENTION_MS: DurationMs = 600_000;
 /** How long startup, shutdown and a listing wait for Redis. */
@@ -34,6 +36,8 @@ interface ReplicaState {
   readonly name: string;
   /** Why the replica cannot read the shared overrides, or null. */
   readonly overridesError: string | null;
+  /** The replica counts itself for LOCAL_LIMITER_REPLICAS=auto. Release 0.4.0 omits this. */
+  readonly isCounted?: true;
 }
 
 export interface RegisteredReplica extends ReplicaState {
@@ -69,8 +73,7 @@ export class ReplicaRegistry {
 
   constructor(options: ReplicaRegistryOptions) {
     this.#options = options;
-    const { key } = options;
-    this.#key = `${key}:replicas${formatHashTag(key)}`;
+    this.#key = buildRegistryKey(options.key);
   }
 
   /** Registers this replica. Never rejects. */
@@ -114,7 +117,7 @@ export class ReplicaRegistry {
         this.#key,
         wallNow(),
         id,
-        JSON.stringify(state()),
+        JSON.stringify({ ...state(), isCounted: true }),
       ]);
       if (!this.#hasPruned) await this.#prune();
       this.#isFailing = false;
@@ -145,20 +148,47 @@ export class ReplicaRegistry {
 
   async #scan(): Promise<RegisteredReplica[]> {
     const { redis, wallNow, id: ownId } = this.#options;
-    const found = new Map<string, RegisteredReplica>();
-    let cursor = '0';
-    for (let page = 0; page < SCAN_PAGES_MAX; page += 1) {
-      const reply = await redis.call('EVAL', [SCAN_SCRIPT, 1, this.#key, wallNow(), cursor]);
-      const [now, [next, fields]] = reply as ScanReply;
-      for (let index = 0; index < fields.length; index += 2) {
-        const [id = '', value = ''] = fields.slice(index, index + 2);
-        const state = JSON.parse(value.slice(value.indexOf(' '))) as ReplicaState;
-        found.set(id, { ...state, id, silentMs: Number(now) - Number.parseInt(value, 10) });
-      }
-      cursor = next;
-      if (cursor === '0') break;
-    }
-    found.delete(ownId);
-    return [...found.values()];
+    return (await scanRegistry(redis, this.#key, wallNow)).filter(({ id }) => id !== ownId);
   }
+}
+
+/** Counts the running replicas of release 0.4.0. Returns 0 if the registry cannot be read. */
+export async function countOlderReplicas(
+  { key, redis }: Pick<ReplicaRegistryOptions, 'key' | 'redis'>,
+  wallNow: () => WallMs,
+): Promise<number> {
+  const registryKey = buildRegistryKey(key);
+  try {
+    // Without a registry, the Redis user may lack the permission to scan one.
+    if (Number(await redis.call('PTTL', [registryKey])) < 0) return 0;
+    const replicas = await scanRegistry(redis, registryKey, wallNow);
+    return replicas.filter(({ isCounted, silentMs }) => !isCounted && silentMs < RUNNING_MS).length;
+  } catch {
+    return 0;
+  }
+}
+
+function buildRegistryKey(key: string): string {
+  return `${key}:replicas${formatHashTag(key)}`;
+}
+
+async function scanRegistry(
+  redis: RedisCaller,
+  key: string,
+  wallNow: () => WallMs,
+): Promise<RegisteredReplica[]> {
+  const found = new Map<string, RegisteredReplica>();
+  let cursor = '0';
+  for (let page = 0; page < SCAN_PAGES_MAX; page += 1) {
+    const reply = await redis.call('EVAL', [SCAN_SCRIPT, 1, key, wallNow(), cursor]);
+    const [now, [next, fields]] = reply as ScanReply;
+    for (let index = 0; index < fields.length; index += 2) {
+      const [id = '', value = ''] = fields.slice(index, index + 2);
+      const state = JSON.parse(value.slice(value.indexOf(' '))) as ReplicaState;
+      found.set(id, { ...state, id, silentMs: Number(now) - Number.parseInt(value, 10) });
+    }
+    cursor = next;
+    if (cursor === '0') break;
+  }
+  return [...found.values()];
 }

@@ -26,7 +26,14 @@ function findWarning({ redis, quota, counters }: Settings, workers: number): str
   if (workers > 1) {
     return 'leased limits are counted in Redis like other limits, because WORKERS is greater than 1';
   }
-  if (quota.peers.length > 0 && counters.localReplicas < quota.peers.length) {
+  const { localReplicas } = counters;
+  if (localReplicas === 'auto' && redis === null && quota.peers.length > 0) {
+    return (
+      'LOCAL_LIMITER_REPLICAS=auto counts only the voters without Redis, so leased limits may be exceeded while the ' +
+      'quota group has no leader; set LOCAL_LIMITER_REPLICAS to the number of replicas'
+    );
+  }
+  if (localReplicas !== 'auto' && localReplicas < quota.peers.length) {
     return (
       'LOCAL_LIMITER_REPLICAS is lower than the number of voters, so leased limits may be exceeded while the quota ' +
       'group has no leader; set LOCAL_LIMITER_REPLICAS to the number of replicas'

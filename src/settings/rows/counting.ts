@@ -8,10 +8,11 @@ export const COUNTING_ROWS = [
       origin: 'weir',
       doc: 'The [failure mode](../guides/high-availability.md#failure-modes) during a Redis outage: local fallback, fail open, fail closed, or an error. `on_store_failure` in a limits file takes precedence.',
     }),
-    int('LOCAL_LIMITER_REPLICAS', '1', [1, 10_000], {
+    int('LOCAL_LIMITER_REPLICAS', 'auto', [1, 10_000], {
       unit: 'replicas',
       origin: 'weir',
-      doc: 'Number of replicas. During a Redis outage, each replica enforces the remaining quota divided by this number.',
+      word: 'auto',
+      doc: 'During a Redis outage, each replica enforces the remaining quota [divided by this number](../guides/high-availability.md#local-fallback). `auto` is the number of serving replicas last seen in Redis.',
     }),
     choice('BACKEND_TYPE', '', ['redis', 'memory'], {
       unsupportedValues: {

@@ -68,8 +68,6 @@ spec:
             - { name: DRAIN_DELAY, value: 40s }
             # Recycles Envoy's connections, so that new replicas receive traffic.
             - { name: GRPC_MAX_CONNECTION_AGE, value: 5m }
-            # Keep this equal to the number of replicas.
-            - { name: LOCAL_LIMITER_REPLICAS, value: "2" }
             - { name: QUOTA_NODE_ID, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
             - { name: QUOTA_DATA_DIR, value: /var/lib/weir/quota }
           envFrom: [{ configMapRef: { name: weir-quota } }]
