@@ -2,6 +2,7 @@
 
 import { parseDuration } from '../core/duration.ts';
 import type { Invalid } from '../core/error-text.ts';
+import { extractCostEntry } from '../core/rules/cost-entry.ts';
 import { parseDescriptor } from '../core/rules/parse-descriptor.ts';
 import type { Descriptor } from '../core/rules/request.ts';
 import { isTimeZone, TimeZone } from '../core/rules/time-zone.ts';
@@ -54,7 +55,12 @@ export function parseStep(text: string, result: string): Step | Invalid {
         'invalid request: use key=value. If this line is a test title, put a list of steps under it',
     };
   }
-  const requested = descriptors as readonly Descriptor[];
+  let unknownCost: string | undefined;
+  const requested = (descriptors as readonly Descriptor[]).map((descriptor) =>
+    extractCostEntry(descriptor, (value) => (unknownCost = value)),
+  );
+  if (unknownCost !== undefined)
+    return { problem: `invalid weir_cost '${unknownCost}': use reported or upfront` };
   if (result.startsWith('set ')) return parseSet(requested, result.slice('set '.length));
   const refund = /^gives back (\d+)$/.exec(result);
   if (refund !== null) {

@@ -23,6 +23,8 @@ import { isConcurrencyCheck, isSlotRelease } from './in-flight.ts';
 export interface CostOptions {
   /** Called for each `weir_cost` entry whose value is neither `reported` nor `upfront`. */
   readonly onUnknownCost?: (domain: string, value: string) => void;
+  /** Called for each reported cost or refund of a leased limit. Only the replica that receives it applies it. */
+  readonly onLeasedReport?: (domain: string, rule: Rule) => void;
 }
 
 /** Returns the request with each `weir_cost` entry moved to its descriptor's `cost`. */
@@ -83,7 +85,7 @@ export function declareCosts(decision: Decision, domain: DomainRules): void {
 }
 
 /** Tells the store how to count each check. Inference has already set `isPayment` on the payments that it found. */
-export function applyCosts(decision: Decision): void {
+export function applyCosts(decision: Decision, { onLeasedReport }: CostOptions): void {
   const { checks, descriptors, policy } = decision;
   const isEndOfStream = descriptors.some(isSlotRelease);
   // A payment may carry the same idempotency key as the call before it. Appending the costs to the key keeps the
@@ -91,6 +93,8 @@ export function applyCosts(decision: Decision): void {
   if (decision.requestId !== '') decision.requestId += formatCostSuffix(decision);
   for (const check of checks) {
     if (!hasCounter(check)) continue;
+    if (check.limit.isLeased && (check.isRefund || check.isPayment || check.cost === 'reported'))
+      onLeasedReport?.(decision.request.domain, check.rule);
     if (isConcurrencyCheck(check))
       applySlot(check, isEndOfStream || check.isPayment || check.cost === 'reported');
     else if (!check.isRefund) applyCost(check, policy);

@@ -33,7 +33,7 @@ export const RULE_METRICS = [
     help: 'Hash of the active rules. Replicas with identical rules report the same value; 0 if no rules are loaded.',
   }),
   counter('weir_costs_dropped_total', ['domain', 'rule'], {
-    help: 'Costs above 1 that were not counted because they exceeded the remaining quota. This is expected if costs are charged before the work is done. If costs are reported after the work is done, set `charge: all` on the rule.',
+    help: 'Undeclared costs above 1 that were not counted because they exceeded the remaining quota. This is expected if costs are charged before the work is done. If costs are reported after the work is done, add the descriptor entry `weir_cost=reported`.',
   }),
   counter('weir_limit_near_total', ['domain', 'rule', 'limit'], {
     help: 'Counters that reached NEAR_LIMIT_RATIO of a limit with `warn_near`, counted once per window.',

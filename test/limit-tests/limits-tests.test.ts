@@ -194,3 +194,21 @@ tests:
     expect.stringContaining('set takes one descriptor'),
   ]);
 });
+
+test('a step can report a cost with the weir_cost entry', () => {
+  const text = `domain: shop
+tests:
+  a reported cost counts beyond the limit:
+    - user=ann,weir_cost=reported: limited by user
+    - user=ann,weir_cost=reported: costs 9
+    - user=ann: refused
+  an upfront cost does not:
+    - user=ann: costs 9
+    - user=ann: passes
+  user=ann,weir_cost=later: costs 9
+`;
+  expect(runCheck(text)).toEqual([
+    expect.stringContaining("invalid weir_cost 'later': use reported or upfront"),
+  ]);
+  expect(runCheck(text.replace('later', 'upfront'))).toEqual([]);
+});

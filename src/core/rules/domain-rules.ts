@@ -66,6 +66,8 @@ export class DomainRules {
   readonly hasBlocks: boolean;
   /** At least one limit has `keep_periods`. */
   readonly keepsUsage: boolean;
+  /** The domain or one of its limits has `costs: reported`. */
+  readonly hasReportedCosts: boolean;
   /** Null if the domain has no `required_keys`. */
   readonly requiredKeys: readonly RequiredKey[] | null;
   /** The top-level `on_limit`. Each rule has already inherited it. */
@@ -89,6 +91,7 @@ export class DomainRules {
     this.hasThresholds = tree.hasThresholds;
     this.hasBlocks = tree.hasBlocks;
     this.keepsUsage = tree.rules.some((rule) => rule.options.keptPeriods !== undefined);
+    this.hasReportedCosts = [tree, ...tree.rules].some(({ costs }) => costs === 'reported');
     this.requiredKeys = tree.requiredKeys.length === 0 ? null : tree.requiredKeys;
     this.onLimit = tree.onLimit;
     this.customerKey = tree.customerKey;

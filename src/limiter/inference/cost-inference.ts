@@ -6,10 +6,17 @@
  * This folder is the only user of the markers. The rest of the limiter sees the result in `Check.cost`.
  */
 import type { Rule } from '../../core/rules/rule.ts';
+import type { WallMs } from '../../core/time.ts';
 import type { Check } from '../../core/verdict/check.ts';
 import { isCustomerBlocked } from '../blocked-customers.ts';
 import { type ChargeOptions, charge, listGroups } from '../charge.ts';
-import { applyCosts, getRequestedHits, hasNonDefaultCost, isFreeWhenRejected } from '../costs.ts';
+import {
+  applyCosts,
+  type CostOptions,
+  getRequestedHits,
+  hasNonDefaultCost,
+  isFreeWhenRejected,
+} from '../costs.ts';
 import { type ChargeListener, ChargePolicy } from '../counter-store.ts';
 import { Decision } from '../decision.ts';
 import { isConcurrencyCheck, isSlotRelease } from '../in-flight.ts';
@@ -31,7 +38,11 @@ import {
 } from './dropped-costs.ts';
 import { type MarkedRule, type PaymentMarkerOptions, PaymentMarkers } from './payment-markers.ts';
 
-export interface InferenceOptions extends PaymentMarkerOptions, ChargeOptions, RequiredKeyOptions {
+export interface InferenceOptions
+  extends PaymentMarkerOptions,
+    ChargeOptions,
+    CostOptions,
+    RequiredKeyOptions {
   /** Called for each undeclared cost above 1 that was not counted although its counter had quota left. */
   readonly onCostDropped?: (domain: string, rule: Rule) => void;
 }
@@ -42,14 +53,14 @@ export function needsInference({ checks }: Decision): boolean {
 }
 
 export class CostInference {
-  readonly markers: PaymentMarkers;
+  readonly #markers: PaymentMarkers;
   readonly #options: InferenceOptions;
   readonly #onCharged: (decision: Decision) => void;
   readonly #chargeListener: ChargeListener = {
     onComplete: (groups) => {
       for (const group of groups) {
         if (group instanceof Decision) this.#confirmCosts(group);
-        else if (group instanceof MarkerCall) this.markers.complete(group);
+        else if (group instanceof MarkerCall) this.#markers.complete(group);
       }
     },
   };
@@ -61,7 +72,7 @@ export class CostInference {
 
   /** `onCharged` receives each request when its checks have their readings. */
   constructor(options: InferenceOptions, onCharged: (decision: Decision) => void) {
-    this.markers = new PaymentMarkers(options);
+    this.#markers = new PaymentMarkers(options);
     this.#options = options;
     this.#onCharged = onCharged;
   }
@@ -69,7 +80,7 @@ export class CostInference {
   /** Runs the limiter's charge step. That may take a marker read before the charge, or a read and a charge after it. */
   charge(decision: Decision, override: DomainOverride | null): void {
     // While an override forces the domain's mode, its requests must not use the shared store, even for markers.
-    const isShared = this.markers.isShared && (override === null || override.forced === null);
+    const isShared = this.#markers.isShared && (override === null || override.forced === null);
     if (decision.missingKey?.isRejected === false) this.#reportOpenMissingKey(decision, isShared);
     const isNeeded = decision.isRejectedForMissingKey ? hasHits : needsMarkerFirst;
     const rules = isShared ? this.#listUnknownMarkers(decision, isNeeded) : null;
@@ -82,37 +93,46 @@ export class CostInference {
    * runs beside that of the lockouts, so it adds no round trip. `done` is also called if the store fails.
    */
   prefetch(decision: Decision, done: () => void): void {
-    const isShared = this.markers.isShared && !decision.isForcedLocal;
+    const isShared = this.#markers.isShared && !decision.isForcedLocal;
     const rules = isShared ? this.#listUnknownMarkers(decision, hasNonDefaultCost) : null;
     if (rules === null) done();
-    else this.markers.read(decision, rules, done);
+    else this.#markers.read(decision, rules, done);
+  }
+
+  /** Returns when the rule's marker expires, or null if it has none. If the store fails, only known markers count. */
+  async findEnd(domain: string, rule: MarkedRule): Promise<WallMs | null> {
+    const markers = this.#markers;
+    const trigger = { request: { domain }, deadlineMs: 0 };
+    if (markers.isShared) await new Promise<void>((done) => markers.read(trigger, [rule], done));
+    const remainingMs = markers.getRemainingMs(domain, rule);
+    return remainingMs > 0 ? this.#options.wallNow() + remainingMs : null;
   }
 
   /** With `on_missing_key: open`, the markers decide only whether to report, so the request does not wait for them. */
   #reportOpenMissingKey(decision: Decision, isShared: boolean): void {
     const mayBeExempt = isShared && isExemptFromKeys(decision, { has: () => true });
     const rules = mayBeExempt ? this.#listUnknownMarkers(decision, hasHits) : null;
-    const report = (): void => reportMissingKey(decision, this.#options, this.markers);
+    const report = (): void => reportMissingKey(decision, this.#options, this.#markers);
     if (rules === null) report();
-    else this.markers.read(decision, rules, report);
+    else this.#markers.read(decision, rules, report);
   }
 
   #charge(decision: Decision, override: DomainOverride | null, isShared: boolean): void {
     if (decision.isRejectedForMissingKey) {
-      reportMissingKey(decision, this.#options, this.markers);
-      keepEndOfStreamChecks(decision, this.markers);
+      reportMissingKey(decision, this.#options, this.#markers);
+      keepEndOfStreamChecks(decision, this.#markers);
     }
     let rulesToWrite: MarkedRule[] | null = null;
     if (decision.hasCosts) {
       rulesToWrite = this.#markAndInfer(decision);
-      applyCosts(decision);
+      applyCosts(decision, this.#options);
       if (decision.blocks !== null) this.#labelPayments(decision);
     }
     charge(decision, override, this.#options);
     const groups = listGroups(decision);
     const needsStore = groups.length > 0;
     if (rulesToWrite !== null && isShared)
-      groups.unshift(this.markers.createWrite(decision, rulesToWrite));
+      groups.unshift(this.#markers.createWrite(decision, rulesToWrite));
     if (groups.length > 0) this.#options.store.charge(groups, this.#chargeListener);
     if (!needsStore) this.#finish(decision);
   }
@@ -127,8 +147,8 @@ export class CostInference {
     for (const [index, check] of decision.checks.entries()) {
       if (!isUndeclared(check) || check.isRefund) continue;
       if (check.hits === 0) {
-        if (this.markers.set(domain, check.rule)) (rulesToWrite ??= []).push(check.rule);
-      } else if (hasExplicitCost(decision, index) && this.markers.has(domain, check.rule)) {
+        if (this.#markers.set(domain, check.rule)) (rulesToWrite ??= []).push(check.rule);
+      } else if (hasExplicitCost(decision, index) && this.#markers.has(domain, check.rule)) {
         // Many clients send the default cost of 1 explicitly, so such a request still takes its concurrency slot.
         check.isPayment = check.hits > 1 || !isConcurrencyCheck(check);
       }
@@ -139,14 +159,14 @@ export class CostInference {
   /** If the store did not count a cost, reads its rule's marker, and charges the cost again if it was a payment. */
   #confirmCosts(decision: Decision): void {
     const mayHaveDropped =
-      decision.hasCosts && this.markers.isShared && !decision.hasWithheldCharges;
-    const rules = mayHaveDropped ? findUnconfirmedCosts(decision, this.markers) : null;
+      decision.hasCosts && this.#markers.isShared && !decision.hasWithheldCharges;
+    const rules = mayHaveDropped ? findUnconfirmedCosts(decision, this.#markers) : null;
     if (rules === null) this.#finish(decision);
     else this.#readThen(decision, rules, () => this.#recoverPayments(decision));
   }
 
   #recoverPayments(decision: Decision): void {
-    if (!recoverPayments(decision, this.markers)) this.#finish(decision);
+    if (!recoverPayments(decision, this.#markers)) this.#finish(decision);
     else this.#options.store.charge(listGroups(decision), this.#recoveryListener);
   }
 
@@ -167,7 +187,7 @@ export class CostInference {
       if (!isUndeclared(check) || check.isRefund) continue;
       // A blocked customer's undeclared costs are never counted, so they are not payments.
       const mayBePayment = hasNonDefaultCost(decision, index) && !isCustomerBlocked(check);
-      if (isEndOfStream || (mayBePayment && this.markers.has(request.domain, check.rule)))
+      if (isEndOfStream || (mayBePayment && this.#markers.has(request.domain, check.rule)))
         check.cost = 'inferred';
     }
   }
@@ -180,13 +200,13 @@ export class CostInference {
     let rules: MarkedRule[] | null = null;
     for (const [index, check] of decision.checks.entries()) {
       if (!isUndeclared(check) || check.isRefund || !isSelected(decision, index)) continue;
-      if (!this.markers.has(decision.request.domain, check.rule)) (rules ??= []).push(check.rule);
+      if (!this.#markers.has(decision.request.domain, check.rule)) (rules ??= []).push(check.rule);
     }
     return rules;
   }
 
   #readThen(decision: Decision, rules: readonly MarkedRule[], proceed: () => void): void {
-    this.markers.read(decision, rules, () => {
+    this.#markers.read(decision, rules, () => {
       try {
         proceed();
       } catch (error) {

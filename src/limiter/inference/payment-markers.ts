@@ -69,9 +69,14 @@ export class PaymentMarkers {
   }
 
   /** Whether this process knows that the rule is marked. */
-  has(domain: string, { descriptorPath }: MarkedRule): boolean {
+  has(domain: string, rule: MarkedRule): boolean {
+    return this.getRemainingMs(domain, rule) > 0;
+  }
+
+  /** How long this process will treat the rule as marked, or 0. */
+  getRemainingMs(domain: string, { descriptorPath }: MarkedRule): DurationMs {
     const marker = this.#markers.get(domain)?.get(descriptorPath);
-    return marker !== undefined && this.#options.monotonicNow() < marker.expiresAt;
+    return marker === undefined ? 0 : Math.max(0, marker.expiresAt - this.#options.monotonicNow());
   }
 
   /** Marks the rule in this process. Returns true if the caller should also make a {@link createWrite} call. */

@@ -16,7 +16,7 @@ const HINT_INTERVAL_MS: DurationMs = 3_600_000;
 
 const HINT =
   'Several costs were not counted because they exceeded the remaining quota. If clients report costs after the work ' +
-  'is done, as with LLM completion tokens, set `charge: all` on the rule. Otherwise, no action is needed.';
+  'is done, as with LLM completion tokens, add the descriptor entry weir_cost=reported. Otherwise, set `costs: upfront`.';
 
 interface Series {
   readonly labels: { readonly domain: string; readonly rule: string };

@@ -19,7 +19,7 @@ import type {
 import { type CallPlan, type ErrorPlan, planCall } from './call-plan.ts';
 import { FailedRequest, NonGrpcRequest } from './invalid-requests.ts';
 import { MessageFailure, PREFIX_BYTES } from './message-reader.ts';
-import { isNeverShed, type OverloadController } from './overload.ts';
+import type { OverloadController } from './overload.ts';
 import { encodeTrailersOnly } from './response-blocks.ts';
 import { BidiGrpcCall, StreamGrpcCall } from './stream-call.ts';
 import { UnaryGrpcCall } from './unary-call.ts';
@@ -189,7 +189,9 @@ export class GrpcConnection implements RequestListener, CallContext {
     const cached = overload.lookUp(bytes, start + PREFIX_BYTES, end);
     // Null means that the request has priority and must not be shed. Undefined is a cache miss.
     if (cached === null) return null;
-    const canShed = !isNeverShed(plan.timeoutMs, bytes, end);
+    // A cached rejection is neither a refund nor a reported cost, so its bytes need no search.
+    const searchStart = cached === undefined ? start + PREFIX_BYTES : end;
+    const canShed = !overload.isNeverShed(plan.timeoutMs, bytes, searchStart, end);
     const lateResponse =
       canShed && start > EXEMPT_READ_BYTES ? this.#shedIfLate(plan.timeoutMs) : null;
     if (lateResponse !== null) {

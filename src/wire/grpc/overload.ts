@@ -12,6 +12,7 @@ import { Http2Counters } from '../http2/counters.ts';
 import type { PreparedResponse } from '../http2/frame-sender.ts';
 import type { RepeatPolicy } from '../rpc-server.ts';
 import { encodeMessagePrefix, PREFIX_BYTES } from './message-reader.ts';
+import { hasEncodedCost, hasReportedEntry } from './reported-costs.ts';
 import { OK_BLOCKS } from './response-blocks.ts';
 import { isRefund, ResponseCache } from './response-cache.ts';
 
@@ -52,14 +53,6 @@ const SHRINK_FACTOR_MIN = 0.5;
  */
 const LONG_TIMEOUT_MS = 1000;
 
-/**
- * Returns true for refunds (requests that subtract hits) and for calls with a long timeout. The request ends at
- * `bytes[end]`.
- */
-export function isNeverShed(timeoutMs: number, bytes: Uint8Array, end: number): boolean {
-  return timeoutMs >= LONG_TIMEOUT_MS || isRefund(bytes, end);
-}
-
 /** Pass to OverloadController to disable overload detection: it reports all time as idle. */
 export const alwaysIdle = (): number => performance.now();
 
@@ -80,6 +73,10 @@ export class OverloadController {
   onChange: (isActive: boolean) => void = () => {};
   /** Called at the end of each turn that shed calls. */
   onShed: (calls: number) => void = () => {};
+  /** Whether a limits file has `costs: reported`, so that any call with a cost may report finished work. */
+  hasReportedRules: () => boolean = () => false;
+  /** `hasReportedRules` at the start of the turn. */
+  #sparesCosts = false;
   readonly #cache = new ResponseCache();
   readonly #idleMs: () => number;
   #counters: Readonly<Http2Counters> = new Http2Counters();
@@ -114,6 +111,15 @@ export class OverloadController {
    */
   lookUp(bytes: Uint8Array, start: number, end: number): PreparedResponse | null | undefined {
     return this.#cache.lookUp(bytes, start, end, this.#turnStartMs);
+  }
+
+  /** Returns true for refunds, reported costs and calls with a long timeout. The request is bytes[start, end). */
+  isNeverShed(timeoutMs: number, bytes: Uint8Array, start: number, end: number): boolean {
+    if (timeoutMs >= LONG_TIMEOUT_MS || isRefund(bytes, end)) return true;
+    return (
+      hasReportedEntry(bytes, start, end) ||
+      (this.#sparesCosts && hasEncodedCost(bytes, start, end))
+    );
   }
 
   /**
@@ -186,6 +192,7 @@ export class OverloadController {
   #beginTurn(nowMs: number): void {
     if (this.#isInTurn) return;
     this.#isInTurn = true;
+    this.#sparesCosts = this.hasReportedRules();
     this.#turnStartMs = nowMs;
     this.#shedCountAtTurnStart = this.shedCount;
     this.#streamsClosedAtTurnStart = this.#counters.streamsClosed;

@@ -23,7 +23,7 @@ import {
   type MessageReader,
   readCompleteMessage,
 } from './message-reader.ts';
-import { isNeverShed, type OverloadController } from './overload.ts';
+import type { OverloadController } from './overload.ts';
 import {
   computeDeadline,
   createReader,
@@ -152,8 +152,8 @@ export class UnaryGrpcCall implements UnaryCall, StreamOwner, PartialCall {
       cached.onSent?.();
       return;
     }
-    const hasPriority = cached === null || isNeverShed(this.#plan.timeoutMs, message, length);
-    if (!this.#connection.tryAdmit(overload) && !hasPriority) {
+    const isAdmitted = this.#connection.tryAdmit(overload) || cached === null;
+    if (!isAdmitted && !overload.isNeverShed(this.#plan.timeoutMs, message, 0, length)) {
       overload.shedCount++;
       this.#stream.sender.sendHeadersOnly(this.#stream, SHED_TRAILERS);
       return;

@@ -117,6 +117,26 @@ describe('during overload', () => {
     expect(countOutcomes(peer.readFrames())).toEqual({ served: 6, shed: 3 });
   });
 
+  it.each([
+    ['weir_cost\u0012\u0008reported\u001a\u0002\u0008\u0005', false, 'served'],
+    ['weir_cost\u0012\u0007upfront\u001a\u0002\u0008\u0005', false, 'shed'],
+    ['ann\u001a\u0002\u0008\u0005', true, 'served'],
+    ['ann\u0018\u0005', true, 'served'],
+    ['ann\u001a\u0000', true, 'shed'],
+    ['ann\u0018\u0001', true, 'shed'],
+  ])(
+    'never sheds reported costs: %j with costs: reported %s is %s',
+    async (text, hasKey, outcome) => {
+      const { peer, overload } = createOverloadedPeer(0);
+      overload.hasReportedRules = () => hasKey;
+      await new Promise(setImmediate);
+      overload.begin(peer.nowMs);
+      overload.callsPerTurn = 0;
+      peer.send(calls(1, 3, 'x'), calls(3, 5, text), calls(1, 11, 'x'));
+      expect(countOutcomes(peer.readFrames()).served).toBe(outcome === 'served' ? 3 : 0);
+    },
+  );
+
   it('serves a repeated request from the cache and counts it', async () => {
     const { peer, overload } = createOverloadedPeer(1);
     let counted = 0;
