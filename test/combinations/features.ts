@@ -27,6 +27,8 @@ const DETECTORS: Readonly<Record<string, Detector>> = {
   'quota mode': detectLimit(({ isQuota }) => isQuota),
   replaces: ({ plan }) => plan.hasReplaced,
   plan: detectLimit(({ customer }) => customer === 'plan'),
+  customer_key: detectLimit(({ inheritsRecord }) => inheritsRecord),
+  'unlimited customer': detectLimit(({ whenLimited }) => whenLimited !== undefined),
   'blocked customer': detectLimit(({ isCustomerBlocked }) => isCustomerBlocked),
   'billing day': detectLimit(({ hasBillingDay }) => hasBillingDay),
   keep_periods: detectLimit(({ usageName }) => usageName !== null),

@@ -5,11 +5,15 @@ export type Unit = (typeof UNITS)[number];
 
 export type Costs = 'upfront' | 'reported';
 
+/** The value of a plan or of a customer's own limit. */
+export type Amount = number | 'unlimited';
+
 /** The properties of the following five types are the keys of a limits file. */
 export interface LimitsFile {
   readonly domain: string;
   readonly charge?: 'all' | 'all_or_nothing';
   readonly costs?: Costs;
+  readonly customer_key?: string;
   readonly required_keys?: readonly string[];
   readonly on_missing_key?: 'closed' | 'open';
   readonly on_limit?: OnLimit;
@@ -49,7 +53,7 @@ export interface FileLimit {
   readonly burst?: number;
   readonly calendar?: true;
   readonly starts_on?: string | number;
-  readonly plans?: Readonly<Record<string, number>>;
+  readonly plans?: Readonly<Record<string, Amount>>;
   readonly replaces?: readonly { readonly name: string }[];
   readonly shadow_mode?: true;
   readonly hidden?: true;
@@ -135,7 +139,7 @@ export interface LimitOverride {
 /** A customer's record. */
 export interface CustomerLimit {
   readonly entries: readonly Entry[];
-  readonly requests?: number;
+  readonly requests?: Amount;
   /** Restricts `requests` to the limit with this name. */
   readonly name?: string;
   readonly plan?: string;

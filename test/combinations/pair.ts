@@ -164,7 +164,10 @@ export class ReplicaPair {
   }
 }
 
-function formatCustomerLimit({ requests, name, plan, startsOn, isBlocked }: CustomerLimit): string {
+function formatCustomerLimit(customer: CustomerLimit): string {
+  const { name, plan, startsOn, isBlocked } = customer;
+  // This is the stored syntax, in which `unlimited` is a number.
+  const requests = customer.requests === 'unlimited' ? 1e15 : customer.requests;
   const number = name === undefined ? requests : `${name}=${requests}`;
   if (isBlocked !== true && (plan === undefined || number === undefined))
     return [plan ?? number, startsOn && `starts_on ${startsOn}`].filter(Boolean).join(' ');

@@ -14,7 +14,7 @@ import {
   type Settings,
   type Slot,
 } from '../inputs.ts';
-import { type Domain, type Route, SESSION_KEY } from './limits-file.ts';
+import { type Domain, generateAmount, type Route, SESSION_KEY } from './limits-file.ts';
 import type { Random } from './random.ts';
 
 const CACHE: Settings = { LOCAL_CACHE_SIZE_IN_BYTES: '1000000' };
@@ -131,17 +131,28 @@ function generateDescriptor(random: Random, route: Route, cost: Cost): Descripto
   return cost === 'zero' && paysAfterwards ? { ...descriptor, hits: 0 } : descriptor;
 }
 
-export function generateOperatorState(random: Random, { routes }: Domain): OperatorState {
+export function generateOperatorState(random: Random, { file, routes }: Domain): OperatorState {
   const limited = routes.filter(({ rule }) => rule.rate_limit?.unlimited !== true);
   return {
     mode: random.chance(0.06) ? random.pick(['open', 'closed']) : null,
     overrides: limited.flatMap((route) => generateOverrides(random, route)),
-    customers: limited.flatMap((route) =>
-      random.chance(0.6)
-        ? [{ ...generateCustomerLimit(random, route), isBlocked: random.chance(0.25) }]
-        : [],
-    ),
+    customers: limited.flatMap((route) => generateRecords(random, route, file.customer_key)),
   };
+}
+
+/** The first client may get a record of its own, and one for its entry with the customer key. */
+function generateRecords(random: Random, route: Route, customerKey?: string): CustomerLimit[] {
+  const generate = () => ({
+    ...generateCustomerLimit(random, route),
+    isBlocked: random.chance(0.25),
+  });
+  const entry = route.clients[0]?.find(({ key }) => key === customerKey);
+  const own = random.chance(entry === undefined ? 0.6 : 0.4) ? [generate()] : [];
+  if (entry === undefined || random.chance(0.15)) return own;
+  // Only a named limit can reach a longer descriptor.
+  const [name = ''] = listLimitNames(route.rule, route.path);
+  const record = generate();
+  return [...own, { ...(record.requests !== undefined && { name }), ...record, entries: [entry] }];
 }
 
 /** A rule gets at most one override for its first client and one for all clients. */
@@ -171,5 +182,5 @@ function generateCustomerLimit(random: Random, { rule, path, clients }: Route): 
   if (plan.plan !== undefined && random.chance(0.75)) return { entries, ...plan, ...day };
   if (day.startsOn !== undefined && random.chance(0.5)) return { entries, ...day };
   const name = random.maybe(names.length > 1 ? 1 : 0.3, { name: random.pick(names) });
-  return { entries, requests: random.integer(1, 20), ...name, ...plan, ...day };
+  return { entries, requests: generateAmount(random), ...name, ...plan, ...day };
 }

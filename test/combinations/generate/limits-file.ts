@@ -1,5 +1,6 @@
 /** Generates a limits file and the descriptors that clients send to it. Limits are small, so a few calls exhaust them. */
 import {
+  type Amount,
   BILLING_DAY_KEY,
   type Entry,
   type FileLimit,
@@ -50,9 +51,15 @@ const WEEK_STARTS = ['sunday', 'tuesday', 'saturday'] as const;
 export function generateDomain(random: Random, domain: string): Domain {
   const keys = RULE_KEYS.slice(0, random.integer(2, 3));
   const names: string[] = [];
-  const generated = keys.map((key) => generateRoute(random, key, names));
+  const customerRuleKey = random.chance(0.7) ? random.pick(keys) : null;
+  const generated = keys.map((key) =>
+    generateRoute(random, key, names, key === customerRuleKey || random.chance(0.1)),
+  );
   const file: LimitsFile = {
     domain,
+    ...(customerRuleKey !== null && {
+      customer_key: random.pick([customerRuleKey, `${customerRuleKey}_group`]),
+    }),
     ...random.maybe(0.35, { charge: random.pick(['all', 'all_or_nothing', 'all_or_nothing']) }),
     ...generateCosts(random),
     ...random.maybe(0.45, {
@@ -71,10 +78,11 @@ function generateRoute(
   random: Random,
   key: string,
   names: string[],
+  isNested: boolean,
 ): { readonly rules: readonly FileRule[]; readonly route: Route } {
   const { matcher, values } = generateMatcher(random);
   const rule: FileRule = { key, ...matcher, ...generateRuleBody(random, key, names) };
-  const parent: FileRule | null = random.chance(0.2)
+  const parent: FileRule | null = isNested
     ? {
         key: `${key}_group`,
         ...random.maybe(0.3, { charge: 'all' }),
@@ -155,13 +163,17 @@ function generateLimit(random: Random, unit: Unit): FileLimit {
     requests_per_unit:
       window.burst === undefined && random.chance(0.03) ? 0 : random.integer(2, 12),
     ...window,
-    ...random.maybe(0.45, { plans: { business: random.integer(1, 20) } }),
+    ...random.maybe(0.45, { plans: { business: generateAmount(random) } }),
     ...random.maybe(0.12, { hidden: true }),
     ...random.maybe(0.15, { warn_near: true }),
     ...random.maybe(0.2, { block_for: random.pick(BLOCK_LENGTHS) }),
     ...random.maybe(isFixed ? 0.1 : 0, { suggest: true }),
     ...random.maybe(isFixed ? 0.4 : 0, { keep_periods: random.integer(1, 2) }),
   };
+}
+
+export function generateAmount(random: Random): Amount {
+  return random.chance(0.3) ? 'unlimited' : random.integer(1, 20);
 }
 
 function generateWindow(random: Random, unit: Unit): FileLimit {

@@ -1,6 +1,7 @@
 /** Finds the limits that apply to a descriptor: the file's, as changed by operators, or the one that the request supplies. */
 import { BlockList, isIPv4 } from 'node:net';
 import {
+  type Amount,
   type Costs,
   type CustomerLimit,
   type Entry,
@@ -61,6 +62,10 @@ export interface Limit {
   readonly onLimit: OnLimit | null;
   /** What operators have changed about this limit. */
   readonly customer: 'plan' | 'number' | null;
+  /** A record applies through `customer_key`. */
+  readonly inheritsRecord: boolean;
+  /** Set if the customer is `unlimited`. It holds the file's limit. */
+  readonly whenLimited?: Limit;
   readonly isCustomerBlocked: boolean;
   readonly override: LimitOverride['effect'] | null;
   readonly hasBillingDay: boolean;
@@ -197,12 +202,10 @@ function listLimits(
   sent: readonly Entry[],
 ): Limit[] {
   const entries = stripBillingDay(sent);
-  const { file, operator, now } = context;
+  const { file, now } = context;
   const rule = rules.at(-1) as FileRule;
   const counted = formatCounted(rules, entries);
-  const customer = operator.customers.find(
-    (candidate) => formatEntries(candidate.entries) === formatEntries(entries),
-  );
+  const records = findRecords(context, entries);
   const path = formatRulePath(rules);
   const names = listLimitNames(rule, path);
   const levels = [file, ...rules];
@@ -214,7 +217,7 @@ function listLimits(
     const calendar = findCalendar(
       source,
       levels,
-      customer?.startsOn ?? readBillingDay(source, sent),
+      records.find(({ startsOn }) => startsOn)?.startsOn ?? readBillingDay(source, sent),
     );
     const limit: Limit = {
       ...locateCounter(counted, { ...shape, calendar }, now),
@@ -231,7 +234,8 @@ function listLimits(
       chargesAll: levels.some(({ charge }) => charge === 'all'),
       onLimit: mergeOnLimit(file.on_limit, rule.on_limit),
       customer: null,
-      isCustomerBlocked: customer?.isBlocked === true,
+      inheritsRecord: records.some((record) => record.entries.length < entries.length),
+      isCustomerBlocked: records.some(({ isBlocked }) => isBlocked),
       override: null,
       hasBillingDay: source.starts_on !== undefined,
       usageName: source.keep_periods ? formatOverrideName(names[index] ?? '', path) : null,
@@ -239,10 +243,18 @@ function listLimits(
     };
     const name = names[index] ?? '';
     return applyOverride(
-      customer === undefined ? limit : applyCustomerLimit(limit, source, customer, name),
+      applyRecords(limit, source, records, name),
       findOverride(context, { counted, path, name }),
     );
   });
+}
+
+/** Returns the descriptor's own record, and then the record of its entry with the customer key. */
+function findRecords({ file, operator }: MatchContext, entries: readonly Entry[]): CustomerLimit[] {
+  const customer = entries.filter(({ key }) => key === file.customer_key);
+  return [...new Set([entries, customer].map(formatEntries))].flatMap((text) =>
+    operator.customers.filter((record) => formatEntries(record.entries) === text),
+  );
 }
 
 /** A limit without a unit stands for the rule's `concurrent`. */
@@ -307,18 +319,35 @@ function mergeOnLimit(top: OnLimit | undefined, own: OnLimit | undefined): OnLim
   return { ...top, ...own, headers: { ...top?.headers, ...own?.headers } };
 }
 
-function applyCustomerLimit(
+/** Any record's own number takes precedence over the plan. Among records, the first that sets a field wins. */
+function applyRecords(
   limit: Limit,
   { plans }: FileLimit,
-  customer: CustomerLimit,
+  records: readonly CustomerLimit[],
   name: string,
 ): Limit {
-  const { plan, requests } = customer;
-  if (requests !== undefined && (customer.name ?? name) === name)
-    return { ...setRequests(limit, requests), customer: 'number' };
+  const own = records.find(
+    (record) => record.requests !== undefined && (record.name ?? name) === name,
+  );
+  if (own?.requests !== undefined) return setAmount({ ...limit, customer: 'number' }, own.requests);
+  const plan = records.find((record) => record.plan)?.plan;
   const planRequests = plan === undefined ? undefined : plans?.[plan];
   if (planRequests === undefined) return limit;
-  return { ...setRequests(limit, planRequests), customer: 'plan' };
+  return setAmount({ ...limit, customer: 'plan' }, planRequests);
+}
+
+/** `unlimited` is the largest limit that can be counted, and clients do not see it. */
+function setAmount(limit: Limit, amount: Amount): Limit {
+  if (amount !== 'unlimited') return setRequests(limit, amount);
+  const max = limit.kind === 'fixed_window' ? 1e15 : 2 ** 32 - 1;
+  return {
+    ...limit,
+    requests: max,
+    capacity: max,
+    isHidden: true,
+    hasOwnKeys: true,
+    whenLimited: limit,
+  };
 }
 
 /** `--limit` on a rule leaves customer limits alone; `--scale` changes them too. */
@@ -326,12 +355,13 @@ function applyOverride(limit: Limit, override: LimitOverride | undefined): Limit
   if (override === undefined) return limit;
   const { target, effect } = override;
   if ('scale' in effect) {
+    if (limit.whenLimited) return { ...limit, override: effect };
     const requests = Math.floor(limit.requests * effect.scale);
     const capacity = Math.floor(limit.capacity * effect.scale);
     return { ...limit, requests, capacity, override: effect };
   }
   if (target.entries === undefined && limit.customer !== null) return limit;
-  return { ...setRequests(limit, effect.limit), override: effect };
+  return { ...setRequests(limit.whenLimited ?? limit, effect.limit), override: effect };
 }
 
 /** A bucket's burst keeps its proportion to the rate. */
@@ -385,6 +415,7 @@ function buildRequestLimit(
     chargesAll: rules.length > 0 && [file, ...rules].some(({ charge }) => charge === 'all'),
     onLimit: mergeOnLimit(file.on_limit, rules.at(-1)?.on_limit),
     customer: null,
+    inheritsRecord: false,
     isCustomerBlocked: false,
     override,
     hasBillingDay: sameWindow?.hasBillingDay ?? false,

@@ -145,7 +145,7 @@ export class Oracle {
         }
         const isOver = isCustomerBlocked || used >= capacity || blockEnd !== null;
         return formatCounter({
-          allows: formatLimit(limit),
+          allows: limit.whenLimited ? 'unlimited' : formatLimit(limit),
           capacity,
           used,
           isOver,

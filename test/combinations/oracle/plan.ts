@@ -111,7 +111,13 @@ function planCustomerCheck(
   plan: (limit: Limit) => Check,
 ): Check {
   if (!limit.isCustomerBlocked) return plan(limit);
-  const zero = { ...limit, requests: 0, capacity: 0, isShadow: false, isQuota: false };
+  const zero = {
+    ...(limit.whenLimited ?? limit),
+    requests: 0,
+    capacity: 0,
+    isShadow: false,
+    isQuota: false,
+  };
   const check = { ...plan({ ...zero, chargesAll: false, blockMs: 0 }), isOfBlockedCustomer: true };
   const isExempt = check.action === 'refund' || operator.mode === 'open';
   return isExempt ? { ...check, limit: { ...limit, isCustomerBlocked: false } } : check;

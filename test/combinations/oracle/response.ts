@@ -142,6 +142,7 @@ function chooseReported(reports: readonly Report[], choose: Choose): Report | un
 
 function buildStatus(report: Report | undefined): Omit<StatusFields, 'isShadowOver'> {
   const code = report !== undefined && isViolated(report) ? 'OVER_LIMIT' : 'OK';
+  if (report?.limit.whenLimited) return { code, remaining: UINT32_MAX };
   if (report === undefined || report.limit.isHidden) return { code, remaining: 0 };
   const { requests, unit, multiplier, name } = report.limit;
   const { min, max } = report.reset;

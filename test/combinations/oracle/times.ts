@@ -105,7 +105,9 @@ function findReset(reading: Reading, remaining: number, delay: Range, context: T
   const cost = hitsToFit(reading, context.isAtomic);
   const isTooLarge = action === 'charge' && countBefore + cost > limit.capacity;
   if (remaining > 0 && !isTooLarge) return untilEmpty;
-  if (isViolated(reading) && action !== 'payment' && !context.hasCacheHit) return delay;
+  // A check that needs no quota only reads an overdrawn counter, which then reports when it is empty.
+  const isExact = action !== 'payment' && cost > 0 && !context.hasCacheHit;
+  if (isViolated(reading) && isExact) return delay;
   return { min: untilCount(reading, limit.capacity - 1, context).min, max: untilEmpty.max };
 }
 
