@@ -34,7 +34,7 @@ static_resources:
                     - name: all
                       domains: ["*"]
                       # The Lua filter buffers each request, and Envoy responds to a larger one with 413.
-                      request_body_buffer_limit: 33554432
+                      request_body_buffer_limit: 8388608
                       routes:
                         - match: { prefix: / }
                           route: { cluster: application, timeout: 600s } # The default of 15 s would cut streams.
