@@ -72,7 +72,6 @@ export async function createLimiter(
     // enough to need no cache.
     overloadCache: settings.redis === null ? undefined : new OverLimitCache(OVERLOAD_CACHE_BYTES),
     monotonicNow,
-    isFallbackScaled: settings.counters.localReplicas !== 1,
     onBlockStarted: (domain, check, shadow) => {
       if (check.rule?.tally) check.rule.tally.blocks += 1;
       events.abuse?.recordBlock(domain, check, { ms: getBlockMs(check), shadow }, monotonicNow());

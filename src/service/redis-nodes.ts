@@ -6,7 +6,7 @@ import type { PoolCounts } from '../counters/redis/connection/pool-counts.ts';
 import type { ErrorCounts } from '../counters/redis/error-counts.ts';
 import type { RedisCounterStore } from '../counters/redis/redis-counter-store.ts';
 import type { RollbackSender } from '../counters/split/rollback.ts';
-import type { CounterStore } from '../limiter/counter-store.ts';
+import type { Charge, CounterStore } from '../limiter/counter-store.ts';
 import type { DurationHistogram } from '../telemetry/duration-histogram.ts';
 
 /** One Redis endpoint. `breakerStore` wraps `store` in three circuit breakers: for checks, refunds and reads. */
@@ -32,6 +32,8 @@ export interface RedisBackend {
   readonly rollbacks: RollbackSender;
   /** The cluster-wide circuit breakers, or null outside a cluster. */
   readonly clusterBreaker: CircuitBreakerStore | null;
+  /** Counters with equal results are charged atomically. */
+  findShard(charge: Charge): number | string;
   /** Returns the currently known nodes. */
   nodes(): readonly RedisNode[];
 }

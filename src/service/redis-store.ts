@@ -18,9 +18,11 @@ import { readRedisTls } from '../counters/redis/connection/redis-tls.ts';
 import { ErrorCounts } from '../counters/redis/error-counts.ts';
 import { createProxiedStore } from '../counters/redis/proxy/proxied-store.ts';
 import { formatRedisAddress } from '../counters/redis/redis-options.ts';
+import { LockoutsLastStore } from '../counters/split/lockouts-last.ts';
 import {
   createPerSecondSplit,
   type SplitCounterStore,
+  selectPerSecondShard,
 } from '../counters/split/split-counter-store.ts';
 import type { CounterStore } from '../limiter/counter-store.ts';
 import { monotonicNow, TurnClock, wallNow } from '../runtime/clocks.ts';
@@ -119,7 +121,7 @@ export function createRedisStore(
   });
   const replicaCounter = new ReplicaCounter(settings, logger);
   const guard = new GuardedCounterStore({
-    inner: split ?? (main as CounterStore),
+    inner: createLockoutsLastStore(backends, split),
     local: {
       store: memory,
       get replicas() {
@@ -144,6 +146,22 @@ export function createRedisStore(
   };
   const register = (telemetry: Telemetry): void => registerRedisMetrics(telemetry, backends, split);
   return { guard, memory, replicaCounter, backends, split, stalls, pings, register, close };
+}
+
+function createLockoutsLastStore(
+  backends: readonly RedisBackend[],
+  split: SplitCounterStore | null,
+): CounterStore {
+  const main = backends[0] as RedisBackend;
+  return new LockoutsLastStore({
+    inner: split ?? main.store,
+    findShard: (charge) => {
+      const backend = backends[selectPerSecondShard(charge)] ?? main;
+      return `${backend.name} ${backend.findShard(charge)}`;
+    },
+    rollbacks: (split ?? main).rollbacks,
+    monotonic: monotonicNow,
+  });
 }
 
 interface BackendDependencies {
@@ -195,6 +213,7 @@ function createBackend(
       cluster,
       rollbacks,
       clusterBreaker: store,
+      findShard: cluster.bins.getBin,
       nodes,
     };
   }
@@ -217,6 +236,7 @@ function createBackend(
     lost,
     rollbacks,
     ...noCluster,
+    findShard: ({ key }) => (store.isSharded ? key : 0),
     nodes: () => [node],
   };
 }

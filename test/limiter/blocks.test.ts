@@ -8,11 +8,7 @@ import { GuardedCounterStore } from '../../src/counters/guarded/guarded-counter-
 import { MemoryCounterStore } from '../../src/counters/memory/memory-counter-store.ts';
 import { EMPTY_RECORD, formatCustomerRecord } from '../../src/customers/customer-record.ts';
 import { buildBlockKey } from '../../src/limiter/blocks/block-marker.ts';
-import {
-  KNOWN_BLOCKS_MAX,
-  KnownBlocks,
-  RETRY_BATCH_MAX,
-} from '../../src/limiter/blocks/known-blocks.ts';
+import { KNOWN_BLOCKS_MAX, KnownBlocks } from '../../src/limiter/blocks/known-blocks.ts';
 import type { ChargeGroup, ChargeListener } from '../../src/limiter/counter-store.ts';
 import type { LimiterOptions } from '../../src/limiter/limiter.ts';
 import { NearWarnings } from '../../src/limiter/near-warnings.ts';
@@ -162,6 +158,30 @@ describe('a block', () => {
     expect(createReplica(shared, limit).send(6)).toBe('3540');
     vi.advanceTimersByTime(5 * MINUTE);
     expect(a.send(0)).toBe('3240');
+  });
+
+  describe.each(['inferred', 'declared'])('with %s payments', (kind) => {
+    const failFiveTimes = (keys: string): string[] => {
+      const shared = new SharedStore();
+      const limit = 'unit: second, requests_per_unit: 5, algorithm: sliding_window, block_for: 1h';
+      const [a, b] = [createReplica(shared, limit, keys), createReplica(shared, limit, keys)];
+      const descriptor = kind === 'declared' ? 'user=ann,weir_cost=reported' : 'user=ann';
+      const descriptors = [testDescriptor(descriptor, { hitsAddend: 1 })];
+      for (let failure = 0; failure < 5; failure += 1) {
+        expect([a.send(0), b.started]).toEqual(['OK', []]);
+        expect(describeResult(b.world.ask('', { descriptors }))).toBe('OK');
+      }
+      vi.advanceTimersByTime(4000);
+      return [a.send(0), ...b.started];
+    };
+
+    test('starts when a limit with charge: all is used up, without a further attempt', () => {
+      expect(failFiveTimes('charge: all')).toEqual(['3596', expect.stringMatching(/ann$/)]);
+    });
+
+    test('does not start when any other budget is used up', () => {
+      expect(failFiveTimes('')).toEqual(['OK']);
+    });
   });
 
   test.each(['fixed_window', 'sliding_window', 'token_bucket'])(
@@ -329,30 +349,11 @@ describe('during an outage', () => {
     expect([send(), started]).toEqual([afterward, []]);
   });
 
-  test('a new block holds locally, and then reaches the other replicas with its original end', () => {
+  test('a new block holds locally, and ends with the outage', () => {
     const shared = new SharedStore();
-    const [a, b] = [
-      createReplica(shared, LOGIN, 'on_store_failure: local'),
-      createReplica(shared, LOGIN),
-    ];
+    const { send, sendMany } = createReplica(shared, LOGIN, 'on_store_failure: local');
     shared.isDown = true;
-    expect(a.sendMany(3)).toEqual(['OK', 'OK', '900']);
-    vi.advanceTimersByTime(2 * MINUTE);
-    expect(a.send()).toBe('780');
-    shared.isDown = false;
-    expect([a.send(), b.send()]).toEqual(['780', 'OK']);
-    vi.advanceTimersByTime(1000);
-    expect([a.send(), b.send(), a.started.length]).toEqual(['779', '779', 1]);
-    expect(vi.getTimerCount()).toBe(0);
-  });
-
-  test('a block that rests on an estimated count ends with the outage', () => {
-    const shared = new SharedStore();
-    const { send, sendMany } = createReplica(shared, LOGIN, 'on_store_failure: local', {
-      isFallbackScaled: true,
-    });
-    shared.isDown = true;
-    sendMany(3);
+    expect(sendMany(3)).toEqual(['OK', 'OK', '900']);
     vi.advanceTimersByTime(2 * MINUTE);
     expect(send()).toBe('780');
     shared.isDown = false;
@@ -375,28 +376,11 @@ describe('KnownBlocks', () => {
     ['blocks', KNOWN_BLOCKS_MAX + 1, 0, 101],
     ['characters', 5, 900_000, 1],
   ])('forgets the oldest beyond its maximum of %s', (_, count, length, forgotten) => {
-    const known = new KnownBlocks({ store: new SharedStore(), monotonicNow: Date.now });
+    const known = new KnownBlocks();
     const formatKey = (index: number): string => String(index).padEnd(length);
     for (let index = 0; index < count; index += 1) known.remember(formatKey(index), createBlock());
     const isKnown = (index: number): boolean => known.find(formatKey(index), Date.now()) !== null;
     expect([0, forgotten - 1, forgotten].map(isKnown)).toEqual([false, false, true]);
-  });
-
-  test('stores blocks in batches, and gives up on those that have ended', () => {
-    const store = new SharedStore();
-    const known = new KnownBlocks({ store, monotonicNow: Date.now });
-    const add = (key: string): void => {
-      known.remember(key, createBlock());
-      known.storeLater(key);
-    };
-    store.isDown = true;
-    add('ended');
-    vi.advanceTimersByTime(2 * MINUTE);
-    expect(vi.getTimerCount()).toBe(0);
-    Object.assign(store, { isDown: false, calls: 0 });
-    for (let index = 0; index <= RETRY_BATCH_MAX; index += 1) add(`key${index}`);
-    vi.advanceTimersByTime(1000);
-    expect([store.calls, store.keyCount]).toEqual([2, RETRY_BATCH_MAX + 1]);
   });
 });
 

@@ -146,17 +146,24 @@ export class Oracle {
     const isLockedOut = ({ counter, action }: Operation): boolean =>
       action !== 'refund' && now < (this.#blockEnds.get(counter) ?? 0);
     const isRequestLockedOut = planned.some((item) => isLockedOut(item) && !item.limit.isShadow);
+    const hadQuota = planned.map(({ counter, limit }) => counter.count(now) < limit.capacity);
     const results = this.#apply(
       isRequestLockedOut ? planned.map(withhold) : planned,
       isAllOrNothing,
       now,
     );
-    return planned.map((item, index) => {
-      if (isLockedOut(item)) return 'over';
-      if (results[index] === 'over' && !isRequestLockedOut && !item.isPaidLater)
-        this.#blockEnds.set(item.counter, now + item.limit.blockMs);
-      return results[index] as LimitResult;
-    });
+    const verdicts = planned.map((item, index) =>
+      isLockedOut(item) ? 'over' : (results[index] as LimitResult),
+    );
+    for (const [index, { action, counter, limit, ...item }] of planned.entries()) {
+      const isUsedUp = hadQuota[index] === true && counter.count(now) >= limit.capacity;
+      const starts = item.isPaidLater
+        ? action === 'pay' && item.countsRejected && isUsedUp
+        : results[index] === 'over' && !isRequestLockedOut;
+      if (starts && now >= (this.#blockEnds.get(counter) ?? 0))
+        this.#blockEnds.set(counter, now + limit.blockMs);
+    }
+    return verdicts;
   }
 
   #apply(all: readonly Operation[], isAllOrNothing: boolean, now: number): LimitResult[] {

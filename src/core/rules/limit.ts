@@ -2,6 +2,7 @@
  * The counting parameters of a rule. Every charge of the rule refers to one frozen `Limit`. A new field therefore
  * reaches every store, even if a decorator copies the charge. To change a limit, copy it with a spread.
  */
+import type { DurationMs } from '../time.ts';
 import type { FailureMode } from '../verdict/failure-mode.ts';
 import { type LimitWindow, NO_WINDOW } from './window.ts';
 
@@ -36,6 +37,8 @@ export interface Limit {
   readonly isCritical: boolean;
   /** `quota: leased`: replicas count against leased shares instead of the store. */
   readonly isLeased: boolean;
+  /** `block_for`, or 0. Hits that the client has not used could lock it out, so stores must not charge them early. */
+  readonly blockMs: DurationMs;
 }
 
 /** Returns why the limit cannot allow `requests`, or null if it can. */
@@ -52,4 +55,5 @@ export const NO_LIMIT: Limit = Object.freeze({
   failureMode: 'error',
   isCritical: false,
   isLeased: false,
+  blockMs: 0,
 });

@@ -6,6 +6,7 @@ import type {
   ChargeListener,
   CounterStore,
 } from '../../limiter/counter-store.ts';
+import { chargeAfter, risksLockout } from '../split/lockouts-last.ts';
 import { mergeParts } from '../split/merge-parts.ts';
 import { PartGroup, partitionByShard } from '../split/part-group.ts';
 import type { RollbackSender } from '../split/rollback.ts';
@@ -70,6 +71,10 @@ export class LeasedCall implements ChargeListener {
       storeGroups.push(group);
       return;
     }
+    if (targets.length > 1 && risksLockout(group)) {
+      this.#chargeSharesFirst(group, new Map(targets));
+      return;
+    }
     const parts = targets.map(([target, charges]) => {
       if (target === SHARES_TARGET) return this.#decide(group, charges, firstResult);
       const part = new PartGroup(target, charges, group);
@@ -77,6 +82,18 @@ export class LeasedCall implements ChargeListener {
       return part;
     });
     if (parts.length > 0) this.#splits.push({ group, parts });
+  }
+
+  /** The hits on a counter with `block_for` must not depend on a rollback (lockouts-last.ts). */
+  #chargeSharesFirst(group: ChargeGroup, targets: ReadonlyMap<number, readonly Charge[]>): void {
+    const { inner, decider } = this.#deps;
+    const leased = new LeasedPart(group, targets.get(SHARES_TARGET) ?? [], decider);
+    const stored = new PartGroup(STORE_TARGET, targets.get(STORE_TARGET) ?? [], group);
+    this.#splits.push({ group, parts: [leased, stored] });
+    this.#pendingCount += 1;
+    // The store's part waits for the call's other groups to be sent, because payments must precede it.
+    const chargeStore = (): void => chargeAfter(inner, stored, [leased], () => this.#finishOne());
+    leased.decide(() => queueMicrotask(chargeStore));
   }
 
   #countUnleasableCharges(charges: readonly Charge[]): void {

@@ -43,11 +43,11 @@ export function mergeParts<Part extends ChargeGroup>(
   group.failure = failed.length === 0 ? null : combineFailures(failed);
   if (!isDependent(group)) return [];
   const succeeded = parts.filter(({ failure }) => failure === null);
-  const isPartOver = (part: ChargeGroup): boolean => isOver(part, group.policy);
-  const isRejected = succeeded.some(isPartOver);
+  const isOver = (part: ChargeGroup): boolean => isPartOver(part, group.policy);
+  const isRejected = succeeded.some(isOver);
   const isIncomplete = failed.length > 0 && group.policy === ChargePolicy.ALL_OR_NOTHING;
   if (!isRejected && !isIncomplete) return [];
-  const rollbacks = succeeded.filter((part) => !isPartOver(part)).map((part) => new Rollback(part));
+  const rollbacks = succeeded.filter((part) => !isOver(part)).map((part) => new Rollback(part));
   // If one part rejects the request, the result of the failed part would not have mattered.
   if (isIncomplete && !isRejected) failAllParts(group, failed, succeeded);
   return rollbacks.filter(({ hits }) => hits > 0);
@@ -72,7 +72,7 @@ function failAllParts(
 }
 
 /** Whether the part exceeded a limit. This repeats the test that the part's store applies under `policy`. */
-function isOver({ charges }: ChargeGroup, policy: ChargePolicy): boolean {
+export function isPartOver({ charges }: ChargeGroup, policy: ChargePolicy): boolean {
   const counts = collectInitialCounts(charges);
   if (policy === ChargePolicy.ALL_OR_NOTHING) {
     const before = charges.map(({ key }) => counts.get(key) as number);

@@ -110,7 +110,11 @@ export function createPerSecondSplit({
   return new SplitCounterStore({
     name: main.name,
     stores: [main, perSecond],
-    selectShard: ({ limit }) => (limit.window.unit === Unit.SECOND ? 1 : 0),
+    selectShard: selectPerSecondShard,
     monotonic,
   });
 }
+
+/** Returns 1 for the per-second Redis, and 0 for the main one. */
+export const selectPerSecondShard: ShardSelector = ({ limit }) =>
+  limit.window.unit === Unit.SECOND ? 1 : 0;

@@ -28,27 +28,28 @@ export interface Blockable {
 }
 
 /**
- * Returns the checks with `block_for`, or null if there are none. Blocks do not apply to refunds, to reported costs, to
- * calls that release concurrency slots, or to requests rejected by `required_keys`.
+ * Returns the checks with `block_for`, or null if there are none. Blocks do not apply to refunds, to calls that release
+ * concurrency slots, or to requests rejected by `required_keys`. A reported cost is listed only if it can start a block.
  */
 export function listBlockable(decision: Decision, options: BlockKeyOptions): Blockable[] | null {
   const { checks, descriptors, isRejectedForMissingKey } = decision;
+  const isExempt = isRejectedForMissingKey || descriptors.some(isSlotRelease);
   let blockable: Blockable[] | null = null;
   for (let index = 0; index < checks.length; index++) {
     const check = checks[index] as Check;
     if (getBlockMs(check) === 0 || check.isRefund || isCustomerBlocked(check)) continue;
-    if (check.cost === 'reported') continue;
+    const isReport = check.cost === 'reported';
+    if (isReport ? check.rule?.countsRejected !== true : isExempt) continue;
     (blockable ??= []).push({
       check,
       index,
       key: buildBlockKey(check, options),
       isShadow: isShadowBlock(check, options),
       remainingMs: 0,
-      source: 'local',
+      source: isReport ? 'store' : 'local',
     });
   }
-  if (blockable === null || isRejectedForMissingKey) return null;
-  return descriptors.some(isSlotRelease) ? null : blockable;
+  return blockable;
 }
 
 /**

@@ -6,12 +6,15 @@
  *   enforce  starts a block for each limit that has just rejected the request
  *
  * If the store fails, this process enforces the blocks that it remembers (known-blocks.ts), whatever the failure mode.
+ * A block that starts from the local fallback's counts is never stored, because those counts can be outdated or
+ * estimated.
  */
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
 import { type Check, isWorkDone } from '../../core/verdict/check.ts';
 import { isOver } from '../../core/verdict/reading.ts';
 import { computeCounterDelayMs } from '../../core/verdict/retry-delay.ts';
 import { getRequestedHits } from '../costs.ts';
+import type { CounterStore } from '../counter-store.ts';
 import type { Decision } from '../decision.ts';
 import type { CostInference } from '../inference/cost-inference.ts';
 import { MarkerCall } from '../markers.ts';
@@ -29,7 +32,7 @@ import {
   listBlockable,
   withholdCharges,
 } from './blocked-charges.ts';
-import { type KnownBlockOptions, KnownBlocks } from './known-blocks.ts';
+import { KnownBlocks } from './known-blocks.ts';
 
 /**
  * During overload, a block that was read within this time is not read again. So `weir counter reset` may take this long
@@ -37,10 +40,10 @@ import { type KnownBlockOptions, KnownBlocks } from './known-blocks.ts';
  */
 const OVERLOAD_REREAD_MS: DurationMs = 1000;
 
-export interface BlockOptions extends KnownBlockOptions, BlockKeyOptions {
+export interface BlockOptions extends BlockKeyOptions {
+  readonly store: Pick<CounterStore, 'charge'>;
+  readonly monotonicNow: () => MonotonicMs;
   readonly isGlobalQuotaMode: boolean;
-  /** True if the failure mode `local` multiplies hits by the number of replicas. Its counts are then only estimates. */
-  readonly isFallbackScaled?: boolean;
   readonly pressure?: { readonly isActive: boolean };
   /** Called once for each block, at the replica that starts it. During an outage, each replica starts its own. */
   readonly onBlockStarted?: (domain: string, check: Check, isShadow: boolean) => void;
@@ -48,13 +51,12 @@ export interface BlockOptions extends KnownBlockOptions, BlockKeyOptions {
 
 export class Blocks {
   readonly #options: BlockOptions;
-  readonly #known: KnownBlocks;
+  readonly #known = new KnownBlocks();
   readonly #inference: Pick<CostInference, 'prefetch'>;
 
   constructor(options: BlockOptions, inference: Pick<CostInference, 'prefetch'>) {
     this.#inference = inference;
     this.#options = options;
-    this.#known = new KnownBlocks(options);
   }
 
   /** Reads the request's blocks, and sets `decision.blocks`. `done` is also called if the store fails. */
@@ -81,18 +83,19 @@ export class Blocks {
 
   /** Sets `remainingMs` and `source` of each block. */
   #readBlocks(decision: Decision, blocks: readonly Blockable[], done: () => void): void {
-    const { monotonicNow, pressure } = this.#options;
+    const { monotonicNow, pressure, sharedKeyPrefix } = this.#options;
     const now = monotonicNow();
-    for (const block of blocks) {
+    // No block applies to a declared reported cost, which can only start one.
+    const applicable = blocks.filter(({ check }) => check.cost !== 'reported');
+    for (const block of applicable) {
       const known = this.#known.find(block.key, now);
       if (known === null) continue;
       block.remainingMs = Math.min(Math.ceil(known.endsAt - now), getBlockMs(block.check));
       if (pressure?.isActive === true && now - known.seenAt < OVERLOAD_REREAD_MS)
         block.source = 'overload';
     }
-    const unread = decision.isForcedLocal
-      ? []
-      : blocks.filter(({ source }) => source !== 'overload');
+    const skipsStore = decision.isForcedLocal && sharedKeyPrefix !== undefined;
+    const unread = skipsStore ? [] : applicable.filter(({ source }) => source !== 'overload');
     this.#chargeMarkers(decision, unread, 0, (markers) => {
       for (const [index, marker] of markers.entries())
         if (marker !== null) this.#applyReading(unread[index] as Blockable, marker);
@@ -103,18 +106,18 @@ export class Blocks {
 
   #applyReading(block: Blockable, marker: Check): void {
     const remainingMs = readRemainingMs(marker);
-    if (remainingMs === 0 && this.#known.isUnstored(block.key)) return;
-    // The store's block replaces the remembered one. If the store has none, the block has ended or an operator has
-    // lifted it.
-    if (remainingMs === 0 || this.#known.isUnstored(block.key)) this.#known.forget(block.key);
+    // The store's block replaces the remembered one. If the store has none, the block has ended, has been lifted,
+    // or was never stored.
+    if (remainingMs === 0) this.#known.forget(block.key);
     block.remainingMs = remainingMs;
     block.source = 'store';
   }
 
   #enforce(decision: Decision, blocks: readonly Blockable[], done: () => void): void {
-    const starting = isRejectedByBlock(blocks, this.#options.isGlobalQuotaMode)
-      ? []
-      : blocks.filter((block) => startsBlock(decision, block));
+    const isRejected = isRejectedByBlock(blocks, this.#options.isGlobalQuotaMode);
+    const starting = blocks.filter(
+      (block) => (!isRejected || isWorkDone(block.check)) && startsBlock(decision, block),
+    );
     // If the store has already failed this request, the response does not wait for the block to be written.
     const toWrite = starting.filter(
       ({ source, check }) => source === 'store' && check.degraded === null,
@@ -123,27 +126,26 @@ export class Blocks {
     this.#chargeMarkers(decision, toWrite, 1, (markers) => {
       for (const block of starting)
         this.#start(decision, block, markers[toWrite.indexOf(block)] ?? null);
-      for (const block of blocks) if (block.remainingMs > 0) this.#markBlocked(decision, block);
+      for (const block of blocks) {
+        // The payment that starts a block is not subject to it.
+        const isExempt = starting.includes(block) && isWorkDone(block.check);
+        if (block.remainingMs > 0 && !isExempt) this.#markBlocked(decision, block);
+      }
       done();
     });
   }
 
-  /** `marker` is null if the block could not be stored. */
-  #start({ request, isForcedLocal }: Decision, block: Blockable, marker: Check | null): void {
+  /** `marker` is null if the block was not stored. The block then lasts only until the store responds again. */
+  #start({ request }: Decision, block: Blockable, marker: Check | null): void {
     const { check, key, isShadow } = block;
     const now = this.#options.monotonicNow();
     // A concurrent request may have started the block first.
     const known = this.#known.find(key, now);
     if (marker !== null) block.remainingMs = readRemainingMs(marker);
-    else if (known !== null) block.remainingMs = Math.ceil(known.endsAt - now);
-    else {
-      block.remainingMs = getBlockMs(check);
+    else block.remainingMs = known === null ? getBlockMs(check) : Math.ceil(known.endsAt - now);
+    if (known === null) {
       const endsAt = now + block.remainingMs;
       this.#known.remember(key, { endsAt, retryAt: endsAt, seenAt: now });
-      // An estimated count may block a client that is within its limit. Such a block is never written to the store, so
-      // it does not spread to other replicas.
-      const isEstimate = check.degraded !== null && this.#options.isFallbackScaled === true;
-      if (!isForcedLocal && !isEstimate) this.#known.storeLater(key);
     }
     if (marker === null ? known === null : marker.before === 0)
       this.#options.onBlockStarted?.(request.domain, check, isShadow);
@@ -207,19 +209,22 @@ function runGuarded({ listener }: Decision, step: () => void): void {
 /**
  * Gives the next store call half of the time that is left, so that the response still arrives well before Envoy gives
  * up and allows the request. This applies to the charge after a failed read, which may time out too. It also applies to
- * the write of a new block, which can be retried in the background.
+ * the write of a new block, which the client's next rejection repeats if it fails.
  */
 function shortenDeadline(decision: Decision, now: MonotonicMs): void {
   if (decision.deadlineMs > now) decision.deadlineMs = (now + decision.deadlineMs) / 2;
 }
 
 /**
- * Only a rejection for the client's own usage starts a block. An over-limit payment does not, and neither does a
- * rejection by a limit of 0 or by the failure mode `closed`.
+ * Only the client's own usage starts a block, so a rejection by a limit of 0 or by the failure mode `closed` does not.
+ * A payment starts a block only if it uses up a limit with `charge: all`, as the last permitted failed login does.
  */
 function startsBlock(decision: Decision, { check, index, remainingMs }: Blockable): boolean {
-  if (remainingMs > 0 || !isOver(check) || check.limit.capacity === 0) return false;
-  if (isWorkDone(check) || isPartOfPayment(decision, index)) return false;
+  const { before, after, limit, rule } = check;
+  const isEarned = isWorkDone(check)
+    ? rule?.countsRejected === true && before < limit.capacity && after >= limit.capacity
+    : isOver(check) && !isPartOfPayment(decision, index);
+  if (!isEarned || remainingMs > 0 || limit.capacity === 0) return false;
   if (check.degraded !== null) return decision.isForcedLocal || check.limit.failureMode === 'local';
   const { failure } = decision;
   return (

@@ -19,6 +19,12 @@ export interface Block {
   readonly isCounterOver: boolean;
 }
 
+interface Counts {
+  readonly isOver: boolean;
+  readonly countBefore: number;
+  readonly count: number;
+}
+
 function isShadow(limit: Limit, settings: Settings): boolean {
   return limit.isShadow || settings.SHADOW_MODE !== undefined;
 }
@@ -76,8 +82,16 @@ export function planBlocks(
   });
 }
 
+/** A payment that uses up a limit with `charge: all` starts a block for later calls. */
+function usesUpLimit(reading: BlockedCheck & Counts): boolean {
+  const { limit, countBefore, count, isBlockable, declared } = reading;
+  const canStart = declared === 'reported' ? limit.blockMs > 0 : isBlockable === true;
+  const reachesLimit = countBefore < limit.capacity && count >= limit.capacity;
+  return canStart && limit.chargesAll && isPayment(reading) && reachesLimit;
+}
+
 /** Starts the blocks of the limits that reject the call, in `counters`. Every blocked limit is then exceeded. */
-export function applyBlocks<T extends BlockedCheck & { readonly isOver: boolean }>(
+export function applyBlocks<T extends BlockedCheck & Counts>(
   context: PlanContext,
   readings: readonly T[],
   counters: Map<string, Counter>,
@@ -91,9 +105,11 @@ export function applyBlocks<T extends BlockedCheck & { readonly isOver: boolean 
       readings.some((other) => isPayment(other) && other.limit.counterId === limit.counterId);
     const isRejection = isOver && limit.capacity > 0 && !isPayment(reading) && !isReport;
     const starts = isBlockable === true && isRejection && !isBlocked;
-    if (runningUntil === undefined && !starts) return reading;
+    const isApplied = runningUntil !== undefined || starts;
+    if (!isApplied && !usesUpLimit(reading)) return reading;
     const endsAt = findBlockEnd(context, counters, limit) ?? now + limit.blockMs;
     counters.set(getBlockId(limit, settings), { hits: [[endsAt, 1]] });
+    if (!isApplied) return reading;
     return { ...reading, isOver: true, block: { endsAt, isCounterOver: isOver } };
   });
 }

@@ -65,6 +65,11 @@ export class ProxiedStore extends CounterStoreDecorator {
     this.#options = options;
   }
 
+  /** True once the address is known to be a proxy, which may send any two counters to different servers. */
+  get isSharded(): boolean {
+    return this.#options.endpoint.routes !== null;
+  }
+
   charge(groups: readonly ChargeGroup[], listener: ChargeListener): void {
     const { endpoint, monotonic } = this.#options;
     const { routes } = endpoint;
