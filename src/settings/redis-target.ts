@@ -170,7 +170,7 @@ function parseConnectAddress(text: string): Address | null {
 
 function parseSchemeUrl(url: string, socketType: SocketType): RedisEndpointResult {
   if (socketType === 'unix') return { expected: 'a path, because the socket type is unix' };
-  const parsed = URL.parse(url);
+  const parsed = URL.canParse(url) ? new URL(url) : null;
   const database = /^\/?(\d{0,5})$/.exec(parsed?.pathname ?? '/x');
   if (parsed === null || parsed.hostname === '' || parsed.port === '0' || database === null) {
     return { expected: SINGLE_ADDRESS_EXPECTED };

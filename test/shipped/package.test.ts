@@ -88,7 +88,7 @@ describe.each(PACKAGES)('installed from $name', ({ get }) => {
         PORT: String(port),
         GRPC_PORT: '0',
         DEBUG_PORT: '0',
-        REDIS_URL: `127.0.0.1:${redis.port}`,
+        REDIS_URL: `redis://127.0.0.1:${redis.port}/0`,
         REDIS_TIMEOUT: '10s',
       });
       const fetchStatus = async (path: string, init?: RequestInit) =>
