@@ -177,11 +177,11 @@ describe('the documented ACL rules', () => {
     expect(source.queued).toBe(1);
   });
 
-  test('allow reading with and without a group', async () => {
-    const { target, redis, replica } = await startRigWithUser(
-      'reader',
-      findAclRules(page, /xread/),
-    );
+  test.each([
+    ['reader', findAclRules(page, /reader/)],
+    ['weir', [...findAclRules(redisPage, /evalsha/), ...findAclRules(page, /xadd/)]],
+  ])('allow %s to read with and without a group', async (user, permissions) => {
+    const { target, redis, replica } = await startRigWithUser(user, permissions);
     const source = replica({ stream: DOCUMENTED_STREAM });
     source.audit(1);
     await source.waitForWritten(1);
@@ -195,10 +195,10 @@ describe('the documented ACL rules', () => {
     expect(await redis.acl('LOG')).toEqual([]);
   });
 
-  test.each(findAclRules(page, /xread/).filter((permission) => permission.startsWith('+x')))(
+  test.each(findAclRules(page, /reader/).filter((permission) => permission.startsWith('+x')))(
     'need %s',
     async (permission) => {
-      const all = findAclRules(page, /xread/);
+      const all = findAclRules(page, /reader/);
       const { target, redis } = await startRigWithUser('reader', [
         ...all,
         permission.replace('+', '-'),
