@@ -93,7 +93,7 @@ export class OverrideSync implements OverrideWriter {
   #pollError: string | null = null;
   /** Polls and changes run one at a time, because each reads and updates `#syncedText`. */
   readonly #queue = new TaskQueue();
-  readonly #writer = new Writer(wallNow);
+  readonly #writer = new Writer();
   /** The writes that the local set includes. */
   #vector: VersionVector = {};
   #isStopped = false;
@@ -149,7 +149,7 @@ export class OverrideSync implements OverrideWriter {
         throw new OperationError('unavailable', `nothing was changed: ${error.message}`);
       });
       await yieldToEventLoop();
-      const writeId = this.#writer.createId(this.#vector);
+      const writeId = this.#writer.createId(this.#vector, wallNow() * 1000);
       const change =
         requested.kind === 'set'
           ? { ...requested, override: { ...requested.override, writeId } }

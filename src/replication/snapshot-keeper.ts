@@ -44,6 +44,8 @@ export class SnapshotKeeper<Header extends object> {
   readonly #file: SnapshotFile;
   #savedState: unknown = null;
   #hasLoadFailed = false;
+  /** True until the operator deletes a file that was set aside. It may be the only copy of some changes. */
+  #hasInvalidFile = false;
   #writing: Promise<void> | null = null;
   #pauseEnd = 0;
 
@@ -61,6 +63,7 @@ export class SnapshotKeeper<Header extends object> {
     try {
       const header = await this.#file.read(visit);
       if (header !== null) await activate(this.#checkHeader(header));
+      await this.#reportInvalidFile();
     } catch (error) {
       this.#hasLoadFailed = true;
       this.#report('read', error);
@@ -82,8 +85,10 @@ export class SnapshotKeeper<Header extends object> {
   }
 
   async #save({ state, header, texts, isIncludedIn }: Snapshot<Header>): Promise<void> {
-    const { key, isReadOnly, health } = this.#options;
-    if (isReadOnly || state === this.#savedState) return;
+    const { key, isReadOnly } = this.#options;
+    if (isReadOnly) return;
+    if (state === this.#savedState)
+      return this.#hasInvalidFile ? this.#reportInvalidFile() : undefined;
     const start = monotonicNow();
     try {
       if (this.#hasLoadFailed) await this.#file.setAside();
@@ -95,12 +100,20 @@ export class SnapshotKeeper<Header extends object> {
       if (!isCurrent)
         await this.#file.write({ weirSnapshot: FORMAT_VERSION, key, ...header }, texts);
       this.#savedState = state;
-      health.report(`${this.#kind}_snapshot`, null);
+      await this.#reportInvalidFile();
     } catch (error) {
       this.#report('write', error);
     }
     const end = monotonicNow();
     this.#pauseEnd = end + Math.min(PAUSE_FACTOR * (end - start), PAUSE_MS_MAX);
+  }
+
+  /** Clears the problem if no file is set aside. */
+  async #reportInvalidFile(): Promise<void> {
+    const { health, isReadOnly } = this.#options;
+    this.#hasInvalidFile = !isReadOnly && (await this.#file.hasInvalidFile());
+    const message = `an unreadable snapshot was moved to ${this.#file.invalidPath}, so changes may be missing. Check the ${this.#kind}, and then delete that file`;
+    health.report(`${this.#kind}_snapshot`, this.#hasInvalidFile ? message : null);
   }
 
   #checkHeader(header: unknown): Header {

@@ -4,7 +4,6 @@
  */
 
 import { randomUUID } from 'node:crypto';
-import type { WallMs } from '../core/time.ts';
 
 /** Has the form `VERSION.WRITER`. The version is microseconds since 1970, raised if needed to exceed earlier writes. */
 export type WriteId = string;
@@ -91,16 +90,11 @@ export function mergeItem<T extends { readonly writeId: WriteId }>(
 
 /** Creates the write IDs of one process. */
 export class Writer {
-  readonly #wallNow: () => WallMs;
   #name = createWriterName();
 
-  constructor(wallNow: () => WallMs) {
-    this.#wallNow = wallNow;
-  }
-
-  createId(after: VersionVector): WriteId {
-    const version = Math.max(findLatestVersion(after) + 1, Math.floor(this.#wallNow()) * 1000);
-    return formatWriteId(version, this.#name);
+  /** `timeUs` is the time of the write in microseconds since 1970. */
+  createId(after: VersionVector, timeUs: number): WriteId {
+    return formatWriteId(Math.max(findLatestVersion(after) + 1, Math.floor(timeUs)), this.#name);
   }
 
   /**

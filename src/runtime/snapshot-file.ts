@@ -16,9 +16,11 @@ const ABANDONED_AFTER_MS: DurationMs = 600_000;
 
 export class SnapshotFile {
   readonly path: string;
+  readonly invalidPath: string;
 
   constructor(directory: string, name: string) {
     this.path = join(directory, name);
+    this.invalidPath = `${this.path}.invalid`;
   }
 
   /**
@@ -72,9 +74,13 @@ export class SnapshotFile {
     }
   }
 
-  /** Renames an unreadable file to `<path>.invalid`, so that the operator can inspect it. */
+  /** Renames an unreadable file to `invalidPath`, so that the operator can inspect it. */
   async setAside(): Promise<void> {
-    await rename(this.path, `${this.path}.invalid`).catch(ignoreMissing);
+    await rename(this.path, this.invalidPath).catch(ignoreMissing);
+  }
+
+  async hasInvalidFile(): Promise<boolean> {
+    return (await stat(this.invalidPath).catch(() => null)) !== null;
   }
 
   /** Stops when `visit` returns false. Returns false if the file does not exist. */
@@ -82,7 +88,8 @@ export class SnapshotFile {
     const file = await open(this.path).catch(ignoreMissing);
     if (file === null) return false;
     try {
-      for await (const line of file.readLines())
+      const chunks = file.createReadStream({ encoding: 'utf8', autoClose: false });
+      for await (const line of splitLines(chunks))
         if (line.trim() !== '' && !visit(line.trim())) break;
     } finally {
       await file.close();
@@ -98,6 +105,18 @@ export class SnapshotFile {
         await rm(join(directory, name), { force: true });
     }
   }
+}
+
+/** Node's `readline` also splits at U+2028 and U+2029, which JSON leaves unescaped. */
+async function* splitLines(chunks: AsyncIterable<string>): AsyncGenerator<string> {
+  let rest = '';
+  for await (const chunk of chunks) {
+    const [first = '', ...others] = chunk.split('\n');
+    const lines = [rest + first, ...others];
+    rest = lines.pop() ?? '';
+    yield* lines;
+  }
+  yield rest;
 }
 
 function* formatChunks(header: object, texts: Iterable<string>): Generator<string> {

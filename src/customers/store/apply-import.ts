@@ -8,7 +8,8 @@ import type { ChangeCounts, ImportOptions, RecordChange } from './customer-store
 import { predatesLoss } from './loss-repair.ts';
 import { formatRecordName, parseRecordName, type StoredRecord } from './record-bucket.ts';
 import type { RecordSet } from './record-set.ts';
-import { MERGED_FLAG, type StagedImport } from './staged-imports.ts';
+import type { StagedImport } from './staged-imports.ts';
+import { MERGED_FLAG } from './staged-rows.ts';
 import { UndoCollector } from './undo-log.ts';
 
 const DESCRIPTOR_SHOWN_MAX = 200;

@@ -59,10 +59,10 @@ export class CompressingTextBuilder {
 }
 
 /** Returns a string, because the Buffer that zlib returns would keep a larger allocation in memory. */
-function compress(input: string | Buffer): string {
+export function compress(input: string | Buffer): string {
   return deflateRawSync(input, DEFLATE_OPTIONS).toString('latin1');
 }
 
-function decompress(compressed: string): string {
+export function decompress(compressed: string): string {
   return inflateRawSync(Buffer.from(compressed, 'latin1'), { chunkSize: 4096 }).toString();
 }

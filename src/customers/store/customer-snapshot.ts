@@ -10,13 +10,16 @@ import {
 } from '../../replication/snapshot-keeper.ts';
 import { includesAll } from '../../replication/version-vector.ts';
 import type { Copy } from './copy.ts';
-import type { Position } from './legacy-writes.ts';
+import type { Intent } from './intent-log.ts';
 import { type Bucket, createBucket } from './record-bucket.ts';
 import { RecordSet } from './record-set.ts';
 import type { Replicator } from './replicator.ts';
 
 interface Header extends Pick<Copy, 'vector' | 'lost'> {
-  readonly position: Position;
+  /** Absent in a snapshot of 0.4.0. */
+  readonly intents?: readonly Intent[];
+  /** Release 0.4.0 requires this field. Empty texts mean an unknown position in the change stream. */
+  readonly position: { readonly id: string; readonly epoch: string };
   readonly count: number;
 }
 
@@ -33,8 +36,8 @@ export class CustomerSnapshot {
     const buckets: Bucket[] = [];
     return this.#keeper.load(
       (packed) => buckets.push(createBucket(packed)),
-      ({ vector, lost, position }) =>
-        this.#replicator.seed({ records: RecordSet.fromBuckets(buckets), vector, lost }, position),
+      ({ vector, lost, intents = [] }) =>
+        this.#replicator.seed({ records: RecordSet.fromBuckets(buckets), vector, lost }, intents),
     );
   }
 
@@ -50,12 +53,12 @@ export class CustomerSnapshot {
 
   /** Returns null if this process has not seen a write yet. */
   #capture(): Snapshot<Header> | null {
-    const { copy, position } = this.#replicator;
+    const { copy, intents } = this.#replicator;
     const { records, vector, lost } = copy;
     if (Object.keys(vector).length === 0) return null;
     return {
       state: copy,
-      header: { count: records.count, vector, lost, position },
+      header: { count: records.count, vector, lost, intents, position: { id: '', epoch: '' } },
       texts: listPacked(records),
       isIncludedIn: (stored) => includesAll(stored.vector, vector),
     };

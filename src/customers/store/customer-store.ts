@@ -32,6 +32,8 @@ export interface RecordChange {
 export interface UpdatePlan {
   /** The new text of each descriptor, in the same order. '' removes the record. */
   readonly texts: readonly string[];
+  /** The fields that the update sets in each record (see record-fields.ts). The default is all of them. */
+  readonly fields?: readonly (readonly string[])[];
   /** Written atomically with the records. */
   readonly history: readonly HistoryNote[];
 }
@@ -76,6 +78,8 @@ export interface ImportRow {
   readonly text: string;
   /** True if `text` keeps fields of an existing record. The import fails if that record is removed meanwhile. */
   readonly isMerged?: boolean;
+  /** The fields that the row sets (see record-fields.ts). The default is all of them. */
+  readonly fields?: readonly string[];
 }
 
 export interface ImportTarget {
@@ -102,7 +106,7 @@ export interface ImportOutcome {
 }
 
 export interface ImportOptions {
-  /** The number of rows that the client has sent. A different number in Redis reveals rows lost in a failover. */
+  /** The number of rows that the client has sent. A different number in the store reveals rows lost in a failover. */
   readonly rowCount: number;
   /** Also removes the domain's records that the import does not list. */
   readonly isReplace: boolean;
@@ -141,7 +145,7 @@ export interface CustomerStore {
     plan: (texts: readonly string[]) => UpdatePlan | Promise<UpdatePlan>,
   ): Promise<RecordChange[]>;
 
-  /** Returns the ID of a new import, which any replica can continue. An idle import expires. */
+  /** Returns the ID of a new import, which any replica can continue while this one runs. An idle import expires. */
   beginImport(domain: string): Promise<string>;
 
   /** Stages up to 1,000 rows. If any repeat a descriptor of this import, stages nothing and returns their indexes. */
@@ -149,7 +153,7 @@ export interface CustomerStore {
 
   /**
    * Activates the import as a whole and closes it. Rejects with `conflict` if that would overwrite or remove a record
-   * that was written after the import began.
+   * that was written after the import began, and with `full` if Redis lacks the memory for it.
    */
   commitImport(target: ImportTarget, options: ImportOptions): Promise<ChangeCounts>;
 

@@ -14,6 +14,7 @@ import type { Logger } from '../../telemetry/logger.ts';
 import { type ActivationTarget, activateRecords } from './activate-records.ts';
 import { CustomerSnapshot } from './customer-snapshot.ts';
 import { WriteConflict } from './record-table.ts';
+import { describeRecovery } from './recovery.ts';
 import { RedisCustomerStore } from './redis-customer-store.ts';
 import type { RedisCaller } from './redis-layout.ts';
 import { OutOfSyncError, RestoreError } from './replicator.ts';
@@ -29,7 +30,7 @@ const RESTORE_PAUSE_MS_MAX: DurationMs = 16_000;
  * polls in a row.
  */
 const CONFLICTS_TOLERATED = 5;
-const POLLS_PER_IMPORT_CLEANUP = 60;
+const POLLS_PER_CLEANUP = 60;
 
 export interface CustomerLimitFeedOptions extends ActivationTarget {
   readonly key: string;
@@ -60,8 +61,8 @@ export class CustomerLimitFeed {
       wallNow,
       pause: (ms) => pause(ms, undefined),
       activate: (previous, next) => activateRecords(options, previous, next),
-      onRestored: (limits) =>
-        logger.warn('restored customer limits that Redis had lost', { limits }),
+      onRestored: ({ restored: limits, conflicts }) =>
+        logger.warn('restored customer limits that Redis had lost', { limits, conflicts }),
     });
     this.#snapshot =
       snapshot && new CustomerSnapshot(this.store.replicator, { ...snapshot, key, health, logger });
@@ -108,8 +109,9 @@ export class CustomerLimitFeed {
       this.#consecutiveFailures = 0;
       this.#isFailureLogged = false;
       this.#options.health.report('customers_out_of_sync', null);
+      await this.store.shareImports();
       this.#polls += 1;
-      if (this.#polls % POLLS_PER_IMPORT_CLEANUP === 0) await this.store.removeIdleImports();
+      if (this.#polls % POLLS_PER_CLEANUP === 0) await this.store.cleanUp();
     } catch (error) {
       if (error instanceof RestoreError)
         pauseMs = Math.min(pauseMs * 2 ** this.#consecutiveFailures, RESTORE_PAUSE_MS_MAX);
@@ -118,6 +120,7 @@ export class CustomerLimitFeed {
     }
     if (this.#isStopped) return;
     this.#reportLoss();
+    this.#reportRecovery();
     this.#snapshot?.offer();
     this.#timer = setTimeout(() => void this.#poll(), pauseMs).unref();
   }
@@ -138,6 +141,14 @@ export class CustomerLimitFeed {
     this.#isFailureLogged = true;
     const details = { error: cause, meanwhile: 'the last known limits stay active' };
     logger.warn('cannot sync customer limits with Redis', details);
+  }
+
+  #reportRecovery(): void {
+    const { recovery } = this.store.replicator;
+    if (recovery === undefined) return;
+    const { atMs, conflicts } = recovery;
+    const text = describeRecovery(recovery);
+    this.#options.health.reportRecovery('customers', { text, atMs, hasConflicts: conflicts > 0 });
   }
 
   #reportLoss(): void {

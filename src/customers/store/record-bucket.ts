@@ -143,7 +143,7 @@ function unescapeField(text: string): string {
 }
 
 /** A 48-bit hash that combines two multiplicative hashes. It detects accidental corruption and is not cryptographic. */
-function hashText(text: string): number {
+export function hashText(text: string): number {
   let low = 0x811c9dc5;
   let high = 0x9e3779b9;
   for (let index = 0; index < text.length; index += 1) {

@@ -11,8 +11,10 @@ import type { WriteId } from '../../replication/version-vector.ts';
 import { pace } from '../../runtime/pacer.ts';
 import type { Copy } from './copy.ts';
 import type { HistoryNote } from './customer-store.ts';
+import { findIntentKind, type Intent, IntentLog } from './intent-log.ts';
 import type { StoredRecord } from './record-bucket.ts';
 import type { RecordSet } from './record-set.ts';
+import type { Recovery } from './recovery.ts';
 import {
   type CustomerKeys,
   type Entry,
@@ -32,6 +34,7 @@ import {
   READ_HEAD_SCRIPT,
   STAGE_SCRIPT,
   SWAP_SCRIPT,
+  TRIM_SCRIPT,
   UNLOCK_SCRIPT,
 } from './redis-scripts.ts';
 
@@ -40,13 +43,26 @@ export interface Head {
   readonly entry: EntryHeader;
   readonly recordCount: number;
   readonly detailCount: number;
+  /** The Redis clock in microseconds. It dates the writes, because the clocks of replicas may disagree. */
+  readonly timeUs: number;
 }
 
 export interface Write {
   readonly head: Head;
   readonly copy: Copy;
   readonly history: readonly HistoryNote[];
+  readonly intents: readonly Intent[];
+  readonly recovery: Recovery | undefined;
 }
+
+type HeadReply = [
+  last: RawEntry,
+  recordCount: number,
+  detailCount: number,
+  lock: string,
+  time: [seconds: string, microseconds: string],
+  intents: RawEntry[][],
+];
 
 export interface Patch extends Write {
   /** Turns the records at `head` into `copy`. Names are unique. */
@@ -73,12 +89,28 @@ export class WriteConflict extends OperationError {
   }
 }
 
+const INCOMPLETE_REASON =
+  'Redis evicted or lost customer limits while they were being written. Raise maxmemory, and use a volatile-* policy';
+
+/** Nothing was written, because the temporary hashes of a large write were incomplete. */
+export class IncompleteWrite extends OperationError {
+  readonly reason = INCOMPLETE_REASON;
+
+  constructor() {
+    super('unavailable', `nothing was changed: ${INCOMPLETE_REASON}`);
+  }
+}
+
 const RECORDS_PER_CALL = 500;
 /** This is small, because one stream entry can hold 1,000 changes. */
 const ENTRIES_PER_CALL = 8;
 
 export class RecordTable {
   readonly keys: CustomerKeys;
+  /** Includes the intents of every write that this process has read or made. */
+  readonly intents = new IntentLog();
+  /** The last ID that was read from each intent stream. */
+  readonly #intentIds = ['', ''];
   readonly #redis: RedisCaller;
   readonly #wallNow: () => WallMs;
   readonly #owner = randomUUID();
@@ -92,12 +124,21 @@ export class RecordTable {
 
   /** Also removes the lock and the temporary hashes of an abandoned write. */
   async readHead(): Promise<Head> {
-    const reply = await this.#run(READ_HEAD_SCRIPT, []);
-    const [last, recordCount, detailCount, lock] = reply as [RawEntry, number, number, string];
+    const reply = (await this.#run(READ_HEAD_SCRIPT, this.#intentIds)) as HeadReply;
+    const [last, recordCount, detailCount, lock, [seconds, microseconds], intents] = reply;
+    for (const [kind, entries] of intents.entries()) {
+      this.intents.add(entries.map(([, [, text = '']]) => JSON.parse(text) as Intent));
+      this.#intentIds[kind] = entries.at(-1)?.[0] ?? this.#intentIds[kind] ?? '';
+    }
     const [owner, expiry] = lock.split(' ');
     const isAbandoned = owner === this.#owner || Number(expiry) <= this.#wallNow();
     if (isAbandoned && !this.#isLockHeld) await this.#run(UNLOCK_SCRIPT, []);
-    return { entry: parseEntry(last), recordCount, detailCount };
+    const timeUs = Number(seconds) * 1e6 + Number(microseconds);
+    return { entry: parseEntry(last), recordCount, detailCount, timeUs };
+  }
+
+  async trimStream(): Promise<void> {
+    await this.#run(TRIM_SCRIPT, []);
   }
 
   /** Yields the stream entries between two IDs, including both. */
@@ -185,27 +226,31 @@ export class RecordTable {
 
   async #append(
     script: string,
-    { head, copy: { records, vector, lost }, history }: Write,
+    { head, copy: { records, vector, lost }, history, intents, recovery }: Write,
     fields: { epoch: string; number: number; news: string; details: string; defaultId: WriteId },
     extraArgs: readonly (string | number)[],
   ): Promise<Head> {
     const { epoch, number, news, details, defaultId } = fields;
-    const stamp: Stamp = { vector, lost, count: records.count, digest: records.digest, defaultId };
+    const { count, digest } = records;
+    const stamp: Stamp = { vector, lost, count, digest, defaultId, recovery };
     const stampText = JSON.stringify(stamp);
     const notes = history.map(({ domain, descriptor, text }) =>
       [domain, descriptor, text].map((field) => field.toWellFormed()),
     );
     const expected = [head.entry.id, head.entry.stampText];
-    const values = [epoch, number, news, details, stampText, JSON.stringify(notes)];
+    const intentRows = intents.map((intent) => [findIntentKind(intent), JSON.stringify(intent)]);
+    const values = [epoch, number, news, details, stampText, JSON.stringify([notes, intentRows])];
     const reply = await this.#run(script, [...expected, ...values, ...extraArgs]);
     const [id, detailCount] = reply as [string, number];
     const entry = { id, epoch, number, stamp, stampText, detailCount };
-    return { entry, recordCount: records.count, detailCount };
+    this.intents.add(intents);
+    return { entry, recordCount: count, detailCount, timeUs: head.timeUs };
   }
 
   async #run(script: string, args: readonly (string | number)[]): Promise<unknown> {
-    const { records, details, stream, history, lock, nextRecords, nextDetails } = this.keys;
-    const keys = [records, details, stream, history, lock, nextRecords, nextDetails];
+    const { records, details, stream, history, lock, nextRecords, nextDetails, intents } =
+      this.keys;
+    const keys = [records, details, stream, history, lock, nextRecords, nextDetails, ...intents];
     const caller = [this.#owner, Math.floor(this.#wallNow())];
     const reply = await this.#redis.call('EVAL', [
       script,
@@ -215,11 +260,8 @@ export class RecordTable {
       ...args,
     ]);
     if (reply === 'locked' || reply === 'moved') throw new WriteConflict(reply);
-    if (reply !== 'incomplete') return reply;
-    throw new OperationError(
-      'unavailable',
-      'nothing was changed: Redis evicted or lost customer limits while they were being written. Raise maxmemory, and use a volatile-* policy',
-    );
+    if (reply === 'incomplete') throw new IncompleteWrite();
+    return reply;
   }
 }
 
@@ -231,7 +273,7 @@ function startReloadEpoch(): { epoch: string; number: number } {
  * Returns the write ID of the majority of records, if there is one (Boyer-Moore vote). It becomes the `defaultId`, so
  * those records need not repeat it in the details hash.
  */
-async function findCommonWriteId(records: RecordSet): Promise<WriteId> {
+export async function findCommonWriteId(records: RecordSet): Promise<WriteId> {
   let candidate = UNDATED_ID;
   let lead = 0;
   for await (const bucket of records.list()) {

@@ -10,8 +10,9 @@ import {
 import type { DurationMs } from '../../core/time.ts';
 import { hasReplyError } from '../../replication/replication-health.ts';
 import { TaskQueue } from '../../replication/task-queue.ts';
-import { includesWrite, joinVectors, type WriteId } from '../../replication/version-vector.ts';
+import { includesWrite, type WriteId } from '../../replication/version-vector.ts';
 import { pace } from '../../runtime/pacer.ts';
+import { WHOLE_DOMAIN } from '../replace-scope.ts';
 import { applyImport } from './apply-import.ts';
 import type { Copy } from './copy.ts';
 import type {
@@ -29,6 +30,7 @@ import type {
   UndoData,
 } from './customer-store.ts';
 import { checkNote, HistoryStream } from './history-stream.ts';
+import { buildUpdateIntents, type Intent } from './intent-log.ts';
 import { findRemainingLoss } from './loss-repair.ts';
 import {
   BUCKET_COUNT,
@@ -38,11 +40,13 @@ import {
   parseRecordName,
 } from './record-bucket.ts';
 import type { RecordSet } from './record-set.ts';
-import { RecordTable, WriteConflict } from './record-table.ts';
+import { RecordTable, type Write, WriteConflict } from './record-table.ts';
 import type { RedisCaller } from './redis-layout.ts';
+import { checkRoom, estimateWriteBytes } from './redis-room.ts';
 import { PATCH_SIZE_MAX } from './redis-table-reader.ts';
 import { Replicator, type ReplicatorOptions, RestoreError } from './replicator.ts';
-import { CUSTOMER_LIMITS_MAX, createFullError, StagedImports } from './staged-imports.ts';
+import { createFullError, StagedImports } from './staged-imports.ts';
+import { CUSTOMER_LIMITS_MAX } from './staged-rows.ts';
 import { UndoLog } from './undo-log.ts';
 
 const PAGE_SIZE = 1000;
@@ -62,6 +66,7 @@ export interface RedisCustomerStoreOptions extends Omit<ReplicatorOptions, 'tabl
 export class RedisCustomerStore implements CustomerStore {
   /** Callers may read its state at any time, but may change it only within `runExclusively`. */
   readonly replicator: Replicator;
+  readonly #redis: RedisCaller;
   readonly #table: RecordTable;
   readonly #imports: StagedImports;
   readonly #history: HistoryStream;
@@ -70,9 +75,10 @@ export class RedisCustomerStore implements CustomerStore {
   readonly #queue = new TaskQueue();
 
   constructor({ key, redis, pause, ...options }: RedisCustomerStoreOptions) {
+    this.#redis = redis;
     this.#table = new RecordTable(key, redis, options.wallNow);
     this.replicator = new Replicator({ ...options, table: this.#table });
-    this.#imports = new StagedImports(this.#table, redis, options.wallNow);
+    this.#imports = new StagedImports({ ...options, keys: this.#table.keys, redis, pause });
     this.#history = new HistoryStream(this.#table.keys.history, redis);
     this.#undoLog = new UndoLog(this.#table.keys.undo, redis);
     this.#pause = pause;
@@ -86,8 +92,15 @@ export class RedisCustomerStore implements CustomerStore {
     return this.#queue.run(task);
   }
 
-  removeIdleImports(): Promise<void> {
-    return this.#imports.sweep();
+  /** Call this about once a second, so that other replicas can continue the imports that this one has begun. */
+  shareImports(): Promise<void> {
+    return this.#imports.poll();
+  }
+
+  /** Frees the Redis memory of idle imports, and of stream entries that no replica needs anymore. */
+  async cleanUp(): Promise<void> {
+    await this.#imports.sweep();
+    await this.#table.trimStream();
   }
 
   async count(): Promise<number> {
@@ -132,14 +145,18 @@ export class RedisCustomerStore implements CustomerStore {
     if (new Set(names).size < names.length)
       throw createInvalidError('a descriptor occurs more than once in the request');
     return this.#runWithRetries(async () => {
-      const { records, vector, lost } = await this.#syncForWrite();
+      const { records, lost } = await this.#syncForWrite();
       const before = await findTexts(records, names);
-      const { texts, history } = await plan(before);
+      const { texts, fields, history } = await plan(before);
       const after = texts.map((text) => text.toWellFormed());
       // An unchanged record also gets the new ID. Otherwise an earlier, lost write could reappear and replace it.
-      const writeId = this.replicator.writer.createId(vector);
+      const writeId = this.replicator.createWriteId();
       const changes = names.map((name, index) => ({ name, text: after[index] as string, writeId }));
-      await this.#write({ records: await records.apply(changes), lost }, writeId, history);
+      const intents = buildUpdateIntents(writeId, names, fields);
+      await this.#write({ records: await records.apply(changes), lost }, writeId, {
+        history,
+        intents,
+      });
       return descriptors.map((descriptor, index) => ({
         descriptor,
         before: before[index] as string,
@@ -150,7 +167,7 @@ export class RedisCustomerStore implements CustomerStore {
 
   async beginImport(domain: string): Promise<string> {
     const { vector } = await this.#readCopy();
-    return this.#imports.begin(domain, vector).catch(rethrowAsUnavailable);
+    return this.#imports.begin(domain, vector);
   }
 
   async addImportRows(target: ImportTarget, rows: readonly ImportRow[]): Promise<number[]> {
@@ -159,24 +176,26 @@ export class RedisCustomerStore implements CustomerStore {
   }
 
   async commitImport(target: ImportTarget, options: ImportOptions): Promise<ChangeCounts> {
-    const { isDryRun, rowCount, describe } = options;
+    const { isDryRun, isReplace, scope = WHOLE_DOMAIN, rowCount, describe } = options;
     const staged = await this.#imports.read(target, rowCount).catch(rethrowAsNothingChanged);
     if (isDryRun) {
       const current = await this.#readCopy();
       const { records, counts } = await applyImport(current, staged, options, '');
       checkCapacity(current.records, records);
+      await this.#checkRoom(current.records, records);
       return counts;
     }
-    // Free the staged rows first, because writing a large import needs that Redis memory.
+    // Free the staged rows first, because writing a large import needs that memory.
     await this.#imports.close(target).catch(rethrowAsNothingChanged);
     const commit = async (): Promise<ChangeCounts> => {
       const current = await this.#syncForWrite();
-      const writeId = this.replicator.writer.createId(
-        joinVectors(current.vector, current.lost ?? {}),
-      );
+      const writeId = this.replicator.createWriteId();
       const { records, counts } = await applyImport(current, staged, options, writeId);
       const lost = await findRemainingLoss(current.lost, records, options);
-      await this.#write({ records, lost }, writeId, [describe(counts)]);
+      await this.#checkRoom(current.records, records);
+      const replaced = isReplace && { replaced: { domain: target.domain, scope } };
+      const intents: Intent[] = [{ id: writeId, fields: staged.fields, ...replaced }];
+      await this.#write({ records, lost }, writeId, { history: [describe(counts)], intents });
       return counts;
     };
     // Without the lock, a steady flow of small writes would starve a large import.
@@ -219,16 +238,21 @@ export class RedisCustomerStore implements CustomerStore {
     return this.replicator.copy;
   }
 
+  #checkRoom(current: RecordSet, next: RecordSet): Promise<void> {
+    const estimate = () => estimateWriteBytes(current, next);
+    return checkRoom(this.#redis, estimate).catch(rethrowAsNothingChanged);
+  }
+
   async #write(
     next: Pick<Copy, 'records' | 'lost'>,
     writeId: WriteId,
-    history: readonly HistoryNote[],
+    extras: Pick<Write, 'history' | 'intents'>,
   ): Promise<void> {
     const { replicator } = this;
     checkCapacity(replicator.copy.records, next.records);
-    for (const note of history) checkNote(note);
+    for (const note of extras.history) checkNote(note);
     try {
-      await replicator.write(next, writeId, history);
+      await replicator.write(next, writeId, extras);
     } catch (cause) {
       if (cause instanceof OperationError || hasReplyError(cause)) rethrowAsNothingChanged(cause);
       // The write may have succeeded with only its reply lost. Sync to find out.

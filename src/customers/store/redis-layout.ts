@@ -3,7 +3,7 @@
  * what release 0.3.0 cannot parse. Replicas follow a stream of changes. Each stream entry has a stamp: a summary of the
  * whole set after the write.
  *
- * Replicas of 0.3.0 read and write only the records hash and the stream, and write no stamps. No key has a TTL, so the
+ * Release 0.3.0 reads only the records hash and the stream, and its entries have no stamp. No key has a TTL, so the
  * `volatile-*` policies evict none.
  */
 
@@ -15,6 +15,7 @@ import {
 } from '../../replication/version-vector.ts';
 import { toLegacyText } from '../customer-record.ts';
 import type { StoredRecord } from './record-bucket.ts';
+import type { Recovery } from './recovery.ts';
 
 export interface RedisCaller {
   call(command: string, args: readonly (string | number)[]): Promise<unknown>;
@@ -33,6 +34,8 @@ export function formatKeys(key: string) {
     details: format('-details'),
     /** The latest changes. */
     stream: format('-news'),
+    /** The two streams of intent-log.ts. */
+    intents: [format('-intents'), format('-replacements')],
     history: format('-history'),
     undo: format('-undo'),
     /** Holds `OWNER EXPIRY` while a replica prepares a change that is too large for one script. */
@@ -53,6 +56,8 @@ export interface Stamp {
   readonly digest: number;
   /** The write ID of the records that are not in the details hash. */
   readonly defaultId: WriteId;
+  /** The latest recovery. Each write copies it from the previous stamp, except a write by 0.4.0. */
+  readonly recovery?: Recovery | undefined;
 }
 
 /** The fields of a stream entry, without its changes. */
@@ -91,12 +96,11 @@ export function parseEntry([id, fields]: RawEntry): Entry {
   const readChanges = (): StoredRecord[] => {
     const texts = JSON.parse(news) as string[];
     const values = JSON.parse(details) as string[];
-    const writeId = formatLegacyWriteId(epoch, toVersion(id));
-    return Array.from({ length: texts.length / 2 }, (_, index) => {
-      const record = { name: texts[2 * index] ?? '', text: texts[2 * index + 1] ?? '', writeId };
-      const detail = values[index];
-      return detail === undefined ? record : { ...record, ...parseDetail(detail) };
-    });
+    return values.map((detail, index) => ({
+      name: texts[2 * index] ?? '',
+      text: texts[2 * index + 1] ?? '',
+      ...parseDetail(detail),
+    }));
   };
   const stamp = stampText === '' ? null : (JSON.parse(stampText) as Stamp);
   const detailCount = Number(fields[11] ?? 0);

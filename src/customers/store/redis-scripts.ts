@@ -3,12 +3,13 @@
  * bounded amount of work. A large change fills two temporary hashes, the `next` ones, which then replace the current
  * hashes.
  *
- * KEYS: records, details, stream, history, lock, next records, next details.
+ * KEYS: records, details, stream, history, lock, next records, next details, and the two intent streams.
  * ARGV of the writing scripts starts with: the caller's ID, the caller's time, and the expected ID and stamp of the
  * last stream entry.
  */
 
 import type { DurationMs } from '../../core/time.ts';
+import { INTENTS_MAX } from './intent-log.ts';
 
 /**
  * How long the change stream keeps its entries. A replica that falls further behind reloads all records. The time must
@@ -43,8 +44,8 @@ if isLocked then return 'locked' end
 if last[1] ~= ARGV[3] or (last[2][10] or '') ~= ARGV[4] then return 'moved' end`;
 
 /**
- * ARGV[5] to ARGV[10]: the epoch, entry number, changes (`news`), details, stamp and history. The newest expired entry
- * is kept too, because it is the position of a replica that has read nothing since.
+ * ARGV[5] to ARGV[10]: the epoch, entry number, changes (`news`), details, stamp, and the history notes and
+ * intents. The newest expired entry is kept too, because it is the position of a replica that has read nothing since.
  */
 const APPEND_LUA = `local function append(detailCount)
   local expiredMs = math.max(0, tonumber(string.match(last[1], '%d+') or 0) - ${STREAM_RETENTION_MS})
@@ -53,17 +54,35 @@ const APPEND_LUA = `local function append(detailCount)
   if oldest and ARGV[6] % ${ENTRIES_PER_LENGTH_TRIM} ~= 0 then trimBy, threshold = 'MINID', oldest[1] end
   local id = redis.call('XADD', KEYS[3], trimBy, '~', threshold, '*', 'life', ARGV[5], 'number', ARGV[6],
     'news', ARGV[7], 'details', ARGV[8], 'stamp', ARGV[9], 'detailCount', detailCount)
-  for _, note in ipairs(cjson.decode(ARGV[10])) do
+  local notes, intents = unpack(cjson.decode(ARGV[10]))
+  for _, intent in ipairs(intents) do
+    redis.call('XADD', KEYS[8 + intent[1]], 'MAXLEN', '~', ${INTENTS_MAX}, '*', 'intent', intent[2])
+  end
+  for _, note in ipairs(notes) do
     redis.call('XADD', KEYS[4], 'MAXLEN', '~', ${HISTORY_ENTRIES_MAX}, '*', 'domain', note[1], 'descriptor', note[2], 'text', note[3])
   end
   return { id, detailCount }
 end`;
 
-/** Returns the last entry without its changes, the sizes of both hashes, and the lock. */
+/**
+ * Returns the last entry without its changes, the sizes of both hashes, the lock, the time, and the intents that follow
+ * the stream IDs in ARGV[3] and ARGV[4]. If a stream no longer has that ID, all its intents are returned.
+ */
 export const READ_HEAD_SCRIPT = `${LAST_LUA}
 if last[2][6] then last[2][6] = '[]' end
 if last[2][8] then last[2][8] = '[]' end
-return { last, redis.call('HLEN', KEYS[1]), redis.call('HLEN', KEYS[2]), redis.call('GET', KEYS[5]) or '' }`;
+local function readIntents(key, id)
+  local isKnown = id ~= '' and redis.call('XRANGE', key, id, id)[1]
+  return redis.call('XRANGE', key, isKnown and '(' .. id or '-', '+')
+end
+return { last, redis.call('HLEN', KEYS[1]), redis.call('HLEN', KEYS[2]), redis.call('GET', KEYS[5]) or '',
+  redis.call('TIME'), { readIntents(KEYS[8], ARGV[3]), readIntents(KEYS[9], ARGV[4]) } }`;
+
+/** Trims the stream as a write would, because no write may come. An ACL may deny XTRIM. */
+export const TRIM_SCRIPT = `local expiredMs = redis.call('TIME')[1] * 1000 - ${STREAM_RETENTION_MS}
+local oldest = redis.call('XREVRANGE', KEYS[3], string.format('%.0f', expiredMs), '-', 'COUNT', 1)[1]
+if oldest then redis.pcall('XTRIM', KEYS[3], 'MINID', '~', oldest[1]) end
+return {}`;
 
 export const LOCK_SCRIPT = `${LOCK_LUA}
 if isLocked then return 'locked' end

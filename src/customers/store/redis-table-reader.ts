@@ -27,11 +27,6 @@ export interface Stored {
   readonly entry: EntryHeader;
   readonly copy: Copy;
   readonly defaultId: WriteId;
-  /**
-   * The names of the records that 0.3.0 changed after the last stamp. Their fields in the details hash are outdated.
-   * The list stops growing once it is longer than PATCH_SIZE_MAX.
-   */
-  readonly outdatedDetails: readonly string[];
 }
 
 export type LoadResult =
@@ -54,27 +49,24 @@ export async function followStream(
   return stored !== null && matchesStamp(stored) ? stored : null;
 }
 
-/** `start` is the newest stream entry when the scan begins. `legacyBase` is needed only if 0.3.0 wrote that entry. */
+/**
+ * `entry` is the newest stream entry when the scan begins. If 0.3.0 wrote that entry, it has no stamp, and the records
+ * are assumed to include the writes in `assumed`.
+ */
 export async function loadTable(
   table: RecordTable,
-  start: EntryHeader,
-  legacyBase: { readonly stamped: EntryHeader | null; readonly vector: VersionVector },
+  entry: EntryHeader,
+  assumed: VersionVector,
 ): Promise<LoadResult> {
-  const entry = start.stamp === null ? (legacyBase.stamped ?? start) : start;
   const { stamp, epoch } = entry;
   // Without a stamp, the records' age is unknown. They get version 1, so that any concurrent write wins.
   const defaultId = stamp?.defaultId ?? formatLegacyWriteId(epoch, 1);
-  const { records, outdated } = await scanRecords(table, defaultId);
+  const records = await scanRecords(table, defaultId);
   const vector =
-    stamp?.vector ??
-    addWrite(legacyBase.vector, formatLegacyWriteId(epoch, toVersion(entry.id) || 1));
+    stamp?.vector ?? addWrite(assumed, formatLegacyWriteId(epoch, toVersion(entry.id) || 1));
   const copy = { records, vector, lost: stamp?.lost ?? null };
   const head = await table.readHead();
-  const stored = await replay(
-    table,
-    { entry, copy, defaultId, outdatedDetails: outdated },
-    head.entry,
-  );
+  const stored = await replay(table, { entry, copy, defaultId }, head.entry);
   if (stored === null) return { kind: 'interrupted' };
   if (matchesStamp(stored) && isIntact(stored, head)) return { kind: 'loaded', stored, head };
   return { kind: 'damaged', records: stored.copy.records, head };
@@ -84,11 +76,6 @@ export async function loadTable(
 export function isIntact({ copy }: Stored, { entry, recordCount, detailCount }: Head): boolean {
   const hasAllDetails = entry.stamp === null || detailCount === entry.detailCount;
   return recordCount === copy.records.count && hasAllDetails;
-}
-
-export async function applyLegacyEntry(copy: Copy, entry: Entry): Promise<Copy> {
-  const vector = addWrite(copy.vector, formatLegacyWriteId(entry.epoch, toVersion(entry.id)));
-  return { ...copy, records: await copy.records.apply(entry.readChanges()), vector };
 }
 
 function matchesStamp({ entry: { stamp }, copy: { records } }: Stored): boolean {
@@ -110,42 +97,30 @@ async function replay(
   return stored !== null && isSameEntry(stored.entry, last) ? stored : null;
 }
 
+/** Returns null for an entry of 0.3.0, which cannot be verified. */
 async function applyEntry(stored: Stored, entry: Entry): Promise<Stored | null> {
   const { stamp } = entry;
-  if (stamp !== null) {
-    const records = await stored.copy.records.apply(entry.readChanges());
-    const copy = { records, vector: stamp.vector, lost: stamp.lost };
-    return { entry, copy, defaultId: stamp.defaultId, outdatedDetails: [] };
-  }
-  // A new epoch means that 0.3.0 has replaced all records.
-  if (entry.epoch !== stored.entry.epoch) return null;
-  const isFull = stored.outdatedDetails.length > PATCH_SIZE_MAX;
-  const names = isFull ? [] : entry.readChanges().map(({ name }) => name);
-  const outdatedDetails = [...new Set([...stored.outdatedDetails, ...names])];
-  return { ...stored, entry, copy: await applyLegacyEntry(stored.copy, entry), outdatedDetails };
+  if (stamp === null) return null;
+  const records = await stored.copy.records.apply(entry.readChanges());
+  const copy = { records, vector: stamp.vector, lost: stamp.lost };
+  return { entry, copy, defaultId: stamp.defaultId };
 }
 
-/** `outdated` names the records that 0.3.0 has changed or removed without updating the details hash. */
-async function scanRecords(
-  table: RecordTable,
-  defaultId: WriteId,
-): Promise<{ records: RecordSet; outdated: string[] }> {
+async function scanRecords(table: RecordTable, defaultId: WriteId): Promise<RecordSet> {
   const details = await (await scanHash(table, table.keys.details, '')).build(compressBucket);
   const recordsBuilder = await scanHash(table, table.keys.records, defaultId);
-  const outdated: string[] = [];
-  const addDetail = (record: StoredRecord | undefined, detail: StoredRecord | undefined) => {
-    if (detail === undefined) return record;
-    const { writeId, text } = parseDetail(detail.text);
-    if (record !== undefined && (text === undefined || toLegacyText(text) === record.text))
-      return { name: record.name, text: text ?? record.text, writeId };
-    if (outdated.length <= PATCH_SIZE_MAX) outdated.push(detail.name);
-    return record;
-  };
-  const records = await recordsBuilder.build((bucket, index) => {
+  return recordsBuilder.build((bucket, index) => {
     const other = details.buckets[index] as Bucket;
     return other.count === 0 ? bucket : combineBuckets(bucket, other, addDetail);
   });
-  return { records, outdated };
+}
+
+function addDetail(record: StoredRecord | undefined, detail: StoredRecord | undefined) {
+  if (record === undefined || detail === undefined) return record;
+  const { writeId, text } = parseDetail(detail.text);
+  // After a rollback, 0.3.0 may have changed the record without updating the details hash.
+  if (text !== undefined && toLegacyText(text) !== record.text) return record;
+  return { name: record.name, text: text ?? record.text, writeId };
 }
 
 async function scanHash(

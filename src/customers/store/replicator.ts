@@ -10,16 +10,26 @@ import type { DurationMs, WallMs } from '../../core/time.ts';
 import {
   addWrite,
   includesAll,
+  includesWrite,
   joinVectors,
+  mergeItem,
   type VersionVector,
   type WriteId,
   Writer,
 } from '../../replication/version-vector.ts';
-import { type Copy, EMPTY_COPY, mergeCopies, mergeRecords } from './copy.ts';
-import type { HistoryNote } from './customer-store.ts';
-import { applyLegacyWrites, type Position, surveyStream } from './legacy-writes.ts';
+import { type Copy, EMPTY_COPY } from './copy.ts';
+import type { Intent } from './intent-log.ts';
+import { type Conflict, mergeCopies } from './merge-copies.ts';
+import type { StoredRecord } from './record-bucket.ts';
 import type { RecordSet } from './record-set.ts';
-import { type Head, type RecordTable, WriteConflict } from './record-table.ts';
+import {
+  type Head,
+  IncompleteWrite,
+  type RecordTable,
+  type Write,
+  WriteConflict,
+} from './record-table.ts';
+import { buildRecoveryNotes, CONFLICTS_LISTED_MAX, type Recovery } from './recovery.ts';
 import { type EntryHeader, isSameEntry, UNDATED_ID } from './redis-layout.ts';
 import {
   followStream,
@@ -51,7 +61,7 @@ export interface ReplicatorOptions {
   readonly wallNow: () => WallMs;
   /** Makes the request path apply `next`. */
   readonly activate: (previous: RecordSet, next: RecordSet) => Promise<void>;
-  readonly onRestored: (count: number) => void;
+  readonly onRestored: (recovery: Recovery) => void;
 }
 
 /** `stored` is null if all records in Redis must be rewritten from this process's copy. */
@@ -62,9 +72,8 @@ interface ReadResult {
 
 export class Replicator {
   readonly #options: ReplicatorOptions;
-  readonly writer: Writer;
+  readonly writer = new Writer();
   #copy = EMPTY_COPY;
-  #position: Position = { id: '', epoch: '' };
   /** Null until the first successful read. */
   #stored: Stored | null = null;
   /** The last stream entry and the hash sizes as of the last `sync` or `write`. */
@@ -72,23 +81,29 @@ export class Replicator {
   /** The writes listed in stamps since the last successful sync. Such a write is lost if no copy includes it. */
   #stampedWrites: VersionVector = {};
   #damage: { readonly entry: EntryHeader; readonly sinceMs: WallMs } | null = null;
+  /** The conflicts that this process has resolved since its last successful sync. */
+  #conflicts = { count: 0, listed: [] as Conflict[] };
 
   constructor(options: ReplicatorOptions) {
     this.#options = options;
-    this.writer = new Writer(options.wallNow);
   }
 
   get copy(): Copy {
     return this.#copy;
   }
 
-  get position(): Position {
-    return this.#position;
+  get intents(): Intent[] {
+    return this.#options.table.intents.all;
+  }
+
+  /** The latest recovery by any replica. */
+  get recovery(): Recovery | undefined {
+    return this.#head?.entry.stamp?.recovery;
   }
 
   /** Starts from a snapshot. Call this before the first `sync`. */
-  async seed(copy: Copy, position: Position): Promise<void> {
-    this.#position = position;
+  async seed(copy: Copy, intents: readonly Intent[]): Promise<void> {
+    this.#options.table.intents.add(intents);
     await this.#adopt(copy);
   }
 
@@ -97,27 +112,35 @@ export class Replicator {
     const { head, stored } = await this.#read();
     if (stored !== null) {
       this.#stored = stored;
-      await this.#adopt(await mergeCopies(this.#copy, stored.copy));
+      await this.#merge(stored.copy);
     }
     const { vector, lost } = this.#copy;
     if (!includesAll(joinVectors(vector, lost ?? {}), this.#stampedWrites))
-      await this.#adopt(this.#markLoss(this.#copy));
+      await this.#adopt(this.#markLoss(this.#copy, head));
     const isRestore = stored?.copy !== this.#copy;
     const needsStamp = head.entry.stamp === null && !isEmpty(head);
     if (isRestore || needsStamp) await this.#writeBack({ head, stored }, isRestore);
-    else this.#setHead(head);
+    else this.#head = head;
     this.#stampedWrites = {};
     this.#damage = null;
+    this.#conflicts = { count: 0, listed: [] };
+  }
+
+  /** Returns the ID for the next `write`. Call `sync` first. */
+  createWriteId(): WriteId {
+    const { vector, lost } = this.#copy;
+    return this.writer.createId(joinVectors(vector, lost ?? {}), (this.#head as Head).timeUs);
   }
 
   /** Replaces the records in Redis and in this process. Call `sync` first, and derive `records` from `copy`. */
   async write(
     { records, lost }: Pick<Copy, 'records' | 'lost'>,
     writeId: WriteId,
-    history: readonly HistoryNote[],
+    { history, intents }: Pick<Write, 'history' | 'intents'>,
   ): Promise<void> {
     const copy = { records, lost, vector: addWrite(this.#copy.vector, writeId) };
-    await this.#publish({ head: this.#head as Head, stored: this.#stored }, copy, history, false);
+    const write = { head: this.#head as Head, copy, history, intents, recovery: this.recovery };
+    await this.#publish(write, await listChanges(this.#stored, records), false);
     await this.#adopt(copy);
   }
 
@@ -130,20 +153,11 @@ export class Replicator {
       this.#stampedWrites = joinVectors(this.#stampedWrites, entry.stamp?.vector ?? {});
       const readResult = await this.#readWithoutLoading(head);
       if (readResult !== null) return readResult;
-      const own = this.#copy;
-      const survey =
-        entry.stamp === null
-          ? await surveyStream(table, entry, own, this.#position)
-          : { stamped: null, vector: {}, isCovered: false };
-      // This shortcut overwrites Redis without loading it. It is safe only if this process has read Redis before,
-      // because a snapshot may lack writes that only 0.3.0 has seen.
-      if (survey.isCovered && this.#stored !== null) {
-        await this.#adopt(await applyLegacyWrites(table, entry, own, own.vector));
-        return { head, stored: null };
-      }
-      const result = await loadTable(table, entry, survey);
+      // An entry without a stamp is from 0.3.0. Within one epoch, it follows the writes that this process has read.
+      const isSameEpoch = entry.id !== '' && entry.epoch === this.#head?.entry.epoch;
+      const result = await loadTable(table, entry, isSameEpoch ? this.#copy.vector : {});
       if (result.kind === 'interrupted') continue;
-      if (result.kind === 'loaded') return this.#mergeLegacyWrites(result);
+      if (result.kind === 'loaded') return result;
       // A failover during the scan also fails the verification, so the records count as damaged only after two failures
       // at the same stream entry.
       if (damaged !== null && isSameEntry(damaged, result.head.entry))
@@ -161,10 +175,7 @@ export class Replicator {
     const own = this.#copy;
     if (entry.id === '') {
       if (isEmpty(head))
-        return {
-          head,
-          stored: { entry, copy: EMPTY_COPY, defaultId: UNDATED_ID, outdatedDetails: [] },
-        };
+        return { head, stored: { entry, copy: EMPTY_COPY, defaultId: UNDATED_ID } };
       if (!this.#stored?.entry.id) return null;
       // Only the stream is gone. A replica that loads the records now gives them the write ID UNDATED_ID. Add that ID
       // to this process's vector, so that a merge treats those records as older.
@@ -175,26 +186,20 @@ export class Replicator {
     const { stamp } = entry;
     if (stored === null && stamp?.digest === own.records.digest) {
       const copy = { records: own.records, vector: stamp.vector, lost: stamp.lost };
-      stored = { entry, copy, defaultId: stamp.defaultId, outdatedDetails: [] };
+      stored = { entry, copy, defaultId: stamp.defaultId };
     }
     if (stored === null) return null;
     if (isIntact(stored, head)) return { head, stored };
-    await this.#adopt(await mergeCopies(own, stored.copy));
+    await this.#merge(stored.copy);
     return { head, stored: null };
   }
 
-  /**
-   * A record from 0.3.0 has no write time, so it loses merge conflicts. Its stream entry, if any, supplies the time.
-   */
-  async #mergeLegacyWrites({ head, stored }: { head: Head; stored: Stored }): Promise<ReadResult> {
-    const own = this.#copy;
-    if (head.entry.stamp === null && !includesAll(stored.copy.vector, own.vector)) {
-      const merged = await mergeCopies(own, stored.copy);
-      await this.#adopt(
-        await applyLegacyWrites(this.#options.table, head.entry, merged, own.vector),
-      );
-    }
-    return { head, stored };
+  async #merge(stored: Copy): Promise<void> {
+    const onConflict = (conflict: Conflict): void => {
+      this.#conflicts.count += 1;
+      if (this.#conflicts.count <= CONFLICTS_LISTED_MAX) this.#conflicts.listed.push(conflict);
+    };
+    await this.#adopt(await mergeCopies(this.#copy, stored, () => this.intents, onConflict));
   }
 
   async #salvage(head: Head, remainingRecords: RecordSet): Promise<ReadResult> {
@@ -211,51 +216,58 @@ export class Replicator {
     }
     // The remaining records get an empty version vector. A merge with a complete copy then does not mistake the missing
     // records for removed ones.
-    const records = await mergeRecords(own, { records: remainingRecords, vector: {}, lost: null });
-    await this.#adopt(this.#markLoss({ ...own, records }));
+    const records = await own.records.combine(
+      remainingRecords,
+      (a, b) => mergeItem([a, own.vector], [b, {}]),
+      (a, b) => a.digest === b.digest,
+    );
+    await this.#adopt(this.#markLoss({ ...own, records }, head));
     return { head, stored: null };
   }
 
-  #markLoss(copy: Copy): Copy {
-    const vector = addWrite(copy.vector, this.writer.createId(copy.vector));
+  #markLoss(copy: Copy, { timeUs }: Head): Copy {
+    const vector = addWrite(copy.vector, this.writer.createId(copy.vector, timeUs));
     const lost = joinVectors(copy.lost ?? {}, this.#stampedWrites);
     return { ...copy, vector, lost: includesAll(vector, lost) ? null : lost };
   }
 
-  async #writeBack(readResult: ReadResult, isRestore: boolean): Promise<void> {
+  async #writeBack({ head, stored }: ReadResult, isRestore: boolean): Promise<void> {
+    const copy = this.#copy;
+    const changes = await listChanges(stored, copy.records);
+    const recovery = {
+      atMs: Math.floor(head.timeUs / 1000),
+      restored: changes?.length ?? copy.records.count,
+      conflicts: this.#conflicts.count,
+    };
+    const isRecovery = isRestore && recovery.restored + recovery.conflicts > 0;
+    const write = {
+      head,
+      copy,
+      history: isRecovery ? buildRecoveryNotes(recovery, this.#conflicts.listed) : [],
+      intents: this.intents.filter(
+        ({ id }) => includesWrite(copy.vector, id) && !includesWrite(stored?.copy.vector ?? {}, id),
+      ),
+      recovery: isRecovery ? recovery : head.entry.stamp?.recovery,
+    };
     try {
-      await this.#publish(readResult, this.#copy, [], isRestore);
+      await this.#publish(write, changes, isRestore);
     } catch (cause) {
       if (cause instanceof WriteConflict) throw cause;
-      const reason = (cause as Error).message.replace('nothing was changed: ', '');
-      throw new RestoreError(`cannot restore customer limits to Redis: ${reason}`, {
-        cause,
-      });
+      const reason = cause instanceof IncompleteWrite ? cause.reason : (cause as Error).message;
+      throw new RestoreError(`cannot restore customer limits to Redis: ${reason}`, { cause });
     }
-    if (isRestore) this.#options.onRestored(this.#copy.records.count);
+    if (isRecovery) this.#options.onRestored(recovery);
   }
 
-  async #publish(
-    { head, stored }: ReadResult,
-    copy: Copy,
-    history: readonly HistoryNote[],
-    isRepair: boolean,
-  ): Promise<void> {
+  /** `changes` turn `#stored` into the copy to write. If they are null, all records are rewritten. */
+  async #publish(write: Write, changes: StoredRecord[] | null, isRepair: boolean): Promise<void> {
     const { table } = this.#options;
-    const changes = stored && (await listChanges(stored, copy.records));
-    const write = { head, copy, history };
-    const written =
-      stored === null || changes === null
-        ? await table.rewrite(write)
-        : await table.patch({ ...write, changes, defaultId: stored.defaultId, isRepair });
-    const { entry } = written;
-    this.#stored = { entry, copy, defaultId: entry.stamp?.defaultId ?? '', outdatedDetails: [] };
-    this.#setHead(written);
-  }
-
-  #setHead(head: Head): void {
-    this.#head = head;
-    this.#position = { id: head.entry.id, epoch: head.entry.epoch };
+    const defaultId = this.#stored?.defaultId ?? UNDATED_ID;
+    this.#head = await (changes === null
+      ? table.rewrite(write)
+      : table.patch({ ...write, changes, defaultId, isRepair }));
+    const { entry } = this.#head;
+    this.#stored = { entry, copy: write.copy, defaultId: entry.stamp?.defaultId ?? '' };
   }
 
   async #adopt(copy: Copy): Promise<void> {
@@ -271,11 +283,6 @@ function isEmpty({ entry, recordCount, detailCount }: Head): boolean {
 }
 
 /** Returns the changes that bring Redis to `target`, or null if they are too many to write in place. */
-async function listChanges({ copy, outdatedDetails }: Stored, target: RecordSet) {
-  const changes = await copy.records.diff(target, PATCH_SIZE_MAX);
-  if (changes === null) return null;
-  const byName = new Map(changes.map((change) => [change.name, change]));
-  for (const name of outdatedDetails)
-    byName.set(name, target.find(name) ?? { name, text: '', writeId: '' });
-  return byName.size > PATCH_SIZE_MAX ? null : [...byName.values()];
+async function listChanges(stored: Stored | null, target: RecordSet) {
+  return stored && (await stored.copy.records.diff(target, PATCH_SIZE_MAX));
 }

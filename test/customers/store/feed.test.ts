@@ -124,7 +124,7 @@ test.each([
   ]);
 });
 
-test('the next write sets an invalid snapshot aside, and removes what a crash left behind', async () => {
+test('an invalid snapshot is set aside and reported until it is deleted, and leftovers of a crash are removed', async () => {
   const { caller } = connect((await startOwnRedis()).port);
   const { directory, path } = createDirectory();
   writeFileSync(path, 'garbage');
@@ -137,7 +137,28 @@ test('the next write sets an invalid snapshot aside, and removes what a crash le
     'customer-limits.jsonl',
     'customer-limits.jsonl.invalid',
   ]);
-  expect(health.messages).toEqual([]);
+  expect(health.messages).toEqual([expect.stringContaining('customer-limits.jsonl.invalid')]);
+  const restarted = await startFeed(caller, directory);
+  expect(restarted.health.messages).toEqual(health.messages);
+  rmSync(`${path}.invalid`);
+  await restarted.feed.stop();
+  expect(restarted.health.messages).toEqual([]);
+});
+
+test('a snapshot holds any text', async () => {
+  const { caller } = connect((await startOwnRedis()).port);
+  const { directory } = createDirectory();
+  const { feed } = await startFeed(caller, directory);
+  await setRecords(feed.store, {
+    'user=a\u2028b\u2029\u0085': '1',
+    [`user=${'😀'.repeat(40_000)}`]: '1',
+  });
+  await feed.stop();
+  const restarted = await startFeed(UNREACHABLE, directory);
+  expect(restarted.health.messages).toEqual([]);
+  expect(restarted.feed.store.replicator.copy.records.digest).toBe(
+    feed.store.replicator.copy.records.digest,
+  );
 });
 
 test('a snapshot that cannot be written is reported until it can', async () => {
@@ -175,6 +196,7 @@ test('a restore that does not fit is reported, and succeeds once it does', async
     () => health.messages,
     ({ length }) => length === 0,
   );
+  expect(health.notes).toEqual([expect.stringContaining('records restored: 1')]);
   expect(warnings.at(-1)).toBe('restored customer limits that Redis had lost');
 });
 

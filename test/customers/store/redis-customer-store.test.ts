@@ -1,5 +1,7 @@
 /** The operations of the customer store, on two replicas and a real Redis. */
 import { describe, expect, test } from 'vitest';
+import type { ImportTarget } from '../../../src/customers/store/customer-store.ts';
+import type { RedisCustomerStore } from '../../../src/customers/store/redis-customer-store.ts';
 import type { RedisCaller } from '../../../src/customers/store/redis-layout.ts';
 import { LOCK_MS, STREAM_RETENTION_MS } from '../../../src/customers/store/redis-scripts.ts';
 import { IMPORT_IDLE_MS, IMPORTS_MAX } from '../../../src/customers/store/staged-imports.ts';
@@ -21,8 +23,14 @@ const ALL = { matches: () => true, countMax: 100, pageToken: '' };
 async function start() {
   const { redis, caller } = connect((await startOwnRedis()).port);
   const clock = { now: Date.now() };
-  const open = (through: RedisCaller = caller) =>
-    createStore(through, { wallNow: () => clock.now });
+  const stores: RedisCustomerStore[] = [];
+  // While one replica waits, the others poll.
+  const pause = async () => void (await Promise.all(stores.map((store) => store.shareImports())));
+  const open = (through: RedisCaller = caller) => {
+    const store = createStore(through, { wallNow: () => clock.now, pause });
+    stores.push(store);
+    return store;
+  };
   /** Returns a store whose first call of a script with this text goes through `intercept`. */
   const openIntercepted = (
     text: string,
@@ -141,6 +149,7 @@ describe('imports', () => {
     expect((await redis.keys('*')).sort()).toEqual([
       KEYS.details,
       KEYS.history,
+      KEYS.intents[0],
       KEYS.stream,
       KEYS.records,
     ]);
@@ -186,18 +195,34 @@ describe('imports', () => {
     const describeImport = () => ({ domain: 'shop', descriptor: '', text: '' });
     const options = { isReplace: true, isDryRun: false, rowCount: 3, describe: describeImport };
     await expect(a.commitImport(target, options)).rejects.toThrow(
-      "Redis has 2 of the import's 3 rows",
+      "Weir has 2 of the import's 3 rows",
     );
   });
 
   test('open imports are capped, and end when they are aborted or idle', async () => {
-    const { redis, clock, a } = await start();
+    const { redis, clock, a, b } = await start();
     const ids = await Promise.all(Array.from({ length: IMPORTS_MAX }, () => a.beginImport('shop')));
+    const [aborted, shared, idle] = ids.map((id) => ({ domain: 'shop', id })) as ImportTarget[] &
+      Record<0 | 1 | 2, ImportTarget>;
     await expect(a.beginImport('shop')).rejects.toThrow('too many open imports');
-    await a.abortImport({ domain: 'shop', id: ids[0] as string });
+    await b.abortImport(aborted);
+    await expect(a.addImportRows(aborted, [])).rejects.toThrow('not open');
     await a.beginImport('shop');
+    await b.addImportRows(shared, []);
     clock.now += IMPORT_IDLE_MS;
-    await a.removeIdleImports();
+    await a.cleanUp();
+    expect(await redis.keys('*')).toEqual([]);
+    for (const target of [shared, idle])
+      await expect(a.addImportRows(target, [])).rejects.toThrow('not open');
+  });
+
+  test('an import ends if its replica stops before another has joined it', async () => {
+    const { redis, b } = await start();
+    const commit = await stageImport(
+      createStore({ call: (name, args) => redis.call(name, ...args) }),
+      { 'user=a': '1' },
+    );
+    await expect(commit({ on: b })).rejects.toThrow('not open');
     expect(await redis.keys('*')).toEqual([]);
   });
 
@@ -280,21 +305,32 @@ describe('recovery', () => {
   });
 
   test('the stream drops old entries, but keeps the position of a replica that is up to date', async () => {
-    const { redis, a, b } = await start();
+    const { redis, a } = await start();
     // Redis otherwise trims only whole nodes of up to 100 entries.
     await redis.config('SET', 'stream-node-max-entries', 1);
-    const writeAfter = async (laterMs: number): Promise<void> => {
-      const lastId = a.replicator.position.id;
-      await redis.xsetid(KEYS.stream, `${Number.parseInt(lastId, 10) + laterMs}-0`);
-      await setRecords(a, { 'user=a': lastId });
-    };
+    const findLastId = async () => (await redis.xrevrange(KEYS.stream, '+', '-'))[0]?.[0] ?? '';
     await setRecords(a, { 'user=a': '1' });
     for (let write = 0; write < 10; write += 1) {
-      await b.sync();
-      await writeAfter(STREAM_RETENTION_MS + 1);
-      expect(await redis.xrange(KEYS.stream, b.replicator.position.id, '+')).toHaveLength(2);
+      const lastId = await findLastId();
+      await redis.xsetid(KEYS.stream, `${Number.parseInt(lastId, 10) + STREAM_RETENTION_MS + 1}-0`);
+      await setRecords(a, { 'user=a': lastId });
+      expect(await redis.xrange(KEYS.stream, lastId, '+')).toHaveLength(2);
     }
     expect(await redis.xlen(KEYS.stream)).toBe(3);
+  });
+
+  test('the stream is freed when writes stop', async () => {
+    const { redis, a, b } = await start();
+    await redis.config('SET', 'stream-node-max-entries', 1);
+    for (const text of ['1', '2', '3']) await setRecords(a, { 'user=a': text });
+    await a.cleanUp();
+    const entries = await redis.xrange(KEYS.stream, '-', '+');
+    expect(entries).toHaveLength(3);
+    await redis.del(KEYS.stream);
+    for (const [index, [, fields]] of entries.entries())
+      await redis.xadd(KEYS.stream, `1000-${index}`, ...fields);
+    await a.cleanUp();
+    expect([await redis.xlen(KEYS.stream), await listRecords(b)]).toEqual([1, { 'user=a': '3' }]);
   });
 
   test('a loss that no copy covers is reported until a complete copy turns up', async () => {

@@ -12,22 +12,27 @@ export const ALL_KEYS = [
   KEYS.nextRecords,
   KEYS.nextDetails,
   KEYS.lock,
+  ...KEYS.intents,
   ...[0, 1, 2, 3].map(KEYS.formatImport),
 ];
 const SCAN_PAGES = 3;
+
+/** The value of each of ALL_KEYS. */
+type Dump = readonly (Buffer | null)[];
 
 export class FaultyRedis {
   readonly #redis: Redis;
   /** Determines the order of HSCAN, which differs between servers. */
   #server = 0;
   /** What a lagging Redis replica has. */
-  #checkpoint: (Buffer | null)[] = [];
+  #checkpoint: Dump = [];
 
   constructor(redis: Redis) {
     this.#redis = redis;
   }
 
   async call(command: string, args: readonly (string | number)[]): Promise<unknown> {
+    if (command === 'INFO') return '';
     if (command === 'HSCAN') return this.#scan(String(args[0]), Number(args[1]));
     const reply = await this.#redis.call(command, [...args]);
     if (String(args[0]).includes('XADD') && Array.isArray(reply)) await this.#checkWrite();
@@ -44,15 +49,21 @@ export class FaultyRedis {
   }
 
   async replicate(): Promise<void> {
-    this.#checkpoint = await Promise.all(ALL_KEYS.map((key) => this.#redis.dumpBuffer(key)));
+    this.#checkpoint = await this.dump();
   }
 
-  async failOver(): Promise<void> {
+  failOver(): Promise<void> {
+    return this.restore(this.#checkpoint);
+  }
+
+  dump(): Promise<Dump> {
+    return Promise.all(ALL_KEYS.map((key) => this.#redis.dumpBuffer(key)));
+  }
+
+  async restore(dumps: Dump): Promise<void> {
     await this.restartEmpty();
     await Promise.all(
-      this.#checkpoint.map(
-        async (dump, index) => dump && this.#redis.restore(ALL_KEYS[index] ?? '', 0, dump),
-      ),
+      dumps.map(async (dump, index) => dump && this.#redis.restore(ALL_KEYS[index] ?? '', 0, dump)),
     );
   }
 

@@ -7,7 +7,9 @@ export type Invariant =
   | 'undone write'
   | 'unverified write'
   | 'partial import'
-  | 'overwriting import';
+  | 'overwriting import'
+  | 'outdated intent'
+  | 'unreported recovery';
 
 export class Violation extends Error {
   constructor(invariant: Invariant, details: string) {

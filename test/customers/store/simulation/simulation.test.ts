@@ -7,6 +7,7 @@ import { startOwnRedis } from '../../../support/admin-replica.ts';
 import { createBugEnv, type SourceBug } from '../../../support/planted-bug.ts';
 import { deriveSeed } from '../../../support/seeded.ts';
 import { connect } from '../connect.ts';
+import { simulateDoubleFault } from './double-faults.ts';
 import { simulate } from './simulation.ts';
 
 const SEEDS = Number(process.env['STORE_SEEDS'] ?? 10);
@@ -19,15 +20,15 @@ const BUGS: readonly (SourceBug & { name: string; seed: number; finding: string 
     file: 'store/redis-scripts.ts',
     right: "then return 'incomplete' end",
     wrong: 'then end',
-    seed: 17,
+    seed: 52,
     finding: 'unverified write',
   },
   {
     name: 'the first replica to restore wins',
-    file: 'store/copy.ts',
+    file: 'store/merge-copies.ts',
     right: 'if (includesAll(stored.vector, own.vector)) return stored;',
     wrong: 'if (stored.records.count > 0) return stored;',
-    seed: 2,
+    seed: 8,
     finding: 'lost write',
   },
   {
@@ -43,10 +44,47 @@ const BUGS: readonly (SourceBug & { name: string; seed: number; finding: string 
     file: 'store/apply-import.ts',
     right: 'throw createConflict(name);',
     wrong: ';',
-    seed: 5,
+    seed: 6,
     finding: 'overwriting import',
   },
+  {
+    name: 'an update claims the whole record',
+    file: 'store/redis-customer-store.ts',
+    right: 'buildUpdateIntents(writeId, names, fields)',
+    wrong: 'buildUpdateIntents(writeId, names, undefined)',
+    seed: 1,
+    finding: 'outdated intent',
+  },
+  {
+    name: 'a removal leaves no dated marker',
+    file: 'store/merge-copies.ts',
+    right: 'const intents = [...(this.#updatesByRecord.get(hashText(name)) ?? [])];',
+    wrong: 'const intents = [...((record && this.#updatesByRecord.get(hashText(name))) ?? [])];',
+    seed: 28,
+    finding: 'outdated intent',
+  },
+  {
+    name: 'an old copy revives what a restore removed',
+    file: 'store/merge-copies.ts',
+    right: 'if (intent.replaced?.domain !== domain) continue;',
+    wrong: 'if (intent.replaced?.domain !== domain || record === undefined) continue;',
+    seed: 6,
+    finding: 'outdated intent',
+  },
+  {
+    name: "writes are dated by the replica's clock",
+    file: 'store/record-table.ts',
+    right: 'const timeUs = Number(seconds) * 1e6 + Number(microseconds);',
+    wrong: 'const timeUs = this.#wallNow() * 1000;',
+    seed: 3,
+    finding: 'outdated intent',
+  },
 ];
+
+test('after a loss and a second fault, the newest intent wins', async () => {
+  const { redis } = connect((await startOwnRedis()).port);
+  for (let run = 0; run < 2 * SEEDS; run += 1) await simulateDoubleFault(redis, deriveSeed(run));
+});
 
 test('replicas converge on every acknowledged write', { timeout: SEEDS * 20_000 }, async () => {
   const { redis } = connect((await startOwnRedis()).port);
@@ -57,7 +95,8 @@ test('replicas converge on every acknowledged write', { timeout: SEEDS * 20_000 
 
 test.each(BUGS)('finds the planted bug: $name', async ({ seed, finding, ...bug }) => {
   const { port } = await startOwnRedis();
-  const args = [MAIN, String(port), String(seed), '1'];
+  const kind = finding === 'outdated intent' ? 'double-faults' : 'faults';
+  const args = [MAIN, kind, String(port), String(seed), '1'];
   const { stdout } = await promisify(execFile)(process.execPath, args, { env: createBugEnv(bug) });
   expect(stdout).toContain(finding);
 });

@@ -95,13 +95,13 @@ class Simulation {
   /** The replica crashes in the middle of its task. It loses its snapshot only if another replica has the same copy. */
   async #restartReplica(): Promise<void> {
     const index = this.#dice(this.#replicas.length);
-    const { copy, position } = (this.#replicas[index] as SimulatedReplica).store.replicator;
+    const { copy, intents } = (this.#replicas[index] as SimulatedReplica).store.replicator;
     const replica = this.#createReplica();
     this.#replicas[index] = replica;
     const hasTwin = this.#replicas.some(({ store }) =>
       isDeepStrictEqual(store.replicator.copy.vector, copy.vector),
     );
-    if (!hasTwin) await replica.store.replicator.seed(copy, position);
+    if (!hasTwin) await replica.store.replicator.seed(copy, intents);
   }
 
   #runTask(store: RedisCustomerStore, replica: SimulatedReplica): Promise<unknown> {

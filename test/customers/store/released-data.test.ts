@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { startOwnRedis } from '../../support/admin-replica.ts';
-import { connect, saveRecords } from './connect.ts';
+import { connect } from './connect.ts';
 import { createStore, KEYS, listRecords, setRecords, type Table } from './rig.ts';
 
 const FIXTURE = JSON.parse(
@@ -37,9 +37,9 @@ async function start() {
   };
   const open = () => createStore(caller);
   /** Returns a replica that starts from the snapshot of another. */
-  const restart = async ({ replicator: { copy, position } }: ReturnType<typeof open>) => {
+  const restart = async ({ replicator: { copy, intents } }: ReturnType<typeof open>) => {
     const store = open();
-    await store.replicator.seed(copy, position);
+    await store.replicator.seed(copy, intents);
     return store;
   };
   return { redis, open, restart, writeAsOld };
@@ -72,65 +72,15 @@ test.each(['running', 'starting'])(
   },
 );
 
-test('a write of 0.3.0 on a reverted Redis is kept, and so are the lost writes', async () => {
-  const { redis, open, writeAsOld } = await start();
-  const running = open();
-  await running.sync();
-  const revert = await saveRecords(redis);
-  await setRecords(running, { 'user=acme': '', 'user=lost': '1' });
-  await revert();
-  await writeAsOld({ 'user=late': '2' });
-  const { 'user=acme': _, ...rest } = STORED;
-  expect(await listRecords(running)).toEqual({ ...rest, 'user=lost': '1', 'user=late': '2' });
-});
-
-test('after a rollback, the writes of 0.3.0 win against an old snapshot', async () => {
-  const { redis, open, restart, writeAsOld } = await start();
-  const before = open();
-  await setRecords(before, { 'user=kept': BLOCKED, 'user=changed': BLOCKED });
-  await writeAsOld({ 'user=acme': '', 'user=changed': '3' });
-  await writeAsOld({ 'user=globex': '8' });
-  // The entry that remains must be younger than the snapshot.
-  await redis.xadd(
-    KEYS.stream,
-    `${Date.now() + 1000}-0`,
-    'life',
-    FIXTURE.stream[0]?.[1][1] ?? '',
-    'number',
-    99,
-    'news',
-    '[]',
-  );
-  await redis.xtrim(KEYS.stream, 'MAXLEN', 1);
-  const expected = {
-    'user=ünï\\,co': '0',
-    'user=globex': '8',
-    'user=kept': BLOCKED,
-    'user=changed': '3',
-  };
-  expect(await listRecords(await restart(before))).toEqual(expected);
-  expect(await listRecords(open())).toEqual(expected);
-});
-
 test('a snapshot is merged with what 0.3.0 wrote to an empty Redis', async () => {
   const { redis, open, restart, writeAsOld } = await start();
   const before = open();
-  await setRecords(before, { 'user=globex': '1' });
+  await setRecords(before, { 'user=kept': BLOCKED });
   await redis.flushall();
-  await writeAsOld({ 'user=globex': '2', 'user=new': '3' });
+  await writeAsOld({ 'user=new': '3' });
   expect(await listRecords(await restart(before))).toEqual({
     ...STORED,
-    'user=globex': '2',
+    'user=kept': BLOCKED,
     'user=new': '3',
   });
-});
-
-test('a restore by 0.3.0 wins against a replica that found Redis empty and had no copy', async () => {
-  const { redis, open } = await start();
-  await redis.flushall();
-  const fresh = open();
-  await setRecords(fresh, { 'user=new': BLOCKED });
-  await redis.hset(KEYS.records, FIXTURE.hash);
-  await redis.xadd(KEYS.stream, '*', 'life', 'again restorer', 'number', 1, 'news', '[]');
-  expect(await listRecords(fresh)).toEqual({ ...STORED, 'user=new': BLOCKED });
 });

@@ -1,0 +1,49 @@
+/** What a replica has repaired after Redis lost customer records, for the history and `weir status`. */
+
+import type { WallMs } from '../../core/time.ts';
+import { buildRecoveryNote } from '../../replication/replication-health.ts';
+import { describeCustomerRecord, parseCustomerRecord } from '../customer-record.ts';
+import type { HistoryNote } from './customer-store.ts';
+import type { Conflict } from './merge-copies.ts';
+import { parseRecordName } from './record-bucket.ts';
+
+/** A recovery adds one history entry for each of this many conflicts. */
+export const CONFLICTS_LISTED_MAX = 100;
+const TEXT_LENGTH_MAX = 1000;
+
+export interface Recovery {
+  /** By the Redis clock. */
+  readonly atMs: WallMs;
+  /** The number of records that were written back to Redis or removed from it. */
+  readonly restored: number;
+  readonly conflicts: number;
+}
+
+export function describeRecovery({ restored, conflicts }: Recovery): string {
+  const text = `Redis had lost changes to customer records, and a replica had them (records restored: ${restored})`;
+  return conflicts === 0
+    ? text
+    : `${text}. Of conflicting changes, the newest were kept (records affected: ${conflicts})`;
+}
+
+export function buildRecoveryNotes(
+  recovery: Recovery,
+  conflicts: readonly Conflict[],
+): HistoryNote[] {
+  const notes = conflicts.map(({ name, stored, own, merged }) => {
+    const text = JSON.stringify({
+      action: 'customer-merged',
+      by: 'weir',
+      reason: `Redis lost data, and a replica had: ${describe(own) || 'no record'}`,
+      before: describe(stored),
+      after: describe(merged),
+    });
+    return { ...parseRecordName(name), text };
+  });
+  return [...notes, buildRecoveryNote(describeRecovery(recovery))];
+}
+
+function describe(text: string): string {
+  const record = parseCustomerRecord(text);
+  return (record === null ? text : describeCustomerRecord(record)).slice(0, TEXT_LENGTH_MAX);
+}
