@@ -30,7 +30,7 @@ export const CUSTOMERS_QUICK: CustomerEffort = [
 
 /** The sizes that Node.js 24 derives from the chart's memory limit of 512 MiB. */
 const HEAP_OPTIONS = '--max-old-space-size=256 --max-semi-space-size=1';
-const CLI = fileURLToPath(new URL('../../dist/cli/weir.js', import.meta.url));
+export const CLI = fileURLToPath(new URL('../../dist/cli/weir.js', import.meta.url));
 const FILES = {
   'shop.yaml': `domain: shop
 descriptors:
@@ -192,7 +192,7 @@ async function finishStep(
   };
 }
 
-async function awaitCustomers(replica: Service, count: number): Promise<void> {
+export async function awaitCustomers(replica: Service, count: number): Promise<void> {
   const since = performance.now();
   while ((await replica.metricSum('weir_standing_limits')) < count) {
     if (performance.now() - since > LOAD_MS_MAX)
@@ -226,12 +226,12 @@ async function readStall({ child }: Service): Promise<Stall> {
   return { stallMs: Number(elapsed), stallCpuMs: Number(cpu) };
 }
 
-function formatId(index: number): string {
+export function formatId(index: number): string {
   return `cus_${String(index).padStart(14, '0')}`;
 }
 
 /** One customer in ten has its own limit. Another `dayShift` changes every record. */
-function writeTable(path: string, size: number, dayShift: number): void {
+export function writeTable(path: string, size: number, dayShift: number): void {
   writeFileSync(path, 'customer,plan,monthly,billing_day\n');
   for (let start = 0; start < size; start += ROWS_PER_WRITE) {
     const lines = Array.from({ length: Math.min(ROWS_PER_WRITE, size - start) }, (_, offset) => {

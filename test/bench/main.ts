@@ -5,6 +5,7 @@
  * - `--quick` measures the most important rows in less than a minute.
  * - `--peer ADDRESS,PID` compares Weir with another RateLimitService (see peer.ts).
  * - `--customers` measures import, export, usage listing and start with up to a million customers (see customers.ts).
+ *   It then compares the cost of a request with and without `customer_key`. `--rows customer_key` runs only that part.
  * - `--cost` measures the total cost of the service and Redis (see cost/total-cost.ts).
  * - `--leased [--control MAIN]` measures leased rates and many leased keys, beside another build's `main.js`.
  * - `--sizing` compares measurements with the estimates of `weir plan`.
@@ -16,7 +17,13 @@ import { parseArgs } from 'node:util';
 import { build } from '../../scripts/build.mjs';
 import { describeMachine, FULL, QUICK, runBench } from './bench.ts';
 import { runTotalCost } from './cost/total-cost.ts';
-import { CUSTOMERS_FULL, CUSTOMERS_QUICK, runCustomerBench } from './customers.ts';
+import { compareCustomerKey } from './customer-key.ts';
+import {
+  CUSTOMERS_FULL,
+  CUSTOMERS_QUICK,
+  type CustomerEffort,
+  runCustomerBench,
+} from './customers.ts';
 import { MAIN } from './lean.ts';
 import { runLeasedRates } from './leased-rates.ts';
 import { pinGenerator } from './one-core.ts';
@@ -56,7 +63,9 @@ else await measureAll();
 async function measureCustomers(): Promise<void> {
   await build();
   print(await describeMachine());
-  await runCustomerBench(values.quick ? CUSTOMERS_QUICK : CUSTOMERS_FULL, print);
+  const sizes = values.quick ? CUSTOMERS_QUICK : CUSTOMERS_FULL;
+  if (values.rows !== 'customer_key') await runCustomerBench(sizes, print);
+  await compareCustomerKey(sizes.at(-1) as CustomerEffort[number], print);
 }
 
 /** With `--quick`, the run has fewer distinct values and no column for 0.3.0. */
