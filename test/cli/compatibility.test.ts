@@ -38,3 +38,16 @@ test('weir check --for 0.3.0 accepts the keys and numbers that 0.3.0 introduced'
   expect(weir(['check', '--for', '0.2.0', 'DIR'], files).code).toBe(1);
   expect(weir(['check', '--for', '0.3.0', 'DIR'], files).code).toBe(0);
 });
+
+test('0.4.0 supports neither customer_key nor an unlimited plan', () => {
+  const limit = '{unit: day, requests_per_unit: 1, plans: {top: unlimited}}';
+  const files = {
+    a: `domain: x\ncustomer_key: a\ndescriptors: [{key: a, rate_limit: ${limit}}]\n`,
+  };
+  expect(weir(['check', '--for', '0.4.0', 'DIR'], files).printed).toEqual([
+    expect.stringContaining("does not support 'customer_key'"),
+    expect.stringContaining("does not support 'unlimited in plans'"),
+    '1 file, 1 rule: 2 errors, 0 warnings',
+  ]);
+  expect(weir(['check', '--for', '0.5.0', 'DIR'], files).code).toBe(0);
+});
