@@ -1,7 +1,8 @@
 /** Generates config/limits.schema.json, the JSON Schema for editors, from the field table. */
+import { CONFLICTS, type Trait } from '../../src/config/schema/conflicts.ts';
 import { FIELD_TABLE, getDescription } from '../../src/config/schema/field-table.ts';
 import type { Field, Level } from '../../src/config/schema/field-types.ts';
-import { isRequiredAt, mayBeNull } from '../../src/config/schema/fields.ts';
+import { formatChoices, isRequiredAt, mayBeNull } from '../../src/config/schema/fields.ts';
 
 type Schema = { readonly [keyword: string]: unknown };
 
@@ -11,31 +12,37 @@ const WEIR_ONLY_NOTE =
 /** A text value may be unquoted, and YAML then parses `10` as an integer and `yes` as a boolean. */
 const TEXT_TYPES = ['string', 'integer', 'boolean'];
 
-const FIELDS_CONFLICTING_WITH_UNLIMITED = FIELD_TABLE.filter(
-  ({ conflictsWithUnlimited }) => conflictsWithUnlimited,
+const ERRORS = CONFLICTS.flatMap(({ trait, others, isIgnored }) =>
+  isIgnored ? [] : others.map((other) => [trait, other] as const),
 );
 
 /** The constraints on `rate_limit` and on each item of `rate_limits`. */
 const LIMIT: Schema = {
   type: ['object', 'null'],
-  if: {
-    type: 'object',
-    properties: { unlimited: { const: true } },
-    required: ['unlimited'],
-  },
-  // oxlint-disable-next-line unicorn/no-thenable -- `then` is a JSON Schema keyword
-  then: {
-    not: { anyOf: FIELDS_CONFLICTING_WITH_UNLIMITED.map(({ name }) => ({ required: [name] })) },
-  },
+  if: buildTraitSchema({ key: 'unlimited', when: true }),
   else: { required: ['unit'] },
+  not: {
+    anyOf: ERRORS.filter(([, other]) => !other.isOnDescriptor).map((pair) => ({
+      allOf: pair.map(buildTraitSchema),
+    })),
+  },
 };
+
+/** Each schema matches a descriptor whose own keys conflict with one of its limits. */
+const DESCRIPTOR_CONFLICTS = ERRORS.filter(([, other]) => other.isOnDescriptor).flatMap(
+  ([trait, other]) =>
+    [
+      buildKeySchema('rate_limit', buildTraitSchema(trait)),
+      buildKeySchema('rate_limits', { type: 'array', contains: buildTraitSchema(trait) }),
+    ].map((limit) => ({ allOf: [limit, buildTraitSchema(other)] })),
+);
 
 /** A level is a kind of YAML map in a limits file. `buildMapSchema` adds the properties to these schemas. */
 const LEVELS: Readonly<Record<Exclude<Level, 'root' | 'other'>, Schema>> = {
   descriptor: {
     description: 'A rule that matches one entry of a descriptor.',
     type: 'object',
-    not: { required: ['rate_limit', 'rate_limits'] },
+    not: { anyOf: [{ required: ['rate_limit', 'rate_limits'] }, ...DESCRIPTOR_CONFLICTS] },
   },
   rate_limit: { description: 'Requests per unit of time, or unlimited.', ...LIMIT },
   rate_limits: { description: 'One limit in a rate_limits list.', ...LIMIT },
@@ -73,8 +80,31 @@ function buildMapSchema(level: Level): Schema {
 }
 
 function buildPropertySchema(field: Field, level: Level): Schema {
-  const description = `${getDescription(field, level)}${field.isWeirOnly ? WEIR_ONLY_NOTE : ''}`;
+  const description = `${getDescription(field, level)}${describeConflicts(field)}${field.isWeirOnly ? WEIR_ONLY_NOTE : ''}`;
   return { description, ...buildTypeSchema(field, level) };
+}
+
+function describeConflicts({ name }: Field): string {
+  const conflict = CONFLICTS.find(({ trait }) => trait.key === name);
+  if (conflict === undefined) return '';
+  const others = formatChoices(conflict.others.map(({ key, text }) => text ?? key));
+  return ` ${conflict.isIgnored ? 'Has no effect' : 'Cannot be combined'} with ${others}.`;
+}
+
+function buildTraitSchema({ key, when, isOnDescriptor }: Trait): Schema {
+  if (when === undefined) return buildKeySchema(key, {});
+  if (when === true) return buildKeySchema(key, { const: true });
+  if (typeof when === 'object')
+    return buildKeySchema(key, { type: 'string', pattern: buildCaseInsensitivePattern(when) });
+  return buildKeySchema(
+    key,
+    isOnDescriptor ? { type: 'array', minItems: when } : { type: 'integer', minimum: when },
+  );
+}
+
+/** Matches a map that has the key with a value that matches `value`. */
+function buildKeySchema(key: string, value: Schema): Schema {
+  return { type: 'object', required: [key], properties: { [key]: value } };
 }
 
 function buildTypeSchema(field: Field, level: Level): Schema {

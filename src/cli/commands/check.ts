@@ -5,6 +5,7 @@
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import { CheckedLimits } from '../../config/check-limits.ts';
+import { CALENDAR_SETTINGS } from '../../config/descriptors/simple-keys.ts';
 import {
   type DirectoryContents,
   readLimitsDirectory,
@@ -18,7 +19,10 @@ import {
   sortByPosition,
 } from '../../config/problem.ts';
 import { DIRECTORY_BYTES_MAX } from '../../config/size-limits.ts';
+import type { Unit } from '../../core/rules/unit.ts';
+import { Calendar } from '../../core/rules/window.ts';
 import { runTests, type TestResults } from '../../limit-tests/run-tests.ts';
+import { type Environment, readSettings } from '../../settings/read-settings.ts';
 import { defineCommand, type OptionValues } from '../command.ts';
 import { COMPATIBILITY_TARGETS, findUnsupportedKeys } from '../compatibility.ts';
 import { ExitCode, UsageError } from '../errors.ts';
@@ -44,7 +48,9 @@ const EXIT_CODES = {
 export const checkCommand = defineCommand({
   name: 'check',
   summary: 'Validate limits files',
-  details: 'Prints every problem as `file:line:column path message`.',
+  details:
+    'Prints every problem as `file:line:column path message`. Settings that align windows to the calendar, such as ' +
+    'USE_CALENDAR_MONTH_RATE_LIMIT, can make a file invalid, so set them as you do for the service.',
   arguments: {
     paths: {
       help: 'one directory, or several files to check together; use - for standard input',
@@ -55,7 +61,7 @@ export const checkCommand = defineCommand({
   exitCodes: EXIT_CODES,
   run: ({ paths, json, ...options }, context) =>
     withLimitsInput([...paths, options.tests], context, (input) => {
-      const result = checkLimits(paths, options, input);
+      const result = checkLimits(paths, options, context.env, input);
       const { contents, testCount } = result;
       if (
         contents.problem === null &&
@@ -136,7 +142,7 @@ export const referenceCheckCommand = defineCommand({
     output.print('checking rate limit configs...');
     output.print(`loading config directory: ${directory}`);
     const options = { mergeDomains, ignoreDotFiles: false, tests: undefined, for: undefined };
-    const { contents, problems } = checkLimits([directory], options);
+    const { contents, problems } = checkLimits([directory], options, {});
     for (const { file } of contents.files) output.print(`opening config file: ${file}`);
     // `problem.reference` is envoyproxy/ratelimit's message for the problem, or empty if there is no such message.
     const errors = problems.filter((problem) => isError(problem) && problem.reference !== '');
@@ -180,13 +186,26 @@ function parseReferenceFlags(flags: readonly string[]): {
 export function readLimits(
   paths: readonly string[],
   { mergeDomains, ignoreDotFiles }: OptionValues<typeof FILE_OPTIONS>,
+  env: Environment,
   input?: LimitsFile,
 ): { readonly contents: DirectoryContents; readonly checked: CheckedLimits | null } {
   const contents = readPaths(paths, ignoreDotFiles, input);
   return {
     contents,
-    checked: contents.problem === null ? new CheckedLimits(contents.files, mergeDomains) : null,
+    checked:
+      contents.problem === null
+        ? new CheckedLimits(contents.files, mergeDomains, new Map(), readCalendarUnits(env))
+        : null,
   };
+}
+
+/** Reads only the calendar settings, so that a problem with another setting does not fail the check. */
+function readCalendarUnits(env: Environment): readonly Unit[] {
+  const result = readSettings(
+    Object.fromEntries(Object.values(CALENDAR_SETTINGS).map((name) => [name, env[name]])),
+  );
+  if ('problems' in result) throw new UsageError(result.problems.join('; '));
+  return new Calendar(result.settings.counters.calendar).calendarUnits;
 }
 
 interface CheckResult {
@@ -203,9 +222,10 @@ interface CheckResult {
 function checkLimits(
   paths: readonly string[],
   options: OptionValues<typeof OPTIONS>,
+  env: Environment,
   input?: LimitsFile,
 ): CheckResult {
-  const { contents, checked } = readLimits(paths, options, input);
+  const { contents, checked } = readLimits(paths, options, env, input);
   if (checked === null) {
     return {
       contents,

@@ -67,7 +67,7 @@ export const diffCommand = defineCommand({
       const options = { ...flags, input };
       if (second === undefined) return diffWithServer(null, first, options, context);
       if (options.server !== undefined) return diffWithServer(first, second, options, context);
-      const [old, next] = compilePaths([first, second], options, output) as [Domains, Domains];
+      const [old, next] = compilePaths([first, second], options, context) as [Domains, Domains];
       return printDiff({ old, next }, null, options, output);
     });
   },
@@ -84,7 +84,7 @@ async function diffWithServer(
   const [next, old] = compilePaths(
     oldPath === null ? [newPath] : [newPath, oldPath],
     options,
-    output,
+    context,
   ) as [Domains, Domains?];
   const active = await fetchActiveLimits(client, output);
   const isRestricted = await checkTokenDomains(client, next);
@@ -172,10 +172,14 @@ function formatComparison({ changes, unchanged }: Comparison): string[] {
 }
 
 /** Compiles the limits at each path. If any are invalid, prints the errors of all paths and then throws. */
-function compilePaths(paths: readonly string[], options: Options, output: Output): Domains[] {
+function compilePaths(
+  paths: readonly string[],
+  options: Options,
+  { env, output }: Context,
+): Domains[] {
   const failures: string[] = [];
   const all = paths.flatMap((path) => {
-    const { contents, checked } = readLimits([path], options, options.input);
+    const { contents, checked } = readLimits([path], options, env, options.input);
     const errors = checked?.outcomes.flatMap(({ problems }) => problems).filter(isError) ?? [
       contents.problem as Problem,
     ];

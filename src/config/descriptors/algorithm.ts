@@ -20,7 +20,7 @@ export function findAlgorithmProblem(
   tree: TreeMap,
   limit: LimitConfig,
 ): readonly [key: string, message: string] | null {
-  const { unlimited, isLeased, requestsPerUnit } = limit;
+  const { requestsPerUnit } = limit;
   const algorithm = readAlgorithm(tree);
   const hasBurst = typeof tree['burst'] === 'number';
   if (requestsPerUnit > getRequestsMax(tree)) {
@@ -28,16 +28,6 @@ export function findAlgorithmProblem(
     return [
       'requests_per_unit',
       `requests_per_unit cannot exceed ${COUNT_MAX} with ${setting}. Remove that setting, or use a smaller limit with a shorter unit`,
-    ];
-  }
-  if (unlimited && (algorithm !== undefined || hasBurst)) {
-    const key = hasBurst ? 'burst' : 'algorithm';
-    return [key, `${key} cannot be combined with unlimited: remove one of them`];
-  }
-  if (algorithm !== undefined && isLeased === true) {
-    return [
-      'algorithm',
-      `algorithm: ${algorithm} cannot be combined with quota: leased. Remove one of them`,
     ];
   }
   if (hasBurst && algorithm !== 'token_bucket') {
@@ -53,15 +43,6 @@ export function findAlgorithmProblem(
     ];
   }
   return null;
-}
-
-/** Returns an error message if `keep_periods` conflicts with another key of the limit, and otherwise null. */
-export function findKeepPeriodsProblem(tree: TreeMap, limit: LimitConfig): string | null {
-  const { unlimited, isLeased, algorithm } = limit;
-  if (typeof tree['keep_periods'] !== 'number' || !(unlimited || isLeased || algorithm))
-    return null;
-  const other = unlimited ? 'unlimited' : isLeased ? 'quota: leased' : `algorithm: ${algorithm}`;
-  return `keep_periods cannot be combined with ${other}. Remove one of them`;
 }
 
 /** Returns the time an empty token bucket takes to refill. This is also the counter's TTL in Redis, so it is capped. */

@@ -12,14 +12,7 @@ export function readBlockFor(tree: TreeMap, problems: DescriptorProblems): Limit
   if (tree[KEY] === undefined) return {};
   const text = asString(tree[KEY]);
   const blockMs = parseDuration(text, DURATION_SYNTAX);
-  if (tree['unlimited'] === true) {
-    problems.error([KEY], `${KEY} cannot be combined with unlimited: remove one of them`);
-  } else if (tree['quota'] === 'leased') {
-    problems.error(
-      [KEY],
-      `${KEY} cannot be combined with quota: leased, because every request would have to read the block from Redis. Remove one of them`,
-    );
-  } else if (blockMs === null) {
+  if (blockMs === null) {
     problems.error([KEY], `invalid duration '${text}': use a value such as 30s, 15m, 1h30m or 1d`);
   } else if (blockMs === 0 || blockMs > BLOCK_MS_MAX) {
     problems.error([KEY], `${KEY} must be between 1s and 365d, not ${text}`);

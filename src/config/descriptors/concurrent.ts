@@ -16,9 +16,6 @@ const EXPIRES_SYNTAX = /^\d{1,9} ?[smhd]$/;
 const ERRORS = {
   requests: 'requests is missing: set it to the maximum number of concurrent requests',
   expires: 'expires is missing: set it to the longest time a request can take, such as 5m',
-  leased: 'quota: leased cannot be combined with concurrent. Remove one of them',
-  unlimited:
-    'unlimited cannot be combined with concurrent: to limit only concurrency, remove this rate limit',
   name: "the name 'concurrent' is reserved for the concurrency limit: rename that entry of rate_limits",
 };
 
@@ -33,7 +30,6 @@ export function readConcurrent(
   if (requests === null) problems.error([KEY, 'requests'], ERRORS.requests);
   const expiresMs = readExpires(asString(tree['expires']), problems);
   if (rateLimits.some(({ label }) => label === KEY)) problems.error([KEY], ERRORS.name);
-  checkRateLimitCompatibility(item, problems);
   return {
     requestsPerUnit: requests ?? 0,
     unit: Unit.UNKNOWN,
@@ -60,17 +56,4 @@ function readExpires(text: string, problems: DescriptorProblems): number {
     problems.error(path, `expires must be between 1 second and 10 years, not ${text}`);
   }
   return ms ?? 1000;
-}
-
-/** Checks that a lone rate limit can be combined with `concurrent`. DescriptorReader checks lists of several limits. */
-function checkRateLimitCompatibility(
-  { rate_limit: single, rate_limits: list }: TreeMap,
-  problems: DescriptorProblems,
-): void {
-  const isSingleEntryList = Array.isArray(list) && list.length === 1;
-  const limit = isSingleEntryList ? list[0] : single;
-  if (!isTreeMap(limit)) return;
-  const path = isSingleEntryList ? ['rate_limits', 0] : ['rate_limit'];
-  if (limit['unlimited'] === true) problems.error([...path, 'unlimited'], ERRORS.unlimited);
-  else if (limit['quota'] === 'leased') problems.error([...path, 'quota'], ERRORS.leased);
 }

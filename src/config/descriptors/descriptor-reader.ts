@@ -14,10 +14,11 @@ import { formatRate, isUnit, parseUnit, type Unit } from '../../core/rules/unit.
 import { isWildcard } from '../../core/rules/wildcard.ts';
 import { findMultiplierProblem } from '../../core/rules/window.ts';
 import type { Path, ProblemList } from '../problem-list.ts';
+import { findConflicts } from '../schema/conflicts.ts';
 import { formatShownFields } from '../schema/shown-fields.ts';
 import type { Locator } from '../yaml/locator.ts';
 import { isTreeMap, type TreeMap, type TreeValue } from '../yaml/tree.ts';
-import { findAlgorithmProblem, findKeepPeriodsProblem, readAlgorithm } from './algorithm.ts';
+import { findAlgorithmProblem, readAlgorithm } from './algorithm.ts';
 import { readBlockFor } from './block-for.ts';
 import { readConcurrent } from './concurrent.ts';
 import { readCustomerKey } from './customer-key.ts';
@@ -40,13 +41,12 @@ import {
   readMatcher,
 } from './matchers.ts';
 import { inheritOnLimit, readOnLimit } from './on-limit.ts';
-import { findIgnoredKeys, readPassthroughKeys } from './passthrough-keys.ts';
+import { readPassthroughKeys } from './passthrough-keys.ts';
 import { readPlans } from './plans.ts';
 import { findNearestUnit, RuleHints, UNIT_CHOICES } from './rule-hints.ts';
 import {
   formatLeasedCalendarError,
   formatLeasedPerValueWarning,
-  LEASED_MULTIPLIER_ERROR,
   readReplaces,
   readRequiredKeys,
 } from './simple-keys.ts';
@@ -58,10 +58,6 @@ const EMPTY_LIST_ERROR =
   'rate_limits is empty, so nothing would be limited: add a limit or remove the key';
 const RATE_LIMIT_AND_LIST_ERROR =
   'rate_limits cannot be combined with rate_limit: move that limit into the list';
-const UNLIMITED_IN_LIST_ERROR =
-  'unlimited cannot be combined with other limits, which would still apply: remove it or the others';
-const LEASED_IN_LIST_ERROR =
-  'quota: leased cannot be combined with other limits. Remove quota or the other limits';
 
 const LEASED_COSTS_WARNING =
   'quota: leased does not suit reported costs, which other replicas may not see. Remove quota, or set costs: upfront if no cost is reported';
@@ -315,14 +311,10 @@ export class DescriptorReader {
     return limits;
   }
 
-  /**
-   * Labels an entry of `rate_limits`. Reports an error if the limit is unlimited or leased, or if its label is taken.
-   */
+  /** Labels an entry of `rate_limits`. Reports an error if its label is taken. */
   #labelListEntry(others: readonly LimitConfig[], limit: LimitConfig): LimitConfig {
     const label = limit.name === '' ? formatRate(limit) : limit.name;
-    if (limit.unlimited) this.#error('unlimited', UNLIMITED_IN_LIST_ERROR);
-    else if (limit.isLeased === true) this.#error('quota', LEASED_IN_LIST_ERROR);
-    else if (others.some((other) => other.label === label)) {
+    if (others.some((other) => other.label === label)) {
       this.#error(
         'name',
         `another limit in this list is also named '${label}': give each limit a unique name`,
@@ -336,6 +328,10 @@ export class DescriptorReader {
     const unitName = asString(tree['unit']);
     const unit = parseUnit(unitName);
     this.#checkUnit(unitName, isUnit(unit), unlimited);
+    for (const { key, message, isIgnored } of findConflicts(tree, item)) {
+      if (isIgnored) this.#warn(key, message);
+      else this.#error(key, message);
+    }
     const { requests_per_unit: requests } = tree;
     if (!unlimited && (requests === undefined || requests === null)) {
       this.#warn(
@@ -350,14 +346,12 @@ export class DescriptorReader {
       name: asString(tree['name']),
       replaces: readReplaces(tree, this.#reporter),
     };
-    const { unit_multiplier: specifiedMultiplier } = tree;
-    const unitMultiplier = typeof specifiedMultiplier === 'number' ? specifiedMultiplier : 1;
-    if (typeof specifiedMultiplier === 'number') this.#checkMultiplier(limit, specifiedMultiplier);
+    const unitMultiplier =
+      typeof tree['unit_multiplier'] === 'number' ? tree['unit_multiplier'] : 1;
     const isLeased = tree['quota'] === 'leased';
-    if (isLeased) this.#checkLeased(limit, unitMultiplier, perValueDescriptorName);
     const algorithm = readAlgorithm(tree);
-    const candidateLimit = { ...limit, unitMultiplier, ...(algorithm && { algorithm }) };
-    this.#checkCompatibility(tree, { ...candidateLimit, ...(isLeased && { isLeased }) });
+    this.#checkWindow(tree, limit, unitMultiplier);
+    if (isLeased) this.#checkLeased(unit, perValueDescriptorName);
     const block = readBlockFor(tree, this.#reporter);
     const displayLines = [
       ...formatShownFields(tree, 'rate_limits'),
@@ -381,46 +375,28 @@ export class DescriptorReader {
     };
   }
 
-  #checkCompatibility(tree: TreeMap, limit: LimitConfig): void {
-    const problem = findAlgorithmProblem(tree, limit);
-    if (problem !== null) this.#error(...problem);
-    const conflict = findCalendarProblem(tree, limit);
-    if (conflict !== null) this.#error(...conflict);
-    const keepPeriodsProblem = findKeepPeriodsProblem(tree, limit);
-    if (keepPeriodsProblem !== null) this.#error('keep_periods', keepPeriodsProblem);
-    for (const warning of findIgnoredKeys(tree)) this.#warn(...warning);
+  #checkWindow(tree: TreeMap, limit: LimitConfig, multiplier: number): void {
+    const { unit } = limit;
+    const tooLong = isUnit(unit) ? findMultiplierProblem(unit, multiplier) : null;
+    if (tooLong !== null)
+      this.#error('unit_multiplier', `unit_multiplier: ${multiplier} ${tooLong}`);
+    for (const problem of [findAlgorithmProblem(tree, limit), findCalendarProblem(tree, unit)])
+      if (problem !== null) this.#error(...problem);
     this.#startKeys.add(tree, this.#pathTo('starts_on'));
   }
 
-  #checkMultiplier({ unlimited, unit }: LimitConfig, multiplier: number): void {
-    const problem = isUnit(unit) ? findMultiplierProblem(unit, multiplier) : null;
-    if (unlimited) {
-      this.#error('unit_multiplier', 'should not specify unit_multiplier when unlimited');
-    } else if (problem !== null) {
-      this.#error('unit_multiplier', `unit_multiplier: ${multiplier} ${problem}`);
-    }
-  }
-
-  #checkLeased(
-    { unlimited, unit }: LimitConfig,
-    multiplier: number,
-    perValueDescriptorName: string,
-  ): void {
+  #checkLeased(unit: Unit, perValueDescriptorName: string): void {
     this.#leasedPaths.set(this.descriptors.length, this.#pathTo('quota'));
-    if (unlimited) this.#error('quota', 'should not specify quota when unlimited');
-    else if (multiplier > 1) this.#error('quota', LEASED_MULTIPLIER_ERROR);
-    else if (this.#calendarUnits.includes(unit))
-      this.#error('quota', formatLeasedCalendarError(unit));
+    if (this.#calendarUnits.includes(unit)) this.#error('quota', formatLeasedCalendarError(unit));
     else if (perValueDescriptorName !== '')
       this.#warn('quota', formatLeasedPerValueWarning(perValueDescriptorName));
   }
 
   #checkUnit(name: string, isKnown: boolean, unlimited: boolean): void {
-    if (unlimited && isKnown) {
-      this.#error('unit', 'should not specify rate limit unit when unlimited');
-    } else if (unlimited && name !== '') {
+    if (isKnown) return;
+    if (unlimited && name !== '') {
       this.#warn('unit', `unit '${name}' is ignored because the limit is unlimited`);
-    } else if (!unlimited && !isKnown) {
+    } else if (!unlimited) {
       const reference = `invalid rate limit unit '${name}'`;
       const nearest = findNearestUnit(name);
       const [multiplier = '1'] = /^\d+/.exec(name) ?? [];

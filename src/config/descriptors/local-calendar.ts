@@ -1,9 +1,9 @@
 /** Validates `calendar`, `starts_on` and `timezone`. */
 
 import { findClosestName } from '../../core/edit-distance.ts';
-import type { LimitConfig } from '../../core/rules/limits-file.ts';
 import { isTimeZone } from '../../core/rules/time-zone.ts';
 import { formatUnit, Unit } from '../../core/rules/unit.ts';
+import { formatChoices } from '../schema/fields.ts';
 import type { TreeMap } from '../yaml/tree.ts';
 import { asString } from './matchers.ts';
 import { findStartsOnProblem } from './starts-on.ts';
@@ -45,40 +45,20 @@ function normalize(name: string): string {
 /** Returns the first error in `calendar` or `starts_on` and the key it concerns, or null. */
 export function findCalendarProblem(
   tree: TreeMap,
-  limit: LimitConfig,
+  unit: Unit,
 ): readonly [key: string, message: string] | null {
   if (tree['starts_on'] !== undefined) {
-    const conflict = findConflict(limit, 'starts_on', 'starts_on', STARTS_ON_UNITS);
-    const problem = conflict ?? findStartsOnProblem(tree, limit.unit);
+    const problem =
+      findUnitProblem(unit, 'starts_on', STARTS_ON_UNITS) ?? findStartsOnProblem(tree, unit);
     return problem === null ? null : ['starts_on', problem];
   }
-  const conflict =
-    tree['calendar'] === true
-      ? findConflict(limit, 'calendar', 'calendar: true', CALENDAR_UNITS)
-      : null;
-  return conflict === null ? null : ['calendar', conflict];
+  const problem =
+    tree['calendar'] === true ? findUnitProblem(unit, 'calendar: true', CALENDAR_UNITS) : null;
+  return problem === null ? null : ['calendar', problem];
 }
 
-/** Returns why the limit cannot use calendar windows, or null. `keyAsWritten` is, for example, `calendar: true`. */
-function findConflict(
-  { unit, unlimited, unitMultiplier = 1, algorithm, isLeased }: LimitConfig,
-  key: string,
-  keyAsWritten: string,
-  units: readonly Unit[],
-): string | null {
-  if (unlimited) return `${key} cannot be combined with unlimited: remove one of them`;
-  if (unit !== Unit.UNKNOWN && !units.includes(unit)) {
-    const names = units
-      .map((supported) => formatUnit(supported))
-      .join(', ')
-      .replace(/, (?=\w+$)/, ' or ');
-    return `${keyAsWritten} requires the unit ${names}, not ${formatUnit(unit)}`;
-  }
-  if (unitMultiplier > 1)
-    return `${keyAsWritten} cannot be combined with unit_multiplier: remove one of them`;
-  if (algorithm !== undefined) {
-    return `${keyAsWritten} requires fixed windows: remove ${key} or 'algorithm: ${algorithm}'`;
-  }
-  if (isLeased === true) return `${key} cannot be combined with quota: leased. Remove one of them`;
-  return null;
+function findUnitProblem(unit: Unit, keyAsWritten: string, units: readonly Unit[]): string | null {
+  if (unit === Unit.UNKNOWN || units.includes(unit)) return null;
+  const names = formatChoices(units.map((supported) => formatUnit(supported)));
+  return `${keyAsWritten} requires the unit ${names}, not ${formatUnit(unit)}`;
 }

@@ -7,7 +7,7 @@ import { isTreeMap, type TreeMap } from '../yaml/tree.ts';
 import { asString, type DescriptorProblems } from './matchers.ts';
 
 /** For each unit, the setting that aligns its windows to the calendar. */
-const CALENDAR_SETTINGS: Readonly<Partial<Record<Unit, string>>> = {
+export const CALENDAR_SETTINGS: Readonly<Partial<Record<Unit, string>>> = {
   [Unit.WEEK]: 'WEEK_RATE_LIMIT_RESET_DAY',
   [Unit.MONTH]: 'USE_CALENDAR_MONTH_RATE_LIMIT',
   [Unit.YEAR]: 'USE_CALENDAR_YEAR_RATE_LIMIT',
@@ -55,9 +55,6 @@ export function formatLeasedCalendarError(unit: Unit): string {
   const name = UNIT_NAMES[unit]?.toLowerCase();
   return `quota: leased cannot be used with unit: ${name} while ${CALENDAR_SETTINGS[unit]} is set. Remove quota or unset that setting`;
 }
-
-export const LEASED_MULTIPLIER_ERROR =
-  'quota: leased cannot be combined with unit_multiplier. Remove one of them';
 
 export function formatLeasedPerValueWarning(descriptorName: string): string {
   return `'${descriptorName}' has a counter for each value, but a replica can lease at most ${SHARES_PER_SESSION_MAX} counters`;

@@ -319,11 +319,10 @@ export const FIELD_TABLE: readonly Field[] = [
     kind: 'word',
     words: ['leased'],
     isWeirOnly: true,
-    conflictsWithUnlimited: true,
     isShownInExplain: true,
     docs: {
       rate_limit:
-        '`leased` avoids a Redis call per request: an elected replica divides the limit into shares, and each replica enforces its share locally. With unit: second, quota refills evenly and allows bursts of 10% of the limit. With longer units, requests are counted per window. Cannot be combined with unlimited.',
+        '`leased` avoids a Redis call per request: an elected replica divides the limit into shares, and each replica enforces its share locally. With unit: second, quota refills evenly and allows bursts of 10% of the limit. With longer units, requests are counted per window.',
     },
   },
 ];

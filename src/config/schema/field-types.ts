@@ -57,8 +57,6 @@ export interface Field {
   readonly since?: string;
   /** The release that allowed the key at the top level, if later than `since`. */
   readonly sinceAtTop?: string;
-  /** The key has no meaning in an `unlimited` limit. */
-  readonly conflictsWithUnlimited?: true;
   /**
    * The parser copies the key's value to this field of `LimitOptions`, unless the value is `false`. Requires
    * `isShownInExplain`.

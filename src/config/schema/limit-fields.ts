@@ -7,7 +7,6 @@ export const LIMIT_FIELDS: readonly Field[] = [
     name: 'unit',
     kind: 'text',
     words: ['second', 'minute', 'hour', 'day', 'week', 'month', 'year'],
-    conflictsWithUnlimited: true,
     docs: {
       rate_limit:
         'second, minute, hour, day, week, month (30 days) or year (365 days), case-insensitive. Windows are aligned to the Unix epoch, unless a setting such as USE_CALENDAR_MONTH_RATE_LIMIT changes that.',
@@ -29,10 +28,9 @@ export const LIMIT_FIELDS: readonly Field[] = [
     isWeirOnly: true,
     since: '0.3.0',
     isShownInExplain: true,
-    conflictsWithUnlimited: true,
     docs: {
       rate_limit:
-        'The limit for each plan, such as { business: 5000, enterprise: unlimited }. An unlimited plan is still counted. Assign customers to plans with `weir customer set`. Cannot be combined with unlimited.',
+        'The limit for each plan, such as { business: 5000, enterprise: unlimited }. An unlimited plan is still counted. Assign customers to plans with `weir customer set`.',
     },
   },
   {
@@ -43,10 +41,9 @@ export const LIMIT_FIELDS: readonly Field[] = [
     isWeirOnly: true,
     since: '0.2.0',
     isShownInExplain: true,
-    conflictsWithUnlimited: true,
     docs: {
       rate_limit:
-        'The window length in units, from 1 to 10000 and at most 10 years. For example, 5 with unit: minute gives a 5-minute window. These windows are always aligned to the Unix epoch. Cannot be combined with unlimited or quota: leased.',
+        'The window length in units, from 1 to 10000 and at most 10 years. For example, 5 with unit: minute gives a 5-minute window. These windows are always aligned to the Unix epoch.',
     },
   },
   {
@@ -55,11 +52,10 @@ export const LIMIT_FIELDS: readonly Field[] = [
     isWeirOnly: true,
     since: '0.2.0',
     isShownInExplain: true,
-    conflictsWithUnlimited: true,
     property: 'usesCalendar',
     docs: {
       rate_limit:
-        'Aligns windows to the calendar in `timezone`: days start at midnight, weeks on Monday (or week_starts), months on the 1st and years on January 1. Requires fixed windows and a unit of day or longer. Cannot be combined with unit_multiplier, unlimited or quota: leased.',
+        'Aligns windows to the calendar in `timezone`: days start at midnight, weeks on Monday (or week_starts), months on the 1st and years on January 1. Requires fixed windows and a unit of day or longer.',
     },
   },
   {
@@ -68,10 +64,9 @@ export const LIMIT_FIELDS: readonly Field[] = [
     isWeirOnly: true,
     since: '0.3.0',
     isShownInExplain: true,
-    conflictsWithUnlimited: true,
     docs: {
       rate_limit:
-        "Starts each month or year on the customer's billing day, in `timezone`. Specify the day, such as 15 or 2026-03-15, or the key of the request entry that supplies the day. A customer limit can override the day. Requires fixed windows and a unit of month or year. Cannot be combined with unit_multiplier, unlimited or quota: leased.",
+        "Starts each month or year on the customer's billing day, in `timezone`. Specify the day, such as 15 or 2026-03-15, or the key of the request entry that supplies the day. A customer limit can override the day. Requires fixed windows and a unit of month or year.",
     },
   },
   {
@@ -81,10 +76,9 @@ export const LIMIT_FIELDS: readonly Field[] = [
     isWeirOnly: true,
     since: '0.2.0',
     isShownInExplain: true,
-    conflictsWithUnlimited: true,
     docs: {
       rate_limit:
-        'fixed_window (the default) resets the counter in each window. sliding_window enforces the limit over any window-length interval. token_bucket refills evenly and allows bursts of up to `burst`. By default, sliding windows and token buckets do not charge rejected requests. Cannot be combined with unlimited or quota: leased.',
+        'fixed_window (the default) resets the counter in each window. sliding_window enforces the limit over any window-length interval. token_bucket refills evenly and allows bursts of up to `burst`. By default, sliding windows and token buckets do not charge rejected requests.',
     },
   },
   {
@@ -95,7 +89,6 @@ export const LIMIT_FIELDS: readonly Field[] = [
     isWeirOnly: true,
     since: '0.2.0',
     isShownInExplain: true,
-    conflictsWithUnlimited: true,
     property: 'burst',
     docs: {
       rate_limit:
@@ -123,10 +116,9 @@ export const LIMIT_FIELDS: readonly Field[] = [
     isWeirOnly: true,
     since: '0.4.0',
     isShownInExplain: true,
-    conflictsWithUnlimited: true,
     docs: {
       rate_limit:
-        'How long to block a client after this limit rejects its request, such as 15m (1s to 365d). The block rejects all requests for the same counter. Blocked requests are not counted and do not prolong the block. Cannot be combined with unlimited or quota: leased.',
+        'How long to block a client after this limit rejects its request, such as 15m (1s to 365d). The block rejects all requests for the same counter. Blocked requests are not counted and do not prolong the block.',
     },
   },
   {
@@ -135,11 +127,10 @@ export const LIMIT_FIELDS: readonly Field[] = [
     isWeirOnly: true,
     since: '0.3.0',
     isShownInExplain: true,
-    conflictsWithUnlimited: true,
     property: 'warnsNear',
     docs: {
       rate_limit:
-        'Warns once per window when a counter reaches 80% of the limit (NEAR_LIMIT_RATIO). Weir adds the x-ratelimit-near header, records an event and increments a metric. Cannot be combined with unlimited or quota: leased.',
+        'Warns once per window when a counter reaches 80% of the limit (NEAR_LIMIT_RATIO). Weir adds the x-ratelimit-near header, records an event and increments a metric.',
     },
   },
   {
@@ -148,11 +139,10 @@ export const LIMIT_FIELDS: readonly Field[] = [
     isWeirOnly: true,
     since: '0.3.0',
     isShownInExplain: true,
-    conflictsWithUnlimited: true,
     property: 'suggests',
     docs: {
       rate_limit:
-        'Helps you choose a limit: the weir_limit_beyond_total metric counts the clients that lower and higher limits would have rejected. Cannot be combined with algorithm, unlimited or quota: leased.',
+        'Helps you choose a limit: the weir_limit_beyond_total metric counts the clients that lower and higher limits would have rejected.',
     },
   },
   {
@@ -163,11 +153,10 @@ export const LIMIT_FIELDS: readonly Field[] = [
     isWeirOnly: true,
     since: '0.4.0',
     isShownInExplain: true,
-    conflictsWithUnlimited: true,
     property: 'keptPeriods',
     docs: {
       rate_limit:
-        'How many past windows to keep for `weir usage`, from 1 to 100. Also records allowed and rejected hits separately. Requires fixed windows. Cannot be combined with unlimited or quota: leased.',
+        'How many past windows to keep for `weir usage`, from 1 to 100. Also records allowed and rejected hits separately. Requires fixed windows.',
     },
   },
   {
@@ -176,11 +165,10 @@ export const LIMIT_FIELDS: readonly Field[] = [
     isWeirOnly: true,
     since: '0.3.0',
     isShownInExplain: true,
-    conflictsWithUnlimited: true,
     property: 'isHidden',
     docs: {
       rate_limit:
-        'Omits this limit from response headers and bodies. Clients still get the retry delay. Cannot be combined with unlimited.',
+        'Omits this limit from response headers and bodies. Clients still get the retry delay.',
     },
   },
   {

@@ -10,8 +10,24 @@ import type { Entry, LimitOverride } from './request.ts';
 import type { Rule } from './rule.ts';
 import type { Calendar } from './window.ts';
 
-const HIDDEN_OPTIONS: LimitOptions = Object.freeze({ isHidden: true });
-const CALENDAR_OPTIONS: LimitOptions = Object.freeze({ usesCalendar: true });
+/**
+ * When a request-supplied limit inherits each option of its counterpart. The type makes a new option a compile error
+ * until it has a row here.
+ */
+const INHERITANCE: Readonly<
+  Record<keyof LimitOptions, 'always' | 'sameWindow' | 'enforced' | 'never'>
+> = {
+  isHidden: 'always',
+  usesCalendar: 'sameWindow',
+  keptPeriods: 'sameWindow',
+  // A request-supplied limit is always enforced, so a limit in shadow mode must not start lockouts through it.
+  blockMs: 'enforced',
+  // These options refer to the file's number of requests.
+  burst: 'never',
+  warnsNear: 'never',
+  suggests: 'never',
+};
+const INHERITANCE_ROWS = Object.entries(INHERITANCE) as [keyof LimitOptions, string][];
 
 /** Returns the file's limit with the same unit as the request's limit, or else the first candidate. */
 export function findCounterpart<T extends { readonly rule: Rule | null }>(
@@ -51,17 +67,17 @@ interface RequestRuleSettings {
  * other object as a Weir-only feature, and reset times may then differ from envoyproxy/ratelimit.
  */
 function inheritOptions(counterpart: Rule | null, sharesWindow: boolean): LimitOptions {
-  const { isHidden, usesCalendar, keptPeriods } = counterpart?.options ?? NO_LIMIT_OPTIONS;
-  if (sharesWindow && keptPeriods !== undefined)
-    return { keptPeriods, ...(isHidden && { isHidden }) };
-  if (isHidden) return HIDDEN_OPTIONS;
-  return sharesWindow && usesCalendar ? CALENDAR_OPTIONS : NO_LIMIT_OPTIONS;
-}
-
-/** A request-supplied limit is always enforced, so it does not inherit `block_for` from a limit in shadow mode. */
-function inheritBlockFor(counterpart: Rule | null, options: LimitOptions): LimitOptions {
-  const blockMs = counterpart?.shadowMode === false ? counterpart.options.blockMs : undefined;
-  return blockMs === undefined ? options : { ...options, blockMs };
+  if (counterpart === null || counterpart.options === NO_LIMIT_OPTIONS) return NO_LIMIT_OPTIONS;
+  let options: Record<string, unknown> | undefined;
+  for (const [name, when] of INHERITANCE_ROWS) {
+    const value = counterpart.options[name];
+    const isInherited =
+      when === 'always' ||
+      (when === 'sameWindow' && sharesWindow) ||
+      (when === 'enforced' && !counterpart.shadowMode);
+    if (value !== undefined && isInherited) (options ??= {})[name] = value;
+  }
+  return options ?? NO_LIMIT_OPTIONS;
 }
 
 export function createRequestRule(input: RequestRuleInput, settings: RequestRuleSettings): Rule {
@@ -88,7 +104,7 @@ export function createRequestRule(input: RequestRuleInput, settings: RequestRule
     replaces: [],
     countsRejected: counterpart?.countsRejected ?? false,
     costs: input.costs,
-    options: inheritBlockFor(counterpart, inheritOptions(counterpart, sharesWindow)),
+    options: inheritOptions(counterpart, sharesWindow),
     thresholds: null,
     plans: null,
     startsOn: sharesWindow ? counterpart.startsOn : null,

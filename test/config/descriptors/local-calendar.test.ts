@@ -36,9 +36,17 @@ test.each([
   [DAY.replace('day', 'second'), '', 'month or year, not second'],
   [DAY.replace('day', 'minute'), '', 'month or year, not minute'],
   [DAY.replace('day', 'hour'), '', 'month or year, not hour'],
-  [`${DAY}, unit_multiplier: 2`, '', 'calendar: true cannot be combined with unit_multiplier'],
-  [`${DAY}, algorithm: token_bucket`, '', "remove calendar or 'algorithm: token_bucket'"],
-  [`${DAY}, algorithm: sliding_window`, '', "remove calendar or 'algorithm: sliding_window'"],
+  [`${DAY}, unit_multiplier: 2`, '', 'calendar cannot be combined with unit_multiplier'],
+  [
+    `${DAY}, algorithm: token_bucket`,
+    '',
+    'calendar cannot be combined with algorithm: token_bucket',
+  ],
+  [
+    `${DAY}, algorithm: sliding_window`,
+    '',
+    'calendar cannot be combined with algorithm: sliding_window',
+  ],
   [`${DAY}, quota: leased`, '', 'calendar cannot be combined with quota: leased'],
   ['unlimited: true, calendar: true', '', 'cannot be combined with unlimited'],
 ])('weir check: %s, %s: %s', (limit, root, expected) => {
@@ -65,7 +73,10 @@ test.each([
   ['unit: month, requests_per_unit: 5, starts_on: k', "'k' is also a descriptor key"],
   [MONTH.replace('month', 'week'), 'starts_on requires the unit month or year, not week'],
   [`${MONTH}, unit_multiplier: 3`, 'starts_on cannot be combined with unit_multiplier'],
-  [`${MONTH}, algorithm: sliding_window`, "remove starts_on or 'algorithm: sliding_window'"],
+  [
+    `${MONTH}, algorithm: sliding_window`,
+    'starts_on cannot be combined with algorithm: sliding_window',
+  ],
   [
     `${MONTH}, quota: leased`,
     'starts_on cannot be combined with quota: leased. Remove one of them',

@@ -117,7 +117,7 @@ describe('an invalid quota', () => {
 describe('a misplaced quota', () => {
   test('is an error with unlimited', () => {
     expect(listProblems(fileWithLimit('{unlimited: true, quota: leased}'))).toEqual([
-      'f:6:32 descriptors[0].rate_limit.quota should not specify quota when unlimited',
+      'f:6:32 descriptors[0].rate_limit.quota quota: leased cannot be combined with unlimited. Remove one of them',
     ]);
     expect(listProblems(fileWithLimit('{unlimited: false, quota: leased, unit: day}'))).toEqual([
       'f:6:7 descriptors[0].rate_limit.requests_per_unit warning: requests_per_unit is missing and defaults to 0, which rejects every request',

@@ -35,7 +35,7 @@ describe('unit_multiplier', () => {
       'unit: hour, unit_multiplier: 2, quota: leased',
       'quota: leased cannot be combined with unit_multiplier',
     ],
-    ['unlimited: true, unit_multiplier: 2', 'should not specify unit_multiplier when unlimited'],
+    ['unlimited: true, unit_multiplier: 2', 'unit_multiplier cannot be combined with unlimited'],
   ])('%s: %s', (limit, problem) => {
     const requests = limit.startsWith('unlimited') ? '' : ', requests_per_unit: 1';
     expect(checkLimit(limit + requests)).toContain(problem);

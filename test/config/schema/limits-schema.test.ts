@@ -61,6 +61,49 @@ describe('the schema and the parser accept the same values for', () => {
   });
 });
 
+test('the schema and the parser reject the same pairs of keys', () => {
+  const SAMPLES = [
+    'unlimited: true',
+    'unlimited: false',
+    'quota: Leased',
+    'algorithm: token_bucket, burst: 2',
+    'algorithm: sliding_window',
+    'algorithm: fixed_window',
+    'unit_multiplier: 1',
+    'unit_multiplier: 2',
+    'calendar: true',
+    'calendar: false',
+    'starts_on: 1',
+    'keep_periods: 1',
+    'block_for: 1m',
+    'plans: {pro: unlimited}',
+    'hidden: true',
+    'warn_near: true',
+    'suggest: true',
+  ];
+  const PLACES = [
+    'rate_limit: {@}',
+    'rate_limit: {@}, concurrent: {requests: 1, expires: 1m}',
+    'rate_limits: [{@}]',
+    'rate_limits: [{@}, {unit: day, requests_per_unit: 1}]',
+  ];
+  let rejected = 0;
+  for (const [index, first] of SAMPLES.entries()) {
+    for (const second of SAMPLES.slice(0, index).filter(
+      (text) => text.split(':')[0] !== first.split(':')[0],
+    )) {
+      const rate = second === 'unlimited: true' ? '' : 'unit: month, requests_per_unit: 5, ';
+      for (const place of PLACES) {
+        const text = file(`key: k, ${place.replace('@', `${rate}${first}, ${second}`)}`);
+        const isValid = parseLimits('f', text).config !== null;
+        expect(validate(parse(text)), text).toBe(isValid);
+        if (!isValid) rejected += 1;
+      }
+    }
+  }
+  expect(rejected).toBeGreaterThan(100);
+});
+
 describe('the shipped example', () => {
   test('has no errors or warnings in the schema or the parser', () => {
     expect(validate(parse(example))).toBe(true);
