@@ -14,6 +14,8 @@ export interface Terminal {
   readonly signal: AbortSignal;
   /** Replaces the progress line on stderr, or removes it if `line` is ''. Absent if stderr is not a terminal. */
   readonly showProgress?: (line: string) => void;
+  /** Asks a yes-or-no question. Absent unless stdin and stderr are terminals. */
+  readonly confirm?: (question: string) => Promise<boolean>;
 }
 
 export interface Context {

@@ -6,7 +6,7 @@ import type { JsonValue } from '@bufbuild/protobuf';
 import { connectAdmin, getReceivedJson } from './admin-client.ts';
 import type { Context, OptionValues } from './command.ts';
 import { fetchPages } from './customers/connect.ts';
-import { describeNewCounters } from './customers/format.ts';
+import { formatImportDetails } from './customers/format.ts';
 import type { ImportOptions } from './customers/import-table.ts';
 import { CommandError, ExitCode } from './errors.ts';
 import type { ADMIN_OPTIONS, CHANGE_OPTIONS } from './options.ts';
@@ -76,7 +76,7 @@ export async function importCustomerLimits(
   const { importTable } = await import('./customers/import-table.ts');
   const { rows, response } = await importTable({ ...options, isPositional: true }, context);
   const { added = 0, changed = 0, unchanged = 0, removed = 0 } = response.counts ?? {};
-  const { kept, newCounters } = response;
+  const { kept } = response;
   if (options.json) {
     const notInFile = options.replace ? removed : kept;
     printJson({ added, changed, unchanged, removed, notInFile }, output);
@@ -85,9 +85,12 @@ export async function importCustomerLimits(
   output.print(
     `${pluralize(rows, 'limit')}: ${added} new, ${changed} changed, ${unchanged} unchanged, ${removed} removed`,
   );
-  if (newCounters > 0) output.print(describeNewCounters(newCounters));
-  if (options.dryRun) output.print(NOTHING_CHANGED);
-  else if (kept > 0)
+  const { domain, replace, dryRun } = options;
+  printLines(
+    formatImportDetails(domain, replace ? response : { ...response, kept: 0 }, options),
+    output,
+  );
+  if (!dryRun && !replace && kept > 0)
     output.print(`kept ${pluralize(kept, 'limit')} not in the file: use --replace to remove them`);
   return ExitCode.OK;
 }

@@ -39,6 +39,11 @@ export const CHANGE_EXIT_CODES = {
   1: 'the server rejected the change or did not respond',
 } as const;
 
+export const MAX_REMOVALS = {
+  value: 'n',
+  help: 'fail if the import would remove more customers than this number or percentage, such as 100 or 5%',
+} as const;
+
 export const IMPORT_EXIT_CODES = {
   0: 'the file was imported',
   1: 'a row is invalid, or the request failed',

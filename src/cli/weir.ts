@@ -36,9 +36,20 @@ function showProgress(line: string): void {
   process.stderr.write(`\r\x1b[K${line.slice(0, (process.stderr.columns || 80) - 1)}`);
 }
 
+/** The end of the input counts as no. Outside raw mode, Ctrl-C raises SIGINT, which aborts `signal`. */
+async function confirm(question: string, signal: AbortSignal): Promise<boolean> {
+  const { createInterface } = await import('node:readline');
+  process.stderr.write(`${question} [y/N] `);
+  const lines = createInterface({ input: process.stdin, signal });
+  const answer = await lines[Symbol.asyncIterator]().next();
+  lines.close();
+  return /^y(?:es)?$/i.test(String(answer.value).trim());
+}
+
 function createContext(colors: Partial<Context['output']> = {}): Context {
   const { isTTY, columns } = process.stdout;
   let signal: AbortSignal | undefined;
+  const getSignal = (): AbortSignal => (signal ??= createInterruptSignal());
   return {
     env: process.env,
     user: getLoginName(),
@@ -51,13 +62,14 @@ function createContext(colors: Partial<Context['output']> = {}): Context {
     ...(!isatty(0) && { openInput: () => process.stdin }),
     terminal: {
       ...(process.stderr.isTTY && { showProgress }),
+      ...(isatty(0) &&
+        process.stderr.isTTY && { confirm: (question: string) => confirm(question, getSignal()) }),
       width: isTTY ? columns : Number.POSITIVE_INFINITY,
       clear: isTTY ? () => process.stdout.write('\x1b[H\x1b[J') : null,
       // Signal handlers are installed on first use. They cannot run during a synchronous command, so Ctrl-C would not
       // stop it.
       get signal() {
-        signal ??= createInterruptSignal();
-        return signal;
+        return getSignal();
       },
     },
   };

@@ -9,6 +9,7 @@ import { findCapacityProblem, UNLIMITED } from '../core/rules/limit.ts';
 import { createDescriptor, type Entry } from '../core/rules/request.ts';
 import type { Rule } from '../core/rules/rule.ts';
 import { normalizeStartDay, parseStartDay } from '../core/rules/start-day.ts';
+import { toLocalDate } from './billing-instant.ts';
 import { findCoveredRules } from './covered-rules.ts';
 import {
   amountAppliesTo,
@@ -73,7 +74,7 @@ export function applyCustomerChange(
   const requested: CustomerRecord = {
     plan: change.plan ?? '',
     amounts: limits.filter(({ amount }) => amount !== '').map(parseAmount),
-    billingDay: change.billingDay ? parseDay(change.billingDay) : '',
+    billingDay: change.billingDay ? parseDay(toLocalDate(change.billingDay, rules)) : '',
     isBlocked: change.blocked === true,
   };
   validateRequestedFields(requested, rules);

@@ -104,6 +104,7 @@ test.each([
   ['set shop a=1 --limit burst=1 --unset burst', 'burst cannot be both set and unset'],
   ['block shop =1', "invalid descriptor '=1'"],
   ['import shop - --column plan', "invalid --column 'plan'"],
+  ['import shop - --max-removals 101%', "invalid --max-removals '101%'"],
   ['import shop -', 'standard input, which is a terminal'],
   ['import shop missing.csv', 'cannot read missing.csv: ENOENT'],
 ])('weir customer %s is a usage error', async (line, message) => {
@@ -153,8 +154,8 @@ test('an import reaches another replica, and its export imports as unchanged', a
   expect((await run('customer list shop')).errors).toEqual([
     expect.stringContaining('more than 100 customers'),
   ]);
-  expect((await read('history')).join('\n')).toContain(
-    'customers-imported | shop | 1,100 new, 0 changed',
+  expect((await read('history')).join('\n')).toMatch(
+    /customers-imported \w{8} \| shop \| 1,100 new, 0 changed/,
   );
   expect((await load('customer,plan\nc2,team\n', ' --dry-run')).printed).toEqual(
     expect.arrayContaining(['  customer=c2: plan pro → plan team', 'nothing was changed']),
@@ -171,14 +172,17 @@ test('an import that fails or is interrupted changes nothing, and does not hold 
       'weir: nothing was changed',
     ],
   });
-  const { errors } = await load(buildTable(600).replaceAll('pro', 'gold'));
-  expect([errors.length, errors[0], errors.at(-1)]).toEqual([
-    21,
-    "standard input, row 2: unknown plan 'gold': expected one of pro, team",
-    'weir: stopped after 20 errors: nothing was changed',
+  expect((await load(buildTable(10_300).replaceAll('pro', 'gold'))).errors).toEqual([
+    expect.stringMatching(
+      /^standard input, row 2: unknown plan 'gold': expected one of pro, team \(and 10,\d+ more rows: 3, 4, 5, 6, 7, …\)$/,
+    ),
+    'standard input: stopped reading, because there are too many errors',
+    expect.stringContaining('use --plan'),
+    'weir: nothing was changed',
   ]);
   expect((await load('customer,plan\n', ' --replace')).errors).toEqual([
     expect.stringContaining('contains no customers'),
+    'weir: nothing was changed',
   ]);
   expect((await load('client,plan\na,pro\n')).errors[1]).toContain('use --column');
   expect((await load(Buffer.from('customer=M\xfcller,5\n', 'latin1'))).code).toBe(2);

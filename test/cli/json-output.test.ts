@@ -141,7 +141,16 @@ test('every command that accepts --json prints JSON', async () => {
   await withTraffic(() => replica.check('user', 'eve'), Promise.all(watching.map(watch)));
   for (const row of inOrder) await check(row);
 
-  const tested = [...watching, ...inOrder].map(([, command]) => command);
+  const { stdout } = await capture(admin, 'history shop');
+  const undoId = [...stdout.matchAll(/customers-imported (\w{8})/g)][0]?.[1];
+  const undo: Row = [
+    admin,
+    `customer undo shop ${undoId} ${REASON}`,
+    { result: { counts: { removed: 1 } } },
+  ];
+  await check(undo);
+
+  const tested = [...watching, ...inOrder, undo].map(([, command]) => command);
   const untested = COMMANDS.filter(
     ({ name, options = {} }) =>
       'json' in options && !tested.some((command) => command.startsWith(name)),

@@ -26,6 +26,7 @@ import { createImportService } from './customers/import-service.ts';
 import { createListService } from './customers/list-service.ts';
 import { createRecordService } from './customers/record-service.ts';
 import { createStandingLimitService } from './customers/standing-limit-service.ts';
+import { createUndoService } from './customers/undo-service.ts';
 import { CALLER, restrictDomains } from './domain-access.ts';
 import { createMalformedRequestError, mapErrors } from './errors.ts';
 import { MemoryHistory } from './history.ts';
@@ -76,6 +77,7 @@ export function createConnectRoutes(
     ...createRecordService(context),
     ...createListService(context),
     ...createImportService(context),
+    ...createUndoService(context),
     ...createHistoryService(context),
   });
   router.service(UsageService, createUsageService(context));

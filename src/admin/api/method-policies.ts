@@ -55,6 +55,7 @@ export const METHOD_POLICIES: Readonly<Record<MethodName, MethodPolicy>> = {
   addImportRows: { ...CONTINUE_IMPORT, bodyBytesMax: BULK_BODY_BYTES_MAX },
   commitImport: CONTINUE_IMPORT,
   abortImport: CONTINUE_IMPORT,
+  undoImport: CHANGE,
   listHistory: READ_OWN_DOMAINS,
   listUsage: READ,
   listRules: READ,

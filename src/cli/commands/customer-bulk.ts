@@ -2,24 +2,31 @@
 
 import type { JsonValue } from '@bufbuild/protobuf';
 import { formatCount } from '../../core/format-count.ts';
-import { parseRename } from '../../customers/csv/column-rename.ts';
+import { DATE_ORDERS } from '../../customers/csv/billing-dates.ts';
 import { EXPORT_TITLES, toExportRow } from '../../customers/csv/export-row.ts';
+import { type OptionPair, parsePair } from '../../customers/csv/option-pair.ts';
+import { describeSkippedUndo } from '../../customers/removals.ts';
 import type { Customer, ListCustomersResponse } from '../../gen/weir/admin/v1/customer_pb.ts';
 import { getReceivedJson } from '../admin-client.ts';
 import { defineCommand } from '../command.ts';
 import { printCsv } from '../csv-writer.ts';
-import { CUSTOMER_PAGE_SIZE, connectCustomers, fetchPages } from '../customers/connect.ts';
-import { describeNewCounters, formatCounts, formatRecord } from '../customers/format.ts';
-import type { ImportOptions, ImportResult } from '../customers/import-table.ts';
+import {
+  COMMIT_TIMEOUT_MS,
+  CUSTOMER_PAGE_SIZE,
+  connectCustomers,
+  fetchPages,
+} from '../customers/connect.ts';
+import { formatCounts, formatImportDetails } from '../customers/format.ts';
 import { CommandError, ExitCode, UsageError } from '../errors.ts';
 import {
   ADMIN_OPTIONS,
   CHANGE_OPTIONS,
   DOMAIN,
   IMPORT_EXIT_CODES,
+  MAX_REMOVALS,
   parseInteger,
 } from '../options.ts';
-import { NOTHING_CHANGED, printJson, printLines, printPage } from '../output.ts';
+import { printJson, printLines, printPage } from '../output.ts';
 import { withProgress } from '../progress.ts';
 import { formatTable } from '../table.ts';
 
@@ -81,24 +88,83 @@ const importCommand = defineCommand({
     "all of the customer's own limits. An empty cell removes its field. Fields without a column keep their values.",
   arguments: { domain: DOMAIN, file: { help: 'CSV file, or - for standard input' } },
   options: {
-    replace: { help: 'remove the customers that are not in the file' },
+    replace: {
+      help: "remove unlisted customers that have the file's keys; without a blocked column, keep blocked ones",
+    },
+    maxRemovals: MAX_REMOVALS,
     column: {
       value: 'title=new',
       repeatable: true,
       help: "rename a column ('Tier=plan') or ignore it ('Plan='); repeatable",
     },
+    plan: {
+      value: 'value=plan',
+      repeatable: true,
+      help: "map a value to a plan ('Pro Plan=pro') or to no plan ('Free=default'); repeatable",
+    },
+    where: {
+      value: 'title=value',
+      repeatable: true,
+      help: "import only the rows with this value ('Status=active'); repeat it to accept more values",
+    },
+    dateOrder: {
+      value: 'order',
+      choices: DATE_ORDERS,
+      help: 'order of day, month and year in dates such as 3/1/2026',
+    },
+    allowOrphaned: {
+      help: 'restore the records of an export even if their plan or limit has no effect',
+    },
     ...CHANGE_OPTIONS,
   },
   exitCodes: IMPORT_EXIT_CODES,
-  async run({ column = [], ...values }, context) {
-    const renames = column.map((text) => parseRename(text, createColumnError));
-    const options = { ...values, renames };
+  async run({ column, plan, where, ...options }, context) {
+    const pairs = {
+      renames: parsePairs('--column', column, "TITLE=NEW, such as 'Tier=plan'"),
+      planMappings: parsePairs('--plan', plan, "VALUE=PLAN, such as 'Free=default'"),
+      filters: parsePairs('--where', where, "TITLE=VALUE, such as 'Status=active'"),
+    };
     // Loaded lazily, so that other commands do not load the CSV parser.
     const { importTable } = await import('../customers/import-table.ts');
-    const result = await importTable(options, context);
-    const { response, notices } = result;
+    const { rows, response, notices } = await importTable({ ...options, ...pairs }, context);
+    const lines = [
+      `${formatCount(rows, 'row')}: ${formatCounts(response.counts)}`,
+      ...formatImportDetails(options.domain, response, options),
+    ];
     if (options.json) printJson({ ...getReceivedJson(response), notices }, context.output);
-    else printLines(formatImport(result, options), context.output);
+    else printLines(lines, context.output);
+    return ExitCode.OK;
+  },
+});
+
+const undoCommand = defineCommand({
+  name: 'customer undo',
+  summary: 'Undo an import',
+  details:
+    'Restores the records that the import added, changed or removed. A record that has changed since is skipped.',
+  arguments: { domain: DOMAIN, id: { help: 'ID of the import, as weir history shows it' } },
+  options: CHANGE_OPTIONS,
+  exitCodes: {
+    0: 'the import was undone, except for the skipped records',
+    1: 'the request failed',
+  },
+  async run({ domain, id: undoId, ...options }, context) {
+    const { by = context.user, reason, dryRun } = options;
+    const client = await connectCustomers(options, context);
+    const request = { domain, undoId, by, reason, validateOnly: dryRun };
+    const response = await client.undoImport(request, { timeoutMs: COMMIT_TIMEOUT_MS });
+    const { result, skipped, skippedSample } = response;
+    if (options.json) printJson(getReceivedJson(response), context.output);
+    else if (result !== undefined)
+      printLines(
+        [
+          formatCounts(result.counts),
+          ...(skipped > 0 ? [describeSkippedUndo(skipped, skippedSample)] : []),
+          ...result.warnings,
+          ...formatImportDetails(domain, result, { dryRun, replace: false }),
+        ],
+        context.output,
+      );
     return ExitCode.OK;
   },
 });
@@ -143,7 +209,7 @@ const exportCommand = defineCommand({
   },
 });
 
-export const customerBulkCommands = [listCommand, importCommand, exportCommand];
+export const customerBulkCommands = [listCommand, importCommand, undoCommand, exportCommand];
 
 function getCustomersJson(page: ListCustomersResponse): JsonValue[] {
   return (getReceivedJson(page)['customers'] ?? []) as JsonValue[];
@@ -175,21 +241,12 @@ function formatCustomers(customers: readonly Customer[], width: number): string[
   return formatTable(['CUSTOMER', 'PLAN', 'OWN LIMITS', 'BILLING DAY', 'BLOCKED'], rows, width);
 }
 
-function createColumnError(text: string): UsageError {
-  return new UsageError(`invalid --column '${text}': expected TITLE=NEW, such as 'Tier=plan'`);
-}
-
-function formatImport({ rows, response }: ImportResult, { dryRun }: ImportOptions): string[] {
-  const { counts, sample, newCounters, kept } = response;
-  const lines = [`${formatCount(rows, 'row')}: ${formatCounts(counts)}`];
-  for (const { before, after } of dryRun ? sample : [])
-    lines.push(
-      `  ${(after ?? before)?.descriptor}: ${formatRecord(before)} → ${formatRecord(after)}`,
-    );
-  if (newCounters > 0) lines.push(describeNewCounters(newCounters));
-  if (kept > 0)
-    lines.push(
-      `kept ${formatCount(kept, 'customer')} not in the file: use --replace to remove them`,
-    );
-  return dryRun ? [...lines, NOTHING_CHANGED] : lines;
+function parsePairs(
+  flag: string,
+  texts: readonly string[] | undefined,
+  form: string,
+): OptionPair[] {
+  return (texts ?? []).map((text) =>
+    parsePair(text, () => new UsageError(`invalid ${flag} '${text}': expected ${form}`)),
+  );
 }

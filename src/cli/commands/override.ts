@@ -13,6 +13,7 @@ import {
   CHANGE_OPTIONS,
   DOMAIN,
   IMPORT_EXIT_CODES,
+  MAX_REMOVALS,
   rejectOptions,
   requireDescriptor,
 } from '../options.ts';
@@ -149,6 +150,7 @@ const importCommand = defineCommand({
   },
   options: {
     replace: { help: 'remove customer limits that are not in the file' },
+    maxRemovals: MAX_REMOVALS,
     standing: { help: 'has no effect: an import always sets customer limits' },
     ...CHANGE_OPTIONS,
   },

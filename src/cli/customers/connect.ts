@@ -7,6 +7,9 @@ import type { Context } from '../command.ts';
 /** The most customers that the API returns in one page. */
 export const CUSTOMER_PAGE_SIZE = 1000;
 
+/** A commit can take minutes, because the server compares up to a million rows with the active records. */
+export const COMMIT_TIMEOUT_MS = 600_000;
+
 export type CustomerClient = Client<typeof CustomerService>;
 
 export async function connectCustomers(

@@ -2,7 +2,14 @@
 
 import { timestampDate } from '@bufbuild/protobuf/wkt';
 import { formatCount, formatInteger } from '../../core/format-count.ts';
-import type { Customer, HistoryEntry, ImportCounts } from '../../gen/weir/admin/v1/customer_pb.ts';
+import { quoteForShell } from '../../core/visible-text.ts';
+import type {
+  CommitImportResponse,
+  Customer,
+  HistoryEntry,
+  ImportCounts,
+} from '../../gen/weir/admin/v1/customer_pb.ts';
+import { NOTHING_CHANGED } from '../output.ts';
 import { formatTable } from '../table.ts';
 
 export function formatRecord(customer: Customer | undefined): string {
@@ -16,6 +23,43 @@ export function formatCounts(counts: ImportCounts | undefined): string {
     .join(', ');
 }
 
+/** Names the removed customers of the response's sample. */
+export function formatRemoved({ counts, sample }: CommitImportResponse): string[] {
+  const lines = sample.filter(({ after }) => after === undefined).map(formatChange);
+  const more = (counts?.removed ?? 0) - lines.length;
+  return more > 0 ? [...lines, `  and ${formatInteger(more)} more removed`] : lines;
+}
+
+/** The lines below an import's counts. Only a dry run shows examples of changes other than removals. */
+export function formatImportDetails(
+  domain: string,
+  response: CommitImportResponse,
+  { dryRun, replace }: { readonly dryRun: boolean; readonly replace: boolean },
+): string[] {
+  const { sample, newCounters, kept, keptBlocked, undoId } = response;
+  const lines = formatRemoved(response);
+  if (dryRun) lines.push(...sample.filter(({ after }) => after !== undefined).map(formatChange));
+  if (newCounters > 0) lines.push(describeNewCounters(newCounters));
+  if (keptBlocked > 0)
+    lines.push(
+      `kept ${formatCount(keptBlocked, 'blocked customer')} not in the file, which has no blocked column`,
+    );
+  if (kept > keptBlocked) {
+    const cause = replace
+      ? 'with other keys than those of the file'
+      : 'not in the file: use --replace to remove them';
+    lines.push(`kept ${formatCount(kept - keptBlocked, 'customer')} ${cause}`);
+  }
+  if (dryRun) lines.push(NOTHING_CHANGED);
+  else if (undoId !== '' && (response.counts?.removed ?? 0) > 0)
+    lines.push(`to undo: weir customer undo ${quoteForShell(domain)} ${undoId} --reason REASON`);
+  return lines;
+}
+
+function formatChange({ before, after }: CommitImportResponse['sample'][number]): string {
+  return `  ${(after ?? before)?.descriptor}: ${formatRecord(before)} → ${formatRecord(after)}`;
+}
+
 export function describeNewCounters(customers: number): string {
   return `the billing day changes for ${formatCount(customers, 'customer')}, so Weir starts new counters for them`;
 }
@@ -24,13 +68,17 @@ export function describeNewCounters(customers: number): string {
 export function formatHistory(entries: readonly HistoryEntry[]): string[] {
   return formatTable(
     ['TIME (UTC)', 'BY', 'ACTION', 'TARGET', 'CHANGE', 'REASON'],
-    entries.map(({ at, by, action, domain, descriptor, rule, before, after, counts, reason }) => [
-      at === undefined ? '' : timestampDate(at).toISOString().slice(0, 19).replace('T', ' '),
-      by,
-      action,
-      [domain, descriptor, rule].filter(Boolean).join(' '),
-      counts === undefined ? `${before || 'none'} → ${after || 'none'}` : formatCounts(counts),
-      reason,
-    ]),
+    entries.map(
+      ({ at, by, action, domain, descriptor, rule, before, after, counts, undoId, reason }) => [
+        at === undefined ? '' : timestampDate(at).toISOString().slice(0, 19).replace('T', ' '),
+        by,
+        undoId === '' ? action : `${action} ${undoId}`,
+        [domain, descriptor, rule].filter(Boolean).join(' '),
+        counts === undefined
+          ? (before || after) && `${before || 'none'} → ${after || 'none'}`
+          : formatCounts(counts),
+        reason,
+      ],
+    ),
   );
 }

@@ -1,34 +1,45 @@
 /** Streams a CSV table of customers to the server, which applies all of the rows or none. */
 
 import { formatCount } from '../../core/format-count.ts';
-import { EncodingError, TableError } from '../../customers/csv/cell-values.ts';
-import { BATCH_ROWS, splitByLimits } from '../../customers/csv/import-batches.ts';
-import type { TableOptions, TableRow } from '../../customers/csv/layout.ts';
-import { TableReader } from '../../customers/csv/table-reader.ts';
+import type { TableErrorCode } from '../../customers/csv/cell-values.ts';
+import type { TableOptions } from '../../customers/csv/layout.ts';
+import { type Upload, uploadTable } from '../../customers/csv/upload-table.ts';
+import { describeRemovals, needsConfirmation } from '../../customers/removals.ts';
 import type {
   BeginImportResponse,
   CommitImportResponse,
 } from '../../gen/weir/admin/v1/customer_pb.ts';
+import { getReceivedJson } from '../admin-client.ts';
 import type { Context, OptionValues } from '../command.ts';
-import { CommandError, ConfigurationError, InterruptedError } from '../errors.ts';
+import {
+  CommandError,
+  ConfigurationError,
+  InterruptedError,
+  UnsupportedMethodError,
+  UsageError,
+} from '../errors.ts';
 import type { CHANGE_OPTIONS } from '../options.ts';
 import { NOTHING_CHANGED } from '../output.ts';
 import { withProgress } from '../progress.ts';
-import { type CustomerClient, connectCustomers } from './connect.ts';
+import { COMMIT_TIMEOUT_MS, type CustomerClient, connectCustomers } from './connect.ts';
+import { formatRemoved } from './format.ts';
 import { openTableFile, type TableFile } from './table-file.ts';
 
-/** Reading stops after this many errors. */
-const ERRORS_SHOWN_MAX = 20;
-/** A commit can take minutes, because the server compares up to a million rows with the active records. */
-const COMMIT_TIMEOUT_MS = 600_000;
 const ABORT_TIMEOUT_MS = 2000;
+const ADVICE: Partial<Record<TableErrorCode, string>> = {
+  columns: "to rename a column, use --column, as in --column 'Tier=plan'",
+  plan: "to map a value to a plan, use --plan, as in --plan 'Pro Plan=pro' or --plan 'Free=default'",
+  'date-order': 'to give the date order, use --date-order with dmy, mdy or ymd',
+};
 
 export interface ImportOptions
   extends OptionValues<typeof CHANGE_OPTIONS>,
-    Pick<TableOptions, 'renames' | 'isPositional'> {
+    Omit<TableOptions, 'keys' | 'limitNames' | 'plans' | 'separator'> {
   readonly domain: string;
   readonly file: string;
   readonly replace: boolean;
+  readonly maxRemovals: string | undefined;
+  readonly allowOrphaned?: boolean;
 }
 
 export interface ImportResult {
@@ -38,42 +49,30 @@ export interface ImportResult {
   readonly notices: readonly string[];
 }
 
-interface UploadResult {
-  rows: number;
-  notices: readonly string[];
-  readonly errors: { readonly row: number; readonly text: string }[];
-  isEncodingInvalid: boolean;
-}
-
 interface ImportSession {
   readonly client: CustomerClient;
   readonly table: TableFile;
-  readonly beginResponse: BeginImportResponse;
+  readonly begun: BeginImportResponse;
   readonly options: ImportOptions;
 }
 
+type RemovalLimit = { maxRemovals?: number; maxRemovalPercent?: number };
+
 export async function importTable(options: ImportOptions, context: Context): Promise<ImportResult> {
-  const { domain, replace, by = context.user, reason, dryRun: validateOnly } = options;
+  const { domain, replace, by = context.user, reason, dryRun } = options;
+  const limit = parseRemovalLimit(options.maxRemovals);
   const client = await connectCustomers(options, context);
   const table = await openTableFile(options.file, context);
   let openImportId: string | null = null;
   try {
-    const beginResponse = await client.beginImport({ domain, by, reason, replace });
-    const { importId } = beginResponse;
-    openImportId = importId;
-    const { rows, notices } = await uploadAndReport(
-      { client, table, beginResponse, options },
-      context,
-    );
-    const response = await withProgress(context.terminal, (report) => {
-      report(`${validateOnly ? 'comparing' : 'applying'} ${formatCount(rows, 'row')}`);
-      return client.commitImport(
-        { importId, validateOnly, rowCount: rows },
-        { timeoutMs: COMMIT_TIMEOUT_MS },
-      );
-    });
-    if (!validateOnly) openImportId = null;
-    return { rows, response, notices };
+    const begun = await client.beginImport({ domain, by, reason, replace });
+    openImportId = begun.importId;
+    const session = { client, table, begun, options };
+    const upload = await uploadAndReport(session, context);
+    const response = await commit(session, upload, limit, context);
+    if (!dryRun) openImportId = null;
+    for (const warning of response.warnings) context.output.printError(warning);
+    return { rows: upload.rows, response, notices: upload.notices };
   } catch (error) {
     const isBeforeCommit = error instanceof InterruptedError && error.lines.length === 0;
     throw isBeforeCommit ? new InterruptedError(`interrupted: ${NOTHING_CHANGED}`) : error;
@@ -83,79 +82,82 @@ export async function importTable(options: ImportOptions, context: Context): Pro
   }
 }
 
-/** Prints notices and row errors. Throws a CommandError unless the import can be committed. */
-async function uploadAndReport(
-  session: ImportSession,
-  { terminal, output }: Context,
-): Promise<UploadResult> {
-  const { name } = session.table;
-  const upload = await withProgress(terminal, (report) => uploadRows(session, report)).catch(
-    (error: unknown) => {
-      if (!(error instanceof CommandError) || error instanceof InterruptedError) throw error;
-      const ErrorClass = error instanceof ConfigurationError ? ConfigurationError : CommandError;
-      throw new ErrorClass(...error.lines, NOTHING_CHANGED);
-    },
+function parseRemovalLimit(text: string | undefined): RemovalLimit | null {
+  if (text === undefined) return null;
+  if (/^\d{1,9}$/.test(text)) return { maxRemovals: Number(text) };
+  const percent = Number(/^(\d+(?:\.\d+)?)%$/.exec(text)?.[1]);
+  if (percent <= 100) return { maxRemovalPercent: percent };
+  throw new UsageError(
+    `invalid --max-removals '${text}': expected a number such as 100, or a percentage such as 5%`,
   );
-  for (const notice of upload.notices) output.printError(`${name}: ${notice}`);
-  const errors = upload.errors.toSorted((a, b) => a.row - b.row);
-  for (const { row, text } of errors.slice(0, ERRORS_SHOWN_MAX))
-    output.printError(`${name}, row ${row}: ${text}`);
-  const ErrorClass = upload.isEncodingInvalid ? ConfigurationError : CommandError;
-  if (errors.length > ERRORS_SHOWN_MAX)
-    throw new ErrorClass(`stopped after ${ERRORS_SHOWN_MAX} errors: ${NOTHING_CHANGED}`);
-  if (errors.length > 0) throw new ErrorClass(NOTHING_CHANGED);
-  // With --replace, an empty file from a failed export would remove every customer.
-  if (upload.rows === 0)
-    throw new CommandError(`${name} contains no customers: ${NOTHING_CHANGED}`);
-  return upload;
 }
 
-async function uploadRows(
-  session: ImportSession,
-  report: (text: string) => void,
-): Promise<UploadResult> {
-  const { client, table, beginResponse } = session;
-  const upload: UploadResult = { rows: 0, notices: [], errors: [], isEncodingInvalid: false };
-  const warnings: string[] = [];
-  let warningCount = 0;
-  let reader: TableReader | undefined;
-  for await (const batch of table.readBatches(BATCH_ROWS)) {
-    reader ??= createReader(batch, session);
-    const { customers: rows, errors } = reader.read(batch);
-    upload.errors.push(...errors.map(({ row, error }) => ({ row, text: error.message })));
-    upload.isEncodingInvalid ||= errors.some(({ error }) => error instanceof EncodingError);
-    for (const part of splitByLimits(rows)) {
-      const response = await client.addImportRows({ importId: beginResponse.importId, rows: part });
-      upload.errors.push(...response.errors);
-      for (const { row, text } of response.warnings) {
-        warningCount += 1;
-        if (warningCount <= ERRORS_SHOWN_MAX) warnings.push(`row ${row}: ${text}`);
-      }
-    }
-    upload.rows += rows.length;
-    report(`checked ${formatCount(upload.rows, 'row')}`);
-    if (upload.errors.length > ERRORS_SHOWN_MAX) break;
-  }
-  if (warningCount > warnings.length)
-    warnings.push(formatCount(warningCount - warnings.length, 'more warning'));
-  upload.notices = [...(reader?.notices ?? []), ...warnings];
-  return upload;
+/** Prints notices and errors. Throws a CommandError unless the import can be committed. */
+async function uploadAndReport(
+  { client, table, begun, options }: ImportSession,
+  { terminal, output }: Context,
+): Promise<Upload> {
+  const { importId, keys, limitNames, plans } = begun;
+  const { allowOrphaned = false, replace: isReplace } = options;
+  const upload = await withProgress(terminal, (report) =>
+    uploadTable(
+      table,
+      { ...options, isReplace, keys, limitNames, plans },
+      {
+        send: (rows) => client.addImportRows({ importId, rows, allowOrphaned }),
+        report: (rows) => report(`checked ${formatCount(rows, 'row')}`),
+      },
+    ),
+  ).catch((error: unknown) => {
+    if (!(error instanceof CommandError) || error instanceof InterruptedError) throw error;
+    const ErrorClass = error instanceof ConfigurationError ? ConfigurationError : CommandError;
+    throw new ErrorClass(...error.lines, NOTHING_CHANGED);
+  });
+  for (const notice of upload.notices) output.printError(`${table.name}: ${notice}`);
+  for (const { row, text } of upload.errors)
+    output.printError(`${table.name}${row === null ? '' : `, row ${row}`}: ${text}`);
+  if (upload.errors.length === 0) return upload;
+  const codes = [...new Set(upload.errors.map(({ code }) => code))];
+  const advice = options.isPositional ? [] : codes.flatMap((code) => ADVICE[code] ?? []);
+  const ErrorClass = codes.includes('encoding') ? ConfigurationError : CommandError;
+  throw new ErrorClass(...advice, NOTHING_CHANGED);
 }
 
-function createReader(
-  firstRows: readonly TableRow[],
-  { table, beginResponse, options }: ImportSession,
-): TableReader {
-  const { keys, limitNames } = beginResponse;
-  try {
-    return new TableReader(firstRows, { ...options, keys, limitNames, separator: table.separator });
-  } catch (error) {
-    if (!(error instanceof TableError)) throw error;
-    const advice = options.isPositional
-      ? []
-      : ["to rename a column, use --column, as in --column 'Tier=plan'"];
-    throw new CommandError(`${table.name}: ${error.message}`, ...advice);
+/** In a terminal, asks before a large removal, unless the operator has set a limit. */
+async function commit(
+  { client, begun, options }: ImportSession,
+  { rows, commitFields }: Upload,
+  limit: RemovalLimit | null,
+  { terminal, output }: Context,
+): Promise<CommitImportResponse> {
+  const { replaceKeys = [], keepBlocked = false } = commitFields;
+  // Release 0.4.0 would reject the new fields with a decoding error. Its response has no `plans`.
+  if (
+    (replaceKeys.length > 0 || keepBlocked || limit !== null) &&
+    !('plans' in getReceivedJson(begun))
+  )
+    throw new UnsupportedMethodError(
+      `${NOTHING_CHANGED}: this replica cannot limit what an import removes. Use a replica with Weir 0.5.0 or later`,
+    );
+  const request = { importId: begun.importId, ...commitFields };
+  const send = (validateOnly: boolean, removalLimit: RemovalLimit | null) =>
+    withProgress(terminal, (report) => {
+      report(`${validateOnly ? 'comparing' : 'applying'} ${formatCount(rows, 'row')}`);
+      return client.commitImport(
+        { ...request, ...removalLimit, validateOnly },
+        { timeoutMs: COMMIT_TIMEOUT_MS },
+      );
+    });
+  if (options.dryRun || !options.replace || limit !== null || terminal.confirm === undefined)
+    return send(options.dryRun, limit);
+  const preview = await send(true, null);
+  const removed = preview.counts?.removed ?? 0;
+  if (needsConfirmation(removed, preview.covered)) {
+    for (const line of [...formatRemoved(preview), ...preview.warnings]) output.printError(line);
+    if (!(await terminal.confirm(`Remove ${describeRemovals(removed, preview.covered)}?`)))
+      throw new CommandError(`canceled: ${NOTHING_CHANGED}`);
   }
+  return send(false, null);
 }
 
 /**

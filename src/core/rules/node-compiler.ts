@@ -129,7 +129,11 @@ function buildCustomStart(
   { calendar }: CompileOptions,
 ): CustomStart | null {
   if (startsOn === undefined) return null;
-  return { key: startsOn.key, getWindow: (day) => calendar.getLocalWindow(unit, descriptor, day) };
+  return {
+    key: startsOn.key,
+    timeZone: descriptor.timeZone ?? 'UTC',
+    getWindow: (day) => calendar.getLocalWindow(unit, descriptor, day),
+  };
 }
 
 /** Copies a node and its rule, with windows that start on `day`. */

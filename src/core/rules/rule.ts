@@ -18,6 +18,7 @@ export interface LimitThresholds {
 export interface CustomStart {
   /** The key of the entry that supplies the day, or '' if the file sets a default day. */
   readonly key: string;
+  readonly timeZone: string;
   /** `day` must come from `normalizeStartDay`. */
   readonly getWindow: (day: StartDay) => LimitWindow;
 }

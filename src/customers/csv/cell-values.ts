@@ -1,18 +1,32 @@
 /** Converts cells, as spreadsheets format them, to the notation of the admin API. Ambiguous cells are errors. */
 import { unprotectCell } from './formula-guard.ts';
 
-/** A cell or a row cannot be imported. The message gives the cause and the fix. */
-export class TableError extends Error {}
+/** Tells the CLI and the console which of their options can help. */
+export type TableErrorCode = 'cell' | 'columns' | 'date-order' | 'encoding' | 'plan';
 
-/** A cell that the import needs has bytes that are invalid in the file's encoding. */
-export class EncodingError extends TableError {}
+/** A cell, a row or the table cannot be imported. The message gives the cause and the fix. */
+export class TableError extends Error {
+  readonly code: TableErrorCode;
+  /** Set only if whoever catches the error cannot know the row. */
+  readonly row: number | null;
+
+  constructor(message: string, code: TableErrorCode = 'cell', row: number | null = null) {
+    super(message);
+    this.code = code;
+    this.row = row;
+  }
+}
+
+/** Reports what was skipped or inferred in the current row. `text` must not depend on the cell. */
+export type Note = (text: string, cell: string) => void;
 
 /**
  * Removes the markers that make a spreadsheet treat a cell as text: `="…"` and a leading apostrophe. Also trims
- * whitespace, unless a backslash escapes it.
+ * whitespace, unless a backslash escapes it. A database's NULL is an empty cell.
  */
 export function cleanCell(cell: string): string {
   const trimmed = cell.trim();
+  if (/^(?:NULL|null|\\N)$/.test(trimmed)) return '';
   const isSpaceEscaped = trimmed.endsWith('\\') && trimmed.replaceAll('\\\\', '').endsWith('\\');
   const text = isSpaceEscaped ? cell.trimStart().slice(0, trimmed.length + 1) : trimmed;
   return /^="[^"]*"$/.test(text) ? text.slice(2, -1) : unprotectCell(text);
@@ -20,7 +34,7 @@ export function cleanCell(cell: string): string {
 
 /** Captures a number, including its thousands and decimal separators, and the text after it. */
 const AMOUNT = /^(\d(?:[\d.,'’\s]*\d)?)(.*)$/s;
-const SCIENTIFIC = /^\d(?:[.,]\d+)?E\+\d\d+$/;
+const SCIENTIFIC = /^(\d(?:[.,](\d+))?)E\+?(\d\d?)$/i;
 const UNIT_ADJECTIVES = new Map([
   ['hourly', 'hour'],
   ['daily', 'day'],
@@ -29,9 +43,14 @@ const UNIT_ADJECTIVES = new Map([
   ['yearly', 'year'],
 ]);
 
-/** A spreadsheet writes long numbers as `1.23457E+11`, which has lost digits. */
-export function rejectRounded(text: string): void {
-  if (!SCIENTIFIC.test(text)) return;
+/** Expands `1.00E+06`. In `1.23E+06`, every displayed digit is in use, so the number has probably lost digits. */
+function expandExponent(text: string): string {
+  const [, mantissa, fraction = '', exponent] = SCIENTIFIC.exec(text) ?? [];
+  if (mantissa === undefined) return text;
+  if (fraction.length < 2 || fraction.endsWith('0')) {
+    const amount = Number(`${mantissa.replace(',', '.')}e${exponent}`);
+    if (Number.isSafeInteger(amount)) return String(amount);
+  }
   throw new TableError(
     `'${text}' may have been rounded by a spreadsheet: format the column as text, and enter the value again`,
   );
@@ -43,9 +62,8 @@ export function rejectRounded(text: string): void {
  * returned unchanged.
  */
 export function readAmount(text: string, unit: string, separator: string): string {
-  const [, digits, rest = ''] = AMOUNT.exec(text) ?? [];
+  const [, digits, rest = ''] = AMOUNT.exec(expandExponent(text)) ?? [];
   if (digits === undefined) return text;
-  rejectRounded(text);
   const suffix = rest.trim();
   if (suffix !== '' && !/^(?:\/|per\s|at once$)/i.test(suffix)) return text;
   const [amountUnit, columnUnit] = [readUnit(suffix), readUnit(unit)];
@@ -75,37 +93,8 @@ function readInteger(text: string, separator: string): string {
   throw new TableError(`'${text}' is ambiguous: write ${digits} without a thousands separator`);
 }
 
-const MONTHS = ['jan', 'feb', 'mar', 'apr', 'may', 'jun', 'jul', 'aug', 'sep', 'oct', 'nov', 'dec'];
-const MONTH_MAX = 12;
-
-/** Normalizes a day or date to `15` or `2026-03-15`. Other text is returned unchanged, and the server rejects it. */
-export function readBillingDay(text: string): string {
-  const [, day] = /^(\d\d?)(?:\.|[.,]0+|st|nd|rd|th)?$/.exec(text) ?? [];
-  if (day !== undefined) return day;
-  const date = text.replace(/[T ]\d\d?:.*/, '');
-  const [a = '', b = '', c = '', extra] = date.split(/[-./, ]+/);
-  if (extra !== undefined || !/^\d+$/.test(c)) return text;
-  if (/^\d{4}$/.test(a)) return formatDate(a, b, c);
-  if (findMonth(a) > 0) return formatDate(c, String(findMonth(a)), b);
-  if (findMonth(b) > 0) return formatDate(c, String(findMonth(b)), a);
-  if (date.includes('.') || Number(a) > MONTH_MAX) return formatDate(c, b, a);
-  if (Number(b) > MONTH_MAX || Number(a) === Number(b)) return formatDate(c, a, b);
-  throw new TableError(
-    `billing day '${text}' is ambiguous: format the column as YYYY-MM-DD, or give only the day of the month`,
-  );
-}
-
-/** Returns 1 for January, and 0 if the text is not an English month. */
-function findMonth(text: string): number {
-  return MONTHS.indexOf(text.slice(0, 3).toLowerCase()) + 1;
-}
-
-function formatDate(year: string, month: string, day: string): string {
-  return `${year.padStart(4, '20')}-${month.padStart(2, '0')}-${day.padStart(2, '0')}`;
-}
-
 export function readBlocked(text: string): boolean {
-  if (/^(?:true|yes|y|x|1|blocked)$/i.test(text)) return true;
-  if (/^(?:false|no|n|0|)$/i.test(text)) return false;
+  if (/^(?:true|t|yes|y|x|1|blocked)$/i.test(text)) return true;
+  if (/^(?:false|f|no|n|0|)$/i.test(text)) return false;
   throw new TableError(`invalid value '${text}' for blocked: expected yes or no`);
 }

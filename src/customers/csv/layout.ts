@@ -1,12 +1,15 @@
 /** Finds the header row of a table, and the meaning of each column. */
 import { findClosestName } from '../../core/edit-distance.ts';
+import type { DateOrder } from './billing-dates.ts';
 import { cleanCell, TableError } from './cell-values.ts';
-import type { ColumnRename } from './column-rename.ts';
+import type { OptionPair } from './option-pair.ts';
 
 export interface TableRow {
   /** Starts at 1 and counts empty rows, as a spreadsheet does. */
   readonly row: number;
   readonly cells: readonly string[];
+  /** The file ends in this row, so the row may have been cut off. */
+  readonly lacksLineEnd?: boolean;
 }
 
 export interface TableOptions {
@@ -14,10 +17,18 @@ export interface TableOptions {
   readonly keys: readonly string[];
   /** The names of the domain's limits. */
   readonly limitNames: readonly string[];
+  /** The domain's plans. */
+  readonly plans?: readonly string[];
   /** The file's cell separator. */
   readonly separator: string;
   /** Gives columns other titles. The new title '' ignores a column. */
-  readonly renames?: readonly ColumnRename[];
+  readonly renames?: readonly OptionPair[];
+  /** Pairs a value of the table with a plan. */
+  readonly planMappings?: readonly OptionPair[];
+  /** Pairs a column title with a value. A row is imported only if each of these columns has one of its values. */
+  readonly filters?: readonly OptionPair[];
+  readonly isReplace?: boolean;
+  readonly dateOrder?: DateOrder | undefined;
   /** Selects the format of `weir override import` and release 0.3.0, where the second column defaults to the limit. */
   readonly isPositional?: boolean;
 }
@@ -40,6 +51,8 @@ export interface Layout {
   /** The number of the last row above the data, or 0. */
   readonly headerRow: number;
   readonly hasTitles: boolean;
+  /** The accepted values, in lowercase, by column index. */
+  readonly filters: ReadonlyMap<number, readonly string[]>;
   /** Warnings about skipped rows, ignored columns and columns whose role was guessed. */
   readonly notices: readonly string[];
 }
@@ -76,22 +89,25 @@ export function findLayout(head: readonly TableRow[], options: TableOptions): La
   const rowsAboveData = dataIndex < 0 ? rows : rows.slice(0, dataIndex);
   const header = findHeader(rowsAboveData, options, dataIndex >= 0);
   checkRenames(header?.cells ?? [], options);
+  const filters = findFilters(header?.cells ?? [], options);
   const firstData = rows.find(({ cells }) => !isComment(cells) && !isCaption(cells));
   const headerRow = header?.row ?? (firstData?.row ?? Number.POSITIVE_INFINITY) - 1;
   const notices = rows
     .filter(({ row, cells }) => row <= headerRow && row !== header?.row && !isComment(cells))
     .map(({ row, cells }) => `skipped row ${row} above the table: '${cells.find(Boolean)}'`);
   if (header === undefined)
-    return { columns: HEADERLESS_COLUMNS, headerRow, hasTitles: false, notices };
+    return { columns: HEADERLESS_COLUMNS, headerRow, hasTitles: false, filters, notices };
   const columns = assignRoles(header.cells, options);
   const hasDescriptors = dataIndex >= 0 && columns[0]?.role === 'ignored';
   if (!columns.some(isIdentity) && hasDescriptors)
     columns[0] = { title: header.cells[0] ?? '', role: 'descriptor' };
   if (options.isPositional === true) notices.push(...assignByPosition(columns));
   checkColumns(columns, header.row, options);
-  const ignored = columns.filter(({ role, title }) => role === 'ignored' && title !== '');
+  const ignored = columns.filter(
+    ({ role, title }, index) => role === 'ignored' && title !== '' && !filters.has(index),
+  );
   notices.push(...ignored.map(({ title }) => describeIgnored(title, options)));
-  return { columns, headerRow, hasTitles: true, notices };
+  return { columns, headerRow, hasTitles: true, filters, notices };
 }
 
 export function isComment(cells: readonly string[]): boolean {
@@ -181,6 +197,7 @@ function checkColumns(columns: readonly Column[], row: number, options: TableOpt
   const fail = (problem: string, expected: readonly string[]): never => {
     throw new TableError(
       `no column of row ${row} ${problem}: expected one of the titles ${listNames(expected)}, but found ${listNames(titles)}`,
+      'columns',
     );
   };
   if (!columns.some(isIdentity)) fail('identifies the customer', ['descriptor', ...options.keys]);
@@ -191,6 +208,7 @@ function checkColumns(columns: readonly Column[], row: number, options: TableOpt
     if (first === column) continue;
     throw new TableError(
       `columns '${first?.title}' and '${column.title}' of row ${row} have the same meaning: remove or rename one`,
+      'columns',
     );
   }
 }
@@ -206,6 +224,16 @@ function checkRenames(titles: readonly string[], options: TableOptions): void {
   }
 }
 
+function findFilters(titles: readonly string[], options: TableOptions): Layout['filters'] {
+  const filters = new Map<number, string[]>();
+  for (const [title, value] of options.filters ?? []) {
+    const index = titles.findIndex((candidate) => normalize(candidate) === normalize(title));
+    if (index < 0) throw new TableError(`cannot filter by '${title}': the table has no such title`);
+    filters.set(index, [...(filters.get(index) ?? []), value.toLowerCase()]);
+  }
+  return filters;
+}
+
 function describeIgnored(title: string, { limitNames }: TableOptions): string {
   const known = [...VALUE_TITLES, ...limitNames];
   const closest = findClosestName(normalize(title), known, (name) => [normalize(name)]);
@@ -217,7 +245,7 @@ function isIdentity({ role }: Column): boolean {
   return role === 'descriptor' || role === 'key';
 }
 
-function isValue(column: Column): boolean {
+export function isValue(column: Column): boolean {
   return !isIdentity(column) && column.role !== 'ignored' && column.role !== 'unit';
 }
 

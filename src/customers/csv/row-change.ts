@@ -3,7 +3,8 @@
 import { OperationError } from '../../core/operation-error.ts';
 import { type CustomerChange, parseStandingLimit } from '../customer-change.ts';
 import { isJsonRecord } from '../customer-record.ts';
-import { readAmount, readBillingDay, readBlocked, TableError } from './cell-values.ts';
+import type { BillingDateReader } from './billing-dates.ts';
+import { readAmount, readBlocked, TableError } from './cell-values.ts';
 import type { Column } from './layout.ts';
 
 type Limit = NonNullable<CustomerChange['limits']>[number];
@@ -17,6 +18,13 @@ export interface RowChange {
   blocked?: boolean;
 }
 
+/** What the cells of one table have in common. */
+export interface CellReaders {
+  readonly separator: string;
+  readonly dates: BillingDateReader;
+  readonly readPlan: (cell: string) => string;
+}
+
 /** One entry of a `limits` cell. Names may contain semicolons, so an entry ends only after an amount. */
 const LIST_ENTRY = /\s*(?:((?:\d|unlimited\b)[^=;]*)|([^=]+)=([^=;]+))(?:;|$)/gy;
 
@@ -24,8 +32,9 @@ const LIST_ENTRY = /\s*(?:((?:\d|unlimited\b)[^=;]*)|([^=]+)=([^=;]+))(?:;|$)/gy
 export function readChange(
   columns: readonly Column[],
   cells: readonly string[],
-  separator: string,
+  readers: CellReaders,
 ): RowChange {
+  const { separator, dates, readPlan } = readers;
   const change: RowChange = { limits: [] };
   const unit = cells[columns.findIndex(({ role }) => role === 'unit')] ?? '';
   const toLimit = (name: string, text: string): Limit => ({
@@ -36,7 +45,7 @@ export function readChange(
   for (const [index, { role, name = '' }] of columns.entries()) {
     const cell = cells[index] ?? '';
     if (role === 'plan') change.plan = cell;
-    else if (role === 'billing_day') change.billingDay = readBillingDay(cell);
+    else if (role === 'billing_day') change.billingDay = dates.read(cell);
     else if (role === 'blocked') change.blocked = readBlocked(cell);
     else if (role === 'number') change.limits.push(toLimit(name, cell));
     else if (role === 'limit') limitCell = cell;
@@ -46,7 +55,8 @@ export function readChange(
     }
   }
   if (limitCell === '') change.limits.push({ name: '', amount: '' });
-  else if (limitCell !== null) merge(change, readLimitCell(limitCell, unit, separator));
+  else if (limitCell !== null) merge(change, readLimitCell(limitCell, unit, readers));
+  if (change.plan !== undefined) change.plan = readPlan(change.plan);
   return change;
 }
 
@@ -63,15 +73,22 @@ function splitLimits(cell: string): [name: string, amount: string][] {
 }
 
 /** A `limit` cell has the syntax of `weir override set --standing`, so it can also hold a plan and a billing day. */
-function readLimitCell(cell: string, unit: string, separator: string): CustomerChange {
+function readLimitCell(
+  cell: string,
+  unit: string,
+  { separator, dates }: CellReaders,
+): CustomerChange {
   try {
     if (isJsonRecord(cell)) return parseStandingLimit(cell);
     const [first = '', day] = cell.split(/(?:^| )starts_on:? +/);
     const nameEnd = first.indexOf('=') + 1;
     const amount =
       first.slice(0, nameEnd) + readAmount(first.slice(nameEnd).trim(), unit, separator);
-    const text = day === undefined ? amount : `${amount} starts_on ${readBillingDay(day)}`;
-    return parseStandingLimit(text.trim() || cell);
+    if (day === undefined) return parseStandingLimit(amount.trim() || cell);
+    // The change keeps the day's time zone, which the syntax has no room for.
+    const billingDay = dates.read(day);
+    const text = `${amount} starts_on ${billingDay.replace(/T.*/, '')}`;
+    return { ...parseStandingLimit(text.trim()), billingDay };
   } catch (error) {
     throw error instanceof OperationError ? new TableError(error.message) : error;
   }

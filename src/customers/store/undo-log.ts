@@ -3,7 +3,6 @@
  * in base64: the domain, and then one line per change. The field `index` lists `ID:BYTES`, newest first. Like the
  * history, the hash is not restored after Redis loses it.
  */
-import { promisify } from 'node:util';
 import { deflate, inflate } from 'node:zlib';
 import { pace } from '../../runtime/pacer.ts';
 import type { ImportTarget, RecordChange, UndoData } from './customer-store.ts';
@@ -50,7 +49,7 @@ export class UndoLog {
   /** Returns false if the changes are too many to keep. */
   async save({ id, domain }: ImportTarget, { lines }: UndoData): Promise<boolean> {
     if (lines === null) return false;
-    const data = await promisify(deflate)(`${JSON.stringify(domain)}\n${lines.join('\n')}`);
+    const data = await runZlib(deflate, `${JSON.stringify(domain)}\n${lines.join('\n')}`);
     const entry = data.toString('base64');
     if (entry.length > UNDO_BYTES_MAX) return false;
     await this.#redis.call('EVAL', [SAVE_SCRIPT, 1, this.#key, `=${id}`, entry]);
@@ -61,7 +60,7 @@ export class UndoLog {
   async read({ id, domain }: ImportTarget): Promise<RecordChange[] | null> {
     const data = await this.#redis.call('HGET', [this.#key, `=${id}`]);
     if (typeof data !== 'string') return null;
-    const text = await promisify(inflate)(Buffer.from(data, 'base64'));
+    const text = await runZlib(inflate, Buffer.from(data, 'base64'));
     const lines = text.toString().split('\n');
     if (lines.shift() !== JSON.stringify(domain)) return null;
     const changes: RecordChange[] = [];
@@ -72,4 +71,11 @@ export class UndoLog {
     }
     return changes;
   }
+}
+
+/** Runs in the thread pool, so that requests do not wait. */
+function runZlib(run: typeof deflate, input: string | Buffer): Promise<Buffer> {
+  return new Promise((resolve, reject) => {
+    run(input, (error, output) => (error === null ? resolve(output) : reject(error)));
+  });
 }

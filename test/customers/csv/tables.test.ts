@@ -3,7 +3,8 @@ import { Readable } from 'node:stream';
 import { describe, expect, test } from 'vitest';
 import { openTableFile } from '../../../src/cli/customers/table-file.ts';
 import { formatDescriptor, parseDescriptor } from '../../../src/core/rules/parse-descriptor.ts';
-import { readAmount, readBillingDay } from '../../../src/customers/csv/cell-values.ts';
+import { BillingDateReader } from '../../../src/customers/csv/billing-dates.ts';
+import { readAmount, type TableError } from '../../../src/customers/csv/cell-values.ts';
 import { formatCsvRow } from '../../../src/customers/csv/csv-row.ts';
 import { EXPORT_TITLES, toExportRow } from '../../../src/customers/csv/export-row.ts';
 import type { TableOptions } from '../../../src/customers/csv/layout.ts';
@@ -11,7 +12,11 @@ import { type CustomerRow, TableReader } from '../../../src/customers/csv/table-
 import { fc, SEED } from '../../support/seeded.ts';
 import { NO_TERMINAL } from '../../support/terminal.ts';
 
-const DOMAIN = { keys: ['customer', 'monthly', 'plan', 'path'], limitNames: ['burst', 'monthly'] };
+const DOMAIN = {
+  keys: ['customer', 'monthly', 'plan', 'path'],
+  limitNames: ['burst', 'monthly'],
+  plans: ['pro', 'team', 'Edu', 'EDU'],
+};
 const POSITIONAL = { isPositional: true };
 
 async function readTable(content: string | Buffer, options: Partial<TableOptions> = {}) {
@@ -24,9 +29,9 @@ async function readTable(content: string | Buffer, options: Partial<TableOptions
     openInput: () => Readable.from([bytes.subarray(0, 1), bytes.subarray(1)]),
   });
   const rows = [];
-  for await (const batch of table.readBatches(2)) rows.push(...batch);
+  for await (const batch of table.batches) rows.push(...batch);
   const reader = new TableReader(rows, { ...DOMAIN, separator: table.separator, ...options });
-  return { ...reader.read(rows), notices: reader.notices };
+  return { ...reader.finish(reader.read(rows)), notices: reader.notices, scope: reader.scope };
 }
 
 /** Returns the customers, errors and notices as lines, or the error that rejects the whole table. */
@@ -42,7 +47,8 @@ async function describeTable(
       ...notices,
     ];
   } catch (error) {
-    return [(error as Error).message];
+    const { row, message } = error as TableError;
+    return [row ? `${row}: ${message}` : message];
   }
 }
 
@@ -87,9 +93,9 @@ describe.each([{}, POSITIONAL])('with the options %j', (options) => {
       "ignored column 'name'",
     ],
     [
-      'customer,limit,note\nacme,5000,"a\nb"\nbits,',
+      'customer,limit,note\nacme,5000,"a\nb"\nbits,,',
       ACME,
-      '3: customer=bits has no limit or plan: add one, or remove the row',
+      "3: 'customer=bits' has no limit or plan: add one, or remove the row",
       "ignored column 'note'",
     ],
     [
@@ -120,6 +126,32 @@ describe.each([{}, POSITIONAL])('with the options %j', (options) => {
       'customer=a billingDay:15',
       'customer=b burst=1000/hour',
     ],
+    ['customer,limit\n"a\tb",5\n10.200.100.100,6', 'customer=a\tb 5', 'customer=10.200.100.100 6'],
+    ['customer,limit\ncustomer=1001.0,5', 'customer=1001.0 5'],
+    [
+      'customer,limit\na,PRO',
+      'customer=a plan:pro no-number',
+      "matched a plan despite its letter case in row 2: 'PRO'",
+    ],
+    [
+      'customer,limit,blocked,billing_day\na,1,t,NULL\nb,\\N,f,1773541800',
+      'customer=a blocked:true billingDay: 1',
+      'customer=b blocked:false billingDay:2026-03-15T02:30:00Z no-number',
+    ],
+    [
+      'customer=a,pro starts_on 2026-03-15 02:30:00+00',
+      'customer=a plan:pro billingDay:2026-03-15T02:30:00+00 no-number',
+    ],
+    [
+      'customer,limit,billing_day\na,5\n',
+      'customer=a billingDay: 5',
+      "read missing cells as empty in row 2: 'a'",
+    ],
+    [
+      'customer,limit,note\na,5,"1 Main St,\nLeeds, UK, Earth"',
+      'customer=a 5',
+      "ignored column 'note'",
+    ],
     ['customer,limit,unit\nacme,5000,Day', 'customer=acme 5000/day'],
     ['monthly,limit,billing_day\nacme,5000,15', 'monthly=acme billingDay:15 5000'],
     ['customer,plan,limit\na,pro,\nb,,7', 'customer=a plan:pro no-number', 'customer=b plan: 7'],
@@ -144,6 +176,11 @@ describe.each([{}, POSITIONAL])('with the options %j', (options) => {
     ['customer,limit\nTotal,1\nacme,1', "2: 'Total' looks like a total"],
     ['customer,limit\n,5', '2: the row names no customer'],
     ['customer,limit\n1.23457E+11,5', "2: '1.23457E+11' may have been rounded"],
+    ['customer,limit\n"1,001",5', "2: '1,001' looks like an ID that was formatted as a number"],
+    ["customer,limit\n'acme,5", "2: ''acme' starts with a quote"],
+    ['customer,limit\nNULL,5', '2: the row names no customer'],
+    ['customer,limit\na,5\nAverage,5', "3: 'Average' looks like a summary row"],
+    ['customer,note,limit\na,",1\nb,",2', '2: a quote joins this row with the following ones'],
     ['customer,limit\n#N/A,5', '2: the customer is the formula error #N/A'],
     ['customer,limit\n"a\nb",5', "2: 'a\\nb' contains a line break"],
     ['customer=a\u200b,5', 'or an invisible character'],
@@ -151,8 +188,8 @@ describe.each([{}, POSITIONAL])('with the options %j', (options) => {
     ['customer,limit,blocked\na,1,maybe', "2: invalid value 'maybe' for blocked"],
     ['descriptor,limits\ncustomer=a,pro', "2: invalid limits 'pro'"],
     [Buffer.from('customer=M\xfcller,5', 'latin1'), '1: the text is not valid UTF-8'],
-    ['customer,limit,note\na,1,"x\nb,2,"y"', 'row 2: a quoted cell is not closed'],
-    ['customer,limit\na,1\n"b,2', 'standard input, row 3: a quoted cell is not closed'],
+    ['customer,limit,note\na,1,"x\nb,2,"y"', '2: a quoted cell is not closed'],
+    ['customer,limit\na,1\n"b,2', '3: a quoted cell is not closed'],
     ['client,limit\nacme,5', 'no column of row 1 identifies the customer'],
     [
       'customer,limit,Limit\nacme,5,6',
@@ -176,7 +213,11 @@ test.each<[string, Partial<TableOptions>, string]>([
   ['customer,plan\nAcme, Inc,pro', {}, "2: 'pro' is beyond the last title"],
   ['monthly,plan,customer\n9,pro,acme', {}, 'customer=acme plan:pro monthly=9'],
   ['company,customer,plan\n#1 Plumbing,acme,pro', {}, "2: '#1 Plumbing' starts like a comment"],
-  ['customer,plan\n#1001,pro', {}, "2: '#1001' could be an ID or a comment: write customer=#1001"],
+  [
+    'customer,plan\n#1001,pro',
+    {},
+    "2: '#1001' could be an ID or a comment: write 'customer=#1001'",
+  ],
   ['customer,plan\ncustomer=#1001,pro', {}, 'customer=#1001 plan:pro'],
   ['customer,limit\n#1001,5', POSITIONAL, 'skipped a comment in row 2'],
   ['company,customer,plan\n# new, unpaid', {}, 'skipped a comment in row 2'],
@@ -193,6 +234,25 @@ test.each<[string, Partial<TableOptions>, string]>([
     'customer=acme plan:pro',
   ],
   ['customer,plan\nacme,pro', { renames: [['Tier', 'plan']] }, "cannot rename column 'Tier'"],
+  ['customer,plan\na,edu', {}, 'customer=a plan:edu'],
+  ['customer,plan\na,pro plan', { planMappings: [['Pro Plan', 'pro']] }, 'customer=a plan:pro'],
+  [
+    'customer,plan\na,x',
+    { planMappings: [['x', 'gold']] },
+    "cannot map 'x' to the unknown plan 'gold'",
+  ],
+  [
+    'customer,plan\na,x',
+    {
+      planMappings: [
+        ['x', 'pro'],
+        ['X', 'team'],
+      ],
+    },
+    "'X' is mapped to two plans",
+  ],
+  ['customer,plan\na,pro', { filters: [['Status', 'active']] }, "cannot filter by 'Status'"],
+  ['customer,monthly\na,25', { isReplace: true }, 'the file may be cut off'],
   ['customer,tier\nacme,pro', { renames: [['Tier', 'pln']] }, "unknown title 'pln'"],
 ])('the table %j with the options %j gives %j', async (content, options, line) => {
   expect(await describeTable(content, options)).toContainEqual(expect.stringContaining(line));
@@ -204,6 +264,8 @@ test.each([
   ['1\u202f000 per Hour', '', ',', '1000/hour'],
   ["1'000 / 5 minutes", '', ',', '1000/5 minutes'],
   ['1,00,000', 'monthly', '\t', '100000/month'],
+  ['1.00E+06', '', ',', '1000000'],
+  ['2,5e6', 'day', ';', '2500000/day'],
   ['20 at once', 'at once', ',', '20 at once'],
 ])('reads the amount %j with the unit %j and the separator %j', (text, unit, separator, amount) => {
   expect(readAmount(text, unit, separator)).toBe(amount);
@@ -213,7 +275,7 @@ test.each([
   ['5.000', '', ',', 'is ambiguous'],
   ['5,000', '', ';', 'is ambiguous'],
   ['2.5', '', ',', 'expected a whole number'],
-  ['1E+06', '', ',', 'may have been rounded'],
+  ['1.23E+06', '', ',', 'may have been rounded'],
   ['5/hour', 'day', ',', 'contradicts the unit'],
 ])(
   'rejects the amount %j with the unit %j and the separator %j',
@@ -222,24 +284,55 @@ test.each([
   },
 );
 
-test('reads dates unless day and month are ambiguous', () => {
-  const dates = [
-    '2026-03-15T00:00:00Z',
-    '2026/3/15',
-    '15.03.2026',
-    '15/03/26',
-    '3/15/2026 0:00',
-    '15-Mar-2026',
-    'March 15, 2026',
-  ];
-  expect(new Set(dates.map(readBillingDay))).toEqual(new Set(['2026-03-15']));
-  expect(['15th', '15.0', 'soon', '3/3/2026'].map(readBillingDay)).toEqual([
-    '15',
-    '15',
-    'soon',
-    '2026-03-03',
-  ]);
-  expect(() => readBillingDay('3/4/2026')).toThrow('is ambiguous');
+test.each([
+  ['2026/3/15', '2026-03-15'],
+  ['15.03.2026', '2026-03-15'],
+  ['01.03.26', '2026-03-01'],
+  ['15/03/26', '2026-03-15'],
+  ['15-Mar-26', '2026-03-15'],
+  ['March 15, 2026', '2026-03-15'],
+  ['3/3/2026', '2026-03-03'],
+  ['3/15/2026 2:30 PM UTC', '2026-03-15T2:30 PM UTC'],
+  ['1773541800000', '2026-03-15T02:30:00Z'],
+  ['15th', '15'],
+  ['15.0', '15'],
+  ['soon', 'soon'],
+  ['31/31/2026', '31/31/2026'],
+])('reads the billing day %j', (text, day) => {
+  expect(new BillingDateReader(undefined, () => {}).read(text)).toBe(day);
+});
+
+test.each<[string, TableOptions['dateOrder'], ...string[]]>([
+  ['3/1/2026 15/3/2026', undefined, '2026-03-15', '2026-01-03', 'read a date as day/month/year'],
+  ['3/1/2026 4/1/2026', undefined, "2: billing day '3/1/2026' is ambiguous", '3: billing day'],
+  ['3/15/2026 15/3/2026', undefined, '2026-03-15', '2026-03-15'],
+  ['3/15/2026 15/3/2026 3/1/2026', undefined, '2026-03-15', '2026-03-15', 'is ambiguous'],
+  [
+    '3/15/2026 3/1/2026 15/3/2026',
+    undefined,
+    '03-15',
+    '03-01',
+    "so '3/1/2026' is ambiguous",
+    'read a date',
+  ],
+  ['26/03/15', undefined, '2015-03-26', 'read a date as day/month/year'],
+  ['26/03/15', 'ymd', '2026-03-15'],
+  ['3/1/2026 15/3/2026', 'mdy', '2026-03-01', 'is not a date in the order month/day/year'],
+])('reads the column %j with the date order %s', async (dates, dateOrder, ...expected) => {
+  const table = `customer,billing_day\n${dates.replace(/(\S+) ?/g, 'a,$1\n')}`;
+  expect(await describeTable(table, { dateOrder })).toEqual(
+    expected.map((text) => expect.stringContaining(text)),
+  );
+});
+
+test.each([
+  ['customer,plan\na,pro', ['customer'], true],
+  ['path,customer,blocked\n/a,a,no', ['customer,path'], false],
+  ['path,customer,plan\n,a,pro', ['customer,path', 'customer'], true],
+  ['descriptor,plan,blocked\ncustomer=a,pro,no', [], false],
+  ['customer=a,pro', [], true],
+])('the table %j owns the keys %j', async (table, keys, keepsBlocks) => {
+  expect((await readTable(table)).scope).toEqual({ keys, keepsBlocks });
 });
 
 test('an export is read back to the same records, and has no cell that starts a formula', async () => {

@@ -4,6 +4,7 @@ import { formatRuleLimit } from '../../../core/rules/format-rule-limit.ts';
 import { COUNT_MAX, getCapacityMax, UNLIMITED } from '../../../core/rules/limit.ts';
 import type { Rule } from '../../../core/rules/rule.ts';
 import { formatStartDay } from '../../../core/rules/start-day.ts';
+import type { WallMs } from '../../../core/time.ts';
 import {
   findIneffectiveParts,
   LIMITS_SHOWN_MAX,
@@ -36,6 +37,8 @@ const LISTED_CHANGES_LENGTH_MAX = 4000;
 /** Who changes which domain, and why. */
 export interface ChangeOrigin extends OverrideAuthor {
   readonly domain: string;
+  /** When the change happened in the caller's system, if the caller said so. */
+  readonly eventAtMs?: WallMs;
 }
 
 export function toCustomerMessage(
@@ -189,17 +192,28 @@ export function countChanges(changes: readonly RecordChange[]): ChangeCounts {
   return counts;
 }
 
+export interface AppliedChange extends RecordChange {
+  /** The fields that the change named and did not skip. */
+  readonly fields: readonly string[];
+  readonly isSkipped: boolean;
+}
+
 export function buildHistoryNotes(
   origin: ChangeOrigin,
-  changes: readonly RecordChange[],
+  changes: readonly AppliedChange[],
 ): HistoryNote[] {
-  const changed = changes.filter(({ before, after }) => before !== after);
+  // An event is recorded even if it changes nothing, because it makes older events obsolete.
+  const changed = changes.filter(
+    ({ before, after, fields }) =>
+      before !== after || (origin.eventAtMs !== undefined && fields.length > 0),
+  );
   if (changed.length > ENTRIES_PER_REQUEST_MAX)
     return [buildImportNote(origin, countChanges(changes), changed)];
   return changed.map((change) =>
     toHistoryNote({
       ...origin,
       ...summarizeChange(change),
+      fields: change.fields,
       action: change.after === '' ? 'customer-deleted' : 'customer-set',
     }),
   );
@@ -210,6 +224,7 @@ export function buildImportNote(
   origin: ChangeOrigin,
   counts: ChangeCounts,
   sample: readonly RecordChange[],
+  undoId = '',
 ): HistoryNote {
   const { added, changed, unchanged, removed } = counts;
   const after = `${added} added, ${changed} changed, ${unchanged} unchanged, ${removed} removed`;
@@ -223,6 +238,7 @@ export function buildImportNote(
     after,
     counts,
     ...(isListed && { changes }),
+    ...(undoId !== '' && { undoId }),
   });
 }
 

@@ -1,6 +1,9 @@
 /** Validates import rows, merges each with the customer's record, and stages (stores) them until the commit. */
-import { OperationError } from '../../../core/operation-error.ts';
+import { createInvalidError, OperationError } from '../../../core/operation-error.ts';
 import type { DomainRules } from '../../../core/rules/domain-rules.ts';
+import { type CustomerChange, toCustomerRecord } from '../../../customers/customer-change.ts';
+import { formatCustomerRecord } from '../../../customers/customer-record.ts';
+import { listSetFields } from '../../../customers/record-fields.ts';
 import type {
   CustomerStore,
   ImportTarget,
@@ -12,13 +15,18 @@ import { CUSTOMERS_PER_TURN } from './apply-changes.ts';
 import {
   type CustomerTarget,
   changeRecordText,
+  RECORD_LENGTH_MAX,
+  readRecord,
   resolveChangedCustomer,
+  resolveCustomer,
 } from './customer-target.ts';
 
 export interface MergedRow {
   readonly row: number;
   readonly target: CustomerTarget;
   readonly change: RecordChange;
+  readonly fields: readonly string[];
+  readonly warnings: readonly string[];
 }
 
 interface RowError {
@@ -30,13 +38,14 @@ export async function mergeRows(
   store: CustomerStore,
   rules: DomainRules,
   rows: readonly ImportRow[],
+  allowOrphaned: boolean,
 ): Promise<{ merged: MergedRow[]; errors: RowError[] }> {
   const errors: RowError[] = [];
   const domain = { name: rules.domain, rules };
   const resolved = await mapRows(rows, errors, ({ row, descriptor, change = {} }) => ({
     row,
     change,
-    target: resolveChangedCustomer(domain, descriptor, change),
+    target: resolveRow(domain, descriptor, change),
   }));
   const texts = await store.read(
     rules.domain,
@@ -44,10 +53,59 @@ export async function mergeRows(
   );
   const merged = await mapRows(resolved, errors, ({ row, target, change }, index) => {
     const before = texts[index] ?? '';
-    const after = changeRecordText(before, change, target.rules);
-    return { row, target, change: { descriptor: target.descriptor, before, after } };
+    const { after, warnings } = mergeRow(before, change, target, allowOrphaned);
+    return {
+      row,
+      target,
+      change: { descriptor: target.descriptor, before, after },
+      fields: listSetFields(change),
+      warnings,
+    };
   });
   return { merged, errors };
+}
+
+/** An exported record can have a descriptor that no longer has a limit. `mergeRow` decides about such a row. */
+function resolveRow(
+  ...[domain, descriptor, change]: Parameters<typeof resolveChangedCustomer>
+): CustomerTarget {
+  try {
+    return resolveChangedCustomer(domain, descriptor, change);
+  } catch (error) {
+    if (!isWholeRecord(change)) throw error;
+    return resolveCustomer(undefined, descriptor);
+  }
+}
+
+/** A record that has lost its effect must not make a backup unusable, so it passes if it is unchanged or allowed. */
+function mergeRow(
+  before: string,
+  change: CustomerChange,
+  { rules }: CustomerTarget,
+  allowOrphaned: boolean,
+): { after: string; warnings: readonly string[] } {
+  try {
+    return { after: changeRecordText(before, change, rules), warnings: [] };
+  } catch (error) {
+    if (!(error instanceof OperationError) || !isWholeRecord(change)) throw error;
+    const after = formatCustomerRecord(toCustomerRecord(change));
+    const isWellFormed =
+      after.length <= RECORD_LENGTH_MAX &&
+      readRecord(after).plan === change.plan &&
+      formatCustomerRecord(readRecord(after)) === after;
+    if (!isWellFormed) throw error;
+    if (after === formatCustomerRecord(readRecord(before)))
+      return { after: before, warnings: [error.message] };
+    if (allowOrphaned) return { after, warnings: [error.message] };
+    throw createInvalidError(
+      `${error.message}. To restore it anyway, allow orphaned records (--allow-orphaned)`,
+    );
+  }
+}
+
+function isWholeRecord(change: CustomerChange): change is Parameters<typeof toCustomerRecord>[0] {
+  const { plan, clearLimits, billingDay, blocked } = change;
+  return clearLimits === true && ![plan, billingDay, blocked].includes(undefined);
 }
 
 /** Leaves out the rows for which `map` throws an OperationError, and appends them to `errors`. */
@@ -76,10 +134,11 @@ export async function stageRows(
   rows: readonly MergedRow[],
   errors: RowError[],
 ): Promise<readonly MergedRow[]> {
-  const texts = rows.map(({ change }) => ({
+  const texts = rows.map(({ change, fields }) => ({
     descriptor: change.descriptor,
     text: change.after,
     isMerged: change.before !== '',
+    fields,
   }));
   const duplicates = rows.length === 0 ? [] : await store.addImportRows(openImport, texts);
   if (duplicates.length === 0) return rows;

@@ -6,29 +6,23 @@ import { create } from '@bufbuild/protobuf';
 import type { HandlerContext } from '@connectrpc/connect';
 import { createInvalidError } from '../../../core/operation-error.ts';
 import type { DomainRules } from '../../../core/rules/domain-rules.ts';
+import { listPlans } from '../../../customers/customer-change.ts';
 import type { ChangeCounts, RecordChange } from '../../../customers/store/customer-store.ts';
 import {
   AbortImportResponseSchema,
   AddImportRowsResponseSchema,
   BeginImportResponseSchema,
-  CommitImportResponseSchema,
+  type CommitImportRequest,
 } from '../../../gen/weir/admin/v1/customer_pb.ts';
 import { checkAuthor } from '../../../overrides/override-set.ts';
 import { type AdminContext, type CustomerMethods, resolveAuthor } from '../context.ts';
 import { checkDomainAccess, getCallerDomains } from '../domain-access.ts';
+import { commitImport } from './commit-import.ts';
 import { type CustomerTarget, requireDomain, requireStore } from './customer-target.ts';
-import {
-  announceChange,
-  buildImportNote,
-  type ChangeOrigin,
-  startsNewCounter,
-  toBeforeAndAfter,
-  warnAboutWildcards,
-} from './describe-change.ts';
+import { type ChangeOrigin, startsNewCounter, warnAboutWildcards } from './describe-change.ts';
 import { type MergedRow, mergeRows, stageRows } from './import-rows.ts';
 
 const ROWS_PER_REQUEST_MAX = 1000;
-const SAMPLE_MAX = 20;
 /** A replica tracks the progress of this many imports, and drops the oldest. The store allows fewer open imports. */
 const TRACKED_IMPORTS_MAX = 16;
 const COLUMN_NAMES_MAX = 1000;
@@ -46,6 +40,7 @@ class ImportProgress {
   /** Rows whose customer has no record before or after the import. The store counts them as unchanged. */
   emptyRows = 0;
   newCounters = 0;
+  namesBlocks = false;
 
   add(target: CustomerTarget, change: RecordChange): void {
     if (change.before === change.after) this.emptyRows += Number(change.after === '');
@@ -74,8 +69,10 @@ function ensureProgress(byId: Map<string, ImportProgress>, openImport: OpenImpor
 }
 
 function listWarnings(staged: readonly MergedRow[]): { row: number; text: string }[] {
-  return staged.flatMap(({ row, target, change }) =>
-    change.after === '' ? [] : warnAboutWildcards(target.entries).map((text) => ({ row, text })),
+  return staged.flatMap(({ row, target, change, warnings }) =>
+    change.after === ''
+      ? []
+      : [...warnings, ...warnAboutWildcards(target.entries)].map((text) => ({ row, text })),
   );
 }
 
@@ -102,17 +99,18 @@ export function createImportService(
       return create(BeginImportResponseSchema, { importId, ...listColumnNames(rules) });
     },
 
-    addImportRows: async ({ importId, rows }, call) => {
+    addImportRows: async ({ importId, rows, allowOrphaned }, call) => {
       const [store, openImport] = [requireStore(context), parseImportId(importId, call)];
       if (rows.length > ROWS_PER_REQUEST_MAX)
         throw createInvalidError(
           `rows: too many; send at most ${ROWS_PER_REQUEST_MAX} per request`,
         );
       const rules = requireDomain(ruleSource, openImport.domain);
-      const { merged, errors } = await mergeRows(store, rules, rows);
+      const { merged, errors } = await mergeRows(store, rules, rows, allowOrphaned);
       const staged = await stageRows(store, openImport, merged, errors);
       const progress = ensureProgress(progressById, openImport);
       progress.rows += rows.length;
+      progress.namesBlocks ||= rows.some(({ change }) => change?.blocked !== undefined);
       progress.invalidRows += errors.length;
       for (const { target, change } of staged) progress.add(target, change);
       return create(AddImportRowsResponseSchema, {
@@ -121,37 +119,32 @@ export function createImportService(
       });
     },
 
-    commitImport: async ({ importId, validateOnly, rowCount }, call) => {
-      const [store, openImport] = [requireStore(context), parseImportId(importId, call)];
-      const { domain, by, reason, isReplace } = openImport;
+    commitImport: async (request, call) => {
+      const { importId, validateOnly, rowCount } = request;
+      requireStore(context);
+      const openImport = parseImportId(importId, call);
+      const { domain, isReplace } = openImport;
       const progress = ensureProgress(progressById, openImport);
       if (progress.invalidRows > 0)
         throw createInvalidError(
           'the import has invalid rows, so nothing was changed: correct them and start again',
         );
-      let sample: readonly RecordChange[] = [];
-      const counts = await store.commitImport(openImport, {
+      const response = await commitImport(context, openImport, {
         rowCount: rowCount || progress.rows,
         isReplace,
+        ...readRemovalOptions(request, progress),
         isRestricted: getCallerDomains(call) !== null,
         isDryRun: validateOnly,
-        review: (outcome) => {
-          sample = outcome.sample;
-        },
-        describe: (total) => buildImportNote({ domain, by, reason }, total, sample),
       });
-      if (!validateOnly) {
-        progressById.delete(formatProgressKey(openImport));
-        announceChange(context, openImport, counts);
-      }
-      return create(CommitImportResponseSchema, {
-        counts,
-        sample: selectSample(sample).map((change) => toBeforeAndAfter(domain, change)),
-        newCounters: progress.newCounters,
-        kept: isReplace
-          ? 0
-          : progress.countUnlistedRecords(countRecords(domain), counts, validateOnly),
-      });
+      if (!validateOnly) progressById.delete(formatProgressKey(openImport));
+      response.newCounters = progress.newCounters;
+      if (!isReplace && response.counts !== undefined)
+        response.kept = progress.countUnlistedRecords(
+          countRecords(domain),
+          response.counts,
+          validateOnly,
+        );
+      return response;
     },
 
     abortImport: async ({ importId }, call) => {
@@ -163,14 +156,15 @@ export function createImportService(
   };
 }
 
-/** Lists removals first, because the operator cannot see them in the imported file. */
-function selectSample(changes: readonly RecordChange[]): RecordChange[] {
-  return changes
-    .toSorted(
-      (a, b) =>
-        Number(b.after === '') - Number(a.after === '') || (a.descriptor < b.descriptor ? -1 : 1),
-    )
-    .slice(0, SAMPLE_MAX);
+function readRemovalOptions(request: CommitImportRequest, progress: ImportProgress) {
+  const { replaceKeys: keys, keepBlocked, maxRemovals, maxRemovalPercent = 100 } = request;
+  if (!(maxRemovalPercent >= 0 && maxRemovalPercent <= 100))
+    throw createInvalidError('maxRemovalPercent: must be from 0 to 100');
+  if (keys.length > COLUMN_NAMES_MAX)
+    throw createInvalidError(`replaceKeys: too many; send at most ${COLUMN_NAMES_MAX}`);
+  // Clients of release 0.4.0 do not send `keepBlocked`.
+  const keepsBlocks = keepBlocked || (progress.rows > 0 && !progress.namesBlocks);
+  return { scope: { keys, keepsBlocks }, maxRemovals, maxRemovalPercent };
 }
 
 /** A caller can forge an ID, so this repeats the domain access and author checks of BeginImport. */
@@ -190,7 +184,10 @@ function parseImportId(importId: string, call: HandlerContext): OpenImport {
   return { id, domain, ...author, isReplace: isReplace === true };
 }
 
-function listColumnNames({ root, rules }: DomainRules): { keys: string[]; limitNames: string[] } {
+function listColumnNames({
+  root,
+  rules,
+}: DomainRules): Record<'keys' | 'limitNames' | 'plans', string[]> {
   const keys = new Set<string>();
   const nodes = [root];
   // The loop also visits the nodes that it appends, level by level.
@@ -206,5 +203,6 @@ function listColumnNames({ root, rules }: DomainRules): { keys: string[]; limitN
   return {
     keys: [...keys].slice(0, COLUMN_NAMES_MAX),
     limitNames: [...limitNames].slice(0, COLUMN_NAMES_MAX),
+    plans: listPlans(rules).slice(0, COLUMN_NAMES_MAX),
   };
 }

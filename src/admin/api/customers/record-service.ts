@@ -16,7 +16,6 @@ import {
   REMOVE_ALL_FIELDS,
 } from '../../../customers/customer-change.ts';
 import { findCustomerEntry } from '../../../customers/customer-record.ts';
-import type { RecordChange } from '../../../customers/store/customer-store.ts';
 import { TargetSchema } from '../../../gen/weir/admin/v1/admin_pb.ts';
 import {
   type DeleteCustomerRequest,
@@ -42,6 +41,7 @@ import {
   setsAnyValue,
 } from './customer-target.ts';
 import {
+  type AppliedChange,
   describeEffects,
   readRecordPair,
   startsNewCounter,
@@ -51,6 +51,7 @@ import {
   warnAboutZeroLimits,
 } from './describe-change.ts';
 import { readCustomerHistory } from './history-service.ts';
+import { parseEventTime } from './late-events.ts';
 import { describeCoverage, readCoveredCounters, readInheritance } from './longer-descriptors.ts';
 import { describeRemainingQuotas } from './remaining-quota.ts';
 
@@ -68,23 +69,38 @@ export function createRecordService(
       : requireDomain(ruleSource, domain);
 
   const apply = async (
-    { domain, descriptor, by, reason, validateOnly }: Omit<DeleteCustomerRequest, '$typeName'>,
+    {
+      domain,
+      descriptor,
+      by,
+      reason,
+      validateOnly,
+      eventTime,
+    }: Omit<DeleteCustomerRequest, '$typeName'>,
     change: CustomerChange,
     call: HandlerContext,
   ) => {
     requireStore(context);
     const rules = setsAnyValue(change) ? requireDomain(ruleSource, domain) : findRules(domain);
-    const origin = { domain, by: resolveAuthor(call, by), reason };
+    const eventAtMs = parseEventTime(eventTime, context.wallNow());
+    const origin = {
+      domain,
+      by: resolveAuthor(call, by),
+      reason,
+      ...(eventAtMs !== undefined && { eventAtMs }),
+    };
     checkAuthor(origin);
     const target = resolveChangedCustomer({ name: domain, rules }, descriptor, change);
     const inherited = await readInheritance(context, rules, target);
     const [result] = (await applyChanges(context, origin, [{ target, change }], validateOnly)) as [
-      RecordChange,
+      AppliedChange,
     ];
     const records = readRecordPair(result, inherited.record);
     return {
       ...toBeforeAndAfter(domain, result),
+      skipped: result.isSkipped,
       effects: [
+        ...(result.isSkipped ? [describeSkip(result)] : []),
         ...describeEffects(target, result, records),
         ...(await describeRemainingQuotas(context, rules, target, records)),
         ...inherited.notes,
@@ -157,6 +173,11 @@ async function readCustomer(
       ...(text === '' ? [] : warnAboutWildcards(target.entries)),
     ],
   });
+}
+
+function describeSkip({ fields }: AppliedChange): string {
+  const part = fields.length === 0 ? 'the event' : `all but ${fields.join(', ')}`;
+  return `skipped ${part}, because the customer has a newer change`;
 }
 
 function specifiesAnyField({

@@ -26,6 +26,7 @@ test('an update changes only the fields that it names, through either method', a
       `monthly: ${NEW_COUNTER}`,
     ],
     startsNewCounter: true,
+    skipped: false,
   });
   expect(await second.get(ACME)).toMatchObject({ hasRecord: false, history: [], plans: ['pro'] });
   await first.update(ACME, { plan: 'pro', billingDay: '15' });

@@ -1,11 +1,19 @@
 /** Defines the console's dialogs for the changes that `weir customer` and `weir counter` make. */
 import { createInvalidError, OperationError } from '../../../../core/operation-error.ts';
+import { describeSkippedUndo } from '../../../../customers/removals.ts';
 import type { Counter } from '../../../../gen/weir/admin/v1/admin_pb.ts';
-import type { Customer, GetCustomerResponse } from '../../../../gen/weir/admin/v1/customer_pb.ts';
+import type {
+  Customer,
+  GetCustomerResponse,
+  HistoryEntry,
+} from '../../../../gen/weir/admin/v1/customer_pb.ts';
 import { adminApi, customerApi } from '../api.ts';
-import { formatRecord, getLimitName, groupDigits } from '../format.ts';
+import { formatImportCounts, formatRecord, getLimitName, groupDigits } from '../format.ts';
 import type { Change, ChangeMetadata, Field, Values } from './change.ts';
 import { removeSeparators } from './override-changes.ts';
+
+/** Long, because the replica compares up to a million rows with the active records. */
+export const COMMIT_TIMEOUT_MS = 600_000;
 
 /** The descriptor that a customer page shows. It may have no customer record. */
 export interface DomainDescriptor {
@@ -111,6 +119,25 @@ export function buildDelete({ domain, descriptor }: DomainDescriptor): Change {
         ...metadata,
       });
       return describeUpdate(before, undefined, effects);
+    },
+  };
+}
+
+export function buildUndo({ domain, undoId }: HistoryEntry): Change {
+  return {
+    title: 'Undo import',
+    subject: `${domain} ${undoId}`,
+    successTitle: 'Import undone',
+    isDangerous: true,
+    fields: [],
+    toCommand: () => ['customer', 'undo', domain, undoId],
+    send: async (_values, metadata) => {
+      const request = { domain, undoId, ...metadata };
+      const { result, skipped, skippedSample } = await customerApi.undoImport(request, {
+        timeoutMs: COMMIT_TIMEOUT_MS,
+      });
+      const skip = skipped > 0 ? [describeSkippedUndo(skipped, skippedSample)] : [];
+      return [formatImportCounts(result?.counts), ...skip, ...(result?.warnings ?? [])];
     },
   };
 }

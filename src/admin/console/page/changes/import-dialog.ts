@@ -3,8 +3,8 @@
 import { h, type JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { formatCount } from '../../../../core/format-count.ts';
-import { createInvalidError } from '../../../../core/operation-error.ts';
-import { parseRename } from '../../../../customers/csv/column-rename.ts';
+import type { Upload } from '../../../../customers/csv/upload-table.ts';
+import { describeRemovals, needsConfirmation } from '../../../../customers/removals.ts';
 import type { CommitImportResponse } from '../../../../gen/weir/admin/v1/customer_pb.ts';
 import { customerApi, describeChangeError, describeError } from '../api.ts';
 import { renderNote } from '../components/layout.ts';
@@ -13,20 +13,24 @@ import { type Content, el } from '../element.ts';
 import { formatImportCounts, formatNumber } from '../format.ts';
 import { useSession } from '../session.ts';
 import { formatCommand } from './change.ts';
-import { describeRecord } from './customer-changes.ts';
-import { type Upload, uploadTable } from './customer-file.ts';
+import { COMMIT_TIMEOUT_MS, describeRecord } from './customer-changes.ts';
+import { uploadFile } from './customer-file.ts';
+import {
+  EMPTY_FORM,
+  type ImportForm,
+  renderImportForm,
+  toFlags,
+  toUploadOptions,
+} from './import-form.ts';
 import { Modal, renderField, useAuthorship } from './modal.ts';
 
-/** Long, because the replica compares up to a million rows with the active records. */
-const COMMIT_TIMEOUT_MS = 600_000;
+/** Removals are shown beyond this number, because the operator cannot see them in the file. */
 const SAMPLE_ROWS_MAX = 8;
 
 interface Draft {
   readonly domain: string;
   readonly file: File | undefined;
-  readonly replace: boolean;
-  /** One entry for each renamed column, such as `Tier=plan`. */
-  readonly columns: readonly string[];
+  readonly form: ImportForm;
   readonly by: string;
   readonly reason: string;
 }
@@ -43,65 +47,32 @@ type Stage =
 
 export function ImportDialog({ domain }: { domain: string }): JSX.Element {
   const [file, setFile] = useState<File | undefined>(undefined);
-  const [replace, setReplace] = useState(false);
-  const [columnText, setColumnText] = useState('');
+  const [form, setForm] = useState<ImportForm>(EMPTY_FORM);
   const { stage, preview, commit } = useImport();
   const isLocked = stage.kind !== 'editing';
   const { by, reason, fields } = useAuthorship(isLocked);
-  const columns = columnText
-    .split(',')
-    .map((text) => text.trim())
-    .filter(Boolean);
-  const options = [
-    ...(replace ? ['--replace'] : []),
-    ...columns.flatMap((column) => ['--column', column]),
-  ];
-  const form = [
-    renderFileField(isLocked, setFile),
-    renderField(
-      'columns',
-      'Rename columns',
-      el('input', {
-        id: 'columns',
-        type: 'text',
-        disabled: isLocked,
-        placeholder: 'Optional, such as Tier=plan, Account=customer',
-        value: columnText,
-        onInput: (event) => setColumnText(event.currentTarget.value),
-      }),
-    ),
-    el(
-      'label.checkbox',
-      el('input', {
-        type: 'checkbox',
-        disabled: isLocked,
-        checked: replace,
-        onChange: (event) => setReplace(event.currentTarget.checked),
-      }),
-      'Remove the customers that are not in the file',
-    ),
-    fields,
-  ];
   return h(Modal, {
     title: 'Import customers',
     subject: domain,
     content: [
-      !('preview' in stage) && form,
+      !('preview' in stage) && [
+        renderFileField(isLocked, setFile),
+        renderImportForm(form, isLocked, setForm),
+        fields,
+      ],
       el('div.field', { 'aria-live': 'polite' }, el('h3', 'Preview'), renderStage(stage)),
     ],
     command: formatCommand(
-      ['customer', 'import', domain, file?.name ?? 'FILE', ...options],
+      ['customer', 'import', domain, file?.name ?? 'FILE', ...toFlags(form)],
       reason,
     ),
     submitLabel:
       'upload' in stage ? `Import ${formatCount(stage.upload.rows, 'row')}` : 'Preview import',
-    isDangerous: replace,
+    isDangerous: form.replace,
     canSubmit: stage.kind !== 'uploading',
     isApplying: stage.kind === 'committing',
     submit: () =>
-      void (stage.kind === 'editing'
-        ? preview({ domain, file, replace, columns, by, reason })
-        : commit()),
+      void (stage.kind === 'editing' ? preview({ domain, file, form, by, reason }) : commit()),
   });
 }
 
@@ -155,19 +126,22 @@ function useImport(): {
     await discard();
     setStage({ kind: 'editing', errors });
   };
-  const preview = async ({ file, columns, ...request }: Draft): Promise<void> => {
+  const preview = async ({ file, form, ...request }: Draft): Promise<void> => {
     if (file === undefined) return;
     const { signal } = closeController;
     report(0);
     try {
-      const renames = columns.map((text) => parseRename(text, createColumnError));
-      const begun = await customerApi.beginImport(request);
+      const options = toUploadOptions(form);
+      const begun = await customerApi.beginImport({ ...request, replace: form.replace });
       const { importId } = begun;
       openImportId.current = importId;
-      const upload = await uploadTable(file, begun, renames, { signal, report });
-      if (upload.errors.length > 0)
-        return await fail([...upload.errors, ...upload.notices, 'Nothing was changed.']);
-      const dryRun = { importId, rowCount: upload.rows, validateOnly: true };
+      const upload = await uploadFile(file, begun, options, { signal, report });
+      const errors = upload.errors.map(
+        ({ row, text }) => `${row === null ? file.name : `Row ${row}`}: ${text}`,
+      );
+      if (errors.length > 0)
+        return await fail([...errors, ...upload.notices, 'Nothing was changed.']);
+      const dryRun = { importId, ...upload.commitFields, validateOnly: true };
       const response = await customerApi.commitImport(dryRun, {
         signal,
         timeoutMs: COMMIT_TIMEOUT_MS,
@@ -181,7 +155,7 @@ function useImport(): {
     if (stage.kind !== 'previewed') return;
     setStage({ ...stage, kind: 'committing' });
     try {
-      const request = { importId: stage.importId, rowCount: stage.upload.rows };
+      const request = { importId: stage.importId, ...stage.upload.commitFields };
       const { counts } = await customerApi.commitImport(request, { timeoutMs: COMMIT_TIMEOUT_MS });
       openImportId.current = null;
       showDialog(null);
@@ -193,12 +167,6 @@ function useImport(): {
   return { stage, preview, commit };
 }
 
-function createColumnError(text: string): Error {
-  return createInvalidError(
-    `Invalid column '${text}': expected TITLE=NEW_TITLE, such as Tier=plan.`,
-  );
-}
-
 function renderStage(stage: Stage): Content {
   if (stage.kind === 'uploading')
     return renderNote('neutral', `Checked ${formatCount(stage.rows, 'row')}…`);
@@ -206,8 +174,9 @@ function renderStage(stage: Stage): Content {
     return stage.errors.length > 0
       ? renderNote('bad', renderLines(stage.errors))
       : renderNote('neutral', 'Nothing changes until you confirm the preview.');
-  const { counts, sample, newCounters, kept } = stage.preview;
-  const warnings = [...stage.upload.notices];
+  const { counts, sample, newCounters, kept, keptBlocked, covered } = stage.preview;
+  const removed = counts?.removed ?? 0;
+  const warnings = [...stage.upload.notices, ...stage.preview.warnings];
   if (newCounters > 0)
     warnings.push(
       `The import changes the billing day of ${formatCount(newCounters, 'customer')}. Each change starts a new counter.`,
@@ -221,10 +190,15 @@ function renderStage(stage: Stage): Content {
           'p',
           `Existing customers that are not in the file and will be kept: ${formatNumber(kept)}`,
         ),
+      keptBlocked > 0 &&
+        el(
+          'p',
+          `Kept because the file has no blocked column: ${formatCount(keptBlocked, 'blocked customer')}`,
+        ),
     ),
     warnings.length > 0 && renderNote('warning', renderLines(warnings)),
     renderTable({
-      rows: sample.slice(0, SAMPLE_ROWS_MAX),
+      rows: sample.slice(0, Math.max(removed, SAMPLE_ROWS_MAX)),
       empty: null,
       columns: [
         {
@@ -235,6 +209,13 @@ function renderStage(stage: Stage): Content {
         { title: 'After', render: ({ after }) => describeRecord(after) },
       ],
     }),
+    // The browser does not submit the form until a required checkbox is checked.
+    needsConfirmation(removed, covered) &&
+      el(
+        'label.checkbox',
+        el('input', { type: 'checkbox', required: true }),
+        `Remove ${describeRemovals(removed, covered)}`,
+      ),
     stage.kind === 'committing' && renderNote('neutral', 'Importing…'),
   ];
 }

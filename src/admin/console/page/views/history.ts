@@ -1,6 +1,8 @@
 import type { JSX } from 'preact';
 import type { HistoryEntry } from '../../../../gen/weir/admin/v1/customer_pb.ts';
 import { customerApi } from '../api.ts';
+import { renderChangeButton } from '../changes/change-dialog.ts';
+import { buildUndo } from '../changes/customer-changes.ts';
 import {
   renderClientLink,
   renderDomainSelect,
@@ -29,6 +31,8 @@ const ACTION_TITLES: Readonly<Record<string, string>> = {
   'customer-set': 'Customer updated',
   'customer-deleted': 'Record deleted',
   'customers-imported': 'Customers imported',
+  'customer-merged': 'Conflict resolved',
+  'redis-restored': 'Redis restored',
   'override-set': 'Override set',
   'override-cleared': 'Override cleared',
   'counter-reset': 'Usage reset',
@@ -79,6 +83,7 @@ export function renderHistory(entries: readonly HistoryEntry[], showsTarget: boo
     el('strong', describeAction(entry)),
     showsTarget && el('div.phone', renderTarget(entry)),
     el('small', localizeTimes(describeDifference(entry))),
+    entry.undoId !== '' && renderChangeButton('Undo import', () => buildUndo(entry), 'small'),
   ];
   return renderTable({
     rows: entries,

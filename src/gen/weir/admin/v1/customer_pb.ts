@@ -16,7 +16,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file weir/admin/v1/customer.proto.
  */
 export const file_weir_admin_v1_customer: GenFile = /*@__PURE__*/
-  fileDesc("Chx3ZWlyL2FkbWluL3YxL2N1c3RvbWVyLnByb3RvEg13ZWlyLmFkbWluLnYxIqEBCghDdXN0b21lchIOCgZkb21haW4YASABKAkSEgoKZGVzY3JpcHRvchgCIAEoCRIMCgRwbGFuGAMgASgJEiwKBmxpbWl0cxgEIAMoCzIcLndlaXIuYWRtaW4udjEuQ3VzdG9tZXJMaW1pdBITCgtiaWxsaW5nX2RheRgFIAEoCRIPCgdibG9ja2VkGAYgASgIEg8KB3N1bW1hcnkYByABKAkiLQoNQ3VzdG9tZXJMaW1pdBIMCgRuYW1lGAEgASgJEg4KBmFtb3VudBgCIAEoCSK8AQoOQ3VzdG9tZXJDaGFuZ2USEQoEcGxhbhgBIAEoCUgAiAEBEiwKBmxpbWl0cxgCIAMoCzIcLndlaXIuYWRtaW4udjEuQ3VzdG9tZXJMaW1pdBIUCgxjbGVhcl9saW1pdHMYAyABKAgSGAoLYmlsbGluZ19kYXkYBCABKAlIAYgBARIUCgdibG9ja2VkGAUgASgISAKIAQFCBwoFX3BsYW5CDgoMX2JpbGxpbmdfZGF5QgoKCF9ibG9ja2VkIjgKEkdldEN1c3RvbWVyUmVxdWVzdBIOCgZkb21haW4YASABKAkSEgoKZGVzY3JpcHRvchgCIAEoCSK6AgoTR2V0Q3VzdG9tZXJSZXNwb25zZRIpCghjdXN0b21lchgBIAEoCzIXLndlaXIuYWRtaW4udjEuQ3VzdG9tZXISEgoKaGFzX3JlY29yZBgCIAEoCBIoCghjb3VudGVycxgDIAMoCzIWLndlaXIuYWRtaW4udjEuQ291bnRlchIqCglvdmVycmlkZXMYBCADKAsyFy53ZWlyLmFkbWluLnYxLk92ZXJyaWRlEiwKB2hpc3RvcnkYBSADKAsyGy53ZWlyLmFkbWluLnYxLkhpc3RvcnlFbnRyeRINCgVwbGFucxgGIAMoCRIQCgh3YXJuaW5ncxgHIAMoCRIwChBjb3ZlcmVkX2NvdW50ZXJzGAggAygLMhYud2Vpci5hZG1pbi52MS5Db3VudGVyEg0KBW5vdGVzGAkgAygJIp0BChVVcGRhdGVDdXN0b21lclJlcXVlc3QSDgoGZG9tYWluGAEgASgJEhIKCmRlc2NyaXB0b3IYAiABKAkSLQoGY2hhbmdlGAMgASgLMh0ud2Vpci5hZG1pbi52MS5DdXN0b21lckNoYW5nZRIKCgJieRgEIAEoCRIOCgZyZWFzb24YBSABKAkSFQoNdmFsaWRhdGVfb25seRgGIAEoCCKWAQoWVXBkYXRlQ3VzdG9tZXJSZXNwb25zZRInCgZiZWZvcmUYASABKAsyFy53ZWlyLmFkbWluLnYxLkN1c3RvbWVyEiYKBWFmdGVyGAIgASgLMhcud2Vpci5hZG1pbi52MS5DdXN0b21lchIPCgdlZmZlY3RzGAMgAygJEhoKEnN0YXJ0c19uZXdfY291bnRlchgEIAEoCCJuChVEZWxldGVDdXN0b21lclJlcXVlc3QSDgoGZG9tYWluGAEgASgJEhIKCmRlc2NyaXB0b3IYAiABKAkSCgoCYnkYAyABKAkSDgoGcmVhc29uGAQgASgJEhUKDXZhbGlkYXRlX29ubHkYBSABKAgibgoWRGVsZXRlQ3VzdG9tZXJSZXNwb25zZRInCgZiZWZvcmUYASABKAsyFy53ZWlyLmFkbWluLnYxLkN1c3RvbWVyEg8KB2VmZmVjdHMYAiADKAkSGgoSc3RhcnRzX25ld19jb3VudGVyGAMgASgIIq0BChRMaXN0Q3VzdG9tZXJzUmVxdWVzdBIOCgZkb21haW4YASABKAkSDgoGc2VhcmNoGAIgASgJEhEKBHBsYW4YAyABKAlIAIgBARIUCgdibG9ja2VkGAQgASgISAGIAQESEAoIb3JwaGFuZWQYBSABKAgSEQoJcGFnZV9zaXplGAYgASgNEhIKCnBhZ2VfdG9rZW4YByABKAlCBwoFX3BsYW5CCgoIX2Jsb2NrZWQiXAoVTGlzdEN1c3RvbWVyc1Jlc3BvbnNlEioKCWN1c3RvbWVycxgBIAMoCzIXLndlaXIuYWRtaW4udjEuQ3VzdG9tZXISFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJIj8KGUdldEN1c3RvbWVyU3VtbWFyeVJlcXVlc3QSDgoGZG9tYWluGAEgASgJEhIKCnBhZ2VfdG9rZW4YAiABKAki1QEKGkdldEN1c3RvbWVyU3VtbWFyeVJlc3BvbnNlEhEKCWN1c3RvbWVycxgBIAEoARIPCgdibG9ja2VkGAIgASgBEhAKCG9ycGhhbmVkGAMgASgBEicKBXBsYW5zGAQgAygLMhgud2Vpci5hZG1pbi52MS5QbGFuQ291bnQSLAoGZ3JvdXBzGAUgAygLMhwud2Vpci5hZG1pbi52MS5DdXN0b21lckdyb3VwEhEKCXVuZ3JvdXBlZBgGIAEoARIXCg9uZXh0X3BhZ2VfdG9rZW4YByABKAkiLAoJUGxhbkNvdW50EgwKBHBsYW4YASABKAkSEQoJY3VzdG9tZXJzGAIgASgBIl4KDUN1c3RvbWVyR3JvdXASKAoHZXhhbXBsZRgBIAEoCzIXLndlaXIuYWRtaW4udjEuQ3VzdG9tZXISEQoJY3VzdG9tZXJzGAIgASgBEhAKCHdhcm5pbmdzGAMgAygJIlEKEkJlZ2luSW1wb3J0UmVxdWVzdBIOCgZkb21haW4YASABKAkSCgoCYnkYAiABKAkSDgoGcmVhc29uGAMgASgJEg8KB3JlcGxhY2UYBCABKAgiSwoTQmVnaW5JbXBvcnRSZXNwb25zZRIRCglpbXBvcnRfaWQYASABKAkSDAoEa2V5cxgCIAMoCRITCgtsaW1pdF9uYW1lcxgDIAMoCSJbCglJbXBvcnRSb3cSCwoDcm93GAEgASgNEhIKCmRlc2NyaXB0b3IYAiABKAkSLQoGY2hhbmdlGAMgASgLMh0ud2Vpci5hZG1pbi52MS5DdXN0b21lckNoYW5nZSJRChRBZGRJbXBvcnRSb3dzUmVxdWVzdBIRCglpbXBvcnRfaWQYASABKAkSJgoEcm93cxgCIAMoCzIYLndlaXIuYWRtaW4udjEuSW1wb3J0Um93InEKFUFkZEltcG9ydFJvd3NSZXNwb25zZRIqCgZlcnJvcnMYASADKAsyGi53ZWlyLmFkbWluLnYxLkltcG9ydEVycm9yEiwKCHdhcm5pbmdzGAIgAygLMhoud2Vpci5hZG1pbi52MS5JbXBvcnRFcnJvciIoCgtJbXBvcnRFcnJvchILCgNyb3cYASABKA0SDAoEdGV4dBgCIAEoCSJSChNDb21taXRJbXBvcnRSZXF1ZXN0EhEKCWltcG9ydF9pZBgBIAEoCRIVCg12YWxpZGF0ZV9vbmx5GAIgASgIEhEKCXJvd19jb3VudBgDIAEoDSKWAQoUQ29tbWl0SW1wb3J0UmVzcG9uc2USKwoGY291bnRzGAEgASgLMhsud2Vpci5hZG1pbi52MS5JbXBvcnRDb3VudHMSLQoGc2FtcGxlGAIgAygLMh0ud2Vpci5hZG1pbi52MS5JbXBvcnRlZENoYW5nZRIUCgxuZXdfY291bnRlcnMYAyABKAESDAoEa2VwdBgEIAEoASJSCgxJbXBvcnRDb3VudHMSDQoFYWRkZWQYASABKAESDwoHY2hhbmdlZBgCIAEoARIRCgl1bmNoYW5nZWQYAyABKAESDwoHcmVtb3ZlZBgEIAEoASJhCg5JbXBvcnRlZENoYW5nZRInCgZiZWZvcmUYASABKAsyFy53ZWlyLmFkbWluLnYxLkN1c3RvbWVyEiYKBWFmdGVyGAIgASgLMhcud2Vpci5hZG1pbi52MS5DdXN0b21lciInChJBYm9ydEltcG9ydFJlcXVlc3QSEQoJaW1wb3J0X2lkGAEgASgJIhUKE0Fib3J0SW1wb3J0UmVzcG9uc2UiXwoSTGlzdEhpc3RvcnlSZXF1ZXN0Eg4KBmRvbWFpbhgBIAEoCRISCgpkZXNjcmlwdG9yGAIgASgJEhEKCXBhZ2Vfc2l6ZRgDIAEoDRISCgpwYWdlX3Rva2VuGAQgASgJIlwKE0xpc3RIaXN0b3J5UmVzcG9uc2USLAoHZW50cmllcxgBIAMoCzIbLndlaXIuYWRtaW4udjEuSGlzdG9yeUVudHJ5EhcKD25leHRfcGFnZV90b2tlbhgCIAEoCSLgAQoMSGlzdG9yeUVudHJ5EiYKAmF0GAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIKCgJieRgCIAEoCRIOCgZyZWFzb24YAyABKAkSDgoGYWN0aW9uGAQgASgJEg4KBmRvbWFpbhgFIAEoCRISCgpkZXNjcmlwdG9yGAYgASgJEgwKBHJ1bGUYByABKAkSDgoGYmVmb3JlGAggASgJEg0KBWFmdGVyGAkgASgJEisKBmNvdW50cxgKIAEoCzIbLndlaXIuYWRtaW4udjEuSW1wb3J0Q291bnRzMqMHCg9DdXN0b21lclNlcnZpY2USVAoLR2V0Q3VzdG9tZXISIS53ZWlyLmFkbWluLnYxLkdldEN1c3RvbWVyUmVxdWVzdBoiLndlaXIuYWRtaW4udjEuR2V0Q3VzdG9tZXJSZXNwb25zZRJdCg5VcGRhdGVDdXN0b21lchIkLndlaXIuYWRtaW4udjEuVXBkYXRlQ3VzdG9tZXJSZXF1ZXN0GiUud2Vpci5hZG1pbi52MS5VcGRhdGVDdXN0b21lclJlc3BvbnNlEl0KDkRlbGV0ZUN1c3RvbWVyEiQud2Vpci5hZG1pbi52MS5EZWxldGVDdXN0b21lclJlcXVlc3QaJS53ZWlyLmFkbWluLnYxLkRlbGV0ZUN1c3RvbWVyUmVzcG9uc2USWgoNTGlzdEN1c3RvbWVycxIjLndlaXIuYWRtaW4udjEuTGlzdEN1c3RvbWVyc1JlcXVlc3QaJC53ZWlyLmFkbWluLnYxLkxpc3RDdXN0b21lcnNSZXNwb25zZRJpChJHZXRDdXN0b21lclN1bW1hcnkSKC53ZWlyLmFkbWluLnYxLkdldEN1c3RvbWVyU3VtbWFyeVJlcXVlc3QaKS53ZWlyLmFkbWluLnYxLkdldEN1c3RvbWVyU3VtbWFyeVJlc3BvbnNlElQKC0JlZ2luSW1wb3J0EiEud2Vpci5hZG1pbi52MS5CZWdpbkltcG9ydFJlcXVlc3QaIi53ZWlyLmFkbWluLnYxLkJlZ2luSW1wb3J0UmVzcG9uc2USWgoNQWRkSW1wb3J0Um93cxIjLndlaXIuYWRtaW4udjEuQWRkSW1wb3J0Um93c1JlcXVlc3QaJC53ZWlyLmFkbWluLnYxLkFkZEltcG9ydFJvd3NSZXNwb25zZRJXCgxDb21taXRJbXBvcnQSIi53ZWlyLmFkbWluLnYxLkNvbW1pdEltcG9ydFJlcXVlc3QaIy53ZWlyLmFkbWluLnYxLkNvbW1pdEltcG9ydFJlc3BvbnNlElQKC0Fib3J0SW1wb3J0EiEud2Vpci5hZG1pbi52MS5BYm9ydEltcG9ydFJlcXVlc3QaIi53ZWlyLmFkbWluLnYxLkFib3J0SW1wb3J0UmVzcG9uc2USVAoLTGlzdEhpc3RvcnkSIS53ZWlyLmFkbWluLnYxLkxpc3RIaXN0b3J5UmVxdWVzdBoiLndlaXIuYWRtaW4udjEuTGlzdEhpc3RvcnlSZXNwb25zZWIGcHJvdG8z", [file_google_protobuf_timestamp, file_weir_admin_v1_admin]);
+  fileDesc("Chx3ZWlyL2FkbWluL3YxL2N1c3RvbWVyLnByb3RvEg13ZWlyLmFkbWluLnYxIqEBCghDdXN0b21lchIOCgZkb21haW4YASABKAkSEgoKZGVzY3JpcHRvchgCIAEoCRIMCgRwbGFuGAMgASgJEiwKBmxpbWl0cxgEIAMoCzIcLndlaXIuYWRtaW4udjEuQ3VzdG9tZXJMaW1pdBITCgtiaWxsaW5nX2RheRgFIAEoCRIPCgdibG9ja2VkGAYgASgIEg8KB3N1bW1hcnkYByABKAkiLQoNQ3VzdG9tZXJMaW1pdBIMCgRuYW1lGAEgASgJEg4KBmFtb3VudBgCIAEoCSK8AQoOQ3VzdG9tZXJDaGFuZ2USEQoEcGxhbhgBIAEoCUgAiAEBEiwKBmxpbWl0cxgCIAMoCzIcLndlaXIuYWRtaW4udjEuQ3VzdG9tZXJMaW1pdBIUCgxjbGVhcl9saW1pdHMYAyABKAgSGAoLYmlsbGluZ19kYXkYBCABKAlIAYgBARIUCgdibG9ja2VkGAUgASgISAKIAQFCBwoFX3BsYW5CDgoMX2JpbGxpbmdfZGF5QgoKCF9ibG9ja2VkIjgKEkdldEN1c3RvbWVyUmVxdWVzdBIOCgZkb21haW4YASABKAkSEgoKZGVzY3JpcHRvchgCIAEoCSK6AgoTR2V0Q3VzdG9tZXJSZXNwb25zZRIpCghjdXN0b21lchgBIAEoCzIXLndlaXIuYWRtaW4udjEuQ3VzdG9tZXISEgoKaGFzX3JlY29yZBgCIAEoCBIoCghjb3VudGVycxgDIAMoCzIWLndlaXIuYWRtaW4udjEuQ291bnRlchIqCglvdmVycmlkZXMYBCADKAsyFy53ZWlyLmFkbWluLnYxLk92ZXJyaWRlEiwKB2hpc3RvcnkYBSADKAsyGy53ZWlyLmFkbWluLnYxLkhpc3RvcnlFbnRyeRINCgVwbGFucxgGIAMoCRIQCgh3YXJuaW5ncxgHIAMoCRIwChBjb3ZlcmVkX2NvdW50ZXJzGAggAygLMhYud2Vpci5hZG1pbi52MS5Db3VudGVyEg0KBW5vdGVzGAkgAygJIs0BChVVcGRhdGVDdXN0b21lclJlcXVlc3QSDgoGZG9tYWluGAEgASgJEhIKCmRlc2NyaXB0b3IYAiABKAkSLQoGY2hhbmdlGAMgASgLMh0ud2Vpci5hZG1pbi52MS5DdXN0b21lckNoYW5nZRIKCgJieRgEIAEoCRIOCgZyZWFzb24YBSABKAkSFQoNdmFsaWRhdGVfb25seRgGIAEoCBIuCgpldmVudF90aW1lGAcgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCKnAQoWVXBkYXRlQ3VzdG9tZXJSZXNwb25zZRInCgZiZWZvcmUYASABKAsyFy53ZWlyLmFkbWluLnYxLkN1c3RvbWVyEiYKBWFmdGVyGAIgASgLMhcud2Vpci5hZG1pbi52MS5DdXN0b21lchIPCgdlZmZlY3RzGAMgAygJEhoKEnN0YXJ0c19uZXdfY291bnRlchgEIAEoCBIPCgdza2lwcGVkGAUgASgIIp4BChVEZWxldGVDdXN0b21lclJlcXVlc3QSDgoGZG9tYWluGAEgASgJEhIKCmRlc2NyaXB0b3IYAiABKAkSCgoCYnkYAyABKAkSDgoGcmVhc29uGAQgASgJEhUKDXZhbGlkYXRlX29ubHkYBSABKAgSLgoKZXZlbnRfdGltZRgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAifwoWRGVsZXRlQ3VzdG9tZXJSZXNwb25zZRInCgZiZWZvcmUYASABKAsyFy53ZWlyLmFkbWluLnYxLkN1c3RvbWVyEg8KB2VmZmVjdHMYAiADKAkSGgoSc3RhcnRzX25ld19jb3VudGVyGAMgASgIEg8KB3NraXBwZWQYBCABKAgirQEKFExpc3RDdXN0b21lcnNSZXF1ZXN0Eg4KBmRvbWFpbhgBIAEoCRIOCgZzZWFyY2gYAiABKAkSEQoEcGxhbhgDIAEoCUgAiAEBEhQKB2Jsb2NrZWQYBCABKAhIAYgBARIQCghvcnBoYW5lZBgFIAEoCBIRCglwYWdlX3NpemUYBiABKA0SEgoKcGFnZV90b2tlbhgHIAEoCUIHCgVfcGxhbkIKCghfYmxvY2tlZCJcChVMaXN0Q3VzdG9tZXJzUmVzcG9uc2USKgoJY3VzdG9tZXJzGAEgAygLMhcud2Vpci5hZG1pbi52MS5DdXN0b21lchIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkiPwoZR2V0Q3VzdG9tZXJTdW1tYXJ5UmVxdWVzdBIOCgZkb21haW4YASABKAkSEgoKcGFnZV90b2tlbhgCIAEoCSLVAQoaR2V0Q3VzdG9tZXJTdW1tYXJ5UmVzcG9uc2USEQoJY3VzdG9tZXJzGAEgASgBEg8KB2Jsb2NrZWQYAiABKAESEAoIb3JwaGFuZWQYAyABKAESJwoFcGxhbnMYBCADKAsyGC53ZWlyLmFkbWluLnYxLlBsYW5Db3VudBIsCgZncm91cHMYBSADKAsyHC53ZWlyLmFkbWluLnYxLkN1c3RvbWVyR3JvdXASEQoJdW5ncm91cGVkGAYgASgBEhcKD25leHRfcGFnZV90b2tlbhgHIAEoCSIsCglQbGFuQ291bnQSDAoEcGxhbhgBIAEoCRIRCgljdXN0b21lcnMYAiABKAEiXgoNQ3VzdG9tZXJHcm91cBIoCgdleGFtcGxlGAEgASgLMhcud2Vpci5hZG1pbi52MS5DdXN0b21lchIRCgljdXN0b21lcnMYAiABKAESEAoId2FybmluZ3MYAyADKAkiUQoSQmVnaW5JbXBvcnRSZXF1ZXN0Eg4KBmRvbWFpbhgBIAEoCRIKCgJieRgCIAEoCRIOCgZyZWFzb24YAyABKAkSDwoHcmVwbGFjZRgEIAEoCCJaChNCZWdpbkltcG9ydFJlc3BvbnNlEhEKCWltcG9ydF9pZBgBIAEoCRIMCgRrZXlzGAIgAygJEhMKC2xpbWl0X25hbWVzGAMgAygJEg0KBXBsYW5zGAQgAygJIlsKCUltcG9ydFJvdxILCgNyb3cYASABKA0SEgoKZGVzY3JpcHRvchgCIAEoCRItCgZjaGFuZ2UYAyABKAsyHS53ZWlyLmFkbWluLnYxLkN1c3RvbWVyQ2hhbmdlImkKFEFkZEltcG9ydFJvd3NSZXF1ZXN0EhEKCWltcG9ydF9pZBgBIAEoCRImCgRyb3dzGAIgAygLMhgud2Vpci5hZG1pbi52MS5JbXBvcnRSb3cSFgoOYWxsb3dfb3JwaGFuZWQYAyABKAgicQoVQWRkSW1wb3J0Um93c1Jlc3BvbnNlEioKBmVycm9ycxgBIAMoCzIaLndlaXIuYWRtaW4udjEuSW1wb3J0RXJyb3ISLAoId2FybmluZ3MYAiADKAsyGi53ZWlyLmFkbWluLnYxLkltcG9ydEVycm9yIigKC0ltcG9ydEVycm9yEgsKA3JvdxgBIAEoDRIMCgR0ZXh0GAIgASgJIuQBChNDb21taXRJbXBvcnRSZXF1ZXN0EhEKCWltcG9ydF9pZBgBIAEoCRIVCg12YWxpZGF0ZV9vbmx5GAIgASgIEhEKCXJvd19jb3VudBgDIAEoDRIUCgxyZXBsYWNlX2tleXMYBCADKAkSFAoMa2VlcF9ibG9ja2VkGAUgASgIEhkKDG1heF9yZW1vdmFscxgGIAEoDUgAiAEBEiAKE21heF9yZW1vdmFsX3BlcmNlbnQYByABKAFIAYgBAUIPCg1fbWF4X3JlbW92YWxzQhYKFF9tYXhfcmVtb3ZhbF9wZXJjZW50IuABChRDb21taXRJbXBvcnRSZXNwb25zZRIrCgZjb3VudHMYASABKAsyGy53ZWlyLmFkbWluLnYxLkltcG9ydENvdW50cxItCgZzYW1wbGUYAiADKAsyHS53ZWlyLmFkbWluLnYxLkltcG9ydGVkQ2hhbmdlEhQKDG5ld19jb3VudGVycxgDIAEoARIMCgRrZXB0GAQgASgBEhQKDGtlcHRfYmxvY2tlZBgFIAEoARIPCgdjb3ZlcmVkGAYgASgBEg8KB3VuZG9faWQYByABKAkSEAoId2FybmluZ3MYCCADKAkiUgoMSW1wb3J0Q291bnRzEg0KBWFkZGVkGAEgASgBEg8KB2NoYW5nZWQYAiABKAESEQoJdW5jaGFuZ2VkGAMgASgBEg8KB3JlbW92ZWQYBCABKAEiYQoOSW1wb3J0ZWRDaGFuZ2USJwoGYmVmb3JlGAEgASgLMhcud2Vpci5hZG1pbi52MS5DdXN0b21lchImCgVhZnRlchgCIAEoCzIXLndlaXIuYWRtaW4udjEuQ3VzdG9tZXIiJwoSQWJvcnRJbXBvcnRSZXF1ZXN0EhEKCWltcG9ydF9pZBgBIAEoCSIVChNBYm9ydEltcG9ydFJlc3BvbnNlImcKEVVuZG9JbXBvcnRSZXF1ZXN0Eg4KBmRvbWFpbhgBIAEoCRIPCgd1bmRvX2lkGAIgASgJEgoKAmJ5GAMgASgJEg4KBnJlYXNvbhgEIAEoCRIVCg12YWxpZGF0ZV9vbmx5GAUgASgIInIKElVuZG9JbXBvcnRSZXNwb25zZRIzCgZyZXN1bHQYASABKAsyIy53ZWlyLmFkbWluLnYxLkNvbW1pdEltcG9ydFJlc3BvbnNlEg8KB3NraXBwZWQYAiABKAESFgoOc2tpcHBlZF9zYW1wbGUYAyADKAkiXwoSTGlzdEhpc3RvcnlSZXF1ZXN0Eg4KBmRvbWFpbhgBIAEoCRISCgpkZXNjcmlwdG9yGAIgASgJEhEKCXBhZ2Vfc2l6ZRgDIAEoDRISCgpwYWdlX3Rva2VuGAQgASgJIlwKE0xpc3RIaXN0b3J5UmVzcG9uc2USLAoHZW50cmllcxgBIAMoCzIbLndlaXIuYWRtaW4udjEuSGlzdG9yeUVudHJ5EhcKD25leHRfcGFnZV90b2tlbhgCIAEoCSLxAQoMSGlzdG9yeUVudHJ5EiYKAmF0GAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIKCgJieRgCIAEoCRIOCgZyZWFzb24YAyABKAkSDgoGYWN0aW9uGAQgASgJEg4KBmRvbWFpbhgFIAEoCRISCgpkZXNjcmlwdG9yGAYgASgJEgwKBHJ1bGUYByABKAkSDgoGYmVmb3JlGAggASgJEg0KBWFmdGVyGAkgASgJEisKBmNvdW50cxgKIAEoCzIbLndlaXIuYWRtaW4udjEuSW1wb3J0Q291bnRzEg8KB3VuZG9faWQYCyABKAky9gcKD0N1c3RvbWVyU2VydmljZRJUCgtHZXRDdXN0b21lchIhLndlaXIuYWRtaW4udjEuR2V0Q3VzdG9tZXJSZXF1ZXN0GiIud2Vpci5hZG1pbi52MS5HZXRDdXN0b21lclJlc3BvbnNlEl0KDlVwZGF0ZUN1c3RvbWVyEiQud2Vpci5hZG1pbi52MS5VcGRhdGVDdXN0b21lclJlcXVlc3QaJS53ZWlyLmFkbWluLnYxLlVwZGF0ZUN1c3RvbWVyUmVzcG9uc2USXQoORGVsZXRlQ3VzdG9tZXISJC53ZWlyLmFkbWluLnYxLkRlbGV0ZUN1c3RvbWVyUmVxdWVzdBolLndlaXIuYWRtaW4udjEuRGVsZXRlQ3VzdG9tZXJSZXNwb25zZRJaCg1MaXN0Q3VzdG9tZXJzEiMud2Vpci5hZG1pbi52MS5MaXN0Q3VzdG9tZXJzUmVxdWVzdBokLndlaXIuYWRtaW4udjEuTGlzdEN1c3RvbWVyc1Jlc3BvbnNlEmkKEkdldEN1c3RvbWVyU3VtbWFyeRIoLndlaXIuYWRtaW4udjEuR2V0Q3VzdG9tZXJTdW1tYXJ5UmVxdWVzdBopLndlaXIuYWRtaW4udjEuR2V0Q3VzdG9tZXJTdW1tYXJ5UmVzcG9uc2USVAoLQmVnaW5JbXBvcnQSIS53ZWlyLmFkbWluLnYxLkJlZ2luSW1wb3J0UmVxdWVzdBoiLndlaXIuYWRtaW4udjEuQmVnaW5JbXBvcnRSZXNwb25zZRJaCg1BZGRJbXBvcnRSb3dzEiMud2Vpci5hZG1pbi52MS5BZGRJbXBvcnRSb3dzUmVxdWVzdBokLndlaXIuYWRtaW4udjEuQWRkSW1wb3J0Um93c1Jlc3BvbnNlElcKDENvbW1pdEltcG9ydBIiLndlaXIuYWRtaW4udjEuQ29tbWl0SW1wb3J0UmVxdWVzdBojLndlaXIuYWRtaW4udjEuQ29tbWl0SW1wb3J0UmVzcG9uc2USVAoLQWJvcnRJbXBvcnQSIS53ZWlyLmFkbWluLnYxLkFib3J0SW1wb3J0UmVxdWVzdBoiLndlaXIuYWRtaW4udjEuQWJvcnRJbXBvcnRSZXNwb25zZRJRCgpVbmRvSW1wb3J0EiAud2Vpci5hZG1pbi52MS5VbmRvSW1wb3J0UmVxdWVzdBohLndlaXIuYWRtaW4udjEuVW5kb0ltcG9ydFJlc3BvbnNlElQKC0xpc3RIaXN0b3J5EiEud2Vpci5hZG1pbi52MS5MaXN0SGlzdG9yeVJlcXVlc3QaIi53ZWlyLmFkbWluLnYxLkxpc3RIaXN0b3J5UmVzcG9uc2ViBnByb3RvMw", [file_google_protobuf_timestamp, file_weir_admin_v1_admin]);
 
 /**
  * The permanent record of one descriptor.
@@ -133,7 +133,7 @@ export type CustomerChange = Message<"weir.admin.v1.CustomerChange"> & {
   clearLimits: boolean;
 
   /**
-   * Empty removes the billing day.
+   * Empty removes the billing day. An instant, such as `2026-03-15T02:30:00Z`, gives its date in the limit's time zone.
    *
    * @generated from field: optional string billing_day = 4;
    */
@@ -287,6 +287,13 @@ export type UpdateCustomerRequest = Message<"weir.admin.v1.UpdateCustomerRequest
    * @generated from field: bool validate_only = 6;
    */
   validateOnly: boolean;
+
+  /**
+   * When the change happened in the caller's system. Fields that a newer change in the history has named are skipped.
+   *
+   * @generated from field: google.protobuf.Timestamp event_time = 7;
+   */
+  eventTime?: Timestamp | undefined;
 };
 
 /**
@@ -327,6 +334,13 @@ export type UpdateCustomerResponse = Message<"weir.admin.v1.UpdateCustomerRespon
    * @generated from field: bool starts_new_counter = 4;
    */
   startsNewCounter: boolean;
+
+  /**
+   * Some or all of the change was skipped, because `event_time` is older than another change.
+   *
+   * @generated from field: bool skipped = 5;
+   */
+  skipped: boolean;
 };
 
 /**
@@ -370,6 +384,13 @@ export type DeleteCustomerRequest = Message<"weir.admin.v1.DeleteCustomerRequest
    * @generated from field: bool validate_only = 5;
    */
   validateOnly: boolean;
+
+  /**
+   * As in UpdateCustomerRequest.
+   *
+   * @generated from field: google.protobuf.Timestamp event_time = 6;
+   */
+  eventTime?: Timestamp | undefined;
 };
 
 /**
@@ -403,6 +424,13 @@ export type DeleteCustomerResponse = Message<"weir.admin.v1.DeleteCustomerRespon
    * @generated from field: bool starts_new_counter = 3;
    */
   startsNewCounter: boolean;
+
+  /**
+   * As in UpdateCustomerResponse.
+   *
+   * @generated from field: bool skipped = 4;
+   */
+  skipped: boolean;
 };
 
 /**
@@ -657,7 +685,7 @@ export type BeginImportRequest = Message<"weir.admin.v1.BeginImportRequest"> & {
   reason: string;
 
   /**
-   * Removes the domain's customers that the import does not list.
+   * Removes the domain's customers that the import does not list, within the scope of CommitImportRequest.
    *
    * @generated from field: bool replace = 4;
    */
@@ -693,6 +721,13 @@ export type BeginImportResponse = Message<"weir.admin.v1.BeginImportResponse"> &
    * @generated from field: repeated string limit_names = 3;
    */
   limitNames: string[];
+
+  /**
+   * Up to 1000 of the domain's plans.
+   *
+   * @generated from field: repeated string plans = 4;
+   */
+  plans: string[];
 };
 
 /**
@@ -746,6 +781,13 @@ export type AddImportRowsRequest = Message<"weir.admin.v1.AddImportRowsRequest">
    * @generated from field: repeated weir.admin.v1.ImportRow rows = 2;
    */
   rows: ImportRow[];
+
+  /**
+   * Accepts a row that sets every field, as an export does, even if part of the record has no effect.
+   *
+   * @generated from field: bool allow_orphaned = 3;
+   */
+  allowOrphaned: boolean;
 };
 
 /**
@@ -825,6 +867,34 @@ export type CommitImportRequest = Message<"weir.admin.v1.CommitImportRequest"> &
    * @generated from field: uint32 row_count = 3;
    */
   rowCount: number;
+
+  /**
+   * With `replace`, removes only descriptors with these keys, such as `customer` or `customer,path`. Empty selects all.
+   *
+   * @generated from field: repeated string replace_keys = 4;
+   */
+  replaceKeys: string[];
+
+  /**
+   * With `replace`, keeps unlisted blocked customers. Implied if this replica received rows, and none named `blocked`.
+   *
+   * @generated from field: bool keep_blocked = 5;
+   */
+  keepBlocked: boolean;
+
+  /**
+   * The commit fails if it would remove more records.
+   *
+   * @generated from field: optional uint32 max_removals = 6;
+   */
+  maxRemovals?: number | undefined;
+
+  /**
+   * The commit fails if it would remove more than this percentage of `covered`.
+   *
+   * @generated from field: optional double max_removal_percent = 7;
+   */
+  maxRemovalPercent?: number | undefined;
 };
 
 /**
@@ -844,7 +914,7 @@ export type CommitImportResponse = Message<"weir.admin.v1.CommitImportResponse">
   counts?: ImportCounts | undefined;
 
   /**
-   * Some of the changes, including removals.
+   * Up to 20 of the changes, removals first.
    *
    * @generated from field: repeated weir.admin.v1.ImportedChange sample = 2;
    */
@@ -863,6 +933,32 @@ export type CommitImportResponse = Message<"weir.admin.v1.CommitImportResponse">
    * @generated from field: double kept = 4;
    */
   kept: number;
+
+  /**
+   * The part of `kept` that `replace` left alone because of a block.
+   *
+   * @generated from field: double kept_blocked = 5;
+   */
+  keptBlocked: number;
+
+  /**
+   * The number of existing records that the import lists or removes.
+   *
+   * @generated from field: double covered = 6;
+   */
+  covered: number;
+
+  /**
+   * For UndoImport. Empty after a dry run, if nothing changed, or if the import cannot be undone.
+   *
+   * @generated from field: string undo_id = 7;
+   */
+  undoId: string;
+
+  /**
+   * @generated from field: repeated string warnings = 8;
+   */
+  warnings: string[];
 };
 
 /**
@@ -961,6 +1057,84 @@ export const AbortImportResponseSchema: GenMessage<AbortImportResponse> = /*@__P
   messageDesc(file_weir_admin_v1_customer, 26);
 
 /**
+ * @generated from message weir.admin.v1.UndoImportRequest
+ */
+export type UndoImportRequest = Message<"weir.admin.v1.UndoImportRequest"> & {
+  /**
+   * @generated from field: string domain = 1;
+   */
+  domain: string;
+
+  /**
+   * From CommitImportResponse or HistoryEntry.
+   *
+   * @generated from field: string undo_id = 2;
+   */
+  undoId: string;
+
+  /**
+   * The author of the change.
+   *
+   * @generated from field: string by = 3;
+   */
+  by: string;
+
+  /**
+   * The reason for the change.
+   *
+   * @generated from field: string reason = 4;
+   */
+  reason: string;
+
+  /**
+   * Dry run: returns the response without applying the change.
+   *
+   * @generated from field: bool validate_only = 5;
+   */
+  validateOnly: boolean;
+};
+
+/**
+ * Describes the message weir.admin.v1.UndoImportRequest.
+ * Use `create(UndoImportRequestSchema)` to create a new message.
+ */
+export const UndoImportRequestSchema: GenMessage<UndoImportRequest> = /*@__PURE__*/
+  messageDesc(file_weir_admin_v1_customer, 27);
+
+/**
+ * @generated from message weir.admin.v1.UndoImportResponse
+ */
+export type UndoImportResponse = Message<"weir.admin.v1.UndoImportResponse"> & {
+  /**
+   * An undo is itself an import.
+   *
+   * @generated from field: weir.admin.v1.CommitImportResponse result = 1;
+   */
+  result?: CommitImportResponse | undefined;
+
+  /**
+   * The number of records that have changed since the import, and stay as they are.
+   *
+   * @generated from field: double skipped = 2;
+   */
+  skipped: number;
+
+  /**
+   * Up to 20 of their descriptors.
+   *
+   * @generated from field: repeated string skipped_sample = 3;
+   */
+  skippedSample: string[];
+};
+
+/**
+ * Describes the message weir.admin.v1.UndoImportResponse.
+ * Use `create(UndoImportResponseSchema)` to create a new message.
+ */
+export const UndoImportResponseSchema: GenMessage<UndoImportResponse> = /*@__PURE__*/
+  messageDesc(file_weir_admin_v1_customer, 28);
+
+/**
  * @generated from message weir.admin.v1.ListHistoryRequest
  */
 export type ListHistoryRequest = Message<"weir.admin.v1.ListHistoryRequest"> & {
@@ -998,7 +1172,7 @@ export type ListHistoryRequest = Message<"weir.admin.v1.ListHistoryRequest"> & {
  * Use `create(ListHistoryRequestSchema)` to create a new message.
  */
 export const ListHistoryRequestSchema: GenMessage<ListHistoryRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_customer, 27);
+  messageDesc(file_weir_admin_v1_customer, 29);
 
 /**
  * @generated from message weir.admin.v1.ListHistoryResponse
@@ -1022,7 +1196,7 @@ export type ListHistoryResponse = Message<"weir.admin.v1.ListHistoryResponse"> &
  * Use `create(ListHistoryResponseSchema)` to create a new message.
  */
 export const ListHistoryResponseSchema: GenMessage<ListHistoryResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_customer, 28);
+  messageDesc(file_weir_admin_v1_customer, 30);
 
 /**
  * @generated from message weir.admin.v1.HistoryEntry
@@ -1094,6 +1268,13 @@ export type HistoryEntry = Message<"weir.admin.v1.HistoryEntry"> & {
    * @generated from field: weir.admin.v1.ImportCounts counts = 10;
    */
   counts?: ImportCounts | undefined;
+
+  /**
+   * Set for an import that UndoImport can undo, as long as its changes are kept.
+   *
+   * @generated from field: string undo_id = 11;
+   */
+  undoId: string;
 };
 
 /**
@@ -1101,7 +1282,7 @@ export type HistoryEntry = Message<"weir.admin.v1.HistoryEntry"> & {
  * Use `create(HistoryEntrySchema)` to create a new message.
  */
 export const HistoryEntrySchema: GenMessage<HistoryEntry> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_customer, 29);
+  messageDesc(file_weir_admin_v1_customer, 31);
 
 /**
  * @generated from service weir.admin.v1.CustomerService
@@ -1196,6 +1377,16 @@ export const CustomerService: GenService<{
     methodKind: "unary";
     input: typeof AbortImportRequestSchema;
     output: typeof AbortImportResponseSchema;
+  },
+  /**
+   * Restores the records that an import changed, except those that have changed since.
+   *
+   * @generated from rpc weir.admin.v1.CustomerService.UndoImport
+   */
+  undoImport: {
+    methodKind: "unary";
+    input: typeof UndoImportRequestSchema;
+    output: typeof UndoImportResponseSchema;
   },
   /**
    * Lists changes to customers, overrides and counters, newest first.

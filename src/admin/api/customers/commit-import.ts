@@ -1,0 +1,102 @@
+/** Commits a staged import: limits its removals, records it in the history, and keeps its changes for an undo. */
+import { create } from '@bufbuild/protobuf';
+import { getErrorMessage } from '../../../core/error-text.ts';
+import { OperationError } from '../../../core/operation-error.ts';
+import { truncate } from '../../../core/visible-text.ts';
+import { describeRemovals, exceedsPercent } from '../../../customers/removals.ts';
+import type {
+  ImportOptions,
+  ImportOutcome,
+  ImportTarget,
+  RecordChange,
+} from '../../../customers/store/customer-store.ts';
+import {
+  type CommitImportResponse,
+  CommitImportResponseSchema,
+} from '../../../gen/weir/admin/v1/customer_pb.ts';
+import type { AdminContext } from '../context.ts';
+import { requireStore } from './customer-target.ts';
+import {
+  announceChange,
+  buildImportNote,
+  type ChangeOrigin,
+  toBeforeAndAfter,
+} from './describe-change.ts';
+
+const SAMPLE_MAX = 20;
+const EXAMPLE_LENGTH_MAX = 200;
+/** An undo ID is the start of the import's random ID, short enough to type. */
+const UNDO_ID_LENGTH = 8;
+
+interface CommitOptions extends Omit<ImportOptions, 'review' | 'describe'> {
+  readonly maxRemovals?: number | undefined;
+  readonly maxRemovalPercent?: number | undefined;
+}
+
+export async function commitImport(
+  context: Pick<AdminContext, 'customerLimits' | 'logger' | 'audit'>,
+  { id, domain, by, reason }: ImportTarget & ChangeOrigin,
+  options: CommitOptions,
+): Promise<CommitImportResponse> {
+  const store = requireStore(context);
+  const origin = { domain, by, reason };
+  let outcome!: ImportOutcome;
+  let undoId = '';
+  await store.commitImport(
+    { id, domain },
+    {
+      ...options,
+      review: (reviewed) => {
+        checkRemovals(reviewed, options);
+        outcome = reviewed;
+        undoId =
+          reviewed.undo.lines?.length && !options.isDryRun ? id.slice(0, UNDO_ID_LENGTH) : '';
+      },
+      describe: (counts) => buildImportNote(origin, counts, outcome.sample, undoId),
+    },
+  );
+  const { counts, covered, kept, sample, undo } = outcome;
+  if (!options.isDryRun) announceChange(context, origin, counts);
+  const tooLarge = 'it changes too many records';
+  const undoFailure =
+    undo.lines === null
+      ? tooLarge
+      : undoId === ''
+        ? null
+        : await store
+            .saveUndo({ id: undoId, domain }, undo)
+            .then((isSaved) => (isSaved ? null : tooLarge), getErrorMessage);
+  return create(CommitImportResponseSchema, {
+    counts,
+    covered,
+    kept: kept.otherKeys + kept.blocked,
+    keptBlocked: kept.blocked,
+    sample: selectSample(sample).map((change) => toBeforeAndAfter(domain, change)),
+    ...(undoFailure === null
+      ? { undoId }
+      : { warnings: [`this import cannot be undone: ${undoFailure}`] }),
+  });
+}
+
+function checkRemovals(
+  { counts: { removed }, covered, sample }: ImportOutcome,
+  { maxRemovals = Infinity, maxRemovalPercent = 100 }: CommitOptions,
+): void {
+  if (removed <= maxRemovals && !exceedsPercent(removed, covered, maxRemovalPercent)) return;
+  const maximum = removed > maxRemovals ? maxRemovals : `${maxRemovalPercent}%`;
+  const example = truncate(selectSample(sample)[0]?.descriptor ?? '', EXAMPLE_LENGTH_MAX);
+  throw new OperationError(
+    'full',
+    `nothing was changed: the import would remove ${describeRemovals(removed, covered)}, such as '${example}', but the maximum is ${maximum}. Check that the file is complete, or raise --max-removals`,
+  );
+}
+
+/** Lists removals first, because the operator cannot see them in the imported file. */
+function selectSample(changes: readonly RecordChange[]): RecordChange[] {
+  return changes
+    .toSorted(
+      (a, b) =>
+        Number(b.after === '') - Number(a.after === '') || (a.descriptor < b.descriptor ? -1 : 1),
+    )
+    .slice(0, SAMPLE_MAX);
+}

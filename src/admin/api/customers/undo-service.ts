@@ -1,0 +1,75 @@
+/** The admin API method that undoes an import. The undo is itself an import, so it is atomic and can be undone. */
+import { create } from '@bufbuild/protobuf';
+import { createNotFoundError } from '../../../core/operation-error.ts';
+import type {
+  CustomerStore,
+  ImportTarget,
+  RecordChange,
+} from '../../../customers/store/customer-store.ts';
+import { UndoImportResponseSchema } from '../../../gen/weir/admin/v1/customer_pb.ts';
+import { checkAuthor } from '../../../overrides/override-set.ts';
+import { type AdminContext, type CustomerMethods, resolveAuthor } from '../context.ts';
+import { commitImport } from './commit-import.ts';
+import { requireStore } from './customer-target.ts';
+
+const ROWS_PER_STEP = 1000;
+const SKIPPED_SHOWN_MAX = 20;
+
+export function createUndoService(
+  context: Pick<AdminContext, 'customerLimits' | 'logger' | 'audit'>,
+): CustomerMethods<'undoImport'> {
+  return {
+    undoImport: async ({ domain, undoId, by, reason, validateOnly }, call) => {
+      const store = requireStore(context);
+      const origin = { domain, by: resolveAuthor(call, by), reason };
+      checkAuthor(origin);
+      const changes = await store.readUndo({ id: undoId, domain });
+      if (changes === null)
+        throw createNotFoundError(
+          'undoId: the domain has no such import, or its changes are no longer kept. See weir history, or import an export',
+        );
+      const target = { ...origin, id: await store.beginImport(domain) };
+      try {
+        const { rowCount, skipped } = await stageReversal(store, target, changes);
+        const result = await commitImport(context, target, {
+          rowCount,
+          isReplace: false,
+          isDryRun: validateOnly,
+        });
+        return create(UndoImportResponseSchema, {
+          result,
+          skipped: skipped.length,
+          skippedSample: skipped.toSorted().slice(0, SKIPPED_SHOWN_MAX),
+        });
+      } finally {
+        // A failure is harmless, because an abandoned import expires.
+        await store.abortImport(target).catch(() => {});
+      }
+    },
+  };
+}
+
+/** Skips the records that have changed again, because the undo must not erase a newer change. */
+async function stageReversal(
+  store: CustomerStore,
+  target: ImportTarget,
+  changes: readonly RecordChange[],
+): Promise<{ rowCount: number; skipped: string[] }> {
+  const skipped: string[] = [];
+  for (let start = 0; start < changes.length; start += ROWS_PER_STEP) {
+    const step = changes.slice(start, start + ROWS_PER_STEP);
+    const texts = await store.read(
+      target.domain,
+      step.map(({ descriptor }) => descriptor),
+    );
+    const rows = step.flatMap(({ descriptor, before, after }, index) => {
+      const text = texts[index];
+      if (text === after || text === before)
+        return [{ descriptor, text: before, isMerged: text !== '' }];
+      skipped.push(descriptor);
+      return [];
+    });
+    await store.addImportRows(target, rows);
+  }
+  return { rowCount: changes.length - skipped.length, skipped };
+}

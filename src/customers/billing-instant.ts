@@ -1,0 +1,39 @@
+/** Converts a billing day with a time zone, such as a billing system's renewal time, to the limit's local date. */
+import { createInvalidError } from '../core/operation-error.ts';
+import { formatInstant } from '../core/rules/civil-month.ts';
+import type { Rule } from '../core/rules/rule.ts';
+import { parseStartDay } from '../core/rules/start-day.ts';
+import { TimeZone } from '../core/rules/time-zone.ts';
+
+const INSTANT =
+  /^(\S{10})[T ](\d\d?):(\d\d)(?::[\d.]+)?\s?([AP]M)? ?(?:Z|UTC|GMT|(?:UTC|GMT)?([+-])(\d\d?):?(\d\d)?(?: UTC)?)$/i;
+const MINUTE_MS = 60_000;
+
+/** Bounded, because there are only about 600 zone names. */
+const ZONES = new Map<string, TimeZone>();
+
+/** Returns any other text than an instant unchanged. Throws an OperationError if the local date is uncertain. */
+export function toLocalDate(text: string, rules: readonly Rule[]): string {
+  const [, date, hour, minute, half, sign, offsetHours = 0, offsetMinutes = 0] =
+    INSTANT.exec(text) ?? [];
+  if (date === undefined || parseStartDay(date) === 0) return text;
+  const hours =
+    half === undefined ? Number(hour) : (Number(hour) % 12) + (/p/i.test(half) ? 12 : 0);
+  const offset = (Number(offsetHours) * 60 + Number(offsetMinutes)) * (sign === '-' ? -1 : 1);
+  const instant = Date.parse(date) + (hours * 60 + Number(minute) - offset) * MINUTE_MS;
+  const dates = rules.flatMap(({ startsOn }) =>
+    startsOn === null
+      ? []
+      : formatInstant(getZone(startsOn.timeZone).toLocal(instant)).slice(0, date.length),
+  );
+  if (new Set(dates).size <= 1) return dates[0] ?? date;
+  throw createInvalidError(
+    `billing day '${text}' falls on different dates in the time zones of the limits: give only the date`,
+  );
+}
+
+function getZone(name: string): TimeZone {
+  const zone = ZONES.get(name.toLowerCase()) ?? new TimeZone(name);
+  ZONES.set(name.toLowerCase(), zone);
+  return zone;
+}
