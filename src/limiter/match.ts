@@ -5,6 +5,7 @@
 import type { DomainRules } from '../core/rules/domain-rules.ts';
 import {
   type Descriptor,
+  type Entry,
   type LimitOverride,
   type RateLimitRequest,
   resolveHits,
@@ -30,6 +31,8 @@ export interface MatchOptions {
   readonly rules: Pick<RuleSource, 'current'>;
   readonly brokenDomains: BrokenDomains;
   readonly observer: Observer;
+  /** Records descriptors that match no limit, for `weir status`. */
+  readonly unmatched?: { record(domain: string, entries: readonly Entry[]): void };
   /**
    * Records request-supplied limits for `weir explain` and `weir counter`. Absent where those commands cannot be used.
    */
@@ -55,13 +58,13 @@ export function match(
   options: MatchOptions,
 ): DecisionFailure | null {
   const { request } = decision;
-  const { rules, brokenDomains, observer } = options;
+  const { rules, brokenDomains } = options;
   const set = rules.current;
   const domain = set?.domains.get(request.domain);
   if (domain !== undefined) return matchDomain(decision, domain, override, options);
   const checks = brokenDomains.has(request.domain, set)
     ? brokenDomains.decide(request.descriptors)
-    : createUnknownDomainChecks(request, observer);
+    : createUnknownDomainChecks(request, options);
   if (checks === null) return NOT_LOADED;
   decision.checks = checks;
   decision.statuses = checks;
@@ -107,8 +110,9 @@ function matchDomain(
 
 function createUnknownDomainChecks(
   { domain, descriptors }: RateLimitRequest,
-  observer: Observer,
+  { observer, unmatched }: MatchOptions,
 ): Check[] {
+  unmatched?.record(domain, []);
   return descriptors.map(() => {
     observer.domainNotFound(domain);
     return new Check();
@@ -143,8 +147,10 @@ function matchRules(
     }
     const check = setHits(new Check(), descriptor, hitsAddend);
     const additionalLimits = domain.match(descriptor, check);
-    if (check.rule === null && !decision.isRejectedForMissingKey)
+    if (check.rule === null && !decision.isRejectedForMissingKey) {
       options.observer.ruleNotFound(domain.domain);
+      options.unmatched?.record(domain.domain, descriptor.entries);
+    }
     override?.applyLimits(check, domain, descriptor.entries);
     checks[i] = check;
     for (let j = 0; j < additionalLimits.length; j++) {

@@ -57,6 +57,14 @@ export interface RejectedKey {
   requests: number;
 }
 
+/** The keys of a descriptor that matched no limit. `keys` is empty if no limits file defined the domain. */
+export interface UnmatchedKeys {
+  readonly domain: string;
+  readonly keys: readonly string[];
+  /** The time since the last such descriptor. */
+  readonly ageMs: DurationMs;
+}
+
 /** One poll for samples. `tails` holds the active tails by ID. Sampling stops a few seconds after the last poll. */
 export interface LiveQuery {
   readonly tails: Readonly<Record<string, TailFilter>>;
@@ -70,6 +78,8 @@ export interface LiveSample {
   /** Per tail, the number of matching decisions that were dropped. */
   readonly leftOut: Readonly<Record<string, number>>;
   readonly refused: readonly RejectedKey[];
+  /** Covers the last few minutes, regardless of polls. */
+  readonly unmatched?: readonly UnmatchedKeys[] | undefined;
 }
 
 /** The traffic on one limit. */
@@ -109,6 +119,8 @@ export interface ReplicaReport {
   readonly redisMs: DurationMs | null;
   /** Absent without a connected Redis Cluster, and before 0.4.0. */
   readonly clusterCalls?: ClusterCalls | undefined;
+  /** Replicas before 0.5.0 omit this. */
+  readonly unmatched?: readonly UnmatchedKeys[] | undefined;
   readonly limits: readonly LimitReport[];
   readonly limitsTotal: number;
   readonly refused: readonly (Omit<RejectedKey, 'requests'> & { readonly perSecond: number })[];
@@ -125,6 +137,7 @@ export function mergeSamples(
     decisions: mapTails((id) => samples.flatMap(({ decisions }) => decisions[id] ?? [])),
     leftOut: mapTails((id) => samples.reduce((sum, { leftOut }) => sum + (leftOut[id] ?? 0), 0)),
     refused: samples.flatMap(({ refused }) => refused),
+    unmatched: samples.flatMap(({ unmatched = [] }) => unmatched),
     clusterCalls: mergeClusterCalls(samples.map(({ clusterCalls }) => clusterCalls)),
   };
 }

@@ -1,6 +1,7 @@
 /**
  * Samples this process's decisions for `weir tail`, `weir top` and the decision log. A tail is one subscriber with its
- * filter. Nothing is collected or formatted unless a client is polling or the log is enabled.
+ * filter. Except for the keys of unmatched descriptors, nothing is collected or formatted unless a client is polling or
+ * the log is enabled.
  */
 
 import { formatRuleLimit } from '../../core/rules/format-rule-limit.ts';
@@ -23,7 +24,8 @@ import type {
   SampledDecision,
   TailFilter,
 } from '../../replica/live.ts';
-import { wallNow } from '../../runtime/clocks.ts';
+import { monotonicNow, wallNow } from '../../runtime/clocks.ts';
+import { UnmatchedLog } from './unmatched-log.ts';
 
 /** Sampling stops after this long without a poll. */
 const IDLE_TIMEOUT_MS: DurationMs = 3000;
@@ -47,6 +49,7 @@ export type DecisionLog = (decision: SampledDecision, dropped: number) => void;
 export class DecisionSampler implements DecisionObserver {
   onDecision: DecisionObserver['onDecision'] = null;
   onRejected: DecisionObserver['onRejected'] = null;
+  readonly unmatched = new UnmatchedLog(monotonicNow);
   readonly #logTail: Tail | null;
   readonly #log: DecisionLog | null;
   readonly #hashValue: ValueHasher | null;
@@ -96,6 +99,7 @@ export class DecisionSampler implements DecisionObserver {
       decisions: Object.fromEntries(results.map(({ id, decisions }) => [id, decisions])),
       leftOut: Object.fromEntries(results.map(({ id, leftOut: dropped }) => [id, dropped])),
       refused: rejectedKeys.slice(0, REJECTED_KEYS_REPORTED_MAX),
+      unmatched: this.unmatched.list(),
     };
   };
 

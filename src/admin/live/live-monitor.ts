@@ -218,6 +218,7 @@ export class LiveMonitor {
   async #buildReport({
     refused: rejectedKeys,
     clusterCalls,
+    unmatched,
   }: LiveSample): Promise<ReplicaReport | null> {
     const { reporter, monotonicNow } = this.#deps;
     const now = monotonicNow();
@@ -233,7 +234,7 @@ export class LiveMonitor {
     const all = [...this.#rejectedKeys, ...rejectedKeys];
     this.#rejectedKeys = [];
     const report = await reporter.report(all);
-    return report && { ...report, clusterCalls };
+    return report && { ...report, clusterCalls, unmatched };
   }
 
   #receive(message: LiveMessage): void {

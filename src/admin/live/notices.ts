@@ -14,6 +14,7 @@ import { type CustomerSummary, POLLED_LAG, summarizeCustomers } from './customer
 import type { FleetReports } from './live-monitor.ts';
 import { buildReplicaNotices, buildReplicationNotices, type Notice } from './replica-notices.ts';
 import type { ReplicaRegistry } from './replica-registry.ts';
+import { buildUnmatchedNotices } from './unmatched-notices.ts';
 
 export interface NoticeDependencies {
   readonly overrides: Pick<OverrideController, 'set' | 'active'>;
@@ -55,6 +56,7 @@ export async function buildNotices(
     ...reportForcedModes(deps, canSeeDomain),
     ...reports.flatMap((report) => reportReplicaHealth(hideProblem(report), isAnyModeForced)),
     ...reportRuleSetDrift(reports),
+    ...(await buildUnmatchedNotices(reports, deps.ruleSource.current, canSeeDomain)),
     ...(await reportOrphanedCustomers(deps, canSeeDomain)),
     ...(await reportExpiringOverrides(deps, canSeeDomain)),
   ];

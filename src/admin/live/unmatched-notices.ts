@@ -1,0 +1,110 @@
+/**
+ * Reports a gateway that sends a domain or a sequence of keys that no limits file has. A descriptor that misses only by
+ * its values is not reported, because that is how a blocklist allows everyone else.
+ */
+import { editDistance } from '../../core/edit-distance.ts';
+import { formatRoughDuration } from '../../core/rough-duration.ts';
+import type { DomainRules } from '../../core/rules/domain-rules.ts';
+import type { RuleNode } from '../../core/rules/rule-node.ts';
+import type { RuleSet } from '../../core/rules/rule-set.ts';
+import { isWildcard } from '../../core/rules/wildcard.ts';
+import { escapeInvisible, truncate } from '../../core/visible-text.ts';
+import type { ReplicaReport, UnmatchedKeys } from '../../replica/live.ts';
+import { pace } from '../../runtime/pacer.ts';
+import type { Notice } from './replica-notices.ts';
+
+const NOTICES_MAX = 5;
+/** Edit distance is quadratic, so the search for the nearest name is bounded. */
+const CANDIDATES_MAX = 100;
+const COMPARED_LENGTH_MAX = 80;
+const SHOWN_LENGTH_MAX = 200;
+const NODES_PER_STEP = 1000;
+
+/** The key sequences of a domain's descriptors, such as `route,user`. Null if a wildcard key makes them unknown. */
+type KeySequences = ReadonlySet<string> | null;
+
+const sequencesByDomain = new WeakMap<DomainRules, Promise<KeySequences>>();
+
+/** Compares with the current limits, so a notice disappears as soon as a file is corrected. */
+export async function buildUnmatchedNotices(
+  reports: readonly Pick<ReplicaReport, 'unmatched'>[],
+  ruleSet: RuleSet | null,
+  canSeeDomain: (domain: string) => boolean,
+): Promise<Notice[]> {
+  if (ruleSet === null) return [];
+  const recent = reports
+    .flatMap(({ unmatched = [] }) => unmatched)
+    .filter(({ domain }) => canSeeDomain(domain) && !ruleSet.brokenDomains.has(domain))
+    .toSorted((a, b) => a.ageMs - b.ageMs);
+  const notices = new Map<string, Notice>();
+  for (const { domain, keys, ageMs } of recent) {
+    if (notices.size === NOTICES_MAX) break;
+    const rules = ruleSet.domains.get(domain);
+    const id = JSON.stringify(rules === undefined ? domain : [domain, keys]);
+    if (notices.has(id)) continue;
+    const problem =
+      rules === undefined
+        ? describeUnknownDomain(domain, [...ruleSet.domains.keys()].filter(canSeeDomain))
+        : await describeUnknownKeys(rules, keys);
+    if (problem === null) continue;
+    const age = formatRoughDuration(Math.ceil(ageMs / 1000));
+    notices.set(id, { text: `${problem} (last seen ${age} ago)`, runbook: 'unknown-domain' });
+  }
+  return [...notices.values()];
+}
+
+function describeUnknownDomain(domain: string, known: readonly string[]): string {
+  const nearest = findNearest(domain, known, (name) => name);
+  const hint = nearest === null ? '' : `; the nearest domain is ${quote(nearest)}`;
+  return `requests for the domain ${quote(domain)} are not limited, because no limits file defines it${hint}`;
+}
+
+async function describeUnknownKeys(
+  rules: DomainRules,
+  keys: UnmatchedKeys['keys'],
+): Promise<string | null> {
+  if (!sequencesByDomain.has(rules)) sequencesByDomain.set(rules, listKeySequences(rules.root));
+  const sequences = await sequencesByDomain.get(rules);
+  const sent = keys.join();
+  if (!sequences || sequences.has(sent)) return null;
+  // Sorting makes the same keys in another order the nearest rule.
+  const nearest = findNearest(sent, [...sequences], (text) => text.split(',').toSorted().join());
+  const hint = nearest === null ? '' : `; the nearest rule has ${quote(nearest)}`;
+  return `${rules.domain}: descriptors with the keys ${quote(sent)} are not limited, because no rule has those keys${hint}`;
+}
+
+/** A leaf without a limit counts too, because it declares that its descriptors are expected. */
+async function listKeySequences(root: RuleNode): Promise<KeySequences> {
+  const sequences = new Set<string>();
+  const pending = [{ parent: root, prefix: '' }];
+  let visited = 0;
+  for (const { parent, prefix } of pending) {
+    for (const node of parent.children()) {
+      if (isWildcard(node.spec.key)) return null;
+      const sequence = prefix + node.spec.key;
+      const isLeaf = node.children().next().done === true;
+      if (isLeaf || node.rule !== null) sequences.add(sequence);
+      if (!isLeaf) pending.push({ parent: node, prefix: `${sequence},` });
+      if (++visited % NODES_PER_STEP === 0) await pace();
+    }
+  }
+  return sequences;
+}
+
+function findNearest(
+  name: string,
+  candidates: readonly string[],
+  normalize: (name: string) => string,
+): string | null {
+  // Generated names share their beginning, so their ends are compared.
+  const toCompared = (text: string): string => normalize(text).slice(-COMPARED_LENGTH_MAX);
+  const ranked = candidates
+    .slice(0, CANDIDATES_MAX)
+    .map((text) => ({ text, distance: editDistance(toCompared(name), toCompared(text)) }))
+    .toSorted((a, b) => a.distance - b.distance);
+  return ranked[0]?.text ?? null;
+}
+
+function quote(name: string): string {
+  return `'${escapeInvisible(truncate(name, SHOWN_LENGTH_MAX))}'`;
+}
