@@ -26,10 +26,13 @@ export const ENTRIES_MAX = 20_000;
 export const FOLDER_DEPTH_MAX = 8;
 
 /**
- * The maximum YAML nesting depth. Each descriptor level takes two YAML levels (a list and a map), so this allows 64
- * nested descriptors and a rate_limit.
+ * Envoy Gateway nests one descriptor for each condition of a rule. One client selector can have 128 headers, 16 query
+ * parameters, a method, a path and a network.
  */
-export const NESTING_MAX = 132;
+export const DESCRIPTOR_DEPTH_MAX = 160;
+
+/** The maximum YAML nesting depth. Each descriptor level takes a list and a map, and the root and a limit take the rest. */
+export const NESTING_MAX = 2 * DESCRIPTOR_DEPTH_MAX + 4;
 
 /**
  * The maximum number of nodes that a file's aliases may expand to. Nested aliases grow exponentially. Sharing one

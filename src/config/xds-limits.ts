@@ -9,7 +9,7 @@
  */
 
 import { create, fromBinary, toBinary } from '@bufbuild/protobuf';
-import { anyPack, anyUnpack } from '@bufbuild/protobuf/wkt';
+import { anyPack } from '@bufbuild/protobuf/wkt';
 import { getErrorMessage } from '../core/error-text.ts';
 import {
   type DiscoveryResponse,
@@ -24,7 +24,12 @@ import { type DomainDeclaration, findCrossFileProblems } from './cross-file-chec
 import { fingerprint } from './files/fingerprint.ts';
 import type { ParsedLimits } from './parsed-limits.ts';
 import { compareText, createFileProblem, isError, type Problem } from './problem.ts';
-import { formatAsLimitsFile, type ParsedResource, readResource } from './xds-resource.ts';
+import {
+  formatAsLimitsFile,
+  type ParsedResource,
+  readResource,
+  unpackResource,
+} from './xds-resource.ts';
 
 export interface XdsJob {
   readonly encodedResponse: Uint8Array;
@@ -120,7 +125,7 @@ function unpackResources({ resources }: DiscoveryResponse): Resources {
   const unreadable: FileOutcome[] = [];
   for (const [index, packed] of resources.entries()) {
     try {
-      const config = anyUnpack(packed, RateLimitConfigSchema);
+      const config = unpackResource(packed);
       if (config === undefined) throw new Error(`unexpected type '${packed.typeUrl}'`);
       configs.push(config);
     } catch (error) {

@@ -2,7 +2,8 @@
  * Converts one xDS resource into the equivalent of a parsed limits file. A top-level descriptor that contains an error
  * is replaced by its previous version, or omitted.
  */
-import { create } from '@bufbuild/protobuf';
+import { create, fromBinary } from '@bufbuild/protobuf';
+import { type Any, anyIs } from '@bufbuild/protobuf/wkt';
 import { LineCounter } from 'yaml';
 import type { DescriptorConfig } from '../core/rules/limits-file.ts';
 import {
@@ -21,14 +22,20 @@ import {
 import type { ParsedLimits } from './parsed-limits.ts';
 import { createFileProblem, type Position, PROBLEMS_MAX, type Problem } from './problem.ts';
 import { ProblemList } from './problem-list.ts';
-import { NESTING_MAX } from './size-limits.ts';
+import { DESCRIPTOR_DEPTH_MAX } from './size-limits.ts';
 import type { TreeMap } from './yaml/tree.ts';
 
 /** Problems in an xDS resource have no line numbers. */
 const NO_POSITION: Position = { line: 0, column: 0 };
 const NO_OFFSET_LOCATOR = { findOffset: () => 0 };
-/** Descriptors may be nested as deeply as in a limits file. */
-const DEPTH_MAX = Math.floor(NESTING_MAX / 2) - 1;
+/** Deeper than the deepest rule that Envoy Gateway can generate, so that such a rule fails alone instead of its domain. */
+const DECODING_DEPTH_MAX = 1200;
+
+/** Returns undefined for another type of resource, and throws if the resource is malformed. */
+export function unpackResource(packed: Any): RateLimitConfig | undefined {
+  if (!anyIs(packed, RateLimitConfigSchema)) return undefined;
+  return fromBinary(RateLimitConfigSchema, packed.value, { recursionLimit: DECODING_DEPTH_MAX });
+}
 
 export interface ParsedResource {
   readonly parsed: ParsedLimits;
@@ -106,8 +113,8 @@ function readTopLevelDescriptor(
     ...NO_POSITION,
     path: toNamedPath(problem.path, descriptor),
   }));
-  if (descriptors.some(({ depth }) => depth >= DEPTH_MAX)) {
-    const reason = `descriptors are nested deeper than ${DEPTH_MAX} levels`;
+  if (descriptors.some(({ depth }) => depth >= DESCRIPTOR_DEPTH_MAX)) {
+    const reason = `descriptors are nested deeper than ${DESCRIPTOR_DEPTH_MAX} levels`;
     found.push({ ...createFileProblem(file, reason), path: formatDescriptorName(descriptor) });
     return { isValid: false, problems: found, descriptors };
   }

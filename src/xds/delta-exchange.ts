@@ -4,14 +4,14 @@
  * replies with what changed.
  */
 import { create, fromBinary, toBinary } from '@bufbuild/protobuf';
-import { type Any, anyUnpack } from '@bufbuild/protobuf/wkt';
+import { type Any } from '@bufbuild/protobuf/wkt';
 import type { ResponseIdentity } from '../config/xds-limits.ts';
+import { unpackResource } from '../config/xds-resource.ts';
 import {
   DeltaDiscoveryRequestSchema,
   DeltaDiscoveryResponseSchema,
   DiscoveryResponseSchema,
 } from '../gen/envoy/service/discovery/v3/ads_pb.ts';
-import { RateLimitConfigSchema } from '../gen/ratelimit/config/ratelimit/v3/rls_conf_pb.ts';
 import {
   type ClientNode,
   type Exchange,
@@ -39,7 +39,7 @@ export class DeltaExchange implements Exchange {
     this.#node = node;
     if (snapshot === null) return;
     for (const resource of fromBinary(DiscoveryResponseSchema, snapshot).resources) {
-      const name = anyUnpack(resource, RateLimitConfigSchema)?.name ?? '';
+      const name = unpackResource(resource)?.name ?? '';
       this.#knownResources.set(name, { version: PLACEHOLDER_VERSION, resource });
     }
   }

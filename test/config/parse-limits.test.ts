@@ -271,10 +271,10 @@ describe('size limits', () => {
     expect(problems[0]).toContain(`nested deeper than ${NESTING_MAX} levels`);
   });
 
-  test('accepts 64 levels of descriptors', () => {
-    const text = `domain: d\n${'descriptors: [{key: k, '.repeat(64)}${LIMIT}${'}]'.repeat(64)}\n`;
+  test('accepts 160 levels of descriptors', () => {
+    const text = `domain: d\n${'descriptors: [{key: k, '.repeat(160)}${LIMIT}${'}]'.repeat(160)}\n`;
 
-    expect(parseDescriptors(text)).toHaveLength(64);
+    expect(parseDescriptors(text)).toHaveLength(160);
   });
 
   test.each(['[', '{', '- ', '? ', '[{'])('rejects text that only repeats %s', (fragment) => {

@@ -123,13 +123,21 @@ test('names the route and rule in a problem, even if they contain special charac
 
 test('allows the same descriptor depth as a limits file', () => {
   let deep: NonNullable<Resource['descriptors']>[number] = { key: 'k', rateLimit: limit(1) };
-  for (let level = 1; level < 65; level += 1) deep = { key: 'k', descriptors: [deep] };
+  for (let level = 1; level < 160; level += 1) deep = { key: 'k', descriptors: [deep] };
   expect(read(encodeResponse(shop(deep))).problems).toEqual([]);
   const { rules, problems } = read(
     encodeResponse(shop({ key: 'top', descriptors: [deep] }, { key: 'b', rateLimit: limit(2) })),
   );
   expect(rules).toEqual({ shop: ['b= 2'] });
-  expect(problems).toEqual(['shop: top descriptors are nested deeper than 65 levels']);
+  expect(problems).toEqual(['shop: top descriptors are nested deeper than 160 levels']);
+});
+
+test('drops only the rule if it has every condition that Envoy Gateway allows', () => {
+  let deep: NonNullable<Resource['descriptors']>[number] = { key: 'k', rateLimit: limit(1) };
+  for (let level = 1; level < 8 * 148; level += 1) deep = { key: 'k', descriptors: [deep] };
+  const { rules, problems } = read(encodeResponse(shop(deep, { key: 'b', rateLimit: limit(2) })));
+  expect(rules).toEqual({ shop: ['b= 2'] });
+  expect(problems).toEqual(['shop: k descriptors are nested deeper than 160 levels']);
 });
 
 test('loads the other resources and removes no domain if one resource is unreadable', () => {
