@@ -30,7 +30,6 @@ import {
   buildRateLimitOptions,
   createLimiter,
   createOverLimitCache,
-  createUsageRecorder,
 } from './service/limiter-options.ts';
 import { buildCompileOptions, createLimitsSource } from './service/limits-source.ts';
 import { createDecisionSampler } from './service/monitoring/decision-log.ts';
@@ -47,6 +46,7 @@ import { createReplica } from './service/replica.ts';
 import type { ReplicaContext } from './service/replica-sync.ts';
 import { Service, type SideListener } from './service/service.ts';
 import { createHttpListeners } from './service/side-listeners.ts';
+import { createUsageRecording } from './service/usage-recording.ts';
 import { warmUpOnce } from './service/warm-up.ts';
 import { describeSettings } from './settings/describe-settings.ts';
 import type { Settings } from './settings/settings.ts';
@@ -79,7 +79,7 @@ export async function compose(
   const { audit, clock: hybridClock } = events;
 
   const limiting = await composeLimiter(settings, worker, { telemetry, logger, health, events });
-  const { rateLimit, rules, stores, overrideController, overload, sampler } = limiting;
+  const { rateLimit, rules, stores, overrideController, overload } = limiting;
   const overrides = overrideController.active;
 
   // The listeners.
@@ -93,12 +93,9 @@ export async function compose(
     isWorker,
   });
   const replica = await createReplica(settings, {
-    rules,
-    stores,
+    ...limiting,
     overrides,
-    rateLimit,
     tracer,
-    sampler,
     health,
     telemetry,
   });
@@ -125,6 +122,7 @@ export async function compose(
     rules,
     store: stores.store,
     requestLimits: stores.requestLimits,
+    usage: limiting.usage,
     quota: stores.leasing,
     health,
     rpcServer,
@@ -184,6 +182,7 @@ async function composeLimiter(
   const brokenDomains = new BrokenDomains(settings.limits.failureMode);
   const overload = createOverloadControl(settings);
   const sampler = createDecisionSampler(settings, logger);
+  const usage = createUsageRecording(settings, stores, logger);
   const limiter = await createLimiter(settings, {
     rules,
     store,
@@ -193,7 +192,7 @@ async function composeLimiter(
     brokenDomains,
     decisionObserver: sampler,
     pressure: overload,
-    usageRecorder: createUsageRecorder(settings, stores.backingStore, logger),
+    usageRecorder: usage.recorder,
     blockCode,
     telemetry,
     logger,
@@ -214,6 +213,7 @@ async function composeLimiter(
     brokenDomains,
     overload,
     sampler,
+    usage,
   };
 }
 

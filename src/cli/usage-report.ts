@@ -4,12 +4,15 @@
  */
 import type { JsonValue } from '@bufbuild/protobuf';
 import type { Timestamp } from '@bufbuild/protobuf/wkt';
+import { UNLIMITED } from '../core/rules/limit.ts';
+import { USAGE_NOTES, type UsageNote } from '../core/usage-notes.ts';
 import type { CsvRow } from '../customers/csv/csv-row.ts';
 import { type Usage, UsageService } from '../gen/weir/admin/v1/usage_pb.ts';
 import { type Connection, connectService, getReceivedJson } from './admin-client.ts';
 import type { Context } from './command.ts';
 import { printCsv } from './csv-writer.ts';
 import { DigestSet } from './digest-set.ts';
+import { CommandError } from './errors.ts';
 import { pluralize, printLines, printPage } from './output.ts';
 import { withProgress } from './progress.ts';
 import { formatTable } from './table.ts';
@@ -25,12 +28,15 @@ const COLUMNS = [
   'rejected',
   'limit',
   'plan',
+  'refunded',
+  'notes',
 ];
 
 interface UsageQuery {
   readonly domain: string;
   readonly limit: string;
   readonly periodsAgo: number;
+  readonly month: string;
 }
 
 interface Row {
@@ -39,60 +45,113 @@ interface Row {
   readonly json: JsonValue;
 }
 
-/** Prints nothing before the first page has arrived, so that a failed request leaves stdout empty. */
+/** Gets no page before the first row or the last page, so that a failed request leaves stdout empty. */
 interface Printer {
-  addPage(rows: readonly Row[], isFirst: boolean): Promise<void> | void;
-  finish(total: number): Promise<void> | void;
+  /** `keys` is present with the first page, and lists the descriptor keys. */
+  addPage(rows: readonly Row[], keys: readonly string[] | null): Promise<void> | void;
+  /** `notes` are those of the listing as a whole. */
+  finish(total: number, notes: readonly string[]): Promise<void> | void;
 }
 
 const PRINTERS = { table: createTablePrinter, csv: createCsvPrinter, json: createJsonPrinter };
 
+interface PrintOptions extends Connection {
+  readonly format: keyof typeof PRINTERS;
+  readonly strict: boolean | undefined;
+}
+
+/** What the pages have shown so far. */
+class Summary {
+  readonly #seenRows = new DigestSet();
+  readonly #seenPeriods = new DigestSet();
+  /** The number of rows that have each note. */
+  readonly rowNotes = new Map<string, number>();
+  readonly notes = new Set<string>();
+  total = 0;
+  skipped = 0;
+
+  /** Returns false if the row is a duplicate. */
+  add({ periodStart, periodEnd, descriptor, counter, notes }: Usage): boolean {
+    const period = `${periodStart?.seconds} ${periodEnd?.seconds} ${descriptor}`;
+    if (!this.#seenRows.add(JSON.stringify([counter, period]))) return false;
+    // A billing system may keep only one of two rows for the same customer and period.
+    if (!this.#seenPeriods.add(period)) this.notes.add('limit_changed' satisfies UsageNote);
+    for (const note of notes) this.rowNotes.set(note, (this.rowNotes.get(note) ?? 0) + 1);
+    this.total += 1;
+    return true;
+  }
+}
+
+/** Resolves to true if any usage may be wrong or missing. */
 export async function printUsage(
   query: UsageQuery,
-  { format, ...connection }: Connection & { readonly format: keyof typeof PRINTERS },
+  { format, strict, ...connection }: PrintOptions,
   context: Context,
-): Promise<void> {
-  const { output, terminal } = context;
+): Promise<boolean> {
   const client = await connectService(UsageService, connection, context);
   const printer = PRINTERS[format](context);
-  const seen = new DigestSet();
-  let [total, skipped] = [0, 0];
-  await withProgress(terminal, async (report) => {
+  const summary = new Summary();
+  await withProgress(context.terminal, async (report) => {
     let pageToken = '';
     do {
       const page = await client.listUsage({ ...query, pageToken });
-      const received = getReceivedJson(page)['usages'] as JsonValue[];
-      const rows = page.usages
-        .map((usage, index) => ({ usage, json: received[index] as JsonValue }))
-        .filter(({ usage }) =>
-          seen.add(`${usage.periodStart?.seconds} ${usage.periodEnd?.seconds} ${usage.descriptor}`),
+      const { usages, notes } = getReceivedJson(page);
+      // A 0.4.0 server would ignore the month, and has no notes.
+      if (notes === undefined && (strict || query.month !== ''))
+        throw new CommandError(
+          '--strict and --period YYYY-MM need Weir 0.5.0 or later: upgrade the server',
         );
-      report('');
-      await printer.addPage(rows, pageToken === '');
-      total += rows.length;
-      skipped += page.skipped;
-      report(`listed ${pluralize(total, 'row')}`);
+      const isFirst = summary.total === 0;
+      const rows = page.usages
+        .map((usage, index) => ({ usage, json: (usages as JsonValue[])[index] as JsonValue }))
+        .filter(({ usage }) => summary.add(usage));
+      for (const note of page.notes) summary.notes.add(note);
+      summary.skipped += page.skipped;
       pageToken = page.nextPageToken;
+      if (summary.total === 0 && pageToken !== '') continue;
+      const keys = [
+        ...page.descriptorKeys,
+        ...rows.flatMap(({ usage }) => Object.keys(usage.entries)),
+      ];
+      report('');
+      await printer.addPage(rows, isFirst ? [...new Set(keys)] : null);
+      report(`listed ${pluralize(summary.total, 'row')}`);
     } while (pageToken !== '');
   });
-  await printer.finish(total);
-  if (skipped > 0)
-    output.printError(
-      `weir: skipped ${pluralize(skipped, 'counter')} with a value that is too long or is not UTF-8`,
-    );
-  if (total > 0) return;
-  const hint =
-    query.periodsAgo === 0 ? '' : '. Weir starts keeping periods when you set keep_periods';
-  output.printError(`weir: no usage of '${query.limit}' is recorded in this period${hint}`);
+  await printer.finish(summary.total, [...summary.notes]);
+  for (const line of listWarnings(summary, query)) context.output.printError(`weir: ${line}`);
+  return summary.skipped + summary.notes.size + summary.rowNotes.size > 0;
 }
 
+function listWarnings({ notes, rowNotes, total, skipped }: Summary, query: UsageQuery): string[] {
+  const lines = [...new Set([...notes, ...rowNotes.keys()])].map((note) => {
+    const extent = notes.has(note) ? 'this period' : pluralize(rowNotes.get(note) ?? 0, 'row');
+    const explanation = (USAGE_NOTES as Record<string, string>)[note] ?? 'see the usage guide';
+    return `note ${note} (${extent}): ${explanation}`;
+  });
+  if (skipped > 0)
+    lines.push(
+      `skipped ${pluralize(skipped, 'counter')} with a value that is too long or is not UTF-8`,
+    );
+  const isCurrent = query.periodsAgo === 0 && query.month === '';
+  const hint = isCurrent ? '' : '. Weir starts keeping periods when you set keep_periods';
+  if (total === 0) lines.push(`no usage of '${query.limit}' is recorded in this period${hint}`);
+  return lines;
+}
+
+/** The key columns have a prefix, because a descriptor key can be named like another column. */
 function createCsvPrinter({ output }: Context): Printer {
+  let columnKeys: readonly string[] = [];
   return {
-    addPage: (rows, isFirst) =>
-      printCsv(
-        [...(isFirst ? [COLUMNS] : []), ...rows.map(({ usage }) => listCells(usage))],
-        output,
-      ),
+    addPage: (rows, keys) => {
+      columnKeys = keys ?? columnKeys;
+      const header = keys === null ? [] : [[...COLUMNS, ...keys.map((key) => `key_${key}`)]];
+      const cells = rows.map(({ usage }) => {
+        const values = new Map(Object.entries(usage.entries));
+        return [...listCells(usage), ...columnKeys.map((key) => values.get(key) ?? '')];
+      });
+      return printCsv([...header, ...cells], output);
+    },
     finish: () => {},
   };
 }
@@ -101,15 +160,15 @@ function createCsvPrinter({ output }: Context): Printer {
 function createJsonPrinter({ output }: Context): Printer {
   let pending: string[] = [];
   return {
-    addPage: (rows, isFirst) => {
+    addPage: (rows, keys) => {
       const lines = [...pending, ...rows.map(({ json }) => `  ${JSON.stringify(json)}`)];
       pending = lines.splice(-1);
       return printPage(
-        [...(isFirst ? ['{"usages": ['] : []), ...lines.map((line) => `${line},`)],
+        [...(keys === null ? [] : ['{"usages": [']), ...lines.map((line) => `${line},`)],
         output,
       );
     },
-    finish: () => printPage([...pending, ']}'], output),
+    finish: (_, notes) => printPage([...pending, `], "notes": ${JSON.stringify(notes)}}`], output),
   };
 }
 
@@ -160,6 +219,8 @@ function listCells(usage: Usage): CsvRow {
     rejected = '',
     limit,
     plan,
+    refunded = '',
+    notes,
   } = usage;
   return [
     descriptor,
@@ -168,8 +229,10 @@ function listCells(usage: Usage): CsvRow {
     used,
     allowed,
     rejected,
-    limit,
+    limit === UNLIMITED ? 'unlimited' : limit,
     plan,
+    refunded,
+    notes.join(' '),
   ];
 }
 

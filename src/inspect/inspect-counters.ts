@@ -13,6 +13,7 @@ import type { CounterStore } from '../limiter/counter-store.ts';
 import type { OverrideSource } from '../limiter/override-source.ts';
 import type { RequestLimitLog } from '../limiter/request-limits.ts';
 import { RULES_MISSING, type RuleSource } from '../limiter/rule-source.ts';
+import type { UsageRecorder } from '../limiter/usage-recorder.ts';
 import type { CounterQuery, CounterReading } from '../replica/replica.ts';
 import { wallNow } from '../runtime/clocks.ts';
 import { type DayInUse, resolveBillingDays } from './billing-days.ts';
@@ -22,12 +23,13 @@ import { type BlockSources, liftBlock, readBlock } from './read-block.ts';
 export interface CounterSources extends BlockSources {
   readonly rules: Pick<RuleSource, 'current'>;
   readonly overrides: OverrideSource;
+  readonly billing: Pick<UsageRecorder, 'credit'> | null;
   readonly requestLimits: Pick<RequestLimitLog, 'find'>;
 }
 
 /** Returns one reading for each limit. Throws an OperationError if there is no such limit. */
 export async function inspectCounters(
-  { domain, entries, limit, credit }: CounterQuery,
+  { domain, entries, limit, credit, billingCredit }: CounterQuery,
   sources: CounterSources,
 ): Promise<readonly CounterReading[]> {
   const { overrides, requestLimits } = sources;
@@ -78,7 +80,8 @@ export async function inspectCounters(
         ...(found.isCustomerBlocked && { isCustomerBlocked: true }),
         ...findBillingDay(check, rules, descriptor),
       };
-      return addBlock(reading, check, credit === Infinity, sources);
+      const billed = await creditBill(reading, check, billingCredit, sources);
+      return addBlock(billed, check, credit === Infinity, sources);
     }),
   );
   // Limits that share a counter can have separate `block_for` blocks, for example if one is in shadow mode.
@@ -91,6 +94,20 @@ export async function inspectCounters(
   return readings.every(({ error }) => error !== null)
     ? readings
     : [...readings, ...lookupFailureReadings];
+}
+
+async function creditBill(
+  reading: CounterReading,
+  check: Check,
+  hits: number | undefined,
+  { billing }: CounterSources,
+): Promise<CounterReading> {
+  const keepsUsage = billing !== null && check.rule?.options.keptPeriods !== undefined;
+  if (hits === undefined || !keepsUsage || reading.error !== null) return reading;
+  const billed = await billing.credit(check, hits);
+  if (billed !== null) return { ...reading, billed };
+  const error = 'the store failed, so the recorded usage was not lowered';
+  return { ...reading, error, isOutcomeUnknown: reading.after < reading.before };
 }
 
 /** Adds the counter's `block_for` block to its reading, and lifts the block if `shouldLift` is set. */

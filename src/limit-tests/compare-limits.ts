@@ -11,7 +11,11 @@ import { formatDescriptor } from '../core/rules/parse-descriptor.ts';
 import { createDescriptor, type Entry } from '../core/rules/request.ts';
 import type { Rule } from '../core/rules/rule.ts';
 import { isWildcard } from '../core/rules/wildcard.ts';
+
 import { findCustomerEntry } from '../customers/customer-record.ts';
+
+import { type CountedLimit, describeUsageEffect, explainReset } from './compare-counters.ts';
+
 import { comparePlans, type PlanChange } from './compare-plans.ts';
 import type { CompiledDomain, Domains } from './compile-checked.ts';
 
@@ -94,7 +98,7 @@ interface MatchResult {
   readonly displayText: string;
   /** The matching rules, without `unlimited` ones. */
   readonly limits: readonly Rule[];
-  readonly counterKeys: readonly string[];
+  readonly counted: readonly CountedLimit[];
   /** The smallest capacity of the matching limits. */
   readonly capacity: number;
   /** The keys of the request entries that supply a billing day, as named by `starts_on`. */
@@ -115,7 +119,7 @@ function matchSample(domain: CompiledDomain | undefined, entries: Entries): Matc
     allows: formatLimits(rules, JSON_OUTPUT_TERMS),
     displayText: formatLimits(rules, DISPLAY_TERMS),
     limits,
-    counterKeys: counted.map(({ key }) => key),
+    counted,
     dayKeys: counted.flatMap(({ rule }) => rule.startsOn?.key || []),
     capacity: Math.min(...counted.map(({ rule }) => rule.limit.capacity)),
     settings: {
@@ -149,7 +153,7 @@ function formatLimits(rules: readonly Rule[], terms: typeof DISPLAY_TERMS): stri
  * the descriptor, so a request with that entry gets a different limit or none.
  */
 function findChangedDayKeys([old, next]: readonly [MatchResult, MatchResult]): string[] {
-  if (old.counterKeys.length === 0 || next.counterKeys.length === 0) return [];
+  if (old.counted.length === 0 || next.counted.length === 0) return [];
   const all = new Set([...old.dayKeys, ...next.dayKeys]);
   return [...all].filter((key) => old.dayKeys.includes(key) !== next.dayKeys.includes(key));
 }
@@ -193,47 +197,55 @@ function describeChange(
 ): ChangeDetails | null {
   // Adding or removing `unlimited` changes nothing if no other limit applies.
   if (old.allows === '' && next.allows === '') return null;
-  const keepsCounters = next.counterKeys.every((key) => old.counterKeys.includes(key));
+  const resetCause = explainReset(old.counted, next.counted);
+  const keepsCounters = resetCause === null;
   const isSameRule = old.rule === next.rule || rule.includes('=');
   if (
     isSameRule &&
     old.allows === next.allows &&
     keepsCounters &&
-    old.counterKeys.length === next.counterKeys.length
+    old.counted.length === next.counted.length
   ) {
     return describeSettingsChange(old, next);
   }
   const isNew = next.rule === rule && old.rule !== rule;
   const isGone = old.rule === rule && next.rule !== rule;
-  const countersGoOn =
-    old.counterKeys.length === 0 || next.counterKeys.length === 0 ? null : keepsCounters;
+  const countersGoOn = old.counted.length === 0 || next.counted.length === 0 ? null : keepsCounters;
   const change = isNew ? 'new' : isGone ? 'gone' : 'changed';
   const details = { change, allows: next.allows, before: old.allows, countersGoOn } as const;
+  // A limit with a new counter starts at 0, and one in shadow mode rejects nobody.
+  const carried = next.counted.filter(
+    (limit) => !limit.rule.shadowMode && old.counted.some(({ key }) => key === limit.key),
+  );
+  const carriedCapacity = Math.min(...carried.map((limit) => limit.rule.limit.capacity));
   const counters =
     countersGoOn === null
       ? ''
       : !countersGoOn
-        ? '. Counters reset'
-        : next.capacity < old.capacity
-          ? `. Counters carry over, so clients that have already used ${next.capacity} are rejected immediately`
+        ? `. Counters reset, because ${resetCause}`
+        : carriedCapacity < old.capacity
+          ? `. Counters carry over, so clients that have already used ${carriedCapacity} are rejected immediately`
           : '. Counters carry over';
   const limits = isNew
     ? `${formatResult(next, rule)} (was ${formatResult(old, rule)})`
     : isGone
       ? `${formatResult(old, rule)} (now ${formatResult(next, rule)})`
       : `${formatResult(next, rule)} (was ${formatResult(old, rule)})`;
-  return { ...details, text: `${limits}${counters}` };
+  return {
+    ...details,
+    text: `${limits}${counters}${describeUsageEffect(old.counted, next.counted)}`,
+  };
 }
 
 /** Compares the other settings of a limit whose rate is unchanged. */
 function describeSettingsChange(old: MatchResult, next: MatchResult): ChangeDetails | null {
-  if (next.counterKeys.length === 0) return null;
+  if (next.counted.length === 0) return null;
   const names = Object.keys(next.settings)
     .toSorted()
     .filter((name) => JSON.stringify(old.settings[name]) !== JSON.stringify(next.settings[name]));
   if (names.length === 0) return null;
   const { allows } = next;
-  const text = `still ${next.displayText}, but ${names.join(', ')} changed`;
+  const text = `still ${next.displayText}, but ${names.join(', ')} changed${describeUsageEffect(old.counted, next.counted)}`;
   return { change: 'changed', allows, before: old.allows, countersGoOn: true, text };
 }
 

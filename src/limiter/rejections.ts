@@ -41,7 +41,7 @@ export interface RejectionOptions extends GlobalModes {
   readonly decisionObserver?: { readonly onRejected: RejectionListener | null };
   /** Called for each payment whose response is OVER_LIMIT. */
   readonly onPaymentOverLimit?: () => void;
-  readonly usageRecorder?: Pick<UsageRecorder, 'record'>;
+  readonly usageRecorder?: Pick<UsageRecorder, 'record' | 'recordFailure'>;
   readonly monotonicNow: () => MonotonicMs;
 }
 

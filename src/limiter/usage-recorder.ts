@@ -1,59 +1,63 @@
 /**
- * Records the allowed, rejected and refunded hits of limits with `keep_periods`, for `weir usage`.
+ * Records the usage of limits with `keep_periods`, for `weir usage`.
  *
  * A limit's own counter cannot serve that purpose: it expires with its window, operators can reset it, and it may
- * include rejected hits. So each decision is also added to usage counters. These are ordinary counters, so they work in
- * every store. Their keys name the period. They only grow, so the order of writes does not matter. The response does
- * not wait for them.
+ * include rejected hits. So each decision is also added to usage counters (usage-counters.ts). The response does not
+ * wait for them.
  */
-import type { Limit } from '../core/rules/limit.ts';
 import type { Descriptor } from '../core/rules/request.ts';
 import type { Rule } from '../core/rules/rule.ts';
-import { createRetentionWindow, type LimitWindow } from '../core/rules/window.ts';
-import type { WallMs } from '../core/time.ts';
+import type { DurationMs } from '../core/time.ts';
 import { type Check, isWorkDone } from '../core/verdict/check.ts';
 import { Code } from '../core/verdict/response.ts';
 import { getRequestedHits } from './costs.ts';
-import {
-  type ChargeListener,
-  ChargePolicy,
-  COUNT_MAX,
-  type CounterStore,
-} from './counter-store.ts';
+import type { ChargeGroup } from './counter-store.ts';
 import type { Decision } from './decision.ts';
 import { isSlotRelease } from './in-flight.ts';
-import { createMarkerCharge, createMarkerLimit } from './markers.ts';
+import {
+  computeAllowed,
+  createUsageGroup,
+  createValueWrite,
+  TOTAL_KINDS,
+  type TotalKind,
+  toTotals,
+  UsagePeriod,
+} from './usage-counters.ts';
+import { IGNORE_RESULT, UsageGaps, type UsageGapsOptions } from './usage-gaps.ts';
+import { type EncodedTerms, encodeTerms, listPartSuffixes } from './usage-terms.ts';
 
-export type UsageKind = 'allowed' | 'rejected' | 'refunded';
-
-/** Converts a counter's `scope` (the first part of its key, including `keyPrefix`) to that of its usage counter. */
-export function formatUsageScope(
-  keyPrefix: string,
-  kind: UsageKind,
-  periodStart: WallMs,
-  scope: string,
-): string {
-  return `${keyPrefix}usage,${kind},${periodStart / 1000},${scope.slice(keyPrefix.length)}`;
+export interface UsageRecorderOptions extends UsageGapsOptions {
+  /** Called before anything is recorded. From then on, the owner must call `poll` about twice a second. */
+  readonly onActive: () => void;
 }
 
-export interface UsageRecorderOptions {
-  /** Must not include a PrepaidCounterStore, which charges hits in advance. */
-  readonly store: Pick<CounterStore, 'charge'>;
-  /** CACHE_KEY_PREFIX */
-  readonly keyPrefix: string;
-  readonly wallNow: () => WallMs;
-}
+/** A refund can belong to a request of the previous period only this long after that period has ended. */
+const LATE_REFUND_MS_MAX: DurationMs = 3_600_000;
+/** The size at which a cache is emptied. Clients can create scopes if a rule accepts any entry key. */
+const CACHED_MAX = 4096;
 
-/** During an outage, the store keeps the hits and replays them, so a failure needs no handling here. */
-const IGNORE_RESULT: ChargeListener = { onComplete: () => {} };
+/** One check's totals, and the read of its `terms` counter. */
+interface Recorded {
+  readonly check: Check;
+  readonly period: UsagePeriod;
+  readonly hits: number;
+  readonly termsRead: Check;
+}
 
 export class UsageRecorder {
+  /** `store` must not include a PrepaidCounterStore, which charges hits in advance. */
   readonly #options: UsageRecorderOptions;
-  /** Caches the usage counters' limits for each window's latest period. `limits` is indexed by `keep_periods`. */
-  readonly #latestPeriods = new WeakMap<LimitWindow, { start: WallMs; limits: Limit[] }>();
+  readonly #gaps: UsageGaps;
+  /** The latest period of each scope, indexed by `keep_periods`. */
+  readonly #periods = new Map<string, UsagePeriod[]>();
+  /** By rule and plan. */
+  readonly #terms = new WeakMap<Rule, Map<string, EncodedTerms>>();
+  /** The first `text` key of the terms that were written since the last poll. */
+  readonly #writtenTexts = new Set<string>();
 
   constructor(options: UsageRecorderOptions) {
     this.#options = options;
+    this.#gaps = new UsageGaps(options);
   }
 
   /** `times` is the number of identical requests that received this decision. */
@@ -61,63 +65,185 @@ export class UsageRecorder {
     const { checks, requestId } = decision;
     // Allocated lazily, so that limits without `keep_periods` cause no allocation.
     let charges: Check[] | null = null;
+    let recorded: Recorded[] | null = null;
     for (let index = 0; index < checks.length; index++) {
       const check = checks[index] as Check;
+      if (check.rule?.options.keptPeriods === undefined) continue;
+      const totals = classifyHits(decision, index);
+      if (totals === null) continue;
+      const period = this.#getPeriod(check);
       // While an override forces the domain's mode, its requests must not use the shared store.
-      if (check.rule?.options.keptPeriods === undefined || check.degraded === 'override') continue;
-      const hits = getRequestedHits(decision, index) * times;
-      if (hits === 0 || isSlotRelease(decision.descriptors[index] as Descriptor)) continue;
-      (charges ??= []).push(this.#createCharge(check, classifyHits(decision, check), hits));
+      if (check.degraded === 'override') {
+        this.#gaps.addUnrecorded(period);
+        continue;
+      }
+      charges ??= [];
+      const { suffix } = check;
+      const [kind, hits, subtotal] = totals;
+      if (kind === 'refunded') {
+        charges.push(...this.#createRefund(check, period, hits));
+        continue;
+      }
+      charges.push(period.createCharge(kind, suffix, hits * times));
+      if (subtotal !== null) charges.push(period.createCharge(subtotal, suffix, hits * times));
+      const termsRead = period.createCharge('terms', suffix, 0);
+      (recorded ??= []).push({ check, period, hits, termsRead });
     }
     if (charges === null) return;
-    const group = {
-      charges,
-      policy: ChargePolicy.ALL,
-      deadlineMs: 0,
-      // A retry gets the decision of its first attempt, and must not be recorded again.
-      requestId: requestId === '' ? '' : `${requestId} usage`,
-      failure: null,
-    };
-    this.#options.store.charge([group], IGNORE_RESULT);
+    // A retry gets the decision of its first attempt, and must not be recorded again.
+    const group = createUsageGroup(charges, requestId === '' ? '' : `${requestId} usage`);
+    if (recorded === null) this.#options.store.charge([group], IGNORE_RESULT);
+    else this.#chargeAndUpdateTerms(group, recorded);
   }
 
-  #createCharge(check: Check, kind: UsageKind, hits: number): Check {
-    const { keyPrefix, wallNow } = this.#options;
-    const { suffix } = check;
-    const { window } = check.limit;
+  /**
+   * Call this last for a request that got an error instead of a decision. Envoy decides about such a request, so its
+   * outcome is unknown. A reported cost is usage in any case.
+   */
+  recordFailure(decision: Decision): void {
+    for (const [index, check] of decision.checks.entries()) {
+      if (check.rule?.options.keptPeriods === undefined || check.cost === 'reported') continue;
+      if (getRequestedHits(decision, index) > 0) this.#gaps.addUnrecorded(this.#getPeriod(check));
+      check.drop();
+    }
+    this.record(decision, 1);
+  }
+
+  /**
+   * Takes up to `hits` off the allowed hits of the check's current period, for an operator's refund. Resolves to the
+   * allowed hits before the refund, or to null if the store failed. The check must have a reading.
+   */
+  async credit(check: Check, hits: number): Promise<number | null> {
+    const period = this.#getPeriod(check);
+    const charge = (kinds: readonly TotalKind[], amount: number): Promise<Check[]> => {
+      const charges = kinds.map((kind) => period.createCharge(kind, check.suffix, amount));
+      return new Promise((resolve) => {
+        this.#options.store.charge([createUsageGroup(charges)], {
+          onComplete: () => resolve(charges),
+        });
+      });
+    };
+    const reads = await charge(TOTAL_KINDS, 0);
+    if (reads.some(({ degraded }) => degraded !== null)) return null;
+    const allowed = Math.max(0, computeAllowed(toTotals(reads.map(({ after }) => after))));
+    if (hits > 0 && allowed > 0) await charge(['refunded', 'credited'], Math.min(hits, allowed));
+    return allowed;
+  }
+
+  poll(): void {
+    this.#writtenTexts.clear();
+    this.#gaps.poll([...this.#periods.values()].flat());
+  }
+
+  /**
+   * A refund does not say which request it belongs to, so the reading of the limit's own counter is the only evidence.
+   * Hits above the limit may be those of a rejected request. Hits that the counter never had are from an earlier period.
+   */
+  #createRefund(check: Check, period: UsagePeriod, hits: number): Check[] {
+    const { suffix, before, degraded, hasNoReading, limit } = check;
+    const hasReading = degraded === null && !hasNoReading;
+    // The over-limit cache deducts the hits that it rejected from `check.hits`.
+    const excess = hits - check.hits + Math.min(check.hits, Math.max(0, before - limit.capacity));
+    const late = hasReading ? Math.max(0, check.hits - before) : 0;
+    const moved = this.#options.wallNow() - period.start < LATE_REFUND_MS_MAX ? late : 0;
+    const amounts = [
+      [period, 'refunded', hits - moved],
+      [period, 'excess', hasReading ? excess : 0],
+      [period, 'late', late],
+      [period.previous, 'refunded', moved],
+      [period.previous, 'late', moved],
+    ] as const;
+    return amounts.flatMap(([target, kind, amount]) =>
+      amount > 0 ? [target.createCharge(kind, suffix, amount)] : [],
+    );
+  }
+
+  /** Reading the terms with every request needs no memory per customer, and repairs them after any failure. */
+  #chargeAndUpdateTerms(group: ChargeGroup, recorded: readonly Recorded[]): void {
+    const reads = createUsageGroup(recorded.map(({ termsRead }) => termsRead));
+    this.#options.store.charge([group, reads], {
+      onComplete: () => {
+        for (const entry of recorded) this.#updateTerms(entry);
+      },
+    });
+  }
+
+  #updateTerms({ check, period, hits, termsRead }: Recorded): void {
+    const { id, parts } = this.#getTerms(check);
+    if (termsRead.degraded !== null || termsRead.after === id) return;
+    if (termsRead.after === 0) this.#gaps.checkFirstRequest(period, check, hits);
+    const charges = createValueWrite(
+      (value) => period.createCharge('terms', check.suffix, value),
+      id,
+    );
+    const textKey = `${id} ${termsRead.scope}`;
+    if (!this.#writtenTexts.has(textKey)) {
+      if (this.#writtenTexts.size < CACHED_MAX) this.#writtenTexts.add(textKey);
+      for (const [at, suffix] of listPartSuffixes(id).entries()) {
+        const create = (value: number): Check => period.createCharge('text', suffix, value);
+        charges.push(...createValueWrite(create, parts[at] as number));
+      }
+    }
+    this.#options.store.charge([createUsageGroup(charges)], IGNORE_RESULT);
+  }
+
+  /** A block is not part of the terms, because it would make all earlier usage look like overage. */
+  #getTerms({ rule: matched, plan }: Check): EncodedTerms {
+    const rule = matched?.whenUnblocked ?? (matched as Rule);
+    let byPlan = this.#terms.get(rule);
+    if (byPlan === undefined || byPlan.size >= CACHED_MAX)
+      this.#terms.set(rule, (byPlan = new Map()));
+    let terms = byPlan.get(plan);
+    if (terms === undefined) byPlan.set(plan, (terms = encodeTerms(rule, plan)));
+    return terms;
+  }
+
+  #getPeriod(check: Check): UsagePeriod {
+    const { keyPrefix, wallNow, onActive } = this.#options;
+    const { scope, limit, rule } = check;
+    const { window } = limit;
     // `resetMs` must be the end of the window as the store reported it. A result from the over-limit cache has no such
-    // reading, and a blocked check has the end of the block.
-    const resetMs = check.isBlocked || check.isKnownOver ? 0 : check.resetMs;
+    // reading, and a blocked or forced check has the end of the block or override.
+    const hasReading = !check.isBlocked && !check.isKnownOver && check.degraded !== 'override';
+    const resetMs = hasReading ? check.resetMs : 0;
     // The store's clock selected the window, and this process's clock may differ. So look up the window's midpoint.
     const start = window.findStart(wallNow() + (resetMs > 0 ? resetMs - window.lengthMs / 2 : 0));
-    const scope = formatUsageScope(keyPrefix, kind, start, check.scope);
-    const limit = this.#getLimit(window, start, (check.rule as Rule).options.keptPeriods as number);
-    const fields = { key: scope + suffix, scope, suffix, limit, hits: Math.min(hits, COUNT_MAX) };
-    const charge = createMarkerCharge(fields);
-    // Usage is sent as a payment, because after an outage the store replays the payments that it missed.
-    charge.isPayment = true;
-    return charge;
-  }
-
-  #getLimit(window: LimitWindow, start: WallMs, keptPeriods: number): Limit {
-    let latest = this.#latestPeriods.get(window);
-    if (latest?.start !== start) {
-      latest = { start, limits: [] };
-      this.#latestPeriods.set(window, latest);
-    }
-    return (latest.limits[keptPeriods] ??= createMarkerLimit({
-      capacity: COUNT_MAX,
-      window: createRetentionWindow(window, start, keptPeriods),
-      failureMode: 'open',
+    const keptPeriods = (rule as Rule).options.keptPeriods as number;
+    const periods = this.#periods.get(scope) ?? [];
+    const cached = periods[keptPeriods];
+    if (cached?.start === start) return cached;
+    onActive();
+    if (this.#periods.size >= CACHED_MAX) this.#periods.clear();
+    this.#periods.set(scope, periods);
+    return (periods[keptPeriods] = new UsagePeriod({
+      keyPrefix,
+      scope,
+      window,
+      start,
+      keptPeriods,
     }));
   }
 }
 
-/**
- * A payment or an end-of-stream call reports work that is already done, so its cost is usage even if it exceeds the
- * limit.
- */
-function classifyHits({ overallCode }: Decision, check: Check): UsageKind {
-  if (check.isRefund) return 'refunded';
-  return overallCode === Code.OK || isWorkDone(check) ? 'allowed' : 'rejected';
+/** Returns the total that the check adds to, its hits, and a second total that also gets them. Null means none. */
+function classifyHits(
+  decision: Decision,
+  index: number,
+): readonly [kind: TotalKind, hits: number, subtotal: TotalKind | null] | null {
+  const check = decision.checks[index] as Check;
+  const { descriptors, overallCode, isAllOrNothing } = decision;
+  if (isSlotRelease(descriptors[index] as Descriptor)) return null;
+  const hits = getRequestedHits(decision, index);
+  const isRejected = overallCode !== Code.OK;
+  const isEndOfStream = descriptors.some(isSlotRelease);
+  if (check.isRefund || !isRejected || isWorkDone(check)) {
+    if (hits === 0) return null;
+    if (check.isRefund) return ['refunded', hits, null];
+    // Finished work is usage even beyond the limit.
+    const isDoubtful = isRejected && !isEndOfStream && check.cost === 'inferred';
+    return ['allowed', hits, isDoubtful ? 'inferred' : null];
+  }
+  // A zero-hit check stands for one request.
+  if (hits === 0) return isEndOfStream ? null : ['rejected', 1, null];
+  return ['rejected', hits, !isAllOrNothing || check.rule?.countsRejected ? 'charged' : null];
 }

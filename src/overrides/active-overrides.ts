@@ -278,6 +278,7 @@ class ActiveDomain implements DomainOverride {
     const { rule } = check;
     if (rule === null || rule.unlimited) return;
     const customer = this.customerLimits?.find(entries, rules.customerKey);
+    if (customer) check.plan = customer.record.plan;
     const customerRule = customer?.apply(rule) ?? rule;
     const adjuster = this.#hasLimitOverrides
       ? this.#findOverride(check, rules, entries)

@@ -31,6 +31,8 @@ export interface CounterQuery {
   readonly limit: string;
   /** Hits to subtract from the counter: Infinity resets the counter, and 0 only reads it. */
   readonly credit: number;
+  /** Hits to take off the allowed hits of limits with `keep_periods`. 0 only reads them. */
+  readonly billingCredit?: number | undefined;
 }
 
 export interface CounterReading {
@@ -45,6 +47,8 @@ export interface CounterReading {
   /** The count before and after the credit. */
   readonly before: number;
   readonly after: number;
+  /** The allowed hits of the period, before the `billingCredit`. Absent without that or `keep_periods`. */
+  readonly billed?: number;
   /** The time until some quota is available again. */
   readonly resetMs: DurationMs;
   /** The remaining time of the counter's `block_for` block, before the credit. Absent if there was no block. */

@@ -1,11 +1,9 @@
 /** Builds the limiter, and the options of the ShouldRateLimit handler, from the settings. */
 import type { HeaderOptions } from '../core/verdict/headers.ts';
 import { getBlockMs } from '../limiter/blocks/block-marker.ts';
-import type { CounterStore } from '../limiter/counter-store.ts';
 import { Limiter, type LimiterOptions } from '../limiter/limiter.ts';
 import { NearWarnings } from '../limiter/near-warnings.ts';
 import { OverLimitCache } from '../limiter/over-limit-cache.ts';
-import { UsageRecorder } from '../limiter/usage-recorder.ts';
 import type { RateLimitHandlerOptions } from '../rpc/should-rate-limit.ts';
 import { monotonicNow, wallNow } from '../runtime/clocks.ts';
 import type { Settings } from '../settings/settings.ts';
@@ -134,27 +132,6 @@ function buildHeaderOptions(response: Settings['response']): HeaderOptions | nul
   const { perUnitHeaders: perUnit, policyHeaders: policy } = response;
   if (headers === null && request === null && !perUnit && !policy) return null;
   return { response: headers, request, perUnit, policy };
-}
-
-/** Returns the reason if the settings prevent usage reports (`weir usage` and `keep_periods`), otherwise null. */
-export function findUsageObstacle({ counters, redis, redisPerSecond }: Settings): string | null {
-  if (counters.keyFormat === 'reference')
-    return 'with KEY_FORMAT=reference, counter keys are ambiguous';
-  if (counters.valueHashKeyPath !== '')
-    return 'with VALUE_HASH_KEY_FILE, counter keys do not identify customers';
-  return redis?.isProxy || redisPerSecond?.isProxy ? 'a Redis proxy cannot list keys' : null;
-}
-
-export function createUsageRecorder(
-  settings: Settings,
-  store: CounterStore,
-  logger: Reporters['logger'],
-): Pick<UsageRecorder, 'record'> {
-  const obstacle = findUsageObstacle(settings);
-  if (obstacle === null)
-    return new UsageRecorder({ store, keyPrefix: settings.counters.keyPrefix, wallNow });
-  const log = createThrottledLog(logger, monotonicNow);
-  return { record: () => log('keep_periods has no effect', obstacle) };
 }
 
 /** Returns null if LOCAL_CACHE_SIZE_IN_BYTES is 0. */

@@ -16,6 +16,7 @@ import type { Settings } from '../settings/settings.ts';
 import type { Telemetry } from '../telemetry/telemetry.ts';
 import type { CounterStores } from './counter-stores.ts';
 import { getSharedKeyPrefix } from './limiter-options.ts';
+import type { UsageRecording } from './usage-recording.ts';
 
 export interface ReplicaDependencies {
   readonly rules: RuleSource;
@@ -25,6 +26,7 @@ export interface ReplicaDependencies {
   /** Null if tracing is disabled. */
   readonly tracer: RequestTracer | null;
   readonly sampler: DecisionSampler;
+  readonly usage: Pick<UsageRecording, 'billing'>;
   readonly health: HealthState;
   readonly telemetry: Telemetry;
 }
@@ -44,6 +46,7 @@ export async function createReplica(
     requestLimits,
     isGlobalShadowMode,
     sharedKeyPrefix,
+    billing: deps.usage.billing,
   };
   const jsonOptions = { ...rateLimit, ...settings.server.json };
   return {

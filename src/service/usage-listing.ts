@@ -9,8 +9,8 @@ import type { Settings } from '../settings/settings.ts';
 import { MemorySource } from '../usage/memory-source.ts';
 import { RedisSource } from '../usage/redis-source.ts';
 import { UsageLister } from '../usage/usage-lister.ts';
-import { findUsageObstacle } from './limiter-options.ts';
 import type { ReplicaContext } from './replica-sync.ts';
+import { findUsageObstacle } from './usage-recording.ts';
 
 /** Throws an OperationError if the settings make a listing impossible. */
 export function createUsageLister(

@@ -19,6 +19,15 @@ export interface CounterAddress {
   readonly suffix: string;
   /** Whether the counter can be in the memory store's table for this window. The Redis source ignores it. */
   readonly isInWindow: (windowId: string) => boolean;
+  /** The counter holds a value instead of a total, so its copies in several tables must not be added up. */
+  readonly holdsValue?: boolean;
+}
+
+/** Narrows a scan whose prefixes match many keys, so that the unwanted keys do not fill its pages. */
+export interface KeyFilter {
+  /** Text that each wanted key contains after its prefix. Redis evaluates it. */
+  readonly infix: string;
+  readonly accepts: (key: string) => boolean;
 }
 
 /** A page ends when it has this many keys, so that decoding and encoding it does not delay requests. */
@@ -32,7 +41,7 @@ export interface CounterSource {
    * Continues a scan, or starts one if `cursor` is ''. A key that starts with one of `prefixes` is returned at least
    * once, provided that it exists during the whole scan. Other keys may be returned too.
    */
-  scan(prefixes: readonly string[], cursor: string): Promise<ScanPage>;
+  scan(prefixes: readonly string[], cursor: string, filter?: KeyFilter): Promise<ScanPage>;
   /** Returns the counts in order, with 0 for a missing counter. */
   read(counters: readonly CounterAddress[]): Promise<number[]>;
   close(): void;

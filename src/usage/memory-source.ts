@@ -7,6 +7,7 @@ import type { WindowTable } from '../counters/memory/window-table.ts';
 import {
   type CounterAddress,
   type CounterSource,
+  type KeyFilter,
   PAGE_KEYS,
   type ScannedKey,
   type ScanPage,
@@ -14,6 +15,8 @@ import {
 
 /** Beyond this many unfinished scans, the one that has waited longest is dropped. */
 const SCANS_MAX = 16;
+/** A page ends after this many keys even if the filter accepts none, so that it does not delay requests. */
+const KEYS_EXAMINED_MAX = 2000;
 
 export class MemorySource implements CounterSource {
   readonly #store: Pick<MemoryCounterStore, 'listTables'>;
@@ -30,8 +33,9 @@ export class MemorySource implements CounterSource {
     return this.#now();
   }
 
-  async scan(prefixes: readonly string[], cursor: string): Promise<ScanPage> {
-    const scan = cursor === '' ? this.#listKeys(prefixes) : this.#scans.get(cursor);
+  async scan(prefixes: readonly string[], cursor: string, filter?: KeyFilter): Promise<ScanPage> {
+    const scan =
+      cursor === '' ? this.#listKeys(prefixes, filter?.infix ?? '') : this.#scans.get(cursor);
     this.#scans.delete(cursor);
     if (scan === undefined) {
       throw new OperationError(
@@ -40,10 +44,10 @@ export class MemorySource implements CounterSource {
       );
     }
     const keys: ScannedKey[] = [];
-    while (keys.length < PAGE_KEYS) {
+    for (let examined = 0; examined < KEYS_EXAMINED_MAX && keys.length < PAGE_KEYS; examined += 1) {
       const next = scan.next();
       if (next.done === true) return { keys, cursor: '' };
-      keys.push(next.value);
+      if (filter?.accepts(next.value.key) !== false) keys.push(next.value);
     }
     const [oldest = ''] = this.#scans.keys();
     if (this.#scans.size >= SCANS_MAX) this.#scans.delete(oldest);
@@ -56,13 +60,14 @@ export class MemorySource implements CounterSource {
   async read(counters: readonly CounterAddress[]): Promise<number[]> {
     const allTables = this.#store.listTables();
     const tablesByScope = new Map<string, WindowTable[]>();
-    return counters.map(({ scope, suffix, isInWindow }) => {
+    return counters.map(({ scope, suffix, isInWindow, holdsValue }) => {
       const tables =
         tablesByScope.get(scope) ??
         allTables.filter(([id]) => isInWindow(id)).map(([, table]) => table);
       tablesByScope.set(scope, tables);
       const name = { key: scope + suffix, scope, suffix };
-      return tables.reduce((sum, table) => sum + (table.get(name)?.count ?? 0), 0);
+      const counts = tables.flatMap((table) => table.get(name)?.count ?? []);
+      return holdsValue ? (counts.at(-1) ?? 0) : counts.reduce((sum, count) => sum + count, 0);
     });
   }
 
@@ -70,9 +75,9 @@ export class MemorySource implements CounterSource {
     this.#scans.clear();
   }
 
-  *#listKeys(prefixes: readonly string[]): Generator<ScannedKey> {
+  *#listKeys(prefixes: readonly string[], infix: string): Generator<ScannedKey> {
     const isWanted = (scope: string): boolean =>
-      prefixes.some((prefix) => scope.startsWith(prefix));
+      scope.includes(infix) && prefixes.some((prefix) => scope.startsWith(prefix));
     for (const [, table] of this.#store.listTables()) yield* table.keys(isWanted);
   }
 }

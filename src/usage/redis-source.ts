@@ -22,6 +22,7 @@ import type { RedisSettings } from '../settings/settings.ts';
 import {
   type CounterAddress,
   type CounterSource,
+  type KeyFilter,
   PAGE_KEYS,
   type ScannedKey,
   type ScanPage,
@@ -36,13 +37,8 @@ const CONNECT_MS_MAX = 2000;
 /** Connections are closed after this time without a call. It is longer than any call. */
 const IDLE_MS = 60_000;
 
-/** The run ID reveals a restart or failover. One script ensures that SCAN and INFO run on the same server. */
-const SCAN_SCRIPT = `
-local page = redis.call('SCAN', ARGV[1], 'MATCH', ARGV[2], 'COUNT', ${SCAN_COUNT})
-return { string.match(redis.call('INFO', 'server'), 'run_id:(%x+)') or '', page[1], page[2] }`;
-
 /** A cursor holds the hash of the Layout, the primary's index in it, the primary's run ID and its SCAN cursor. */
-const CURSOR = /^(\w+):(\d{1,4}):(\w*):(\d{1,20})$/;
+const CURSOR = /^(\w+):(\d{1,4}):(\w*):(\d{1,100})$/;
 
 /** The bins of each primary. Primaries are ordered by their first bin, so a failover does not change the layout. */
 type Layout = readonly (readonly number[])[];
@@ -72,7 +68,7 @@ export class RedisSource implements CounterSource {
     return Number(seconds) * 1000 + Math.floor(Number(micros) / 1000);
   }
 
-  async scan(prefixes: readonly string[], cursor: string): Promise<ScanPage> {
+  async scan(prefixes: readonly string[], cursor: string, filter?: KeyFilter): Promise<ScanPage> {
     if (this.#bins !== null) this.#layout = await this.#readLayout(this.#bins);
     else if (cursor === '') await this.#throwIfProxy();
     const layout = this.#layout;
@@ -83,21 +79,29 @@ export class RedisSource implements CounterSource {
     const index = Number(indexText);
     const bins = layout[index];
     if (expectedHash !== layoutHash || bins === undefined) throw createReshardingError();
-    const pattern = this.#buildPattern(prefixes);
+    const [firstBin = 0] = bins;
+    const match = ['MATCH', this.#buildPattern(prefixes, filter?.infix), 'COUNT', SCAN_COUNT];
     const keys: ScannedKey[] = [];
-    let [runId, next] = [expectedRunId, startCursor];
-    for (let scans = 0; scans < SCANS_PER_PAGE_MAX && keys.length < PAGE_KEYS; scans += 1) {
-      const reply = await this.#call(bins[0] as number, 'EVAL', [SCAN_SCRIPT, 0, next, pattern]);
-      const [replyRunId, replyCursor, found] = reply as [string, string, string[]];
-      if (next !== '0' && replyRunId !== runId)
-        throw createRetryError('Redis restarted or failed over');
-      for (const key of found) keys.push(this.#toScannedKey(key));
-      [runId, next] = [replyRunId, replyCursor];
-      if (next !== '0') continue;
-      await this.#throwIfMigrating(bins);
-      return { keys, cursor: index + 1 < layout.length ? `${layoutHash}:${index + 1}::0` : '' };
-    }
-    return { keys, cursor: `${layoutHash}:${index}:${runId}:${next}` };
+    const runId = startCursor === '0' ? await this.#readRunId(firstBin) : expectedRunId;
+    let [next, scans] = [startCursor, 0];
+    do {
+      // SCAN is not wrapped in a script. A serverless endpoint runs a script on one shard, but SCAN on all of them.
+      const reply = (await this.#call(firstBin, 'SCAN', [next, ...match])) as [string, string[]];
+      for (const found of reply[1].map((key) => this.#toScannedKey(key)))
+        if (filter?.accepts(found.key) !== false) keys.push(found);
+      [next, scans] = [reply[0], scans + 1];
+    } while (next !== '0' && scans < SCANS_PER_PAGE_MAX && keys.length < PAGE_KEYS);
+    if ((await this.#readRunId(firstBin)) !== runId)
+      throw createRetryError('Redis restarted or failed over');
+    if (next !== '0') return { keys, cursor: `${layoutHash}:${index}:${runId}:${next}` };
+    await this.#throwIfMigrating(bins);
+    return { keys, cursor: index + 1 < layout.length ? `${layoutHash}:${index + 1}::0` : '' };
+  }
+
+  /** The run ID changes with a restart or failover. It is '' if the server has none. */
+  async #readRunId(firstBin: number): Promise<string> {
+    const info = (await this.#call(firstBin, 'INFO', ['server'])) as string;
+    return /^run_id:(\w+)/m.exec(info)?.[1] ?? '';
   }
 
   /** Sends one MGET for each bin, because a command cannot span the slots of a cluster. */
@@ -128,9 +132,10 @@ export class RedisSource implements CounterSource {
     this.#connections.clear();
   }
 
-  #buildPattern(prefixes: readonly string[]): string {
+  #buildPattern(prefixes: readonly string[], infix = ''): string {
     const names = prefixes.map((prefix) => prefix.slice(this.#keyPrefix.length));
-    return `${escapeGlob(this.#keyPrefix)}${this.#bins === null ? '' : '{b*}'}${buildKeyPattern(names)}`;
+    const start = `${escapeGlob(this.#keyPrefix)}${this.#bins === null ? '' : '{b*}'}${buildKeyPattern(names)}`;
+    return infix === '' ? start : `${start}${escapeGlob(infix)}*`;
   }
 
   #toRedisKey(bin: number, name: string): string {
@@ -186,7 +191,7 @@ export class RedisSource implements CounterSource {
       if (reply === '') await this.#call(0, 'PING', []);
       throw new OperationError(
         'unsupported',
-        `cannot list usage: the Redis address is a proxy or does not support scripts (${(error as Error).message})`,
+        `cannot list keys: the Redis address is a proxy or does not support scripts (${(error as Error).message})`,
       );
     }
   }
@@ -206,7 +211,7 @@ export class RedisSource implements CounterSource {
         throw createReshardingError();
       if (!/^NOPERM |^ERR .*(?:ACL|can't run this command)/.test(reply))
         return rethrowAsUnavailable(error);
-      const text = `cannot list usage: Weir's Redis user needs +scan +mget +eval +info +time (${reply})`;
+      const text = `cannot list keys: Weir's Redis user needs +scan +mget +eval +info +time (${reply})`;
       throw new OperationError('unsupported', text, { cause: error });
     }
   }

@@ -10,70 +10,47 @@ import {
   OperationError,
 } from '../core/operation-error.ts';
 import type { DomainRules } from '../core/rules/domain-rules.ts';
-import type { Entry } from '../core/rules/request.ts';
 import { Unit } from '../core/rules/unit.ts';
 import type { WallMs } from '../core/time.ts';
-import { Check } from '../core/verdict/check.ts';
+import type { OverrideSource } from '../limiter/override-source.ts';
 import { RULES_MISSING, type RuleSource } from '../limiter/rule-source.ts';
-import type { ActiveOverrides } from '../overrides/active-overrides.ts';
+import { formatWipeKey } from '../limiter/usage-counters.ts';
 import type { CounterSource } from './counter-source.ts';
-import { selectLimits } from './select-limits.ts';
-import { type CounterKind, type DecodedKey, UsageKeys } from './usage-keys.ts';
+import { SelectedLimits } from './select-limits.ts';
+import { type ListedPage, type ListingOptions, UsageListing } from './usage-listing.ts';
 
-export interface UsageQuery {
-  readonly domain: string;
-  readonly limit: string;
-  readonly periodsAgo: number;
-  /** '' for the first page. */
-  readonly pageToken: string;
-}
+/** `pageToken` is '' for the first page. */
+export type UsageQuery = ListingOptions['query'] & { readonly pageToken: string };
 
-/** usage.proto documents the fields. */
-export interface UsageRow {
-  readonly entries: readonly Entry[];
-  readonly periodStart: WallMs;
-  readonly periodEnd: WallMs;
-  readonly used?: number;
-  readonly allowed?: number;
-  readonly rejected?: number;
-  readonly limit: number;
-  readonly plan: string;
-}
-
-export interface UsagePage {
-  readonly rows: readonly UsageRow[];
+export interface UsagePage extends Omit<ListedPage, 'cursor'> {
+  readonly descriptorKeys: string[];
   readonly nextPageToken: string;
-  readonly skipped: number;
 }
 
 export interface UsageListerOptions {
   readonly rules: Pick<RuleSource, 'current'>;
-  readonly overrides: Pick<ActiveOverrides, 'find' | 'customerLimits'>;
+  readonly overrides: OverrideSource;
   readonly keyPrefix: string;
   readonly main: CounterSource;
   /** Null without a per-second Redis. */
   readonly perSecond: CounterSource | null;
 }
 
-/** What all pages of a listing share. Any replica can rebuild it from the page token. */
-interface Listing {
-  readonly rules: DomainRules;
-  readonly startedAt: WallMs;
-  readonly source: CounterSource;
-  readonly keys: UsageKeys;
-  /** Changes if the query or the limit's keys change. */
-  readonly fingerprint: string;
-}
-
-/** A page token holds the listing's start time, its fingerprint and the source's cursor. */
-const PAGE_TOKEN = /^(\d{1,14})\.(\w+)\.(.+)$/;
+/**
+ * A page token holds the listing's start time, its fingerprint, whether it has had rows, and the source's cursor. Any
+ * replica can continue from it.
+ */
+const PAGE_TOKEN = /^(\d{1,14})\.(\w+)\.([01])\.(.+)$/;
 
 export class UsageLister {
   readonly #options: UsageListerOptions;
   /**
    * Caches each domain's latest listing. `id` identifies its query. The map is weak, so a reload frees the old rules.
    */
-  readonly #latest = new WeakMap<DomainRules, { readonly id: string; readonly listing: Listing }>();
+  readonly #latest = new WeakMap<
+    DomainRules,
+    { readonly id: string; readonly listing: UsageListing }
+  >();
 
   constructor(options: UsageListerOptions) {
     this.#options = options;
@@ -83,24 +60,29 @@ export class UsageLister {
   async list(query: UsageQuery): Promise<UsagePage> {
     const token = PAGE_TOKEN.exec(query.pageToken);
     if (token === null && query.pageToken !== '') throw createPageTokenError();
-    const listing = await this.#prepare(query, token === null ? null : Number(token[1]));
-    const { source, keys, startedAt, fingerprint } = listing;
+    const id = JSON.stringify([query.domain, query.limit, query.periodsAgo, query.month]);
+    const listing = await this.#prepare(query, id, token === null ? null : Number(token[1]));
+    const { source, startedAt, limits } = listing.options;
+    const scopes = limits.samples.map(({ keyScope }) => keyScope);
+    const fingerprint = hash('sha256', JSON.stringify([id, scopes])).slice(0, 16);
     if (token !== null && token[2] !== fingerprint)
       throw new OperationError('conflict', 'the limit changed during the listing: start it again');
-    const page = await source.scan(keys.listScanPrefixes(), token?.[3] ?? '');
-    const decoded = page.keys.map((key) => keys.decode(key));
-    const customers = decoded.filter((key) => typeof key !== 'string');
-    const rows = await this.#readRows(listing, customers, query.periodsAgo === 0);
-    if ((await source.now()) >= keys.expiresAt) {
+    const { cursor, ...page } = await listing.readPage(token?.[4] ?? '', () =>
+      this.#readWipeTime(),
+    );
+    if ((await source.now()) >= listing.expiresAt) {
       throw new OperationError(
         'conflict',
         'a period ended during the listing, and its counters expired: start it again. To list short periods, set keep_periods and select the previous period',
       );
     }
+    const hasRows = token?.[3] === '1' || page.rows.length > 0;
+    if (cursor === '' && !hasRows && limits.problem !== null) throw limits.problem;
     return {
-      rows,
-      nextPageToken: page.cursor === '' ? '' : `${startedAt}.${fingerprint}.${page.cursor}`,
-      skipped: decoded.filter((key) => key === 'unreadable').length,
+      ...page,
+      descriptorKeys: listing.descriptorKeys,
+      nextPageToken:
+        cursor === '' ? '' : `${startedAt}.${fingerprint}.${Number(hasRows)}.${cursor}`,
     };
   }
 
@@ -110,30 +92,23 @@ export class UsageLister {
   }
 
   async #prepare(
-    { domain, limit, periodsAgo }: UsageQuery,
+    query: UsageQuery,
+    id: string,
     tokenStartedAt: WallMs | null,
-  ): Promise<Listing> {
-    const {
-      rules: { current },
-      keyPrefix,
-    } = this.#options;
+  ): Promise<UsageListing> {
+    const { overrides, keyPrefix } = this.#options;
+    const { current } = this.#options.rules;
     if (current === null) throw createNotFoundError(RULES_MISSING);
-    const rules = current.domains.get(domain);
-    if (rules === undefined)
-      throw createNotFoundError(`domain: no active limits file defines '${domain}'`);
-    if (limit === '') throw createInvalidError('limit: is required');
-    const id = `${periodsAgo} ${limit}`;
-    const latest = this.#latest.get(rules);
-    if (latest?.id === id && latest.listing.startedAt === tokenStartedAt) return latest.listing;
-    const limits = await selectLimits(rules, limit, periodsAgo);
-    const source = this.#selectSource(
-      [...limits.values()].map(({ rule }) => rule?.limit.window.unit),
-    );
+    if (query.limit === '') throw createInvalidError('limit: is required');
+    const rules = current.domains.get(query.domain);
+    const latest = rules && this.#latest.get(rules);
+    if (latest?.id === id && latest.listing.options.startedAt === tokenStartedAt)
+      return latest.listing;
+    const limits = await SelectedLimits.select(rules, query);
+    const source = this.#selectSource(limits.samples.map(({ rule }) => rule?.limit.window.unit));
     const startedAt = tokenStartedAt ?? (await source.now());
-    const keys = await UsageKeys.create({ rules, limits, keyPrefix, periodsAgo, startedAt });
-    const fingerprint = hash('sha256', JSON.stringify([id, keys.listScanPrefixes()])).slice(0, 16);
-    const listing = { rules, startedAt, source, keys, fingerprint };
-    this.#latest.set(rules, { id, listing });
+    const listing = new UsageListing({ query, limits, overrides, source, keyPrefix, startedAt });
+    if (rules !== undefined) this.#latest.set(rules, { id, listing });
     return listing;
   }
 
@@ -146,55 +121,10 @@ export class UsageLister {
     );
   }
 
-  async #readRows(
-    { source, rules }: Listing,
-    found: readonly DecodedKey[],
-    isCurrentPeriod: boolean,
-  ): Promise<UsageRow[]> {
-    const listKinds = ({ rule }: DecodedKey): CounterKind[] => [
-      ...(isCurrentPeriod ? (['used'] as const) : []),
-      ...(rule.options.keptPeriods === undefined
-        ? []
-        : (['allowed', 'rejected', 'refunded'] as const)),
-    ];
-    const counts = await source.read(
-      found.flatMap((key) =>
-        listKinds(key).map((kind) => ({ ...key.period.counters[kind], suffix: key.suffix })),
-      ),
-    );
-    const rows = new Map<string, UsageRow>();
-    let next = 0;
-    for (const key of found) {
-      const values: Partial<Record<CounterKind, number>> = {};
-      for (const kind of listKinds(key)) values[kind] = counts[next++] as number;
-      const { refunded = 0, ...hits } = values;
-      const { allowed = 0 } = hits;
-      if (Object.values(hits).every((count) => count === 0)) continue;
-      // In an ended period, the customer's `allowed` key produces the row, so the `rejected` key would duplicate it. In
-      // the current period, the `rejected` key is needed, because the scan can miss a newly created `allowed` key.
-      if (!isCurrentPeriod && key.kind === 'rejected' && allowed > 0) continue;
-      if (allowed > 0) hits.allowed = Math.max(0, allowed - refunded);
-      const { entries, period, suffix } = key;
-      const row = { entries, periodStart: period.start, periodEnd: period.end, ...hits };
-      rows.set(period.counters.used.scope + suffix, {
-        ...row,
-        ...this.#findLimitAndPlan(rules, key),
-      });
-    }
-    return [...rows.values()];
-  }
-
-  #findLimitAndPlan(
-    rules: DomainRules,
-    { rule, entries, period, suffix }: DecodedKey,
-  ): Pick<UsageRow, 'limit' | 'plan'> {
-    const { overrides } = this.#options;
-    const check = new Check();
-    check.rule = rule;
-    check.limit = rule.limit;
-    check.key = period.counters.used.scope + suffix;
-    overrides.find(rules.domain)?.applyLimits(check, rules, entries);
-    const plan = overrides.customerLimits.get(rules.domain)?.find(entries)?.record.plan ?? '';
-    return { limit: check.limit.capacity, plan };
+  async #readWipeTime(): Promise<WallMs> {
+    const { main, keyPrefix } = this.#options;
+    const address = { scope: formatWipeKey(keyPrefix), suffix: '', isInWindow: () => false };
+    const [seconds = 0] = await main.read([address]);
+    return seconds * 1000;
   }
 }

@@ -35,11 +35,11 @@ descriptors:
 `;
 const CHANGES = [
   '! shop path_/checkout: 10/minute (was 5/minute). Counters carry over',
-  '! shop path_/search: 180/hour (was 30/10 minutes). Counters reset',
-  '- shop path_/export: 10/hour (now 100/second under rule path). Counters reset',
+  '! shop path_/search: 180/hour (was 30/10 minutes). Counters reset, because the window changed',
+  '- shop path_/export: 10/hour (now 100/second under rule path). Counters reset, because the window changed',
   '+ shop path_/api/*/report: 10/minute (was 600/minute under rule path_/api/*). Counters carry over, so clients that have already used 10 are rejected immediately',
   '! shop plan=trial: no limit (was 1000/day)',
-  '! shop tenant.plan: 9/day by sliding_window (was 9/day). Counters reset',
+  '! shop tenant.plan: 9/day by sliding_window (was 9/day). Counters reset, because the algorithm changed',
   '1 new, 4 changed, 1 removed, 4 unchanged. Counters reset for 3 rules',
 ];
 

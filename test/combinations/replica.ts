@@ -62,6 +62,7 @@ export interface UsageJson {
   readonly periodStart: string;
   readonly allowed: number;
   readonly rejected: number;
+  readonly notes: readonly string[];
 }
 
 export class HttpError extends Error {

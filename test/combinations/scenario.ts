@@ -109,13 +109,14 @@ export class Scenario {
     for (const limit of usage.names) {
       const periodsAgo = this.#random.pick([0, 0, 1]);
       const query = { domain: this.#domain.file.domain, limit, periodsAgo };
-      const rows = (await this.#pair.replica(this.#random.pick([0, 1])).listUsage(query))
+      const listed = await this.#pair.replica(this.#random.pick([0, 1])).listUsage(query);
+      const rows = listed
         .filter(({ allowed, rejected }) => allowed + rejected > 0)
         .map((row) =>
           formatUsage(row.descriptor, Date.parse(row.periodStart), row.allowed, row.rejected),
         );
       expect([...new Set(rows)].toSorted(), JSON.stringify(query)).toEqual(
-        usage.list(limit, periodsAgo, this.#now),
+        usage.list(limit, periodsAgo, this.#now, listed),
       );
     }
   }
@@ -218,7 +219,12 @@ export class Scenario {
       return;
     this.note(() => `replica ${index}: counter credit ${formatEntries(entries)} hits=${hits}`);
     const amount = hits === Infinity ? { all: true } : { hits };
-    await replica.admin('CreditCounters', { target: { domain, entries }, ...amount, ...AUTHOR });
+    await replica.admin('CreditCounters', {
+      target: { domain, entries },
+      ...amount,
+      quotaOnly: true,
+      ...AUTHOR,
+    });
     this.#oracle.credit(entries, hits);
     await this.#inspect(index === 0 ? 1 : 0, entries, 'counter get');
   }

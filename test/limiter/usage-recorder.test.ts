@@ -22,12 +22,15 @@ function setUp(options: Partial<LimiterOptions> = {}, hostMs = WORLD_START_MS) {
   const counts: Record<string, number> = {};
   const charge = (groups: readonly ChargeGroup[], listener: ChargeListener): void => {
     memory.charge(groups, listener);
-    for (const { key, after } of groups.flatMap(({ charges }) => charges)) counts[key] = after;
+    for (const { key, after } of groups.flatMap(({ charges }) => charges))
+      if (/^usage,(?:allowed|rejected),/.test(key)) counts[key] = after;
   };
   const usageRecorder = new UsageRecorder({
     store: { charge },
     keyPrefix: '',
     wallNow: () => hostMs,
+    readLosses: () => ({ wipes: 0, recent: 0 }),
+    onActive: () => {},
   });
   return { counts, world: createWorld(RULES, { usageRecorder, ...options }) };
 }

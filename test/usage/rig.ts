@@ -10,6 +10,8 @@ export interface PageJson {
   readonly message?: string;
 }
 
+const COLUMNS = 'customer,period_start,period_end,used,allowed,rejected,limit,plan,refunded,notes';
+
 /** Ten-year windows, so that no period ends during a test. */
 export const DECADE = 'unit: year, unit_multiplier: 10, requests_per_unit: 5';
 
@@ -46,11 +48,14 @@ export async function startUsageReplica(
     listCsv: async (limit: string, period = 'current'): Promise<string[]> => {
       const args = ['--limit', limit, '--period', period, '--format', 'csv'];
       const [code, header, ...rows] = await replica.weir('usage', 'shop', ...args);
-      expect([code, header]).toEqual([
-        0,
-        'customer,period_start,period_end,used,allowed,rejected,limit,plan',
-      ]);
-      return rows.toSorted();
+      expect([code, header]).toEqual([0, expect.stringContaining(`${COLUMNS},key_`)]);
+      // The columns from `refunded` on have their own tests.
+      const added = String(header).split(',').length - 8;
+      return rows
+        .map((row) =>
+          row.replace(new RegExp(`(?<!^weir: .*)(?:,(?:"[^"]*"|[^,"]*)){${added}}$`), ''),
+        )
+        .toSorted();
     },
     listPage: async (request: object): Promise<PageJson> => {
       const response = await fetch(replica.url.replace('AdminService/', 'UsageService/ListUsage'), {

@@ -143,6 +143,7 @@ function defineListingTests(faketime?: string): void {
     expect(omitPeriods(await replica.listCsv('customer'))).toEqual([
       'customer=acme,0,3,0,5,',
       'customer=early,1,0,0,5,',
+      expect.stringContaining('note unrecorded_hits (1 row)'),
     ]);
   });
 }
@@ -184,9 +185,9 @@ describeWithMovedClock('in Redis', (faketime) => {
     }
     expect(await first.weir('usage', 'shop', '--limit', 'monthly')).toEqual([
       0,
-      'CUSTOMER       PERIOD START          PERIOD END            USED  ALLOWED  REJECTED  LIMIT  PLAN',
-      'customer=acme  2028-02-09T23:00:00Z  2028-03-09T23:00:00Z    12       12         0     50  pro',
-      'customer=bits  2028-01-31T23:00:00Z  2028-02-29T23:00:00Z     2        2         0      7',
+      'CUSTOMER       PERIOD START          PERIOD END            USED  ALLOWED  REJECTED  LIMIT  PLAN  REFUNDED',
+      'customer=acme  2028-02-09T23:00:00Z  2028-03-09T23:00:00Z    12       12         0     50  pro          0',
+      'customer=bits  2028-01-31T23:00:00Z  2028-02-29T23:00:00Z     2        2         0      7               0',
     ]);
   });
 

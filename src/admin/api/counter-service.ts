@@ -43,11 +43,12 @@ export function createCounterService(
   const readAndCredit = async (
     target: Target,
     credit: number,
+    billingCredit?: number,
   ): Promise<readonly CounterReading[]> => {
     const { domain, entries, rule: limit } = target;
     const descriptor = entries.map(({ key, value }) => ({ key, value }));
     return await replica
-      .counters({ domain, entries: descriptor, limit, credit })
+      .counters({ domain, entries: descriptor, limit, credit, billingCredit })
       .catch(rethrowAsUnavailable);
   };
 
@@ -80,7 +81,9 @@ export function createCounterService(
       } as const;
       if (target.entries.length === 0)
         throw createInvalidError('target.entries: is required to identify the descriptor');
-      const readings = await readAndCredit(target, validateOnly ? 0 : hits);
+      const credit = validateOnly ? 0 : hits;
+      const lowersBill = hits !== Infinity && !request.quotaOnly;
+      const readings = await readAndCredit(target, credit, lowersBill ? credit : undefined);
       if (readings.every((reading) => reading.error !== null)) {
         if (readings.some(({ isOutcomeUnknown }) => isOutcomeUnknown))
           await recordCredit(context, target, change, readings);
@@ -95,7 +98,10 @@ export function createCounterService(
             }
           : reading,
       );
-      const effects = changed.map(describeEffect);
+      const effects = changed.flatMap((reading) => [
+        describeEffect(reading),
+        ...describeRefund(reading, hits),
+      ]);
       if (validateOnly) effects.push('nothing was changed');
       else effects.push(...(await recordCredit(context, target, change, changed)));
       const counters = changed.map((reading) => toCounterMessage(target, reading, wallNow()));
@@ -223,6 +229,20 @@ function describeEffect(reading: CounterReading): string {
   }
   if (error !== null) return `${formatLimitName(reading)}: not credited: ${error}`;
   return `${formatLimitName(reading)}: ${after} of ${capacity} used (was ${before})${describeBlock(reading)}`;
+}
+
+/** Says what a refund of `hits` does to the bill, and how much of it finds nothing to subtract from. */
+function describeRefund(reading: CounterReading, hits: number): string[] {
+  const { before, billed, error } = reading;
+  if (hits === Infinity || error !== null) return [];
+  const lines = [];
+  if (billed !== undefined)
+    lines.push(`weir usage shows ${Math.max(0, billed - hits)} allowed (was ${billed})`);
+  if (hits > before)
+    lines.push(
+      `${hits - before} of ${hits} hits were not credited, because a count cannot go below 0. To allow more, raise the customer's limit`,
+    );
+  return lines.map((line) => `${formatLimitName(reading)}: ${line}`);
 }
 
 function describeBlock({ blockedMs, isBlockLifted }: CounterReading): string {

@@ -8,14 +8,15 @@ import type { AdminContext } from './context.ts';
 export function createUsageService(context: AdminContext): ServiceImpl<typeof UsageService> {
   return {
     listUsage: async (request) => {
-      const { rows, nextPageToken, skipped } = await context.listUsage(request);
+      const { rows, ...page } = await context.listUsage(request);
       const usages = rows.map(({ entries, periodStart, periodEnd, ...fields }) => ({
         descriptor: formatDescriptor(entries),
+        entries: Object.fromEntries(entries.map(({ key, value }) => [key, value])),
         periodStart: timestampFromMs(periodStart),
         periodEnd: timestampFromMs(periodEnd),
         ...fields,
       }));
-      return { usages, nextPageToken, skipped };
+      return { usages, ...page };
     },
   };
 }

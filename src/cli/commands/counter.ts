@@ -55,9 +55,12 @@ export const counterCommands = [
   defineCommand({
     name: 'counter credit',
     summary: 'Refund hits to a descriptor',
+    details:
+      'If the limit has keep_periods, the refund also lowers the allowed hits in weir usage. A count cannot go below 0, so a refund is no way to raise a limit.',
     arguments: ARGUMENTS,
     options: {
       hits: { value: 'n', required: true, help: 'number of hits to refund' },
+      quotaOnly: { help: 'leave the allowed hits in weir usage unchanged' },
       limit: LIMIT_OPTION,
       ...CHANGE_OPTIONS,
     },
@@ -73,11 +76,11 @@ export const counterCommands = [
 
 async function credit(
   amount: { case: 'all'; value: true } | { case: 'hits'; value: number },
-  values: Selection & OptionValues<typeof CHANGE_OPTIONS>,
+  values: Selection & OptionValues<typeof CHANGE_OPTIONS> & { readonly quotaOnly?: boolean },
   context: Context,
 ): Promise<ExitCode> {
-  const { by = context.user, reason, dryRun: validateOnly } = values;
-  const request = { target: buildTarget(values), amount, by, reason, validateOnly };
+  const { by = context.user, reason, dryRun: validateOnly, quotaOnly = false } = values;
+  const request = { target: buildTarget(values), amount, by, reason, validateOnly, quotaOnly };
   const response = await (await connectAdmin(values, context)).creditCounters(request);
   if (values.json) printJson(getReceivedJson(response), context.output);
   else printLines(response.effects, context.output);

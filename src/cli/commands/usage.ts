@@ -6,40 +6,45 @@ export const usageCommand = defineCommand({
   name: 'usage',
   summary: 'List the usage of all customers of a limit',
   details:
-    "Each row covers the customer's own billing period. Set keep_periods on the limit to keep earlier periods and to count allowed and rejected hits separately. The table shows the rows with the most usage first. CSV and JSON output is unsorted and never truncated.",
+    "Each row covers the customer's own billing period. Set keep_periods on the limit to keep earlier periods and to count allowed and rejected hits separately. A note marks usage that may be wrong. The table shows the rows with the most usage first. CSV and JSON output is unsorted and never truncated.",
   arguments: { domain: DOMAIN },
   options: {
     limit: { value: 'name', required: true, help: 'name or path of a fixed-window limit' },
     period: {
       value: 'period',
       default: 'current',
-      help: 'current, previous, or a number of periods ago, such as 2',
+      help: 'current, previous, a number of periods ago, such as 2, or the month in which the periods start, such as 2026-11',
     },
     format: {
       value: 'format',
       choices: ['table', 'csv', 'json'],
       help: 'output format (default: table)',
     },
+    strict: { help: 'exit with 1 if there is any note' },
     ...ADMIN_OPTIONS,
   },
-  exitCodes: { 0: 'success', 1: 'the listing failed, and any output is incomplete' },
+  exitCodes: {
+    0: 'success',
+    1: 'the listing failed, and any output is incomplete; or, with --strict, there is a note',
+  },
   async run(
-    { domain, limit, period, json, format = json ? 'json' : 'table', ...connection },
+    { domain, limit, period, strict, json, format = json ? 'json' : 'table', ...connection },
     context,
   ) {
     if (json && format !== 'json')
       throw new UsageError(`--json cannot be used with --format ${format}`);
-    const query = { domain, limit, periodsAgo: parsePeriod(period) };
+    const query = { domain, limit, ...parsePeriod(period) };
     const { printUsage } = await import('../usage-report.ts');
-    await printUsage(query, { ...connection, format }, context);
-    return ExitCode.OK;
+    const isDoubtful = await printUsage(query, { ...connection, format, strict }, context);
+    return strict && isDoubtful ? ExitCode.FAILED : ExitCode.OK;
   },
 });
 
-function parsePeriod(text: string): number {
+function parsePeriod(text: string): { periodsAgo: number; month: string } {
+  if (/^\d{4}-(?:0[1-9]|1[0-2])$/.test(text)) return { periodsAgo: 0, month: text };
   const periodsAgo = /^\d{1,3}$/.test(text) ? Number(text) : ['current', 'previous'].indexOf(text);
-  if (periodsAgo >= 0) return periodsAgo;
+  if (periodsAgo >= 0) return { periodsAgo, month: '' };
   throw new UsageError(
-    `invalid --period '${text}': expected current, previous, or a number of periods ago, such as 2`,
+    `invalid --period '${text}': expected current, previous, a number of periods ago, such as 2, or a month, such as 2026-11`,
   );
 }

@@ -190,26 +190,32 @@ function alignEvenly(lengthMs: DurationMs, keySuffix = '', offsetMs: DurationMs 
  * Identifies the period that begins at `start`. `createRetentionWindow` puts this text in the window ID, so usage can
  * be found even after `keep_periods` changes.
  */
-export function formatRetentionMark({ id }: LimitWindow, start: WallMs): string {
+export function formatRetentionMark({ id }: Pick<LimitWindow, 'id'>, start: WallMs): string {
   return `(${id}@${start})`;
 }
 
 /**
  * Returns the window of a `keep_periods` usage counter. The counter records the period that begins at `start`, and is
  * kept for `periods` further periods. The window begins one period early, so that a store whose clock is slightly
- * behind still selects it.
+ * behind still selects it. `content` is `kept` for a counter of hits, and `value` for one that holds another number.
  */
 export function createRetentionWindow(
   window: LimitWindow,
   start: WallMs,
   periods: number,
+  content: 'kept' | 'value' = 'kept',
 ): LimitWindow {
   const first = window.findStart(start - 1);
   let end = start;
   for (let period = 0; period <= periods; period += 1) end = window.findEnd(end);
-  const keySuffix = `${formatRetentionMark(window, start)}${periods}kept`;
+  const keySuffix = `${formatRetentionMark(window, start)}${periods}${content}`;
   const lengthMs = end - first;
   return new LimitWindow(window.unit, 1, alignEvenly(lengthMs, keySuffix, first % lengthMs));
+}
+
+/** Whether the window's counters hold values, which are not hits and must not be added up. */
+export function isValueWindow({ id }: Pick<LimitWindow, 'id'>): boolean {
+  return id.endsWith('value');
 }
 
 const DAY_MS = 86_400_000;

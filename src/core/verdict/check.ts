@@ -31,6 +31,8 @@ export class Check {
   limit: Limit = NO_LIMIT;
   /** Differs from `rule.stats` if the stats path contains request values. */
   stats: RuleStats | null = null;
+  /** The plan in the customer's record, or ''. */
+  plan = '';
   hits = 0;
   cost: CostKind = 'undeclared';
   isRefund = false;

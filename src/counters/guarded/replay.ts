@@ -72,6 +72,11 @@ export class Replay {
     return this.#ledger.entries + this.#unresolved.size;
   }
 
+  /** Hits that the store may lack for the rest of their window: the ledger was full, or their outcome is unknown. */
+  get missingHits(): number {
+    return this.#ledger.droppedHits + this.unknownHits;
+  }
+
   /** Hits that will not be replayed, because the replay ledger was full or their window ended. */
   get lostHits(): number {
     return this.#ledger.droppedHits + this.#ledger.expiredHits;

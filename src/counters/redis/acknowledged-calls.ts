@@ -13,7 +13,7 @@
  * A server that lists no calls has lost its data or evicted the sequence key. The number of lost hits is then unknown,
  * so only `historyLosses` increases. If the caller knows that the server was replaced, it calls `countAllAsLost`.
  */
-import type { DurationMs, MonotonicMs } from '../../core/time.ts';
+import type { DurationMs, MonotonicMs, WallMs } from '../../core/time.ts';
 
 /** Covers several seconds of calls. A Redis replica that lags by more than that is not promoted. */
 const HISTORY_MAX = 65_536;
@@ -27,6 +27,8 @@ export interface AcknowledgedCall {
   readonly hits: number;
   /** The numbers of the last calls applied before this one, newest first, padded with 0. */
   readonly appliedCalls: readonly number[];
+  /** The Redis time of the call, by which the sequence key expires. */
+  readonly clock?: WallMs;
 }
 
 export interface LossCounts {
@@ -39,6 +41,7 @@ export interface LossCounts {
 interface LastCall {
   number: number;
   acknowledgedAt: MonotonicMs;
+  clock: WallMs;
   /** The call that created the current sequence key. */
   firstNumber: number;
 }
@@ -63,12 +66,14 @@ export class AcknowledgedCalls implements LossCounts {
       this.#lastCallByBin.set(bin, {
         number: call.number,
         acknowledgedAt: now,
+        clock: call.clock ?? 0,
         firstNumber: call.number,
       });
     else {
       if (now - last.acknowledgedAt >= SEQUENCE_TTL_MS) last.firstNumber = call.number;
       last.number = Math.max(last.number, call.number);
       last.acknowledgedAt = now;
+      last.clock = call.clock ?? 0;
     }
     this.#append(bin, call);
   }
@@ -88,14 +93,15 @@ export class AcknowledgedCalls implements LossCounts {
 
   #detectLoss(
     bin: number,
-    { appliedCalls }: AcknowledgedCall,
+    { appliedCalls, clock = 0 }: AcknowledgedCall,
     last: LastCall,
     now: MonotonicMs,
   ): void {
     const newest = appliedCalls[0] ?? 0;
     if (newest >= last.number) return;
     if (newest > 0) this.lostHits += this.#takeHitsAfter(newest, bin);
-    else if (now - last.acknowledgedAt < SEQUENCE_TTL_MS) this.historyLosses += 1;
+    else if (Math.max(now - last.acknowledgedAt, clock - last.clock) < SEQUENCE_TTL_MS)
+      this.historyLosses += 1;
     last.number = newest;
   }
 

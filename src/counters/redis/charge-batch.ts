@@ -13,7 +13,12 @@
  * Runs are applied before vectors. This reordering is safe because all groups of a batch are concurrent.
  */
 
-import { isConcurrencyWindow, type LimitWindow, NO_WINDOW } from '../../core/rules/window.ts';
+import {
+  isConcurrencyWindow,
+  isValueWindow,
+  type LimitWindow,
+  NO_WINDOW,
+} from '../../core/rules/window.ts';
 import type { WallMs } from '../../core/time.ts';
 import { isOver } from '../../core/verdict/reading.ts';
 import {
@@ -304,12 +309,14 @@ export class ChargeBatch {
     this.#windowTime = this.#keyPlan.format === 'exact' ? clock : this.#keyPlan.now;
     this.#redisTime = clock;
     for (const { window, runs } of this.#sections.values()) {
+      const holdsValues = isValueWindow(window);
       for (const run of runs) {
         setRunResult(run, reader.readCountOrError(), reader.errors);
         if (run.isMetered) run.detail = reader.readCount();
         if (
           (run.operation !== Operation.ADD && run.operation < Operation.PAY) ||
-          run.failure !== null
+          run.failure !== null ||
+          holdsValues
         )
           continue;
         this.hitsAdded += run.isMetered ? countAppliedHits(run, window) : run.hits;

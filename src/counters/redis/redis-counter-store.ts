@@ -357,6 +357,7 @@ export class RedisCounterStore implements CounterStore {
         number: part.number,
         hits: part.batch.hitsAdded,
         appliedCalls: outcome.appliedCalls,
+        clock: outcome.clock,
         partialCalls: outcome.partialCalls,
         isFenced: isSequenceStored(outcome),
         runId: this.#clocks.getRunId(shard),

@@ -1,10 +1,12 @@
-/** What limits with `keep_periods` record. See "Usage of earlier periods" in docs/reference/limits.md. */
+/** What limits with `keep_periods` record. See docs/guides/usage.md. */
 import type { Call, Descriptor } from '../inputs.ts';
+import type { UsageJson } from '../replica.ts';
 import type { Outcome } from './decide.ts';
 import type { Limit } from './limits.ts';
 import { findCalendarWindow, findEpochWindow } from './windows.ts';
 
-type Totals = Record<'allowed' | 'rejected' | 'refunded', number>;
+/** `uncredited` is what operators wanted to credit beyond the allowed hits. */
+type Totals = Record<'allowed' | 'rejected' | 'refunded' | 'uncredited', number>;
 
 export function formatUsage(
   descriptor: string,
@@ -31,24 +33,58 @@ export class UsageModel {
       if (limit.usageName === null || slot !== undefined) continue;
       const hits = own ?? call.hits ?? 1;
       const id = `${limit.counterId} ${limit.window.start}`;
-      const totals = this.#periods.get(id) ?? { limit, allowed: 0, rejected: 0, refunded: 0 };
+      const totals = this.#periods.get(id) ?? {
+        limit,
+        allowed: 0,
+        rejected: 0,
+        refunded: 0,
+        uncredited: 0,
+      };
       this.#periods.set(id, totals);
       const isPayment = isPaidAfterwards && !limit.isCustomerBlocked && isNamedCost;
       if (isRefund) totals.refunded += hits;
-      else
-        totals[
-          !isRejected || (isEndOfStream && declared === null) || isPayment ? 'allowed' : 'rejected'
-        ] += hits;
+      else if (!isRejected || (isEndOfStream && declared === null) || isPayment)
+        totals.allowed += hits;
+      else if (hits > 0) totals.rejected += hits;
+      else if (declared !== 'reported' && !isEndOfStream) totals.rejected += 1;
     }
   }
 
-  /** Returns the sorted rows of the current or the previous period, without those that show only zeros. */
-  list(name: string, periodsAgo: 0 | 1, now: number): string[] {
+  credit({ counterId, window }: Limit, hits: number): void {
+    const totals = this.#periods.get(`${counterId} ${window.start}`);
+    if (totals === undefined || hits === Infinity) return;
+    const credited = Math.min(hits, Math.max(0, totals.allowed - totals.refunded));
+    totals.refunded += credited;
+    totals.uncredited += hits - credited;
+  }
+
+  /**
+   * Returns the sorted rows of the current or the previous period, without those that show only zeros. If Weir notes
+   * that it inferred what a refund was for, its row in `listed` may deduct any part of the refunds of this period and
+   * the next.
+   */
+  list(name: string, periodsAgo: 0 | 1, now: number, listed: readonly UsageJson[]): string[] {
     const rows = [...this.#periods.values()].flatMap(({ limit, rejected, ...totals }) => {
       const { calendar, unit, lengthMs, window, counted } = limit;
       const { start } =
         calendar && unit ? findCalendarWindow(unit, calendar, now) : findEpochWindow(lengthMs, now);
-      const allowed = Math.max(0, totals.allowed - totals.refunded);
+      const doubtful = listed.find(
+        ({ descriptor, periodStart, notes }) =>
+          descriptor === counted &&
+          Date.parse(periodStart) === window.start &&
+          notes.some((note) => note.includes('refund')),
+      );
+      const laterRefunds = this.#periods.get(`${limit.counterId} ${window.end}`)?.refunded ?? 0;
+      const netAllowed = totals.allowed - totals.refunded;
+      const allowed = Math.max(
+        0,
+        doubtful === undefined
+          ? netAllowed
+          : Math.min(
+              totals.allowed,
+              Math.max(doubtful.allowed, netAllowed - laterRefunds - totals.uncredited),
+            ),
+      );
       const isListed =
         limit.usageName === name && (periodsAgo === 0 ? window.start : window.end) === start;
       return isListed && allowed + rejected > 0

@@ -74,7 +74,7 @@ function describeRemainingQuota(
     '--limit',
     name,
   ];
-  const command = `weir counter credit ${selection.map(quoteForShell).join(' ')} --hits ${excess} --reason upgrade`;
+  const command = `weir counter credit ${selection.map(quoteForShell).join(' ')} --hits ${excess} --quota-only --reason upgrade`;
   return [
     `${text}. The ${excess} hits above the old limit may be rejected retries. To forgive them, run: ${command}`,
   ];

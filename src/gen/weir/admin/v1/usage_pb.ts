@@ -14,7 +14,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file weir/admin/v1/usage.proto.
  */
 export const file_weir_admin_v1_usage: GenFile = /*@__PURE__*/
-  fileDesc("Chl3ZWlyL2FkbWluL3YxL3VzYWdlLnByb3RvEg13ZWlyLmFkbWluLnYxIloKEExpc3RVc2FnZVJlcXVlc3QSDgoGZG9tYWluGAEgASgJEg0KBWxpbWl0GAIgASgJEhMKC3BlcmlvZHNfYWdvGAMgASgNEhIKCnBhZ2VfdG9rZW4YBCABKAkiYwoRTGlzdFVzYWdlUmVzcG9uc2USJAoGdXNhZ2VzGAEgAygLMhQud2Vpci5hZG1pbi52MS5Vc2FnZRIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkSDwoHc2tpcHBlZBgDIAEoDSL8AQoFVXNhZ2USEgoKZGVzY3JpcHRvchgBIAEoCRIwCgxwZXJpb2Rfc3RhcnQYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi4KCnBlcmlvZF9lbmQYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhEKBHVzZWQYBCABKAFIAIgBARIUCgdhbGxvd2VkGAUgASgBSAGIAQESFQoIcmVqZWN0ZWQYBiABKAFIAogBARINCgVsaW1pdBgHIAEoARIMCgRwbGFuGAggASgJQgcKBV91c2VkQgoKCF9hbGxvd2VkQgsKCV9yZWplY3RlZDJeCgxVc2FnZVNlcnZpY2USTgoJTGlzdFVzYWdlEh8ud2Vpci5hZG1pbi52MS5MaXN0VXNhZ2VSZXF1ZXN0GiAud2Vpci5hZG1pbi52MS5MaXN0VXNhZ2VSZXNwb25zZWIGcHJvdG8z", [file_google_protobuf_timestamp]);
+  fileDesc("Chl3ZWlyL2FkbWluL3YxL3VzYWdlLnByb3RvEg13ZWlyLmFkbWluLnYxImkKEExpc3RVc2FnZVJlcXVlc3QSDgoGZG9tYWluGAEgASgJEg0KBWxpbWl0GAIgASgJEhMKC3BlcmlvZHNfYWdvGAMgASgNEhIKCnBhZ2VfdG9rZW4YBCABKAkSDQoFbW9udGgYBSABKAkiiwEKEUxpc3RVc2FnZVJlc3BvbnNlEiQKBnVzYWdlcxgBIAMoCzIULndlaXIuYWRtaW4udjEuVXNhZ2USFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJEg8KB3NraXBwZWQYAyABKA0SDQoFbm90ZXMYBCADKAkSFwoPZGVzY3JpcHRvcl9rZXlzGAUgAygJIqQDCgVVc2FnZRISCgpkZXNjcmlwdG9yGAEgASgJEjAKDHBlcmlvZF9zdGFydBgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLgoKcGVyaW9kX2VuZBgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEQoEdXNlZBgEIAEoAUgAiAEBEhQKB2FsbG93ZWQYBSABKAFIAYgBARIVCghyZWplY3RlZBgGIAEoAUgCiAEBEg0KBWxpbWl0GAcgASgBEgwKBHBsYW4YCCABKAkSFQoIcmVmdW5kZWQYCSABKAFIA4gBARINCgVub3RlcxgKIAMoCRIyCgdlbnRyaWVzGAsgAygLMiEud2Vpci5hZG1pbi52MS5Vc2FnZS5FbnRyaWVzRW50cnkSDwoHY291bnRlchgMIAEoCRouCgxFbnRyaWVzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4AUIHCgVfdXNlZEIKCghfYWxsb3dlZEILCglfcmVqZWN0ZWRCCwoJX3JlZnVuZGVkMl4KDFVzYWdlU2VydmljZRJOCglMaXN0VXNhZ2USHy53ZWlyLmFkbWluLnYxLkxpc3RVc2FnZVJlcXVlc3QaIC53ZWlyLmFkbWluLnYxLkxpc3RVc2FnZVJlc3BvbnNlYgZwcm90bzM", [file_google_protobuf_timestamp]);
 
 /**
  * @generated from message weir.admin.v1.ListUsageRequest
@@ -45,6 +45,13 @@ export type ListUsageRequest = Message<"weir.admin.v1.ListUsageRequest"> & {
    * @generated from field: string page_token = 4;
    */
   pageToken: string;
+
+  /**
+   * Selects the periods that start in this month, such as `2026-11`, in their own time zone. `periods_ago` must be 0.
+   *
+   * @generated from field: string month = 5;
+   */
+  month: string;
 };
 
 /**
@@ -76,6 +83,20 @@ export type ListUsageResponse = Message<"weir.admin.v1.ListUsageResponse"> & {
    * @generated from field: uint32 skipped = 3;
    */
   skipped: number;
+
+  /**
+   * Why the listing as a whole may be wrong, in the codes of `Usage.notes`. Collect them from all pages.
+   *
+   * @generated from field: repeated string notes = 4;
+   */
+  notes: string[];
+
+  /**
+   * The descriptor keys of the selected limits. A row from before an edit of the limits file can have other keys.
+   *
+   * @generated from field: repeated string descriptor_keys = 5;
+   */
+  descriptorKeys: string[];
 };
 
 /**
@@ -125,25 +146,54 @@ export type Usage = Message<"weir.admin.v1.Usage"> & {
   allowed?: number | undefined;
 
   /**
-   * The hits of rejected requests. Absent without `keep_periods`.
+   * The hits of rejected requests. A zero-hit check counts as 1. Absent without `keep_periods`.
    *
    * @generated from field: optional double rejected = 6;
    */
   rejected?: number | undefined;
 
   /**
-   * The customer's limit now, including overrides, even for an earlier period.
+   * The customer's limit, including overrides: now, or at the last request of a period that has ended. 10^15 stands for
+   * `unlimited`.
    *
    * @generated from field: double limit = 7;
    */
   limit: number;
 
   /**
-   * The customer's plan now. Empty if the customer has none.
+   * The customer's plan at the same time as `limit`. Empty if the customer has none.
    *
    * @generated from field: string plan = 8;
    */
   plan: string;
+
+  /**
+   * The hits that callers and operators refunded. Absent without `keep_periods`.
+   *
+   * @generated from field: optional double refunded = 9;
+   */
+  refunded?: number | undefined;
+
+  /**
+   * Why the row may be wrong, such as `data_loss`. The usage guide lists the codes.
+   *
+   * @generated from field: repeated string notes = 10;
+   */
+  notes: string[];
+
+  /**
+   * The values of `descriptor` by key, without escapes.
+   *
+   * @generated from field: map<string, string> entries = 11;
+   */
+  entries: { [key: string]: string };
+
+  /**
+   * Identifies the limit's counters. If an edit of the limits file replaced them, a descriptor has a row for each.
+   *
+   * @generated from field: string counter = 12;
+   */
+  counter: string;
 };
 
 /**
@@ -159,8 +209,8 @@ export const UsageSchema: GenMessage<Usage> = /*@__PURE__*/
 export const UsageService: GenService<{
   /**
    * Lists every descriptor that has usage of a fixed-window limit in one period, in no particular order. A page can be
-   * empty, and a row can appear on several pages: identify rows by `descriptor` and `period_start`. If the listing cannot
-   * be completed, as after a Redis failover, the error is `aborted`: start again without a page token.
+   * empty, and a row can appear on several pages: identify rows by `descriptor`, `period_start` and `counter`. If the
+   * listing cannot be completed, as after a Redis failover, the error is `aborted`: start again without a page token.
    *
    * @generated from rpc weir.admin.v1.UsageService.ListUsage
    */

@@ -1,0 +1,19 @@
+/** The reasons why Weir doubts recorded usage. The admin API returns the codes, and the CLI adds the explanations. */
+export const USAGE_NOTES = {
+  data_loss: 'the store lost recorded hits, so usage may be too low',
+  unrecorded_hits:
+    'some requests were not recorded, because keep_periods was added during the period, an override forced the mode, or the store failed',
+  inferred_payments:
+    'costs beyond the limit were inferred to be finished work, and count as allowed. Set costs in the limits file',
+  refunded_rejections:
+    'rejected requests were charged, so Weir inferred which refunds were theirs. Set charge: all_or_nothing',
+  late_refund:
+    'a refund exceeded the count of its period, so Weir inferred which period it was for',
+  limit_changed:
+    'an edit of the limits file changed how a descriptor is counted, so its row may cover only part of the period',
+  plan_unknown: "the period's plan and limit were not recorded, so the row shows today's",
+  period_open: 'a period that starts in this month has not ended',
+  period_expired: 'some periods that start in this month are older than keep_periods',
+} as const;
+
+export type UsageNote = keyof typeof USAGE_NOTES;

@@ -1,0 +1,66 @@
+/** Explains what a change of limits does to a descriptor's counters and to its recorded usage. */
+import type { Rule } from '../core/rules/rule.ts';
+
+/** A limit that counts, and the key of its counter for a sample request. */
+export interface CountedLimit {
+  readonly rule: Rule;
+  readonly key: string;
+}
+
+/**
+ * Returns why a limit continues with a new, empty counter, or null if none does. A limit that is only added starts at 0
+ * too, but that resets nothing.
+ */
+export function explainReset(
+  old: readonly CountedLimit[],
+  next: readonly CountedLimit[],
+): string | null {
+  const dropped = old.find(({ key }) => !next.some((limit) => limit.key === key));
+  for (const { rule, key } of next) {
+    if (old.some((limit) => limit.key === key)) continue;
+    const before =
+      old.find((limit) => rule.name !== '' && limit.rule.name === rule.name) ?? dropped;
+    if (before !== undefined) return findCause(before.rule, rule);
+  }
+  return null;
+}
+
+function findCause(old: Rule, next: Rule): string {
+  const [before, after] = [old.limit.window, next.limit.window];
+  if (before.meter?.algorithm !== after.meter?.algorithm) return 'the algorithm changed';
+  const [[oldId, oldZone = 'utc'], [newId, newZone = 'utc']] = [before, after].map(({ id }) =>
+    id.split(/[[\]]/),
+  ) as [string[], string[]];
+  if (oldId !== newId) return 'the window changed';
+  if (oldZone !== newZone) {
+    return resolveZone(oldZone) === resolveZone(newZone)
+      ? 'the time zone has another name, although it is the same zone (keep the old name to avoid that)'
+      : 'the time zone changed';
+  }
+  return (old.keyTag ?? '') === (next.keyTag ?? '')
+    ? 'requests are grouped differently'
+    : 'limits with the same window were renamed, or another one became the smallest';
+}
+
+function resolveZone(timeZone: string): string {
+  return new Intl.DateTimeFormat('en', { timeZone }).resolvedOptions().timeZone;
+}
+
+/** Returns a sentence with a leading period, or '' if the change does not affect `keep_periods`. */
+export function describeUsageEffect(
+  old: readonly CountedLimit[],
+  next: readonly CountedLimit[],
+): string {
+  const [before, after] = [old, next].map((limits) =>
+    limits.filter(({ rule }) => rule.options.keptPeriods !== undefined).map(({ key }) => key),
+  ) as [string[], string[]];
+  const hasNewRows = after.some((key) => !before.includes(key));
+  if (before.some((key) => !after.includes(key))) {
+    return hasNewRows
+      ? '. Recorded usage stays listed, and new usage goes into a separate row'
+      : '. Recorded usage stays listed, but new usage is not recorded';
+  }
+  return hasNewRows && old.length > 0
+    ? '. Usage is recorded from now on, so the current period is incomplete'
+    : '';
+}

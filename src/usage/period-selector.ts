@@ -1,0 +1,82 @@
+/** Selects the periods of a listing. Each customer can have a different window, so the selection is made per window. */
+import { createInvalidError } from '../core/operation-error.ts';
+import type { Rule } from '../core/rules/rule.ts';
+import { TimeZone } from '../core/rules/time-zone.ts';
+import { Unit } from '../core/rules/unit.ts';
+import type { LimitWindow } from '../core/rules/window.ts';
+import type { WallMs } from '../core/time.ts';
+import { type ParsedWindow, parseWindowId } from './usage-keys.ts';
+
+/** The maximum of `keep_periods`. No older period can exist. */
+const PERIODS_AGO_MAX = 100;
+const DAY_MS = 86_400_000;
+
+export interface PeriodQuery {
+  readonly periodsAgo: number;
+  /** Such as `2026-11`, or '' to select by `periodsAgo`. */
+  readonly month: string;
+}
+
+export class PeriodSelector {
+  readonly #query: PeriodQuery;
+  /** When the listing began. All of its pages count periods from this time. */
+  readonly #now: WallMs;
+
+  /** Throws an OperationError if the query is invalid. */
+  constructor(query: PeriodQuery, now: WallMs) {
+    const { month, periodsAgo } = query;
+    if (month !== '' && !/^\d{4}-(?:0[1-9]|1[0-2])$/.test(month))
+      throw createInvalidError(`month: expected a month such as 2026-11, not '${month}'`);
+    if (month !== '' && periodsAgo > 0)
+      throw createInvalidError('month: cannot be combined with periodsAgo');
+    this.#query = query;
+    this.#now = now;
+  }
+
+  /** A period belongs to the month in which it starts, in its own time zone. */
+  includes({ window, timeZone }: ParsedWindow, start: WallMs): boolean {
+    const { month, periodsAgo } = this.#query;
+    if (month !== '') return formatMonth(start, timeZone) === month;
+    return periodsAgo <= PERIODS_AGO_MAX && start === stepBack(window, this.#now, periodsAgo);
+  }
+
+  /** Returns a time that is not after the start of any selected period of the rule. */
+  findEarliestStart({ limit, startsOn }: Rule): WallMs {
+    const { month, periodsAgo } = this.#query;
+    if (month !== '') return Date.parse(month) - DAY_MS;
+    const steps = Math.min(periodsAgo, PERIODS_AGO_MAX);
+    if (startsOn === null) return stepBack(limit.window, this.#now, steps);
+    // Some customer's current period may be about to end.
+    return this.#now - (steps + 1) * (limit.window.unit === Unit.MONTH ? 31 : 366) * DAY_MS;
+  }
+
+  /** Whether a period of the selected month is older than the rule keeps. */
+  hasExpiredPeriods({ limit, startsOn, options }: Rule): boolean {
+    const { month } = this.#query;
+    if (month === '') return false;
+    // Billing day 1 has the first period of each month, which expires first.
+    const window = startsOn?.getWindow(1) ?? limit.window;
+    const lastExpired = stepBack(window, this.#now, (options.keptPeriods ?? 0) + 1);
+    return formatMonth(lastExpired, parseWindowId(window.id)?.timeZone ?? 'UTC') >= month;
+  }
+
+  /** Returns the earliest time at which a listed counter of the rule can expire. */
+  findExpiry({ limit: { window }, startsOn, options }: Rule): WallMs {
+    const { periodsAgo } = this.#query;
+    // With `starts_on`, some customer's period can end at every midnight.
+    const zone = /\[.*/.exec(window.id)?.[0] ?? '';
+    const first = startsOn === null ? window : (parseWindowId(`d${zone}`)?.window ?? window);
+    const periodsLeft = periodsAgo === 0 ? 0 : Math.max(0, (options.keptPeriods ?? 0) - periodsAgo);
+    return first.findEnd(this.#now) + periodsLeft * window.lengthMs;
+  }
+}
+
+function stepBack(window: LimitWindow, now: WallMs, periods: number): WallMs {
+  let start = window.findStart(now);
+  for (let step = 0; step < periods; step += 1) start = window.findStart(start - 1);
+  return start;
+}
+
+function formatMonth(time: WallMs, timeZone: string): string {
+  return new Date(new TimeZone(timeZone).toLocal(time)).toISOString().slice(0, 7);
+}

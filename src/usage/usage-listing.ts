@@ -1,0 +1,224 @@
+/** One listing of usage: which keys it wants, and which of the customers behind them belong to the named limit. */
+import { listPathNodes } from '../core/rules/node-compiler.ts';
+import type { Entry } from '../core/rules/request.ts';
+import type { Rule } from '../core/rules/rule.ts';
+import type { RuleNode } from '../core/rules/rule-node.ts';
+import type { WallMs } from '../core/time.ts';
+import type { UsageNote } from '../core/usage-notes.ts';
+import { Check } from '../core/verdict/check.ts';
+import type { OverrideSource } from '../limiter/override-source.ts';
+import { computeAllowed, type Totals } from '../limiter/usage-counters.ts';
+import type { Terms } from '../limiter/usage-terms.ts';
+import type { CounterSource, ScannedKey } from './counter-source.ts';
+import { type PeriodQuery, PeriodSelector } from './period-selector.ts';
+import type { Owner, SelectedLimits } from './select-limits.ts';
+import { type ParsedKey, parseCounterKey, parseEntries, parseWindowId } from './usage-keys.ts';
+import {
+  type Customer,
+  type CustomerUsage,
+  FLAG_NOTES,
+  type Period,
+  readUsage,
+} from './usage-rows.ts';
+
+/** usage.proto documents the fields. */
+export interface UsageRow {
+  readonly entries: readonly Entry[];
+  readonly counter: string;
+  readonly periodStart: WallMs;
+  readonly periodEnd: WallMs;
+  readonly used?: number;
+  readonly allowed?: number;
+  readonly rejected?: number;
+  readonly refunded?: number;
+  readonly limit: number;
+  readonly plan: string;
+  readonly notes: UsageNote[];
+}
+
+export interface ListedPage {
+  readonly rows: readonly UsageRow[];
+  /** The notes that concern the listing as a whole. */
+  readonly notes: UsageNote[];
+  readonly skipped: number;
+  readonly cursor: string;
+}
+
+export interface ListingOptions {
+  readonly query: PeriodQuery & { readonly domain: string; readonly limit: string };
+  readonly limits: SelectedLimits;
+  readonly overrides: OverrideSource;
+  readonly source: CounterSource;
+  readonly keyPrefix: string;
+  readonly startedAt: WallMs;
+}
+
+/** The kinds of key that reveal a customer. Each row has at least one of them. */
+const ROW_KINDS: ReadonlySet<string> = new Set(['used', 'allowed', 'rejected', 'refunded']);
+/** The size at which the cache of periods is emptied. It fits 366 billing days with 100 periods each. */
+const PERIODS_CACHED_MAX = 40_000;
+
+export class UsageListing {
+  readonly options: ListingOptions;
+  readonly #selector: PeriodSelector;
+  /** By start and scope. A period that is not selected is null. */
+  readonly #periods = new Map<string, Period | null>();
+  /** The notes that every page has. */
+  readonly #notes: readonly UsageNote[];
+  readonly #earliestStart: WallMs;
+  /** When the first of the listed counters expires. */
+  readonly expiresAt: WallMs;
+  readonly descriptorKeys: string[];
+
+  constructor(options: ListingOptions) {
+    const selector = new PeriodSelector(options.query, options.startedAt);
+    const { samples } = options.limits;
+    const rules = samples.map(({ rule }) => rule as Rule);
+    this.options = options;
+    this.#selector = selector;
+    this.#notes = rules.some((rule) => selector.hasExpiredPeriods(rule)) ? ['period_expired'] : [];
+    this.#earliestStart = Math.min(...rules.map((rule) => selector.findEarliestStart(rule)));
+    this.expiresAt = Math.min(...rules.map((rule) => selector.findExpiry(rule)));
+    this.descriptorKeys = [...new Set(samples.flatMap(listKeys))];
+  }
+
+  /** `readWipeTime` resolves to the last time at which Redis had lost all its data, or 0. */
+  async readPage(cursor: string, readWipeTime: () => Promise<WallMs>): Promise<ListedPage> {
+    const { source, keyPrefix, query, limits } = this.options;
+    const page = await source.scan([keyPrefix + (query.periodsAgo > 0 ? 'usage,' : '')], cursor, {
+      infix: `${query.domain.length}:${query.domain},`,
+      accepts: (key) => this.#parse({ key, isShortened: false }) !== null,
+    });
+    const wipedAt = await readWipeTime();
+    const notes = new Set(this.#notes);
+    if (wipedAt > this.#earliestStart) notes.add('data_loss');
+    const customers = new Map<string, Customer>();
+    let skipped = 0;
+    for (const key of page.keys) {
+      const { kind, period, suffix } = this.#parse(key) as ParsedKey & { period: Period };
+      const entries = suffix === null ? null : parseEntries(period.descriptorKeys, suffix);
+      if (!ROW_KINDS.has(kind)) {
+        if (limits.usesScope(period)) notes.add(FLAG_NOTES[kind as keyof typeof FLAG_NOTES]);
+      } else if (suffix !== null && entries !== null)
+        customers.set(`${period.start} ${period.scope}${suffix}`, { period, suffix, entries });
+      else if (limits.usesScope(period)) skipped += 1;
+    }
+    const rows: UsageRow[] = [];
+    for (const usage of await readUsage(source, [...customers.values()])) {
+      const row = this.#buildRow(usage, wipedAt);
+      if (typeof row === 'string') notes.add(row);
+      else if (row !== null) rows.push(row);
+    }
+    return { rows, notes: [...notes], skipped, cursor: page.cursor };
+  }
+
+  /** Returns null unless the key reveals a customer or a flag in a selected period. */
+  #parse({ key, isShortened }: ScannedKey): (ParsedKey & { period: Period }) | null {
+    const { keyPrefix, query } = this.options;
+    const parsed = parseCounterKey(key.slice(keyPrefix.length), query.domain);
+    if (parsed === null || !(ROW_KINDS.has(parsed.kind) || parsed.kind in FLAG_NOTES)) return null;
+    const name = `${parsed.start} ${parsed.scope}`;
+    let period = this.#periods.get(name);
+    if (period === undefined) {
+      if (this.#periods.size >= PERIODS_CACHED_MAX) this.#periods.clear();
+      this.#periods.set(name, (period = this.#selectPeriod(parsed)));
+    }
+    return period && { ...parsed, period, ...(isShortened && { suffix: null }) };
+  }
+
+  #selectPeriod({ windowId, descriptorKeys, ...key }: ParsedKey): Period | null {
+    const { keyPrefix, startedAt, limits } = this.options;
+    const parsed = parseWindowId(windowId);
+    if (parsed === null) return null;
+    const start = key.start ?? parsed.window.findStart(startedAt);
+    if (!this.#selector.includes(parsed, start)) return null;
+    const end = parsed.window.findEnd(start);
+    const names = { keyPrefix, windowId, descriptorKeys, scope: keyPrefix + key.scope };
+    const period = { ...parsed, ...names, start, end, isOpen: end > startedAt };
+    // Only recorded usage outlives an edit. The counter that enforces a limit is listed while the limit uses it.
+    return key.kind !== 'used' || limits.usesScope(period) ? period : null;
+  }
+
+  /** Returns null if the usage belongs to another limit, and a note for the listing if that is uncertain. */
+  #buildRow(usage: CustomerUsage, wipedAt: WallMs): UsageRow | UsageNote | null {
+    const { query, limits, keyPrefix } = this.options;
+    const { entries, period, used, totals, terms } = usage;
+    const owner = limits.findOwner(usage);
+    const isSelected = owner?.isSelected === true;
+    if (!isRecorded(totals) && !(isSelected && used > 0)) return null;
+    const source = this.#attribute(usage, owner);
+    if (source === null || typeof source === 'string') return source;
+    const isRecording = isSelected && owner.rule.options.keptPeriods !== undefined;
+    const notes = listNotes(usage, isRecording);
+    if (wipedAt > period.start) notes.push('data_loss');
+    if (query.month !== '' && period.isOpen) notes.push('period_open');
+    const { limit, plan } =
+      'plan' in source ? source : period.isOpen || !terms ? this.#findTerms(usage, source) : terms;
+    const { rejected, refunded } = totals;
+    const allowed = Math.max(0, computeAllowed(totals));
+    return {
+      entries,
+      counter: period.scope.slice(keyPrefix.length),
+      periodStart: period.start,
+      periodEnd: period.end,
+      ...(period.isOpen && { used }),
+      ...((isRecorded(totals) || isRecording) && { allowed, rejected, refunded }),
+      limit,
+      plan,
+      notes: [...new Set(notes)],
+    };
+  }
+
+  /** Returns what makes the usage a row of this listing: a selected limit of the file, or else its recorded terms. */
+  #attribute(
+    { period, terms }: CustomerUsage,
+    owner: Owner | null,
+  ): Rule | Terms | 'limit_changed' | null {
+    const { query, limits } = this.options;
+    const selected = owner?.isSelected === true ? owner.rule : null;
+    const [recordedAs] = terms?.names ?? [];
+    if (terms !== null && recordedAs !== undefined) {
+      // A renamed limit inherits the rows of its old name.
+      if (selected !== null && (period.isOpen || !limits.hasLimit(recordedAs))) return selected;
+      return terms.names.includes(query.limit) ? terms : null;
+    }
+    if (selected !== null || owner?.rule.options.keptPeriods !== undefined) return selected;
+    // The row does not name its limit, and no limit records it any longer. It goes to a limit of the same shape.
+    const similar = limits.samples
+      .filter((node) => listKeys(node).join() === period.descriptorKeys.join())
+      .map(({ rule }) => rule as Rule);
+    if (similar.length === 0) return null;
+    return similar.find(({ limit }) => limit.window.unit === period.window.unit) ?? 'limit_changed';
+  }
+
+  #findTerms({ entries, period, suffix }: Customer, rule: Rule): Pick<UsageRow, 'limit' | 'plan'> {
+    const { overrides, limits, query } = this.options;
+    const check = Object.assign(new Check(), {
+      rule,
+      limit: rule.limit,
+      key: period.scope + suffix,
+    });
+    if (limits.rules) overrides.find(query.domain)?.applyLimits(check, limits.rules, entries);
+    return { limit: (check.rule.whenUnblocked ?? check).limit.capacity, plan: check.plan };
+  }
+}
+
+function listKeys(node: RuleNode): string[] {
+  return listPathNodes(node).map(({ spec }) => spec.key);
+}
+
+function isRecorded({ allowed, rejected, refunded }: Totals): boolean {
+  return allowed + rejected + refunded > 0;
+}
+
+/** `isRecording` tells whether a selected limit still records the customer's usage in these counters. */
+function listNotes(
+  { period, totals, terms, notes }: CustomerUsage,
+  isRecording: boolean,
+): UsageNote[] {
+  if (!isRecorded(totals)) return isRecording ? [...notes, 'unrecorded_hits'] : [];
+  const all = [...notes];
+  if (!isRecording && (period.isOpen || terms === null)) all.push('limit_changed');
+  if (terms === null && !period.isOpen) all.push('plan_unknown');
+  return all;
+}
