@@ -4,6 +4,7 @@
  */
 
 import { formatRoughDuration } from '../core/rough-duration.ts';
+import { extractCostEntry } from '../core/rules/cost-entry.ts';
 import { type Explanation, explainMatch } from '../core/rules/explain.ts';
 import {
   explanationToJson,
@@ -18,6 +19,7 @@ import { formatStartDay } from '../core/rules/start-day.ts';
 import { isConcurrencyWindow } from '../core/rules/window.ts';
 import type { Check } from '../core/verdict/check.ts';
 import { escapeInvisible } from '../core/visible-text.ts';
+import type { Limiter } from '../limiter/limiter.ts';
 import type { OverrideSource } from '../limiter/override-source.ts';
 import type { RequestLimitLog } from '../limiter/request-limits.ts';
 import { RULES_MISSING, type RuleSource } from '../limiter/rule-source.ts';
@@ -30,6 +32,7 @@ export interface ExplainDependencies extends BlockSources {
   readonly rules: Pick<RuleSource, 'current'>;
   readonly overrides: OverrideSource;
   readonly requestLimits: Pick<RequestLimitLog, 'find'>;
+  readonly limiter?: Pick<Limiter, 'findInferenceEnd'>;
 }
 
 /** `text` is `key=value,key=value`. */
@@ -56,8 +59,13 @@ export async function explainDescriptor(
     return buildBadRequest(`no active limits file defines the domain '${domain}'${others}`);
   }
   const override = overrides.find(domain);
-  const { descriptor, inferred } = await resolveBillingDays(rules, parsed, override, deps.store);
-  const explanation = explainMatch(rules, descriptor);
+  const { descriptor, inferred } = await resolveBillingDays(
+    rules,
+    extractCostEntry(parsed),
+    override,
+    deps.store,
+  );
+  const explanation = await addInferredCosts(domain, explainMatch(rules, descriptor), deps);
   const found = await findDescriptorChecks(rules, descriptor, override, requestLimits);
   const read = (checks: readonly Check[]): Promise<(CounterState | null)[]> =>
     Promise.all(checks.map((check) => readCount(check, deps)));
@@ -91,6 +99,19 @@ export async function explainDescriptor(
   if (isGlobalShadowMode && counts.length > 0)
     lines.push('SHADOW_MODE is on: no request is rejected');
   return { status: 200, lines: lines.map(escapeInvisible) };
+}
+
+async function addInferredCosts(
+  domain: string,
+  explanation: Explanation,
+  { limiter }: ExplainDependencies,
+): Promise<Explanation> {
+  const { costs, limits } = explanation;
+  if (costs?.source !== 'inferred' || limiter === undefined) return explanation;
+  const end = await limiter.findInferenceEnd(domain, limits[0]?.rule as Rule);
+  if (end === null) return { ...explanation, costs: { ...costs, treatedAs: 'upfront' } };
+  const until = new Date(Math.round(end / 1000) * 1000).toISOString().replace('.000', '');
+  return { ...explanation, costs: { ...costs, treatedAs: 'reported', until } };
 }
 
 function formatChangeSource(plan: string | undefined): string {

@@ -1,6 +1,7 @@
 /** Reads the counters of one descriptor, and credits them (subtracts hits), for `weir counter`. */
 
 import { createInvalidError, createNotFoundError } from '../core/operation-error.ts';
+import { extractCostEntry } from '../core/rules/cost-entry.ts';
 import type { DomainRules } from '../core/rules/domain-rules.ts';
 import { formatRuleLimit } from '../core/rules/format-rule-limit.ts';
 import { formatDescriptor } from '../core/rules/parse-descriptor.ts';
@@ -39,7 +40,7 @@ export async function inspectCounters(
   if (rules === undefined)
     throw createNotFoundError(`domain: no active limits file defines '${domain}'`);
   const override = overrides.find(domain);
-  const requested = createDescriptor(entries);
+  const requested = extractCostEntry(createDescriptor(entries));
   const { descriptor, inferred } = await resolveBillingDays(
     rules,
     requested,

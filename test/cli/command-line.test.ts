@@ -175,13 +175,14 @@ descriptors:
         'counter: m1:x,6:tenant,4:path=1:t,/api/v1',
         'replaces: other',
         'on store failure: set by STORE_FAILURE_MODE',
+        'costs: not declared, so inferred from zero-hit checks',
       ],
       errors: [],
     });
   });
 
   test('shows the counter key in the format of envoyproxy/ratelimit', () => {
-    expect(explain('tenant=t,path=/z', '--reference-keys').printed.slice(-3)).toEqual([
+    expect(explain('tenant=t,path=/z', '--reference-keys').printed.slice(-4, -1)).toEqual([
       'limit: 9 per day, quota mode',
       'counter: x_tenant_t_path_/z_',
       'on store failure: set by STORE_FAILURE_MODE',
@@ -374,7 +375,7 @@ describe('the command line', () => {
     [['check'], "missing required argument 'paths'"],
     [
       ['check', '--for', '9.9', 'DIR'],
-      "'9.9' is invalid. Allowed choices are 0.1.0, 0.2.0, 0.3.0, envoyproxy/ratelimit",
+      "'9.9' is invalid. Allowed choices are 0.1.0, 0.2.0, 0.3.0, 0.4.0, 0.5.0, envoyproxy/ratelimit",
     ],
     [['check', '--frob'], "unknown option '--frob'"],
     [

@@ -49,6 +49,7 @@ test.each(['1', '2'])(
       'limit: 3 per year',
       'counter: y4:shop,4:user=ann',
       'on store failure: local',
+      expect.stringMatching(/^costs: .*inferred/),
       expect.stringMatching(new RegExp(`^count: ${count}${used}, the window ends in \\d+ \\w+$`)),
     ];
     expect(await explain(...from, 'user=ann')).toEqual({

@@ -5,6 +5,7 @@ import { createWorld } from '../limiter/world.ts';
 import { compileDomain, type TestDescriptor } from '../support/rules.ts';
 import { parseTestSettings } from '../support/settings.ts';
 
+const limiter = { findInferenceEnd: () => Promise.resolve(null) };
 const requestLimits = createRequestLimitLog(parseTestSettings({}));
 
 test('notes that an exhausted limit in shadow mode rejects nothing', async () => {
@@ -23,6 +24,7 @@ test('notes that an exhausted limit in shadow mode rejects nothing', async () =>
         store,
         overrides: overrides.active,
         requestLimits,
+        limiter,
         isGlobalShadowMode: false,
       })
     ).lines.at(-1);
@@ -44,6 +46,7 @@ test('returns one JSON object with the remaining quota of each limit', async () 
           store,
           overrides: overrides.active,
           requestLimits,
+          limiter,
           isGlobalShadowMode: false,
         })
       ).lines.join('\n'),
@@ -85,6 +88,7 @@ test('escapes terminal control characters in both formats', async () => {
     store,
     overrides: overrides.active,
     requestLimits,
+    limiter,
     isGlobalShadowMode: false,
   };
   for (const form of ['text', 'json'] as const) {
@@ -104,6 +108,7 @@ test('notes that SHADOW_MODE rejects nothing', async () => {
     store,
     overrides: overrides.active,
     requestLimits,
+    limiter,
     isGlobalShadowMode: true,
   };
   const { lines } = await explainDescriptor('d', 'user=ann', 'text', deps);

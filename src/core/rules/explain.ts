@@ -2,7 +2,9 @@
  * Explains how a descriptor was matched, level by level. It calls `RuleNode.step`, as the request path does, so the
  * explanation cannot differ from the real match.
  */
+import { extractCostEntry } from './cost-entry.ts';
 import type { DomainRules } from './domain-rules.ts';
+import { type CostTreatment, explainCosts } from './explain-costs.ts';
 import { type Descriptor, type Entry, getPrintableValue } from './request.ts';
 import type { Rule } from './rule.ts';
 import { buildCompositeKey, NodeKind, type RuleNode } from './rule-node.ts';
@@ -28,10 +30,12 @@ export interface Explanation {
   readonly limits: readonly ExplainedLimit[];
   /** Why no rule matches, or '' if one does. */
   readonly reason: string;
+  /** Null if nothing is counted. All limits of a descriptor treat costs alike. */
+  readonly costs: CostTreatment | null;
 }
 
 export function explainMatch(domain: DomainRules, requested: Descriptor): Explanation {
-  const descriptor = domain.extractStartDays(requested, null);
+  const descriptor = domain.extractStartDays(extractCostEntry(requested), null);
   const levels: ExplainedLevel[] = [];
   let node: RuleNode | null = domain.root;
   if (descriptor.limit === null) {
@@ -47,7 +51,7 @@ export function explainMatch(domain: DomainRules, requested: Descriptor): Explan
     .flatMap(({ rule, key: counterKey }) => (rule === null ? [] : [{ rule, counterKey }]));
   const reason =
     limits.length === 0 ? explainNoMatch(node, levels) + suggestEqualsSign(descriptor) : '';
-  return { levels, limits, reason };
+  return { levels, limits, reason, costs: explainCosts(descriptor, limits[0]?.rule) };
 }
 
 function explainLevel(node: RuleNode, next: RuleNode | null, entry: Entry): ExplainedLevel {

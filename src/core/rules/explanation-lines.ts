@@ -3,6 +3,7 @@ import { isValidName, NAME_BYTES_MAX } from '../quota/bounds.ts';
 import { toLeasedQuota } from '../quota/quota.ts';
 import type { DomainRules } from './domain-rules.ts';
 import type { ExplainedLimit, Explanation } from './explain.ts';
+import { formatCostTreatment } from './explain-costs.ts';
 import type { Rule } from './rule.ts';
 import { formatUnit, UNIT_NAMES } from './unit.ts';
 import { isConcurrencyWindow } from './window.ts';
@@ -12,7 +13,7 @@ const LISTED_DOMAINS_MAX = 10;
 
 /** `describeFailureMode` returns a rule's failure mode and where it is set. */
 export function formatExplanation(
-  { levels, limits, reason }: Explanation,
+  { levels, limits, reason, costs }: Explanation,
   { isAllOrNothing }: Pick<DomainRules, 'isAllOrNothing'>,
   describeFailureMode: (rule: Rule) => string,
 ): string[] {
@@ -26,6 +27,7 @@ export function formatExplanation(
   if (limits.length === 0) return [...lines, `no limit: ${reason}`];
   for (const limit of limits) lines.push(...formatLimitLines(limit, describeFailureMode));
   if (limits.length > 1) lines.push('a request must be within all of these limits');
+  if (costs !== null) lines.push(formatCostTreatment(costs));
   const isCounted = limits.some(({ rule }) => !rule.unlimited);
   if (isAllOrNothing && isCounted) lines.push('charge: all_or_nothing (from the domain)');
   return lines;
@@ -33,13 +35,14 @@ export function formatExplanation(
 
 /** Builds the JSON form. `counts` has the current reading of each counter, if known. */
 export function explanationToJson(
-  { levels, limits, reason }: Explanation,
+  { levels, limits, reason, costs }: Explanation,
   describeFailureMode: (rule: Rule) => string,
   counts: readonly (object | null)[] = [],
 ): object {
   return {
     levels,
     reason,
+    ...(costs !== null && { costs }),
     limits: limits.map(({ rule, counterKey }, index) => {
       const { path, name, unlimited, requestsPerUnit, shadowMode, quotaMode } = rule;
       if (unlimited) return { rule: path, name, unlimited };
