@@ -32,7 +32,6 @@ const SYSTEM = [
   'test/peers/group/{identities,leaseless}.test.ts',
   'test/peers/transport/tls.test.ts',
   'test/service/tls/quota-tls.test.ts',
-  'test/core/quota/model.test.ts',
   'test/monitoring/rules.test.ts',
   'test/config/**/{bad-files,new-key,reload-stall}.test.ts',
   'test/events/event-topologies.test.ts',
