@@ -49,7 +49,7 @@ export function mergeParts<Part extends ChargeGroup>(
   if (!isRejected && !isIncomplete) return [];
   const rollbacks = succeeded.filter((part) => !isOver(part)).map((part) => new Rollback(part));
   // If one part rejects the request, the result of the failed part would not have mattered.
-  if (isIncomplete && !isRejected) failAllParts(group, failed, succeeded);
+  if (isIncomplete && !isRejected) failAllParts(group, failed, rollbacks);
   return rollbacks.filter(({ hits }) => hits > 0);
 }
 
@@ -63,12 +63,12 @@ function combineFailures(failed: readonly ChargeGroup[]): StoreFailure {
 function failAllParts(
   group: ChargeGroup,
   failed: readonly ChargeGroup[],
-  succeeded: readonly ChargeGroup[],
+  rollbacks: readonly Rollback<ChargeGroup>[],
 ): void {
   const failure = combineFailures(failed);
   const { code, text } = failure;
-  for (const part of succeeded) part.failure = { code, text };
-  group.failure = { ...failure, parts: [...(failure.parts ?? []), ...succeeded] };
+  const reverted = rollbacks.flatMap((rollback) => rollback.fail({ code, text }));
+  group.failure = { ...failure, parts: [...(failure.parts ?? []), ...reverted] };
 }
 
 /** Whether the part exceeded a limit. This repeats the test that the part's store applies under `policy`. */

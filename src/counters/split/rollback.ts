@@ -3,7 +3,8 @@
  * from the other servers are rewritten as if nothing was charged, and their hits are refunded asynchronously.
  *
  * Each refund is tried once. If it fails, the counter stays too high until its window ends. Concurrency slots are the
- * exception: see `retrySlotRelease`.
+ * exception: see `retrySlotRelease`. If the request was allowed by a failure mode, its hits are replayed only once the
+ * refund is known to have succeeded, because they would otherwise count twice.
  */
 import { isConcurrencyWindow } from '../../core/rules/window.ts';
 import type { MonotonicMs } from '../../core/time.ts';
@@ -11,19 +12,31 @@ import { isOver } from '../../core/verdict/reading.ts';
 import {
   type Charge,
   type ChargeGroup,
+  type ChargeOutcome,
   ChargePolicy,
   type CounterStore,
+  type StoreFailure,
 } from '../../limiter/counter-store.ts';
 import { subtractHits, toReportedCount } from '../count.ts';
 import { createInternalCharge, createInternalGroup } from '../groups.ts';
+import { DeferredOutcome } from '../redis/call-outcomes.ts';
 
 /** The local clock and the store's clock are each rounded to a millisecond. */
 const CLOCK_ROUNDING_MS = 2;
+
+/** Maps the outcome of a refund to the outcome of its charge. */
+const OUTCOME_AFTER_REFUND: Readonly<Record<ChargeOutcome, ChargeOutcome>> = {
+  applied: 'not-applied',
+  'not-applied': 'applied',
+  unknown: 'unknown',
+};
 
 export class Rollback<Part extends ChargeGroup> {
   readonly part: Part;
   /** For each charge, a refund of exactly the hits that it added, which may be 0. */
   readonly #refunds: readonly Charge[];
+  /** For each refund, whether its charge still counts. Empty unless the part was reported as failed. */
+  #outcomes: readonly DeferredOutcome[] = [];
 
   /** Rewrites the part's readings as if it had not been applied. */
   constructor(part: Part) {
@@ -34,6 +47,31 @@ export class Rollback<Part extends ChargeGroup> {
 
   get hits(): number {
     return sumHits(this.#refunds);
+  }
+
+  /** Reports the part as failed. Returns one group per charge, because each refund has its own outcome. */
+  fail(failure: StoreFailure): ChargeGroup[] {
+    this.#outcomes = this.#refunds.map(({ hits }) => {
+      const outcome = new DeferredOutcome();
+      if (hits === 0) outcome.resolve('not-applied');
+      return outcome;
+    });
+    return this.part.charges.map((charge, index) => ({
+      ...createInternalGroup([charge]),
+      policy: this.part.policy,
+      failure: { ...failure, outcome: this.#outcomes[index] as DeferredOutcome },
+    }));
+  }
+
+  /** Resolves the outcomes from the completed groups of `createGroups`. */
+  resolveOutcomes(groups: readonly ChargeGroup[]): void {
+    for (const [index, outcome] of this.#outcomes.entries()) {
+      const refund = this.#refunds[index] as Charge;
+      const group = groups.find(({ charges }) => charges.includes(refund));
+      if (group?.failure === null) outcome.resolve('not-applied');
+      else if (group?.failure.outcome === undefined) outcome.resolve('applied');
+      else group.failure.outcome.onKnown((result) => outcome.resolve(OUTCOME_AFTER_REFUND[result]));
+    }
   }
 
   /**
@@ -85,16 +123,21 @@ export class RollbackSender {
       const groups = rollback.createGroups(startedAt, now);
       // Refunds that are already too late are not sent.
       this.lostHits += rollback.hits - sumGroupHits(groups);
-      if (groups.length > 0) findStore(rollback.part)?.charge(groups, this);
+      const onComplete = (): void => {
+        this.#countHits(groups);
+        rollback.resolveOutcomes(groups);
+      };
+      if (groups.length === 0) onComplete();
+      else findStore(rollback.part)?.charge(groups, { onComplete });
     }
   }
 
-  readonly onComplete = (groups: readonly ChargeGroup[]): void => {
+  #countHits(groups: readonly ChargeGroup[]): void {
     for (const group of groups) {
       if (group.failure === null) this.refundedHits += sumHits(group.charges);
       else if (this.retrySlotRelease?.(group) !== true) this.lostHits += sumHits(group.charges);
     }
-  };
+  }
 }
 
 /** Returns each counter's count before its first charge. */

@@ -3,6 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { Unit } from '../../../src/core/rules/unit.ts';
 import { GuardedCounterStore } from '../../../src/counters/guarded/guarded-counter-store.ts';
 import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
+import { DeferredOutcome } from '../../../src/counters/redis/call-outcomes.ts';
 import { SplitCounterStore } from '../../../src/counters/split/split-counter-store.ts';
 import {
   type ChargeGroup,
@@ -314,6 +315,33 @@ describe('a rollback', () => {
     await sendGroup(rig, request);
     expect(rig.split.rollbacks).toMatchObject({ refundedHits: 0, lostHits: 3 });
     expect(await rig.counts('a1')).toEqual(['3']);
+  });
+
+  test.each<[string, ChargeOutcome | 'failed' | null]>([
+    ['succeeds', null],
+    ['fails', 'failed'],
+    ['times out and is not applied', 'not-applied'],
+    ['times out and is applied', 'applied'],
+    ['has an unknown outcome', 'unknown'],
+  ])('leaves an allowed request counted once if it %s', async (_, result) => {
+    const rig = new Rig();
+    rig.b.setFailure(UNAVAILABLE);
+    rig.a.failsFor = ({ charges }) => charges.some(({ isRefund }) => isRefund);
+    const outcome = new DeferredOutcome();
+    rig.a.failure = result && (result === 'failed' ? UNAVAILABLE : { ...TIMEOUT, outcome });
+    const local = { hits: 3, failureMode: 'local' } as const;
+    const request = groupWith(ALL_OR_NOTHING, { key: 'a1', ...local }, { key: 'b1', ...local });
+    expect(readings(await sendGroups(rig.guard, [request]))).toEqual([['0>3', '0>3']]);
+    if (result === 'applied')
+      await sendCharge(rig.a.memory, { key: 'a1', hits: 3, isRefund: true });
+    if (result !== null && result !== 'failed') outcome.resolve(result);
+    rig.b.setFailure(null);
+    rig.guard.replay.schedule();
+    await until(
+      () => rig.guard.replay.entries,
+      (entries) => entries === 0,
+    );
+    expect(await rig.counts('a1', 'b1')).toEqual(['3', '3']);
   });
 
   const times: [string, number, number][] = [
