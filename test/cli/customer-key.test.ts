@@ -6,6 +6,7 @@ import { type Shop, startShop } from '../admin/api/customers/support.ts';
 import { createLimitsDirectory } from '../config/support.ts';
 import { startOwnRedis } from '../support/admin-replica.ts';
 import { until } from '../support/child.ts';
+import { weir } from './run-weir.ts';
 
 const WITHOUT_KEY = `domain: shop
 descriptors:
@@ -194,4 +195,36 @@ test('an upgrade after rejected retries names the command that makes it usable',
   expect((await shop.change('set shop customer=ann --limit 15 --dry-run')).join('\n')).toMatch(
     /^monthly: 40 of 15 already used, so requests are rejected for [^.]+$/m,
   );
+});
+
+test('a region keeps reported usage only if it has the billing day first, and a late import says so', async () => {
+  const region = await start(WITH_KEY);
+  const table = (id: string): string =>
+    join(
+      createLimitsDirectory({ 'eu.csv': `customer,plan,billing_day\n${id},pro,15\n` }),
+      'eu.csv',
+    );
+  await region.change(`import shop ${table('early')}`);
+  await region.send(30, 'customer=early', 'customer=late');
+  expect((await region.change(`import shop ${table('late')}`)).join()).toContain(
+    'starts new counters',
+  );
+  expect(await countAllowed(region, 30, 'customer=early')).toBe(0);
+  expect(await countAllowed(region, 30, 'customer=late')).toBe(30);
+});
+
+test('limit tests apply a record to longer descriptors', () => {
+  const tests = `domain: shop
+tests:
+  one record:
+    - customer=ann: set plan top, searches=6
+    - ${SMALL}: 50 pass
+    - ${SEARCH}: 9 pass, then refused by searches
+    - customer=ann: set blocked
+    - ${SMALL}: refused
+`;
+  const files = { 'shop.yaml': WITH_KEY, 'tests.yaml': tests };
+  expect(weir(['check', 'DIR/shop.yaml', '--tests', 'DIR/tests.yaml'], files).printed).toEqual([
+    '1 file, 3 rules, 1 test: 0 errors, 0 warnings',
+  ]);
 });
