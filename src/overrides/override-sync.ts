@@ -12,7 +12,7 @@
 import { randomUUID } from 'node:crypto';
 import { getErrorMessage } from '../core/error-text.ts';
 import { OperationError } from '../core/operation-error.ts';
-import type { DurationMs } from '../core/time.ts';
+import type { DurationMs, WallMs } from '../core/time.ts';
 import { hasReplyError, type ReplicationHealth } from '../replication/replication-health.ts';
 import type { Snapshot, SnapshotKeeper } from '../replication/snapshot-keeper.ts';
 import { TaskQueue } from '../replication/task-queue.ts';
@@ -28,6 +28,7 @@ import { wallNow } from '../runtime/clocks.ts';
 import { pace, yieldToEventLoop } from '../runtime/pacer.ts';
 import { awaitWithin, pause } from '../runtime/waits.ts';
 import type { Logger } from '../telemetry/logger.ts';
+import { OverrideClock } from './override-clock.ts';
 import type { OverrideController, OverrideWriter } from './override-controller.ts';
 import { mergeOverrides } from './override-merge.ts';
 import {
@@ -70,6 +71,10 @@ export interface OverrideSyncOptions {
   readonly logger: Pick<Logger, 'warn' | 'info' | 'announce'>;
   readonly health?: ReplicationHealth;
   readonly snapshot?: SnapshotKeeper<OverrideSnapshotHeader> | null;
+  /** The default is this replica's clock. */
+  readonly readRedisTime?: () => Promise<WallMs>;
+  /** Called when this replica has written back changes that Redis had lost. */
+  readonly onRestored?: () => void;
 }
 
 interface OverrideSnapshotHeader {
@@ -81,6 +86,7 @@ class InvalidTextError extends Error {}
 export class OverrideSync implements OverrideWriter {
   readonly #options: OverrideSyncOptions;
   readonly #store: OverrideStore;
+  readonly #clock: OverrideClock;
   /** The local set as stored in Redis. The next write expects to replace this text. */
   #syncedText: StoredText = [];
   /**
@@ -101,6 +107,7 @@ export class OverrideSync implements OverrideWriter {
   constructor(options: OverrideSyncOptions) {
     this.#options = options;
     this.#store = new OverrideStore(options.key, options.redis);
+    this.#clock = new OverrideClock(options.readRedisTime ?? (async () => wallNow()));
   }
 
   /** Starts polling. Resolves after the first poll or FIRST_POLL_TIMEOUT_MS, and never rejects. */
@@ -149,14 +156,14 @@ export class OverrideSync implements OverrideWriter {
         throw new OperationError('unavailable', `nothing was changed: ${error.message}`);
       });
       await yieldToEventLoop();
-      const writeId = this.#writer.createId(this.#vector, wallNow() * 1000);
+      const writeId = this.#writer.createId(this.#vector, (wallNow() - this.#clock.aheadMs) * 1000);
       const change =
         requested.kind === 'set'
           ? { ...requested, override: { ...requested.override, writeId } }
           : requested;
       const next = local.preview(change);
       const vector = addWrite(this.#vector, writeId);
-      const text = await formatText(next, vector);
+      const text = await formatText(this.#clock.toStored(next), vector);
       if (!(await this.#write(text, change))) continue;
       this.#syncedText = text;
       this.#vector = vector;
@@ -179,8 +186,8 @@ export class OverrideSync implements OverrideWriter {
       // The write may have succeeded with only its reply lost. Read the key to find out.
       const text = await this.#store.read(this.#syncedText).catch(() => null);
       // Another replica may have replaced the text since this write. For a `set` change, it is enough to find the
-      // override in the current text.
-      const evidence = change.kind === 'set' ? formatOverrideJson(change.override) : next.join('');
+      // override's write ID in the current text.
+      const evidence = change.kind === 'set' ? `"${change.override.writeId}"` : next.join('');
       if (text?.join('').includes(evidence)) return true;
       const isUnchanged = text === this.#syncedText;
       const outcome = isUnchanged
@@ -224,10 +231,15 @@ export class OverrideSync implements OverrideWriter {
   async #sync(): Promise<void> {
     const { local } = this.#options;
     const text = await this.#store.read(this.#syncedText);
+    if (await this.#clock.measure()) {
+      // The local set was converted with a wrong offset, and may lack overrides that seemed to have expired.
+      const synced = splitOverrides(this.#syncedText.join(''));
+      if (synced !== null) await this.#adopt(synced);
+    }
     if (text === this.#syncedText) return;
     if (text.length === 0) {
       // The key expired, or Redis lost it. Restore it only if there are overrides.
-      if (local.set.overrides.length > 0) await this.#store.compareAndSet([], this.#syncedText);
+      if (local.set.overrides.length > 0) await this.#restore([]);
       else [this.#textBeforeKeyLoss, this.#syncedText] = [this.#syncedText, []];
       return;
     }
@@ -246,8 +258,12 @@ export class OverrideSync implements OverrideWriter {
     const isLocalCurrent = version < local.set.version && includesAll(this.#vector, vector ?? {});
     if (!isLocalCurrent) await this.#merge(set);
     if (!isLocalCurrent || this.#syncedText.length === 0)
-      this.#syncedText = await formatText(local.set, this.#vector);
-    await this.#store.compareAndSet(text, this.#syncedText);
+      this.#syncedText = await formatText(this.#clock.toStored(local.set), this.#vector);
+    await this.#restore(text);
+  }
+
+  async #restore(expected: StoredText): Promise<void> {
+    if (await this.#store.compareAndSet(expected, this.#syncedText)) this.#options.onRestored?.();
   }
 
   async #merge({ pieces, vector: storedVector, ...rest }: StoredOverrides): Promise<void> {
@@ -260,7 +276,7 @@ export class OverrideSync implements OverrideWriter {
     }
     const vector = storedVector ?? {};
     const { overrides, ...merged } = await mergeOverrides(
-      { ...this.#options.local.set, vector: this.#vector },
+      { ...this.#clock.toStored(this.#options.local.set), vector: this.#vector },
       { ...rest, overrides: stored, vector },
     );
     await this.#adopt({ ...merged, pieces: overrides.map(formatOverrideJson), vector });
@@ -305,7 +321,11 @@ export class OverrideSync implements OverrideWriter {
       if (added.length > 0)
         local.follow({ ...local.set, overrides: local.set.overrides.concat(added) });
       await yieldToEventLoop();
-      const slice = resolvePieces(pieces.slice(start, start + OVERRIDES_PER_TURN), known);
+      const slice = resolvePieces(
+        pieces.slice(start, start + OVERRIDES_PER_TURN),
+        known,
+        this.#clock,
+      );
       if (slice === null) throw this.#createInvalidTextError();
       for (const override of slice.all) stored.add(override);
       added = slice.added;
@@ -313,7 +333,8 @@ export class OverrideSync implements OverrideWriter {
     }
     await yieldToEventLoop();
     const remaining = local.set.overrides.filter((override) => stored.has(override));
-    local.follow({ ...rest, overrides: remaining.concat(added) });
+    const givenBack = this.#clock.toLocal(rest.givenBack);
+    local.follow({ ...rest, givenBack, overrides: remaining.concat(added) });
     // When Weir 0.3.0 writes the set, it drops the version vector but keeps the write ID of each override.
     this.#vector =
       vector === null ? addOverrideWrites(this.#vector, stored) : joinVectors(this.#vector, vector);
@@ -355,15 +376,16 @@ function addOverrideWrites(start: VersionVector, overrides: Iterable<Override>):
 function resolvePieces(
   pieces: readonly string[],
   known: ReadonlyMap<string, Override>,
+  clock: OverrideClock,
 ): { readonly all: readonly Override[]; readonly added: readonly Override[] } | null {
   const now = wallNow();
   const all: Override[] = [];
   const added: Override[] = [];
   for (const piece of pieces) {
-    const unchanged = known.get(piece);
+    const unchanged = clock.aheadMs === 0 ? known.get(piece) : undefined;
     const overrides = unchanged === undefined ? parseOverrides(piece) : [unchanged];
     if (overrides === null) return null;
-    for (const override of overrides) {
+    for (const override of clock.toLocal(overrides)) {
       if (override.untilMs <= now) continue;
       const existing = unchanged ?? known.get(formatOverrideJson(override));
       all.push(existing ?? override);

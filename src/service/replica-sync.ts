@@ -8,13 +8,16 @@ import { LiveMonitor } from '../admin/live/live-monitor.ts';
 import { ReplicaRegistry } from '../admin/live/replica-registry.ts';
 import { ReplicaReporter } from '../admin/live/replica-report.ts';
 import type { Audit } from '../core/events/event.ts';
+import type { WallMs } from '../core/time.ts';
 import type { MemoryCounterStore } from '../counters/memory/memory-counter-store.ts';
 import type { CustomerStore } from '../customers/store/customer-store.ts';
+import { HistoryStream } from '../customers/store/history-stream.ts';
+import { formatKeys } from '../customers/store/redis-layout.ts';
 import type { RuleSource } from '../limiter/rule-source.ts';
 import type { OverrideController } from '../overrides/override-controller.ts';
 import { OverrideSync } from '../overrides/override-sync.ts';
 import type { Replica } from '../replica/replica.ts';
-import type { ReplicationHealth } from '../replication/replication-health.ts';
+import { buildRecoveryNote, type ReplicationHealth } from '../replication/replication-health.ts';
 import { SnapshotKeeper } from '../replication/snapshot-keeper.ts';
 import { monotonicNow, wallNow } from '../runtime/clocks.ts';
 import type { Settings } from '../settings/settings.ts';
@@ -68,10 +71,13 @@ export async function startReplicaSync(
   const sharedRedis = redis && (await import('./shared-redis.ts')).openSharedRedis(redis, settings);
   const reporter = new ReplicaReporter(settings, context);
   const { id, name } = reporter;
+  const multiKeyRedis = redis?.isProxy === true ? null : sharedRedis;
   const overrideSync =
     sharedRedis &&
     new OverrideSync({
       local: context.overrides,
+      readRedisTime: () => readRedisTime(sharedRedis),
+      onRestored: () => reportRestoredOverrides(multiKeyRedis, context),
       key: sharedRedis.key,
       redis: sharedRedis.redis,
       logger,
@@ -98,7 +104,6 @@ export async function startReplicaSync(
         logger.warn('heartbeat failed: weir status may report this replica as missing', { error }),
     });
   await Promise.all([overrideSync?.start(), registry?.start()]);
-  const multiKeyRedis = redis?.isProxy === true ? null : sharedRedis;
   const channel = multiKeyRedis && createLiveChannel({ ...multiKeyRedis, id, monotonicNow });
   const live = new LiveMonitor({ replica, reporter, channel, monotonicNow });
   const stop = async (): Promise<void> => {
@@ -109,4 +114,24 @@ export async function startReplicaSync(
     sharedRedis?.redis.close();
   };
   return { live, overrideSync, registry, multiKeyRedis, stop };
+}
+
+/** A proxy forwards TIME only inside a script that has a key. */
+async function readRedisTime({ key, redis }: SharedRedis): Promise<WallMs> {
+  const seconds = await redis.call('EVAL', ["return redis.call('TIME')[1]", 1, key]);
+  return Number(seconds) * 1000;
+}
+
+/** Behind a proxy, `shared` is null, because Redis then keeps no history. */
+function reportRestoredOverrides(
+  shared: SharedRedis | null,
+  { replication, logger }: ReplicaContext,
+): void {
+  const text = 'Redis had lost changes to overrides, and a replica restored them';
+  replication.health.reportRecovery('overrides', { text, atMs: wallNow(), hasConflicts: false });
+  logger.warn('restored overrides that Redis had lost');
+  if (shared === null) return;
+  new HistoryStream(formatKeys(shared.key).history, shared.redis)
+    .append(buildRecoveryNote(text))
+    .catch((error: Error) => logger.warn('cannot add to the history', { error: error.message }));
 }

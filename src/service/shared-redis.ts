@@ -25,5 +25,5 @@ export function openSharedRedis(
   const key = `${counters.keyPrefix}weir:overrides`;
   const timeouts = { startMaxMs: CONNECT_MS_MAX, connectTimeoutMs: CONNECT_MS_MAX };
   const options = resolveRedisOptions({ ...resolveRedisForKey(redis, key), ...timeouts });
-  return { key, redis: new RedisCommands(options) };
+  return { key, redis: new RedisCommands(options, { followsRedirections: true }) };
 }

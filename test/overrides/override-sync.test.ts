@@ -13,7 +13,7 @@ import {
   createOverrideController,
   type OverrideController,
 } from '../../src/overrides/override-controller.ts';
-import type { Override } from '../../src/overrides/override-set.ts';
+import type { Override, OverrideSet } from '../../src/overrides/override-set.ts';
 import { OverrideSync } from '../../src/overrides/override-sync.ts';
 import { ReplicationHealth } from '../../src/replication/replication-health.ts';
 import { SnapshotKeeper } from '../../src/replication/snapshot-keeper.ts';
@@ -177,6 +177,36 @@ test('an override survives a write by a replica that never saw it', async () => 
   await settle(firstSync, secondSync);
   expect(listReasons(second).sort()).toEqual(['lost by Redis', 'written later']);
 });
+
+test.each([86_400_000, -86_400_000])(
+  'a replica whose clock is %i ms ahead of Redis converts the expiry times',
+  async (aheadMs) => {
+    const stored = {
+      ...closeDomain('by another').override,
+      untilMs: Date.now() - aheadMs + 60_000,
+    };
+    await real.set(KEY, JSON.stringify({ version: 1, overrides: [stored], givenBack: [] }));
+    const local = createController();
+    let restores = 0;
+    const sync = new OverrideSync({
+      local,
+      key: KEY,
+      redis,
+      logger,
+      readRedisTime: async () => Date.now() - aheadMs,
+      onRestored: () => (restores += 1),
+    });
+    await sync.change(scaleRule('own'));
+    await real.flushall();
+    await settle(sync);
+    const { overrides } = JSON.parse((await real.get(KEY)) as string) as OverrideSet;
+    const listMinutes = (list: readonly Override[], now: number) =>
+      list.map(({ reason, untilMs }) => `${reason} ${Math.round((untilMs - now) / 60_000)}`);
+    expect(listMinutes(local.set.overrides, Date.now())).toEqual(['by another 1', 'own 1']);
+    expect(listMinutes(overrides, Date.now() - aheadMs)).toEqual(['by another 1', 'own 1']);
+    expect(restores).toBe(1);
+  },
+);
 
 test('the snapshot outlives Redis, and includes a clear that Redis has lost', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'weir-snapshot-'));

@@ -4,20 +4,31 @@
  */
 
 import { Redis } from 'ioredis';
-import { awaitWithin } from '../../runtime/waits.ts';
+import { awaitWithin, pause } from '../../runtime/waits.ts';
+import { parseRedirection } from './cluster/cluster-view.ts';
 import { createPrimarySource } from './connection/create-primary-source.ts';
 import { buildClientOptions } from './connection/peer-options.ts';
 import type { PrimarySource } from './connection/primary-source.ts';
 import { logIn } from './connection/redis-login.ts';
-import { classifyConnectionError, classifyReplyError, isReplyError } from './redis-errors.ts';
+import {
+  classifyConnectionError,
+  classifyReplyError,
+  isRedirection,
+  isReplyError,
+} from './redis-errors.ts';
 import {
   formatRedisAddress,
+  type HostPort,
   type NodeAddress,
   type ResolvedRedisOptions,
 } from './redis-options.ts';
 
 /** Long enough to read a page of stream entries over a slow link. */
 const REPLY_TIMEOUT_MS = 5000;
+/** A cluster answers TRYAGAIN while a slot's keys are on two nodes. These retries cover about 2 s. */
+const REDIRECTIONS_MAX = 20;
+const TRY_AGAIN_PAUSE_MS = 100;
+const RESHARDING_ADVICE = 'The Redis Cluster is moving this hash slot: try again.';
 
 /** The message is meant for an operator and contains no credentials. */
 export class RedisCommandError extends Error {
@@ -34,18 +45,23 @@ export class RedisCommandError extends Error {
 export class RedisCommands {
   readonly #options: ResolvedRedisOptions;
   readonly #source: PrimarySource;
+  readonly #followsRedirections: boolean;
   #redis: Redis | null = null;
+  /** The latest command on `#redis`. Replies arrive in order. */
+  #lastReply: Promise<unknown> = Promise.resolve();
   #connecting: Promise<Redis> | null = null;
   #node: string;
   /** The latest socket or discovery error. It is reported when a command fails. */
   #cause: Error | null = null;
 
-  constructor(options: ResolvedRedisOptions) {
+  /** `followsRedirections` applies only to a cluster, and only suits commands whose keys determine the node. */
+  constructor(options: ResolvedRedisOptions, { followsRedirections = false } = {}) {
     this.#options = options;
+    this.#followsRedirections = followsRedirections && 'slot' in options.address;
     this.#node = formatRedisAddress(options.address);
     this.#source = createPrimarySource(options);
     this.#source.start({
-      onMoved: () => this.#disconnect(),
+      onMoved: () => (this.#followsRedirections ? this.#retire() : this.#disconnect()),
       onError: (error) => {
         this.#cause = error;
       },
@@ -61,10 +77,48 @@ export class RedisCommands {
         });
         this.#redis = await this.#connecting;
       }
-      return await this.#redis.call(command, [...args]);
+      const redis = this.#redis;
+      const reply = redis.call(command, [...args]);
+      this.#lastReply = reply;
+      if (!this.#followsRedirections) return await reply;
+      const { host = '', port = 0 } = redis.options;
+      return await reply.catch((error: Error) =>
+        this.#redirect(error, { host, port }, command, args),
+      );
     } catch (error) {
       throw this.#toCommandError(error as Error);
     }
+  }
+
+  /** A redirected command has not run, so it is safe to repeat. Each attempt has its own connection. */
+  async #redirect(
+    firstError: Error,
+    firstNode: HostPort,
+    command: string,
+    args: readonly (string | number)[],
+  ): Promise<unknown> {
+    let [error, node, isAsking] = [firstError, firstNode, false];
+    for (let attempt = 0; attempt < REDIRECTIONS_MAX && isReplyError(error); attempt += 1) {
+      const redirection = parseRedirection(
+        { code: 'refused', text: `redis: ${error.message}` },
+        node,
+      );
+      if (redirection === null) break;
+      if (redirection.kind === 'try-again') await pause(TRY_AGAIN_PAUSE_MS, undefined);
+      else [node, isAsking] = [redirection.address, redirection.kind === 'ask'];
+      // This refreshes the topology, which moves the lasting connection.
+      if (redirection.kind === 'moved') void this.#source.find();
+      const redis = await this.#open(node);
+      try {
+        if (isAsking) await redis.call('ASKING');
+        return await redis.call(command, [...args]);
+      } catch (nextError) {
+        error = nextError as Error;
+      } finally {
+        redis.disconnect();
+      }
+    }
+    throw error;
   }
 
   close(): void {
@@ -76,6 +130,10 @@ export class RedisCommands {
     const address = await this.#findPrimary();
     this.#node = formatRedisAddress(address);
     this.#cause = null;
+    return this.#open(address);
+  }
+
+  async #open(address: NodeAddress): Promise<Redis> {
     const { tls, connectTimeoutMs } = this.#options;
     const timeouts = { connectTimeoutMs, silenceMaxMs: REPLY_TIMEOUT_MS };
     const redis = new Redis(buildClientOptions({ address, tls, ...timeouts }));
@@ -108,6 +166,14 @@ export class RedisCommands {
     redis?.disconnect();
   }
 
+  /** Lets the previous primary answer the commands in flight, whose outcome would otherwise be unknown. */
+  #retire(): void {
+    const redis = this.#redis;
+    this.#redis = null;
+    const disconnect = (): void => redis?.disconnect();
+    this.#lastReply.then(disconnect, disconnect);
+  }
+
   #toCommandError(error: Error): RedisCommandError {
     const isFromRedis = isReplyError(error);
     // The socket or discovery error is more informative than "connection closed".
@@ -117,7 +183,9 @@ export class RedisCommands {
       : classifyConnectionError(cause);
     if (!isFromRedis || row.shouldReconnect) this.#disconnect();
     this.#cause = null;
-    const message = `redis ${this.#node}: ${cause.message.replace(/\.$/, '')}. ${row.advice}`;
+    const isResharding = 'slot' in this.#options.address && isRedirection(cause.message);
+    const advice = isResharding ? RESHARDING_ADVICE : row.advice;
+    const message = `redis ${this.#node}: ${cause.message.replace(/\.$/, '')}. ${advice}`;
     return new RedisCommandError(message, isFromRedis ? error.message : null);
   }
 }
