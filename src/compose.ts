@@ -180,7 +180,7 @@ async function composeLimiter(
     { logger, audit },
   );
   const brokenDomains = new BrokenDomains(settings.limits.failureMode);
-  const overload = createOverloadControl(settings);
+  const overload = createOverloadControl(settings, rules);
   const sampler = createDecisionSampler(settings, logger);
   const usage = createUsageRecording(settings, stores, logger);
   const limiter = await createLimiter(settings, {
@@ -205,6 +205,7 @@ async function composeLimiter(
     ...buildRateLimitOptions(settings),
   };
   return {
+    limiter,
     rateLimit,
     rules,
     stores,

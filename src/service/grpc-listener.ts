@@ -1,5 +1,6 @@
 /** Builds the gRPC listener and its certificate reloader from the settings. */
 
+import type { RuleSource } from '../limiter/rule-source.ts';
 import {
   DEFAULT_HEALTH_WATCHES_MAX,
   HEALTH_CHECK,
@@ -45,8 +46,17 @@ export interface GrpcListener {
 }
 
 /** With GRPC_OVERLOAD_CONTROL=false, overload is never detected. */
-export function createOverloadControl({ server }: Settings): OverloadController {
-  return server.overloadControl ? new OverloadController() : new OverloadController(alwaysIdle);
+export function createOverloadControl(
+  { server }: Settings,
+  rules: Pick<RuleSource, 'current'>,
+): OverloadController {
+  const overload = new OverloadController(server.overloadControl ? undefined : alwaysIdle);
+  overload.hasReportedRules = () => {
+    for (const domain of rules.current?.domains.values() ?? [])
+      if (domain.hasReportedCosts) return true;
+    return false;
+  };
+  return overload;
 }
 
 export async function createGrpcListener(

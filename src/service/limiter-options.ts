@@ -29,6 +29,7 @@ type SharedOptionName =
   | 'onBillingDayMissing'
   | 'onCostDropped'
   | 'onUnknownCost'
+  | 'onLeasedReport'
   | 'sharedKeyPrefix'
   | 'thresholds';
 
@@ -107,6 +108,11 @@ export function buildLimiterOptions(
       log(
         "a request has an unknown weir_cost: counting its cost as upfront. Use 'reported' or 'upfront'",
         `${domain}: ${value}`,
+      ),
+    onLeasedReport: (domain, { path }) =>
+      log(
+        'a leased limit received a reported cost or a refund, which other replicas may not see: remove quota: leased',
+        `${domain}: ${path}`,
       ),
     onKeyMissing: (domain, key) => {
       telemetry.keyMissing(domain);

@@ -4,6 +4,7 @@ import type { DecisionSampler } from '../admin/live/decision-sampler.ts';
 import { mergeClusterCalls } from '../core/cluster-calls.ts';
 import { recordProfile } from '../http/profile.ts';
 import { formatQuotaLines } from '../inspect/quota-lines.ts';
+import type { Limiter } from '../limiter/limiter.ts';
 import type { RuleSource } from '../limiter/rule-source.ts';
 import type { ActiveOverrides } from '../overrides/active-overrides.ts';
 import type { Replica } from '../replica/replica.ts';
@@ -22,6 +23,7 @@ export interface ReplicaDependencies {
   readonly rules: RuleSource;
   readonly stores: CounterStores;
   readonly overrides: ActiveOverrides;
+  readonly limiter: Limiter;
   readonly rateLimit: RateLimitHandlerOptions;
   /** Null if tracing is disabled. */
   readonly tracer: RequestTracer | null;
@@ -44,6 +46,7 @@ export async function createReplica(
     store,
     overrides,
     requestLimits,
+    limiter: deps.limiter,
     isGlobalShadowMode,
     sharedKeyPrefix,
     billing: deps.usage.billing,

@@ -4,8 +4,10 @@ import type { Check } from '../../src/core/verdict/check.ts';
 import type { RateLimitResponse } from '../../src/core/verdict/response.ts';
 import { MemoryCounterStore } from '../../src/counters/memory/memory-counter-store.ts';
 import type { LimiterOptions } from '../../src/limiter/limiter.ts';
+import { createOverloadControl } from '../../src/service/grpc-listener.ts';
 import { parseTestDescriptors } from '../support/limits-text.ts';
 import { testDescriptor } from '../support/rules.ts';
+import { parseTestSettings } from '../support/settings.ts';
 import { createWorld, summarize } from './world.ts';
 
 const REPORTED = 'user=ann,weir_cost=reported';
@@ -100,4 +102,15 @@ test('reports a reported cost at a leased limit, but no upfront cost', () => {
   });
   for (const text of ['user=ann', REPORTED]) send(text, 2);
   expect(paths).toEqual(['user_ann']);
+});
+
+test.each([
+  ['reported', true],
+  ['upfront', false],
+])('with costs: %s, overload control spares calls with a cost: %s', (costs, isSpared) => {
+  const file = `domain: d\ndescriptors: [{ key: user, costs: ${costs}, rate_limit: { ${HOURLY} } }]`;
+  const current = createWorld(parseTestDescriptors(file)).rules;
+  expect(createOverloadControl(parseTestSettings({}), { current }).hasReportedRules()).toBe(
+    isSpared,
+  );
 });
