@@ -107,7 +107,7 @@ function createTransport(
         if (isUnknownPath && service.name !== 'AdminService') {
           await response.body?.cancel();
           throw new UnsupportedMethodError(
-            `${address} does not support ${method.name}: use the ADMIN_PORT of a replica with Weir 0.4.0 or later`,
+            `${address} does not support ${method.name}: use the ADMIN_PORT of a replica with Weir ${service.name === 'LockoutService' ? '0.5.0' : '0.4.0'} or later`,
           );
         }
         const json = await readJson(response, method.output);

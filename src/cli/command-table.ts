@@ -11,6 +11,7 @@ import { eventsCommand } from './commands/events.ts';
 import { explainCommand } from './commands/explain.ts';
 import { healthCommand } from './commands/health.ts';
 import { historyCommand } from './commands/history.ts';
+import { lockoutCommands } from './commands/lockout.ts';
 import { overrideCommands } from './commands/override.ts';
 import { planCommand } from './commands/plan.ts';
 import { raftInspectCommand } from './commands/raft.ts';
@@ -31,6 +32,7 @@ export const COMMANDS: readonly CommandSpec[] = [
   topCommand,
   tailCommand,
   ...counterCommands,
+  ...lockoutCommands,
   usageCommand,
   ...overrideCommands,
   ...customerCommands,
@@ -46,6 +48,7 @@ export const COMMANDS: readonly CommandSpec[] = [
 export const GROUPS: Readonly<Record<string, string>> = {
   counter: 'Show, reset or credit the counters of a descriptor',
   customer: "Manage customers' plans, own limits, billing days and blocks",
+  lockout: 'List or lift the lockouts that block_for starts',
   override: 'Manage temporary overrides and customer limits',
   raft: 'Inspect the storage of a Raft voter',
 };

@@ -9,7 +9,7 @@ import { createDescriptor, type Descriptor } from '../core/rules/request.ts';
 import { getListedPath, type Rule } from '../core/rules/rule.ts';
 import { formatStartDay, normalizeStartDay } from '../core/rules/start-day.ts';
 import type { Check } from '../core/verdict/check.ts';
-import { getBlockMs } from '../limiter/blocks/block-marker.ts';
+import { isShadowBlock } from '../limiter/blocks/block-marker.ts';
 import type { CounterStore } from '../limiter/counter-store.ts';
 import type { OverrideSource } from '../limiter/override-source.ts';
 import type { RequestLimitLog } from '../limiter/request-limits.ts';
@@ -30,7 +30,7 @@ export interface CounterSources extends BlockSources {
 
 /** Returns one reading for each limit. Throws an OperationError if there is no such limit. */
 export async function inspectCounters(
-  { domain, entries, limit, credit, billingCredit }: CounterQuery,
+  { domain, entries, limit, credit, billingCredit, lockouts }: CounterQuery,
   sources: CounterSources,
 ): Promise<readonly CounterReading[]> {
   const { overrides, requestLimits } = sources;
@@ -70,9 +70,12 @@ export async function inspectCounters(
   }
   // A request-supplied limit can share its counter with a limit from the limits file. That counter must not be credited
   // twice.
-  const distinct = selected.filter(
-    (check) => credit === 0 || !selected.some((other) => sharesRequestCounter(check, other)),
-  );
+  const distinct = selected
+    .filter(
+      (check) => credit === 0 || !selected.some((other) => sharesRequestCounter(check, other)),
+    )
+    .filter((check) => lockouts === undefined || !check.limit.isLeased);
+  const shouldLift = credit === Infinity || lockouts === 'lift';
   const readings = await Promise.all(
     distinct.map(async (check) => {
       // The counter is credited first. Otherwise a request could find it exhausted, and start a new block.
@@ -80,17 +83,15 @@ export async function inspectCounters(
         ...(await readAndCreditCounter(check, credit, sources.store)),
         ...(found.isCustomerBlocked && { isCustomerBlocked: true }),
         ...findBillingDay(check, rules, descriptor),
+        ...(lockouts !== undefined && { isShadowMode: isShadowBlock(check, sources) }),
       };
       const billed = await creditBill(reading, check, billingCredit, sources);
-      return addBlock(billed, check, credit === Infinity, sources);
+      return addBlock(billed, check, shouldLift, sources);
     }),
   );
   // Limits that share a counter can have separate `block_for` blocks, for example if one is in shadow mode.
-  const skippedWithBlocks = selected.filter(
-    (check) => !distinct.includes(check) && getBlockMs(check) > 0,
-  );
-  if (credit === Infinity)
-    await Promise.all(skippedWithBlocks.map((check) => liftBlock(check, sources)));
+  const skipped = selected.filter((check) => !distinct.includes(check));
+  if (shouldLift) await Promise.all(skipped.map((check) => liftBlock(check, sources)));
   // If no counter could be read, the readings already report the outage.
   return readings.every(({ error }) => error !== null)
     ? readings
@@ -122,11 +123,12 @@ async function addBlock(
   const { remainingMs: blockedMs, error } = await readBlock(check, sources);
   if (error !== null)
     return { ...reading, error, isOutcomeUnknown: reading.after < reading.before };
-  if (blockedMs === 0) return reading;
   const liftError = shouldLift ? await liftBlock(check, sources) : null;
-  if (liftError === null) return { ...reading, blockedMs, isBlockLifted: shouldLift };
+  const block = blockedMs === 0 ? {} : { blockedMs };
+  if (liftError === null)
+    return { ...reading, ...block, ...(blockedMs > 0 && { isBlockLifted: shouldLift }) };
   const message = `cannot lift the block: ${liftError}`;
-  return { ...reading, blockedMs, error: message, isOutcomeUnknown: true };
+  return { ...reading, ...block, error: message, isOutcomeUnknown: true };
 }
 
 function checkBillingDayUnambiguous(inferred: readonly DayInUse[]): void {

@@ -31,6 +31,8 @@ export interface CounterQuery {
   readonly limit: string;
   /** Hits to subtract from the counter: Infinity resets the counter, and 0 only reads it. */
   readonly credit: number;
+  /** Omits leased limits, which have no lockouts. `lift` ends the lockouts even without a reset. */
+  readonly lockouts?: 'read' | 'lift';
   /** Hits to take off the allowed hits of limits with `keep_periods`. 0 only reads them. */
   readonly billingCredit?: number | undefined;
 }

@@ -5,6 +5,7 @@ import type { ConnectionLimiter } from '../http/connection-limiter.ts';
 import { DEFAULT_HTTP_LIMITS, HttpListener, type Routes } from '../http/http-listener.ts';
 import { wallNow } from '../runtime/clocks.ts';
 import type { AdminSettings, Settings } from '../settings/settings.ts';
+import type { LockoutScanner } from '../usage/lockout-scanner.ts';
 import type { UsageLister } from '../usage/usage-lister.ts';
 import { createErrorLog } from './monitoring/error-log.ts';
 import type { ReplicaContext, ReplicaSync } from './replica-sync.ts';
@@ -25,6 +26,7 @@ export class AdminServer implements SideListener {
   connections: ConnectionLimiter | null = null;
   #sync: ReplicaSync | null = null;
   #usage: UsageLister | null = null;
+  #lockouts: LockoutScanner | null = null;
 
   constructor(settings: Settings, admin: AdminSettings, context: ReplicaContext) {
     this.#settings = settings;
@@ -53,6 +55,7 @@ export class AdminServer implements SideListener {
   async close(graceMs: number): Promise<void> {
     await this.#listener?.close(graceMs);
     this.#usage?.close();
+    this.#lockouts?.close();
     await this.#sync?.stop();
   }
 
@@ -79,6 +82,11 @@ export class AdminServer implements SideListener {
         const { createUsageLister } = await import('./usage-listing.ts');
         this.#usage ??= createUsageLister(this.#settings, this.#context);
         return this.#usage.list(query);
+      },
+      scanLockouts: async (domain, pageToken) => {
+        const { createLockoutScanner } = await import('./usage-listing.ts');
+        this.#lockouts ??= createLockoutScanner(this.#settings, this.#context);
+        return this.#lockouts.scan(domain, pageToken);
       },
       fleet: metrics.tags.map(([, value]) => value).join(' '),
       hasOverLimitCache: counters.overLimitCacheBytes > 0,

@@ -6,9 +6,11 @@ import { OperationError } from '../core/operation-error.ts';
 import type { MemoryCounterStore } from '../counters/memory/memory-counter-store.ts';
 import { wallNow } from '../runtime/clocks.ts';
 import type { Settings } from '../settings/settings.ts';
+import { LockoutScanner } from '../usage/lockout-scanner.ts';
 import { MemorySource } from '../usage/memory-source.ts';
 import { RedisSource } from '../usage/redis-source.ts';
 import { UsageLister } from '../usage/usage-lister.ts';
+import { getSharedKeyPrefix } from './limiter-options.ts';
 import type { ReplicaContext } from './replica-sync.ts';
 import { findUsageObstacle } from './usage-recording.ts';
 
@@ -32,4 +34,25 @@ export function createUsageLister(
         : new RedisSource(redis, keyPrefix),
     perSecond: redisPerSecond && new RedisSource(redisPerSecond, keyPrefix),
   });
+}
+
+/** Throws an OperationError if the settings make a scan impossible. */
+export function createLockoutScanner(
+  settings: Settings,
+  { memory }: ReplicaContext,
+): LockoutScanner {
+  const obstacle = findUsageObstacle(settings);
+  if (obstacle !== null) {
+    throw new OperationError(
+      'unsupported',
+      `cannot find all lockouts: ${obstacle}. Name one descriptor, or lower block_for to end all lockouts of a limit`,
+    );
+  }
+  const { redis } = settings;
+  const { keyPrefix } = settings.counters;
+  const source =
+    redis === null
+      ? new MemorySource(memory as MemoryCounterStore, wallNow)
+      : new RedisSource(redis, keyPrefix);
+  return new LockoutScanner(source, keyPrefix, getSharedKeyPrefix(settings));
 }

@@ -5,6 +5,7 @@ import type { UniversalHandler } from '@connectrpc/connect/protocol';
 import { codeToHttpStatus, errorToJsonBytes } from '@connectrpc/connect/protocol-connect';
 import { AdminService } from '../../gen/weir/admin/v1/admin_pb.ts';
 import { CustomerService } from '../../gen/weir/admin/v1/customer_pb.ts';
+import { LockoutService } from '../../gen/weir/admin/v1/lockout_pb.ts';
 import { RuleService } from '../../gen/weir/admin/v1/rule_pb.ts';
 import { UsageService } from '../../gen/weir/admin/v1/usage_pb.ts';
 import { BodyMemory, drain } from '../../http/body-memory.ts';
@@ -32,6 +33,7 @@ import { createMalformedRequestError, mapErrors } from './errors.ts';
 import { MemoryHistory } from './history.ts';
 import { createLimitsService } from './limits-service.ts';
 import { createLiveService } from './live-service.ts';
+import { createLockoutService } from './lockout-service.ts';
 import { BULK_BODY_BYTES_MAX, METHOD_POLICIES, type MethodName } from './method-policies.ts';
 import { createOverrideService } from './override-service.ts';
 import { createRuleService } from './rule-service.ts';
@@ -81,6 +83,7 @@ export function createConnectRoutes(
     ...createHistoryService(context),
   });
   router.service(UsageService, createUsageService(context));
+  router.service(LockoutService, createLockoutService(context));
   router.service(RuleService, createRuleService(context));
   const bodies = new BodyMemory({
     bodyBytesMax: BULK_BODY_BYTES_MAX,

@@ -9,6 +9,7 @@ import type { RuleSource } from '../../limiter/rule-source.ts';
 import type { OverrideController, OverrideWriter } from '../../overrides/override-controller.ts';
 import type { Replica } from '../../replica/replica.ts';
 import type { Logger } from '../../telemetry/logger.ts';
+import type { LockoutScanner } from '../../usage/lockout-scanner.ts';
 import type { UsageLister } from '../../usage/usage-lister.ts';
 import type { LiveMonitor } from '../live/live-monitor.ts';
 import type { ReplicaRegistry } from '../live/replica-registry.ts';
@@ -28,6 +29,7 @@ export interface AdminContext {
   readonly registry: Pick<ReplicaRegistry, 'list'> | null;
   readonly live: Pick<LiveMonitor, 'collectReports' | 'tail'>;
   readonly listUsage: UsageLister['list'];
+  readonly scanLockouts: LockoutScanner['scan'];
   /** The display name of this deployment: the values of EXTRA_TAGS. It may be empty. */
   readonly fleet: string;
   readonly hasOverLimitCache: boolean;

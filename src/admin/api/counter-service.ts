@@ -34,6 +34,7 @@ import { type AdminContext, type Methods, resolveAuthor } from './context.ts';
 import { requireDomain } from './customers/customer-target.ts';
 import { getCallerDomains } from './domain-access.ts';
 import { type Change, recordChanges } from './history.ts';
+import { checkCountersShared } from './lockout-notes.ts';
 
 export function createCounterService(
   context: AdminContext,
@@ -81,6 +82,7 @@ export function createCounterService(
       } as const;
       if (target.entries.length === 0)
         throw createInvalidError('target.entries: is required to identify the descriptor');
+      checkCountersShared(context, target.domain);
       const credit = validateOnly ? 0 : hits;
       const lowersBill = hits !== Infinity && !request.quotaOnly;
       const readings = await readAndCredit(target, credit, lowersBill ? credit : undefined);

@@ -29,6 +29,7 @@ export interface ChangeDetails extends OverrideAuthor {
     | 'customers-imported'
     | 'override-set'
     | 'override-cleared'
+    | 'lockout-lifted'
     | 'counter-reset'
     | 'counter-refunded';
   readonly rule?: string;

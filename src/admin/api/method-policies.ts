@@ -1,6 +1,7 @@
 /** The permission and the request size limit of each admin API method. */
 import { AdminService } from '../../gen/weir/admin/v1/admin_pb.ts';
 import { CustomerService } from '../../gen/weir/admin/v1/customer_pb.ts';
+import { LockoutService } from '../../gen/weir/admin/v1/lockout_pb.ts';
 import { RuleService } from '../../gen/weir/admin/v1/rule_pb.ts';
 import { UsageService } from '../../gen/weir/admin/v1/usage_pb.ts';
 import type { AdminCaller } from './admin-tokens.ts';
@@ -28,7 +29,13 @@ const READ_OWN_DOMAINS: MethodPolicy = { ...READ, checksDomains: true };
 const CONTINUE_IMPORT: MethodPolicy = { ...CHANGE, checksDomains: true };
 
 /** Method names are unique across the services. */
-export const ADMIN_SERVICES = [AdminService, CustomerService, UsageService, RuleService] as const;
+export const ADMIN_SERVICES = [
+  AdminService,
+  CustomerService,
+  UsageService,
+  LockoutService,
+  RuleService,
+] as const;
 
 type MethodNames<Service> = Service extends { method: infer Methods } ? keyof Methods : never;
 export type MethodName = MethodNames<(typeof ADMIN_SERVICES)[number]>;
@@ -58,5 +65,7 @@ export const METHOD_POLICIES: Readonly<Record<MethodName, MethodPolicy>> = {
   undoImport: CHANGE,
   listHistory: READ_OWN_DOMAINS,
   listUsage: READ,
+  listLockouts: READ,
+  liftLockouts: CHANGE,
   listRules: READ,
 };

@@ -38,6 +38,7 @@ import { describeReplicaCoverage } from '../live/replica-notices.ts';
 import { type AdminContext, type Methods, resolveAuthor } from './context.ts';
 import { getCallerDomains, selectDomains } from './domain-access.ts';
 import { recordChanges } from './history.ts';
+import { describeLockouts } from './lockout-notes.ts';
 import {
   describeClearedOverrides,
   describeSetOverride,
@@ -102,7 +103,7 @@ export function createOverrideService(
       const effect = parseEffect(override, rules);
       const by = resolveAuthor(call, override.by);
       // Look up request-supplied limits before setting the override, because a `--limit` override hides them.
-      const requestLimitTexts = await describeRequestLimits(domain, effect, context);
+      const descriptorTexts = await describeDescriptor(domain, effect, context);
       const untilMs = wallNow() + Math.round(durationMs(lasts));
       const added: Override = { domain, what: effect, untilMs, by, reason: override.reason };
       const target = formatOverrideTarget(added);
@@ -120,7 +121,7 @@ export function createOverrideService(
           : describeImpact(effect, rules, overrides.active.customerLimits.get(domain));
       const summary = [
         ...impactTexts,
-        ...requestLimitTexts,
+        ...descriptorTexts,
         ...historyWarnings,
         validateOnly ? 'nothing was changed' : await describePropagation(context),
       ];
@@ -289,6 +290,20 @@ function describeImpact(
     texts.push('customer limits are not affected: use --scale to change them too');
   }
   return texts;
+}
+
+/** Describes what else decides the requests of the override's descriptor. Never throws. */
+async function describeDescriptor(
+  domain: string,
+  effect: Override['what'],
+  context: OverrideContext,
+): Promise<string[]> {
+  if (effect.kind === 'force' || effect.descriptor === undefined) return [];
+  const texts = await Promise.all([
+    describeRequestLimits(domain, effect, context),
+    describeLockouts(context, domain, effect.descriptor),
+  ]);
+  return texts.flat();
 }
 
 /** Describes the limits that Envoy recently sent with this descriptor (request-supplied limits). Never throws. */

@@ -22,7 +22,7 @@ const HITS_MAX = 10 ** 15 - 1;
 
 interface Selection {
   readonly domain: string;
-  readonly descriptor: string;
+  readonly descriptor: string | undefined;
   readonly limit: string | undefined;
 }
 
@@ -43,7 +43,7 @@ export const counterCommands = [
   }),
   defineCommand({
     name: 'counter reset',
-    summary: 'Reset the counters of a descriptor to 0, and end any block_for block',
+    summary: 'Reset the counters of a descriptor to 0, and end their lockouts',
     details:
       'Without --limit, the command resets every limit of the descriptor, including monthly and yearly quotas. ' +
       'A reset cannot be undone, so preview it with --dry-run.',
@@ -101,8 +101,9 @@ function wasQuotaReset({ allows, unknown }: Counter): boolean {
   return unknown === '' && /[/ ](?:month|year)s?\b/.test(allows);
 }
 
-function buildTarget({ domain, descriptor, limit: rule = '' }: Selection) {
-  return { domain, rule, entries: [...requireDescriptor(descriptor).entries] };
+export function buildTarget({ domain, descriptor, limit: rule = '' }: Selection) {
+  const entries = descriptor === undefined ? [] : [...requireDescriptor(descriptor).entries];
+  return { domain, rule, entries };
 }
 
 /** A counter's `unknown` field is the reason why its count is unknown, or empty if the count is known. */
@@ -144,7 +145,7 @@ function formatCounter({
   ];
 }
 
-function formatTimeLeft(end: Timestamp | undefined): string {
+export function formatTimeLeft(end: Timestamp | undefined): string {
   if (end === undefined) return '';
   return formatRoughDuration(Math.max(1, Math.ceil((timestampMs(end) - Date.now()) / 1000)));
 }

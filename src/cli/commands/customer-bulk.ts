@@ -70,6 +70,8 @@ const listCommand = defineCommand({
     if (options.json) printJson({ customers: json.slice(0, max), isTruncated }, output);
     else if (customers.length === 0) output.printError('no matching customers');
     else printLines(formatCustomers(customers.slice(0, max), terminal.width), output);
+    if (blocked && !options.json)
+      output.printError('lockouts that block_for started are not included: see weir lockout list');
     if (isTruncated && !options.json)
       output.printError(
         `more than ${formatCount(max, 'customer')}: use a filter, --max or weir customer export`,

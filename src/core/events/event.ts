@@ -18,6 +18,7 @@ export const AUDIT_NAMES = [
   'override-cleared',
   'override-expired',
   'counter-credited',
+  'lockouts-lifted',
   'standing-limits-set',
   'breaker-opened',
   'breaker-closed',

@@ -16,6 +16,8 @@ import type { DurationMs } from '../../core/time.ts';
 import type { Check } from '../../core/verdict/check.ts';
 import { createMarkerCharge, createMarkerLimit } from '../markers.ts';
 
+export const BLOCK_KINDS = ['block', 'shadow-block'] as const;
+
 export interface BlockKeyOptions {
   /** CACHE_KEY_PREFIX, if other processes share the store. */
   readonly sharedKeyPrefix?: string | undefined;
@@ -36,9 +38,12 @@ export function isShadowBlock(check: Check, { isGlobalShadowMode }: BlockKeyOpti
  * key includes the window, because limits with different windows need separate blocks. The counter's key is not enough:
  * with KEY_FORMAT=reference, it omits the window.
  */
-export function buildBlockKey(check: Check, options: BlockKeyOptions): string {
+export function buildBlockKey(
+  check: Check,
+  options: BlockKeyOptions,
+  kind: (typeof BLOCK_KINDS)[number] = isShadowBlock(check, options) ? 'shadow-block' : 'block',
+): string {
   const { sharedKeyPrefix: prefix = '' } = options;
-  const kind = isShadowBlock(check, options) ? 'shadow-block' : 'block';
   return `${prefix}${kind},${check.limit.window.id},${check.key.slice(prefix.length)}`;
 }
 

@@ -29,6 +29,7 @@ import { findDomain } from '../../../limiter/rule-source.ts';
 import { checkAuthor, type Override } from '../../../overrides/override-set.ts';
 import { type AdminContext, type CustomerMethods, resolveAuthor } from '../context.ts';
 import { toCounterMessage } from '../counter-service.ts';
+import { describeCustomerLockouts } from '../lockout-notes.ts';
 import { toOverrideMessage } from '../override-messages.ts';
 import { applyChanges } from './apply-changes.ts';
 import {
@@ -106,6 +107,7 @@ export function createRecordService(
         ...inherited.notes,
         ...describeCoverage(context, rules, target, change),
         ...(change.blocked === false ? warnAboutZeroLimits(target, result) : []),
+        ...(change.blocked === true ? [] : await describeCustomerLockouts(context, domain, target)),
       ],
       startsNewCounter: startsNewCounter(target.rules, result, inherited.record),
     };

@@ -35,6 +35,7 @@ const ACTION_TITLES: Readonly<Record<string, string>> = {
   'redis-restored': 'Redis restored',
   'override-set': 'Override set',
   'override-cleared': 'Override cleared',
+  'lockout-lifted': 'Lockout lifted',
   'counter-reset': 'Usage reset',
   'counter-refunded': 'Hits refunded',
 };

@@ -1222,8 +1222,8 @@ export type HistoryEntry = Message<"weir.admin.v1.HistoryEntry"> & {
   reason: string;
 
   /**
-   * `customer-set`, `customer-deleted`, `customers-imported`, `override-set`, `override-cleared`, `counter-reset` or
-   * `counter-refunded`.
+   * `customer-set`, `customer-deleted`, `customers-imported`, `override-set`, `override-cleared`, `counter-reset`,
+   * `counter-refunded` or `lockout-lifted`.
    *
    * @generated from field: string action = 4;
    */

@@ -1,0 +1,53 @@
+/** Keeps a change from appearing to let a client in that is still rejected. */
+import { OperationError } from '../../core/operation-error.ts';
+import { formatRoughDuration } from '../../core/rough-duration.ts';
+import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
+import type { Entry } from '../../core/rules/request.ts';
+import { findDomain } from '../../limiter/rule-source.ts';
+import { awaitWithin } from '../../runtime/waits.ts';
+import type { AdminContext } from './context.ts';
+import type { CustomerTarget } from './customers/customer-target.ts';
+
+/** The note is only informational, so it must not hold up a change during a Redis outage. */
+const LOOKUP_MS_MAX = 2000;
+
+/** Returns a sentence for each lockout that still rejects the client. Never throws. */
+export async function describeLockouts(
+  context: Pick<AdminContext, 'ruleSource'> & {
+    readonly replica: Pick<AdminContext['replica'], 'counters'>;
+  },
+  domain: string,
+  entries: readonly Entry[],
+): Promise<string[]> {
+  if (findDomain(context.ruleSource, domain)?.hasBlocks !== true) return [];
+  const query = { domain, entries, limit: '', credit: 0, lockouts: 'read' } as const;
+  const lookup = context.replica.counters(query).catch(() => []);
+  return ((await awaitWithin(lookup, LOOKUP_MS_MAX)) ?? []).flatMap(
+    ({ rule, blockedMs, isShadowMode }) => {
+      if (blockedMs === undefined || isShadowMode) return [];
+      const duration = formatRoughDuration(Math.ceil(blockedMs / 1000));
+      return `${formatDescriptor(entries)} is still locked out by ${rule} for ${duration}: weir lockout lift or weir counter reset ends the lockout`;
+    },
+  );
+}
+
+/** A record can also cover longer descriptors, whose lockouts only a scan can find. */
+export async function describeCustomerLockouts(
+  context: AdminContext,
+  domain: string,
+  { requestedEntries, rules }: CustomerTarget,
+): Promise<string[]> {
+  const notes = await describeLockouts(context, domain, requestedEntries);
+  if (rules.some(({ longerDescriptor, limit }) => longerDescriptor && limit.blockMs > 0))
+    notes.push('lockouts of longer descriptors are not affected: weir lockout list shows them');
+  return notes;
+}
+
+/** Throws if an override makes each replica use counters and lockouts of its own, which no command can reach. */
+export function checkCountersShared({ overrides, registry }: AdminContext, domain: string): void {
+  if (registry === null || overrides.active.find(domain)?.forced !== 'local') return;
+  throw new OperationError(
+    'unsupported',
+    `cannot reach the local counters and lockouts of '${domain}': an override sets its mode to local. Clear the override, or set --mode open`,
+  );
+}

@@ -1,0 +1,202 @@
+/** The admin API methods that list and lift the lockouts that `block_for` starts. */
+import { create } from '@bufbuild/protobuf';
+import { timestampFromMs } from '@bufbuild/protobuf/wkt';
+import type { ServiceImpl } from '@connectrpc/connect';
+import {
+  createInvalidError,
+  createNotFoundError,
+  ignoreNotFound,
+  OperationError,
+  rethrowAsUnavailable,
+} from '../../core/operation-error.ts';
+import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
+import { createDescriptor, type Entry } from '../../core/rules/request.ts';
+import { type Target, TargetSchema } from '../../gen/weir/admin/v1/admin_pb.ts';
+import {
+  type Lockout,
+  LockoutSchema,
+  type LockoutService,
+} from '../../gen/weir/admin/v1/lockout_pb.ts';
+import { checkAuthor, type OverrideAuthor } from '../../overrides/override-set.ts';
+import type { CounterQuery, CounterReading } from '../../replica/replica.ts';
+import { type AdminContext, resolveAuthor } from './context.ts';
+import { requireDomain } from './customers/customer-target.ts';
+import { ENTRIES_PER_REQUEST_MAX, recordChanges } from './history.ts';
+import { checkCountersShared } from './lockout-notes.ts';
+
+/** Reading one client can take hundreds of charges, if its billing day must be inferred. */
+const CONCURRENT_CLIENTS_MAX = 20;
+
+/** The counters of one client under one rule path. A request-supplied limit shares the path of its counterpart. */
+interface Found {
+  readonly query: CounterQuery;
+  readonly lockouts: readonly Lockout[];
+}
+
+export function createLockoutService(context: AdminContext): ServiceImpl<typeof LockoutService> {
+  return {
+    listLockouts: async ({ target = create(TargetSchema), pageToken }) => {
+      const { found, ...page } = await findLockouts(context, target, pageToken);
+      return { ...page, lockouts: found.flatMap(({ lockouts }) => lockouts) };
+    },
+
+    liftLockouts: async ({ target = create(TargetSchema), resetCounters, ...request }, call) => {
+      const author = { by: resolveAuthor(call, request.by), reason: request.reason };
+      checkAuthor(author);
+      if (request.all === target.entries.length > 0)
+        throw createInvalidError('set either target.entries for one client, or all');
+      const { found, ...page } = await findLockouts(context, target, request.pageToken);
+      const [lifted, kept, errors]: [Found[], Lockout[], Error[]] = [[], [], []];
+      await mapInBatches(found, async (item) => {
+        const isExhausted = item.lockouts.some(isAtLimit);
+        if (isExhausted && !resetCounters) kept.push(...item.lockouts);
+        else if (request.validateOnly) lifted.push(item);
+        else {
+          const query = {
+            ...item.query,
+            lockouts: 'lift',
+            credit: isExhausted ? Infinity : 0,
+          } as const;
+          await readCounters(context, query).then(
+            () => lifted.push(item),
+            (error: Error) => errors.push(error),
+          );
+        }
+      });
+      const warnings = request.validateOnly
+        ? []
+        : await recordLifts(context, target, author, lifted);
+      if (errors[0] !== undefined) {
+        const text = `some lockouts may not have been lifted, so repeat the command: ${errors[0].message}`;
+        throw new OperationError('unavailable', text);
+      }
+      return { ...page, lifted: lifted.flatMap(({ lockouts }) => lockouts), kept, warnings };
+    },
+  };
+}
+
+/** A limit of 0 starts no lockout. */
+function isAtLimit({ used, capacity }: Lockout): boolean {
+  return capacity > 0 && used >= capacity;
+}
+
+/**
+ * Also returns the limits without a running lockout. They may have a stored one, which would apply again if a reload
+ * restored `block_for`.
+ */
+async function findLockouts(context: AdminContext, target: Target, pageToken: string) {
+  const { domain, rule: limit } = target;
+  const { rules } = requireDomain(context.ruleSource, domain);
+  checkCountersShared(context, domain);
+  const read = async (entries: readonly Entry[]): Promise<Found[]> => {
+    const query = { domain, entries, limit, credit: 0, lockouts: 'read' } as const;
+    const readings = await readCounters(context, query);
+    return [...new Set(readings.map(({ rule }) => rule))].map((path) => ({
+      query: { ...query, limit: path },
+      lockouts: readings
+        .filter(({ rule, blockedMs }) => rule === path && blockedMs !== undefined)
+        .map((reading) => toLockoutMessage(context, entries, reading)),
+    }));
+  };
+  if (target.entries.length > 0) {
+    const entries = target.entries.map(({ key, value }) => ({ key, value }));
+    return { found: await read(entries), nextPageToken: '', skipped: 0 };
+  }
+  if (limit !== '' && !rules.some(({ name, path }) => name === limit || path === limit))
+    throw createNotFoundError(
+      `limit: the domain '${domain}' has no limit with the name or path '${limit}'`,
+    );
+  const { clients, ...page } = await context.scanLockouts(domain, pageToken);
+  const found = await mapInBatches(clients, async (entries) => {
+    const items = await read(entries).catch(ignoreNotFound);
+    // With `share_threshold`, the key of a `cidr` rule holds the network, but only an address matches the rule.
+    const address = entries.map(({ key, value }) => ({
+      key,
+      value: value.replace(/\/\d{1,3}$/, ''),
+    }));
+    const mayBeNetwork = formatDescriptor(address) !== formatDescriptor(entries);
+    if (!mayBeNetwork || items.some(({ lockouts }) => lockouts.length > 0)) return items;
+    return [...items, ...(await read(address).catch(ignoreNotFound))];
+  });
+  return { ...page, found: found.flat() };
+}
+
+/** Rejects with an OperationError if any counter or lockout could not be read or changed. */
+async function readCounters(
+  { replica }: AdminContext,
+  query: CounterQuery,
+): Promise<readonly CounterReading[]> {
+  const readings = await replica.counters(query).catch(rethrowAsUnavailable);
+  const error = readings.find((reading) => reading.error !== null)?.error;
+  if (typeof error === 'string') throw new OperationError('unavailable', error);
+  return readings;
+}
+
+function toLockoutMessage(
+  { wallNow }: AdminContext,
+  entries: readonly Entry[],
+  { rule, blockedMs = 0, after: used, capacity, isShadowMode: isShadow }: CounterReading,
+): Lockout {
+  const until = timestampFromMs(wallNow() + Math.ceil(blockedMs));
+  return create(LockoutSchema, {
+    descriptor: formatDescriptor(entries),
+    rule,
+    until,
+    used,
+    capacity,
+    isShadow,
+  });
+}
+
+/** Returns a warning for the caller if the history could not be written. */
+async function recordLifts(
+  context: AdminContext,
+  { domain, rule, entries }: Target,
+  author: OverrideAuthor,
+  lifted: readonly Found[],
+): Promise<string[]> {
+  const lockouts = lifted.flatMap((item) => item.lockouts);
+  if (lockouts.length === 0) return [];
+  const reset = lockouts.filter(isAtLimit).length;
+  const details = {
+    domain,
+    rule,
+    descriptor: formatDescriptor(entries),
+    lockouts: lockouts.length,
+    reset,
+    ...author,
+  };
+  context.logger.announce('lockouts were lifted', details);
+  context.audit({ name: 'lockouts-lifted', details });
+  const change = { ...author, domain, action: 'lockout-lifted' } as const;
+  if (lockouts.length > ENTRIES_PER_REQUEST_MAX) {
+    const [before, after] = [`${lockouts.length} lockouts`, `lifted, ${reset} counters reset`];
+    return await recordChanges(context, [{ ...change, rule, before, after }]);
+  }
+  const rules = requireDomain(context.ruleSource, domain);
+  const changes = lifted.flatMap(({ query, lockouts: ended }) =>
+    ended.map((lockout) => ({
+      ...change,
+      // A customer's history is listed under the descriptor without the billing day.
+      descriptor: formatDescriptor(
+        rules.extractStartDays(createDescriptor(query.entries), null).entries,
+      ),
+      rule: lockout.rule,
+      before: `${lockout.used} used, locked out`,
+      after: `${isAtLimit(lockout) ? 0 : lockout.used} used`,
+    })),
+  );
+  return await recordChanges(context, changes);
+}
+
+async function mapInBatches<Item, Result>(
+  items: readonly Item[],
+  map: (item: Item) => Promise<Result>,
+): Promise<Result[]> {
+  const results: Result[] = [];
+  for (let start = 0; start < items.length; start += CONCURRENT_CLIENTS_MAX)
+    results.push(
+      ...(await Promise.all(items.slice(start, start + CONCURRENT_CLIENTS_MAX).map(map))),
+    );
+  return results;
+}
