@@ -11,8 +11,7 @@ export interface JsonExplanation {
 }
 
 export function hasUnreadCounter({ counters }: Pick<GetCountersResponse, 'counters'>): boolean {
-  // `unknown` says why a count is missing. The API does not flag leased limits, but their reason mentions /leases.
-  return counters.some(({ unknown }) => unknown !== '' && !unknown.includes('/leases'));
+  return counters.some(({ unknown, isLeased }) => unknown !== '' && !isLeased);
 }
 
 export function hasUnreadLimit({ requestLimitsFailure, limits = [] }: JsonExplanation): boolean {
@@ -20,12 +19,4 @@ export function hasUnreadLimit({ requestLimitsFailure, limits = [] }: JsonExplan
     ({ leased, countFailure }) => countFailure !== undefined && !leased,
   );
   return hasFailed || requestLimitsFailure !== undefined;
-}
-
-/**
- * Checks the text of an explanation. The text comes from a separate store read, so it can report a failure that the
- * JSON does not.
- */
-export function mentionsUnreadCount(lines: readonly string[]): boolean {
-  return lines.some((line) => /^count(?: of .+)?: (?:not known|unknown)\b/.test(line));
 }

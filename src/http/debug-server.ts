@@ -121,7 +121,8 @@ function createDebugPages(options: DebugServerOptions): readonly Page[] {
           sendText(response, 400, 'invalid format: use text or json\n');
           return;
         }
-        const { status, lines } = await options.explain(domain, descriptor, format);
+        const { status, lines, isIncomplete } = await options.explain(domain, descriptor, format);
+        if (isIncomplete === true) response.setHeader('weir-incomplete', 'true');
         sendText(response, status, `${lines.join('\n')}\n`);
       },
     },

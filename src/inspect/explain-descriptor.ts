@@ -98,7 +98,8 @@ export async function explainDescriptor(
     lines.push(`override: the domain is ${forced}, which takes precedence over the above`);
   if (isGlobalShadowMode && counts.length > 0)
     lines.push('SHADOW_MODE is on: no request is rejected');
-  return { status: 200, lines: lines.map(escapeInvisible) };
+  const isIncomplete = hasReadFailure(found, [...counts, ...requestLimitCounts]);
+  return { status: 200, lines: lines.map(escapeInvisible), isIncomplete };
 }
 
 async function addInferredCosts(
@@ -152,7 +153,7 @@ function describeRequestLimits(
   fileCounts: readonly (CounterState | null)[],
 ): string[] {
   if (failure !== null) {
-    const isReported = fileCounts.some((count) => count?.failure?.startsWith(UNKNOWN_COUNT_PREFIX));
+    const isReported = fileCounts.some(isUnread);
     return isReported
       ? []
       : [`count of request-supplied limits: ${UNKNOWN_COUNT_PREFIX}${failure}`];
@@ -215,6 +216,17 @@ interface CounterState {
   readonly failure: string | null;
   /** The time until the counter's block ends. Absent or 0 if there is none. */
   readonly blockedSeconds?: number;
+}
+
+function hasReadFailure(
+  { failure }: DescriptorChecks,
+  counts: readonly (CounterState | null)[],
+): boolean {
+  return failure !== null || counts.some(isUnread);
+}
+
+function isUnread(count: CounterState | null): boolean {
+  return count !== null && count.failure !== null && !count.check.limit.isLeased;
 }
 
 const UNKNOWN_COUNT_PREFIX = 'not known, ';

@@ -202,7 +202,11 @@ async function readAndCreditCounter(
   const emptyReading = { ...limitFields, before: 0, after: 0, resetMs: 0, creditedCounter: null };
   // Reading a `quota: leased` limit would make this replica acquire a share of the quota.
   if (isLeased)
-    return { ...emptyReading, error: 'the limit is leased: see /leases on the debug port' };
+    return {
+      ...emptyReading,
+      isLeased,
+      error: 'the limit is leased: see /leases on the debug port',
+    };
   const error = await chargeCheck(check, store);
   if (error !== null) return { ...emptyReading, error };
   const { after: before, resetMs } = check;

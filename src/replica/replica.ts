@@ -22,6 +22,8 @@ export interface HttpResult {
 export interface TextResult {
   readonly status: number;
   readonly lines: readonly string[];
+  /** True if the text lacks a count, because the store could not be read. */
+  readonly isIncomplete?: boolean;
 }
 
 export interface CounterQuery {
@@ -61,6 +63,8 @@ export interface CounterReading {
   readonly creditedCounter: CreditedCounter | null;
   /** Why the counter could not be read or credited, or null. */
   readonly error: string | null;
+  /** The limit has `quota: leased`, so `error` does not indicate a failure. */
+  readonly isLeased?: boolean;
   readonly isCustomerBlocked?: boolean;
   /** Such as `15` or `03-15`. Absent unless the customer's record or requests supply the day. */
   readonly billingDay?: string;

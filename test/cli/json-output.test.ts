@@ -165,11 +165,13 @@ test('a store failure makes an explanation incomplete, but a leased limit does n
   expect(hasUnreadLimit({ limits: [] })).toBe(false);
   expect(hasUnreadLimit({ limits: [{ leased: false, countFailure: 'any text' }] })).toBe(true);
   expect(hasUnreadLimit({ limits: [{ leased: true, countFailure: 'any text' }] })).toBe(false);
-  const isUnread = (unknown: string) =>
-    hasUnreadCounter(create(GetCountersResponseSchema, { counters: [{ unknown }] }));
-  expect(
-    ['any text', '', 'the limit is leased: see /leases on the debug port'].map(isUnread),
-  ).toEqual([true, false, false]);
+  const isUnread = (unknown: string, isLeased = false) =>
+    hasUnreadCounter(create(GetCountersResponseSchema, { counters: [{ unknown, isLeased }] }));
+  expect([isUnread('see /leases'), isUnread(''), isUnread('any text', true)]).toEqual([
+    true,
+    false,
+    false,
+  ]);
 });
 
 test('during a Redis outage, counts are reported as unknown and the exit code is not 0', async () => {

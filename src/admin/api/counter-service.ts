@@ -61,7 +61,7 @@ export function createCounterService(
         throw createInvalidError(describeInvalidDescriptor(escapeInvisible(text)));
       // For an unknown domain, `explain` lists all domains. A token with `domains=` must not see them.
       if (getCallerDomains(call) !== null) requireDomain(context.ruleSource, domain);
-      const { status, lines } = await replica.explain(domain, text, 'text');
+      const { status, lines, isIncomplete = false } = await replica.explain(domain, text, 'text');
       if (status >= 500) throw new OperationError('unavailable', lines.join('\n'));
       if (status !== 200) throw createNotFoundError(lines.join('\n'));
       // A descriptor without a limit is not an error: the explanation says why it has none.
@@ -69,7 +69,7 @@ export function createCounterService(
         ? readAndCredit(target, 0).catch(ignoreNotFound)
         : readAndCredit(target, 0));
       const counters = readings.map((reading) => toCounterMessage(target, reading, wallNow()));
-      return create(GetCountersResponseSchema, { counters, explanation: [...lines] });
+      return create(GetCountersResponseSchema, { counters, explanation: [...lines], isIncomplete });
     },
 
     creditCounters: async ({ target = create(TargetSchema), validateOnly, ...request }, call) => {
@@ -201,6 +201,7 @@ export function toCounterMessage(
     blockedMs,
     isBlockLifted,
     isCustomerBlocked = false,
+    isLeased = false,
     billingDay = '',
     error,
   }: CounterReading,
@@ -221,6 +222,7 @@ export function toCounterMessage(
     ...(isBlocked && { blockedUntil: timestampFromMs(now + Math.ceil(blockedMs)) }),
     isOver: isBlocked || isCustomerBlocked || (error === null && after >= capacity),
     unknown: error ?? '',
+    isLeased,
   });
 }
 

@@ -28,12 +28,7 @@ import {
 } from '../options.ts';
 import { type Output, printJson, printLines } from '../output.ts';
 import { RuleOrigins } from '../rule-origins.ts';
-import {
-  hasUnreadCounter,
-  hasUnreadLimit,
-  type JsonExplanation,
-  mentionsUnreadCount,
-} from '../unread-counts.ts';
+import { hasUnreadCounter, hasUnreadLimit, type JsonExplanation } from '../unread-counts.ts';
 
 const DEBUG_TIMEOUT_MS = 5000;
 /** Far larger than any explanation. If the address is wrong, another program could send an endless response. */
@@ -128,9 +123,7 @@ async function explainViaAdminPort(query: Query, context: Context): Promise<Exit
   const response = await (await connectAdmin(query, context)).getCounters({ target });
   if (query.json) printJson(getReceivedJson(response), context.output);
   else printLines(response.explanation, context.output);
-  return hasUnreadCounter(response) || mentionsUnreadCount(response.explanation)
-    ? ExitCode.FAILED
-    : ExitCode.OK;
+  return hasUnreadCounter(response) || response.isIncomplete ? ExitCode.FAILED : ExitCode.OK;
 }
 
 /** Tries `server` as a debug port first. If /explain returns 404, tries it as an admin port. */
@@ -140,7 +133,7 @@ async function explainViaEitherPort(
   context: Context,
 ): Promise<ExitCode> {
   validateAddress(server);
-  const { status, lines } = await fetchExplanation(server, query);
+  const { status, lines, isIncomplete } = await fetchExplanation(server, query);
   const wrongPortError = new CommandError(
     `unexpected response from ${server} (status ${status}). ${PORT_HINT}`,
   );
@@ -155,25 +148,30 @@ async function explainViaEitherPort(
   const json = query.json
     ? lines
     : (await fetchExplanation(server, { ...query, json: true })).lines;
-  return hasUnreadLimit(parseExplanation(json)) || mentionsUnreadCount(lines)
-    ? ExitCode.FAILED
-    : ExitCode.OK;
+  return hasUnreadLimit(parseExplanation(json)) || isIncomplete ? ExitCode.FAILED : ExitCode.OK;
 }
 
 async function fetchExplanation(server: string, { domain, descriptor, json }: Query) {
   const parameters = new URLSearchParams({ domain, descriptor, ...(json && { format: 'json' }) });
   try {
-    const { status, body } = await fetch(`http://${server}/explain?${parameters.toString()}`, {
-      redirect: 'manual',
-      signal: AbortSignal.timeout(DEBUG_TIMEOUT_MS),
-    });
+    const { status, headers, body } = await fetch(
+      `http://${server}/explain?${parameters.toString()}`,
+      {
+        redirect: 'manual',
+        signal: AbortSignal.timeout(DEBUG_TIMEOUT_MS),
+      },
+    );
     let text = '';
     const decoder = new TextDecoder();
     for await (const chunk of body ?? []) {
       text += decoder.decode(chunk, { stream: true });
       if (text.length > RESPONSE_LENGTH_MAX) throw new Error('the response is too large');
     }
-    return { status, lines: text.trimEnd().split('\n') };
+    return {
+      status,
+      lines: text.trimEnd().split('\n'),
+      isIncomplete: headers.has('weir-incomplete'),
+    };
   } catch (error) {
     throw new NoResponseError(
       `no response from ${server} (${describeFetchError(error)}). ${PORT_HINT}`,

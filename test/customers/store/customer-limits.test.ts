@@ -55,6 +55,10 @@ test('applies an import at all replicas, including later ones and during a Redis
   expect(await load('--dry-run')).toEqual([
     0,
     '4 limits: 4 new, 0 changed, 0 unchanged, 0 removed',
+    '  customer=acme: no record → plan business',
+    '  customer=globex: no record → 5/day',
+    '  customer=x,path=/a: no record → 4',
+    '  two=1: no record → slow=2/day',
     'nothing was changed',
   ]);
   expect(await load()).toEqual([0, '4 limits: 4 new, 0 changed, 0 unchanged, 0 removed']);
@@ -102,7 +106,14 @@ test('applies an import at all replicas, including later ones and during a Redis
     '1 limit: 0 new, 1 changed, 0 unchanged, 0 removed',
     'kept 3 limits not in the file: use --replace to remove them',
   ]);
-  expect(await load('--replace')).toEqual([0, '1 limit: 0 new, 0 changed, 1 unchanged, 3 removed']);
+  expect(await load('--replace')).toEqual([
+    0,
+    '1 limit: 0 new, 0 changed, 1 unchanged, 3 removed',
+    '  customer=new: 7 → no record',
+    '  customer=x,path=/a: 4 → no record',
+    '  two=1: slow=2/day → no record',
+    expect.stringContaining('to undo: weir customer undo shop'),
+  ]);
   expect(await runWithStanding('list')).toEqual([0, 'customer=globex,6/day']);
   for (const replica of [first, second, later]) {
     await until(
@@ -137,10 +148,9 @@ test('changes nothing if a table has errors, and reports each of them', async ()
   );
   expect(await weir('override', 'import', 'shop', path, ...REASON)).toEqual([
     1,
-    `${path}, row 1: '5/hour' matches none of the limits of this descriptor: 1/day`,
+    `${path}, row 1: '5/hour' matches none of the limits of this descriptor: 1/day (and 1 more row: 4)`,
     `${path}, row 2: unknown plan 'gold': expected one of business`,
     `${path}, row 3: 'custom=c' has no limit in the domain 'shop'`,
-    `${path}, row 4: '5/hr/x' matches none of the limits of this descriptor: 1/day`,
     `${path}, row 5: '9/month' matches none of the limits of this descriptor: quick=5/minute, slow=1/day`,
     'weir: nothing was changed',
   ]);
