@@ -1,7 +1,9 @@
-/** The store with data and writes of 0.3.0. The fixture holds the keys that 0.3.0 wrote, and the script it writes with. */
+/** The store with the data of earlier releases. Those releases wrote the fixtures, and one has the script of 0.3.0. */
 import { readFileSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
-import { startOwnRedis } from '../../support/admin-replica.ts';
+import { SnapshotFile } from '../../../src/runtime/snapshot-file.ts';
+import { startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
 import { connect } from './connect.ts';
 import { createStore, KEYS, listRecords, setRecords, type Table } from './rig.ts';
 
@@ -83,4 +85,38 @@ test('a snapshot is merged with what 0.3.0 wrote to an empty Redis', async () =>
     'user=kept': BLOCKED,
     'user=new': '3',
   });
+});
+
+test('the records and history of 0.4.0 open whole', async () => {
+  const { port: redisPort } = await startOwnRedis();
+  const { redis, caller } = connect(redisPort);
+  const fixture = JSON.parse(
+    readFileSync(new URL('./fixtures/redis-0.4.0.json', import.meta.url), 'utf8'),
+  ) as Record<'records' | 'details', Table> & Record<'stream' | 'history', typeof FIXTURE.stream>;
+  for (const key of ['records', 'details'] as const) await redis.hset(KEYS[key], fixture[key]);
+  for (const key of ['stream', 'history'] as const)
+    for (const [id, fields] of fixture[key]) await redis.xadd(KEYS[key], id, ...fields);
+  expect(await listRecords(createStore(caller))).toEqual({
+    'user=acme': 'pro starts_on 15',
+    'user=globex': BLOCKED,
+    'user=a\u2028b': 'monthly=77',
+  });
+  const files = { 'shop.yaml': 'domain: shop\ndescriptors: []\n' };
+  const { weir } = await startAdminReplica({ files, redisPort });
+  const [, , ...rows] = await weir('history');
+  expect(rows.map((row) => /customers?-\w+/.exec(row)?.[0])).toEqual([
+    'customer-deleted',
+    'customer-set',
+    'customer-set',
+    'customers-imported',
+  ]);
+  expect(await redis.xlen(KEYS.stream)).toBe(fixture.stream.length);
+});
+
+test('a snapshot in which 0.4.0 wrote U+2028 opens whole', async () => {
+  const directory = fileURLToPath(new URL('./fixtures', import.meta.url));
+  const texts: string[] = [];
+  const file = new SnapshotFile(directory, 'line-separator-0.4.0.jsonl');
+  expect(await file.read((text) => texts.push(text))).toMatchObject({ count: 3 });
+  expect(texts.join('')).toContain('user=a\u2028b\tmonthly=77');
 });

@@ -1,5 +1,8 @@
-/** Replicas of 0.3.0 and of this version share customer limits and overrides, in both directions. */
-import { expect, test } from 'vitest';
+/** Replicas of 0.4.0 and of this version share customer limits and overrides, in both directions. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../customers/store/connect.ts';
 import { startCustomerReplica } from '../../customers/store/replica-process.ts';
 import {
@@ -16,14 +19,16 @@ import { until } from '../../support/waiting.ts';
 
 const BLOCKED = '{"plan":"pro","blocked":true}';
 
-describeWithReleased('0.3.0', 'a rolling upgrade', (main) => {
+describeWithReleased('0.4.0', 'a rolling upgrade', (main) => {
   test('each version follows the writes and restores of the other', async () => {
     const { port } = await startOwnRedis();
     const { redis, caller } = connect(port);
     const old = await startCustomerReplica({ redisPort: port, main });
     await old.set('user=before', '5');
     await old.set('user=cleared', '5');
-    const current = await startCustomerReplica({ redisPort: port });
+    const env = { SNAPSHOT_DIR: mkdtempSync(join(tmpdir(), 'weir-snapshot-')) };
+    onTestFinished(() => rmSync(env.SNAPSHOT_DIR, { recursive: true, force: true }));
+    const current = await startCustomerReplica({ redisPort: port, env });
     const awaitBoth = (limits: Record<string, number>) =>
       Promise.all([old.awaitLimits(limits), current.awaitLimits(limits)]);
     await current.set('user=new', '6');
@@ -40,7 +45,7 @@ describeWithReleased('0.3.0', 'a rolling upgrade', (main) => {
     await current.change('override', 'clear', 'shop', 'user=old');
     await awaitBoth(limits);
 
-    // The old replica misses a change, and then restores its copy, which also lacks the blocked customer's plan.
+    // The old replica misses a change, and then restores its copy.
     old.service.child.signal('SIGSTOP');
     await current.set('user=cleared', '');
     current.service.child.signal('SIGSTOP');
@@ -57,5 +62,12 @@ describeWithReleased('0.3.0', 'a rolling upgrade', (main) => {
     await current.set('user=after', '4');
     old.service.child.signal('SIGCONT');
     await awaitBoth({ ...limits, after: 4 });
+    expect((await old.weir('history')).join()).toContain('redis-restored');
+
+    // After a rollback, the old version opens the snapshot of this one.
+    await Promise.all([old, current].map(({ service }) => service.stop()));
+    await redis.flushall();
+    const rolledBack = await startCustomerReplica({ redisPort: port, main, env });
+    await rolledBack.awaitLimits({ ...limits, after: 4 });
   });
 });
