@@ -54,6 +54,7 @@ type LimiterDependencies = Pick<
   | 'overLimitCache'
   | 'brokenDomains'
   | 'decisionObserver'
+  | 'unmatched'
   | 'pressure'
   | 'usageRecorder'
   | 'blockCode'

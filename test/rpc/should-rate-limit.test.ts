@@ -295,7 +295,7 @@ describe('the size limit', () => {
     [
       'on entries',
       Buffer.concat([Buffer.from('0a016412001280897a', 'hex'), ENTRIES]),
-      'descriptors[1].entries: 1000000 exceeds the maximum of 64 (REQUEST_ENTRIES_MAX)',
+      'descriptors[1].entries: 1000000 exceeds the maximum of 160 (REQUEST_ENTRIES_MAX)',
     ],
   ])('%s rejects millions without decoding them', async (_name, bytes, text) => {
     const call = { deadlineMs: 0, requestId: '', arrivedMs: 0, reply: () => {}, fail: vi.fn() };

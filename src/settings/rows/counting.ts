@@ -135,9 +135,9 @@ export const COUNTING_ROWS = [
       unit: 'descriptors',
       doc: 'Maximum number of descriptors in a request.',
     }),
-    int('REQUEST_ENTRIES_MAX', '64', [1, 4096], {
+    int('REQUEST_ENTRIES_MAX', '160', [1, 4096], {
       unit: 'entries',
-      doc: 'Maximum number of entries in a descriptor.',
+      doc: 'Maximum number of entries in a descriptor. The default fits the largest client selector of Envoy Gateway.',
     }),
     int('REQUEST_KEY_BYTES_MAX', '4096', [1, 1_048_576], {
       unit: 'bytes',
