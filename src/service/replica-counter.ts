@@ -33,7 +33,7 @@ const FORBIDDEN_CLASSES: readonly string[] = ['noperm', 'unknown_command'];
 
 /**
  * An entry is `id:workers:time`, and counts as 1/workers of a replica. ARGV: this replica's time (used if Redis forbids
- * TIME), the ID, and the number of workers, or 0 to remove the entry. Returns the count and the interval.
+ * TIME), the ID, and the number of workers, or 0 to remove the entry. Returns the count, the interval, and 1 if TIME failed.
  */
 const HEARTBEAT_SCRIPT = `local time = redis.pcall('TIME')
 local now = time.err and ARGV[1] + 0 or time[1] * 1000 + math.floor(time[2] / 1000)
@@ -47,7 +47,7 @@ for entry, id, workers, seenAt in string.gmatch(text, '((%x+):(%d+):(%d+))') do
   end
 end
 redis.call('SET', KEYS[1], table.concat(entries, ' '), 'EX', ${KEY_SECONDS})
-return { math.ceil(replicas - 1e-6), interval }`;
+return { math.ceil(replicas - 1e-6), interval, time.err and 1 or 0 }`;
 
 export class ReplicaCounter {
   readonly #settings: Settings;
@@ -62,6 +62,7 @@ export class ReplicaCounter {
   #shared: SharedRedis | null = null;
   #isStopped = false;
   #hasWarned = false;
+  #lacksTime = false;
   /** The setting, or the count if the setting is `auto`. At least 1. */
   replicas: number;
 
@@ -123,7 +124,13 @@ export class ReplicaCounter {
     // The hash tag puts the list on the server that the connection leads to.
     const listKey = `${this.#settings.counters.keyPrefix}weir:serving${formatHashTag(key)}`;
     const args = [HEARTBEAT_SCRIPT, 1, listKey, wallNow(), this.#id, isServing ? this.#workers : 0];
-    const [listed, intervalMs] = (await redis.call('EVAL', args)) as [number, DurationMs];
+    const reply = (await redis.call('EVAL', args)) as [number, DurationMs, 0 | 1];
+    const [listed, intervalMs, lacksTime] = reply;
+    if (lacksTime === 1 && !this.#lacksTime)
+      this.#logger.warn(
+        "Redis forbids TIME, so windows follow the replicas' clocks: keep them synchronized",
+      );
+    this.#lacksTime = lacksTime === 1;
     this.#intervalMs = intervalMs;
     return listed;
   }

@@ -18,6 +18,7 @@ import { KEY_CHARACTERS_MAX, shortenKey } from '../counters/redis/counter-key.ts
 import { RedisCommandError, RedisCommands } from '../counters/redis/redis-commands.ts';
 import { resolveRedisOptions } from '../counters/redis/redis-options.ts';
 import { resolveRedisForKey } from '../events/event-redis.ts';
+import { wallNow } from '../runtime/clocks.ts';
 import type { RedisSettings } from '../settings/settings.ts';
 import {
   type CounterAddress,
@@ -59,13 +60,17 @@ export class RedisSource implements CounterSource {
     this.#bins = settings.target.kind === 'cluster' ? new Bins(BINS_DEFAULT, keyPrefix) : null;
   }
 
+  /** Like the counters, this follows the replica's clock if Redis forbids TIME. */
   async now(): Promise<WallMs> {
-    const reply = await this.#call(0, 'TIME', []).catch(async (error: unknown) => {
+    try {
+      const [seconds, micros] = (await this.#call(0, 'TIME', [])) as [string, string];
+      return Number(seconds) * 1000 + Math.floor(Number(micros) / 1000);
+    } catch (error) {
       await this.#throwIfProxy();
+      const reply = ((error as Error).cause as RedisCommandError | undefined)?.replyError ?? '';
+      if (/^(?:NOPERM|ERR) /.test(reply)) return wallNow();
       throw error;
-    });
-    const [seconds, micros] = reply as [string, string];
-    return Number(seconds) * 1000 + Math.floor(Number(micros) / 1000);
+    }
   }
 
   async scan(prefixes: readonly string[], cursor: string, filter?: KeyFilter): Promise<ScanPage> {
@@ -211,7 +216,7 @@ export class RedisSource implements CounterSource {
         throw createReshardingError();
       if (!/^NOPERM |^ERR .*(?:ACL|can't run this command)/.test(reply))
         return rethrowAsUnavailable(error);
-      const text = `cannot list keys: Weir's Redis user needs +scan +mget +eval +info +time (${reply})`;
+      const text = `cannot list keys: Weir's Redis user needs +scan +mget +eval +info (${reply})`;
       throw new OperationError('unsupported', text, { cause: error });
     }
   }

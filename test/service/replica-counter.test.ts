@@ -67,7 +67,7 @@ test('keeps the count through a data loss and an outage', async () => {
   redis.disconnect();
   await server.stop();
   expect(await beat(fleet, 12)).toEqual([3, 3, 3]);
-  expect(lines).toEqual([]);
+  expect(lines).toEqual(fleet.map(() => expect.stringContaining('Redis forbids TIME')));
 });
 
 test('needs only the permissions of counters, and warns once without them', async () => {

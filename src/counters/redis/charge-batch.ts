@@ -226,6 +226,7 @@ export class ChargeBatch {
       writer.text(String(sequence.number).padStart(CALL_DIGITS - 1, '0'), isNodeCall ? '1' : '0');
     this.#encodeRuns(writer);
     this.#encodeVectors(writer);
+    writer.integer(this.#keyPlan.format === 'exact' ? this.#keyPlan.clock() : this.#keyPlan.now);
     if (!isNodeCall) return;
     this.#encodeKeys(writer);
     writer.integer(this.#keyCount);

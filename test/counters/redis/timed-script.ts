@@ -7,7 +7,7 @@ import type { ChargeGroup, CounterStore } from '../../../src/limiter/counter-sto
 
 /** The script, patched to read the time from an extra final argument. */
 const SCRIPT = loadScript('charge').text.replace(
-  "call('TIME')",
+  "pcall('TIME')",
   '{ string.sub(ARGV[#ARGV], 1, -4), string.sub(ARGV[#ARGV], -3) .. "000" }',
 );
 

@@ -14,9 +14,15 @@ local COUNT_MAX, LEFTOVER_MS, REPAIR_SAMPLE_MIN, SEQUENCE_SECONDS = 900719925474
 -- The length of one call number, and of the 7 earlier numbers in the sequence key with spaces between them.
 local NUMBER_LENGTH, OLDER_LENGTH = 15, 111
 
-local time = redis.call('TIME')
-local micros = time[2] + 0
-local now = time[1] * 1000 + (micros - micros % 1000) / 1000
+local time = pcall('TIME')
+local now, micros
+if time.err then
+  now = ARGV[#keys == 1 and #ARGV - 1 - ARGV[#ARGV] or #ARGV] + 0
+  micros = now
+else
+  micros = time[2] + 0
+  now = time[1] * 1000 + (micros - micros % 1000) / 1000
+end
 local sequenceKey, sequence = keys[1], ARGV[2]
 local history = redis.call('GET', sequenceKey) or ''
 if now > ARGV[1] + 0 then return cmsgpack.pack(history, { now, 1 }) end
@@ -65,8 +71,8 @@ for section = 5, argIndex, 2 do
         needsExpiry = ttl == -1 or type(ttl) == 'number' and ttl > length
       end
       if needsExpiry then
-        expiry = expiry or string.format('%.0f', now - elapsed + length)
-        result = pcall('PEXPIREAT', key, expiry)
+        expiry = expiry or string.format('%.0f', (time.err and 0 or now) - elapsed + length)
+        result = pcall(time.err and 'PEXPIRE' or 'PEXPIREAT', key, expiry)
         -- A counter without an expiry would stay over its limit forever, so the addition is undone.
         if type(result) == 'table' then
           if before > 0 or type(pcall('DEL', key)) == 'table' then pcall('DECRBY', key, text) end

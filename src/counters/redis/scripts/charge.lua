@@ -17,6 +17,8 @@
 --        next  The number of vectors, then for each vector: its number of charges, its policy (0 all, 1 stop when
 --              over, 2 all or nothing, 3 rollback by ID), 1 if it has an ID or else 0, and the window, hits and
 --              limit of each charge.
+--        next  The client's time in ms. It replaces the Redis time if the server forbids TIME, as some managed services
+--              do. Expiries are then relative, and a late call is applied, because the script cannot recognize it.
 --        A window has one of three forms:
 --              '<seconds>' if it is aligned to the epoch,
 --              '<reference-format TTL in seconds> <boundary in ms> ...' for other fixed windows,
@@ -61,13 +63,23 @@ local CALLS_REPORTED = 8
 local SEQUENCE_SECONDS = 600
 -- How long a request ID's readings are stored.
 local REQUEST_TTL_MS = 60000
+-- Without TIME, a metered counter's time never goes back by less than this, because the clients' clocks differ. A bucket
+-- would otherwise refill by the difference whenever two clients alternate.
+local CLIENT_SKEW_MS = 5000
 
 local pcall, call, type, tonumber = redis.pcall, redis.call, type, tonumber
 local pack = cmsgpack.pack
-local time = call('TIME')
-local micros = tonumber(time[2])
-local now = tonumber(time[1]) * 1000 + math.floor(micros / 1000)
 local sequence = ARGV[2]
+local isNodeCall = sequence ~= '' and #KEYS == 1
+local time = pcall('TIME')
+local now, micros
+if time.err then
+  now = tonumber(ARGV[isNodeCall and #ARGV - 1 - ARGV[#ARGV] or #ARGV])
+  micros = now
+else
+  micros = tonumber(time[2])
+  now = tonumber(time[1]) * 1000 + math.floor(micros / 1000)
+end
 local isExact = ARGV[3] == ''
 local reply, errors = { now, 0 }, {}
 
@@ -110,7 +122,6 @@ end
 local headerLength = 3 + CALLS_REPORTED
 
 local keys, keyCount = KEYS, #KEYS
-local isNodeCall = offset == 1 and keyCount == 1
 if isNodeCall then
   keyCount = tonumber(ARGV[#ARGV])
   keys, offset = ARGV, #ARGV - 1 - keyCount
@@ -145,6 +156,7 @@ local function getWindow(text)
     if algorithm then
       meters = meters or newMeters()
       local meter = { length = tonumber(length), requests = tonumber(requests), capacity = tonumber(capacity) }
+      if time.err then meter.skew = CLIENT_SKEW_MS end
       window = { charge = meters[algorithm], meter = meter, start = 0, length = math.huge }
       windows[text] = window
       return window
@@ -159,6 +171,7 @@ local function getWindow(text)
     window = { start = start, length = finish - start }
     if isExact then
       window.command, window.expiry = 'PEXPIREAT', string.format('%.0f', finish)
+      if time.err then window.command, window.expiry = 'PEXPIRE', string.format('%.0f', finish - now) end
       window.hasLeftovers = now - start < LEFTOVER_MS
     else
       window.command, window.expiry = 'EXPIRE', string.format('%.0f', seconds + ARGV[3])

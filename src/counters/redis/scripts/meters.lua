@@ -3,7 +3,7 @@
 --
 -- Each function takes:
 --   value  the stored value, or false for a new counter
---   meter  the limit's length, requests and capacity
+--   meter  the limit's length, requests and capacity, and optionally `skew`: how far the stored time may be ahead
 --   hits   the hits of one charge, negative for a refund
 --   times  how many such charges to apply, or 0 to read
 --   now    the time in ms
@@ -69,6 +69,7 @@ local function chargeTokenBucket(value, meter, hits, times, now, kind)
       level, updatedAt, expiresAt = list[1], list[2], 0
     end
   end
+  if updatedAt > now and updatedAt - now < (meter.skew or 0) then now = updatedAt end
   local length, requests, capacity = meter.length, meter.requests, meter.capacity
   local full, overdrawn = capacity * length, expiresAt % 1
   if level > full and overdrawn == 0 then level = full end
@@ -165,6 +166,7 @@ local function chargeSlidingWindow(value, meter, hits, times, now, kind)
       version, expiresAt, last, before, newest = read(WINDOW_HEADER, value)
     end
   end
+  if last > slice and last * sliceMs - now < (meter.skew or 0) then slice, now = last, last * sliceMs end
   local older, from = value or rep(EMPTY_SLICE, SLICES), value and OLDER_OFFSET or 1
   if last ~= slice then
     older, before, newest = advance(value, slice - last, before, newest)
