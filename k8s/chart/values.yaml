@@ -53,7 +53,7 @@ extraEnvFrom: []
 quota:
   voters:
     enabled: false
-    replicas: 3            # 1, 3 or 5.
+    replicas: 3            # 1, 3 or 5. To change it, reset the group (docs/guides/global-quotas.md).
     storage: 1Gi
     storageClass: ""       # Defaults to the cluster's default storage class.
   tlsSecret: ""            # A Secret with tls.crt, tls.key and ca.crt, for mTLS between replicas.

@@ -144,6 +144,19 @@ describe('the chart', () => {
     expect(rule['spec']).toEqual(parse(source));
   });
 
+  test('refuses to change the number of running voters', async () => {
+    const buildValues = (replicas: number) => ({
+      quota: { voters: { enabled: true, replicas }, insecure: true },
+    });
+    const running = findManifest(await renderChart(buildValues(3)), 'StatefulSet', 'w-weir-voter');
+    // Without a cluster, `lookup` finds nothing, so an extra object passes the StatefulSet to the check.
+    const check = '{{ include `weir.checkVoterCount` (dict `root` . `running` .Values.global) }}';
+    const upgrade = (replicas: number) =>
+      renderChart({ ...buildValues(replicas), global: running, extraObjects: [{ check }] });
+    await upgrade(3);
+    await expect(upgrade(5)).rejects.toThrow(/cannot change from 3 to 5 .*#reset-the-group/);
+  });
+
   test.each([
     [{ replica: 3 }, 'additional properties'],
     [{ quota: { voters: { enabled: true, replicas: 2 } } }, 'replicas'],

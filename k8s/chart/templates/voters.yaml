@@ -2,6 +2,7 @@
 {{- if not (or (include "weir.quotaTlsSecret" .) .Values.quota.insecure) }}
 {{- fail "quota.voters requires TLS: set quota.tlsSecret or certManager.issuerRef, or set quota.insecure=true if the pod network is trusted" }}
 {{- end }}
+{{- include "weir.checkVoterCount" (dict "root" . "running" (lookup "apps/v1" "StatefulSet" .Release.Namespace (include "weir.voters" .))) }}
 apiVersion: v1
 kind: Service
 metadata:

@@ -21,7 +21,7 @@ import { encodeRecord, type LogRecord } from './log-record.ts';
 import type { LogTail } from './log-writer.ts';
 import { encodeSegmentHeader, SEGMENT_HEADER_BYTES } from './segment.ts';
 import { SegmentSpans } from './segment-spans.ts';
-import { LOST_DISK_ADVICE, StorageError } from './storage-error.ts';
+import { LOST_DISK_ADVICE, RESET_GROUP_ADVICE, StorageError } from './storage-error.ts';
 import type { StorageLimits } from './storage-limits.ts';
 
 /** ext4 creates this directory at the root of every file system. */
@@ -79,7 +79,7 @@ export function assertUsable(
       'other-identity',
       `the Raft group in this directory has the voters ${formatVoterList(storedVoters)}, but QUOTA_PEERS names ${formatVoterList(voters)}. The list cannot be ` +
         'changed, because that could create two separate majorities. Restore QUOTA_PEERS. To change the ' +
-        'voters, start a new group with a different QUOTA_CLUSTER_ID and empty directories on all voters.',
+        `voters, ${RESET_GROUP_ADVICE}`,
     );
   }
   if (firstProblem === undefined) return;

@@ -1,9 +1,9 @@
 /** Storage errors and their translation from system errors. */
 
+export const RESET_GROUP_ADVICE =
+  'reset the group: see docs/guides/global-quotas.md#reset-the-group';
 /** A voter that rejoins without data it acknowledged would break Raft's safety. */
-export const LOST_DISK_ADVICE =
-  'A voter that lost data must not rejoin under the same ID. Restore its original directory, or run without ' +
-  'this voter until you start a new group with a different QUOTA_CLUSTER_ID and empty directories.';
+export const LOST_DISK_ADVICE = `A voter that lost data must not rejoin. Give it back its own directory, never a backup, or ${RESET_GROUP_ADVICE}`;
 
 export type StorageErrorCode =
   /** Another process is using the directory. */

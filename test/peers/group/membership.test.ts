@@ -44,7 +44,7 @@ describe('a voter that lost its disk', () => {
       WAIT_TIMEOUT_MS,
     );
     expect(lost.group.status.failure?.message).toMatch(
-      /voter's data directory is empty, but 'voter-\d' has voted in this group before.*QUOTA_CLUSTER_ID/,
+      /voter's data directory is empty, but 'voter-\d' has voted in this group before.*#reset-the-group/,
     );
     await a.group.stop();
     const restarted = await rig.addVoter(b.id, { directory: rig.getDirectory(b.id) });
@@ -90,7 +90,7 @@ describe('a changed voter list', () => {
       list.push({ id: `voter-${index}`, host: '127.0.0.1', port: await freePort() });
     rig.voters = list;
     await expect(rig.addVoter(first.id, { directory: rig.getDirectory(first.id) })).rejects.toThrow(
-      /has the voters 'voter-1'.*but QUOTA_PEERS names .*QUOTA_CLUSTER_ID/,
+      /has the voters 'voter-1'.*but QUOTA_PEERS names .*#reset-the-group/,
     );
   });
 
