@@ -109,6 +109,8 @@ export interface ReplicaReport {
   readonly replicationProblems?: readonly string[];
   /** The Raft role, such as `leader`, or '' outside a quota group. */
   readonly role: string;
+  /** The sorted IDs in QUOTA_PEERS. Replicas before 0.5.0 omit this. */
+  readonly voters?: readonly string[];
   /** Empty if the replica is ready. */
   readonly whyNotReady: string;
   readonly requestsPerSecond: number;

@@ -51,6 +51,7 @@ export async function createReplica(
     sharedKeyPrefix,
     billing: deps.usage.billing,
   };
+  const whyNotVoting = (): string | null => leasing?.group?.whyNotVoting ?? null;
   const jsonOptions = { ...rateLimit, ...settings.server.json };
   return {
     json:
@@ -72,8 +73,9 @@ export async function createReplica(
     profile: recordProfile,
     isHealthy: () => health.isHealthy,
     whyUnhealthy: () => null,
-    role: () => leasing?.group?.status.raft?.role ?? null,
-    whyNotReady: () => (health.isReady ? null : health.whyNotReady),
+    role: () => (whyNotVoting() === null ? (leasing?.group?.status.raft?.role ?? null) : null),
+    // gRPC health ignores the voter, because the replica can still serve requests.
+    whyNotReady: () => (health.isReady ? whyNotVoting() : health.whyNotReady),
     isStoreUnresponsive: () => redis?.pings?.isAnyUnresponsive === true,
     listStatLines: () => telemetry.listStatLines(),
     renderPageChunks: () => telemetry.renderPageChunks(),

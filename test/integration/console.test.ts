@@ -383,6 +383,7 @@ describeWithChromium('the console', (executablePath) => {
     await visit('Overview');
     await redis.kill();
     await page.getByRole('alert').getByText('Redis is unavailable').waitFor();
+    await page.locator('.banner').getByText('enforced approximately').waitFor();
     await audit();
     // After a stall, a notice about a missing replica can come first.
     await page.locator('.banner a[href$="section=redis"]').first().click();

@@ -41,6 +41,8 @@ export interface FleetReports {
   readonly reports: readonly ReplicaReport[];
   /** Why the other replicas are unreachable, or null. */
   readonly channelError: string | null;
+  /** False if only this replica can report, for example without Redis. */
+  readonly isComplete: boolean;
 }
 
 interface Listener {
@@ -98,7 +100,12 @@ export class LiveMonitor {
     for (const [id, { receivedAt }] of this.#reports)
       if (now - receivedAt > REPORT_TTL_MS) this.#reports.delete(id);
     const reports = [...this.#reports.values()].map(({ report }) => report);
-    return { reports, channelError: this.#channelError };
+    const channelError = this.#channelError;
+    return {
+      reports,
+      channelError,
+      isComplete: this.#deps.channel !== null && channelError === null,
+    };
   }
 
   /** Returns the decisions since the listener's previous call, or null if there are too many listeners. */

@@ -11,6 +11,7 @@ import type { Override } from '../../overrides/override-set.ts';
 import type { ReplicaReport } from '../../replica/live.ts';
 import type { Replica } from '../../replica/replica.ts';
 import { type CustomerSummary, POLLED_LAG, summarizeCustomers } from './customer-summary.ts';
+import { buildOutageNotices, buildVoterNotices } from './enforcement-notices.ts';
 import type { FleetReports } from './live-monitor.ts';
 import { buildReplicaNotices, buildReplicationNotices, type Notice } from './replica-notices.ts';
 import type { ReplicaRegistry } from './replica-registry.ts';
@@ -36,7 +37,7 @@ type DomainFilter = (domain: string) => boolean;
 
 /** `domains` lists the domains that the caller may see, or is null for all. The notices reveal no other domain. */
 export async function buildNotices(
-  { reports, channelError }: FleetReports,
+  { reports, channelError, isComplete }: FleetReports,
   deps: NoticeDependencies,
   domains: readonly string[] | null,
 ): Promise<readonly Notice[]> {
@@ -50,7 +51,10 @@ export async function buildNotices(
   const isAnyModeForced = deps.overrides.set.overrides.some(({ what }) => what.kind === 'force');
   const listing = channelError === null ? await deps.registry?.list() : undefined;
   return [
-    ...(channelError === null ? [] : [unreachable]),
+    ...(channelError === null
+      ? []
+      : [unreachable, ...buildOutageNotices(deps.ruleSource.current, canSeeDomain)]),
+    ...(isComplete ? buildVoterNotices(reports) : []),
     ...(listing ? buildReplicaNotices(listing, reports, deps.overrides.set.overrides.length) : []),
     ...buildReplicationNotices(reports),
     ...reportForcedModes(deps, canSeeDomain),

@@ -53,6 +53,7 @@ export class ReplicaReporter {
   readonly name: string;
   readonly #deps: ReporterDependencies;
   readonly #isGlobalShadowMode: boolean;
+  readonly #voters: readonly string[];
   readonly #startedMs = wallNow() - Math.round(process.uptime() * 1000);
   readonly #hash = new RuleSetHash();
   #hashedRuleSet: RuleSet | null = null;
@@ -63,6 +64,7 @@ export class ReplicaReporter {
     const port = grpc.kind === 'tcp' && grpc.port !== DEFAULT_GRPC_PORT ? `:${grpc.port}` : '';
     this.name = quota.peers.length > 0 ? quota.nodeId : `${hostname()}${port}`;
     this.#deps = deps;
+    this.#voters = quota.peers.map(({ id }) => id).toSorted();
     this.#isGlobalShadowMode = modes.shadow;
   }
 
@@ -100,6 +102,7 @@ export class ReplicaReporter {
       limitsProblem: rules.problem ?? '',
       replicationProblems: replication?.health.messages ?? [],
       role: replica.role() ?? '',
+      voters: this.#voters,
       whyNotReady: replica.whyNotReady() ?? '',
       requestsPerSecond: requests / seconds,
       refusedPerSecond: (currentTotals.rejected - previousTotals.rejected) / seconds,

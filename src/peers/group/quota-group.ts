@@ -169,6 +169,16 @@ export class QuotaGroup {
     };
   }
 
+  /** Why this voter does not count toward a majority. Null if it does, or if this replica is not a listed voter. */
+  get whyNotVoting(): string | null {
+    if (this.#options.voters.length === 0 || !isVoter(this.#options)) return null;
+    const failure = this.#voterFailure ?? this.#voterRole?.lostDisk;
+    if (failure) return `the quota voter is not running: ${failure.message}`;
+    return this.#voterRole?.hasJoined === true
+      ? null
+      : 'the quota voter has not joined the group: every voter must be running, with the same QUOTA_PEERS';
+  }
+
   /** This voter's applied ledger, or null on a non-voter. */
   get ledger(): Ledger | null {
     return this.#voterRole?.voter.ledger ?? null;

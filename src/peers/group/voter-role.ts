@@ -138,6 +138,11 @@ export class VoterRole implements LocalVoter {
     return this.#lostDisk;
   }
 
+  /** False while the disk is empty and the other voters have not agreed to start a new group. */
+  get hasJoined(): boolean {
+    return this.#bootstrap.standing !== 'new';
+  }
+
   /** See PeerServer.reloadTls. */
   reloadTls(tls: PeerTls): void {
     this.#server?.reloadTls(tls);

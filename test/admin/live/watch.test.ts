@@ -123,6 +123,29 @@ test('a replica reports its own status without Redis and during a Redis outage',
   ]);
 });
 
+test('says which limits are still enforced during a Redis outage', async () => {
+  const rules = ['local', 'local', 'open', 'closed', 'error'].map(
+    (mode, index) =>
+      `  - { key: k${index}, on_store_failure: ${mode}, rate_limit: { unit: day, requests_per_unit: 1 } }\n`,
+  );
+  const unlimited = '  - { key: free, rate_limit: { unlimited: true } }\n';
+  const files = { 'shop.yaml': `domain: shop\ndescriptors:\n${rules.join('')}${unlimited}` };
+  const redis = await startOwnRedis();
+  const replica = await startAdminReplica({ files, redisPort: redis.port });
+  await redis.stop();
+  const notices = await until(
+    async () =>
+      (await replica.weir('status')).filter((line) => String(line).startsWith('! without')),
+    (lines) => lines.length > 0,
+  );
+  expect(notices.map(String).toSorted()).toEqual([
+    '! without Redis, 1 limit is failing closed, so requests are rejected (mode closed)',
+    '! without Redis, 1 limit is not enforced, so requests are allowed (mode open)',
+    "! without Redis, 1 limit is returning errors, so Envoy's failure_mode_deny decides (mode error)",
+    '! without Redis, 2 limits are enforced approximately, with each replica allowing its share (mode local)',
+  ]);
+});
+
 test('reports dropped lines, idle periods and usage errors', async () => {
   const replica = await startAdminReplica({ files: FILES });
   const idleTail = startTail(replica, 'shopp');

@@ -1,0 +1,49 @@
+/** Reports what a Redis outage or a missing voter means for the limits, for `weir status` and the console. */
+
+import { formatCount } from '../../core/format-count.ts';
+import type { RuleSet } from '../../core/rules/rule-set.ts';
+import { FAILURE_MODES, type FailureMode } from '../../core/verdict/failure-mode.ts';
+import type { ReplicaReport } from '../../replica/live.ts';
+import type { Notice } from './replica-notices.ts';
+
+const EFFECTS: Readonly<Record<FailureMode, string>> = {
+  local: 'enforced approximately, with each replica allowing its share',
+  open: 'not enforced, so requests are allowed',
+  closed: 'failing closed, so requests are rejected',
+  error: "returning errors, so Envoy's failure_mode_deny decides",
+};
+
+/** Returns one notice per failure mode in use. Leased limits are left out, because they do not need Redis. */
+export function buildOutageNotices(
+  ruleSet: RuleSet | null,
+  canSeeDomain: (domain: string) => boolean,
+): Notice[] {
+  const counts = { local: 0, open: 0, closed: 0, error: 0 };
+  for (const { domain, rules } of ruleSet?.domains.values() ?? []) {
+    if (!canSeeDomain(domain)) continue;
+    for (const { limit, tally } of rules)
+      if (tally !== null && !limit.isLeased) counts[limit.failureMode] += 1;
+  }
+  return FAILURE_MODES.filter((mode) => counts[mode] > 0).map((mode) => {
+    const subject = `${formatCount(counts[mode], 'limit')} ${counts[mode] === 1 ? 'is' : 'are'}`;
+    return { text: `without Redis, ${subject} ${EFFECTS[mode]} (mode ${mode})`, runbook: '' };
+  });
+}
+
+/**
+ * Reports each voter list (QUOTA_PEERS) that names a voter which is down, has another list, or has no Raft role. A
+ * replica in a quota group is named after its node ID. Reports of release 0.4.0 have no list, and match every list.
+ */
+export function buildVoterNotices(reports: readonly ReplicaReport[]): Notice[] {
+  const lists = new Set(reports.flatMap(({ voters = [] }) => voters.join() || []));
+  return [...lists].flatMap((list) => {
+    const working = reports.filter(
+      ({ role, voters }) => role !== '' && (voters?.join() ?? list) === list,
+    );
+    const ids = list.split(',');
+    const missing = ids.filter((id) => !working.some(({ name }) => name === id));
+    if (missing.length === 0) return [];
+    const text = `only ${ids.length - missing.length} of ${ids.length} quota voters work: check ${missing.join(', ')}`;
+    return [{ text, runbook: 'quota-voter' }];
+  });
+}
