@@ -14,7 +14,7 @@ descriptors:
     rate_limit: { name: monthly, unit: month, starts_on: 1, requests_per_unit: 10, plans: { pro: 30, top: unlimited }, keep_periods: 3 }
     descriptors:
       - key: model
-        rate_limit: { name: per-model, unit: month, starts_on: 1, requests_per_unit: 5, plans: { pro: 20, top: unlimited } }
+        rate_limit: { name: per-model, unit: month, starts_on: 1, keep_periods: 1, requests_per_unit: 5, plans: { pro: 20, top: unlimited } }
   - key: route
     value: search
     descriptors:
@@ -54,6 +54,10 @@ test("a customer's plan and block reach every descriptor with the entry, on ever
   await until(async () => (await other.explain(SMALL)).includes("plan 'pro': 20/month"), Boolean);
   expect(await countAllowed(other, 30, 'customer=ann', SMALL)).toBe(20);
   expect(await countAllowed(shop, 30, 'customer=bob', 'customer=bob,model=small')).toBe(5);
+  await until(
+    async () => (await shop.run('usage shop --limit per-model')).join('\n'),
+    (text) => /ann.* 20\b.* pro/.test(text),
+  );
 
   await shop.change('block shop customer=eve');
   expect(await shop.send(1, 'customer=eve,model=small')).toBe(429);

@@ -79,7 +79,7 @@ test.each([
   ['requests_per_unit: 5000000000, quota: leased', 'cannot exceed 4294967295 with quota: leased'],
   [
     'requests_per_unit: 1, algorithm: sliding_window, plans: {a: 5000000000}',
-    "a must be an integer from 0 to 4294967295, not '5000000000'",
+    "a must be unlimited or an integer from 0 to 4294967295, not '5000000000'",
   ],
 ])('%s', (fields, problem) => {
   const text = `domain: d\ndescriptors: [{key: k, rate_limit: {unit: month, ${fields}}}]\n`;
