@@ -3,8 +3,9 @@ tests:
   five failed logins block the address for an hour:
     - masked_remote_address=192.0.2.7/32: costs 0, 100 pass
     - masked_remote_address=192.0.2.7/32,weir_cost=reported: costs 5
+    - wait: 11m
     - masked_remote_address=192.0.2.7/32: costs 0, refused
-    - wait: 59m
+    - wait: 48m
     - masked_remote_address=192.0.2.7/32: costs 0, refused
     - wait: 1m
     - masked_remote_address=192.0.2.7/32: costs 0, passes
