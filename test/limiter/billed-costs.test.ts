@@ -64,7 +64,9 @@ test('ignores the marker of an earlier recipe once the rule declares its costs',
   const replica = await start(formatFile('', `key: user, charge: all, ${DAILY}`));
   const { send, allowed, counts } = replica;
   const explainCosts = async (descriptor = 'user=ann') =>
-    (await replica.weir('explain', 'shop', descriptor)).map(String).find((line) => line.startsWith('costs:'));
+    (await replica.weir('explain', 'shop', descriptor))
+      .map(String)
+      .find((line) => line.startsWith('costs:'));
   expect(await explainCosts()).toBe(
     'costs: upfront, inferred because the rule has no recent zero-hit check',
   );
