@@ -32,7 +32,7 @@ export interface ExplainDependencies extends BlockSources {
   readonly rules: Pick<RuleSource, 'current'>;
   readonly overrides: OverrideSource;
   readonly requestLimits: Pick<RequestLimitLog, 'find'>;
-  readonly limiter?: Pick<Limiter, 'findInferenceEnd'>;
+  readonly limiter: Pick<Limiter, 'findInferenceEnd'>;
 }
 
 /** `text` is `key=value,key=value`. */
@@ -108,7 +108,7 @@ async function addInferredCosts(
   { limiter }: ExplainDependencies,
 ): Promise<Explanation> {
   const { costs, limits } = explanation;
-  if (costs?.source !== 'inferred' || limiter === undefined) return explanation;
+  if (costs?.source !== 'inferred') return explanation;
   const end = await limiter.findInferenceEnd(domain, limits[0]?.rule as Rule);
   if (end === null) return { ...explanation, costs: { ...costs, treatedAs: 'upfront' } };
   const until = new Date(Math.round(end / 1000) * 1000).toISOString().replace('.000', '');

@@ -49,7 +49,7 @@ test.each(['1', '2'])(
       'limit: 3 per year',
       'counter: y4:shop,4:user=ann',
       'on store failure: local',
-      expect.stringMatching(/^costs: .*inferred/),
+      'costs: upfront, inferred because the rule has no recent zero-hit check',
       expect.stringMatching(new RegExp(`^count: ${count}${used}, the window ends in \\d+ \\w+$`)),
     ];
     expect(await explain(...from, 'user=ann')).toEqual({
