@@ -7,16 +7,15 @@
 # `replaces`. For `rateLimit: { type: Global }`, see envoy-gateway-values.yaml. You can use both, with a separate Weir
 # deployment for each.
 #
-# A patch selects a listener by name, and Envoy Gateway has two naming schemes. This file has a policy for each, so that
-# limits still apply after the scheme changes:
+# A port without its own patch is not limited. A patch selects a listener by name, and Envoy Gateway has two naming
+# schemes. This file has a policy for each, so that limits still apply after the scheme changes:
 #
 #   policy             listener name                HTTP/3 listener   applies when the XDSNameSchemeV2 runtime flag is
 #   weir-listener-v1   NAMESPACE/GATEWAY/LISTENER   ...-quic          off (the default up to and including 1.10.0)
 #   weir-listener-v2   tcp-PORT                     udp-PORT          on (announced as a future default)
 #
-# Check `kubectl get envoypatchpolicy --namespace default --output yaml` after applying this file and after each Envoy
-# Gateway upgrade. The policy `weir` and one listener policy must be Programmed; the other reports ResourceNotFound. If
-# both report it, nothing is limited: `egctl config envoy-proxy listener` shows the actual names.
+# `egctl config envoy-proxy listener` shows the actual names. A policy's status cannot reveal a port that has no patch, so
+# run the guide's check on every listener after applying this file, adding a listener or upgrading Envoy Gateway.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -24,7 +23,9 @@ metadata:
   namespace: weir
 data:
   envoy-gateway.yaml: |
+    # This must equal the filter's domain below. Recipes say `shop`.
     domain: envoy-gateway
+    costs: upfront
     descriptors:
       # One counter per user.
       - key: user
@@ -51,7 +52,7 @@ data:
     extensionApis:
       enableEnvoyPatchPolicy: true
 ---
-# 2. Add the cluster and the filter for the listener `http` (port 80) of Gateway `eg` in namespace `default`.
+# 2. Add the cluster and the filter for the listeners `http` (port 80) and `https` (port 443) of Gateway `default/eg`.
 # The policies are in one List so that they can share YAML anchors.
 apiVersion: v1
 kind: List
@@ -73,7 +74,7 @@ items:
               name: weir
               type: STRICT_DNS
               connect_timeout: 0.25s
-              lb_policy: ROUND_ROBIN
+              lb_policy: RANDOM
               load_assignment:
                 cluster_name: weir
                 endpoints:
@@ -115,8 +116,7 @@ items:
       type: JSONPatch
       jsonPatches:
         - type: type.googleapis.com/envoy.config.listener.v3.Listener
-          # HTTPS listeners that share a port are merged and named after the first.
-          # For HTTP/3, add a second patch to both listener policies, with the names in the table above.
+          # Each port needs one patch in both listener policies, and HTTP/3 needs another (see the table above).
           name: default/eg/http
           operation: &add-filter
             op: add
@@ -145,6 +145,15 @@ items:
                       retry_on: connect-failure,refused-stream,reset-before-request
                       num_retries: 3
                       retry_back_off: { base_interval: 0.005s, max_interval: 10s }
+                      retry_host_predicate:
+                        - name: envoy.retry_host_predicates.previous_hosts
+                          typed_config:
+                            "@type": type.googleapis.com/envoy.extensions.retry.host.previous_hosts.v3.PreviousHostsPredicate
+                      host_selection_retry_max_attempts: 10
+        - type: type.googleapis.com/envoy.config.listener.v3.Listener
+          # Listeners that share a port are merged and named after the first.
+          name: default/eg/https
+          operation: *add-filter
   - apiVersion: gateway.envoyproxy.io/v1alpha1
     kind: EnvoyPatchPolicy
     metadata: { name: weir-listener-v2, namespace: default }
@@ -155,4 +164,7 @@ items:
         - type: type.googleapis.com/envoy.config.listener.v3.Listener
           # The number is the port of the Gateway's listener.
           name: tcp-80
+          operation: *add-filter
+        - type: type.googleapis.com/envoy.config.listener.v3.Listener
+          name: tcp-443
           operation: *add-filter

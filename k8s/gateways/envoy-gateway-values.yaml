@@ -1,8 +1,6 @@
 # Values for Envoy Gateway's Helm chart that replace its global rate limit service with Weir. Your BackendTrafficPolicy
-# objects don't change: Weir receives their limits from Envoy Gateway over xDS.
-#
-#   helm upgrade eg oci://docker.io/envoyproxy/gateway-helm --namespace envoy-gateway-system \
-#     --reuse-values --values envoy-gateway-values.yaml
+# objects don't change: Weir receives their limits from Envoy Gateway over xDS. docs/getting-started/envoy-gateway.md has
+# the command.
 #
 # Without Helm, copy the contents of `envoyGateway` into the envoy-gateway-config ConfigMap, set
 # rateLimitDeployment.container.image, and restart the envoy-gateway Deployment.
@@ -23,12 +21,19 @@ config:
       kubernetes:
         rateLimitDeployment:
           replicas: 2
+          pod:
+            # The root file system is read-only. This volume outlives a container, but not its pod. If you use customer
+            # records, enable Redis persistence, or replace the volume with a ReadWriteMany persistentVolumeClaim.
+            volumes: [{ name: snapshots, emptyDir: {} }]
+            securityContext: { fsGroup: 65534 }
           container:
+            volumeMounts: [{ name: snapshots, mountPath: /var/lib/weir }]
             env:
               # Half of Envoy's timeout above.
               - { name: REDIS_TIMEOUT, value: 50ms }
-              # Keep this equal to the number of replicas.
-              - { name: LOCAL_LIMITER_REPLICAS, value: "2" }
+              # With these copies, a replica can restart while Envoy Gateway or Redis is unavailable.
+              - { name: XDS_SNAPSHOT_FILE, value: /var/lib/weir/xds-limits }
+              - { name: SNAPSHOT_DIR, value: /var/lib/weir }
               # Gives Envoy time to learn that a pod is terminating.
               - { name: DRAIN_DELAY, value: 5s }
               # Recycles Envoy's connections, so that new replicas receive traffic.

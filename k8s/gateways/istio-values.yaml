@@ -1,7 +1,6 @@
 # Makes an Istio gateway export Envoy's rate limit statistics. Istio drops them by default, and then the WeirBypassed
-# alert cannot fire. These are values for Istio's gateway chart, to use together with istio.yaml:
-#
-#   helm upgrade istio-ingressgateway istio/gateway --namespace istio-system --reuse-values --values istio-values.yaml
+# alert cannot fire. These are values for Istio's gateway chart, to use together with istio.yaml.
+# docs/getting-started/istio.md has the command.
 #
 # With istioctl, put `podAnnotations` under `spec.components.ingressGateways[].k8s` in the IstioOperator. Envoy reads the
 # matcher only at startup, so an EnvoyFilter cannot set it and the gateway pods must restart.

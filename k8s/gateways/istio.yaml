@@ -1,8 +1,8 @@
 # Adds Envoy's rate limit filter to an Istio ingress gateway. See docs/getting-started/istio.md.
 #
 # Install Weir in the namespace weir (docs/guides/kubernetes.md) with --set limits.existingConfigMap=gateway-limits and
-# --set redis.timeout=50ms, which is half of the 100 ms timeout below. Istio balances across the pods and provides mTLS,
-# so it doesn't need the headless Service.
+# --set redis.timeout=50ms, which is half of the 100 ms timeout below. Istio balances across the pods, so it doesn't need
+# the headless Service. The calls are plaintext, because these steps don't add Weir's pods to the mesh.
 #
 # Also apply istio-values.yaml. Without its proxyStatsMatcher, Istio drops Envoy's rate limit statistics and the
 # WeirBypassed alert cannot fire.
@@ -10,8 +10,8 @@
 # If you limit individual paths, set `meshConfig.pathNormalization.normalization: DECODE_AND_MERGE_SLASHES` in Istio. By
 # default, //login bypasses a limit on /login.
 #
-# Istio passes these patches to Envoy unchanged. If Envoy rejects them, `istioctl proxy-status` and the gateway's log
-# report it.
+# Istio silently drops the fields of a patch that its version doesn't know, so check a recipe's minimum version first
+# (docs/guides/recipes.md#istio-and-envoy-gateway). If Envoy rejects a patch, `istioctl proxy-status` reports it.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -19,7 +19,9 @@ metadata:
   namespace: weir
 data:
   istio.yaml: |
+    # This must equal the filter's domain below. Recipes say `shop`.
     domain: istio
+    costs: upfront
     descriptors:
       # One counter per user.
       - key: user
@@ -33,8 +35,13 @@ apiVersion: networking.istio.io/v1alpha3
 kind: EnvoyFilter
 metadata:
   name: weir
+  # The namespace of the gateway's pods.
   namespace: istio-system
+  annotations:
+    # With PILOT_FILTER_GATEWAY_CLUSTER_CONFIG=true, the gateway would otherwise have no cluster for Weir and fail open.
+    envoyfilter.istio.io/referenced-services: weir/weir.weir.svc.cluster.local
 spec:
+  # These labels must match the gateway's pods, or the gateway gets no filter and no error.
   workloadSelector:
     labels: { istio: ingressgateway }
   configPatches:
@@ -65,7 +72,12 @@ spec:
                   retry_on: connect-failure,refused-stream,reset-before-request
                   num_retries: 3
                   retry_back_off: { base_interval: 0.005s, max_interval: 10s }
-    # The descriptors for every route of the gateway. To select one host, use `vhost: { name: "shop.example:80" }`.
+                  retry_host_predicate:
+                    - name: envoy.retry_host_predicates.previous_hosts
+                      typed_config:
+                        "@type": type.googleapis.com/envoy.extensions.retry.host.previous_hosts.v3.PreviousHostsPredicate
+                  host_selection_retry_max_attempts: 10
+    # The descriptors for every route of the gateway, on all ports and hosts.
     - applyTo: VIRTUAL_HOST
       match:
         context: GATEWAY
@@ -90,7 +102,7 @@ metadata:
 spec:
   host: weir.weir.svc.cluster.local
   trafficPolicy:
-    loadBalancer: { simple: ROUND_ROBIN }
+    loadBalancer: { simple: RANDOM }
     connectionPool:
       http: { maxRetries: 256, http2MaxRequests: 100000, http1MaxPendingRequests: 100000 }
     outlierDetection:

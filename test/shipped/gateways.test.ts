@@ -113,9 +113,9 @@ test('the Service has the address that Envoy AI Gateway expects', async () => {
 
 test('Weir accepts the environment that Envoy Gateway sets', () => {
   const { config } = parse(readExample('envoy-gateway-values.yaml'));
-  const { replicas, container } = config.envoyGateway.provider.kubernetes.rateLimitDeployment;
+  const { container } = config.envoyGateway.provider.kubernetes.rateLimitDeployment;
   const own = Object.entries(ENVOY_GATEWAY.env).map(([name, value]) => ({ name, value }));
-  const { settings, notes } = parseEnv([...own, ...container.env]);
+  const { notes } = parseEnv([...own, ...container.env]);
   expect(notes).toEqual([
     expect.stringContaining('FORCE_START_WITHOUT_INITIAL_CONFIG'),
     // envoyproxy/ratelimit ignores this variable too.
@@ -123,7 +123,6 @@ test('Weir accepts the environment that Envoy Gateway sets', () => {
     // These values also raise Envoy's timeout, which Weir cannot detect.
     expect.stringContaining('REDIS_TIMEOUT=50ms: Envoy waits 20ms'),
   ]);
-  expect(settings.counters.localReplicas).toBe(replicas);
 });
 
 function parseEnv(env: readonly Manifest[]) {
