@@ -1,5 +1,5 @@
 /**
- * Checks that Envoy 1.40 accepts every bootstrap in `envoy/` and every gateway patch, and that each bootstrap matches
+ * Checks that Envoy 1.40 accepts every bootstrap in `envoy/`, and that each bootstrap matches
  * its limits file.
  */
 import { spawnSync } from 'node:child_process';
@@ -11,10 +11,9 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
 import { SLOT_KEY } from '../../../src/core/verdict/slots.ts';
 import { useTestCertificates } from '../../support/docs/certificates.ts';
-import { listRecipes, RECIPES_PAGE } from '../../support/docs/limits-page.ts';
+import { listRecipes } from '../../support/docs/limits-page.ts';
 import { describeWithEnvoy } from '../../support/parts.ts';
 import {
-  type Bootstrap,
   ENVOY_DIR,
   listHttpFilters,
   readBootstrap,
@@ -31,12 +30,6 @@ const FILES = [
 ];
 const VALIDATE_MS_MAX = 60_000;
 
-/** A fragment that a control plane adds to Envoy's configuration. */
-interface Patch {
-  readonly target: 'cluster' | 'http filter' | 'virtual host' | 'route';
-  readonly value: Record<string, unknown>;
-}
-
 /** A resource with a third-party schema. */
 type Resource = ReturnType<typeof parse>;
 
@@ -45,63 +38,6 @@ function readResources(file: string, kind: string): Resource[] {
     .map((document): Resource => document.toJS())
     .flatMap((resource): Resource[] => resource.items ?? [resource])
     .filter((resource) => resource.kind === kind);
-}
-
-const ISTIO_TARGETS: Record<string, Patch['target']> = {
-  CLUSTER: 'cluster',
-  HTTP_FILTER: 'http filter',
-  VIRTUAL_HOST: 'virtual host',
-};
-
-function istioPatches(): Patch[] {
-  return readResources('istio.yaml', 'EnvoyFilter')
-    .flatMap((resource): Resource[] => resource.spec.configPatches)
-    .map(({ applyTo, patch }) => ({
-      target: ISTIO_TARGETS[applyTo] as Patch['target'],
-      value: patch.value,
-    }));
-}
-
-/** Returns the patches that Envoy Gateway applies when its listener has this name. It skips the others. */
-function gatewayPatches(listener: string): Patch[] {
-  return readResources('envoy-gateway-patch.yaml', 'EnvoyPatchPolicy')
-    .flatMap((resource): Resource[] => resource.spec.jsonPatches)
-    .filter(({ type, name }) => !type.endsWith('.Listener') || name === listener)
-    .map(({ type, operation }) => ({
-      target: type.endsWith('.Cluster') ? 'cluster' : 'http filter',
-      value: operation.value,
-    }));
-}
-
-/** Returns the single-route Istio patch from docs/guides/recipes.md. */
-function routePatch(): Patch {
-  const [, text = ''] = /^```yaml\n(- applyTo: HTTP_ROUTE\n[^]*?)^```$/m.exec(RECIPES_PAGE) ?? [];
-  const [{ patch }] = parse(text);
-  return { target: 'route', value: patch.value };
-}
-
-/** The basic bootstrap, with its rate limits and filter taken from the patches instead. */
-function applyPatches(patches: readonly Patch[]): Bootstrap {
-  const bootstrap: Resource = readBootstrap('basic.yaml');
-  const { listeners, clusters } = bootstrap.static_resources;
-  const connection = listeners[0].filter_chains[0].filters[0].typed_config;
-  const [host] = connection.route_config.virtual_hosts;
-  delete host.routes[0].route.rate_limits;
-  connection.http_filters = connection.http_filters.filter(
-    (filter: Resource) => filter.name !== 'envoy.filters.http.ratelimit',
-  );
-  for (const { target, value } of patches) {
-    if (target === 'cluster') clusters.splice(clusters.findIndex(isWeir), 1, value);
-    if (target === 'http filter') connection.http_filters.unshift(value);
-    if (target === 'virtual host') Object.assign(host, value);
-    if (target === 'route') Object.assign(host.routes[0].route, value['route']);
-  }
-  // If no patch defines the cluster, the mesh generates it from the Service.
-  const service = connection.http_filters[0].typed_config.rate_limit_service.grpc_service;
-  const weir = clusters.find(isWeir);
-  weir.name = service.envoy_grpc.cluster_name;
-  weir.load_assignment.cluster_name = weir.name;
-  return bootstrap;
 }
 
 function isWeir(cluster: Resource): boolean {
@@ -126,30 +62,6 @@ describeWithEnvoy('bootstraps', (envoyPath) => {
     writeFileSync(path, useTestCertificates(readFileSync(ENVOY_DIR + file, 'utf8')));
     expect(validate(path)).toBe(`configuration '${path}' OK`);
   });
-
-  test.each([
-    ['istio.yaml', istioPatches, ['http filter', 'virtual host']],
-    [
-      'envoy-gateway-patch.yaml with the original listener names',
-      () => gatewayPatches('default/eg/http'),
-      ['cluster', 'http filter'],
-    ],
-    [
-      'envoy-gateway-patch.yaml with XDSNameSchemeV2',
-      () => gatewayPatches('tcp-80'),
-      ['cluster', 'http filter'],
-    ],
-    [
-      'istio.yaml with a patch of the recipes',
-      () => [...istioPatches(), routePatch()],
-      ['http filter', 'virtual host', 'route'],
-    ],
-  ])('Envoy accepts what %s adds to its configuration', (file, patches, targets) => {
-    expect(patches().map((patch) => patch.target)).toEqual(targets);
-    const path = join(dir, `${file}.json`);
-    writeFileSync(path, JSON.stringify(applyPatches(patches())));
-    expect(validate(path)).toBe(`configuration '${path}' OK`);
-  });
 });
 
 describe("copies of Weir's cluster", () => {
@@ -163,8 +75,8 @@ describe("copies of Weir's cluster", () => {
   });
 
   test('envoy-gateway-patch.yaml has the settings of basic.yaml', () => {
-    const patch = gatewayPatches('tcp-80').find(({ target }) => target === 'cluster');
-    expect(patch?.value).toEqual(expected);
+    const [{ spec }] = readResources('envoy-gateway-patch.yaml', 'EnvoyPatchPolicy');
+    expect(spec.jsonPatches[0].operation.value).toEqual(expected);
   });
 });
 

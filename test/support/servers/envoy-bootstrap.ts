@@ -75,7 +75,7 @@ export function createTestBootstrap(
  * Sets every timeout to two minutes. With the shipped values, a 1 s stall of Weir fails the HTTP/2 keepalive, so Envoy
  * closes the connection and fails open for the calls in flight.
  */
-function lengthenTimeouts(bootstrap: Bootstrap): Bootstrap {
+export function lengthenTimeouts(bootstrap: Bootstrap): Bootstrap {
   const text = JSON.stringify(bootstrap).replaceAll(/timeout":"[\d.]+s"/g, 'timeout":"120s"');
   return JSON.parse(text) as Bootstrap;
 }

@@ -1,0 +1,80 @@
+/** Replays the gateways' output for the guides that use limits files, with three recipes on routes of their own. */
+import { expect, onTestFinished, test } from 'vitest';
+import { stringify } from 'yaml';
+import { runAdminCli, startOwnRedis } from '../../support/admin-replica.ts';
+import { freePort } from '../../support/free-ports.ts';
+import { describeWithEnvoy } from '../../support/parts.ts';
+import { startService } from '../../support/service.ts';
+import { ensureTimeInWindow } from '../../support/window.ts';
+import { ReplayedGateway } from './replay.ts';
+import { buildLimits, findGuideBlock, readRecording, SCENARIOS } from './scenarios.ts';
+
+const ORIGINS = ['http://shop.example', 'https://shop.example', 'https://api.example'];
+const repeat = (count: number, status: number): number[] => Array(count).fill(status);
+
+describeWithEnvoy('recorded gateways with limits files', (envoyPath) => {
+  async function start(name: keyof typeof SCENARIOS, limits: object) {
+    const ADMIN_PORT = String(await freePort());
+    const weir = await startService({
+      files: { 'gateway.yaml': stringify(limits).replaceAll('unit: minute\n', 'unit: day\n') },
+      redisPort: (await startOwnRedis()).port,
+      env: { ADMIN_PORT },
+    });
+    onTestFinished(() => weir[Symbol.asyncDispose]());
+    const gateway = await ReplayedGateway.start(envoyPath, readRecording(name), weir.ports.grpc);
+    return { gateway, readStatus: () => runAdminCli({ ADMIN_PORT }, ['status']) };
+  }
+
+  test.each(['istio', 'envoy-gateway-patch', 'envoy-gateway-patch-v2'] as const)(
+    '%s',
+    async (name) => {
+      await ensureTimeInWindow(86_400, 120);
+      const kind = SCENARIOS[name]().gateway;
+      const { gateway, readStatus } = await start(name, buildLimits(kind));
+      expect(await gateway.runGuideCheck(kind)).toBe(findGuideBlock(kind, '200 429'));
+
+      // The check exhausted this user's limit, which applies on every listener and every patched route.
+      const exhausted = { 'x-user-id': 'http://shop.example/' };
+      for (const origin of ORIGINS) {
+        for (const path of ['/', '/login', '/signin', '/upload'])
+          expect(await gateway.send(1, origin + path, exhausted), origin + path).toEqual([429]);
+      }
+
+      for (const [index, origin] of ORIGINS.slice(0, 2).entries()) {
+        const client = { 'x-forwarded-for': `192.0.2.${index + 1}` };
+        expect(await gateway.send(6, `${origin}/login`, client)).toEqual([...repeat(5, 200), 429]);
+        expect(await gateway.send(1, `${origin}//login`, client)).toEqual([429]);
+
+        const failing = { ...client, 'x-answer': '401' };
+        const attempts = await gateway.sendReported(6, `${origin}/signin`, failing);
+        expect(attempts).toEqual([...repeat(5, 401), 429]);
+        expect(await gateway.send(1, `${origin}/cart`, client)).toEqual([200]);
+
+        const tenant = { 'x-tenant-id': origin };
+        const openUpload = () =>
+          gateway.open(`${origin}/upload`, { ...tenant, 'x-seconds': '600' });
+        const uploads = await Promise.all(repeat(20, 0).map(openUpload));
+        expect(uploads.map(({ statusCode }) => statusCode)).toEqual(repeat(20, 200));
+        expect(await gateway.send(1, `${origin}/upload`, tenant)).toEqual([429]);
+        for (const upload of uploads) upload.destroy();
+        await expect.poll(() => gateway.send(1, `${origin}/upload`, tenant)).toEqual([200]);
+      }
+      expect((await readStatus()).filter((line) => String(line).includes('not limited'))).toEqual(
+        [],
+      );
+    },
+  );
+
+  test("weir status explains why a recipe's unchanged domain limits nothing", async () => {
+    const { gateway, readStatus } = await start('istio', {
+      ...buildLimits('istio'),
+      domain: 'shop',
+    });
+    expect(await gateway.send(6, 'http://shop.example/login')).toEqual(repeat(6, 200));
+    await expect
+      .poll(readStatus)
+      .toContainEqual(
+        expect.stringMatching(/domain 'istio' are not limited.*nearest domain is 'shop'/),
+      );
+  });
+});

@@ -1,0 +1,103 @@
+/** Replays Envoy Gateway's output for BackendTrafficPolicies. Weir gets the recorded environment and xDS limits. */
+import { fromJson } from '@bufbuild/protobuf';
+import { ServerCredentials } from '@grpc/grpc-js';
+import { expect, onTestFinished, test } from 'vitest';
+import { RateLimitConfigSchema } from '../../../src/gen/ratelimit/config/ratelimit/v3/rls_conf_pb.ts';
+import { startOwnRedis } from '../../support/admin-replica.ts';
+import { freePort } from '../../support/free-ports.ts';
+import { describeWithEnvoy } from '../../support/parts.ts';
+import { ensureTimeInWindow } from '../../support/window.ts';
+import { ControlPlane } from '../../xds/control-plane.ts';
+import { Pod } from '../integrators/pod.ts';
+import { ReplayedGateway } from './replay.ts';
+import {
+  findGuideBlock,
+  MANY_HEADERS,
+  type Resource,
+  readProjectFile,
+  readRecording,
+} from './scenarios.ts';
+
+const recording = readRecording('envoy-gateway-policies');
+const [container] = recording.Deployment.spec.template.spec.containers;
+const env = Object.fromEntries(container.env.map(({ name, value }: Resource) => [name, value]));
+const readPem = (name: string): string => readProjectFile(`test/wire/tls/${name}.pem`);
+
+const ANN = { 'x-user-id': 'ann' };
+const BOB = { 'x-user-id': 'bob' };
+const from = (address: string) => ({ 'x-forwarded-for': address });
+const withAllHeaders = (value: string) =>
+  Object.fromEntries(MANY_HEADERS.map((name) => [name, value]));
+
+/** Each row is a path of inputs/policy-rules.yaml, request headers, and the statuses of consecutive requests. */
+const EXPECTED: [string, Record<string, string>, number[]][] = [
+  ['exact-header', { 'x-plan': 'free' }, [200, 200, 429]],
+  ['exact-header', { 'x-plan': 'pro' }, [200, 200, 200]],
+  ['inverted-header', { 'x-plan': 'pro' }, [200, 200, 200]],
+  ['inverted-header', { 'x-plan': 'free' }, [200, 200, 429]],
+  ['each-address', from('192.0.2.1'), [200, 200, 429]],
+  ['each-address', from('192.0.2.2'), [200, 200, 429]],
+  ['each-address', from('198.51.100.1'), [200, 200, 200]],
+  ['whole-network', from('192.0.2.1'), [200, 200, 429]],
+  ['whole-network', from('192.0.2.2'), [429]],
+  ['shared', ANN, [200, 200]],
+  ['also-shared', ANN, [429]],
+  ['also-shared', BOB, [200]],
+  ['request-cost', ANN, [200, 200, 429]],
+  ['shadow', ANN, [200, 200, 200, 429]],
+  ['many-headers', withAllHeaders('a'), [200, 200, 429]],
+  ['many-headers', withAllHeaders('b'), [200]],
+];
+
+async function startWeir(): Promise<Pod> {
+  const controlPlane = new ControlPlane();
+  const [ca, cert, key] = ['ca', 'server', 'server.key'].map((name) => Buffer.from(readPem(name)));
+  const identity = { cert_chain: cert as Buffer, private_key: key as Buffer };
+  await controlPlane.listen(0, ServerCredentials.createSsl(ca as Buffer, [identity], true));
+  onTestFinished(() => controlPlane[Symbol.dispose]());
+  controlPlane.set(
+    recording.RateLimitConfig.map((json: Resource) => fromJson(RateLimitConfigSchema, json)),
+  );
+  const addresses = {
+    REDIS_URL: `127.0.0.1:${(await startOwnRedis()).port}`,
+    CONFIG_GRPC_XDS_SERVER_URL: `localhost:${controlPlane.port}`,
+    ADMIN_PORT: String(await freePort()),
+  };
+  const pod = await Pod.start({ env }, addresses, {
+    'certs/ca.crt': readPem('ca'),
+    'certs/tls.crt': readPem('server'),
+    'certs/tls.key': readPem('server.key'),
+    'etc/statsd-exporter/conf.yaml': 'mappings: []\n',
+    [`${env['SNAPSHOT_DIR']}/empty`]: '',
+  });
+  onTestFinished(() => pod[Symbol.asyncDispose]());
+  await expect.poll(() => controlPlane.requests.at(-1)?.versionInfo).toBe('1');
+  return pod;
+}
+
+test('the snapshots are on a writable volume', () => {
+  const writable = container.volumeMounts.filter(({ readOnly }: Resource) => !readOnly);
+  expect(writable).toEqual([expect.objectContaining({ mountPath: env['SNAPSHOT_DIR'] })]);
+  expect(env['XDS_SNAPSHOT_FILE']).toMatch(new RegExp(`^${env['SNAPSHOT_DIR']}/`));
+});
+
+describeWithEnvoy('recorded Envoy Gateway with policies', (envoyPath) => {
+  test("enforces the guide's policy on every listener, and each kind of rule", async () => {
+    await ensureTimeInWindow(86_400, 120);
+    const gateway = await ReplayedGateway.start(
+      envoyPath,
+      recording,
+      (await startWeir()).ports.grpc,
+    );
+    expect(await gateway.runGuideCheck('envoy-gateway')).toBe(
+      findGuideBlock('envoy-gateway', '200 429'),
+    );
+    expect(await gateway.sendReported(4, 'http://shop.example/response-cost', ANN)).toEqual([
+      200, 200, 200, 429,
+    ]);
+    for (const [path, headers, statuses] of EXPECTED) {
+      const actual = await gateway.send(statuses.length, `http://shop.example/${path}`, headers);
+      expect(actual, `${path} ${JSON.stringify(headers)}`).toEqual(statuses);
+    }
+  });
+});

@@ -1,0 +1,203 @@
+/**
+ * Builds the input of each recording from the shipped manifests, the guides and the recipes, as a user who follows them
+ * would. A recording holds the digest of its input, so a change to any of those files requires a new recording.
+ */
+import { createHash } from 'node:crypto';
+import { readFileSync } from 'node:fs';
+import { parse, parseAllDocuments } from 'yaml';
+import { listRecipes } from '../../support/docs/limits-page.ts';
+
+/** An object with a third-party schema. */
+export type Resource = ReturnType<typeof parse>;
+export type Gateway = 'istio' | 'envoy-gateway';
+
+export interface Scenario {
+  readonly gateway: Gateway;
+  /** The recorder's arguments: one list of YAML documents for each file. */
+  readonly files: readonly (readonly Resource[])[];
+}
+
+export const readProjectFile = (path: string): string =>
+  readFileSync(new URL(`../../../${path}`, import.meta.url), 'utf8');
+
+export function readObjects(path: string): Resource[] {
+  return parseAllDocuments(readProjectFile(path))
+    .map((document): Resource => document.toJS())
+    .flatMap((object): Resource[] => object.items ?? [object]);
+}
+
+const readInput = (name: string): Resource[] =>
+  readObjects(`test/integration/gateways/inputs/${name}.yaml`);
+
+/** Returns the code block of a gateway's guide that contains `text`. */
+export function findGuideBlock(gateway: Gateway, text: string): string {
+  const page = readProjectFile(`docs/getting-started/${gateway}.md`);
+  const block = [...page.matchAll(/^ *```\w+\n([^]*?)^ *```$/gm)].find(([all]) =>
+    all.includes(text),
+  );
+  if (block?.[1] === undefined) throw new Error(`the ${gateway} guide has no block with ${text}`);
+  return block[1];
+}
+
+const parseGuideBlock = (gateway: Gateway, text: string): Resource =>
+  parse(findGuideBlock(gateway, text));
+
+/** The recipe of each patched path. The guides show the patch for /login. */
+const ROUTE_RECIPES = {
+  login: 'Limit per IP address',
+  signin: 'Limit failed logins',
+  upload: 'Concurrency limit',
+};
+
+function readRecipe(title: string): { rateLimits: Resource[]; descriptors: Resource[] } {
+  const recipe = listRecipes().find((candidate) => candidate.title === title);
+  if (recipe === undefined) throw new Error(`no recipe has the title ${title}`);
+  const [{ route, typed_per_filter_config: perFilter }] = parse(recipe.envoy).routes;
+  const { rate_limits: rateLimits } = perFilter?.['envoy.filters.http.ratelimit'] ?? route;
+  return { rateLimits, descriptors: parse(recipe.limits).descriptors };
+}
+
+/** Copies a guide's patch for /login to another route, and replaces its first descriptor with a recipe's. */
+function adaptPatch(patch: Resource, route: string, title: string): Resource {
+  const text = JSON.stringify(patch, (key, value) =>
+    key === 'rate_limits' ? ['RECIPE', ...value.slice(1)] : value,
+  );
+  const rateLimits = JSON.stringify(readRecipe(title).rateLimits).slice(1, -1);
+  return JSON.parse(text.replaceAll('login', route).replaceAll('"RECIPE"', () => rateLimits));
+}
+
+const MANIFESTS = {
+  istio: 'k8s/gateways/istio.yaml',
+  'envoy-gateway': 'k8s/gateways/envoy-gateway-patch.yaml',
+};
+
+/** Returns the limits file in a gateway's manifest, with the descriptors of the recipes added. */
+export function buildLimits(gateway: Gateway): Resource {
+  const { data } = readObjects(MANIFESTS[gateway]).find(({ kind }) => kind === 'ConfigMap');
+  const limits = parse(data[`${gateway}.yaml`]);
+  for (const title of Object.values(ROUTE_RECIPES))
+    limits.descriptors.push(...readRecipe(title).descriptors);
+  return limits;
+}
+
+function buildIstioScenario(): Scenario {
+  const objects = readObjects(MANIFESTS.istio).filter(({ kind }) => kind !== 'ConfigMap');
+  const [patch] = parseGuideBlock('istio', 'HTTP_ROUTE');
+  objects
+    .find(({ kind }) => kind === 'EnvoyFilter')
+    .spec.configPatches.push(
+      patch,
+      adaptPatch(patch, 'signin.page', ROUTE_RECIPES.signin),
+      adaptPatch(patch, 'upload', ROUTE_RECIPES.upload),
+    );
+  const mesh = { enableAutoMtls: false, ...parseGuideBlock('istio', 'gatewayTopology') };
+  return {
+    gateway: 'istio',
+    files: [[mesh], readInput('weir-service'), [...readInput('istio-site'), ...objects]],
+  };
+}
+
+function buildRoute(name: string, path = `/${name}`): Resource {
+  const backend = { group: 'gateway.envoyproxy.io', kind: 'Backend', name: 'application' };
+  return {
+    apiVersion: 'gateway.networking.k8s.io/v1',
+    kind: 'HTTPRoute',
+    metadata: { name, namespace: 'default' },
+    spec: {
+      parentRefs: [{ name: 'eg' }],
+      rules: [{ matches: [{ path: { type: 'PathPrefix', value: path } }], backendRefs: [backend] }],
+    },
+  };
+}
+
+function buildSite(routes: readonly Resource[]): Resource[] {
+  const encode = (name: string): string => btoa(readProjectFile(`test/wire/tls/${name}.pem`));
+  const certificate = {
+    apiVersion: 'v1',
+    kind: 'Secret',
+    metadata: { name: 'site', namespace: 'default' },
+    type: 'kubernetes.io/tls',
+    data: { 'tls.crt': encode('server'), 'tls.key': encode('server.key') },
+  };
+  const clientAddress = parseGuideBlock('envoy-gateway', 'ClientTrafficPolicy');
+  const site = [...readInput('envoy-gateway-site'), certificate, clientAddress];
+  return [...site, buildRoute('shop', '/'), ...routes];
+}
+
+function readPatchConfig(): Resource {
+  const { data } = readObjects(MANIFESTS['envoy-gateway']).find(
+    ({ metadata }) => metadata.name === 'envoy-gateway-config',
+  );
+  return parse(data['envoy-gateway.yaml']);
+}
+
+function buildPatchScenario(nameScheme: 1 | 2): Scenario {
+  const config = readPatchConfig();
+  const patch = parseGuideBlock('envoy-gateway', 'kind: EnvoyPatchPolicy');
+  if (nameScheme === 2) {
+    config.runtimeFlags = { enabled: ['XDSNameSchemeV2'] };
+    patch.spec.jsonPatches[0].name = 'http-80';
+  }
+  const resources = [
+    ...buildSite(Object.keys(ROUTE_RECIPES).map((name) => buildRoute(name))),
+    ...readObjects(MANIFESTS['envoy-gateway']).filter(({ kind }) => kind === 'EnvoyPatchPolicy'),
+    patch,
+    adaptPatch(patch, 'signin', ROUTE_RECIPES.signin),
+    adaptPatch(patch, 'upload', ROUTE_RECIPES.upload),
+  ];
+  return { gateway: 'envoy-gateway', files: [[config], resources] };
+}
+
+export const MANY_HEADERS = Array.from({ length: 64 }, (_, index) => `x-header-${index}`);
+
+function buildPolicyScenario(): Scenario {
+  const values = parse(readProjectFile('k8s/gateways/envoy-gateway-values.yaml'));
+  const { extensionApis: _, ...defaults } = readPatchConfig();
+  const config = { ...defaults, ...values.config.envoyGateway };
+  config.provider.type = 'Kubernetes';
+
+  const guidePolicy = parseGuideBlock('envoy-gateway', 'kind: BackendTrafficPolicy');
+  const headers = MANY_HEADERS.map((name) => ({ name, type: 'Distinct' }));
+  const rulesByPath = {
+    ...readInput('policy-rules')[0],
+    'many-headers': [{ clientSelectors: [{ headers }], limit: { requests: 2, unit: 'Year' } }],
+  };
+  const listRoutes = (name: string): string[] =>
+    name === 'shared' ? [name, 'also-shared'] : [name];
+  const policies = Object.entries(rulesByPath).map(([name, rules]) => ({
+    ...guidePolicy,
+    metadata: { name, namespace: 'default' },
+    spec: {
+      targetRefs: listRoutes(name).map((route) => ({
+        ...guidePolicy.spec.targetRefs[0],
+        name: route,
+      })),
+      rateLimit: { global: { rules } },
+    },
+  }));
+  // One listener is enough for these routes, and keeps the recording small.
+  const routes = Object.keys(rulesByPath)
+    .flatMap(listRoutes)
+    .map((name) => buildRoute(name));
+  for (const { spec } of routes) spec.parentRefs[0].sectionName = 'http';
+  const resources = [...buildSite(routes), guidePolicy, ...policies];
+  return { gateway: 'envoy-gateway', files: [[config], resources] };
+}
+
+export const SCENARIOS = {
+  istio: buildIstioScenario,
+  'envoy-gateway-policies': buildPolicyScenario,
+  'envoy-gateway-patch': () => buildPatchScenario(1),
+  'envoy-gateway-patch-v2': () => buildPatchScenario(2),
+};
+export type ScenarioName = keyof typeof SCENARIOS;
+
+export function computeDigest({ files }: Scenario): string {
+  return createHash('sha256').update(JSON.stringify(files)).digest('hex');
+}
+
+export const getRecordingUrl = (name: string): URL =>
+  new URL(`./recorded/${name}.json`, import.meta.url);
+
+export const readRecording = (name: ScenarioName): Resource =>
+  JSON.parse(readFileSync(getRecordingUrl(name), 'utf8'));
