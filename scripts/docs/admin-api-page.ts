@@ -159,8 +159,9 @@ function formatType({ fieldKind, message, scalar, name }: DescField): string {
   return prefix + ScalarType[scalar].toLowerCase();
 }
 
-function formatLink(heading: string): string {
-  return `[${heading}](#${heading.toLowerCase()})`;
+/** A response is documented under its method. */
+function formatLink(name: string): string {
+  return `[${name}](#${name.replace(/Response$/, '').toLowerCase()})`;
 }
 
 function formatSize(bytes: number): string {

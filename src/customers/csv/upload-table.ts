@@ -11,6 +11,8 @@ const REQUEST_LIMITS_MAX = 600;
 const CAUSES_MAX = 20;
 const INVALID_ROWS_MAX = 10_000;
 const ROWS_NAMED_MAX = 5;
+/** This many unknown plans get a message each, because each needs its own mapping. */
+const PLANS_NAMED_MAX = 5;
 
 interface RowMessage {
   readonly row: number;
@@ -46,6 +48,7 @@ export async function uploadTable(
   { send, report }: Destination,
 ): Promise<Upload> {
   const [errors, warnings] = [new Causes(), new Causes()];
+  const namedPlans = new Set<string>();
   const tableErrors: Problem[] = [];
   let reader: TableReader | undefined;
   let rows = 0;
@@ -57,7 +60,10 @@ export async function uploadTable(
       for (const { row, text } of response.errors) {
         const plan = part.find((customer) => customer.row === row)?.change.plan ?? '';
         if (plan === '' || options.plans?.includes(plan) === true) errors.add(row, text, 'cell');
-        else errors.add(row, text, 'plan', plan);
+        else {
+          if (namedPlans.size < PLANS_NAMED_MAX) namedPlans.add(plan);
+          errors.add(row, text, 'plan', namedPlans.has(plan) ? plan : '');
+        }
       }
     }
     rows += result.customers.length;
