@@ -23,11 +23,14 @@ const EVIL_SHOWN = EVIL.replace('\u202e', '\\u202e');
 const [CHANGE_TOKEN, READ_TOKEN] = ['change-token-0123456789', 'read-token-0123456789'];
 const FILES = {
   'api.yaml': `domain: api
+customer_key: customer
 descriptors:
   - key: customer
     rate_limits:
       - { name: small, unit: year, requests_per_unit: 2, plans: { pro: 9000 } }
       - { name: large, unit: year, requests_per_unit: 1000000 }
+    descriptors:
+      - { key: model, rate_limit: { name: tokens, unit: year, requests_per_unit: 7, plans: { pro: unlimited } } }
   - { key: path, value: /idle, rate_limit: { unit: hour, requests_per_unit: 10000 } }
 `,
 };
@@ -240,6 +243,8 @@ describeWithChromium('the console', (executablePath) => {
     await dialog().getByLabel('Own limit for large').fill('25000');
     await confirm('Change plan', 'no record → plan pro, large=25,000', 'plan pro, large=25000');
     await see('9,000/year');
+    await row('model=*').getByText('unlimited').waitFor();
+    await audit();
     await click('Block');
     await confirm('Block', '→ blocked', '→ blocked', 'fraud');
     await see(/ann blocked this customer on .*: fraud/);

@@ -13,9 +13,9 @@ import { type LimitWindow, NO_WINDOW } from './window.ts';
 export const REQUESTS_MAX = 1_000_000_000_000_000;
 /**
  * The value of a plan or a customer's own limit that is `unlimited`. Records store this number, which earlier releases
- * read as an ordinary limit.
+ * read as an ordinary limit, so it must not change.
  */
-export const UNLIMITED = REQUESTS_MAX;
+export const UNLIMITED = 1_000_000_000_000_000;
 /**
  * The maximum for sliding windows, token buckets, concurrency limits and leased limits. It also caps their counts, even
  * for costs charged after the response. Redis stores these numbers in 32 bits.
