@@ -46,7 +46,7 @@ import { createReplica } from './service/replica.ts';
 import type { ReplicaContext } from './service/replica-sync.ts';
 import { Service, type SideListener } from './service/service.ts';
 import { createHttpListeners } from './service/side-listeners.ts';
-import { createUsageRecording } from './service/usage-recording.ts';
+import { createUsageRecording, type UsageRecording } from './service/usage-recording.ts';
 import { warmUpOnce } from './service/warm-up.ts';
 import { describeSettings } from './settings/describe-settings.ts';
 import type { Settings } from './settings/settings.ts';
@@ -173,7 +173,13 @@ async function composeLimiter(
   });
   const { store, leasing, requestLimits } = stores;
   const blockCode = new BlockLoader();
-  const rules = await createRuleSource(settings, worker, { leasing, blockCode }, observability);
+  const usage = createUsageRecording(settings, stores, logger);
+  const rules = await createRuleSource(
+    settings,
+    worker,
+    { leasing, blockCode, usage },
+    observability,
+  );
   const overLimitCache = createOverLimitCache(settings);
   const overrideController = createOverrideController(
     { rules, overLimitCache, nearLimitRatio: settings.counters.nearLimitRatio },
@@ -182,7 +188,6 @@ async function composeLimiter(
   const brokenDomains = new BrokenDomains(settings.limits.failureMode);
   const overload = createOverloadControl(settings, rules);
   const sampler = createDecisionSampler(settings, logger);
-  const usage = createUsageRecording(settings, stores, logger);
   const limiter = await createLimiter(settings, {
     rules,
     store,
@@ -191,6 +196,7 @@ async function composeLimiter(
     overLimitCache,
     brokenDomains,
     decisionObserver: sampler,
+    unmatched: sampler.unmatched,
     pressure: overload,
     usageRecorder: usage.recorder,
     blockCode,
@@ -268,10 +274,16 @@ async function createSideListeners(
   return [...heartbeat, ...deferUntilAdminSeen(settings, followers), ...listeners];
 }
 
+interface RuleListeners {
+  readonly leasing: Leasing | null;
+  readonly blockCode: BlockLoader;
+  readonly usage: UsageRecording;
+}
+
 async function createRuleSource(
   settings: Settings,
   worker: WorkerContext | null,
-  { leasing, blockCode }: { readonly leasing: Leasing | null; readonly blockCode: BlockLoader },
+  { leasing, blockCode, usage }: RuleListeners,
   { telemetry, logger, health, events: { audit } }: Observability,
 ): Promise<RuleSource> {
   const workerCount = 1;
@@ -279,6 +291,7 @@ async function createRuleSource(
   const checkLeasedLimits = createLeasedNotice(settings, workerCount, logger);
   const onLoaded = (set: RuleSet): void => {
     void telemetry.rulesLoaded(set);
+    usage.recorder.onRulesLoaded(set);
     if (worker === null && checkLeasedLimits(set)) leasing?.prefetchShares(set);
     const isEmpty = set.domains.size === 0 && set.brokenDomains.size === 0;
     health.setRules(

@@ -2,6 +2,8 @@
  * Notices that recorded usage is incomplete, and writes that into the store. Every replica then shows a note, even after
  * this process has ended. The work is done by `poll`, not by requests.
  */
+import type { Rule } from '../core/rules/rule.ts';
+import type { RuleSet } from '../core/rules/rule-set.ts';
 import type { DurationMs, WallMs } from '../core/time.ts';
 import type { Check } from '../core/verdict/check.ts';
 import type { ChargeListener, CounterStore } from './counter-store.ts';
@@ -46,9 +48,30 @@ export class UsageGaps {
   /** Both collections are emptied within seconds, and have at most one entry for each period in use. */
   readonly #unrecorded = new Set<UsagePeriod>();
   readonly #suspects = new Map<UsagePeriod, Suspect>();
+  #rules: RuleSet | null = null;
+  /** When a reload added `keep_periods` to a limit. The key is `Rule.stats`, which a customer's copy of the rule shares. */
+  readonly #keptSince = new WeakMap<object, WallMs>();
 
   constructor(options: UsageGapsOptions) {
     this.#options = options;
+  }
+
+  onRulesLoaded(set: RuleSet): void {
+    for (const [domain, { keepsUsage, rules }] of set.domains) {
+      const oldRules = this.#rules?.domains.get(domain)?.rules;
+      if (!keepsUsage || oldRules === undefined || oldRules === rules) continue;
+      const kept = new Map(rules.filter(isKept).map((rule) => [rule.path, rule.stats]));
+      for (const old of oldRules) {
+        const stats = kept.get(old.path);
+        const since = isKept(old) ? this.#keptSince.get(old.stats) : this.#options.wallNow();
+        if (stats !== undefined && since !== undefined) this.#keptSince.set(stats, since);
+      }
+    }
+    this.#rules = set;
+  }
+
+  checkNewPeriod(period: UsagePeriod, { stats }: Rule): void {
+    if ((this.#keptSince.get(stats) ?? 0) > period.start) this.addUnrecorded(period);
   }
 
   addUnrecorded(period: UsagePeriod): void {
@@ -107,4 +130,8 @@ export class UsageGaps {
     };
     this.#options.store.charge([createUsageGroup(reads)], { onComplete });
   }
+}
+
+function isKept({ options }: Rule): boolean {
+  return options.keptPeriods !== undefined;
 }

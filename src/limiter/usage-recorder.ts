@@ -7,6 +7,7 @@
  */
 import type { Descriptor } from '../core/rules/request.ts';
 import type { Rule } from '../core/rules/rule.ts';
+import type { RuleSet } from '../core/rules/rule-set.ts';
 import type { DurationMs } from '../core/time.ts';
 import { type Check, isWorkDone } from '../core/verdict/check.ts';
 import { Code } from '../core/verdict/response.ts';
@@ -130,6 +131,11 @@ export class UsageRecorder {
     return allowed;
   }
 
+  /** Call this with every set of limits that becomes active. */
+  onRulesLoaded(set: RuleSet): void {
+    this.#gaps.onRulesLoaded(set);
+  }
+
   poll(): void {
     this.#writtenTexts.clear();
     this.#gaps.poll([...this.#periods.values()].flat());
@@ -215,13 +221,10 @@ export class UsageRecorder {
     onActive();
     if (this.#periods.size >= CACHED_MAX) this.#periods.clear();
     this.#periods.set(scope, periods);
-    return (periods[keptPeriods] = new UsagePeriod({
-      keyPrefix,
-      scope,
-      window,
-      start,
-      keptPeriods,
-    }));
+    const period = new UsagePeriod({ keyPrefix, scope, window, start, keptPeriods });
+    periods[keptPeriods] = period;
+    this.#gaps.checkNewPeriod(period, rule as Rule);
+    return period;
   }
 }
 

@@ -12,7 +12,7 @@ import { createThrottledLog } from './monitoring/rejection-log.ts';
 const POLL_INTERVAL_MS = 500;
 
 export interface UsageRecording {
-  readonly recorder: Pick<UsageRecorder, 'record' | 'recordFailure'>;
+  readonly recorder: Pick<UsageRecorder, 'record' | 'recordFailure' | 'onRulesLoaded'>;
   /** Null if the settings prevent recording. */
   readonly billing: Pick<UsageRecorder, 'credit'> | null;
   /** Writes the gaps that are still pending, so the store must be open. */
@@ -49,7 +49,11 @@ export function createUsageRecording(
   if (obstacle === null) return { recorder, billing: recorder, close };
   const log = createThrottledLog(logger, monotonicNow);
   const warn = (): void => log('keep_periods has no effect', obstacle);
-  return { recorder: { record: warn, recordFailure: warn }, billing: null, close };
+  return {
+    recorder: { record: warn, recordFailure: warn, onRulesLoaded: () => {} },
+    billing: null,
+    close,
+  };
 }
 
 function readLosses({ redis, memory }: CounterStores): StoreLosses {

@@ -222,7 +222,7 @@ export class Scenario {
     await replica.admin('CreditCounters', {
       target: { domain, entries },
       ...amount,
-      quotaOnly: true,
+      quotaOnly: this.#oracle.maySupplyLimit(entries),
       ...AUTHOR,
     });
     this.#oracle.credit(entries, hits);

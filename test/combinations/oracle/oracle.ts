@@ -176,8 +176,15 @@ export class Oracle {
     );
   }
 
-  /** Applies `weir counter credit`, or `weir counter reset` if `hits` is Infinity. */
+  /** Whether Weir may remember a request-supplied limit. It is then unknown which usage a credit would lower. */
+  maySupplyLimit(entries: readonly Entry[]): boolean {
+    return this.#supplied.has(formatEntries(stripBillingDay(entries)));
+  }
+
+  /** Applies `weir counter credit`, with `--quota-only` if `maySupplyLimit`, or `weir counter reset` if `hits` is Infinity. */
   credit(entries: readonly Entry[], hits: number): void {
+    if (!this.maySupplyLimit(entries))
+      for (const limit of this.#match(entries, () => 0).fileLimits) this.usage.credit(limit, hits);
     const creditAll = (state: Counters, choose: Choose): Counters => {
       const { fileLimits, supplied } = this.#match(entries, choose);
       const next = new Map(state);
