@@ -4,7 +4,7 @@ import { OperationError } from '../../core/operation-error.ts';
 import { readRedisInfo } from '../../replication/redis-info.ts';
 import { isJsonRecord } from '../customer-record.ts';
 import type { StoredRecord } from './record-bucket.ts';
-import type { RecordSet } from './record-set.ts';
+import { RecordSet } from './record-set.ts';
 import { findCommonWriteId } from './record-table.ts';
 import type { RedisCaller } from './redis-layout.ts';
 import { PATCH_SIZE_MAX } from './redis-table-reader.ts';
@@ -18,6 +18,7 @@ const COPIES_PER_CHANGE = 3;
 /** Covers the history, the undo data and new counters. It is this share of the estimate, plus a fixed amount. */
 const RESERVE_FACTOR = 0.2;
 const RESERVE_BYTES = 262_144;
+const SAMPLE_SIZE = 10_000;
 
 /** Rejects if Redis has a `maxmemory` and lacks the room. Resolves if Redis denies INFO, which is the only source. */
 export async function checkRoom(
@@ -44,10 +45,13 @@ function formatSize(bytes: number): string {
 export async function estimateWriteBytes(current: RecordSet, next: RecordSet): Promise<number> {
   const changes = await current.diff(next, PATCH_SIZE_MAX);
   if (changes !== null) return COPIES_PER_CHANGE * estimateRecordBytes(changes, '');
-  const defaultId = await findCommonWriteId(next);
+  // A hash assigns the records to buckets, so some of the buckets are a random sample.
+  const step = Math.ceil(next.count / SAMPLE_SIZE);
+  const sample = new RecordSet(next.buckets.filter((_, index) => index % step === 0));
+  const defaultId = await findCommonWriteId(sample);
   let bytes = 0;
-  for await (const records of next.list()) bytes += estimateRecordBytes(records, defaultId);
-  return bytes;
+  for await (const records of sample.list()) bytes += estimateRecordBytes(records, defaultId);
+  return (bytes * next.count) / Math.max(1, sample.count);
 }
 
 function estimateRecordBytes(records: readonly StoredRecord[], defaultId: string): number {
