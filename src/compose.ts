@@ -17,7 +17,6 @@ import { monotonicNow, wallNow } from './runtime/clocks.ts';
 import { disablePretenuring } from './runtime/garbage.ts';
 import { version } from './runtime/version.ts';
 import {
-  createCustomerLimitFollower,
   createReplicaFollower,
   createReplication,
   deferUntilAdminSeen,
@@ -257,19 +256,12 @@ async function createSideListeners(
   }: Omit<ReplicaContext, 'replication' | 'memory'> & { readonly stores: CounterStores },
 ): Promise<SideListener[]> {
   const { telemetry } = dependencies;
-  const context = {
-    ...dependencies,
-    memory: stores.memory,
-    replication: createReplication(telemetry),
-  };
+  const role = isWorker ? 'worker' : 'single';
+  const { replication, customerFollower } = createReplication(settings, dependencies, role);
+  const context = { ...dependencies, memory: stores.memory, replication };
   const heartbeat = createReplicaCounterTask(stores, telemetry);
-  const customerLimits = createCustomerLimitFollower(
-    settings,
-    context,
-    isWorker ? 'worker' : 'single',
-  );
-  if (isWorker) return [...heartbeat, ...deferUntilAdminSeen(settings, customerLimits)];
-  const followers = [...customerLimits, ...createReplicaFollower(settings, context)];
+  if (isWorker) return [...heartbeat, ...deferUntilAdminSeen(settings, customerFollower)];
+  const followers = [...customerFollower, ...createReplicaFollower(settings, context)];
   const listeners = await createHttpListeners(settings, context);
   return [...heartbeat, ...deferUntilAdminSeen(settings, followers), ...listeners];
 }

@@ -107,6 +107,8 @@ export interface ReplicaReport {
   readonly limitsProblem: string;
   /** Problems with the replication of customer limits and overrides. Release 0.3.0 omits this. */
   readonly replicationProblems?: readonly string[];
+  /** Recent recoveries from a Redis data loss. Absent before 0.5.0. */
+  readonly replicationNotes?: readonly string[];
   /** The Raft role, such as `leader`, or '' outside a quota group. */
   readonly role: string;
   /** The sorted IDs in QUOTA_PEERS. Replicas before 0.5.0 omit this. */

@@ -25,7 +25,16 @@ const FIRST_PROBE_TIMEOUT_MS: DurationMs = 1000;
 /** The reply of PTTL for a key that does not exist. */
 const NO_KEY = -2;
 
-export function createReplication(telemetry: ReplicaContext['telemetry']): Replication {
+/**
+ * `customerFollower` is the task that loads the customer limits and follows their changes. There is no task without
+ * Redis or behind a Redis proxy. Startup waits for the limits to load, except in the supervisor process, which serves
+ * no requests.
+ */
+export function createReplication(
+  settings: Settings,
+  { telemetry, overrides, logger }: Pick<ReplicaContext, 'telemetry' | 'overrides' | 'logger'>,
+  role: 'single' | 'worker' | 'supervisor',
+): { replication: Replication; customerFollower: SideListener[] } {
   const health = new ReplicationHealth();
   telemetry.register('weir_replication_problem', () =>
     REPLICATION_PROBLEMS.map((problem) => ({
@@ -33,7 +42,37 @@ export function createReplication(telemetry: ReplicaContext['telemetry']): Repli
       value: Number(health.has(problem)),
     })),
   );
-  return { health, customerStore: null };
+  const { redis, snapshotDirectory: directory } = settings;
+  if (redis === null || redis.isProxy)
+    return { replication: { health, openCustomerStore: async () => null }, customerFollower: [] };
+  const startFeed = async () => {
+    const { openSharedRedis } = await import('./shared-redis.ts');
+    const { CustomerLimitFeed } = await import('../customers/store/feed.ts');
+    const shared = openSharedRedis(redis, settings);
+    const snapshot = directory === '' ? null : { directory, isReadOnly: role === 'worker' };
+    const feed = new CustomerLimitFeed({
+      ...shared,
+      overrides: overrides.active,
+      snapshot,
+      health,
+      logger,
+    });
+    return { feed, shared, loaded: feed.start() };
+  };
+  let started: ReturnType<typeof startFeed> | undefined;
+  const startOnce = () => (started ??= startFeed());
+  const listen = async (): Promise<number> => {
+    const { loaded } = await startOnce();
+    if (role !== 'supervisor') await loaded;
+    return 0;
+  };
+  const close = async (): Promise<void> => {
+    const running = await started;
+    await running?.feed.stop();
+    running?.shared.redis.close();
+  };
+  const openCustomerStore = async () => (await startOnce()).feed.store;
+  return { replication: { health, openCustomerStore }, customerFollower: [{ listen, close }] };
 }
 
 /**
@@ -48,41 +87,6 @@ export function createReplicaFollower(settings: Settings, context: ReplicaContex
     return 0;
   };
   return [{ listen, close: async () => sync?.stop() }];
-}
-
-/**
- * Returns a task that loads the customer limits and follows their changes. Returns no task without Redis or behind a
- * Redis proxy. Startup waits for the limits to load, except in the supervisor process, which serves no requests.
- */
-export function createCustomerLimitFollower(
-  settings: Settings,
-  { overrides, logger, replication }: ReplicaContext,
-  role: 'single' | 'worker' | 'supervisor',
-): SideListener[] {
-  const { redis, snapshotDirectory: directory } = settings;
-  if (redis === null || redis.isProxy) return [];
-  let stop: (() => Promise<void>) | null = null;
-  const listen = async (): Promise<number> => {
-    const { openSharedRedis } = await import('./shared-redis.ts');
-    const { CustomerLimitFeed } = await import('../customers/store/feed.ts');
-    const shared = openSharedRedis(redis, settings);
-    const feed = new CustomerLimitFeed({
-      ...shared,
-      overrides: overrides.active,
-      snapshot: directory === '' ? null : { directory, isReadOnly: role === 'worker' },
-      health: replication.health,
-      logger,
-    });
-    replication.customerStore = feed.store;
-    stop = async () => {
-      await feed.stop();
-      shared.redis.close();
-    };
-    const started = feed.start();
-    if (role !== 'supervisor') await started;
-    return 0;
-  };
-  return [{ listen, close: async () => stop?.() }];
 }
 
 /**

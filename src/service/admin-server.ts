@@ -3,7 +3,7 @@
 import type { AdminContext } from '../admin/api/context.ts';
 import type { ConnectionLimiter } from '../http/connection-limiter.ts';
 import { DEFAULT_HTTP_LIMITS, HttpListener, type Routes } from '../http/http-listener.ts';
-import { wallNow } from '../runtime/clocks.ts';
+import { monotonicNow, wallNow } from '../runtime/clocks.ts';
 import type { AdminSettings, Settings } from '../settings/settings.ts';
 import type { LockoutScanner } from '../usage/lockout-scanner.ts';
 import type { UsageLister } from '../usage/usage-lister.ts';
@@ -59,9 +59,15 @@ export class AdminServer implements SideListener {
     await this.#sync?.stop();
   }
 
-  async #createRoutes({ live, registry, overrideSync }: ReplicaSync): Promise<Routes> {
+  async #createRoutes({
+    live,
+    registry,
+    multiKeyRedis,
+    overrideSync,
+  }: ReplicaSync): Promise<Routes> {
     const { createConnectRoutes } = await import('../admin/api/connect-routes.ts');
     const { createPageRoutes } = await import('../admin/console/page-routes.ts');
+    const { RedisInspector } = await import('../admin/live/redis-inspector.ts');
     const { AdminTokens } = await import('../admin/api/admin-tokens.ts');
     const { rules, replica, overrides, logger, audit } = this.#context;
     const { metrics, counters } = this.#settings;
@@ -75,7 +81,15 @@ export class AdminServer implements SideListener {
       replica,
       overrides,
       overrideWriter: overrideSync ?? overrides,
-      customerLimits: this.#context.replication.customerStore,
+      customerLimits: await this.#context.replication.openCustomerStore(),
+      redisInspector:
+        multiKeyRedis &&
+        new RedisInspector({
+          redis: multiKeyRedis.redis,
+          snapshotDirectory: this.#settings.snapshotDirectory,
+          countRecords: () => overrides.active.customerLimitCount,
+          monotonicNow,
+        }),
       registry,
       live,
       listUsage: async (query) => {

@@ -28,8 +28,8 @@ import type { SharedRedis } from './shared-redis.ts';
 /** Background tasks sync overrides and customer limits from Redis. The admin API reads their state here. */
 export interface Replication {
   readonly health: ReplicationHealth;
-  /** Null until the sync of customer limits starts. Stays null without Redis or behind a Redis proxy. */
-  customerStore: CustomerStore | null;
+  /** Starts the sync of customer limits, unless it has started. Resolves with null without Redis or behind a proxy. */
+  openCustomerStore(): Promise<CustomerStore | null>;
 }
 
 /** The dependencies of the HTTP listeners and `startReplicaSync`. */

@@ -9,7 +9,6 @@ import type { Replica } from '../replica/replica.ts';
 import { monotonicNow, wallNow } from '../runtime/clocks.ts';
 import { version } from '../runtime/version.ts';
 import {
-  createCustomerLimitFollower,
   createReplicaFollower,
   createReplication,
   deferUntilAdminSeen,
@@ -112,11 +111,12 @@ async function createSideListeners(
   settings: Settings,
   dependencies: Omit<ReplicaContext, 'replication'>,
 ): Promise<SideListener[]> {
-  const context = { ...dependencies, replication: createReplication(dependencies.telemetry) };
+  const { replication, customerFollower } = createReplication(settings, dependencies, 'supervisor');
+  const context = { ...dependencies, replication };
   // Workers read customer limits themselves. The supervisor needs them only for its admin API and the snapshot file.
   const needsCustomerLimits = settings.server.admin !== null || settings.snapshotDirectory !== '';
   const followers = [
-    ...(needsCustomerLimits ? createCustomerLimitFollower(settings, context, 'supervisor') : []),
+    ...(needsCustomerLimits ? customerFollower : []),
     ...createReplicaFollower(settings, context),
   ];
   const listeners = await createHttpListeners(settings, context);

@@ -12,6 +12,7 @@ import type { Logger } from '../../telemetry/logger.ts';
 import type { LockoutScanner } from '../../usage/lockout-scanner.ts';
 import type { UsageLister } from '../../usage/usage-lister.ts';
 import type { LiveMonitor } from '../live/live-monitor.ts';
+import type { RedisInspector } from '../live/redis-inspector.ts';
 import type { ReplicaRegistry } from '../live/replica-registry.ts';
 import { CALLER } from './domain-access.ts';
 import type { History } from './history.ts';
@@ -27,6 +28,8 @@ export interface AdminContext {
   readonly history: History;
   /** Lists the other replicas. Null if Redis is not configured. */
   readonly registry: Pick<ReplicaRegistry, 'list'> | null;
+  /** Null if Redis is not configured or is behind a proxy. */
+  readonly redisInspector: Pick<RedisInspector, 'inspect'> | null;
   readonly live: Pick<LiveMonitor, 'collectReports' | 'tail'>;
   readonly listUsage: UsageLister['list'];
   readonly scanLockouts: LockoutScanner['scan'];

@@ -27,6 +27,9 @@ export interface ChangeDetails extends OverrideAuthor {
     | 'customer-set'
     | 'customer-deleted'
     | 'customers-imported'
+    // Weir itself writes these two after Redis has lost data.
+    | 'customer-merged'
+    | 'redis-restored'
     | 'override-set'
     | 'override-cleared'
     | 'lockout-lifted'

@@ -41,10 +41,18 @@ export function createLiveService(context: AdminContext): Methods<'getStatus' | 
   const { live, fleet } = context;
   return {
     getStatus: async (_, call) => {
-      const fleetReports = await live.collectReports();
+      const [fleetReports, findings] = await Promise.all([
+        live.collectReports(),
+        context.redisInspector?.inspect(),
+      ]);
+      const recoveries = fleetReports.reports.flatMap((report) => report.replicationNotes ?? []);
       return create(GetStatusResponseSchema, {
         fleet,
-        notices: [...(await buildNotices(fleetReports, context, getCallerDomains(call)))],
+        notices: [
+          ...(await buildNotices(fleetReports, context, getCallerDomains(call))),
+          ...(findings?.notices ?? []),
+        ],
+        notes: [...new Set(recoveries), ...(findings?.notes ?? [])],
         replicas: fleetReports.reports
           .map(toReplicaMessage)
           .toSorted((a, b) => (a.name < b.name ? -1 : 1)),

@@ -28,7 +28,7 @@ export interface ReporterDependencies {
   readonly rules: Pick<RuleSource, 'current' | 'problem'>;
   readonly telemetry: Pick<Telemetry, 'totals'>;
   readonly replica: Pick<Replica, 'role' | 'whyNotReady'>;
-  readonly replication?: { readonly health: Pick<ReplicationHealth, 'messages'> };
+  readonly replication?: { readonly health: Pick<ReplicationHealth, 'messages' | 'notes'> };
 }
 
 const DEFAULT_GRPC_PORT = 8081;
@@ -101,6 +101,7 @@ export class ReplicaReporter {
       ruleSet: this.#hash.value.toString(16).padStart(12, '0'),
       limitsProblem: rules.problem ?? '',
       replicationProblems: replication?.health.messages ?? [],
+      replicationNotes: replication?.health.notes ?? [],
       role: replica.role() ?? '',
       voters: this.#voters,
       whyNotReady: replica.whyNotReady() ?? '',

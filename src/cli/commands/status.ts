@@ -23,7 +23,10 @@ export const statusCommand = defineCommand({
   },
 });
 
-function formatStatus({ fleet, notices, replicas }: GetStatusResponse, width: number): string[] {
+function formatStatus(
+  { fleet, notices, notes, replicas }: GetStatusResponse,
+  width: number,
+): string[] {
   const sum = (field: 'requestsPerSecond' | 'refusedPerSecond'): string =>
     formatRate(replicas.reduce((total, replica) => total + replica[field], 0));
   const ruleSets = pluralize(new Set(replicas.map(({ ruleSet }) => ruleSet)).size, 'rule set');
@@ -38,6 +41,7 @@ function formatStatus({ fleet, notices, replicas }: GetStatusResponse, width: nu
     '',
     ...formatTable(headers, replicas.map(formatReplica), width),
     ...formatClusterCalls(replicas),
+    ...(notes.length === 0 ? [] : ['', ...notes.map((note) => `Note: ${note}`)]),
   ];
 }
 

@@ -1,0 +1,85 @@
+/** Tells `weir status` whether the Redis server that holds the customer records evicts keys, and can lose the records. */
+
+import { readFileSync } from 'node:fs';
+import { resolve } from 'node:path';
+import type { DurationMs, MonotonicMs } from '../../core/time.ts';
+import { readRedisInfo } from '../../replication/redis-info.ts';
+import type { Notice } from './replica-notices.ts';
+
+/** Evictions count as a problem for this long after a status call first sees them. Afterward, they are a note. */
+const EVICTION_NOTICE_MS: DurationMs = 600_000;
+
+export interface RedisInspectorOptions {
+  readonly redis: Parameters<typeof readRedisInfo>[0];
+  /** SNAPSHOT_DIR. */
+  readonly snapshotDirectory: string;
+  readonly countRecords: () => number;
+  readonly monotonicNow: () => MonotonicMs;
+}
+
+export interface Findings {
+  readonly notices: readonly Notice[];
+  readonly notes: readonly string[];
+}
+
+export class RedisInspector {
+  readonly #options: RedisInspectorOptions;
+  /** Why the snapshot does not outlive this replica, or null if it does. */
+  readonly #snapshotGap: string | null;
+  #evictions = { count: 0, seenAtMs: 0 };
+
+  constructor(options: RedisInspectorOptions) {
+    this.#options = options;
+    const directory = options.snapshotDirectory;
+    const storage = directory && findEphemeralStorage(resolve(directory), readMounts());
+    this.#snapshotGap =
+      directory === '' ? 'SNAPSHOT_DIR is not set' : storage && `SNAPSHOT_DIR is in ${storage}`;
+  }
+
+  /** Finds nothing if Redis is unavailable, which has its own notice. */
+  async inspect(): Promise<Findings> {
+    const { redis, countRecords, monotonicNow } = this.#options;
+    const [stats, persistence] = await Promise.all(
+      (['stats', 'persistence'] as const).map((name) =>
+        readRedisInfo(redis, name).catch(() => null),
+      ),
+    );
+    const [notices, notes]: [Notice[], string[]] = [[], []];
+    const count = stats?.get('evicted_keys') ?? 0;
+    if (count > 0) {
+      if (count !== this.#evictions.count) this.#evictions = { count, seenAtMs: monotonicNow() };
+      const text = `Redis has evicted keys since it started (${count}), which resets counters and loses usage. Raise maxmemory`;
+      if (monotonicNow() - this.#evictions.seenAtMs > EVICTION_NOTICE_MS) notes.push(text);
+      else notices.push({ text, runbook: 'replication' });
+    }
+    if (this.#snapshotGap !== null && persistence?.get('aof_enabled') === 0 && countRecords() > 0) {
+      notes.push(
+        `customer records have no durable copy that Weir can see: Redis has no append-only file, and ${this.#snapshotGap}. See docs/guides/redis.md#customer-records`,
+      );
+    }
+    return { notices, notes };
+  }
+}
+
+/** Returns '' on systems other than Linux. */
+function readMounts(): string {
+  try {
+    return readFileSync('/proc/self/mountinfo', 'utf8');
+  } catch {
+    return '';
+  }
+}
+
+/** Names the storage of `path` if it ends with the pod, container or host. `mounts` has the format of mountinfo. */
+export function findEphemeralStorage(path: string, mounts: string): string | null {
+  let found = { length: -1, root: '', type: '' };
+  for (const [, root = '', point = '', type = ''] of mounts.matchAll(
+    /^\S+ \S+ \S+ (\S+) (\S+) .* - (\S+)/gm,
+  )) {
+    const isInside = point === '/' || `${path}/`.startsWith(`${point}/`);
+    if (isInside && point.length >= found.length) found = { length: point.length, root, type };
+  }
+  if (found.root.includes('kubernetes.io~empty-dir')) return 'an emptyDir';
+  if (found.type === 'tmpfs') return 'a tmpfs';
+  return found.type === 'overlay' ? "the container's file system" : null;
+}
