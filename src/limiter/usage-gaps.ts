@@ -45,7 +45,7 @@ export class UsageGaps {
   #losses: StoreLosses = { wipes: 0, recent: 0 };
   /** When the last wipe was noticed, until that time has been written. Otherwise 0. */
   #wipedAt: WallMs = 0;
-  /** Both collections are emptied within seconds, and have at most one entry for each period in use. */
+  /** While the store is available, both collections are emptied within seconds. They have at most one entry for each period in use. */
   readonly #unrecorded = new Set<UsagePeriod>();
   readonly #suspects = new Map<UsagePeriod, Suspect>();
   #rules: RuleSet | null = null;
@@ -119,14 +119,16 @@ export class UsageGaps {
     store.charge([createUsageGroup(charges)], { onComplete });
   }
 
-  #verify(period: UsagePeriod, { suffix, count }: Suspect): void {
+  #verify(period: UsagePeriod, suspect: Suspect): void {
     const reads = (['allowed', 'rejected'] as const).map((kind) =>
-      period.createCharge(kind, suffix, 0),
+      period.createCharge(kind, suspect.suffix, 0),
     );
     const onComplete = (): void => {
       const recorded = reads.reduce((sum, { after }) => sum + after, 0);
-      if (recorded < count && reads.every(({ degraded }) => degraded === null))
-        this.addUnrecorded(period);
+      if (reads.some(({ degraded }) => degraded !== null)) {
+        // The hits of the outage must be replayed first.
+        this.#suspects.set(period, { ...suspect, dueAt: this.#options.wallNow() + SETTLE_MS });
+      } else if (recorded < suspect.count) this.addUnrecorded(period);
     };
     this.#options.store.charge([createUsageGroup(reads)], { onComplete });
   }

@@ -99,11 +99,12 @@ export class UsageRecorder {
 
   /**
    * Call this last for a request that got an error instead of a decision. Envoy decides about such a request, so its
-   * outcome is unknown. A reported cost is usage in any case.
+   * outcome is unknown. A reported cost or a refund applies in any case.
    */
   recordFailure(decision: Decision): void {
     for (const [index, check] of decision.checks.entries()) {
-      if (check.rule?.options.keptPeriods === undefined || check.cost === 'reported') continue;
+      if (check.rule?.options.keptPeriods === undefined) continue;
+      if (check.cost === 'reported' || check.isRefund) continue;
       if (getRequestedHits(decision, index) > 0) this.#gaps.addUnrecorded(this.#getPeriod(check));
       check.drop();
     }

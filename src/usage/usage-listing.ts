@@ -150,6 +150,7 @@ export class UsageListing {
     if (source === null || typeof source === 'string') return source;
     const isRecording = isSelected && owner.rule.options.keptPeriods !== undefined;
     const notes = listNotes(usage, isRecording);
+    if (isSelected && isFromOtherLimit(terms, owner.rule)) notes.push('limit_changed');
     if (wipedAt > period.start) notes.push('data_loss');
     if (query.month !== '' && period.isOpen) notes.push('period_open');
     const { limit, plan } =
@@ -178,7 +179,7 @@ export class UsageListing {
     const selected = owner?.isSelected === true ? owner.rule : null;
     const [recordedAs] = terms?.names ?? [];
     if (terms !== null && recordedAs !== undefined) {
-      // A renamed limit inherits the rows of its old name.
+      // A limit inherits the rows of a renamed or removed one whose counters it has taken over.
       if (selected !== null && (period.isOpen || !limits.hasLimit(recordedAs))) return selected;
       return terms.names.includes(query.limit) ? terms : null;
     }
@@ -205,6 +206,12 @@ export class UsageListing {
 
 function listKeys(node: RuleNode): string[] {
   return listPathNodes(node).map(({ spec }) => spec.key);
+}
+
+/** Whether the row was recorded under another name and for another descriptor, which is more than a rename. */
+function isFromOtherLimit(terms: Terms | null, rule: Rule): boolean {
+  const names = terms?.names ?? [];
+  return names.length > 0 && !names.includes(rule.name) && !names.includes(rule.descriptorPath);
 }
 
 function isRecorded({ allowed, rejected, refunded }: Totals): boolean {

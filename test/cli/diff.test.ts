@@ -263,3 +263,20 @@ test('a name is never reworded, and JSON keeps its released terms', () => {
     ],
   });
 });
+
+const KEPT = 'name: monthly, unit: month, calendar: true, requests_per_unit: 10, keep_periods: 3';
+const formatKept = (limits: string, zone = 'Calcutta'): string =>
+  `domain: shop\ntimezone: Asia/${zone}\ndescriptors: [{ key: customer, rate_limits: [${limits}] }]`;
+const TRIAL = '{ name: trial, unit: month, calendar: true, requests_per_unit: 5';
+
+test.each([
+  [formatKept(`{ ${KEPT} }, ${TRIAL}, shadow_mode: true }`), /Counters carry over$/],
+  [formatKept(`{ ${KEPT} }, ${TRIAL} }`), /reset, because .* became the smallest.* separate row$/],
+  [formatKept(`{ ${KEPT} }`, 'Kolkata'), /reset, because .* the same zone.* separate row$/],
+  [formatKept(`{ ${KEPT} }`, 'Tokyo'), /reset, because the time zone changed\. Recorded usage/],
+  [formatKept(`{ ${KEPT.replace(', keep_periods: 3', '')} }`), /new usage is not recorded$/],
+  ['domain: shop', /Recorded usage stays listed, but new usage is not recorded$/],
+])('says why counters reset, and how usage is affected (%#)', (next, expected) => {
+  const files = { 'a/shop': formatKept(`{ ${KEPT} }`), 'b/shop': next };
+  expect(weir(['diff', 'DIR/a', 'DIR/b'], files).printed[0]).toMatch(expected);
+});

@@ -1,7 +1,11 @@
 /** An in-process replica with shorthands for causing and listing usage. */
-import { expect } from 'vitest';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, onTestFinished, vi } from 'vitest';
 import { parseDescriptor } from '../../src/core/rules/parse-descriptor.ts';
 import { type AdminReplicaOptions, startAdminReplica } from '../support/admin-replica.ts';
+import { startFakeClockRedis } from '../support/redis/fake-clock-redis.ts';
+import { until } from '../support/waiting.ts';
 
 export interface PageJson {
   readonly usages: readonly { readonly descriptor: string }[];
@@ -14,6 +18,35 @@ const COLUMNS = 'customer,period_start,period_end,used,allowed,rejected,limit,pl
 
 /** Ten-year windows, so that no period ends during a test. */
 export const DECADE = 'unit: year, unit_multiplier: 10, requests_per_unit: 5';
+
+const START = '2028-02-20T12:00:00Z';
+
+/** Freezes the clock of the replicas and, if `faketime` is given, of a new Redis. */
+export async function startClock(faketime?: string) {
+  const redis =
+    faketime === undefined ? null : await startFakeClockRedis(faketime, Date.parse(START));
+  const now = vi.spyOn(Date, 'now').mockReturnValue(Date.parse(START));
+  onTestFinished(async () => {
+    now.mockRestore();
+    await redis?.[Symbol.asyncDispose]();
+  });
+  const moveTo = (time: string): void => {
+    now.mockReturnValue(Date.parse(time));
+    redis?.moveTo(Date.parse(time));
+  };
+  return { moveTo, redisPort: redis?.server.port };
+}
+
+interface ListingJson {
+  readonly usages: readonly (Record<
+    'allowed' | 'rejected' | 'refunded' | 'limit' | 'plan',
+    string
+  > & {
+    readonly entries: Record<string, string>;
+    readonly notes: readonly string[];
+  })[];
+  readonly notes: readonly string[];
+}
 
 /** `rules` is the YAML list of the domain `shop`. */
 export async function startUsageReplica(
@@ -33,8 +66,57 @@ export async function startUsageReplica(
     Promise.all(
       Array.from({ length: 16 }, (_, index) => replica.explain(`customer=flush${index}`)),
     );
+  let edits = 0;
   return {
     ...replica,
+    /** Sends one request for each cost. A negative cost is a refund. */
+    spend: async (descriptor: string, ...costs: number[]): Promise<void> => {
+      const { entries } = parseDescriptor(descriptor) ?? {};
+      for (const cost of costs) {
+        const descriptors = [{ entries, hitsAddend: Math.abs(cost), isNegativeHits: cost < 0 }];
+        await replica.json(JSON.stringify({ domain: 'shop', descriptors }));
+      }
+      // The second flush waits for the terms, which are written after the reply to the totals.
+      await flush();
+      await flush();
+    },
+    /** Replaces the rules, and waits until the replica has loaded them. */
+    edit: async (text: string): Promise<void> => {
+      edits += 1;
+      const sentinel = `  - { key: edit, rate_limit: { unit: day, requests_per_unit: ${edits} } }`;
+      writeFileSync(
+        join(replica.directory, 'shop.yaml'),
+        `domain: shop\ndescriptors:\n${sentinel}\n${text}`,
+      );
+      await until(
+        () => replica.weir('counter', 'get', 'shop', 'edit=x'),
+        (lines) => lines.join().includes(` ${edits}/day`),
+      );
+    },
+    /** Returns a sorted summary of each row, and then the notes of the listing. */
+    listRows: async (period: string, limit = 'monthly'): Promise<string[]> => {
+      const [code, ...lines] = await replica.weir(
+        'usage',
+        'shop',
+        '--limit',
+        limit,
+        '--period',
+        period,
+        '--json',
+      );
+      expect(code, lines.join('\n')).toBe(0);
+      const json = lines.filter((line) => !line.startsWith('weir:')).join('');
+      const { usages, notes } = JSON.parse(json) as ListingJson;
+      const rows = usages.map((row) => {
+        const counts = (['allowed', 'rejected', 'refunded', 'limit'] as const).map(
+          (name) => `${name}=${row[name]}`,
+        );
+        return [row.entries['customer'], ...counts, row.plan, ...row.notes]
+          .filter(Boolean)
+          .join(' ');
+      });
+      return [...rows.toSorted(), ...notes.map((note) => `listing: ${note}`)];
+    },
     send,
     flush,
     /** Sends one request for each of `count` customers, and returns their sorted descriptors. */

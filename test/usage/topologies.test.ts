@@ -7,6 +7,7 @@ import { startClusterRig } from '../support/redis/cluster-rig.ts';
 import type { MoveStep } from '../support/redis/cluster-slots.ts';
 import type { RedisNode } from '../support/redis/redis-node.ts';
 import { SENTINEL_PRIMARY, startSentinelRig } from '../support/redis/sentinel-rig.ts';
+import { startServerlessRedis } from '../support/redis/serverless-redis.ts';
 import { until } from '../support/waiting.ts';
 import { DECADE, omitPeriods, startUsageReplica } from './rig.ts';
 
@@ -46,6 +47,19 @@ test('lists all primaries of a cluster, and fails instead of missing the keys of
   outcomes.push((await replica.listPage({ pageToken })).message);
   const moved = 'slots of the Redis Cluster moved during the listing: start it again';
   expect(outcomes).toEqual([`1 weir: ${moved}`, moved]);
+});
+
+test('lists all shards of a serverless endpoint, which rejects scripts without keys', async () => {
+  const redis = await startServerlessRedis();
+  onTestFinished(async () => await redis[Symbol.asyncDispose]());
+  const env = { REDIS_TYPE: 'CLUSTER' };
+  const replica = await startUsageReplica(RULES, { redisPort: redis.port, env });
+  await until(
+    () => replica.weir('counter', 'get', 'shop', 'customer=c0'),
+    ([code]) => code === 0,
+  );
+  const customers = await replica.addCustomers(120);
+  expect(omitPeriods(await replica.listCsv('customer'))).toEqual(toRows(customers));
 });
 
 test('lists the primary that the Sentinels name', async () => {

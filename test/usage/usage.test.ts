@@ -2,11 +2,10 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import { describeWithMovedClock } from '../support/parts.ts';
-import { startFakeClockRedis } from '../support/redis/fake-clock-redis.ts';
 import { until } from '../support/waiting.ts';
-import { DECADE, omitPeriods, startUsageReplica } from './rig.ts';
+import { DECADE, omitPeriods, startClock, startUsageReplica } from './rig.ts';
 
 const MONTHLY = `
   - key: customer
@@ -14,23 +13,6 @@ const MONTHLY = `
     rate_limit:
       { name: monthly, unit: month, starts_on: billing_day, requests_per_unit: 3, plans: { pro: 50 }, keep_periods: 2 }
 `;
-const START = '2028-02-20T12:00:00Z';
-
-/** Freezes the clock of the replicas and, if `faketime` is given, of a new Redis. */
-async function startClock(faketime?: string) {
-  const redis =
-    faketime === undefined ? null : await startFakeClockRedis(faketime, Date.parse(START));
-  const now = vi.spyOn(Date, 'now').mockReturnValue(Date.parse(START));
-  onTestFinished(async () => {
-    now.mockRestore();
-    await redis?.[Symbol.asyncDispose]();
-  });
-  const moveTo = (time: string): void => {
-    now.mockReturnValue(Date.parse(time));
-    redis?.moveTo(Date.parse(time));
-  };
-  return { moveTo, redisPort: redis?.server.port };
-}
 
 function defineListingTests(faketime?: string): void {
   test("lists each customer's own periods until they expire", async () => {

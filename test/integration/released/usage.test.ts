@@ -1,0 +1,51 @@
+/** Checks that release 0.4.0 and this version record usage side by side, and that each lists the other's. */
+import { expect, test } from 'vitest';
+import { runAdminCli } from '../../support/admin-replica.ts';
+import { freePort } from '../../support/free-ports.ts';
+import { describeWithReleased } from '../../support/parts.ts';
+import { startRedis } from '../../support/redis/redis-server.ts';
+import { startService } from '../../support/service.ts';
+import { until } from '../../support/waiting.ts';
+import { ensureTimeInWindow } from '../../support/window.ts';
+
+const files = {
+  'shop.yaml': `domain: shop
+descriptors:
+  - { key: customer, rate_limit: { name: kept, unit: year, requests_per_unit: 10, keep_periods: 1 } }
+`,
+};
+
+describeWithReleased('0.4.0', 'usage', (main) => {
+  test('both versions show the same bill, with workers in this one', async () => {
+    await ensureTimeInWindow(86_400, 120);
+    await using redis = await startRedis();
+    const [oldEnv, newEnv] = [
+      { ADMIN_PORT: String(await freePort()) },
+      { ADMIN_PORT: String(await freePort()) },
+    ];
+    const options = { files, redisPort: redis.port };
+    await using old = await startService({ ...options, main, env: oldEnv });
+    await using current = await startService({ ...options, env: { ...newEnv, WORKERS: '2' } });
+    for (const { ports } of [old, current, old, current]) {
+      const descriptors = [{ entries: [{ key: 'customer', value: 'ann' }] }];
+      const body = JSON.stringify({ domain: 'shop', descriptors, hitsAddend: 3 });
+      await (await fetch(`http://127.0.0.1:${ports.http}/json`, { method: 'POST', body })).text();
+    }
+    const list = ['usage', 'shop', '--limit', 'kept', '--format', 'csv'];
+    await until(
+      () => runAdminCli(newEnv, list),
+      ([, , row = '']) => row.includes(',12,9,3,10,'),
+    );
+    await runAdminCli(newEnv, 'counter credit shop customer=ann --hits 2 --reason test'.split(' '));
+    expect(await runAdminCli(newEnv, [...list, '--strict'])).toEqual([
+      0,
+      expect.any(String),
+      expect.stringMatching(/,10,7,3,10,,2,,ann$/),
+    ]);
+    expect((await runAdminCli(oldEnv, list))[2]).toMatch(/,10,7,3,10,,,$/);
+    expect(await runAdminCli(oldEnv, [...list, '--strict'])).toEqual([
+      1,
+      expect.stringContaining('upgrade the server'),
+    ]);
+  });
+});
