@@ -106,8 +106,8 @@ async function creditBill(
 ): Promise<CounterReading> {
   const keepsUsage = billing !== null && check.rule?.options.keptPeriods !== undefined;
   if (hits === undefined || !keepsUsage || reading.error !== null) return reading;
-  const billed = await billing.credit(check, hits);
-  if (billed !== null) return { ...reading, billed };
+  const before = await billing.credit(check, hits);
+  if (before !== null) return { ...reading, billed: { before, after: Math.max(0, before - hits) } };
   const error = 'the store failed, so the recorded usage was not lowered';
   return { ...reading, error, isOutcomeUnknown: reading.after < reading.before };
 }

@@ -51,8 +51,8 @@ export interface CounterReading {
   /** The count before and after the credit. */
   readonly before: number;
   readonly after: number;
-  /** The allowed hits of the period, before the `billingCredit`. Absent without that or `keep_periods`. */
-  readonly billed?: number;
+  /** The allowed hits of the period, before and after the `billingCredit`. Absent without that or `keep_periods`. */
+  readonly billed?: { readonly before: number; readonly after: number };
   /** The time until some quota is available again. */
   readonly resetMs: DurationMs;
   /** The remaining time of the counter's `block_for` block, before the credit. Absent if there was no block. */

@@ -171,9 +171,18 @@ function describeCredit(
     domain,
     descriptor: formatDescriptor(withoutBillingDay.entries),
     rule,
-    before: list(({ before, blockedMs }) => `${before} used${blockedMs ? ', blocked' : ''}`),
-    after: list(({ after, isOutcomeUnknown }) => (isOutcomeUnknown ? 'unknown' : `${after} used`)),
+    before: list(
+      ({ before, billed, blockedMs }) =>
+        `${before} used${formatBilled(billed?.before)}${blockedMs ? ', blocked' : ''}`,
+    ),
+    after: list(({ after, billed, isOutcomeUnknown }) =>
+      isOutcomeUnknown ? 'unknown' : `${after} used${formatBilled(billed?.after)}`,
+    ),
   };
+}
+
+function formatBilled(hits: number | undefined): string {
+  return hits === undefined ? '' : `, ${hits} allowed`;
 }
 
 function parseHits({ amount }: Pick<CreditCountersRequest, 'amount'>): number {
@@ -241,10 +250,13 @@ function describeRefund(reading: CounterReading, hits: number): string[] {
   if (hits === Infinity || error !== null) return [];
   const lines = [];
   if (billed !== undefined)
-    lines.push(`weir usage shows ${Math.max(0, billed - hits)} allowed (was ${billed})`);
-  if (hits > before)
     lines.push(
-      `${hits - before} of ${hits} hits were not credited, because a count cannot go below 0. To allow more, raise the customer's limit`,
+      `weir usage shows ${Math.max(0, billed.before - hits)} allowed (was ${billed.before})`,
+    );
+  const uncredited = hits - Math.max(before, billed?.before ?? 0);
+  if (uncredited > 0)
+    lines.push(
+      `${uncredited} of ${hits} hits were not credited, because a count cannot go below 0. To allow more, raise the customer's limit`,
     );
   return lines.map((line) => `${formatLimitName(reading)}: ${line}`);
 }
