@@ -134,6 +134,7 @@ test('any replica undoes an import, except for the records that have changed sin
   await update('customer=c7', { plan: 'team' });
   const { entries } = await call('ListHistory', { domain: 'shop' });
   const id = entries[1]?.['undoId'] as string;
+  expect(entries[2]?.['undoId']).not.toBe(id);
   const undo = (domain: string, ...flags: string[]) =>
     run(['customer', 'undo', domain, id, '--reason', 'cut', ...flags]);
   expect((await undo('other')).errors).toEqual([expect.stringContaining('no such import')]);

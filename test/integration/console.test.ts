@@ -349,6 +349,32 @@ describeWithChromium('the console', (executablePath) => {
     await see('The limits file applies to this client.');
   });
 
+  test('asks before an import removes more than 10%, and undoes it', async () => {
+    await visit('Customers');
+    await click('Import CSV');
+    await dialog().getByLabel('Reason').fill('cut file');
+    await dialog().getByLabel('Map plans').fill('Pro Plan=pro');
+    await dialog().getByLabel('Remove the customers').check();
+    const buffer = Buffer.from('customer,plan\nc1,Pro Plan\n');
+    await dialog()
+      .getByLabel('CSV file')
+      .setInputFiles({ name: 'cut.csv', mimeType: 'text/csv', buffer });
+    await audit();
+    await click('Preview import');
+    await click('Import 1 row');
+    expect((await weir('customer', 'get', 'api', 'customer=c2'))[1]).toBe('customer=c2: plan pro');
+    await dialog()
+      .getByLabel(/^Remove \d+ of \d+ customers/)
+      .check();
+    await click('Import 1 row');
+    await dialog().waitFor({ state: 'detached' });
+    expect((await weir('customer', 'get', 'api', 'customer=c2'))[1]).toBe('customer=c2: no record');
+    await visit('History');
+    await click('Undo import', row('cut file'));
+    await confirm('Undo import', '300 added', '300 new');
+    expect((await weir('customer', 'get', 'api', 'customer=c2'))[1]).toBe('customer=c2: plan pro');
+  });
+
   test('shows who changed what, and live traffic, in dark mode on a phone', async () => {
     await visit('History');
     expect(await row('fraud').textContent()).toMatch(/Customer blocked.*customer=acme.*ann/);

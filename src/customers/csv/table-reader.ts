@@ -235,8 +235,10 @@ export class TableReader {
 
   #readDescriptor(cells: readonly string[]): string {
     const { keys } = this.#options;
+    let hasOtherKeys = false;
     const parts = this.#identityColumns.flatMap(({ index, key }) => {
       const cell = cells[index] ?? '';
+      hasOtherKeys ||= key !== '' && (cell === '' || cell.includes('='));
       if (cell === '') return [];
       const prefix = cell.slice(0, Math.max(0, cell.indexOf('=')));
       // An ID may contain `=`, as base64 does, so a cell is read as `key=value` only if it starts with a known key.
@@ -246,7 +248,7 @@ export class TableReader {
     if (parts.length === 0)
       throw new TableError('the row names no customer: add one, or remove the row');
     const descriptor = parts.join(',');
-    if (this.#kinds.size < KINDS_MAX) this.#kinds.add(formatKeys(descriptor));
+    if (hasOtherKeys && this.#kinds.size < KINDS_MAX) this.#kinds.add(formatKeys(descriptor));
     return descriptor;
   }
 

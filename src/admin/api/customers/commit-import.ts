@@ -1,4 +1,5 @@
 /** Commits a staged import: limits its removals, records it in the history, and keeps its changes for an undo. */
+import { randomBytes } from 'node:crypto';
 import { create } from '@bufbuild/protobuf';
 import { getErrorMessage } from '../../../core/error-text.ts';
 import { OperationError } from '../../../core/operation-error.ts';
@@ -25,8 +26,9 @@ import {
 
 const SAMPLE_MAX = 20;
 const EXAMPLE_LENGTH_MAX = 200;
-/** An undo ID is the start of the import's random ID, short enough to type. */
-const UNDO_ID_LENGTH = 8;
+/** An undo ID is short enough to type, and must be unique only among the imports that are kept. */
+const UNDO_ID_BYTES = 4;
+const TOO_LARGE = 'it changes too many records';
 
 interface CommitOptions extends Omit<ImportOptions, 'review' | 'describe'> {
   readonly maxRemovals?: number | undefined;
@@ -50,22 +52,20 @@ export async function commitImport(
         checkRemovals(reviewed, options);
         outcome = reviewed;
         undoId =
-          reviewed.undo.lines?.length && !options.isDryRun ? id.slice(0, UNDO_ID_LENGTH) : '';
+          reviewed.undo.lines?.length && !options.isDryRun
+            ? randomBytes(UNDO_ID_BYTES).toString('hex')
+            : '';
       },
       describe: (counts) => buildImportNote(origin, counts, outcome.sample, undoId),
     },
   );
   const { counts, covered, kept, sample, undo } = outcome;
   if (!options.isDryRun) announceChange(context, origin, counts);
-  const tooLarge = 'it changes too many records';
-  const undoFailure =
-    undo.lines === null
-      ? tooLarge
-      : undoId === ''
-        ? null
-        : await store
-            .saveUndo({ id: undoId, domain }, undo)
-            .then((isSaved) => (isSaved ? null : tooLarge), getErrorMessage);
+  let undoFailure = undo.lines === null ? TOO_LARGE : null;
+  if (undoId !== '')
+    undoFailure = await store
+      .saveUndo({ id: undoId, domain }, undo)
+      .then((isSaved) => (isSaved ? null : TOO_LARGE), getErrorMessage);
   return create(CommitImportResponseSchema, {
     counts,
     covered,
