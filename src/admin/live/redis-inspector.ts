@@ -4,10 +4,13 @@ import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
 import { readRedisInfo } from '../../replication/redis-info.ts';
+import { awaitWithin } from '../../runtime/waits.ts';
 import type { Notice } from './replica-notices.ts';
 
 /** Evictions count as a problem for this long after a status call first sees them. Afterward, they are a note. */
 const EVICTION_NOTICE_MS: DurationMs = 600_000;
+/** A hanging Redis must not delay the status. */
+const REPLY_WAIT_MS: DurationMs = 1000;
 
 export interface RedisInspectorOptions {
   readonly redis: Parameters<typeof readRedisInfo>[0];
@@ -41,7 +44,7 @@ export class RedisInspector {
     const { redis, countRecords, monotonicNow } = this.#options;
     const [stats, persistence] = await Promise.all(
       (['stats', 'persistence'] as const).map((name) =>
-        readRedisInfo(redis, name).catch(() => null),
+        awaitWithin(readRedisInfo(redis, name).catch(() => null), REPLY_WAIT_MS),
       ),
     );
     const [notices, notes]: [Notice[], string[]] = [[], []];
