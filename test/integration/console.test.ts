@@ -400,7 +400,7 @@ describeWithChromium('the console', (executablePath) => {
     await audit();
     expect(await buttons()).toEqual([]);
     for (const [view, text, expected] of [
-      ['Limits', '3 limits', []],
+      ['Limits', '4 limits', []],
       ['Overrides', 'No overrides', []],
       ['Customers', 'Page 1', ['Export CSV', 'Previous', 'Next']],
     ] as const) {
