@@ -111,6 +111,8 @@ test('every command that accepts --json prints JSON', async () => {
     [admin, `counter reset shop user=ann ${REASON}`, unused],
     [admin, `counter credit shop user=ann --hits 1 ${REASON}`, unused],
     [admin, `override set shop user=ann --limit 0 ${REASON}`, { until: some }],
+    [admin, 'lockout list shop', { lockouts: [] }],
+    [admin, `lockout lift shop --all ${REASON}`, { lifted: [], kept: [] }],
     [admin, 'override list', { overrides: [some] }],
     [admin, `override clear shop user=ann ${REASON}`, { cleared: [some] }],
     [admin, 'override list --standing shop', { limits: [] }],

@@ -107,17 +107,7 @@ async function findLockouts(context: AdminContext, target: Target, pageToken: st
       `limit: the domain '${domain}' has no limit with the name or path '${limit}'`,
     );
   const { clients, ...page } = await context.scanLockouts(domain, pageToken);
-  const found = await mapInBatches(clients, async (entries) => {
-    const items = await read(entries).catch(ignoreNotFound);
-    // With `share_threshold`, the key of a `cidr` rule holds the network, but only an address matches the rule.
-    const address = entries.map(({ key, value }) => ({
-      key,
-      value: value.replace(/\/\d{1,3}$/, ''),
-    }));
-    const mayBeNetwork = formatDescriptor(address) !== formatDescriptor(entries);
-    if (!mayBeNetwork || items.some(({ lockouts }) => lockouts.length > 0)) return items;
-    return [...items, ...(await read(address).catch(ignoreNotFound))];
-  });
+  const found = await mapInBatches(clients, (entries) => read(entries).catch(ignoreNotFound));
   return { ...page, found: found.flat() };
 }
 

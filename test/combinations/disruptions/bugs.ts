@@ -1,0 +1,58 @@
+/** Faults that releases have had. Each must break an invariant within a few rounds of its setup. */
+import type { SourceBug } from '../../support/planted-bug.ts';
+
+export interface Bug extends SourceBug {
+  readonly name: string;
+  readonly setup: string;
+  readonly finding: RegExp;
+}
+
+const INNOCENT = /A client below (?:every limit was rejected|its limit was locked out)/;
+
+export const BUGS: readonly Bug[] = [
+  {
+    name: "a replica's share is rounded down to zero",
+    file: 'src/counters/guarded/degrade.ts',
+    right: 'charge.isRefund ? replicas : 1',
+    wrong: 'replicas',
+    setup: 'cluster',
+    finding: /A new client was rejected during an outage/,
+  },
+  {
+    name: 'hits that await a rollback start a lockout',
+    file: 'src/counters/split/lockouts-last.ts',
+    right: 'limit.blockMs * hits > 0',
+    wrong: 'false',
+    setup: 'cluster',
+    finding: INNOCENT,
+  },
+  {
+    name: 'a reset leaves a lockout that the current limit ignores',
+    file: 'src/inspect/read-block.ts',
+    right: 'BLOCK_KINDS.map(lift)',
+    wrong: 'getBlockMs(check) > 0 ? [lift(undefined)] : []',
+    setup: 'single',
+    finding: INNOCENT,
+  },
+  {
+    name: 'a lockout that rests on an outdated count is stored after the outage',
+    file: 'src/limiter/blocks/blocks.ts',
+    right: "block.source = marker === null ? 'local' : 'store';",
+    wrong: `block.source = marker === null ? 'local' : 'store';
+      const storeLater = () => this.#chargeMarkers({ request, deadlineMs: 0 }, [block], 1, ([stored]) => {
+        if (stored === null) setTimeout(storeLater, 50).unref();
+      });
+      if (marker === null && known === null) storeLater();`,
+    setup: 'per-second',
+    finding: INNOCENT,
+  },
+  {
+    name: 'a script forgets the counters that expire while it runs',
+    file: 'src/counters/redis/scripts/load.ts',
+    right: 'const text = readSource(name);',
+    wrong:
+      "const text = readSource(name).replaceAll(/(if|or|before =) created\\[key\\]/g, '$1 false');",
+    setup: 'single',
+    finding: /The limit burst was exceeded/,
+  },
+];

@@ -1,0 +1,99 @@
+/** A whole Weir service, either in this process or as a supervisor with workers. */
+import { fileURLToPath } from 'node:url';
+import { runCli } from '../../../src/cli/program.ts';
+import { compose } from '../../../src/compose.ts';
+import { Child } from '../../support/child.ts';
+import { freePort } from '../../support/free-ports.ts';
+import { parseTestSettings } from '../../support/settings.ts';
+import { NO_TERMINAL } from '../../support/terminal.ts';
+
+type Environment = Readonly<Record<string, string>>;
+
+const HOST = '127.0.0.1';
+const MAIN = fileURLToPath(new URL('../../../src/main.ts', import.meta.url));
+const CLOCK_HOOK = new URL('./clock-hook.ts', import.meta.url);
+
+export interface Replica extends AsyncDisposable {
+  /** Each descriptor is written as `key=value`. */
+  send(descriptors: readonly string[]): Promise<{ readonly status: number; readonly body: string }>;
+  weir(args: readonly string[]): Promise<{ code: number; stdout: string; stderr: string }>;
+  readMetrics(): Promise<string>;
+}
+
+export async function startInProcess(settings: Environment): Promise<Replica> {
+  const env = await addListeners(settings);
+  const { service, replica } = await compose(parseTestSettings(env));
+  await service.start().catch(async (error: unknown) => {
+    await service.stop();
+    throw error;
+  });
+  return {
+    ...connect(env),
+    send: (descriptors) => replica.json(formatBody(descriptors)),
+    [Symbol.asyncDispose]: () => service.stop(),
+  };
+}
+
+export async function startWithWorkers(settings: Environment, clockPath: string): Promise<Replica> {
+  const env = await addListeners(settings);
+  const child = new Child({
+    command: [process.execPath, MAIN],
+    env: { ...env, NODE_OPTIONS: `--import=${CLOCK_HOOK}`, WEIR_TEST_CLOCK: clockPath },
+  });
+  const url = `http://${HOST}:${env.PORT}`;
+  await child.ready(async () => (await (await fetch(`${url}/healthcheck`)).text()).includes('OK'));
+  return {
+    ...connect(env),
+    send: async (descriptors) => {
+      const response = await fetch(`${url}/json`, {
+        method: 'POST',
+        body: formatBody(descriptors),
+      });
+      return { status: response.status, body: await response.text() };
+    },
+    [Symbol.asyncDispose]: async () => void (await child.stop('SIGTERM')),
+  };
+}
+
+async function addListeners(settings: Environment) {
+  const pickPort = async (): Promise<string> => String(await freePort());
+  return {
+    HOST,
+    PORT: await pickPort(),
+    GRPC_HOST: HOST,
+    GRPC_PORT: await pickPort(),
+    DEBUG_HOST: HOST,
+    DEBUG_PORT: await pickPort(),
+    ADMIN_PORT: await pickPort(),
+    USE_STATSD: 'false',
+    LOG_LEVEL: 'error',
+    ...settings,
+  };
+}
+
+function connect({
+  ADMIN_PORT,
+  DEBUG_PORT,
+}: Record<'ADMIN_PORT' | 'DEBUG_PORT', string>): Pick<Replica, 'weir' | 'readMetrics'> {
+  return {
+    weir: async (args) => {
+      const result = { stdout: '', stderr: '' };
+      const output = {
+        print: (line: string) => (result.stdout += `${line}\n`),
+        printError: (line: string) => (result.stderr += `${line}\n`),
+      };
+      const context = { env: { ADMIN_PORT }, user: 'test', terminal: NO_TERMINAL, output };
+      const code = await runCli(args, context);
+      return { code, ...result };
+    },
+    readMetrics: async () => (await fetch(`http://${HOST}:${DEBUG_PORT}/metrics`)).text(),
+  };
+}
+
+function formatBody(descriptors: readonly string[]): string {
+  const parsed = descriptors.map((text) => {
+    const [key, value] = text.split('=');
+    return { entries: [{ key, value }] };
+  });
+  return JSON.stringify({ domain: 'shop', descriptors: parsed });
+}

@@ -1,0 +1,40 @@
+/** Lockouts in a fleet that also has a replica of the previous release. */
+import { expect, test } from 'vitest';
+import { runAdminCli } from '../../support/admin-replica.ts';
+import { freePort } from '../../support/free-ports.ts';
+import { describeWithReleased } from '../../support/parts.ts';
+import { startRedis } from '../../support/redis/redis-server.ts';
+import { formatRequest, startReplica } from '../../support/replica-pair.ts';
+import { startService } from '../../support/service.ts';
+
+const LIMITS = `domain: shop
+descriptors:
+  - { key: user, rate_limit: { unit: year, requests_per_unit: 1, block_for: 1h } }
+`;
+
+describeWithReleased('0.4.0', 'lockouts', (main) => {
+  test('of the old replica are listed and lifted by the new one', async () => {
+    await using redis = await startRedis();
+    const env = { ADMIN_PORT: String(await freePort()) };
+    await using old = await startService({
+      files: { 'shop.yaml': LIMITS },
+      redisPort: redis.port,
+      main,
+      env,
+    });
+    const replica = await startReplica(LIMITS, { redisPort: redis.port });
+    const sendToOld = async (): Promise<number> => {
+      const request = { method: 'POST', body: formatRequest('shop', 'user=ann') };
+      return (await fetch(`http://127.0.0.1:${old.ports.http}/json`, request)).status;
+    };
+    expect([await sendToOld(), await sendToOld()]).toEqual([200, 429]);
+    expect((await runAdminCli(env, ['lockout', 'list', 'shop'])).join()).toMatch(
+      /^1,.*0\.5\.0 or later/,
+    );
+    expect(
+      await replica.weir('lockout', 'lift', 'shop', '--all', '--reset', '--reason', 'test'),
+    ).toEqual([0, 'user=ann: user: lockout lifted, counter reset (was 2)']);
+    expect(await sendToOld()).toBe(200);
+    expect((await runAdminCli(env, ['history', 'shop'])).join()).toContain('lockout-lifted');
+  });
+});
