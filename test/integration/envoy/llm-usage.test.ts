@@ -196,7 +196,8 @@ describeWithEnvoy('the LLM usage filter', (envoyPath) => {
     { body: '}]"not JSON', isAdded: false },
   ])('include_usage is added to $body: $isAdded', async ({ body, path, isAdded }) => {
     const call = await start(body, path);
-    call.response.end();
+    await call.send([]);
+    await call.finish();
     if (!isAdded) return expect(call.receivedBody).toBe(body);
     const stream_options = { include_usage: true };
     expect(JSON.parse(call.receivedBody)).toEqual({ ...JSON.parse(body), stream_options });
