@@ -115,6 +115,11 @@ export class Scenario {
         .map((row) =>
           formatUsage(row.descriptor, Date.parse(row.periodStart), row.allowed, row.rejected),
         );
+      const falseAlarms = listed.filter(
+        ({ allowed, rejected, notes }) =>
+          allowed + rejected > 0 && notes.some((note) => !usage.possibleNotes.has(note)),
+      );
+      expect(falseAlarms, JSON.stringify(query)).toEqual([]);
       expect([...new Set(rows)].toSorted(), JSON.stringify(query)).toEqual(
         usage.list(limit, periodsAgo, this.#now, listed),
       );

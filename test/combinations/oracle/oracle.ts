@@ -110,6 +110,7 @@ export class Oracle {
     for (const ruleId of plan.marks) this.#markedRules.add(ruleId);
     this.#recordSupplied(call, plan);
     if (this.operator.mode === null) this.usage.record(call, outcomes[0] as Outcome);
+    else this.usage.possibleNotes.add('unrecorded_hits');
     if (context.settings.LOCAL_CACHE_SIZE_IN_BYTES && this.operator.mode === null) {
       cache.record(outcomes.map(({ readings }) => readings));
     }

@@ -21,6 +21,9 @@ export class UsageModel {
   /** By counter and period. */
   readonly #periods = new Map<string, Totals & { readonly limit: Limit }>();
 
+  /** The notes that a row with hits may have. Any other note is a false alarm. */
+  readonly possibleNotes = new Set(['inferred_payments', 'refunded_rejections', 'late_refund']);
+
   /** The names of the limits that have usage. */
   get names(): ReadonlySet<string> {
     return new Set([...this.#periods.values()].map(({ limit }) => limit.usageName as string));
