@@ -63,6 +63,8 @@ async function describeUnknownKeys(
   rules: DomainRules,
   keys: UnmatchedKeys['keys'],
 ): Promise<string | null> {
+  // The log has no keys for requests that arrived before their domain was defined.
+  if (keys.length === 0) return null;
   if (!sequencesByDomain.has(rules)) sequencesByDomain.set(rules, listKeySequences(rules.root));
   const sequences = await sequencesByDomain.get(rules);
   const sent = keys.join();
