@@ -1,19 +1,19 @@
 /** Replays the gateways' output for the guides that use limits files, with three recipes on routes of their own. */
 import { expect, onTestFinished, test } from 'vitest';
-import { stringify } from 'yaml';
+import { parse, stringify } from 'yaml';
 import { runAdminCli, startOwnRedis } from '../../support/admin-replica.ts';
 import { freePort } from '../../support/free-ports.ts';
 import { describeWithEnvoy } from '../../support/parts.ts';
 import { startService } from '../../support/service.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
 import { ReplayedGateway } from './replay.ts';
-import { buildLimits, findGuideBlock, readRecording, SCENARIOS } from './scenarios.ts';
+import { buildLimits, findGuideBlock, type Resource, readProjectFile, readRecording, SCENARIOS } from './scenarios.ts';
 
 const ORIGINS = ['http://shop.example', 'https://shop.example', 'https://api.example'];
 const repeat = (count: number, status: number): number[] => Array(count).fill(status);
 
 describeWithEnvoy('recorded gateways with limits files', (envoyPath) => {
-  async function start(name: keyof typeof SCENARIOS, limits: object) {
+  async function start(recording: Resource, limits: object) {
     const ADMIN_PORT = String(await freePort());
     const weir = await startService({
       files: { 'gateway.yaml': stringify(limits).replaceAll('unit: minute\n', 'unit: day\n') },
@@ -21,7 +21,7 @@ describeWithEnvoy('recorded gateways with limits files', (envoyPath) => {
       env: { ADMIN_PORT },
     });
     onTestFinished(() => weir[Symbol.asyncDispose]());
-    const gateway = await ReplayedGateway.start(envoyPath, readRecording(name), weir.ports.grpc);
+    const gateway = await ReplayedGateway.start(envoyPath, recording, weir.ports.grpc);
     return { gateway, readStatus: () => runAdminCli({ ADMIN_PORT }, ['status']) };
   }
 
@@ -30,7 +30,7 @@ describeWithEnvoy('recorded gateways with limits files', (envoyPath) => {
     async (name) => {
       await ensureTimeInWindow(86_400, 120);
       const kind = SCENARIOS[name]().gateway;
-      const { gateway, readStatus } = await start(name, buildLimits(kind));
+      const { gateway, readStatus } = await start(readRecording(name), buildLimits(kind));
       expect(await gateway.runGuideCheck(kind)).toBe(findGuideBlock(kind, '200 429'));
 
       // The check exhausted this user's limit, which applies on every listener and every patched route.
@@ -65,8 +65,22 @@ describeWithEnvoy('recorded gateways with limits files', (envoyPath) => {
     },
   );
 
+  test('Istio counts LLM tokens on every listener', async () => {
+    await ensureTimeInWindow(86_400, 120);
+    const recording = JSON.parse(JSON.stringify(readRecording('istio-tokens')), (key, value) =>
+      key === 'inline_string' ? readProjectFile('envoy/llm-usage.lua') : value,
+    );
+    const limits = parse(readProjectFile('envoy/limits/token-quota.yaml'));
+    const { gateway } = await start(recording, { ...limits, domain: 'istio' });
+    // Each response reports 1,000 tokens, and only the third exceeds the budget.
+    for (const origin of ORIGINS) {
+      const statuses = await gateway.sendReported(4, `${origin}/v1`, { 'x-user-id': origin });
+      expect(statuses, origin).toEqual([200, 200, 200, 429]);
+    }
+  });
+
   test("weir status explains why a recipe's unchanged domain limits nothing", async () => {
-    const { gateway, readStatus } = await start('istio', {
+    const { gateway, readStatus } = await start(readRecording('istio'), {
       ...buildLimits('istio'),
       domain: 'shop',
     });

@@ -3,7 +3,7 @@ import { fromJson } from '@bufbuild/protobuf';
 import { ServerCredentials } from '@grpc/grpc-js';
 import { expect, onTestFinished, test } from 'vitest';
 import { RateLimitConfigSchema } from '../../../src/gen/ratelimit/config/ratelimit/v3/rls_conf_pb.ts';
-import { startOwnRedis } from '../../support/admin-replica.ts';
+import { runAdminCli, startOwnRedis } from '../../support/admin-replica.ts';
 import { freePort } from '../../support/free-ports.ts';
 import { describeWithEnvoy } from '../../support/parts.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
@@ -49,7 +49,7 @@ const EXPECTED: [string, Record<string, string>, number[]][] = [
   ['many-headers', withAllHeaders('b'), [200]],
 ];
 
-async function startWeir(): Promise<Pod> {
+async function startWeir(ADMIN_PORT: string): Promise<Pod> {
   const controlPlane = new ControlPlane();
   const [ca, cert, key] = ['ca', 'server', 'server.key'].map((name) => Buffer.from(readPem(name)));
   const identity = { cert_chain: cert as Buffer, private_key: key as Buffer };
@@ -61,7 +61,7 @@ async function startWeir(): Promise<Pod> {
   const addresses = {
     REDIS_URL: `127.0.0.1:${(await startOwnRedis()).port}`,
     CONFIG_GRPC_XDS_SERVER_URL: `localhost:${controlPlane.port}`,
-    ADMIN_PORT: String(await freePort()),
+    ADMIN_PORT,
   };
   const pod = await Pod.start({ env }, addresses, {
     'certs/ca.crt': readPem('ca'),
@@ -84,10 +84,11 @@ test('the snapshots are on a writable volume', () => {
 describeWithEnvoy('recorded Envoy Gateway with policies', (envoyPath) => {
   test("enforces the guide's policy on every listener, and each kind of rule", async () => {
     await ensureTimeInWindow(86_400, 120);
+    const ADMIN_PORT = String(await freePort());
     const gateway = await ReplayedGateway.start(
       envoyPath,
       recording,
-      (await startWeir()).ports.grpc,
+      (await startWeir(ADMIN_PORT)).ports.grpc,
     );
     expect(await gateway.runGuideCheck('envoy-gateway')).toBe(
       findGuideBlock('envoy-gateway', '200 429'),
@@ -99,5 +100,8 @@ describeWithEnvoy('recorded Envoy Gateway with policies', (envoyPath) => {
       const actual = await gateway.send(statuses.length, `http://shop.example/${path}`, headers);
       expect(actual, `${path} ${JSON.stringify(headers)}`).toEqual(statuses);
     }
+    const status = (await runAdminCli({ ADMIN_PORT }, ['status'])).join('\n');
+    expect(status).toContain('1 replica');
+    expect(status).not.toContain('not limited');
   });
 });

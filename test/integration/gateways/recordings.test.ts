@@ -33,10 +33,10 @@ test('Envoy Gateway applies every policy except the one for the inactive naming 
   expect(listFailures('envoy-gateway-patch-v2')).toEqual(['weir-listener-v1: ResourceNotFound']);
 });
 
-test('Istio drops no field of a patch', () => {
+test.each(['istio', 'istio-tokens'] as const)('%s: Istio drops no field of a patch', (name) => {
   const listFields = (value: unknown): string[] => JSON.stringify(value).match(/"[\w@.]+":/g) ?? [];
-  const recorded = new Set(listFields(readRecording('istio')));
-  const filter = SCENARIOS.istio()
+  const recorded = new Set(listFields(readRecording(name)));
+  const filter = SCENARIOS[name]()
     .files.flat()
     .find(({ kind }) => kind === 'EnvoyFilter');
   const patched = filter.spec.configPatches.flatMap(({ patch }: Resource) =>

@@ -80,16 +80,26 @@ export function buildLimits(gateway: Gateway): Resource {
   return limits;
 }
 
-function buildIstioScenario(): Scenario {
-  const objects = readObjects(MANIFESTS.istio).filter(({ kind }) => kind !== 'ConfigMap');
+function addRoutePatches(shipped: Resource[]): Resource[] {
   const [patch] = parseGuideBlock('istio', 'HTTP_ROUTE');
-  objects
-    .find(({ kind }) => kind === 'EnvoyFilter')
-    .spec.configPatches.push(
-      patch,
-      adaptPatch(patch, 'signin.page', ROUTE_RECIPES.signin),
-      adaptPatch(patch, 'upload', ROUTE_RECIPES.upload),
-    );
+  return [
+    ...shipped,
+    patch,
+    adaptPatch(patch, 'signin.page', ROUTE_RECIPES.signin),
+    adaptPatch(patch, 'upload', ROUTE_RECIPES.upload),
+  ];
+}
+
+/** The Lua source stays a placeholder until the replay, so that editing it needs no new recording. */
+function addTokenPatches(shipped: Resource[]): Resource[] {
+  const kept = shipped.filter(({ applyTo }) => applyTo !== 'VIRTUAL_HOST');
+  return [...kept, ...parseGuideBlock('istio', 'llm-usage.lua')];
+}
+
+function buildIstioScenario(editPatches: (shipped: Resource[]) => Resource[]): Scenario {
+  const objects = readObjects(MANIFESTS.istio).filter(({ kind }) => kind !== 'ConfigMap');
+  const { spec } = objects.find(({ kind }) => kind === 'EnvoyFilter');
+  spec.configPatches = editPatches(spec.configPatches);
   const mesh = { enableAutoMtls: false, ...parseGuideBlock('istio', 'gatewayTopology') };
   return {
     gateway: 'istio',
@@ -185,7 +195,8 @@ function buildPolicyScenario(): Scenario {
 }
 
 export const SCENARIOS = {
-  istio: buildIstioScenario,
+  istio: () => buildIstioScenario(addRoutePatches),
+  'istio-tokens': () => buildIstioScenario(addTokenPatches),
   'envoy-gateway-policies': buildPolicyScenario,
   'envoy-gateway-patch': () => buildPatchScenario(1),
   'envoy-gateway-patch-v2': () => buildPatchScenario(2),
