@@ -52,8 +52,22 @@ export function hasAnyCost({ descriptors, hitsAddend }: RateLimitRequest): boole
  * count, because many clients send that default explicitly.
  */
 export function hasNonDefaultCost({ request, descriptors }: Decision, index: number): boolean {
-  const hits = descriptors[index]?.hitsAddend;
-  return hits === HITS_UNSET ? request.hitsAddend > 1 : hits !== 0;
+  return isNonDefaultCost(descriptors[index] as Descriptor, request.hitsAddend);
+}
+
+function isNonDefaultCost({ hitsAddend }: Descriptor, requestHitsAddend: number): boolean {
+  return hitsAddend === HITS_UNSET ? requestHitsAddend > 1 : hitsAddend !== 0;
+}
+
+/** The descriptor's `weir_cost` entry takes precedence over `costs`, the key of its rule. */
+export function resolveCost(
+  descriptor: Descriptor,
+  costs: Rule['costs'],
+  requestHitsAddend: number,
+): Check['cost'] {
+  if (descriptor.cost !== undefined) return descriptor.cost;
+  if (costs === null) return 'undeclared';
+  return isNonDefaultCost(descriptor, requestHitsAddend) ? costs : 'upfront';
 }
 
 /** The hits that the request specifies for the check at `index`. Later steps may change `check.hits`. */
@@ -70,15 +84,14 @@ export function isFreeWhenRejected({ limit }: Check): boolean {
   return limit.window.isMetered || limit.isLeased;
 }
 
-/** Sets `cost` of each check whose descriptor or rule declares it. The descriptor's entry takes precedence. */
+/** Sets `cost` of each check whose descriptor or rule declares it. */
 export function declareCosts(decision: Decision, domain: DomainRules): void {
-  const { checks, descriptors } = decision;
+  const { checks, descriptors, request } = decision;
   for (let index = 0; index < checks.length; index++) {
     const check = checks[index] as Check;
-    const { cost, entries } = descriptors[index] as Descriptor;
-    const costs = check.rule === null ? domain.findCosts(entries) : check.rule.costs;
-    if (cost !== undefined) check.cost = cost;
-    else if (costs !== null) check.cost = hasNonDefaultCost(decision, index) ? costs : 'upfront';
+    const descriptor = descriptors[index] as Descriptor;
+    const costs = check.rule === null ? domain.findCosts(descriptor.entries) : check.rule.costs;
+    check.cost = resolveCost(descriptor, costs, request.hitsAddend);
     // The work was allowed before the customer was blocked.
     if (check.cost === 'reported') liftCustomerBlock(check);
   }

@@ -16,7 +16,7 @@ import { findMultiplierProblem } from '../core/rules/window.ts';
 import { applyReplaces, Check } from '../core/verdict/check.ts';
 import { isBlockedCharge } from './blocked-customers.ts';
 import type { BrokenDomains } from './broken-domains.ts';
-import { declareCosts, hasAnyCost } from './costs.ts';
+import { declareCosts, hasAnyCost, resolveCost } from './costs.ts';
 import { ChargePolicy } from './counter-store.ts';
 import type { DecisionFailure } from './decide.ts';
 import type { Decision } from './decision.ts';
@@ -137,7 +137,11 @@ function matchRules(
     const stripped = domain.hasConcurrencyLimits ? stripSlotToken(original) : original;
     const descriptor = domain.extractStartDays(stripped, override?.customerLimits ?? null);
     if (descriptor.limit !== null) {
-      const [first, ...further] = matchSuppliedLimit(domain, descriptor, override, options);
+      const [first, ...further] = matchSuppliedLimit(
+        { domain, descriptor, hitsAddend },
+        override,
+        options,
+      );
       checks[i] = setHits(first as Check, descriptor, hitsAddend);
       for (const check of further) {
         checks.push(setHits(check, descriptor, hitsAddend));
@@ -170,14 +174,19 @@ function matchRules(
 }
 
 function matchSuppliedLimit(
-  domain: DomainRules,
-  descriptor: Descriptor,
+  {
+    domain,
+    descriptor,
+    hitsAddend,
+  }: { domain: DomainRules; descriptor: Descriptor; hitsAddend: number },
   override: DomainOverride | null,
   { requestLimits }: MatchOptions,
 ): Check[] {
   const [check] = domain.matchEach(descriptor) as [Check];
   requestLimits?.record(domain, descriptor, check);
-  return override === null ? [check] : applyOverrides(check, domain, descriptor, override);
+  if (override === null) return [check];
+  check.cost = resolveCost(descriptor, check.rule?.costs ?? null, hitsAddend);
+  return applyOverrides(check, domain, descriptor, override);
 }
 
 /** Reports at most once per request. Without a billing day, a limit's period starts on the 1st. */

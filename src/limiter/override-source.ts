@@ -25,8 +25,13 @@ export interface DomainOverride {
   readonly customerLimits: StartDayLookup | null;
   /** Applies the customer limit, and then the override, to the rule and limit of `check`. */
   applyLimits(check: Check, rules: DomainRules, entries: readonly Entry[]): void;
-  /** Whether a customer limit or a `--limit` override applies. Call it before `applyLimits`. */
-  hasAbsoluteLimit(check: Check, rules: DomainRules, entries: readonly Entry[]): boolean;
+  /** Whether a customer limit, a block or a `--limit` override applies. Call it before `applyLimits`. */
+  hasAbsoluteLimit(
+    check: Check,
+    rules: DomainRules,
+    entries: readonly Entry[],
+    ignoresBlock: boolean,
+  ): boolean;
   /**
    * Returns the customer's plan if the limit of `check` comes from that plan. Returns null if the limits file, the
    * customer's own limit or an override applies instead. Call this before `applyLimits`.

@@ -28,8 +28,10 @@ export function applyOverrides(
 ): Check[] {
   const { entries } = descriptor;
   const fileChecks = rules.matchEach({ ...descriptor, limit: null });
+  // A refund or a reported cost belongs to a request from before the block, which used the request-supplied limit.
+  const ignoresBlock = descriptor.isNegativeHits || supplied.cost === 'reported';
   const hasAbsoluteLimit = fileChecks.map((check) =>
-    override.hasAbsoluteLimit(check, rules, entries),
+    override.hasAbsoluteLimit(check, rules, entries, ignoresBlock),
   );
   if (hasAbsoluteLimit.includes(true)) {
     for (const [index, check] of fileChecks.entries()) {

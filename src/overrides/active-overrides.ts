@@ -292,11 +292,17 @@ class ActiveDomain implements DomainOverride {
     check.limit = changed.limit;
   }
 
-  hasAbsoluteLimit(check: Check, rules: DomainRules, entries: readonly Entry[]): boolean {
+  hasAbsoluteLimit(
+    check: Check,
+    rules: DomainRules,
+    entries: readonly Entry[],
+    ignoresBlock: boolean,
+  ): boolean {
     const { rule } = check;
     if (rule === null || rule.unlimited) return false;
     const customer = this.customerLimits?.find(entries, rules.customerKey);
-    if (customer && (customer.record.isBlocked || customer.apply(rule) !== rule)) return true;
+    if (customer?.record.isBlocked === true && !ignoresBlock) return true;
+    if (customer && customer.apply(rule) !== rule) return true;
     return (
       this.#hasLimitOverrides && this.#findOverride(check, rules, entries)?.change.kind === 'limit'
     );

@@ -148,6 +148,15 @@ function matchDescriptor(
   return { ...match, supplied, isUnlimited: false, limits: [supplied] };
 }
 
+/** Returns the match of a refund or a reported cost. A customer's block does not replace its supplied limit. */
+export function restoreSuppliedLimit(match: Match): Match {
+  const { supplied, fileLimits } = match;
+  const isReplaced = fileLimits.some((limit) =>
+    hasOperatorNumber({ ...limit, isCustomerBlocked: false }),
+  );
+  return supplied === null || isReplaced ? match : { ...match, limits: [supplied] };
+}
+
 /** A request that supplies a limit is never blocked by a limit in shadow mode. */
 function getEnforcedBlockMs(limit: Limit | undefined): number {
   return limit?.isShadow === false ? limit.blockMs : 0;

@@ -1,6 +1,12 @@
 /** Determines what a call asks of each limit, before any counter is read. See docs/reference/costs.md. */
 import type { Call, Costs, Descriptor, Settings } from '../inputs.ts';
-import { type Limit, type Match, type MatchContext, type Matcher } from './limits.ts';
+import {
+  type Limit,
+  type Match,
+  type MatchContext,
+  type Matcher,
+  restoreSuppliedLimit,
+} from './limits.ts';
 
 /**
  * - `charge`: a cost that is known in advance, or one concurrency slot.
@@ -55,8 +61,13 @@ export interface PlanContext extends MatchContext {
 
 export function planCall(context: PlanContext, call: Call): Plan {
   const { descriptors } = call;
-  const matches = descriptors.map(({ entries, limit }) => context.matcher.match(entries, limit));
-  const declarations = matches.map(({ costs }, index) => findDeclaration(call, index, costs));
+  const found = descriptors.map(({ entries, limit }) => context.matcher.match(entries, limit));
+  const declarations = found.map(({ costs }, index) => findDeclaration(call, index, costs));
+  const matches = found.map((match, index) =>
+    descriptors[index]?.isRefund || declarations[index] === 'reported'
+      ? restoreSuppliedLimit(match)
+      : match,
+  );
   const byDescriptor = matches.map((match, index) =>
     match.limits.map((limit) => {
       const declared = declarations[index] ?? null;

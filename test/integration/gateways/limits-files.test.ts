@@ -7,7 +7,14 @@ import { describeWithEnvoy } from '../../support/parts.ts';
 import { startService } from '../../support/service.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
 import { ReplayedGateway } from './replay.ts';
-import { buildLimits, findGuideBlock, type Resource, readProjectFile, readRecording, SCENARIOS } from './scenarios.ts';
+import {
+  buildLimits,
+  findGuideBlock,
+  type Resource,
+  readProjectFile,
+  readRecording,
+  SCENARIOS,
+} from './scenarios.ts';
 
 const ORIGINS = ['http://shop.example', 'https://shop.example', 'https://api.example'];
 const repeat = (count: number, status: number): number[] => Array(count).fill(status);
