@@ -194,7 +194,9 @@ export class RedisCustomerStore implements CustomerStore {
       const lost = await findRemainingLoss(current.lost, records, options);
       await this.#checkRoom(current.records, records);
       const replaced = isReplace && { replaced: { domain: target.domain, scope } };
-      const intents: Intent[] = [{ id: writeId, fields: staged.fields, ...replaced }];
+      // An import without rows can only remove records, which sets all their fields.
+      const fields = rowCount === 0 ? undefined : staged.fields;
+      const intents: Intent[] = [{ id: writeId, fields, ...replaced }];
       await this.#write({ records, lost }, writeId, { history: [describe(counts)], intents });
       return counts;
     };
