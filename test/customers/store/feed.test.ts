@@ -26,6 +26,7 @@ import {
   KEYS,
   listRecords,
   setRecords,
+  stageImport,
 } from './rig.ts';
 
 const UNREACHABLE: RedisCaller = { call: () => Promise.reject(new Error('connection refused')) };
@@ -77,6 +78,13 @@ test('a replica serves its snapshot while Redis hangs, and restores an empty Red
     (count) => count === 1200,
   );
   expect(await listRecords(createStore(caller))).toEqual(createTable(1200, 'pro'));
+});
+
+test('a replica hands an import over in its next poll', async () => {
+  const { caller } = connect((await startOwnRedis()).port);
+  const [first, second] = await Promise.all([startFeed(caller, null), startFeed(caller, null)]);
+  const commit = await stageImport(first.feed.store, createTable(2500, 'pro'));
+  expect(await commit({ on: second.feed.store })).toMatchObject({ added: 2500 });
 });
 
 test('a lagging replica does not replace a newer snapshot in a shared directory', async () => {
