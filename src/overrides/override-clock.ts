@@ -43,11 +43,8 @@ export class OverrideClock {
   }
 
   toStored(set: OverrideSet): OverrideSet {
-    const [overrides, givenBack] = [
-      shift(set.overrides, -this.aheadMs),
-      shift(set.givenBack, -this.aheadMs),
-    ];
-    return { ...set, overrides, givenBack };
+    const byMs = 0 - this.aheadMs;
+    return { ...set, overrides: shift(set.overrides, byMs), givenBack: shift(set.givenBack, byMs) };
   }
 }
 

@@ -192,9 +192,11 @@ export class StagedImports {
       await this.#options.pause(HANDOVER_PAUSE_MS);
     }
     // The other replica has stopped, or has found no room for the rows.
-    await checkRoom(this.#options.redis, () => BATCH_BYTES).finally(() =>
-      this.#run(CLOSE_SCRIPT, name),
-    );
+    try {
+      await checkRoom(this.#options.redis, () => BATCH_BYTES);
+    } finally {
+      await this.#run(CLOSE_SCRIPT, name);
+    }
     throw createClosedError();
   }
 
