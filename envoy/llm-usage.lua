@@ -1,9 +1,9 @@
 -- An Envoy Lua filter that reads the token usage of streamed and plain LLM responses, in the formats of OpenAI (Chat
 -- Completions, Responses, Embeddings) and Anthropic. See docs/guides/llm-tokens.md. It sets this dynamic metadata:
 --
---   token.usage:total       the tokens of the prompt and the output
---   token.usage:output      the tokens of the output
---   token.usage:estimated   the part of the total that the model did not report; absent if there is none
+--   token.usage:total    the tokens of the prompt and the output
+--   token.usage:output   the tokens of the output
+--   token.usage:cost     the value for the weir_cost entry: "reported" if the model reported all tokens, else "estimated"
 --
 -- A client can disconnect at any time, so the metadata holds an estimate until the model reports the usage.
 
@@ -71,12 +71,11 @@ local function create_scanner(on_value)
   end
 end
 
-local function publish(handle, total, output, estimated)
+local function publish(handle, total, output, is_estimate)
   local metadata = handle:streamInfo():dynamicMetadata()
   metadata:set(NAMESPACE, "total", total)
   metadata:set(NAMESPACE, "output", output)
-  -- Envoy skips a descriptor whose hits_addend is not a number. Metadata cannot be removed.
-  metadata:set(NAMESPACE, "estimated", estimated > 0 and estimated or "")
+  metadata:set(NAMESPACE, "cost", is_estimate and "estimated" or "reported")
 end
 
 function envoy_on_request(request)
@@ -95,14 +94,14 @@ function envoy_on_request(request)
   local unclosed = is_completion and is_streamed and not has_usage and json:match("^(.*)}")
   if unclosed then body:setBytes(unclosed .. ',"stream_options":{"include_usage":true}}') end
   local prompt = math.ceil(prompt_bytes / BYTES_PER_TOKEN)
-  publish(request, prompt, 0, prompt)
+  publish(request, prompt, 0, true)
 end
 
 function envoy_on_response(response)
   local metadata = response:streamInfo():dynamicMetadata():get(NAMESPACE)
   -- An earlier filter rejected the request.
   if not metadata then return end
-  if tonumber(response:headers():get(":status")) >= 400 then return publish(response, 0, 0, 0) end
+  if tonumber(response:headers():get(":status")) >= 400 then return publish(response, 0, 0, false) end
 
   local usage, pieces, output_bytes = {}, 0, 0
   local scan = create_scanner(function(path, key, text, bytes)
@@ -125,13 +124,13 @@ function envoy_on_response(response)
     local input = usage.prompt_tokens or usage.input_tokens
     local output = usage.completion_tokens or usage.output_tokens
     if usage.total_tokens then
-      publish(response, usage.total_tokens, output or 0, 0)
+      publish(response, usage.total_tokens, output or 0, false)
     else
       local cached = (usage.cache_creation_input_tokens or 0) + (usage.cache_read_input_tokens or 0)
       local estimated_input = (input or cached > 0) and 0 or metadata.total
       local estimated_output = output and 0 or math.max(pieces, math.ceil(seen_bytes / BYTES_PER_TOKEN))
       local estimated = estimated_input + estimated_output
-      publish(response, (input or 0) + cached + (output or 0) + estimated, output or estimated_output, estimated)
+      publish(response, (input or 0) + cached + (output or 0) + estimated, output or estimated_output, estimated > 0)
     end
   end
 end

@@ -51,8 +51,11 @@ static_resources:
                                 - actions:
                                     - request_headers:
                                         { header_name: x-user-id, descriptor_key: user }
-                                    - generic_key:
-                                        { descriptor_key: weir_cost, descriptor_value: reported }
+                                    # The Lua filter sets `estimated` if the model did not report the usage.
+                                    - metadata:
+                                        descriptor_key: weir_cost
+                                        default_value: reported
+                                        metadata_key: { key: token.usage, path: [{ key: cost }] }
                                   hits_addend: { format: "%DYNAMIC_METADATA(token.usage:total)%" }
                                   apply_on_stream_done: true
                 http_filters:

@@ -5,6 +5,8 @@ export const USAGE_NOTES = {
     'some requests were not recorded, because keep_periods was added during the period, an override forced the mode, or the store failed',
   inferred_payments:
     'costs beyond the limit were inferred to be finished work, and count as allowed. Set costs in the limits file',
+  estimated_costs:
+    'the caller declared some costs to be estimates (weir_cost=estimated), as when a client leaves an LLM stream',
   refunded_rejections:
     'rejected requests were charged, so Weir inferred which refunds were theirs. Set charge: all_or_nothing',
   late_refund:

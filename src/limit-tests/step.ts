@@ -60,7 +60,7 @@ export function parseStep(text: string, result: string): Step | Invalid {
     extractCostEntry(descriptor, (value) => (unknownCost = value)),
   );
   if (unknownCost !== undefined)
-    return { problem: `invalid weir_cost '${unknownCost}': use reported or upfront` };
+    return { problem: `invalid weir_cost '${unknownCost}': use reported, estimated or upfront` };
   if (result.startsWith('set ')) return parseSet(requested, result.slice('set '.length));
   const refund = /^gives back (\d+)$/.exec(result);
   if (refund !== null) {

@@ -21,7 +21,7 @@ import type { Decision } from './decision.ts';
 import { isConcurrencyCheck, isSlotRelease } from './in-flight.ts';
 
 export interface CostOptions {
-  /** Called for each `weir_cost` entry whose value is neither `reported` nor `upfront`. */
+  /** Called for each `weir_cost` entry with an unknown value. */
   readonly onUnknownCost?: (domain: string, value: string) => void;
   /** Called for each reported cost or refund of a leased limit. Only the replica that receives it applies it. */
   readonly onLeasedReport?: (domain: string, rule: Rule) => void;

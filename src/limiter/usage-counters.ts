@@ -18,6 +18,8 @@ export const TOTAL_KINDS = [
   'refunded',
   // The part of `allowed` that exceeded the limit and was only inferred to be a payment.
   'inferred',
+  // The part of `allowed` and `refunded` that the caller declared to be an estimate.
+  'estimated',
   // The part of `rejected` that the limit's own counter kept.
   'charged',
   // The part of `refunded` that an operator credited.

@@ -81,6 +81,8 @@ export class UsageRecorder {
       charges ??= [];
       const { suffix } = check;
       const [kind, hits, subtotal] = totals;
+      if (kind !== 'rejected' && decision.descriptors[index]?.isEstimate)
+        charges.push(period.createCharge('estimated', suffix, hits * times));
       if (kind === 'refunded') {
         charges.push(...this.#createRefund(check, period, hits));
         continue;

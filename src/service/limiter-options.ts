@@ -107,7 +107,7 @@ export function buildLimiterOptions(
     onCostDropped: createDroppedCostMonitor(telemetry, logger, monotonicNow),
     onUnknownCost: (domain, value) =>
       log(
-        "a request has an unknown weir_cost: counting its cost as upfront. Use 'reported' or 'upfront'",
+        "a request has an unknown weir_cost: counting its cost as upfront. Use 'reported', 'estimated' or 'upfront'",
         `${domain}: ${value}`,
       ),
     onLeasedReport: (domain, { path }) =>

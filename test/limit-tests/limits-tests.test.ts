@@ -208,7 +208,7 @@ tests:
   user=ann,weir_cost=later: costs 9
 `;
   expect(runCheck(text)).toEqual([
-    expect.stringContaining("invalid weir_cost 'later': use reported or upfront"),
+    expect.stringContaining("invalid weir_cost 'later': use reported, estimated or upfront"),
   ]);
   expect(runCheck(text.replace('later', 'upfront'))).toEqual([]);
 });

@@ -72,6 +72,17 @@ function defineInvoiceTests(faketime?: string): void {
     ]);
   });
 
+  test('an estimated cost is billed in full, and it or an estimated refund adds a note', async () => {
+    const { spend, listRows } = await setUp(faketime);
+    await spend('customer=ann,weir_cost=estimated', 8, 8);
+    await spend('customer=bob', 8);
+    await spend('customer=bob,weir_cost=estimated', -3);
+    expect(await listRows('current')).toEqual([
+      'ann allowed=16 rejected=0 refunded=0 limit=10 estimated_costs',
+      'bob allowed=5 rejected=0 refunded=3 limit=10 estimated_costs',
+    ]);
+  });
+
   test("an operator's refund lowers the bill, and says what it could not credit", async () => {
     const { spend, change, listRows } = await setUp(faketime);
     await spend('customer=ann', 4);

@@ -5,6 +5,7 @@
 import type { Descriptor, RateLimitRequest } from './request.ts';
 
 export const COST_KEY = 'weir_cost';
+const REPORTED_VALUES = new Set(['reported', 'estimated']);
 
 export function hasCostEntry({ descriptors }: RateLimitRequest): boolean {
   for (let i = 0; i < descriptors.length; i++) {
@@ -22,10 +23,11 @@ export function extractCostEntry(
   const declarations = descriptor.entries.filter(({ key }) => key === COST_KEY);
   if (declarations.length === 0) return descriptor;
   for (const { value } of declarations)
-    if (value !== 'reported' && value !== 'upfront') onUnknownValue?.(value);
+    if (!REPORTED_VALUES.has(value) && value !== 'upfront') onUnknownValue?.(value);
   return {
     ...descriptor,
     entries: descriptor.entries.filter(({ key }) => key !== COST_KEY),
-    cost: declarations.every(({ value }) => value === 'reported') ? 'reported' : 'upfront',
+    cost: declarations.every(({ value }) => REPORTED_VALUES.has(value)) ? 'reported' : 'upfront',
+    isEstimate: declarations.some(({ value }) => value === 'estimated'),
   };
 }

@@ -57,6 +57,8 @@ export interface Descriptor {
   readonly starts?: StartDays;
   /** Set once `extractCostEntry` has removed a `weir_cost` entry from `entries`. */
   readonly cost?: CostDeclaration;
+  /** True for `weir_cost=estimated`: a reported cost whose usage row gets a note. */
+  readonly isEstimate?: boolean;
 }
 
 /** Returns the descriptor's `hits_addend` if it is set. Otherwise returns the request's, where 0 means 1. */

@@ -3,8 +3,11 @@
  * must not be shed. A false match only spares a call.
  */
 
-/** The end of the entry `weir_cost=reported`: the key, the value's tag and length, and the value. */
-const ENTRY_BYTES = Buffer.from('weir_cost\u0012\u0008reported');
+/** The key of a `weir_cost` entry, and the tag of its value. */
+const KEY_BYTES = Buffer.from('weir_cost\u0012');
+/** The value's length and the value. */
+const REPORTED_BYTES = Buffer.from('\u0008reported');
+const ESTIMATED_BYTES = Buffer.from('\u0009estimated');
 const DESCRIPTOR_COST_TAG = 0x1a;
 const REQUEST_COST_TAG = 0x18;
 /** A descriptor's `hits_addend` is a message with this one field. A cost of 0 omits it. */
@@ -13,13 +16,19 @@ const VALUE_TAG = 0x08;
 const DESCRIPTOR_COST_BYTES_MAX = 9;
 
 export function hasReportedEntry(bytes: Uint8Array, start: number, end: number): boolean {
-  const { length } = ENTRY_BYTES;
-  for (let offset = start; offset + length <= end; offset++) {
-    let matched = 0;
-    while (matched < length && bytes[offset + matched] === ENTRY_BYTES[matched]) matched++;
-    if (matched === length) return true;
+  for (let offset = start; offset < end; offset++) {
+    if (!startsWith(bytes, offset, end, KEY_BYTES)) continue;
+    const valueStart = offset + KEY_BYTES.length;
+    if (startsWith(bytes, valueStart, end, REPORTED_BYTES)) return true;
+    if (startsWith(bytes, valueStart, end, ESTIMATED_BYTES)) return true;
   }
   return false;
+}
+
+function startsWith(bytes: Uint8Array, start: number, end: number, prefix: Uint8Array): boolean {
+  if (start + prefix.length > end) return false;
+  for (let i = 0; i < prefix.length; i++) if (bytes[start + i] !== prefix[i]) return false;
+  return true;
 }
 
 /** Whether a descriptor has a `hits_addend` above 0, or the request has one above 1. */

@@ -19,7 +19,7 @@ import { LlmClient, MODES, readToEnd, withWeirCalls } from './llm-client.ts';
 import { PROMPT_TOKENS, StandInModel, TOKENS_BEFORE_PAUSE } from './stand-in-model.ts';
 
 const GUIDE = 'guides/llm-tokens.md';
-const [SET_PLAN = '', LIST_TOKENS = '', LIST_ESTIMATES = ''] = readCodeBlock(GUIDE, 'weir usage')
+const [SET_PLAN = '', LIST_TOKENS = ''] = readCodeBlock(GUIDE, 'weir usage')
   .replaceAll(/^weir /gm, '')
   .split('\n');
 /** The cost of each complete response. The default budget of 5,500 allows six. */
@@ -30,8 +30,8 @@ interface Deployment {
   readonly envoy: Envoy;
   readonly model: StandInModel;
   readonly replicas: readonly Service[];
-  /** Runs a command that must succeed, and returns its output. */
-  readonly weir: (command: string) => Promise<string>;
+  /** Runs a command, checks its exit code (default: 0), and returns its output. */
+  readonly weir: (command: string, exitCode?: number) => Promise<string>;
 }
 
 async function deploy(resources: AsyncDisposableStack, envoyPath: string): Promise<Deployment> {
@@ -56,9 +56,9 @@ async function deploy(resources: AsyncDisposableStack, envoyPath: string): Promi
   bootstrap.static_resources.listeners = [listener];
   const envoy = resources.use(await Envoy.start(envoyPath, bootstrap));
   await envoy.waitForStat('cluster.weir.membership_healthy', (healthy) => healthy === 2);
-  const weir = async (command: string): Promise<string> => {
+  const weir = async (command: string, exitCode = 0): Promise<string> => {
     const [code, ...lines] = await runAdminCli({ ADMIN_PORT }, command.split(' '));
-    expect(code, lines.join('\n')).toBe(0);
+    expect(code, lines.join('\n')).toBe(exitCode);
     return lines.join('\n');
   };
   return { envoy, model, replicas, weir };
@@ -154,7 +154,9 @@ const CUSTOMERS: Readonly<Record<string, (deployment: Deployment) => Promise<voi
 
 /** Returns the rows of an export by customer. */
 async function readUsage({ weir }: Deployment, command: string) {
-  const rows = parse<Record<string, number | string>>(await weir(command), {
+  // The explanations of notes follow the rows.
+  const [csv = ''] = (await weir(command)).split(/^.*\bnote \w+ \(/m);
+  const rows = parse<Record<string, number | string>>(csv, {
     columns: true,
     cast: true,
   });
@@ -162,7 +164,7 @@ async function readUsage({ weir }: Deployment, command: string) {
 }
 
 describeWithEnvoy('a billing period', (envoyPath) => {
-  test('bills the tokens that the model delivered, and shows which are estimates', async () => {
+  test('bills the tokens that the model delivered, or marks the row as estimated', async () => {
     await using resources = new AsyncDisposableStack();
     await ensureTimeInWindow(86_400, 60);
     const deployment = await deploy(resources, envoyPath);
@@ -177,11 +179,6 @@ describeWithEnvoy('a billing period', (envoyPath) => {
       hasty: 2 * TOKENS,
       refunded: 3 * TOKENS,
     });
-    const readEstimates = () => readUsage(deployment, LIST_ESTIMATES);
-    await expect.poll(readEstimates).toEqual({ disconnected: expect.anything() });
-    const estimate = (await readEstimates())['disconnected']?.['allowed'] as number;
-    expect(estimate).toBeGreaterThan(TOKENS_BEFORE_PAUSE);
-    expect(estimate).toBeLessThanOrEqual(PROMPT_TOKENS + TOKENS_BEFORE_PAUSE);
     // Replicas write usage in the background.
     await expect
       .poll(() => readUsage(deployment, LIST_TOKENS))
@@ -189,9 +186,15 @@ describeWithEnvoy('a billing period', (envoyPath) => {
         acme: { allowed: delivered['acme'], rejected: 2, plan: 'pro', notes: '' },
         unpaid: { allowed: delivered['unpaid'], notes: '' },
         concurrent: { allowed: delivered['concurrent'], rejected: 1, notes: '' },
-        disconnected: { allowed: 2 * TOKENS + estimate, notes: '' },
+        disconnected: { notes: 'estimated_costs' },
         hasty: { allowed: delivered['hasty'], notes: '' },
         refunded: { allowed: 3 * TOKENS - REFUND, refunded: REFUND, notes: '' },
       });
+    const billed = (await readUsage(deployment, LIST_TOKENS))['disconnected']?.['allowed'];
+    expect(billed).toBeGreaterThan(2 * TOKENS + TOKENS_BEFORE_PAUSE);
+    expect(billed).toBeLessThanOrEqual(delivered['disconnected'] as number);
+    expect(await deployment.weir(`${LIST_TOKENS} --strict`, 1)).toContain(
+      'note estimated_costs (1 row)',
+    );
   });
 });

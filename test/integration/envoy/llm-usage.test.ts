@@ -25,7 +25,7 @@ const ACCESS_LOG = {
 /** 40 bytes, which the filter estimates as 10 tokens. */
 const PROMPT = '{"messages":[{"content":"How are you"}]}';
 const USAGE = { prompt_tokens: 123, completion_tokens: 4567, total_tokens: 4690 };
-const REPORTED = { total: 4690, output: 4567, estimated: '' };
+const REPORTED = { total: 4690, output: 4567, cost: 'reported' };
 const IMITATION = { usage: { total_tokens: 1, input_tokens: 1, output_tokens: 99_999 } };
 
 const toEvents = (...events: object[]): string =>
@@ -155,25 +155,25 @@ describeWithEnvoy('the LLM usage filter', (envoyPath) => {
   ])('estimates a disconnect after $name', async ({ sent, output }) => {
     const call = await start();
     await call.send([sent]);
-    expect(await call.disconnect()).toEqual({ total: 10 + output, output, estimated: 10 + output });
+    expect(await call.disconnect()).toEqual({ total: 10 + output, output, cost: 'estimated' });
   });
 
   test("estimates only the output after Anthropic's first event", async () => {
     const call = await start();
     await call.send([ANTHROPIC_START]);
-    expect(await call.disconnect()).toEqual({ total: 128, output: 5, estimated: 5 });
+    expect(await call.disconnect()).toEqual({ total: 128, output: 5, cost: 'estimated' });
   });
 
   test('estimates the prompt before the response, with a cap for an image of 2 MB', async () => {
     const call = await start(`{"image_url":{"url":"${'A'.repeat(2_000_000)}"}}`);
-    expect(await call.disconnect()).toEqual({ total: 1006, output: 0, estimated: 1006 });
+    expect(await call.disconnect()).toEqual({ total: 1006, output: 0, cost: 'estimated' });
   });
 
   test('charges nothing for an error', async () => {
     const call = await start();
     call.response.statusCode = 500;
     await call.send(['{"error":{"text":"overloaded"}}']);
-    expect(await call.finish()).toEqual({ total: 0, output: 0, estimated: '' });
+    expect(await call.finish()).toEqual({ total: 0, output: 0, cost: 'reported' });
   });
 
   test('requests no compression, and charges a compressed response by its size', async () => {
@@ -182,7 +182,7 @@ describeWithEnvoy('the LLM usage filter', (envoyPath) => {
     const body = gzipSync(JSON.stringify({ usage: USAGE }));
     call.response.setHeader('content-encoding', 'gzip');
     await call.send([body]);
-    expect(await call.finish()).toMatchObject({ output: body.length, estimated: 10 + body.length });
+    expect(await call.finish()).toMatchObject({ output: body.length, cost: 'estimated' });
     expect(envoy.child.output).toContain('the upstream ignored accept-encoding');
   });
 

@@ -119,6 +119,7 @@ describe('during overload', () => {
 
   it.each([
     ['weir_cost\u0012\u0008reported\u001a\u0002\u0008\u0005', false, 'served'],
+    ['weir_cost\u0012\u0009estimated\u001a\u0002\u0008\u0005', false, 'served'],
     ['weir_cost\u0012\u0007upfront\u001a\u0002\u0008\u0005', false, 'shed'],
     ['ann\u001a\u0002\u0008\u0005', true, 'served'],
     ['ann\u0018\u0005', true, 'served'],
