@@ -97,6 +97,8 @@ describe('detects the planted bug', () => {
   };
   /** Only the calm phase reveals these bugs, so their runs are shortened to reach it early. */
   const HOURS: Readonly<Record<string, number>> = { 'time-never-goes-back': 0.05 };
+  /** These tests check the simulation, not Weir, so only `npm run test:seeds` plants more than one bug per area. */
+  const PLANTED = SEED === 1 ? ['vote-twice', 'granted-twice', 'no-sync'] : Object.keys(BUGS);
   const FOUND = /^seed \d+: /;
 
   function run(bug: string, options: string): string {
@@ -106,7 +108,7 @@ describe('detects the planted bug', () => {
       .stdout;
   }
 
-  test.each(Object.keys(BUGS))(
+  test.each(PLANTED)(
     '%s',
     (bug) => {
       const output = run(bug, `--seed ${FOUND_BY[bug] ?? 1} --hours ${HOURS[bug] ?? ONE_EPOCH}`);

@@ -96,8 +96,7 @@ describe('waiting charges', () => {
     submit('r', RATE);
     expect(fleet.queries).toHaveLength(1);
     fleet.now += 20;
-    await new Promise((resolve) => setTimeout(resolve, 40));
-    expect(results).toEqual([EXPIRED, EXPIRED]);
+    await expect.poll(() => results).toEqual([EXPIRED, EXPIRED]);
     submit('r', RATE);
     expect(results).toEqual([EXPIRED, EXPIRED, EXPIRED]);
     expect(fleet.queries).toHaveLength(1);
@@ -131,8 +130,7 @@ async function grantTooLate() {
   submit('r', COUNT, { hits: 4 });
   await nextTurn();
   fleet.now += 20;
-  await new Promise((timeUp) => setTimeout(timeUp, 40));
-  expect(results).toEqual([EXPIRED]);
+  await expect.poll(() => results).toEqual([EXPIRED]);
   resolve({ result: SPENT, admitted: 4 });
   await nextTurn();
   expect(counts.wastedHits).toBe(0);

@@ -6,21 +6,16 @@ import {
   type CounterStore,
 } from '../../../../src/limiter/counter-store.ts';
 import { buildGroup, charge, sendGroups } from '../../../contract/charges.ts';
-import { pause } from '../../../support/child.ts';
+import { pause, until } from '../../../support/child.ts';
 
 const CALLERS = 8;
 /** Keeps the callers from always landing in the same batch. */
 const THINK_TIME_MS = 1;
 
 export class Load {
-  /** The hits per key that were requested, and those that Redis served. */
+  /** The hits per key that were requested. */
   readonly requested = new Map<string, number>();
-  readonly served = new Map<string, number>();
-  readonly responses: {
-    readonly atMs: number;
-    readonly tookMs: number;
-    readonly isFromRedis: boolean;
-  }[] = [];
+  #responses = 0;
   /** The number of charges that Redis did not serve, by reason. */
   readonly reasons = new Map<string, number>();
   #isStopped = false;
@@ -47,26 +42,29 @@ export class Load {
     this.#callers = Array.from({ length: CALLERS }, run);
   }
 
+  /** Resolves after `count` further responses. */
+  async waitForResponses(count: number): Promise<void> {
+    const target = this.#responses + count;
+    await until(
+      () => this.#responses,
+      (responses) => responses >= target,
+    );
+  }
+
   async stop(): Promise<void> {
     this.#isStopped = true;
     await Promise.all(this.#callers);
   }
 
   async #chargeOnce(store: CounterStore, group: ChargeGroup): Promise<void> {
-    const startedAt = performance.now();
     await sendGroups(store, [group]);
-    const atMs = performance.now();
-    let isFromRedis = group.failure === null;
     for (const { key, hits, degraded } of group.charges) {
       add(this.requested, key, hits);
-      if (group.failure === null && degraded === null) add(this.served, key, hits);
-      else {
-        isFromRedis = false;
+      if (group.failure !== null || degraded !== null)
         add(this.reasons, String(group.failure?.code ?? degraded), 1);
-      }
     }
     this.#onResponse(group);
-    this.responses.push({ atMs, tookMs: atMs - startedAt, isFromRedis });
+    this.#responses += 1;
   }
 }
 

@@ -45,11 +45,12 @@ test('counts every hit exactly once while slots migrate', async () => {
   const slots = findSlots(from, rig, 4);
   const keys = findKeys(rig, slots, 60);
   const load = new Load(rig.guard, createMixedGroups(keys));
-  await pause(200);
+  await load.waitForResponses(100);
+  // A step cannot await responses, because requests may be waiting for the next step.
   const onStep = () => pause(20);
   await servers.reshard(slots, { from, to, onStep });
   await servers.reshard(slots, { from: to, to: from, onStep });
-  await pause(100);
+  await load.waitForResponses(50);
   await load.stop();
   expect([...load.reasons]).toEqual([]);
   expect(await readCounts(rig.guard, load.requested.keys())).toEqual(load.requested);
@@ -91,8 +92,8 @@ test('enforces a limit during a migration, and rejected requests consume no quot
     await pause(50);
   };
   await servers.reshard(slots, { from, to, onStep });
-  await pause(300);
   const startedLoad = load as unknown as Load;
+  await startedLoad.waitForResponses(100);
   await startedLoad.stop();
   expect([...startedLoad.reasons]).toEqual([]);
   // Refunds are sent after the response, so a read can overtake them.
