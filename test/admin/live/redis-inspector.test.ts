@@ -1,9 +1,13 @@
 /** What `weir status` and `weir history` say about evictions, durability and recoveries. */
-import { expect, test } from 'vitest';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
 import { findEphemeralStorage, RedisInspector } from '../../../src/admin/live/redis-inspector.ts';
 import { connect } from '../../customers/store/connect.ts';
 import { createStore, setRecords } from '../../customers/store/rig.ts';
 import { startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
+import { startRedis } from '../../support/redis/redis-server.ts';
 
 const MOUNTS = `1 0 0:1 / / rw - overlay overlay rw
 2 1 8:1 /var/lib/kubelet/pods/1/volumes/kubernetes.io~empty-dir/s /var/lib/weir rw shared:1 - ext4 /dev/sda1 rw
@@ -21,7 +25,10 @@ test.each([
 });
 
 test('new evictions are a problem for 10 minutes, and an append-only file is a durable copy', async () => {
-  const { redis, caller } = connect((await startOwnRedis()).port);
+  const directory = mkdtempSync(join(tmpdir(), 'weir-aof-'));
+  onTestFinished(() => rmSync(directory, { recursive: true, force: true }));
+  await using server = await startRedis({ args: ['--dir', directory] });
+  const { redis, caller } = connect(server.port);
   let now = 0;
   const inspector = new RedisInspector({
     redis: caller,
