@@ -60,7 +60,7 @@ type HeadReply = [
   recordCount: number,
   detailCount: number,
   lock: string,
-  time: [seconds: string, microseconds: string],
+  time: [seconds: string | number, microseconds: string | number],
   intents: RawEntry[][],
 ];
 

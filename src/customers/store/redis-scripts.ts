@@ -31,6 +31,10 @@ end`;
 
 const LAST_LUA = `local last = redis.call('XREVRANGE', KEYS[3], '+', '-', 'COUNT', 1)[1] or { '', {} }`;
 
+/** Some managed services reject TIME in scripts. The caller's time then stands in. */
+const TIME_LUA = `local time = redis.pcall('TIME')
+if not time[1] then time = { math.floor(ARGV[2] / 1000), ARGV[2] % 1000 * 1000 } end`;
+
 const LOCK_LUA = `${DROP_LUA}
 local owner, expiry = string.match(redis.call('GET', KEYS[5]) or '', '(%S+) (%d+)')
 local isLocked = owner and owner ~= ARGV[1] and tonumber(expiry) > tonumber(ARGV[2])
@@ -69,6 +73,7 @@ end`;
  * the stream IDs in ARGV[3] and ARGV[4]. If a stream no longer has that ID, all its intents are returned.
  */
 export const READ_HEAD_SCRIPT = `${LAST_LUA}
+${TIME_LUA}
 if last[2][6] then last[2][6] = '[]' end
 if last[2][8] then last[2][8] = '[]' end
 local function readIntents(key, id)
@@ -76,10 +81,11 @@ local function readIntents(key, id)
   return redis.call('XRANGE', key, isKnown and '(' .. id or '-', '+')
 end
 return { last, redis.call('HLEN', KEYS[1]), redis.call('HLEN', KEYS[2]), redis.call('GET', KEYS[5]) or '',
-  redis.call('TIME'), { readIntents(KEYS[8], ARGV[3]), readIntents(KEYS[9], ARGV[4]) } }`;
+  time, { readIntents(KEYS[8], ARGV[3]), readIntents(KEYS[9], ARGV[4]) } }`;
 
 /** Trims the stream as a write would, because no write may come. An ACL may deny XTRIM. */
-export const TRIM_SCRIPT = `local expiredMs = redis.call('TIME')[1] * 1000 - ${STREAM_RETENTION_MS}
+export const TRIM_SCRIPT = `${TIME_LUA}
+local expiredMs = time[1] * 1000 - ${STREAM_RETENTION_MS}
 local oldest = redis.call('XREVRANGE', KEYS[3], string.format('%.0f', expiredMs), '-', 'COUNT', 1)[1]
 if oldest then redis.pcall('XTRIM', KEYS[3], 'MINID', '~', oldest[1]) end
 return {}`;

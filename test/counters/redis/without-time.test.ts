@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 import { Unit } from '../../../src/core/rules/unit.ts';
 import { createMeteredWindow } from '../../../src/core/rules/window.ts';
 import { group, readings, sendCharge, sendGroups } from '../../contract/charges.ts';
+import { createStore, listRecords, setRecords } from '../../customers/store/rig.ts';
 import { startClusterRig } from '../../support/redis/cluster-rig.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { DECADE, startUsageReplica } from '../../usage/rig.ts';
@@ -63,4 +64,13 @@ test('weir usage lists the counters', async () => {
   const replica = await startUsageReplica(rules, { redisPort: redis.port });
   await replica.addCustomers(2);
   expect(await replica.listCsv('calls')).toHaveLength(2);
+});
+
+test('customer records can be written and read', async () => {
+  await using rig = await startRig({}, WITHOUT_TIME);
+  const open = () => createStore({ call: (command, args) => rig.redis.call(command, ...args) });
+  const store = open();
+  await setRecords(store, { 'customer=acme': 'pro' });
+  await store.cleanUp();
+  expect(await listRecords(open())).toEqual({ 'customer=acme': 'pro' });
 });
