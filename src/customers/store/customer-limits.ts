@@ -66,6 +66,9 @@ export class CustomerLimits {
   readonly #counts: KeyCounts = new Map();
   /** By descriptor key (or MULTI_ENTRY_KEY), and then by value. */
   readonly #recentLookups = new Map<string, Map<string, SharedRecord | null>>();
+  /** The latest lookup of one entry. A request repeats it for each limit of each descriptor that names the customer. */
+  #lastEntry: Entry | null = null;
+  #lastFound: SharedRecord | null = null;
   /** Parsed records, by their stored text. */
   readonly #parsed = new Map<string, SharedRecord>();
 
@@ -80,6 +83,7 @@ export class CustomerLimits {
     if (changes === undefined) return;
     this.revision += 1;
     this.#recentLookups.clear();
+    this.#lastEntry = null;
     for (const [key, change] of changes) {
       const count = (this.#counts.get(key) ?? 0) + change;
       if (count === 0) this.#counts.delete(key);
@@ -136,10 +140,20 @@ export class CustomerLimits {
 
   /** Returns the descriptor's record, combined with the record of its entry for `customerKey` if that is not ''. */
   find(entries: Entries, customerKey = ''): SharedRecord | null {
-    const own = this.#findExact(entries);
+    if (entries.length === 1) return this.#findEntry(entries[0] as Entry);
+    const own = this.hasLongerDescriptors ? this.#findExact(entries) : null;
     const entry = findCustomerEntry(entries, customerKey);
     if (entry === null) return own;
-    return this.#findExact([entry])?.inheritInto(own) ?? own;
+    return this.#findEntry(entry)?.inheritInto(own) ?? own;
+  }
+
+  #findEntry(entry: Entry): SharedRecord | null {
+    const last = this.#lastEntry;
+    if (last === null || last.value !== entry.value || last.key !== entry.key) {
+      this.#lastFound = this.#findExact([entry]);
+      this.#lastEntry = entry;
+    }
+    return this.#lastFound;
   }
 
   #findExact(entries: Entries): SharedRecord | null {
@@ -202,7 +216,9 @@ class SharedRecord {
   /** Returns the record that applies to a longer descriptor of this customer, whose own record is `own`. */
   inheritInto(own: SharedRecord | null): SharedRecord {
     if (own === null) {
-      this.#inherited ??= this.record.amounts.length === 0 ? this : this.#combine(EMPTY_RECORD);
+      this.#inherited ??= this.record.amounts.some(({ name }) => name === '')
+        ? this.#combine(EMPTY_RECORD)
+        : this;
       return this.#inherited;
     }
     this.#combined ??= new WeakMap();
