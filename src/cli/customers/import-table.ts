@@ -151,10 +151,12 @@ async function commit(
   if (options.dryRun || !options.replace || limit !== null || terminal.confirm === undefined)
     return send(options.dryRun, limit);
   const preview = await send(true, null);
-  const removed = preview.counts?.removed ?? 0;
-  if (needsConfirmation(removed, preview.covered)) {
+  const { changed = 0, unchanged = 0, removed = 0 } = preview.counts ?? {};
+  // Release 0.4.0 does not send `covered`.
+  const covered = preview.covered || changed + unchanged + removed;
+  if (needsConfirmation(removed, covered)) {
     for (const line of [...formatRemoved(preview), ...preview.warnings]) output.printError(line);
-    if (!(await terminal.confirm(`Remove ${describeRemovals(removed, preview.covered)}?`)))
+    if (!(await terminal.confirm(`Remove ${describeRemovals(removed, covered)}?`)))
       throw new CommandError(`canceled: ${NOTHING_CHANGED}`);
   }
   return send(false, null);
