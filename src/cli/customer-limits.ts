@@ -78,7 +78,7 @@ export async function importCustomerLimits(
   const { added = 0, changed = 0, unchanged = 0, removed = 0 } = response.counts ?? {};
   const { kept } = response;
   if (options.json) {
-    const notInFile = options.replace ? removed : kept;
+    const notInFile = kept + (options.replace ? removed : 0);
     printJson({ added, changed, unchanged, removed, notInFile }, output);
     return ExitCode.OK;
   }

@@ -365,3 +365,13 @@ test('an export is read back to the same records, and has no cell that starts a 
   });
   await fc.assert(property, { seed: SEED, numRuns: 300 });
 });
+
+test.each(['1,001', '1001.0', '1.00E+06', "'00123", 'Average', 'NULL', '#1001'])(
+  'an export with the ID %s is read back, although a key column would not accept it',
+  async (value) => {
+    const descriptor = formatDescriptor([{ key: 'customer', value }]);
+    const customer = { descriptor, plan: 'pro', limits: [], billingDay: '', blocked: false };
+    const table = `${EXPORT_TITLES}\n${formatCsvRow(toExportRow(customer))}\n`;
+    expect(await readTable(table, {})).toMatchObject({ customers: [{ descriptor }], errors: [] });
+  },
+);

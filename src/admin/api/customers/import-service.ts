@@ -7,7 +7,6 @@ import type { HandlerContext } from '@connectrpc/connect';
 import { createInvalidError } from '../../../core/operation-error.ts';
 import type { DomainRules } from '../../../core/rules/domain-rules.ts';
 import { listPlans } from '../../../customers/customer-change.ts';
-import type { ChangeCounts, RecordChange } from '../../../customers/store/customer-store.ts';
 import {
   AbortImportResponseSchema,
   AddImportRowsResponseSchema,
@@ -18,7 +17,7 @@ import { checkAuthor } from '../../../overrides/override-set.ts';
 import { type AdminContext, type CustomerMethods, resolveAuthor } from '../context.ts';
 import { checkDomainAccess, getCallerDomains } from '../domain-access.ts';
 import { commitImport } from './commit-import.ts';
-import { type CustomerTarget, requireDomain, requireStore } from './customer-target.ts';
+import { requireDomain, requireStore } from './customer-target.ts';
 import { type ChangeOrigin, startsNewCounter, warnAboutWildcards } from './describe-change.ts';
 import { type MergedRow, mergeRows, stageRows } from './import-rows.ts';
 
@@ -33,25 +32,12 @@ interface OpenImport extends ChangeOrigin {
   readonly isReplace: boolean;
 }
 
-/** Counts the rows of one import that this replica has received. */
+/** Describes the rows of one import that this replica has received. */
 class ImportProgress {
   rows = 0;
   invalidRows = 0;
-  /** Rows whose customer has no record before or after the import. The store counts them as unchanged. */
-  emptyRows = 0;
   newCounters = 0;
   namesBlocks = false;
-
-  add(target: CustomerTarget, change: RecordChange): void {
-    if (change.before === change.after) this.emptyRows += Number(change.after === '');
-    if (startsNewCounter(target.rules, change)) this.newCounters += 1;
-  }
-
-  countUnlistedRecords(recordCount: number, counts: ChangeCounts, isDryRun: boolean): number {
-    const { added, changed, unchanged, removed } = counts;
-    const listed = changed + unchanged - this.emptyRows + (isDryRun ? removed : added);
-    return Math.max(0, recordCount - listed);
-  }
 }
 
 /** A caller can edit `importId`. With the domain in the key, an edited ID cannot reach another domain's import. */
@@ -112,7 +98,8 @@ export function createImportService(
       progress.rows += rows.length;
       progress.namesBlocks ||= rows.some(({ change }) => change?.blocked !== undefined);
       progress.invalidRows += errors.length;
-      for (const { target, change } of staged) progress.add(target, change);
+      for (const { target, change } of staged)
+        if (startsNewCounter(target.rules, change)) progress.newCounters += 1;
       return create(AddImportRowsResponseSchema, {
         errors: errors.sort((a, b) => a.row - b.row),
         warnings: listWarnings(staged),
@@ -138,12 +125,10 @@ export function createImportService(
       });
       if (!validateOnly) progressById.delete(formatProgressKey(openImport));
       response.newCounters = progress.newCounters;
-      if (!isReplace && response.counts !== undefined)
-        response.kept = progress.countUnlistedRecords(
-          countRecords(domain),
-          response.counts,
-          validateOnly,
-        );
+      if (!isReplace) {
+        const { added = 0, removed = 0 } = validateOnly ? {} : (response.counts ?? {});
+        response.kept = Math.max(0, countRecords(domain) - added + removed - response.covered);
+      }
       return response;
     },
 

@@ -156,10 +156,12 @@ function useImport(): {
     setStage({ ...stage, kind: 'committing' });
     try {
       const request = { importId: stage.importId, ...stage.upload.commitFields };
-      const { counts } = await customerApi.commitImport(request, { timeoutMs: COMMIT_TIMEOUT_MS });
+      const { counts, warnings } = await customerApi.commitImport(request, {
+        timeoutMs: COMMIT_TIMEOUT_MS,
+      });
       openImportId.current = null;
       showDialog(null);
-      showChangeResult('Customers imported', [formatImportCounts(counts)]);
+      showChangeResult('Customers imported', [formatImportCounts(counts), ...warnings]);
     } catch (error) {
       await fail([describeChangeError(error)]);
     }

@@ -1223,7 +1223,7 @@ export type HistoryEntry = Message<"weir.admin.v1.HistoryEntry"> & {
 
   /**
    * `customer-set`, `customer-deleted`, `customers-imported`, `override-set`, `override-cleared`, `counter-reset`,
-   * `counter-refunded` or `lockout-lifted`.
+   * `counter-refunded` or `lockout-lifted`. After a Redis data loss, Weir adds `redis-restored` and `customer-merged`.
    *
    * @generated from field: string action = 4;
    */
