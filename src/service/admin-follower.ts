@@ -2,7 +2,7 @@
  * A replica without ADMIN_PORT still applies the overrides and customer limits (permanent limits for one descriptor)
  * that operators set through other replicas. A follower is a background task that reads them from Redis. Followers
  * normally start once Redis shows that some replica has an admin port. Until then, this replica only polls a few keys,
- * so a deployment without an admin port needs no extra Redis writes or permissions.
+ * so a deployment without an admin port needs no extra Redis permissions.
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
