@@ -49,6 +49,8 @@ test('new evictions are a problem for 10 minutes, and an append-only file is a d
   expect(await inspector.inspect()).toMatchObject({ notices: [{ text }], notes: [] });
   now += 601_000;
   expect(await inspector.inspect()).toEqual({ notices: [], notes: [text] });
+  // Redis refuses to stop while it writes its first append-only file.
+  await redis.config('SET', 'appendonly', 'no');
 });
 
 test('a webhook to an empty Redis keeps the other fields, and the merge is reported', async () => {
