@@ -31,7 +31,7 @@ describeWithMovedClock('outages, reloads and commands', (faketime) => {
         const seed = deriveSeed(1 + SETUPS.indexOf(setup) + round * SETUPS.length);
         const counts = await runRound({ seed, setup, faketime, ...SIZE });
         expect(counts.rejections).toBeGreaterThan(0);
-        expect(counts.rejections).toBeLessThan(0.9 * counts.requests);
+        expect(counts.rejections).toBeLessThan(0.95 * counts.requests);
         requests += counts.requests;
         if (IS_LONG)
           process.stdout.write(`${setup.name}, seed ${seed}: ${JSON.stringify(counts)}\n`);

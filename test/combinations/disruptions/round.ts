@@ -12,14 +12,14 @@ import { Random } from '../generate/random.ts';
 import { type Burst, Client } from './client.ts';
 import { Deployment, type Setup } from './deployment.ts';
 import type { Replica } from './replicas.ts';
-import { editRule, generateRule, type Rule } from './rules.ts';
+import { editRule, generateRule, type Limit, type Rule } from './rules.ts';
 
 const START_TIME = Date.parse('2028-02-28T22:31:07.250Z');
 const CLOCK_STEPS_MS = [0, 0, 1000, 1000, 3000, 31_000, 64_000, 3_700_000];
 const BURST_SIZES = [1, 1, 1, 2, 2, 3, 6, 25];
 const RULES = 12;
 /** Over-limit caches learn only of the latest 64 counters that were reset. */
-const CLIENTS_WITH_CACHE_MAX = 3;
+const CLIENTS_WITH_CACHE_MAX = 2;
 /** Each cycle has every step, in random order. Every step ends with traffic. */
 const STEPS = [
   'wait',
@@ -160,8 +160,13 @@ class Round {
   }
 
   async #reload(): Promise<void> {
-    // Hits that were prepaid before `block_for` returns are refunded only after a second or two of real time.
-    const edited = this.rules.map((rule) => editRule(this.#random, rule, !this.#isPrepaid));
+    const options = {
+      // Hits that were prepaid before `block_for` returns are refunded only after a second or two of real time.
+      canRemoveLockout: !this.#isPrepaid,
+      // With KEY_FORMAT=reference, the first enforced limit owns the reference key, so shadow mode moves counters.
+      canShadow: this.#canList,
+    };
+    const edited = this.rules.map((rule) => editRule(this.#random, rule, options));
     await this.#deployment.reload(edited);
     for (const client of this.#active) {
       client.rule = edited.find(({ key }) => key === client.rule.key) as Rule;
@@ -174,7 +179,16 @@ class Round {
     const deployment = this.#deployment;
     const { WORKERS = '1', LOCAL_LIMITER_REPLICAS } = deployment.setup.env;
     const workers = Number(WORKERS);
-    await this.#operate(0.4);
+    // A client that has exactly used up its quota leaves a full count behind, but no known lockout.
+    const known = new Set(this.#active);
+    this.#replaceClients(0.4);
+    await Promise.all(
+      this.#active
+        .filter((client) => !known.has(client))
+        .map((client) => this.#sendBursts([client], [(client.rule.limits[0] as Limit).capacity])),
+    );
+    await deployment.settle();
+    await this.#operate(0.6);
     this.#replaceClients(0.2);
     await deployment.beginOutage();
     const outage = { processes: 2 * workers, divisor: Number(LOCAL_LIMITER_REPLICAS) * workers };

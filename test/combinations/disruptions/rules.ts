@@ -58,12 +58,12 @@ export function generateRule(random: Random, key: string, canBill: boolean): Rul
 }
 
 /** Returns the rule as it was generated, or with one of the edits with which operators end a lockout. */
-export function editRule(random: Random, original: Rule, canRemoveLockout: boolean): Rule {
+export function editRule(random: Random, original: Rule, { canRemoveLockout, canShadow }: Record<'canRemoveLockout' | 'canShadow', boolean>): Rule {
   const [quota, ...others] = original.limits as [Limit, ...Limit[]];
   const edits: Partial<Limit>[] = [
     { blockMs: canRemoveLockout ? 0 : quota.blockMs },
     { blockMs: Math.min(quota.blockMs, 1000) },
-    { isShadow: true },
+    { isShadow: canShadow },
   ];
   return {
     ...original,
