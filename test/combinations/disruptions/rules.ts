@@ -58,7 +58,11 @@ export function generateRule(random: Random, key: string, canBill: boolean): Rul
 }
 
 /** Returns the rule as it was generated, or with one of the edits with which operators end a lockout. */
-export function editRule(random: Random, original: Rule, { canRemoveLockout, canShadow }: Record<'canRemoveLockout' | 'canShadow', boolean>): Rule {
+export function editRule(
+  random: Random,
+  original: Rule,
+  { canRemoveLockout, canShadow }: Record<'canRemoveLockout' | 'canShadow', boolean>,
+): Rule {
   const [quota, ...others] = original.limits as [Limit, ...Limit[]];
   const edits: Partial<Limit>[] = [
     { blockMs: canRemoveLockout ? 0 : quota.blockMs },
@@ -106,15 +110,10 @@ export function formatLimitsFile(
   });
 }
 
-function formatLimit(key: string, {
-  name,
-  unit,
-  capacity,
-  algorithm,
-  blockMs,
-  isShadow,
-  isLeased,
-}: Limit): object {
+function formatLimit(
+  key: string,
+  { name, unit, capacity, algorithm, blockMs, isShadow, isLeased }: Limit,
+): object {
   return {
     name: `${key}-${name}`,
     unit,
