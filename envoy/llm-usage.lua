@@ -11,8 +11,8 @@ local NAMESPACE = "token.usage"
 local BYTES_PER_TOKEN = 4
 -- The size of an image or a file says little about its tokens, so each adds at most this to an estimate.
 local MEDIA_BYTES_MAX = 1000 * BYTES_PER_TOKEN
--- Longer than any key or number that the filter reads.
-local TEXT_BYTES_MAX = 64
+-- Longer than any key or number that the filter reads, even if each letter is escaped.
+local TEXT_BYTES_MAX = 128
 -- The depth of `message.usage.input_tokens`.
 local PATH_DEPTH_MAX = 3
 
@@ -27,22 +27,24 @@ local USAGE_PATHS = set_of("usage message.usage response.usage")
 local OUTPUT_KEYS = set_of("content text delta arguments partial_json refusal thinking reasoning reasoning_content")
 local MEDIA_KEYS = set_of("url image_url data file_data")
 
--- Returns a function that takes JSON or server-sent events, in chunks that may end anywhere. For each scalar in an
--- object, it calls on_value(path of the object, key, start of the text, length of the text). It returns the key and the
--- length of a string that the chunk leaves unfinished.
+local function decode_byte(hex) return string.char(tonumber(hex, 16)) end
+
+-- Returns a function that takes JSON or server-sent events, in chunks that may end anywhere. For each member of an
+-- object, it calls on_value(path of the object, key, start of the text, length of the text), where the text of an object
+-- or array is empty. It returns the key and the length of a string that the chunk leaves unfinished.
 local function create_scanner(on_value)
   local depth, path, key = 0, {}, nil
   local text, bytes, in_string, is_escaped = "", 0, false, false
   local function on_punctuation(mark)
+    if mark ~= ":" and key and depth > 0 then
+      on_value(depth <= PATH_DEPTH_MAX and table.concat(path, ".", 1, depth - 1) or "?", key, text, bytes)
+    end
     if mark == ":" then
-      key = text
+      key = text:find("\\", 1, true) and text:gsub("\\u00(%x%x)", decode_byte) or text
     elseif mark == "{" or mark == "[" then
       if depth <= PATH_DEPTH_MAX then path[depth] = key or "" end
       depth, key = depth + 1, nil
     else
-      if key and depth > 0 then
-        on_value(depth <= PATH_DEPTH_MAX and table.concat(path, ".", 1, depth - 1) or "?", key, text, bytes)
-      end
       if mark ~= "," then depth = math.max(depth - 1, 0) end
       key = nil
     end
@@ -81,13 +83,15 @@ end
 function envoy_on_request(request)
   -- The filter cannot read a compressed response.
   request:headers():replace("accept-encoding", "identity")
-  local is_completion = request:headers():get(":path"):find("^[^?]*/completions")
+  local is_completion = request:headers():get(":path"):match("^[^?]*"):gsub("%%(%x%x)", decode_byte):lower():find("/completions")
   local body = request:body()
   local json = body and body:getBytes(0, body:length()) or ""
   local prompt_bytes, is_streamed, has_usage = #json, false, false
   create_scanner(function(path, key, text, bytes)
     if MEDIA_KEYS[key] then prompt_bytes = prompt_bytes - math.max(bytes - MEDIA_BYTES_MAX, 0) end
-    if path == "" and key == "stream" then is_streamed = text == "true" end
+    -- Some servers also accept 1 or "yes".
+    if path == "" and key == "stream" then is_streamed = text ~= "false" and text ~= "null" end
+    if path == "" and key == "stream_options" then has_usage = false end
     if path == "stream_options" and key == "include_usage" then has_usage = text == "true" end
   end)(json)
   -- A completion stream reports usage only on request. Of duplicate keys, JSON parsers keep the last.

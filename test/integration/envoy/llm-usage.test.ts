@@ -190,6 +190,11 @@ describeWithEnvoy('the LLM usage filter', (envoyPath) => {
     { body: '{ "stream" : true }\n', isAdded: true },
     { body: '{"stream":true,"stream_options":{"include_usage":false}}', isAdded: true },
     { body: '{"stream":true,"metadata":{"stream_options":{"include_usage":true}}}', isAdded: true },
+    {
+      body: '{"stream":true,"stream_options":{"include_usage":true},"stream_options":{}}',
+      isAdded: true,
+    },
+    { body: '{"stre\\u0061m":1}', path: '/v1/chat/%63ompletions', isAdded: true },
     { body: '{"stream":true,"stream_options":{"include_usage":true}}', isAdded: false },
     { body: '{"stream":false,"metadata":{"stream":true}}', isAdded: false },
     { body: '{"stream":true}', path: '/v1/messages?/completions', isAdded: false },
