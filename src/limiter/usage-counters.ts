@@ -24,7 +24,7 @@ export const TOTAL_KINDS = [
   'charged',
   // The part of `refunded` that an operator credited.
   'credited',
-  // The part of `refunded` that the limit's own counter had above the limit.
+  // The part of `refunded` that arrived while the limit's own counter was above the limit.
   'excess',
   // Refunded hits that the limit's own counter did not have. They are added in both periods that they may concern.
   'late',

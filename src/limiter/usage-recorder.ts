@@ -8,7 +8,7 @@
 import type { Descriptor } from '../core/rules/request.ts';
 import type { Rule } from '../core/rules/rule.ts';
 import type { RuleSet } from '../core/rules/rule-set.ts';
-import type { DurationMs } from '../core/time.ts';
+import type { DurationMs, WallMs } from '../core/time.ts';
 import { type Check, isWorkDone } from '../core/verdict/check.ts';
 import { Code } from '../core/verdict/response.ts';
 import { getRequestedHits } from './costs.ts';
@@ -36,12 +36,18 @@ export interface UsageRecorderOptions extends UsageGapsOptions {
 const LATE_REFUND_MS_MAX: DurationMs = 3_600_000;
 /** The size at which a cache is emptied. Clients can create scopes if a rule accepts any entry key. */
 const CACHED_MAX = 4096;
+/** A customer's stored terms are read again after this time, which repairs them if another replica replaced them. */
+const VERIFIED_MS: DurationMs = 60_000;
+/** Limits the memory for verified terms to a few MB. Further customers need a read with every request. */
+const VERIFIED_CUSTOMERS_MAX = 50_000;
+const VERIFIED_SUFFIX_LENGTH_MAX = 128;
 
 /** One check's totals, and the read of its `terms` counter. */
 interface Recorded {
   readonly check: Check;
   readonly period: UsagePeriod;
   readonly hits: number;
+  readonly terms: EncodedTerms;
   readonly termsRead: Check;
 }
 
@@ -55,6 +61,10 @@ export class UsageRecorder {
   readonly #terms = new WeakMap<Rule, Map<string, EncodedTerms>>();
   /** The first `text` key of the terms that were written since the last poll. */
   readonly #writtenTexts = new Set<string>();
+  /** The ID of the terms that the store is known to hold, by period and counter suffix. */
+  readonly #verified = new Map<UsagePeriod, Map<string, number>>();
+  #verifiedCount = 0;
+  #verifiedUntil: WallMs = 0;
 
   constructor(options: UsageRecorderOptions) {
     this.#options = options;
@@ -89,8 +99,11 @@ export class UsageRecorder {
       }
       charges.push(period.createCharge(kind, suffix, hits * times));
       if (subtotal !== null) charges.push(period.createCharge(subtotal, suffix, hits * times));
+      const terms = this.#getTerms(check);
+      if (this.#verified.get(period)?.get(suffix) === terms.id) continue;
+      this.#markVerified(period, suffix, terms.id);
       const termsRead = period.createCharge('terms', suffix, 0);
-      (recorded ??= []).push({ check, period, hits, termsRead });
+      (recorded ??= []).push({ check, period, hits, terms, termsRead });
     }
     if (charges === null) return;
     // A retry gets the decision of its first attempt, and must not be recorded again.
@@ -141,18 +154,24 @@ export class UsageRecorder {
 
   poll(): void {
     this.#writtenTexts.clear();
+    const now = this.#options.wallNow();
+    if (now >= this.#verifiedUntil) {
+      this.#verified.clear();
+      [this.#verifiedCount, this.#verifiedUntil] = [0, now + VERIFIED_MS];
+    }
     this.#gaps.poll([...this.#periods.values()].flat());
   }
 
   /**
    * A refund does not say which request it belongs to, so the reading of the limit's own counter is the only evidence.
-   * Hits above the limit may be those of a rejected request. Hits that the counter never had are from an earlier period.
+   * If the counter is above the limit, all of the refund may be a rejected request's, including the part that had fit.
+   * Hits that the counter never had are from an earlier period.
    */
   #createRefund(check: Check, period: UsagePeriod, hits: number): Check[] {
     const { suffix, before, degraded, hasNoReading, limit } = check;
     const hasReading = degraded === null && !hasNoReading;
     // The over-limit cache deducts the hits that it rejected from `check.hits`.
-    const excess = hits - check.hits + Math.min(check.hits, Math.max(0, before - limit.capacity));
+    const excess = before > limit.capacity ? hits : hits - check.hits;
     const late = hasReading ? Math.max(0, check.hits - before) : 0;
     const moved = this.#options.wallNow() - period.start < LATE_REFUND_MS_MAX ? late : 0;
     const amounts = [
@@ -167,7 +186,20 @@ export class UsageRecorder {
     );
   }
 
-  /** Reading the terms with every request needs no memory per customer, and repairs them after any failure. */
+  /** Called before the read is sent, so that a burst of requests needs only one. A failure undoes the mark. */
+  #markVerified(period: UsagePeriod, suffix: string, id: number): void {
+    const ids = this.#verified.get(period) ?? new Map<string, number>();
+    if (!ids.has(suffix)) {
+      if (
+        this.#verifiedCount >= VERIFIED_CUSTOMERS_MAX ||
+        suffix.length > VERIFIED_SUFFIX_LENGTH_MAX
+      )
+        return;
+      this.#verifiedCount += 1;
+    }
+    this.#verified.set(period, ids.set(suffix, id));
+  }
+
   #chargeAndUpdateTerms(group: ChargeGroup, recorded: readonly Recorded[]): void {
     const reads = createUsageGroup(recorded.map(({ termsRead }) => termsRead));
     this.#options.store.charge([group, reads], {
@@ -177,9 +209,12 @@ export class UsageRecorder {
     });
   }
 
-  #updateTerms({ check, period, hits, termsRead }: Recorded): void {
-    const { id, parts } = this.#getTerms(check);
-    if (termsRead.degraded !== null || termsRead.after === id) return;
+  #updateTerms({ check, period, hits, terms: { id, parts }, termsRead }: Recorded): void {
+    const unmark = (): void => {
+      if (this.#verified.get(period)?.delete(check.suffix)) this.#verifiedCount -= 1;
+    };
+    if (termsRead.degraded !== null) return unmark();
+    if (termsRead.after === id) return;
     if (termsRead.after === 0) this.#gaps.checkFirstRequest(period, check, hits);
     const charges = createValueWrite(
       (value) => period.createCharge('terms', check.suffix, value),
@@ -193,7 +228,10 @@ export class UsageRecorder {
         charges.push(...createValueWrite(create, parts[at] as number));
       }
     }
-    this.#options.store.charge([createUsageGroup(charges)], IGNORE_RESULT);
+    const onComplete = (): void => {
+      if (charges.some(({ degraded }) => degraded !== null)) unmark();
+    };
+    this.#options.store.charge([createUsageGroup(charges)], { onComplete });
   }
 
   /** A block is not part of the terms, because it would make all earlier usage look like overage. */

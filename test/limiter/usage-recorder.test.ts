@@ -20,7 +20,16 @@ const WORLD_START_MS = 7_200_000;
 function setUp(options: Partial<LimiterOptions> = {}, hostMs = WORLD_START_MS) {
   const memory = new MemoryCounterStore({ now: () => WORLD_START_MS });
   const counts: Record<string, number> = {};
+  const store = { termsCalls: 0, isDown: false };
   const charge = (groups: readonly ChargeGroup[], listener: ChargeListener): void => {
+    const terms = groups
+      .flatMap(({ charges }) => charges)
+      .filter(({ key }) => key.startsWith('usage,terms,'));
+    if (terms.length > 0) store.termsCalls += 1;
+    if (store.isDown) {
+      for (const check of terms) check.degraded = 'unavailable';
+      return listener.onComplete(groups);
+    }
     memory.charge(groups, listener);
     for (const { key, after } of groups.flatMap(({ charges }) => charges))
       if (/^usage,(?:allowed|rejected),/.test(key)) counts[key] = after;
@@ -32,13 +41,32 @@ function setUp(options: Partial<LimiterOptions> = {}, hostMs = WORLD_START_MS) {
     readLosses: () => ({ wipes: 0, recent: 0 }),
     onActive: () => {},
   });
-  return { counts, world: createWorld(RULES, { usageRecorder, ...options }) };
+  return { counts, store, usageRecorder, world: createWorld(RULES, { usageRecorder, ...options }) };
 }
 
 test('writes nothing for a limit without keep_periods', () => {
   const { world, counts } = setUp();
   world.ask('plain=a');
   expect([counts, world.charged()]).toEqual([{}, 1]);
+});
+
+test("reads a customer's terms once per minute, and again after a failure", () => {
+  const { world, store, usageRecorder } = setUp();
+  const countCalls = (): number => {
+    store.termsCalls = 0;
+    for (let request = 0; request < 5; request++) world.ask('kept=a');
+    return store.termsCalls;
+  };
+  store.isDown = true;
+  expect(countCalls()).toBe(5);
+  store.isDown = false;
+  // The read finds no terms, so a write follows.
+  expect([countCalls(), countCalls()]).toEqual([2, 0]);
+  // The first poll starts a new minute.
+  usageRecorder.poll();
+  expect(countCalls()).toBe(1);
+  usageRecorder.poll();
+  expect(countCalls()).toBe(0);
 });
 
 test("names the period by the store's clock if the host's clock is behind", () => {
