@@ -30,11 +30,14 @@ const COLUMNS = [
   'plan',
   'refunded',
   'notes',
+  // CSV has this column only in a listing of several limits.
+  'limit_name',
 ];
 
 interface UsageQuery {
   readonly domain: string;
   readonly limit: string;
+  readonly customer: string;
   readonly periodsAgo: number;
   readonly month: string;
 }
@@ -71,8 +74,8 @@ class Summary {
   skipped = 0;
 
   /** Returns false if the row is a duplicate. */
-  add({ periodStart, periodEnd, descriptor, counter, notes }: Usage): boolean {
-    const period = `${periodStart?.seconds} ${periodEnd?.seconds} ${descriptor}`;
+  add({ periodStart, periodEnd, descriptor, counter, limitName, notes }: Usage): boolean {
+    const period = `${periodStart?.seconds} ${periodEnd?.seconds} ${descriptor} ${limitName}`;
     if (!this.#seenRows.add(JSON.stringify([counter, period]))) return false;
     // A billing system may keep only one of two rows for the same customer and period.
     if (!this.#seenPeriods.add(period)) this.notes.add('limit_changed' satisfies UsageNote);
@@ -89,17 +92,17 @@ export async function printUsage(
   context: Context,
 ): Promise<boolean> {
   const client = await connectService(UsageService, connection, context);
-  const printer = PRINTERS[format](context);
+  const printer = PRINTERS[format](context, query);
   const summary = new Summary();
   await withProgress(context.terminal, async (report) => {
     let pageToken = '';
     do {
       const page = await client.listUsage({ ...query, pageToken });
       const { usages, notes } = getReceivedJson(page);
-      // A 0.4.0 server would ignore the month, and has no notes.
-      if (notes === undefined && (strict || query.month !== ''))
+      // A 0.4.0 server would ignore the month and the customer, and has no notes.
+      if (notes === undefined && (strict || query.month !== '' || query.customer !== ''))
         throw new CommandError(
-          '--strict and --period YYYY-MM need Weir 0.5.0 or later: upgrade the server',
+          '--strict, --customer and --period YYYY-MM need Weir 0.5.0 or later: upgrade the server',
         );
       const isFirst = summary.total === 0;
       const rows = page.usages
@@ -135,20 +138,25 @@ function listWarnings({ notes, rowNotes, total, skipped }: Summary, query: Usage
     );
   const isCurrent = query.periodsAgo === 0 && query.month === '';
   const hint = isCurrent ? '' : '. Weir starts keeping periods when you set keep_periods';
-  if (total === 0) lines.push(`no usage of '${query.limit}' is recorded in this period${hint}`);
+  if (total === 0)
+    lines.push(`no usage of '${query.customer || query.limit}' is recorded in this period${hint}`);
   return lines;
 }
 
 /** The key columns have a prefix, because a descriptor key can be named like another column. */
-function createCsvPrinter({ output }: Context): Printer {
+function createCsvPrinter({ output }: Context, { limit }: UsageQuery): Printer {
+  const columns = limit === '' ? COLUMNS : COLUMNS.slice(0, -1);
   let columnKeys: readonly string[] = [];
   return {
     addPage: (rows, keys) => {
       columnKeys = keys ?? columnKeys;
-      const header = keys === null ? [] : [[...COLUMNS, ...keys.map((key) => `key_${key}`)]];
+      const header = keys === null ? [] : [[...columns, ...keys.map((key) => `key_${key}`)]];
       const cells = rows.map(({ usage }) => {
         const values = new Map(Object.entries(usage.entries));
-        return [...listCells(usage), ...columnKeys.map((key) => values.get(key) ?? '')];
+        return [
+          ...listCells(usage).slice(0, columns.length),
+          ...columnKeys.map((key) => values.get(key) ?? ''),
+        ];
       });
       return printCsv([...header, ...cells], output);
     },
@@ -221,6 +229,7 @@ function listCells(usage: Usage): CsvRow {
     plan,
     refunded = '',
     notes,
+    limitName = '',
   } = usage;
   return [
     descriptor,
@@ -233,6 +242,7 @@ function listCells(usage: Usage): CsvRow {
     plan,
     refunded,
     notes.join(' '),
+    limitName,
   ];
 }
 

@@ -1,6 +1,8 @@
 /** The reasons why Weir doubts recorded usage. The admin API returns the codes, and the CLI adds the explanations. */
 export const USAGE_NOTES = {
   data_loss: 'the store lost recorded hits, so usage may be too low',
+  not_durable:
+    'usage may be too low, because it is kept in the per-second Redis, or in the memory of a replica that started after the period began',
   unrecorded_hits:
     'some requests were not recorded, because keep_periods was added during the period, an override forced the mode, or the store failed',
   inferred_payments:
@@ -15,7 +17,7 @@ export const USAGE_NOTES = {
     'an edit of the limits file changed how a descriptor is counted, so its row may cover only part of the period',
   plan_unknown: "the period's plan and limit were not recorded, so the row shows today's",
   period_open: 'a period that starts in this month has not ended',
-  period_expired: 'some periods that start in this month are older than keep_periods',
+  period_expired: 'some selected periods are older than keep_periods',
 } as const;
 
 export type UsageNote = keyof typeof USAGE_NOTES;

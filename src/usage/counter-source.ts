@@ -35,6 +35,8 @@ export const PAGE_KEYS = 200;
 
 /** Methods reject with an OperationError. */
 export interface CounterSource {
+  /** When the store started empty. Absent if its counters outlive this process. */
+  readonly createdAt?: WallMs;
   /** Returns the time on the store's clock, which determines the windows. */
   now(): Promise<WallMs>;
   /**

@@ -19,12 +19,14 @@ const SCANS_MAX = 16;
 const KEYS_EXAMINED_MAX = 2000;
 
 export class MemorySource implements CounterSource {
+  readonly createdAt: WallMs;
   readonly #store: Pick<MemoryCounterStore, 'listTables'>;
   readonly #now: () => WallMs;
   /** The unfinished scans, by cursor. A cursor works only once, because a retry would otherwise skip a page. */
   readonly #scans = new Map<string, Iterator<ScannedKey>>();
 
-  constructor(store: Pick<MemoryCounterStore, 'listTables'>, now: () => WallMs) {
+  constructor(store: Pick<MemoryCounterStore, 'listTables' | 'createdAt'>, now: () => WallMs) {
+    this.createdAt = store.createdAt;
     this.#store = store;
     this.#now = now;
   }

@@ -5,11 +5,12 @@ import {
   OperationError,
 } from '../core/operation-error.ts';
 import type { DomainRules } from '../core/rules/domain-rules.ts';
-import { findSharedValue } from '../core/rules/node-compiler.ts';
+import { findSharedValue, listPathNodes } from '../core/rules/node-compiler.ts';
 import { listLimitNames } from '../core/rules/overridden-limits.ts';
 import { createDescriptor, type Entry } from '../core/rules/request.ts';
 import type { Rule } from '../core/rules/rule.ts';
 import type { RuleNode } from '../core/rules/rule-node.ts';
+import type { DurationMs } from '../core/time.ts';
 import { identifyLimit } from '../limiter/usage-terms.ts';
 import { nextTurn } from '../runtime/pacer.ts';
 import type { Customer, Period } from './usage-rows.ts';
@@ -17,6 +18,8 @@ import type { Customer, Period } from './usage-rows.ts';
 /** A domain can have 100,000 rules, so the search yields to the event loop after this many nodes. */
 const NODES_PER_TURN = 2000;
 const SUGGESTIONS_MAX = 20;
+/** A listing of all limits omits shorter periods that are not kept, because they could end during the listing. */
+const PERIOD_MS_MIN: DurationMs = 3_600_000;
 
 export interface Owner {
   readonly rule: Rule;
@@ -38,42 +41,45 @@ export class SelectedLimits {
     this.rules = rules;
   }
 
-  /** Throws an OperationError if the name is ambiguous, or if only some of its limits can be listed. */
+  /**
+   * An empty name selects all limits of descriptors with the domain's `customer_key`. Throws an OperationError if the name
+   * is ambiguous, or if only some of its limits can be listed.
+   */
   static async select(
     rules: DomainRules | undefined,
     { domain, limit: name, periodsAgo }: { domain: string; limit: string; periodsAgo: number },
   ): Promise<SelectedLimits> {
     const limits = new SelectedLimits(rules);
     const pending = rules === undefined ? [] : [rules.root];
-    let [isAnyListable, unlimited] = [false, null as OperationError | null];
+    const named: RuleNode[] = [];
     for (const [index, node] of pending.entries()) {
       if (index % NODES_PER_TURN === NODES_PER_TURN - 1) await nextTurn();
       for (const child of new Set(node.children())) pending.push(child);
       for (const { rule } of [node, ...node.additionalNodes])
         if (rule !== null) limits.#identities.add(identifyLimit(rule));
-      const found = findNamedLimit(node, name);
-      if (found === undefined) continue;
-      const rule = found.rule as Rule;
-      const problem = findProblem(found, name, periodsAgo);
-      if (rule.unlimited) unlimited = problem;
-      else limits.problem ??= problem;
-      isAnyListable ||= problem === null;
-      if (rule.unlimited || rule.limit.isLeased || rule.limit.window.isMetered) continue;
-      limits.#nodes.add(found);
-      const shape = `${rule.startsOn !== null} ${rule.options.keptPeriods} ${found.keyScope}`;
-      limits.#samples.set(shape, found);
+      for (const found of name === ''
+        ? listCustomerLimits(node, rules?.customerKey)
+        : findNamedLimit(node, name)) {
+        named.push(found);
+        limits.#add(found);
+      }
     }
-    if (isAnyListable && limits.problem !== null) throw limits.problem;
-    if (!isAnyListable) {
-      limits.problem ??=
-        unlimited ??
-        createNotFoundError(
-          rules === undefined
-            ? `domain: no active limits file defines '${domain}'`
-            : `limit: the domain '${domain}' has no limit named '${name}'; available: ${formatNames(rules.rules)}`,
-        );
+    if (name !== '') limits.problem = checkListable(named, name, periodsAgo);
+    if (name !== '' && named.length === 0) {
+      limits.problem = createNotFoundError(
+        rules === undefined
+          ? `domain: no active limits file defines '${domain}'`
+          : `limit: the domain '${domain}' has no limit named '${name}'; available: ${formatNames(rules.rules)}`,
+      );
     }
     return limits;
+  }
+
+  #add(node: RuleNode): void {
+    const { startsOn, options, unlimited, limit } = node.rule as Rule;
+    if (unlimited || limit.isLeased || limit.window.isMetered) return;
+    this.#nodes.add(node);
+    this.#samples.set(`${startsOn !== null} ${options.keptPeriods} ${node.keyScope}`, node);
   }
 
   get samples(): RuleNode[] {
@@ -108,12 +114,25 @@ export class SelectedLimits {
   }
 }
 
+export function listKeys(node: RuleNode): string[] {
+  return listPathNodes(node).map(({ spec }) => spec.key);
+}
+
+function listCustomerLimits(node: RuleNode, customerKey = ''): RuleNode[] {
+  if (node.rule === null || !listKeys(node).includes(customerKey)) return [];
+  return [node, ...node.additionalNodes].filter((found) => {
+    const { limit, options } = found.rule as Rule;
+    const isShort = limit.window.lengthMs < PERIOD_MS_MIN && options.keptPeriods === undefined;
+    return !isShort && explainUnlistable(found, 0) === null;
+  });
+}
+
 /** A descriptor's first limit is on the descriptor's own node, and each further limit is on a copy. */
-function findNamedLimit(node: RuleNode, name: string): RuleNode | undefined {
+function findNamedLimit(node: RuleNode, name: string): RuleNode[] {
   const named = [node, ...node.additionalNodes].filter(
     ({ rule }) => rule !== null && listLimitNames(rule).includes(name),
   );
-  if (named.length <= 1) return named[0];
+  if (named.length <= 1) return named;
   const names = formatNames(named.map(({ rule }) => rule as Rule));
   throw createInvalidError(
     `limit: '${name}' selects several limits of one descriptor; choose one of: ${names}`,
@@ -130,12 +149,26 @@ function findSharedNetwork(parent: RuleNode, { key, value }: Entry): RuleNode | 
   return undefined;
 }
 
-function findProblem(node: RuleNode, name: string, periodsAgo: number): OperationError | null {
+/** Returns why none of the limits can be listed, or throws if only some can. An unlimited one has nothing to list. */
+function checkListable(
+  nodes: readonly RuleNode[],
+  name: string,
+  periodsAgo: number,
+): OperationError | null {
+  const unlistable = nodes.filter((node) => explainUnlistable(node, periodsAgo) !== null);
+  const isAnyListable = unlistable.length < nodes.length;
+  const node =
+    unlistable.find(({ rule }) => !rule?.unlimited) ?? (isAnyListable ? undefined : unlistable[0]);
+  if (node === undefined) return null;
   const reason = explainUnlistable(node, periodsAgo);
-  if (reason === null) return null;
   const { path } = node.rule as Rule;
   const subject = path === name ? `'${name}'` : `'${name}' (${path})`;
-  return new OperationError('unsupported', `cannot list the usage of ${subject}: ${reason}`);
+  const problem = new OperationError(
+    'unsupported',
+    `cannot list the usage of ${subject}: ${reason}`,
+  );
+  if (isAnyListable) throw problem;
+  return problem;
 }
 
 function explainUnlistable({ rule, hasDynamicKey }: RuleNode, periodsAgo: number): string | null {

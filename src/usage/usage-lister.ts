@@ -60,7 +60,13 @@ export class UsageLister {
   async list(query: UsageQuery): Promise<UsagePage> {
     const token = PAGE_TOKEN.exec(query.pageToken);
     if (token === null && query.pageToken !== '') throw createPageTokenError();
-    const id = JSON.stringify([query.domain, query.limit, query.periodsAgo, query.month]);
+    const id = JSON.stringify([
+      query.domain,
+      query.limit,
+      query.customer,
+      query.periodsAgo,
+      query.month,
+    ]);
     const listing = await this.#prepare(query, id, token === null ? null : Number(token[1]));
     const { source, startedAt, limits } = listing.options;
     const scopes = limits.samples.map(({ keyScope }) => keyScope);
@@ -77,7 +83,13 @@ export class UsageLister {
       );
     }
     const hasRows = token?.[3] === '1' || page.rows.length > 0;
-    if (cursor === '' && !hasRows && limits.problem !== null) throw limits.problem;
+    if (cursor === '' && !hasRows && limits.problem !== null) {
+      const { code, message } = limits.problem;
+      const isPartial = code === 'not-found' && this.#options.perSecond !== null;
+      throw isPartial
+        ? createNotFoundError(`${message}. The per-second Redis is not searched for removed limits`)
+        : limits.problem;
+    }
     return {
       ...page,
       descriptorKeys: listing.descriptorKeys,
@@ -96,18 +108,32 @@ export class UsageLister {
     id: string,
     tokenStartedAt: WallMs | null,
   ): Promise<UsageListing> {
-    const { overrides, keyPrefix } = this.#options;
+    const { overrides, keyPrefix, perSecond } = this.#options;
     const { current } = this.#options.rules;
     if (current === null) throw createNotFoundError(RULES_MISSING);
-    if (query.limit === '') throw createInvalidError('limit: is required');
+    if (query.limit === '' && query.customer === '') throw createInvalidError('limit: is required');
     const rules = current.domains.get(query.domain);
+    if (query.customer !== '' && !rules?.customerKey)
+      throw createInvalidError(
+        `customer: no active limits file sets customer_key for '${query.domain}'`,
+      );
     const latest = rules && this.#latest.get(rules);
     if (latest?.id === id && latest.listing.options.startedAt === tokenStartedAt)
       return latest.listing;
     const limits = await SelectedLimits.select(rules, query);
     const source = this.#selectSource(limits.samples.map(({ rule }) => rule?.limit.window.unit));
     const startedAt = tokenStartedAt ?? (await source.now());
-    const listing = new UsageListing({ query, limits, overrides, source, keyPrefix, startedAt });
+    // Nothing watches the per-second Redis for losses (usage-recording.ts).
+    const completeSince = source === perSecond ? Infinity : (source.createdAt ?? 0);
+    const listing = new UsageListing({
+      query,
+      limits,
+      overrides,
+      source,
+      completeSince,
+      keyPrefix,
+      startedAt,
+    });
     if (rules !== undefined) this.#latest.set(rules, { id, listing });
     return listing;
   }
@@ -117,7 +143,7 @@ export class UsageLister {
     if (perSecond === null || !units.includes(Unit.SECOND)) return main;
     if (units.every((unit) => unit === Unit.SECOND)) return perSecond;
     throw createInvalidError(
-      'limit: the name selects limits in both the main and the per-second Redis: select one by its path',
+      'limit: the selected limits are in both the main and the per-second Redis: select one by its path',
     );
   }
 

@@ -1,17 +1,15 @@
 /** One listing of usage: which keys it wants, and which of the customers behind them belong to the named limit. */
-import { listPathNodes } from '../core/rules/node-compiler.ts';
 import type { Entry } from '../core/rules/request.ts';
 import type { Rule } from '../core/rules/rule.ts';
-import type { RuleNode } from '../core/rules/rule-node.ts';
 import type { WallMs } from '../core/time.ts';
 import type { UsageNote } from '../core/usage-notes.ts';
 import { Check } from '../core/verdict/check.ts';
 import type { OverrideSource } from '../limiter/override-source.ts';
 import { computeAllowed, type Totals } from '../limiter/usage-counters.ts';
-import type { Terms } from '../limiter/usage-terms.ts';
+import { identifyLimit, type Terms } from '../limiter/usage-terms.ts';
 import type { CounterSource, ScannedKey } from './counter-source.ts';
 import { type PeriodQuery, PeriodSelector } from './period-selector.ts';
-import type { Owner, SelectedLimits } from './select-limits.ts';
+import { listKeys, type Owner, type SelectedLimits } from './select-limits.ts';
 import { type ParsedKey, parseCounterKey, parseEntries, parseWindowId } from './usage-keys.ts';
 import {
   type Customer,
@@ -25,6 +23,7 @@ import {
 export interface UsageRow {
   readonly entries: readonly Entry[];
   readonly counter: string;
+  readonly limitName?: string;
   readonly periodStart: WallMs;
   readonly periodEnd: WallMs;
   readonly used?: number;
@@ -45,10 +44,12 @@ export interface ListedPage {
 }
 
 export interface ListingOptions {
-  readonly query: PeriodQuery & { readonly domain: string; readonly limit: string };
+  readonly query: PeriodQuery & Readonly<Record<'domain' | 'limit' | 'customer', string>>;
   readonly limits: SelectedLimits;
   readonly overrides: OverrideSource;
   readonly source: CounterSource;
+  /** The source may lack earlier hits without having noticed a loss. */
+  readonly completeSince: WallMs;
   readonly keyPrefix: string;
   readonly startedAt: WallMs;
 }
@@ -64,7 +65,7 @@ export class UsageListing {
   /** By start and scope. A period that is not selected is null. */
   readonly #periods = new Map<string, Period | null>();
   /** The notes that every page has. */
-  readonly #notes: readonly UsageNote[];
+  readonly #notes: UsageNote[] = [];
   readonly #earliestStart: WallMs;
   /** When the first of the listed counters expires. */
   readonly expiresAt: WallMs;
@@ -76,7 +77,14 @@ export class UsageListing {
     const rules = samples.map(({ rule }) => rule as Rule);
     this.options = options;
     this.#selector = selector;
-    this.#notes = rules.some((rule) => selector.hasExpiredPeriods(rule)) ? ['period_expired'] : [];
+    // For a named limit, SelectedLimits reports a `periodsAgo` that is too high.
+    const periodsAgo = options.query.limit === '' ? options.query.periodsAgo : 0;
+    const isExpired = (rule: Rule): boolean =>
+      periodsAgo > (rule.options.keptPeriods ?? 0) || selector.hasExpiredPeriods(rule);
+    if (rules.some(isExpired)) this.#notes.push('period_expired');
+    const kept = rules.filter((rule) => rule.options.keptPeriods !== undefined);
+    if (kept.some((rule) => selector.findEarliestStart(rule) < options.completeSince))
+      this.#notes.push('not_durable');
     this.#earliestStart = Math.min(...rules.map((rule) => selector.findEarliestStart(rule)));
     this.expiresAt = Math.min(...rules.map((rule) => selector.findExpiry(rule)));
     this.descriptorKeys = [...new Set(samples.flatMap(listKeys))];
@@ -104,12 +112,23 @@ export class UsageListing {
       else if (limits.usesScope(period)) skipped += 1;
     }
     const rows: UsageRow[] = [];
-    for (const usage of await readUsage(source, [...customers.values()])) {
+    const wanted = [...customers.values()].filter((customer) => this.#mayHaveRow(customer));
+    for (const usage of await readUsage(source, wanted)) {
       const row = this.#buildRow(usage, wipedAt);
       if (typeof row === 'string') notes.add(row);
       else if (row !== null) rows.push(row);
     }
     return { rows, notes: [...notes], skipped, cursor: page.cursor };
+  }
+
+  /** Saves the reads for other customers, and for a running period that another limit records. */
+  #mayHaveRow(customer: Customer): boolean {
+    const { query, limits } = this.options;
+    const isWanted = ({ key, value }: Entry): boolean =>
+      key === limits.rules?.customerKey && value === query.customer;
+    if (query.customer !== '' && !customer.entries.some(isWanted)) return false;
+    const owner = customer.period.isOpen && query.limit !== '' ? limits.findOwner(customer) : null;
+    return owner === null || owner.isSelected || owner.rule.options.keptPeriods === undefined;
   }
 
   /** Returns null unless the key reveals a customer or a flag in a selected period. */
@@ -160,6 +179,7 @@ export class UsageListing {
     return {
       entries,
       counter: period.scope.slice(keyPrefix.length),
+      ...this.#nameLimit(source),
       periodStart: period.start,
       periodEnd: period.end,
       ...(period.isOpen && { used }),
@@ -181,7 +201,7 @@ export class UsageListing {
     if (terms !== null && recordedAs !== undefined) {
       // A limit inherits the rows of a renamed or removed one whose counters it has taken over.
       if (selected !== null && (period.isOpen || !limits.hasLimit(recordedAs))) return selected;
-      return terms.names.includes(query.limit) ? terms : null;
+      return query.limit === '' || terms.names.includes(query.limit) ? terms : null;
     }
     if (selected !== null || owner?.rule.options.keptPeriods !== undefined) return selected;
     // The row does not name its limit, and no limit records it any longer. It goes to a limit of the same shape.
@@ -190,6 +210,11 @@ export class UsageListing {
       .map(({ rule }) => rule as Rule);
     if (similar.length === 0) return null;
     return similar.find(({ limit }) => limit.window.unit === period.window.unit) ?? 'limit_changed';
+  }
+
+  #nameLimit(source: Rule | Terms): Pick<UsageRow, 'limitName'> {
+    if (this.options.query.limit !== '') return {};
+    return { limitName: 'plan' in source ? (source.names[0] as string) : identifyLimit(source) };
   }
 
   #findTerms({ entries, period, suffix }: Customer, rule: Rule): Pick<UsageRow, 'limit' | 'plan'> {
@@ -202,10 +227,6 @@ export class UsageListing {
     if (limits.rules) overrides.find(query.domain)?.applyLimits(check, limits.rules, entries);
     return { limit: (check.rule.whenUnblocked ?? check).limit.capacity, plan: check.plan };
   }
-}
-
-function listKeys(node: RuleNode): string[] {
-  return listPathNodes(node).map(({ spec }) => spec.key);
 }
 
 /** Whether the row was recorded under another name and for another descriptor, which is more than a rename. */

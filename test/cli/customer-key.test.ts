@@ -58,6 +58,12 @@ test("a customer's plan and block reach every descriptor with the entry, on ever
     async () => (await shop.run('usage shop --limit per-model')).join('\n'),
     (text) => /ann.* 20\b.* pro/.test(text),
   );
+  const [, header, ...rows] = await shop.run('usage shop --customer ann --format csv');
+  expect(header).toMatch(/,notes,limit_name,key_customer,key_model$/);
+  expect(rows.map((row) => String(row).split(',').slice(-3).join()).toSorted()).toEqual([
+    'monthly,ann,',
+    'per-model,ann,small',
+  ]);
 
   await shop.change('block shop customer=eve');
   expect(await shop.send(1, 'customer=eve,model=small')).toBe(429);
@@ -73,6 +79,7 @@ test('without the key, the command and weir check name the limit that a record m
     'the record does not cover longer descriptors, such as the limit per-model: to cover them, add customer_key: customer to the limits file',
   );
   expect(await countAllowed(shop, 30, 'customer=ann', SMALL)).toBe(5);
+  expect((await shop.run('usage shop --customer ann')).join()).toContain('sets customer_key');
   expect((await shop.run(`check ${shop.directory}`)).join()).toContain(
     'add customer_key: customer.',
   );

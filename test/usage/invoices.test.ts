@@ -6,7 +6,7 @@ import { describe, expect, onTestFinished, test } from 'vitest';
 import { readShellBlocks } from '../support/docs/page-shell.ts';
 import { describeWithMovedClock } from '../support/parts.ts';
 import { until } from '../support/waiting.ts';
-import { startClock, startUsageReplica } from './rig.ts';
+import { START, startClock, startUsageReplica } from './rig.ts';
 
 const GUIDE = 'docs/guides/usage.md';
 const MARCH = '2028-03-01T00:10:00Z';
@@ -17,7 +17,10 @@ const ANN_UNLIMITED = '  - { key: customer, value: ann, rate_limit: { unlimited:
 
 async function setUp(faketime: string | undefined, rules = formatRule()) {
   const clock = await startClock(faketime);
+  // The memory store must be older than the periods, or they have a note.
+  if (faketime === undefined) clock.moveTo('2027-01-01T00:00:00Z');
   const replica = await startUsageReplica(rules, { redisPort: clock.redisPort });
+  clock.moveTo(START);
   const change = (command: string) => replica.weir(...command.split(' '), '--reason', 'test');
   const setPlan = async (plan: string, allows: string): Promise<void> => {
     await change(`customer set shop customer=ann --plan ${plan}`);
@@ -44,6 +47,7 @@ function defineInvoiceTests(faketime?: string): void {
     await spend('customer=late', 8);
     await spend('customer=later', 8);
     await spend('customer=retry', 5, 5, 5, -5, 5, -5);
+    await spend('customer=partial', 8, 5, -5, 5, -5);
     await moveTo(MARCH);
     await spend('customer=late', -7, 4);
     await moveTo('2028-03-01T02:00:00Z');
@@ -52,6 +56,7 @@ function defineInvoiceTests(faketime?: string): void {
       'ann allowed=5 rejected=0 refunded=3 limit=10',
       'late allowed=1 rejected=0 refunded=7 limit=10 late_refund',
       'later allowed=8 rejected=0 refunded=0 limit=10',
+      'partial allowed=8 rejected=10 refunded=10 limit=10 refunded_rejections',
       'retry allowed=10 rejected=10 refunded=10 limit=10 refunded_rejections',
     ]);
     expect(await listRows('current')).toEqual([
@@ -257,6 +262,14 @@ test('a month selects the periods that start in it, and notes those that are ope
   expect(await listRows('2028-02')).toEqual([ann, `${bob} period_open`]);
   await moveTo('2028-04-02T00:00:00Z');
   expect(await listRows('2028-02')).toEqual([bob, 'listing: period_expired']);
+});
+
+test('without Redis, a period that began before the replica started has a note', async () => {
+  const { moveTo } = await startClock();
+  const { listRows } = await startUsageReplica(formatRule());
+  moveTo('2028-04-02T00:00:00Z');
+  expect(await listRows('2028-02')).toEqual(['listing: not_durable']);
+  expect(await listRows('2028-03')).toEqual([]);
 });
 
 test('the export has a column for each descriptor key, without escapes', async () => {

@@ -19,7 +19,7 @@ const COLUMNS = 'customer,period_start,period_end,used,allowed,rejected,limit,pl
 /** Ten-year windows, so that no period ends during a test. */
 export const DECADE = 'unit: year, unit_multiplier: 10, requests_per_unit: 5';
 
-const START = '2028-02-20T12:00:00Z';
+export const START = '2028-02-20T12:00:00Z';
 
 /** Freezes the clock of the replicas and, if `faketime` is given, of a new Redis. */
 export async function startClock(faketime?: string) {
@@ -133,7 +133,9 @@ export async function startUsageReplica(
       expect([code, header]).toEqual([0, expect.stringContaining(`${COLUMNS},key_`)]);
       // The columns from `refunded` on have their own tests.
       const added = String(header).split(',').length - 8;
+      // Each test's memory store is younger than its periods.
       return rows
+        .filter((row) => options.redisPort !== undefined || !row.includes('note not_durable'))
         .map((row) =>
           row.replace(new RegExp(`(?<!^weir: .*)(?:,(?:"[^"]*"|[^,"]*)){${added}}$`), ''),
         )

@@ -56,7 +56,9 @@ function defineListingTests(faketime?: string): void {
     const rows = await replica.listCsv('monthly');
     expect(omitPeriods(rows)).toEqual(customers.map((customer) => `${customer},1,1,0,3,`));
     const [, ...json] = await replica.weir('usage', 'shop', '--limit', 'monthly', '--json');
-    const { usages } = JSON.parse(json.join('\n')) as { usages: { descriptor: string }[] };
+    const { usages } = JSON.parse(
+      json.filter((line) => !String(line).startsWith('weir:')).join('\n'),
+    ) as { usages: { descriptor: string }[] };
     expect(usages.map(({ descriptor }) => descriptor).toSorted()).toEqual(customers);
   });
 
@@ -191,12 +193,16 @@ describeWithMovedClock('in Redis', (faketime) => {
     await flush();
     expect(omitPeriods([...(await listCsv('customer')), ...(await listCsv('user'))])).toEqual([
       'customer=acme,2,1,1,1,',
+      expect.stringContaining('note not_durable'),
       'user=ann,1,,,5,',
     ]);
     expect(await weir('usage', 'shop', '--limit', 'both')).toEqual([
       1,
       expect.stringContaining('select one by its path'),
     ]);
+    expect((await weir('usage', 'shop', '--limit', 'gone')).join()).toContain(
+      'per-second Redis is not searched',
+    );
   });
 });
 

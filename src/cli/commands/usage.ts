@@ -9,7 +9,11 @@ export const usageCommand = defineCommand({
     "Each row covers the customer's own billing period. Set keep_periods on the limit to keep earlier periods and to count allowed and rejected hits separately. A note marks usage that may be wrong. The table shows the rows with the most usage first. CSV and JSON output is unsorted and never truncated.",
   arguments: { domain: DOMAIN },
   options: {
-    limit: { value: 'name', required: true, help: 'name or path of a fixed-window limit' },
+    limit: { value: 'name', help: 'name or path of a fixed-window limit' },
+    customer: {
+      value: 'id',
+      help: "list only this value of the domain's customer_key; without --limit, list all of its limits",
+    },
     period: {
       value: 'period',
       default: 'current',
@@ -28,12 +32,22 @@ export const usageCommand = defineCommand({
     1: 'the listing failed, and any output is incomplete; or, with --strict, there is a note',
   },
   async run(
-    { domain, limit, period, strict, json, format = json ? 'json' : 'table', ...connection },
+    {
+      domain,
+      limit = '',
+      customer = '',
+      period,
+      strict,
+      json,
+      format = json ? 'json' : 'table',
+      ...connection
+    },
     context,
   ) {
     if (json && format !== 'json')
       throw new UsageError(`--json cannot be used with --format ${format}`);
-    const query = { domain, limit, ...parsePeriod(period) };
+    if (limit === '' && customer === '') throw new UsageError('--limit or --customer is required');
+    const query = { domain, limit, customer, ...parsePeriod(period) };
     const { printUsage } = await import('../usage-report.ts');
     const isDoubtful = await printUsage(query, { ...connection, format, strict }, context);
     return strict && isDoubtful ? ExitCode.FAILED : ExitCode.OK;

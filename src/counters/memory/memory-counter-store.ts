@@ -59,6 +59,7 @@ export interface AdoptOptions {
 export class MemoryCounterStore implements CounterStore {
   readonly name = 'memory';
   readonly isHealthy = true;
+  readonly createdAt: WallMs;
   readonly #now: () => WallMs;
   readonly #keysMax: number;
   readonly #adoptedMax: number;
@@ -75,6 +76,7 @@ export class MemoryCounterStore implements CounterStore {
 
   constructor(options: MemoryStoreOptions) {
     this.#now = options.now;
+    this.createdAt = options.now();
     this.#keysMax = options.keysMax ?? MEMORY_KEYS_MAX_DEFAULT;
     this.#adoptedMax = options.adoptedMax ?? this.#keysMax;
     this.#repeat = options.repeat ?? repeatInBackground;

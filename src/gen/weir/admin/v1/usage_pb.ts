@@ -14,7 +14,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file weir/admin/v1/usage.proto.
  */
 export const file_weir_admin_v1_usage: GenFile = /*@__PURE__*/
-  fileDesc("Chl3ZWlyL2FkbWluL3YxL3VzYWdlLnByb3RvEg13ZWlyLmFkbWluLnYxImkKEExpc3RVc2FnZVJlcXVlc3QSDgoGZG9tYWluGAEgASgJEg0KBWxpbWl0GAIgASgJEhMKC3BlcmlvZHNfYWdvGAMgASgNEhIKCnBhZ2VfdG9rZW4YBCABKAkSDQoFbW9udGgYBSABKAkiiwEKEUxpc3RVc2FnZVJlc3BvbnNlEiQKBnVzYWdlcxgBIAMoCzIULndlaXIuYWRtaW4udjEuVXNhZ2USFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJEg8KB3NraXBwZWQYAyABKA0SDQoFbm90ZXMYBCADKAkSFwoPZGVzY3JpcHRvcl9rZXlzGAUgAygJIqQDCgVVc2FnZRISCgpkZXNjcmlwdG9yGAEgASgJEjAKDHBlcmlvZF9zdGFydBgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLgoKcGVyaW9kX2VuZBgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEQoEdXNlZBgEIAEoAUgAiAEBEhQKB2FsbG93ZWQYBSABKAFIAYgBARIVCghyZWplY3RlZBgGIAEoAUgCiAEBEg0KBWxpbWl0GAcgASgBEgwKBHBsYW4YCCABKAkSFQoIcmVmdW5kZWQYCSABKAFIA4gBARINCgVub3RlcxgKIAMoCRIyCgdlbnRyaWVzGAsgAygLMiEud2Vpci5hZG1pbi52MS5Vc2FnZS5FbnRyaWVzRW50cnkSDwoHY291bnRlchgMIAEoCRouCgxFbnRyaWVzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4AUIHCgVfdXNlZEIKCghfYWxsb3dlZEILCglfcmVqZWN0ZWRCCwoJX3JlZnVuZGVkMl4KDFVzYWdlU2VydmljZRJOCglMaXN0VXNhZ2USHy53ZWlyLmFkbWluLnYxLkxpc3RVc2FnZVJlcXVlc3QaIC53ZWlyLmFkbWluLnYxLkxpc3RVc2FnZVJlc3BvbnNlYgZwcm90bzM", [file_google_protobuf_timestamp]);
+  fileDesc("Chl3ZWlyL2FkbWluL3YxL3VzYWdlLnByb3RvEg13ZWlyLmFkbWluLnYxInsKEExpc3RVc2FnZVJlcXVlc3QSDgoGZG9tYWluGAEgASgJEg0KBWxpbWl0GAIgASgJEhMKC3BlcmlvZHNfYWdvGAMgASgNEhIKCnBhZ2VfdG9rZW4YBCABKAkSDQoFbW9udGgYBSABKAkSEAoIY3VzdG9tZXIYBiABKAkiiwEKEUxpc3RVc2FnZVJlc3BvbnNlEiQKBnVzYWdlcxgBIAMoCzIULndlaXIuYWRtaW4udjEuVXNhZ2USFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJEg8KB3NraXBwZWQYAyABKA0SDQoFbm90ZXMYBCADKAkSFwoPZGVzY3JpcHRvcl9rZXlzGAUgAygJIswDCgVVc2FnZRISCgpkZXNjcmlwdG9yGAEgASgJEjAKDHBlcmlvZF9zdGFydBgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLgoKcGVyaW9kX2VuZBgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEQoEdXNlZBgEIAEoAUgAiAEBEhQKB2FsbG93ZWQYBSABKAFIAYgBARIVCghyZWplY3RlZBgGIAEoAUgCiAEBEg0KBWxpbWl0GAcgASgBEgwKBHBsYW4YCCABKAkSFQoIcmVmdW5kZWQYCSABKAFIA4gBARINCgVub3RlcxgKIAMoCRIyCgdlbnRyaWVzGAsgAygLMiEud2Vpci5hZG1pbi52MS5Vc2FnZS5FbnRyaWVzRW50cnkSDwoHY291bnRlchgMIAEoCRIXCgpsaW1pdF9uYW1lGA0gASgJSASIAQEaLgoMRW50cmllc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAFCBwoFX3VzZWRCCgoIX2FsbG93ZWRCCwoJX3JlamVjdGVkQgsKCV9yZWZ1bmRlZEINCgtfbGltaXRfbmFtZTJeCgxVc2FnZVNlcnZpY2USTgoJTGlzdFVzYWdlEh8ud2Vpci5hZG1pbi52MS5MaXN0VXNhZ2VSZXF1ZXN0GiAud2Vpci5hZG1pbi52MS5MaXN0VXNhZ2VSZXNwb25zZWIGcHJvdG8z", [file_google_protobuf_timestamp]);
 
 /**
  * @generated from message weir.admin.v1.ListUsageRequest
@@ -26,7 +26,8 @@ export type ListUsageRequest = Message<"weir.admin.v1.ListUsageRequest"> & {
   domain: string;
 
   /**
-   * The name or path of a limit.
+   * The name or path of a limit. With `customer`, it may be empty, which selects all fixed-window limits that have
+   * `keep_periods` or a period of at least an hour.
    *
    * @generated from field: string limit = 2;
    */
@@ -52,6 +53,13 @@ export type ListUsageRequest = Message<"weir.admin.v1.ListUsageRequest"> & {
    * @generated from field: string month = 5;
    */
   month: string;
+
+  /**
+   * Lists only the descriptors that have this value for the domain's `customer_key`.
+   *
+   * @generated from field: string customer = 6;
+   */
+  customer: string;
 };
 
 /**
@@ -194,6 +202,13 @@ export type Usage = Message<"weir.admin.v1.Usage"> & {
    * @generated from field: string counter = 12;
    */
   counter: string;
+
+  /**
+   * The name or path of the row's limit. Present only if the request has no `limit`.
+   *
+   * @generated from field: optional string limit_name = 13;
+   */
+  limitName?: string | undefined;
 };
 
 /**
