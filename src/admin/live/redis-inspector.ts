@@ -7,7 +7,7 @@ import { readRedisInfo } from '../../replication/redis-info.ts';
 import { awaitWithin } from '../../runtime/waits.ts';
 import type { Notice } from './replica-notices.ts';
 
-/** Evictions count as a problem for this long after a status call first sees them. Afterward, they are a note. */
+/** New evictions count as a problem for this long after a status call first sees them. Afterward, they are a note. */
 const EVICTION_NOTICE_MS: DurationMs = 600_000;
 /** A hanging Redis must not delay the status. */
 const REPLY_WAIT_MS: DurationMs = 1000;
@@ -29,7 +29,8 @@ export class RedisInspector {
   readonly #options: RedisInspectorOptions;
   /** Why the snapshot does not outlive this replica, or null if it does. */
   readonly #snapshotGap: string | null;
-  #evictions = { count: 0, seenAtMs: 0 };
+  /** Null until Redis has replied once. Redis does not date evictions, so those in its first reply count as old. */
+  #evictions: { readonly count: number; readonly seenAtMs: MonotonicMs } | null = null;
 
   constructor(options: RedisInspectorOptions) {
     this.#options = options;
@@ -37,6 +38,8 @@ export class RedisInspector {
     const storage = directory && findEphemeralStorage(resolve(directory), readMounts());
     this.#snapshotGap =
       directory === '' ? 'SNAPSHOT_DIR is not set' : storage && `SNAPSHOT_DIR is in ${storage}`;
+    // Evictions between now and the first status call must count as new.
+    void this.inspect();
   }
 
   /** Finds nothing if Redis is unavailable, which has its own notice. */
@@ -44,13 +47,17 @@ export class RedisInspector {
     const { redis, countRecords, monotonicNow } = this.#options;
     const [stats, persistence] = await Promise.all(
       (['stats', 'persistence'] as const).map((name) =>
-        awaitWithin(readRedisInfo(redis, name).catch(() => null), REPLY_WAIT_MS),
+        awaitWithin(
+          readRedisInfo(redis, name).catch(() => null),
+          REPLY_WAIT_MS,
+        ),
       ),
     );
     const [notices, notes]: [Notice[], string[]] = [[], []];
-    const count = stats?.get('evicted_keys') ?? 0;
-    if (count > 0) {
-      if (count !== this.#evictions.count) this.#evictions = { count, seenAtMs: monotonicNow() };
+    const count = stats?.get('evicted_keys');
+    if (count !== undefined && count !== this.#evictions?.count)
+      this.#evictions = { count, seenAtMs: this.#evictions === null ? -Infinity : monotonicNow() };
+    if (count && this.#evictions !== null) {
       const text = `Redis has evicted keys since it started (${count}), which resets counters and loses usage. Raise maxmemory`;
       if (monotonicNow() - this.#evictions.seenAtMs > EVICTION_NOTICE_MS) notes.push(text);
       else notices.push({ text, runbook: 'replication' });

@@ -30,12 +30,13 @@ test('new evictions are a problem for 10 minutes, and an append-only file is a d
   await using server = await startRedis({ args: ['--dir', directory] });
   const { redis, caller } = connect(server.port);
   let now = 0;
-  const inspector = new RedisInspector({
+  const options = {
     redis: caller,
     snapshotDirectory: '',
     countRecords: () => 1,
     monotonicNow: () => now,
-  });
+  };
+  const [inspector, unasked] = [new RedisInspector(options), new RedisInspector(options)];
   expect(await inspector.inspect()).toEqual({
     notices: [],
     notes: [expect.stringContaining('SNAPSHOT_DIR is not set')],
@@ -47,6 +48,9 @@ test('new evictions are a problem for 10 minutes, and an append-only file is a d
   await redis.config('SET', 'appendonly', 'yes');
   const text = expect.stringContaining('evicted keys since it started (1)');
   expect(await inspector.inspect()).toMatchObject({ notices: [{ text }], notes: [] });
+  expect(await unasked.inspect()).toMatchObject({ notices: [{ text }], notes: [] });
+  // A replica that starts after the evictions.
+  expect(await new RedisInspector(options).inspect()).toEqual({ notices: [], notes: [text] });
   now += 601_000;
   expect(await inspector.inspect()).toEqual({ notices: [], notes: [text] });
   // Redis refuses to stop while it writes its first append-only file.
