@@ -106,8 +106,9 @@ function createTransport(
           response.status === 404 && !response.headers.get('content-type')?.includes('json');
         if (isUnknownPath && service.name !== 'AdminService') {
           await response.body?.cancel();
+          const isNew = service.name === 'LockoutService' || method.name === 'UndoImport';
           throw new UnsupportedMethodError(
-            `${address} does not support ${method.name}: use the ADMIN_PORT of a replica with Weir ${service.name === 'LockoutService' ? '0.5.0' : '0.4.0'} or later`,
+            `${address} does not support ${method.name}: use the ADMIN_PORT of a replica with Weir ${isNew ? '0.5.0' : '0.4.0'} or later`,
           );
         }
         const json = await readJson(response, method.output);
