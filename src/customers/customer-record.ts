@@ -134,9 +134,14 @@ export function describeCustomerRecord(record: CustomerRecord): string {
 
 const UNLIMITED_PATTERN = /(?<=^|=)unlimited(?=$|\/[^=]+$| at once$)/i;
 
+/** Replaces the word in `unlimited`, `unlimited/hour` or `steady=unlimited` with its number. */
+export function expandUnlimited(text: string): string {
+  return text.replace(UNLIMITED_PATTERN, String(UNLIMITED));
+}
+
 /** Parses `5000`, `5000/hour`, `20 at once`, `unlimited` or `steady=5000/hour`. Returns null if the text is invalid. */
 export function parseCustomerAmount(text: string): CustomerAmount | null {
-  const spec = parseCustomerLimitSpec(text.replace(UNLIMITED_PATTERN, String(UNLIMITED)));
+  const spec = parseCustomerLimitSpec(expandUnlimited(text));
   if (spec?.kind !== 'limit' || spec.start !== 0) return null;
   return { name: spec.name, requests: spec.requests, per: spec.per };
 }

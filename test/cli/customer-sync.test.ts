@@ -164,6 +164,18 @@ test('a backup with orphaned records can be restored', async () => {
   expect(await list()).toEqual(records);
 });
 
+test('unlimited in a limit column is an amount, unless it names a plan', async () => {
+  const { load, list } = await start();
+  const table = 'customer,limit\nann,Unlimited\nbob,monthly=unlimited starts_on 15\n';
+  const bob = 'customer=bob,,monthly=unlimited,15,no';
+  await load(table, ['--plan', 'unlimited=pro']);
+  expect(await list()).toEqual(['customer=ann,pro,,,no', bob]);
+  await load(table);
+  expect(await list()).toEqual(['customer=ann,pro,unlimited,,no', bob]);
+  const { errors } = await load('customer,limit,unit\nann,unlimited,second\n');
+  expect(errors[0]).toContain("'unlimited/second' matches none");
+});
+
 test('files as people save them are read as meant, or rejected with the row and the cause', async () => {
   const { load, list } = await start();
   const expectRecords = async (table: string, flags: string[], ...records: string[]) => {

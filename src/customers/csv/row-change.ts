@@ -2,7 +2,7 @@
 
 import { OperationError } from '../../core/operation-error.ts';
 import { type CustomerChange, parseStandingLimit } from '../customer-change.ts';
-import { isJsonRecord } from '../customer-record.ts';
+import { expandUnlimited, isJsonRecord } from '../customer-record.ts';
 import type { BillingDateReader } from './billing-dates.ts';
 import { readAmount, readBlocked, TableError } from './cell-values.ts';
 import type { Column } from './layout.ts';
@@ -22,6 +22,8 @@ export interface RowChange {
 export interface CellReaders {
   readonly separator: string;
   readonly dates: BillingDateReader;
+  /** Whether a plan or a mapping has the name `unlimited`. In a `limit` cell, the word then means that plan. */
+  readonly isUnlimitedPlan: boolean;
   readonly readPlan: (cell: string) => string;
 }
 
@@ -76,14 +78,17 @@ function splitLimits(cell: string): [name: string, amount: string][] {
 function readLimitCell(
   cell: string,
   unit: string,
-  { separator, dates }: CellReaders,
+  { separator, dates, isUnlimitedPlan }: CellReaders,
 ): CustomerChange {
   try {
     if (isJsonRecord(cell)) return parseStandingLimit(cell);
     const [first = '', day] = cell.split(/(?:^| )starts_on:? +/);
     const nameEnd = first.indexOf('=') + 1;
+    const value = first.slice(nameEnd).trim();
+    const isPlan = isUnlimitedPlan && /^unlimited$/i.test(first.trim());
     const amount =
-      first.slice(0, nameEnd) + readAmount(first.slice(nameEnd).trim(), unit, separator);
+      first.slice(0, nameEnd) +
+      readAmount(isPlan ? value : expandUnlimited(value), unit, separator);
     if (day === undefined) return parseStandingLimit(amount.trim() || cell);
     // The change keeps the day's time zone, which the syntax has no room for.
     const billingDay = dates.read(day);

@@ -89,7 +89,10 @@ export class TableReader {
     this.#valueIndexes = this.#layout.columns.flatMap((column, index) =>
       isValue(column) ? [index] : [],
     );
+    const { plans = [], planMappings = [] } = options;
+    const planNames = [...plans, ...planMappings.map(([value]) => value)];
     this.#readers = {
+      isUnlimitedPlan: planNames.some((name) => name.toLowerCase() === 'unlimited'),
       separator: options.separator,
       readPlan: createPlanReader(options, this.#note),
       dates: new BillingDateReader(options.dateOrder, this.#note),
