@@ -170,9 +170,9 @@ export class UsageRecorder {
   #createRefund(check: Check, period: UsagePeriod, hits: number): Check[] {
     const { suffix, before, degraded, hasNoReading, limit } = check;
     const hasReading = degraded === null && !hasNoReading;
-    // The over-limit cache deducts the hits that it rejected from `check.hits`.
-    const excess = before > limit.capacity ? hits : hits - check.hits;
     const late = hasReading ? Math.max(0, check.hits - before) : 0;
+    // The over-limit cache deducts the hits that it rejected from `check.hits`.
+    const excess = hits - (before > limit.capacity ? late : check.hits);
     const moved = this.#options.wallNow() - period.start < LATE_REFUND_MS_MAX ? late : 0;
     const amounts = [
       [period, 'refunded', hits - moved],
