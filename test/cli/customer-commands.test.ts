@@ -184,6 +184,8 @@ test('an import that fails or is interrupted changes nothing, and does not hold 
     expect.stringContaining('contains no customers'),
     'weir: nothing was changed',
   ]);
+  const filtered = await load('customer,plan,status\na,pro,active\n', ' --where status=activ');
+  expect(filtered.errors[1]).toContain('no row matches the filter');
   expect((await load('client,plan\na,pro\n')).errors[1]).toContain('use --column');
   expect((await load(Buffer.from('customer=M\xfcller,5\n', 'latin1'))).code).toBe(2);
 

@@ -26,7 +26,7 @@ export async function describeLockouts(
     ({ rule, blockedMs, isShadowMode }) => {
       if (blockedMs === undefined || isShadowMode) return [];
       const duration = formatRoughDuration(Math.ceil(blockedMs / 1000));
-      return `${formatDescriptor(entries)} is still locked out by ${rule} for ${duration}: weir lockout lift or weir counter reset ends the lockout`;
+      return `${formatDescriptor(entries)} is still locked out by the limit ${rule} for ${duration}: weir lockout lift or weir counter reset ends the lockout`;
     },
   );
 }

@@ -77,7 +77,12 @@ export async function uploadTable(
     }
     if (reader !== undefined) await upload(reader.finish());
     // A failed export can leave a file without rows, which would remove every customer.
-    if (rows === 0 && errors.rows === 0) throw new TableError('the file contains no customers');
+    if (rows === 0 && errors.rows === 0)
+      throw new TableError(
+        (options.filters ?? []).length === 0
+          ? 'the file contains no customers'
+          : 'no row matches the filter: compare its value with the cells of the column',
+      );
   } catch (error) {
     if (!(error instanceof TableError)) throw error;
     tableErrors.push({ row: error.row, text: error.message, code: error.code });

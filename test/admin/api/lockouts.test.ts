@@ -180,7 +180,7 @@ test('changes that leave a client locked out say so, and a lift then keeps its c
     'customer set shop user=ann --plan pro',
   ])
     expect(await run(a, command)).toMatch(
-      /^0\n.*user=ann is still locked out by user .*weir lockout lift or weir counter reset/s,
+      /^0\n.*user=ann is still locked out by the limit user .*weir lockout lift or weir counter reset/s,
     );
   expect(await run(a, 'lockout lift shop user=ann --dry-run')).toContain('nothing was changed');
   expect(await a.allowed('user=ann', 1)).toBe(0);

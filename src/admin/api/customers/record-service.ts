@@ -178,8 +178,9 @@ async function readCustomer(
 }
 
 function describeSkip({ fields }: AppliedChange): string {
-  const part = fields.length === 0 ? 'the event' : `all but ${fields.join(', ')}`;
-  return `skipped ${part}, because the customer has a newer change`;
+  return fields.length === 0
+    ? 'skipped the event, because the customer has a newer change'
+    : `skipped part of the event, because the customer has a newer change. Applied only: ${fields.join(', ')}`;
 }
 
 function specifiesAnyField({

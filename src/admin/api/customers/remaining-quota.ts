@@ -75,7 +75,9 @@ function describeRemainingQuota(
     name,
   ];
   const command = `weir counter credit ${selection.map(quoteForShell).join(' ')} --hits ${excess} --quota-only --reason upgrade`;
-  return [
-    `${text}. The ${excess} hits above the old limit may be rejected retries. To forgive them, run: ${command}`,
-  ];
+  const advice =
+    excess === 1
+      ? 'The hit above the old limit may be a rejected retry. To forgive it'
+      : `The ${excess} hits above the old limit may be rejected retries. To forgive them`;
+  return [`${text}. ${advice}, run: ${command}`];
 }

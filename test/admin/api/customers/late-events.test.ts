@@ -28,6 +28,7 @@ test('a late event skips the fields that a newer change named, at any replica', 
   expect(await sendEvent(second, 25, { plan: '', billingDay: '9' })).toMatchObject({
     skipped: true,
     after: { summary: 'plan pro, billing day 9' },
+    effects: expect.arrayContaining([expect.stringMatching(/^skipped part .* only: billingDay$/)]),
   });
   await first.update('customer=acme', { blocked: true, limits: [{ name: 'burst', amount: '7' }] });
   const limits = [
