@@ -16,7 +16,7 @@ export const USAGE_NOTES = {
   limit_changed:
     'an edit of the limits file changed how a descriptor is counted, so its row may cover only part of the period',
   plan_unknown: "the period's plan and limit were not recorded, so the row shows today's",
-  period_open: 'a period that starts in this month has not ended',
+  period_open: 'the month, or a period that starts in it, has not ended',
   period_expired: 'some selected periods are older than keep_periods',
 } as const;
 

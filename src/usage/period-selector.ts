@@ -50,6 +50,12 @@ export class PeriodSelector {
     return this.#now - (steps + 1) * (limit.window.unit === Unit.MONTH ? 31 : 366) * DAY_MS;
   }
 
+  /** Whether the selected month has not ended in the rule's time zone, so that it may still get more rows. */
+  isMonthOpen({ limit, startsOn }: Rule): boolean {
+    const { id } = startsOn?.getWindow(1) ?? limit.window;
+    return this.#query.month >= formatMonth(this.#now, parseWindowId(id)?.timeZone ?? 'UTC');
+  }
+
   /** Whether a period of the selected month is older than the rule keeps. */
   hasExpiredPeriods({ limit, startsOn, options }: Rule): boolean {
     const { month } = this.#query;

@@ -82,6 +82,7 @@ export class UsageListing {
     const isExpired = (rule: Rule): boolean =>
       periodsAgo > (rule.options.keptPeriods ?? 0) || selector.hasExpiredPeriods(rule);
     if (rules.some(isExpired)) this.#notes.push('period_expired');
+    if (rules.some((rule) => selector.isMonthOpen(rule))) this.#notes.push('period_open');
     const kept = rules.filter((rule) => rule.options.keptPeriods !== undefined);
     if (kept.some((rule) => selector.findEarliestStart(rule) < options.completeSince))
       this.#notes.push('not_durable');

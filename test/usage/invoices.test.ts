@@ -260,6 +260,8 @@ test('a month selects the periods that start in it, and notes those that are ope
   );
   await moveTo(MARCH);
   expect(await listRows('2028-02')).toEqual([ann, `${bob} period_open`]);
+  for (const month of ['2028-03', '2028-04'])
+    expect(await listRows(month)).toEqual(['listing: period_open']);
   await moveTo('2028-04-02T00:00:00Z');
   expect(await listRows('2028-02')).toEqual([bob, 'listing: period_expired']);
 });
