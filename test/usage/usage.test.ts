@@ -56,9 +56,9 @@ function defineListingTests(faketime?: string): void {
     const rows = await replica.listCsv('monthly');
     expect(omitPeriods(rows)).toEqual(customers.map((customer) => `${customer},1,1,0,3,`));
     const [, ...json] = await replica.weir('usage', 'shop', '--limit', 'monthly', '--json');
-    const { usages } = JSON.parse(
-      json.filter((line) => !String(line).startsWith('weir:')).join('\n'),
-    ) as { usages: { descriptor: string }[] };
+    const { usages } = JSON.parse(json.filter((line) => !line.startsWith('weir:')).join('\n')) as {
+      usages: { descriptor: string }[];
+    };
     expect(usages.map(({ descriptor }) => descriptor).toSorted()).toEqual(customers);
   });
 
