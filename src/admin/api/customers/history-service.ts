@@ -9,7 +9,7 @@ import {
 } from '../../../gen/weir/admin/v1/customer_pb.ts';
 import { findDomain } from '../../../limiter/rule-source.ts';
 import type { AdminContext, CustomerMethods } from '../context.ts';
-import { selectDomains } from '../domain-access.ts';
+import { mayUseDomain, selectDomains } from '../domain-access.ts';
 import { type History, parseHistoryText } from '../history.ts';
 import { resolveCustomer } from './customer-target.ts';
 import { summarizeChange } from './describe-change.ts';
@@ -31,9 +31,11 @@ export function createHistoryService({
         return readCustomerHistory(history, { domain, descriptor }, query);
       }
       const isSelected = selectDomains(call, domain);
+      // A recovery belongs to no domain, but explains why a domain's earlier history is missing.
+      const showsRecoveries = mayUseDomain(call, '');
       const { entries, next } = await history.readHistory({
         ...query,
-        matches: (entry) => isSelected(entry.domain),
+        matches: (entry) => (entry.domain === '' ? showsRecoveries : isSelected(entry.domain)),
       });
       return { entries: entries.map(toHistoryMessage), nextPageToken: next };
     },
