@@ -44,6 +44,8 @@ export class UnmatchedLog {
     const now = this.#now();
     const recent: UnmatchedKeys[] = [];
     const visit = ({ seenAt, children }: NameNode, domain: string, keys: string[]): void => {
+      // These names fit in no report, and must not displace the older ones.
+      if (sumLengths({ domain, keys }) > REPORTED_LENGTH_MAX) return;
       if (now - seenAt < RETENTION_MS) recent.push({ domain, keys, ageMs: now - seenAt });
       for (const [key, child] of children) visit(child, domain, [...keys, key]);
     };
@@ -51,9 +53,7 @@ export class UnmatchedLog {
     let length = 0;
     return recent
       .toSorted((a, b) => a.ageMs - b.ageMs)
-      .filter(
-        ({ domain, keys }) => (length += [domain, ...keys].join().length) <= REPORTED_LENGTH_MAX,
-      );
+      .filter((names) => (length += sumLengths(names)) <= REPORTED_LENGTH_MAX);
   }
 
   #ensureChild({ children }: NameNode, name: string): NameNode {
@@ -65,4 +65,9 @@ export class UnmatchedLog {
     }
     return child;
   }
+}
+
+/** Includes one separator for each key. */
+function sumLengths({ domain, keys }: Pick<UnmatchedKeys, 'domain' | 'keys'>): number {
+  return keys.reduce((sum, key) => sum + key.length + 1, domain.length);
 }

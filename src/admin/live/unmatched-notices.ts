@@ -107,6 +107,9 @@ function findNearest(
   return ranked[0]?.text ?? null;
 }
 
+/** A long name loses its middle, because generated names differ at their ends. */
 function quote(name: string): string {
-  return `'${escapeInvisible(truncate(name, SHOWN_LENGTH_MAX))}'`;
+  const half = SHOWN_LENGTH_MAX / 2;
+  const shown = name.length > SHOWN_LENGTH_MAX ? truncate(name, half) + name.slice(-half) : name;
+  return `'${escapeInvisible(shown)}'`;
 }

@@ -75,3 +75,20 @@ test('a flood of distinct keys is bounded, and the latest is still reported', ()
   expect(log.list().length).toBeLessThan(1000);
   expect(log.list()[0]?.keys).toEqual(['key-49999']);
 });
+
+test('a descriptor that is too long to report does not hide older ones', () => {
+  let now = 0;
+  const log = new UnmatchedLog(() => (now += 1));
+  log.record('shop', [{ key: 'users', value: '' }]);
+  const longEntry = { key: 'k'.repeat(4000), value: '' };
+  log.record('shop', [longEntry, longEntry, longEntry, longEntry, longEntry, longEntry]);
+  expect(log.list().map(({ keys }) => keys)).toEqual([['users']]);
+});
+
+test('long names that differ only at their ends can be told apart', async () => {
+  const [sent, known] = ['http', 'https'].map((end) => `${'gateway/'.repeat(50)}${end}`);
+  const unmatched = [{ domain: sent as string, keys: [], ageMs: 0 }];
+  const ruleSet = { domains: new Map([[known, null]]), brokenDomains: new Set() } as never;
+  const [notice] = await buildUnmatchedNotices([{ unmatched }], ruleSet, () => true);
+  expect(notice?.text).toMatch(/'gateway\S+…\S+\/http' .* 'gateway\S+…\S+\/https' /);
+});
