@@ -4,8 +4,7 @@
  * This affects TIME in scripts and both lazy and active key expiry. The monotonic clock is not faked, so the Redis
  * timers keep running, and active expiry still runs ten times per real second.
  */
-import { execFileSync } from 'node:child_process';
-import { existsSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { WallMs } from '../../../src/core/time.ts';
@@ -93,11 +92,14 @@ function createFakeClockEnv(
   faketime: string,
   clockEnv: Record<string, string>,
 ): Record<string, string> {
-  // The library is preloaded directly, because the faketime wrapper does not forward signals.
-  const library = execFileSync(faketime, ['-m', '-f', '+0', 'printenv', 'LD_PRELOAD']);
+  // The faketime wrapper is only read for its library's path. It does not forward signals, and it fails to start if a
+  // killed process with the same PID has left its semaphore behind.
+  const [library] =
+    /\/[\w$./-]+\/libfaketimeMT\.so\.1/.exec(readFileSync(faketime, 'latin1')) ?? [];
+  if (library === undefined) throw new Error(`${faketime} does not name its library`);
   return {
     // Uses the libc malloc, because the Redis allocator reads the clock during initialization and would deadlock.
-    LD_PRELOAD: `${library.toString().trim()}:libc.so.6`,
+    LD_PRELOAD: `${library}:libc.so.6`,
     FAKETIME_DONT_FAKE_MONOTONIC: '1',
     TZ: 'UTC',
     ...clockEnv,

@@ -45,7 +45,7 @@ export class Envoy {
     const child = new Child({
       command: [
         program,
-        '--use-dynamic-base-id',
+        '--disable-hot-restart',
         ...Object.entries(options).flatMap(([name, value]) => [`--${name}`, value]),
       ],
       env: { PATH: process.env['PATH'] },
