@@ -82,7 +82,7 @@ descriptors:
     return describeResult(world.ask('', { descriptors, requestId }));
   };
   const sendMany = (times: number): string[] => Array.from({ length: times }, () => send());
-  return { world, started, send, sendMany };
+  return { world, local, started, send, sendMany };
 }
 
 function describeResult(result: object): string {
@@ -359,6 +359,18 @@ describe('during an outage', () => {
     shared.isDown = false;
     vi.advanceTimersByTime(1000);
     expect(send()).toBe('OK');
+  });
+
+  test('one failed login starts no block, although it uses up the share of one of 6 replicas', () => {
+    const shared = new SharedStore();
+    const limit = 'unit: minute, requests_per_unit: 5, block_for: 2d';
+    const a = createReplica(shared, limit, 'charge: all, on_store_failure: local');
+    a.local.replicas = 6;
+    shared.isDown = true;
+    const descriptors = [testDescriptor('user=ann,weir_cost=reported', { hitsAddend: 1 })];
+    a.world.ask('', { descriptors });
+    vi.advanceTimersByTime(2 * MINUTE);
+    expect([a.send(0), a.started]).toEqual(['OK', []]);
   });
 
   test("the charge leaves half of the caller's time unused after a failed read", () => {

@@ -218,6 +218,7 @@ function shortenDeadline(decision: Decision, now: MonotonicMs): void {
 /**
  * Only the client's own usage starts a block, so a rejection by a limit of 0 or by the failure mode `closed` does not.
  * A payment starts a block only if it uses up a limit with `charge: all`, as the last permitted failed login does.
+ * The local fallback's estimate is not enough for that, because one payment can use up a replica's whole share.
  */
 function startsBlock(decision: Decision, { check, index, remainingMs }: Blockable): boolean {
   const { before, after, limit, rule } = check;
@@ -225,7 +226,8 @@ function startsBlock(decision: Decision, { check, index, remainingMs }: Blockabl
     ? rule?.countsRejected === true && before < limit.capacity && after >= limit.capacity
     : isOver(check) && !isPartOfPayment(decision, index);
   if (!isEarned || remainingMs > 0 || limit.capacity === 0) return false;
-  if (check.degraded !== null) return decision.isForcedLocal || check.limit.failureMode === 'local';
+  if (check.degraded !== null)
+    return decision.isForcedLocal || (limit.failureMode === 'local' && !isWorkDone(check));
   const { failure } = decision;
   return (
     failure === null || failure.parts?.every(({ charges }) => !charges.includes(check)) === true
