@@ -155,6 +155,9 @@ describe('the chart', () => {
       renderChart({ ...buildValues(replicas), global: running, extraObjects: [{ check }] });
     await upgrade(3);
     await expect(upgrade(5)).rejects.toThrow(/cannot change from 3 to 5 .*#reset-the-group/);
+    // A group that spans clusters lists more voters than one release runs.
+    const settings = { QUOTA_PEERS: 'w-weir-voter-0=a:7080,b=b:7080,c=c:7080' };
+    await renderChart({ ...buildValues(1), settings, global: running, extraObjects: [{ check }] });
   });
 
   test.each([

@@ -56,10 +56,10 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 
 {{- /* Fails if the `running` StatefulSet lists another number of voters. Its `replicas` may have been scaled by hand. */ -}}
 {{- define "weir.checkVoterCount" -}}
-{{- $wanted := int .root.Values.quota.voters.replicas -}}
+{{- $wanted := len (splitList "," (include "weir.settings" .root | fromYaml).QUOTA_PEERS) -}}
 {{- range $container := dig "spec" "template" "spec" "containers" list .running -}}
 {{- range $container.env -}}
-{{- if and (eq .name "QUOTA_PEERS") (ne (len (splitList "," .value)) $wanted) -}}
+{{- if and (eq .name "QUOTA_PEERS") .value (ne (len (splitList "," .value)) $wanted) -}}
 {{- fail (printf "quota.voters.replicas cannot change from %d to %d while the quota group exists. Restore the value, or reset the group: see docs/guides/global-quotas.md#reset-the-group" (len (splitList "," .value)) $wanted) -}}
 {{- end -}}
 {{- end -}}
