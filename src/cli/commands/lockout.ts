@@ -39,8 +39,8 @@ export const lockoutCommands = [
       }
       const { isTruncated, json: lockouts } = found;
       if (values.json) printJson({ lockouts, isTruncated, skipped }, output);
-      else if (lockouts.length === 0) output.printError('no lockouts');
-      else printLines(found.formatTable(), output);
+      else if (lockouts.length > 0) printLines(found.formatTable(), output);
+      else if (skipped === 0) output.printError('no lockouts');
       if (isTruncated && !values.json)
         output.printError('there are more lockouts: raise --max to see them');
       if (skipped > 0 && !values.json) output.printError(`warning: ${describeSkipped(skipped)}`);
@@ -81,7 +81,7 @@ export const lockoutCommands = [
       }
       const isComplete = kept.size + skipped === 0;
       if (values.json) printJson({ lifted: lifted.json, kept: kept.json, skipped }, output);
-      else if (lifted.size + kept.size === 0) output.print('no lockouts');
+      else if (lifted.size + kept.size + skipped === 0) output.print('no lockouts');
       else if (validateOnly) output.print(NOTHING_CHANGED);
       if (skipped > 0) output.printError(describeSkipped(skipped));
       return isComplete ? ExitCode.OK : ExitCode.FAILED;
