@@ -66,6 +66,7 @@ export class RedisSource implements CounterSource {
       const [seconds, micros] = (await this.#call(0, 'TIME', [])) as [string, string];
       return Number(seconds) * 1000 + Math.floor(Number(micros) / 1000);
     } catch (error) {
+      throwIfTimeout(error);
       await this.#throwIfProxy();
       const reply = ((error as Error).cause as RedisCommandError | undefined)?.replyError ?? '';
       if (/^(?:NOPERM|ERR) /.test(reply)) return wallNow();
@@ -191,6 +192,7 @@ export class RedisSource implements CounterSource {
       await this.#call(0, 'EVAL', ['return 1', 0]);
       await this.#call(0, 'EVAL', ['return 1', 2, ...keys]);
     } catch (error) {
+      throwIfTimeout(error);
       const reply = ((error as Error).cause as RedisCommandError | undefined)?.replyError ?? '';
       if (/^(?!ERR |CROSSSLOT )[A-Z]+ /.test(reply)) throw error;
       if (reply === '') await this.#call(0, 'PING', []);
@@ -231,6 +233,11 @@ export class RedisSource implements CounterSource {
     }
     return connection;
   }
+}
+
+/** Another command to a hanging Redis would outlast the CLI's timeout, and the CLI would blame the admin API. */
+function throwIfTimeout(error: unknown): void {
+  if (((error as Error).cause as RedisCommandError | undefined)?.isTimeout) throw error;
 }
 
 function parseCount(value: string, key = ''): number {

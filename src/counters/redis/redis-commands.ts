@@ -34,11 +34,13 @@ const RESHARDING_ADVICE = 'The Redis Cluster is moving this hash slot: try again
 export class RedisCommandError extends Error {
   /** The error reply from Redis, or null if Redis was not reached. */
   readonly replyError: string | null;
+  readonly isTimeout: boolean;
 
-  constructor(message: string, replyError: string | null) {
+  constructor(message: string, replyError: string | null, isTimeout: boolean) {
     super(message);
     this.name = 'RedisCommandError';
     this.replyError = replyError;
+    this.isTimeout = isTimeout;
   }
 }
 
@@ -186,6 +188,10 @@ export class RedisCommands {
     const isResharding = 'slot' in this.#options.address && isRedirection(cause.message);
     const advice = isResharding ? RESHARDING_ADVICE : row.advice;
     const message = `redis ${this.#node}: ${cause.message.replace(/\.$/, '')}. ${advice}`;
-    return new RedisCommandError(message, isFromRedis ? error.message : null);
+    return new RedisCommandError(
+      message,
+      isFromRedis ? error.message : null,
+      row.name === 'timed_out',
+    );
   }
 }

@@ -272,3 +272,11 @@ test('invalid and impossible requests fail with advice', async () => {
     /^1\n.*may not have been lifted/,
   );
 });
+
+test('a listing blames a hanging Redis, not the admin API', async () => {
+  const { a, redis } = await startReplicaPair(LIMITS);
+  expect(await listLockouts(a)).toEqual([]);
+  redis.freeze();
+  const output = await run(a, 'lockout list shop').finally(() => redis.thaw());
+  expect(output).toMatch(/^1\n.*Redis did not respond/);
+});
