@@ -1,6 +1,7 @@
 /** Selects the periods of a listing. Each customer can have a different window, so the selection is made per window. */
 import { createInvalidError } from '../core/operation-error.ts';
 import type { Rule } from '../core/rules/rule.ts';
+import { normalizeStartDay } from '../core/rules/start-day.ts';
 import { TimeZone } from '../core/rules/time-zone.ts';
 import { Unit } from '../core/rules/unit.ts';
 import type { LimitWindow } from '../core/rules/window.ts';
@@ -51,19 +52,21 @@ export class PeriodSelector {
   }
 
   /** Whether the selected month has not ended in the rule's time zone, so that it may still get more rows. */
-  isMonthOpen({ limit, startsOn }: Rule): boolean {
-    const { id } = startsOn?.getWindow(1) ?? limit.window;
-    return this.#query.month >= formatMonth(this.#now, parseWindowId(id)?.timeZone ?? 'UTC');
+  isMonthOpen(rule: Rule): boolean {
+    const { month } = this.#query;
+    return month !== '' && month >= formatMonth(this.#now, findTimeZone(rule));
   }
 
   /** Whether a period of the selected month is older than the rule keeps. */
-  hasExpiredPeriods({ limit, startsOn, options }: Rule): boolean {
+  hasExpiredPeriods(rule: Rule): boolean {
+    const { limit, startsOn, options } = rule;
     const { month } = this.#query;
     if (month === '') return false;
-    // Billing day 1 has the first period of each month, which expires first.
-    const window = startsOn?.getWindow(1) ?? limit.window;
+    // The period that starts on the 1st of the month expires first.
+    const day = normalizeStartDay(limit.window.unit, Number(month.slice(-2)) * 100 + 1);
+    const window = startsOn?.getWindow(day) ?? limit.window;
     const lastExpired = stepBack(window, this.#now, (options.keptPeriods ?? 0) + 1);
-    return formatMonth(lastExpired, parseWindowId(window.id)?.timeZone ?? 'UTC') >= month;
+    return formatMonth(lastExpired, findTimeZone(rule)) >= month;
   }
 
   /** Returns the earliest time at which a listed counter of the rule can expire. */
@@ -81,6 +84,10 @@ function stepBack(window: LimitWindow, now: WallMs, periods: number): WallMs {
   let start = window.findStart(now);
   for (let step = 0; step < periods; step += 1) start = window.findStart(start - 1);
   return start;
+}
+
+function findTimeZone({ limit, startsOn }: Rule): string {
+  return startsOn?.timeZone ?? parseWindowId(limit.window.id)?.timeZone ?? 'UTC';
 }
 
 function formatMonth(time: WallMs, timeZone: string): string {

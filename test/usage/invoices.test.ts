@@ -266,6 +266,21 @@ test('a month selects the periods that start in it, and notes those that are ope
   expect(await listRows('2028-02')).toEqual([bob, 'listing: period_expired']);
 });
 
+test('a month selects the yearly periods that start in it, until they expire', async () => {
+  const { moveTo } = await startClock();
+  const { spend, listRows } = await startUsageReplica(
+    '  - { key: customer, rate_limit: { name: yearly, unit: year, starts_on: since, requests_per_unit: 10, keep_periods: 1 } }',
+  );
+  moveTo('2028-06-10T00:00:00Z');
+  await spend('customer=ann,since=2025-06-01', 2);
+  moveTo('2030-05-31T23:59:59Z');
+  expect(await listRows('2028-06', 'yearly')).toEqual([
+    'ann allowed=2 rejected=0 refunded=0 limit=10',
+  ]);
+  moveTo('2030-06-01T00:00:00Z');
+  expect(await listRows('2028-06', 'yearly')).toEqual(['listing: period_expired']);
+});
+
 test('without Redis, a period that began before the replica started has a note', async () => {
   const { moveTo } = await startClock();
   const { listRows } = await startUsageReplica(formatRule());

@@ -124,10 +124,15 @@ function defineListingTests(faketime?: string): void {
       await replica.send('customer=acme', periods);
     }
     await replica.weir('counter', 'reset', 'shop', 'customer=acme', '--reason', 'goodwill');
+    // The note for the whole period is written in the background.
+    await until(
+      () => replica.listRows('current', 'customer'),
+      (rows) => rows.includes('listing: unrecorded_hits'),
+    );
     expect(omitPeriods(await replica.listCsv('customer'))).toEqual([
       'customer=acme,0,3,0,5,',
       'customer=early,1,0,0,5,',
-      expect.stringContaining('note unrecorded_hits (1 row)'),
+      expect.stringContaining('note unrecorded_hits (this period)'),
     ]);
   });
 }
