@@ -48,6 +48,7 @@ const TESTS: Readonly<Record<string, readonly Readonly<Record<string, string>>[]
   'docs/getting-started/envoy.md': [{ 'user=ann': '3 pass, then refused' }],
   'docs/guides/global-quotas.md': [{ 'path=/search': '5000 pass, then refused' }],
   'docs/guides/customer-limits.md': [{ 'customer=acme': '60 pass, then refused' }],
+  'docs/guides/usage.md': [{ 'customer=acme': '1000 pass, then refused' }],
 };
 const TESTED_ELSEWHERE = [
   'docs/reference/limits.md',

@@ -98,8 +98,6 @@ describe('identical requests', () => {
   ] as const)(
     'get a replayed rejection during a timeout only from the local fallback (%s, %s)',
     (failureMode, key) => {
-      const share = new MemoryCounterStore({ now: () => world.clock });
-      const local = { store: share, replicas: 1, now: () => world.clock };
       const store: LimiterOptions['store'] = {
         charge: (groups, listener) => {
           for (const group of groups) degrade(group, 'timeout', local);
@@ -108,6 +106,8 @@ describe('identical requests', () => {
       };
       const rules = RULES.map((rule) => ({ ...rule, failureMode }));
       const world = createWorld(rules, { pressure: { isActive: true }, store });
+      const share = new MemoryCounterStore({ now: () => world.clock });
+      const local = { store: share, replicas: 1, now: () => world.clock };
       for (let i = 0; i < 2; i++) world.ask(`${key}=a`);
       const alike = getRepeatPlan(world.ask(`${key}=a`));
       // Failing closed rejects every client, so the response says nothing about this one.

@@ -93,7 +93,7 @@ describe('the JSON endpoint', () => {
       'values (REQUEST_DESCRIPTORS_MAX, REQUEST_ENTRIES_MAX)',
       `{"domain":"d","descriptors":[${'{},'.repeat(300_000)}{}]}`,
     ],
-    ['values (REQUEST_DESCRIPTORS_MAX', `[${'[[[[[[[[]]]]]]]],'.repeat(10_000)}0]`],
+    ['values (REQUEST_DESCRIPTORS_MAX', `[${'[[[[[[[[]]]]]]]],'.repeat(20_000)}0]`],
     ['nested more than 16 levels', '['.repeat(5000) + ']'.repeat(5000)],
     [
       'more than 64 distinct field names',
@@ -139,7 +139,7 @@ describe('the JSON endpoint', () => {
     ['too many descriptors', `{"domain":"d","descriptors":[${'{},'.repeat(256)}{}]}`, 1, 0],
     [
       'too many entries',
-      `{"domain":"d","descriptors":[{},{"entries":[${'{},'.repeat(64)}{}]}]}`,
+      `{"domain":"d","descriptors":[{},{"entries":[${'{},'.repeat(160)}{}]}]}`,
       1,
       0,
     ],

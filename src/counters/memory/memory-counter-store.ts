@@ -36,7 +36,7 @@ export const MEMORY_KEYS_MAX_DEFAULT = 1_000_000;
 const SWEEP_INTERVAL_MS = 500;
 
 export interface MemoryStoreOptions {
-  /** Called once per `charge`. */
+  /** Called by the constructor, and once per `charge`. */
   readonly now: () => WallMs;
   /** At least 1. Defaults to MEMORY_KEYS_MAX_DEFAULT. */
   readonly keysMax?: number;

@@ -56,6 +56,7 @@ describe('windows by the host clock', () => {
 
   test('reads the clock once per batch', async () => {
     const { clock, store } = createRig();
+    clock.reads = 0;
     await sendGroups(store, [group({ key: 'a' }, { key: 'b' }), group({ key: 'c' })]);
     expect(clock.reads).toBe(1);
   });
