@@ -15,8 +15,10 @@ import {
 } from './harness.ts';
 import { PROFILE } from './profile.ts';
 
+const PLANNED = 'a planned failover';
+
 const causes: [string, (rig: SentinelRig) => unknown][] = [
-  ['a planned failover', (rig) => rig.failover()],
+  [PLANNED, (rig) => rig.failover()],
   ['a killed primary', (rig) => rig.killPrimary()],
   ['a frozen primary', (rig) => rig.freezePrimary()],
 ];
@@ -25,6 +27,8 @@ test.each(causes)(
   'recovers within a second of promotion after %s and accounts for every hit',
   async (name, cause) => {
     await using rig = await startSentinelRig();
+    // A stall of the machine must not start a failover before the planned one.
+    if (name === PLANNED) await rig.tolerateDelays();
     await using service = await startShop({
       redisPort: 0,
       env: { REDIS_TYPE: 'SENTINEL', REDIS_URL: `${SENTINEL_PRIMARY},${rig.sentinelAddresses()}` },

@@ -24,6 +24,7 @@ const ROOM_SECONDS = 20;
 const LONG_SECONDS = '600';
 const CALLS = 'cluster.weir.upstream_rq_total';
 const IN_FLIGHT = 'cluster.weir.upstream_rq_active';
+const CLIENT_CONNECTIONS = 'http.http.downstream_cx_active';
 
 interface Recipe extends Example {
   /** A separate domain gives each recipe its own counters and listener. */
@@ -109,6 +110,9 @@ async function runExample(
   result: string,
   { envoy }: EnvoyFixture,
 ) {
+  // The previous example's requests can still call Weir until Envoy has closed their connections.
+  await envoy.waitForStat(CLIENT_CONNECTIONS, (now) => now === 0);
+  await envoy.waitForStat(IN_FLIGHT, (now) => now === 0);
   using client = new Client(envoy.urls.get(recipe.domain) as string, request);
   if (result.includes('at once')) return await measureConcurrency(client);
   if (result === 'not found') return (await client.status()) === 404 ? result : 'found';

@@ -35,6 +35,8 @@ export class SentinelRig {
   readonly sentinels: readonly RedisNode[];
   readonly #directory: string;
   #primary: RedisNode;
+  /** The primary that the last promotion replaced. */
+  #replaced: RedisNode | null = null;
 
   constructor(directory: string, nodes: readonly RedisNode[], sentinels: readonly RedisNode[]) {
     this.#directory = directory;
@@ -85,11 +87,11 @@ export class SentinelRig {
   /** Resolves when another node reports that it is the primary. It can be called before the failover starts. */
   async waitForPromotion(): Promise<Promotion> {
     const promotion = await pollForPromotion(this.nodes.filter((node) => node !== this.#primary));
-    this.#primary = promotion.node;
+    [this.#replaced, this.#primary] = [this.#primary, promotion.node];
     return promotion;
   }
 
-  /** Resolves with the primary once all sentinels agree on it. */
+  /** Resolves with the primary once all sentinels agree on it. After a promotion, they name the old one for a while. */
   async waitForAgreement(): Promise<RedisNode> {
     const findAgreedPrimary = async (): Promise<RedisNode | undefined> => {
       const replies = await Promise.all(
@@ -102,7 +104,7 @@ export class SentinelRig {
     };
     const node = await until(
       findAgreedPrimary,
-      (candidate) => candidate !== undefined,
+      (candidate) => candidate !== undefined && candidate !== this.#replaced,
       READY_MS_MAX,
     );
     return node as RedisNode;
