@@ -295,6 +295,7 @@ async function createRuleSource(
   const prepare = async (set: RuleSet): Promise<void> => {
     await leasing?.prepare(set);
     await blockCode.prepare(set);
+    await usage.prepare(set);
   };
   const source: RuleSource =
     worker === null

@@ -1,6 +1,7 @@
 /** Builds the recorder behind `keep_periods`, and runs its background work. */
+import type { RuleSet } from '../core/rules/rule-set.ts';
 import type { StoreLosses } from '../limiter/usage-gaps.ts';
-import { UsageRecorder } from '../limiter/usage-recorder.ts';
+import type { UsageRecorder } from '../limiter/usage-recorder.ts';
 import { monotonicNow, wallNow } from '../runtime/clocks.ts';
 import { Poller } from '../runtime/poller.ts';
 import type { Settings } from '../settings/settings.ts';
@@ -15,6 +16,8 @@ export interface UsageRecording {
   readonly recorder: Pick<UsageRecorder, 'record' | 'recordFailure' | 'onRulesLoaded'>;
   /** Null if the settings prevent recording. */
   readonly billing: Pick<UsageRecorder, 'credit'> | null;
+  /** Loads the recorder if a limit needs it. Must be awaited before the rules become active. */
+  prepare(set: RuleSet): Promise<void>;
   /** Writes the gaps that are still pending, so the store must be open. */
   close(): void;
 }
@@ -33,26 +36,55 @@ export function createUsageRecording(
   stores: CounterStores,
   logger: Pick<Logger, 'warn'>,
 ): UsageRecording {
-  const poller = new Poller(() => recorder.poll());
-  const recorder = new UsageRecorder({
-    store: stores.backingStore,
-    keyPrefix: settings.counters.keyPrefix,
-    wallNow,
-    readLosses: () => readLosses(stores),
-    onActive: () => poller.start(POLL_INTERVAL_MS),
-  });
-  const close = (): void => {
-    if (poller.isRunning) recorder.poll();
-    poller.stop();
-  };
   const obstacle = findUsageObstacle(settings);
-  if (obstacle === null) return { recorder, billing: recorder, close };
+  if (obstacle === null) return createLazyRecording(settings, stores);
   const log = createThrottledLog(logger, monotonicNow);
   const warn = (): void => log('keep_periods has no effect', obstacle);
   return {
     recorder: { record: warn, recordFailure: warn, onRulesLoaded: () => {} },
     billing: null,
-    close,
+    prepare: async () => {},
+    close: () => {},
+  };
+}
+
+function createLazyRecording(settings: Settings, stores: CounterStores): UsageRecording {
+  let recorder: UsageRecorder | null = null;
+  let activeRules: RuleSet | null = null;
+  const getRecorder = (): UsageRecorder => {
+    if (recorder === null)
+      throw new Error('a limit with keep_periods became active before its code was loaded');
+    return recorder;
+  };
+  const poller = new Poller(() => getRecorder().poll());
+  return {
+    recorder: {
+      record: (decision, times) => getRecorder().record(decision, times),
+      recordFailure: (decision) => getRecorder().recordFailure(decision),
+      onRulesLoaded: (set) => {
+        activeRules = set;
+        recorder?.onRulesLoaded(set);
+      },
+    },
+    billing: { credit: (check, hits) => getRecorder().credit(check, hits) },
+    prepare: async ({ domains }) => {
+      if (![...domains.values()].some(({ keepsUsage }) => keepsUsage)) return;
+      const code = await import('../limiter/usage-recorder.ts');
+      if (recorder !== null) return;
+      recorder = new code.UsageRecorder({
+        store: stores.backingStore,
+        keyPrefix: settings.counters.keyPrefix,
+        wallNow,
+        readLosses: () => readLosses(stores),
+        onActive: () => poller.start(POLL_INTERVAL_MS),
+      });
+      // The recorder needs the previous rules to notice that a reload adds `keep_periods`.
+      if (activeRules !== null) recorder.onRulesLoaded(activeRules);
+    },
+    close: () => {
+      if (poller.isRunning) getRecorder().poll();
+      poller.stop();
+    },
   };
 }
 

@@ -12,12 +12,8 @@
  */
 import { randomBytes } from 'node:crypto';
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
-import type {
-  Charge,
-  ChargeOutcome,
-  OutcomeListener,
-  PendingOutcome,
-} from '../../limiter/counter-store.ts';
+import type { ChargeOutcome } from '../../limiter/counter-store.ts';
+import type { DeferredOutcome } from '../deferred-outcome.ts';
 import { type AcknowledgedCall, AcknowledgedCalls } from './acknowledged-calls.ts';
 
 /** Matches the number of calls that the script remembers. */
@@ -25,28 +21,6 @@ const CALLS_MAX = 8;
 /** Slightly less than SEQUENCE_SECONDS in charge.lua, after which the sequence key expires. */
 const SEQUENCE_TTL_MS: DurationMs = 590_000;
 const CLIENT_ID_BYTES = 16;
-
-/** The outcome of a group, which notifies its listeners once it is known. */
-export class DeferredOutcome implements PendingOutcome {
-  #outcome: ChargeOutcome | null = null;
-  #slotCharges: readonly Charge[] = [];
-  #listeners: OutcomeListener[] = [];
-
-  onKnown(listener: OutcomeListener): void {
-    if (this.#outcome === null) this.#listeners.push(listener);
-    else listener(this.#outcome, this.#slotCharges);
-  }
-
-  /** Only the first call has an effect. */
-  resolve(outcome: ChargeOutcome, slotCharges: readonly Charge[] = []): void {
-    if (this.#outcome !== null) return;
-    this.#outcome = outcome;
-    this.#slotCharges = slotCharges;
-    const listeners = this.#listeners;
-    this.#listeners = [];
-    for (const listener of listeners) listener(outcome, slotCharges);
-  }
-}
 
 /** What a reply reports about the client's earlier calls. */
 export interface SequenceReport {

@@ -9,8 +9,8 @@
  */
 import type { MonotonicMs } from '../../core/time.ts';
 import type { ChargeGroup, ChargeOutcome, StoreFailure } from '../../limiter/counter-store.ts';
+import { DeferredOutcome } from '../deferred-outcome.ts';
 import { isDependent } from '../groups.ts';
-import { DeferredOutcome } from './call-outcomes.ts';
 import type { CallRoute, NodeCallRouter } from './call-route.ts';
 import { type BatchOutcome, ChargeBatch } from './charge-batch.ts';
 import { type CallBounds, type QueuedCharges, setGroupFailures } from './charge-queue.ts';

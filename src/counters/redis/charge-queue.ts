@@ -10,8 +10,8 @@ import type {
   ChargeListener,
   StoreFailure,
 } from '../../limiter/counter-store.ts';
+import type { DeferredOutcome } from '../deferred-outcome.ts';
 import { hasPriority } from '../groups.ts';
-import type { DeferredOutcome } from './call-outcomes.ts';
 import { QUEUED_CHARACTERS_PER_GROUP } from './redis-options.ts';
 
 export interface QueuedCharges {

@@ -18,8 +18,8 @@ import {
   type StoreFailure,
 } from '../../limiter/counter-store.ts';
 import { subtractHits, toReportedCount } from '../count.ts';
+import { DeferredOutcome } from '../deferred-outcome.ts';
 import { createInternalCharge, createInternalGroup } from '../groups.ts';
-import { DeferredOutcome } from '../redis/call-outcomes.ts';
 
 /** The local clock and the store's clock are each rounded to a millisecond. */
 const CLOCK_ROUNDING_MS = 2;

@@ -1,9 +1,10 @@
 /** Tests how the outcome is resolved for charges that timed out or lost their connection. */
 import { describe, expect, test } from 'vitest';
 import { createConcurrencyWindow } from '../../../src/core/rules/window.ts';
+import { DeferredOutcome } from '../../../src/counters/deferred-outcome.ts';
 import { GuardedCounterStore } from '../../../src/counters/guarded/guarded-counter-store.ts';
 import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
-import { CallOutcomes, DeferredOutcome } from '../../../src/counters/redis/call-outcomes.ts';
+import { CallOutcomes } from '../../../src/counters/redis/call-outcomes.ts';
 import { RedisClock } from '../../../src/counters/redis/redis-clock.ts';
 import { RedisCounterStore } from '../../../src/counters/redis/redis-counter-store.ts';
 import type { ChargeGroup, ChargeOutcome } from '../../../src/limiter/counter-store.ts';

@@ -1,9 +1,9 @@
 /** Groups that span several stores, when one store rejects its part or fails. */
 import { describe, expect, test } from 'vitest';
 import { Unit } from '../../../src/core/rules/unit.ts';
+import { DeferredOutcome } from '../../../src/counters/deferred-outcome.ts';
 import { GuardedCounterStore } from '../../../src/counters/guarded/guarded-counter-store.ts';
 import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
-import { DeferredOutcome } from '../../../src/counters/redis/call-outcomes.ts';
 import { SplitCounterStore } from '../../../src/counters/split/split-counter-store.ts';
 import {
   type ChargeGroup,
