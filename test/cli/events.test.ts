@@ -1,5 +1,4 @@
 /** `weir events`: its options, its output formats, and the command against a real Redis. */
-import { fileURLToPath } from 'node:url';
 import { Redis } from 'ioredis';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { parseEventsQuery } from '../../src/cli/commands/events.ts';
@@ -8,11 +7,11 @@ import { buildProgram, findCommand, parseValues } from '../../src/cli/program.ts
 import { createTestEvent } from '../core/events/test-event.ts';
 import { Replica } from '../events/rig.ts';
 import { Child, until } from '../support/child.ts';
+import { CLI_SCRIPT } from '../support/cli-script.ts';
 import { startRedis } from '../support/redis/redis-server.ts';
 import { weir, weirAsync } from './run-weir.ts';
 
 const STREAM = 'weir:events';
-const SCRIPT = fileURLToPath(new URL('../../src/cli/weir.ts', import.meta.url));
 
 describe('options', () => {
   const ALL = {
@@ -211,7 +210,7 @@ describe('the command', () => {
 describe('the process', () => {
   function start(args: readonly string[], env: Readonly<Record<string, string>>): Child {
     const child = new Child({
-      command: [process.execPath, SCRIPT, 'events', ...args],
+      command: [process.execPath, CLI_SCRIPT, 'events', ...args],
       env: { PATH: process.env['PATH'], ...env },
     });
     onTestFinished(() => child.stop('SIGKILL').then(() => undefined));
@@ -240,7 +239,7 @@ describe('the process', () => {
     for (let i = 0; i < 500; i++) replica.audit(i);
     await replica.waitForWritten(500);
     const child = new Child({
-      command: ['sh', '-c', `"${process.execPath}" "${SCRIPT}" events --json | head -n 1`],
+      command: ['sh', '-c', `"${process.execPath}" "${CLI_SCRIPT}" events --json | head -n 1`],
       env: { PATH: process.env['PATH'], ...env },
     });
     expect(await child.exited).toEqual({ code: 0, signal: null });

@@ -2,7 +2,6 @@
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
-import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
 import { ABUSE_MONITOR_DEFAULTS } from '../../src/core/events/abuse-monitor.ts';
 import { AUDIT_NAMES } from '../../src/core/events/event.ts';
@@ -12,6 +11,7 @@ import { BATCH_MAX, EVENT_QUEUE_MAX, PAUSE_MS } from '../../src/events/event-que
 import { ORDER_WINDOW_MS } from '../../src/events/event-replay.ts';
 import { createTestEvent } from '../core/events/test-event.ts';
 import { startAdminReplica, startOwnRedis } from '../support/admin-replica.ts';
+import { CLI_SCRIPT } from '../support/cli-script.ts';
 import { readShellBlocks } from '../support/docs/page-shell.ts';
 
 const page = readFileSync(new URL('../../docs/guides/events.md', import.meta.url), 'utf8');
@@ -55,7 +55,6 @@ test('the example commands run against a live stream', async () => {
   const env = { REDIS_URL: `127.0.0.1:${port}`, EVENTS_STREAM: 'weir:events' };
   const files = { 'shop.yaml': 'domain: shop\ndescriptors: []\n' };
   const { weir } = await startAdminReplica({ files, redisPort: port, env });
-  const script = fileURLToPath(new URL('../../src/cli/weir.ts', import.meta.url));
   const lines = readShellBlocks('docs/guides/events.md').join('').trim().split('\n');
   expect(lines.length).toBeGreaterThan(3);
   for (const line of lines) {
@@ -63,7 +62,7 @@ test('the example commands run against a live stream', async () => {
       .replaceAll(/\s+#.*|'/g, '')
       .split(' ')
       .slice(1);
-    const child = execFile(process.execPath, [script, ...args], { env });
+    const child = execFile(process.execPath, [CLI_SCRIPT, ...args], { env });
     onTestFinished(() => void child.kill());
     if (!args.includes('--follow')) {
       expect((await once(child, 'exit'))[0], line).toBe(0);

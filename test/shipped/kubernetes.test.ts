@@ -7,6 +7,7 @@ import { fileURLToPath } from 'node:url';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { parse } from 'yaml';
 import { readSettings } from '../../src/settings/read-settings.ts';
+import { CLI_SCRIPT } from '../support/cli-script.ts';
 import {
   installKubernetesTools,
   type Manifest,
@@ -15,7 +16,6 @@ import {
   validate,
 } from './kubernetes-tools.ts';
 
-const WEIR = fileURLToPath(new URL('../../src/cli/weir.ts', import.meta.url));
 const RULES = fileURLToPath(new URL('../../monitoring/prometheus/weir.rules.yml', import.meta.url));
 const KUSTOMIZE = fileURLToPath(new URL('../../k8s/kustomize', import.meta.url));
 
@@ -68,7 +68,9 @@ describe('the chart', () => {
     const folder = mkdtempSync(join(tmpdir(), 'weir-chart-'));
     for (const [name, text] of Object.entries(data))
       writeFileSync(join(folder, name), text as string);
-    const { status, stdout } = spawnSync('node', [WEIR, 'check', folder], { encoding: 'utf8' });
+    const { status, stdout } = spawnSync('node', [CLI_SCRIPT, 'check', folder], {
+      encoding: 'utf8',
+    });
     expect(stdout).toContain(': 0 errors');
     expect(status).toBe(0);
     rmSync(folder, { recursive: true });
