@@ -58,11 +58,13 @@ const moduleUrlPlugin = {
  * running from dist/ and builds may run concurrently.
  *
  * The parent folder of `dist` must contain `config/` and `package.json`.
+ *
+ * @param {{ withPackages?: boolean, dist?: string, plugins?: import('rolldown').Plugin[] }} [options]
  */
-export async function build({ withPackages = false, dist = DIST } = {}) {
+export async function build({ withPackages = false, dist = DIST, plugins = [] } = {}) {
   const staging = join(ROOT, `.cache/dist-${process.pid}`);
   try {
-    await writeBundle(staging, withPackages);
+    await writeBundle(staging, withPackages, plugins);
     const names = listFiles(staging);
     for (const name of names) replaceIfChanged(join(staging, name), join(dist, name));
     for (const name of listFiles(dist)) {
@@ -86,7 +88,7 @@ function replaceIfChanged(file, target) {
   renameSync(file, target);
 }
 
-async function writeBundle(dist, withPackages) {
+async function writeBundle(dist, withPackages, plugins) {
   const { rolldown } = await import('rolldown');
   const bundle = await rolldown({
     cwd: ROOT,
@@ -94,7 +96,7 @@ async function writeBundle(dist, withPackages) {
     platform: 'node',
     external: withPackages ? [] : /^[^./]/,
     transform: { target: 'node20.15' },
-    plugins: [moduleUrlPlugin],
+    plugins: [moduleUrlPlugin, ...plugins],
     checks: { ineffectiveDynamicImport: false },
     onLog: failOnWarning,
   });

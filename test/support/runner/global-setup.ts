@@ -2,6 +2,7 @@
 import { mkdirSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import type { Plugin } from 'rolldown';
 import type { TestProject } from 'vitest/node';
 import { build } from '../../../scripts/build.mjs';
 
@@ -9,19 +10,23 @@ import { build } from '../../../scripts/build.mjs';
 const NODE_MAJOR_MIN = 22;
 
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url));
-/** Has the same layout as /app in the image. */
-const APP = join(ROOT, '.cache/app');
 
-/** Each vitest project calls `setup` in its own module instance, so the flag must be global. */
-const IS_SET_UP = Symbol.for('weir.is-set-up');
-
-function linkFromRoot(name: string): void {
+function linkFromRoot(app: string, name: string): void {
   try {
-    symlinkSync(join(ROOT, name), join(APP, name));
+    symlinkSync(join(ROOT, name), join(app, name));
   } catch (error) {
     // An earlier or concurrent run may have created the link.
     if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
   }
+}
+
+/** Builds a folder with the same layout as /app in the image, and returns the service's entry point. */
+export async function buildApp(folder: string, plugins: Plugin[] = []): Promise<string> {
+  const app = join(ROOT, folder);
+  mkdirSync(app, { recursive: true });
+  for (const name of ['config', 'package.json']) linkFromRoot(app, name);
+  await build({ withPackages: true, dist: join(app, 'dist'), plugins });
+  return join(app, 'dist/main.js');
 }
 
 export async function setup({ config }: TestProject): Promise<void> {
@@ -29,13 +34,6 @@ export async function setup({ config }: TestProject): Promise<void> {
   if (major < NODE_MAJOR_MIN) {
     throw new Error(`tests need Node ${NODE_MAJOR_MIN} or newer: run them with npm test`);
   }
-  if (Reflect.has(globalThis, IS_SET_UP)) return;
-  Reflect.set(globalThis, IS_SET_UP, true);
   // The bundle starts in half the time of the source. Watch mode uses the source, because a bundle would become stale.
-  if (!config.watch) {
-    mkdirSync(APP, { recursive: true });
-    for (const name of ['config', 'package.json']) linkFromRoot(name);
-    await build({ withPackages: true, dist: join(APP, 'dist') });
-    process.env['SERVICE_MAIN'] = join(APP, 'dist/main.js');
-  }
+  if (!config.watch) process.env['SERVICE_MAIN'] = await buildApp('.cache/app');
 }
