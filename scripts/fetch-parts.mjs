@@ -209,6 +209,8 @@ const GROUPS = {
   bench: ['redis', 'h2load'],
   console: ['redis', 'chromium'],
   demo: ['redis'],
+  // `.ci/run` fetches these during `npm ci`, because they need neither npm nor the project's Node.
+  early: ['envoy', 'h2spec', 'toxiproxy', 'alertmanager', 'goClient', 'controlPlane', 'chromium'],
 };
 
 function defineReleasePart(name, commit) {

@@ -292,6 +292,8 @@ export function fromHistory(commit, repository, folder, program) {
     const [npm, args] = buildNpmCommand([
       ...flags,
       '--no-fund',
+      // The releases share most of their packages with this checkout.
+      '--prefer-offline',
       '--loglevel=error',
       '--prefix',
       partial,

@@ -86,5 +86,10 @@ export function buildUserEnv(node: string): NodeJS.ProcessEnv {
   const kept = Object.entries(process.env).filter(([name]) => !NPM_RUN_VARIABLE.test(name));
   const own = join(ROOT, 'node_modules/.bin');
   const path = (process.env['PATH'] ?? '').split(delimiter).filter((folder) => folder !== own);
-  return { ...Object.fromEntries(kept), PATH: [dirname(node), ...path].join(delimiter) };
+  return {
+    ...Object.fromEntries(kept),
+    PATH: [dirname(node), ...path].join(delimiter),
+    // Installing this checkout has already put the packages in npm's cache.
+    npm_config_prefer_offline: 'true',
+  };
 }
