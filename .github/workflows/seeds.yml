@@ -28,6 +28,8 @@ jobs:
           node-version: 24
           package-manager-cache: false
       - name: Test with a random seed
+        env:
+          ORACLE_REQUESTS: 24000
         run: |
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
           npm run test:seeds

@@ -155,7 +155,8 @@ describeWithMovedClock('Redis', (faketime) => {
         },
       };
     };
-    await compareAll(createStore, () => redis.flushall());
+    // The simulated clock makes Redis read a file several times per command.
+    await compareAll(createStore, () => redis.flushall(), REQUESTS / 4);
   });
 
   test.each(CLUSTER_MODES)(
