@@ -122,7 +122,15 @@ export default defineConfig({
       { extends: true, test: { name: 'profiled', include: PROFILED, sequence: { groupOrder: 0 } } },
       {
         extends: true,
-        test: { name: 'loops', include: LOOPS, isolate: false, sequence: { groupOrder: 0 } },
+        test: {
+          name: 'loops',
+          include: LOOPS,
+          isolate: false,
+          // In CI, the loops share the workers of the system tests, which would otherwise wait for the longest loop.
+          ...(process.env['CI'] === 'true'
+            ? { maxWorkers: SYSTEM_WORKERS_MAX, sequence: { groupOrder: 2 } }
+            : { sequence: { groupOrder: 0 } }),
+        },
       },
       {
         extends: true,
