@@ -89,8 +89,10 @@ export interface ImportTarget {
 
 /** Every change of an import, in the store's own encoding. */
 export interface UndoData {
-  /** Null if there are too many changes to keep. */
-  readonly lines: readonly string[] | null;
+  /** False if there are too many changes to keep. */
+  readonly isComplete: boolean;
+  readonly isEmpty: boolean;
+  encode(): string;
 }
 
 /** What an import changes. */

@@ -1,10 +1,10 @@
 /**
- * The changes of the latest imports, so that an operator can undo one. A Redis hash maps each ID to deflated JSON lines
- * in base64: the domain, and then one line per change. The field `index` lists `ID:BYTES`, newest first. Like the
- * history, the hash is not restored after Redis loses it.
+ * The changes of the latest imports, so that an operator can undo one. A Redis hash maps each ID to lines in
+ * base64: the domain, and then compressed JSON arrays of changes. The field `index` lists `ID:BYTES`, newest first.
+ * Like the history, the hash is not restored after Redis loses it.
  */
-import { deflate, inflate } from 'node:zlib';
 import { pace } from '../../runtime/pacer.ts';
+import { compress, decompress } from './compression.ts';
 import type { ImportTarget, RecordChange, UndoData } from './customer-store.ts';
 import type { RedisCaller } from './redis-layout.ts';
 
@@ -14,6 +14,8 @@ const UNDO_BYTES_MAX = 4_194_304;
 /** These bound the memory and time that a replica spends on one import's changes. */
 const CHANGES_MAX = 100_000;
 const TEXT_LENGTH_MAX = 16_777_216;
+/** Changes are compressed whenever they reach this length. */
+const BLOCK_LENGTH = 32_768;
 
 /** ARGV: the field and its value. */
 const SAVE_SCRIPT = `local kept, bytes = { ARGV[1] .. ':' .. #ARGV[2] }, #ARGV[2]
@@ -24,16 +26,41 @@ for field, size in string.gmatch(redis.call('HGET', KEYS[1], 'index') or '', '(%
 end
 redis.call('HSET', KEYS[1], ARGV[1], ARGV[2], 'index', table.concat(kept, ' '))`;
 
-/** Collects an import's changes as text, because a `RecordChange` keeps its whole bucket in memory. */
+/** Collects an import's changes in compressed blocks, because a `RecordChange` keeps its whole bucket in memory. */
 export class UndoCollector implements UndoData {
-  lines: string[] | null = [];
+  #blocks: string[] | null = [];
+  #pending = '';
+  #count = 0;
   #length = 0;
 
+  get isComplete(): boolean {
+    return this.#blocks !== null;
+  }
+
+  get isEmpty(): boolean {
+    return this.#count === 0;
+  }
+
   add({ descriptor, before, after }: RecordChange): void {
-    if (this.lines === null) return;
-    const line = JSON.stringify([descriptor, before, after]);
-    this.#length += line.length;
-    if (this.lines.push(line) > CHANGES_MAX || this.#length > TEXT_LENGTH_MAX) this.lines = null;
+    if (this.#blocks === null) return;
+    const text = JSON.stringify([descriptor, before, after]);
+    this.#pending += `,${text}`;
+    this.#count += 1;
+    this.#length += text.length;
+    if (this.#count > CHANGES_MAX || this.#length > TEXT_LENGTH_MAX) this.#blocks = null;
+    else if (this.#pending.length >= BLOCK_LENGTH) this.#flush();
+  }
+
+  encode(): string {
+    this.#flush();
+    return this.#blocks?.join('\n') ?? '';
+  }
+
+  #flush(): void {
+    this.#blocks?.push(
+      Buffer.from(compress(`[${this.#pending.slice(1)}]`), 'latin1').toString('base64'),
+    );
+    this.#pending = '';
   }
 }
 
@@ -47,10 +74,9 @@ export class UndoLog {
   }
 
   /** Returns false if the changes are too many to keep. */
-  async save({ id, domain }: ImportTarget, { lines }: UndoData): Promise<boolean> {
-    if (lines === null) return false;
-    const data = await runZlib(deflate, `${JSON.stringify(domain)}\n${lines.join('\n')}`);
-    const entry = data.toString('base64');
+  async save({ id, domain }: ImportTarget, undo: UndoData): Promise<boolean> {
+    if (!undo.isComplete) return false;
+    const entry = `${encodeDomain(domain)}\n${undo.encode()}`;
     if (entry.length > UNDO_BYTES_MAX) return false;
     await this.#redis.call('EVAL', [SAVE_SCRIPT, 1, this.#key, `=${id}`, entry]);
     return true;
@@ -60,22 +86,19 @@ export class UndoLog {
   async read({ id, domain }: ImportTarget): Promise<RecordChange[] | null> {
     const data = await this.#redis.call('HGET', [this.#key, `=${id}`]);
     if (typeof data !== 'string') return null;
-    const text = await runZlib(inflate, Buffer.from(data, 'base64'));
-    const lines = text.toString().split('\n');
-    if (lines.shift() !== JSON.stringify(domain)) return null;
+    const [savedDomain, ...blocks] = data.split('\n');
+    if (savedDomain !== encodeDomain(domain)) return null;
     const changes: RecordChange[] = [];
-    for (const line of lines) {
-      const [descriptor, before, after] = JSON.parse(line) as [string, string, string];
-      changes.push({ descriptor, before, after });
+    for (const block of blocks) {
+      const text = decompress(Buffer.from(block, 'base64').toString('latin1'));
+      for (const [descriptor, before, after] of JSON.parse(text) as [string, string, string][])
+        changes.push({ descriptor, before, after });
       await pace();
     }
     return changes;
   }
 }
 
-/** Runs in the thread pool, so that requests do not wait. */
-function runZlib(run: typeof deflate, input: string | Buffer): Promise<Buffer> {
-  return new Promise((resolve, reject) => {
-    run(input, (error, output) => (error === null ? resolve(output) : reject(error)));
-  });
+function encodeDomain(domain: string): string {
+  return Buffer.from(domain).toString('base64');
 }

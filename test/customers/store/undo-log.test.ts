@@ -19,6 +19,9 @@ test('the log drops the oldest imports to stay within its number and size', asyn
   for (let id = 0; id <= 100; id += 1) await save(String(id), collect(1));
   expect(await read('0')).toBeNull();
   expect(await read('1')).toEqual([{ descriptor: 'a=\n\u2028', before: 'pro', after: '' }]);
+  await save('blocks', collect(5000));
+  expect(await read('blocks')).toHaveLength(5000);
+  expect(await log.read({ id: 'blocks', domain: 'other' })).toBeNull();
   const large = collect(1, randomBytes(1_700_000).toString('base64'));
   expect([await save('a', large), await save('b', large)]).toEqual([true, true]);
   expect((await redis.hkeys('undo')).toSorted()).toEqual(['=b', 'index']);

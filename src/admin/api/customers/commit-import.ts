@@ -52,7 +52,7 @@ export async function commitImport(
         checkRemovals(reviewed, options);
         outcome = reviewed;
         undoId =
-          reviewed.undo.lines?.length && !options.isDryRun
+          reviewed.undo.isComplete && !reviewed.undo.isEmpty && !options.isDryRun
             ? randomBytes(UNDO_ID_BYTES).toString('hex')
             : '';
       },
@@ -61,7 +61,7 @@ export async function commitImport(
   );
   const { counts, covered, kept, sample, undo } = outcome;
   if (!options.isDryRun) announceChange(context, origin, counts);
-  let undoFailure = undo.lines === null ? TOO_LARGE : null;
+  let undoFailure = undo.isComplete ? null : TOO_LARGE;
   if (undoId !== '')
     undoFailure = await store
       .saveUndo({ id: undoId, domain }, undo)
