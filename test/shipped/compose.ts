@@ -36,10 +36,21 @@ while (codes.join(' ') !== '200 200 200 429' && Date.now() < giveUpAt) {
   await new Promise((resolve) => setTimeout(resolve, 200));
 }
 console.log(codes.join(' '));`;
-/** Lists the Redis keys, because the responses would be the same without Redis. */
+/**
+ * Lists the Redis keys, because the responses would be the same without Redis. A counter expires when its minute ends,
+ * so the script sends requests until Redis has one.
+ */
 const LIST = `
-const redis = require('net').connect(6379, 'redis', () => redis.write('KEYS *\\r\\n'));
-redis.once('data', (keys) => { console.log(JSON.stringify(keys.toString())); redis.destroy(); });`;
+const redis = require('net').connect(6379, 'redis');
+const giveUpAt = Date.now() + 60000;
+const sendAndList = () => fetch('http://127.0.0.1:10000/', { headers: { 'x-user-id': 'ann' } })
+  .then(() => redis.write('KEYS *basic*\\r\\n'));
+redis.on('data', (keys) => {
+  if (!keys.includes('basic') && Date.now() < giveUpAt) return void setTimeout(sendAndList, 200);
+  console.log(JSON.stringify(keys.toString()));
+  process.exit();
+});
+sendAndList();`;
 
 /** The images under test. */
 export interface TestImages {
