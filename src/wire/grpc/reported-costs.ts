@@ -15,10 +15,19 @@ const VALUE_TAG = 0x08;
 /** The tag and a varint of up to 56 bits. */
 const DESCRIPTOR_COST_BYTES_MAX = 9;
 
+/** For each byte value, its index in KEY_BYTES or -1. No byte occurs twice in the key. */
+const KEY_INDEXES = Int8Array.from({ length: 256 }, (_, byte) => KEY_BYTES.indexOf(byte));
+const KEY_LENGTH = KEY_BYTES.length;
+
+/**
+ * This runs for every call of a flood, so it reads only one byte in KEY_LENGTH. Any occurrence of the key covers one of
+ * those bytes.
+ */
 export function hasReportedEntry(bytes: Uint8Array, start: number, end: number): boolean {
-  for (let offset = start; offset < end; offset++) {
-    if (!startsWith(bytes, offset, end, KEY_BYTES)) continue;
-    const valueStart = offset + KEY_BYTES.length;
+  for (let offset = start + KEY_LENGTH - 1; offset < end; offset += KEY_LENGTH) {
+    const index = KEY_INDEXES[bytes[offset] as number] as number;
+    if (index < 0 || !startsWith(bytes, offset - index, end, KEY_BYTES)) continue;
+    const valueStart = offset - index + KEY_LENGTH;
     if (startsWith(bytes, valueStart, end, REPORTED_BYTES)) return true;
     if (startsWith(bytes, valueStart, end, ESTIMATED_BYTES)) return true;
   }
