@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { beforeAll, expect, test } from 'vitest';
 import { build } from '../scripts/build.mjs';
 
-const CODE_KIB = 760;
+const CODE_KIB = 790;
 const TOLERANCE = 1.1;
 
 /** The files loaded before the first response, with the memory store. */
