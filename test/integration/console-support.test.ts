@@ -1,0 +1,171 @@
+/**
+ * Does a support engineer's jobs in the console, in Chromium. The tests share one browser tab, a Redis, two replicas and
+ * an Envoy. The first replica serves the console, and all traffic goes to the second.
+ */
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { Browser, Locator, Page } from 'playwright-core';
+import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
+import { runAdminCli } from '../support/admin-replica.ts';
+import { until } from '../support/child.ts';
+import { auditPage, launchBrowser, openPage } from '../support/console-page.ts';
+import { freePort } from '../support/free-ports.ts';
+import { describeWithChromium, describeWithEnvoy } from '../support/parts.ts';
+import { type RedisServer, startRedis } from '../support/redis/redis-server.ts';
+import { Envoy } from '../support/servers/envoy.ts';
+import { createTestBootstrap } from '../support/servers/envoy-bootstrap.ts';
+import {
+  applyRecipe,
+  getConnectionConfig,
+  type Listener,
+} from '../support/servers/envoy-listeners.ts';
+import { Upstream } from '../support/servers/upstream.ts';
+import { type Service, startService } from '../support/service.ts';
+
+/** Would change the title as HTML, or reverse the following text. */
+const EVIL = `<img src=x onerror=document.title='evil'>\u202egnp`;
+const EVIL_SHOWN = EVIL.replace('\u202e', '\\u202e');
+const [CHANGE_TOKEN, READ_TOKEN] = ['change-token-0123456789', 'read-token-0123456789'];
+const ENV = {};
+/** Envoy uses the domain `basic`. Tests reach other domains with `check`. */
+const FILES = {
+  'basic.yaml': `domain: basic
+descriptors:
+  - { key: user, rate_limit: { unit: year, requests_per_unit: 2, block_for: 1h } }
+  - { key: masked_remote_address, rate_limit: { unit: year, requests_per_unit: 1000000 } }
+  - key: route
+    value: login
+    descriptors:
+      - { key: remote_address, rate_limit: { unit: year, requests_per_unit: 2, block_for: 1h } }
+`,
+};
+const ROUTES = `routes:
+  - match: { prefix: /login }
+    route:
+      cluster: application
+      rate_limits:
+        - actions:
+            - generic_key: { descriptor_key: route, descriptor_value: login }
+            - remote_address: {}
+  - match: { prefix: / }
+    route:
+      cluster: application
+      rate_limits:
+        - actions:
+            - masked_remote_address: { v4_prefix_mask_len: 24, v6_prefix_mask_len: 56 }
+`;
+
+describeWithChromium('support in the console', (chromiumPath) =>
+  describeWithEnvoy('behind Envoy', (envoyPath) => {
+    const folder = mkdtempSync(join(tmpdir(), 'weir-console-'));
+    let browser: Browser;
+    let page: Page;
+    let problems: string[];
+    let redis: RedisServer;
+    let application: Upstream;
+    let first: Service;
+    let second: Service;
+    let envoy: Envoy;
+    let server: string;
+
+    beforeAll(async () => {
+      writeFileSync(join(folder, 'tokens'), `ann change ${CHANGE_TOKEN}\nrex read ${READ_TOKEN}\n`);
+      writeFileSync(join(folder, 'token'), CHANGE_TOKEN);
+      [redis, application] = await Promise.all([startRedis(), Upstream.start()]);
+      const adminPort = String(await freePort());
+      server = `127.0.0.1:${adminPort}`;
+      const start = (env = {}) =>
+        startService({ files: FILES, redisPort: redis.port, env: { ...ENV, ...env } });
+      [first, second, browser] = await Promise.all([
+        start({ ADMIN_PORT: adminPort, ADMIN_TOKEN_FILE: join(folder, 'tokens') }),
+        start(),
+        launchBrowser(chromiumPath),
+      ]);
+      [envoy, { page, problems }] = await Promise.all([startEnvoy(), openPage(browser)]);
+      await page.goto(`http://${server}`);
+      await signIn(CHANGE_TOKEN);
+      // The console's first call has no token, which Chromium logs as an error.
+      expect(problems.splice(0)).toEqual([expect.stringContaining('401')]);
+    });
+    afterAll(async () => {
+      await browser.close();
+      const parts = [envoy, application, first, second, redis];
+      await Promise.all(parts.map((part) => part[Symbol.asyncDispose]()));
+      rmSync(folder, { recursive: true });
+    });
+    afterEach(() => expect(problems.splice(0)).toEqual([]));
+
+    async function startEnvoy(): Promise<Envoy> {
+      const ports = { weir: [second.ports.grpc], application: [application.port] };
+      const bootstrap = createTestBootstrap('basic.yaml', ports);
+      const listener = bootstrap.static_resources.listeners[0] as Listener;
+      applyRecipe(listener, ROUTES);
+      // The test acts as a front proxy that supplies the client address.
+      getConnectionConfig(listener).xff_num_trusted_hops = 1;
+      const started = await Envoy.start(envoyPath, bootstrap);
+      await started.waitForStat('cluster.weir.membership_healthy', (healthy) => healthy === 1);
+      return started;
+    }
+
+    const dialog = () => page.getByRole('dialog');
+    const row = (text: string) => page.getByRole('row').filter({ hasText: text });
+    const option = (text: string) => page.getByRole('option').filter({ hasText: text });
+    const see = (text: string | RegExp, scope: Page | Locator = page) =>
+      scope.getByText(text).filter({ visible: true }).first().waitFor();
+    const click = (name: string, scope: Page | Locator = page) =>
+      scope.getByRole('button', { name, exact: true }).click();
+    const visit = (name: string) =>
+      page.getByRole('navigation').getByRole('link', { name }).click();
+    const search = (text: string) => page.getByRole('combobox', { name: 'Search' }).fill(text);
+    const weir = (...args: string[]) =>
+      runAdminCli({ WEIR_SERVER: server, WEIR_TOKEN_FILE: join(folder, 'token') }, args);
+    const audit = async () => expect(await auditPage(page)).toEqual([]);
+
+    async function signIn(token: string): Promise<void> {
+      await page.getByLabel('Admin token').fill(token);
+      await click('Sign in');
+      await page.getByRole('navigation').waitFor();
+    }
+
+    /** Sends a request through Envoy, and returns its status. */
+    async function request(path: string, address: string): Promise<number> {
+      return (await envoy.get(path, { 'x-forwarded-for': address })).status;
+    }
+
+    /** Sends one descriptor, such as `{ user: 'ann' }`, to the second replica, and returns the status. */
+    async function check(domain: string, descriptor: Record<string, string>): Promise<number> {
+      const entries = Object.entries(descriptor).map(([key, value]) => ({ key, value }));
+      const response = await fetch(`http://127.0.0.1:${second.ports.http}/json`, {
+        method: 'POST',
+        body: JSON.stringify({ domain, descriptors: [{ entries }] }),
+      });
+      await response.arrayBuffer();
+      return response.status;
+    }
+
+    test('finds a hostile descriptor value, which stays text', async () => {
+      expect(await check('basic', { user: EVIL })).toBe(200);
+      await search(`user=${EVIL}`);
+      await option(`user=${EVIL_SHOWN}`).first().click();
+      await see('1 of 2', row('2/year'));
+      await audit();
+      expect(await page.locator('main img').count()).toBe(0);
+    });
+
+    test('blocks an IP address', async () => {
+      expect(await request('/', '203.0.113.77')).toBe(200);
+      const target = ['basic', 'masked_remote_address=203.0.113.0/24'];
+      await weir('customer', 'block', ...target, '--reason', 'abuse');
+      await until(
+        () => request('/', '203.0.113.77'),
+        (status) => status === 429,
+      );
+      await visit('Customers');
+      await row('203.0.113.0/24').getByRole('link').first().click();
+      await click('Unblock');
+      await see('blocked', dialog());
+      await page.keyboard.press('Escape');
+    });
+  }),
+);
